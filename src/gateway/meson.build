@@ -29,7 +29,6 @@ gateway_src = files(
   'call/result_cache.c',
   'call/route.c',
   'call/speculation.c',
-  'call/tasks.c',
   'catalog/admin_tools.c',
   'catalog/change_queue.c',
   'catalog/changes.c',
@@ -63,7 +62,9 @@ gateway_src = files(
   'transport/session_based.c',
   'transport/session_write.c',
   'transport/sink.c',
+  'transport/subscriber.c',
   'transport/subscriptions.c',
+  'transport/tasks.c',
 )
 gateway_deps = [base_dep, os_dep, store_dep, replica_dep, mcp_dep, oauth_dep, provider_dep, upstream_dep,
   frontend_dep, metrics_dep, trace_dep, crypto_dep]

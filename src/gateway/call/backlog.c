@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/call/forwarded.h"
 #include "gateway/core/state.h"
 
 enum {

@@ -11,7 +11,9 @@
 #include "frontend/internal.h"
 #include "gateway/audit/audit.h"
 #include "gateway/call/calls.h"
-#include "gateway/call/tasks.h"
+#include "gateway/call/forwarded.h"
+#include "gateway/call/journal.h"
+#include "gateway/call/subscriber.h"
 #include "gateway/catalog/changes.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/retained.h"
@@ -21,18 +23,10 @@
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
 #include "gateway/telemetry/telemetry.h"
-#include "gateway/transport/limit.h"
-#include "gateway/transport/modern.h"
-#include "gateway/transport/request.h"
-#include "gateway/transport/response.h"
 
 /* Per call and node. The instance stays if another call restarts it before it has been moved, so a
  * call can see several failed starts. From the second one on, the backoff delay prevents that. */
 enum { REROUTES_MAX = 4 };
-
-const struct abort_error abort_canceled = {200, RPC_REJECTED, "the request was cancelled"};
-const struct abort_error abort_session_not_found = {404, RPC_SESSION_NOT_FOUND,
-                                                    "Session not found"};
 
 /* --- State machine --------------------------------------------------------------------------- */
 
@@ -116,31 +110,9 @@ void gateway_call_enter(struct gateway_call *call, enum call_state next)
 
 /* --- Timers ---------------------------------------------------------------------------------- */
 
-void gateway_call_arm_keepalive(struct gateway_call *call)
-{
-	if (!mcp_supports_priming(call->session.version) && !queue_empty(&call->subscribers) &&
-	    queue_empty(&call->keepalive.link))
-		timer_queue_add(call->gateway->upgrade_timers, &call->keepalive);
-}
-
-/* Switch all subscribers to SSE so that they receive keep-alive comments. */
-static void on_keepalive_timer(struct timer_queue_entry *timer)
-{
-	struct gateway_call *call = CONTAINER_OF(timer, struct gateway_call, keepalive);
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &call->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
-
-		if (!s->response->streaming)
-			subscriber_prime(s);
-	}
-}
-
 void gateway_call_defer_journal(struct gateway_call *call)
 {
-	if (call->replication == CALL_LOCAL && mcp_supports_resumption(call->session.version))
+	if (call->replication == CALL_LOCAL && call->client.can_resume)
 		timer_queue_add(call->gateway->journal_timers, &call->timer);
 }
 
@@ -152,7 +124,7 @@ static void on_slow_call(struct timer_queue_entry *timer)
 	gateway_call_ref(call);
 	if (call->state == CALL_FORWARDED)
 		gateway_call_follow_journal(call);
-	else if (call->state == CALL_RUNNING && mcp_supports_resumption(call->session.version))
+	else if (call->state == CALL_RUNNING && call->client.can_resume)
 		gateway_call_start_journal(call);
 	gateway_call_unref(call);
 }
@@ -173,13 +145,12 @@ struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_sessi
 		return NULL;
 	call->gateway = gw;
 	call->session = *s;
+	call->client = mcp_session_traits(s);
 	call->received_us = frontend_now_us(gw->frontend);
 	call->progress = -1;
 	call->timer.on_expire = on_slow_call;
-	call->keepalive.on_expire = on_keepalive_timer;
 	queue_push(&gw->calls, &call->link);
 	queue_init(&call->timer.link);
-	queue_init(&call->keepalive.link);
 	queue_init(&call->subscribers);
 	queue_init(&call->relays);
 	queue_init(&call->status_waiters);
@@ -260,7 +231,6 @@ static void gateway_call_free(struct gateway_call *call)
 {
 	set_state(call, CALL_DONE);
 	timer_queue_cancel(&call->timer);
-	timer_queue_cancel(&call->keepalive);
 	queue_remove(&call->link);
 	queue_remove(&call->stream_link);
 	queue_remove(&call->retry_link);
@@ -340,123 +310,104 @@ size_t gateway_calls_in_flight(const struct gateway *gw)
 
 /* --- Subscribers ----------------------------------------------------------------------------- */
 
-struct subscriber *gateway_call_subscribe(struct gateway_call *call, struct response *r)
+void gateway_call_subscribe(struct gateway_call *call, struct subscriber *s)
 {
-	struct mcp_request *rq = request_of_connection(call->gateway, r->client.connection);
-	struct subscriber *s = calloc(1, sizeof *s);
-
-	if (s == NULL)
-		return NULL;
-	if (rq != NULL)
-		rq->has_call = true;
 	s->call = call;
-	s->response = r;
-	s->last.progress = -1;
-	queue_push(&call->subscribers, &s->call_link);
-	queue_push(&r->subscribers, &s->response_link);
+	queue_push(&call->subscribers, &s->link);
+}
+
+void gateway_call_unsubscribe(struct subscriber *s)
+{
+	queue_remove(&s->link);
+	s->call = NULL;
+}
+
+/* Detach and return the first subscriber in a queue, or NULL if it is empty. */
+static struct subscriber *take_subscriber(struct queue *subscribers)
+{
+	struct queue *front = queue_front(subscribers);
+	struct subscriber *s;
+
+	if (front == NULL)
+		return NULL;
+	s = CONTAINER_OF(front, struct subscriber, link);
+	gateway_call_unsubscribe(s);
 	return s;
 }
 
-struct response *gateway_call_unsubscribe(struct subscriber *s)
+struct journal_position gateway_call_position(const struct gateway_call *call, uint64_t event)
 {
-	struct response *r = s->response;
-
-	queue_remove(&s->call_link);
-	queue_remove(&s->response_link);
-	free(s);
-	return r;
+	return (struct journal_position){call->session.id, call->cursor.stream, event};
 }
 
-void gateway_call_on_disconnect(struct subscriber *s)
+void gateway_call_on_disconnect(struct subscriber *s, bool cancels)
 {
 	struct gateway_call *call = s->call;
-	const bool streaming = s->response->streaming;
 
+	if (call == NULL)
+		return;
 	gateway_call_ref(call);
-	(void)gateway_call_unsubscribe(s);
-	/* In MCP 2026-07-28, closing the stream cancels the call. A client that was waiting for a
-	 * plain JSON response may still retry with the same input responses. */
-	if (call->session.version == MCP_2026_07_28 && call->replication == CALL_JOURNALED &&
-	    streaming && queue_empty(&call->subscribers) && !call->is_task && !call->journal.ended)
+	gateway_call_unsubscribe(s);
+	if (cancels && call->replication == CALL_JOURNALED && queue_empty(&call->subscribers) &&
+	    !call->is_task && !call->journal.ended)
 		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_CANCEL});
 	gateway_call_unref(call);
 }
 
-/* If text is a limit error, which may come from the owner, report it as such. Returns true if r has
- * been sent 429 and is freed. */
-static bool respond_limited(struct gateway_call *call, struct response *r, struct bytes_view text)
-{
-	struct limit_rejection rejection;
-	json_t *error = r->task > TASKS_CREATE ? NULL : limit_error_parse(text, &rejection);
-	const bool has_status = error != NULL && !r->streaming;
-
-	if (has_status) {
-		json_t *id = json_incref(r->id != NULL ? r->id : call->id);
-
-		gateway_send_limit_error(call->gateway, response_detach(r), id, rejection, error);
-		json_decref(id);
-	} else if (error != NULL && !r->keep_open) {
-		gateway_note_limited(call->gateway, r->client.connection, rejection.limit);
-	}
-	json_decref(error);
-	return has_status;
-}
-
 void gateway_call_respond(struct gateway_call *call, uint64_t event, struct bytes_view text)
 {
-	struct queue *front;
+	const struct journal_position outcome = gateway_call_position(call, event);
+	struct subscriber *s;
 
 	/* A read-only call needs this event only so that its journal is evicted first. */
-	if (event != 0 && (!call->retryable || call->session.version != MCP_2026_07_28) &&
+	if (event != 0 && (!call->retryable || !call->client.sessionless) &&
 	    !call->journal_deleted && !queue_empty(&call->subscribers))
 		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_DELIVERED});
 	relay_send(call, FORWARD_RESPONSE, event, text);
-	while ((front = queue_front(&call->subscribers)) != NULL) {
-		struct subscriber *s = CONTAINER_OF(front, struct subscriber, call_link);
-		const struct sse_event_id id = {call->cursor.stream, event, -1};
-		struct response *r = gateway_call_unsubscribe(s);
-
-		if (respond_limited(call, r, text))
-			continue;
-		if (r->id != NULL)
-			modern_send_response(r, text);
-		else
-			response_send_final(
-			    r,
-			    event != 0 && mcp_supports_resumption(call->session.version) ? &id
-			                                                                 : NULL,
-			    text);
-	}
+	while ((s = take_subscriber(&call->subscribers)) != NULL)
+		s->ops->respond(s, call->id, &outcome, text);
 	gateway_call_enter(call, CALL_DONE);
 }
 
 void gateway_call_send_task(struct gateway_call *call)
 {
-	struct resume_token token = {.stream = call->cursor.stream};
-	struct queue *front;
+	const struct journal_position journal = gateway_call_position(call, 0);
+	struct subscriber *s;
 
-	memcpy(token.session, call->session.id.bytes, sizeof token.session);
-	while ((front = queue_front(&call->subscribers)) != NULL)
-		tasks_send_created(
-		    gateway_call_unsubscribe(CONTAINER_OF(front, struct subscriber, call_link)),
-		    &token, frontend_wall_ms(call->gateway->frontend));
+	while ((s = take_subscriber(&call->subscribers)) != NULL)
+		s->ops->send_task(s, &journal);
 }
 
-void gateway_call_abort_subscribers(struct gateway_call *call, const struct abort_error *error)
+void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribers,
+                              enum abort_reason reason, const char *message)
 {
-	struct queue *front;
+	struct subscriber *s;
 
-	gateway_call_record_abort(call, error);
-	while ((front = queue_front(&call->subscribers)) != NULL) {
-		struct response *r =
-		    gateway_call_unsubscribe(CONTAINER_OF(front, struct subscriber, call_link));
+	while ((s = take_subscriber(subscribers)) != NULL)
+		s->ops->abort(s, call->id, reason, message);
+}
 
-		if (r->streaming)
-			response_close(r);
-		else
-			response_send_error(r, error->http_status, r->id != NULL ? r->id : call->id,
-			                    error->rpc_code, error->message);
-	}
+void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason reason,
+                                    const char *message)
+{
+	if (call->state == CALL_DONE && call->undispatched && call->forward.target == 0 &&
+	    !queue_empty(&call->subscribers))
+		gateway_call_record(call, reason == ABORT_CANCELED ? CALL_OUTCOME_CANCELED
+		                                                   : CALL_OUTCOME_UNAVAILABLE);
+	gateway_call_abort_queue(call, &call->subscribers, reason, message);
+}
+
+void gateway_call_end_canceled(struct gateway_call *call)
+{
+	relay_signal(call, FORWARD_CANCELED);
+	gateway_call_enter(call, CALL_DONE);
+	gateway_call_abort_subscribers(call, ABORT_CANCELED, CALL_CANCELED_MESSAGE);
+}
+
+void gateway_call_end_without_session(struct gateway_call *call)
+{
+	gateway_call_enter(call, CALL_DONE);
+	gateway_call_abort_subscribers(call, ABORT_SESSION_GONE, "Session not found");
 }
 
 /* --- Input requests -------------------------------------------------------------------------- */
@@ -501,7 +452,7 @@ void gateway_call_deliver_input(struct gateway_call *call)
  * request, or NULL. */
 static const json_t *supplied_input_responses(const struct gateway_call *call)
 {
-	if (call->replication != CALL_LOCAL || call->session.version != MCP_2026_07_28)
+	if (call->replication != CALL_LOCAL || !call->client.sessionless)
 		return NULL;
 	return json_object_get(call->invocation.params, "inputResponses");
 }
@@ -737,7 +688,7 @@ void gateway_call_dispatch(struct gateway_call *call)
 	    .params = params,
 	    .context = call_context_get(call->request),
 	    .ops = &call_ops};
-	if (call->session.version != MCP_2026_07_28)
+	if (!call->client.sessionless)
 		memcpy(&call->invocation.session, call->session.id.bytes,
 		       sizeof call->invocation.session);
 	client_span_start(call);
@@ -746,33 +697,27 @@ void gateway_call_dispatch(struct gateway_call *call)
 
 /* --- Starting and canceling ------------------------------------------------------------------ */
 
-void gateway_call_start(struct response *r, const struct mcp_session *s, json_t *root,
-                        const struct catalog_entry *entry, uint32_t stream,
-                        struct placement_owner owner)
+bool gateway_call_start(struct gateway *gw, struct subscriber *s, const struct call_params *params)
 {
-	struct gateway_call *call = gateway_call_new(r->gateway, s);
+	struct gateway_call *call = gateway_call_new(gw, params->session);
 
-	if (call != NULL)
-		gateway_call_ref(call);
-	if (call == NULL || gateway_call_subscribe(call, r) == NULL) {
-		response_send_error(r, 503, json_object_get(root, "id"), RPC_REJECTED,
-		                    status_text(ST_NOMEM));
-	} else {
-		gateway_call_set_request(call, root);
-		gateway_call_set_entry(call, entry);
-		call->principal = r->principal;
-		call->retryable = entry->read_only;
-		call->may_be_task = r->task == TASKS_CREATE;
-		call->is_task = call->may_be_task && !entry->task_deferred;
-		call->undispatched = true;
-		call->owner = owner;
-		if (gateway_call_needs_journal(call))
-			gateway_call_set_stream(call, stream);
-		gateway_call_arm_keepalive(call);
-		gateway_call_route(call);
-	}
-	if (call != NULL)
-		gateway_call_unref(call);
+	if (call == NULL)
+		return false;
+	gateway_call_ref(call);
+	gateway_call_subscribe(call, s);
+	gateway_call_set_request(call, params->request);
+	gateway_call_set_entry(call, params->entry);
+	call->principal = s->principal;
+	call->retryable = params->entry->read_only;
+	call->may_be_task = s->accepts_task;
+	call->is_task = call->may_be_task && !params->entry->task_deferred;
+	call->undispatched = true;
+	call->owner = params->owner;
+	if (gateway_call_needs_journal(call))
+		gateway_call_set_stream(call, params->stream);
+	gateway_call_route(call);
+	gateway_call_unref(call);
+	return true;
 }
 
 /* If the journal is being created, the cancellation is appended once it exists. */
@@ -785,9 +730,7 @@ void gateway_call_cancel_by_client(struct gateway_call *call)
 		if (call->state == CALL_FORWARDED)
 			forward_cancel(call->gateway, call->forward.target, &call->session.id,
 			               call->cursor.stream, call->id);
-		relay_signal(call, FORWARD_CANCELED);
-		gateway_call_enter(call, CALL_DONE);
-		gateway_call_abort_subscribers(call, &abort_canceled);
+		gateway_call_end_canceled(call);
 	}
 	gateway_call_unref(call);
 }

@@ -25,17 +25,17 @@
 #include "frontend/frontend.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/journal.h"
+#include "gateway/call/subscriber.h"
 #include "gateway/core/retained.h"
 #include "gateway/placement/placement.h"
+#include "mcp/catalog.h"
 #include "os/timer_queue.h"
 
 struct audit_entry;
 struct catalog_entry;
 struct gateway;
 struct placement;
-struct response;
 struct session_id;
-struct subscriber;
 
 /* What this node is doing with a call. */
 enum call_state {
@@ -113,6 +113,7 @@ struct gateway_call {
 
 	/* The request */
 	struct mcp_session session;
+	struct client_traits client;
 	uint64_t principal;       /* gateway_principal_digest() of the caller */
 	uint8_t group;            /* principal_group() of the caller */
 	json_t *request;          /* JSON-RPC request; owned; NULL if not available here */
@@ -125,11 +126,10 @@ struct gateway_call {
 	bool speculative; /* dispatched before its session was validated */
 
 	/* Listeners */
-	struct queue subscribers;           /* local clients waiting for the result */
-	struct queue relays;                /* entry nodes waiting for it (relay.c) */
-	struct queue status_waiters;        /* local clients waiting for the task status */
-	struct timer_queue_entry timer;     /* expires after JOURNAL_DELAY_MS */
-	struct timer_queue_entry keepalive; /* switches subscribers to SSE */
+	struct queue subscribers;       /* local clients waiting for the result */
+	struct queue relays;            /* entry nodes waiting for it (relay.c) */
+	struct queue status_waiters;    /* local clients waiting for the task status */
+	struct timer_queue_entry timer; /* expires after JOURNAL_DELAY_MS */
 
 	/* Routing */
 	struct placement_lookup lookup; /* finds the owner of the provider instance */
@@ -237,20 +237,17 @@ void gateway_call_cancel_by_client(struct gateway_call *call);
 bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
                                const json_t *id);
 
-/* Register r to receive the call's notifications and result. Returns the new subscriber, or NULL if
- * out of memory. */
-struct subscriber *gateway_call_subscribe(struct gateway_call *call, struct response *r);
-/* Detach a subscriber from its call and free it. Returns its response, which remains open. */
-struct response *gateway_call_unsubscribe(struct subscriber *s);
-/* Send a message on the subscriber's response, which becomes an SSE stream. The event has an ID if
- * the client can resume from it. */
-void subscriber_send(struct subscriber *s, struct bytes_view message);
-/* Switch the subscriber's response to SSE and, if the client can resume it, send an event ID. */
-void subscriber_prime(struct subscriber *s);
-/* If the client's version has no priming events, switch its response to SSE after SSE_UPGRADE_MS,
- * so that keep-alive comments stop proxies from closing the connection. Until then, a load balancer
- * can retry a silent call, which also helps the clients that never resume. */
-void gateway_call_arm_keepalive(struct gateway_call *call);
+/* Register s to receive the call's notifications and result. */
+void gateway_call_subscribe(struct gateway_call *call, struct subscriber *s);
+/* Detach s from its call. The caller must then end it with one of its operations. */
+void gateway_call_unsubscribe(struct subscriber *s);
+/* Return the position of an event in the call's journal. */
+struct journal_position gateway_call_position(const struct gateway_call *call, uint64_t event);
+/* Send s the status of the task, as far as its journal has been read, and detach it. */
+void gateway_call_send_status(struct gateway_call *call, struct subscriber *s);
+/* Give a sessionless client the input requests in entry, and detach it, unless its request has
+ * responses to all of them. In that case, journal those and return true. */
+bool gateway_call_resolve_input(struct subscriber *s, const struct journal_entry *entry);
 /* Start the timer of a running read-only call, which is journaled only if it runs longer than
  * JOURNAL_DELAY_MS and its client can resume streams. */
 void gateway_call_defer_journal(struct gateway_call *call);
@@ -277,26 +274,25 @@ void gateway_call_respond(struct gateway_call *call, uint64_t event, struct byte
 /* Like gateway_call_respond(), with an unjournaled tool result that has isError set. */
 void gateway_call_respond_tool_error(struct gateway_call *call, const char *text);
 
+/* Error for the subscribers of a canceled call. */
+#define CALL_CANCELED_MESSAGE "the request was cancelled"
+
 /* Tool error for a repeated mutating call whose journal no longer exists. */
 #define CALL_DUPLICATE_MESSAGE                                                                     \
 	"Outcome unknown: this call was already received, and its result is no longer stored. It " \
 	"was not run again."
 
-/* The error sent to waiting clients when a call is aborted without a result. */
-struct abort_error {
-	unsigned http_status;
-	int rpc_code; /* enum rpc_code */
-	const char *message;
-};
-/* The error for clients whose call was canceled: RPC_REJECTED with HTTP status 200. */
-extern const struct abort_error abort_canceled;
-/* The error for clients whose session no longer exists: RPC_SESSION_NOT_FOUND with HTTP status
- * 404. */
-extern const struct abort_error abort_session_not_found;
-
-/* Detach all local clients that are waiting for the call, without a result. SSE responses are
- * closed; the other clients receive the JSON-RPC error in *error. */
-void gateway_call_abort_subscribers(struct gateway_call *call, const struct abort_error *error);
+/* End all subscribers in a queue of the call without a result. */
+void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribers,
+                              enum abort_reason reason, const char *message);
+/* End the subscribers that wait for the call's result. Records a call that is done and that no node
+ * has executed. */
+void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason reason,
+                                    const char *message);
+/* Enter CALL_DONE and end the subscribers, because the client has canceled the call. */
+void gateway_call_end_canceled(struct gateway_call *call);
+/* Enter CALL_DONE and end the subscribers, because the session no longer exists. */
+void gateway_call_end_without_session(struct gateway_call *call);
 /* Respond to all local clients that are waiting for the call with an MCP task to poll, and detach
  * them. The call keeps running. */
 void gateway_call_send_task(struct gateway_call *call);
@@ -351,9 +347,6 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome);
 void gateway_call_record_response(struct gateway_call *call);
 /* Record a running call that is about to be stopped, without a response, by entering state next. */
 void gateway_call_record_interruption(struct gateway_call *call, enum call_state next);
-/* Record a call whose local clients are about to receive error, if it is done and no node has
- * executed it. */
-void gateway_call_record_abort(struct gateway_call *call, const struct abort_error *error);
 /* Return whether the call must not be dispatched before gateway_call_write_ahead(). */
 bool gateway_call_needs_write_ahead(const struct gateway_call *call);
 /* Start storing the write-ahead record of a call in state CALL_BEGINNING, if it needs one. It
@@ -368,8 +361,8 @@ const char *gateway_call_quote_id(const struct gateway_call *call, struct buf *b
 
 /* Authorization of resumptions (authorize.c) */
 
-/* Check that a subscriber that has attached to an existing call may use its target. If not, send it
- * an error, free s and return false. If the target is not known yet, the check is left to
+/* Check that a subscriber that has attached to an existing call may use its target. If not, end it
+ * and return false. If the target is not known yet, the check is left to
  * gateway_call_authorize_waiting(). */
 bool gateway_call_authorize(struct subscriber *s);
 /* Make the checks that were waiting for the call's BEGIN event, which has just been applied. */
@@ -490,9 +483,6 @@ void gateway_call_continue(struct gateway_call *call);
  * enter CALL_CLAIMING. A failover counts toward JOURNAL_ATTEMPTS_MAX. */
 void gateway_call_claim(struct gateway_call *call, uint64_t prev_owner, uint32_t claims,
                         bool failover);
-/* Detach all local clients because this node is unavailable for the reason st. Resumable streams
- * get a randomized retry delay, so that their clients reconnect to another node. */
-void gateway_call_abort_unavailable(struct gateway_call *call, enum status st);
 /* Make the next read of the journal linearizable, and end the call if the journal no longer exists.
  * Use it when the journal is known to have been created, but this node has not seen it. */
 void gateway_call_expect_journal(struct gateway_call *call);
@@ -510,15 +500,5 @@ void gateway_call_clear_cache(struct gateway_call *call);
  * reference. */
 struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_session *s,
                                        uint32_t stream, uint64_t principal);
-/* Return a JSON object of the call's input requests that have no response yet, keyed by name. The
- * caller must release it. */
-json_t *gateway_call_pending_inputs(const struct gateway_call *call);
-
-/* Return the JSON-RPC response in the call's journal as a new reference, or NULL if none has been
- * read. */
-json_t *gateway_call_get_response(const struct gateway_call *call);
-
-/* Respond to a task request based on the current state of the call's journal, and free r. */
-void tasks_send_status(struct response *r, const struct gateway_call *call);
 
 #endif

@@ -8,36 +8,28 @@
 
 #include <jansson.h>
 
+#include "gateway/call/subscriber.h"
 #include "gateway/placement/placement.h"
-#include "mcp/sse.h"
 
-struct buf;
 struct catalog_entry;
 struct forwarded_message;
 struct gateway;
-struct gateway_call;
 struct mcp_session;
-struct response;
 struct session_id;
 
-/* Links a client's pending response to a call whose result it is waiting for. */
-struct subscriber {
-	struct queue response_link;
-	struct queue call_link;
-	struct response *response;
-	struct gateway_call *call;
-	struct sse_event_id last; /* ID of the last event sent to the client */
-	bool has_event_id;        /* this response has carried one, with the reconnection delay */
-	bool unauthorized;        /* resumed a call whose target is not known yet */
+/* A call to a catalog entry, such as a tool. The call takes its own references. */
+struct call_params {
+	const struct mcp_session *session;
+	json_t *request; /* JSON-RPC request */
+	const struct catalog_entry *entry;
+	uint32_t stream;              /* for the journal of a mutating call or task, or 0 for any */
+	struct placement_owner owner; /* from placement_stored_owner(), or zero */
 };
 
-/* Start a call to a catalog entry, such as a tool, and send its result or error to r. root is the
- * JSON-RPC request; the call adds its own reference. stream is the ID of the session stream for the
- * journal (replicated event log) of a mutating call or task, or 0 for any. owner is the result of
- * placement_stored_owner(), or zero. */
-void gateway_call_start(struct response *r, const struct mcp_session *s, json_t *root,
-                        const struct catalog_entry *entry, uint32_t stream,
-                        struct placement_owner owner);
+/* Start a call for s, which may end before this returns. Returns false, without using s, if out of
+ * memory. */
+CHECKED bool gateway_call_start(struct gateway *gw, struct subscriber *s,
+                                const struct call_params *params);
 
 /* Handle a message about a forwarded call from the node process `from`. */
 void forward_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f);
@@ -54,24 +46,19 @@ void gateway_call_on_owner_blocked(struct gateway *gw, uint64_t process, int64_t
  * committed. */
 size_t gateway_calls_in_flight(const struct gateway *gw);
 
-/* Attach r to the journaled call that the SSE event ID `at` refers to, and deliver the events that
- * follow that ID. */
-void gateway_call_resume(struct response *r, const struct mcp_session *s,
-                         const struct sse_event_id *at);
+/* Attach s to the call whose journal is in s->stream of the session, and deliver what follows
+ * s->event and s->progress. */
+void gateway_call_resume(struct gateway *gw, struct subscriber *s,
+                         const struct mcp_session *session);
 
-/* Append the response to JSON-RPC request id which says that the access rules withhold its result.
- * It quotes the ID of the request that r answers. */
-void gateway_put_withheld_result(struct buf *text, const struct response *r, const json_t *id,
-                                 bool is_tool);
+/* Send s the status of the task whose journal is in s->stream of the session, once that has been
+ * read up to s->event. */
+void gateway_call_query_status(struct gateway *gw, struct subscriber *s,
+                               const struct mcp_session *session);
 
-/* Send r the status of the task journaled in stream, once the journal has been read up to the given
- * event number. */
-void gateway_call_query_status(struct response *r, const struct mcp_session *s, uint32_t stream,
-                               uint64_t event);
-
-/* Detach a disconnected client from its call and free s. If it was the last subscriber, this
- * cancels a call that has no journal, or a streaming sessionless call that is not a task. */
-void gateway_call_on_disconnect(struct subscriber *s);
+/* Detach a disconnected client from its call, if it has one. If nobody else waits for the call, it
+ * is canceled if it has no journal, or if cancels is set and it is not a task. */
+void gateway_call_on_disconnect(struct subscriber *s, bool cancels);
 
 /* Cancel the session's call with the given JSON-RPC ID, if it is on this node and has no journal.
  * Otherwise, ask the other nodes to do so and return false. */

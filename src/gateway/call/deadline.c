@@ -7,6 +7,7 @@
  * clients then. */
 #include "frontend/internal.h"
 #include "gateway/call/call.h"
+#include "gateway/call/journal.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/state.h"
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/call/journal.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 

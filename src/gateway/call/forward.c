@@ -8,6 +8,9 @@
 #include "frontend/internal.h"
 #include "gateway/call/call.h"
 #include "gateway/call/calls.h"
+#include "gateway/call/forwarded.h"
+#include "gateway/call/journal.h"
+#include "gateway/call/subscriber.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
 
@@ -212,9 +215,9 @@ static void on_owner_message(struct gateway_call *call, const struct forwarded_m
 		on_started(call);
 		break;
 	case FORWARD_NOTIFY:
-		/* FORWARD_STARTED may have been lost. With older protocol versions, a notification
+		/* FORWARD_STARTED may have been lost. Unless the client is primed, a notification
 		 * does not imply it: an owner that runs 0.3.0 sends them without a journal. */
-		if (mcp_supports_priming(call->session.version))
+		if (call->client.is_primed)
 			on_started(call);
 		gateway_call_send_notifications(call, f->payload);
 		break;
@@ -227,7 +230,7 @@ static void on_owner_message(struct gateway_call *call, const struct forwarded_m
 	case FORWARD_CANCELED:
 		call->forward.relay = 0;
 		gateway_call_enter(call, CALL_DONE);
-		gateway_call_abort_subscribers(call, &abort_canceled);
+		gateway_call_abort_subscribers(call, ABORT_CANCELED, CALL_CANCELED_MESSAGE);
 		break;
 	default:
 		on_gone(call);

@@ -1,9 +1,12 @@
-/* Journaling of input requests (elicitation, sampling and roots) and the client's responses. */
+/* Journaling of input requests (elicitation, sampling and roots) and the client's responses. A
+ * sessionless client receives all input requests together, as one journal event. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/call/journal.h"
+#include "gateway/call/subscriber.h"
 #include "mcp/sse.h"
 
 const struct journal_entry *gateway_call_find_event(const struct gateway_call *call,
@@ -30,19 +33,13 @@ static json_t *load_members(const struct journal_entry *entry)
 	                     NULL);
 }
 
-/* A sessionless client receives all input requests together, as one journal event. */
-static bool batches_input_requests(const struct gateway_call *call)
-{
-	return call->session.version == MCP_2026_07_28;
-}
-
 static void put_input_request(struct buf *b, const struct gateway_call *call, uint32_t number,
                               json_t *request)
 {
 	const char *method = json_string_value(json_object_get(request, "method"));
 	char id[SSE_EVENT_ID_MAX];
 
-	if (batches_input_requests(call)) {
+	if (call->client.sessionless) {
 		rpc_put_value(b, request);
 		return;
 	}
@@ -100,7 +97,7 @@ static void fail_input_mismatch(struct gateway_call *call)
 
 void gateway_call_collect_input(struct gateway_call *call)
 {
-	const bool batched = batches_input_requests(call);
+	const bool batched = call->client.sessionless;
 	uint32_t number = call->inputs_completed + batched;
 	const char *name;
 	json_t *request;
@@ -132,6 +129,42 @@ void gateway_call_collect_input(struct gateway_call *call)
 	gateway_call_deliver_input(call);
 }
 
+/* Return whether responses, which may be NULL, has a member for each input request in entry. */
+static bool has_all_responses(const struct journal_entry *entry, const json_t *responses)
+{
+	json_t *requests = load_members(entry);
+	bool covers = responses != NULL;
+	const char *name;
+	json_t *request;
+
+	json_object_foreach (requests, name, request)
+		covers = covers && payload_is_object(json_object_get(responses, name));
+	json_decref(requests);
+	return covers;
+}
+
+bool gateway_call_resolve_input(struct subscriber *s, const struct journal_entry *entry)
+{
+	struct gateway_call *call = s->call;
+	const struct journal_position at = gateway_call_position(call, entry->event);
+	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE, .number = entry->input_number};
+	struct buf text;
+
+	if (s->input_number != entry->input_number ||
+	    !has_all_responses(entry, s->input_responses)) {
+		gateway_call_unsubscribe(s);
+		s->ops->require_input(s, &at, entry->input_number,
+		                      (struct bytes_view){entry->text, entry->len});
+		return false;
+	}
+	buf_init(&text, SIZE_MAX);
+	rpc_put_value(&text, s->input_responses);
+	e.payload = buf_view(&text);
+	gateway_call_append(call, &e);
+	buf_close(&text);
+	return true;
+}
+
 /* Journal an input request, unless an earlier attempt of the call already wrote one with this
  * number. Returns false if that request differs from this one. */
 static bool journal_input_request(struct gateway_call *call, uint32_t number, json_t *request)
@@ -158,7 +191,7 @@ void gateway_call_journal_input_requests(struct gateway_call *call)
 	json_t *request;
 	bool same = true;
 
-	if (batches_input_requests(call)) {
+	if (call->client.sessionless) {
 		same = journal_input_request(call, number + 1, call->input_requests);
 	} else {
 		json_object_foreach (call->input_requests, name, request)
@@ -172,7 +205,8 @@ void gateway_call_journal_input_requests(struct gateway_call *call)
 
 /* --- Task status ----------------------------------------------------------------------------- */
 
-json_t *gateway_call_pending_inputs(const struct gateway_call *call)
+/* Return a new JSON object of the call's input requests that have no response yet, by name. */
+static json_t *pending_inputs(const struct gateway_call *call)
 {
 	const struct journal_entry *entry =
 	    gateway_call_find_event(call, JOURNAL_INPUT_REQUEST, call->journal.input_requests);
@@ -193,10 +227,20 @@ json_t *gateway_call_pending_inputs(const struct gateway_call *call)
 	return pending;
 }
 
-json_t *gateway_call_get_response(const struct gateway_call *call)
+void gateway_call_send_status(struct gateway_call *call, struct subscriber *s)
 {
-	const struct journal_entry *entry =
+	const struct journal_entry *end =
 	    gateway_call_find_event(call, JOURNAL_END, call->journal.input_requests);
+	const struct task_status status = {.journal = gateway_call_position(call, 0),
+	                                   .started_ms = call->journal.started_ms,
+	                                   .updated_ms = call->journal.updated_ms,
+	                                   .ended = call->journal.ended,
+	                                   .response = end == NULL ? NULL : load_members(end),
+	                                   .pending_inputs = pending_inputs(call),
+	                                   .input_number = call->journal.input_requests};
 
-	return entry == NULL ? NULL : load_members(entry);
+	gateway_call_unsubscribe(s);
+	s->ops->send_status(s, &status);
+	json_decref(status.response);
+	json_decref(status.pending_inputs);
 }

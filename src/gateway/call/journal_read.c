@@ -7,11 +7,11 @@
 
 #include "gateway/call/call.h"
 #include "gateway/call/calls.h"
+#include "gateway/call/journal.h"
+#include "gateway/call/subscriber.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
-#include "gateway/transport/modern.h"
-#include "gateway/transport/response.h"
 
 static void cache_event(struct gateway_call *call, const struct journal_event *e, uint64_t event)
 {
@@ -38,41 +38,16 @@ void gateway_call_clear_cache(struct gateway_call *call)
 	}
 }
 
-/* Handle the input requests in t for a sessionless client. If its request already carries responses
- * to all of them, journal the responses and return true. Otherwise send an input_required result,
- * free s and return false. */
-static bool resolve_sessionless_input(struct subscriber *s, const struct journal_entry *t)
-{
-	struct gateway_call *call = s->call;
-	struct response *r = s->response;
-	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE, .number = t->input_number};
-	struct buf text;
-
-	if (r->input_number != t->input_number ||
-	    !modern_has_all_inputs((struct bytes_view){t->text, t->len}, r->input_responses)) {
-		modern_send_input_required(gateway_call_unsubscribe(s), &call->session.id,
-		                           call->cursor.stream, t->event, t->input_number,
-		                           (struct bytes_view){t->text, t->len});
-		return false;
-	}
-	buf_init(&text, SIZE_MAX);
-	rpc_put_value(&text, r->input_responses);
-	e.payload = buf_view(&text);
-	gateway_call_append(call, &e);
-	buf_close(&text);
-	return true;
-}
-
 /* Send an input request to a subscriber that has not received it yet. Returns false if this
- * completed the subscriber's response and freed s. */
+ * ended s. */
 static bool send_input_request(struct subscriber *s, const struct journal_entry *t)
 {
-	if (t->event <= s->last.number)
+	if (t->event <= s->event)
 		return true;
-	s->last.number = t->event;
-	if (s->response->id != NULL)
-		return resolve_sessionless_input(s, t);
-	subscriber_send(s, (struct bytes_view){t->text, t->len});
+	s->event = t->event;
+	if (s->call->client.sessionless)
+		return gateway_call_resolve_input(s, t);
+	s->ops->send(s, (struct bytes_view){t->text, t->len}, false);
 	return true;
 }
 
@@ -105,11 +80,10 @@ static void load_request(struct gateway_call *call, const struct journal_event *
 	}
 	gateway_call_set_request(call, request);
 	json_decref(request);
-	if (call->session.version == MCP_2026_07_28 &&
-	    rpc_decode(call->request, &message, &reason) == ST_OK) {
+	if (call->client.sessionless && rpc_decode(call->request, &message, &reason) == ST_OK) {
 		const struct session_id session_id = call->session.id;
 
-		call->session = modern_parse_client(&message);
+		call->session = mcp_session_from_meta(&message);
 		call->session.id = session_id;
 	}
 }
@@ -126,7 +100,7 @@ bool gateway_call_has_other_id(const struct gateway_call *call, struct bytes_vie
 	struct buf own;
 	bool differs;
 
-	if (call->session.version == MCP_2026_07_28)
+	if (call->client.sessionless)
 		return false;
 	buf_init(&own, SIZE_MAX);
 	rpc_put_value(&own, call->id);
@@ -181,7 +155,7 @@ static void apply_event(struct gateway_call *call, const struct journal_event *e
 		call->waits.input_us = 0;
 		QUEUE_EACH (pos, after, &call->subscribers)
 			(void)send_input_request(
-			    CONTAINER_OF(pos, struct subscriber, call_link),
+			    CONTAINER_OF(pos, struct subscriber, link),
 			    CONTAINER_OF(call->entries.prev, struct journal_entry, link));
 		break;
 	case JOURNAL_INPUT_RESPONSE:
@@ -192,9 +166,7 @@ static void apply_event(struct gateway_call *call, const struct journal_event *e
 		gateway_call_send_task(call);
 		break;
 	case JOURNAL_CANCEL:
-		relay_signal(call, FORWARD_CANCELED);
-		gateway_call_enter(call, CALL_DONE);
-		gateway_call_abort_subscribers(call, &abort_canceled);
+		gateway_call_end_canceled(call);
 		break;
 	case JOURNAL_END:
 	case JOURNAL_COMPLETED:
@@ -278,14 +250,13 @@ static void join_local_executor(struct gateway_call *call)
 		return;
 	}
 	while ((front = queue_front(&call->subscribers)) != NULL) {
-		struct subscriber *s = CONTAINER_OF(front, struct subscriber, call_link);
+		struct subscriber *s = CONTAINER_OF(front, struct subscriber, link);
 
 		queue_remove(front);
 		queue_push(&other->subscribers, front);
 		s->call = other;
 		gateway_call_replay(other, s);
 	}
-	gateway_call_arm_keepalive(other);
 }
 
 /* --- Outcomes -------------------------------------------------------------------------------- */
@@ -385,68 +356,36 @@ static void complete_status_queries(struct gateway_call *call)
 	struct queue *after;
 
 	QUEUE_EACH (pos, after, &call->status_waiters) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
+		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
 
 		if (call->journal.started &&
-		    (call->cursor.after >= s->last.number || call->journal.ended))
-			tasks_send_status(gateway_call_unsubscribe(s), call);
+		    (call->cursor.after >= s->event || call->journal.ended))
+			gateway_call_send_status(call, s);
 	}
 }
 
-static void fail_status_queries(struct gateway_call *call, unsigned code, int error,
-                                const char *reason)
+static void fail_status_queries(struct gateway_call *call, enum abort_reason reason,
+                                const char *message)
 {
-	struct queue *front;
-
-	while ((front = queue_front(&call->status_waiters)) != NULL) {
-		struct response *r =
-		    gateway_call_unsubscribe(CONTAINER_OF(front, struct subscriber, call_link));
-
-		response_send_error(r, code, r->id, error, reason);
-	}
+	gateway_call_abort_queue(call, &call->status_waiters, reason, message);
 }
 
-void gateway_call_query_status(struct response *r, const struct mcp_session *s, uint32_t stream,
-                               uint64_t event)
+void gateway_call_query_status(struct gateway *gw, struct subscriber *s,
+                               const struct mcp_session *session)
 {
-	struct gateway_call *call = gateway_call_open(r->gateway, s, stream, r->principal);
-	struct subscriber *query;
+	struct gateway_call *call = gateway_call_open(gw, session, s->stream, s->principal);
 
 	gateway_call_ref(call);
-	query = gateway_call_subscribe(call, r);
-	assert(query != NULL); /* out of memory is fatal; see gateway_call_append() */
-	queue_remove(&query->call_link);
-	queue_push(&call->status_waiters, &query->call_link);
-	query->last.number = event;
-	(void)gateway_call_authorize(query);
-	timer_queue_add(r->gateway->journal_timers,
-	                &call->timer); /* keeps the call alive briefly */
+	s->call = call;
+	queue_push(&call->status_waiters, &s->link);
+	(void)gateway_call_authorize(s);
+	timer_queue_add(gw->journal_timers, &call->timer); /* keeps the call alive briefly */
 	complete_status_queries(call);
 	gateway_call_follow_journal(call);
 	gateway_call_unref(call);
 }
 
 /* --- Following the journal ------------------------------------------------------------------- */
-
-void gateway_call_abort_unavailable(struct gateway_call *call, enum status st)
-{
-	const struct abort_error unavailable = {503, RPC_REJECTED, status_text(st)};
-	const uint64_t random = frontend_random(call->gateway->frontend);
-	const int retry_ms =
-	    UNAVAILABLE_RETRY_MIN_MS +
-	    (int)(random % (uint64_t)(UNAVAILABLE_RETRY_MAX_MS - UNAVAILABLE_RETRY_MIN_MS));
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &call->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
-
-		if (mcp_supports_priming(s->response->version) && s->response->streaming)
-			response_send_event(s->response, &s->last, retry_ms,
-			                    (struct bytes_view){NULL, 0});
-	}
-	gateway_call_abort_subscribers(call, &unavailable);
-}
 
 static void on_owner_lost(struct gateway_call *call, uint64_t process)
 {
@@ -472,10 +411,6 @@ static void on_owner_lost(struct gateway_call *call, uint64_t process)
 /* The journal was evicted, which happens only after the call has an outcome. */
 static void on_journal_deleted(struct gateway_call *call)
 {
-	static const struct abort_error evicted = {
-	    503, RPC_REJECTED,
-	    "the result of this call is no longer stored: send the request again"};
-
 	call->journal_deleted = true;
 	if (call->state == CALL_FOLLOWING && call->forward.relay != 0)
 		return; /* the response may be in transit */
@@ -487,8 +422,10 @@ static void on_journal_deleted(struct gateway_call *call)
 	else if (call->id != NULL && !call->retryable)
 		gateway_call_respond_tool_error(call, CALL_DUPLICATE_MESSAGE);
 	gateway_call_enter(call, CALL_DONE);
-	gateway_call_abort_subscribers(call, &evicted);
-	fail_status_queries(call, 200, RPC_INVALID_PARAMS, "task no longer exists");
+	gateway_call_abort_subscribers(
+	    call, ABORT_UNAVAILABLE,
+	    "the result of this call is no longer stored: send the request again");
+	fail_status_queries(call, ABORT_TASK_GONE, "task no longer exists");
 }
 
 /* The owner of a "user" or "cluster" instance accepts a forwarded call without reading its session,
@@ -499,9 +436,8 @@ static void on_session_missing(struct gateway_call *call, bool confirmed)
 		call->cursor.confirm = true;
 		return;
 	}
-	gateway_call_enter(call, CALL_DONE);
-	gateway_call_abort_subscribers(call, &abort_session_not_found);
-	fail_status_queries(call, 200, RPC_INVALID_PARAMS, "task no longer exists");
+	gateway_call_end_without_session(call);
+	fail_status_queries(call, ABORT_TASK_GONE, "task no longer exists");
 }
 
 static void on_journal_reply(struct replica_request *a, const struct ipc_reply *reply)
@@ -521,8 +457,9 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 		call->cursor.after = reply->first - 1;
 		break;
 	case IPC_REJECTED:
-		gateway_call_abort_unavailable(call, reply->st);
-		fail_status_queries(call, 503, RPC_REJECTED, status_text(reply->st));
+		gateway_call_abort_subscribers(call, ABORT_NODE_UNAVAILABLE,
+		                               status_text(reply->st));
+		fail_status_queries(call, ABORT_UNAVAILABLE, status_text(reply->st));
 		if (reply->st != ST_CLOSED)
 			gateway_call_retry_later(call);
 		break;
@@ -606,7 +543,7 @@ void gateway_call_follow_journal(struct gateway_call *call)
 	cursor.owner_grace_us = monitor_grace_us(call);
 	/* The owner of a sessionless call creates its session. */
 	cursor.await_session =
-	    call->session.version == MCP_2026_07_28 && cursor.owner != 0 && !call->journal.started;
+	    call->client.sessionless && cursor.owner != 0 && !call->journal.started;
 	if (call->journal_deleted) { /* only monitor the owner: no stream has ID 0 */
 		cursor.stream = 0;
 		cursor.after = 0;
@@ -629,26 +566,20 @@ void gateway_call_continue(struct gateway_call *call)
 		reconcile(call);
 	complete_status_queries(call);
 	if (call->state == CALL_DONE)
-		fail_status_queries(call, 503, RPC_REJECTED,
+		fail_status_queries(call, ABORT_UNAVAILABLE,
 		                    "the task's status has changed: try again");
 	gateway_call_follow_journal(call);
 }
 
-void gateway_call_resume(struct response *r, const struct mcp_session *s,
-                         const struct sse_event_id *at)
+void gateway_call_resume(struct gateway *gw, struct subscriber *s,
+                         const struct mcp_session *session)
 {
-	struct gateway_call *call = gateway_call_open(r->gateway, s, at->stream, r->principal);
-	struct subscriber *subscriber;
+	struct gateway_call *call = gateway_call_open(gw, session, s->stream, s->principal);
 
 	gateway_call_ref(call);
-	subscriber = gateway_call_subscribe(call, r);
-	assert(subscriber != NULL);
-	subscriber->last = *at;
-	if (mcp_supports_priming(s->version))
-		subscriber_prime(subscriber);
-	if (gateway_call_authorize(subscriber))
-		gateway_call_replay(call, subscriber);
-	gateway_call_arm_keepalive(call);
+	gateway_call_subscribe(call, s);
+	if (gateway_call_authorize(s))
+		gateway_call_replay(call, s);
 	gateway_call_continue(call);
 	gateway_call_unref(call);
 }

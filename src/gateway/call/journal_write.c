@@ -8,12 +8,14 @@
 #include "gateway/call/call.h"
 #include "gateway/call/calls.h"
 #include "gateway/call/eviction.h"
+#include "gateway/call/forwarded.h"
+#include "gateway/call/journal.h"
+#include "gateway/call/subscriber.h"
 #include "gateway/core/append.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
-#include "gateway/transport/response.h"
 
 enum {
 	BEGIN_ATTEMPTS_MAX = 50, /* 100 ms apart, enough to outlast an election */
@@ -156,8 +158,8 @@ static void append_begin_event(struct gateway_call *call)
 	call->execution = e.execution;
 	gateway_call_append(call, &e);
 	/* A sessionless call has a session to itself, so its journal is never evicted. */
-	if (call->state == CALL_BEGINNING && !call->retryable &&
-	    call->session.version != MCP_2026_07_28 && has_idempotency_key(call))
+	if (call->state == CALL_BEGINNING && !call->retryable && !call->client.sessionless &&
+	    has_idempotency_key(call))
 		create_marker(call, e.digest);
 	buf_close(&request);
 	buf_close(&id);
@@ -185,24 +187,15 @@ static void on_not_begun(struct gateway_call *call, const char *reason, enum pri
 }
 
 /* Send the call's clients and entry nodes elsewhere, because this node cannot write. */
-static void release_listeners(struct gateway_call *call, unsigned http_status, const char *message)
+static void release_listeners(struct gateway_call *call, enum abort_reason reason,
+                              const char *message)
 {
-	const struct abort_error error = {http_status, RPC_REJECTED, message};
-	struct queue *front;
-
 	relay_signal(call, FORWARD_GONE);
-	/* A stream without a journal cannot be resumed, so it gets the error too. */
-	while ((front = queue_front(&call->subscribers)) != NULL) {
-		struct response *r =
-		    gateway_call_unsubscribe(CONTAINER_OF(front, struct subscriber, call_link));
-
-		response_send_error(r, error.http_status, r->id != NULL ? r->id : call->id,
-		                    error.rpc_code, error.message);
-	}
+	gateway_call_abort_queue(call, &call->subscribers, reason, message);
 }
 
-/* The journal could not be written through this node. If the call needs it, respond with 503 so
- * that it is retried elsewhere. That includes a read-only call that waits for input: continuing
+/* The journal could not be written through this node. If the call needs it, have the client
+ * send it elsewhere. That includes a read-only call that waits for input: continuing
  * without the input would make the tool's reaction to that the final result. */
 static void on_begin_failed(struct gateway_call *call, enum status st)
 {
@@ -225,7 +218,7 @@ static void on_begin_failed(struct gateway_call *call, enum status st)
 	call->replication = CALL_LOCAL;
 	if (!queue_empty(&call->subscribers))
 		gateway_call_record(call, CALL_OUTCOME_UNAVAILABLE);
-	release_listeners(call, 503, message);
+	release_listeners(call, ABORT_RESEND, message);
 	gateway_call_enter(call, CALL_DONE);
 }
 
@@ -242,12 +235,12 @@ static void on_begin_stalled(struct gateway_call *call)
 	call->owner = (struct placement_owner){0, 0};
 	if (call->begin.after != 0 || has_idempotency_key(call)) {
 		release_listeners(
-		    call, 503,
+		    call, ABORT_RESEND,
 		    "no quorum confirmed this call, which may still run: send the same "
 		    "request to another node");
 	} else {
 		withdraw(call);
-		release_listeners(call, 200,
+		release_listeners(call, ABORT_NOT_EXECUTED,
 		                  "this attempt was not executed: no quorum confirmed it");
 	}
 }
@@ -260,9 +253,11 @@ void gateway_call_on_write_stalled(struct gateway_call *call)
 		call->begin.stalled = call->replication == CALL_JOURNALING;
 	} else if (call->replication == CALL_JOURNALED) {
 		relay_signal(call, FORWARD_GONE);
-		gateway_call_abort_unavailable(call, ST_UNKNOWN);
+		gateway_call_abort_subscribers(call, ABORT_NODE_UNAVAILABLE,
+		                               status_text(ST_UNKNOWN));
 	} else {
-		release_listeners(call, 503, "no quorum confirmed this call: try another node");
+		release_listeners(call, ABORT_RESEND,
+		                  "no quorum confirmed this call: try another node");
 	}
 }
 
@@ -318,7 +313,7 @@ void gateway_call_start_journal(struct gateway_call *call)
 	timer_queue_cancel(&call->timer);
 	if (call->cursor.stream == 0)
 		gateway_call_set_stream(call, 0);
-	if (call->session.version == MCP_2026_07_28)
+	if (call->client.sessionless)
 		create_request_session(call);
 	else
 		append_begin_event(call);
@@ -335,11 +330,10 @@ void gateway_call_mark_journaled(struct gateway_call *call)
 	if (call->is_task)
 		gateway_call_send_task(call);
 	QUEUE_EACH (pos, after, &call->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
+		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
 
-		s->last.stream = call->cursor.stream;
-		if (mcp_supports_priming(call->session.version) || s->response->streaming)
-			subscriber_prime(s);
+		s->stream = call->cursor.stream;
+		s->ops->on_journaled(s);
 	}
 	relay_signal(call, FORWARD_STARTED);
 	gateway_call_send_notifications(call, buf_view(&call->notifications));
@@ -361,7 +355,7 @@ static void on_begin_committed(struct gateway_call *call, bool appended)
 		gateway_call_expect_journal(call);
 	}
 	/* The session of a sessionless call may not be applied on this node yet. */
-	call->cursor.confirm = call->cursor.confirm || call->session.version == MCP_2026_07_28;
+	call->cursor.confirm = call->cursor.confirm || call->client.sessionless;
 	gateway_call_follow_journal(call);
 	if (call->state == CALL_COMPLETING)
 		gateway_call_journal_response(call);
@@ -391,7 +385,7 @@ static void schedule_journal_delete(struct gateway_call *call)
 	e->session = call->session.id;
 	e->stream = call->cursor.stream;
 	e->event = call->appended_outcome;
-	e->delete_session = call->session.version == MCP_2026_07_28;
+	e->delete_session = call->client.sessionless;
 	e->delete_at_us = frontend_now_us(call->gateway->frontend) + JOURNAL_RETENTION_US;
 	queue_push(&call->gateway->expiry_queue, &e->link);
 }
@@ -468,12 +462,11 @@ static void on_append_rejected(struct gateway_call *call, const struct journal_w
 	} else if (w->type == JOURNAL_BEGIN) {
 		on_not_begun(call, reason, principal_limit_of_result(result));
 	} else if (result == RESULT_NOT_FOUND) {
-		gateway_call_enter(call, CALL_DONE);
-		gateway_call_abort_subscribers(call, &abort_session_not_found);
+		gateway_call_end_without_session(call);
 	} else if (w->type == JOURNAL_END || w->type == JOURNAL_COMPLETED) {
 		on_outcome_rejected(call, w);
 	} else if (w->type == JOURNAL_DELIVERED && result == RESULT_SESSION_LIMIT &&
-	           call->session.version != MCP_2026_07_28) {
+	           !call->client.sessionless) {
 		/* Without this event, the journal could not be evicted. */
 		journal_delete(call->gateway, &call->session.id, call->cursor.stream);
 	} else if (w->type == JOURNAL_INPUT_REQUEST && call->on_input != NULL) {
@@ -508,7 +501,7 @@ static bool wait_for_room(struct journal_write *w, enum store_result result)
 	const struct gateway_call *call = w->call;
 	const bool is_outcome = w->type == JOURNAL_END || w->type == JOURNAL_COMPLETED;
 
-	if (call->session.version == MCP_2026_07_28 ||
+	if (call->client.sessionless ||
 	    (result != RESULT_SESSION_LIMIT &&
 	     (result != RESULT_STREAMS_LIMIT || w->type != JOURNAL_BEGIN)))
 		return false;
@@ -619,8 +612,7 @@ void gateway_call_tick(struct gateway *gw)
 static void close_call(struct gateway_call *call, void *arg)
 {
 	(void)arg;
-	gateway_call_enter(call, CALL_DONE);
-	gateway_call_abort_subscribers(call, &abort_session_not_found);
+	gateway_call_end_without_session(call);
 	call->pending_writes = 0;
 }
 

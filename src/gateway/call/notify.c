@@ -2,79 +2,13 @@
  *
  * Notifications are never replicated. They go to the clients connected to this node and to the
  * entry nodes that have a relay open. */
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "gateway/call/call.h"
-#include "gateway/call/calls.h"
+#include "gateway/call/forwarded.h"
+#include "gateway/call/subscriber.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/transport/response.h"
-#include "gateway/transport/sink.h"
-
-/* Return the subscriber's position if its client can resume from there, otherwise NULL. The
- * responses to a batch share one stream, which no position in a single journal describes. */
-static const struct sse_event_id *resumable_position(const struct subscriber *s)
-{
-	return mcp_supports_resumption(s->response->version) && s->last.stream != 0 &&
-	               response_sink_of(s->response->client.connection) == NULL
-	           ? &s->last
-	           : NULL;
-}
-
-void subscriber_send(struct subscriber *s, struct bytes_view message)
-{
-	const struct sse_event_id *position = resumable_position(s);
-	const bool sets_retry = position != NULL && !s->has_event_id;
-
-	s->has_event_id = position != NULL;
-	response_start_sse(s->response);
-	response_send_event(s->response, position, sets_retry ? SSE_RETRY_MS : -1, message);
-}
-
-/* Clients of the versions without priming events parse every event as a message. A ping is the only
- * one that all of them accept and that has no effect. handle_input_response() ignores the reply. */
-void subscriber_prime(struct subscriber *s)
-{
-	char ping[80] = "";
-
-	response_start_sse(s->response);
-	if (resumable_position(s) == NULL)
-		return;
-	if (!mcp_supports_priming(s->response->version))
-		(void)snprintf(ping, sizeof ping,
-		               "{\"jsonrpc\":\"2.0\",\"id\":\"ping-%" PRIx64
-		               "\",\"method\":\"ping\"}",
-		               frontend_random(s->call->gateway->frontend));
-	subscriber_send(s, (struct bytes_view){(const uint8_t *)ping, strlen(ping)});
-}
-
-static void send_notification(struct subscriber *s, struct bytes_view text, double progress)
-{
-	if (progress >= 0)
-		s->last.progress = progress;
-	subscriber_send(s, text);
-}
-
-/* Send a progress notification with the subscriber's own progress token. Each sessionless request
- * that delivers input responses has a different token than the original request. Sends nothing if
- * it has no token. */
-static void send_progress_with_token(struct subscriber *s, struct bytes_view text, double progress)
-{
-	json_t *message = rpc_parse_trusted(text.at, text.len, NULL);
-	struct buf rewritten;
-
-	buf_init(&rewritten, SIZE_MAX);
-	if (s->response->progress_token != NULL &&
-	    json_object_set(json_object_get(message, "params"), "progressToken",
-	                    s->response->progress_token) == 0)
-		rpc_put_value(&rewritten, message);
-	if (rewritten.len > 0 && buf_status(&rewritten) == ST_OK)
-		send_notification(s, buf_view(&rewritten), progress);
-	buf_close(&rewritten);
-	json_decref(message);
-}
 
 /* Send a notification to all subscribers, except those that have already seen at least this much
  * progress. */
@@ -84,14 +18,13 @@ static void notify_subscribers(struct gateway_call *call, double progress, struc
 	struct queue *after;
 
 	QUEUE_EACH (pos, after, &call->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
+		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
 
-		if (progress >= 0 && progress <= s->last.progress)
+		if (progress >= 0 && progress <= s->progress)
 			continue;
-		if (progress >= 0 && s->response->id != NULL)
-			send_progress_with_token(s, text, progress);
-		else
-			send_notification(s, text, progress);
+		if (progress >= 0)
+			s->progress = progress;
+		s->ops->send(s, text, progress >= 0);
 	}
 }
 
@@ -135,8 +68,7 @@ static void emit_notification(struct gateway_call *call, double progress, struct
 		add_to_batch(&call->notifications, progress, text);
 	} else if (!gateway_call_has_listeners(call)) {
 		return;
-	} else if (call->replication != CALL_JOURNALED &&
-	           mcp_supports_resumption(call->session.version)) {
+	} else if (call->replication != CALL_JOURNALED && call->client.can_resume) {
 		add_to_batch(&call->notifications, progress, text);
 		gateway_call_start_journal(call);
 	} else {
@@ -176,10 +108,10 @@ void gateway_call_send_notifications(struct gateway_call *call, struct bytes_vie
 }
 
 /* Return the request's progress token, or NULL if it did not request progress. Any later request of
- * a sessionless call may do so, and send_progress_with_token() substitutes its token. */
+ * a sessionless call may do so, and its subscriber substitutes that token. */
 static json_t *progress_token(const struct gateway_call *call)
 {
-	if (call->session.version == MCP_2026_07_28)
+	if (call->client.sessionless)
 		return json_null();
 	return json_object_get(json_object_get(call->invocation.params, "_meta"), "progressToken");
 }

@@ -67,14 +67,6 @@ void gateway_call_record_interruption(struct gateway_call *call, enum call_state
 		gateway_call_record(call, CALL_OUTCOME_UNKNOWN);
 }
 
-void gateway_call_record_abort(struct gateway_call *call, const struct abort_error *error)
-{
-	if (call->state == CALL_DONE && call->undispatched && call->forward.target == 0 &&
-	    !queue_empty(&call->subscribers))
-		gateway_call_record(call, error == &abort_canceled ? CALL_OUTCOME_CANCELED
-		                                                   : CALL_OUTCOME_UNAVAILABLE);
-}
-
 /* Return what is known about a mutating call before it is dispatched. */
 static struct call_record describe_in_advance(const struct gateway_call *call)
 {

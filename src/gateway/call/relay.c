@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/call/forwarded.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"

@@ -9,6 +9,8 @@
 #include "gateway/access/access.h"
 #include "gateway/audit/audit.h"
 #include "gateway/call/call.h"
+#include "gateway/call/journal.h"
+#include "gateway/call/subscriber.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/retained.h"
@@ -73,7 +75,6 @@ static void find_owner(struct gateway_call *call);
 static void on_owner_found(struct placement_lookup *p, uint64_t process, enum status st)
 {
 	struct gateway_call *call = CONTAINER_OF(p, struct gateway_call, lookup);
-	const struct abort_error unavailable = {503, RPC_REJECTED, status_text(st)};
 
 	gateway_call_ref(call);
 	call->owner = (struct placement_owner){process, p->epoch};
@@ -81,7 +82,7 @@ static void on_owner_found(struct placement_lookup *p, uint64_t process, enum st
 		call->failed_owner = 0;
 	if (process == 0 && call->replication == CALL_LOCAL) {
 		gateway_call_enter(call, CALL_DONE);
-		gateway_call_abort_subscribers(call, &unavailable);
+		gateway_call_abort_subscribers(call, ABORT_UNAVAILABLE, status_text(st));
 	} else if (process == 0 || !send_to_owner(call)) {
 		find_owner(call);
 	}

@@ -7,12 +7,11 @@
 #include "gateway/call/speculation.h"
 
 #include "gateway/call/call.h"
+#include "gateway/call/subscriber.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
-#include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
-#include "gateway/transport/response.h"
 
 static bool can_speculate(const struct catalog_entry *entry)
 {
@@ -73,24 +72,24 @@ static void send_withheld_input_requests(struct gateway_call *call)
 	call_request_input(&call->invocation, requests, on_input);
 }
 
-bool speculation_confirm(struct speculation *s, struct response *r,
+bool speculation_confirm(struct speculation *s, struct subscriber *subscriber,
                          const struct mcp_session *session, const struct ipc_session *read)
 {
 	struct gateway_call *call = s->call;
 
 	if (call == NULL ||
-	    placement_stored_owner(*read, call->invocation.entry->provider).epoch != s->epoch ||
-	    gateway_call_subscribe(call, r) == NULL) {
+	    placement_stored_owner(*read, call->invocation.entry->provider).epoch != s->epoch) {
 		speculation_discard(s);
 		return false;
 	}
+	gateway_call_subscribe(call, subscriber);
 	call->speculative = false;
 	gateway_call_charge_principal(call);
 	call->session = *session;
-	call->principal = r->principal;
+	call->client = mcp_session_traits(session);
+	call->principal = subscriber->principal;
 	if (call->state == CALL_COMPLETING)
 		gateway_call_record_response(call);
-	gateway_call_arm_keepalive(call);
 	gateway_call_defer_journal(call);
 	gateway_call_emit_withheld(call);
 	if (call->on_input != NULL)

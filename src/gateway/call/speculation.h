@@ -16,7 +16,7 @@ struct gateway;
 struct gateway_call;
 struct ipc_session;
 struct mcp_session;
-struct response;
+struct subscriber;
 struct session_id;
 
 /* A read-only call that was dispatched while its session lookup was still in flight. Its output is
@@ -33,10 +33,9 @@ struct speculation speculation_begin(struct gateway *gw, const struct session_id
                                      const char *principal, json_t *root);
 
 /* Validate a read-only call that was started before its session lookup finished, against the
- * session that has now been read. Returns true if the call takes over r, which may already be freed
- * on return. Returns false, leaving r to the caller, if no call was started, the upstream instance
- * has moved or memory ran out. */
-bool speculation_confirm(struct speculation *s, struct response *r,
+ * session that has now been read. Returns true if the call takes the subscriber, which may have
+ * ended on return. Returns false if no call was started or the upstream instance has moved. */
+bool speculation_confirm(struct speculation *s, struct subscriber *subscriber,
                          const struct mcp_session *session, const struct ipc_session *read);
 
 /* Cancel a read-only call that was started before its session lookup finished, and discard its

@@ -119,3 +119,23 @@ enum principal_limit principal_limit_of_result(enum store_result result)
 	return result == RESULT_PRINCIPAL_BYTES_LIMIT ? PRINCIPAL_LIMIT_STATE_BYTES
 	                                              : PRINCIPAL_LIMIT_NONE;
 }
+
+struct client_traits mcp_session_traits(const struct mcp_session *session)
+{
+	return (struct client_traits){.sessionless = session->version == MCP_2026_07_28,
+	                              .can_resume = mcp_supports_resumption(session->version),
+	                              .is_primed = mcp_supports_priming(session->version)};
+}
+
+struct mcp_session mcp_session_from_meta(const struct rpc_message *message)
+{
+	const json_t *meta = json_object_get(message->params, "_meta");
+	const char *level = json_string_value(json_object_get(meta, MCP_META("logLevel")));
+
+	return (struct mcp_session){
+	    .version = MCP_2026_07_28,
+	    .capabilities =
+	        client_capabilities_parse(json_object_get(meta, MCP_META("clientCapabilities"))),
+	    .log_level = level == NULL ? 8 : mcp_log_level_parse(level),
+	};
+}

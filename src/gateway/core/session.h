@@ -7,6 +7,7 @@
 
 #include <jansson.h>
 
+#include "mcp/jsonrpc.h"
 #include "mcp/protocol.h"
 #include "provider/limit_error.h"
 #include "replica/ipc.h"
@@ -67,6 +68,22 @@ struct mcp_session {
 	unsigned capabilities; /* bitmask of enum client_capability */
 	unsigned log_level;    /* minimum level sent to the client; see mcp_log_level_parse() */
 };
+
+/* What a call needs to know about its client, on whichever node it runs. */
+struct client_traits {
+	/* It has no session. The journal of each call gets a session of its own, and a set of input
+	 * requests ends the response, after which the client repeats its request. */
+	bool sessionless;
+	bool can_resume; /* it can continue an interrupted response from the call's journal */
+	bool is_primed;  /* it learns the journal's location even before the call's first message */
+};
+
+/* Return the traits of a session's client. */
+struct client_traits mcp_session_traits(const struct mcp_session *session);
+
+/* Return the client capabilities and log level that a sessionless (MCP 2026-07-28) request declares
+ * in its _meta. The session ID in the result is zero. */
+struct mcp_session mcp_session_from_meta(const struct rpc_message *message);
 
 /* Convert the name of an RFC 5424 severity to a number from 0 ("debug") to 7 ("emergency"). Returns
  * 8 for an unknown name. */

@@ -88,7 +88,7 @@ struct gateway {
 	struct auth_state auth;
 	struct catalog_changes *changes;               /* owned */
 	struct audit_log *audit;                       /* owned */
-	struct timer_queue *upgrade_timers;            /* calls waiting for SSE_UPGRADE_MS */
+	struct timer_queue *upgrade_timers;            /* responses waiting for SSE_UPGRADE_MS */
 	struct timer_queue *journal_timers;            /* calls waiting for JOURNAL_DELAY_MS */
 	struct queue sse_responses;                    /* open SSE responses, longest idle first */
 	struct queue calls_by_stream[GATEWAY_BUCKETS]; /* hashed by journal stream ID */

@@ -12,6 +12,7 @@
 #include "gateway/core/state.h"
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/response.h"
+#include "gateway/transport/subscriber.h"
 #include "gateway/transport/subscriptions.h"
 
 enum { SESSION_REFRESH_US = 300000000 }; /* how often an open stream renews its session's TTL */
@@ -193,7 +194,7 @@ static void on_session_lookup(struct replica_request *a, const struct ipc_reply 
 			r->principal = gateway_principal_digest(g->gateway, g->principal);
 		if (r != NULL && request->last.stream != 0) {
 			response_start_sse(r);
-			gateway_call_resume(r, &s, &request->last);
+			response_resume_call(r, &s, &request->last);
 		} else if (r != NULL) {
 			open_session_stream(r, request);
 		}

@@ -31,6 +31,7 @@
 #include "gateway/transport/limit.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/sink.h"
+#include "gateway/transport/subscriber.h"
 
 enum {
 	/* reconnect delay: short because other nodes are available, but nonzero to avoid a busy

@@ -6,7 +6,6 @@
 #include "gateway/call/calls.h"
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_index.h"
-#include "gateway/call/tasks.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
@@ -18,6 +17,8 @@
 #include "gateway/transport/response.h"
 #include "gateway/transport/session_write.h"
 #include "gateway/transport/sink.h"
+#include "gateway/transport/subscriber.h"
+#include "gateway/transport/tasks.h"
 
 /* Create the response for a JSON-RPC request. If out of memory, send 503 and return NULL. */
 static struct response *open_response(const struct mcp_request *rq)
@@ -304,19 +305,20 @@ const struct mcp_method *method_find(const struct mcp_request *rq)
 
 static void dispatch_call(struct mcp_request *rq, struct response *r)
 {
-	uint32_t stream;
+	struct call_params params = {
+	    .session = &rq->session, .request = rq->root, .entry = rq->entry};
 
 	if (rq->legacy_sse) {
 		const struct access_target target = catalog_access_target(rq->root);
 
 		legacy_sse_add_label(request_connection(rq), LEGACY_LABEL_TARGET, &target);
 	}
-	if (gateway_validate_arguments(r, rq->root, rq->entry) &&
-	    rq->protocol->prepare_call(rq, r, &stream))
-		gateway_call_start(r, &rq->session, rq->root, rq->entry, stream,
-		                   rq->stored == NULL
-		                       ? (struct placement_owner){0, 0}
-		                       : placement_stored_owner(*rq->stored, rq->entry->provider));
+	if (!gateway_validate_arguments(r, rq->root, rq->entry) ||
+	    !rq->protocol->prepare_call(rq, r, &params.stream))
+		return;
+	if (rq->stored != NULL)
+		params.owner = placement_stored_owner(*rq->stored, rq->entry->provider);
+	response_start_call(r, &params);
 }
 
 void method_dispatch(struct mcp_request *rq)

@@ -18,14 +18,15 @@
 #include "gateway/access/access.h"
 #include "gateway/auth/auth.h"
 #include "gateway/call/calls.h"
-#include "gateway/call/tasks.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "gateway/transport/subscriber.h"
 #include "gateway/transport/subscriptions.h"
+#include "gateway/transport/tasks.h"
 #include "mcp/headers.h"
 #include "upstream/catalog.h"
 
@@ -181,20 +182,6 @@ void modern_send_input_required(struct response *r, const struct session_id *ses
 	resume_token_format(&token, r->binding, r->gateway->digest_key, state);
 	modern_send_result(r, json_pack("{s:s, s:o, s:s}", "resultType", "input_required",
 	                                "inputRequests", parsed, "requestState", state));
-}
-
-bool modern_has_all_inputs(struct bytes_view requests, const json_t *responses)
-{
-	json_t *parsed = payload_parse(
-	    requests, &(struct payload_shape){.mode = PAYLOAD_EXACT, .levels = 1}, SIZE_MAX, NULL);
-	bool covers = responses != NULL;
-	const char *name;
-	json_t *request;
-
-	json_object_foreach (parsed, name, request)
-		covers = covers && payload_is_object(json_object_get(responses, name));
-	json_decref(parsed);
-	return covers;
 }
 
 /* --- Request validation ---------------------------------------------------------------------- */
@@ -390,18 +377,6 @@ static const char *check_param_headers(const json_t *headers, const struct rpc_m
 
 /* --- Clients and resumption ------------------------------------------------------------------ */
 
-struct mcp_session modern_parse_client(const struct rpc_message *message)
-{
-	const char *level = json_string_value(get_meta(message, MCP_META("logLevel")));
-
-	return (struct mcp_session){
-	    .version = MCP_2026_07_28,
-	    .capabilities =
-	        client_capabilities_parse(get_meta(message, MCP_META("clientCapabilities"))),
-	    .log_level = level == NULL ? 8 : mcp_log_level_parse(level),
-	};
-}
-
 /* Return the capabilities that entry requires but the client did not declare, or NULL if there are
  * none. The caller owns the reference. */
 static json_t *missing_capabilities(const struct catalog_entry *entry,
@@ -452,12 +427,13 @@ static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *
 		response_send_error(r, 400, r->id, RPC_INVALID_PARAMS,
 		                    "the task or requestState has expired");
 	else if (r->task != TASKS_NONE)
-		gateway_call_query_status(r, &pending->session, (uint32_t)pending->token.stream,
-		                          s.next - 1);
+		response_query_task(
+		    r, &pending->session,
+		    &(struct sse_event_id){(uint32_t)pending->token.stream, s.next - 1, -1});
 	else /* replay the input request, unless the client has responded to it */
-		gateway_call_resume(r, &pending->session,
-		                    &(struct sse_event_id){(uint32_t)pending->token.stream,
-		                                           pending->token.event - 1, -1});
+		response_resume_call(r, &pending->session,
+		                     &(struct sse_event_id){(uint32_t)pending->token.stream,
+		                                            pending->token.event - 1, -1});
 	free(pending);
 }
 
@@ -542,7 +518,7 @@ void modern_listen(struct response *r, const struct rpc_message *message)
 {
 	json_t *filter = json_object_get(message->params, "notifications");
 	const json_t *uris = json_object_get(filter, "resourceSubscriptions");
-	const struct mcp_session client = modern_parse_client(message);
+	const struct mcp_session client = mcp_session_from_meta(message);
 
 	if (!json_is_object(filter)) {
 		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS,
@@ -596,7 +572,7 @@ static bool check_envelope(struct mcp_request *rq, const struct http_head *head)
 		return true;
 	if (!validate_request(rq, head))
 		return false;
-	rq->session = modern_parse_client(&rq->message);
+	rq->session = mcp_session_from_meta(&rq->message);
 	rq->binding = request_binding(rq->gateway, rq->root, rq->caller->principal);
 	rq->param_headers = copy_param_headers(head);
 	return derive_session_id(rq, head) ||

@@ -21,10 +21,6 @@ struct response;
 struct resume_token;
 struct rpc_message;
 
-/* Return the client capabilities and log level that a sessionless (MCP 2026-07-28) request declares
- * in its _meta. The session ID in the result is zero. */
-struct mcp_session modern_parse_client(const struct rpc_message *message);
-
 /* Return whether a request is sessionless: it has a protocol version in its _meta, or its
  * MCP-Protocol-Version header is 2026-07-28. */
 bool is_modern_request(const struct http_head *head, const struct rpc_message *message);
@@ -42,10 +38,6 @@ void modern_send_input_required(struct response *r, const struct session_id *ses
 
 /* Cancel the session read that modern_resume() started for r, if any. Called when r is freed. */
 void modern_cancel_resume(struct response *r);
-
-/* Return whether responses has a member for each input request in the serialized JSON object
- * requests. responses may be NULL. */
-bool modern_has_all_inputs(struct bytes_view requests, const json_t *responses);
 
 /* Return the ID of the session that holds the journal that a resume token refers to. */
 static inline struct session_id modern_token_session(const struct resume_token *token)

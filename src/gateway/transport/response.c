@@ -1,5 +1,4 @@
-/* Responses to MCP clients: either a single JSON body or an SSE stream that stays open while it has
- * subscribers. */
+/* Responses to MCP clients: either a single JSON body or an SSE stream. */
 #include "gateway/transport/response.h"
 
 #include <inttypes.h>
@@ -70,6 +69,7 @@ static void response_free(struct response *r)
 	queue_remove(&r->listener_link);
 	frontend_cancel_request(r->gateway->frontend, &r->follow);
 	frontend_cancel_request(r->gateway->frontend, &r->session_read);
+	timer_queue_cancel(&r->upgrade_timer);
 	modern_cancel_resume(r);
 	json_decref(r->id);
 	json_decref(r->progress_token);
@@ -83,10 +83,10 @@ static void response_free(struct response *r)
 static void on_disconnect(struct frontend_client *c)
 {
 	struct response *r = CONTAINER_OF(c, struct response, client);
-	struct queue *front;
 
-	while ((front = queue_front(&r->subscribers)) != NULL)
-		gateway_call_on_disconnect(CONTAINER_OF(front, struct subscriber, response_link));
+	/* In MCP 2026-07-28, closing the stream cancels the call. A client that was waiting for a
+	 * plain JSON response may still retry with the same input responses. */
+	gateway_call_on_disconnect(&r->subscriber, r->version == MCP_2026_07_28 && r->streaming);
 	response_free(r);
 }
 
@@ -104,7 +104,7 @@ struct response *response_new(struct gateway *gw, uint64_t connection, enum mcp_
 	queue_init(&r->idle_link);
 	queue_init(&r->session_link);
 	queue_init(&r->listener_link);
-	queue_init(&r->subscribers);
+	queue_init(&r->upgrade_timer.link);
 	frontend_attach(gw->frontend, &r->client, connection);
 	return r;
 }
@@ -148,7 +148,7 @@ void response_send_event(struct response *r, const struct sse_event_id *position
 
 void response_close(struct response *r)
 {
-	if (r->keep_open || !queue_empty(&r->subscribers))
+	if (r->keep_open)
 		return;
 	frontend_detach(&r->client);
 	/* Without a stream, the client is waiting for a JSON response that will never be produced,

@@ -1,5 +1,4 @@
-/* Responses to MCP clients: either a single JSON body or an SSE stream that stays open while it has
- * subscribers. */
+/* Responses to MCP clients: either a single JSON body or an SSE stream. */
 #ifndef GATEWAY_TRANSPORT_RESPONSE_H
 #define GATEWAY_TRANSPORT_RESPONSE_H
 
@@ -9,13 +8,15 @@
 #include <jansson.h>
 
 #include "frontend/frontend.h"
+#include "gateway/call/subscriber.h"
 #include "mcp/protocol.h"
+#include "mcp/sse.h"
+#include "os/timer_queue.h"
 
 struct buf;
 struct gateway;
-struct sse_event_id;
 
-/* The operation of the MCP tasks extension that a request performs (call/tasks.c). */
+/* The operation of the MCP tasks extension that a request performs (transport/tasks.c). */
 enum tasks_request { TASKS_NONE, TASKS_CREATE, TASKS_GET, TASKS_UPDATE, TASKS_CANCEL };
 
 /* A pending response to an MCP client: a single JSON body or an SSE stream. It is freed when it
@@ -25,13 +26,17 @@ struct response {
 	struct gateway *gateway;
 	const char *endpoint; /* NAME of /mcp/NAME, or NULL */
 	enum mcp_version version;
-	bool streaming;           /* the SSE headers have been sent */
-	bool keep_open;           /* stay open even when no calls are pending */
-	bool legacy_sse;          /* uses the HTTP+SSE transport of MCP 2024-11-05 */
-	int64_t last_write_us;    /* time of the last write to the stream */
-	struct queue idle_link;   /* in gateway.sse_responses, or unlinked */
-	struct queue subscribers; /* struct subscriber, one per pending call */
+	bool streaming;         /* the SSE headers have been sent */
+	bool keep_open;         /* stay open even when no calls are pending */
+	bool legacy_sse;        /* uses the HTTP+SSE transport of MCP 2024-11-05 */
+	int64_t last_write_us;  /* time of the last write to the stream */
+	struct queue idle_link; /* in gateway.sse_responses, or unlinked */
 	uint64_t principal; /* gateway_principal_digest() of the caller; task IDs are bound to it */
+
+	/* While it waits for a call (transport/subscriber.c): */
+	struct subscriber subscriber;
+	struct timer_queue_entry upgrade_timer; /* switches to SSE */
+	bool has_event_id; /* it has carried one, with the reconnection delay */
 
 	/* For sessionless requests, which any node can complete: */
 	json_t *id;              /* JSON-RPC ID; owned; NULL if the client has a session */
@@ -68,12 +73,11 @@ void response_send_event(struct response *r, const struct sse_event_id *position
                          struct bytes_view data);
 
 /* Send the JSON-RPC response in text: as an SSE event if r is streaming, otherwise as the HTTP
- * body. position is the SSE event ID, or NULL. Frees r, unless it is a stream that still waits for
- * other calls or has keep_open set. */
+ * body. position is the SSE event ID, or NULL. Frees r, unless it has keep_open set. */
 void response_send_final(struct response *r, const struct sse_event_id *position,
                          struct bytes_view text);
 
-/* End the response and free r, unless it still waits for calls or has keep_open set. Sends 202 if
+/* End the response and free r, unless it has keep_open set. Sends 202 if
  * nothing has been sent yet. */
 void response_close(struct response *r);
 

@@ -12,6 +12,7 @@
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "gateway/transport/subscriber.h"
 
 static bool reject_unknown_session(struct mcp_request *rq)
 {
@@ -111,12 +112,12 @@ static bool prepare_call(struct mcp_request *rq, struct response *r, uint32_t *r
 	struct sse_event_id position = {.progress = -1};
 
 	journal_evict(rq->gateway, &rq->session, r->principal, rq->stored);
-	if (speculation_confirm(&rq->speculation, r, &rq->session, rq->stored))
+	if (speculation_confirm(&rq->speculation, response_subscriber(r), &rq->session, rq->stored))
 		return false;
 	if (!rq->entry->read_only &&
 	    journal_select_stream(*rq->stored, gateway_json_digest(rq->gateway, rq->root), has_key,
 	                          &position.stream)) {
-		gateway_call_resume(r, &rq->session, &position);
+		response_resume_call(r, &rq->session, &position);
 		return false;
 	}
 	*ret_stream = position.stream;

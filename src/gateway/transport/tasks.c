@@ -1,13 +1,14 @@
 /* The MCP tasks extension (SEP-2663). A long-running request returns a task immediately, and the
  * client polls it on any node. A task is backed by the call's journal, so it survives the failure
  * of its node. The task ID is a tamper-proof token that identifies the journal. */
-#include "gateway/call/tasks.h"
+#include "gateway/transport/tasks.h"
 
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
-#include "gateway/call/call.h"
+#include "gateway/call/journal.h"
+#include "gateway/call/subscriber.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/modern.h"
@@ -43,21 +44,24 @@ static json_t *timestamp_to_json(int64_t wall_ms)
 	return json_sprintf("%s.%03dZ", text, (int)(wall_ms % 1000));
 }
 
-static json_t *task_to_json(const struct response *r, const struct resume_token *token,
+static json_t *task_to_json(const struct response *r, const struct journal_position *journal,
                             const char *status, int64_t created_ms, int64_t updated_ms)
 {
+	struct resume_token token = {.stream = journal->stream};
 	char id[RESUME_TOKEN_TEXT_MAX];
 
-	resume_token_format(token, r->principal, r->gateway->digest_key, id);
+	memcpy(token.session, journal->session.bytes, sizeof token.session);
+	resume_token_format(&token, r->principal, r->gateway->digest_key, id);
 	return json_pack("{s:s, s:s, s:o, s:o, s:i, s:i}", "taskId", id, "status", status,
 	                 "createdAt", timestamp_to_json(created_ms), "lastUpdatedAt",
 	                 timestamp_to_json(updated_ms), "ttlMs", INTERNAL_SESSION_TTL_MS,
 	                 "pollIntervalMs", POLL_INTERVAL_MS);
 }
 
-void tasks_send_created(struct response *r, const struct resume_token *token, int64_t wall_ms)
+void tasks_send_created(struct response *r, const struct journal_position *journal)
 {
-	json_t *task = task_to_json(r, token, "working", wall_ms, wall_ms);
+	const int64_t wall_ms = frontend_wall_ms(r->gateway->frontend);
+	json_t *task = task_to_json(r, journal, "working", wall_ms, wall_ms);
 
 	(void)json_object_set_new(task, "resultType", json_string("task"));
 	modern_send_result(r, task);
@@ -65,53 +69,46 @@ void tasks_send_created(struct response *r, const struct resume_token *token, in
 
 /* --- tasks/get, tasks/update and tasks/cancel ------------------------------------------------ */
 
-static void handle_task_get(struct response *r, const struct gateway_call *call,
-                            const struct resume_token *token)
+static void handle_task_get(struct response *r, const struct task_status *status)
 {
-	json_t *response = gateway_call_get_response(call);
-	json_t *pending = gateway_call_pending_inputs(call);
-	json_t *result = json_object_get(response, "result");
-	const char *status = "working";
+	json_t *result = json_object_get(status->response, "result");
+	const char *name = "working";
 	json_t *task;
 
-	if (response != NULL)
-		status = result != NULL ? "completed" : "failed";
-	else if (call->journal.ended)
-		status = "cancelled";
-	else if (json_object_size(pending) > 0)
-		status = "input_required";
-	task = task_to_json(r, token, status, call->journal.started_ms, call->journal.updated_ms);
-	if (response != NULL)
-		(void)json_object_set(task, result != NULL ? "result" : "error",
-		                      result != NULL ? result : json_object_get(response, "error"));
-	else if (!call->journal.ended && json_object_size(pending) > 0)
-		(void)json_object_set(task, "inputRequests", pending);
-	json_decref(pending);
-	json_decref(response);
+	if (status->response != NULL)
+		name = result != NULL ? "completed" : "failed";
+	else if (status->ended)
+		name = "cancelled";
+	else if (json_object_size(status->pending_inputs) > 0)
+		name = "input_required";
+	task = task_to_json(r, &status->journal, name, status->started_ms, status->updated_ms);
+	if (result != NULL)
+		(void)json_object_set(task, "result", result);
+	else if (status->response != NULL)
+		(void)json_object_set(task, "error", json_object_get(status->response, "error"));
+	else if (!status->ended && json_object_size(status->pending_inputs) > 0)
+		(void)json_object_set(task, "inputRequests", status->pending_inputs);
 	modern_send_result(r, task);
 }
 
 /* Handle tasks/update: journal the responses to pending input requests and ignore any others. */
-static void handle_task_update(struct response *r, const struct gateway_call *call)
+static void handle_task_update(struct response *r, const struct task_status *status)
 {
-	json_t *pending = gateway_call_pending_inputs(call);
 	json_t *responses = json_object();
 	struct gateway *m = r->gateway;
-	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE,
-	                          .number = call->journal.input_requests};
+	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE, .number = status->input_number};
 	const char *name;
 	json_t *request;
 	struct buf text;
 	json_t *id;
 
-	json_object_foreach (pending, name, request) {
+	json_object_foreach (status->pending_inputs, name, request) {
 		json_t *response = json_object_get(r->input_responses, name);
 
 		if (payload_is_object(response))
 			(void)json_object_set(responses, name, response);
 	}
-	json_decref(pending);
-	if (call->journal.ended || json_object_size(responses) == 0) {
+	if (status->ended || json_object_size(responses) == 0) {
 		json_decref(responses);
 		modern_send_result(r, json_object());
 		return;
@@ -121,42 +118,36 @@ static void handle_task_update(struct response *r, const struct gateway_call *ca
 	json_decref(responses);
 	e.payload = (struct bytes_view){text.base, text.len};
 	id = json_incref(r->id);
-	gateway_append_client_event(m, response_detach(r), &call->session.id, call->cursor.stream,
-	                            &e, id);
+	gateway_append_client_event(m, response_detach(r), &status->journal.session,
+	                            status->journal.stream, &e, id);
 	json_decref(id);
 	buf_close(&text);
 }
 
-static void handle_task_cancel(struct response *r, const struct gateway_call *call)
+static void handle_task_cancel(struct response *r, const struct task_status *status)
 {
 	struct gateway *m = r->gateway;
 	json_t *id;
 
-	if (call->journal.ended) {
+	if (status->ended) {
 		modern_send_result(r, json_object());
 		return;
 	}
 	id = json_incref(r->id);
-	gateway_append_client_event(m, response_detach(r), &call->session.id, call->cursor.stream,
+	gateway_append_client_event(m, response_detach(r), &status->journal.session,
+	                            status->journal.stream,
 	                            &(struct journal_event){.type = JOURNAL_CANCEL}, id);
 	json_decref(id);
 }
 
-void tasks_send_status(struct response *r, const struct gateway_call *call)
+void tasks_send_status(struct response *r, const struct task_status *status)
 {
-	struct resume_token token = {.stream = call->cursor.stream};
-
-	memcpy(token.session, call->session.id.bytes, sizeof token.session);
-	switch (r->task) {
-	case TASKS_UPDATE:
-		handle_task_update(r, call);
-		break;
-	case TASKS_CANCEL:
-		handle_task_cancel(r, call);
-		break;
-	default:
-		handle_task_get(r, call, &token);
-	}
+	if (r->task == TASKS_UPDATE)
+		handle_task_update(r, status);
+	else if (r->task == TASKS_CANCEL)
+		handle_task_cancel(r, status);
+	else
+		handle_task_get(r, status);
 }
 
 void tasks_handle_request(struct response *r, const struct rpc_message *message,

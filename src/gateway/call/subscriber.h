@@ -1,0 +1,101 @@
+/* The interface through which a call reaches the clients that wait for it on this node. The
+ * transport implements it. HTTP thread only. */
+#ifndef GATEWAY_CALL_SUBSCRIBER_H
+#define GATEWAY_CALL_SUBSCRIBER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "base/cursor.h"
+#include "base/queue.h"
+#include "gateway/core/session.h"
+
+struct access_target;
+struct gateway_call;
+struct subscriber;
+
+/* An event of a call's journal. */
+struct journal_position {
+	struct session_id session;
+	uint32_t stream;
+	uint64_t event; /* its number, or 0 for none */
+};
+
+/* Why a subscriber ends without a result. */
+enum abort_reason {
+	ABORT_CANCELED,
+	ABORT_SESSION_GONE,
+	ABORT_TASK_GONE,
+	ABORT_UNAVAILABLE, /* the client should resume the call, or else send the request again */
+	ABORT_NODE_UNAVAILABLE, /* likewise, but at another node */
+	/* The call has no journal to resume from, and this node cannot create one: */
+	ABORT_RESEND,       /* the client should send the request to another node */
+	ABORT_NOT_EXECUTED, /* the call will never run */
+};
+
+/* The state of a task, as far as its journal has been read. The JSON values are borrowed. */
+struct task_status {
+	struct journal_position journal;
+	int64_t started_ms;     /* Unix time */
+	int64_t updated_ms;     /* Unix time */
+	bool ended;             /* it has a response, or was canceled */
+	json_t *response;       /* JSON-RPC response, or NULL */
+	json_t *pending_inputs; /* input requests without a response, by name */
+	uint32_t input_number;  /* the number that responses to them must have */
+};
+
+/* All arguments are borrowed. id is the JSON-RPC ID of the request that started the call, or NULL
+ * if this node does not know it yet. */
+struct subscriber_ops {
+	/* Return whether the client may attach to a call of target, which is NULL if the journal
+	 * does not identify it. */
+	bool (*is_allowed)(struct subscriber *s, const struct access_target *target);
+	/* s->stream has been set, so the client can now resume the call. */
+	void (*on_journaled)(struct subscriber *s);
+	/* Deliver a JSON-RPC notification or input request. s already reflects it. */
+	void (*send)(struct subscriber *s, struct bytes_view message, bool is_progress);
+
+	/* Exactly one of the following ends a subscription, unless the client disconnects. The call
+	 * has released s by then, so they may free it. */
+
+	/* Deliver the JSON-RPC response. outcome is the event that committed it, if any. */
+	void (*respond)(struct subscriber *s, const json_t *id,
+	                const struct journal_position *outcome, struct bytes_view response);
+	/* Ask a sessionless client to repeat its request with responses to a JSON object of input
+	 * requests, which are those of the event `at`. */
+	void (*require_input)(struct subscriber *s, const struct journal_position *at,
+	                      uint32_t input_number, struct bytes_view requests);
+	/* The call continues as a task, which the client must poll. */
+	void (*send_task)(struct subscriber *s, const struct journal_position *journal);
+	/* Answer gateway_call_query_status(). */
+	void (*send_status)(struct subscriber *s, const struct task_status *status);
+	/* is_allowed() has returned false. is_tool is whether the call is known to be of a tool. */
+	void (*deny)(struct subscriber *s, const json_t *id, bool is_tool);
+	void (*abort)(struct subscriber *s, const json_t *id, enum abort_reason reason,
+	              const char *message);
+};
+
+/* A client that waits for a call. Its owner embeds it, fills in the public fields and passes it to
+ * a function of calls.h. */
+struct subscriber {
+	const struct subscriber_ops *ops;
+	uint64_t principal; /* gateway_principal_digest() of the caller */
+	bool accepts_task;  /* the client supports tasks */
+	/* Responses that a sessionless client sent for an input request; borrowed; may be NULL. */
+	const json_t *input_responses;
+	uint32_t input_number;
+
+	/* What the client has received. The call advances it. */
+	uint32_t stream; /* of the journal, or 0 while there is none */
+	uint64_t event;
+	double progress; /* negative if none */
+
+	/* Private to the call: */
+	struct gateway_call *call; /* NULL unless it is subscribed */
+	struct queue link;
+	bool unauthorized; /* it resumed a call whose target is not known yet */
+};
+
+#endif

@@ -1,0 +1,348 @@
+#include "gateway/transport/subscriber.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "frontend/internal.h"
+#include "gateway/access/access.h"
+#include "gateway/access/rules.h"
+#include "gateway/call/calls.h"
+#include "gateway/call/subscriber.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/limit.h"
+#include "gateway/transport/modern.h"
+#include "gateway/transport/request.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/sink.h"
+#include "gateway/transport/tasks.h"
+#include "mcp/payload.h"
+#include "mcp/sse.h"
+
+#define RESUME_DENIED_MESSAGE                                                                    \
+	"Access denied: the access rules no longer allow this call, so its result is withheld. " \
+	"It may have taken effect."
+
+/* Neither a journal nor a session stream, so that a client that resumes from it stops trying. */
+enum { NO_SUCH_STREAM = MCP_STREAM_JOURNAL_BIT - 1 };
+
+static struct response *response_of(struct subscriber *s)
+{
+	return CONTAINER_OF(s, struct response, subscriber);
+}
+
+static struct sse_event_id event_id_of(const struct subscriber *s)
+{
+	return (struct sse_event_id){s->stream, s->event, s->progress};
+}
+
+/* --- Messages -------------------------------------------------------------------------------- */
+
+/* The responses to a batch share one stream, which no position in a single journal describes. */
+static bool is_resumable(const struct response *r)
+{
+	return mcp_supports_resumption(r->version) && r->subscriber.stream != 0 &&
+	       response_sink_of(r->client.connection) == NULL;
+}
+
+/* The response becomes an SSE stream. The event has an ID if the client can resume from it. */
+static void send_event(struct response *r, struct bytes_view message)
+{
+	const struct sse_event_id position = event_id_of(&r->subscriber);
+	const bool resumable = is_resumable(r);
+	const bool sets_retry = resumable && !r->has_event_id;
+
+	r->has_event_id = resumable;
+	response_start_sse(r);
+	response_send_event(r, resumable ? &position : NULL, sets_retry ? SSE_RETRY_MS : -1,
+	                    message);
+}
+
+/* Switch to SSE and, if the client can resume the stream, send an event ID.
+ *
+ * Clients of the versions without priming events parse every event as a message. A ping is the only
+ * one that all of them accept and that has no effect. handle_input_response() ignores the reply. */
+static void prime(struct response *r)
+{
+	char ping[80] = "";
+
+	response_start_sse(r);
+	if (!is_resumable(r))
+		return;
+	if (!mcp_supports_priming(r->version))
+		(void)snprintf(ping, sizeof ping,
+		               "{\"jsonrpc\":\"2.0\",\"id\":\"ping-%" PRIx64
+		               "\",\"method\":\"ping\"}",
+		               frontend_random(r->gateway->frontend));
+	send_event(r, (struct bytes_view){(const uint8_t *)ping, strlen(ping)});
+}
+
+static void on_journaled(struct subscriber *s)
+{
+	struct response *r = response_of(s);
+
+	if (mcp_supports_priming(r->version) || r->streaming)
+		prime(r);
+}
+
+/* If the client's version has no priming events, its response switches to SSE after SSE_UPGRADE_MS,
+ * so that keep-alive comments stop proxies from closing the connection. Until then, a load balancer
+ * can retry a silent call, which also helps the clients that never resume. */
+static void on_upgrade_timer(struct timer_queue_entry *timer)
+{
+	struct response *r = CONTAINER_OF(timer, struct response, upgrade_timer);
+
+	if (!r->streaming)
+		prime(r);
+}
+
+/* Each sessionless request that delivers input responses has a different progress token than the
+ * original request. Sends nothing if r has no token. */
+static void send_progress_with_token(struct response *r, struct bytes_view text)
+{
+	json_t *message = rpc_parse_trusted(text.at, text.len, NULL);
+	struct buf rewritten;
+
+	buf_init(&rewritten, SIZE_MAX);
+	if (r->progress_token != NULL && json_object_set(json_object_get(message, "params"),
+	                                                 "progressToken", r->progress_token) == 0)
+		rpc_put_value(&rewritten, message);
+	if (rewritten.len > 0 && buf_status(&rewritten) == ST_OK)
+		send_event(r, buf_view(&rewritten));
+	buf_close(&rewritten);
+	json_decref(message);
+}
+
+static void send_message(struct subscriber *s, struct bytes_view message, bool is_progress)
+{
+	struct response *r = response_of(s);
+
+	if (is_progress && r->id != NULL)
+		send_progress_with_token(r, message);
+	else
+		send_event(r, message);
+}
+
+/* --- Outcomes -------------------------------------------------------------------------------- */
+
+/* If text is a limit error, which may come from the owner, report it as such. Returns true if r has
+ * been sent 429 and is freed. */
+static bool respond_limited(struct response *r, const json_t *call_id, struct bytes_view text)
+{
+	struct gateway *gw = r->gateway;
+	struct limit_rejection rejection;
+	json_t *error = limit_error_parse(text, &rejection);
+	const bool has_status = error != NULL && !r->streaming;
+
+	if (has_status) {
+		json_t *own_id = json_incref(r->id);
+
+		gateway_send_limit_error(gw, response_detach(r), own_id != NULL ? own_id : call_id,
+		                         rejection, error);
+		json_decref(own_id);
+	} else if (error != NULL) {
+		gateway_note_limited(gw, r->client.connection, rejection.limit);
+	}
+	json_decref(error);
+	return has_status;
+}
+
+static void respond(struct subscriber *s, const json_t *id, const struct journal_position *outcome,
+                    struct bytes_view response)
+{
+	const struct sse_event_id position = {outcome->stream, outcome->event, -1};
+	struct response *r = response_of(s);
+
+	if (respond_limited(r, id, response))
+		return;
+	if (r->id != NULL)
+		modern_send_response(r, response);
+	else if (outcome->event != 0 && mcp_supports_resumption(r->version))
+		response_send_final(r, &position, response);
+	else
+		response_send_final(r, NULL, response);
+}
+
+static void require_input(struct subscriber *s, const struct journal_position *at,
+                          uint32_t input_number, struct bytes_view requests)
+{
+	modern_send_input_required(response_of(s), &at->session, at->stream, at->event,
+	                           input_number, requests);
+}
+
+static void send_task(struct subscriber *s, const struct journal_position *journal)
+{
+	tasks_send_created(response_of(s), journal);
+}
+
+static void send_status(struct subscriber *s, const struct task_status *status)
+{
+	tasks_send_status(response_of(s), status);
+}
+
+/* The delay is random, so that the clients of a node do not all reconnect at once. */
+static void send_reconnection_delay(struct response *r)
+{
+	const struct sse_event_id position = event_id_of(&r->subscriber);
+	const uint64_t random = frontend_random(r->gateway->frontend);
+	const int retry_ms =
+	    UNAVAILABLE_RETRY_MIN_MS +
+	    (int)(random % (uint64_t)(UNAVAILABLE_RETRY_MAX_MS - UNAVAILABLE_RETRY_MIN_MS));
+
+	response_send_event(r, &position, retry_ms, (struct bytes_view){NULL, 0});
+}
+
+static void abort_response(struct subscriber *s, const json_t *id, enum abort_reason reason,
+                           const char *message)
+{
+	static const struct {
+		unsigned http_status;
+		int rpc_code;
+		bool ends_stream_with_error; /* otherwise a stream is only closed */
+	} errors[] = {
+	    [ABORT_CANCELED] = {200, RPC_REJECTED, false},
+	    [ABORT_SESSION_GONE] = {404, RPC_SESSION_NOT_FOUND, false},
+	    [ABORT_TASK_GONE] = {200, RPC_INVALID_PARAMS, false},
+	    [ABORT_UNAVAILABLE] = {503, RPC_REJECTED, false},
+	    [ABORT_NODE_UNAVAILABLE] = {503, RPC_REJECTED, false},
+	    [ABORT_RESEND] = {503, RPC_REJECTED, true},
+	    [ABORT_NOT_EXECUTED] = {200, RPC_REJECTED, true},
+	};
+	struct response *r = response_of(s);
+
+	if (r->streaming && reason == ABORT_NODE_UNAVAILABLE && mcp_supports_priming(r->version))
+		send_reconnection_delay(r);
+	if (r->streaming && !errors[reason].ends_stream_with_error)
+		response_close(r);
+	else
+		response_send_error(r, errors[reason].http_status, r->id != NULL ? r->id : id,
+		                    errors[reason].rpc_code, message);
+}
+
+/* --- Authorization --------------------------------------------------------------------------- */
+
+static bool is_allowed(struct subscriber *s, const struct access_target *target)
+{
+	const struct response *r = response_of(s);
+
+	/* Stopping one's own task reveals nothing, and is most useful once access is lost. */
+	if (r->task == TASKS_CANCEL)
+		return true;
+	if (target == NULL)
+		return !access_has_rules(r->gateway);
+	return access_allows(r->gateway, access_caller_of(r->gateway, r->client.connection),
+	                     target);
+}
+
+/* A tool's client gets a result, because some clients keep resuming after a JSON-RPC error. */
+void gateway_put_withheld_result(struct buf *text, const struct response *r, const json_t *id,
+                                 bool is_tool)
+{
+	struct buf quoted;
+	const char *message = gateway_quote_request_id(r->gateway, r->client.connection, &quoted,
+	                                               RESUME_DENIED_MESSAGE);
+	json_t *result;
+
+	if (is_tool) {
+		result = json_pack("{s:s, s:O?, s:{s:[{s:s, s:s}], s:b}}", "jsonrpc", "2.0", "id",
+		                   id, "result", "content", "type", "text", "text", message,
+		                   "isError", true);
+		rpc_put_value(text, result);
+		json_decref(result);
+	} else {
+		rpc_put_error(text, id, RPC_REJECTED, message, NULL);
+	}
+	buf_close(&quoted);
+}
+
+static void deny(struct subscriber *s, const json_t *id, bool is_tool)
+{
+	const struct sse_event_id end = {NO_SUCH_STREAM, 1, -1};
+	struct response *r = response_of(s);
+	struct mcp_request *rq = request_of_connection(r->gateway, r->client.connection);
+	struct buf text;
+
+	if (rq != NULL)
+		rq->denial = DENIAL_FORBIDDEN;
+	if (r->id != NULL) {
+		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS,
+		                    r->task != TASKS_NONE ? "task not found"
+		                                          : RESUME_DENIED_MESSAGE);
+		return;
+	}
+	buf_init(&text, SIZE_MAX);
+	gateway_put_withheld_result(&text, r, id, is_tool);
+	response_send_final(r, mcp_supports_resumption(r->version) ? &end : NULL, buf_view(&text));
+	buf_close(&text);
+}
+
+/* --- Subscribing ----------------------------------------------------------------------------- */
+
+static void set_has_call(const struct response *r, bool has_call)
+{
+	struct mcp_request *rq = request_of_connection(r->gateway, r->client.connection);
+
+	if (rq != NULL)
+		rq->has_call = has_call;
+}
+
+struct subscriber *response_subscriber(struct response *r)
+{
+	static const struct subscriber_ops ops = {.is_allowed = is_allowed,
+	                                          .on_journaled = on_journaled,
+	                                          .send = send_message,
+	                                          .respond = respond,
+	                                          .require_input = require_input,
+	                                          .send_task = send_task,
+	                                          .send_status = send_status,
+	                                          .deny = deny,
+	                                          .abort = abort_response};
+
+	set_has_call(r, true);
+	r->subscriber = (struct subscriber){.ops = &ops,
+	                                    .principal = r->principal,
+	                                    .accepts_task = r->task == TASKS_CREATE,
+	                                    .input_responses = r->input_responses,
+	                                    .input_number = r->input_number,
+	                                    .progress = -1};
+	r->upgrade_timer.on_expire = on_upgrade_timer;
+	if (!mcp_supports_priming(r->version) && (r->task == TASKS_NONE || r->task == TASKS_CREATE))
+		timer_queue_add(r->gateway->upgrade_timers, &r->upgrade_timer);
+	return &r->subscriber;
+}
+
+static struct subscriber *subscriber_at(struct response *r, const struct sse_event_id *at)
+{
+	struct subscriber *s = response_subscriber(r);
+
+	s->stream = at->stream;
+	s->event = at->number;
+	s->progress = at->progress;
+	return s;
+}
+
+void response_start_call(struct response *r, const struct call_params *params)
+{
+	if (gateway_call_start(r->gateway, response_subscriber(r), params))
+		return;
+	set_has_call(r, false);
+	response_send_error(r, 503, json_object_get(params->request, "id"), RPC_REJECTED,
+	                    status_text(ST_NOMEM));
+}
+
+void response_resume_call(struct response *r, const struct mcp_session *session,
+                          const struct sse_event_id *at)
+{
+	struct subscriber *s = subscriber_at(r, at);
+
+	if (mcp_supports_priming(r->version))
+		prime(r);
+	gateway_call_resume(r->gateway, s, session);
+}
+
+void response_query_task(struct response *r, const struct mcp_session *session,
+                         const struct sse_event_id *at)
+{
+	gateway_call_query_status(r->gateway, subscriber_at(r, at), session);
+}
