@@ -17,7 +17,6 @@
 #include "gateway/auth/digest_key.h"
 #include "gateway/auth/oauth.h"
 #include "gateway/call/calls.h"
-#include "gateway/call/forwarded.h"
 #include "gateway/catalog/admin_tools.h"
 #include "gateway/catalog/changes.h"
 #include "gateway/catalog/erlang_registry.h"
@@ -66,19 +65,12 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 	auth_state_init(&gw->auth);
 	queue_init(&gw->sse_responses);
 	mailbox_init(&gw->access_queries);
-	queue_init(&gw->calls);
 	queue_init(&gw->listeners);
-	queue_init(&gw->call_retry_queue);
 	queue_init(&gw->append_retry_queue);
 	queue_init(&gw->sinks);
-	queue_init(&gw->expiry_queue);
-	queue_init(&gw->evictions);
-	queue_init(&gw->backlog.messages);
-	queue_init(&gw->result_cache.results);
 	queue_init(&gw->catalog_syncs);
 	queue_init(&gw->awaiting_upstreams);
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
-		queue_init(&gw->calls_by_stream[i]);
 		queue_init(&gw->session_streams[i]);
 		queue_init(&gw->placements[i]);
 	}
@@ -110,6 +102,7 @@ void gateway_free(struct gateway *gw)
 	catalog_changes_free(gw->changes);
 	placement_policy_free(gw->policy);
 	quota_table_free(gw->quotas);
+	calls_free(gw->calls);
 	audit_log_free(gw->audit);
 	free(gw);
 }
@@ -242,7 +235,7 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 		exec_provider_set_loop(gw->config.commands, loop, &gw->upstream_buffers);
 	if (gw->config.upstreams != NULL)
 		upstream_set_start(gw->config.upstreams, loop, &ops, gw->config.catalog);
-	if (timer_queue_open(loop, JOURNAL_DELAY_MS, &gw->journal_timers) != ST_OK)
+	if (calls_open(gw, loop) != ST_OK)
 		return ST_NOMEM;
 	if (timer_queue_open(loop, SSE_UPGRADE_MS, &gw->upgrade_timers) != ST_OK)
 		goto err_holds;
@@ -253,7 +246,7 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	telemetry_close(gw);
 	timer_queue_close(gw->upgrade_timers);
 err_holds:
-	timer_queue_close(gw->journal_timers);
+	calls_close(gw);
 	return ST_NOMEM;
 }
 
@@ -303,7 +296,7 @@ static void gateway_tick(void *arg)
 	auth_state_tick(gw);
 	send_keepalives(gw);
 	append_tick(gw);
-	gateway_call_tick(gw);
+	calls_tick(gw);
 	audit_log_tick(gw->audit);
 	placement_tick(gw);
 	catalog_changes_tick(gw);
@@ -335,7 +328,6 @@ static void gateway_tick(void *arg)
 static void gateway_on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 {
 	struct gateway *gw = arg;
-	struct forwarded_message f;
 
 	if (message.at[0] == PLACEMENT_ADVERTISEMENT)
 		placement_policy_receive(gw->policy, from, message);
@@ -345,8 +337,8 @@ static void gateway_on_peer_message(void *arg, uint64_t from, struct bytes_view 
 		access_on_peer_digest(gw, from, message);
 	else if (message.at[0] == UPSTREAM_DIGEST_MESSAGE)
 		upstream_config_on_peer_digest(gw, from, message);
-	else if (forwarded_message_decode(message, &f) == ST_OK)
-		forward_on_message(gw, from, &f);
+	else
+		calls_on_peer_message(gw, from, message);
 }
 
 static void gateway_on_peer_reset(void *arg, uint64_t process)
@@ -355,12 +347,12 @@ static void gateway_on_peer_reset(void *arg, uint64_t process)
 
 	placement_policy_on_reset(gw->policy, process);
 	catalog_sync_recheck_owners(gw);
-	forward_on_peer_reset(gw, process);
+	calls_on_peer_reset(gw, process);
 }
 
 static void gateway_on_peer_blocked(void *arg, uint64_t process, int64_t blocked_us)
 {
-	gateway_call_on_owner_blocked(arg, process, blocked_us);
+	calls_on_peer_blocked(arg, process, blocked_us);
 }
 
 static void gateway_on_drain_change(void *arg)
@@ -374,7 +366,7 @@ static void gateway_count_work(void *arg, struct drain_status *status)
 	const struct gateway *gw = arg;
 
 	status->instances += gw->local_instances;
-	status->calls += gateway_calls_in_flight(gw);
+	status->calls += calls_in_flight(gw);
 	/* A legacy SSE request is acknowledged before it becomes a call, and a call ends before its
 	 * audit record is durable. */
 	if (status->calls == 0 && (!queue_empty(&gw->sinks) || write_ahead_is_busy(gw->audit)))
@@ -387,7 +379,7 @@ static void gateway_close(void *arg)
 
 	gw->closing = true;
 	append_close_all(gw);
-	gateway_call_close_all(gw);
+	calls_close(gw);
 	catalog_sync_close_all(gw);
 	placement_close_all(gw);
 	response_sink_close_all(gw);
@@ -397,7 +389,6 @@ static void gateway_close(void *arg)
 	if (gw->config.upstreams != NULL)
 		upstream_set_close(gw->config.upstreams);
 	telemetry_close(gw);
-	timer_queue_close(gw->journal_timers);
 	timer_queue_close(gw->upgrade_timers);
 }
 

@@ -1,10 +1,10 @@
-/* Authorization of clients that attach to an existing call, to resume it or as a task. Their
- * request does not name the call's target, so it is taken from the journal and checked against the
- * current rules and the credential of the new request. */
+#include "gateway/call/authorize.h"
+
 #include <string.h>
 
 #include "gateway/access/rules.h"
 #include "gateway/call/call.h"
+#include "gateway/call/listeners.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/catalog/resolve.h"
 

@@ -1,5 +1,5 @@
-/* Holds forwarded messages while the send queue of the peer link is full, so that a burst of large
- * results delays them instead of losing them. */
+#include "gateway/call/backlog.h"
+
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -63,14 +63,14 @@ void backlog_flush(struct gateway *gw)
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &gw->backlog.messages) {
+	QUEUE_EACH (pos, after, &gw->calls->backlog.messages) {
 		struct outgoing *m = CONTAINER_OF(pos, struct outgoing, link);
 
 		if (frontend_peer_send(gw->frontend, m->process,
 		                       (struct bytes_view){m->bytes, m->len},
 		                       (struct bytes_view){NULL, 0}) == ST_LIMIT)
 			return;
-		dequeue(&gw->backlog, m);
+		dequeue(&gw->calls->backlog, m);
 	}
 }
 
@@ -92,10 +92,10 @@ bool backlog_send_for(struct gateway *gw, uint64_t process, const struct forward
 	forwarded_header_encode(&header, f);
 	assert(buf_status(&header) == ST_OK); /* see gateway_call_append() */
 	backlog_flush(gw);
-	if (queue_empty(&gw->backlog.messages))
+	if (queue_empty(&gw->calls->backlog.messages))
 		st = frontend_peer_send(gw->frontend, process, buf_view(&header), f->payload);
-	accepted = st == ST_OK ||
-	           (st == ST_LIMIT && enqueue(&gw->backlog, process, buf_view(&header), f, group));
+	accepted = st == ST_OK || (st == ST_LIMIT && enqueue(&gw->calls->backlog, process,
+	                                                     buf_view(&header), f, group));
 	buf_close(&header);
 	return accepted;
 }
@@ -105,6 +105,6 @@ void backlog_clear(struct gateway *gw)
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &gw->backlog.messages)
-		dequeue(&gw->backlog, CONTAINER_OF(pos, struct outgoing, link));
+	QUEUE_EACH (pos, after, &gw->calls->backlog.messages)
+		dequeue(&gw->calls->backlog, CONTAINER_OF(pos, struct outgoing, link));
 }

@@ -23,19 +23,26 @@
 
 #include "audit/call_record.h"
 #include "frontend/frontend.h"
+#include "gateway/call/backlog.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/journal.h"
+#include "gateway/call/result_cache.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/core/retained.h"
+#include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
 #include "mcp/catalog.h"
 #include "os/timer_queue.h"
 
 struct audit_entry;
-struct catalog_entry;
-struct gateway;
 struct placement;
-struct session_id;
+
+enum {
+	/* A read-only call that runs longer than this is journaled. */
+	JOURNAL_DELAY_MS = 20,
+	/* Maximum bytes of progress and log notifications buffered for one call. */
+	NOTIFICATION_BUFFER_MAX = 1 << 20,
+};
 
 /* What this node is doing with a call. */
 enum call_state {
@@ -104,9 +111,9 @@ struct call_audit {
  * if it has one, is the replicated event log used for resumption and failover. */
 struct gateway_call {
 	struct gateway *gateway;
-	struct queue link;        /* in gateway.calls */
-	struct queue stream_link; /* in gateway.calls_by_stream, or unlinked */
-	struct queue retry_link;  /* in gateway.call_retry_queue, or unlinked */
+	struct queue link;        /* in call_table.all */
+	struct queue stream_link; /* in call_table.by_stream, or unlinked */
+	struct queue retry_link;  /* in call_table.retries, or unlinked */
 	unsigned refs;            /* see gateway_call_ref() */
 	enum call_state state;    /* change it with gateway_call_enter() */
 	enum call_replication replication;
@@ -171,14 +178,18 @@ struct gateway_call {
 	unsigned pending_writes;       /* journal appends in flight */
 };
 
-/* An event of a call's journal, cached for replay to clients that attach later. */
-struct journal_entry {
-	struct queue link;
-	enum journal_event_type type;
-	uint64_t event;        /* event number in the journal stream */
-	uint32_t input_number; /* for input requests and responses: request number, from 1 */
-	size_t len;
-	uint8_t text[];
+/* The calls on this node, and what they share. */
+struct call_table {
+	struct queue all;                        /* struct gateway_call */
+	struct queue by_stream[GATEWAY_BUCKETS]; /* hashed by journal stream ID */
+	struct queue retries;                    /* calls that continue on the next tick */
+	struct timer_queue *timers;              /* calls waiting for JOURNAL_DELAY_MS */
+	struct queue finished;                   /* journals to delete, oldest first (eviction.c) */
+	struct queue evictions;                  /* in flight (eviction.c) */
+	struct backlog backlog;
+	struct result_cache result_cache;
+	uint64_t last_relay_id;
+	int64_t last_tick_us;
 };
 
 /* Return the gateway call in which the provider call c is embedded. */
@@ -204,6 +215,11 @@ struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_sessi
 /* Change the call's state and release what only the old state needed. In particular, leaving
  * CALL_RUNNING cancels the provider. Aborts the process if the transition is not allowed. */
 void gateway_call_enter(struct gateway_call *call, enum call_state next);
+/* Like gateway_call_enter(), for a call that its provider has finished or given back. */
+void gateway_call_set_state(struct gateway_call *call, enum call_state next);
+/* Forget the input requests that the provider is waiting for. */
+void gateway_call_clear_input(struct gateway_call *call);
+
 /* Return whether this node executes the call, or is about to. */
 bool gateway_call_is_executor(const struct gateway_call *call);
 /* Return whether a local client or an entry node is waiting for the call's result. */
@@ -230,275 +246,8 @@ void gateway_call_for_each(struct gateway *gw, void (*fn)(struct gateway_call *c
                            void *arg);
 /* Call gateway_call_continue() on the next tick. */
 void gateway_call_retry_later(struct gateway_call *call);
-/* Cancel a call on behalf of its client, recording that in the journal if there is one. */
-void gateway_call_cancel_by_client(struct gateway_call *call);
-/* Cancel the session's unjournaled call with this JSON-RPC ID. Returns false if this node has
- * none. */
-bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
-                               const json_t *id);
-
-/* Register s to receive the call's notifications and result. */
-void gateway_call_subscribe(struct gateway_call *call, struct subscriber *s);
-/* Detach s from its call. The caller must then end it with one of its operations. */
-void gateway_call_unsubscribe(struct subscriber *s);
-/* Return the position of an event in the call's journal. */
-struct journal_position gateway_call_position(const struct gateway_call *call, uint64_t event);
-/* Send s the status of the task, as far as its journal has been read, and detach it. */
-void gateway_call_send_status(struct gateway_call *call, struct subscriber *s);
-/* Give a sessionless client the input requests in entry, and detach it, unless its request has
- * responses to all of them. In that case, journal those and return true. */
-bool gateway_call_resolve_input(struct subscriber *s, const struct journal_entry *entry);
-/* Start the timer of a running read-only call, which is journaled only if it runs longer than
- * JOURNAL_DELAY_MS and its client can resume streams. */
-void gateway_call_defer_journal(struct gateway_call *call);
 
 /* Set the call's catalog entry, taking a reference to it and releasing the previous one. */
 void gateway_call_set_entry(struct gateway_call *call, const struct catalog_entry *entry);
-/* Start executing the call on this node, with the provider of its catalog entry. */
-void gateway_call_dispatch(struct gateway_call *call);
-
-/* End the call with a JSON-RPC error. A provider that is still running it is canceled. */
-void gateway_call_fail(struct gateway_call *call, int code, const char *message);
-/* Complete a call that has not been dispatched with the error for a per-principal limit. */
-void gateway_call_fail_limited(struct gateway_call *call, enum principal_limit limit);
-/* End the call with a tool result that has isError set and contains text. After a JSON-RPC error,
- * clients would keep requesting further events. */
-void gateway_call_finish_tool_error(struct gateway_call *call, const char *text);
-/* Pass the collected input responses to the waiting provider, with JSON null for each input request
- * that has no response. */
-void gateway_call_deliver_input(struct gateway_call *call);
-/* Send the JSON-RPC response in text to all subscribers and entry nodes, and enter CALL_DONE. event
- * is the journal event that committed the outcome, used in the SSE event ID, or 0 if there is
- * none. */
-void gateway_call_respond(struct gateway_call *call, uint64_t event, struct bytes_view text);
-/* Like gateway_call_respond(), with an unjournaled tool result that has isError set. */
-void gateway_call_respond_tool_error(struct gateway_call *call, const char *text);
-
-/* Error for the subscribers of a canceled call. */
-#define CALL_CANCELED_MESSAGE "the request was cancelled"
-
-/* Tool error for a repeated mutating call whose journal no longer exists. */
-#define CALL_DUPLICATE_MESSAGE                                                                     \
-	"Outcome unknown: this call was already received, and its result is no longer stored. It " \
-	"was not run again."
-
-/* End all subscribers in a queue of the call without a result. */
-void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribers,
-                              enum abort_reason reason, const char *message);
-/* End the subscribers that wait for the call's result. Records a call that is done and that no node
- * has executed. */
-void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason reason,
-                                    const char *message);
-/* Enter CALL_DONE and end the subscribers, because the client has canceled the call. */
-void gateway_call_end_canceled(struct gateway_call *call);
-/* Enter CALL_DONE and end the subscribers, because the session no longer exists. */
-void gateway_call_end_without_session(struct gateway_call *call);
-/* Respond to all local clients that are waiting for the call with an MCP task to poll, and detach
- * them. The call keeps running. */
-void gateway_call_send_task(struct gateway_call *call);
-
-/* Append a timestamped copy of e to the call's journal, asynchronously. Aborts the process if out
- * of memory. */
-void gateway_call_append(struct gateway_call *call, const struct journal_event *e);
-/* Start replicating the call by creating its journal. Does nothing unless the call is in state
- * CALL_LOCAL. */
-void gateway_call_start_journal(struct gateway_call *call);
-/* Record that the call's journal exists, and give resumable clients their first event ID. */
-void gateway_call_mark_journaled(struct gateway_call *call);
-/* Append the outcome of the call to its journal, asynchronously. call->response is included only if
- * it is worth replicating; otherwise it goes to this node's result cache. */
-void gateway_call_journal_response(struct gateway_call *call);
-/* Record in the call's journal (its replicated event log) that it has become an MCP task, which the
- * client polls. The write is asynchronous. */
-void gateway_call_journal_task(struct gateway_call *call);
-/* Append the call's outstanding input requests to its journal, skipping those that an attempt
- * before failover already wrote. Fails the call if they differ from that attempt's. */
-void gateway_call_journal_input_requests(struct gateway_call *call);
-
-/* Send the call's clients and entry nodes elsewhere, because this node cannot write its journal. A
- * call in state CALL_BEGINNING is not dispatched afterward unless a resend would be recognized. */
-void gateway_call_on_write_stalled(struct gateway_call *call);
-
-/* Limits on waiting (deadline.c) */
-
-/* End or hand on the calls that have waited too long. elapsed_us is the time since the last tick.
- */
-void gateway_call_check_deadlines(struct gateway *gw, int64_t elapsed_us);
-/* Return whether the call has waited longer than its timeout for a node to accept it. */
-bool gateway_call_routing_is_overdue(const struct gateway_call *call);
-/* Return whether starting its upstream on yet another node could take the call past its
- * deadline. */
-bool gateway_call_start_is_overdue(const struct gateway_call *call);
-/* Return whether this node has failed to commit an event of the call for the partition grace. */
-bool gateway_call_commit_is_overdue(const struct gateway_call *call);
-/* Retry on the next tick a claim that the store has no room for. After the partition grace, end the
- * call for the clients of this node instead. */
-void gateway_call_on_claim_rejected(struct gateway_call *call);
-/* Return whether the last attempt of a read-only call must not be started yet, because its client
- * is still being asked for input. */
-bool gateway_call_defers_last_attempt(const struct gateway_call *call);
-
-/* The call's record (record.c) */
-
-/* Report the call's outcome to gateway_record_call(). Does nothing if it has been reported already,
- * or while the call is speculative. */
-void gateway_call_record(struct gateway_call *call, enum call_outcome outcome);
-/* Record the outcome in call->response, which the provider has produced. */
-void gateway_call_record_response(struct gateway_call *call);
-/* Record a running call that is about to be stopped, without a response, by entering state next. */
-void gateway_call_record_interruption(struct gateway_call *call, enum call_state next);
-/* Return whether the call must not be dispatched before gateway_call_write_ahead(). */
-bool gateway_call_needs_write_ahead(const struct gateway_call *call);
-/* Start storing the write-ahead record of a call in state CALL_BEGINNING, if it needs one. It
- * continues with gateway_call_on_begin_progress(). Returns false, with call->begin.error set, if
- * the audit log rejects the call. */
-bool gateway_call_write_ahead(struct gateway_call *call);
-/* Append to b the JSON record that stands for a mutating call if its owner fails. */
-void gateway_call_put_begin_record(const struct gateway_call *call, struct buf *b);
-/* Return message followed by the call's request ID, formatted in the empty buffer b. */
-const char *gateway_call_quote_id(const struct gateway_call *call, struct buf *b,
-                                  const char *message);
-
-/* Authorization of resumptions (authorize.c) */
-
-/* Check that a subscriber that has attached to an existing call may use its target. If not, end it
- * and return false. If the target is not known yet, the check is left to
- * gateway_call_authorize_waiting(). */
-bool gateway_call_authorize(struct subscriber *s);
-/* Make the checks that were waiting for the call's BEGIN event, which has just been applied. */
-void gateway_call_authorize_waiting(struct gateway_call *call);
-
-/* Routing (route.c) */
-
-/* Return whether the call is known to use an upstream with one instance in the whole cluster. */
-bool gateway_call_is_cluster_wide(const struct gateway_call *call);
-/* Execute or forward the call. A stateless provider runs on this node; a stateful one runs on the
- * node that owns the client's instance. The call must have a request and a catalog entry. */
-void gateway_call_route(struct gateway_call *call);
-/* Dispatch a call in state CALL_BEGINNING if its BEGIN event has won and nothing else is pending.
- * Continue routing a call that was waiting for its journal. */
-void gateway_call_on_begin_progress(struct gateway_call *call);
-/* Resolve the call's request again and set its catalog entry. Returns false after ending the call
- * with an error if this node cannot execute it. */
-bool gateway_call_resolve(struct gateway_call *call);
-/* Check a newly forwarded call against its principal's limits on this node. Returns false after
- * arranging for its rejection. */
-bool gateway_call_admit(struct gateway_call *call);
-/* Fail a retryable call that has used up its JOURNAL_ATTEMPTS_MAX attempts. */
-void gateway_call_fail_exhausted(struct gateway_call *call);
-
-/* The entry node's side of a forwarded call (forward.c) */
-
-/* Send the call to call->owner and enter CALL_FORWARDED. */
-void forward_request(struct gateway_call *call);
-/* Open a relay from the owner that the journal names, unless that has been tried since the journal
- * last changed its owner or outcome. Returns whether a relay is open. */
-bool forward_attach(struct gateway_call *call);
-/* Close the call's relay, if it has one. */
-void forward_detach(struct gateway_call *call);
-/* Route a call in state CALL_FORWARDED again, because its target declined it or, if lost is true,
- * failed. */
-void forward_retry(struct gateway_call *call, bool lost);
-/* Ask a node process to cancel the session's call with this JSON-RPC ID. stream is the location of
- * its journal, or 0 if unknown. */
-void forward_cancel(struct gateway *gw, uint64_t process, const struct session_id *session,
-                    uint32_t stream, const json_t *id);
-
-/* The owner's side of a forwarded call (relay.c) */
-
-/* Handle FORWARD_REQUEST, FORWARD_ATTACH, FORWARD_DETACH or FORWARD_CANCEL. */
-void relay_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f);
-/* Send a message to all entry nodes that wait for the call. FORWARD_RESPONSE, FORWARD_GONE and
- * FORWARD_CANCELED also close their relays. event is used by FORWARD_RESPONSE only. */
-void relay_send(struct gateway_call *call, enum forward_type type, uint64_t event,
-                struct bytes_view payload);
-/* Like relay_send(), for a message without a payload. */
-static inline void relay_signal(struct gateway_call *call, enum forward_type type)
-{
-	relay_send(call, type, 0, (struct bytes_view){NULL, 0});
-}
-/* Close the relays to entry nodes that have not been serving for a while. Called on every tick. */
-void relay_tick(struct gateway *gw);
-
-/* Messages to other nodes (backlog.c) */
-
-/* Send f to a node process, in order with earlier messages to it. The message is copied if the peer
- * link has no room. Returns false if it was dropped because too much is waiting; that never happens
- * to a message without a payload. */
-bool backlog_send(struct gateway *gw, uint64_t process, const struct forwarded_message *f);
-/* Like backlog_send(), but the message counts toward the share of a principal_group(). */
-bool backlog_send_for(struct gateway *gw, uint64_t process, const struct forwarded_message *f,
-                      uint8_t group);
-/* Pass waiting messages to the peer link, as far as it has room. */
-void backlog_flush(struct gateway *gw);
-/* Discard all waiting messages. */
-void backlog_clear(struct gateway *gw);
-
-/* Results that are not replicated (result_cache.c) */
-
-/* Keep a copy of the response of the call whose journal is at the given location. Older responses
- * of the principal_group() that has the most are evicted to make room. Does nothing if out of
- * memory. */
-void result_cache_put(struct gateway *gw, const struct session_id *session, uint32_t stream,
-                      uint8_t group, struct bytes_view response);
-/* Point *ret at a cached response, valid until the cache changes. Returns false if there is
- * none. *ret_group receives the group that it was stored under. */
-bool result_cache_get(struct gateway *gw, const struct session_id *session, uint32_t stream,
-                      struct bytes_view *ret, uint8_t *ret_group);
-/* Evict the responses that were stored before the monotonic time before_us. */
-void result_cache_expire(struct gateway *gw, int64_t before_us);
-
-/* Notifications (notify.c) */
-
-/* Provider callback (struct call_ops) that relays progress to the client as
- * notifications/progress. */
-void gateway_call_progress(struct call *c, json_t *params);
-
-/* Relay a provider's log message to the client as notifications/message, unless level is unknown or
- * below the client's log level. Takes ownership of params. Implements call_ops.log. */
-void gateway_call_log(struct call *c, json_t *params);
-/* Send a batch of notifications to the call's subscribers and entry nodes. */
-void gateway_call_send_notifications(struct gateway_call *call, struct bytes_view batch);
-/* Emit the notifications that were withheld because the call started before its session was
- * validated, dropping log messages below the session's log level. */
-void gateway_call_emit_withheld(struct gateway_call *call);
-
-/* Reading the journal (journal_read.c, input.c) */
-
-/* Return the first cached journal entry with the given type and input request number, or NULL if
- * there is none. The call owns the entry. */
-const struct journal_entry *gateway_call_find_event(const struct gateway_call *call,
-                                                    enum journal_event_type type,
-                                                    uint32_t input_number);
-/* Collect the client's input responses from the journal, and resume the provider if all have
- * arrived. Does nothing if the provider is not waiting for input. */
-void gateway_call_collect_input(struct gateway_call *call);
-
-/* Wait for the next events of the call's journal, and for the loss of the process that the call
- * depends on. Call it again whenever that process may have changed. */
-void gateway_call_follow_journal(struct gateway_call *call);
-/* Act on the state of the journal as read so far, then continue to follow it. */
-void gateway_call_continue(struct gateway_call *call);
-/* Append a CLAIM that replaces the owner prev_owner if the journal has had `claims` claims, and
- * enter CALL_CLAIMING. A failover counts toward JOURNAL_ATTEMPTS_MAX. */
-void gateway_call_claim(struct gateway_call *call, uint64_t prev_owner, uint32_t claims,
-                        bool failover);
-/* Make the next read of the journal linearizable, and end the call if the journal no longer exists.
- * Use it when the journal is known to have been created, but this node has not seen it. */
-void gateway_call_expect_journal(struct gateway_call *call);
-/* Return whether the serialized JSON-RPC ID shows that a request with the call's stream is another
- * call. call->id must be set. Always false for a sessionless call, which has its own session. */
-bool gateway_call_has_other_id(const struct gateway_call *call, struct bytes_view id);
-/* Replay the call's cached journal entries to a subscriber that attached after they were read. */
-void gateway_call_replay(struct gateway_call *call, struct subscriber *s);
-
-/* Free this node's in-memory copies of the call's journal events. The replicated journal is not
- * affected. */
-void gateway_call_clear_cache(struct gateway_call *call);
-/* Return this node's call for a journal that is known to exist, creating the call if necessary.
- * principal is the caller's gateway_principal_digest(). Never returns NULL and does not take a
- * reference. */
-struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_session *s,
-                                       uint32_t stream, uint64_t principal);
 
 #endif

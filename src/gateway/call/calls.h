@@ -1,4 +1,11 @@
-/* What the rest of the gateway can do with calls. HTTP thread only. */
+/* The calls on this node: what the rest of the gateway can do with them. HTTP thread only.
+ *
+ * The files of call/ form three layers, and call only their own layer or a lower one:
+ *
+ *   entry points    calls.c, peer.c, deadline.c, speculation.c
+ *   state machine   route.c, execute.c, input.c, outcome.c, journal_write.c, journal_read.c,
+ *                   eviction.c
+ *   basics          call.c (the object and its states) and the remaining files */
 #ifndef GATEWAY_CALL_CALLS_H
 #define GATEWAY_CALL_CALLS_H
 
@@ -12,10 +19,39 @@
 #include "gateway/placement/placement.h"
 
 struct catalog_entry;
-struct forwarded_message;
+struct call_table;
 struct gateway;
 struct mcp_session;
-struct session_id;
+struct uv_loop_s;
+
+/* Create gw->calls. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status calls_open(struct gateway *gw, struct uv_loop_s *loop);
+
+/* Enforce deadlines, retry failed journal reads and forwarding, and delete expired journals and
+ * cached results. Called on every gateway tick. */
+void calls_tick(struct gateway *gw);
+
+/* Stop and release all calls on this node at shutdown. */
+void calls_close(struct gateway *gw);
+
+/* Free gw->calls, after the event loop has stopped. Accepts NULL. */
+void calls_free(struct call_table *table);
+
+/* Return the number of calls that this node executes or relays to a client, plus the forwarded
+ * messages that it has yet to pass to the peer link. An executed call counts until its outcome is
+ * committed. */
+size_t calls_in_flight(const struct gateway *gw);
+
+/* Handle a message about a forwarded call (forwarded.h) from the node process `from`. Any other
+ * message is ignored. */
+void calls_on_peer_message(struct gateway *gw, uint64_t from, struct bytes_view message);
+
+/* Recover from the possible loss of forwarded messages to or from a node process. */
+void calls_on_peer_reset(struct gateway *gw, uint64_t process);
+
+/* Treat a process whose HTTP thread has been blocked for blocked_us like one that has been
+ * unreachable for that long, and take over the calls that wait for it. */
+void calls_on_peer_blocked(struct gateway *gw, uint64_t process, int64_t blocked_us);
 
 /* A call to a catalog entry, such as a tool. The call takes its own references. */
 struct call_params {
@@ -30,21 +66,6 @@ struct call_params {
  * memory. */
 CHECKED bool gateway_call_start(struct gateway *gw, struct subscriber *s,
                                 const struct call_params *params);
-
-/* Handle a message about a forwarded call from the node process `from`. */
-void forward_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f);
-
-/* Recover from the possible loss of forwarded messages to or from a node process. */
-void forward_on_peer_reset(struct gateway *gw, uint64_t process);
-
-/* Treat a process whose HTTP thread has been blocked for blocked_us like one that has been
- * unreachable for that long, and take over the calls that wait for it. */
-void gateway_call_on_owner_blocked(struct gateway *gw, uint64_t process, int64_t blocked_us);
-
-/* Return the number of calls that this node executes or relays to a client, plus the forwarded
- * messages that it has yet to pass to the peer link. An executed call counts until its outcome is
- * committed. */
-size_t gateway_calls_in_flight(const struct gateway *gw);
 
 /* Attach s to the call whose journal is in s->stream of the session, and deliver what follows
  * s->event and s->progress. */
@@ -63,12 +84,5 @@ void gateway_call_on_disconnect(struct subscriber *s, bool cancels);
 /* Cancel the session's call with the given JSON-RPC ID, if it is on this node and has no journal.
  * Otherwise, ask the other nodes to do so and return false. */
 bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id);
-
-/* Do the periodic work for calls: retry failed journal reads and forwarding, and delete
- * expired journals and cached results. */
-void gateway_call_tick(struct gateway *gw);
-
-/* Stop and release all calls on this node at shutdown. */
-void gateway_call_close_all(struct gateway *gw);
 
 #endif

@@ -5,6 +5,8 @@
 
 #include "gateway/call/call.h"
 #include "gateway/call/journal.h"
+#include "gateway/call/journal_read.h"
+#include "gateway/call/journal_write.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 
@@ -18,7 +20,7 @@ enum {
 /* The eviction that this node has in flight for a session. Concurrent requests read the same
  * journals, and would otherwise all delete them. */
 struct eviction {
-	struct queue link; /* in gateway.evictions */
+	struct queue link; /* in call_table.evictions */
 	struct gateway *gateway;
 	struct mcp_session session;
 	uint64_t principal;
@@ -45,7 +47,8 @@ static struct eviction *eviction_new(struct gateway *gw, const struct mcp_sessio
 {
 	struct eviction *eviction;
 
-	for (struct queue *pos = gw->evictions.next; pos != &gw->evictions; pos = pos->next) {
+	for (struct queue *pos = gw->calls->evictions.next; pos != &gw->calls->evictions;
+	     pos = pos->next) {
 		eviction = CONTAINER_OF(pos, struct eviction, link);
 		if (memcmp(&eviction->session.id, &session->id, sizeof session->id) == 0)
 			return NULL;
@@ -55,11 +58,11 @@ static struct eviction *eviction_new(struct gateway *gw, const struct mcp_sessio
 		return NULL;
 	*eviction = (struct eviction){
 	    .gateway = gw, .session = *session, .principal = principal, .refs = 1};
-	queue_push(&gw->evictions, &eviction->link);
+	queue_push(&gw->calls->evictions, &eviction->link);
 	return eviction;
 }
 
-/* --- Deletion -------------------------------------------------------------------------------- */
+/* --- Deletion --------------------------------------------------------------------------------- */
 
 static void on_deleted(struct state_write *write, enum status st, const struct store_reply *reply)
 {
@@ -108,9 +111,10 @@ static void on_expiry_checked(struct replica_request *read, const struct ipc_rep
 	free(check);
 }
 
-/* A stream that reuses an ID starts at a higher event number, so reading the event fails. */
-void journal_expire(struct gateway *gw, const struct session_id *session, uint32_t stream,
-                    uint64_t event)
+/* Delete the journal that has the event with this number, if it still exists. After an eviction,
+ * its stream may belong to another call, but then starts at a higher event number. */
+static void journal_expire(struct gateway *gw, const struct session_id *session, uint32_t stream,
+                           uint64_t event)
 {
 	const struct stream_cursor cursor = {
 	    .session = *session, .stream = stream, .after = event - 1, .require_stream = true};
@@ -123,7 +127,60 @@ void journal_expire(struct gateway *gw, const struct session_id *session, uint32
 	frontend_read_events(gw->frontend, &check->read, &cursor);
 }
 
-/* --- Eviction -------------------------------------------------------------------------------- */
+/* A finished call's journal, queued for deletion after the retention period. It may be deleted
+ * earlier if its session has too many journals. */
+struct finished_journal {
+	struct queue link;
+	bool delete_session; /* the session was created for this call only */
+	struct session_id session;
+	uint32_t stream;
+	uint64_t event; /* number of its outcome, or 0 if it has none */
+	int64_t delete_at_us;
+};
+
+void journal_schedule_deletion(struct gateway_call *call)
+{
+	struct finished_journal *e = calloc(1, sizeof *e);
+
+	if (e == NULL)
+		return; /* the journal is deleted with its session */
+	e->session = call->session.id;
+	e->stream = call->cursor.stream;
+	e->event = call->appended_outcome;
+	e->delete_session = call->client.sessionless;
+	e->delete_at_us = frontend_now_us(call->gateway->frontend) + JOURNAL_RETENTION_US;
+	queue_push(&call->gateway->calls->finished, &e->link);
+}
+
+void journal_delete_expired(struct gateway *gw, int64_t now_us)
+{
+	struct queue *front;
+
+	while ((front = queue_front(&gw->calls->finished)) != NULL) {
+		struct finished_journal *e = CONTAINER_OF(front, struct finished_journal, link);
+
+		if (e->delete_at_us > now_us)
+			break;
+		if (e->delete_session || e->event == 0)
+			journal_delete(gw, &e->session, e->delete_session ? 0 : e->stream);
+		else
+			journal_expire(gw, &e->session, e->stream, e->event);
+		queue_remove(front);
+		free(e);
+	}
+}
+
+void journal_cancel_deletions(struct gateway *gw)
+{
+	struct queue *front;
+
+	while ((front = queue_front(&gw->calls->finished)) != NULL) {
+		queue_remove(front);
+		free(CONTAINER_OF(front, struct finished_journal, link));
+	}
+}
+
+/* --- Eviction --------------------------------------------------------------------------------- */
 
 struct victim {
 	bool awaited;     /* a client may still resume it */
@@ -153,7 +210,7 @@ static void follow_abandoned_call(const struct eviction *eviction, uint32_t stre
 	    gateway_call_open(gw, &eviction->session, stream, eviction->principal);
 
 	gateway_call_ref(call);
-	timer_queue_add(gw->journal_timers, &call->timer);
+	gateway_call_start_timer(call);
 	gateway_call_follow_journal(call);
 	gateway_call_unref(call);
 }

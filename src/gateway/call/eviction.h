@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 struct gateway;
+struct gateway_call;
 struct ipc_session;
 struct mcp_session;
 struct session_id;
@@ -13,10 +14,14 @@ struct session_id;
 /* Delete the journal in a stream of a session, or the whole session if stream is 0. */
 void journal_delete(struct gateway *gw, const struct session_id *session, uint32_t stream);
 
-/* Delete the journal that has the event with this number, if it still exists. After an eviction,
- * its stream may belong to another call. */
-void journal_expire(struct gateway *gw, const struct session_id *session, uint32_t stream,
-                    uint64_t event);
+/* Delete a finished call's journal after JOURNAL_RETENTION_US. */
+void journal_schedule_deletion(struct gateway_call *call);
+
+/* Start the scheduled deletions that are due at the monotonic time now_us. */
+void journal_delete_expired(struct gateway *gw, int64_t now_us);
+
+/* Forget all scheduled deletions, at shutdown. */
+void journal_cancel_deletions(struct gateway *gw);
 
 /* Evict finished journals if the session uses 3/4 of its streams or half of its bytes. stored is
  * the session as read with JOURNAL_HEADER_BYTES, and principal its gateway_principal_digest().

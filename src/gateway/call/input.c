@@ -1,28 +1,55 @@
-/* Journaling of input requests (elicitation, sampling and roots) and the client's responses. A
- * sessionless client receives all input requests together, as one journal event. */
+#include "gateway/call/input.h"
+
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "gateway/call/call.h"
 #include "gateway/call/journal.h"
+#include "gateway/call/journal_cache.h"
+#include "gateway/call/journal_write.h"
+#include "gateway/call/listeners.h"
+#include "gateway/call/outcome.h"
 #include "gateway/call/subscriber.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
 #include "mcp/sse.h"
 
-const struct journal_entry *gateway_call_find_event(const struct gateway_call *call,
-                                                    enum journal_event_type type,
-                                                    uint32_t input_number)
+static bool client_supports(const struct gateway_call *call, const char *method)
 {
-	struct queue *pos;
-	struct queue *after;
+	static const struct {
+		const char *method;
+		enum client_capability capability;
+	} needs[] = {{"sampling/createMessage", CLIENT_CAP_SAMPLING},
+	             {"elicitation/create", CLIENT_CAP_ELICITATION},
+	             {"roots/list", CLIENT_CAP_ROOTS}};
 
-	QUEUE_EACH (pos, after, &call->entries) {
-		const struct journal_entry *entry = CONTAINER_OF(pos, struct journal_entry, link);
-
-		if (entry->type == type && entry->input_number == input_number)
-			return entry;
+	for (size_t i = 0; i < sizeof needs / sizeof needs[0]; i++) {
+		if (strcmp(needs[i].method, method) == 0)
+			return (call->session.capabilities & needs[i].capability) != 0;
 	}
-	return NULL;
+	return false;
+}
+
+void gateway_call_deliver_input(struct gateway_call *call)
+{
+	const call_input_cb on_input = call->on_input;
+	json_t *responses = call->input_responses;
+	json_t *error = json_incref(call->input_error);
+	const char *name;
+	json_t *request;
+
+	json_object_foreach (call->input_requests, name, request) {
+		if (json_object_get(responses, name) == NULL)
+			(void)json_object_set_new(responses, name, json_null());
+	}
+	call->input_responses = NULL;
+	gateway_call_clear_input(call);
+	call->invocation.input_error = error;
+	on_input(&call->invocation, responses);
+	json_decref(error);
+	json_decref(responses);
 }
 
 /* Decode the keys of the JSON object in a journal entry. Returns a new reference. */
@@ -129,42 +156,6 @@ void gateway_call_collect_input(struct gateway_call *call)
 	gateway_call_deliver_input(call);
 }
 
-/* Return whether responses, which may be NULL, has a member for each input request in entry. */
-static bool has_all_responses(const struct journal_entry *entry, const json_t *responses)
-{
-	json_t *requests = load_members(entry);
-	bool covers = responses != NULL;
-	const char *name;
-	json_t *request;
-
-	json_object_foreach (requests, name, request)
-		covers = covers && payload_is_object(json_object_get(responses, name));
-	json_decref(requests);
-	return covers;
-}
-
-bool gateway_call_resolve_input(struct subscriber *s, const struct journal_entry *entry)
-{
-	struct gateway_call *call = s->call;
-	const struct journal_position at = gateway_call_position(call, entry->event);
-	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE, .number = entry->input_number};
-	struct buf text;
-
-	if (s->input_number != entry->input_number ||
-	    !has_all_responses(entry, s->input_responses)) {
-		gateway_call_unsubscribe(s);
-		s->ops->require_input(s, &at, entry->input_number,
-		                      (struct bytes_view){entry->text, entry->len});
-		return false;
-	}
-	buf_init(&text, SIZE_MAX);
-	rpc_put_value(&text, s->input_responses);
-	e.payload = buf_view(&text);
-	gateway_call_append(call, &e);
-	buf_close(&text);
-	return true;
-}
-
 /* Journal an input request, unless an earlier attempt of the call already wrote one with this
  * number. Returns false if that request differs from this one. */
 static bool journal_input_request(struct gateway_call *call, uint32_t number, json_t *request)
@@ -203,7 +194,132 @@ void gateway_call_journal_input_requests(struct gateway_call *call)
 		fail_input_mismatch(call);
 }
 
-/* --- Task status ----------------------------------------------------------------------------- */
+/* Return the input responses that the client included in the request after an earlier input
+ * request, or NULL. */
+static const json_t *supplied_input_responses(const struct gateway_call *call)
+{
+	if (call->replication != CALL_LOCAL || !call->client.sessionless)
+		return NULL;
+	return json_object_get(call->invocation.params, "inputResponses");
+}
+
+void gateway_call_request_input(struct call *c, json_t *requests, call_input_cb on_input)
+{
+	struct gateway_call *call = gateway_call_of(c);
+	const json_t *supplied = supplied_input_responses(call);
+	const char *name;
+	json_t *request;
+
+	assert(call->on_input == NULL);
+	call->on_input = on_input;
+	/* A speculative call does not know its client's capabilities yet. At shutdown, canceling
+	 * one call passes its elicitation to another, which is about to be canceled too. */
+	if (call->speculative || call->gateway->closing) {
+		call->input_requests = requests;
+		return;
+	}
+	gateway_call_ref(call);
+	call->input_requests = json_object();
+	call->input_responses = json_object();
+	json_object_foreach (requests, name, request) {
+		const char *method = json_string_value(json_object_get(request, "method"));
+
+		if (supplied != NULL && payload_is_object(json_object_get(supplied, name)))
+			(void)json_object_set(call->input_responses, name,
+			                      json_object_get(supplied, name));
+		else if (method != NULL && client_supports(call, method))
+			(void)json_object_set(call->input_requests, name, request);
+		else
+			(void)json_object_set_new(call->input_responses, name, json_null());
+	}
+	json_decref(requests);
+	if (json_object_size(call->input_requests) == 0)
+		gateway_call_deliver_input(call);
+	else if (call->replication == CALL_JOURNALED)
+		gateway_call_journal_input_requests(call);
+	else
+		gateway_call_start_journal(call);
+	gateway_call_unref(call);
+}
+
+/* --- Sending input requests to subscribers ---------------------------------------------------- */
+
+/* Return whether responses, which may be NULL, has a member for each input request in entry. */
+static bool has_all_responses(const struct journal_entry *entry, const json_t *responses)
+{
+	json_t *requests = load_members(entry);
+	bool covers = responses != NULL;
+	const char *name;
+	json_t *request;
+
+	json_object_foreach (requests, name, request)
+		covers = covers && payload_is_object(json_object_get(responses, name));
+	json_decref(requests);
+	return covers;
+}
+
+/* Give a sessionless client the input requests in entry, and detach it, unless its request has
+ * responses to all of them. In that case, journal those and return true. */
+static bool resolve_input(struct subscriber *s, const struct journal_entry *entry)
+{
+	struct gateway_call *call = s->call;
+	const struct journal_position at = gateway_call_position(call, entry->event);
+	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE, .number = entry->input_number};
+	struct buf text;
+
+	if (s->input_number != entry->input_number ||
+	    !has_all_responses(entry, s->input_responses)) {
+		gateway_call_unsubscribe(s);
+		s->ops->require_input(s, &at, entry->input_number,
+		                      (struct bytes_view){entry->text, entry->len});
+		return false;
+	}
+	buf_init(&text, SIZE_MAX);
+	rpc_put_value(&text, s->input_responses);
+	e.payload = buf_view(&text);
+	gateway_call_append(call, &e);
+	buf_close(&text);
+	return true;
+}
+
+/* Send an input request to a subscriber that has not received it yet. Returns false if this
+ * ended s. */
+static bool send_input_request(struct subscriber *s, const struct journal_entry *t)
+{
+	if (t->event <= s->event)
+		return true;
+	s->event = t->event;
+	if (s->call->client.sessionless)
+		return resolve_input(s, t);
+	s->ops->send(s, (struct bytes_view){t->text, t->len}, false);
+	return true;
+}
+
+void gateway_call_replay(struct gateway_call *call, struct subscriber *s)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &call->entries) {
+		const struct journal_entry *t = CONTAINER_OF(pos, struct journal_entry, link);
+
+		if (t->type == JOURNAL_INPUT_REQUEST && !send_input_request(s, t))
+			return;
+	}
+}
+
+void gateway_call_send_input_request(struct gateway_call *call)
+{
+	const struct journal_entry *entry =
+	    CONTAINER_OF(call->entries.prev, struct journal_entry, link);
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &call->subscribers)
+		(void)send_input_request(CONTAINER_OF(pos, struct subscriber, link), entry);
+}
+
+/* --- Task status ------------------------------------------------------------------------------ */
 
 /* Return a new JSON object of the call's input requests that have no response yet, by name. */
 static json_t *pending_inputs(const struct gateway_call *call)

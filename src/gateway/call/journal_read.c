@@ -1,70 +1,28 @@
-/* Reading a call's journal. Every node that executes the call or holds a client connection for it
- * follows the journal and applies its events. */
+#include "gateway/call/journal_read.h"
+
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/call/authorize.h"
 #include "gateway/call/call.h"
-#include "gateway/call/calls.h"
+#include "gateway/call/forward.h"
+#include "gateway/call/input.h"
 #include "gateway/call/journal.h"
+#include "gateway/call/journal_cache.h"
+#include "gateway/call/journal_write.h"
+#include "gateway/call/listeners.h"
+#include "gateway/call/outcome.h"
+#include "gateway/call/result_cache.h"
+#include "gateway/call/route.h"
 #include "gateway/call/subscriber.h"
+#include "gateway/call/timeout.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
 
-static void cache_event(struct gateway_call *call, const struct journal_event *e, uint64_t event)
-{
-	struct journal_entry *t = malloc(sizeof *t + e->payload.len);
-
-	assert(t != NULL); /* out of memory is fatal; see gateway_call_append() */
-	t->type = e->type;
-	t->event = event;
-	t->input_number =
-	    e->type == JOURNAL_INPUT_RESPONSE ? e->number : call->journal.input_requests;
-	t->len = e->payload.len;
-	if (t->len > 0)
-		memcpy(t->text, e->payload.at, t->len);
-	queue_push(&call->entries, &t->link);
-}
-
-void gateway_call_clear_cache(struct gateway_call *call)
-{
-	struct queue *front;
-
-	while ((front = queue_front(&call->entries)) != NULL) {
-		queue_remove(front);
-		free(CONTAINER_OF(front, struct journal_entry, link));
-	}
-}
-
-/* Send an input request to a subscriber that has not received it yet. Returns false if this
- * ended s. */
-static bool send_input_request(struct subscriber *s, const struct journal_entry *t)
-{
-	if (t->event <= s->event)
-		return true;
-	s->event = t->event;
-	if (s->call->client.sessionless)
-		return gateway_call_resolve_input(s, t);
-	s->ops->send(s, (struct bytes_view){t->text, t->len}, false);
-	return true;
-}
-
-void gateway_call_replay(struct gateway_call *call, struct subscriber *s)
-{
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &call->entries) {
-		const struct journal_entry *t = CONTAINER_OF(pos, struct journal_entry, link);
-
-		if (t->type == JOURNAL_INPUT_REQUEST && !send_input_request(s, t))
-			return;
-	}
-}
-
-/* --- Applying events ------------------------------------------------------------------------- */
+/* --- Applying events -------------------------------------------------------------------------- */
 
 /* Learn the request from the BEGIN event, as far as it is journaled. */
 static void load_request(struct gateway_call *call, const struct journal_event *e)
@@ -139,9 +97,6 @@ static void apply_begin_event(struct gateway_call *call, const struct journal_ev
 
 static void apply_event(struct gateway_call *call, const struct journal_event *e, uint64_t event)
 {
-	struct queue *pos;
-	struct queue *after;
-
 	switch (e->type) {
 	case JOURNAL_CLAIM:
 		call->forward.orphaned = false;
@@ -153,10 +108,7 @@ static void apply_event(struct gateway_call *call, const struct journal_event *e
 		break;
 	case JOURNAL_INPUT_REQUEST:
 		call->waits.input_us = 0;
-		QUEUE_EACH (pos, after, &call->subscribers)
-			(void)send_input_request(
-			    CONTAINER_OF(pos, struct subscriber, link),
-			    CONTAINER_OF(call->entries.prev, struct journal_entry, link));
+		gateway_call_send_input_request(call);
 		break;
 	case JOURNAL_INPUT_RESPONSE:
 		gateway_call_collect_input(call);
@@ -193,13 +145,13 @@ static void apply_events(struct gateway_call *call, const struct ipc_reply *repl
 		} else if (e.type == JOURNAL_BEGIN) {
 			apply_begin_event(call, &e, reply->request_id_floor);
 		} else {
-			cache_event(call, &e, call->cursor.after);
+			gateway_call_cache_event(call, &e, call->cursor.after);
 			apply_event(call, &e, call->cursor.after);
 		}
 	}
 }
 
-/* --- Ownership ------------------------------------------------------------------------------- */
+/* --- Ownership -------------------------------------------------------------------------------- */
 
 void gateway_call_claim(struct gateway_call *call, uint64_t prev_owner, uint32_t claims,
                         bool failover)
@@ -259,7 +211,7 @@ static void join_local_executor(struct gateway_call *call)
 	}
 }
 
-/* --- Outcomes -------------------------------------------------------------------------------- */
+/* --- Outcomes --------------------------------------------------------------------------------- */
 
 /* Deliver the response that is not in the journal, but in the memory of the journal's owner. */
 static void deliver_completed(struct gateway_call *call)
@@ -325,7 +277,7 @@ static void reconcile(struct gateway_call *call)
 	}
 }
 
-/* --- Journal lookup -------------------------------------------------------------------------- */
+/* --- Journal lookup --------------------------------------------------------------------------- */
 
 /* A call that is writing BEGIN must not read the journal yet, so it is not shared. */
 struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_session *s,
@@ -348,9 +300,9 @@ struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_sess
 	return call;
 }
 
-/* --- Task status queries --------------------------------------------------------------------- */
+/* --- Task status queries ---------------------------------------------------------------------- */
 
-static void complete_status_queries(struct gateway_call *call)
+void gateway_call_answer_status_queries(struct gateway_call *call)
 {
 	struct queue *pos;
 	struct queue *after;
@@ -370,22 +322,7 @@ static void fail_status_queries(struct gateway_call *call, enum abort_reason rea
 	gateway_call_abort_queue(call, &call->status_waiters, reason, message);
 }
 
-void gateway_call_query_status(struct gateway *gw, struct subscriber *s,
-                               const struct mcp_session *session)
-{
-	struct gateway_call *call = gateway_call_open(gw, session, s->stream, s->principal);
-
-	gateway_call_ref(call);
-	s->call = call;
-	queue_push(&call->status_waiters, &s->link);
-	(void)gateway_call_authorize(s);
-	timer_queue_add(gw->journal_timers, &call->timer); /* keeps the call alive briefly */
-	complete_status_queries(call);
-	gateway_call_follow_journal(call);
-	gateway_call_unref(call);
-}
-
-/* --- Following the journal ------------------------------------------------------------------- */
+/* --- Following the journal -------------------------------------------------------------------- */
 
 static void on_owner_lost(struct gateway_call *call, uint64_t process)
 {
@@ -504,25 +441,13 @@ static int64_t monitor_grace_us(const struct gateway_call *call)
 	                                     : call->gateway->config.partition_grace_ms * 1000;
 }
 
-struct blocked_owner {
-	uint64_t process;
-	int64_t blocked_us;
-};
-
-static void take_over_from_blocked_owner(struct gateway_call *call, void *arg)
+void gateway_call_check_blocked_owner(struct gateway_call *call, uint64_t process,
+                                      int64_t blocked_us)
 {
-	const struct blocked_owner *owner = arg;
-
-	if (monitored_process(call) != owner->process || owner->blocked_us < monitor_grace_us(call))
+	if (monitored_process(call) != process || blocked_us < monitor_grace_us(call))
 		return;
-	on_owner_lost(call, owner->process);
+	on_owner_lost(call, process);
 	gateway_call_continue(call);
-}
-
-void gateway_call_on_owner_blocked(struct gateway *gw, uint64_t process, int64_t blocked_us)
-{
-	gateway_call_for_each(gw, take_over_from_blocked_owner,
-	                      &(struct blocked_owner){process, blocked_us});
 }
 
 void gateway_call_expect_journal(struct gateway_call *call)
@@ -564,22 +489,9 @@ void gateway_call_continue(struct gateway_call *call)
 		on_journal_deleted(call);
 	else
 		reconcile(call);
-	complete_status_queries(call);
+	gateway_call_answer_status_queries(call);
 	if (call->state == CALL_DONE)
 		fail_status_queries(call, ABORT_UNAVAILABLE,
 		                    "the task's status has changed: try again");
 	gateway_call_follow_journal(call);
-}
-
-void gateway_call_resume(struct gateway *gw, struct subscriber *s,
-                         const struct mcp_session *session)
-{
-	struct gateway_call *call = gateway_call_open(gw, session, s->stream, s->principal);
-
-	gateway_call_ref(call);
-	gateway_call_subscribe(call, s);
-	if (gateway_call_authorize(s))
-		gateway_call_replay(call, s);
-	gateway_call_continue(call);
-	gateway_call_unref(call);
 }

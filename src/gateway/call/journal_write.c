@@ -1,16 +1,25 @@
-/* Writing a call's journal: creation, appending events with retries, and deletion after the call
- * has finished. */
+#include "gateway/call/journal_write.h"
+
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "gateway/call/call.h"
-#include "gateway/call/calls.h"
 #include "gateway/call/eviction.h"
 #include "gateway/call/forwarded.h"
+#include "gateway/call/input.h"
 #include "gateway/call/journal.h"
+#include "gateway/call/journal_read.h"
+#include "gateway/call/listeners.h"
+#include "gateway/call/notify.h"
+#include "gateway/call/outcome.h"
+#include "gateway/call/record.h"
+#include "gateway/call/relay.h"
+#include "gateway/call/result_cache.h"
+#include "gateway/call/route.h"
 #include "gateway/call/subscriber.h"
+#include "gateway/call/timeout.h"
 #include "gateway/core/append.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
@@ -77,7 +86,7 @@ static const char *principal_of(const struct gateway_call *call)
 	return principal != NULL ? principal : MCP_PRINCIPAL_ANONYMOUS;
 }
 
-/* --- Dispatch markers ------------------------------------------------------------------------ */
+/* --- Dispatch markers ------------------------------------------------------------------------- */
 
 static void on_marked(struct append *a, enum status st, const struct store_reply *reply)
 {
@@ -131,7 +140,7 @@ static bool has_idempotency_key(const struct gateway_call *call)
 	return json_object_get(call->request, MCP_IDEMPOTENCY_KEY) != NULL;
 }
 
-/* --- Creating the journal -------------------------------------------------------------------- */
+/* --- Creating the journal --------------------------------------------------------------------- */
 
 static void append_begin_event(struct gateway_call *call)
 {
@@ -319,6 +328,31 @@ void gateway_call_start_journal(struct gateway_call *call)
 		append_begin_event(call);
 }
 
+/* A fast call needs no journal, and its entry node need not monitor the owner. */
+static void on_slow_call(struct timer_queue_entry *timer)
+{
+	struct gateway_call *call = CONTAINER_OF(timer, struct gateway_call, timer);
+
+	gateway_call_ref(call);
+	if (call->state == CALL_FORWARDED)
+		gateway_call_follow_journal(call);
+	else if (call->state == CALL_RUNNING && call->client.can_resume)
+		gateway_call_start_journal(call);
+	gateway_call_unref(call);
+}
+
+void gateway_call_start_timer(struct gateway_call *call)
+{
+	call->timer.on_expire = on_slow_call;
+	timer_queue_add(call->gateway->calls->timers, &call->timer);
+}
+
+void gateway_call_defer_journal(struct gateway_call *call)
+{
+	if (call->replication == CALL_LOCAL && call->client.can_resume)
+		gateway_call_start_timer(call);
+}
+
 void gateway_call_mark_journaled(struct gateway_call *call)
 {
 	struct queue *pos;
@@ -363,32 +397,7 @@ static void on_begin_committed(struct gateway_call *call, bool appended)
 		gateway_call_journal_input_requests(call);
 }
 
-/* --- Outcomes -------------------------------------------------------------------------------- */
-
-/* A finished call's journal, queued for deletion after the retention period. It may be deleted
- * earlier if its session has too many journals. */
-struct finished_journal {
-	struct queue link;
-	bool delete_session; /* the session was created for this call only */
-	struct session_id session;
-	uint32_t stream;
-	uint64_t event; /* number of its outcome, or 0 if it has none */
-	int64_t delete_at_us;
-};
-
-static void schedule_journal_delete(struct gateway_call *call)
-{
-	struct finished_journal *e = calloc(1, sizeof *e);
-
-	if (e == NULL)
-		return; /* the journal is deleted with its session */
-	e->session = call->session.id;
-	e->stream = call->cursor.stream;
-	e->event = call->appended_outcome;
-	e->delete_session = call->client.sessionless;
-	e->delete_at_us = frontend_now_us(call->gateway->frontend) + JOURNAL_RETENTION_US;
-	queue_push(&call->gateway->expiry_queue, &e->link);
-}
+/* --- Outcomes --------------------------------------------------------------------------------- */
 
 /* The cache is filled first, so that the response is available when a node reads the event. */
 static void append_completed_event(struct gateway_call *call)
@@ -423,7 +432,7 @@ void gateway_call_journal_task(struct gateway_call *call)
 	gateway_call_append(call, &(struct journal_event){.type = JOURNAL_TASK});
 }
 
-/* --- Results of appends ---------------------------------------------------------------------- */
+/* --- Results of appends ----------------------------------------------------------------------- */
 
 static void on_outcome_rejected(struct gateway_call *call, const struct journal_write *w)
 {
@@ -447,7 +456,28 @@ static void on_outcome_appended(struct gateway_call *call, uint64_t event)
 {
 	call->appended_outcome = event;
 	if (!call->is_task) /* tasks instead expire once they are no longer polled */
-		schedule_journal_delete(call);
+		journal_schedule_deletion(call);
+}
+
+/* Retry on the next tick a claim that the store has no room for. After the partition grace, end the
+ * call for the clients of this node instead. */
+static void on_claim_rejected(struct gateway_call *call)
+{
+	const int64_t now_us = frontend_now_us(call->gateway->frontend);
+
+	if (call->claim_rejected_us == 0)
+		call->claim_rejected_us = now_us;
+	gateway_call_enter(call, CALL_FOLLOWING);
+	frontend_cancel_request(call->gateway->frontend, &call->follow);
+	if (now_us - call->claim_rejected_us < gateway_call_grace_us(call) ||
+	    queue_empty(&call->subscribers))
+		gateway_call_retry_later(call);
+	else
+		gateway_call_respond_tool_error(
+		    call,
+		    "Outcome unknown: the node executing this call failed, and the session has "
+		    "no room to record a takeover (session_bytes_max). The call may have taken "
+		    "effect. Check before retrying.");
 }
 
 static void on_append_rejected(struct gateway_call *call, const struct journal_write *w,
@@ -472,7 +502,7 @@ static void on_append_rejected(struct gateway_call *call, const struct journal_w
 	} else if (w->type == JOURNAL_INPUT_REQUEST && call->on_input != NULL) {
 		gateway_call_deliver_input(call);
 	} else if (w->type == JOURNAL_CLAIM && call->state == CALL_CLAIMING) {
-		gateway_call_on_claim_rejected(call);
+		on_claim_rejected(call);
 	}
 }
 
@@ -490,7 +520,7 @@ static bool handle_failed_attempt(const struct journal_write *w, enum status st)
 	if (w->call->state == CALL_BEGINNING)
 		on_begin_stalled(w->call);
 	else if (w->call->state != CALL_DONE)
-		schedule_journal_delete(w->call); /* no client has learned of this journal */
+		journal_schedule_deletion(w->call); /* no client has learned of this journal */
 	return w->call->state == CALL_BEGINNING || w->call->state == CALL_DONE;
 }
 
@@ -557,75 +587,4 @@ static void on_appended(struct append *a, enum status st, const struct store_rep
 		append_free(a);
 	}
 	gateway_call_unref(call);
-}
-
-/* --- Periodic work and cleanup --------------------------------------------------------------- */
-
-static void continue_waiting_calls(struct gateway *gw)
-{
-	struct queue waiting;
-	struct queue *front;
-
-	/* Use a temporary queue, because a call may have to wait again. */
-	queue_init(&waiting);
-	while ((front = queue_front(&gw->call_retry_queue)) != NULL) {
-		queue_remove(front);
-		queue_push(&waiting, front);
-	}
-	while ((front = queue_front(&waiting)) != NULL) {
-		struct gateway_call *call = CONTAINER_OF(front, struct gateway_call, retry_link);
-
-		queue_remove(front);
-		gateway_call_ref(call);
-		if (call->state == CALL_FORWARDED && call->forward.relay == 0)
-			forward_retry(call, false);
-		else
-			gateway_call_continue(call);
-		gateway_call_unref(call);
-	}
-}
-
-void gateway_call_tick(struct gateway *gw)
-{
-	const int64_t now_us = frontend_now_us(gw->frontend);
-	struct queue *front;
-
-	backlog_flush(gw);
-	relay_tick(gw);
-	gateway_call_check_deadlines(gw, now_us - gw->last_tick_us);
-	continue_waiting_calls(gw);
-	result_cache_expire(gw, now_us - JOURNAL_RETENTION_US);
-	while ((front = queue_front(&gw->expiry_queue)) != NULL) {
-		struct finished_journal *e = CONTAINER_OF(front, struct finished_journal, link);
-
-		if (e->delete_at_us > now_us)
-			break;
-		if (e->delete_session || e->event == 0)
-			journal_delete(gw, &e->session, e->delete_session ? 0 : e->stream);
-		else
-			journal_expire(gw, &e->session, e->stream, e->event);
-		queue_remove(front);
-		free(e);
-	}
-}
-
-static void close_call(struct gateway_call *call, void *arg)
-{
-	(void)arg;
-	gateway_call_end_without_session(call);
-	call->pending_writes = 0;
-}
-
-/* Pending writes are abandoned, because no replies arrive after this point. */
-void gateway_call_close_all(struct gateway *gw)
-{
-	struct queue *front;
-
-	gateway_call_for_each(gw, close_call, NULL);
-	backlog_clear(gw);
-	result_cache_expire(gw, INT64_MAX);
-	while ((front = queue_front(&gw->expiry_queue)) != NULL) {
-		queue_remove(front);
-		free(CONTAINER_OF(front, struct finished_journal, link));
-	}
 }

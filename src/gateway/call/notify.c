@@ -1,14 +1,12 @@
-/* Progress and log notifications emitted by a running call.
- *
- * Notifications are never replicated. They go to the clients connected to this node and to the
- * entry nodes that have a relay open. */
+#include "gateway/call/notify.h"
+
 #include <string.h>
 
 #include "gateway/call/call.h"
 #include "gateway/call/forwarded.h"
+#include "gateway/call/relay.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/core/session.h"
-#include "gateway/core/state.h"
 
 /* Send a notification to all subscribers, except those that have already seen at least this much
  * progress. */
@@ -59,18 +57,18 @@ static double encode_log_level(unsigned level)
 }
 
 /* A client that can resume streams needs an event ID with each notification, and therefore a
- * journal. */
-static void emit_notification(struct gateway_call *call, double progress, struct bytes_view text)
+ * journal. Returns true if the notification waits for one. */
+static bool emit_notification(struct gateway_call *call, double progress, struct bytes_view text)
 {
 	struct buf batch;
 
 	if (call->speculative) {
 		add_to_batch(&call->notifications, progress, text);
 	} else if (!gateway_call_has_listeners(call)) {
-		return;
+		return false;
 	} else if (call->replication != CALL_JOURNALED && call->client.can_resume) {
 		add_to_batch(&call->notifications, progress, text);
-		gateway_call_start_journal(call);
+		return true;
 	} else {
 		buf_init(&batch, SIZE_MAX);
 		add_to_batch(&batch, progress, text);
@@ -78,21 +76,24 @@ static void emit_notification(struct gateway_call *call, double progress, struct
 			gateway_call_send_notifications(call, buf_view(&batch));
 		buf_close(&batch);
 	}
+	return false;
 }
 
-void gateway_call_emit_withheld(struct gateway_call *call)
+bool gateway_call_emit_withheld(struct gateway_call *call)
 {
 	struct buf withheld = call->notifications;
 	struct cursor c = cursor_of(withheld.base, withheld.len);
 	struct bytes_view text;
+	bool needs_journal = false;
 	double progress;
 
 	buf_init(&call->notifications, NOTIFICATION_BUFFER_MAX);
 	while (next_notification(&c, &progress, &text)) {
 		if (progress >= 0 || progress <= encode_log_level(call->session.log_level))
-			emit_notification(call, progress, text);
+			needs_journal |= emit_notification(call, progress, text);
 	}
 	buf_close(&withheld);
+	return needs_journal;
 }
 
 void gateway_call_send_notifications(struct gateway_call *call, struct bytes_view batch)
@@ -116,45 +117,44 @@ static json_t *progress_token(const struct gateway_call *call)
 	return json_object_get(json_object_get(call->invocation.params, "_meta"), "progressToken");
 }
 
-void gateway_call_progress(struct call *c, json_t *params)
+/* Takes ownership of params. */
+static bool emit_message(struct gateway_call *call, double progress, const char *method,
+                         json_t *params)
 {
-	struct gateway_call *call = gateway_call_of(c);
-	json_t *token = progress_token(call);
+	bool needs_journal;
 	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	rpc_put_request(&text, NULL, method, params);
+	needs_journal =
+	    buf_status(&text) == ST_OK && emit_notification(call, progress, buf_view(&text));
+	buf_close(&text);
+	return needs_journal;
+}
+
+bool gateway_call_progress(struct gateway_call *call, json_t *params)
+{
+	json_t *token = progress_token(call);
 	double done;
 
 	if (token == NULL || !payload_number(json_object_get(params, "progress"), &done) ||
 	    done < 0 || done <= call->progress) {
 		json_decref(params);
-		return;
+		return false;
 	}
 	call->progress = done;
 	(void)json_object_set(params, "progressToken", token);
-	gateway_call_ref(call);
-	buf_init(&text, SIZE_MAX);
-	rpc_put_request(&text, NULL, "notifications/progress", params);
-	if (buf_status(&text) == ST_OK)
-		emit_notification(call, done, buf_view(&text));
-	buf_close(&text);
-	gateway_call_unref(call);
+	return emit_message(call, done, "notifications/progress", params);
 }
 
-void gateway_call_log(struct call *c, json_t *params)
+bool gateway_call_log(struct gateway_call *call, json_t *params)
 {
-	struct gateway_call *call = gateway_call_of(c);
 	const char *name = json_string_value(json_object_get(params, "level"));
 	const unsigned level = mcp_log_level_parse(name == NULL ? "" : name);
-	struct buf text;
 
 	if (level > 7 || level < call->session.log_level) {
 		json_decref(params);
-		return;
+		return false;
 	}
-	gateway_call_ref(call);
-	buf_init(&text, SIZE_MAX);
-	rpc_put_request(&text, NULL, "notifications/message", params);
-	if (buf_status(&text) == ST_OK)
-		emit_notification(call, encode_log_level(level), buf_view(&text));
-	buf_close(&text);
-	gateway_call_unref(call);
+	return emit_message(call, encode_log_level(level), "notifications/message", params);
 }

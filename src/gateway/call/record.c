@@ -1,4 +1,5 @@
-/* The record of a call (gateway/audit/audit.h). */
+#include "gateway/call/record.h"
+
 #include "gateway/audit/audit.h"
 #include "gateway/call/call.h"
 #include "gateway/core/state.h"
@@ -67,8 +68,7 @@ void gateway_call_record_interruption(struct gateway_call *call, enum call_state
 		gateway_call_record(call, CALL_OUTCOME_UNKNOWN);
 }
 
-/* Return what is known about a mutating call before it is dispatched. */
-static struct call_record describe_in_advance(const struct gateway_call *call)
+struct call_record gateway_call_describe_in_advance(const struct gateway_call *call)
 {
 	struct call_record record = gateway_describe_call(
 	    call->gateway, call->request, call->invocation.entry, call->received_us);
@@ -81,7 +81,7 @@ static struct call_record describe_in_advance(const struct gateway_call *call)
 
 void gateway_call_put_begin_record(const struct gateway_call *call, struct buf *b)
 {
-	const struct call_record record = describe_in_advance(call);
+	const struct call_record record = gateway_call_describe_in_advance(call);
 
 	call_record_begin_json(b, &record);
 	buf_u8(b, '}');
@@ -91,42 +91,6 @@ bool gateway_call_needs_write_ahead(const struct gateway_call *call)
 {
 	return !call->retryable && call->audit.entry == NULL &&
 	       audit_log_has_file(call->gateway->audit);
-}
-
-static void withdraw(struct gateway_call *call)
-{
-	call->begin.error_code = RPC_REJECTED;
-	call->begin.error = "this call was not executed: its audit record cannot be written. An "
-	                    "operator must check the audit_log alarm in `erlmcp-admin status`";
-}
-
-static void on_written_ahead(void *arg, bool may_run)
-{
-	struct gateway_call *call = arg;
-
-	gateway_call_ref(call);
-	if (!may_run)
-		withdraw(call);
-	if (call->state == CALL_BEGINNING)
-		gateway_call_on_begin_progress(call);
-	gateway_call_unref(call);
-}
-
-bool gateway_call_write_ahead(struct gateway_call *call)
-{
-	struct call_record record;
-
-	if (!gateway_call_needs_write_ahead(call))
-		return true;
-	if (audit_log_rejects_calls(call->gateway->audit)) {
-		withdraw(call);
-		return false;
-	}
-	record = describe_in_advance(call);
-	record.recovered = true;
-	call->audit.entry =
-	    write_ahead_begin(call->gateway->audit, &record, on_written_ahead, call);
-	return true;
 }
 
 const char *gateway_call_quote_id(const struct gateway_call *call, struct buf *b,

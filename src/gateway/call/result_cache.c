@@ -1,5 +1,5 @@
-/* The most recent responses that this node produced and did not replicate. A client that resumes
- * such a call gets its response from here (JOURNAL_COMPLETED in gateway/call/journal.h). */
+#include "gateway/call/result_cache.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -61,12 +61,12 @@ void result_cache_expire(struct gateway *gw, int64_t before_us)
 	struct queue *after;
 
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): results are unlinked before they are freed */
-	QUEUE_EACH (pos, after, &gw->result_cache.results) {
+	QUEUE_EACH (pos, after, &gw->calls->result_cache.results) {
 		struct cached_result *r = CONTAINER_OF(pos, struct cached_result, link);
 
 		if (r->stored_us >= before_us)
 			return;
-		remove_result(&gw->result_cache, r);
+		remove_result(&gw->calls->result_cache, r);
 	}
 }
 
@@ -75,7 +75,7 @@ void result_cache_expire(struct gateway *gw, int64_t before_us)
 void result_cache_put(struct gateway *gw, const struct session_id *session, uint32_t stream,
                       uint8_t group, struct bytes_view response)
 {
-	struct result_cache *cache = &gw->result_cache;
+	struct result_cache *cache = &gw->calls->result_cache;
 	struct cached_result *r;
 
 	while (cache->bytes > 0 && cache->bytes + charge_for(response.len) > RESULT_CACHE_BYTES_MAX)
@@ -100,7 +100,7 @@ void result_cache_put(struct gateway *gw, const struct session_id *session, uint
 bool result_cache_get(struct gateway *gw, const struct session_id *session, uint32_t stream,
                       struct bytes_view *ret, uint8_t *ret_group)
 {
-	struct queue *results = &gw->result_cache.results;
+	struct queue *results = &gw->calls->result_cache.results;
 
 	for (struct queue *pos = results->prev; pos != results; pos = pos->prev) {
 		const struct cached_result *r = CONTAINER_OF(pos, struct cached_result, link);

@@ -1,16 +1,21 @@
-/* Decides where a call runs. A call to a stateful provider runs on the node that owns the client's
- * instance, which may differ from the entry node that holds the client's connection.
- *
- * The owner writes the call's BEGIN event itself. If the journal has no BEGIN, the call has
- * therefore not been dispatched, and the entry node can send it elsewhere. */
+#include "gateway/call/route.h"
+
 #include <stdio.h>
 #include <string.h>
 
 #include "gateway/access/access.h"
 #include "gateway/audit/audit.h"
 #include "gateway/call/call.h"
+#include "gateway/call/execute.h"
+#include "gateway/call/forward.h"
 #include "gateway/call/journal.h"
+#include "gateway/call/journal_read.h"
+#include "gateway/call/journal_write.h"
+#include "gateway/call/listeners.h"
+#include "gateway/call/outcome.h"
+#include "gateway/call/record.h"
 #include "gateway/call/subscriber.h"
+#include "gateway/call/timeout.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/retained.h"
@@ -34,6 +39,45 @@ bool gateway_call_is_cluster_wide(const struct gateway_call *call)
 	                                      entry->provider->affinity->cluster_wide);
 }
 
+static void reject_unaudited(struct gateway_call *call)
+{
+	call->begin.error_code = RPC_REJECTED;
+	call->begin.error = "this call was not executed: its audit record cannot be written. An "
+	                    "operator must check the audit_log alarm in `erlmcp-admin status`";
+}
+
+static void on_written_ahead(void *arg, bool may_run)
+{
+	struct gateway_call *call = arg;
+
+	gateway_call_ref(call);
+	if (!may_run)
+		reject_unaudited(call);
+	if (call->state == CALL_BEGINNING)
+		gateway_call_on_begin_progress(call);
+	gateway_call_unref(call);
+}
+
+/* Start storing the write-ahead record of a call in state CALL_BEGINNING, if it needs one. It
+ * continues with gateway_call_on_begin_progress(). Returns false, with call->begin.error set, if
+ * the audit log rejects the call. */
+static bool write_ahead(struct gateway_call *call)
+{
+	struct call_record record;
+
+	if (!gateway_call_needs_write_ahead(call))
+		return true;
+	if (audit_log_rejects_calls(call->gateway->audit)) {
+		reject_unaudited(call);
+		return false;
+	}
+	record = gateway_call_describe_in_advance(call);
+	record.recovered = true;
+	call->audit.entry =
+	    write_ahead_begin(call->gateway->audit, &record, on_written_ahead, call);
+	return true;
+}
+
 static void execute_here(struct gateway_call *call)
 {
 	/* The write-ahead record is submitted together with BEGIN, so both share a log entry. After
@@ -41,7 +85,7 @@ static void execute_here(struct gateway_call *call)
 	if ((call->replication == CALL_LOCAL && gateway_call_needs_journal(call)) ||
 	    gateway_call_needs_write_ahead(call)) {
 		gateway_call_enter(call, CALL_BEGINNING);
-		if (gateway_call_write_ahead(call) || call->replication == CALL_LOCAL)
+		if (write_ahead(call) || call->replication == CALL_LOCAL)
 			gateway_call_start_journal(call);
 		else
 			gateway_call_fail(call, call->begin.error_code, call->begin.error);
@@ -49,6 +93,36 @@ static void execute_here(struct gateway_call *call)
 	}
 	gateway_call_defer_journal(call);
 	gateway_call_dispatch(call);
+}
+
+/* Attempts of a read-only call are independent, so each has its own journal. Attempts of any other
+ * call share one, and the store accepts only the first BEGIN. */
+static void prepare_attempt(struct gateway_call *call)
+{
+	const struct frontend *f = call->gateway->frontend;
+
+	if (!gateway_call_needs_journal(call)) {
+		gateway_call_set_stream(call, 0);
+	} else if (call->begin.after == 0) {
+		call->begin.id[0] = frontend_random(f) | 1;
+		call->begin.id[1] = frontend_random(f);
+		/* The call's confirmed read has seen at least the store's first command. */
+		call->begin.after = frontend_applied_index(f);
+	}
+}
+
+/* Send the call to call->owner and enter CALL_FORWARDED. */
+static void forward_request(struct gateway_call *call)
+{
+	gateway_call_enter(call, CALL_FORWARDED);
+	if (call->replication == CALL_LOCAL)
+		prepare_attempt(call);
+	if (!forward_send_request(call))
+		gateway_call_retry_later(call);
+	if (call->replication == CALL_LOCAL && call->forward.declined == 0)
+		gateway_call_start_timer(call);
+	else
+		gateway_call_follow_journal(call);
 }
 
 /* Act on call->owner. Returns false if it names this node, but the instance is not ready for calls:
@@ -124,6 +198,40 @@ void gateway_call_route(struct gateway_call *call)
 		find_owner(call);
 }
 
+/* An owner that keeps declining calls, as it does when fenced, is treated as failed. */
+static bool has_declined_too_long(const struct gateway_call *call)
+{
+	return call->forward.declined > IMMEDIATE_RETRIES_MAX &&
+	       frontend_now_us(call->gateway->frontend) - call->forward.declined_us >
+	           INSTANCE_GRACE_US;
+}
+
+void forward_retry(struct gateway_call *call, bool lost)
+{
+	if (lost || has_declined_too_long(call)) {
+		call->failed_owner = call->forward.target;
+		call->forward.declined = 0;
+		call->forward.lost_owners++;
+	}
+	call->owner = (struct placement_owner){0, 0};
+	if (call->replication == CALL_JOURNALED) {
+		/* Take the handoff back. If the target has claimed the call, this claim loses. */
+		gateway_call_claim(call, call->gateway->process, call->journal.claims, false);
+		gateway_call_follow_journal(call);
+		return;
+	}
+	forward_detach(call);
+	frontend_cancel_request(call->gateway->frontend, &call->follow);
+	if (!gateway_call_needs_journal(call)) {
+		if (call->forward.lost_owners >= JOURNAL_ATTEMPTS_MAX) {
+			gateway_call_fail_exhausted(call);
+			return;
+		}
+		gateway_call_set_stream(call, 0);
+	}
+	gateway_call_route(call);
+}
+
 void gateway_call_on_begin_progress(struct gateway_call *call)
 {
 	if (call->state == CALL_ROUTING && !placement_lookup_pending(&call->lookup)) {
@@ -189,15 +297,4 @@ bool gateway_call_resolve(struct gateway_call *call)
 		       "the node that should execute this call has no matching definition of "
 		       "it: check that all nodes have the same configuration");
 	return false;
-}
-
-void gateway_call_fail_exhausted(struct gateway_call *call)
-{
-	char message[192];
-
-	(void)snprintf(message, sizeof message,
-	               "Call failed after %d attempts: each node that ran it stopped or became "
-	               "unreachable. It will not be retried, because it may be the cause.",
-	               JOURNAL_ATTEMPTS_MAX);
-	gateway_call_fail(call, RPC_INTERNAL_ERROR, message);
 }

@@ -7,6 +7,12 @@
 #include "gateway/call/speculation.h"
 
 #include "gateway/call/call.h"
+#include "gateway/call/execute.h"
+#include "gateway/call/journal_write.h"
+#include "gateway/call/listeners.h"
+#include "gateway/call/notify.h"
+#include "gateway/call/outcome.h"
+#include "gateway/call/record.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/digest.h"
@@ -91,7 +97,8 @@ bool speculation_confirm(struct speculation *s, struct subscriber *subscriber,
 	if (call->state == CALL_COMPLETING)
 		gateway_call_record_response(call);
 	gateway_call_defer_journal(call);
-	gateway_call_emit_withheld(call);
+	if (gateway_call_emit_withheld(call))
+		gateway_call_start_journal(call);
 	if (call->on_input != NULL)
 		send_withheld_input_requests(call);
 	else if (call->state == CALL_COMPLETING && call->replication == CALL_LOCAL)

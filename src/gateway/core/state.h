@@ -26,8 +26,6 @@ struct timer_queue;
 
 /* Timeouts and size limits of the gateway. */
 enum {
-	/* A read-only call that runs longer than this is journaled. */
-	JOURNAL_DELAY_MS = 20,
 	/* Delay before a silent call switches to SSE if its version has no priming events. */
 	SSE_UPGRADE_MS = 15000,
 	/* Reconnection delay that clients are asked to use after an SSE stream breaks. */
@@ -43,8 +41,6 @@ enum {
 	JOURNAL_RETENTION_US = 300000000,
 	/* How long a sessionless client may cache a result. Changes are also announced. */
 	CACHE_TTL_MS = 5000,
-	/* Maximum bytes of progress and log notifications buffered for one call. */
-	NOTIFICATION_BUFFER_MAX = 1 << 20,
 	/* How long an owner may be unreachable before a mutating call, or any call to a
 	 * cluster-wide upstream, moves its instance. Exceeds SUBPROCESS_WATCHDOG_STALL_MS, after
 	 * which a stalled node's cluster-wide instance is killed. */
@@ -53,20 +49,6 @@ enum {
 	    3600000, /* Idle timeout of internal sessions. It limits how long a sessionless client
 	                can take to respond to an input request. */
 	GATEWAY_BUCKETS = 1024, /* Number of buckets in each of the gateway's hash tables. */
-};
-
-/* Forwarded messages that the peer link had no room for (call/backlog.c). */
-struct backlog {
-	struct queue messages; /* oldest first */
-	size_t bytes;
-	size_t group_bytes[PRINCIPAL_GROUPS]; /* by principal_group() */
-};
-
-/* Responses that this node produced and did not replicate (call/result_cache.c). */
-struct result_cache {
-	struct queue results; /* oldest first */
-	size_t bytes;
-	size_t group_bytes[PRINCIPAL_GROUPS]; /* by principal_group() */
 };
 
 /* State of a node's MCP endpoint. Once opened, it is used only on the HTTP thread. */
@@ -89,21 +71,13 @@ struct gateway {
 	struct catalog_changes *changes;               /* owned */
 	struct audit_log *audit;                       /* owned */
 	struct timer_queue *upgrade_timers;            /* responses waiting for SSE_UPGRADE_MS */
-	struct timer_queue *journal_timers;            /* calls waiting for JOURNAL_DELAY_MS */
 	struct queue sse_responses;                    /* open SSE responses, longest idle first */
-	struct queue calls_by_stream[GATEWAY_BUCKETS]; /* hashed by journal stream ID */
 	struct queue session_streams[GATEWAY_BUCKETS]; /* GET responses, hashed by session ID */
-	struct queue calls;                            /* all struct gateway_call */
+	struct call_table *calls;                      /* owned */
 	struct queue listeners;          /* responses that receive change notifications */
 	bool subscriptions_unread;       /* a listener could not read its session's subscriptions */
-	struct queue call_retry_queue;   /* calls that continue on the next tick */
 	struct queue append_retry_queue; /* struct append: writes to retry on the next tick */
 	struct queue sinks;              /* open struct response_sink */
-	struct queue expiry_queue;       /* completed journals to delete, oldest first */
-	struct queue evictions;          /* in flight; see call/eviction.c */
-	struct backlog backlog;
-	struct result_cache result_cache;
-	uint64_t last_relay_id;
 	struct queue placements[GATEWAY_BUCKETS]; /* hashed by session ID */
 	struct placement_policy *policy;          /* owned */
 	struct telemetry *telemetry;              /* owned; NULL if disabled or closed */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/call/call.h"
+#include "audit/call_record.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
 #include "trace/tracer.h"
@@ -350,64 +350,57 @@ void server_span_end(struct mcp_request *rq, int64_t duration_us)
 
 /* --- Client spans ---------------------------------------------------------------------------- */
 
-void client_span_start(struct gateway_call *call)
+int64_t client_span_start(struct gateway *gw, struct call *call)
 {
-	struct tracer *tracer = tracer_of(call->gateway);
+	struct tracer *tracer = tracer_of(gw);
 	struct span_context parent;
 	struct span_context context;
 
 	if (tracer == NULL)
-		return;
-	parent = span_context_parse(call->invocation.context.traceparent);
+		return 0;
+	parent = span_context_parse(call->context.traceparent);
 	context = tracer_start_span(tracer, &parent);
-	span_context_format(&context, call->invocation.traceparent);
-	call->dispatched_us = context.sampled ? now_us(call->gateway) : 0;
+	span_context_format(&context, call->traceparent);
+	return context.sampled ? now_us(gw) : 0;
 }
 
-static struct span_result classify_attempt(const struct gateway_call *call)
+static struct span_result classify_attempt(const struct call *call, enum attempt_end end,
+                                           struct bytes_view response)
 {
-	if (call->state == CALL_DONE && !call->gateway->closing)
+	if (end == ATTEMPT_CANCELED)
 		return (struct span_result){.error_type = "canceled"};
-	if (call->state != CALL_COMPLETING || !call->provider_response)
+	if (end == ATTEMPT_INTERRUPTED)
 		return (struct span_result){.error_type = "interrupted"};
-	if (call->invocation.limited)
+	if (call->limited)
 		return (struct span_result){.error_type = "limited"};
-	if (call->invocation.timed_out)
+	if (call->timed_out)
 		return (struct span_result){.error_type = "timeout"};
-	if (call->invocation.failed)
+	if (call->failed)
 		return (struct span_result){.error_type = "upstream_error"};
-	return classify_response(buf_view(&call->response));
+	return classify_response(response);
 }
 
-static void export_client_span(const struct gateway_call *call)
+void client_span_end(struct gateway *gw, const struct call *call, int64_t started_us,
+                     enum attempt_end end, struct bytes_view response)
 {
-	const struct call_context context = call_context_get(call->request);
-	const struct catalog_entry *entry = call->invocation.entry;
-	const char *target = entry->text.json.len > 0 ? entry->name : NULL;
-	const char *method = known_call_method(
-	    json_string_value(json_object_get(call->request, "method")), "_OTHER");
-	const struct span_result result = classify_attempt(call);
-	struct span span = {.context = span_context_parse(call->invocation.traceparent),
-	                    .parent = span_context_parse(context.traceparent),
-	                    .tracestate = context.tracestate,
+	const char *target = call->entry->text.json.len > 0 ? call->entry->name : NULL;
+	const char *method = known_call_method(call->method, "_OTHER");
+	const struct span_result result = classify_attempt(call, end, response);
+	struct span span = {.context = span_context_parse(call->traceparent),
+	                    .parent = span_context_parse(call->context.traceparent),
+	                    .tracestate = call->context.tracestate,
 	                    .name = method,
 	                    .kind = SPAN_CLIENT};
 	char name[2 * SPAN_TEXT_MAX];
 
+	if (tracer_of(gw) == NULL)
+		return;
 	if (add_operation(&span, method, target)) {
 		(void)snprintf(name, sizeof name, "%s %s", method, target);
 		span.name = name;
 	}
-	span_add_text(&span, "erlmcp.request.id", context.request_id);
-	span_add_text(&span, "erlmcp.upstream", upstream_of(entry));
+	span_add_text(&span, "erlmcp.request.id", call->context.request_id);
+	span_add_text(&span, "erlmcp.upstream", upstream_of(call->entry));
 	add_result(&span, &result);
-	tracer_end_span(tracer_of(call->gateway), &span,
-	                now_us(call->gateway) - call->dispatched_us);
-}
-
-void client_span_end(struct gateway_call *call)
-{
-	if (call->dispatched_us != 0 && tracer_of(call->gateway) != NULL)
-		export_client_span(call);
-	call->dispatched_us = 0;
+	tracer_end_span(tracer_of(gw), &span, now_us(gw) - started_us);
 }

@@ -12,9 +12,9 @@
 
 #include "base/cursor.h"
 
+struct call;
 struct call_record;
 struct gateway;
-struct gateway_call;
 struct mcp_request;
 struct uv_loop_s;
 
@@ -39,10 +39,14 @@ void server_span_set_response(struct gateway *gw, uint64_t connection, struct by
 /* End and free the server span of a request, if it has one. */
 void server_span_end(struct mcp_request *rq, int64_t duration_us);
 
+/* How an attempt to execute a call ended. */
+enum attempt_end { ATTEMPT_RESPONDED, ATTEMPT_CANCELED, ATTEMPT_INTERRUPTED };
+
 /* Start the client span of a call that is being dispatched, and store its context in
- * call->invocation. */
-void client_span_start(struct gateway_call *call);
-/* End the client span of a call, if it has one, after the call's state has changed. */
-void client_span_end(struct gateway_call *call);
+ * call->traceparent. Returns its start time, or 0 if it is not sampled and needs no end. */
+int64_t client_span_start(struct gateway *gw, struct call *call);
+/* End a client span. response is the JSON-RPC response, and is used only for ATTEMPT_RESPONDED. */
+void client_span_end(struct gateway *gw, const struct call *call, int64_t started_us,
+                     enum attempt_end end, struct bytes_view response);
 
 #endif

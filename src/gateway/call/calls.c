@@ -1,0 +1,235 @@
+#include "gateway/call/calls.h"
+
+#include <stdlib.h>
+
+#include "gateway/call/authorize.h"
+#include "gateway/call/backlog.h"
+#include "gateway/call/call.h"
+#include "gateway/call/deadline.h"
+#include "gateway/call/eviction.h"
+#include "gateway/call/forward.h"
+#include "gateway/call/forwarded.h"
+#include "gateway/call/input.h"
+#include "gateway/call/journal.h"
+#include "gateway/call/journal_read.h"
+#include "gateway/call/journal_write.h"
+#include "gateway/call/listeners.h"
+#include "gateway/call/outcome.h"
+#include "gateway/call/peer.h"
+#include "gateway/call/relay.h"
+#include "gateway/call/result_cache.h"
+#include "gateway/call/route.h"
+#include "gateway/call/subscriber.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+
+/* --- Clients ---------------------------------------------------------------------------------- */
+
+bool gateway_call_start(struct gateway *gw, struct subscriber *s, const struct call_params *params)
+{
+	struct gateway_call *call = gateway_call_new(gw, params->session);
+
+	if (call == NULL)
+		return false;
+	gateway_call_ref(call);
+	gateway_call_subscribe(call, s);
+	gateway_call_set_request(call, params->request);
+	gateway_call_set_entry(call, params->entry);
+	call->principal = s->principal;
+	call->retryable = params->entry->read_only;
+	call->may_be_task = s->accepts_task;
+	call->is_task = call->may_be_task && !params->entry->task_deferred;
+	call->undispatched = true;
+	call->owner = params->owner;
+	if (gateway_call_needs_journal(call))
+		gateway_call_set_stream(call, params->stream);
+	gateway_call_route(call);
+	gateway_call_unref(call);
+	return true;
+}
+
+void gateway_call_resume(struct gateway *gw, struct subscriber *s,
+                         const struct mcp_session *session)
+{
+	struct gateway_call *call = gateway_call_open(gw, session, s->stream, s->principal);
+
+	gateway_call_ref(call);
+	gateway_call_subscribe(call, s);
+	if (gateway_call_authorize(s))
+		gateway_call_replay(call, s);
+	gateway_call_continue(call);
+	gateway_call_unref(call);
+}
+
+void gateway_call_query_status(struct gateway *gw, struct subscriber *s,
+                               const struct mcp_session *session)
+{
+	struct gateway_call *call = gateway_call_open(gw, session, s->stream, s->principal);
+
+	gateway_call_ref(call);
+	s->call = call;
+	queue_push(&call->status_waiters, &s->link);
+	(void)gateway_call_authorize(s);
+	gateway_call_start_timer(call); /* keeps the call alive briefly */
+	gateway_call_answer_status_queries(call);
+	gateway_call_follow_journal(call);
+	gateway_call_unref(call);
+}
+
+void gateway_call_on_disconnect(struct subscriber *s, bool cancels)
+{
+	struct gateway_call *call = s->call;
+
+	if (call == NULL)
+		return;
+	gateway_call_ref(call);
+	gateway_call_unsubscribe(s);
+	if (cancels && call->replication == CALL_JOURNALED && queue_empty(&call->subscribers) &&
+	    !call->is_task && !call->journal.ended)
+		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_CANCEL});
+	gateway_call_unref(call);
+}
+
+bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id)
+{
+	uint64_t peers[MEMBERS_MAX];
+	size_t n;
+
+	if (gateway_call_cancel_local(gw, session, id))
+		return true;
+	n = frontend_peer_list(gw->frontend, peers, MEMBERS_MAX);
+	for (size_t i = 0; i < n; i++)
+		forward_cancel(gw, peers[i], session, 0, id);
+	return false;
+}
+
+/* --- Other nodes ------------------------------------------------------------------------------ */
+
+void calls_on_peer_message(struct gateway *gw, uint64_t from, struct bytes_view message)
+{
+	struct forwarded_message f;
+
+	if (forwarded_message_decode(message, &f) == ST_OK)
+		peer_on_message(gw, from, &f);
+}
+
+void calls_on_peer_reset(struct gateway *gw, uint64_t process)
+{
+	peer_on_reset(gw, process);
+}
+
+struct blocked_owner {
+	uint64_t process;
+	int64_t blocked_us;
+};
+
+static void check_blocked_owner(struct gateway_call *call, void *arg)
+{
+	const struct blocked_owner *owner = arg;
+
+	gateway_call_check_blocked_owner(call, owner->process, owner->blocked_us);
+}
+
+void calls_on_peer_blocked(struct gateway *gw, uint64_t process, int64_t blocked_us)
+{
+	gateway_call_for_each(gw, check_blocked_owner,
+	                      &(struct blocked_owner){process, blocked_us});
+}
+
+/* --- Lifecycle -------------------------------------------------------------------------------- */
+
+enum status calls_open(struct gateway *gw, struct uv_loop_s *loop)
+{
+	struct call_table *table = calloc(1, sizeof *table);
+
+	if (table == NULL || timer_queue_open(loop, JOURNAL_DELAY_MS, &table->timers) != ST_OK) {
+		free(table);
+		return ST_NOMEM;
+	}
+	queue_init(&table->all);
+	queue_init(&table->retries);
+	queue_init(&table->finished);
+	queue_init(&table->evictions);
+	queue_init(&table->backlog.messages);
+	queue_init(&table->result_cache.results);
+	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
+		queue_init(&table->by_stream[i]);
+	gw->calls = table;
+	return ST_OK;
+}
+
+static void continue_waiting_calls(struct gateway *gw)
+{
+	struct queue waiting;
+	struct queue *front;
+
+	/* Use a temporary queue, because a call may have to wait again. */
+	queue_init(&waiting);
+	while ((front = queue_front(&gw->calls->retries)) != NULL) {
+		queue_remove(front);
+		queue_push(&waiting, front);
+	}
+	while ((front = queue_front(&waiting)) != NULL) {
+		struct gateway_call *call = CONTAINER_OF(front, struct gateway_call, retry_link);
+
+		queue_remove(front);
+		gateway_call_ref(call);
+		if (call->state == CALL_FORWARDED && call->forward.relay == 0)
+			forward_retry(call, false);
+		else
+			gateway_call_continue(call);
+		gateway_call_unref(call);
+	}
+}
+
+static void close_stale_relays(struct gateway_call *call, void *now_us)
+{
+	relay_close_stale(call, *(const int64_t *)now_us);
+}
+
+void calls_tick(struct gateway *gw)
+{
+	int64_t now_us = frontend_now_us(gw->frontend);
+
+	backlog_flush(gw);
+	gateway_call_for_each(gw, close_stale_relays, &now_us);
+	gateway_call_check_deadlines(gw, now_us - gw->calls->last_tick_us);
+	gw->calls->last_tick_us = now_us;
+	continue_waiting_calls(gw);
+	result_cache_expire(gw, now_us - JOURNAL_RETENTION_US);
+	journal_delete_expired(gw, now_us);
+}
+
+size_t calls_in_flight(const struct gateway *gw)
+{
+	size_t n = 0;
+
+	for (struct queue *pos = gw->calls->all.next; pos != &gw->calls->all; pos = pos->next)
+		n++;
+	for (struct queue *pos = gw->calls->backlog.messages.next;
+	     pos != &gw->calls->backlog.messages; pos = pos->next)
+		n++;
+	return n;
+}
+
+static void close_call(struct gateway_call *call, void *arg)
+{
+	(void)arg;
+	gateway_call_end_without_session(call);
+	call->pending_writes = 0;
+}
+
+/* Pending writes are abandoned, because no replies arrive after this point. */
+void calls_close(struct gateway *gw)
+{
+	gateway_call_for_each(gw, close_call, NULL);
+	backlog_clear(gw);
+	result_cache_expire(gw, INT64_MAX);
+	journal_cancel_deletions(gw);
+	timer_queue_close(gw->calls->timers);
+}
+
+void calls_free(struct call_table *table)
+{
+	free(table);
+}

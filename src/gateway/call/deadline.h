@@ -1,0 +1,17 @@
+/* Limits on the time that a call spends outside its provider ("Deadlines" in
+ * doc/guides/timeouts-and-retries.md).
+ *
+ * A provider enforces the timeout of a running call, and the failure detector reports lost owners.
+ * This file covers the remaining waits, in which every node may look healthy. It samples the state
+ * of each call on every tick. Time without a quorum does not count, because the node rejects its
+ * clients then. */
+#ifndef GATEWAY_CALL_DEADLINE_H
+#define GATEWAY_CALL_DEADLINE_H
+
+#include "gateway/call/call.h"
+
+/* End or hand on the calls that have waited too long. elapsed_us is the time since the last tick.
+ */
+void gateway_call_check_deadlines(struct gateway *gw, int64_t elapsed_us);
+
+#endif

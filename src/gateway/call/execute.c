@@ -1,0 +1,137 @@
+#include "gateway/call/execute.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "gateway/audit/audit.h"
+#include "gateway/call/call.h"
+#include "gateway/call/input.h"
+#include "gateway/call/journal_write.h"
+#include "gateway/call/notify.h"
+#include "gateway/call/outcome.h"
+#include "gateway/call/record.h"
+#include "gateway/call/route.h"
+#include "gateway/call/timeout.h"
+#include "gateway/catalog/changes.h"
+#include "gateway/core/digest.h"
+#include "gateway/core/state.h"
+#include "gateway/placement/placement.h"
+#include "gateway/placement/policy.h"
+#include "gateway/telemetry/telemetry.h"
+
+/* Per call and node. The instance stays if another call restarts it before it has been moved, so a
+ * call can see several failed starts. From the second one on, the backoff delay prevents that. */
+enum { REROUTES_MAX = 4 };
+
+static void on_result(struct call *c, struct bytes_view result)
+{
+	struct gateway_call *call = gateway_call_of(c);
+
+	buf_reset(&call->response);
+	rpc_put_result(&call->response, call->id, result);
+	gateway_call_complete(call);
+}
+
+static void on_fail(struct call *c, json_t *error)
+{
+	struct gateway_call *call = gateway_call_of(c);
+
+	buf_reset(&call->response);
+	rpc_put_error_object(&call->response, call->id, error);
+	json_decref(error);
+	gateway_call_complete(call);
+}
+
+static void on_progress(struct call *c, json_t *params)
+{
+	struct gateway_call *call = gateway_call_of(c);
+
+	gateway_call_ref(call);
+	if (gateway_call_progress(call, params))
+		gateway_call_start_journal(call);
+	gateway_call_unref(call);
+}
+
+static void on_log(struct call *c, json_t *params)
+{
+	struct gateway_call *call = gateway_call_of(c);
+
+	gateway_call_ref(call);
+	if (gateway_call_log(call, params))
+		gateway_call_start_journal(call);
+	gateway_call_unref(call);
+}
+
+static void on_changed(struct call *c, const char *list, const char *uri)
+{
+	catalog_change_broadcast(gateway_call_of(c)->gateway, list, uri);
+}
+
+static void on_promote_to_task(struct call *c)
+{
+	struct gateway_call *call = gateway_call_of(c);
+
+	if (!call->may_be_task || call->is_task)
+		return;
+	gateway_call_ref(call);
+	call->is_task = true;
+	if (call->replication == CALL_JOURNALED)
+		gateway_call_journal_task(call);
+	else
+		gateway_call_start_journal(call);
+	gateway_call_unref(call);
+}
+
+/* The lookup with this process as the failed owner moves the instance. */
+static bool on_reroute(struct call *c, enum reroute_cause cause)
+{
+	struct gateway_call *call = gateway_call_of(c);
+	const bool must_move = cause == REROUTE_CANNOT_START;
+
+	if (call->speculative || call->gateway->closing || c->entry->provider->affinity == NULL ||
+	    call->reroutes >= REROUTES_MAX || (must_move && gateway_call_start_is_overdue(call)) ||
+	    (must_move && !placement_policy_should_move(call->gateway->policy, c->entry->provider)))
+		return false;
+	gateway_call_ref(call);
+	call->reroutes++;
+	gateway_call_set_state(call, CALL_ROUTING);
+	call->undispatched = true;
+	call->owner = (struct placement_owner){0, 0};
+	call->failed_owner = must_move ? call->gateway->process : 0;
+	gateway_call_route(call);
+	gateway_call_unref(call);
+	return true;
+}
+
+static const struct call_ops call_ops = {.complete = on_result,
+                                         .fail = on_fail,
+                                         .progress = on_progress,
+                                         .log = on_log,
+                                         .request_input = gateway_call_request_input,
+                                         .notify_changed = on_changed,
+                                         .promote_to_task = on_promote_to_task,
+                                         .reroute = on_reroute};
+
+void gateway_call_dispatch(struct gateway_call *call)
+{
+	const struct catalog_entry *entry = call->invocation.entry;
+	json_t *params = json_object_get(call->request, "params");
+
+	assert(!gateway_call_needs_write_ahead(call) && !write_ahead_is_pending(call->audit.entry));
+	gateway_call_enter(call, CALL_RUNNING);
+	call->audit.recorded = false;
+	call->progress = -1;
+	call->inputs_completed = 0;
+	call->invocation = (struct call){
+	    .entry = entry,
+	    .method = json_string_value(json_object_get(call->request, "method")),
+	    .affinity_key = gateway_affinity_key(entry->provider, &call->session, call->principal),
+	    .params = params,
+	    .context = call_context_get(call->request),
+	    .ops = &call_ops};
+	if (!call->client.sessionless)
+		memcpy(&call->invocation.session, call->session.id.bytes,
+		       sizeof call->invocation.session);
+	call->dispatched_us = client_span_start(call->gateway, &call->invocation);
+	entry->provider->start(entry->provider, &call->invocation);
+}

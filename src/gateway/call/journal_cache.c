@@ -1,0 +1,50 @@
+#include "gateway/call/journal_cache.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/call/call.h"
+#include "gateway/call/journal.h"
+
+void gateway_call_cache_event(struct gateway_call *call, const struct journal_event *e,
+                              uint64_t event)
+{
+	struct journal_entry *t = malloc(sizeof *t + e->payload.len);
+
+	assert(t != NULL); /* out of memory is fatal; see gateway_call_append() */
+	t->type = e->type;
+	t->event = event;
+	t->input_number =
+	    e->type == JOURNAL_INPUT_RESPONSE ? e->number : call->journal.input_requests;
+	t->len = e->payload.len;
+	if (t->len > 0)
+		memcpy(t->text, e->payload.at, t->len);
+	queue_push(&call->entries, &t->link);
+}
+
+void gateway_call_clear_cache(struct gateway_call *call)
+{
+	struct queue *front;
+
+	while ((front = queue_front(&call->entries)) != NULL) {
+		queue_remove(front);
+		free(CONTAINER_OF(front, struct journal_entry, link));
+	}
+}
+
+const struct journal_entry *gateway_call_find_event(const struct gateway_call *call,
+                                                    enum journal_event_type type,
+                                                    uint32_t input_number)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &call->entries) {
+		const struct journal_entry *entry = CONTAINER_OF(pos, struct journal_entry, link);
+
+		if (entry->type == type && entry->input_number == input_number)
+			return entry;
+	}
+	return NULL;
+}

@@ -1,0 +1,77 @@
+#include "gateway/call/listeners.h"
+
+#include "gateway/call/call.h"
+#include "gateway/call/forwarded.h"
+#include "gateway/call/record.h"
+#include "gateway/call/relay.h"
+#include "gateway/call/subscriber.h"
+
+void gateway_call_subscribe(struct gateway_call *call, struct subscriber *s)
+{
+	s->call = call;
+	queue_push(&call->subscribers, &s->link);
+}
+
+void gateway_call_unsubscribe(struct subscriber *s)
+{
+	queue_remove(&s->link);
+	s->call = NULL;
+}
+
+struct subscriber *gateway_call_take_subscriber(struct queue *subscribers)
+{
+	struct queue *front = queue_front(subscribers);
+	struct subscriber *s;
+
+	if (front == NULL)
+		return NULL;
+	s = CONTAINER_OF(front, struct subscriber, link);
+	gateway_call_unsubscribe(s);
+	return s;
+}
+
+struct journal_position gateway_call_position(const struct gateway_call *call, uint64_t event)
+{
+	return (struct journal_position){call->session.id, call->cursor.stream, event};
+}
+
+void gateway_call_send_task(struct gateway_call *call)
+{
+	const struct journal_position journal = gateway_call_position(call, 0);
+	struct subscriber *s;
+
+	while ((s = gateway_call_take_subscriber(&call->subscribers)) != NULL)
+		s->ops->send_task(s, &journal);
+}
+
+void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribers,
+                              enum abort_reason reason, const char *message)
+{
+	struct subscriber *s;
+
+	while ((s = gateway_call_take_subscriber(subscribers)) != NULL)
+		s->ops->abort(s, call->id, reason, message);
+}
+
+void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason reason,
+                                    const char *message)
+{
+	if (call->state == CALL_DONE && call->undispatched && call->forward.target == 0 &&
+	    !queue_empty(&call->subscribers))
+		gateway_call_record(call, reason == ABORT_CANCELED ? CALL_OUTCOME_CANCELED
+		                                                   : CALL_OUTCOME_UNAVAILABLE);
+	gateway_call_abort_queue(call, &call->subscribers, reason, message);
+}
+
+void gateway_call_end_canceled(struct gateway_call *call)
+{
+	relay_signal(call, FORWARD_CANCELED);
+	gateway_call_enter(call, CALL_DONE);
+	gateway_call_abort_subscribers(call, ABORT_CANCELED, CALL_CANCELED_MESSAGE);
+}
+
+void gateway_call_end_without_session(struct gateway_call *call)
+{
+	gateway_call_enter(call, CALL_DONE);
+	gateway_call_abort_subscribers(call, ABORT_SESSION_GONE, "Session not found");
+}

@@ -1,0 +1,27 @@
+/* Progress and log notifications emitted by a running call.
+ *
+ * Notifications are never replicated. They go to the clients connected to this node and to the
+ * entry nodes that have a relay open. */
+#ifndef GATEWAY_CALL_NOTIFY_H
+#define GATEWAY_CALL_NOTIFY_H
+
+#include "gateway/call/call.h"
+
+/* Send a batch of notifications to the call's subscribers and entry nodes. */
+void gateway_call_send_notifications(struct gateway_call *call, struct bytes_view batch);
+
+/* The following functions return true if a notification is buffered until the call has a journal,
+ * which the caller must then start. */
+
+/* Emit notifications/progress if the progress has increased. Takes ownership of params. */
+CHECKED bool gateway_call_progress(struct gateway_call *call, json_t *params);
+
+/* Emit notifications/message, unless its level is unknown or below the client's log level. Takes
+ * ownership of params. */
+CHECKED bool gateway_call_log(struct gateway_call *call, json_t *params);
+
+/* Emit the notifications that were withheld because the call started before its session was
+ * validated, dropping log messages below the session's log level. */
+CHECKED bool gateway_call_emit_withheld(struct gateway_call *call);
+
+#endif

@@ -1,0 +1,173 @@
+#include "gateway/call/outcome.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "gateway/call/call.h"
+#include "gateway/call/forward.h"
+#include "gateway/call/forwarded.h"
+#include "gateway/call/journal.h"
+#include "gateway/call/journal_write.h"
+#include "gateway/call/listeners.h"
+#include "gateway/call/record.h"
+#include "gateway/call/relay.h"
+#include "gateway/call/subscriber.h"
+#include "gateway/core/state.h"
+
+void gateway_call_respond(struct gateway_call *call, uint64_t event, struct bytes_view text)
+{
+	const struct journal_position outcome = gateway_call_position(call, event);
+	struct subscriber *s;
+
+	/* A read-only call needs this event only so that its journal is evicted first. */
+	if (event != 0 && (!call->retryable || !call->client.sessionless) &&
+	    !call->journal_deleted && !queue_empty(&call->subscribers))
+		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_DELIVERED});
+	relay_send(call, FORWARD_RESPONSE, event, text);
+	while ((s = gateway_call_take_subscriber(&call->subscribers)) != NULL)
+		s->ops->respond(s, call->id, &outcome, text);
+	gateway_call_enter(call, CALL_DONE);
+}
+
+/* Deliver call->response, through the journal if there is one. If the journal is still being
+ * created or the session validated, that step delivers it. */
+static void complete_call(struct gateway_call *call)
+{
+	if (call->replication == CALL_JOURNALED)
+		gateway_call_journal_response(call);
+	else if (call->replication == CALL_LOCAL && !call->speculative)
+		gateway_call_respond(call, 0, buf_view(&call->response));
+}
+
+/* Complete the call with a response that the gateway has generated. */
+static void complete_with_error(struct gateway_call *call)
+{
+	call->provider_response = false;
+	gateway_call_enter(call, CALL_COMPLETING);
+	complete_call(call);
+}
+
+void gateway_call_complete(struct gateway_call *call)
+{
+	gateway_call_ref(call);
+	call->provider_response = true;
+	gateway_call_record_response(call);
+	gateway_call_set_state(call, CALL_COMPLETING);
+	complete_call(call);
+	gateway_call_unref(call);
+}
+
+/* --- Errors ----------------------------------------------------------------------------------- */
+
+void gateway_call_fail(struct gateway_call *call, int code, const char *message)
+{
+	struct buf quoted;
+
+	if (!call->undispatched || code == RPC_INTERNAL_ERROR)
+		gateway_call_record(call, CALL_OUTCOME_ERROR);
+	else
+		gateway_call_record(call, code == RPC_REJECTED ? CALL_OUTCOME_UNAVAILABLE
+		                                               : CALL_OUTCOME_INVALID);
+	buf_init(&quoted, SIZE_MAX);
+	buf_reset(&call->response);
+	rpc_put_error(&call->response, call->id, code,
+	              gateway_call_quote_id(call, &quoted, message), NULL);
+	buf_close(&quoted);
+	complete_with_error(call);
+}
+
+void gateway_call_fail_limited(struct gateway_call *call, enum principal_limit limit)
+{
+	json_t *error = limit_error_new((struct limit_rejection){limit, 0}, NULL,
+	                                call_context_get(call->request).request_id);
+
+	gateway_call_record(call, CALL_OUTCOME_LIMITED);
+	buf_reset(&call->response);
+	rpc_put_error_object(&call->response, call->id, error);
+	json_decref(error);
+	complete_with_error(call);
+}
+
+void gateway_call_fail_exhausted(struct gateway_call *call)
+{
+	char message[192];
+
+	(void)snprintf(message, sizeof message,
+	               "Call failed after %d attempts: each node that ran it stopped or became "
+	               "unreachable. It will not be retried, because it may be the cause.",
+	               JOURNAL_ATTEMPTS_MAX);
+	gateway_call_fail(call, RPC_INTERNAL_ERROR, message);
+}
+
+static void set_tool_error(struct gateway_call *call, const char *message)
+{
+	struct buf quoted;
+	const char *text;
+	json_t *result;
+	struct buf b;
+
+	buf_init(&quoted, SIZE_MAX);
+	text = gateway_call_quote_id(call, &quoted, message);
+	result = json_pack("{s:[{s:s, s:s}], s:b}", "content", "type", "text", "text", text,
+	                   "isError", true);
+	buf_init(&b, SIZE_MAX);
+	rpc_put_value(&b, result);
+	buf_reset(&call->response);
+	/* The client of a method that is only passed on would take any result for success. */
+	if (call->invocation.entry != NULL && call->invocation.entry->kind == CATALOG_METHOD)
+		rpc_put_error(&call->response, call->id, RPC_INTERNAL_ERROR, text, NULL);
+	else
+		rpc_put_result(&call->response, call->id, buf_view(&b));
+	buf_close(&b);
+	buf_close(&quoted);
+	json_decref(result);
+}
+
+void gateway_call_finish_tool_error(struct gateway_call *call, const char *text)
+{
+	gateway_call_record(call, CALL_OUTCOME_UNKNOWN);
+	set_tool_error(call, text);
+	complete_with_error(call);
+}
+
+void gateway_call_respond_tool_error(struct gateway_call *call, const char *text)
+{
+	set_tool_error(call, text);
+	gateway_call_respond(call, 0, buf_view(&call->response));
+}
+
+/* --- Cancellation ----------------------------------------------------------------------------- */
+
+/* If the journal is being created, the cancellation is appended once it exists. */
+void gateway_call_cancel_by_client(struct gateway_call *call)
+{
+	gateway_call_ref(call);
+	if (call->replication == CALL_JOURNALED) {
+		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_CANCEL});
+	} else {
+		if (call->state == CALL_FORWARDED)
+			forward_cancel(call->gateway, call->forward.target, &call->session.id,
+			               call->cursor.stream, call->id);
+		gateway_call_end_canceled(call);
+	}
+	gateway_call_unref(call);
+}
+
+bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
+                               const json_t *id)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gw->calls->all) {
+		struct gateway_call *call = CONTAINER_OF(pos, struct gateway_call, link);
+
+		if (call->replication == CALL_JOURNALED || call->state == CALL_DONE ||
+		    call->speculative || memcmp(&call->session.id, session, sizeof *session) != 0 ||
+		    json_equal(call->id, id) != 1)
+			continue;
+		gateway_call_cancel_by_client(call);
+		return true;
+	}
+	return false;
+}

@@ -1,0 +1,30 @@
+/* The record of a call (gateway/audit/audit.h). */
+#ifndef GATEWAY_CALL_RECORD_H
+#define GATEWAY_CALL_RECORD_H
+
+#include "gateway/call/call.h"
+
+/* Report the call's outcome to gateway_record_call(). Does nothing if it has been reported already,
+ * or while the call is speculative. */
+void gateway_call_record(struct gateway_call *call, enum call_outcome outcome);
+
+/* Record the outcome in call->response, which the provider has produced. */
+void gateway_call_record_response(struct gateway_call *call);
+
+/* Record a running call that is about to be stopped, without a response, by entering state next. */
+void gateway_call_record_interruption(struct gateway_call *call, enum call_state next);
+
+/* Append to b the JSON record that stands for a mutating call if its owner fails. */
+void gateway_call_put_begin_record(const struct gateway_call *call, struct buf *b);
+
+/* Return whether the call must not be dispatched before its write-ahead record is stored. */
+bool gateway_call_needs_write_ahead(const struct gateway_call *call);
+
+/* Return message followed by the call's request ID, formatted in the empty buffer b. */
+const char *gateway_call_quote_id(const struct gateway_call *call, struct buf *b,
+                                  const char *message);
+
+/* Return what is known about a mutating call before it is dispatched. It points into the call. */
+struct call_record gateway_call_describe_in_advance(const struct gateway_call *call);
+
+#endif

@@ -1,0 +1,66 @@
+#include "gateway/call/timeout.h"
+
+#include "gateway/call/call.h"
+#include "gateway/call/journal.h"
+#include "gateway/call/journal_cache.h"
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/state.h"
+
+enum { GRACE_MIN_US = 5000000 }; /* outlasts an election */
+
+int64_t gateway_call_grace_us(const struct gateway_call *call)
+{
+	const int64_t configured_us = call->gateway->config.partition_grace_ms * 1000;
+
+	return configured_us > GRACE_MIN_US ? configured_us : GRACE_MIN_US;
+}
+
+/* A node that only follows the journal has not resolved the request. */
+static int64_t timeout_us(const struct gateway_call *call)
+{
+	const struct catalog_entry *entry = call->invocation.entry;
+	const char *reason;
+	int code;
+
+	if (entry == NULL && call->request != NULL)
+		entry = catalog_resolve(call->gateway, call->request, &code, &reason);
+	if (entry == NULL || entry->provider->timeout_ms == NULL)
+		return (int64_t)PROVIDER_TIMEOUT_DEFAULT_MS * 1000;
+	return entry->provider->timeout_ms(entry) * 1000;
+}
+
+bool gateway_call_routing_is_overdue(const struct gateway_call *call)
+{
+	return call->waits.owner_us >= gateway_call_grace_us(call) &&
+	       call->waits.owner_us >= timeout_us(call);
+}
+
+/* A call that follows its instance arrives at each node as a new one, so only its journal has its
+ * age. That of a restarted call includes its earlier attempts, which do not count. */
+bool gateway_call_start_is_overdue(const struct gateway_call *call)
+{
+	struct frontend *frontend = call->gateway->frontend;
+	const int64_t limit_us = timeout_us(call) + gateway_call_grace_us(call);
+
+	if (call->journal.failovers > 0)
+		return false;
+	return frontend_now_us(frontend) - call->received_us >= limit_us ||
+	       (call->journal.started &&
+	        call->journal.started_ms <= frontend_wall_ms(frontend) - limit_us / 1000);
+}
+
+bool gateway_call_commit_is_overdue(const struct gateway_call *call)
+{
+	return call->waits.commit_us >= gateway_call_grace_us(call);
+}
+
+/* Without this, a rolling restart could use up all attempts of a call that is only waiting for its
+ * user. The wait ends when a running call would have timed out. */
+bool gateway_call_defers_last_attempt(const struct gateway_call *call)
+{
+	return call->journal.retryable && call->journal.failovers == JOURNAL_ATTEMPTS_MAX - 2 &&
+	       call->journal.input_requests > 0 &&
+	       gateway_call_find_event(call, JOURNAL_INPUT_RESPONSE,
+	                               call->journal.input_requests) == NULL &&
+	       call->waits.input_us < timeout_us(call);
+}

@@ -1,0 +1,24 @@
+/* Whether a call has waited too long for something other than its provider (see deadline.h). */
+#ifndef GATEWAY_CALL_TIMEOUT_H
+#define GATEWAY_CALL_TIMEOUT_H
+
+#include "gateway/call/call.h"
+
+/* Return whether the call has waited longer than its timeout for a node to accept it. */
+bool gateway_call_routing_is_overdue(const struct gateway_call *call);
+
+/* Return whether starting its upstream on yet another node could take the call past its
+ * deadline. */
+bool gateway_call_start_is_overdue(const struct gateway_call *call);
+
+/* Return whether this node has failed to commit an event of the call for the partition grace. */
+bool gateway_call_commit_is_overdue(const struct gateway_call *call);
+
+/* Return whether the last attempt of a read-only call must not be started yet, because its client
+ * is still being asked for input. */
+bool gateway_call_defers_last_attempt(const struct gateway_call *call);
+
+/* Return how long a call waits for the cluster, in microseconds: at least the partition grace. */
+int64_t gateway_call_grace_us(const struct gateway_call *call);
+
+#endif
