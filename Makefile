@@ -67,7 +67,7 @@ test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." 
 test-kubernetes: deps build ## the chart on a private Kubernetes cluster (root), or on KUBE_CONTEXT; CASES selects
 	@tools/node-deps.sh
 	@tools/kubernetes-deps.sh
-	@LAB_BUILD="$(abspath $(BUILD))/release" python3 -B test/kubernetes/test_cluster.py $(CASES)
+	@LAB_BUILD="$(abspath $(BUILD))/release" python3 -B test/kubernetes/test_chart.py $(CASES)
 
 test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, all mutants
 	@python3 -B tools/run_tests.py release
@@ -77,7 +77,7 @@ pictures: deps-test build ## regenerate the documentation images in a browser (1
 	@cd test/lab && LAB_BUILD="$(abspath $(BUILD))/release" PICTURES="$(CURDIR)/doc/pictures" python3 test_dashboard.py live service
 
 drill: build ## CUTS=20 partitions and KILLS=0 leader kills under load, TLS=1 with TLS; writes build/drill.json
-	@python3 test/lab/drill.py --build "$(BUILD)/release" --cuts "$(CUTS)" --kills "$(KILLS)" --json "$(BUILD)/drill.json" \
+	@python3 test/drills/drill.py --build "$(BUILD)/release" --cuts "$(CUTS)" --kills "$(KILLS)" --json "$(BUILD)/drill.json" \
 		--history "$(BUILD)/drill.jsonl" $(if $(filter-out 0,$(TLS)),--tls)
 
 drill-matrix: build ## every partition shape, and etcd: build/matrix (root; OPTIONS=--help)
@@ -85,10 +85,10 @@ drill-matrix: build ## every partition shape, and etcd: build/matrix (root; OPTI
 	@python3 -B bench/matrix.py --build "$(BUILD)/release" --out "$(BUILD)/matrix" $(OPTIONS)
 
 soak: build ## MINUTES=10 of 5 % loss and 20 ms jitter under load; fails if a node is fenced
-	@python3 test/lab/soak.py --build "$(BUILD)/release" --minutes "$(MINUTES)"
+	@python3 test/drills/soak.py --build "$(BUILD)/release" --minutes "$(MINUTES)"
 
 soak-files: deps-system build ## kill a node at each of several hundred system calls (several minutes)
-	@LAB_BUILD="$(BUILD)/release" python3 test/lab/test_files.py --thorough
+	@LAB_BUILD="$(BUILD)/release" python3 test/storage/test_files.py --thorough
 
 bench: ## ROUNDS=3 against etcd and Redis, then scaling: build/bench (30 minutes, root)
 	@tools/bench.sh --rounds "$(ROUNDS)"

@@ -43,10 +43,60 @@ subdir('fuzz')
 subdir('interop')
 subdir('mcp')
 subdir('lab')
-subdir('runbook')
-subdir('deploy')
-subdir('containers')
-subdir('kubernetes')
-subdir('clients')
 subdir('harness')
+
+# Each Python test file runs in its own pytest process. Debian's modules require Debian's interpreter.
+python = find_program('/usr/bin/python3')
+pytest = ['-m', 'pytest', '--tap']
+lab_env = {'LAB_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '1',
+  'PYTEST_DISABLE_PLUGIN_AUTOLOAD': '1'}
+
+# Directory, suite, scheduling, and each NAME of test_NAME.py.
+#
+# 'core' and 'gateway' use the sanitizer build, so tests that measure memory or latency belong in
+# 'load'. Only 'operations' installs Chromium. A file may run in parallel with others if it mostly
+# waits and depends on no interval shorter than a few seconds.
+parallel = true
+serial = false
+python_tests = [
+  ['core', 'area-core', serial, ['gateway', 'mcp_failures']],
+  ['gateway', 'area-gateway', parallel, ['audit', 'calls', 'deadlines', 'drain', 'differential', 'examples',
+    'gateway_config', 'gateway_http', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
+    'admin_tools', 'oauth', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
+    'principal_limits', 'sandbox', 'random_faults']],
+  ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'forwarding', 'gateway_nodes', 'mcp', 'quick_start',
+    'retries', 'stdio', 'tls', 'telemetry']],
+  ['load', 'area-load', parallel, ['limits', 'process_limits']],
+  ['load', 'area-load', serial, ['balancers', 'events', 'latency', 'memory', 'connection_floods', 'kills']],
+  ['cluster', 'area-cluster', parallel, ['addresses', 'members', 'state']],
+  ['cluster', 'area-cluster', serial, ['consistency', 'clients', 'cluster', 'errors', 'links', 'network',
+    'drills']],
+  ['storage', 'area-storage', parallel, ['files', 'recover', 'recovery_crashes']],
+  ['storage', 'area-storage', serial, ['disks']],
+  ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'rejections', 'runbooks', 'skills',
+    'status', 'team_guide', 'upgrade']],
+  ['operations', 'area-operations', serial, ['differential_browser', 'isolation_browser', 'metrics']],
+  ['deploy', 'area-deploy', parallel, ['kubernetes', 'alerts', 'release', 'scale']],
+  ['deploy', 'area-deploy', serial, ['package', 'systemd', 'systemd_pid1', 'prometheus']],
+  ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers']],
+  ['clients', 'area-clients', serial, ['failover']],
+  ['runbook', 'unit', parallel, ['scripts']],
+  ['harness', 'unit', parallel, ['load', 'tagged', 'matrix_report']],
+]
+if get_option('b_sanitize') == 'address,undefined'
+  python_tests += [['harness', 'harness', parallel, ['harness', 'sanitizers']]]
+endif
+foreach group : python_tests
+  foreach name : group[3]
+    test(group[0] + ' ' + name, python, args: [pytest, files(group[0] / 'test_' + name + '.py')],
+      suite: group[1], env: lab_env, timeout: 400, is_parallel: group[2], priority: group[2] ? 1 : 0)
+  endforeach
+endforeach
+test('kubernetes chart', python, args: [pytest, files('kubernetes/test_chart.py'), '--short'],
+  suite: 'area-containers', env: lab_env, timeout: 400, is_parallel: false)
+# Starts first: this is the longest test, and it mostly waits.
+test('runbook executable', python, args: [pytest, files('runbook/test_executable.py')],
+  suite: 'area-operations', env: lab_env + {'RUNBOOK_RESULTS': meson.project_build_root() / 'runbooks.json'},
+  timeout: 400, priority: 2)
+
 subdir('release')

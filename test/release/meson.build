@@ -1,39 +1,40 @@
 # Long runs for `make test-release`. doc/internals/testing.md names the short instance of each that CI runs.
-kills = files('../lab/kills.py')
-rolling = files('../lab/rolling.py')
+kills = files('../drills/kills.py')
+rolling = files('../drills/rolling.py')
 long_runs = {
-  'soak on a lossy network': [files('../lab/soak.py'), '--minutes', '10'],
-  'drill with 100 partitions and 100 kills': [files('../lab/drill.py'), '--cuts', '100', '--kills', '100',
+  'soak on a lossy network': [files('../drills/soak.py'), '--minutes', '10'],
+  'drill with 100 partitions and 100 kills': [files('../drills/drill.py'), '--cuts', '100', '--kills', '100',
     '--history', meson.current_build_dir() / 'history.jsonl'],
-  'drill while 1 MB results are forwarded': [files('../lab/drill.py'), '--cuts', '20', '--kills', '5',
+  'drill while 1 MB results are forwarded': [files('../drills/drill.py'), '--cuts', '20', '--kills', '5',
     '--large-results', '3', '--history', meson.current_build_dir() / 'large-history.jsonl'],
-  'drill with TLS': [files('../lab/drill.py'), '--tls', '--cuts', '20', '--kills', '10',
+  'drill with TLS': [files('../drills/drill.py'), '--tls', '--cuts', '20', '--kills', '10',
     '--large-results', '1', '--history', meson.current_build_dir() / 'tls-history.jsonl'],
   'partition matrix': [files('../../bench/matrix.py'), '--systems', 'erlmcp,zones,zones_tuned',
     '--out', meson.current_build_dir() / 'matrix'],
-  '5,000 clients reconnect over TLS': [files('../lab/test_tls.py'), '--thorough'],
+  '5,000 clients reconnect over TLS': [pytest, files('../gateway/test_tls.py')],
   '100 kills behind HAProxy': [kills, '--kills', '100', '--balancer', 'haproxy'],
   '100 kills behind nginx': [kills, '--kills', '100', '--balancer', 'nginx'],
   '100 kills with upstream servers': [kills, '--kills', '100', '--servers'],
   '100 kills with an audit log': [kills, '--kills', '100', '--clients', '8', '--audit'],
-  'tagged calls under random faults': [files('../lab/random_faults.py'), '--seed', '2', '--seeds', '3', '--rounds', '22'],
-  'tagged calls under random faults on five nodes': [files('../lab/random_faults.py'), '--nodes', '5', '--rounds', '44'],
+  'tagged calls under random faults': [files('../drills/random_faults.py'), '--seed', '2', '--seeds', '3', '--rounds', '22'],
+  'tagged calls under random faults on five nodes': [files('../drills/random_faults.py'), '--nodes', '5', '--rounds', '44'],
   '10 rolling restarts behind HAProxy': [rolling],
   '10 rolling restarts with sessionless clients': [rolling, '--state', 'cluster'],
   'each node isolated for 5 s, 3 times': [rolling, '--restarts', '3', '--isolate', '5'],
   '3 rolling restarts behind nginx': [rolling, '--restarts', '3', '--balancer', 'nginx'],
-  'kills at system calls': [files('../lab/test_files.py'), '--thorough'],
-  '200 large sessions in 1 GiB': [files('../lab/test_process_limits.py'), '--thorough'],
-  'failing upstream raises an alarm': [files('../lab/test_upstream_logs.py'), '--thorough'],
-  'hostile load in 1 GiB': [files('../lab/test_memory.py'), '--thorough'],
-  '32 parallel calls in one session': [files('../lab/test_busy.py'), '--thorough'],
-  'one user floods another': [files('../lab/fairness.py')],
-  'soak with mixed payloads and kills': [files('../lab/soak_resources.py'), '--minutes', '20'],
+  'kills at system calls': [pytest, files('../storage/test_files.py')],
+  '200 large sessions in 1 GiB': [pytest, files('../load/test_process_limits.py')],
+  'failing upstream raises an alarm': [pytest, files('../gateway/test_upstream_logs.py')],
+  'hostile load in 1 GiB': [pytest, files('../load/test_memory.py')],
+  '32 parallel calls in one session': [pytest, files('../gateway/test_busy.py'), '-k', 'sustained_load'],
+  'one user floods another': [files('../drills/fairness.py')],
+  'soak with mixed payloads and kills': [files('../drills/soak_resources.py'), '--minutes', '20'],
   'all mutants': [files('../../tools/mutants.py'), 'run', '--jobs', '2',
     '--build', meson.current_build_dir() / 'mutants'],
 }
 foreach name, args : long_runs
-  test(name, python, args: args, suite: 'release', env: lab_env, is_parallel: false, timeout: 1800)
+  test(name, python, args: args, suite: 'release', env: lab_env + {'LAB_THOROUGH': '1'},
+    is_parallel: false, timeout: 1800)
 endforeach
 test('5000 seeds', sim_exe, args: ['--seeds', '5000', '--jobs', '2'], suite: 'release',
   is_parallel: false, timeout: 1800)

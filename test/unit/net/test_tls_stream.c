@@ -1,5 +1,5 @@
 /* Tests for sending over TLS on a socket that fills up. Handshakes and certificates are covered by
- * test/lab/test_tls.py. */
+ * test/gateway/test_tls.py. */
 #include "net/tls.h"
 
 #include <errno.h>

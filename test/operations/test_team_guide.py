@@ -52,7 +52,7 @@ def guide_script():
                              script, flags=re.MULTILINE)
     assert checks >= 7, checks
     script = replace_once(script, '{"mcpServers": {', f'{{"mcpServers": {{"hostile": {HOSTILE},')
-    script = replace_once(script, "cat > servers.json", f"cp {TOP / 'test/lab/hostile_server.py'} .\ncat > servers.json")
+    script = replace_once(script, "cat > servers.json", f"cp {TOP / 'test/servers/hostile_server.py'} .\ncat > servers.json")
     stop = "for n in 1 2 3; do on $n erlmcp stop"
     return PRELUDE + replace_once(script, stop, PING + SNOOP + stop)
 

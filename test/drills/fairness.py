@@ -1,6 +1,6 @@
 """One user floods three nodes that have the default limits, while another must see no errors.
 
-    LAB_BUILD=build/release python3 test/lab/fairness.py [--seconds N] [FLOOD...]
+    LAB_BUILD=build/release python3 test/drills/fairness.py [--seconds N] [FLOOD...]
 
 The memory budgets are those of a node with 1 GiB. Prints a Markdown table, and exits with status 1
 if a request of the victim fails.
