@@ -22,6 +22,8 @@ JOBS ?= $(shell nproc)
 # Not empty if AREA selects one of the given areas. An empty AREA selects all.
 selected = $(if $(AREA),$(filter $(1),$(AREA)),all)
 
+pytest = LAB_BUILD="$(abspath $(BUILD))/release" /usr/bin/python3 -B -m pytest -v -s
+
 # Used by the scripts in tools/.
 export BUILD JOBS
 
@@ -51,10 +53,10 @@ run: deps build ## three nodes and a guided network partition
 	@scripts/run-demo "$(BUILD)/release"
 
 check: ## the part of `make test` that needs neither root nor network namespaces; installs nothing
-	@python3 -B tools/run_tests.py check
+	@tools/test.sh check
 
 test: deps-test ## with sanitizers: unit tests, simulator, a real partition, official MCP clients
-	@python3 -B tools/run_tests.py test
+	@tools/test.sh test
 
 test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." (doc/internals/testing.md)
 	@$(if $(call selected,containers deploy operations),tools/container-deps.sh)
@@ -62,19 +64,18 @@ test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." 
 	@$(if $(call selected,operations),tools/browser-deps.sh)
 	@$(if $(call selected,clients),tools/node-deps.sh test/clients)
 	@$(if $(call selected,operations),tools/release-before.sh >/dev/null || [ $$? = 77 ])
-	@python3 -B tools/run_tests.py system $(AREA)
+	@tools/test.sh system $(AREA)
 
-test-kubernetes: deps build ## the chart on a private Kubernetes cluster (root), or on KUBE_CONTEXT; CASES selects
-	@tools/node-deps.sh
+test-kubernetes: deps-test build ## the chart on a private Kubernetes cluster (root), or on KUBE_CONTEXT; CASES selects
 	@tools/kubernetes-deps.sh
-	@LAB_BUILD="$(abspath $(BUILD))/release" python3 -B test/kubernetes/test_chart.py $(CASES)
+	@$(pytest) test/kubernetes $(filter --%,$(CASES)) -k "$(subst $() , or ,$(filter-out --%,$(CASES)))"
 
 test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, all mutants
-	@python3 -B tools/run_tests.py release
+	@tools/test.sh release
 
 pictures: deps-test build ## regenerate the documentation images in a browser (1 minute, root)
 	@tools/browser-deps.sh
-	@cd test/lab && LAB_BUILD="$(abspath $(BUILD))/release" PICTURES="$(CURDIR)/doc/pictures" python3 test_dashboard.py live service
+	@PICTURES="$(CURDIR)/doc/pictures" $(pytest) test/operations/test_dashboard.py -k "test_live or test_service"
 
 drill: build ## CUTS=20 partitions and KILLS=0 leader kills under load, TLS=1 with TLS; writes build/drill.json
 	@python3 test/drills/drill.py --build "$(BUILD)/release" --cuts "$(CUTS)" --kills "$(KILLS)" --json "$(BUILD)/drill.json" \
@@ -88,7 +89,7 @@ soak: build ## MINUTES=10 of 5 % loss and 20 ms jitter under load; fails if a no
 	@python3 test/drills/soak.py --build "$(BUILD)/release" --minutes "$(MINUTES)"
 
 soak-files: deps-system build ## kill a node at each of several hundred system calls (several minutes)
-	@LAB_BUILD="$(BUILD)/release" python3 test/storage/test_files.py --thorough
+	@LAB_THOROUGH=1 $(pytest) test/storage/test_files.py
 
 bench: ## ROUNDS=3 against etcd and Redis, then scaling: build/bench (30 minutes, root)
 	@tools/bench.sh --rounds "$(ROUNDS)"

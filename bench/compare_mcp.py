@@ -119,7 +119,7 @@ def streams(options, program):
                 measure(result["with"])
     for name, n in (("drill_without", 0), ("drill_with", options.streams)):
         path = os.path.join(options.out, f"{name}.json")
-        subprocess.run([sys.executable, os.path.join(TOP, "test", "lab", "drill.py"), "--build", options.build,
+        subprocess.run([sys.executable, os.path.join(TOP, "test", "drills", "drill.py"), "--build", options.build,
                         "--cuts", str(options.cuts), "--streams", str(n), "--json", path], check=True,
                        stdout=sys.stderr)
         with open(path, encoding="utf-8") as file:

@@ -19,7 +19,7 @@ import random
 import sys
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(TOP, "test", "lab"))
+sys.path[:0] = [os.path.join(TOP, "test", name) for name in ("lab", "drills")]
 
 import fabric
 from compare import machine

@@ -88,15 +88,14 @@ if get_option('b_sanitize') == 'address,undefined'
 endif
 foreach group : python_tests
   foreach name : group[3]
-    test(group[0] + ' ' + name, python, args: [pytest, files(group[0] / 'test_' + name + '.py')],
+    test(group[0] / name, python, args: [pytest, files(group[0] / 'test_' + name + '.py')],
       suite: group[1], env: lab_env, timeout: 400, is_parallel: group[2], priority: group[2] ? 1 : 0)
   endforeach
 endforeach
-test('kubernetes chart', python, args: [pytest, files('kubernetes/test_chart.py'), '--short'],
+test('kubernetes/chart', python, args: [pytest, files('kubernetes/test_chart.py'), '--short'],
   suite: 'area-containers', env: lab_env, timeout: 400, is_parallel: false)
 # Starts first: this is the longest test, and it mostly waits.
-test('runbook executable', python, args: [pytest, files('runbook/test_executable.py')],
-  suite: 'area-operations', env: lab_env + {'RUNBOOK_RESULTS': meson.project_build_root() / 'runbooks.json'},
-  timeout: 400, priority: 2)
+test('runbook/executable', python, args: [pytest, files('runbook/test_executable.py')],
+  suite: 'area-operations', env: lab_env, timeout: 400, priority: 2)
 
 subdir('release')

@@ -1,4 +1,4 @@
-"""Summarize test results: tally.py DIRECTORY...
+"""Summarize test results: tally.py [--no-skips] DIRECTORY...
 
 Lists the slowest programs and every retry, skip and failure. The last line is
 `N passed, N failed`, followed by `, N skipped` if anything was skipped.
@@ -16,13 +16,14 @@ import sys
 SKIPPED = re.compile(r"^ok\b(?: \d+)?(?: -)? ?(.*?) ?# SKIP ?(.*)$", re.MULTILINE)
 RETRIED = re.compile(r"^# RETRY (.*)$", re.MULTILINE)
 CASE = re.compile(r"^(not )?ok\b(?!.*# SKIP)(?: \d+)?(?: - )?(.*)$")
+PYTEST_DETAILS = re.compile(r"^=+ (?:ERRORS|FAILURES) =+$", re.MULTILINE)  # they quote the output of tests
 LONGEST_REASON = 400
 SLOWEST = 10
 
 
 def output_summary(test):
     """Summarize a program's output by its first error, or else its last two lines."""
-    output = (test.get("stdout") or "") + "\n" + (test.get("stderr") or "")
+    output = test["stdout"] + "\n" + (test.get("stderr") or "")
     lines = [line.strip() for line in output.splitlines() if line.strip()]
     errors = [line for line in lines if " error: " in line]
     return f"{test['result'].lower()}: " + " / ".join(errors[:1] or lines[-2:])
@@ -33,7 +34,7 @@ def parse_cases(test):
     if test["result"] == "SKIP":
         return 0, []
     passed, failed, note, after_failure = 0, [], "", False
-    for line in (test.get("stdout") or "").splitlines():
+    for line in test["stdout"].splitlines():
         case = CASE.match(line)
         if case is None:
             note = line[1:].strip() if line.startswith("#") else note
@@ -53,15 +54,16 @@ def parse_cases(test):
 
 def skips(test):
     """The name and reason of each skipped case, or of the program if it was skipped as a whole."""
-    cases = SKIPPED.findall(test.get("stdout") or "")
+    cases = SKIPPED.findall(test["stdout"])
     return cases or ([("the program", output_summary(test))] if test["result"] == "SKIP" else [])
 
 
 def read_log(path):
-    return [json.loads(line) for line in path.read_text().splitlines()]
+    tests = map(json.loads, path.read_text().splitlines())
+    return [{**test, "stdout": PYTEST_DETAILS.split(test.get("stdout") or "")[0]} for test in tests]
 
 
-def report(directories, allow_skips=True):
+def report(directories, allow_skips):
     """Print the summary and return the exit code."""
     passed = 0
     retried, skipped, failures, times = [], [], [], []
@@ -72,7 +74,7 @@ def report(directories, allow_skips=True):
             good, bad = parse_cases(test)
             passed += good
             times.append((test["duration"], program))
-            retried += [f"{program}: {text}" for text in RETRIED.findall(test.get("stdout") or "")]
+            retried += [f"{program}: {text}" for text in RETRIED.findall(test["stdout"])]
             skipped += [f"{program}: {name}: {reason}" for name, reason in skips(test)]
             failures += [f"{program}: {name}: {reason or 'no reason given'}" for name, reason in bad]
         broken = sorted(directory.glob("*.broken"))
@@ -92,4 +94,4 @@ def report(directories, allow_skips=True):
 
 
 if __name__ == "__main__":
-    sys.exit(report(sys.argv[1:]))
+    sys.exit(report([word for word in sys.argv[1:] if word != "--no-skips"], "--no-skips" not in sys.argv))

@@ -10,15 +10,15 @@ import shutil
 import socket
 import subprocess
 import threading
+from unittest import SkipTest
 
 import balancers
 import fabric
-import tap
 import team
 from agents import CLIENTS, HERE, PACKAGES, Server
+from everything import EVERYTHING
 from lab import WAIT_TIMEOUT_S, Lab, Log, wait_until
 from mcp import NODE
-from test_gateway import EVERYTHING
 
 TOOLS = {"read-only": "everything-trigger-long-running-operation", "mutating": "everything-mutating-operation"}
 CALLS_PER_TURN = {"read-only": 3, "mutating": 1}  # clients do not overlap mutating calls
@@ -65,9 +65,9 @@ class Deployment(Lab):
 
     def __init__(self):
         if not (PACKAGES.exists() and os.path.exists(NODE) and shutil.which("haproxy")):
-            raise tap.Skip("the clients or HAProxy are not installed: make test-system AREA=clients")
+            raise SkipTest("the clients or HAProxy are not installed: make test-system AREA=clients")
         if reason := fabric.why_no_namespaces():
-            raise tap.Skip(f"network namespaces are not available: {reason}")
+            raise SkipTest(f"network namespaces are not available: {reason}")
         super().__init__(3, ERLMCP_UPSTREAM_SANDBOX="auto", **team.SETTINGS)
         self.settings["ERLMCP_MCP_SERVERS_FILE"] = os.path.join(self.directory, "servers.json")
         self.proxy_log = Log(os.path.join(self.directory, "haproxy.log"))

@@ -1,45 +1,36 @@
 """Claude Code, Codex and Gemini CLI keep working while nodes fail, restart and reload.
 
-    test_failover.py [--write] [CASE...]
-
 A run of all cases ends by comparing the results with the table in doc/reference/mcp.md, or with
 --write by replacing that table.
 """
 
 import contextlib
-import functools
-import os
 import pathlib
 import re
 import signal
-import sys
 
-TEST = pathlib.Path(__file__).resolve().parent.parent
-sys.path.append(str(TEST / "lab"))
+import pytest
 
-import real_servers  # noqa: E402 (needs sys.path)
-import tap  # noqa: E402
-from agents import CLIENTS, VERSIONS  # noqa: E402
-from deployment import TOOLS, Deployment  # noqa: E402
-from lab import WAIT_TIMEOUT_S, Log, wait_until  # noqa: E402
-from stalls import premise, retry_on_stall  # noqa: E402
+import real_servers
+from agent_deployment import TOOLS, Deployment
+from agents import CLIENTS, VERSIONS
+from lab import TOP, WAIT_TIMEOUT_S, Log, wait_until
+from stalls import premise
 
-DOCUMENT = TEST.parent / "doc" / "reference" / "mcp.md"
+DOCUMENT = pathlib.Path(TOP, "doc", "reference", "mcp.md")
 TABLE = re.compile(r"^\| Scenario \| Claude Code.*\n(\|.*\n)+", re.MULTILINE)
-WRITE = "--write" in sys.argv
 HANG_S = 40  # less than Codex's timeout for a call
 OLD_S = 16.5  # the node starts the response to a silent call after 15 s
 PARTITION_S = 5
 VICTIMS = {"entry": "Entry node", "owner": "Owner", "both": "Node with both roles"}
-STYLES = {"silent": "silent calls", "progress": "calls with progress", "old": "silent calls older than 15 s"}
 
-cleanup = contextlib.ExitStack()
 outcomes = {}  # for each row of the table, the outcomes by client and kind of call
 
 
-@functools.cache
-def deployment():
-    return cleanup.enter_context(Deployment().running())
+@pytest.fixture(scope="module")
+def site():
+    with Deployment().running() as deployment:
+        yield deployment
 
 
 def wait_for_calls(condition, calls):
@@ -47,12 +38,12 @@ def wait_for_calls(condition, calls):
         wait_until(lambda: all(condition(call) or call.result() is not None for call in calls), HANG_S, "calls proceed")
 
 
-def finish(calls, mutating="Result"):
+def finish(site, calls, mutating="Result"):
     """Let calls complete, and check that they have the expected outcome. Returns them."""
     for call in calls:
         call.released.set()
     wait_for_calls(lambda _: False, calls)
-    repeated = [str(call) for call in deployment().calls.values() if call.kind == "mutating" and len(call.executions) > 1]
+    repeated = [str(call) for call in site.calls.values() if call.kind == "mutating" and len(call.executions) > 1]
     assert not repeated, f"executed twice: {repeated}"
     foreign = [str(call) for call in calls if call.outcome() != "Result" and "completed. Duration" in (call.result() or "")]
     assert not foreign, f"another call's result: {foreign}"
@@ -63,7 +54,7 @@ def finish(calls, mutating="Result"):
 
 def find_owner(site):
     """Make a call from every client, and return the node that executed them."""
-    return site.node_at(finish(site.start_calls(progress=False))[0].executions[-1])
+    return site.node_at(finish(site, site.start_calls(progress=False))[0].executions[-1])
 
 
 def hold_calls(site, entry, owner, style):
@@ -92,7 +83,7 @@ def hold_calls_at_victim(site, role, style):
 def kill(site, role, style):
     victim, calls = hold_calls_at_victim(site, role, style)
     victim.kill9()
-    return finish(calls, "Result" if role == "entry" else "Outcome unknown")
+    return finish(site, calls, "Result" if role == "entry" else "Outcome unknown")
 
 
 def partition(site, role, style):
@@ -102,7 +93,7 @@ def partition(site, role, style):
     site.pass_time(PARTITION_S)
     site.heal()
     premise(victim.log.grep("(?i)fenced", mark), f"{victim} was not fenced")
-    return finish(calls)
+    return finish(site, calls)
 
 
 def rolling_restart(site):
@@ -113,10 +104,10 @@ def rolling_restart(site):
         mark = node.log.mark()
         node.signal(signal.SIGTERM)
         wait_until(lambda node=node, mark=mark: node.log.grep("Draining: waiting", mark), WAIT_TIMEOUT_S, f"{node} drains")
-        calls += finish(held) + finish(site.start_calls(progress=True))
+        calls += finish(site, held) + finish(site, site.start_calls(progress=True))
         assert node.wait_exit() == 0
         node.start()
-        calls += finish(site.start_calls(progress=True))
+        calls += finish(site, site.start_calls(progress=True))
         site.restore()
     return calls
 
@@ -129,34 +120,30 @@ def reload(site):
     site.configure_upstreams(**{name: real_servers.program("@modelcontextprotocol/server-memory")})
     wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tools") for node in site.nodes), WAIT_TIMEOUT_S,
                "all nodes have the new upstream")
-    return finish(held) + finish(site.start_calls(progress=False))
+    return finish(site, held) + finish(site, site.start_calls(progress=False))
 
 
-def add_case(name, row, detail, scenario, *arguments):
-    def case():
-        site = deployment()
-        try:
-            site.restore()
-            for agent in site.agents.values():
-                premise(agent.find_tool(TOOLS["mutating"]), f"{agent.title} has no tools: {Log(agent.log).text()[-2000:]}")
-            calls = scenario(site, *arguments)
-        except AssertionError:
-            site.show_logs(lines=25)
-            raise
-        for call in calls:
-            outcomes.setdefault(row, {}).setdefault((type(call.agent), call.kind), set()).add(call.outcome())
-    case.__name__, case.__doc__ = f"test_{name}", f"{row}: {detail}"
-    globals()[case.__name__] = retry_on_stall(case)
+def scenarios():
+    """Yield the parameters of test_calls(), in the order of the table's rows."""
+    for role, victim in VICTIMS.items():
+        for style in ("silent", "progress", "old"):
+            yield pytest.param(f"{victim} killed", kill, (role, style), id=f"kill_{role}_{style}")
+    for role, victim in VICTIMS.items():
+        for style in ("silent", "progress"):
+            yield pytest.param(f"{victim} isolated for 5 s", partition, (role, style), id=f"partition_{role}_{style}")
+    yield pytest.param("Rolling restart", rolling_restart, (), id="rolling_restart")
+    yield pytest.param("Upstream added", reload, (), id="reload")
 
 
-for _role, _victim in VICTIMS.items():
-    for _style, _calls in STYLES.items():
-        add_case(f"kill_{_role}_{_style}", f"{_victim} killed", _calls, kill, _role, _style)
-for _role, _victim in VICTIMS.items():
-    for _style in ("silent", "progress"):
-        add_case(f"partition_{_role}_{_style}", f"{_victim} isolated for 5 s", STYLES[_style], partition, _role, _style)
-add_case("rolling_restart", "Rolling restart", "calls before, during and after each restart", rolling_restart)
-add_case("reload", "Upstream added", "calls during and after the reload", reload)
+@pytest.mark.retry_on_stall
+@pytest.mark.parametrize("row, scenario, arguments", list(scenarios()))
+def test_calls(site, row, scenario, arguments):
+    """calls that are in flight during the scenario have the expected outcome"""
+    site.restore()
+    for agent in site.agents.values():
+        premise(agent.find_tool(TOOLS["mutating"]), f"{agent.title} has no tools: {Log(agent.log).text()[-2000:]}")
+    for call in scenario(site, *arguments):
+        outcomes.setdefault(row, {}).setdefault((type(call.agent), call.kind), set()).add(call.outcome())
 
 
 def describe(results, client):
@@ -164,22 +151,15 @@ def describe(results, client):
     return read_only if read_only == mutating else f"{read_only} / {mutating}"
 
 
-def test_table():
+def test_table(site, pytestconfig):
     """the documentation has the table of these results"""
-    site = deployment()
     rows = [["Scenario", *(f"{client.title} {VERSIONS[client.package]}" for client in CLIENTS)],
             ["Protocol version", *map(site.version_used_by, CLIENTS)],
             *([row, *(describe(results, client) for client in CLIENTS)] for row, results in outcomes.items())]
     lines = [f"| {' | '.join(row)} |\n" for row in rows]
     table = "".join([lines[0], "|---" * len(rows[0]) + "|\n", *lines[1:]])
     text = DOCUMENT.read_text(encoding="utf-8")
-    if WRITE:
+    if pytestconfig.getoption("write"):
         DOCUMENT.write_text(TABLE.sub(table, text), encoding="utf-8")
     else:
-        assert TABLE.search(text).group() == table, f"run {os.path.basename(__file__)} --write; the results are:\n{table}"
-
-
-if __name__ == "__main__":
-    sys.argv = [word for word in sys.argv if word != "--write"]
-    with cleanup:
-        tap.main(globals())
+        assert TABLE.search(text).group() == table, f"run this file with --write; the results are:\n{table}"

@@ -8,10 +8,10 @@ import re
 import shutil
 import subprocess
 
+import pytest
+
 import fabric
 from lab import COOKIE, WAIT_TIMEOUT_S, Lab, wait_until
-
-import tap
 
 HTTP = 8080
 INITIALIZE = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": {
@@ -24,7 +24,7 @@ class Hosts(Lab):
     def __init__(self, *kinds):
         reason = fabric.why_no_namespaces()
         if reason:
-            raise tap.Skip(f"network namespaces are not allowed here: {reason}")
+            pytest.skip(f"network namespaces are not allowed here: {reason}")
         self.kinds = kinds
         super().__init__(ERLMCP_DIST_INTERFACE="", ERLMCP_HTTP_INTERFACE="", ERLMCP_MCP_ALLOW_ANONYMOUS="true",
                          ERLMCP_MCP_ALLOWED_HOSTS="[fd77::2]")
@@ -55,7 +55,7 @@ def erl(node, name, kind, code):
     """Build the command line for an Erlang node on this node's host."""
     program = shutil.which("erl")
     if program is None:
-        raise tap.Skip("Erlang is not installed")
+        pytest.skip("Erlang is not installed")
     return [program, "-noinput", "-proto_dist", "inet6_tcp" if kind == 6 else "inet_tcp", "-name",
             f"{name}@{node.lab.fabric.host_name(node.host)}", "-setcookie", COOKIE, "-eval", code]
 
@@ -106,7 +106,3 @@ def test_dual_stack():
             wait_until(lambda kind=kind: lab.link_families() == {10 - kind}, WAIT_TIMEOUT_S, f"no link is over IPv{kind}")
             lab.wait_fully_connected()
             lab.fabric.accept()
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -10,12 +10,12 @@ import socket
 import struct
 import time
 
+import pytest
+
 import channel
 from channel import Channel, Refused, create, put
 from lab import COOKIE, WAIT_TIMEOUT_S, Lab, wait_until
-from stalls import premise, retry_on_stall
-
-import tap
+from stalls import premise
 
 PORT = 9260
 RESULT_OK = 0
@@ -67,7 +67,7 @@ def write_with_retries(connection, command):
     return wait_until(done, WAIT_TIMEOUT_S, "the write succeeds")
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_write_read():
     """an acknowledged write is readable at every node, and missing keys return NOT_FOUND"""
     with Clients() as lab:
@@ -83,7 +83,7 @@ def test_write_read():
                 assert require_available(c.read(session_id(), b"key")) == (channel.NOT_FOUND, b"")
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_pipelined():
     """each of 1,000 pipelined requests receives exactly one response with its tag"""
     with Clients() as lab:
@@ -117,7 +117,7 @@ def test_request_id():
             assert write_with_retries(c, again) == first and first[0] == RESULT_OK
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_invalid_clients_are_rejected():
     """a wrong cookie or a protocol violation causes an error and a disconnect"""
     with Clients() as lab:
@@ -147,7 +147,7 @@ def test_invalid_clients_are_rejected():
             write(c, create(session_id()))
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_slow_reader():
     """a slow reader is subject to backpressure and eventually receives all responses"""
     with Clients() as lab:
@@ -225,7 +225,7 @@ def pages_of(node, function, count):
     return ids, pages
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_long_lists():
     """up to 10,000 sessions can be listed at once, and longer lists require pagination"""
     with Clients() as lab:
@@ -247,7 +247,7 @@ def test_long_lists():
         assert "in function  erlmcp_session:put/3\n        *** argument 1: not a session ID" in output, output
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_minority():
     """without a quorum, requests are rejected or their outcome is unknown"""
     with Clients() as lab:
@@ -264,7 +264,7 @@ def test_minority():
             assert c.read(session, b"k")[0] == channel.FENCED
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_idle_connections_time_out():
     """idle unauthenticated connections time out and do not block other clients"""
     with Clients() as lab:
@@ -280,7 +280,7 @@ def test_idle_connections_time_out():
             one.close()
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_large_value():
     """a 16 MiB blob is uploaded without blocking other clients, read at every node and backed up"""
     with Clients() as lab:
@@ -310,7 +310,3 @@ def test_large_value():
             result = lab.nodes[0].run("erlmcp-admin", "backup", *arguments)
             assert result.returncode == 0, result.stderr
         print(f"# the slowest concurrent small write took {slowest * 1000:.0f} ms")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -4,101 +4,17 @@ Each test starts its own cluster and checks that the majority serves, the minori
 requests, and no acknowledged write is lost.
 """
 
+import os
 import re
 import threading
 import time
-import uuid
 
-import fabric
-import tap
+import pytest
+
 from flight import Flight, earliest
-from lab import WAIT_TIMEOUT_S, Lab, NoResponse, boottime, wait_until
-from stalls import premise, retry_on_stall
-
-NAME = re.compile(r'<<"[^"]+">>')
-FENCED = "{error,{fenced,"
-
-
-class Sessions:
-    """Lab mixin that uses the keys of one session as registers."""
-
-    session = ""
-    writes = 0
-
-    def make_session(self):
-        self.session = NAME.search(self.nodes[0].eval_with_retries(
-            f'erlmcp_session:create(lab, #{{request_id => <<"{uuid.uuid4().hex}">>}}).')).group(0)
-
-    def put(self, node, value, key="k"):
-        """Attempt one write and return "ok" or the error."""
-        return self.node(node).eval(f"erlmcp_session:put({self.session}, {key}, {value}).")
-
-    def get(self, node, key="k"):
-        """Attempt one read and return the value or the error."""
-        return self.value(self.node(node).eval(self.get_expression()), key)
-
-    def wait_put(self, node, value, key="k"):
-        """Retry a write until it is acknowledged, since a node can briefly lose its leader at any time.
-
-        All attempts share a request ID, so the write is applied once."""
-        self.writes += 1
-        output = self.node(node).eval_with_retries(f"erlmcp_session:put({self.session}, {key}, {value}, "
-                                   f'#{{request_id => <<"lab-{self.writes}">>}}).')
-        assert output == "ok", f"{node}: {output}"
-
-    def read(self, node, key="k"):
-        """Retry a read until it succeeds, and return the value."""
-        return self.value(self.node(node).eval_with_retries(self.get_expression()), key)
-
-    def get_expression(self):
-        return f"erlmcp_session:get({self.session})."
-
-    @staticmethod
-    def value(text, key):
-        found = re.search(rf'<<"{key}">>\s*=>\s*(\w+)', text)
-        return int(found.group(1)) if found else text
-
-    def wait_fenced(self, node):
-        wait_until(lambda: node.state() == "fenced", WAIT_TIMEOUT_S, f"{node} is fenced")
-
-    def wait_refused(self, *nodes):
-        """Wait until these nodes reject reads and writes as fenced. No request may succeed."""
-        for node in nodes:
-            self.wait_fenced(node)
-            for send_request in (lambda n=node: self.put(n, 666), lambda n=node: str(self.get(n))):
-                wait_until(lambda a=send_request: self.is_fenced(a()), WAIT_TIMEOUT_S, f"{node} rejects requests")
-
-    @staticmethod
-    def is_fenced(answer):
-        assert answer.startswith((FENCED, "{error,{no_leader,")), answer
-        return answer.startswith(FENCED)
-
-
-class Cluster(Sessions, Lab):
-    """A running cluster with one session to write to."""
-
-    def __init__(self, n_nodes=3, mode="bridge", **options):
-        if mode != "loopback" and fabric.why_no_namespaces():
-            raise tap.Skip("network namespaces are not allowed here")
-        super().__init__(n_nodes, mode=mode, **options)
-
-    def __enter__(self):
-        try:
-            self.start()
-            self.wait_fully_connected()
-            self.make_session()
-        except BaseException:
-            self.show_logs()
-            self.close()
-            raise
-        return self
-
-    def assert_value_on_all_nodes(self, value):
-        """Wait for full connectivity, then check that every node returns this value."""
-        self.wait_fully_connected()
-        for node in self.nodes:
-            actual = self.read(node)
-            assert actual == value, f"{node} returned {actual}, expected {value}"
+from lab import TOP, WAIT_TIMEOUT_S, NoResponse, boottime, wait_until
+from stalls import premise
+from store import FENCED, Cluster
 
 
 def test_bootstrap():
@@ -177,7 +93,7 @@ def test_one_way_partitions():
             c.assert_value_on_all_nodes(2)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_bridge_node():
     """when two nodes lose each other but both reach the third, the cluster serves"""
     with Cluster() as c:
@@ -365,7 +281,7 @@ def test_wrong_cookie():
         c.assert_value_on_all_nodes(5)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_bad_network():
     """5% packet loss, 20 ms jitter and duplicates cause no spurious fencing"""
     with Cluster(mode="wire", seed=3) as c:
@@ -393,7 +309,7 @@ def test_one_host():
         c.assert_value_on_all_nodes(1)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_runbook_commands():
     """the runbooks' checks succeed on a serving node"""
     with Cluster() as c:
@@ -405,7 +321,7 @@ def test_runbook_commands():
                            " true = length(Members) >= 2, health_check_passed].")
         assert health.endswith("true,health_check_passed]"), health
         assert re.search(r"^name erlmcp at port 910\d$", node.run("epmd", "-names").stdout, re.M)
-        script = fabric.__file__.replace("test/lab/fabric.py", "scripts/check-partition.sh")
+        script = os.path.join(TOP, "scripts", "check-partition.sh")
         wait_until(lambda: node.shell("sh", script).stdout.startswith("healthy:"), WAIT_TIMEOUT_S,
                    "the script reports a healthy cluster")
         healthy = node.shell("sh", script)
@@ -425,7 +341,3 @@ def test_memory_is_released():
         # Sanitizer builds keep freed memory in quarantine.
         if before < 20480:
             wait_until(lambda: node.rss_kib() < before + 10240, WAIT_TIMEOUT_S, "the memory is released")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -8,10 +8,11 @@ import json
 import re
 import uuid
 
-import tap
+import pytest
+
 from lab import WAIT_TIMEOUT_S, wait_until
-from stalls import premise, retry_on_stall
-from test_cluster import NAME, Cluster
+from stalls import premise
+from store import NAME, Cluster
 
 VALUE = "a-value-that-is-nowhere-else-"
 SESSIONS = 6
@@ -96,7 +97,7 @@ def assert_no_divergence(output):
     assert not re.search(r"=> (inconsistent|differs|damaged|starts_over|replaced)", output), output
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_consistent():
     """eval, rpc and a full sync report consistent replicas, and an unreachable member is listed"""
     with PopulatedCluster(3) as c:
@@ -116,7 +117,7 @@ def test_consistent():
         c.wait_consistent(survivor, excluded=[killed.name])
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_flipped_bit_is_reported():
     """a consistency check reports the corrupted node and session, and a resync restores the data"""
     with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
@@ -138,7 +139,7 @@ def test_flipped_bit_is_reported():
             assert c.has_value(victim, number)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_full_sync_waits_for_resync():
     """a full sync waits for the member that it resyncs, and verifies the new state"""
     with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
@@ -182,7 +183,7 @@ def test_scrub_detects_leader_corruption():
         assert c.has_value(leader, 1)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_no_majority_no_reset():
     """if two of three replicas are corrupted, both are fenced and no node discards its state"""
     with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
@@ -205,7 +206,7 @@ def test_no_majority_no_reset():
         c.wait_consistent(1)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_sync_status():
     """`cluster sync` reports replication progress as a table, as JSON and with --watch"""
     with PopulatedCluster(3) as c:
@@ -243,7 +244,3 @@ def test_sync_status():
         wait_until(lambda: survivor.state() == "serving", WAIT_TIMEOUT_S, "the killed node has rejoined")
         done = survivor.run("erlmcp-admin", "cluster", "sync", "--watch", timeout=2 * WAIT_TIMEOUT_S)
         premise("all 3 members are in sync" in done.stdout, done.stdout + done.stderr)
-
-
-if __name__ == "__main__":
-    tap.main(globals())

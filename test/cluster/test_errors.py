@@ -6,11 +6,12 @@ One node is enough, because store errors do not depend on the cluster size.
 import os
 import re
 
-import tap
-from stalls import premise, retry_on_stall
-from test_state import State
+import pytest
 
-TOP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+from lab import TOP
+from stalls import premise
+from store import State
+
 PRELUDE = "{ok, S} = erlmcp_session:create(x), "
 
 
@@ -69,7 +70,7 @@ def test_errors_match_documentation():
         print(f"# {checked} errors seen through the API")
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_expired_session():
     """an expired session is not found, even by its owner"""
     with State(1) as c:
@@ -82,7 +83,3 @@ def test_expired_session():
             "{error,not_found}"
         assert c.evaluate(1, f"erlmcp_session:put({session}, k, y, #{{principal => alice}})") == \
             "{error,not_found}"
-
-
-if __name__ == "__main__":
-    tap.main(globals())

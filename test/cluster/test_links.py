@@ -8,10 +8,11 @@ import json
 import os
 import time
 
-import tap
+import pytest
+
 from lab import WAIT_TIMEOUT_S, wait_until
-from stalls import premise, retry_on_stall
-from test_cluster import Cluster
+from stalls import premise
+from store import Cluster
 
 KBIT = 24000
 QUEUE = 1000000
@@ -27,7 +28,7 @@ class SlowLinkCluster(Cluster):
 
     def __init__(self, **settings):
         if not os.path.exists("/dev/net/tun"):
-            raise tap.Skip("this machine has no TAP devices")
+            pytest.skip("this machine has no TAP devices")
         super().__init__(mode="wire", **settings)
         for host in self.fabric.hosts():
             # Reno fills buffers as most senders do. The default on some kernels does not.
@@ -93,7 +94,7 @@ class SlowLinkCluster(Cluster):
         premise(transferred < TRAFFIC_RATIO_MAX * expected, f"{transferred} bytes for {expected}")
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_log_catch_up_over_slow_link():
     """log catch-up over a slow link causes no fencing or duplicate transfer"""
     with SlowLinkCluster() as c:
@@ -104,7 +105,7 @@ def test_log_catch_up_over_slow_link():
         c.check_catch_up(slow, leader, (24 + 8) * 4 * VALUE)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_snapshot_over_slow_link():
     """a snapshot transfer over a slow TLS link causes no fencing, and log entries do not starve it"""
     with SlowLinkCluster(tls=True, ERLMCP_SNAPSHOT_THRESHOLD="100", ERLMCP_SNAPSHOT_TRAILING="10") as c:
@@ -117,7 +118,3 @@ def test_snapshot_over_slow_link():
         c.check_catch_up(slow, leader, (3 * 14 + 8) * 4 * VALUE)
         wait_until(lambda: slow.log.grep("snapshot at index .* was received and verified"), WAIT_TIMEOUT_S,
                    "the follower logs the completed transfer")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -9,13 +9,14 @@ import signal
 import subprocess
 import sys
 
+import pytest
+
 import fabric
 import lab as lab_module
 import probe
-import tap
 from lab import WAIT_TIMEOUT_S, Lab, wait_until
 
-PROBE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "probe.py")
+PROBE = probe.__file__
 QUIET_S = 0.3  # longer than any link delay in these tests
 
 
@@ -56,11 +57,11 @@ class Probe:
 
 def make_lab(mode, **options):
     if mode == "wire" and not os.path.exists("/dev/net/tun"):
-        raise tap.Skip("this machine has no TAP devices")
+        pytest.skip("this machine has no TAP devices")
     lab = Lab(3, mode=mode, **options)
     if not lab.fabric.can_partition:
         lab.close()
-        raise tap.Skip("network namespaces are not allowed here")
+        pytest.skip("network namespaces are not allowed here")
     return lab
 
 
@@ -271,7 +272,3 @@ def test_loopback():
     except RuntimeError:
         pass
     lab.close()
-
-
-if __name__ == "__main__":
-    tap.main(globals())

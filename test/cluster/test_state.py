@@ -4,47 +4,12 @@ import json
 import os
 import re
 import time
-import uuid
 
-import tap
+import pytest
+
 from lab import COOKIE, NOT_SERVED, WAIT_TIMEOUT_S, Lab, wait_until
 from scrape import get
-from stalls import relaxed_timeouts
-from test_cluster import NAME, Cluster
-
-# Match the functions that accept an options map, and a call's trailing options map.
-WRITES = re.compile(r"erlmcp_session:(create|put|unset|claim|delete|append)\(")
-OPTIONS = re.compile(r", #\{([^{}]*)\}\)$")
-
-
-def with_request_id(call):
-    """Add a request ID to a store write so that it can be retried safely."""
-    if not WRITES.match(call):
-        return call
-    identity = f'request_id => <<"{uuid.uuid4().hex}">>'
-    found = OPTIONS.search(call)
-    if found is None:
-        return f"{call[:-1]}, #{{{identity}}})"
-    more = ", " + found.group(1) if found.group(1) else ""
-    return f"{call[:found.start()]}, #{{{identity}{more}}})"
-
-
-class State(Cluster):
-    """A cluster with helpers for store calls."""
-
-    def evaluate(self, node, call):
-        """Retry the call until the node serves it. Return the result on one line."""
-        return " ".join(self.node(node).eval_with_retries(with_request_id(call) + ".").split())
-
-    def create_id(self, node, call):
-        """Run the call and return the ID that it created."""
-        return NAME.search(self.evaluate(node, call)).group(0)
-
-    def wait_on_all_nodes(self, call, what):
-        """Wait until the call's result contains `what` on every running node."""
-        for node in self.nodes:
-            if node.running():
-                wait_until(lambda n=node: what in self.evaluate(n, call), 60, f"{node}: {call}: {what}")
+from store import State
 
 
 class Clocks(State):
@@ -67,7 +32,7 @@ class Clocks(State):
         os.rename(self.clock(node) + ".new", self.clock(node))
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_wall_clocks():
     """wall clock steps and a new leader with a wrong clock do not affect session expiry"""
     with Clocks() as c:
@@ -196,7 +161,7 @@ def test_real_erlang():
     """a real Erlang node creates, claims and updates a session over RPC"""
     erl = "/usr/bin/erl"
     if not os.path.exists(erl):
-        raise tap.Skip("Erlang is not installed")
+        pytest.skip("Erlang is not installed")
     code = """R = fun(M, F, A) -> rpc:call('%s', M, F, A) end,
         {ok, S} = R(erlmcp_session, create, [#{client => x}, #{ttl_ms => 60000,
                     principal => alice, capabilities => #{roots => true}}]),
@@ -218,7 +183,3 @@ def test_real_erlang():
             return not NOT_SERVED.search(output[0])
         wait_until(served, 60, "every RPC is served")
         assert output == ["all matched"], output[0]
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -2,20 +2,15 @@
 
     with ComposeDeployment("rb-008", ["erlmcp", "erlmcp-node2", "erlmcp-node3"], "erlmcp-network") as boxes:
         boxes.expect("docker exec erlmcp epmd -names", "name erlmcp at port")
-
-The tests in a file share one deployment, and each must leave it healthy.
 """
 
-import atexit
 import json
 import os
 import re
 import subprocess
 import sys
 
-from engine import TOP, Engine, NoEngine  # also adds test/lab to sys.path
-
-import tap
+from engine import TOP, Engine, NoEngine
 from lab import NOT_SERVED, build_directory, wait_until
 
 COOKIE = "container-cookie"
@@ -226,39 +221,3 @@ class ComposeDeployment:
             text = self.engine.docker("logs", "--tail", str(lines), name)
             for line in (text.stdout + text.stderr).splitlines():
                 print(f"# {name}: {line}")
-
-
-def run_tests(compose_dir, names, network, tests):
-    """Run a file's tests on one shared deployment, or skip them if no engine is available."""
-    boxes = ComposeDeployment(compose_dir, names, network)
-    try:
-        boxes.__enter__()
-    except NoEngine as why:
-        reason = str(why)
-
-        def skipped():
-            raise tap.Skip(reason)
-        tap.main({name: named(name, test, skipped) for name, test in find_tests(tests)})
-    atexit.register(boxes.__exit__)
-
-    def with_logs(test):
-        def run_test():
-            try:
-                test(boxes)
-            except BaseException:
-                boxes.show_logs()
-                raise
-        return run_test
-    tap.main({name: named(name, test, with_logs(test)) for name, test in find_tests(tests)})
-
-
-def find_tests(tests):
-    return [(name, value) for name, value in tests.items() if name.startswith("test_")]
-
-
-def named(name, test, function):
-    """Wrap `function` with the test's name and docstring, which tap reports."""
-    def own():
-        function()
-    own.__name__, own.__doc__ = name, test.__doc__
-    return own

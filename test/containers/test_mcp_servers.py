@@ -12,13 +12,14 @@ import subprocess
 import sys
 import tempfile
 
-import deployment as fixture
+import pytest
+
+from deployment import VERSION
 from engine import TOP
 from fabric import die_with_parent
 from lab import wait_until
 
-import tap
-
+COMPOSE_DIRECTORY = "mcp-servers"
 NAMES = ["mcp1", "mcp2", "mcp3"]
 NETWORK = "erlmcp-mcp"
 REGISTRY = os.path.join(TOP, "test", "containers", "registry.py")
@@ -61,9 +62,9 @@ def make_image(boxes):
     done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "image_nodejs.py"), f"{directory}/root.tar"],
                           capture_output=True, text=True, check=False)
     if "is not installed" in done.stderr:
-        raise tap.Skip(done.stderr.strip())
+        pytest.skip(done.stderr.strip())
     assert done.returncode == 0, done.stderr
-    boxes.expect(f"tools/image.sh --nodejs '{directory}' {fixture.VERSION}")
+    boxes.expect(f"tools/image.sh --nodejs '{directory}' {VERSION}")
 
 
 def serve_packages(boxes):
@@ -122,7 +123,3 @@ def test_owner_failure(boxes):
     boxes.expect(f"docker kill {owner.group(0)}")
     next_one = int(owner.group(1)) % 3
     wait_until(lambda: "user 10001 at mcp" in client.call(next_one, "from_npm_hello"), 60, "the client is served")
-
-
-if __name__ == "__main__":
-    fixture.run_tests("mcp-servers", NAMES, NETWORK, globals())

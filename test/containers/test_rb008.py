@@ -7,9 +7,10 @@ import os
 import re
 import tarfile
 
-import deployment as fixture
 from lab import wait_until
 
+COMPOSE_DIRECTORY = "rb-008"
+NETWORK = "erlmcp-network"
 NAMES = ["erlmcp", "erlmcp-node2", "erlmcp-node3"]
 DETECT = "./scripts/runbooks/detect-and-shutdown-minority.sh"
 IMAGE_MAX = 40e6
@@ -229,7 +230,3 @@ def test_final_consistency(boxes):
     boxes.expect_sessions()
     for port in (8080, 8081, 8082):
         boxes.expect(boxes.engine.on_host(f"curl -s http://127.0.0.1:{port}/health"), '"ready":true')
-
-
-if __name__ == "__main__":
-    fixture.run_tests("rb-008", NAMES, "erlmcp-network", globals())

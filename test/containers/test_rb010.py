@@ -5,9 +5,10 @@ Where the runbook sleeps, the tests poll for the condition instead.
 
 import json
 
-import deployment as fixture
 from lab import wait_until
 
+COMPOSE_DIRECTORY = "rb-010"
+NETWORK = "erlmcp-net"
 NAMES = ["erlmcp_node1", "erlmcp_node2", "erlmcp_node3"]
 ERLMCP = "/opt/erlmcp/bin/erlmcp"
 # The loops of the runbook.
@@ -157,7 +158,3 @@ def test_script(boxes):
                  "Before partition: 2", "During partition: 1", "After partition: 2")
     boxes.wait_in_sync()
     boxes.expect_sessions()
-
-
-if __name__ == "__main__":
-    fixture.run_tests("rb-010", NAMES, "erlmcp-net", globals())

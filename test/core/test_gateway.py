@@ -8,64 +8,15 @@ import signal
 import subprocess
 import tempfile
 
-from lab import Lab, build_directory, wait_until
-from stdio_client import StdioClient
-from mcp import CLIENTS, HERE, NODE, PORT, Client
-from stalls import premise, relaxed_timeouts, retry_on_stall
+import pytest
 
 import real_servers
-
-import tap
-
-ERLMCP = os.path.join(build_directory(), "src", "cmd", "erlmcp")
-SERVER = os.path.join(HERE, "mcp_server.py")
-EVERYTHING = os.path.join(CLIENTS, "node_modules", "@modelcontextprotocol", "server-everything", "dist", "index.js")
-
-
-def python(kind, **settings):
-    return {"command": "python3", "args": [SERVER, kind], **settings}
-
-
-class Gateway(Lab):
-    """A cluster configured with the given upstreams."""
-
-    mode = "loopback"  # its clients are on this host
-
-    def __init__(self, n_nodes=1, /, **servers):
-        super().__init__(n_nodes, mode=self.mode)
-        self.file = os.path.join(self.directory, "servers.json")
-        self.settings["ERLMCP_MCP_SERVERS_FILE"] = self.file
-        for server in servers.values():
-            server["env"] = {**server.get("env", {}), "LAB": self.directory}
-        with open(self.file, "w", encoding="utf-8") as file:
-            json.dump({"mcpServers": servers}, file)
-        self.url = ",".join(f"http://{self.fabric.address(node.host)}:{PORT}/mcp" for node in self.nodes)
-        self.log = self.nodes[0].log
-
-    def serve(self, *up):
-        """Start the nodes and wait until the named upstreams have listed their tools."""
-        self.start()
-        self.wait_serving()
-        for name in up:
-            wait_until(lambda name=name: self.log.grep(f"MCP server {name}: [0-9]+ tool"), 30, f"{name} is up")
-        return self
-
-    def stdio_client(self):
-        return StdioClient(ERLMCP, "stdio", "--connect", self.url)
-
-
-def processes(word, lab):
-    """Return the PIDs of the lab's upstream processes whose command line contains `word`."""
-    found = []
-    for pid in filter(str.isdigit, os.listdir("/proc")):
-        try:
-            with open(f"/proc/{pid}/environ", encoding="utf-8") as environ, \
-                    open(f"/proc/{pid}/cmdline", encoding="utf-8") as command:
-                if f"LAB={lab.directory}" in environ.read().split("\0") and word in command.read():
-                    found.append(int(pid))
-        except OSError:
-            pass
-    return found
+from everything import EVERYTHING, compare
+from gateway import ERLMCP, SERVER, Gateway, processes, python
+from lab import Lab, wait_until
+from mcp import CLIENTS, NODE, Client
+from stalls import premise
+from stdio_client import StdioClient
 
 
 def test_upstream_is_proxied_transparently():
@@ -132,52 +83,10 @@ def test_official_clients():
             client.close()
 
 
-def normalize_list(answer):
-    """Sort a list result and remove the 2025-11-25 task features, which the gateway does not relay."""
-    (_, entries), = answer["result"].items()
-    return sorted((json.dumps({key: value for key, value in entry.items() if key != "execution"}, sort_keys=True)
-                   for entry in entries if entry.get("execution", {}).get("taskSupport") != "required"))
-
-
-def everything(conversation):
-    """Collect the responses of server-everything to deterministic requests."""
-    answers = {what: normalize_list(conversation.request(what))
-               for what in ("tools/list", "prompts/list", "resources/list", "resources/templates/list")}
-    tools = {"echo": {"message": "hi"}, "get-annotated-message": {"messageType": "error", "includeImage": True},
-             "get-resource-links": {"count": 2}, "get-structured-content": {"location": "Chicago"},
-             "get-sum": {"a": 1, "b": 2.5}, "get-tiny-image": {"a": "b"}, "gzip-file-as-resource": {
-                 "name": "a.gz", "data": "data:text/plain,hello"}, "trigger-elicitation-request": {},
-             "trigger-long-running-operation": {"duration": 0.2, "steps": 2}, "get-roots-list": {}}
-    requests = [("tools/call", {"name": name, "arguments": arguments}) for name, arguments in tools.items()]
-    requests += [("tools/call", {"name": "echo", "arguments": {"message": 1}}),
-              ("resources/read", {"uri": "demo://resource/static/document/features.md"}),
-              ("resources/read", {"uri": "demo://resource/session/a.gz"}),
-              ("prompts/get", {"name": "args-prompt", "arguments": {"city": "Bern"}}),
-              ("completion/complete", {"ref": {"type": "ref/prompt", "name": "completable-prompt"},
-                                       "argument": {"name": "department", "value": "S"}})]
-    for method, params in requests:
-        answer = conversation.request(method, **params)
-        answers[f"{method} {json.dumps(params)}"] = answer.get("result", answer.get("error"))
-    return answers
-
-
-def compare(lab):
-    """Check that server-everything responds identically through the gateway and directly."""
-    direct, proxied = StdioClient(NODE, EVERYTHING, stderr=subprocess.DEVNULL), lab.stdio_client()
-    expected, actual = everything(direct), everything(proxied)
-    direct.process.kill()
-    direct.process.wait()
-    proxied.close()
-    different = [request for request in expected if expected[request] != actual[request]]
-    for request in different:
-        tap.note(f"{request}: {json.dumps(expected[request])[:800]}\n... {json.dumps(actual[request])[:800]}")
-    assert not different, different
-
-
 def test_responses_match_direct_connection():
     """server-everything responds identically through the gateway and directly"""
     if not os.path.exists(EVERYTHING):
-        raise tap.Skip("server-everything is not installed: tools/node-deps.sh")
+        pytest.skip("server-everything is not installed: tools/node-deps.sh")
     with Gateway(all={"command": NODE, "args": [EVERYTHING], "prefix": "", "forwardRoots": True}).serve("all") as lab:
         compare(lab)
 
@@ -185,7 +94,7 @@ def test_responses_match_direct_connection():
 def test_well_known_servers():
     """the filesystem, memory, time and thinking servers return the same results through the gateway"""
     if not real_servers.installed():
-        raise tap.Skip("the servers are not installed: tools/node-deps.sh")
+        pytest.skip("the servers are not installed: tools/node-deps.sh")
     with tempfile.TemporaryDirectory() as directory:
         os.mkdir(os.path.join(directory, "empty"))
         entries = real_servers.servers(directory)
@@ -303,7 +212,7 @@ class Serve(subprocess.Popen):
         self.directory.cleanup()
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_serve_command():
     """`erlmcp serve -- COMMAND` with one or three nodes prints its URL, serves unprefixed tools and cleans up"""
     for words in ((), ("--nodes", "3")):
@@ -348,13 +257,13 @@ def test_restart_in_directory_named_like_serve():
             node.run("erlmcp", "stop")
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_session_clients_survive_node_failures():
     """killing each node of `erlmcp serve --nodes 3` under load causes no client errors or duplicate execution"""
     kill_nodes_under_load("session", "--negotiate")
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_sessionless_clients_survive_node_failures():
     """each node of `erlmcp serve --nodes 3 --state user` is killed while half of the clients use 2026-07-28"""
     kill_nodes_under_load("user", "--no-elicitation")  # prompts of overlapping clients are rejected
@@ -362,7 +271,7 @@ def test_sessionless_clients_survive_node_failures():
 
 def kill_nodes_under_load(state, load_option):
     if not os.path.exists(NODE):
-        raise tap.Skip("the official clients are not installed: tools/node-deps.sh")
+        pytest.skip("the official clients are not installed: tools/node-deps.sh")
     with Serve("--nodes", "3", "--state", state) as serve, subprocess.Popen(
             [NODE, "load.mjs", serve.url, "6", load_option], cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
         actual = iter(serve.stdout.readline, "The node restarts automatically and keeps its data.\n")
@@ -379,7 +288,3 @@ def kill_nodes_under_load(state, load_option):
         assert len(set(lines)) == len(lines), lines
         assert counts["write"] - counts["unknown"] <= len(lines) <= counts["write"] + len(counts["failed"]), (counts, lines)
         premise(not counts["errors"], counts)  # a delayed call can be hit by all three kills
-
-
-if __name__ == "__main__":
-    tap.main(globals())

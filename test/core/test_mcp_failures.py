@@ -1,35 +1,14 @@
 """MCP client behavior when nodes are partitioned, paused or restarted."""
 
-import json
+import pytest
 
+from curl import curl_mcp, open_session
 from lab import wait_until
-from mcp import PORT, Client, Tools
-from stalls import relaxed_timeouts
-
-import tap
-
-HEADERS = ["Content-Type: application/json", "Accept: application/json, text/event-stream"]
+from mcp import Client, Tools
 
 
 def call(number, name, **arguments):
     return {"jsonrpc": "2.0", "id": number, "method": "tools/call", "params": {"name": name, "arguments": arguments}}
-
-
-def curl_mcp(node, *args, body=None):
-    """Run curl on the node's host. Return the status, headers and body."""
-    headers = [word for header in HEADERS for word in ("-H", header)]
-    data = ["-d", json.dumps(body)] if body else []
-    url = f"http://{node.lab.fabric.address(node.host)}:{PORT}/mcp"
-    output = node.shell("curl", "-s", "-i", "-m", "20", *headers, *args, *data, url).stdout.replace("\r", "")
-    header_block, _, text = output.partition("\n\n")
-    return int(header_block.split()[1]), dict(line.split(": ", 1) for line in header_block.splitlines()[1:]), text
-
-
-def open_session(node):
-    """Create a session and return its header as curl arguments."""
-    _, header_block, _ = curl_mcp(node, body={"jsonrpc": "2.0", "id": 0, "method": "initialize",
-                                 "params": {"protocolVersion": "2025-11-25", "capabilities": {}}})
-    return "-H", f"Mcp-Session-Id: {header_block['Mcp-Session-Id']}"
 
 
 def first_event_fields(text):
@@ -109,7 +88,7 @@ def test_fenced_node_keeps_streams_resumable():
         assert curl_mcp(other, *session, body=call(3, "slow", steps=1))[0] == 200
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_idempotency_key_after_delivery():
     """a call resent with its Idempotency-Key after delivery returns the same result on every node"""
     with Tools() as lab:
@@ -120,7 +99,3 @@ def test_idempotency_key_after_delivery():
                                       body=call(1, "write", line=str(written), steps=0))
                 assert '"text":"done' in text, text
                 assert len(lab.written()) == written, lab.written()
-
-
-if __name__ == "__main__":
-    tap.main(globals())

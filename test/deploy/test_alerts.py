@@ -8,12 +8,10 @@ import subprocess
 import sys
 import tempfile
 
+import pytest
 import yaml
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(TOP, "test", "lab"))
-
-import tap  # noqa: E402 (needs sys.path)
+from lab import TOP
 
 PROMETHEUS = os.path.join(TOP, "deploy", "prometheus")
 RULES = sorted(glob.glob(os.path.join(PROMETHEUS, "rules", "*.yml")))
@@ -122,7 +120,7 @@ def rules():
 
 def promtool(*words):
     if not shutil.which("promtool"):
-        raise tap.Skip("no promtool here")
+        pytest.skip("no promtool here")
     return subprocess.run(["promtool", *words], capture_output=True, text=True, check=False,
                           timeout=200)
 
@@ -216,7 +214,3 @@ def test_rb010():
         rule = alerts[name]
         assert (rule["expr"], rule["for"], rule["labels"]["severity"]) == (
             expression, duration, severity), rule
-
-
-if __name__ == "__main__":
-    tap.main(globals())

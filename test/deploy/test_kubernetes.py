@@ -7,14 +7,11 @@ import subprocess
 import sys
 import tempfile
 
-import manifests
+import pytest
 import yaml
 
-sys.path.insert(0, os.path.join(manifests.TOP, "test", "lab"))
-sys.path.insert(0, os.path.join(manifests.TOP, "test", "runbook"))
-
-import literate  # noqa: E402 (needs sys.path)
-import tap  # noqa: E402
+import literate
+import manifests
 
 TOOLS = os.path.join(manifests.TOP, "tools")
 CHART = os.path.join(manifests.TOP, "deploy", "helm", "erlmcp")
@@ -41,7 +38,7 @@ def helm_template(values):
         os.path.join(os.environ.get("KUBERNETES_TOOLS") or os.path.join(os.environ["LAB_BUILD"], "..", "kubernetes"), "bin"),
         os.environ["PATH"]]))
     if not helm:
-        raise tap.Skip("helm is not installed: tools/kubernetes-deps.sh")
+        pytest.skip("helm is not installed: tools/kubernetes-deps.sh")
     return subprocess.run([helm, "template", "gw", CHART, "--namespace", "staging", "--kube-version", "1.34.0",
                            "--values", "-"], input=json.dumps(values), capture_output=True, text=True, check=False)
 
@@ -97,7 +94,7 @@ def test_generated():
     done = subprocess.run([sys.executable, "-B", os.path.join(TOOLS, "manifests.py"), "--check"],
                           capture_output=True, text=True, check=False, env={**os.environ, "KUBERNETES_TOOLS": tools})
     if done.returncode == 77:
-        raise tap.Skip(done.stderr.strip())
+        pytest.skip(done.stderr.strip())
     assert done.returncode == 0, done.stderr
 
 
@@ -169,7 +166,7 @@ def test_haproxy():
     assert len(shared) > 8 and set(shared) <= {line.strip() for line in text.splitlines()}
     haproxy = shutil.which("haproxy", path="/usr/sbin")
     if not haproxy:
-        raise tap.Skip("haproxy is not installed")
+        pytest.skip("haproxy is not installed")
     with tempfile.NamedTemporaryFile("w", prefix="erlmcp-haproxy-") as file:
         file.write(text.replace("libc,none", "none").replace("parse-resolv-conf", "nameserver local 127.0.0.1:53"))
         file.flush()
@@ -253,7 +250,3 @@ def test_probes():
              for name in ("startup", "liveness", "readiness")}
     assert paths == {"startup": "/livez", "liveness": "/livez", "readiness": "/readyz"}
     assert container["readinessProbe"]["failureThreshold"] == 3
-
-
-if __name__ == "__main__":
-    tap.main(globals())

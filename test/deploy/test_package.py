@@ -3,19 +3,15 @@
 The copy is an overlay on / in private mount and network namespaces.
 """
 
-import glob
 import os
 import re
 import subprocess
-import sys
 import tempfile
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(TOP, "test", "lab"))
+import pytest
 
-import tap  # noqa: E402 (needs sys.path)
-
-STEP_MAX_S = 400
+from debian_package import STEP_MAX_S, overlay_skip_reason, package
+from lab import TOP
 
 # Runs standard input as a script in a copy of / whose changes are kept in memory.
 COPY = r"""
@@ -42,23 +38,6 @@ def in_copy(package, script):
                               input=script, text=True, stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, timeout=STEP_MAX_S, check=False)
     return done.returncode, done.stdout
-
-
-def overlay_skip_reason():
-    if os.geteuid() != 0:
-        return "needs root for a mount namespace"
-    with tempfile.TemporaryDirectory(prefix="erlmcp-package-") as directory:
-        mounted = subprocess.run(["unshare", "--mount", "sh", "-c",
-                                  "mount -t tmpfs none $1 && mkdir $1/u $1/w $1/r && mount -t overlay o "
-                                  "-o lowerdir=/,upperdir=$1/u,workdir=$1/w $1/r", "try", directory],
-                                 capture_output=True, text=True, check=False)
-    return None if mounted.returncode == 0 else f"no overlay here: {mounted.stderr.strip()}"
-
-
-def package(directory):
-    subprocess.run([os.path.join(TOP, "tools", "package.sh"), os.environ["LAB_BUILD"], directory],
-                   check=True, capture_output=True, timeout=STEP_MAX_S)
-    return glob.glob(os.path.join(directory, "erlmcp_*.deb"))[0]
 
 
 INSTALL = """
@@ -95,7 +74,7 @@ def test_package():
     """the package installs and runs as its own user; removal keeps settings and data, and purge keeps data"""
     reason = overlay_skip_reason()
     if reason:
-        raise tap.Skip(reason)
+        pytest.skip(reason)
     with tempfile.TemporaryDirectory(prefix="erlmcp-deb-") as directory:
         code, text = in_copy(package(os.path.join(directory, "out")), INSTALL + REMOVE)
     assert code == 0, text
@@ -120,7 +99,3 @@ def test_install_over_older_version():
                                capture_output=True, check=True).stdout
         assert re.search(r"log_files += 7 .*/etc/sys.config", shown), shown
         assert os.stat(f"{root}/data").st_mode & 0o777 == 0o700
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -9,17 +9,15 @@ import subprocess
 import sys
 import urllib.parse
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(TOP, "test", "lab"))
+import pytest
 
-import fabric  # noqa: E402 (needs sys.path)
-import tap  # noqa: E402
-from lab import Lab, boottime, wait_until  # noqa: E402
-from test_gateway_nodes import RoamingClient  # noqa: E402
+import fabric
+from lab import TOP, Lab, boottime, server_path, wait_until
+from roaming_client import RoamingClient
 
 RULES = os.path.join(TOP, "deploy", "prometheus", "rules", "*.yml")
 DASHBOARDS = sorted(glob.glob(os.path.join(TOP, "deploy", "grafana", "*.json")))
-UPSTREAM = os.path.join(TOP, "test", "lab", "forwarding_server.py")
+UPSTREAM = server_path("forwarding_server.py")
 HTTP_PORT = 8080
 FOR_S = 30  # the `for` duration of SplitBrainDetected in RB-010
 NOTICE_MAX_S = 90  # detection, a scrape, an evaluation take seconds; a busy machine takes longer
@@ -31,9 +29,9 @@ class MonitoredCluster:
 
     def __init__(self):
         if fabric.why_no_namespaces():
-            raise tap.Skip("network namespaces are not allowed here")
+            pytest.skip("network namespaces are not allowed here")
         if not shutil.which("prometheus"):
-            raise tap.Skip("no prometheus here")
+            pytest.skip("no prometheus here")
         self.lab = Lab(3)
         servers = os.path.join(self.lab.directory, "servers.json")
         with open(servers, "w", encoding="utf-8") as file:
@@ -169,7 +167,3 @@ def test_dashboards():
     done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "dashboards.py"), "--check"],
                           capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
-
-
-if __name__ == "__main__":
-    tap.main(globals())

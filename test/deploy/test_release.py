@@ -2,15 +2,12 @@
 
 import os
 import re
-import sys
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(TOP, "test", "lab"))
-sys.path.insert(0, os.path.join(TOP, "tools"))
+import pytest
 
-import image  # noqa: E402 (needs sys.path)
-import image_archive  # noqa: E402
-import tap  # noqa: E402
+import image
+import image_archive
+from lab import TOP
 
 BUILD = os.environ["LAB_BUILD"]
 OURS = [os.path.join(BUILD, "src", "cmd", name) for name in ("erlmcp", "erlmcp-admin", "epmd", "erl")]
@@ -53,7 +50,7 @@ def test_image():
     try:
         programs = [image.find_program(name) for name in image.PROGRAMS]
     except image.Missing as why:
-        raise tap.Skip(str(why)) from None
+        pytest.skip(str(why))
     inside = set(image.PROGRAMS) | {name_of(path) for program in programs for path in image.libraries(program)}
     assert inside <= listed(), inside - listed()
 
@@ -80,7 +77,3 @@ def test_image_archives():
             image_archive.apply_dockerfile(config, os.path.join(TOP, "deploy", "docker", directory, "Dockerfile"))
         assert config["Entrypoint"][0] == program and config["User"] == f"{image.USER_ID}:{image.USER_ID}", config
         assert config["Env"][0].startswith("PATH=/opt/erlmcp/bin:") and "9105/tcp" in config["ExposedPorts"], config
-
-
-if __name__ == "__main__":
-    tap.main(globals())

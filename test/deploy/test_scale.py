@@ -5,13 +5,9 @@ import json
 import os
 import pathlib
 import subprocess
-import sys
 import tempfile
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(TOP, "test", "lab"))
-
-import tap  # noqa: E402 (needs sys.path)
+from lab import TOP
 
 SCALE = os.path.join(TOP, "deploy", "kubernetes", "scale.sh")
 MEMBER = pathlib.Path(TOP, "deploy", "helm", "erlmcp", "files", "member.sh")
@@ -131,7 +127,3 @@ def test_deleted_pods():
         _, text, calls = member(directory, "run", 0)
     assert text == "join=\n", text
     assert [call for call in calls if "leave" in call] == ["erlmcp-admin cluster leave erlmcp@erlmcp-4.x"], calls
-
-
-if __name__ == "__main__":
-    tap.main(globals())

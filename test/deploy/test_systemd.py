@@ -11,14 +11,13 @@ import sys
 import tempfile
 import threading
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(TOP, "test", "lab"))
+import pytest
 
-import tap  # noqa: E402 (needs sys.path)
+from debian_package import SERVERS
+from lab import TOP
 
 UNIT = os.path.join(TOP, "deploy", "systemd", "erlmcp.service")
 DROP_IN = os.path.join(TOP, "deploy", "systemd", "erlmcp-minority-stays-down.conf")
-SERVERS = os.path.join(TOP, "deploy", "systemd", "erlmcp-mcp-servers.conf")
 HELLO = os.path.join(TOP, "test", "mcp", "hello", "index.js")
 SANDBOX = os.path.join(TOP, "test", "deploy", "sandbox.py")
 CODES = os.path.join(TOP, "doc", "reference", "commands.md")
@@ -36,7 +35,7 @@ def test_unit():
     """systemd-analyze has no complaint about the unit with its drop-ins"""
     analyze = shutil.which("systemd-analyze")
     if not analyze:
-        raise tap.Skip("no systemd here")
+        pytest.skip("no systemd here")
     with tempfile.TemporaryDirectory(prefix="erlmcp-unit-") as directory:
         path = os.path.join(directory, "erlmcp.service")
         program = os.path.join(os.environ["LAB_BUILD"], "src", "cmd", "erlmcp")
@@ -94,7 +93,7 @@ def serve_sandboxed(directory, *units):
 def test_mcp_servers():
     """MCP servers for Node.js run with the drop-in for them, and not without it"""
     if not shutil.which("systemd-analyze") or not shutil.which("node"):
-        raise tap.Skip("no systemd or no Node.js here")
+        pytest.skip("no systemd or no Node.js here")
     with tempfile.TemporaryDirectory(prefix="erlmcp-sandbox-") as directory:
         assert "1 tool" in serve_sandboxed(directory, UNIT, SERVERS)
         refused = serve_sandboxed(directory, UNIT)
@@ -166,7 +165,3 @@ def test_notify():
             assert manager.node.wait(TIMEOUT_S) == 0
         finally:
             manager.close()
-
-
-if __name__ == "__main__":
-    tap.main(globals())

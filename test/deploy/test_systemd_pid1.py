@@ -6,15 +6,11 @@ a test target runs only the journal and a script, and systemd exits when the scr
 
 import os
 import subprocess
-import sys
 import tempfile
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(TOP, "test", "lab"))
+import pytest
 
-import tap  # noqa: E402 (needs sys.path)
-from test_package import package, overlay_skip_reason  # noqa: E402
-from test_systemd import SERVERS  # noqa: E402
+from debian_package import SERVERS, overlay_skip_reason, package
 
 TIMEOUT_S = 400
 
@@ -227,13 +223,9 @@ def test_lifecycle():
     """under systemd: readiness, sandboxing, watchdog, restart, stop and purge"""
     reason = skip_reason()
     if reason:
-        raise tap.Skip(reason)
+        pytest.skip(reason)
     code, text = run_lifecycle()
     assert code == 0, text
     lines = iter(text.splitlines())
     for wanted in EXPECTED:
         assert any(wanted in line for line in lines), f"no {wanted!r} (in this order) in:\n{text}"
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -24,15 +24,15 @@ import random
 import signal
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
+
 from control import Control
 from flight import Flight, earliest
 from history import lincheck
 from lab import Lab, boottime
 from large_results import LargeResults
 from load import Load, events_since
-from stalls import Stalls
-
-import tap
+from stalls import Stalls, report_retry
 from streams import Streams
 
 POLL_S = 0.005
@@ -177,7 +177,7 @@ class Drill:
             margin = measured.get("margin")
             if left == 0 or not excused(margin, missing, stalls.seen):
                 break
-            tap.retried("drill round", f"{stalls}: margin {margin} ms, {missing}")
+            report_retry("drill round", f"{stalls}: margin {margin} ms, {missing}")
             new_leader = await self.settled(HEAL_MAX_S) or leader
             victim = new_leader if victim is leader else self.lab.others(new_leader)[0]
             leader = new_leader
@@ -370,7 +370,7 @@ def parse_options():
     parser.add_argument("--keep", action="store_true", help="keep the nodes' data and logs")
     options = parser.parse_args()
     if options.tls and options.streams:
-        parser.error("--streams uses plain HTTP; test_tls.py --thorough opens 5,000 TLS connections")
+        parser.error("--streams uses plain HTTP; test_tls.py with LAB_THOROUGH=1 opens 5,000 TLS connections")
     return options
 
 

@@ -13,16 +13,20 @@ import contextlib
 import itertools
 import json
 import multiprocessing
+import os
 import resource
 import statistics
 import sys
 import time
 
-import team
-from mcp import PORT
-from test_gateway import Gateway
-from test_principal_limits import SERVER
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
 
+import team
+from gateway import Gateway
+from lab import server_path
+from mcp import PORT
+
+SERVER = {"command": "python3", "args": [server_path("limits_server.py")]}
 BUDGETS = {"ERLMCP_HTTP_BUFFER_BYTES_MAX": "64M", "ERLMCP_MCP_REQUEST_BYTES_MAX": "64M",
            "ERLMCP_UPSTREAM_BUFFER_BYTES_MAX": "64M", "ERLMCP_STATE_BYTES_MAX": "128M",
            # Scaled down, so that one client process can reach them.
@@ -63,7 +67,6 @@ FLOODS = {
     "processes": (90, call("own", "hold"), "in a session"),
 }
 
-
 async def exchange(reader, writer, request, statuses):
     """Return the response's headers once it is complete."""
     writer.write(request)
@@ -77,7 +80,6 @@ async def exchange(reader, writer, request, statuses):
             await reader.readexactly(size + 2)
         await reader.readline()
     return fields
-
 
 async def attack(address, key, request, flood, statuses):
     behavior = flood[2]

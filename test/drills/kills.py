@@ -27,13 +27,14 @@ import sys
 import tempfile
 import time
 
-from balancers import balanced
-from lab import build_directory
-from mcp import CLIENTS, CONFORMANCE_SETTINGS, FIXTURES, NODE, SUITE, Client, Tools
-from test_gateway import Gateway
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
 
 import real_servers
-import test_audit
+from audit import run_kills
+from balancers import balanced
+from gateway import Gateway
+from lab import build_directory
+from mcp import CLIENTS, CONFORMANCE_SETTINGS, FIXTURES, NODE, SUITE, Client, Tools
 
 ATTEMPTS = 3  # JOURNAL_ATTEMPTS_MAX
 PAUSE_S = 9  # kill_one() adds about one second
@@ -156,7 +157,7 @@ def main():
         sys.exit(run_conformance(options.build, options.balancer, options.requirements))
     if options.audit:
         os.environ["LAB_BUILD"] = build_directory(options.build)
-        print(test_audit.run_kills(options.kills, options.clients))
+        print(run_kills(options.kills, options.clients))
         return
     if options.again:
         times = sorted(measure_takeover(options.build, options.again))

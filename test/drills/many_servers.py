@@ -14,12 +14,15 @@ import json
 import multiprocessing
 import os
 import random
+import sys
 import threading
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
+
+from gateway import Gateway, python
 from lab import build_directory, wait_until
 from mcp import PORT
-from test_gateway import Gateway, python
 
 HEADERS = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream",
            "Mcp-Protocol-Version": "2025-11-25"}
@@ -61,7 +64,7 @@ def in_threads(work, items):
         try:
             for item in part:
                 work(connections.setdefault(item.host, http.client.HTTPConnection(item.host, PORT, timeout=60)), item)
-        except Exception as error:  # pylint: disable=broad-except
+        except Exception as error:
             errors.append(error)
     threads = [threading.Thread(target=run, args=(items[number::THREADS],)) for number in range(THREADS)]
     for thread in threads:

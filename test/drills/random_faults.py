@@ -20,13 +20,14 @@ import sys
 import threading
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
+
+import fabric
+import sanitizers
+import team
 from lab import WAIT_TIMEOUT_S, wait_until
 from stalls import Stalls
 from tagged import AWAY_S, OK, SERVER, Session, TaggedCluster, stdio
-
-import fabric
-import tap
-import team
 
 STATES = ("session", "user", "shared", "cluster")
 HTTP_PORT = 9000
@@ -60,7 +61,6 @@ class Cluster(TaggedCluster):
     def restart_web(self):
         """Start the HTTP upstream, which loses its sessions if it was running."""
         self.stop_web()
-        # pylint: disable-next=consider-using-with
         self.web = subprocess.Popen(self.fabric.command(0, *SERVER, self.fabric.address(0), str(HTTP_PORT)),
                                     env={**os.environ, "EFFECTS": self.effects_file}, stdout=subprocess.PIPE,
                                     preexec_fn=fabric.die_with_parent)
@@ -320,11 +320,10 @@ def main():
     parser.add_argument("--faults", type=lambda text: text.split(","), default=list(FAULTS))
     parser.add_argument("--keep", action="store_true", help="keep the nodes' logs and data")
     options = parser.parse_args()
-    print(f"1..{options.seeds}", flush=True)
-    errors = [tap.run(number, f"calls end once under the faults of seed {seed}", lambda seed=seed: run(
-        seed, options.rounds, options.nodes, options.faults, options.keep))
-              for number, seed in enumerate(range(options.seed, options.seed + options.seeds), 1)]
-    sys.exit(any(errors))
+    for seed in range(options.seed, options.seed + options.seeds):
+        print(f"seed {seed}", flush=True)
+        with sanitizers.checked():
+            run(seed, options.rounds, options.nodes, options.faults, options.keep)
 
 
 if __name__ == "__main__":

@@ -16,16 +16,17 @@ import json
 import os
 import subprocess
 import sys
+from unittest import SkipTest
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
 
 from balancers import balanced
-from lab import WAIT_TIMEOUT_S, Log, build_directory, wait_until
-from mcp import CLIENTS, HERE, NODE
-from test_gateway import Gateway
-from test_gateway_nodes import RoamingClient
+from gateway import Gateway
+from lab import WAIT_TIMEOUT_S, Log, build_directory, server_path, wait_until
+from mcp import CLIENTS, NODE
+from roaming_client import RoamingClient
 
-import tap
-
-SERVER = os.path.join(HERE, "drain_server.py")
+SERVER = server_path("drain_server.py")
 
 
 class Cluster(Gateway):
@@ -67,7 +68,7 @@ class Cluster(Gateway):
 def run(restarts, seconds, clients, state="session", balancer="haproxy", isolate=0):
     """Return the number of calls and a list of everything that went wrong."""
     if not os.path.exists(NODE):
-        raise tap.Skip("the official clients are not installed: tools/node-deps.sh")
+        raise SkipTest("the official clients are not installed: tools/node-deps.sh")
     network = {"mode": "bridge", "ERLMCP_MCP_ALLOW_ANONYMOUS": "true"} if isolate else {}
     with Cluster(state=state, **network) as lab, lab.on_bridge() if isolate else contextlib.nullcontext(), \
             balanced(lab.up(), balancer) as url, subprocess.Popen(

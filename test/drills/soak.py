@@ -7,8 +7,11 @@ node was fenced or a violation occurred.
 
 import argparse
 import asyncio
+import os
 import random
 import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
 
 from control import Control
 from flight import Flight
@@ -16,7 +19,6 @@ from lab import Lab, boottime
 from load import Load
 
 START_MAX_S = 60.0
-
 
 async def serving(lab):
     """Wait until every node is serving."""

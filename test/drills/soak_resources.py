@@ -18,8 +18,10 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from test_gateway import Gateway
-from test_memory import MB, call, finish, initialize, payload_server, send
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
+
+from gateway import Gateway
+from payloads import MB, call, finish, initialize, payload_server, send
 
 SIZES = [100] * 6 + [10000, 10000, 100000, MB]
 # Allowed growth: a factor and an amount. Disk use moves in steps of 8 MiB log segments.

@@ -6,14 +6,14 @@ import json
 import os
 import re
 
-from lab import wait_until
-from stalls import relaxed_timeouts
-from test_audit import Audited
-from test_catalog import messages, upstream
-from test_gateway import Gateway
+import pytest
 
-import tap
 import team
+from audit import Audited
+from catalog import messages, upstream
+from diagnostics import alarms
+from gateway import Gateway
+from lab import wait_until
 
 TASKS = {"io.modelcontextprotocol/clientCapabilities": {"extensions": {"io.modelcontextprotocol/tasks": {}}}}
 OPERATORS = {"name": "ops", "groups": ["sre"], "upstreams": ["*"], "operator": True}
@@ -42,10 +42,6 @@ def names(user, method="tools/list", member="name"):
 
 def error(response):
     return response["error"]["code"], re.sub(r" \(request ID.*", "", response["error"]["message"])
-
-
-def alarms(node):
-    return {alarm["word"]: alarm["text"] for alarm in node.status()["alarms"]}
 
 
 def can_i(node, *arguments):
@@ -208,7 +204,7 @@ def check_revocation(lab, bob):
         assert b"payload" in bob.send("GET", headers={"Last-Event-ID": event}).read()
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_rules_are_enforced_on_every_path():
     """callers list and reach only what the current rules of both the entry node and the owner grant"""
     files = upstream("files", ["read", "write"], {"state": "user"}, prompts=["open", "secret"],
@@ -305,7 +301,3 @@ def test_legacy_replay_follows_the_rules():
                 ["files_b", "files_c"], ["files_open"], ["file:///pub/a"], ["file:///pub/{+path}"]], listed
             assert "vault" not in json.dumps(handshake) and "capabilities" in handshake["result"], handshake
             assert "Access denied" in error(completion)[1]
-
-
-if __name__ == "__main__":
-    tap.main(globals())

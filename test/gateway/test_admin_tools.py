@@ -1,9 +1,8 @@
 """The MCP admin tools, which expose erlmcp-admin commands to agents."""
 
-from mcp import Client, Tools
-from stalls import relaxed_timeouts
+import pytest
 
-import tap
+from mcp import Client, Tools
 
 READ_ONLY_TOOLS = {"erlmcp_status", "erlmcp_explain", "erlmcp_timeline", "erlmcp_sync", "erlmcp_consistency"}
 
@@ -17,7 +16,7 @@ def admin_tools(lab):
         client.close()
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_admin_tools_match_commands():
     """each admin tool returns its command's output, and invalid arguments are rejected"""
     with Tools(ERLMCP_MCP_ADMIN_TOOLS="true", ERLMCP_MCP_ADMIN_TOOLS_WRITE="true") as lab:
@@ -42,12 +41,8 @@ def test_admin_tools_match_commands():
         assert admin_tools(lab) == READ_ONLY_TOOLS | {"erlmcp_full_sync"}
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_read_only_admin_tools():
     """read-only admin access lists no mutating tools"""
     with Tools(ERLMCP_MCP_ADMIN_TOOLS="true") as lab:
         assert admin_tools(lab) == READ_ONLY_TOOLS
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -1,58 +1,20 @@
 """The audit log and `erlmcp-admin calls`. See doc/operations/audit-log.md."""
 
-import collections
-import concurrent.futures
-import glob
-import http.client
 import json
 import os
-import random
 import re
 import stat
-import threading
-import time
 
-from lab import Log, wait_until
-from stalls import retry_on_stall
-from test_forwarding import ENTRY, OWNER, SERVER, THIRD, Cluster, request, start_gated, text_of
-from test_gateway import Gateway
-from test_gateway_nodes import RoamingClient
+import pytest
 
-import tap
 import team
+from audit import Audited, ThreeNodes, run_kills
+from forwarding import ENTRY, OWNER, SERVER, THIRD, Cluster, request, start_gated, text_of
+from gateway import Gateway
+from lab import Log, wait_until
+from roaming_client import RoamingClient
 
 SECRET = "configured-upstream-secret"
-
-
-class Audited:
-    """Gives each node of a lab an audit log."""
-
-    def enable_audit(self, **settings):
-        self.settings.update(settings, ERLMCP_AUDIT_LOG_ARGUMENTS="true")
-        for node in self.nodes:
-            node.settings["ERLMCP_AUDIT_LOG"] = os.path.join(self.directory, f"audit{node.host}.log")
-        return self
-
-    def records(self, **fields):
-        """Return the complete records in all files that have the given fields."""
-        found = []
-        for path in filter(os.path.isfile, glob.glob(os.path.join(self.directory, "audit*.log*"))):
-            found += [json.loads(line) for line in Log(path).text().split("\n")[:-1] if line.endswith("}")]
-        return [record for record in found if fields.items() <= record.items()]
-
-    def wait_record(self, **fields):
-        return wait_until(lambda: self.records(**fields), 60, f"a record with {fields}")[0]
-
-    def calls(self, *options, node=0, down=()):
-        """Return the output of `erlmcp-admin calls` once all nodes but those in `down` respond in time."""
-        def complete_listing():
-            listing = json.loads(self.nodes[node].run("erlmcp-admin", "calls", "--json", *options).stdout)
-            return listing["unreachable"] == [member.name for member in down] and listing
-        return wait_until(complete_listing, 60, "the running nodes list their calls")
-
-
-class ThreeNodes(Audited, Cluster):
-    pass
 
 
 class OneNode(Audited, Gateway):
@@ -197,7 +159,7 @@ def test_blocked_log():
             os.close(reader)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_survivors_write_missing_records():
     """a call is logged after its owner is killed, even without its client, its session or its outcome in the file"""
     with ThreeNodes().enable_audit(ERLMCP_AUDIT_LOG_ON_FAILURE="drop") as lab:
@@ -227,73 +189,6 @@ def test_survivors_write_missing_records():
             assert (record["arguments"]["name"], record["node"]) == (name, lab.nodes[OWNER].name), record
 
 
-def send_calls(lab, number, stop, ids):
-    """Make mutating calls through random nodes. Abandon some of them, and delete some sessions."""
-    client = None
-    for sequence in range(10 ** 7):
-        if stop.wait(0.02):
-            return
-        name, node = f"call{number}x{sequence}", random.randrange(3)
-        try:
-            client = client or RoamingClient(lab)
-            response = request(client, node, "write", name=name)
-            if response.status == 200:
-                ids[name] = response.getheader("X-Request-Id")
-            if random.random() < 0.8:
-                response.read()
-            response.close()
-            if response.status in (400, 404) or random.random() < 0.005:
-                headers, client = client.headers, None
-                lab.send(node, "DELETE", None, headers).read()
-        except (OSError, http.client.HTTPException):
-            pass
-        if client is not None and client.headers["Mcp-Session-Id"] is None:
-            client = None
-
-
-def run_kills(kills, clients):
-    """Kill nodes under load, check that each side effect has a record, and return a summary."""
-    stop, ids = threading.Event(), {}
-    with ThreeNodes().enable_audit().serve("upstream") as lab:
-        with concurrent.futures.ThreadPoolExecutor(clients) as pool:
-            senders = [pool.submit(send_calls, lab, number, stop, ids) for number in range(clients)]
-            try:
-                for number in range(1, kills + 1):
-                    before = len(ids)
-                    wait_until(lambda before=before: len(ids) >= before + 5 * clients, 120, "calls are served")
-                    time.sleep(random.uniform(0, 0.5))  # vary the timing relative to calls in flight
-                    victims = lab.nodes if number % 10 == 0 else [random.choice(lab.nodes)]
-                    for node in victims:
-                        node.kill9()
-                    for node in victims:
-                        node.start()
-                    lab.wait_serving()
-            finally:
-                stop.set()
-        for sender in senders:
-            sender.result()
-        effects = collections.Counter(re.findall(r"^call\d+x\d+$", Log(os.path.join(lab.directory, "events")).text(), re.M))
-        records = collections.defaultdict(list)
-
-        def all_recorded():
-            records.clear()
-            for record in lab.records():
-                records[record["arguments"]["name"]].append(record)
-            return all(any(r["outcome"] not in ("invalid", "unavailable") for r in records[name]) for name in effects)
-        wait_until(all_recorded, 60, "every side effect has a record")
-    assert max(effects.values()) == 1, effects.most_common(3)
-    for name in effects:
-        assert {r["request_id"] for r in records[name]} == {ids.get(name, records[name][0]["request_id"])}, records[name]
-    only_recovered = sum(all(r.get("recovered") for r in records[name]) for name in effects)
-    repeated = sum(len(records[name]) > 1 for name in effects)
-    return (f"{kills} kills, {len(effects)} side effects, all with a record: {only_recovered} only with a recovered one, "
-            f"{repeated} with more than one")
-
-
 def test_kills_under_load():
     """every side effect has a record after kills under load"""
-    tap.note(run_kills(2, 3))
-
-
-if __name__ == "__main__":
-    tap.main(globals())
+    print(run_kills(2, 3))

@@ -1,6 +1,6 @@
 """Sessions with many parallel calls, whose journals must be evicted, or with many notifications.
 
-With --thorough, the load outlasts the journals' retention.
+With LAB_THOROUGH=1, the load outlasts the journals' retention.
 """
 
 import contextlib
@@ -12,13 +12,13 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 import busy
-import tap
 from busy import Caller
+from gateway import Gateway
 from lab import COOKIE, WAIT_TIMEOUT_S, wait_until
 from mcp import Client
-from stalls import relaxed_timeouts
-from test_gateway import Gateway
 
 PARALLEL = 32
 STREAMS_MAX = 256
@@ -80,7 +80,7 @@ def abandon(node, client, tool, key=None):
         return tag, message, re.fullmatch(r"id: (\S+)\n", response.readline().decode()).group(1)
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_parallel_calls():
     """32 parallel calls never exhaust a session, nor evict a result that its client has yet to receive"""
     with cluster() as lab:
@@ -96,7 +96,7 @@ def test_parallel_calls():
                 assert busy.outcome(client.open(third, headers={"Last-Event-ID": event}).read()) == tag
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_small_quota():
     """parallel requests and results that fill session_bytes_max fail no call"""
     with cluster(ERLMCP_SESSION_BYTES_MAX="1M") as lab:
@@ -104,7 +104,7 @@ def test_small_quota():
         load(lab.nodes, client, [("write", 30, 12000), ("read", 30, 12000)], lambda number: number < 2 * STREAMS_MAX)
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_full_session():
     """a call waits for room in a full session, and is reported as not executed if there is none"""
     with cluster() as lab:
@@ -119,7 +119,7 @@ def test_full_session():
         assert "was not executed" in text and "too many" in text and tag not in busy.effects(lab), text
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_journals_of_a_failed_node():
     """calls that nobody resumes after their node has failed do not occupy the session"""
     with cluster() as lab:
@@ -164,7 +164,7 @@ def colliding_calls(key, client):
             return other, call
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_colliding_streams():
     """of two concurrent calls that select the same journal stream, one fails instead of getting the other's result"""
     with cluster() as lab, ThreadPoolExecutor() as pool:
@@ -199,7 +199,7 @@ def change_events(node):
     return int(re.fullmatch(r"{ok,(\d+)}", result).group(1))
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_noisy_session():
     """another session's update does not wait for one event per update of a noisy session"""
     with cluster() as lab:
@@ -213,7 +213,7 @@ def test_noisy_session():
         assert change_events(first) < len(noisy.uris)
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_trimmed_changes():
     """a node that misses changes reports all lists and subscribed resources as changed"""
     with cluster() as lab:
@@ -251,8 +251,9 @@ def bursts(url, more):
     return client.calls
 
 
-@relaxed_timeouts()
-def sustained_load():
+@pytest.mark.thorough
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_sustained_load():
     """a session sustains 32 parallel calls for longer than the retention of journals"""
     with cluster() as lab, ThreadPoolExecutor() as pool:
         client = Caller(lab.serve("busy").nodes[0], VERSION)
@@ -263,10 +264,3 @@ def sustained_load():
         finally:
             print(f"# official client: {official.exception() or official.result()}")
         official.result()
-
-
-if __name__ == "__main__":
-    if "--thorough" in sys.argv:
-        sys.argv.remove("--thorough")
-        tap.main({"test_sustained_load": sustained_load})
-    tap.main(globals())

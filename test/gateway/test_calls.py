@@ -1,89 +1,18 @@
 """The lifetime of a call: cancellation of its provider, its memory, and the failover limit."""
 
-import http.client
 import json
-import os
-import time
 
-from lab import Log, wait_until
-from mcp import HERE, PORT
-from stalls import Premise, retry_on_stall
-from test_gateway import Gateway, processes
-from test_gateway_nodes import HEADERS, RoamingClient
+import pytest
 
-import tap
+from failover import Cluster
+from gateway import processes
+from lab import wait_until
+from roaming_client import HEADERS, Call, RoamingClient, assert_error
 
-SERVER = os.path.join(HERE, "failover_server.py")
 META = "io.modelcontextprotocol/"
 
 
-class Cluster(Gateway):
-    """Offers the tools of failover_server.py as an upstream, and as programs named program_TOOL."""
-
-    def __init__(self, n_nodes=1):
-        super().__init__(n_nodes, upstream={"command": "python3", "args": [SERVER], "prefix": ""})
-        tools = {f"program_{name}": {"description": name, "inputSchema": {"type": "object"}, "asks": True,
-                                     "annotations": {"readOnlyHint": True}, "execution": {"taskSupport": "optional"},
-                                     "command": ["python3", SERVER, name], "env": {"LAB": self.directory}}
-                 for name in ("block", "ask_pid")}
-        self.settings["ERLMCP_MCP_TOOLS_FILE"] = os.path.join(self.directory, "programs.json")
-        with open(self.settings["ERLMCP_MCP_TOOLS_FILE"], "w", encoding="utf-8") as file:
-            json.dump({"tools": tools}, file)
-
-    def count(self, event):
-        return Log(os.path.join(self.directory, "events")).text().split().count(event)
-
-    def wait_count(self, event, count):
-        wait_until(lambda: self.count(event) == count, 30, f"{count} times {event}")
-
-    def send(self, node, method, body, headers, path="/mcp"):
-        connection = http.client.HTTPConnection(self.fabric.address(self.nodes[node].host), PORT, timeout=30)
-        connection.request(method, path, body, headers)
-        return connection.getresponse()
-
-    def wait_ready(self):
-        self.wait_fully_connected()
-        wait_until(lambda: all(self.send(node, "GET", None, {}, "/readyz").status == 200
-                               for node in range(len(self.nodes))), 30, "all nodes are ready")
-
-    def crash(self, node=0):
-        self.nodes[node].restart()
-        self.wait_ready()
-
-
-class Call:
-    """A tool call whose event stream can be resumed at any node."""
-
-    def __init__(self, lab, client, tool, node=0, **arguments):
-        self.lab, self.client = lab, client
-        self.stream = client.request(node, "tools/call", name=tool, arguments=arguments)
-        self.last_event = None
-        self.next_data()
-
-    def next_data(self):
-        deadline = time.monotonic() + 30  # keep-alive comments defeat the socket timeout
-        for line in self.stream:
-            assert time.monotonic() < deadline, "no event arrived"
-            name, _, value = line.decode().partition(":")
-            if name == "id":
-                self.last_event = value.strip()
-            elif name == "data":
-                return value.strip()
-        raise Premise("the stream ended")  # a fenced node closes its streams
-
-    def next_message(self):
-        return json.loads(wait_until(self.next_data, 30, "a message arrives"))
-
-    def resume(self, node=0):
-        self.stream.close()
-        self.stream = self.lab.send(node, "GET", None, {**self.client.headers, "Last-Event-ID": self.last_event})
-
-
-def assert_error(message, code, text):
-    assert message.get("error", {}).get("code") == code and text in message["error"]["message"], message
-
-
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_changed_elicitation_cancels_the_provider():
     """a restarted call sends a different elicitation: it fails, its provider is canceled, and the node stays up"""
     with Cluster().serve("upstream") as lab:
@@ -134,7 +63,7 @@ def test_invalid_meta_is_rejected_and_not_leaked():
         assert lab.count("echo") == 2
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_forwarded_call_gets_three_attempts():
     """a forwarded call loses three nodes in turn: it runs three times, then fails permanently at every node"""
     with Cluster(3).serve("upstream") as lab:
@@ -154,7 +83,7 @@ def test_forwarded_call_gets_three_attempts():
         assert lab.count("block") == 3
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_task_gets_three_attempts():
     """a task loses its node three times: it runs three times, then its status is failed"""
     with Cluster() as lab:
@@ -178,7 +107,7 @@ def test_task_gets_three_attempts():
         assert_error(poll(), -32603, "after 3 attempts")
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_last_attempt_waits_for_the_user():
     """three restarts end a running call, while a call that waits for its user keeps its last attempt and completes"""
     with Cluster().serve("upstream") as lab:
@@ -195,7 +124,3 @@ def test_last_attempt_waits_for_the_user():
         client.send(0, {"id": elicitation["id"], "result": {"action": "accept", "content": {}}}).read()
         assert waiting.next_message()["result"]["content"][0]["text"] == "done"
         assert (lab.count("ask"), lab.count("block")) == (3, 3)
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -5,39 +5,18 @@ import contextlib
 import http.client
 import itertools
 import json
-import os
 import pathlib
 import queue
-import sys
-import tempfile
 import threading
 from urllib.parse import urlsplit
 
+import pytest
+
+from catalog import FILES, NUMBERS, messages, upstream
+from gateway import Gateway
+from isolation import META, SESSION, SESSIONLESS, serve
 from lab import wait_until
-from mcp import HERE, Client
-from stalls import relaxed_timeouts
-from test_gateway import Gateway
-from test_isolation import META, SESSION, SESSIONLESS, serve
-
-import tap
-
-FILES = tempfile.TemporaryDirectory()  # pylint: disable=consider-using-with
-NUMBERS = itertools.count(1)
-
-
-def upstream(label, tools=("t",), settings=None, **spec):
-    """Return the entry of a catalog_server.py. Tools, prompts and resources may be plain names."""
-    def expand(items, build):
-        return [build(item) if isinstance(item, str) else item for item in items]
-
-    spec["tools"] = expand(tools, lambda name: {"name": name, "inputSchema": {"type": "object"}})
-    for key, member in (("prompts", "name"), ("resources", "uri"), ("resourceTemplates", "uriTemplate")):
-        if key in spec:
-            spec[key] = expand(spec[key], lambda name, member=member: {"name": "n", member: name})
-    path = pathlib.Path(FILES.name, f"{next(NUMBERS)}.json")
-    path.write_text(json.dumps({"label": label, **spec}), encoding="utf-8")
-    return {"command": sys.executable, "args": ["-BS", os.path.join(HERE, "catalog_server.py"), str(path)],
-            "startupWait": 60, **(settings or {})}
+from mcp import Client
 
 
 class Session:
@@ -112,13 +91,6 @@ class Session:
         return list(iter(lambda: self.notifications.get(timeout=60), {"jsonrpc": "2.0", **marker}))
 
 
-def messages(response):
-    for line in response:
-        line = line.removeprefix(b"data: ")
-        if line.startswith(b"{"):
-            yield json.loads(line)
-
-
 def test_conflicts_follow_the_configuration():
     """early requests wait for starting upstreams, and names and URIs have the same owner on every node"""
     gate = pathlib.Path(FILES.name, "gate")
@@ -174,7 +146,7 @@ def test_conflicts_follow_the_configuration():
         wait_until(lambda: lab.log.grep("ALARM: tool or prompt name conflict: db_prod_"), 30, "the alarm is raised")
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_each_session_has_its_own_catalog():
     """a session's lists, notifications and capabilities are its own, on every node and after failover"""
     capabilities = {"elicitation": {"form": {}, "url": {}}, "extensions": {"com.example/x": {"a": [1]}}}
@@ -230,7 +202,7 @@ def test_each_session_has_its_own_catalog():
         wait_until(lambda: "app_old" in str(alice.request("tools/list")), 30, "the new instance's lists apply")
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_user_catalog_behind_the_local_proxy():
     """with `serve --nodes 3 --state user`, /mcp/NAME works and a user's clients share one catalog"""
     config = pathlib.Path(FILES.name, "user.json")
@@ -267,7 +239,3 @@ def test_invalid_definitions_do_not_break_lists():
             with contextlib.closing(Client(version, lab.url)) as client:
                 assert client.tools() == [f"bad_{tool['name']}" for tool in tools] + ["good_t"], version
         assert Session(lab.url, version=SESSIONLESS).result("tools/list")["tools"][0]["outputSchema"] == {"type": "array"}
-
-
-if __name__ == "__main__":
-    tap.main(globals())

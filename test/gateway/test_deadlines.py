@@ -6,14 +6,13 @@ import json
 import pathlib
 import subprocess
 
-import test_calls
-from lab import wait_until
-from stalls import Premise, relaxed_timeouts, retry_on_stall
-from test_calls import Call, assert_error
-from test_forwarding import ENTRY, OWNER, THIRD, Cluster, request, start_gated, text_of
-from test_gateway_nodes import RoamingClient
+import pytest
 
-import tap
+import failover
+from forwarding import ENTRY, OWNER, THIRD, Cluster, request, start_gated, text_of
+from lab import wait_until
+from roaming_client import Call, RoamingClient, assert_error
+from stalls import Premise
 
 
 def set_timeout(lab, seconds):
@@ -46,8 +45,8 @@ def frozen(lab, thread):
         yield
 
 
-@retry_on_stall
-@relaxed_timeouts()
+@pytest.mark.retry_on_stall
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_blocked_owner():
     """calls are taken over from an owner that sends heartbeats while its HTTP thread is blocked"""
     with Cluster(ERLMCP_MCP_PARTITION_GRACE="6").serve("upstream") as lab:
@@ -62,8 +61,8 @@ def test_blocked_owner():
         assert [lab.count(name) for name in ("write", "later", "last")] == [1, 1, 1]
 
 
-@retry_on_stall
-@relaxed_timeouts()
+@pytest.mark.retry_on_stall
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_blocked_entry_node():
     """a node whose main loop is blocked closes its streams, and the client gets its result elsewhere"""
     with Cluster().serve("upstream") as lab:
@@ -78,8 +77,8 @@ def test_blocked_entry_node():
         assert lab.count("write") == 1
 
 
-@retry_on_stall
-@relaxed_timeouts()
+@pytest.mark.retry_on_stall
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_call_held_by_a_drain():
     """a call that a draining node holds for longer than its timeout is rejected, and never runs"""
     with set_timeout(Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_DRAIN_TIMEOUT="300"), 5).serve("upstream") as lab:
@@ -96,8 +95,8 @@ def test_call_held_by_a_drain():
         assert lab.count("held") == 0
 
 
-@retry_on_stall
-@relaxed_timeouts()
+@pytest.mark.retry_on_stall
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_takeover_in_a_full_session():
     """a call ends if its owner fails and its session has no room for the takeover"""
     with Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_SESSION_BYTES_MAX="1M").serve("upstream") as lab:
@@ -113,10 +112,10 @@ def test_takeover_in_a_full_session():
         assert text.startswith("Outcome unknown") and "session_bytes_max" in text, text
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_unanswered_elicitation_after_two_failures():
     """a call that keeps its last attempt for its user's answer still times out"""
-    with set_timeout(test_calls.Cluster(), 5).serve("upstream") as lab:
+    with set_timeout(failover.Cluster(), 5).serve("upstream") as lab:
         call = Call(lab, RoamingClient(lab), "ask")
         assert call.next_message()["method"] == "elicitation/create"
         for attempt in (1, 2):
@@ -124,7 +123,3 @@ def test_unanswered_elicitation_after_two_failures():
             lab.crash()
             call.resume()
         assert "no response within 5 s" in text_of(call.next_message())
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -3,52 +3,27 @@
 DIFFERENTIAL_SEED selects other generated conversations, and DIFFERENTIAL_CALLS makes them longer.
 """
 
-import contextlib
-import http.server
 import json
 import os
 import random
 import sys
 import tempfile
-import threading
 
-from conversation import CAPABILITIES, META, SESSIONLESS, Direct, RoundRobin, assert_same, loads
-from lab import wait_until
-from mcp import HERE, NODE
-from generated_server import Handler, generate, payload, payloads
-from stalls import relaxed_timeouts
-from test_gateway import EVERYTHING, Gateway, everything, normalize_list
+import pytest
 
 import real_servers
-import tap
+from conversation import CAPABILITIES, META, SESSIONLESS, Direct, RoundRobin, assert_same, loads
+from differential import cluster
+from everything import EVERYTHING, everything, normalize_list
+from generated_server import generate, payload, payloads
+from lab import server_path, wait_until
+from mcp import NODE
 
 SEED = int(os.environ.get("DIFFERENTIAL_SEED", "1"))
 CALLS = int(os.environ.get("DIFFERENTIAL_CALLS", "12"))
-SERVER = [sys.executable, "-B", os.path.join(HERE, "generated_server.py")]
+SERVER = [sys.executable, "-B", server_path("generated_server.py")]
 IDS = ["%d", '"%d"', "%d.0", "%de0", "-%d", "%d0000000000000000000000", '"\\ud83d%d"', '"\\u0000\\"%d"']
 SPACES = ("", "", " ", "\t", "\n", "\r\n")
-
-
-@contextlib.contextmanager
-def cluster(n_nodes, commands=None, **upstreams):
-    """Serve the upstreams. A "url" is a path at the HTTP upstream. Yields the nodes' URLs."""
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        for entry in upstreams.values():
-            if "url" in entry:
-                entry["url"] = f"http://127.0.0.1:{server.server_port}{entry['url']}"
-        try:
-            with relaxed_timeouts(), Gateway(n_nodes, **upstreams) as lab:
-                if commands:
-                    lab.settings["ERLMCP_MCP_TOOLS_FILE"] = os.path.join(lab.directory, "tools.json")
-                    with open(lab.settings["ERLMCP_MCP_TOOLS_FILE"], "w", encoding="utf-8") as file:
-                        json.dump({"tools": commands}, file)
-                lab.serve()
-                wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tool")
-                                       for node in lab.nodes for name in upstreams), 90, "all upstreams are listed")
-                yield lab.url.split(",")
-        finally:
-            server.shutdown()
 
 
 def stdio(*args, **settings):
@@ -282,7 +257,7 @@ def filesystem(client, directory):
 def test_reference_servers():
     """server-everything and server-filesystem respond identically through three nodes"""
     if not real_servers.installed():
-        raise tap.Skip("the servers are not installed: tools/node-deps.sh")
+        pytest.skip("the servers are not installed: tools/node-deps.sh")
     with tempfile.TemporaryDirectory() as directory:
         files = real_servers.program("@modelcontextprotocol/server-filesystem", directory)
         entry = {"command": NODE, "args": [EVERYTHING], "prefix": "", "forwardRoots": True}
@@ -292,7 +267,3 @@ def test_reference_servers():
         with cluster(3, everything=entry) as urls, RoundRobin(urls) as proxied, Direct([NODE, EVERYTHING]) as direct:
             expected = everything(direct)
             assert_same(expected, everything(proxied))
-
-
-if __name__ == "__main__":
-    tap.main(globals())

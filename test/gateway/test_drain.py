@@ -5,13 +5,13 @@ import os
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import PORT
+from roaming_client import RoamingClient
 from rolling import Cluster
-from stalls import RELAXED_TIMEOUTS, retry_on_stall
-from test_gateway_nodes import RoamingClient
-
-import tap
+from stalls import RELAXED_TIMEOUTS
 
 # A busy machine must not fence a node, which would end its drain.
 LONG = {**RELAXED_TIMEOUTS, "ERLMCP_DRAIN_TIMEOUT": "1h"}  # a node that waits for its deadline fails the test
@@ -45,7 +45,7 @@ def get(lab, node, path):
     return response, response.read().decode()
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_sigterm_finishes_calls():
     """a stopping leader hands over, keeps serving, finishes its calls and then ends listening streams"""
     with ThreadPoolExecutor() as pool, Cluster(**LONG).up() as lab:
@@ -103,7 +103,7 @@ def test_instance_moves_when_its_calls_finish():
         assert runner(lab, "back") is owner
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_drain_timeout_aborts_nothing():
     """after drain_timeout, waiting calls use the old instance, which exits before its replacement starts"""
     with ThreadPoolExecutor() as pool, Cluster(state="cluster", ERLMCP_DRAIN_TIMEOUT="1", **RELAXED_TIMEOUTS).up() as lab:
@@ -163,7 +163,3 @@ def test_limits_of_waiting():
         rest[0].kill9()
         assert fenced.wait_exit() == 0
         assert fenced.log.grep("Not waiting for 1 call.*not serving")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

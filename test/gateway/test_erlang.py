@@ -10,14 +10,12 @@ import subprocess
 import threading
 import urllib.request
 
-from lab import COOKIE, wait_until
+import pytest
+
+from lab import COOKIE, TOP, wait_until
 from mcp import PORT, Client, Tools
-from stalls import relaxed_timeouts
 
-import tap
-
-HERE = os.path.dirname(os.path.abspath(__file__))
-EXAMPLE = os.path.join(HERE, "..", "..", "examples", "calculator.erl")
+EXAMPLE = os.path.join(TOP, "examples", "calculator.erl")
 NAMES = {"echo", "steps", "crash", "deep", "wait", "waits"}
 
 
@@ -26,13 +24,12 @@ class Beam:
 
     def __init__(self, lab, file, function):
         if shutil.which("erl") is None or shutil.which("erlc") is None:
-            raise tap.Skip("Erlang is not installed")
+            pytest.skip("Erlang is not installed")
         module = os.path.basename(file).removesuffix(".erl")
-        subprocess.run(["erlc", "-o", lab.directory, os.path.join(HERE, file)], check=True)
+        subprocess.run(["erlc", "-o", lab.directory, os.path.join(TOP, "test", "lab", "programs", file)], check=True)
         # Run on the host of node 1 and register the tools there.
         node = lab.nodes[0]
         name = node.name.replace("erlmcp", f"{module}-{function}-")
-        # pylint: disable-next=consider-using-with
         self.process = subprocess.Popen(
             ["erl", "-noinput", "-name", name, "-setcookie", COOKIE, "-pa", lab.directory,
              "-eval", f"io:put_chars([atom_to_list({module}:{function}('{node.name}')), 10])"],
@@ -94,7 +91,7 @@ def lists_tools(sessions, wanted):
     return lambda: all(session.names() == wanted for session in sessions)
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_tools_follow_erlang_node_lifetime():
     """tools registered at one node are available at all, survive its failure, and are removed when the Erlang node exits"""
     with Tools() as lab:
@@ -127,7 +124,7 @@ def test_tools_follow_erlang_node_lifetime():
             client.close()
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_cancellation_kills_erlang_process():
     """canceling a call kills its process on the Erlang node"""
     with Tools() as lab:
@@ -145,7 +142,7 @@ def test_cancellation_kills_erlang_process():
             wait_until(lambda: not waits(), 10, "the call has stopped")
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_the_example_works():
     """examples/calculator.erl provides the tools that it documents"""
     with Tools() as lab:
@@ -154,7 +151,3 @@ def test_the_example_works():
             wait_until(lambda: client.text(client.call("sum", a=1, b=2.5)) == "3.5", 5, "the sum is returned")
             assert client.text(client.call("primes", to=7)) == "[2,3,5,7]"
             client.close()
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -5,10 +5,10 @@ import shutil
 import subprocess
 import tempfile
 
+import pytest
+
 from lab import WAIT_TIMEOUT_S
 from mcp import CLIENTS, NODE, PORT, Tools
-
-import tap
 
 EXAMPLES = os.path.join(os.path.dirname(os.path.dirname(CLIENTS)), "examples")
 
@@ -21,7 +21,7 @@ def run_with_failover(*client, **settings):
                               stderr=subprocess.PIPE, text=True, **settings) as process:
             lab.worker().kill9()
             output, errors = process.communicate(timeout=WAIT_TIMEOUT_S)
-    tap.note(errors)
+    print(errors)
     assert process.returncode == 0, errors
     tools, result = (line for line in output.splitlines() if not line.startswith("progress: "))
     assert tools.startswith("tools: ") and "slow" in tools and "write" in tools, tools
@@ -36,7 +36,7 @@ def test_python():
 def test_typescript():
     """the TypeScript client, which uses the official SDK, survives a failover"""
     if not os.path.exists(NODE):
-        raise tap.Skip("the official SDK is not installed: tools/node-deps.sh")
+        pytest.skip("the official SDK is not installed: tools/node-deps.sh")
     with tempfile.TemporaryDirectory(prefix="erlmcp-example-") as directory:
         shutil.copy(os.path.join(EXAMPLES, "typescript", "package.json"), directory)
         shutil.copy(os.path.join(EXAMPLES, "typescript", "client.ts"), directory)
@@ -48,7 +48,3 @@ def test_erlang():
     """the Erlang client, which uses only OTP, survives a failover"""
     result = run_with_failover(os.path.join(EXAMPLES, "erlang", "client.escript"))
     assert result.startswith("result: {") and '"text":"done"' in result, result
-
-
-if __name__ == "__main__":
-    tap.main(globals())

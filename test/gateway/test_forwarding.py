@@ -1,84 +1,15 @@
 """Calls whose upstream instance runs on another node: large results, resumption and late results."""
 
 import concurrent.futures
-import http.client
 import json
-import os
-import pathlib
 
-from lab import Log, wait_until
-from mcp import HERE, PORT
-from stalls import relaxed_timeouts, retry_on_stall
-from test_calls import Call
-from test_gateway import Gateway
-from test_gateway_nodes import RoamingClient
+import pytest
 
-import tap
-
-SERVER = os.path.join(HERE, "forwarding_server.py")
-OWNER, ENTRY, THIRD = range(3)
-MEGABYTE = 1 << 20
+from forwarding import ENTRY, MEGABYTE, OWNER, THIRD, Cluster, request, start_gated, text_of
+from lab import wait_until
 
 
-class Cluster(Gateway):
-    """Three nodes that offer the tools of forwarding_server.py."""
-
-    def __init__(self, mode="loopback", **settings):
-        self.mode = mode
-        super().__init__(3, upstream={"command": "python3", "args": [SERVER], "prefix": ""})
-        self.settings.update(settings, ERLMCP_MCP_ALLOW_ANONYMOUS="true")
-
-    def send(self, node, method, body, headers, path="/mcp"):
-        connection = http.client.HTTPConnection(self.fabric.address(self.nodes[node].host), PORT, timeout=60)
-        connection.request(method, path, body, headers)
-        return connection.getresponse()
-
-    def client(self, version="2025-11-25"):
-        """Return a client whose upstream instance runs on OWNER."""
-        self.wait_fully_connected()
-        wait_until(lambda: all(self.send(node, "GET", None, {}, "/readyz").status == 200 for node in range(3)),
-                   30, "all nodes are ready")
-        client = RoamingClient(self, version)
-        assert text_of(client.listen(OWNER, request(client, OWNER, "read", name="first"))) == "FIRST"
-        return client
-
-    def count(self, event):
-        return Log(os.path.join(self.directory, "events")).text().split().count(event)
-
-    def wait_event(self, event):
-        wait_until(lambda: self.count(event), 30, event)
-
-    def open_gate(self):
-        pathlib.Path(self.directory, "open").touch()
-
-    def stored(self, text):
-        """Return whether any file of any node contains the text."""
-        for path in pathlib.Path(self.directory).glob("*/**/*"):
-            try:
-                if path.is_file() and text.encode() in path.read_bytes():
-                    return True
-            except FileNotFoundError:
-                pass
-        return False
-
-
-def request(client, node, tool, **arguments):
-    return client.request(node, "tools/call", name=tool, arguments=arguments)
-
-
-def text_of(message):
-    """Return the tool's text. A notice of a restarted upstream may follow or precede it."""
-    return max((part["text"] for part in message["result"]["content"]), key=len)
-
-
-def start_gated(lab, client, tool, name, size=0):
-    """Start a call through ENTRY that runs until the gate opens."""
-    call = Call(lab, client, tool, ENTRY, name=name, size=size, gate="open")
-    lab.wait_event(name)
-    return call
-
-
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_large_results():
     """large results are forwarded intact, and only small results of mutating calls are written to disk"""
     with Cluster().serve("upstream") as lab:
@@ -102,8 +33,8 @@ def test_large_results():
             assert not lab.stored(text), text
 
 
-@retry_on_stall
-@relaxed_timeouts()
+@pytest.mark.retry_on_stall
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_same_request_at_every_node():
     """a mutating call that reaches all nodes at once runs once, and each of them returns its result"""
     with Cluster().serve("upstream") as lab:
@@ -117,8 +48,8 @@ def test_same_request_at_every_node():
             assert texts == [name.upper()] * 3, texts
 
 
-@retry_on_stall
-@relaxed_timeouts()
+@pytest.mark.retry_on_stall
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_resumption_of_unreplicated_results():
     """a result that was not replicated is fetched from its owner; without the owner, only a read-only call runs again"""
     with Cluster().serve("upstream") as lab:
@@ -143,8 +74,8 @@ def test_resumption_of_unreplicated_results():
         assert [lab.count(name) for name in calls] == [1, 1, 2, 1]
 
 
-@retry_on_stall
-@relaxed_timeouts()
+@pytest.mark.retry_on_stall
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_late_result():
     """a mutating call finishes on its isolated owner, and its result arrives when the partition heals"""
     with Cluster("bridge", ERLMCP_MCP_PARTITION_GRACE="120").serve("upstream") as lab, lab.on_bridge():
@@ -163,8 +94,8 @@ def test_late_result():
         assert (lab.count("late"), lab.count("moved")) == (1, 1)
 
 
-@retry_on_stall
-@relaxed_timeouts()
+@pytest.mark.retry_on_stall
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_grace_period_ends():
     """a mutating call ends with an unknown outcome after the grace period, and a later result does not replace that"""
     with Cluster("bridge", ERLMCP_MCP_PARTITION_GRACE="1").serve("upstream") as lab, lab.on_bridge():
@@ -185,7 +116,7 @@ def test_grace_period_ends():
         assert lab.count("lost") == 1
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_cancellation_without_journal():
     """a forwarded call without a journal is canceled through any node, and when its client disconnects"""
     with Cluster().serve("upstream") as lab:
@@ -199,7 +130,3 @@ def test_cancellation_without_journal():
                 assert "cancelled" in json.load(connection.getresponse())["error"]["message"]
             connection.close()
             wait_until(lambda count=count: lab.count("canceled") == count, 30, "the upstream receives the cancellation")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -7,14 +7,14 @@ import socket
 import tempfile
 from contextlib import closing
 
-from browser import Browser
-from stdio_client import StdioClient
-from lab import Lab, wait_until
-from mcp import HERE, PORT
-from test_gateway import ERLMCP, Gateway, python
+import pytest
 
 import real_servers
-import tap
+from browser import Browser
+from gateway import ERLMCP, Gateway, python
+from lab import Lab, server_path, wait_until
+from mcp import PORT
+from stdio_client import StdioClient
 
 ALL_TOOLS = {"remember", "slow", "greet", "grow", "folders"}
 VERSIONS = ("2025-11-25", "2026-07-28")
@@ -143,7 +143,7 @@ def test_faulty_entry_affects_no_other():
 def test_secrets_are_redacted():
     """a substituted value reaches neither clients, the log nor the status through a diagnostic"""
     secret = "s3cr3t-value-0123"
-    server = {"command": "python3", "args": [os.path.join(HERE, "hungry_server.py")], "env": {"DSN": "db://${LAB_DSN}"}}
+    server = {"command": "python3", "args": [server_path("hungry_server.py")], "env": {"DSN": "db://${LAB_DSN}"}}
     with Gateway(a=server) as lab:
         lab.settings["LAB_DSN"] = secret
         with closing(lab.serve("a").stdio_client()) as client:
@@ -158,7 +158,7 @@ def test_secrets_are_redacted():
 def test_truncation_does_not_reveal_secrets():
     """quoted output neither confirms the guessed beginning of a secret nor shows a part of one"""
     secret = "s3cr3t-value-0123"
-    with Gateway(a={"command": "python3", "args": [os.path.join(HERE, "hungry_server.py")], "env": {"TOKEN": secret}}) as lab:
+    with Gateway(a={"command": "python3", "args": [server_path("hungry_server.py")], "env": {"TOKEN": secret}}) as lab:
         with closing(lab.serve("a").stdio_client()) as client:
             text = client.call("a_count", prefix=f"guess {secret[:5]}")
             assert f"on the same line: guess {secret[:5]}" in text, text
@@ -171,7 +171,7 @@ def test_truncation_does_not_reveal_secrets():
 
 def roots_servers(name, **settings):
     """One upstream for each protocol generation."""
-    return {name + version: {"command": "python3", "args": [os.path.join(HERE, "roots_server.py"), version], **settings}
+    return {name + version: {"command": "python3", "args": [server_path("roots_server.py"), version], **settings}
             for version in VERSIONS}
 
 
@@ -208,7 +208,7 @@ def test_roots_are_opt_out_locally():
 def test_roots_do_not_widen_server_filesystem():
     """a client whose root is / stays confined to the directory that the operator configured"""
     if not real_servers.installed():
-        raise tap.Skip("server-filesystem is not installed: tools/node-deps.sh")
+        pytest.skip("server-filesystem is not installed: tools/node-deps.sh")
     with tempfile.TemporaryDirectory() as allowed:
         entry = real_servers.program("@modelcontextprotocol/server-filesystem", allowed)
         servers = {"default": entry, "control": {**entry, "prefix": "control_", "forwardRoots": True}}
@@ -226,7 +226,7 @@ def test_roots_do_not_widen_server_filesystem():
 def test_roots_changes_reach_the_upstream():
     """server-filesystem adopts new roots after notifications/roots/list_changed"""
     if not real_servers.installed():
-        raise tap.Skip("server-filesystem is not installed: tools/node-deps.sh")
+        pytest.skip("server-filesystem is not installed: tools/node-deps.sh")
     with tempfile.TemporaryDirectory() as first, tempfile.TemporaryDirectory() as second:
         entry = {**real_servers.program("@modelcontextprotocol/server-filesystem"), "forwardRoots": True}
         with Gateway(files=entry).serve("files") as lab, closing(lab.stdio_client()) as client:
@@ -292,7 +292,3 @@ def test_busy_port_is_reported():
     with Lab(1, mode="loopback") as lab, socket.create_server((lab.fabric.address(lab.nodes[0].host), PORT)):
         lab.start()
         wait_logged(lab, f"port {PORT}: address already in use")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -1,17 +1,17 @@
 """HTTP upstreams and reloading of the servers file. See doc/guides/upstream-servers.md."""
 
 import contextlib
-import json
 import os
 import re
 import shutil
 
+import pytest
+
+from everything import compare, official
+from gateway import SERVER, Gateway, processes, python, rewrite
+from http_upstream import HttpUpstream, Proxy, free_port, make_certificate, running
 from lab import wait_until
 from mcp import CLIENTS, NODE, Client
-from test_gateway import EVERYTHING, SERVER, Gateway, compare, processes, python
-
-import tap
-from http_upstream import Proxy, HttpUpstream, free_port, make_certificate, running
 
 MODERN = os.path.join(CLIENTS, "modern.mjs")
 NGINX = """daemon off; master_process off; pid nginx.pid; error_log stderr; events {{}}
@@ -24,23 +24,6 @@ http {{
   }}
 }}
 """
-
-
-@contextlib.contextmanager
-def official(kind):
-    """Run server-everything with the given transport and yield its port."""
-    if not os.path.exists(EVERYTHING):
-        raise tap.Skip("server-everything is not installed: tools/node-deps.sh")
-    port = free_port()
-    with running([NODE, EVERYTHING, kind], port, PORT=str(port)):
-        yield port
-
-
-def rewrite(lab, **servers):
-    """Replace the servers file by renaming, as editors do."""
-    with open(lab.file + ".new", "w", encoding="utf-8") as file:
-        json.dump({"mcpServers": servers}, file)
-    os.replace(lab.file + ".new", lab.file)
 
 
 def compare_with_direct(url, **entry):
@@ -64,7 +47,7 @@ def test_older_servers():
 def test_modern_servers():
     """2026-07-28 and stateless upstreams serve old and new clients, including elicitation"""
     if not os.path.exists(NODE):
-        raise tap.Skip("the official packages are not installed: tools/node-deps.sh")
+        pytest.skip("the official packages are not installed: tools/node-deps.sh")
     web, both = free_port(), free_port()
     servers = {"web": {"url": f"http://127.0.0.1:{web}/mcp"}, "both": {"url": f"http://127.0.0.1:{both}/mcp"},
                "program": {"command": NODE, "args": [MODERN]}}
@@ -212,7 +195,3 @@ def test_servers_file_is_reloaded():
         wait_until(lambda: len(before & set(processes(SERVER, lab))) == 1, 10, "the obsolete processes have exited")
         assert "hush" not in lab.log.text() and len(lab.log.grep("Keeping the current upstreams")) == 1
         client.close()
-
-
-if __name__ == "__main__":
-    tap.main(globals())

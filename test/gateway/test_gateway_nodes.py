@@ -6,90 +6,15 @@ import os
 import select
 import signal
 
-from stdio_client import CAPABILITIES
+import pytest
+
+from diagnostics import alarms_of
+from disks import FrozenDisks
+from gateway import SERVER, BridgedGateway, Gateway, processes, python
 from lab import Log, wait_until
 from mcp import CLIENTS, NODE, PORT, run_conformance
-from stalls import Premise, premise, relaxed_timeouts, retry_on_stall
-from test_disks import FrozenDisks, alarms_of
-from test_gateway import SERVER, Gateway, processes, python
-
-import tap
-
-HEADERS = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
-
-
-class RoamingClient:
-    """A client that can send each request to any node, like a load balancer without session affinity."""
-
-    def __init__(self, lab, version="2025-11-25"):
-        self.connect = lab.connect
-        self.hosts = [lab.fabric.address(node.host) for node in lab.nodes]
-        self.headers = {**HEADERS, "Mcp-Protocol-Version": version}
-        self.number = 0
-        self.received = []
-        response = self.send(0, {"id": 0, "method": "initialize", "params": {
-            "protocolVersion": version, "capabilities": CAPABILITIES, "clientInfo": {"name": "roaming-client", "version": "1"}}})
-        self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
-        response.read()
-
-    def post(self, node, message):
-        connection = self.connect(self.hosts[node], PORT, timeout=30)
-        connection.request("POST", "/mcp", json.dumps({"jsonrpc": "2.0", **message}), self.headers)
-        return connection
-
-    def send(self, node, message):
-        return self.post(node, message).getresponse()
-
-    def request(self, node, method, **params):
-        self.number += 1
-        return self.send(node, {"id": self.number, "method": method, "params": params})
-
-    def listen(self, node, response):
-        """Read the final response to a request. Input requests are answered through the next node."""
-        if "event-stream" not in response.getheader("Content-Type"):
-            return json.loads(response.read())
-        for line in response:
-            name, _, value = line.decode().rstrip("\n").partition(": ")
-            message = json.loads(value) if name == "data" and value else {}
-            self.received.append(message)
-            if "id" in message and "method" in message:
-                result = {"roots": []} if message["method"] == "roots/list" else {"action": "accept", "content": {"name": "Ada"}}
-                self.send((node + 1) % 3, {"id": message["id"], "result": result}).read()
-            elif "id" in message:
-                return message
-        raise Premise(f"the stream ended without a response: {self.received}")
-
-    def is_ready(self, node):
-        try:
-            connection = self.connect(self.hosts[node], PORT, timeout=30)
-            connection.request("GET", "/readyz")
-            return connection.getresponse().status == 200
-        except OSError:
-            return False
-
-    def stream(self, node):
-        """Open the session's standalone SSE stream."""
-        connection = self.connect(self.hosts[node], PORT, timeout=30)
-        connection.request("GET", "/mcp", headers=self.headers)
-        return connection.getresponse()
-
-    def has_progress_from(self, pid):
-        """Return whether this process has sent a progress notification."""
-        return any(message.get("params", {}).get("message") == str(pid) for message in self.received)
-
-    def tools(self, node):
-        response = self.listen(node, self.request(node, "tools/list"))
-        return [tool["name"] for tool in response["result"]["tools"]]
-
-    def texts(self, node, name, **arguments):
-        """Call a tool and return its text parts or its error message. Expects the node to have a quorum."""
-        response = self.request(node, "tools/call", name=name, arguments=arguments, _meta={"progressToken": 7})
-        response = self.listen(node, response)
-        if "result" in response:
-            return [part["text"] for part in response["result"]["content"]]
-        message = response["error"]["message"]
-        premise("this node is fenced" not in message, message)
-        return [message]
+from roaming_client import RoamingClient
+from stalls import premise
 
 
 def parent(pid):
@@ -97,7 +22,7 @@ def parent(pid):
         return int(stat.read().split()[3])
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_all_nodes_route_to_one_instance():
     """calls at any node reach the same instance, and progress and elicitation are relayed between nodes"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
@@ -116,7 +41,7 @@ def test_all_nodes_route_to_one_instance():
         assert two.texts(2, "remember", word="y") == ["x y"]
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_older_versions_resume():
     """before 2025-11-25, every event of a call has an ID and a message, and another node resumes the stream"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
@@ -130,7 +55,7 @@ def test_older_versions_resume():
             assert client.listen(2, client.stream(2))["result"]["content"][0]["text"] == "done"
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_elicitation_avoids_disconnected_call():
     """after a client disconnects from one call, an elicitation is delivered on its next call"""
     with Gateway(3, crosses=python("crosses", prefix="")).serve("crosses") as lab:
@@ -141,7 +66,7 @@ def test_elicitation_avoids_disconnected_call():
         assert client.texts(0, "greet") == ["Hello, Ada"]
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_read_overlaps_confirmation_round():
     """a read-only call starts before quorum confirmation but its output is withheld, while a mutating call waits"""
     with Gateway(3) as lab:
@@ -190,7 +115,7 @@ def wait_for_tools(lab):
     wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tool") for node in lab.nodes), 30, "the tools are listed")
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_operations_with_frozen_disk():
     """evaluation, backup and configuration reload work while a frozen disk blocks all storage threads"""
     with frozen_gateway(UV_THREADPOOL_SIZE="1") as lab:
@@ -209,7 +134,7 @@ def test_operations_with_frozen_disk():
         lab.freeze_disk(frozen, False)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_owner_with_frozen_disk():
     """a reachable owner with a frozen disk rejects requests, and its instance fails over"""
     with frozen_gateway() as lab:
@@ -231,7 +156,7 @@ def test_owner_with_frozen_disk():
         assert client.texts(frozen_index, "remember", word="c") == ["b c"]
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_reload_changes_state_setting():
     """sessions continue and close cleanly across reloads between the `state` values"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
@@ -252,7 +177,7 @@ def test_reload_changes_state_setting():
         assert [node.stop() for node in lab.nodes] == [0, 0, 0]
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_owner_failure():
     """after its owner is killed, an instance restarts on one other node and the restart is reported once"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
@@ -268,7 +193,7 @@ def test_owner_failure():
         assert client.texts(0, "remember", word="e") == ["c d e"]
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_subscriptions_outlive_the_node():
     """a resource subscription survives failover and is delivered on a stream at a third node"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
@@ -284,7 +209,7 @@ def test_subscriptions_outlive_the_node():
             assert any(b"resources/updated" in line for line in stream)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_cluster_singleton():
     """state "cluster" runs one process for all clients and nodes, which fails over when its owner is killed"""
     with Gateway(3, good=python("good", prefix="", state="cluster")).serve() as lab:
@@ -334,23 +259,17 @@ def test_singleton_never_runs_twice():
         assert all(len(pids) <= 1 for pids in seen + [processes("mcp_server.py", lab)]), seen
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_gateway_preserves_conformance():
     """a conforming upstream passes the conformance suite with requests spread across the nodes"""
     server = {"command": NODE, "args": [os.path.join(CLIENTS, "conforming.mjs"), "stdio"], "prefix": ""}
     if not os.path.exists(NODE):
-        raise tap.Skip("the official SDK is not installed: tools/node-deps.sh")
+        pytest.skip("the official SDK is not installed: tools/node-deps.sh")
     with Gateway(3, conforming=server).serve("conforming") as lab:
         run_conformance(lab, "2025-11-25")
 
 
-class BridgedGateway(Gateway):
-    """A gateway cluster with one host per node, so that admin commands work as in production."""
-
-    mode = "bridge"
-
-
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_upstream_status_is_reported():
     """`erlmcp-admin upstreams` and the metrics report upstream health on each node"""
     bad, missing = {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}, {"command": "no-such-program"}
@@ -367,7 +286,7 @@ def test_upstream_status_is_reported():
         assert 'erlmcp_upstream_up{server="good"} 1' in metrics and 'erlmcp_upstream_up{server="bad"} 0' in metrics, metrics
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_version_mismatch_is_reported():
     """the log and `erlmcp-admin upstreams` report upstream versions that differ between nodes"""
     with BridgedGateway(3, updates=python("updates")).serve("updates") as lab:
@@ -375,7 +294,3 @@ def test_version_mismatch_is_reported():
                                for node in lab.nodes), 20,
                    "the mismatch is logged")
         wait_until(lambda: "Versions differ between nodes" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, 20, "the command reports the mismatch")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

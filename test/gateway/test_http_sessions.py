@@ -12,15 +12,14 @@ import select
 import tempfile
 import threading
 
-import tap
 import team
+from everything import official
+from gateway import ERLMCP, Gateway, rewrite
+from host import previous_release
 from http_upstream import Handler, HttpUpstream, free_port
 from lab import WAIT_TIMEOUT_S, wait_until
 from stalls import RELAXED_TIMEOUTS
 from stdio_client import StdioClient
-from test_gateway import ERLMCP, Gateway
-from test_gateway_http import official, rewrite
-from test_upgrade import previous_release
 
 NOTE = 'Note: the server "web" was restarted since your last call. Its in-memory state was lost.'
 URI = "test://counter"
@@ -380,7 +379,3 @@ def test_previous_release_in_between():
         lab.bring_back(b)
         a.kill9()
         assert call(alice, c) == ["2"]
-
-
-if __name__ == "__main__":
-    tap.main(globals())

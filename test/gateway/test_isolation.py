@@ -3,88 +3,25 @@
 import concurrent.futures
 import contextlib
 import http.client
-import itertools
 import json
 import os
 import pathlib
-import re
 import subprocess
 import sys
 import tempfile
 import threading
 from urllib.parse import urlsplit
 
-from lab import wait_until
-from mcp import CLIENTS, HERE, NODE, OFFER_SESSIONLESS, Client
-from test_gateway import ERLMCP, SERVER, Gateway, processes, python
-from test_gateway_http import rewrite
+import pytest
+
+from gateway import ERLMCP, SERVER, Gateway, processes, python, rewrite
 from http_upstream import free_port, running
-from stalls import relaxed_timeouts
+from isolation import META, SESSION, SESSIONLESS, HttpClient, lists_tools, serve
+from lab import server_path, wait_until
+from mcp import CLIENTS, NODE, OFFER_SESSIONLESS, Client
 
-import tap
-
-UPSTREAM = os.path.join(HERE, "isolation_server.py")
-SESSION, SESSIONLESS = "2025-11-25", "2026-07-28"
-CLIENT_INFO = {"name": "same-application", "version": "1"}
-CAPABILITIES = {"elicitation": {}}
-META = {f"io.modelcontextprotocol/{key}": value for key, value in {
-    "protocolVersion": SESSIONLESS, "clientInfo": CLIENT_INFO, "clientCapabilities": CAPABILITIES,
-    "logLevel": "debug"}.items()}
+UPSTREAM = server_path("isolation_server.py")
 background = concurrent.futures.ThreadPoolExecutor()
-
-
-class HttpClient:
-    """Approves every elicitation with its name, and records elicitations and log messages."""
-
-    def __init__(self, url, version, name="client"):
-        self.url, self.version = urlsplit(url), version
-        self.approval = {"action": "accept", "content": {"name": name}}
-        self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream",
-                        "Mcp-Protocol-Version": version}
-        self.ids = itertools.count(1)
-        self.last_id = None
-        self.received = []
-        if version == SESSION:
-            with self.request("initialize", protocolVersion=version, capabilities=CAPABILITIES,
-                              clientInfo=CLIENT_INFO) as response:
-                self.headers["Mcp-Session-Id"] = response.headers["Mcp-Session-Id"]
-
-    def post(self, headers=None, **message):
-        connection = http.client.HTTPConnection(self.url.netloc, timeout=60)
-        connection.request("POST", self.url.path, json.dumps({"jsonrpc": "2.0", **message}),
-                           {**self.headers, **(headers or {})})
-        return connection.getresponse()
-
-    def request(self, method, **params):
-        headers = {}
-        if self.version == SESSIONLESS:
-            params["_meta"] = META
-            headers = {"Mcp-Method": method, "Mcp-Name": params.get("name", "")}
-        self.last_id = next(self.ids)
-        return self.post(headers, id=self.last_id, method=method, params=params)
-
-    def read_result(self, response):
-        for line in response:
-            line = line.removeprefix(b"data: ")
-            message = json.loads(line) if line.startswith(b"{") else {}
-            assert "error" not in message, message
-            if "result" in message:
-                return message["result"]
-            if message.get("method") == "notifications/message":
-                self.received.append(f"log {message['params']['data']}")
-            elif message.get("method") == "elicitation/create":
-                self.received.append(f"prompt {message['params']['message']}")
-                self.post(id=message["id"], result=self.approval).close()
-        raise AssertionError("the response ended without a result")
-
-    def call(self, name, **arguments):
-        result = self.read_result(self.request("tools/call", name=name, arguments=arguments))
-        if prompts := result.get("inputRequests"):
-            self.received += [f"prompt {prompt['params']['message']}" for prompt in prompts.values()]
-            result = self.read_result(self.request(
-                "tools/call", name=name, arguments=arguments, requestState=result["requestState"],
-                inputResponses=dict.fromkeys(prompts, self.approval)))
-        return result["content"][0]["text"]
 
 
 class HeldCall:
@@ -102,29 +39,6 @@ class HeldCall:
     def finish(self):
         self.release()
         return self.future.result(60)
-
-
-@contextlib.contextmanager
-def serve(*arguments, cwd=None):
-    """Run `erlmcp serve` and yield its URL once the upstream's tools are listed."""
-    with tempfile.NamedTemporaryFile() as log, subprocess.Popen(
-            [ERLMCP, "serve", "--port", "0", *arguments], cwd=cwd, text=True,
-            stdout=subprocess.PIPE, stderr=log) as process:
-        def read_log():
-            return pathlib.Path(log.name).read_text(encoding="utf-8")
-        try:
-            url = process.stdout.readline().split()[-1]
-            wait_until(lambda: re.search(": [0-9]+ tools?, ", read_log()), 120, "the upstream has started")
-            wait_until(lambda: lists_tools(url), 30, "the tools are listed")
-            yield url
-        finally:
-            process.terminate()
-            tap.note(read_log())
-
-
-def lists_tools(url):
-    client = HttpClient(url, SESSION)
-    return client.headers["Mcp-Session-Id"] and b"inputSchema" in client.request("tools/list").read()
 
 
 @contextlib.contextmanager
@@ -176,7 +90,7 @@ def test_session_upstream_rejects_only_its_own_sessionless_calls():
             assert set(processes("notes", lab)) <= running_before
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_other_upstreams_do_not_disturb_clients():
     """adding, changing and breaking upstreams fails no call, list or readiness check for another"""
     good = python("good", state="shared")
@@ -237,7 +151,7 @@ def test_official_client_negotiates_a_session():
         assert '"good"' in version_error(HttpClient(f"{lab.url}/good", SESSIONLESS).request("server/discover"))
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_user_state_shares_one_instance():
     """with `serve --state user`, all clients reach one process through any node, with or without a session"""
     with serve_with_state("user", "--nodes", "3") as (url, _):
@@ -337,7 +251,3 @@ def test_unreachable_http_upstream():
             assert list_status(f"{lab.url}/web") == 200
             rewrite(lab, unknown=entry)
             wait_until(lambda: list_status(f"{lab.url}/unknown") == 400, 30, "sessionless clients are declined")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -6,13 +6,11 @@ import os
 import re
 import socket
 
+import team
+from gateway import Gateway, python
 from lab import wait_until
 from mcp import PORT
 from team import User, admin, last_message
-from test_gateway import Gateway, python
-
-import tap
-import team
 
 TOKEN = "token-for-the-key-tests"
 
@@ -169,7 +167,3 @@ def test_revocation_during_a_partition():
         again = User(stale, "alice")
         again.headers["Mcp-Session-Id"] = alice.headers["Mcp-Session-Id"]
         assert "forbidden" not in str(last_message(again.post("tools/call", name="remember", arguments={"word": "b"})))
-
-
-if __name__ == "__main__":
-    tap.main(globals())

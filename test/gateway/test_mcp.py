@@ -8,20 +8,15 @@ import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
+from curl import CURL, WRITE, curl_status_and_body
 from lab import wait_until
 from mcp import CLIENTS, CONFORMANCE_SETTINGS, FIXTURES, NODE, PORT, Client, Tools, run_conformance
-from stalls import relaxed_timeouts
-
-import tap
 
 STEPS = 4
 INSPECTOR = os.path.join(CLIENTS, "node_modules", ".bin", "mcp-inspector")
-CURL = ["curl", "-s", "-H", "Content-Type: application/json", "-H", "Accept: application/json, text/event-stream"]
 INITIALIZE = '{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{}}}'
-WRITE = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {
-    "name": "write", "arguments": {"line": "kept"}, "_meta": {
-        "io.modelcontextprotocol/protocolVersion": "2026-07-28",
-        "io.modelcontextprotocol/clientCapabilities": {}}}})
 
 
 def call_and_kill_owner(version, tool, **arguments):
@@ -66,7 +61,7 @@ def test_mutating_call_never_runs_twice():
     assert written == ["once"], written
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_large_results_evict_older_ones():
     """results totaling twice the session's capacity all arrive, because older ones are evicted"""
     with Tools() as lab:
@@ -105,7 +100,7 @@ def test_legacy_sse_client_fails_over():
         client.process.kill()
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_batch():
     """a 2025-03-26 batch receives a single array of responses"""
     with Tools() as lab:
@@ -135,7 +130,7 @@ def test_batch():
         assert " 400 " in header_block.splitlines()[0] and "only in MCP 2025-03-26" in text, header_block
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_concurrent_status_calls_are_fresh():
     """concurrent status calls count all earlier sessions, even if some callers disconnect"""
     status_request = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "erlmcp_status"}}
@@ -163,7 +158,7 @@ def test_concurrent_status_calls_are_fresh():
             assert reported >= minimum, f"{reported} sessions of {minimum}"
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def conformance(requirements):
     with Tools(tools=FIXTURES, **CONFORMANCE_SETTINGS[requirements]) as lab:
         run_conformance(lab, requirements)
@@ -179,14 +174,7 @@ def test_requests_without_sessions_conform():
     conformance("2026-07-28")
 
 
-def curl_status_and_body(*args):
-    """Run curl and return the status code and body."""
-    done = subprocess.run([*CURL, "-w", "\n%{http_code}", *args], check=True, stdout=subprocess.PIPE, text=True)
-    body, _, code = done.stdout.rpartition("\n")
-    return code, body
-
-
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_session_deletion_is_cluster_wide():
     """after DELETE on one node, every node immediately returns 404"""
     with Tools() as lab:
@@ -204,7 +192,7 @@ def test_session_deletion_is_cluster_wide():
             assert [code(url, "-d", ping) for url in urls] == ["404"] * 3
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_sessionless_request_is_deduplicated():
     """a sessionless request sent to several nodes with one Idempotency-Key runs once, and all return its result"""
     with Tools() as lab:
@@ -221,7 +209,7 @@ def test_sessionless_request_is_deduplicated():
         assert curl_status_and_body("-H", b"Idempotency-Key: \xff", *args, urls[0])[0] == "400"
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_session_limit_per_principal():
     """a principal at its session limit is rejected without affecting other requests"""
     with Tools(ERLMCP_PRINCIPAL_SESSIONS_MAX="3") as lab:
@@ -239,7 +227,3 @@ def test_session_limit_per_principal():
         session = f"Mcp-Session-Id: {created.strip('<>').strip(chr(34))}"
         assert curl_status_and_body("-H", session, "-X", "DELETE", lab.url)[0] == "404"
         assert node.eval_with_retries("erlmcp_session:count().") == "5"
-
-
-if __name__ == "__main__":
-    tap.main(globals())

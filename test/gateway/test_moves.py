@@ -7,8 +7,6 @@ from stalls import RELAXED_TIMEOUTS
 from tagged import AWAY_S, OK, Session, TaggedCluster, stdio
 from team import SESSIONLESS
 
-import tap
-
 ATTEMPTS_MAX = 10
 
 
@@ -129,7 +127,3 @@ def test_entry_node_loses_its_quorum():
         wait_until(lambda: call.attempts, WAIT_TIMEOUT_S, "the node responds")
         lab.open_gate(call)
         assert call.wait() == OK, call.describe()
-
-
-if __name__ == "__main__":
-    tap.main(globals())

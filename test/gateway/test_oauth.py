@@ -7,14 +7,14 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
+import team
 from balancer import Balancer
+from gateway import Gateway
+from http_upstream import HttpUpstream, make_certificate
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import CLIENTS, NODE, PORT
-from test_gateway import Gateway
-
-import tap
-import team
-from http_upstream import HttpUpstream, make_certificate
 
 METADATA = "/.well-known/oauth-protected-resource"
 
@@ -24,8 +24,7 @@ class Script(contextlib.AbstractContextManager):
 
     def __init__(self, *arguments):
         if not os.path.exists(NODE) or not os.path.exists(os.path.join(CLIENTS, "node_modules", "oidc-provider")):
-            raise tap.Skip("oidc-provider is not installed: tools/node-deps.sh")
-        # pylint: disable-next=consider-using-with
+            pytest.skip("oidc-provider is not installed: tools/node-deps.sh")
         self.process = subprocess.Popen([NODE, *arguments], cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def read(self):
@@ -186,7 +185,3 @@ def test_keys_and_challenges():
             wait_until(lambda: initialize(node, token).status == 401, WAIT_TIMEOUT_S, "the old key is rejected")
             assert initialize(node, provider.token()).status == 200
             wait_until(lambda: not get_alarm(node), WAIT_TIMEOUT_S, "the alarm is cleared")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

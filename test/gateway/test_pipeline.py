@@ -7,14 +7,12 @@ import re
 import select
 import socket
 
+import pytest
+
+from gateway import Gateway, rewrite
+from http_upstream import HttpUpstream
 from lab import Lab, wait_until
 from mcp import PORT
-from test_gateway import Gateway
-from test_gateway_http import rewrite
-
-import tap
-from http_upstream import HttpUpstream
-from stalls import relaxed_timeouts
 
 TRACEPARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 INITIALIZE = {"protocolVersion": "2025-03-26", "capabilities": {}}
@@ -83,7 +81,7 @@ def test_browser_checks_without_a_token():
     """a public Host name and cross-site requests are rejected, but links to the status page work"""
     with Lab(1, ERLMCP_MCP_ALLOW_ANONYMOUS="true") as lab:
         if not lab.fabric.can_partition:
-            raise tap.Skip("needs a non-loopback address")
+            pytest.skip("needs a non-loopback address")
         lab.start()
         lab.wait_serving()
         node = lab.nodes[0]
@@ -96,7 +94,7 @@ def test_browser_checks_without_a_token():
         assert get_status(node, "/sse", *link) == get_status(node, "/", link[0]) == 403
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_forwarded_headers():
     """only allowlisted headers reach an upstream, also from another node and after its owner dies"""
     with HttpUpstream() as web, HttpUpstream() as other, \
@@ -144,7 +142,3 @@ def test_forwarded_headers():
         for name in "Authorization", "cookie", "Transfer-Encoding", "Mcp-Session-Id":
             rewrite(lab, web={"url": web.url, "forwardHeaders": [name]})
             wait_until(lambda name=name: entry.log.grep(f"cannot include {name}"), 30, f"{name} is refused")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

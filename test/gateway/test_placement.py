@@ -5,20 +5,17 @@ import pathlib
 import random
 import signal
 
-from lab import wait_until
-from mcp import HERE
+from gateway import Gateway, processes
+from lab import server_path, wait_until
+from roaming_client import RoamingClient
 from stalls import RELAXED_TIMEOUTS
-from test_gateway import Gateway, processes
-from test_gateway_nodes import RoamingClient
-
-import tap
 
 
 class Cluster(Gateway):
     """Nodes with placement_server.py as their upstream, which reports the index of its node."""
 
     def __init__(self, broken=(), size=3, **entry):
-        super().__init__(size, upstream={"command": "python3", "args": [os.path.join(HERE, "placement_server.py")],
+        super().__init__(size, upstream={"command": "python3", "args": [server_path("placement_server.py")],
                                          "prefix": "", "env": {"NODE": "${NODE_INDEX}"}, **entry})
         # Only the faults that a test injects may make a node unreachable, even on a loaded machine.
         self.settings.update(RELAXED_TIMEOUTS, ERLMCP_MCP_ALLOW_ANONYMOUS="true")
@@ -179,7 +176,3 @@ def test_leader_relays_calls():
         lab.heal()
         lab.wait_fully_connected()
         assert client.texts(via, "count") == [f"{at} 4"]
-
-
-if __name__ == "__main__":
-    tap.main(globals())

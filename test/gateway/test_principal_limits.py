@@ -2,17 +2,16 @@
 
 import itertools
 import json
-import os
 import re
 
-import tap
-import team
-from lab import wait_until
-from stalls import relaxed_timeouts
-from test_catalog import messages, upstream
-from test_gateway import Gateway
+import pytest
 
-SERVER = {"command": "python3", "args": [os.path.join(os.path.dirname(os.path.abspath(__file__)), "limits_server.py")]}
+import team
+from catalog import messages, upstream
+from gateway import Gateway
+from lab import server_path, wait_until
+
+SERVER = {"command": "python3", "args": [server_path("limits_server.py")]}
 BURST = 30
 
 
@@ -102,7 +101,7 @@ def check_stored_bytes(user):
     assert user.call("all__echo", seconds=0.1) == "x"
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_each_limit_affects_only_its_user():
     """each limit is enforced with a retry hint, and another user is served meanwhile"""
     with Gateway(3, all={**SERVER, "state": "user", "prefix": "all__"}) as lab:
@@ -190,7 +189,3 @@ def test_subscriptions_are_accounted_for():
         check_subscribed_process(lab, team.User(node, "processes"))
         check_subscribed_user_process(lab, team.User(node, "personal"))
         check_subscription_flood(team.User(node, "victim"), team.User(node, "flooder"))
-
-
-if __name__ == "__main__":
-    tap.main(globals())

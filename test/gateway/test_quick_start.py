@@ -13,10 +13,10 @@ import signal
 import subprocess
 import tempfile
 
+import pytest
+
 from lab import build_directory, wait_until
 from mcp import CLIENTS, NODE, Client
-
-import tap
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 
@@ -42,9 +42,9 @@ def test_quick_start():
     assert build.startswith("make ") and connect.startswith("claude "), (build, connect)
     subprocess.run([*shlex.split(build), "--dry-run"], cwd=TOP, stdout=subprocess.DEVNULL, check=True)
     if not NODE or not shutil.which("npx"):
-        raise tap.Skip("npx or the official clients are not installed: tools/node-deps.sh")
+        pytest.skip("npx or the official clients are not installed: tools/node-deps.sh")
     if subprocess.run(["unshare", "--net", "true"], capture_output=True, check=False).returncode:
-        raise tap.Skip("network namespaces are not available")
+        pytest.skip("network namespaces are not available")
     with tempfile.TemporaryDirectory() as directory:
         output = pathlib.Path(directory, "output")
         server = start_offline(serve, output.parent, output)
@@ -58,10 +58,6 @@ def test_quick_start():
             assert "Echo: after" in str(response.get("result")), response
             client.close()
         finally:
-            tap.note(output.read_text())
+            print(output.read_text())
             server.send_signal(signal.SIGINT)
             server.wait(timeout=30)
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -5,18 +5,16 @@ import json
 import pathlib
 import socket
 
+import pytest
+
 from balancer import Balancer
-from stdio_client import StdioClient
+from curl import WRITE, curl_mcp, open_session
+from gateway import ERLMCP, Gateway
+from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import PORT, Client, Tools
-from test_gateway import ERLMCP, Gateway
-from test_limits import Cluster
-from test_mcp import WRITE
-from test_mcp_failures import curl_mcp, open_session
-from http_upstream import Handler, HttpUpstream
-from stalls import relaxed_timeouts
-
-import tap
+from stdio_client import StdioClient
+from token_cluster import Cluster
 
 UNKNOWN = "Outcome unknown"
 WRITE_HEADERS = ("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", "Mcp-Name: write")
@@ -93,7 +91,7 @@ def test_bridge_after_session_loss():
             client.close()
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_resent_batch():
     """a batch that a proxy resends with the same Idempotency-Key runs once"""
     batch = [{"jsonrpc": "2.0", "id": line, "method": "tools/call",
@@ -152,7 +150,7 @@ def test_keep_alive_clients_leave_a_fenced_node():
     """a fenced node closes its connections, so official clients behind a per-connection balancer move"""
     with Tools(mode="bridge") as lab:
         if not lab.fabric.can_partition:
-            raise tap.Skip("network namespaces are not available")
+            pytest.skip("network namespaces are not available")
         victim, service = lab.nodes[0], Service(lab).start()
         session = open_session(victim)
         clients = [Client(version, f"http://127.0.0.1:{service.port}/mcp") for version in ("v1", "sessionless")]
@@ -178,7 +176,3 @@ def test_keep_alive_clients_leave_a_fenced_node():
             assert headers.get("Connection") == "close", f"an event stream was kept alive: {headers}"
         lab.heal()
         wait_until(lambda: "Connection" not in curl_mcp(victim, *session, body=ping)[1], 30, "keep-alive is enabled again")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -1,7 +1,6 @@
 """The sandbox of stdio upstreams, against a compromised server. See doc/guides/sandbox.md."""
 
 import concurrent.futures
-import ctypes
 import json
 import os
 import pathlib
@@ -10,18 +9,18 @@ import shutil
 import subprocess
 import sys
 
-from lab import wait_until
-from mcp import HERE, NODE
-from test_gateway import Gateway
-from test_isolation_browser import PLAYWRIGHT
+import pytest
 
-import tap
 import team
+from gateway import Gateway
+from host import KERNEL_ABI
+from isolation import PLAYWRIGHT
+from lab import TOP, server_path, wait_until
+from mcp import NODE
 
-KERNEL_ABI = ctypes.CDLL(None).syscall(444, None, ctypes.c_size_t(0), 1)  # landlock_create_ruleset
 DEBIAN_12_ABI = 2
-UNITS = os.path.join(HERE, "..", "..", "deploy", "systemd")
-UNDER_SYSTEMD = (sys.executable, os.path.join(HERE, "..", "deploy", "sandbox.py"), os.path.join(UNITS, "erlmcp.service"),
+UNITS = os.path.join(TOP, "deploy", "systemd")
+UNDER_SYSTEMD = (sys.executable, os.path.join(TOP, "test", "deploy", "sandbox.py"), os.path.join(UNITS, "erlmcp.service"),
                  os.path.join(UNITS, "erlmcp-mcp-servers.conf"), "--")
 SECRETS = ["servers.json", "other.env", "key.txt", "key.txt.bak", "users/alice", "token", "disabled.env",
            "tools.json", "vm.args", "audit.log", ".erlang.cookie", "data1/control.secret", "data1/canary", "linked/target"]
@@ -30,10 +29,10 @@ SECRETS = ["servers.json", "other.env", "key.txt", "key.txt.bak", "users/alice",
 def sandboxed(servers, abi=None):
     """Return an unstarted node with the default sandbox. `servers` maps its directory to the entries."""
     if KERNEL_ABI < DEBIAN_12_ABI:
-        raise tap.Skip("this kernel has no Landlock ABI 2")
+        pytest.skip("this kernel has no Landlock ABI 2")
     lab = Gateway()
     top = pathlib.Path(lab.directory)
-    shutil.copy(os.path.join(HERE, "hostile_server.py"), top)
+    shutil.copy(server_path("hostile_server.py"), top)
     (top / "servers.json").write_text(json.dumps({"mcpServers": servers(top)}), encoding="utf-8")
     lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", HOME=str(top / "user"))
     (top / "user").mkdir()
@@ -205,7 +204,7 @@ def test_npx_and_playwright():
     """npx installs and runs a server, and Playwright drives Chromium, under the systemd unit's filter"""
     chromium = shutil.which("chromium")
     if not (chromium and os.path.exists(PLAYWRIGHT) and shutil.which("npx")):
-        raise tap.Skip("packages are missing: run tools/node-deps.sh and tools/browser-deps.sh")
+        pytest.skip("packages are missing: run tools/node-deps.sh and tools/browser-deps.sh")
 
     def servers(top):
         (top / "package").mkdir()
@@ -237,7 +236,3 @@ def test_npx_and_playwright():
         alice.call("web_browser_navigate", url="data:text/html,<h1>inside the sandbox</h1>")
         page = alice.call("web_browser_snapshot")
         assert 'heading "inside the sandbox"' in page, page
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -7,13 +7,12 @@ import subprocess
 import sys
 import tempfile
 
-from lab import build_directory, wait_until
-from mcp import HERE, PORT, TOOLS, WORK, Client, Tools
-from stalls import relaxed_timeouts
-from stdio_client import StdioClient
-from test_gateway import Gateway
+import pytest
 
-import tap
+from gateway import Gateway
+from lab import build_directory, server_path, wait_until
+from mcp import PORT, TOOLS, WORK, Client, Tools
+from stdio_client import StdioClient
 
 STEPS = 4
 ERLMCP = os.path.join(build_directory(), "src", "cmd", "erlmcp")
@@ -37,7 +36,7 @@ def call_with_fault(lab, client, inject_fault, tool, **arguments):
     client.wait(lambda event: event.get("call") == call and event.get("progress") == 1)
     inject_fault(lab.worker())
     text = client.text(call)
-    tap.note(f"{tool}: {text[:40]!r} after {client.seen[-1]['at'] - client.seen[before]['at']} ms")
+    print(f"{tool}: {text[:40]!r} after {client.seen[-1]['at'] - client.seen[before]['at']} ms")
     return text
 
 
@@ -96,7 +95,7 @@ def test_elicitation_survives_owner_crash():
             lab.wait_serving()
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_cancellation_stops_process():
     """canceling a call stops its process, with and without a session"""
     with Tools() as lab:
@@ -111,7 +110,7 @@ def test_cancellation_stops_process():
             client.close()
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_pending_call_completes_after_eof():
     """after EOF on standard input, the bridge delivers the pending response and exits with 0"""
     messages = [{"id": 0, "method": "initialize", "params": {"protocolVersion": "2025-11-25", "capabilities": {},
@@ -141,7 +140,7 @@ def test_payloads_are_unchanged():
     value = r'{"n": [18446744073709551617,1e400,1.50,-0],"s":"\ud800\u0000\/","k":1,"k":' + "[" * 200 + "]" * 200 + "}"
     result = '{"content":[],"structuredContent":' + value + "}"
     raw = json.dumps(['{"jsonrpc":"2.0","id":ID,"result":' + result + "}"])
-    with Gateway(up={"command": sys.executable, "args": [os.path.join(HERE, "generated_server.py")]}).serve("up") as lab:
+    with Gateway(up={"command": sys.executable, "args": [server_path("generated_server.py")]}).serve("up") as lab:
         for url, tool in (lab.url, "up_write"), (lab.url + "/up", "write"):
             client = StdioClient(ERLMCP, "stdio", "--connect", url)
 
@@ -172,7 +171,3 @@ def test_standalone_mode():
         client.close()
         wait_until(lambda: not glob.glob(f"{directory}/erlmcp-stdio-*"), 10, "its state is removed")
         assert subprocess.run(["pgrep", "-f", file], check=False, stdout=subprocess.PIPE).returncode == 1
-
-
-if __name__ == "__main__":
-    tap.main(globals())

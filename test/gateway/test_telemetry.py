@@ -7,16 +7,15 @@ import pathlib
 import subprocess
 import threading
 
+import pytest
+
+from forwarding import ENTRY, OWNER, THIRD, Cluster, start_gated, text_of
+from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import CLIENTS, NODE
+from roaming_client import RoamingClient
 from scrape import Metrics
-from stalls import retry_on_stall
-from test_forwarding import ENTRY, OWNER, THIRD, Cluster, start_gated, text_of
-from test_gateway import Gateway
-from test_gateway_nodes import RoamingClient
-
-import tap
 
 SERVER, CLIENT = 2, 3  # SpanKind
 CALLER_SPAN = "00f067aa0ba902b7"
@@ -56,7 +55,7 @@ class Collector(http.server.ThreadingHTTPServer):
     def spans(self, directory):
         """Validate all requests and return their spans, with the resource's attributes added."""
         if not os.path.isdir(os.path.join(CLIENTS, "node_modules", "@opentelemetry", "otlp-transformer")):
-            raise tap.Skip("the OpenTelemetry protocol definitions are not installed")
+            pytest.skip("the OpenTelemetry protocol definitions are not installed")
         paths = []
         for number, (_, headers, body) in enumerate(self.requests):
             suffix = {"application/json": "json", "application/x-protobuf": "pb"}[headers["Content-Type"]]
@@ -83,7 +82,7 @@ def call(client, node, tool, **params):
     return client.listen(node, client.request(node, "tools/call", name=tool, arguments={}, **params))
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_trace_across_forwarding_and_failover():
     """one trace covers a forwarded call and its failover, in both encodings"""
     with Collector() as collector, Cluster(
@@ -194,7 +193,3 @@ def test_upstream_context_and_failures():
         assert not in_trace(spans, "c")
         assert [(span["error.type"], span["status"]) for span in in_trace(spans, "d")] == [("-32603", {"code": 2})] * 8
         assert [span["error.type"] for span in in_trace(spans, "e")] == ["tool_error", "timeout"]
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -1,4 +1,4 @@
-"""HTTPS and mutual TLS between nodes. With --thorough, 5,000 clients reconnect instead of 100."""
+"""HTTPS and mutual TLS between nodes. With LAB_THOROUGH=1, 5,000 clients reconnect instead of 100."""
 
 import contextlib
 import json
@@ -10,23 +10,19 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 import threading
 import time
 
+import pytest
+
 import certificates
 import scrape
-from lab import COOKIE, WAIT_TIMEOUT_S, Lab, wait_until
+from forwarding import SERVER
+from gateway import ERLMCP, Gateway
+from lab import COOKIE, THOROUGH, WAIT_TIMEOUT_S, Lab, wait_until
 from mcp import PORT
-from stalls import retry_on_stall
+from roaming_client import RoamingClient
 from stdio_client import StdioClient
-from test_forwarding import SERVER
-from test_gateway import ERLMCP, Gateway
-from test_gateway_nodes import RoamingClient
-
-import tap
-
-THOROUGH = "--thorough" in sys.argv
 
 
 class SeparateHosts(Gateway):
@@ -175,7 +171,7 @@ def check_reconnecting(lab):
         assert leader.wait_status()["raft"]["term"] == term, "there was an election"
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_cluster():
     """HTTPS, forwarding, the tools and crash detection work with TLS, and untrusted peers are rejected"""
     with SeparateHosts(3, large={"command": "python3", "args": [SERVER], "prefix": ""}) as lab, lab.on_bridge():
@@ -301,10 +297,5 @@ def test_clients():
         check_stdio(lab.nodes[0])
         check_stalled_handshakes(lab.nodes[0])
         if shutil.which("erl") is None:
-            raise tap.Skip("Erlang/OTP is not installed")
+            pytest.skip("Erlang/OTP is not installed")
         check_erlang(lab.nodes[0])
-
-
-if __name__ == "__main__":
-    sys.argv = [word for word in sys.argv if word != "--thorough"]
-    tap.main(globals())

@@ -3,24 +3,17 @@
 import json
 import os
 import shlex
-import sys
 
-from lab import wait_until
-from mcp import HERE
-from test_gateway import Gateway
-from test_gateway_nodes import RoamingClient
+import literate
+from gateway import Gateway
+from lab import THOROUGH, server_path, wait_until
+from roaming_client import RoamingClient
 
-import tap
-
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "runbook"))
-import literate  # noqa: E402 (needs sys.path) pylint: disable=wrong-import-position,wrong-import-order
-
-THOROUGH = "--thorough" in sys.argv  # also wait for a timeout and for the alarm
 SECRET = "hunter2-hunter2"
 
 
 def faulty(**settings):
-    return {"command": "python3", "args": [os.path.join(HERE, "faulty_server.py")], "sandbox": False,
+    return {"command": "python3", "args": [server_path("faulty_server.py")], "sandbox": False,
             "env": {"API_TOKEN": SECRET}, **settings}
 
 
@@ -125,8 +118,3 @@ def test_failing_upstream_raises_an_alarm():
             assert client.texts(0, "tickets_work") == ["done"]
         follow_runbook(node, "verify")
         wait_until(lambda: not any("upstream" in line for line in alarms(node)), 60, "the alarm clears")
-
-
-if __name__ == "__main__":
-    sys.argv = [word for word in sys.argv if word != "--thorough"]
-    tap.main(globals())

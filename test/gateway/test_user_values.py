@@ -1,24 +1,22 @@
 """Per-user values in an upstream's env and headers. See doc/guides/per-user-credentials.md."""
 
-import os
 import pathlib
 import tempfile
 
-import tap
+import pytest
+
 import team
+from gateway import Gateway, python
 from http_upstream import HttpUpstream
-from lab import wait_until
-from mcp import HERE
-from stalls import relaxed_timeouts
-from test_gateway import Gateway, python
+from lab import server_path, wait_until
 
 
 def env_server(secrets, **settings):
-    return {"command": "python3", "args": [os.path.join(HERE, "env_server.py")], "prefix": "",
+    return {"command": "python3", "args": [server_path("env_server.py")], "prefix": "",
             "env": {"TOKEN": "${user:file:%s}" % secrets, "WHO": "<${user:name}>"}, **settings}
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_environment():
     """each user's process gets that user's secret on any node, and one bad secret affects nobody else"""
     with tempfile.TemporaryDirectory() as top:
@@ -83,7 +81,3 @@ def test_cookie_is_not_enough_to_predict_event_ids():
         with Gateway(good=python("good", prefix="")).serve("good") as lab:
             streams.append({stream_of_call(team.User(lab.nodes[0], "", key="unused")) for _ in range(2)})
     assert len(streams[0]) == len(streams[1]) == 1 and streams[0] != streams[1], streams
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -5,11 +5,10 @@ import os
 import urllib.error
 import urllib.request
 
+from diagnostics import alarms
+from gateway import Gateway, python
 from lab import wait_until
-from test_access_rules import alarms
-from test_gateway import PORT, Gateway, python
-
-import tap
+from mcp import PORT
 
 SERVERS = """{
   // "tool": "in a comment"
@@ -191,7 +190,3 @@ def test_member_survives_a_broken_file():
 
         write(lab, "own.json", definitions("${file:absent}"))
         upstreams(first, lambda run: "differs between nodes" in run.stdout)
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -1,7 +1,5 @@
 """Retries, skips, the summary, and the assignment of tests to tiers."""
 
-import contextlib
-import io
 import json
 import os
 import pathlib
@@ -14,64 +12,68 @@ import threading
 import time
 from unittest import mock
 
-from lab import build_directory, wait_until
+import pytest
 
-import run_tests
 import stalls
-import tally
-import tap
+from lab import TOP, build_directory, wait_until
+from stall_plugin import ATTEMPTS
 
-PREMISE = stalls.Premise("too slow")
+STALLING_CASE = """
+import pytest, stalls
+from unittest import mock
+stalls.Stalls = mock.MagicMock()
+stalls.Stalls().__enter__().configure_mock(seen={seen}, throttled={throttled})
+stalls.await_calm = mock.Mock()
+attempt = mock.Mock(side_effect={outcomes})
 
+@pytest.fixture
+def counted(tmp_path):
+    with open("{log}", "a") as log:
+        log.write("x")
 
-def run_case(case):
-    """The TAP output of a test case."""
-    with contextlib.redirect_stdout(io.StringIO()) as output, contextlib.redirect_stderr(io.StringIO()):
-        tap.run(1, "case", case)
-    return output.getvalue()
-
-
-def summarize(output, result="OK", **options):
-    """The exit code and the lines that tally prints for one test program."""
-    with tempfile.TemporaryDirectory() as directory, contextlib.redirect_stdout(io.StringIO()) as printed:
-        pathlib.Path(directory, "testlog-part.json").write_text(
-            json.dumps({"name": "program", "result": result, "duration": 1, "stdout": output}))
-        return tally.report([directory], **options), printed.getvalue().splitlines()
-
-
-def run_steady(outcomes, seen, throttled=False):
-    """The number of attempts and the summary of a @retry_on_stall test, given what the probe sees."""
-    case = mock.Mock(side_effect=outcomes, __name__="case")
-    probe = mock.MagicMock(seen=seen, throttled=throttled)
-    with mock.patch("stalls.Stalls", return_value=probe), mock.patch("stalls.await_calm"):
-        output = run_case(stalls.retry_on_stall(case))
-    return case.call_count, summarize(output)[1]
+@pytest.mark.retry_on_stall
+def test_case(counted):
+    attempt()
+"""
+PREMISE = "stalls.Premise('too slow')"
 
 
-def test_persistent_failure():
+@pytest.fixture
+def run_stalled(run_pytest, tmp_path):
+    """A function that returns how often a test's fixture was set up, and the summary, given what the probe sees."""
+    def run(outcomes, seen, throttled=False):
+        log = tmp_path / "attempts"
+        log.write_text("")
+        summary = run_pytest(STALLING_CASE.format(outcomes=outcomes, seen=seen, throttled=throttled, log=log))[1]
+        return len(log.read_text()), summary
+    return run
+
+
+def test_persistent_failure(run_stalled):
     """a premise that always fails is a failure, however long the machine stalls"""
-    attempts, lines = run_steady(PREMISE, [5.0])
-    assert (attempts, lines[-1]) == (stalls.ATTEMPTS, "0 passed, 1 failed"), lines
-    assert run_steady([PREMISE, tap.Skip("gone")], [5.0])[1][-1] == "0 passed, 1 failed"
+    attempts, lines = run_stalled(PREMISE, [5.0])
+    assert (attempts, lines[-1]) == (ATTEMPTS, "0 passed, 1 failed"), lines
+    attempts, lines = run_stalled(f"[{PREMISE}, pytest.skip.Exception('gone')]", [5.0])
+    assert (attempts, lines[-1]) == (2, "0 passed, 1 failed"), lines
 
 
-def test_no_retry():
+def test_no_retry(run_stalled):
     """an assertion is never retried, and a premise is not retried without a stall"""
-    for error, seen in ((AssertionError("unsafe"), [5.0]), (PREMISE, [])):
-        attempts, lines = run_steady([error, None], seen)
+    for error, seen in (("AssertionError('unsafe')", [5.0]), (PREMISE, [])):
+        attempts, lines = run_stalled(f"[{error}, None]", seen)
         assert (attempts, lines[-1]) == (1, "0 passed, 1 failed"), lines
 
 
-def test_retry_is_listed():
+def test_retry_is_listed(run_stalled):
     """a retry is listed above the summary line"""
-    attempts, lines = run_steady([PREMISE, None], [0.1])
+    attempts, lines = run_stalled(f"[{PREMISE}, None]", [0.1])
     assert (attempts, lines[-1]) == (2, "1 passed, 0 failed"), lines
-    assert lines[-2].startswith("retried: part, program: case") and "too slow" in lines[-2], lines
+    assert lines[-2].startswith("retried: part, program: test_case") and "too slow" in lines[-2], lines
 
 
-def test_retry_when_throttled():
+def test_retry_when_throttled(run_stalled):
     """a premise is retried if a hypervisor took much of the processor time"""
-    assert run_steady([PREMISE, None], [], throttled=True)[0] == 2
+    assert run_stalled(f"[{PREMISE}, None]", [], throttled=True)[0] == 2
     for seconds, throttled in (0.0, False), (1e6, True):
         with mock.patch("stalls.stolen", side_effect=[0.0, seconds]), stalls.Stalls() as observed:
             pass
@@ -108,25 +110,44 @@ def test_blocked_child():
     wait_until(is_ignored, 30, "the probe ignores the blocked child")  # real stalls can coincide
 
 
-def test_skips():
+def test_skips(summarize):
     """skipped cases and programs are listed and counted, and fail a release run"""
     for output, result, passed in (("ok 1 - a\nok 2 - b # SKIP no tool", "OK", 1), ("ok 1 # SKIP no tool", "OK", 0),
                                    ("1..0 # SKIP no tool", "SKIP", 0), ("no tool", "SKIP", 0)):
         code, lines = summarize(output, result)
         assert (code, lines[-1]) == (0, f"{passed} passed, 0 failed, 1 skipped"), lines
         assert lines[-2].startswith("skipped: ") and "no tool" in lines[-2], lines
-        code, lines = summarize(output, result, allow_skips=False)
+        code, lines = summarize(output, result, ["--no-skips"])
         assert (code, lines[-1]) == (1, f"{passed} passed, 1 failed"), lines
 
 
-def test_incomplete_runs():
+def test_pytest_outcomes(run_pytest):
+    """each pytest case counts once, whatever it prints, and a helper without pytest can skip it"""
+    output, lines = run_pytest("""
+import pytest, stalls, unittest
+def test_passes(): stalls.report_retry("step", "late")
+def test_fails(): print("ok 1\\nok 2"); assert 1 == 2
+def test_skips(): raise unittest.SkipTest("no tool")
+def test_has_no_fixture(missing): pass
+""")
+    assert lines[-1] == "1 passed, 2 failed, 1 skipped", output
+    assert lines[1:3] == ["retried: part, program: step: late", "skipped: part, program: test_skips: no tool"]
+    assert "test_fails: test_case.py:4: assert 1 == 2" in lines[3]
+    assert run_pytest("import missing_module")[1][-1] == "0 passed, 1 failed"
+
+
+def run_tool(name, *arguments, **environment):
+    return subprocess.run([f"{TOP}/tools/{name}", *arguments], stdout=subprocess.PIPE, text=True, check=False,
+                          env={**os.environ, **environment})
+
+
+def test_incomplete_runs(summarize, tmp_path):
     """a timeout, a failed build and a tier without results are failures"""
+    assert subprocess.run([sys.executable, f"{TOP}/tools/tally.py", tmp_path], check=False).returncode == 1
     assert summarize("ok 1 - a", "TIMEOUT")[1][-1] == "1 passed, 1 failed"
-    with tempfile.TemporaryDirectory() as directory, contextlib.redirect_stdout(io.StringIO()) as printed:
-        assert tally.report([directory]) == 1
-        run_tests.Runner(pathlib.Path(directory)).run([run_tests.Part("part", "no-such-build", [])])
-        assert tally.report([directory]) == 1
-    assert "failed: part: " in printed.getvalue(), printed.getvalue()
+    (tmp_path / "asan").touch()  # no build directory can be created
+    done = run_tool("test.sh", "check", BUILD=str(tmp_path))
+    assert done.returncode == 1 and "failed: check: " in done.stdout and done.stdout.endswith("0 passed, 1 failed\n")
 
 
 def meson(*arguments):
@@ -139,8 +160,10 @@ def test_every_test_has_a_tier():
         return set(meson("test", "-C", build_directory(), "--no-rebuild", "--list", *arguments).splitlines())
     missing = listed()
     assert missing
-    for part in run_tests.plan("test") + run_tests.plan("system", run_tests.SUITE_AREAS) + run_tests.plan("release"):
-        missing -= listed(*part.arguments)
+    for tier in ("test", "system", "release"):
+        for name, _, _, _, *arguments in map(str.split, run_tool("test.sh", "--plan", tier).stdout.splitlines()):
+            if name not in ("clang", "clang-sim", "threads", "fuzz"):  # these repeat tests on another build
+                missing -= listed(*arguments)
     assert not missing, missing
 
 
@@ -148,9 +171,5 @@ def test_every_file_is_registered():
     """every test_*.py file is registered with Meson"""
     registered = {pathlib.Path(build_directory(), word).resolve()
                   for test in json.loads(meson("introspect", "--tests", build_directory())) for word in test["cmd"]}
-    missing = set(run_tests.ROOT.glob("test/*/test_*.py")) - registered
+    missing = set(pathlib.Path(TOP).glob("test/*/test_*.py")) - registered
     assert not missing, missing
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -4,11 +4,10 @@ import json
 import os
 import tempfile
 
-import tap
 from control import decode, encode
 from flight import Flight
 from history import History
-from load import Load, ConsistencyChecker
+from load import ConsistencyChecker, Load
 
 
 def kinds(promises):
@@ -113,7 +112,3 @@ def test_flight():
         os.rename(path, os.path.join(directory, "flight.old.log"))
         add(line(4000000))
         assert flight.first(2.5, "member") == 3.0 and flight.first(3.5, "member") == 4.0
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -1,16 +1,10 @@
 """Unit tests of the partition matrix's accounting and report (bench/matrix_*.py)."""
 
-import os
-import sys
 from xml.etree import ElementTree
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "bench"))
 
 from matrix_clients import Call, classify, parse_response
 from matrix_report import Report, cells, longest_gap
 from matrix_systems import audit_calls
-
-import tap
 
 
 def trial(number, **changes):
@@ -82,7 +76,3 @@ def test_responses():
     assert [classify(response, token)[0] for token in "ab"] == ["ok", "wrong"]
     assert classify({"result": {"isError": True, "content": [{"text": "Outcome unknown: x"}]}}, "a")[0] == "unknown"
     assert classify(parse_response(b'{"error": {"message": "x"}}')[0], "a") == ("error", "x")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -2,8 +2,6 @@
 
 from tagged import Record, violations
 
-import tap
-
 TAG = "alice1.7"
 UNKNOWN = "up: exited. Outcome unknown: the call may have taken effect"
 
@@ -54,7 +52,3 @@ def test_wrong_effects():
 def test_unfinished_call():
     """a call without a response is reported"""
     assert "did not end" in check(None, 1) and "did not end" in check(None, 0, mutating=False)
-
-
-if __name__ == "__main__":
-    tap.main(globals())

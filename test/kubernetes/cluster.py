@@ -12,13 +12,12 @@ import json
 import os
 import pathlib
 import shlex
-import shutil
 import subprocess
 import tempfile
 import time
+from unittest import SkipTest
 
 import images
-import tap
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent.parent
@@ -47,22 +46,22 @@ def wait_for(condition, what, seconds=WAIT_S):
 def check_prerequisites(private):
     """Raise Skip if this machine cannot run the tests."""
     if (TOOLS / "unavailable").exists():
-        raise tap.Skip((TOOLS / "unavailable").read_text())
+        raise SkipTest((TOOLS / "unavailable").read_text())
     if not (TOOLS / "installed").exists():
-        raise tap.Skip("Kubernetes is not installed: tools/kubernetes-deps.sh")
+        raise SkipTest("Kubernetes is not installed: tools/kubernetes-deps.sh")
     if not private:
         return
     if os.geteuid() != 0:
-        raise tap.Skip("a private Kubernetes cluster requires root")
+        raise SkipTest("a private Kubernetes cluster requires root")
     if not all(os.access(f"/sys/fs/cgroup/{name}/tasks", os.W_OK) and not os.path.islink(f"/sys/fs/cgroup/{name}")
                for name in CONTROLLERS):
-        raise tap.Skip("a private Kubernetes cluster requires cgroup v1 with writable, separately mounted controllers")
+        raise SkipTest("a private Kubernetes cluster requires cgroup v1 with writable, separately mounted controllers")
     probe = subprocess.run(["unshare", "-nmuipCf", "--mount-proc", "sh", "-c",
                             "ip link add probe type bridge && nft add table ip probe && grep -qw overlay /proc/filesystems"
                             " && test -e /proc/sys/net/bridge/bridge-nf-call-iptables"],
                            capture_output=True, text=True, check=False)
     if probe.returncode != 0:
-        raise tap.Skip(f"a private Kubernetes cluster requires namespaces, nftables, overlayfs and br_netfilter {probe.stderr}")
+        raise SkipTest(f"a private Kubernetes cluster requires namespaces, nftables, overlayfs and br_netfilter {probe.stderr}")
 
 
 class Cluster:
@@ -83,7 +82,7 @@ class Cluster:
             self.archives = {name: images.write(name, os.environ["LAB_BUILD"], self.directory)
                              for name in ("erlmcp", "haproxy", "clients")}
         except images.image.Missing as error:
-            raise tap.Skip(error) from error
+            raise SkipTest(error) from error
         if self.private:
             self.start(nodes, dns_ttl)
         else:
@@ -145,7 +144,7 @@ class Cluster:
     def filtering(self, nodes, name, table):
         """Load an nftables table with this family and name on the nodes, and delete it afterwards."""
         if not self.private:
-            raise tap.Skip("filtering packets requires the private cluster")
+            raise SkipTest("filtering packets requires the private cluster")
 
         def nft(node, script):
             self.run(self.directory / "cluster" / "on", node.removeprefix("node"), "nft", "-f", "-", stdin=script)
@@ -157,6 +156,6 @@ class Cluster:
 
     def note_state(self):
         """Attach the pods and recent warnings to the report of a failing test."""
-        tap.note(self.kubectl("get", "pods", "-A", "-o", "wide", check=False))
+        print(self.kubectl("get", "pods", "-A", "-o", "wide", check=False))
         events = self.kubectl("get", "events", "-A", "--field-selector=type=Warning", "--sort-by=.lastTimestamp", check=False)
-        tap.note("\n".join(events.splitlines()[-15:]))
+        print("\n".join(events.splitlines()[-15:]))

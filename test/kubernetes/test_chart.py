@@ -1,34 +1,24 @@
 """Tests the Helm chart and the plain manifests on a real Kubernetes cluster (see cluster.py).
 
-    test_cluster.py [--short] [--relaxed] [PART_OF_NAME...]
-
---short runs the cases in SHORT_CASES on three nodes instead of all cases on five.
+--short runs the cases marked short on three nodes instead of all cases on five.
 --relaxed, which --short implies, uses longer election timeouts, for an overloaded machine.
 """
 
 import contextlib
-import functools
 import json
-import pathlib
 import re
-import sys
 
-TEST = pathlib.Path(__file__).resolve().parent.parent
-sys.path += [str(TEST / "lab"), str(TEST / "runbook")]
+import pytest
 
-import literate  # noqa: E402 (needs sys.path)
-import policies  # noqa: E402
-import tap  # noqa: E402
-from cluster import WAIT_S, Cluster, wait_for  # noqa: E402
-from release import (CHART, CLIENT_NAMESPACE, IN_CLIENT_POD, MANIFESTS, RELAXED_TIMING, Clients,  # noqa: E402
-                     Release, client_command, start_client_pod, upstream)
-from stalls import premise, retry_on_stall  # noqa: E402
+import literate
+import policies
+from cluster import HERE, TOP, WAIT_S, Cluster, wait_for
+from release import (CHART, CLIENT_NAMESPACE, IN_CLIENT_POD, MANIFESTS, RELAXED_TIMING, Clients, Release,
+                     client_command, start_client_pod, upstream)
+from stalls import premise
 
-SHORT = "--short" in sys.argv
-SETTINGS = RELAXED_TIMING if SHORT or "--relaxed" in sys.argv else {}
-SHORT_CASES = ["manifests", "rb010", "policies", "other_namespace", "eviction", "zombies"]
-RB010 = TEST.parent / "doc" / "runbooks" / "RB-010-network-partition-recovery.md"
-GUIDE = TEST.parent / "doc" / "operations" / "kubernetes.md"
+RB010 = TOP / "doc" / "runbooks" / "RB-010-network-partition-recovery.md"
+GUIDE = TOP / "doc" / "operations" / "kubernetes.md"
 HTTP = 8080
 PORTS = [4369, HTTP, 9100]
 SESSIONS = 200
@@ -37,44 +27,30 @@ SESSIONS = 200
 class Site:
     """The cluster, with the plain manifests in `prod` and the chart in `staging`."""
 
-    def __init__(self):
-        self.cluster = Cluster(nodes=3, dns_ttl=2) if SHORT else Cluster(nodes=5, dns_ttl=30)
+    def __init__(self, short, relaxed):
+        self.settings = RELAXED_TIMING if short or relaxed else {}
+        self.cluster = Cluster(nodes=3, dns_ttl=2) if short else Cluster(nodes=5, dns_ttl=30)
         start_client_pod(self.cluster)
-        self.prod = Release(self.cluster, "erlmcp-prod", SETTINGS)
+        self.prod = Release(self.cluster, "erlmcp-prod", self.settings)
         self.prod.apply_manifests()
-        self.staging = Release(self.cluster, "test-staging", SETTINGS)
+        self.staging = Release(self.cluster, "test-staging", self.settings)
         self.staging.install()
         self.cluster.kubectl("-n", CLIENT_NAMESPACE, "wait", "--for=condition=Ready", "pod/clients", f"--timeout={WAIT_S}s")
 
-
-@functools.cache
-def create_site():
-    """Return the Site or, so that it is attempted only once, the exception that prevented it."""
-    try:
-        return Site()
-    except Exception as error:  # raised again by every case
-        return error
+    def show_logs(self):
+        self.cluster.note_state()
 
 
-def on_site(test):
-    @functools.wraps(test)
-    def run():
-        site = create_site()
-        if isinstance(site, Exception):
-            raise site
-        try:
-            test(site)
-        except AssertionError:
-            site.cluster.note_state()
-            raise
-    return run
+@pytest.fixture(scope="module")
+def site(pytestconfig):
+    return Site(pytestconfig.getoption("short"), pytestconfig.getoption("relaxed"))
 
 
 def wait_for_doctor(release, pod="erlmcp-0"):
     """Wait until doctor passes. It may fail at first, while DNS caches predate a pod."""
     def passes():
         done = release.execute(pod, "erlmcp-admin", "doctor", check=False)
-        tap.note("\n".join(line for line in done.stdout.splitlines() if "fail" in line.lower()))
+        print("\n".join(line for line in done.stdout.splitlines() if "fail" in line.lower()))
         return done.returncode == 0
     wait_for(passes, f"doctor passes in {pod}", 90)
 
@@ -88,7 +64,7 @@ def follow_guide(release, heading):
     script = re.sub(r"\bmcp\b", release.namespace, section.split("```sh\n")[1].split("```")[0])
     directory = release.cluster.directory / f"{release.namespace}-{heading.replace(' ', '-')}"
     directory.mkdir()
-    (directory / "scripts").symlink_to(TEST.parent / "scripts")
+    (directory / "scripts").symlink_to(TOP / "scripts")
     return directory, release.cluster.run("bash", "-ec", f'cd "$1"\n{script}', "guide", directory).stdout
 
 
@@ -131,14 +107,14 @@ def failover(site, scenario):
     assert clients.check(scenario), "the fault interrupted no call"
 
 
-@on_site
+@pytest.mark.short
 def test_manifests(site):
     """the plain manifests form a cluster of three, and doctor passes"""
     site.prod.wait_ready()
     wait_for_doctor(site.prod)
 
 
-@on_site
+@pytest.mark.short
 def test_rb010(site):
     """every kubectl command of RB-010 works"""
     site.prod.wait_ready()
@@ -155,7 +131,7 @@ def test_rb010(site):
     assert "calico-node-test" not in site.cluster.kubectl("get", "pods", "-n", "kube-system")
 
 
-@on_site
+@pytest.mark.short
 def test_policies(site):
     """network policies admit members, limit clients to HTTP and block others; RB-010's emergency policy opens all"""
     site.prod.wait_ready()
@@ -174,7 +150,7 @@ def test_policies(site):
                 assert open_ports(site, member, proxy["status"]["podIP"]) == [expected, []], command
 
 
-@on_site
+@pytest.mark.short
 def test_other_namespace(site):
     """the chart forms a separate cluster in another namespace"""
     site.staging.wait_ready()
@@ -183,8 +159,8 @@ def test_other_namespace(site):
     assert all(name.endswith(".test-staging.svc.cluster.local") for name in names), names
 
 
-@retry_on_stall
-@on_site
+@pytest.mark.retry_on_stall
+@pytest.mark.short
 def test_eviction(site):
     """evicting a busy member fails no call, and the disruption budget refuses a second eviction"""
     with no_failed_call(site, "eviction") as clients:
@@ -195,7 +171,6 @@ def test_eviction(site):
         assert "disruption budget" in second.stderr, second
 
 
-@on_site
 def test_rollout(site):
     """a rolling restart of the members, and then of the proxies, fails no call"""
     with no_failed_call(site, "rollout"):
@@ -204,7 +179,6 @@ def test_rollout(site):
             site.staging.kubectl("rollout", "status", workload, f"--timeout={WAIT_S}s")
 
 
-@on_site
 def test_node_drain(site):
     """draining the node of a busy member fails no call"""
     with no_failed_call(site, "node drain") as clients:
@@ -218,7 +192,6 @@ def test_node_drain(site):
             site.cluster.kubectl("uncordon", node)
 
 
-@on_site
 def test_scaling(site):
     """scaling from 3 to 5 to 3 members fails no call, and the voters follow"""
     with no_failed_call(site, "scaling") as clients:
@@ -230,7 +203,6 @@ def test_scaling(site):
             clients.wait_served()
 
 
-@on_site
 def test_killed_pod(site):
     """through HAProxy, killing a busy member causes no hang and no duplicate execution"""
     with failover(site, "killed pod") as (clients, victim):
@@ -239,7 +211,6 @@ def test_killed_pod(site):
         clients.wait_served()
 
 
-@on_site
 def test_partitioned_pod(site):
     """through HAProxy, dropping all packets of a busy member causes no hang and no duplicate execution"""
     with failover(site, "partitioned pod") as (clients, victim):
@@ -253,7 +224,7 @@ def test_partitioned_pod(site):
             clients.wait_served()
 
 
-@on_site
+@pytest.mark.short
 def test_zombies(site):
     """the orphaned children of upstream processes are reaped"""
     site.staging.wait_ready()
@@ -264,10 +235,9 @@ def test_zombies(site):
         wait_for(lambda pod=pod: "Z" not in site.staging.execute(pod, "ps", "-o", "stat").stdout, f"{pod} has no zombie", 60)
 
 
-@on_site
 def test_overload(site):
     """200 sessions of 20 MiB in three pods of 512 MiB get evictions or clear errors, and nothing is OOM-killed"""
-    release = Release(site.cluster, "test-overload", SETTINGS)
+    release = Release(site.cluster, "test-overload", site.settings)
     release.install(upstreams={"v1": upstream(20)}, resources={"requests": {"memory": "512Mi"}, "limits": {"memory": "512Mi"}})
     release.wait_ready()
     with Clients(site.cluster, "sessions", release.proxied, SESSIONS) as clients:
@@ -286,14 +256,13 @@ def test_overload(site):
     release.remove()
 
 
-@on_site
 def test_tls(site):
     """with TLS everywhere, clients need a credential that a rule covers, and upstreams receive their secrets"""
-    release = Release(site.cluster, "test-tls", SETTINGS)
+    release = Release(site.cluster, "test-tls", site.settings)
     directory, _ = follow_guide(release, "Enabling TLS")
     token = "a-token-for-the-kubernetes-tests"
     release.kubectl("create", "secret", "generic", "token", f"--from-literal=token={token}")
-    release.kubectl("create", "secret", "generic", "script", f"--from-file=SCRIPT={TEST / 'kubernetes' / 'upstream.sh'}")
+    release.kubectl("create", "secret", "generic", "script", f"--from-file=SCRIPT={HERE / 'upstream.sh'}")
     # The secret is the upstream's own program, so a call succeeds only if it arrives.
     upstreams = {name: {**upstream(0, state), "args": ["-c", 'eval "$SCRIPT"'], "env": {"SCRIPT": source}, "expand": True}
                  for name, state, source in (("v1", "session", "${file:/run/secrets/erlmcp/script/SCRIPT}"),
@@ -315,7 +284,7 @@ def test_tls(site):
                      variables=["NODE_EXTRA_CA_CERTS=/tmp/ca.pem"]) as clients:
             pass
         results = [event for event in clients.events if event["event"] in ("ended", "rejected")]
-        tap.note(json.dumps(results))
+        print(json.dumps(results))
         return [event.get("status") or event.get("error", "done") for event in results]
 
     # The proxies started before the members' names resolved.
@@ -326,7 +295,6 @@ def test_tls(site):
     release.remove()
 
 
-@on_site
 def test_cookie_rotation(site):
     """the documented cookie rotation keeps the cluster and the sessions on /mcp, and an upgrade keeps the new cookie"""
     release = site.staging
@@ -353,8 +321,3 @@ def test_cookie_rotation(site):
     rotated = secret()
     site.cluster.run("helm", "upgrade", "erlmcp", CHART, "-n", release.namespace, "--reuse-values")
     assert secret() == rotated
-
-
-if __name__ == "__main__":
-    sys.argv[1:] = [word for word in sys.argv[1:] if word not in ("--short", "--relaxed")] or SHORT * SHORT_CASES
-    tap.main(globals())

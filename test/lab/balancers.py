@@ -5,8 +5,8 @@ import os
 import re
 import shutil
 import subprocess
+from unittest import SkipTest
 
-import tap
 from lab import wait_until
 from mcp import CLIENTS, PORT
 
@@ -40,7 +40,7 @@ def configure(lab, name, port):
 def balanced(lab, name="haproxy"):
     """Run the load balancer and yield its MCP URL."""
     if not shutil.which(name):
-        raise tap.Skip(f"{name} is not installed: make deps-system")
+        raise SkipTest(f"{name} is not installed: make deps-system")
     port = 18080 + os.getpid() % 1000
     with subprocess.Popen(START[name](configure(lab, name, port)), stdin=subprocess.DEVNULL,
                           stderr=subprocess.DEVNULL) as process:

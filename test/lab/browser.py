@@ -7,13 +7,12 @@ import os
 import shutil
 import socket
 import subprocess
+from unittest import SkipTest
 
 import fabric
-import tap
 from fabric import enter_namespace
-from lab import wait_until
+from lab import TOP, wait_until
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 AXE = os.path.join(TOP, "test", "browser", "node_modules", "axe-core", "axe.min.js")
 PORT = 9515
 PHONE = {"width": 390, "height": 844, "deviceScaleFactor": 2, "mobile": True}
@@ -25,10 +24,9 @@ class Browser:
     def __init__(self, node):
         for program in ("chromium", "chromedriver"):
             if shutil.which(program) is None:
-                raise tap.Skip(f"no {program}: tools/deps.sh tools/packages-browser.txt installs it")
+                raise SkipTest(f"no {program}: tools/deps.sh tools/packages-browser.txt installs it")
         self.network = os.path.join("/run/netns", node.lab.fabric.namespace(node.host))
         self.profile = os.path.join(node.lab.directory, "chromium")
-        # pylint: disable-next=consider-using-with
         self.driver = subprocess.Popen(
             node.lab.fabric.command(node.host, "chromedriver", f"--port={PORT}"), stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, preexec_fn=fabric.die_with_parent)
@@ -109,7 +107,7 @@ class Browser:
     def accessibility_violations(self):
         """Return the accessibility violations that axe-core finds."""
         if not os.path.exists(AXE):
-            raise tap.Skip("no axe-core: tools/node-deps.sh test/browser installs it")
+            raise SkipTest("no axe-core: tools/node-deps.sh test/browser installs it")
         with open(AXE, encoding="utf-8") as file:
             self.run(file.read())
         found = self.request("POST", self.session + "/execute/async", args=[], script="axe.run().then(arguments[0])")

@@ -8,13 +8,13 @@ import json
 import os
 import threading
 
-from lab import WAIT_TIMEOUT_S, Log, wait_until
-from mcp import HERE, PORT
+from lab import WAIT_TIMEOUT_S, Log, server_path, wait_until
+from mcp import PORT
 from team import SESSIONLESS
 
 
 def upstream(**settings):
-    return {"command": "python3", "args": [os.path.join(HERE, "busy_server.py")], **settings}
+    return {"command": "python3", "args": [server_path("busy_server.py")], **settings}
 
 
 def effects(lab):

@@ -6,10 +6,10 @@ import os
 import socket
 import sys
 
-from lab import WAIT_TIMEOUT_S, Lab, wait_until
-from mcp import HERE, PORT
+from lab import WAIT_TIMEOUT_S, Lab, server_path, wait_until
+from mcp import PORT
 
-SERVER = [sys.executable, os.path.join(HERE, "echo_server.py")]
+SERVER = [sys.executable, server_path("echo_server.py")]
 VERSION = "2025-11-25"
 
 

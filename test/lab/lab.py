@@ -21,14 +21,17 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
+from unittest import SkipTest
 
 import certificates
 import fabric
 import sanitizers
-import tap
 
+TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+THOROUGH = bool(os.environ.get("LAB_THOROUGH"))  # selects the long forms of tests, for `make test-release`
 COOKIE = "lab-cookie"
 POLL_S = 0.01
 WAIT_TIMEOUT_S = 90  # default timeout, generous enough for a heavily loaded machine
@@ -69,9 +72,18 @@ def wait_until(condition, timeout, what="the condition"):
 
 def build_directory(build=None):
     """Return the build directory: the argument, LAB_BUILD or build/release."""
-    top = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
     return os.path.abspath(build or os.environ.get("LAB_BUILD")
-                           or os.path.join(top, "build", "release"))
+                           or os.path.join(TOP, "build", "release"))
+
+
+def server_path(name):
+    """Return the path of a fake server."""
+    return os.path.join(TOP, "test", "servers", name)
+
+
+def run_script(path, *arguments):
+    """Run a Python program, given relative to the top directory, and fail if it does."""
+    subprocess.run([sys.executable, os.path.join(TOP, path), *arguments], check=True)
 
 
 def make_directory():
@@ -292,6 +304,7 @@ class Lab:
         self.programs = os.path.join(self.build, "src", "cmd")
         self.settings = settings
         self.keep = keep
+        self.aborted = False  # set by pytest, which does not pass a test's exception to its fixtures
         self.handlers = {}
         self.directory = make_directory()
         self.fabric = self.make_fabric(n_nodes, mode, seed)
@@ -338,9 +351,9 @@ class Lab:
 
     def __exit__(self, kind, value, trace):
         try:
-            if kind not in (None, SystemExit, KeyboardInterrupt, tap.Skip):
+            if kind not in (None, SystemExit, KeyboardInterrupt, SkipTest):
                 self.show_logs()
-            elif kind is None and sanitizers.checks_leaks(self.program("erlmcp")):
+            elif kind is None and not self.aborted and sanitizers.checks_leaks(self.program("erlmcp")):
                 self.stop_gracefully()
         finally:
             self.close()
@@ -375,12 +388,12 @@ class Lab:
     def show_logs(self, lines=50):
         """Add each node's state and last log lines to the failure diagnostics."""
         for node in self.nodes:
-            tap.note(node.summary())
+            print(node.summary())
         for node in self.nodes:
             for line in node.log.text().splitlines()[-lines:]:
                 # Omit the date and the default level for brevity.
                 line = re.sub(r"^\d{4}-\d\d-\d\dT([0-9:.]+)Z (\[info\] )?", r"\1 ", line)
-                tap.note(f"{node.host}: {line}")
+                print(f"{node.host}: {line}")
 
     def write_node_scripts(self):
         """Write a script per node that runs a command in its environment. Return the paths."""
@@ -460,7 +473,7 @@ class Lab:
     def on_bridge(self):
         """Move this thread, and the processes it starts, to the namespace from which all nodes are reachable."""
         if not self.fabric.can_partition:
-            raise tap.Skip("network namespaces are not available")
+            raise SkipTest("network namespaces are not available")
         with self.fabric.as_observer():
             yield self
 

@@ -7,9 +7,9 @@ import json
 import os
 import threading
 
+from forwarding import MEGABYTE, SERVER, text_of
 from lab import wait_until
-from test_forwarding import MEGABYTE, SERVER, text_of
-from test_gateway_nodes import RoamingClient
+from roaming_client import RoamingClient
 
 
 class LargeResults:

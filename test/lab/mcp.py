@@ -7,14 +7,12 @@ import queue
 import subprocess
 import sys
 import threading
+from unittest import SkipTest
 
 from balancer import Balancer
-from lab import Lab, wait_until
+from lab import TOP, Lab, wait_until
 
-import tap
-
-HERE = os.path.dirname(os.path.abspath(__file__))
-CLIENTS = os.path.join(os.path.dirname(HERE), "mcp")
+CLIENTS = os.path.join(TOP, "test", "mcp")
 NODE = next(iter(glob.glob(os.path.join(CLIENTS, "node_modules", "node-linux-*", "bin", "node"))), "")
 SUITE = os.path.join(CLIENTS, "node_modules", ".bin", "conformance")
 FIXTURES = os.path.join(CLIENTS, "fixtures.json")  # the catalog that the conformance suite expects
@@ -55,11 +53,10 @@ class Client:
 
     def __init__(self, version, *target, under=()):
         if not os.path.exists(NODE):
-            raise tap.Skip("the official clients are not installed: tools/node-deps.sh")
+            raise SkipTest("the official clients are not installed: tools/node-deps.sh")
         self.events = queue.Queue()
         self.seen = []
         self.calls = 0
-        # pylint: disable-next=consider-using-with
         self.process = subprocess.Popen([*under, NODE, "client.mjs", version, *target], cwd=CLIENTS, text=True,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         threading.Thread(target=self.read, daemon=True).start()
@@ -169,7 +166,7 @@ class Tools(Lab):
 def run_conformance(lab, requirements):
     """Run the official conformance suite, rotating its requests over the nodes."""
     if not os.path.exists(NODE):
-        raise tap.Skip("the official conformance suite is not installed: tools/node-deps.sh")
+        raise SkipTest("the official conformance suite is not installed: tools/node-deps.sh")
     servers = [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes]
     with subprocess.Popen([sys.executable, os.path.join(CLIENTS, "round_robin_proxy.py"), "127.0.0.1:0", *servers],
                           stdout=subprocess.PIPE, text=True) as rotator:
@@ -180,10 +177,10 @@ def run_conformance(lab, requirements):
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, timeout=300)
         rotator.kill()
     summary = done.stdout[done.stdout.find("=== SUMMARY"):]
-    tap.note(summary)
+    print(summary)
     for path in glob.glob(os.path.join(lab.directory, "*", "checks.json")):
         with open(path, encoding="utf-8") as file:
             for check in json.load(file):
                 if check["status"] == "FAILURE":
-                    tap.note(f"{check['id']}: {check.get('errorMessage')}")
+                    print(f"{check['id']}: {check.get('errorMessage')}")
     assert done.returncode == 0 and ", 0 failed" in summary.split("Total:")[1], summary

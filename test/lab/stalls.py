@@ -1,6 +1,6 @@
 """Retry a test whose timing premise failed while the machine was stalled.
 
-    @retry_on_stall
+    @pytest.mark.retry_on_stall
     def test_no_node_is_fenced():
         ...
         premise(not fenced, fenced)
@@ -14,14 +14,13 @@ inspects the processes under test, so a node that blocks cannot excuse itself. A
 another attempt: a test that never passes fails. A hypervisor that takes a large share of the
 processors in short slices delays the probe too little, so that share is measured as well.
 
-Decorate a test that is not about failure detection with relaxed_timeouts(), so that a stall does
+Give a test that is not about failure detection the fixture relaxed_timeouts, so that a stall does
 not fence its nodes in the first place.
 
 Run as a program, this file is that probe. It prints the duration of each stall in seconds.
 """
 
 import contextlib
-import functools
 import os
 import subprocess
 import sys
@@ -30,9 +29,7 @@ import threading
 import time
 
 import fabric
-import tap
 
-ATTEMPTS = 5
 CPU_INTERVAL_S = 0.01
 CPU_STALL_S = 0.04  # a fifth of an election timeout
 DISK_INTERVAL_S = 0.05
@@ -56,7 +53,7 @@ def premise(condition, why):
 
 @contextlib.contextmanager
 def relaxed_timeouts():
-    """Give all nodes that start during a test or block RELAXED_TIMEOUTS, unless their settings differ."""
+    """Give all nodes that start during a block RELAXED_TIMEOUTS, unless their settings differ."""
     previous = {name: os.environ[name] for name in RELAXED_TIMEOUTS if name in os.environ}
     os.environ.update(RELAXED_TIMEOUTS)
     try:
@@ -150,24 +147,14 @@ def await_calm():
             return
 
 
-def retry_on_stall(test):
-    """Retry the test if a premise fails and the machine stalled or was throttled during that attempt."""
-    @functools.wraps(test)
-    def with_retries():
-        for attempt in range(1, ATTEMPTS + 1):
-            stalls = Stalls()
-            try:
-                with stalls:
-                    return test()
-            except tap.Skip as why:
-                assert attempt == 1, f"skipped after a failed attempt: {why}"
-                raise
-            except Premise as why:
-                if not (stalls.seen or stalls.throttled) or attempt == ATTEMPTS:
-                    raise Premise(f"{why} (attempt {attempt}, {stalls})") from why
-                tap.retried(test.__name__, f"{stalls}: {why}")
-                await_calm()
-    return with_retries
+def retry_line(name, reason):
+    """Describe a retry in the form that tools/tally.py lists."""
+    return f"# RETRY {name}: {' '.join(reason.split())}"
+
+
+def report_retry(name, reason):
+    """For code that repeats a step by itself."""
+    print(retry_line(name, reason), flush=True)
 
 
 if __name__ == "__main__":

@@ -17,7 +17,6 @@ class Streams:
         self.process = None
 
     def __enter__(self):
-        # pylint: disable-next=consider-using-with
         self.process = subprocess.Popen(self.argv, stdout=subprocess.PIPE, text=True,
                                         preexec_fn=fabric.die_with_parent)
         if not self.process.stdout.readline():

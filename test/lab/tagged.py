@@ -22,12 +22,11 @@ import sys
 import threading
 import time
 
-from lab import WAIT_TIMEOUT_S, Lab, wait_until
-from mcp import HERE, PORT
-
 import team
+from lab import WAIT_TIMEOUT_S, Lab, server_path, wait_until
+from mcp import PORT
 
-SERVER = [sys.executable, "-S", os.path.join(HERE, "tagged_server.py")]
+SERVER = [sys.executable, "-S", server_path("tagged_server.py")]
 SOCKET_TIMEOUT_S = 600  # a client must not rescue a call that hangs
 ATTEMPTS_MAX = 5000
 RETRY_MIN_S = 0.05

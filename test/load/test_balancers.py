@@ -5,13 +5,14 @@ import os
 import re
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 import rolling
-import tap
 from balancers import balanced
+from curl import WRITE, curl_status_and_body
 from kills import run
 from mcp import Tools
-from stalls import premise, retry_on_stall
-from test_mcp import WRITE, curl_status_and_body
+from stalls import premise
 
 KILLS = 4
 CLIENTS = 8  # half of them with sessions, half without
@@ -28,13 +29,13 @@ def check_failover(balancer):
     premise(not counts["errors"] and not counts["failed"], counts)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_haproxy():
     """node failures behind HAProxy cause no client errors and no duplicate execution"""
     check_failover("haproxy")
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_nginx():
     """node failures behind nginx cause no client errors and no duplicate execution"""
     check_failover("nginx")
@@ -53,7 +54,7 @@ def call_without_session(url, tool, **arguments):
                                 "-H", f"Mcp-Name: {tool}", "-d", json.dumps(request), url)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_leader_dies_while_a_restarted_voter_abstains():
     """a call waits for an election that is delayed because a voter has just restarted"""
     with Tools() as lab, balanced(lab, "nginx") as url:
@@ -67,7 +68,7 @@ def test_leader_dies_while_a_restarted_voter_abstains():
         assert status == "200" and lab.written() == ["once"], (status, body)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_call_outlasts_a_rolling_restart():
     """nginx returns to a restarted node when a read-only call has lost all three in turn"""
     with Tools() as lab, balanced(lab, "nginx") as url, ThreadPoolExecutor() as pool:
@@ -78,7 +79,3 @@ def test_call_outlasts_a_rolling_restart():
         status, body = call.result()
         premise(status not in UNAVAILABLE, (status, body))
         assert status == "200" and "done" in body, (status, body)
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -8,11 +8,12 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 import fabric
-import tap
-from lab import WAIT_TIMEOUT_S, wait_until
-from stalls import premise, retry_on_stall
-from test_cluster import Cluster
+from lab import TOP, WAIT_TIMEOUT_S, wait_until
+from stalls import premise
+from store import Cluster
 
 DIST, EPMD, HTTP, CLIENTS = 9100, 4369, 8080, 9260
 FLOOD = 40000  # total connections
@@ -27,7 +28,7 @@ class Flooded(Cluster):
     @contextlib.contextmanager
     def flood(self, nodes, ports, hold=CONCURRENT):
         """Flood the nodes' ports while the block runs, then wait for the flood to finish."""
-        program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "flood.py")
+        program = os.path.join(TOP, "test", "lab", "flood.py")
         addresses = [f"{self.fabric.address(node.host)}:{port}" for node in nodes for port in ports]
         # Lower the flood's priority, since CPU contention is not under test.
         command = self.fabric.command(0, "nice", "-n", "5", sys.executable, program, str(FLOOD),
@@ -57,13 +58,13 @@ def check_leader_is_stable(hold):
                 f"{leader} led in term {term}; now {c.leader()} does in term {now}")
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_idle_connection_flood():
     """thousands of idle connections to the distribution port do not disrupt the leader"""
     check_leader_is_stable(CONCURRENT)
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_resets():
     """a flood of immediately reset connections does not disrupt the leader"""
     check_leader_is_stable(0)
@@ -91,7 +92,3 @@ def probe(c, node):
     """Request /livez from the host that sent the flood, and return the body."""
     url = f"http://{c.fabric.address(node.host)}:{HTTP}/livez"
     return c.fabric.on(0, "curl", "-s", "-m", "5", url, check=False)
-
-
-if __name__ == "__main__":
-    tap.main(globals())

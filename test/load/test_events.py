@@ -13,10 +13,10 @@ import subprocess
 import threading
 import time
 
-from lab import Lab, wait_until
-from stalls import premise, retry_on_stall
+import pytest
 
-import tap
+from lab import Lab, wait_until
+from stalls import premise
 
 PORT = 8080
 EVENTS = 400
@@ -80,7 +80,7 @@ class Reader(threading.Thread):
                 self.seen.append((number, line[6:-1].decode(), time.monotonic()))
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_stream_resumes_at_another_node():
     """a reader whose node is killed resumes at another node without lost or duplicate events"""
     with Events() as c:
@@ -179,7 +179,7 @@ def connect_burst(address, path):
     return opened
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_connection_burst_does_not_delay_heartbeats():
     """5,000 clients that fail over at once are all served, and no peer becomes unreachable"""
     with Events() as c:
@@ -196,7 +196,3 @@ def test_connection_burst_does_not_delay_heartbeats():
         assert connect_burst(c.address(second), path) == CLIENTS
         for node, mark in marks.items():
             premise(not node.log.grep(r"lost|fenced|syncing", since=mark), node)
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -7,8 +7,6 @@ import time
 from echo_cluster import EchoCluster, Session
 from lab import WAIT_TIMEOUT_S, wait_until
 
-import tap
-
 HEARTBEAT_MS = 500
 TIMERS = {"ERLMCP_HEARTBEAT_MS": str(HEARTBEAT_MS),
           **{f"ERLMCP_{name}_MS": str(5 * HEARTBEAT_MS)
@@ -48,7 +46,3 @@ def test_three_voters():
 def test_five_voters():
     """no call waits for a heartbeat: five voters and a standby, every entry node and owner"""
     check_all_pairs(5)
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -5,40 +5,18 @@ import http.client
 import http.server
 import json
 import pathlib
-import re
 import signal
 import socket
 import subprocess
 import sys
 import threading
 
-from lab import Lab, wait_until
-from mcp import PORT
+from lab import server_path, wait_until
+from template_server import upstream_reply
+from token_cluster import Cluster, next_event
 
-import tap
-
-TOKEN = "token-for-the-limit-tests"
-TIMEOUT_S = 30
 META = "io.modelcontextprotocol/"
 TOO_COMPLEX = "too many JSON values"
-TEMPLATES = ["log://{year}-{month}-{day}", "x://" + "{v}" * 20 + "!",
-             *(f"many://{{a}}-{i}-{{b}}" for i in range(500))]
-
-
-def upstream_reply(request):
-    """The test upstream's response. As in the TypeScript SDK, the ID follows the result."""
-    arguments = request.get("params", {}).get("arguments", {})
-    results = {
-        "initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}, "resources": {}}},
-        "tools/list": {"tools": [{"name": "get", "inputSchema": {"type": "object"},
-                                  "annotations": {"readOnlyHint": True}}]},
-        "resources/templates/list": {"resourceTemplates": [{"name": "t", "uriTemplate": t} for t in TEMPLATES]},
-        "resources/read": {"contents": []},
-        "tools/call": {"content": [{"type": "resource_link", "name": "r", "uri": uri}
-                                   for uri in arguments.get("links", [])],
-                       "structuredContent": {"id": '"}\\', "rows": [arguments.get("row")] * arguments.get("rows", 0)}},
-    }
-    return json.dumps({"result": results.get(request["method"], {}), "jsonrpc": "2.0", "id": request["id"]})
 
 
 class HttpUpstream(http.server.BaseHTTPRequestHandler):
@@ -57,56 +35,8 @@ class HttpUpstream(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class Cluster(Lab):
-    """Nodes that require a token, with a minimal client for the first one."""
-
-    def __init__(self, n_nodes=1):
-        super().__init__(n_nodes, mode="loopback", ERLMCP_MCP_TOKEN=TOKEN)
-        self.first = self.nodes[0]
-        self.session = None
-
-    def serve(self, tools=None, **servers):
-        for key, content in ("FILE", {"tools": tools}), ("CONFIG", {"mcpServers": servers}):
-            if any(content.values()):
-                path = pathlib.Path(self.directory, key + ".json")
-                path.write_text(json.dumps(content), encoding="utf-8")
-                self.settings["ERLMCP_MCP_" + key] = str(path)
-        self.start()
-        wait_until(lambda: self.first.serving() and self.send("GET", "/readyz").status == 200, 60, "readiness")
-        for name in servers:
-            wait_until(lambda name=name: self.first.log.grep(f"MCP server {name}: 1 tool,"), 30, f"{name} is up")
-        self.session = self.post("initialize", {"protocolVersion": "2025-11-25", "capabilities": {}}
-                                 ).getheader("Mcp-Session-Id")
-
-    def send(self, verb, path, body=None, headers=None):
-        headers = {"Authorization": "Bearer " + TOKEN, "Content-Type": "application/json",
-                   "Accept": "application/json, text/event-stream", **(headers or {})}
-        connection = http.client.HTTPConnection(self.fabric.address(self.first.host), PORT, timeout=TIMEOUT_S)
-        connection.request(verb, path, body, headers)
-        return connection.getresponse()
-
-    def post(self, method, params, path="/mcp", headers=None):
-        return self.send("POST", path, json.dumps({"jsonrpc": "2.0", "method": method, "params": params, "id": 7}), headers)
-
-    def rpc(self, method, **params):
-        response = self.post(method, params, headers={"Mcp-Session-Id": self.session})
-        return json.loads(next_event(response) if "stream" in response.getheader("Content-Type") else response.read())
-
-    def call(self, name, **arguments):
-        return self.rpc("tools/call", name=name, arguments=arguments)
-
-    def peak_mib(self):
-        status = pathlib.Path(f"/proc/{self.first.pid()}/status").read_text(encoding="utf-8")
-        return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) >> 10
-
-
-def next_event(stream):
-    """Return the data of the next non-empty event."""
-    return next(line[5:].strip().decode() for line in stream if line.startswith(b"data:") and line[5:].strip())
-
-
 def stdio_upstream():
-    return {"command": sys.executable, "args": ["-B", str(pathlib.Path(__file__).resolve()), "--upstream"]}
+    return {"command": sys.executable, "args": ["-B", server_path("template_server.py")]}
 
 
 def test_template_matching_is_bounded():
@@ -278,12 +208,3 @@ def test_stalled_http_thread_is_detected():
             stat = pathlib.Path(f"/proc/{c.first.pid()}/stat")
             wait_until(lambda: b") Z " in stat.read_bytes(), 30, "the node exits")
         assert c.first.wait_exit() == 0
-
-
-if __name__ == "__main__":
-    if sys.argv[1:] == ["--upstream"]:
-        for message in map(json.loads, sys.stdin):
-            if "id" in message:
-                print(upstream_reply(message), flush=True)
-    else:
-        tap.main(globals())

@@ -1,6 +1,6 @@
 """Memory budgets under hostile clients and upstreams. See doc/operations/memory.md.
 
-With --thorough, each flood exceeds 1 GiB, and the nodes keep their default failure detection times,
+With LAB_THOROUGH=1, each flood exceeds 1 GiB, and the nodes keep their default failure detection times,
 which need an idle machine.
 """
 
@@ -9,62 +9,21 @@ import http.client
 import http.server
 import itertools
 import json
-import os
 import re
 import select
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from lab import wait_until
-from mcp import HERE, PORT
+from gateway import Gateway
+from host import memory_cgroup, read
+from lab import THOROUGH, wait_until
 from payload_server import respond
-from test_gateway import Gateway
-from test_limits import next_event
-from test_process_limits import memory_cgroup, read
+from payloads import MB, call, finish, initialize, payload_server, post, send
+from token_cluster import next_event
 
-import tap
-
-MB = 1000000
-THOROUGH = "--thorough" in sys.argv
 FLOOD = 100 if THOROUGH else 20
 RELAXED_TIMEOUTS = {} if THOROUGH else {"ERLMCP_DETECTION_MS": "2000", "ERLMCP_ELECTION_MS": "2000",
                                         "ERLMCP_ELECTION_MAX_MS": "2000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "6000"}
-IDS = itertools.count(1)
-
-
-def payload_server(**settings):
-    return {"command": sys.executable, "args": ["-BS", os.path.join(HERE, "payload_server.py")], **settings}
-
-
-def send(node, verb, path, body=None, headers=None):
-    """Send a request and return its connection."""
-    connection = http.client.HTTPConnection(node.lab.fabric.address(node.host), PORT, timeout=60)
-    connection.request(verb, path, body, {"Content-Type": "application/json", **(headers or {})})
-    return connection
-
-
-def post(node, session, method, params, path="/mcp"):
-    body = json.dumps({"jsonrpc": "2.0", "id": next(IDS), "method": method, "params": params})
-    return send(node, "POST", path, body, {"Mcp-Session-Id": session} if session else None)
-
-
-def finish(connection):
-    """Return the whole response body as text."""
-    with contextlib.closing(connection):
-        return connection.getresponse().read().decode()
-
-
-def initialize(node, version="2024-11-05", **params):
-    """Return the ID of a new session, or None, and the response body. The default version cannot
-    resume, so its read-only calls end with their connections."""
-    with contextlib.closing(post(node, None, "initialize", {"protocolVersion": version, "capabilities": {}, **params})) as c:
-        response = c.getresponse()
-        return response.getheader("Mcp-Session-Id"), response.read().decode()
-
-
-def call(node, session, name, **arguments):
-    return post(node, session, "tools/call", {"name": name, "arguments": arguments})
 
 
 def metric(node, name):
@@ -200,7 +159,7 @@ def test_hostile_load_in_one_gibibyte():
                                             stalled_http_upstreams, full_store]:
             with contextlib.ExitStack() as hostile:
                 for attack in attacks:
-                    tap.note(attack.__name__)
+                    print(attack.__name__)
                     for connection in attack(target):
                         hostile.callback(connection.close)
                     check_session()
@@ -210,8 +169,3 @@ def test_hostile_load_in_one_gibibyte():
         assert not any(re.search(r"oom_kill [^0]", read(group, "memory.oom_control")) for group in groups)
         peaks = [int(re.search(r"VmHWM:\s*(\d+)", read(f"/proc/{node.pid()}/status"))[1]) >> 10 for node in lab.nodes]
         print(f"# peak resident memory of the nodes: {peaks} MiB")
-
-
-if __name__ == "__main__":
-    sys.argv = [word for word in sys.argv if word != "--thorough"]
-    tap.main(globals())

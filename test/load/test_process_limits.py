@@ -1,28 +1,24 @@
 """Limits on upstream processes. See "Process limits" in doc/guides/upstream-servers.md.
 
-With --thorough, the flood has 200 sessions instead of 24.
+With LAB_THOROUGH=1, the flood has 200 sessions instead of 24.
 """
 
 import http.client
-import os
 import re
-import sys
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing
 
-from lab import wait_until
+from gateway import Gateway, processes
+from host import memory_cgroup, read
+from lab import THOROUGH, server_path, wait_until
 from many_servers import Session
-from mcp import HERE, PORT
-from test_gateway import Gateway, processes
+from mcp import PORT
 
-import tap
-
-SESSIONS = 200 if "--thorough" in sys.argv else 24
-MEMORY_CGROUPS = "/sys/fs/cgroup/memory"
+SESSIONS = 200 if THOROUGH else 24
 
 
 def hungry(**settings):
-    return {"command": "python3", "args": ["-S", os.path.join(HERE, "hungry_server.py")], "prefix": "", **settings}
+    return {"command": "python3", "args": ["-S", server_path("hungry_server.py")], "prefix": "", **settings}
 
 
 def connect(lab):
@@ -48,28 +44,6 @@ def metric(lab, name):
     with connect(lab) as connection:
         connection.request("GET", "/metrics")
         return float(re.search(rf"^erlmcp_upstream_{name}\b\S* (\S+)$", connection.getresponse().read().decode(), re.M)[1])
-
-
-def read(*path):
-    with open(os.path.join(*path), encoding="ascii") as file:
-        return file.read()
-
-
-@contextmanager
-def memory_cgroup(limit, name=""):
-    """Create a version 1 control group below this process's, and yield its directory."""
-    own = re.search(r"^\d+:memory:/(.*)$", read("/proc/self/cgroup"), re.M)
-    if not own or not os.access(os.path.join(MEMORY_CGROUPS, own[1]), os.W_OK):
-        raise tap.Skip("needs a writable cgroup v1 memory controller")
-    group = os.path.join(MEMORY_CGROUPS, own[1], f"erlmcp-lab-{os.getpid()}{name}")
-    os.mkdir(group)
-    try:
-        with open(os.path.join(group, "memory.limit_in_bytes"), "w", encoding="ascii") as file:
-            file.write(str(limit))
-        yield group
-    finally:
-        wait_until(lambda: not read(group, "cgroup.procs"), 30, "all processes have exited")
-        os.rmdir(group)
 
 
 def test_node_survives_in_one_gibibyte():
@@ -112,8 +86,3 @@ def test_excess_stderr_is_discarded():
     with Gateway(a=hungry(timeout=30)).serve("a") as lab:
         assert "the last words" in open_session(lab)("spam", lines=100000, last="the last words")
         assert len(lab.log.grep("MCP server a: ")) < 50
-
-
-if __name__ == "__main__":
-    sys.argv = [word for word in sys.argv if word != "--thorough"]
-    tap.main(globals())

@@ -7,18 +7,17 @@ import json
 import os
 import re
 
-import tap
 from browser import PHONE, Browser
-from lab import Lab, wait_until
-from test_gateway import python
-from test_gateway_nodes import BridgedGateway
+from gateway import BridgedGateway, python
+from lab import TOP, Lab, wait_until
+from stalls import report_retry
 
 PORT = 8080
 URL = f"http://localhost:{PORT}/"
 DESKTOP = {"width": 1180}
 TRIES = 5  # allows for a busy machine
 WORK = "[erlmcp_session:create(#{client => N}) || N <- lists:seq(1, 300)], ok."
-SCRIPTS = os.path.join(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))), "src")
+SCRIPTS = os.path.join(TOP, "src")
 
 
 def headline(browser, expected):
@@ -82,7 +81,7 @@ def test_live():
         shown = []
         while not shown or (min(shown) > 1000 and len(shown) < TRIES):
             if shown:
-                tap.retried("status page update", f"the partition was shown after {shown[-1]} ms")
+                report_retry("status page update", f"the partition was shown after {shown[-1]} ms")
             isolate_and_check(lab, node, browser)
             shown.append(shown_after_ms(browser))
             if len(shown) == 1:
@@ -258,7 +257,3 @@ def test_runbook_pages():
                 assert any(heading.startswith(title) for heading in headings), (runbook, title, headings)
         check(browser, "light")
         browser.close()
-
-
-if __name__ == "__main__":
-    tap.main(globals())

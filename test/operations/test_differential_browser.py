@@ -6,13 +6,13 @@ import re
 import shutil
 import tempfile
 
-from conversation import Direct, RoundRobin, assert_same
-from mcp import NODE
-from test_differential import cluster
-from test_gateway import normalize_list
-from test_isolation_browser import AGENTS, PLAYWRIGHT
+import pytest
 
-import tap
+from conversation import Direct, RoundRobin, assert_same
+from differential import cluster
+from everything import normalize_list
+from isolation import AGENTS, PLAYWRIGHT
+from mcp import NODE
 
 DEVTOOLS = os.path.join(AGENTS, "node_modules", "chrome-devtools-mcp", "out", "Default", "gen", "src", "bin",
                         "chrome-devtools-mcp.js")
@@ -35,7 +35,7 @@ def converse(client, calls):
 def compare(script, options, calls, env=None):
     chromium = shutil.which("chromium")
     if not (chromium and os.path.exists(script) and os.path.exists(NODE)):
-        raise tap.Skip("packages are missing: run tools/node-deps.sh and tools/browser-deps.sh")
+        pytest.skip("packages are missing: run tools/node-deps.sh and tools/browser-deps.sh")
     args = [script, "--headless", "--isolated", "--executable-path", chromium, "--proxy-server", PROXY, *options]
     with tempfile.TemporaryDirectory() as directory:
         with Direct([NODE, *args], capabilities={}, cwd=directory, env={**os.environ, **(env or {})}) as direct:
@@ -62,7 +62,3 @@ def test_chrome_devtools():
         ("evaluate_script", {"pageId": 1, "function": VALUES}), ("fill", {"pageId": 1, "uid": "1_2", "value": "Ada"}),
         ("take_snapshot", {"pageId": 1}), ("navigate_page", {"pageId": 1, "url": 2**70})],
         env={"CHROME_DEVTOOLS_MCP_NO_UPDATE_CHECKS": "1"})
-
-
-if __name__ == "__main__":
-    tap.main(globals())

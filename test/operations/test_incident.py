@@ -1,18 +1,15 @@
 """The diagnostic commands explain, timeline and doctor, run against real nodes."""
 
 import json
-import os
 import re
 import time
 
-import tap
-from lab import Lab, boottime, wait_until
-from stalls import RELAXED_TIMEOUTS, retry_on_stall
+import pytest
 
-WIDTH = 80
+from diagnostics import LONG_TIMEOUTS, WIDTH, examine
+from lab import Lab, boottime, wait_until
+
 PAUSE_S = 0.5
-# Keep machine stalls from looking like partitions, and the shutdown countdown from expiring.
-LONG_TIMEOUTS = {**RELAXED_TIMEOUTS, "SHUTDOWN_DELAY": "300"}
 ERROR_MAX_US = 10000  # clock error bound, below the safety margin of a lease
 
 
@@ -101,7 +98,7 @@ def wait_complete_timeline(node, *arguments):
     return wait_until(report, 60, f"all nodes answer {node}")
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_timeline_of_a_partition():
     """the timeline of a partition shows the fence, the election and the downtime, and does not blame a brief pause"""
     with Lab(3, **LONG_TIMEOUTS) as lab:
@@ -181,20 +178,6 @@ def test_timeline_arguments():
         assert done.returncode == 64 and node.name in done.stderr, done.stderr
         assert admin_json(node, "timeline", "--since", "2100-01-01T00:00:00")["events"] == []
         assert "starts" in admin(node, "timeline", "--since", "1h", "--node", node.name)
-
-
-def examine(node, **settings):
-    """Run doctor and return its exit code, the levels for each check, and its output."""
-    environment = {**node.environment(), **settings}
-    words = [f"{key}={value}" for key, value in settings.items()]
-    done = node.shell("env", *words, node.lab.program("erlmcp-admin"), "doctor", "--json",
-                      timeout=60, **environment)
-    report = json.loads(done.stdout)
-    assert ["ok", "warning", "failure"][done.returncode] == report["verdict"], report
-    for finding in report["findings"]:
-        assert finding["level"] == "ok" or finding["remedy"], f"no remedy: {finding}"
-    return done.returncode, {check: {f["level"] for f in report["findings"] if f["check"] == check}
-                             for check in {f["check"] for f in report["findings"]}}, done.stdout
 
 
 def doctor(target, code, settings=None, **wanted):
@@ -299,7 +282,3 @@ def test_functions_of_the_cluster():
         lab.wait_until(lambda: third.eval("erlmcp_split_brain_detector:get_side().") ==
                        "{ok,minority}", 60, f"{third} reports that it is in a minority")
         assert "is_in_sync" in other.run("erlmcp", "functions", "erlmcp_cluster_sync").stdout
-
-
-if __name__ == "__main__":
-    tap.main(globals())

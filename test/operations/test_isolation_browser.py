@@ -6,13 +6,11 @@ import shutil
 import subprocess
 import tempfile
 
-from mcp import HERE, NODE
-from test_isolation import serve
+import pytest
 
-import tap
+from isolation import AGENTS, PLAYWRIGHT, serve
+from mcp import NODE
 
-AGENTS = os.path.join(os.path.dirname(HERE), "agents")
-PLAYWRIGHT = os.path.join(AGENTS, "node_modules", "@playwright", "mcp", "cli.js")
 SECRET = "alice-private-page"
 
 
@@ -29,7 +27,7 @@ def test_agents_get_separate_browsers():
     """two LangChain programs with default settings do not see each other's Playwright page"""
     chromium = shutil.which("chromium")
     if not (chromium and os.path.exists(PLAYWRIGHT) and os.path.exists(NODE)):
-        raise tap.Skip("packages are missing: run tools/node-deps.sh and tools/browser-deps.sh")
+        pytest.skip("packages are missing: run tools/node-deps.sh and tools/browser-deps.sh")
     # The unreachable proxy keeps Chromium's background requests on this host.
     upstream = [NODE, PLAYWRIGHT, "--headless", "--isolated", "--no-sandbox", "--executable-path", chromium,
                 "--proxy-server", "http://127.0.0.1:1"]
@@ -40,7 +38,3 @@ def test_agents_get_separate_browsers():
         assert SECRET not in page and "about:blank" in page, page
         page = alice.call("browser_snapshot")
         assert SECRET in page, page
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -7,11 +7,10 @@ import shutil
 import subprocess
 import sys
 
-import tap
+from host import needs_strace
 from lab import Lab
 from scrape import OPENMETRICS, Metrics, get
 from stalls import RELAXED_TIMEOUTS
-from test_files import needs_strace
 
 HOSTILE_CLIENT = """
 import socket, sys
@@ -341,7 +340,3 @@ def test_health_during_loading():
         assert report[-1].startswith("/readyz 200 ready"), report
         assert Metrics(node).value("erlmcp_loading") == 0
         assert Metrics(node).value("erlmcp_load_seconds") > 1
-
-
-if __name__ == "__main__":
-    tap.main(globals())

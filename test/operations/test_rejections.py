@@ -8,11 +8,9 @@ import json
 import subprocess
 import sys
 
-import tap
+from diagnostics import LONG_TIMEOUTS, examine, member, text
 from lab import WAIT_TIMEOUT_S, Lab, boottime, wait_until
-from test_cluster import Cluster
-from test_incident import LONG_TIMEOUTS, examine
-from test_status import member, text
+from store import Cluster
 
 FILES = 134  # a descriptor limit that leaves 16 HTTP connection slots
 HTTP = 8080
@@ -145,7 +143,3 @@ def test_connection_limit_alarm():
             assert "failure" in examine(victim)[1]["alarms"]
             assert "ALARM: HTTP connection limit reached" in one_line(text(other, "timeline"))
             process.stdin.close()
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -6,11 +6,10 @@ The runbooks use Docker. A stub maps exec, logs, ps and network commands to lab 
 import os
 import subprocess
 
-import fabric
-import tap
-from lab import Lab, wait_until
+import pytest
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+import fabric
+from lab import TOP, Lab, wait_until
 
 DOCKER = r"""#!/bin/sh
 # Docker stub for the runbooks. A container's name ends with its node number.
@@ -51,7 +50,7 @@ class FakeDockerLab(Lab):
 
     def __init__(self, **settings):
         if fabric.why_no_namespaces():
-            raise tap.Skip("network namespaces are not allowed here")
+            pytest.skip("network namespaces are not allowed here")
         super().__init__(3, **settings)
 
     def __enter__(self):
@@ -142,7 +141,3 @@ def test_rb010_script():
         lab.expect("./scripts/test-network-partition.sh", "Starting network partition test...",
                    "Introducing partition...", "Restoring network...", "Test complete",
                    "Before partition: 2", "During partition: 1", "After partition: 2")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -7,12 +7,10 @@ import re
 import subprocess
 import tempfile
 
-from lab import build_directory
+import pytest
+
+from lab import TOP, build_directory
 from mcp import CLIENTS, NODE, OFFER_SESSIONLESS, Tools
-
-import tap
-
-TOP = os.path.dirname(os.path.dirname(CLIENTS))
 
 
 def skills(url, *version):
@@ -35,7 +33,7 @@ def conformance(url):
 def test_runbooks():
     """the admin tools include the runbooks as a skill, with valid links, with and without a session"""
     if not os.path.exists(NODE):
-        raise tap.Skip("the official clients are not installed: tools/node-deps.sh")
+        pytest.skip("the official clients are not installed: tools/node-deps.sh")
     with tempfile.TemporaryDirectory(prefix="erlmcp-skills-") as root:
         subprocess.run([os.path.join(TOP, "tools", "install.sh"), build_directory(), root, "/opt"], check=True,
                        stdout=subprocess.DEVNULL)
@@ -52,7 +50,3 @@ def test_runbooks():
         for link in re.findall(r"\]\(([^):#]+\.md)", files[uri]):
             path = posixpath.normpath(posixpath.join(posixpath.dirname(uri[len("skill:/"):]), link))
             assert f"skill:/{path}" in files, f"{uri} refers to {link}"
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -4,32 +4,16 @@ import os
 import re
 import shutil
 
-import tap
+from diagnostics import LONG_TIMEOUTS, member, text
+from disks import SmallDisks
 from lab import Lab, wait_until
 from scrape import Metrics
-from test_cluster import Cluster
-from test_files import SmallDisks
-from test_incident import LONG_TIMEOUTS, WIDTH
-
-
-def text(node, *args, code=None):
-    """Run erlmcp-admin on the node, check that its output fits a terminal, and return it."""
-    done = node.run("erlmcp-admin", *args)
-    assert code in (None, done.returncode), (args, done.returncode, done.stdout, done.stderr)
-    for line in done.stdout.splitlines():
-        assert len(line) <= WIDTH, f"too wide: {line}"
-    return done.stdout
+from store import Cluster
 
 
 def unwrapped_text(node, *args):
     """Like text(), but collapse the output into one line."""
     return " ".join(text(node, *args).split())
-
-
-def member(status, node):
-    """Return the node's entry in `status`, with defaults if it has not reported yet."""
-    found = next(one for one in status["members"] if one["name"] == node.name)
-    return {**found, "report": found["report"] or {"alarms": [], "n_alarms": None, "disk_free_bytes": None, "paused_ms": 0}}
 
 
 def test_alarms_are_visible_cluster_wide():
@@ -235,7 +219,3 @@ def test_doctor_without_dns():
         other.pause()
         report = " ".join(text(other, "doctor", code=2).split())
         assert f"{other.name} (process {other.pid()}) was stopped by a signal -> resume the process with `kill -CONT`" in report, report
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -13,10 +13,11 @@ import shlex
 import subprocess
 import tempfile
 
-import tap
+import pytest
+
+from everything import EVERYTHING
 from lab import build_directory
 from mcp import CLIENTS, NODE
-from test_gateway import EVERYTHING
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 PRELUDE = """set -e
@@ -60,18 +61,14 @@ def guide_script():
 def test_deploy_for_a_team():
     """the team guide leads to three nodes with TLS, two users with different rights and an audit trail, and hides its secrets"""
     if not NODE or not os.path.isdir(os.path.join(CLIENTS, "node_modules")):
-        raise tap.Skip("server-everything is not installed: tools/node-deps.sh")
+        pytest.skip("server-everything is not installed: tools/node-deps.sh")
     # The nodes are daemons. They end with the process namespace, even if the script fails.
     unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
     if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:
-        raise tap.Skip("namespaces are not available")
+        pytest.skip("namespaces are not available")
     with tempfile.TemporaryDirectory() as directory:
         done = subprocess.run([*unshare, "bash", "-c", guide_script()], cwd=directory, text=True, timeout=300,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env={**os.environ, "no_proxy": "*"},
                               check=False)
-        tap.note(done.stdout)
+        print(done.stdout)
         assert done.returncode == 0, f"the guide's commands failed with status {done.returncode}"
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -7,23 +7,22 @@ so erlmcp-next simulates a future release that supports version 2 (next_release.
 import collections
 import http.client
 import itertools
-import os
 import re
-import subprocess
 import threading
 import time
 
+import pytest
+
 import busy
-import tap
 import team
 from busy import Caller
+from gateway import Gateway
+from host import previous_release
 from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
-from stalls import relaxed_timeouts
-from test_gateway import Gateway
-from test_members import Members
-from test_recover import files_of
-from test_state import State
+from members import Members
+from recovery import files_of
+from store import State
 
 CURRENT, NEXT = 1, 2
 HOLD = "ERLMCP_STATE_VERSION_MAX"
@@ -47,17 +46,6 @@ def wait_consistent(c):
     """Wait until all members have the same state digest."""
     wait_until(lambda: "status => consistent" in c.nodes[0].eval("erlmcp_session_ha:validate_consistency()."), 60,
                "all members are consistent")
-
-
-def previous_release():
-    """Return the path of the previous release's erlmcp."""
-    top = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-    found = subprocess.run([os.path.join(top, "tools", "release-before.sh")], capture_output=True, text=True,
-                           check=False)
-    if found.returncode == 77:
-        raise tap.Skip(f"{found.stderr.strip()}: only the simulated next release is tested")
-    assert found.returncode == 0, found.stderr
-    return found.stdout.strip()
 
 
 class TagHandler(Handler):
@@ -150,7 +138,7 @@ def check_notifications(lab, key):
         client.wait_updated(*streams)
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_upgrade_from_previous_release():
     """a rolling upgrade from the previous release keeps sessions, keys and blocks, and fails no call"""
     release = previous_release()
@@ -271,7 +259,3 @@ def test_newcomer_rejected():
         del new.settings[HOLD]
         c.start_newcomers(new)
         c.expect_success(1, "join", new.name)
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -7,16 +7,13 @@ import sys
 import tempfile
 import time
 
+import pytest
+
 import literate
 import states
-
-sys.path.insert(0, os.path.join(literate.TOP, "test", "containers"))
-sys.path.insert(0, os.path.join(literate.TOP, "test", "lab"))
-
-from deployment import ComposeDeployment  # noqa: E402 (needs sys.path)
-from engine import NoEngine  # noqa: E402
-
-import tap  # noqa: E402
+from deployment import ComposeDeployment
+from engine import NoEngine
+from stalls import report_retry
 
 BLOCK_MAX_S = 150
 RETRY_MAX_S = 90  # load can cause a brief loss of a node or the leader; retries restore the initial state
@@ -36,7 +33,7 @@ class Deployment:
         try:
             self.boxes.__enter__()
         except NoEngine as why:
-            raise tap.Skip(str(why)) from why
+            pytest.skip(str(why))
         self.scratch = tempfile.TemporaryDirectory(prefix="erlmcp-runbook-")
         self.environment = {**self.boxes.engine.environment, **self.boxes.settings,
                             "ERLMCP_QUORUM_SIZE": "3", "TERM": "xterm"}
@@ -79,7 +76,7 @@ def run_block(deployment, state, block):
 
     def attempt():
         if seen and not block.within:
-            tap.retried(block.name, str(block.mismatch(*seen)))
+            report_retry(block.name, str(block.mismatch(*seen)))
         if not seen or block.given != "as-left":
             reach(deployment, state, block)
         code, output = run_once(deployment, block)
@@ -144,7 +141,3 @@ def test_sections():
     assert len(literate.named_sections()) > 10, "too few runbook references found"
     missing = literate.missing_sections()
     assert not missing, missing
-
-
-if __name__ == "__main__":
-    tap.main(globals())

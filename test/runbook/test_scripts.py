@@ -8,9 +8,8 @@ import os
 import subprocess
 import tempfile
 
-import tap
+from lab import TOP
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 DETECT = os.path.join(TOP, "scripts/runbooks/detect-and-shutdown-minority.sh")
 CHECK = os.path.join(TOP, "scripts/check-partition.sh")
 PARTITION = os.path.join(TOP, "scripts/test-network-partition.sh")
@@ -177,7 +176,3 @@ def test_partition_script_failure():
     equal(code, 1)
     assert "Test complete" not in text
     equal(world.calls().splitlines()[-1], "docker network connect")
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -9,10 +9,13 @@ without parsing. The `seed` argument of a call determines everything that the ca
 import hashlib
 import http.server
 import json
+import os
 import queue
 import random
 import re
 import sys
+
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
 
 from conversation import META, SESSIONLESS, TIMEOUT_S, loads
 

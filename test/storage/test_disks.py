@@ -9,18 +9,18 @@ import random
 import shutil
 import signal
 import subprocess
-import threading
 import time
 
-from lab import WAIT_TIMEOUT_S, Log, build_directory, wait_until
-from stalls import RELAXED_TIMEOUTS, premise, relaxed_timeouts, retry_on_stall
-from tagged import OK, Session, TaggedCluster, stdio
-from test_cluster import Cluster
-from test_files import SmallDisks
-from test_gateway import processes
-from test_sandbox import KERNEL_ABI
+import pytest
 
-import tap
+from diagnostics import alarms_of
+from disks import FrozenDisks, SmallDisks
+from gateway import processes
+from host import KERNEL_ABI
+from lab import WAIT_TIMEOUT_S, build_directory, wait_until
+from stalls import RELAXED_TIMEOUTS, premise
+from store import Cluster
+from tagged import OK, Session, TaggedCluster, stdio
 
 
 def log_of(node):
@@ -112,7 +112,7 @@ class SlowDisk:
     def __init__(self, node, writes):
         limit = "blkio.throttle.write_iops_device"
         if not os.path.exists(os.path.join(THROTTLES, limit)):
-            raise tap.Skip("this machine cannot slow a disk down")
+            pytest.skip("this machine cannot slow a disk down")
         self.group = os.path.join(THROTTLES, f"lab-{os.getpid()}-{node.host}")
         device = os.stat(node.data).st_dev
         os.makedirs(self.group, exist_ok=True)
@@ -120,7 +120,7 @@ class SlowDisk:
             self.write_control(limit, f"{os.major(device)}:{os.minor(device)} {writes}")
         except OSError:
             os.rmdir(self.group)
-            raise tap.Skip("this machine cannot slow this disk down") from None
+            pytest.skip("this machine cannot slow this disk down")
         self.write_control("cgroup.procs", str(node.pid()))
 
     def write_control(self, file, text):
@@ -196,41 +196,6 @@ def test_slow_leader():
         c.assert_value_on_all_nodes(9)
 
 
-STUCK_MAX_S = 90
-
-
-class FrozenDisks(SmallDisks):
-    """A cluster whose file systems can be frozen, which blocks all writes, including those to node.log."""
-
-    FROZEN = ""  # appended to the data directory to get the mount point to freeze
-    rescue = threading.Timer(0, print)
-
-    def mount(self, node):
-        kind = super().mount(node)
-        if "tmpfs" in kind:
-            subprocess.run(["umount", node.data], timeout=60, check=False)
-            raise tap.Skip("loop devices are not allowed here")
-        node.log = Log(os.path.join(node.data, "node.log"))
-        return kind
-
-    def freeze_disk(self, node, stuck=True):
-        if stuck:  # blocked processes cannot be killed, so thaw eventually even if the test fails
-            self.rescue = threading.Timer(STUCK_MAX_S, self.freeze_disk, (node, False))
-            self.rescue.start()
-        else:
-            self.rescue.cancel()
-        subprocess.run(["fsfreeze", "--freeze" if stuck else "--unfreeze", node.data + self.FROZEN],
-                       capture_output=True, timeout=60, check=stuck)
-
-    def close(self):
-        for node in self.nodes:
-            self.freeze_disk(node, False)
-            node.kill9()
-            for where in (node.data, node.data + self.FROZEN):  # a device is released shortly after its file system
-                subprocess.run(["umount", "--lazy", where], capture_output=True, timeout=60, check=False)
-        super().close()
-
-
 class StuckDevices(FrozenDisks):
     """Backs each disk with a file on a second file system. Freezing that one simulates a failed
     device, which accepts requests but never completes them."""
@@ -247,16 +212,8 @@ class StuckDevices(FrozenDisks):
             done = subprocess.run(["sh", "-c", f"mkfs.ext4 -q -m 0 {image} && mount -o loop {image} {where}"],
                                   capture_output=True, timeout=60, check=False)
             if done.returncode != 0:
-                raise tap.Skip("loop devices are not allowed here")
+                pytest.skip("loop devices are not allowed here")
         return "loop devices on loop devices"
-
-
-def alarms_of(asked, node):
-    """Return the alarms of `node` as reported by the node `asked`."""
-    for one in asked.status().get("members", []):
-        if one["name"] == node.name and one["report"]:
-            return {alarm["word"]: alarm["text"] for alarm in one["report"]["alarms"]}
-    return {}
 
 
 def check_disk_stall(c, victim):
@@ -334,7 +291,7 @@ def test_rejoin_with_a_frozen_leader():
         wait_until(lambda: "disk_hangs" in alarms_of(killed, leader), 60, f"{killed} receives the alarm of {leader}")
 
 
-@retry_on_stall
+@pytest.mark.retry_on_stall
 def test_frozen_with_nothing_to_store():
     """a frozen but up-to-date member adds no failure tolerance, and a write does not clear its alarm"""
     with FrozenDisks() as c:
@@ -357,7 +314,7 @@ class FrozenGateway(TaggedCluster, FrozenDisks):
 
     def __init__(self, **servers):
         if KERNEL_ABI < 2:
-            raise tap.Skip("this kernel has no Landlock ABI 2")
+            pytest.skip("this kernel has no Landlock ABI 2")
         super().__init__(**servers)
         self.settings["ERLMCP_UPSTREAM_SANDBOX"] = "on"
         for server in servers.values():
@@ -388,7 +345,7 @@ def test_first_call_on_a_frozen_disk():
         c.check()
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_no_instance_starts_on_a_frozen_disk():
     """a node that has raised disk_hangs places new instances elsewhere, even if it could start them"""
     with FrozenGateway(up=stdio("session", sandbox=False)) as c, c.on_bridge():
@@ -437,7 +394,3 @@ def test_cluster_upstream_restarts_on_a_frozen_disk():
         session.start("up", "read").wait(30)
         assert session.start("up", "write").node() != frozen
         c.check()
-
-
-if __name__ == "__main__":
-    tap.main(globals())

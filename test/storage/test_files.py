@@ -4,23 +4,23 @@ The writer (writer.c: consensus with the real storage backend) or a cluster node
 which kills it or injects an error at the Nth occurrence of a system call. Other tests fill a small
 file system. No acknowledged write may be lost.
 
-    --thorough      test many more crash points (takes minutes)
+    LAB_THOROUGH=1      test many more crash points (takes minutes)
 """
 
 import os
 import shutil
 import subprocess
-import sys
 
-import tap
-from lab import build_directory, make_directory, wait_until
+import pytest
+
+from disks import SmallDisks
+from host import needs_strace
+from lab import THOROUGH, build_directory, make_directory, wait_until
 from scrape import get
-from stalls import relaxed_timeouts
-from test_cluster import Cluster
+from store import Cluster
 
 CALLS = ("io_submit", "pwrite64", "pwritev2", "fsync", "fdatasync", "rename", "linkat",
          "ftruncate", "unlink", "fallocate", "openat")
-THOROUGH = "--thorough" in sys.argv
 ENTRIES_PER_RUN = 12  # each entry holds one number
 RUN_TIMEOUT_S = 120
 
@@ -79,15 +79,6 @@ class Writer:
     def run_without_faults(self):
         code, text = self.run_once()
         assert code == 0, f"the writer failed without an injected fault: {text[-400:]}"
-
-
-def needs_strace():
-    """Skip the test unless strace is installed and may trace its children."""
-    try:
-        subprocess.run(["strace", "-qqq", "-o", "/dev/null", "-e", "trace=none", "true"], check=True,
-                       capture_output=True, timeout=20)
-    except (OSError, subprocess.SubprocessError):
-        raise tap.Skip("strace is not allowed here") from None
 
 
 def died(code):
@@ -172,85 +163,6 @@ def test_failing_fill():
         assert len(w.acknowledged) == 7 * ENTRIES_PER_RUN, "some entries were not acknowledged"
 
 
-class SmallDisks(Cluster):
-    """Three nodes, each on its own small file system."""
-
-    MIB = 160
-
-    def __enter__(self):
-        self.kinds = set()
-        for node in self.nodes:
-            os.mkdir(node.data)
-            self.kinds.add(self.mount(node))
-        print(f"# data directories on {' and '.join(sorted(self.kinds))} of {self.MIB} MiB")
-        return super().__enter__()
-
-    def mount(self, node):
-        """Mount a loop device, or tmpfs as a fallback, and return a description of it."""
-        image = node.data + ".img"
-        with open(image, "wb") as file:
-            file.truncate(self.MIB << 20)
-        commands = (("loop devices with ext4",
-                     ["sh", "-c", f"mkfs.ext4 -q -m 0 {image} && mount -o loop {image} {node.data}"]),
-                    ("tmpfs (loop devices are not allowed here)",
-                     ["mount", "-t", "tmpfs", "-o", f"size={self.MIB}m", "none", node.data]))
-        for kind, command in commands:
-            if subprocess.run(command, capture_output=True, timeout=60, check=False).returncode == 0:
-                return kind
-        raise tap.Skip("no file system can be mounted here")
-
-    def close(self):
-        for node in self.nodes:
-            node.kill9()
-            subprocess.run(["umount", node.data], capture_output=True, timeout=60, check=False)
-        super().close()
-
-    def fill(self, node):
-        """Allocate all free blocks of the node's file system."""
-        size = 0
-        with open(os.path.join(node.data, "filler"), "wb") as file:
-            for step in (16 << 20, 1 << 20, 1 << 12):
-                try:
-                    while True:
-                        os.posix_fallocate(file.fileno(), size, step)
-                        size += step
-                except OSError:
-                    pass
-
-    def free_space(self, node):
-        os.remove(os.path.join(node.data, "filler"))
-
-    def write_large_values(self):
-        """Write 60 values of 60 kB and return how many were acknowledged."""
-        try:
-            return self.leader(timeout=60).eval(
-                f"[erlmcp_session:put({self.session}, big, <<0:480000>>)"
-                " || _ <- lists:seq(1, 60)].", timeout=60).count("ok")
-        except RuntimeError:
-            return 0  # the leader changed
-
-    def exhaust_preallocation(self):
-        """Write more than the three segments that a node preallocates."""
-        written = 0
-
-        def wrote_enough():
-            nonlocal written
-            written += self.write_large_values()
-            return written > 450
-        wait_until(wrote_enough, 300, "27 MB are written")
-
-    def nodes_with_alarm(self, alarm="disk_full"):
-        """Return the nodes whose metrics report this alarm as active."""
-        sample = f'erlmcp_alarm_active{{alarm="{alarm}"}} 1'
-        return [node for node in self.nodes
-                if sample in node.run("erlmcp-admin", "metrics", "alarm_active").stdout]
-
-    def refused(self):
-        """Return whether writes are rejected for lack of disk space."""
-        self.write_large_values()
-        return "no space left on the disk" in self.put(self.leader(), 1, key="probe")
-
-
 def assert_converged(c, value):
     """Wait until all nodes serve, then check that each returns this value."""
     c.wait_serving(timeout=60)
@@ -267,7 +179,7 @@ def accepts_write(c, value):
         return False  # the node has just exited or is still starting
 
 
-@relaxed_timeouts()
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_full_follower():
     """a follower with a full disk blocks no writes, raises an alarm, and catches up once space is freed"""
     with SmallDisks() as c:
@@ -358,8 +270,3 @@ def test_failed_sync_of_a_member():
         c.wait_put(rest[0], 7)
         leader.start()
         assert_converged(c, 7)
-
-
-if __name__ == "__main__":
-    sys.argv = [word for word in sys.argv if word != "--thorough"]
-    tap.main(globals())

@@ -6,28 +6,14 @@ Commands run on the node's host. Every rejection must state the cause and the fi
 import os
 import re
 import threading
-import uuid
 
-import tap
-from lab import wait_until
-from test_cluster import Cluster
-from test_files import SmallDisks
-from test_state import with_request_id
+from disks import SmallDisks
+from lab import TOP, wait_until
+from recovery import admin, admin_ok, files_of, fill, sessions
+from store import Cluster, with_request_id
 
-CHECK = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "scripts",
+CHECK = os.path.join(TOP, "scripts",
                      "check-partition.sh")
-
-
-def admin(node, *args, timeout=60):
-    """Run erlmcp-admin on the node's host. Return the exit code and output."""
-    result = node.run("erlmcp-admin", *args, timeout=timeout)
-    return result.returncode, result.stdout + result.stderr
-
-
-def admin_ok(node, *args):
-    code, output = admin(node, *args)
-    assert code == 0, f"{args}: {code}: {output}"
-    return output
 
 
 def expect_rejection(node, reason, *args):
@@ -94,19 +80,6 @@ def rejoin_empty(c, first, *others):
     c.wait_fully_connected(timeout=60)
     for node in c.nodes:
         wait_until(lambda n=node: is_fully_recovered(n), 60, f"{node} reports full recovery")
-
-
-def sessions(node):
-    return int(node.eval_with_retries("erlmcp_session:count()."))
-
-
-def fill(node, n):
-    """Create n sessions, retrying idempotently in case the node is briefly fenced."""
-    ids = ", ".join(f'<<"{uuid.uuid4().hex}">>' for _ in range(n))
-    expression = ("length([ok || {ok, _} <- [erlmcp_session:create(x, #{request_id => R}) || "
-                  f"R <- [{ids}]]]).")
-    wait_until(lambda: node.eval(expression, timeout=60).strip() == str(n), 120,
-               f"{node} acknowledges {n} sessions")
 
 
 def test_backup_and_restore():
@@ -385,12 +358,6 @@ def test_quorum_size_after_recovery():
         c.assert_value_on_all_nodes(8)
 
 
-def files_of(node, *parts, prefix):
-    directory = os.path.join(node.data, *parts)
-    return sorted(os.path.join(directory, name) for name in os.listdir(directory)
-                  if name.startswith(prefix))
-
-
 def fill_logs(c):
     """Write entries to every log, followed by a separate disk write even on nodes that lagged."""
     fill(c.nodes[0], 40)
@@ -474,7 +441,3 @@ def test_all_damaged():
             code, output = admin(node, "cluster", "bootstrap", "--members",
                                  ",".join(n.name for n in c.nodes))
             assert code == 1 and "after log corruption" in output, output
-
-
-if __name__ == "__main__":
-    tap.main(globals())

@@ -8,22 +8,19 @@ A single rename commits the change. A crash before it leaves the old data. After
 command or starting the node completes the change. A node never starts with mixed data or without
 an identity.
 
-    --thorough      try every kill point (takes minutes)
+    LAB_THOROUGH=1      try every kill point (takes minutes)
 """
 
 import os
 import re
 import shutil
 import subprocess
-import sys
 
-import tap
-from lab import WAIT_TIMEOUT_S, wait_until
-from test_cluster import Cluster
-from test_files import needs_strace
-from test_recover import admin_ok, fill, sessions
+from host import needs_strace
+from lab import THOROUGH, WAIT_TIMEOUT_S, wait_until
+from recovery import admin_ok, fill, sessions
+from store import Cluster
 
-THOROUGH = "--thorough" in sys.argv
 # The commit happens within the first few calls to rename, fsync, mkdir and rmdir. strace counts
 # per thread, so the tests keep the state small to stop other threads from reaching the count first.
 KILL_POINTS = {"rename": range(1, 30), "fsync": range(1, 30), "mkdir": range(1, 30), "rmdir": range(1, 30),
@@ -182,8 +179,3 @@ def test_discard_killed():
 def traced(node):
     with open(f"/proc/{node.pid()}/status", encoding="ascii") as file:
         return re.search(r"TracerPid:\s+[1-9]", file.read())
-
-
-if __name__ == "__main__":
-    sys.argv = [word for word in sys.argv if word != "--thorough"]
-    tap.main(globals())

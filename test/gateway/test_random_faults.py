@@ -1,0 +1,8 @@
+"""One seed of test/drills/random_faults.py."""
+
+import random_faults
+
+
+def test_calls_end_once():
+    """every call ends once, in time and with its own result, under pairs of random faults"""
+    random_faults.run(seed=1, rounds=6)

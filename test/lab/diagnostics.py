@@ -1,0 +1,50 @@
+"""Run the diagnostic commands of erlmcp-admin and parse their output."""
+
+import json
+
+from stalls import RELAXED_TIMEOUTS
+
+WIDTH = 80
+# Keep machine stalls from looking like partitions, and the shutdown countdown from expiring.
+LONG_TIMEOUTS = {**RELAXED_TIMEOUTS, "SHUTDOWN_DELAY": "300"}
+
+
+def examine(node, **settings):
+    """Run doctor and return its exit code, the levels for each check, and its output."""
+    environment = {**node.environment(), **settings}
+    words = [f"{key}={value}" for key, value in settings.items()]
+    done = node.shell("env", *words, node.lab.program("erlmcp-admin"), "doctor", "--json",
+                      timeout=60, **environment)
+    report = json.loads(done.stdout)
+    assert ["ok", "warning", "failure"][done.returncode] == report["verdict"], report
+    for finding in report["findings"]:
+        assert finding["level"] == "ok" or finding["remedy"], f"no remedy: {finding}"
+    return done.returncode, {check: {f["level"] for f in report["findings"] if f["check"] == check}
+                             for check in {f["check"] for f in report["findings"]}}, done.stdout
+
+
+def text(node, *args, code=None):
+    """Run erlmcp-admin on the node, check that its output fits a terminal, and return it."""
+    done = node.run("erlmcp-admin", *args)
+    assert code in (None, done.returncode), (args, done.returncode, done.stdout, done.stderr)
+    for line in done.stdout.splitlines():
+        assert len(line) <= WIDTH, f"too wide: {line}"
+    return done.stdout
+
+
+def member(status, node):
+    """Return the node's entry in `status`, with defaults if it has not reported yet."""
+    found = next(one for one in status["members"] if one["name"] == node.name)
+    return {**found, "report": found["report"] or {"alarms": [], "n_alarms": None, "disk_free_bytes": None, "paused_ms": 0}}
+
+
+def alarms_of(asked, node):
+    """Return the alarms of `node` as reported by the node `asked`."""
+    for one in asked.status().get("members", []):
+        if one["name"] == node.name and one["report"]:
+            return {alarm["word"]: alarm["text"] for alarm in one["report"]["alarms"]}
+    return {}
+
+
+def alarms(node):
+    return {alarm["word"]: alarm["text"] for alarm in node.status()["alarms"]}

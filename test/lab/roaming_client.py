@@ -1,0 +1,117 @@
+"""An MCP client that chooses the node for each request, and its resumable calls."""
+
+import json
+import time
+
+from lab import wait_until
+from mcp import PORT
+from stalls import Premise, premise
+from stdio_client import CAPABILITIES
+
+HEADERS = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
+
+
+class RoamingClient:
+    """A client that can send each request to any node, like a load balancer without session affinity."""
+
+    def __init__(self, lab, version="2025-11-25"):
+        self.connect = lab.connect
+        self.hosts = [lab.fabric.address(node.host) for node in lab.nodes]
+        self.headers = {**HEADERS, "Mcp-Protocol-Version": version}
+        self.number = 0
+        self.received = []
+        response = self.send(0, {"id": 0, "method": "initialize", "params": {
+            "protocolVersion": version, "capabilities": CAPABILITIES, "clientInfo": {"name": "roaming-client", "version": "1"}}})
+        self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
+        response.read()
+
+    def post(self, node, message):
+        connection = self.connect(self.hosts[node], PORT, timeout=30)
+        connection.request("POST", "/mcp", json.dumps({"jsonrpc": "2.0", **message}), self.headers)
+        return connection
+
+    def send(self, node, message):
+        return self.post(node, message).getresponse()
+
+    def request(self, node, method, **params):
+        self.number += 1
+        return self.send(node, {"id": self.number, "method": method, "params": params})
+
+    def listen(self, node, response):
+        """Read the final response to a request. Input requests are answered through the next node."""
+        if "event-stream" not in response.getheader("Content-Type"):
+            return json.loads(response.read())
+        for line in response:
+            name, _, value = line.decode().rstrip("\n").partition(": ")
+            message = json.loads(value) if name == "data" and value else {}
+            self.received.append(message)
+            if "id" in message and "method" in message:
+                result = {"roots": []} if message["method"] == "roots/list" else {"action": "accept", "content": {"name": "Ada"}}
+                self.send((node + 1) % 3, {"id": message["id"], "result": result}).read()
+            elif "id" in message:
+                return message
+        raise Premise(f"the stream ended without a response: {self.received}")
+
+    def is_ready(self, node):
+        try:
+            connection = self.connect(self.hosts[node], PORT, timeout=30)
+            connection.request("GET", "/readyz")
+            return connection.getresponse().status == 200
+        except OSError:
+            return False
+
+    def stream(self, node):
+        """Open the session's standalone SSE stream."""
+        connection = self.connect(self.hosts[node], PORT, timeout=30)
+        connection.request("GET", "/mcp", headers=self.headers)
+        return connection.getresponse()
+
+    def has_progress_from(self, pid):
+        """Return whether this process has sent a progress notification."""
+        return any(message.get("params", {}).get("message") == str(pid) for message in self.received)
+
+    def tools(self, node):
+        response = self.listen(node, self.request(node, "tools/list"))
+        return [tool["name"] for tool in response["result"]["tools"]]
+
+    def texts(self, node, name, **arguments):
+        """Call a tool and return its text parts or its error message. Expects the node to have a quorum."""
+        response = self.request(node, "tools/call", name=name, arguments=arguments, _meta={"progressToken": 7})
+        response = self.listen(node, response)
+        if "result" in response:
+            return [part["text"] for part in response["result"]["content"]]
+        message = response["error"]["message"]
+        premise("this node is fenced" not in message, message)
+        return [message]
+
+
+class Call:
+    """A tool call whose event stream can be resumed at any node."""
+
+    def __init__(self, lab, client, tool, node=0, **arguments):
+        self.lab, self.client = lab, client
+        self.stream = client.request(node, "tools/call", name=tool, arguments=arguments)
+        self.last_event = None
+        self.next_data()
+
+    def next_data(self):
+        deadline = time.monotonic() + 30  # keep-alive comments defeat the socket timeout
+        for line in self.stream:
+            assert time.monotonic() < deadline, "no event arrived"
+            name, _, value = line.decode().partition(":")
+            if name == "id":
+                self.last_event = value.strip()
+            elif name == "data":
+                return value.strip()
+        raise Premise("the stream ended")  # a fenced node closes its streams
+
+    def next_message(self):
+        return json.loads(wait_until(self.next_data, 30, "a message arrives"))
+
+    def resume(self, node=0):
+        self.stream.close()
+        self.stream = self.lab.send(node, "GET", None, {**self.client.headers, "Last-Event-ID": self.last_event})
+
+
+def assert_error(message, code, text):
+    assert message.get("error", {}).get("code") == code and text in message["error"]["message"], message

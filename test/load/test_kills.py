@@ -1,0 +1,8 @@
+"""A short run of test/drills/kills.py."""
+
+from lab import run_script
+
+
+def test_kill_with_upstream_servers():
+    """official clients keep calling real upstream servers while a node is killed"""
+    run_script("test/drills/kills.py", "--servers", "--kills", "1", "--clients", "4")

@@ -1,0 +1,131 @@
+#!/usr/bin/env bash
+# Builds and runs one tier of tests (doc/internals/testing.md):
+#
+#   tools/test.sh [--plan] check | test | system [AREA...] | release
+#
+# A tier consists of parts, each a run of `meson test`; --plan lists them. A failed part does not
+# stop the others. Each leaves a log in build/results/TIER, or NAME.broken if it did not complete.
+set -u
+cd "$(dirname "$0")/.." || exit 1
+mode=run
+case ${1:-} in --plan | --background) mode=$1 && shift ;; esac
+tier=${1:-}
+build=${BUILD:-build}
+jobs=${JOBS:-2}
+results=$build/results/$tier
+export TSAN_OPTIONS="halt_on_error=1 ignore_noninstrumented_modules=1 suppressions=$PWD/test/lab/threads.supp"
+
+# A Meson test joins an area through the suite area-NAME. `test` runs every test that is not in a
+# known area or in the suite `release`, so a missing or misspelled area cannot drop a test.
+sanitized=(gateway interop)
+optimized=(cluster storage operations load deploy containers clients)
+suites=("${sanitized[@]}" "${optimized[@]}" simulator analysis)
+known="${suites[*]} clang threads fuzz" # the last three repeat tests on another build
+quick="${suites[*]/#/--no-suite=area-} --no-suite=release"
+areas=${*:2}
+
+usage() {
+	echo "test.sh: $1" >&2
+	exit 64
+}
+
+selected() {
+	[[ " ${areas:-$known} " == *" $1 "* ]]
+}
+
+select_suites() {
+	for area in "$@"; do
+		selected "$area" && printf -- '--suite=area-%s ' "$area"
+	done | grep .
+}
+
+# Prints a line per part: name, build, processes, queue, and arguments for Meson. Areas on the same
+# build share a part, so that their parallel tests overlap. Background parts do not depend on timing.
+plan() {
+	case $tier in
+	check) echo "check asan $jobs foreground $quick --no-suite=area-core" ;;
+	test) echo "test asan $jobs foreground $quick" ;;
+	system)
+		options=$(select_suites "${sanitized[@]}") && echo "sanitized asan 2 foreground $options"
+		selected clang && echo "clang clang $jobs foreground $quick" --no-suite={area-core,structure,sim}
+		selected clang && echo "clang-sim clang $jobs background --suite=sim"
+		options=$(select_suites "${optimized[@]}") && echo "optimized clang 3 foreground $options"
+		selected simulator && echo "simulator asan $jobs background --suite=area-simulator"
+		selected analysis && echo "analysis clang $jobs background --suite=area-analysis"
+		selected threads && echo "threads tsan $jobs foreground loop_thread load/events gateway/erlang"
+		selected fuzz && echo "fuzz fuzz $jobs foreground --suite=fuzz"
+		;;
+	release)
+		echo "release release 1 foreground --suite=release --no-suite=deep-analysis --verbose"
+		echo "analysis clang 1 foreground --suite=deep-analysis"
+		;;
+	esac
+}
+
+announce() {
+	printf '== [%2d:%02d] %s\n' $((SECONDS / 60)) $((SECONDS % 60)) "$1"
+}
+
+# Bash runs a trap during `wait`, but not during a foreground command.
+interruptible() {
+	setsid "$@" </dev/null &
+	wait $!
+}
+
+build_once() {
+	[ -e "$results/$1.status" ] && return
+	announce "building $1"
+	"${@:2}" tools/build.sh "$1" </dev/null
+	echo $? >"$results/$1.status"
+}
+
+run_queue() {
+	while read -r name kind processes queue options; do
+		[ "$queue" = "$1" ] || continue
+		while [ ! -s "$results/$kind.status" ] && kill -0 "${worker:-}" 2>/dev/null; do sleep 0.5; done
+		if ! grep -sqx 0 "$results/$kind.status"; then
+			announce "$name: FAILED to build"
+			continue
+		fi
+		announce "$name: running"
+		log=$build/$kind/meson-logs/testlog-$name$2.json
+		rm -f "$log"
+		# shellcheck disable=SC2086 # a list of words
+		interruptible meson test -C "$build/$kind" --no-rebuild --print-errorlogs --num-processes="$processes" \
+			--timeout-multiplier=5 --logbase="testlog-$name" $options "${@:3}" && outcome=passed || outcome=FAILED
+		cp "$log" "$results/testlog-$name.json" || outcome=FAILED
+		# Meson can also fail without logging a failed test, for example when it is killed.
+		if [ $outcome = passed ] || grep -sqvE '"result": "(OK|SKIP)"' "$log"; then
+			rm "$results/$name.broken"
+		fi
+		announce "$name: $outcome"
+	done <<<"$parts"
+}
+
+for area in $areas; do
+	[[ " $known " == *" $area "* ]] || usage "unknown area $area; the areas are: $known"
+done
+parts=$(plan)
+[ -n "$parts" ] || usage "the first argument must be one of: check test system release"
+trap 'for job in $(jobs -p); do kill -- "-$job"; done 2>/dev/null; exit 130' INT TERM HUP
+
+case $mode in
+--plan) echo "$parts" ;;
+--background) # uses idle processor time to build ahead and to run the background parts
+	while read -r _ kind _; do build_once "$kind"; done <<<"$parts"
+	run_queue background -idle.sh --wrapper "$PWD/tools/idle.sh"
+	;;
+run)
+	rm -rf "$results"
+	mkdir -p "$results"
+	while read -r name _; do touch "$results/$name.broken"; done <<<"$parts"
+	read -r _ kind _ <<<"$parts"
+	build_once "$kind" interruptible
+	setsid tools/idle.sh env SECONDS=$SECONDS tools/test.sh --background "$@" > >(cat) 2>&1 &
+	worker=$!
+	run_queue foreground ""
+	wait "$worker"
+	[ "$tier" = release ] && set -- --no-skips || set --
+	python3 tools/tally.py "$@" "$results"
+	;;
+esac
