@@ -67,122 +67,122 @@ def write_with_retries(connection, command):
     return wait_until(done, WAIT_TIMEOUT_S, "the write succeeds")
 
 
+@pytest.fixture
+def lab():
+    with Clients() as lab:
+        yield lab
+
+
 @pytest.mark.retry_on_stall
-def test_write_read():
+def test_write_read(lab):
     """an acknowledged write is readable at every node, and missing keys return NOT_FOUND"""
-    with Clients() as lab:
-        session = session_id()
-        with lab.open(1) as c:
-            assert c.node == lab.nodes[0].name
-            assert write(c, create(session))[0] == RESULT_OK
-            assert write(c, put(session, b"key", b"value"))[0] == RESULT_OK
-        for node in (1, 2, 3):
-            with lab.open(node) as c:
-                assert require_available(c.read(session, b"key")) == (channel.OK, b"value")
-                assert require_available(c.read(session, b"other")) == (channel.NOT_FOUND, b"")
-                assert require_available(c.read(session_id(), b"key")) == (channel.NOT_FOUND, b"")
+    session = session_id()
+    with lab.open(1) as c:
+        assert c.node == lab.nodes[0].name
+        assert write(c, create(session))[0] == RESULT_OK
+        assert write(c, put(session, b"key", b"value"))[0] == RESULT_OK
+    for node in (1, 2, 3):
+        with lab.open(node) as c:
+            assert require_available(c.read(session, b"key")) == (channel.OK, b"value")
+            assert require_available(c.read(session, b"other")) == (channel.NOT_FOUND, b"")
+            assert require_available(c.read(session_id(), b"key")) == (channel.NOT_FOUND, b"")
 
 
 @pytest.mark.retry_on_stall
-def test_pipelined():
+def test_pipelined(lab):
     """each of 1,000 pipelined requests receives exactly one response with its tag"""
-    with Clients() as lab:
-        leader = lab.leader()
-        for node in (leader, lab.others(leader)[0]):
-            session = session_id()
-            with lab.open(node) as c:
-                write(c, create(session))
-                requests = {c.send_write(put(session, b"k%d" % i, b"v%d" % i)): i
-                         for i in range(1000)}
-                responses = [c.answer() for _ in requests]
-                assert {tag for tag, _, _ in responses} == set(requests)
-                for _, outcome, result in responses:
-                    require_available((outcome, result))
-                    assert outcome == channel.OK and result[0] == RESULT_OK, (outcome, result)
-                reads = {c.send_read(session, b"k%d" % i): i for i in range(1000)}
-                while reads:
-                    tag, outcome, value = c.answer()
-                    require_available((outcome, value))
-                    assert (outcome, value) == (channel.OK, b"v%d" % reads.pop(tag))
-
-
-def test_request_id():
-    """a command that is retried at another node with the same request ID is applied once"""
-    with Clients() as lab:
+    leader = lab.leader()
+    for node in (leader, lab.others(leader)[0]):
         session = session_id()
-        again = create(session, request_id=os.urandom(16))
-        with lab.open(1) as c:
-            first = write_with_retries(c, again)
-        with lab.open(2) as c:
-            assert write_with_retries(c, again) == first and first[0] == RESULT_OK
-
-
-@pytest.mark.retry_on_stall
-def test_invalid_clients_are_rejected():
-    """a wrong cookie or a protocol violation causes an error and a disconnect"""
-    with Clients() as lab:
-        try:
-            lab.open(1, cookie="another")
-            assert False, "a wrong cookie was accepted"
-        except Refused as reason:
-            assert "cookie" in str(reason)
-        raw = socket.create_connection((lab.fabric.address(1), PORT),
-                                       WAIT_TIMEOUT_S)
-        raw.sendall(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-        data = b""
-        while part := raw.recv(4096):
-            data += part
-        assert b"malformed frame" in data
-        with lab.open(1) as c:
-            outcome, reason = require_available(c.write(b"\x01\x02nonsense"))
-            assert outcome == channel.INVALID and reason
-            assert require_available(c.read(session_id(), b"k" * 1000))[0] == channel.INVALID
-            c.send(channel.READ, b"short")
-            try:
-                c.answer()
-                assert False, "a truncated frame was accepted"
-            except Refused as reason:
-                assert "malformed frame" in str(reason)
-        with lab.open(1) as c:  # the node still serves
-            write(c, create(session_id()))
-
-
-@pytest.mark.retry_on_stall
-def test_slow_reader():
-    """a slow reader is subject to backpressure and eventually receives all responses"""
-    with Clients() as lab:
-        session = session_id()
-        with lab.open(1) as c:
+        with lab.open(node) as c:
             write(c, create(session))
-            write(c, put(session, b"big", b"x" * 60000))
-            before = lab.nodes[0].rss_kib()
-            c.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
-            for _ in range(2000):
-                c.send_read(session, b"big")
-            with lab.open(1) as other:
-                assert require_available(other.read(session, b"big"))[0] == channel.OK
-            assert lab.nodes[0].rss_kib() - before < 64 * 1024
-            for _ in range(2000):
-                _, outcome, value = c.answer()
+            requests = {c.send_write(put(session, b"k%d" % i, b"v%d" % i)): i
+                        for i in range(1000)}
+            responses = [c.answer() for _ in requests]
+            assert {tag for tag, _, _ in responses} == set(requests)
+            for _, outcome, result in responses:
+                require_available((outcome, result))
+                assert outcome == channel.OK and result[0] == RESULT_OK, (outcome, result)
+            reads = {c.send_read(session, b"k%d" % i): i for i in range(1000)}
+            while reads:
+                tag, outcome, value = c.answer()
                 require_available((outcome, value))
-                assert outcome == channel.OK and len(value) == 60000
+                assert (outcome, value) == (channel.OK, b"v%d" % reads.pop(tag))
 
 
-def test_leader_lost():
+def test_request_id(lab):
+    """a command that is retried at another node with the same request ID is applied once"""
+    session = session_id()
+    again = create(session, request_id=os.urandom(16))
+    with lab.open(1) as c:
+        first = write_with_retries(c, again)
+    with lab.open(2) as c:
+        assert write_with_retries(c, again) == first and first[0] == RESULT_OK
+
+
+@pytest.mark.retry_on_stall
+def test_invalid_clients_are_rejected(lab):
+    """a wrong cookie or a protocol violation causes an error and a disconnect"""
+    try:
+        lab.open(1, cookie="another")
+        assert False, "a wrong cookie was accepted"
+    except Refused as reason:
+        assert "cookie" in str(reason)
+    raw = socket.create_connection((lab.fabric.address(1), PORT),
+                                   WAIT_TIMEOUT_S)
+    raw.sendall(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+    data = b""
+    while part := raw.recv(4096):
+        data += part
+    assert b"malformed frame" in data
+    with lab.open(1) as c:
+        outcome, reason = require_available(c.write(b"\x01\x02nonsense"))
+        assert outcome == channel.INVALID and reason
+        assert require_available(c.read(session_id(), b"k" * 1000))[0] == channel.INVALID
+        c.send(channel.READ, b"short")
+        try:
+            c.answer()
+            assert False, "a truncated frame was accepted"
+        except Refused as reason:
+            assert "malformed frame" in str(reason)
+    with lab.open(1) as c:  # the node still serves
+        write(c, create(session_id()))
+
+
+@pytest.mark.retry_on_stall
+def test_slow_reader(lab):
+    """a slow reader is subject to backpressure and eventually receives all responses"""
+    session = session_id()
+    with lab.open(1) as c:
+        write(c, create(session))
+        write(c, put(session, b"big", b"x" * 60000))
+        before = lab.nodes[0].rss_kib()
+        c.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+        for _ in range(2000):
+            c.send_read(session, b"big")
+        with lab.open(1) as other:
+            assert require_available(other.read(session, b"big"))[0] == channel.OK
+        assert lab.nodes[0].rss_kib() - before < 64 * 1024
+        for _ in range(2000):
+            _, outcome, value = c.answer()
+            require_available((outcome, value))
+            assert outcome == channel.OK and len(value) == 60000
+
+
+def test_leader_lost(lab):
     """a follower's client continues after the leader is killed, and no acknowledged write is lost"""
-    with Clients() as lab:
-        session = session_id()
-        leader = lab.leader()
-        with lab.open(lab.others(leader)[0]) as c:
-            write_with_retries(c, create(session, request_id=os.urandom(16)))
-            for i in range(300):
-                if i == 100:
-                    leader.kill9()
-                write_with_retries(c, put(session, b"k%d" % i, b"v", sequence=i + 1))
-            for i in range(300):
-                answer = wait_until(lambda n=i: definite_response(c.read(session, b"k%d" % n)), WAIT_TIMEOUT_S,
-                                    "a read is answered")
-                assert answer == (channel.OK, b"v"), f"k{i}: {answer}"
+    session = session_id()
+    leader = lab.leader()
+    with lab.open(lab.others(leader)[0]) as c:
+        write_with_retries(c, create(session, request_id=os.urandom(16)))
+        for i in range(300):
+            if i == 100:
+                leader.kill9()
+            write_with_retries(c, put(session, b"k%d" % i, b"v", sequence=i + 1))
+        for i in range(300):
+            answer = wait_until(lambda n=i: definite_response(c.read(session, b"k%d" % n)), WAIT_TIMEOUT_S,
+                                "a read is answered")
+            assert answer == (channel.OK, b"v"), f"k{i}: {answer}"
 
 
 def definite_response(answer):
@@ -226,87 +226,83 @@ def pages_of(node, function, count):
 
 
 @pytest.mark.retry_on_stall
-def test_long_lists():
+def test_long_lists(lab):
     """up to 10,000 sessions can be listed at once, and longer lists require pagination"""
-    with Clients() as lab:
-        with lab.open(lab.leader()) as c:
-            created = create_many(c, 10000)
-            node = lab.nodes[1]
-            output = eval_list(node, "length(erlmcp_session:list()).")
-            assert output.strip() == "10000", output
-            created = sorted(created + create_many(c, 50))
-        output = node.eval_with_retries("erlmcp_session:list().")
-        assert output.startswith("{error,{limit,") and "10050 sessions exceed the list limit" in output, output
-        assert pages_of(node, "erlmcp_session:list", 4000) == (created, 3)
-        assert pages_of(node, "erlmcp_session:list", 10000) == (created, 2)
-        assert eval_list(node, "element(1, erlmcp_session:list(first)).") == "ok"
-        assert eval_list(node, "length(element(2, erlmcp_session:list(first))).") == "1000"
-        for bad in ("first, 0", "first, 10001", "last, 5", "first, x"):
-            assert "bad argument" in node.run("erlmcp", "eval", f"erlmcp_session:list({bad}).").stderr
-        output = node.run("erlmcp", "eval", f'erlmcp_session:put({"{"}a{"}"}, 1, 2).').stderr
-        assert "in function  erlmcp_session:put/3\n        *** argument 1: not a session ID" in output, output
+    with lab.open(lab.leader()) as c:
+        created = create_many(c, 10000)
+        node = lab.nodes[1]
+        output = eval_list(node, "length(erlmcp_session:list()).")
+        assert output.strip() == "10000", output
+        created = sorted(created + create_many(c, 50))
+    output = node.eval_with_retries("erlmcp_session:list().")
+    assert output.startswith("{error,{limit,") and "10050 sessions exceed the list limit" in output, output
+    assert pages_of(node, "erlmcp_session:list", 4000) == (created, 3)
+    assert pages_of(node, "erlmcp_session:list", 10000) == (created, 2)
+    assert eval_list(node, "element(1, erlmcp_session:list(first)).") == "ok"
+    assert eval_list(node, "length(element(2, erlmcp_session:list(first))).") == "1000"
+    for bad in ("first, 0", "first, 10001", "last, 5", "first, x"):
+        assert "bad argument" in node.run("erlmcp", "eval", f"erlmcp_session:list({bad}).").stderr
+    output = node.run("erlmcp", "eval", f'erlmcp_session:put({"{"}a{"}"}, 1, 2).').stderr
+    assert "in function  erlmcp_session:put/3\n        *** argument 1: not a session ID" in output, output
 
 
 @pytest.mark.retry_on_stall
-def test_minority():
+def test_minority(lab):
     """without a quorum, requests are rejected or their outcome is unknown"""
-    with Clients() as lab:
-        session = session_id()
-        last = lab.nodes[0]
-        with lab.open(last) as c:
-            write(c, create(session))
-            for node in lab.others(last):
-                node.kill9()
-            outcome, _ = c.write(put(session, b"k", b"v"))
-            assert outcome in (channel.FENCED, channel.UNKNOWN)
-            wait_until(lambda: last.state() == "fenced", WAIT_TIMEOUT_S, "it is fenced")
-            assert c.write(put(session, b"k", b"v"))[0] == channel.FENCED
-            assert c.read(session, b"k")[0] == channel.FENCED
+    session = session_id()
+    last = lab.nodes[0]
+    with lab.open(last) as c:
+        write(c, create(session))
+        for node in lab.others(last):
+            node.kill9()
+        outcome, _ = c.write(put(session, b"k", b"v"))
+        assert outcome in (channel.FENCED, channel.UNKNOWN)
+        wait_until(lambda: last.state() == "fenced", WAIT_TIMEOUT_S, "it is fenced")
+        assert c.write(put(session, b"k", b"v"))[0] == channel.FENCED
+        assert c.read(session, b"k")[0] == channel.FENCED
 
 
 @pytest.mark.retry_on_stall
-def test_idle_connections_time_out():
+def test_idle_connections_time_out(lab):
     """idle unauthenticated connections time out and do not block other clients"""
-    with Clients() as lab:
-        address = (lab.fabric.address(1), PORT)
-        idle = [socket.create_connection(address, WAIT_TIMEOUT_S) for _ in range(200)]
-        with lab.open(1) as c:
-            write(c, create(session_id()))
-        for one in idle:
-            one.settimeout(WAIT_TIMEOUT_S)
-            hello = one.recv(4096)
-            assert struct.unpack(">I", hello[:4])[0] == len(hello) - 4
-            assert one.recv(1) == b""
-            one.close()
+    address = (lab.fabric.address(1), PORT)
+    idle = [socket.create_connection(address, WAIT_TIMEOUT_S) for _ in range(200)]
+    with lab.open(1) as c:
+        write(c, create(session_id()))
+    for one in idle:
+        one.settimeout(WAIT_TIMEOUT_S)
+        hello = one.recv(4096)
+        assert struct.unpack(">I", hello[:4])[0] == len(hello) - 4
+        assert one.recv(1) == b""
+        one.close()
 
 
 @pytest.mark.retry_on_stall
-def test_large_value():
+def test_large_value(lab):
     """a 16 MiB blob is uploaded without blocking other clients, read at every node and backed up"""
-    with Clients() as lab:
-        session = session_id()
-        value = os.urandom(1 << 20) * 16
-        pieces, upload = channel.parts(value, session_id())
-        slowest = 0
-        with lab.open(1) as c, lab.open(2) as other:
-            assert write(c, create(session))[0] == RESULT_OK
-            for at in range(0, len(pieces), 16):
-                for piece in pieces[at:at + 16]:
-                    c.send_write(piece)
-                sent_at = time.monotonic()
-                assert write(other, put(session, b"small", b"value"))[0] == RESULT_OK
-                slowest = max(slowest, time.monotonic() - sent_at)
-                for _piece in pieces[at:at + 16]:
-                    answer = c.answer()
-                    assert_write_ok(answer)
-                    assert answer[2][0] == RESULT_OK, answer
-            assert require_available(c.read(session, b"large"))[0] == channel.NOT_FOUND
-            assert write(c, put(session, b"large", b"", upload=upload))[0] == RESULT_OK
-        for node in (1, 2, 3):
-            with lab.open(node) as c:
-                assert require_available(c.read(session, b"large")) == (channel.OK, value)
-        file = os.path.join(lab.directory, "backup")
-        for arguments in ((file,), ("verify", file)):
-            result = lab.nodes[0].run("erlmcp-admin", "backup", *arguments)
-            assert result.returncode == 0, result.stderr
-        print(f"# the slowest concurrent small write took {slowest * 1000:.0f} ms")
+    session = session_id()
+    value = os.urandom(1 << 20) * 16
+    pieces, upload = channel.parts(value, session_id())
+    slowest = 0
+    with lab.open(1) as c, lab.open(2) as other:
+        assert write(c, create(session))[0] == RESULT_OK
+        for at in range(0, len(pieces), 16):
+            for piece in pieces[at:at + 16]:
+                c.send_write(piece)
+            sent_at = time.monotonic()
+            assert write(other, put(session, b"small", b"value"))[0] == RESULT_OK
+            slowest = max(slowest, time.monotonic() - sent_at)
+            for _piece in pieces[at:at + 16]:
+                answer = c.answer()
+                assert_write_ok(answer)
+                assert answer[2][0] == RESULT_OK, answer
+        assert require_available(c.read(session, b"large"))[0] == channel.NOT_FOUND
+        assert write(c, put(session, b"large", b"", upload=upload))[0] == RESULT_OK
+    for node in (1, 2, 3):
+        with lab.open(node) as c:
+            assert require_available(c.read(session, b"large")) == (channel.OK, value)
+    file = os.path.join(lab.directory, "backup")
+    for arguments in ((file,), ("verify", file)):
+        result = lab.nodes[0].run("erlmcp-admin", "backup", *arguments)
+        assert result.returncode == 0, result.stderr
+    print(f"# the slowest concurrent small write took {slowest * 1000:.0f} ms")

@@ -17,16 +17,21 @@ from stalls import premise
 from store import FENCED, Cluster
 
 
-def test_bootstrap():
+@pytest.fixture
+def cluster():
+    with Cluster() as cluster:
+        yield cluster
+
+
+def test_bootstrap(cluster):
     """three empty nodes bootstrap one fully connected cluster with one leader"""
-    with Cluster() as c:
-        for node in c.nodes:
-            wait_until(lambda n=node: n.eval("length(nodes()).") == "2", WAIT_TIMEOUT_S,
-                       f"{node} reaches both peers")
-            assert node.eval("node().") in (node.name, f"'{node.name}'")
-        assert c.leader() in c.nodes
-        c.wait_put(1, 1)
-        c.assert_value_on_all_nodes(1)
+    for node in cluster.nodes:
+        wait_until(lambda n=node: n.eval("length(nodes()).") == "2", WAIT_TIMEOUT_S,
+                   f"{node} reaches both peers")
+        assert node.eval("node().") in (node.name, f"'{node.name}'")
+    assert cluster.leader() in cluster.nodes
+    cluster.wait_put(1, 1)
+    cluster.assert_value_on_all_nodes(1)
 
 
 def partition_and_heal(c, victim):
@@ -39,11 +44,11 @@ def partition_and_heal(c, victim):
     c.wait_put(rest[0], 2)
     assert c.read(rest[1]) == 2
     for pattern in ("⚠️  MINORITY PARTITION DETECTED$",
-                  r"Reachable nodes: 1 \(need 2 for majority\)$"):
+                    r"Reachable nodes: 1 \(need 2 for majority\)$"):
         wait_until(lambda w=pattern: victim.log.grep(w), WAIT_TIMEOUT_S, f"{victim} logs {pattern}")
     for node in rest:
         for pattern in ("✅ MAJORITY PARTITION: Continue operations$",
-                      r"This node is part of the majority partition \(2 >= 2\)$"):
+                        r"This node is part of the majority partition \(2 >= 2\)$"):
             wait_until(lambda n=node, w=pattern: n.log.grep(w), WAIT_TIMEOUT_S, f"{node} logs {pattern}")
         assert not node.log.grep("Node.*disconnected")
     mark = victim.log.mark()
@@ -53,27 +58,24 @@ def partition_and_heal(c, victim):
                f"{victim} logs the reconnection")
 
 
-def test_isolated_leader():
+def test_isolated_leader(cluster):
     """an isolated leader is fenced while the majority serves, and catches up after the partition heals"""
-    with Cluster() as c:
-        partition_and_heal(c, c.leader())
+    partition_and_heal(cluster, cluster.leader())
 
 
-def test_isolated_follower():
+def test_isolated_follower(cluster):
     """an isolated follower is fenced while the majority serves"""
-    with Cluster() as c:
-        partition_and_heal(c, c.follower())
+    partition_and_heal(cluster, cluster.follower())
 
 
-def test_all_nodes_isolated():
+def test_all_nodes_isolated(cluster):
     """no node serves while all are isolated, and all recover when the partition heals"""
-    with Cluster() as c:
-        c.wait_put(1, 1)
-        c.isolate(1)
-        c.isolate(2)
-        c.wait_refused(*c.nodes)
-        c.heal()
-        c.assert_value_on_all_nodes(1)
+    cluster.wait_put(1, 1)
+    cluster.isolate(1)
+    cluster.isolate(2)
+    cluster.wait_refused(*cluster.nodes)
+    cluster.heal()
+    cluster.assert_value_on_all_nodes(1)
 
 
 def test_one_way_partitions():
@@ -94,37 +96,35 @@ def test_one_way_partitions():
 
 
 @pytest.mark.retry_on_stall
-def test_bridge_node():
+def test_bridge_node(cluster):
     """when two nodes lose each other but both reach the third, the cluster serves"""
-    with Cluster() as c:
-        leader = c.leader()
-        a, b = c.others(leader)[0], leader
-        c.cut(a, b)
-        third = c.others(a, b)[0]
-        c.wait_put(third, 1)
-        assert c.read(third) == 1
-        # A node that reaches a quorum but not the leader is fenced, unless the middle node becomes leader.
-        wait_until(lambda: c.put(a, 1).startswith(("ok", FENCED)), WAIT_TIMEOUT_S,
-                   f"{a} serves or rejects requests")
-        since = time.monotonic()
-        actual = c.get(a)
-        took = time.monotonic() - since
-        assert actual == 1 or str(actual).startswith("{error,"), f"stale: {actual}"
-        premise(actual == 1 or actual.startswith(FENCED), actual)
-        premise(took < 4, f"the read took {took:.1f} s, which suggests a timeout")
-        c.heal()
-        c.assert_value_on_all_nodes(1)
+    leader = cluster.leader()
+    a, b = cluster.others(leader)[0], leader
+    cluster.cut(a, b)
+    third = cluster.others(a, b)[0]
+    cluster.wait_put(third, 1)
+    assert cluster.read(third) == 1
+    # A node that reaches a quorum but not the leader is fenced, unless the middle node becomes leader.
+    wait_until(lambda: cluster.put(a, 1).startswith(("ok", FENCED)), WAIT_TIMEOUT_S,
+               f"{a} serves or rejects requests")
+    since = time.monotonic()
+    actual = cluster.get(a)
+    took = time.monotonic() - since
+    assert actual == 1 or str(actual).startswith("{error,"), f"stale: {actual}"
+    premise(actual == 1 or actual.startswith(FENCED), actual)
+    premise(took < 4, f"the read took {took:.1f} s, which suggests a timeout")
+    cluster.heal()
+    cluster.assert_value_on_all_nodes(1)
 
 
-def test_flapping():
+def test_flapping(cluster):
     """a flapping node causes no loss of acknowledged writes"""
-    with Cluster() as c:
-        victim = c.leader()
-        rest = c.others(victim)
-        for value in range(1, 4):
-            c.flap(victim, 1, period_s=0.8)
-            c.wait_put(rest[0], value)
-        c.assert_value_on_all_nodes(3)
+    victim = cluster.leader()
+    rest = cluster.others(victim)
+    for value in range(1, 4):
+        cluster.flap(victim, 1, period_s=0.8)
+        cluster.wait_put(rest[0], value)
+    cluster.assert_value_on_all_nodes(3)
 
 
 def declared_dead_at(nodes, since):
@@ -132,65 +132,61 @@ def declared_dead_at(nodes, since):
     return earliest(Flight(node.data).first(since, "leader_dead") for node in nodes)
 
 
-def test_kill_leader():
+def test_kill_leader(cluster):
     """a killed leader is detected without a timeout, and no acknowledged write is lost"""
-    with Cluster() as c:
-        leader = c.leader()
-        c.wait_put(leader, 7)
-        killed = boottime()
-        leader.kill9()
-        rest = c.others(leader)
-        assert c.read(rest[0]) == 7
-        c.wait_put(rest[1], 8)
-        wait_until(lambda: declared_dead_at(rest, killed), WAIT_TIMEOUT_S, "the leader is declared dead")
-        leader.start()
-        c.assert_value_on_all_nodes(8)
+    leader = cluster.leader()
+    cluster.wait_put(leader, 7)
+    killed = boottime()
+    leader.kill9()
+    rest = cluster.others(leader)
+    assert cluster.read(rest[0]) == 7
+    cluster.wait_put(rest[1], 8)
+    wait_until(lambda: declared_dead_at(rest, killed), WAIT_TIMEOUT_S, "the leader is declared dead")
+    leader.start()
+    cluster.assert_value_on_all_nodes(8)
 
 
-def test_kill_all():
+def test_kill_all(cluster):
     """acknowledged writes survive a simultaneous crash of all nodes"""
-    with Cluster() as c:
-        c.wait_put(1, 7)
-        for node in c.nodes:
-            node.kill9()
-        c.start()
-        c.assert_value_on_all_nodes(7)
+    cluster.wait_put(1, 7)
+    for node in cluster.nodes:
+        node.kill9()
+    cluster.start()
+    cluster.assert_value_on_all_nodes(7)
 
 
-def test_wiped():
+def test_wiped(cluster):
     """a node that lost its disk rejoins as a new incarnation and catches up"""
-    with Cluster() as c:
-        victim = c.follower()
-        c.wait_put(victim, 7)
-        victim.kill9()
-        victim.wipe()
-        victim.start()
-        c.assert_value_on_all_nodes(7)
+    victim = cluster.follower()
+    cluster.wait_put(victim, 7)
+    victim.kill9()
+    victim.wipe()
+    victim.start()
+    cluster.assert_value_on_all_nodes(7)
 
 
-def test_paused_leader():
+def test_paused_leader(cluster):
     """a leader that resumes after a long pause serves no stale reads"""
-    with Cluster() as c:
-        leader = c.leader()
-        rest = c.others(leader)
-        c.wait_put(leader, 1)
-        paused = boottime()
-        leader.pause()
-        answers = []
+    leader = cluster.leader()
+    rest = cluster.others(leader)
+    cluster.wait_put(leader, 1)
+    paused = boottime()
+    leader.pause()
+    answers = []
 
-        def send_request():
-            try:
-                answers.append(c.get(leader))
-            except NoResponse as error:  # the pause exceeded the command's timeout
-                answers.append(str(error))
-        requester = threading.Thread(target=send_request)
-        requester.start()
-        c.wait_put(rest[0], 2)
-        leader.cont()
-        requester.join(WAIT_TIMEOUT_S)
-        assert answers and answers[0] != 1, f"the old leader returned {answers}"
-        assert not declared_dead_at(rest, paused), "a stopped process is not dead"
-        c.assert_value_on_all_nodes(2)
+    def send_request():
+        try:
+            answers.append(cluster.get(leader))
+        except NoResponse as error:  # the pause exceeded the command's timeout
+            answers.append(str(error))
+    requester = threading.Thread(target=send_request)
+    requester.start()
+    cluster.wait_put(rest[0], 2)
+    leader.cont()
+    requester.join(WAIT_TIMEOUT_S)
+    assert answers and answers[0] != 1, f"the old leader returned {answers}"
+    assert not declared_dead_at(rest, paused), "a stopped process is not dead"
+    cluster.assert_value_on_all_nodes(2)
 
 
 def test_force_shutdown():
@@ -238,47 +234,44 @@ def test_first_node_waits_after_outage():
         c.assert_value_on_all_nodes(5)
 
 
-def test_interface_returns():
+def test_interface_returns(cluster):
     """a node rejoins automatically after its interface goes down and up"""
-    with Cluster() as c:
-        victim = c.leader()
-        c.fabric.interface(victim.host, up=False)
-        c.wait_fenced(victim)
-        c.wait_put(c.others(victim)[0], 3)
-        c.fabric.interface(victim.host, up=True)
-        c.assert_value_on_all_nodes(3)
+    victim = cluster.leader()
+    cluster.fabric.interface(victim.host, up=False)
+    cluster.wait_fenced(victim)
+    cluster.wait_put(cluster.others(victim)[0], 3)
+    cluster.fabric.interface(victim.host, up=True)
+    cluster.assert_value_on_all_nodes(3)
 
 
-def test_partition_with_resets():
+def test_partition_with_resets(cluster):
     """a partition that resets connections is handled like one that drops packets"""
-    with Cluster() as c:
-        victim = c.leader()
-        cut = boottime()
-        for other in c.others(victim):
-            c.refuse(victim, other)
-        c.wait_fenced(victim)
-        c.wait_put(c.others(victim)[0], 4)
-        assert not declared_dead_at(c.nodes, cut), "a TCP reset was treated as proof of a crash"
-        c.accept()
-        c.assert_value_on_all_nodes(4)
+    victim = cluster.leader()
+    cut = boottime()
+    for other in cluster.others(victim):
+        cluster.refuse(victim, other)
+    cluster.wait_fenced(victim)
+    cluster.wait_put(cluster.others(victim)[0], 4)
+    assert not declared_dead_at(cluster.nodes, cut), "a TCP reset was treated as proof of a crash"
+    cluster.accept()
+    cluster.assert_value_on_all_nodes(4)
 
 
-def test_wrong_cookie():
+def test_wrong_cookie(cluster):
     """a node with the wrong cookie is rejected, and the others keep serving"""
-    with Cluster() as c:
-        misconfigured = c.follower()
-        assert misconfigured.stop() == 0
-        misconfigured.settings["ERLANG_COOKIE"] = "wrong"
-        misconfigured.start()
-        rest = c.others(misconfigured)
-        wait_until(lambda: rest[0].log.grep("[Rr]efused") or rest[1].log.grep("[Rr]efused"),
-                   WAIT_TIMEOUT_S, "the refusal is logged")
-        assert not misconfigured.serving()
-        c.wait_put(rest[0], 5)
-        misconfigured.stop()
-        del misconfigured.settings["ERLANG_COOKIE"]
-        misconfigured.start()
-        c.assert_value_on_all_nodes(5)
+    misconfigured = cluster.follower()
+    assert misconfigured.stop() == 0
+    misconfigured.settings["ERLANG_COOKIE"] = "wrong"
+    misconfigured.start()
+    rest = cluster.others(misconfigured)
+    wait_until(lambda: rest[0].log.grep("[Rr]efused") or rest[1].log.grep("[Rr]efused"),
+               WAIT_TIMEOUT_S, "the refusal is logged")
+    assert not misconfigured.serving()
+    cluster.wait_put(rest[0], 5)
+    misconfigured.stop()
+    del misconfigured.settings["ERLANG_COOKIE"]
+    misconfigured.start()
+    cluster.assert_value_on_all_nodes(5)
 
 
 @pytest.mark.retry_on_stall
@@ -310,34 +303,32 @@ def test_one_host():
 
 
 @pytest.mark.retry_on_stall
-def test_runbook_commands():
+def test_runbook_commands(cluster):
     """the runbooks' checks succeed on a serving node"""
-    with Cluster() as c:
-        node = c.nodes[0]
-        wait_until(lambda: node.eval("[net_adm:ping(N) || N <- nodes()].") == "[pong,pong]",
-                   WAIT_TIMEOUT_S, "both peers respond")
-        health = node.eval("[{ok, _} = application:ensure_all_started(erlmcp),"
-                           " {ok, Members} = erlmcp_cluster_membership:get_members(),"
-                           " true = length(Members) >= 2, health_check_passed].")
-        assert health.endswith("true,health_check_passed]"), health
-        assert re.search(r"^name erlmcp at port 910\d$", node.run("epmd", "-names").stdout, re.M)
-        script = os.path.join(TOP, "scripts", "check-partition.sh")
-        wait_until(lambda: node.shell("sh", script).stdout.startswith("healthy:"), WAIT_TIMEOUT_S,
-                   "the script reports a healthy cluster")
-        healthy = node.shell("sh", script)
-        premise((healthy.returncode, healthy.stdout.split(":")[0]) == (0, "healthy"), healthy)
-        netstat = node.shell("netstat", "-an").stdout
-        premise(len(re.findall(r":(?:4369|910\d)\b.*ESTABLISHED", netstat)) >= 2, netstat)
+    node = cluster.nodes[0]
+    wait_until(lambda: node.eval("[net_adm:ping(N) || N <- nodes()].") == "[pong,pong]",
+               WAIT_TIMEOUT_S, "both peers respond")
+    health = node.eval("[{ok, _} = application:ensure_all_started(erlmcp),"
+                       " {ok, Members} = erlmcp_cluster_membership:get_members(),"
+                       " true = length(Members) >= 2, health_check_passed].")
+    assert health.endswith("true,health_check_passed]"), health
+    assert re.search(r"^name erlmcp at port 910\d$", node.run("epmd", "-names").stdout, re.M)
+    script = os.path.join(TOP, "scripts", "check-partition.sh")
+    wait_until(lambda: node.shell("sh", script).stdout.startswith("healthy:"), WAIT_TIMEOUT_S,
+               "the script reports a healthy cluster")
+    healthy = node.shell("sh", script)
+    premise((healthy.returncode, healthy.stdout.split(":")[0]) == (0, "healthy"), healthy)
+    netstat = node.shell("netstat", "-an").stdout
+    premise(len(re.findall(r":(?:4369|910\d)\b.*ESTABLISHED", netstat)) >= 2, netstat)
 
 
-def test_memory_is_released():
+def test_memory_is_released(cluster):
     """memory used by large evaluations is released"""
-    with Cluster() as c:
-        node = c.nodes[0]
-        before = node.rss_kib()
-        for _ in range(8):
-            assert node.eval("length(lists:duplicate(1000000, 1)).") == "1000000"
-            assert len(node.eval("lists:duplicate(200000, abcdefgh).")) > 200000
-        # Sanitizer builds keep freed memory in quarantine.
-        if before < 20480:
-            wait_until(lambda: node.rss_kib() < before + 10240, WAIT_TIMEOUT_S, "the memory is released")
+    node = cluster.nodes[0]
+    before = node.rss_kib()
+    for _ in range(8):
+        assert node.eval("length(lists:duplicate(1000000, 1)).") == "1000000"
+        assert len(node.eval("lists:duplicate(200000, abcdefgh).")) > 200000
+    # Sanitizer builds keep freed memory in quarantine.
+    if before < 20480:
+        wait_until(lambda: node.rss_kib() < before + 10240, WAIT_TIMEOUT_S, "the memory is released")

@@ -52,7 +52,7 @@ class PopulatedCluster(Cluster):
                 f'erlmcp_session:create({number}, #{{request_id => <<"{uuid.uuid4().hex}">>}}).')
             self.ids.append(NAME.search(output).group(0)[3:-3])
             output = self.nodes[0].eval_with_retries(f'erlmcp_session:put(<<"{self.ids[-1]}">>, k, '
-                                        f'<<"{VALUE}{number}">>).')
+                                                     f'<<"{VALUE}{number}">>).')
             assert output == "ok", output
         self.wait_consistent(1)
         return self
@@ -97,6 +97,12 @@ def assert_no_divergence(output):
     assert not re.search(r"=> (inconsistent|differs|damaged|starts_over|replaced)", output), output
 
 
+@pytest.fixture
+def cluster():
+    with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as cluster:
+        yield cluster
+
+
 @pytest.mark.retry_on_stall
 def test_consistent():
     """eval, rpc and a full sync report consistent replicas, and an unreachable member is listed"""
@@ -118,58 +124,56 @@ def test_consistent():
 
 
 @pytest.mark.retry_on_stall
-def test_flipped_bit_is_reported():
+def test_flipped_bit_is_reported(cluster):
     """a consistency check reports the corrupted node and session, and a resync restores the data"""
-    with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
-        victim = c.follower()
-        other = c.others(victim)[0]
-        since = victim.log.mark()
-        c.damage(victim, 3)
-        output = c.validate(other)
-        assert not all_consistent(output) or c.has_rejoined(victim, since), output
-        premise(output.startswith("{error") and "what => memory_corruption" in output, output)
-        assert c.ids[3] in output and f"node => '{victim.name}'" in output, output
-        c.wait_replaced(victim, since)
-        assert victim.log.grep("ALARM: memory corruption.*" + c.ids[3], since)
-        with open(victim.data + "/flight.log", encoding="utf-8") as file:
-            kept = [json.loads(line) for line in file if "memory corruption" in line]
-        assert kept and c.ids[3] in kept[0]["why"]
-        c.wait_consistent(victim)
-        for number in range(SESSIONS):
-            assert c.has_value(victim, number)
+    victim = cluster.follower()
+    other = cluster.others(victim)[0]
+    since = victim.log.mark()
+    cluster.damage(victim, 3)
+    output = cluster.validate(other)
+    assert not all_consistent(output) or cluster.has_rejoined(victim, since), output
+    premise(output.startswith("{error") and "what => memory_corruption" in output, output)
+    assert cluster.ids[3] in output and f"node => '{victim.name}'" in output, output
+    cluster.wait_replaced(victim, since)
+    assert victim.log.grep("ALARM: memory corruption.*" + cluster.ids[3], since)
+    with open(victim.data + "/flight.log", encoding="utf-8") as file:
+        kept = [json.loads(line) for line in file if "memory corruption" in line]
+    assert kept and cluster.ids[3] in kept[0]["why"]
+    cluster.wait_consistent(victim)
+    for number in range(SESSIONS):
+        assert cluster.has_value(victim, number)
 
 
 @pytest.mark.retry_on_stall
-def test_full_sync_waits_for_resync():
+def test_full_sync_waits_for_resync(cluster):
     """a full sync waits for the member that it resyncs, and verifies the new state"""
-    with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
-        victim = c.follower()
-        since = victim.log.mark()
-        c.damage(victim, 3)
-        done = c.others(victim)[0].run("erlmcp-admin", "cluster", "sync", "--full",
-                                      timeout=2 * WAIT_TIMEOUT_S)
-        output = done.stdout
-        assert output.count("action => verified") < 3 or c.has_rejoined(victim, since), output
-        assert output.count("action => replaced") <= 1, output
-        premise(done.returncode == 0 and output.startswith("{ok"), output + done.stderr)
-        premise(output.count("action => verified") == 2 and "action => replaced" in output, output)
-        assert victim.log.grep("rejoin as a new incarnation", since), "it was not replaced"
-        premise(victim.state() == "serving", f"{victim} does not serve")
-        assert c.has_value(victim, 3)
-        assert len(set(re.findall(r'digest => <<"(\w+)">>', output))) == 1, output
-        assert len(set(re.findall(r"index => (\d+)", output))) == 1, output
-        # A node that finds its own state corrupted reports that before it resyncs.
-        c.wait_fully_connected()
-        leader = c.leader()
-        victim = next(node for node in c.others(victim) if node != leader)
-        since = victim.log.mark()
-        c.damage(victim, 2)
-        done = victim.run("erlmcp-admin", "cluster", "sync", "--full",
-                          timeout=2 * WAIT_TIMEOUT_S)
-        assert done.stdout.count("action => verified") < 3 or c.has_rejoined(victim, since), done.stdout
-        premise("{error,{starts_over" in done.stdout, done.stdout + done.stderr)
-        assert done.returncode != 0, done.returncode
-        c.wait_replaced(victim, since)
+    victim = cluster.follower()
+    since = victim.log.mark()
+    cluster.damage(victim, 3)
+    done = cluster.others(victim)[0].run("erlmcp-admin", "cluster", "sync", "--full",
+                                         timeout=2 * WAIT_TIMEOUT_S)
+    output = done.stdout
+    assert output.count("action => verified") < 3 or cluster.has_rejoined(victim, since), output
+    assert output.count("action => replaced") <= 1, output
+    premise(done.returncode == 0 and output.startswith("{ok"), output + done.stderr)
+    premise(output.count("action => verified") == 2 and "action => replaced" in output, output)
+    assert victim.log.grep("rejoin as a new incarnation", since), "it was not replaced"
+    premise(victim.state() == "serving", f"{victim} does not serve")
+    assert cluster.has_value(victim, 3)
+    assert len(set(re.findall(r'digest => <<"(\w+)">>', output))) == 1, output
+    assert len(set(re.findall(r"index => (\d+)", output))) == 1, output
+    # A node that finds its own state corrupted reports that before it resyncs.
+    cluster.wait_fully_connected()
+    leader = cluster.leader()
+    victim = next(node for node in cluster.others(victim) if node != leader)
+    since = victim.log.mark()
+    cluster.damage(victim, 2)
+    done = victim.run("erlmcp-admin", "cluster", "sync", "--full",
+                      timeout=2 * WAIT_TIMEOUT_S)
+    assert done.stdout.count("action => verified") < 3 or cluster.has_rejoined(victim, since), done.stdout
+    premise("{error,{starts_over" in done.stdout, done.stdout + done.stderr)
+    assert done.returncode != 0, done.returncode
+    cluster.wait_replaced(victim, since)
 
 
 def test_scrub_detects_leader_corruption():
@@ -184,26 +188,25 @@ def test_scrub_detects_leader_corruption():
 
 
 @pytest.mark.retry_on_stall
-def test_no_majority_no_reset():
+def test_no_majority_no_reset(cluster):
     """if two of three replicas are corrupted, both are fenced and no node discards its state"""
-    with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
-        victims = c.others(c.leader())
-        for victim in victims:
-            c.damage(victim, 2)
-        output = c.validate(c.leader())
-        assert not all_consistent(output), output
-        assert not any(node.log.grep("rejoin as a new incarnation") for node in c.nodes), output
-        premise("majority => false" in output and output.count("outcome => damaged") == 2, output)
-        for victim in victims:
-            c.wait_fenced(victim)
-        c.pass_time(4)  # long enough for another consistency check
-        for victim in victims:
-            assert not victim.log.grep("rejoin as a new incarnation")
-        # The disks are intact, so a restart restores the state.
-        for victim in victims:
-            victim.restart()
-            c.wait_serving(victim)
-        c.wait_consistent(1)
+    victims = cluster.others(cluster.leader())
+    for victim in victims:
+        cluster.damage(victim, 2)
+    output = cluster.validate(cluster.leader())
+    assert not all_consistent(output), output
+    assert not any(node.log.grep("rejoin as a new incarnation") for node in cluster.nodes), output
+    premise("majority => false" in output and output.count("outcome => damaged") == 2, output)
+    for victim in victims:
+        cluster.wait_fenced(victim)
+    cluster.pass_time(4)  # long enough for another consistency check
+    for victim in victims:
+        assert not victim.log.grep("rejoin as a new incarnation")
+    # The disks are intact, so a restart restores the state.
+    for victim in victims:
+        victim.restart()
+        cluster.wait_serving(victim)
+    cluster.wait_consistent(1)
 
 
 @pytest.mark.retry_on_stall

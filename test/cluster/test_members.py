@@ -16,6 +16,12 @@ from members import Members
 from stalls import premise
 
 
+@pytest.fixture
+def cluster():
+    with Members() as cluster:
+        yield cluster
+
+
 @pytest.mark.retry_on_stall
 def test_three_become_five():
     """two nodes join through different members, giving five voters and a quorum of three"""
@@ -46,37 +52,36 @@ def test_three_become_five():
 
 
 @pytest.mark.retry_on_stall
-def test_leave():
+def test_leave(cluster):
     """a removed member exits and stays removed, and the two remaining voters raise an alarm"""
-    with Members() as c:
-        departed = c.follower()
-        output = c.expect_success(c.leader(), "leave", departed.name)
-        premise(f"after the removal of {departed.name}: 2 of 2 up, quorum is 2" in output, output)
-        assert "WARNING: a cluster with two voters" in output, output
-        assert departed.wait_exit() == 77
-        assert departed.log.grep("removed from the cluster, as reported by leader")
-        rest = c.others(departed)
-        wait_until(lambda: any(n.log.grep(f"Members: requested .*: leave {departed.name} .*WARNING")
-                               for n in rest), WAIT_TIMEOUT_S, "the command is logged")
-        c.wait_healthy(*rest)
-        for node in rest:
-            c.wait_alarm(node, "two voters")
-            assert node.log.grep("ALARM: two voters")
-        c.wait_put(rest[0], 3)
-        # Neither its old data nor its presence in the seed lists restores its membership.
-        departed.start()
-        assert departed.wait_exit() == 77
-        assert c.roles(rest[0])[0] == sorted(n.host for n in rest)
-        c.expect_rejection(rest[0], "ERLMCP_QUORUM_SIZE=3 requires more voters", "leave", rest[0].name)
-        # With an empty data directory, it can join again.
-        departed.wipe()
-        departed.start()
-        wait_until(lambda: "belongs to a cluster" in (departed.status().get("why") or ""), WAIT_TIMEOUT_S,
-                   "the node waits to be admitted")
-        c.expect_success(rest[1], "join", departed.name)
-        c.wait_healthy(*c.nodes)
-        assert c.has_value(departed, 3)
-        c.wait_alarm(rest[0], "two voters", raised=False)
+    departed = cluster.follower()
+    output = cluster.expect_success(cluster.leader(), "leave", departed.name)
+    premise(f"after the removal of {departed.name}: 2 of 2 up, quorum is 2" in output, output)
+    assert "WARNING: a cluster with two voters" in output, output
+    assert departed.wait_exit() == 77
+    assert departed.log.grep("removed from the cluster, as reported by leader")
+    rest = cluster.others(departed)
+    wait_until(lambda: any(n.log.grep(f"Members: requested .*: leave {departed.name} .*WARNING")
+                           for n in rest), WAIT_TIMEOUT_S, "the command is logged")
+    cluster.wait_healthy(*rest)
+    for node in rest:
+        cluster.wait_alarm(node, "two voters")
+        assert node.log.grep("ALARM: two voters")
+    cluster.wait_put(rest[0], 3)
+    # Neither its old data nor its presence in the seed lists restores its membership.
+    departed.start()
+    assert departed.wait_exit() == 77
+    assert cluster.roles(rest[0])[0] == sorted(n.host for n in rest)
+    cluster.expect_rejection(rest[0], "ERLMCP_QUORUM_SIZE=3 requires more voters", "leave", rest[0].name)
+    # With an empty data directory, it can join again.
+    departed.wipe()
+    departed.start()
+    wait_until(lambda: "belongs to a cluster" in (departed.status().get("why") or ""), WAIT_TIMEOUT_S,
+               "the node waits to be admitted")
+    cluster.expect_success(rest[1], "join", departed.name)
+    cluster.wait_healthy(*cluster.nodes)
+    assert cluster.has_value(departed, 3)
+    cluster.wait_alarm(rest[0], "two voters", raised=False)
 
 
 def test_leader_leaves():
@@ -174,32 +179,31 @@ def test_standby_replaces_dead_leader():
         c.wait_roles(sorted(n.host for n in rest), [], among=rest)
 
 
-def test_minority_rejects_commands():
+def test_minority_rejects_commands(cluster):
     """a minority rejects every membership command and reports the voter counts"""
-    with Members() as c:
-        victim = c.leader()
-        rest = c.others(victim)
-        c.isolate(victim)
-        c.wait_fenced(victim)
-        for args in (("leave", rest[0].name), ("demote", rest[0].name), ("leave",),
-                     ("transfer-leader", rest[0].name), ("cancel",)):
-            end = time.monotonic() + WAIT_TIMEOUT_S
-            code, output = c.cluster_command(victim, *args)
-            while "1 reachable, 2 needed" not in output and time.monotonic() < end:
-                assert code == 1, f"{args}: {output}"
-                code, output = c.cluster_command(victim, *args)
-            assert code == 1 and "1 reachable, 2 needed" in output, f"{args}: {output}"
-        # The majority cannot remove one of its own members.
-        c.wait_serving(*rest)
-        output = c.expect_rejection(rest[0], f"after the removal of {rest[1].name}: 1 of 2 up, quorum is 2",
-                                    "leave", rest[1].name)
-        assert "the cluster would stop serving" in output, output
-        assert "2 of 3 voters are up, quorum is 2" in output, output
-        # It can remove the isolated member.
-        c.expect_success(rest[0], "leave", victim.name)
-        c.heal()
-        assert victim.wait_exit() == 77
-        c.wait_healthy(*rest)
+    victim = cluster.leader()
+    rest = cluster.others(victim)
+    cluster.isolate(victim)
+    cluster.wait_fenced(victim)
+    for args in (("leave", rest[0].name), ("demote", rest[0].name), ("leave",),
+                 ("transfer-leader", rest[0].name), ("cancel",)):
+        end = time.monotonic() + WAIT_TIMEOUT_S
+        code, output = cluster.cluster_command(victim, *args)
+        while "1 reachable, 2 needed" not in output and time.monotonic() < end:
+            assert code == 1, f"{args}: {output}"
+            code, output = cluster.cluster_command(victim, *args)
+        assert code == 1 and "1 reachable, 2 needed" in output, f"{args}: {output}"
+    # The majority cannot remove one of its own members.
+    cluster.wait_serving(*rest)
+    output = cluster.expect_rejection(rest[0], f"after the removal of {rest[1].name}: 1 of 2 up, quorum is 2",
+                                      "leave", rest[1].name)
+    assert "the cluster would stop serving" in output, output
+    assert "2 of 3 voters are up, quorum is 2" in output, output
+    # It can remove the isolated member.
+    cluster.expect_success(rest[0], "leave", victim.name)
+    cluster.heal()
+    assert victim.wait_exit() == 77
+    cluster.wait_healthy(*rest)
 
 
 def test_invalid_commands():
@@ -316,56 +320,54 @@ def test_cancel():
         c.wait_roles([1, 2, 3, 4])
 
 
-def test_manual_bootstrap():
+def test_manual_bootstrap(cluster):
     """an operator bootstraps two of three nodes, and the third waits to be admitted"""
-    with Members() as c:
-        for node in c.nodes:
-            node.kill9()
-            node.wipe()
-        for node in c.nodes[:2]:
-            node.start()
-        names = [node.name for node in c.nodes]
-        c.wait_sees(c.nodes[0], c.nodes[1])
-        c.expect_rejection(1, "is unreachable or has different", "bootstrap", "--members", ",".join(names))
-        c.expect_rejection(1, "cannot bootstrap with 1 of 3 expected members, quorum is 2", "bootstrap", "--members", names[0])
-        c.expect_rejection(1, "is not one of the initial members", "bootstrap", "--members", names[1])
-        c.expect_rejection(1, "is not an expected member", "bootstrap", "--members",
-                           names[0] + ",erlmcp@nowhere")
-        output = c.expect_success(1, "bootstrap", "--members", ",".join(names[:2]))
-        assert "2 of 3 expected members" in output and "WARNING: a cluster with two voters" in output, output
-        c.wait_healthy(*c.nodes[:2])
-        c.expect_rejection(1, "", "cancel")
-        c.nodes[2].start()
-        c.wait_sees(c.nodes[0], c.nodes[2])
-        assert c.nodes[2].wait_status()["state"] == "forming"
-        c.expect_success(2, "join", names[2])
-        c.wait_healthy(*c.nodes)
-        assert c.roles(3) == ([1, 2, 3], [])
+    for node in cluster.nodes:
+        node.kill9()
+        node.wipe()
+    for node in cluster.nodes[:2]:
+        node.start()
+    names = [node.name for node in cluster.nodes]
+    cluster.wait_sees(cluster.nodes[0], cluster.nodes[1])
+    cluster.expect_rejection(1, "is unreachable or has different", "bootstrap", "--members", ",".join(names))
+    cluster.expect_rejection(1, "cannot bootstrap with 1 of 3 expected members, quorum is 2", "bootstrap", "--members", names[0])
+    cluster.expect_rejection(1, "is not one of the initial members", "bootstrap", "--members", names[1])
+    cluster.expect_rejection(1, "is not an expected member", "bootstrap", "--members",
+                             names[0] + ",erlmcp@nowhere")
+    output = cluster.expect_success(1, "bootstrap", "--members", ",".join(names[:2]))
+    assert "2 of 3 expected members" in output and "WARNING: a cluster with two voters" in output, output
+    cluster.wait_healthy(*cluster.nodes[:2])
+    cluster.expect_rejection(1, "", "cancel")
+    cluster.nodes[2].start()
+    cluster.wait_sees(cluster.nodes[0], cluster.nodes[2])
+    assert cluster.nodes[2].wait_status()["state"] == "forming"
+    cluster.expect_success(2, "join", names[2])
+    cluster.wait_healthy(*cluster.nodes)
+    assert cluster.roles(3) == ([1, 2, 3], [])
 
 
 @pytest.mark.retry_on_stall
-def test_resets_are_harmless():
+def test_resets_are_harmless(cluster):
     """the cluster state resets of RB-010 cause no fencing or session loss"""
-    with Members() as c:
-        c.wait_put(1, 9)
-        marks = {node: node.log.mark() for node in c.nodes}
-        for node in c.nodes * 5:
-            assert node.eval("mnesia:clear_table(cluster_membership).\n"
-                             "erlmcp_cluster_coordinator:reset_cluster_state().") == "ok"
-            premise(node.eval("length(nodes()).") == "2", f"{node} lost contact with a peer")
-        assert c.nodes[0].eval("mnesia:clear_table(cluster_membership).") == "{atomic,ok}"
-        assert c.nodes[0].eval("mnesia:clear_table(x).") == "{aborted,{no_exists,x}}"
-        for node in c.nodes:
-            assert c.has_value(node, 9)
-            output = node.log.grep("State .* -> ", since=marks[node])
-            premise(not output, output)
-        victim = c.follower()
-        c.isolate(victim)
-        c.wait_fenced(victim)
-        assert victim.eval("erlmcp_cluster_coordinator:reset_cluster_state().") == "ok"
-        assert not victim.serving()
-        c.heal()
-        c.wait_healthy(*c.nodes)
+    cluster.wait_put(1, 9)
+    marks = {node: node.log.mark() for node in cluster.nodes}
+    for node in cluster.nodes * 5:
+        assert node.eval("mnesia:clear_table(cluster_membership).\n"
+                         "erlmcp_cluster_coordinator:reset_cluster_state().") == "ok"
+        premise(node.eval("length(nodes()).") == "2", f"{node} lost contact with a peer")
+    assert cluster.nodes[0].eval("mnesia:clear_table(cluster_membership).") == "{atomic,ok}"
+    assert cluster.nodes[0].eval("mnesia:clear_table(x).") == "{aborted,{no_exists,x}}"
+    for node in cluster.nodes:
+        assert cluster.has_value(node, 9)
+        output = node.log.grep("State .* -> ", since=marks[node])
+        premise(not output, output)
+    victim = cluster.follower()
+    cluster.isolate(victim)
+    cluster.wait_fenced(victim)
+    assert victim.eval("erlmcp_cluster_coordinator:reset_cluster_state().") == "ok"
+    assert not victim.serving()
+    cluster.heal()
+    cluster.wait_healthy(*cluster.nodes)
 
 
 def test_leader_killed_in_a_replacement():
@@ -387,27 +389,26 @@ def test_leader_killed_in_a_replacement():
         assert c.has_value(new, 11)
 
 
-def test_manual_recovery():
+def test_manual_recovery(cluster):
     """RB-010, scenario 2: stop two nodes, reset the cluster state and restart them"""
-    with Members() as c:
-        c.wait_put(1, 12)
-        one, *rest = c.nodes
-        for node in rest:
-            assert node.eval("init:stop().") == "ok"
-            assert node.wait_exit() == 0
-        c.wait_fenced(one)
-        assert one.eval("mnesia:clear_table(cluster_membership).\n"
-                        "erlmcp_cluster_coordinator:reset_cluster_state().\n") == "ok"
-        # Peers count as reachable until the failure detection timeout expires.
-        c.wait_peer_count(one, 0)
-        assert not one.serving(), "a reset must not create a quorum"
-        assert "never seen" not in one.run("erlmcp-admin", "cluster", "status").stdout
-        for node in rest:
-            node.start()
-        c.wait_healthy(*c.nodes)
-        for node in c.nodes:
-            c.wait_peer_count(node, 2)
-            assert c.has_value(node, 12)
+    cluster.wait_put(1, 12)
+    one, *rest = cluster.nodes
+    for node in rest:
+        assert node.eval("init:stop().") == "ok"
+        assert node.wait_exit() == 0
+    cluster.wait_fenced(one)
+    assert one.eval("mnesia:clear_table(cluster_membership).\n"
+                    "erlmcp_cluster_coordinator:reset_cluster_state().\n") == "ok"
+    # Peers count as reachable until the failure detection timeout expires.
+    cluster.wait_peer_count(one, 0)
+    assert not one.serving(), "a reset must not create a quorum"
+    assert "never seen" not in one.run("erlmcp-admin", "cluster", "status").stdout
+    for node in rest:
+        node.start()
+    cluster.wait_healthy(*cluster.nodes)
+    for node in cluster.nodes:
+        cluster.wait_peer_count(node, 2)
+        assert cluster.has_value(node, 12)
 
 
 def test_changes_under_load():

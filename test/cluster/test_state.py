@@ -32,6 +32,12 @@ class Clocks(State):
         os.rename(self.clock(node) + ".new", self.clock(node))
 
 
+@pytest.fixture
+def cluster():
+    with State() as cluster:
+        yield cluster
+
+
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_wall_clocks():
     """wall clock steps and a new leader with a wrong clock do not affect session expiry"""
@@ -73,88 +79,84 @@ def test_ready_means_ready():
             assert output.startswith("{ok,"), f"{node}: {output}"
 
 
-def test_expiry():
+def test_expiry(cluster):
     """an idle session expires on every node, and reads keep a session alive"""
-    with State() as c:
-        used = c.create_id(1, "erlmcp_session:create(x, #{ttl_ms => 5000})")
-        idle = c.create_id(2, "erlmcp_session:create(x, #{ttl_ms => 3000})")
-        permanent = c.create_id(3, "erlmcp_session:create(x)")
-        end = time.monotonic() + 8
-        while time.monotonic() < end:
-            assert c.evaluate(3, f"erlmcp_session:get({used})").startswith("{ok,"), "the session expired despite reads"
-        c.wait_on_all_nodes(f"erlmcp_session:get({idle})", "{error,not_found}")
-        assert c.evaluate(1, f"erlmcp_session:put({idle}, k, 1)") == "{error,not_found}"
-        # Use list(), because get() would keep the session alive.
-        for node in c.nodes:
-            wait_until(lambda n=node: used not in c.evaluate(n, "erlmcp_session:list()"), 60,
-                       f"{node}: the session expires after the reads stop")
-        assert c.evaluate(2, f"erlmcp_session:get({permanent})").startswith("{ok,")
+    used = cluster.create_id(1, "erlmcp_session:create(x, #{ttl_ms => 5000})")
+    idle = cluster.create_id(2, "erlmcp_session:create(x, #{ttl_ms => 3000})")
+    permanent = cluster.create_id(3, "erlmcp_session:create(x)")
+    end = time.monotonic() + 8
+    while time.monotonic() < end:
+        assert cluster.evaluate(3, f"erlmcp_session:get({used})").startswith("{ok,"), "the session expired despite reads"
+    cluster.wait_on_all_nodes(f"erlmcp_session:get({idle})", "{error,not_found}")
+    assert cluster.evaluate(1, f"erlmcp_session:put({idle}, k, 1)") == "{error,not_found}"
+    # Use list(), because get() would keep the session alive.
+    for node in cluster.nodes:
+        wait_until(lambda n=node: used not in cluster.evaluate(n, "erlmcp_session:list()"), 60,
+                   f"{node}: the session expires after the reads stop")
+    assert cluster.evaluate(2, f"erlmcp_session:get({permanent})").startswith("{ok,")
 
 
-def test_reading_is_cheap():
+def test_reading_is_cheap(cluster):
     """100 reads of a session with a TTL append only a few log entries"""
-    with State() as c:
-        session = c.create_id(1, "erlmcp_session:create(x, #{ttl_ms => 60000})")
-        leader = c.leader()
-        before = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} reports its Raft status")
-        start = time.monotonic()
-        for _ in range(50):
-            assert c.evaluate(2, f"[erlmcp_session:get({session}), erlmcp_session:get({session})]")
-        elapsed = time.monotonic() - start
-        after = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} reports its Raft status")
-        appended = after["commit"] - before["commit"]
-        # Each new leader appends additional entries.
-        most = elapsed + 3 + 3 * (after["term"] - before["term"])
-        assert appended <= most, f"{appended} entries for 100 reads in {elapsed:.1f} s"
+    session = cluster.create_id(1, "erlmcp_session:create(x, #{ttl_ms => 60000})")
+    leader = cluster.leader()
+    before = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} reports its Raft status")
+    start = time.monotonic()
+    for _ in range(50):
+        assert cluster.evaluate(2, f"[erlmcp_session:get({session}), erlmcp_session:get({session})]")
+    elapsed = time.monotonic() - start
+    after = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} reports its Raft status")
+    appended = after["commit"] - before["commit"]
+    # Each new leader appends additional entries.
+    most = elapsed + 3 + 3 * (after["term"] - before["term"])
+    assert appended <= most, f"{appended} entries for 100 reads in {elapsed:.1f} s"
 
 
-def test_stream_replay():
+def test_stream_replay(cluster):
     """a stream can be replayed and trimmed on any node, including after a restart"""
-    with State() as c:
-        session = c.create_id(1, "erlmcp_session:create(x, #{principal => alice, ttl_ms => 60000})")
-        for n in range(1, 6):
-            output = c.evaluate(n % 3 + 1, f"erlmcp_session:append({session}, 7, {{event,{n}}})")
-            assert output == f"{{ok,{n}}}", output
-        c.node(1).kill9()
-        c.node(1).start()
-        c.wait_serving(c.node(1))
-        c.wait_on_all_nodes(f"erlmcp_session:replay({session}, 7, 3)", "{ok,[{4,{event,4}},{5,{event,5}}]}")
-        assert c.evaluate(1, f"erlmcp_session:trim({session}, 7, 4)") == "ok"
-        c.wait_on_all_nodes(f"erlmcp_session:replay({session}, 7, 3)", "{error,{gone,5}}")
+    session = cluster.create_id(1, "erlmcp_session:create(x, #{principal => alice, ttl_ms => 60000})")
+    for n in range(1, 6):
+        output = cluster.evaluate(n % 3 + 1, f"erlmcp_session:append({session}, 7, {{event,{n}}})")
+        assert output == f"{{ok,{n}}}", output
+    cluster.node(1).kill9()
+    cluster.node(1).start()
+    cluster.wait_serving(cluster.node(1))
+    cluster.wait_on_all_nodes(f"erlmcp_session:replay({session}, 7, 3)", "{ok,[{4,{event,4}},{5,{event,5}}]}")
+    assert cluster.evaluate(1, f"erlmcp_session:trim({session}, 7, 4)") == "ok"
+    cluster.wait_on_all_nodes(f"erlmcp_session:replay({session}, 7, 3)", "{error,{gone,5}}")
 
 
-def test_bad_input():
+def test_bad_input(cluster):
     """each kind of invalid input returns a specific error on any node"""
-    with State() as c:
-        s = c.create_id(1, "erlmcp_session:create(x, #{principal => alice})")
-        output = c.evaluate(2, f"erlmcp_session:put({s}, k, 1, #{{expected => 0}})")
-        revision = re.match(r"{ok,(\d+)}$", output).group(1)
-        missing_id = '<<"' + "0" * 32 + '">>'
-        big = "lists:duplicate(2, binary:copy(<<0>>, 9000000))"
-        for call, expected in (
-                (f"erlmcp_session:put({s}, k, 2, #{{expected => 0}})",
-                 f"{{error,{{conflict,{revision}}}}}"),
-                (f"erlmcp_session:put({s}, k, 2, #{{epoch => 7}})", "{error,{stale_epoch,"),
-                (f"erlmcp_session:put({s}, k, 2, #{{principal => bob}})", "{error,foreign}"),
-                (f"erlmcp_session:put({s}, k, {big})", "{error,{limit,"),
-                (f"erlmcp_session:unset({s}, other)", "{error,no_key}"),
-                (f"erlmcp_session:get({missing_id})", "{error,not_found}"),
-                (f"erlmcp_session:put({missing_id}, k, 1)", "{error,not_found}"),
-                (f"erlmcp_session:get({s}, other)", "{error,no_key}"),
-                (f"erlmcp_session:append({s}, 1, {big})", "{error,{limit,"),
-                (f"erlmcp_session:replay({s}, 1, 0)", "{error,no_stream}"),
-                (f"erlmcp_session:create(x, #{{ttl_ms => {10**15}}})", "{error,{limit,"),
-                ("erlmcp_session:create(x, #{sequence => 1})", "{error,{invalid,")):
-            output = c.evaluate(3, call)
-            assert output.startswith(expected), f"{call}: {output}"
-        assert c.evaluate(1, f"erlmcp_session:get({s}, k)") == f"{{ok,1,{revision}}}"
-        # Values too large to propose are counted on the node that rejected them.
-        done = c.node(3).run("erlmcp-admin", "cluster", "status", "--json")
-        refused = {limit["name"]: limit["refused"] for limit in json.loads(done.stdout)["limits"]}
-        assert refused["value_bytes"] == 1 and refused["event_bytes"] == 1, refused
-        done = c.node(3).run("erlmcp-admin", "cluster", "status")
-        assert re.search("Limits\n +value_bytes +at most 16777216; rejected .*: 1\n", done.stdout), \
-            done.stdout
+    s = cluster.create_id(1, "erlmcp_session:create(x, #{principal => alice})")
+    output = cluster.evaluate(2, f"erlmcp_session:put({s}, k, 1, #{{expected => 0}})")
+    revision = re.match(r"{ok,(\d+)}$", output).group(1)
+    missing_id = '<<"' + "0" * 32 + '">>'
+    big = "lists:duplicate(2, binary:copy(<<0>>, 9000000))"
+    for call, expected in (
+            (f"erlmcp_session:put({s}, k, 2, #{{expected => 0}})",
+             f"{{error,{{conflict,{revision}}}}}"),
+            (f"erlmcp_session:put({s}, k, 2, #{{epoch => 7}})", "{error,{stale_epoch,"),
+            (f"erlmcp_session:put({s}, k, 2, #{{principal => bob}})", "{error,foreign}"),
+            (f"erlmcp_session:put({s}, k, {big})", "{error,{limit,"),
+            (f"erlmcp_session:unset({s}, other)", "{error,no_key}"),
+            (f"erlmcp_session:get({missing_id})", "{error,not_found}"),
+            (f"erlmcp_session:put({missing_id}, k, 1)", "{error,not_found}"),
+            (f"erlmcp_session:get({s}, other)", "{error,no_key}"),
+            (f"erlmcp_session:append({s}, 1, {big})", "{error,{limit,"),
+            (f"erlmcp_session:replay({s}, 1, 0)", "{error,no_stream}"),
+            (f"erlmcp_session:create(x, #{{ttl_ms => {10**15}}})", "{error,{limit,"),
+            ("erlmcp_session:create(x, #{sequence => 1})", "{error,{invalid,")):
+        output = cluster.evaluate(3, call)
+        assert output.startswith(expected), f"{call}: {output}"
+    assert cluster.evaluate(1, f"erlmcp_session:get({s}, k)") == f"{{ok,1,{revision}}}"
+    # Values too large to propose are counted on the node that rejected them.
+    done = cluster.node(3).run("erlmcp-admin", "cluster", "status", "--json")
+    refused = {limit["name"]: limit["refused"] for limit in json.loads(done.stdout)["limits"]}
+    assert refused["value_bytes"] == 1 and refused["event_bytes"] == 1, refused
+    done = cluster.node(3).run("erlmcp-admin", "cluster", "status")
+    assert re.search("Limits\n +value_bytes +at most 16777216; rejected .*: 1\n", done.stdout), \
+        done.stdout
 
 
 def test_real_erlang():

@@ -80,20 +80,25 @@ def abandon(node, client, tool, key=None):
         return tag, message, re.fullmatch(r"id: (\S+)\n", response.readline().decode()).group(1)
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
-def test_parallel_calls():
-    """32 parallel calls never exhaust a session, nor evict a result that its client has yet to receive"""
+@pytest.fixture
+def lab():
     with cluster() as lab:
-        first, second, third = lab.serve("busy").nodes
-        client = Caller(first, VERSION)
-        with holding_calls(lab):
-            waiting = [(abandon(first, client, tool, key), key) for tool, key in (("write", "key"), ("write", None), ("read", None))]
-        load(lab.nodes, client, KINDS, lambda number: number < 4 * STREAMS_MAX)
-        for (tag, message, event), key in waiting:
-            if message["params"]["name"] == "write":
-                assert client.send(second, message, key) == (200, tag) and busy.effects(lab)[tag] == 1
-            else:
-                assert busy.outcome(client.open(third, headers={"Last-Event-ID": event}).read()) == tag
+        yield lab
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_parallel_calls(lab):
+    """32 parallel calls never exhaust a session, nor evict a result that its client has yet to receive"""
+    first, second, third = lab.serve("busy").nodes
+    client = Caller(first, VERSION)
+    with holding_calls(lab):
+        waiting = [(abandon(first, client, tool, key), key) for tool, key in (("write", "key"), ("write", None), ("read", None))]
+    load(lab.nodes, client, KINDS, lambda number: number < 4 * STREAMS_MAX)
+    for (tag, message, event), key in waiting:
+        if message["params"]["name"] == "write":
+            assert client.send(second, message, key) == (200, tag) and busy.effects(lab)[tag] == 1
+        else:
+            assert busy.outcome(client.open(third, headers={"Last-Event-ID": event}).read()) == tag
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
@@ -105,36 +110,34 @@ def test_small_quota():
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_full_session():
+def test_full_session(lab):
     """a call waits for room in a full session, and is reported as not executed if there is none"""
-    with cluster() as lab:
-        client = Caller(lab.serve("busy").nodes[0], VERSION)
-        load(lab.nodes, client, [("write", 500, 0)], lambda number: number < STREAMS_MAX + 50, STREAMS_MAX + 50)
-        client = Caller(lab.nodes[0], VERSION)
-        with holding_calls(lab):
-            for _ in range(STREAMS_MAX):
-                abandon(lab.nodes[0], client, "write")
-            tag, message = call_message(client, "write")
-            _, text = client.send(lab.nodes[1], message)
-        assert "was not executed" in text and "too many" in text and tag not in busy.effects(lab), text
+    client = Caller(lab.serve("busy").nodes[0], VERSION)
+    load(lab.nodes, client, [("write", 500, 0)], lambda number: number < STREAMS_MAX + 50, STREAMS_MAX + 50)
+    client = Caller(lab.nodes[0], VERSION)
+    with holding_calls(lab):
+        for _ in range(STREAMS_MAX):
+            abandon(lab.nodes[0], client, "write")
+        tag, message = call_message(client, "write")
+        _, text = client.send(lab.nodes[1], message)
+    assert "was not executed" in text and "too many" in text and tag not in busy.effects(lab), text
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_journals_of_a_failed_node():
+def test_journals_of_a_failed_node(lab):
     """calls that nobody resumes after their node has failed do not occupy the session"""
-    with cluster() as lab:
-        first, *others = lab.serve("busy").nodes
-        client = Caller(first, VERSION)
-        with holding_calls(lab):
-            for _ in range(STREAMS_MAX):
-                abandon(first, client, "read")
-            first.kill9()
+    first, *others = lab.serve("busy").nodes
+    client = Caller(first, VERSION)
+    with holding_calls(lab):
+        for _ in range(STREAMS_MAX):
+            abandon(first, client, "read")
+        first.kill9()
 
-        def has_room():
-            tag, message = call_message(client, "write")
-            return client.send(others[0], message)[1] == tag
-        wait_until(has_room, WAIT_TIMEOUT_S, "the session has room")
-        load(others, client, KINDS, lambda number: number < STREAMS_MAX)
+    def has_room():
+        tag, message = call_message(client, "write")
+        return client.send(others[0], message)[1] == tag
+    wait_until(has_room, WAIT_TIMEOUT_S, "the session has room")
+    load(others, client, KINDS, lambda number: number < STREAMS_MAX)
 
 
 def stream_of(key, message):
@@ -200,40 +203,38 @@ def change_events(node):
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_noisy_session():
+def test_noisy_session(lab):
     """another session's update does not wait for one event per update of a noisy session"""
-    with cluster() as lab:
-        first, second, _ = lab.serve("busy").nodes
-        noisy, quiet = busy.Subscriber(first, 300), busy.Subscriber(first, 1)
-        noisy_stream, quiet_stream = noisy.listen(second), quiet.listen(second)
-        noisy.update(10)
-        quiet.update()
-        quiet.wait_updated(quiet_stream)
-        noisy.wait_updated(noisy_stream)
-        assert change_events(first) < len(noisy.uris)
+    first, second, _ = lab.serve("busy").nodes
+    noisy, quiet = busy.Subscriber(first, 300), busy.Subscriber(first, 1)
+    noisy_stream, quiet_stream = noisy.listen(second), quiet.listen(second)
+    noisy.update(10)
+    quiet.update()
+    quiet.wait_updated(quiet_stream)
+    noisy.wait_updated(noisy_stream)
+    assert change_events(first) < len(noisy.uris)
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_trimmed_changes():
+def test_trimmed_changes(lab):
     """a node that misses changes reports all lists and subscribed resources as changed"""
-    with cluster() as lab:
-        leader, follower = lab.serve("busy").leader(), lab.follower()
-        client = busy.Subscriber(leader, 2)
-        expected = {*client.uris, *(f"notifications/{kind}/list_changed" for kind in ("tools", "prompts", "resources"))}
-        stream = client.listen(leader)
-        client.update()
-        client.wait_updated(stream)
+    leader, follower = lab.serve("busy").leader(), lab.follower()
+    client = busy.Subscriber(leader, 2)
+    expected = {*client.uris, *(f"notifications/{kind}/list_changed" for kind in ("tools", "prompts", "resources"))}
+    stream = client.listen(leader)
+    client.update()
+    client.wait_updated(stream)
 
-        def misses_an_event():
-            """The follower misses the first event if it applies both at once."""
-            received = client.listen(follower)
-            follower.pause()
-            leader.eval(f'[erlmcp_session:append({CHANGES}, 1, <<"{{}}">>, #{{keep => 1}}) || _ <- [1, 2, 3]].')
-            follower.cont()
-            with contextlib.suppress(AssertionError):
-                return wait_until(lambda: received == expected, 2)
-            return False
-        wait_until(misses_an_event, WAIT_TIMEOUT_S, "the stream reports everything as changed")
+    def misses_an_event():
+        """The follower misses the first event if it applies both at once."""
+        received = client.listen(follower)
+        follower.pause()
+        leader.eval(f'[erlmcp_session:append({CHANGES}, 1, <<"{{}}">>, #{{keep => 1}}) || _ <- [1, 2, 3]].')
+        follower.cont()
+        with contextlib.suppress(AssertionError):
+            return wait_until(lambda: received == expected, 2)
+        return False
+    wait_until(misses_an_event, WAIT_TIMEOUT_S, "the stream reports everything as changed")
 
 
 def bursts(url, more):

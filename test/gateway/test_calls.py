@@ -12,35 +12,39 @@ from roaming_client import HEADERS, Call, RoamingClient, assert_error
 META = "io.modelcontextprotocol/"
 
 
+@pytest.fixture
+def lab():
+    with Cluster().serve("upstream") as lab:
+        yield lab
+
+
 @pytest.mark.retry_on_stall
-def test_changed_elicitation_cancels_the_provider():
+def test_changed_elicitation_cancels_the_provider(lab):
     """a restarted call sends a different elicitation: it fails, its provider is canceled, and the node stays up"""
-    with Cluster().serve("upstream") as lab:
-        client = RoamingClient(lab)
-        calls = [Call(lab, client, tool) for tool in ("ask_pid", "program_ask_pid")]
-        for call in calls:
-            assert call.next_message()["method"] == "elicitation/create"
-        lab.crash()
-        for call in calls:
-            call.resume()
-        responses = [call.next_message() for call in calls]
-        lab.wait_count("canceled", 1)
-        wait_until(lambda: not processes("ask_pid", lab), 30, "the program is stopped")
-        for response in responses:
-            assert_error(response, -32603, "requested different input")
-        assert client.texts(0, "echo")[0] == "done"
-        assert lab.nodes[0].stop(drain=False) == 0
+    client = RoamingClient(lab)
+    calls = [Call(lab, client, tool) for tool in ("ask_pid", "program_ask_pid")]
+    for call in calls:
+        assert call.next_message()["method"] == "elicitation/create"
+    lab.crash()
+    for call in calls:
+        call.resume()
+    responses = [call.next_message() for call in calls]
+    lab.wait_count("canceled", 1)
+    wait_until(lambda: not processes("ask_pid", lab), 30, "the program is stopped")
+    for response in responses:
+        assert_error(response, -32603, "requested different input")
+    assert client.texts(0, "echo")[0] == "done"
+    assert lab.nodes[0].stop(drain=False) == 0
 
 
-def test_shutdown_with_pending_elicitations():
+def test_shutdown_with_pending_elicitations(lab):
     """a node with running calls and pending elicitations stops cleanly, and without leaks in a sanitizer build"""
-    with Cluster().serve("upstream") as lab:
-        client = RoamingClient(lab)
-        calls = []
-        for _ in range(6):  # calls are canceled in random order
-            calls += [Call(lab, client, "block"), Call(lab, client, "ask")]
-            assert calls[-1].next_message()["method"] == "elicitation/create"
-        assert lab.nodes[0].stop(drain=False) == 0
+    client = RoamingClient(lab)
+    calls = []
+    for _ in range(6):  # calls are canceled in random order
+        calls += [Call(lab, client, "block"), Call(lab, client, "ask")]
+        assert calls[-1].next_message()["method"] == "elicitation/create"
+    assert lab.nodes[0].stop(drain=False) == 0
 
 
 def test_invalid_meta_is_rejected_and_not_leaked():
@@ -108,19 +112,18 @@ def test_task_gets_three_attempts():
 
 
 @pytest.mark.retry_on_stall
-def test_last_attempt_waits_for_the_user():
+def test_last_attempt_waits_for_the_user(lab):
     """three restarts end a running call, while a call that waits for its user keeps its last attempt and completes"""
-    with Cluster().serve("upstream") as lab:
-        client = RoamingClient(lab)
-        waiting, running = Call(lab, client, "ask"), Call(lab, client, "program_block")
-        elicitation = waiting.next_message()
-        for attempt in (1, 2, 3):
-            lab.wait_count("block", attempt)
-            lab.wait_count("ask", min(attempt, 2))
-            lab.crash()
-            waiting.resume()
-            running.resume()
-        assert_error(running.next_message(), -32603, "after 3 attempts")
-        client.send(0, {"id": elicitation["id"], "result": {"action": "accept", "content": {}}}).read()
-        assert waiting.next_message()["result"]["content"][0]["text"] == "done"
-        assert (lab.count("ask"), lab.count("block")) == (3, 3)
+    client = RoamingClient(lab)
+    waiting, running = Call(lab, client, "ask"), Call(lab, client, "program_block")
+    elicitation = waiting.next_message()
+    for attempt in (1, 2, 3):
+        lab.wait_count("block", attempt)
+        lab.wait_count("ask", min(attempt, 2))
+        lab.crash()
+        waiting.resume()
+        running.resume()
+    assert_error(running.next_message(), -32603, "after 3 attempts")
+    client.send(0, {"id": elicitation["id"], "result": {"action": "accept", "content": {}}}).read()
+    assert waiting.next_message()["result"]["content"][0]["text"] == "done"
+    assert (lab.count("ask"), lab.count("block")) == (3, 3)

@@ -91,63 +91,66 @@ def lists_tools(sessions, wanted):
     return lambda: all(session.names() == wanted for session in sessions)
 
 
+@pytest.fixture
+def lab():
+    with Tools() as lab:
+        yield lab
+
+
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_tools_follow_erlang_node_lifetime():
+def test_tools_follow_erlang_node_lifetime(lab):
     """tools registered at one node are available at all, survive its failure, and are removed when the Erlang node exits"""
-    with Tools() as lab:
-        sessions = [Session(lab, node) for node in lab.nodes]
-        sessions[2].listen()
-        with Beam(lab, "beam.erl", "start") as beam:
-            wait_until(lists_tools(sessions, NAMES), 5, "all nodes have the tools")
-            wait_until(lambda: "notifications/tools/list_changed" in sessions[2].notifications, 5, "the client is notified of the new tools")
-            Beam(lab, "beam.erl", "stay").kill()
-            client = Client("v1", sessions[1].url)
-            assert client.text(client.call("echo", steps=3)) == '#{<<"steps">> => 3}'
-            crash = client.end(client.call("crash"))["result"]
-            assert crash["isError"] and "error: {no_such_city,bern} (request ID" in crash["content"][0]["text"], crash
-            call = client.call("steps", steps=8)
-            client.wait(lambda event: event.get("call") == call and event.get("progress") == 1)
-            lab.nodes[0].kill9()
-            assert client.text(call) == "done"
-            assert client.text(client.call("steps", steps=1)) == "done"
-            assert lists_tools(sessions[1:], NAMES)()
-            deep = client.end(client.call("deep"))["result"]
-            assert deep["isError"] and "exit: system_limit (request ID" in deep["content"][0]["text"], deep
-            call = client.call("steps", steps=100)
-            client.wait(lambda event: event.get("call") == call and event.get("progress") == 1)
-            observer = Session(lab, lab.nodes[2])  # the earlier stream may have closed during the election
-            observer.listen()
-            beam.kill()
-            assert client.end(call)["result"]["isError"]
-            wait_until(lists_tools(sessions[1:], set()), 10, "the tools are removed from all nodes")
-            wait_until(lambda: "notifications/tools/list_changed" in observer.notifications, 5, "the client is notified of the removal")
-            client.close()
+    sessions = [Session(lab, node) for node in lab.nodes]
+    sessions[2].listen()
+    with Beam(lab, "beam.erl", "start") as beam:
+        wait_until(lists_tools(sessions, NAMES), 5, "all nodes have the tools")
+        wait_until(lambda: "notifications/tools/list_changed" in sessions[2].notifications, 5, "the client is notified of the new tools")
+        Beam(lab, "beam.erl", "stay").kill()
+        client = Client("v1", sessions[1].url)
+        assert client.text(client.call("echo", steps=3)) == '#{<<"steps">> => 3}'
+        crash = client.end(client.call("crash"))["result"]
+        assert crash["isError"] and "error: {no_such_city,bern} (request ID" in crash["content"][0]["text"], crash
+        call = client.call("steps", steps=8)
+        client.wait(lambda event: event.get("call") == call and event.get("progress") == 1)
+        lab.nodes[0].kill9()
+        assert client.text(call) == "done"
+        assert client.text(client.call("steps", steps=1)) == "done"
+        assert lists_tools(sessions[1:], NAMES)()
+        deep = client.end(client.call("deep"))["result"]
+        assert deep["isError"] and "exit: system_limit (request ID" in deep["content"][0]["text"], deep
+        call = client.call("steps", steps=100)
+        client.wait(lambda event: event.get("call") == call and event.get("progress") == 1)
+        observer = Session(lab, lab.nodes[2])  # the earlier stream may have closed during the election
+        observer.listen()
+        beam.kill()
+        assert client.end(call)["result"]["isError"]
+        wait_until(lists_tools(sessions[1:], set()), 10, "the tools are removed from all nodes")
+        wait_until(lambda: "notifications/tools/list_changed" in observer.notifications, 5, "the client is notified of the removal")
+        client.close()
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_cancellation_kills_erlang_process():
+def test_cancellation_kills_erlang_process(lab):
     """canceling a call kills its process on the Erlang node"""
-    with Tools() as lab:
-        session = Session(lab, lab.nodes[2])
-        with Beam(lab, "beam.erl", "start"):
-            wait_until(lists_tools([session], NAMES), 5, "the node has the tools")
+    session = Session(lab, lab.nodes[2])
+    with Beam(lab, "beam.erl", "start"):
+        wait_until(lists_tools([session], NAMES), 5, "the node has the tools")
 
-            def waits():
-                with session.post("tools/call", name="waits", arguments={}) as response:
-                    return json.load(response)["result"]["content"][0]["text"] == "true"
-            with session.post("tools/call", name="wait", arguments={}):
-                call = session.last
-                wait_until(waits, 10, "the call is running")
-                session.post("notifications/cancelled", requestId=call).close()
-            wait_until(lambda: not waits(), 10, "the call has stopped")
+        def waits():
+            with session.post("tools/call", name="waits", arguments={}) as response:
+                return json.load(response)["result"]["content"][0]["text"] == "true"
+        with session.post("tools/call", name="wait", arguments={}):
+            call = session.last
+            wait_until(waits, 10, "the call is running")
+            session.post("notifications/cancelled", requestId=call).close()
+        wait_until(lambda: not waits(), 10, "the call has stopped")
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_the_example_works():
+def test_the_example_works(lab):
     """examples/calculator.erl provides the tools that it documents"""
-    with Tools() as lab:
-        with Beam(lab, EXAMPLE, "start"):
-            client = Client("v1", lab.url)
-            wait_until(lambda: client.text(client.call("sum", a=1, b=2.5)) == "3.5", 5, "the sum is returned")
-            assert client.text(client.call("primes", to=7)) == "[2,3,5,7]"
-            client.close()
+    with Beam(lab, EXAMPLE, "start"):
+        client = Client("v1", lab.url)
+        wait_until(lambda: client.text(client.call("sum", a=1, b=2.5)) == "3.5", 5, "the sum is returned")
+        assert client.text(client.call("primes", to=7)) == "[2,3,5,7]"
+        client.close()

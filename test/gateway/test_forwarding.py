@@ -9,69 +9,72 @@ from forwarding import ENTRY, MEGABYTE, OWNER, THIRD, Cluster, request, start_ga
 from lab import wait_until
 
 
+@pytest.fixture
+def lab():
+    with Cluster().serve("upstream") as lab:
+        yield lab
+
+
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_large_results():
+def test_large_results(lab):
     """large results are forwarded intact, and only small results of mutating calls are written to disk"""
-    with Cluster().serve("upstream") as lab:
-        client = lab.client()
+    client = lab.client()
 
-        def call(number, tool="read", name="bigread", size=MEGABYTE):
-            node = (ENTRY, THIRD)[number % 2]
-            response = client.send(node, {"id": 1000 + number, "method": "tools/call", "params": {
-                "name": tool, "arguments": {"name": name, "size": size, "secret": f"argument-of-{tool}"}}})
-            assert text_of(client.listen(node, response)) == name.upper() * (size // len(name))
+    def call(number, tool="read", name="bigread", size=MEGABYTE):
+        node = (ENTRY, THIRD)[number % 2]
+        response = client.send(node, {"id": 1000 + number, "method": "tools/call", "params": {
+            "name": tool, "arguments": {"name": name, "size": size, "secret": f"argument-of-{tool}"}}})
+        assert text_of(client.listen(node, response)) == name.upper() * (size // len(name))
 
-        with concurrent.futures.ThreadPoolExecutor(4) as pool:
-            list(pool.map(call, range(40)))
-        call(40, "write", "bigwrite")
-        call(41, "write", "smallwrite", 100)
-        slow = start_gated(lab, client, "read", "slowread", 100)
-        lab.open_gate()
-        assert text_of(slow.next_message()).startswith("SLOWREAD")
-        assert lab.stored("SMALLWRITE")
-        for text in ("BIGREAD", "SLOWREAD", "BIGWRITE", "argument-of-write"):
-            assert not lab.stored(text), text
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        list(pool.map(call, range(40)))
+    call(40, "write", "bigwrite")
+    call(41, "write", "smallwrite", 100)
+    slow = start_gated(lab, client, "read", "slowread", 100)
+    lab.open_gate()
+    assert text_of(slow.next_message()).startswith("SLOWREAD")
+    assert lab.stored("SMALLWRITE")
+    for text in ("BIGREAD", "SLOWREAD", "BIGWRITE", "argument-of-write"):
+        assert not lab.stored(text), text
 
 
 @pytest.mark.retry_on_stall
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_same_request_at_every_node():
+def test_same_request_at_every_node(lab):
     """a mutating call that reaches all nodes at once runs once, and each of them returns its result"""
-    with Cluster().serve("upstream") as lab:
-        client = lab.client()
-        for name in (f"call{number}" for number in range(20)):
-            client.headers["Idempotency-Key"] = name
-            connections = [client.post(node, {"id": name, "method": "tools/call", "params": {
-                "name": "write", "arguments": {"name": name}}}) for node in range(3)]
-            texts = [text_of(client.listen(node, connection.getresponse())) for node, connection in enumerate(connections)]
-            assert lab.count(name) == 1
-            assert texts == [name.upper()] * 3, texts
+    client = lab.client()
+    for name in (f"call{number}" for number in range(20)):
+        client.headers["Idempotency-Key"] = name
+        connections = [client.post(node, {"id": name, "method": "tools/call", "params": {
+            "name": "write", "arguments": {"name": name}}}) for node in range(3)]
+        texts = [text_of(client.listen(node, connection.getresponse())) for node, connection in enumerate(connections)]
+        assert lab.count(name) == 1
+        assert texts == [name.upper()] * 3, texts
 
 
 @pytest.mark.retry_on_stall
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_resumption_of_unreplicated_results():
+def test_resumption_of_unreplicated_results(lab):
     """a result that was not replicated is fetched from its owner; without the owner, only a read-only call runs again"""
-    with Cluster().serve("upstream") as lab:
-        client = lab.client()
-        calls = {name: start_gated(lab, client, name[:-1], name, MEGABYTE) for name in ("read1", "write1", "read2", "write2")}
-        lab.open_gate()
-        for name, call in calls.items():
-            first_event = call.last_event
-            assert text_of(call.next_message()).startswith(name.upper())
-            call.last_event = first_event  # as if the response had been lost
-        for name, node in (("read1", THIRD), ("write1", THIRD), ("write1", OWNER)):
-            first_event = calls[name].last_event
-            calls[name].resume(node)
-            assert len(text_of(calls[name].next_message())) > MEGABYTE - 10
-            calls[name].last_event = first_event
-        lab.nodes[OWNER].kill9()
-        lab.leader(among=lab.others(lab.nodes[OWNER]))
-        calls["write2"].resume(THIRD)
-        assert "completed, but its result is unavailable" in text_of(calls["write2"].next_message())
-        calls["read2"].resume(THIRD)
-        assert text_of(calls["read2"].next_message()).startswith("READ2")
-        assert [lab.count(name) for name in calls] == [1, 1, 2, 1]
+    client = lab.client()
+    calls = {name: start_gated(lab, client, name[:-1], name, MEGABYTE) for name in ("read1", "write1", "read2", "write2")}
+    lab.open_gate()
+    for name, call in calls.items():
+        first_event = call.last_event
+        assert text_of(call.next_message()).startswith(name.upper())
+        call.last_event = first_event  # as if the response had been lost
+    for name, node in (("read1", THIRD), ("write1", THIRD), ("write1", OWNER)):
+        first_event = calls[name].last_event
+        calls[name].resume(node)
+        assert len(text_of(calls[name].next_message())) > MEGABYTE - 10
+        calls[name].last_event = first_event
+    lab.nodes[OWNER].kill9()
+    lab.leader(among=lab.others(lab.nodes[OWNER]))
+    calls["write2"].resume(THIRD)
+    assert "completed, but its result is unavailable" in text_of(calls["write2"].next_message())
+    calls["read2"].resume(THIRD)
+    assert text_of(calls["read2"].next_message()).startswith("READ2")
+    assert [lab.count(name) for name in calls] == [1, 1, 2, 1]
 
 
 @pytest.mark.retry_on_stall
@@ -117,16 +120,15 @@ def test_grace_period_ends():
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_cancellation_without_journal():
+def test_cancellation_without_journal(lab):
     """a forwarded call without a journal is canceled through any node, and when its client disconnects"""
-    with Cluster().serve("upstream") as lab:
-        client = lab.client("2024-11-05")  # cannot resume streams, so its read-only calls are never journaled
-        for count, node in enumerate((OWNER, ENTRY, THIRD, None), 1):
-            connection = client.post(ENTRY, {"id": 100 + count, "method": "tools/call", "params": {
-                "name": "read", "arguments": {"name": f"call{count}", "gate": "never"}}})
-            lab.wait_event(f"call{count}")
-            if node is not None:
-                client.send(node, {"method": "notifications/cancelled", "params": {"requestId": 100 + count}}).read()
-                assert "cancelled" in json.load(connection.getresponse())["error"]["message"]
-            connection.close()
-            wait_until(lambda count=count: lab.count("canceled") == count, 30, "the upstream receives the cancellation")
+    client = lab.client("2024-11-05")  # cannot resume streams, so its read-only calls are never journaled
+    for count, node in enumerate((OWNER, ENTRY, THIRD, None), 1):
+        connection = client.post(ENTRY, {"id": 100 + count, "method": "tools/call", "params": {
+            "name": "read", "arguments": {"name": f"call{count}", "gate": "never"}}})
+        lab.wait_event(f"call{count}")
+        if node is not None:
+            client.send(node, {"method": "notifications/cancelled", "params": {"requestId": 100 + count}}).read()
+            assert "cancelled" in json.load(connection.getresponse())["error"]["message"]
+        connection.close()
+        wait_until(lambda count=count: lab.count("canceled") == count, 30, "the upstream receives the cancellation")

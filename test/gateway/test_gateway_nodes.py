@@ -22,37 +22,41 @@ def parent(pid):
         return int(stat.read().split()[3])
 
 
+@pytest.fixture
+def lab():
+    with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
+        yield lab
+
+
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_all_nodes_route_to_one_instance():
+def test_all_nodes_route_to_one_instance(lab):
     """calls at any node reach the same instance, and progress and elicitation are relayed between nodes"""
-    with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
-        one, two = RoamingClient(lab), RoamingClient(lab, "2025-06-18")
-        assert one.texts(0, "remember", word="a") == ["a"]
-        assert two.texts(1, "remember", word="x") == ["x"]
-        for node, words in ((1, "a b"), (2, "a b c"), (0, "a b c d"), (1, "a b c d e")):
-            assert one.texts(node, "remember", word=words[-1]) == [words]
-        for client in (one, two):
-            for node in range(3):
-                client.received.clear()
-                assert client.texts(node, "slow") == ["done"]
-                progress = [message["params"]["progress"] for message in client.received if "progress" in message.get("params", {})]
-                assert progress == sorted(progress) and progress[-1:] == [3], (node, progress)
-                assert client.texts(node, "greet") == ["Hello, Ada"]
-        assert two.texts(2, "remember", word="y") == ["x y"]
+    one, two = RoamingClient(lab), RoamingClient(lab, "2025-06-18")
+    assert one.texts(0, "remember", word="a") == ["a"]
+    assert two.texts(1, "remember", word="x") == ["x"]
+    for node, words in ((1, "a b"), (2, "a b c"), (0, "a b c d"), (1, "a b c d e")):
+        assert one.texts(node, "remember", word=words[-1]) == [words]
+    for client in (one, two):
+        for node in range(3):
+            client.received.clear()
+            assert client.texts(node, "slow") == ["done"]
+            progress = [message["params"]["progress"] for message in client.received if "progress" in message.get("params", {})]
+            assert progress == sorted(progress) and progress[-1:] == [3], (node, progress)
+            assert client.texts(node, "greet") == ["Hello, Ada"]
+    assert two.texts(2, "remember", word="y") == ["x y"]
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_older_versions_resume():
+def test_older_versions_resume(lab):
     """before 2025-11-25, every event of a call has an ID and a message, and another node resumes the stream"""
-    with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
-        for version in ("2025-03-26", "2025-06-18"):
-            client = RoamingClient(lab, version)
-            assert client.texts(0, "remember", word="a") == ["a"]
-            with client.request(1, "tools/call", name="slow", arguments={}, _meta={"progressToken": 1}) as broken:
-                first = dict(line.decode().strip().split(": ", 1) for line in iter(broken.readline, b"\n"))
-            assert json.loads(first["data"])["method"].startswith("notifications/") and "id" in first, first
-            client.headers["Last-Event-ID"] = first["id"]
-            assert client.listen(2, client.stream(2))["result"]["content"][0]["text"] == "done"
+    for version in ("2025-03-26", "2025-06-18"):
+        client = RoamingClient(lab, version)
+        assert client.texts(0, "remember", word="a") == ["a"]
+        with client.request(1, "tools/call", name="slow", arguments={}, _meta={"progressToken": 1}) as broken:
+            first = dict(line.decode().strip().split(": ", 1) for line in iter(broken.readline, b"\n"))
+        assert json.loads(first["data"])["method"].startswith("notifications/") and "id" in first, first
+        client.headers["Last-Event-ID"] = first["id"]
+        assert client.listen(2, client.stream(2))["result"]["content"][0]["text"] == "done"
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
@@ -157,56 +161,53 @@ def test_owner_with_frozen_disk():
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_reload_changes_state_setting():
+def test_reload_changes_state_setting(lab):
     """sessions continue and close cleanly across reloads between the `state` values"""
-    with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
-        kept = RoamingClient(lab)
-        for number, state in enumerate(("shared", "cluster", "session", "cluster", "shared", "session"), 1):
-            deleted = RoamingClient(lab)
-            assert deleted.texts(0, "remember", word="a")[0].endswith("a")
-            with open(lab.file, "w", encoding="utf-8") as file:
-                json.dump({"mcpServers": {"good": python("good", prefix="", state=state)}}, file)
-            wait_until(lambda number=number: all(len(node.log.grep('"state" changed')) == number for node in lab.nodes),
-                       30, f"all nodes apply state {state}")
-            assert kept.texts(0, "remember", word="b")[0] == "b"
-            connection = http.client.HTTPConnection(deleted.hosts[0], PORT, timeout=30)
-            connection.request("DELETE", "/mcp", headers=deleted.headers)
-            assert connection.getresponse().status < 300
-            assert kept.texts(0, "remember", word="c") == ["b c"]
-            assert kept.texts(1, "remember", word="d")[0] == ("d" if state == "shared" else "b c d"), state
-        assert [node.stop() for node in lab.nodes] == [0, 0, 0]
+    kept = RoamingClient(lab)
+    for number, state in enumerate(("shared", "cluster", "session", "cluster", "shared", "session"), 1):
+        deleted = RoamingClient(lab)
+        assert deleted.texts(0, "remember", word="a")[0].endswith("a")
+        with open(lab.file, "w", encoding="utf-8") as file:
+            json.dump({"mcpServers": {"good": python("good", prefix="", state=state)}}, file)
+        wait_until(lambda number=number: all(len(node.log.grep('"state" changed')) == number for node in lab.nodes),
+                   30, f"all nodes apply state {state}")
+        assert kept.texts(0, "remember", word="b")[0] == "b"
+        connection = http.client.HTTPConnection(deleted.hosts[0], PORT, timeout=30)
+        connection.request("DELETE", "/mcp", headers=deleted.headers)
+        assert connection.getresponse().status < 300
+        assert kept.texts(0, "remember", word="c") == ["b c"]
+        assert kept.texts(1, "remember", word="d")[0] == ("d" if state == "shared" else "b c d"), state
+    assert [node.stop() for node in lab.nodes] == [0, 0, 0]
 
 
 @pytest.mark.retry_on_stall
-def test_owner_failure():
+def test_owner_failure(lab):
     """after its owner is killed, an instance restarts on one other node and the restart is reported once"""
-    with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
-        client = RoamingClient(lab)
-        assert client.texts(0, "remember", word="a") == ["a"]
-        assert client.texts(1, "remember", word="b") == ["a b"]
-        lab.nodes[0].kill9()
-        texts = client.texts(1, "remember", word="c")
-        assert texts[0] == "c" and texts[1].startswith('Note: the server "good" was restarted'), texts
-        assert client.texts(2, "remember", word="d") == ["c d"]
-        lab.nodes[0].start()
-        lab.wait_serving()
-        assert client.texts(0, "remember", word="e") == ["c d e"]
+    client = RoamingClient(lab)
+    assert client.texts(0, "remember", word="a") == ["a"]
+    assert client.texts(1, "remember", word="b") == ["a b"]
+    lab.nodes[0].kill9()
+    texts = client.texts(1, "remember", word="c")
+    assert texts[0] == "c" and texts[1].startswith('Note: the server "good" was restarted'), texts
+    assert client.texts(2, "remember", word="d") == ["c d"]
+    lab.nodes[0].start()
+    lab.wait_serving()
+    assert client.texts(0, "remember", word="e") == ["c d e"]
 
 
 @pytest.mark.retry_on_stall
-def test_subscriptions_outlive_the_node():
+def test_subscriptions_outlive_the_node(lab):
     """a resource subscription survives failover and is delivered on a stream at a third node"""
-    with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
-        client = RoamingClient(lab)
-        client.listen(1, client.request(1, "resources/subscribe", uri="words://good"))
-        assert client.texts(0, "slow") == ["done"]
-        owner = next(node for node in lab.nodes for pid in processes("mcp_server.py", lab)
-                     if parent(pid) == node.pid() and client.has_progress_from(pid))
-        owner.kill9()
-        survivors = [number for number, node in enumerate(lab.nodes) if node is not owner]
-        with client.stream(survivors[0]) as stream:
-            assert client.texts(survivors[1], "slow")[0] == "done"
-            assert any(b"resources/updated" in line for line in stream)
+    client = RoamingClient(lab)
+    client.listen(1, client.request(1, "resources/subscribe", uri="words://good"))
+    assert client.texts(0, "slow") == ["done"]
+    owner = next(node for node in lab.nodes for pid in processes("mcp_server.py", lab)
+                 if parent(pid) == node.pid() and client.has_progress_from(pid))
+    owner.kill9()
+    survivors = [number for number, node in enumerate(lab.nodes) if node is not owner]
+    with client.stream(survivors[0]) as stream:
+        assert client.texts(survivors[1], "slow")[0] == "done"
+        assert any(b"resources/updated" in line for line in stream)
 
 
 @pytest.mark.retry_on_stall

@@ -35,6 +35,12 @@ def call_and_kill_owner(version, tool, **arguments):
     return text, written
 
 
+@pytest.fixture
+def lab():
+    with Tools() as lab:
+        yield lab
+
+
 def test_read_only_call_survives_owner_crash():
     """a read-only call completes in the same session after its owner is killed"""
     for version in ("v1", "v2"):
@@ -62,72 +68,68 @@ def test_mutating_call_never_runs_twice():
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_large_results_evict_older_ones():
+def test_large_results_evict_older_ones(lab):
     """results totaling twice the session's capacity all arrive, because older ones are evicted"""
-    with Tools() as lab:
-        client = Client("v1", lab.url)
-        for number in range(8):
-            text = client.text(client.call("write", line=str(number), steps=0, bytes=8 << 20))
-            assert len(text) == 8 << 20, f"{number}: {text[:200]}"
-        assert lab.written() == [str(number) for number in range(8)]
-        client.close()
+    client = Client("v1", lab.url)
+    for number in range(8):
+        text = client.text(client.call("write", line=str(number), steps=0, bytes=8 << 20))
+        assert len(text) == 8 << 20, f"{number}: {text[:200]}"
+    assert lab.written() == [str(number) for number in range(8)]
+    client.close()
 
 
-def test_call_survives_owner_restart():
+def test_call_survives_owner_restart(lab):
     """a call completes on another node when its owner restarts"""
-    with Tools() as lab:
-        client = Client("v1", lab.url)
-        call = client.call("slow", steps=STEPS)
-        client.wait(lambda event: event.get("progress") == 1)
-        lab.worker().restart()
-        assert client.text(call) == "done"
-        client.close()
+    client = Client("v1", lab.url)
+    call = client.call("slow", steps=STEPS)
+    client.wait(lambda event: event.get("progress") == 1)
+    lab.worker().restart()
+    assert client.text(call) == "done"
+    client.close()
 
 
-def test_legacy_sse_client_fails_over():
+def test_legacy_sse_client_fails_over(lab):
     """a 2024-11-05 client can call through any node and reconnects when its node dies"""
-    with Tools() as lab:
-        client = Client("sse", lab.url)
-        for _ in range(4):
-            assert client.text(client.call("slow", steps=1)) == "done"
-        for node, server in zip(lab.nodes, lab.balancer.servers):
-            node.kill9()
-            wait_until(lambda server=server: not server.up, 30, "the balancer marks the node down")
-            node.start()
-            wait_until(lambda server=server: server.up, 30, "the balancer marks the node up")
-        # In-flight calls are lost with the stream, because the client reconnects without a session ID.
-        wait_until(lambda: client.answers("slow", steps=1), 60, "calls succeed again")
-        client.process.kill()
+    client = Client("sse", lab.url)
+    for _ in range(4):
+        assert client.text(client.call("slow", steps=1)) == "done"
+    for node, server in zip(lab.nodes, lab.balancer.servers):
+        node.kill9()
+        wait_until(lambda server=server: not server.up, 30, "the balancer marks the node down")
+        node.start()
+        wait_until(lambda server=server: server.up, 30, "the balancer marks the node up")
+    # In-flight calls are lost with the stream, because the client reconnects without a session ID.
+    wait_until(lambda: client.answers("slow", steps=1), 60, "calls succeed again")
+    client.process.kill()
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_batch():
+def test_batch(lab):
     """a 2025-03-26 batch receives a single array of responses"""
-    with Tools() as lab:
-        def post(body, *args):
-            done = subprocess.run(["curl", "-s", "-D", "-", "-H", "Content-Type: application/json", "-H",
-                                   "Accept: application/json, text/event-stream", *args, "-d", json.dumps(body), lab.url],
-                                  check=True, stdout=subprocess.PIPE, text=True).stdout
-            return done.split("\n\n", 1)
+    def post(body, *args):
+        done = subprocess.run(["curl", "-s", "-D", "-", "-H", "Content-Type: application/json", "-H",
+                               "Accept: application/json, text/event-stream", *args, "-d", json.dumps(body), lab.url],
+                              check=True, stdout=subprocess.PIPE, text=True).stdout
+        return done.split("\n\n", 1)
 
-        def initialize(version):
-            header_block, _ = post({"jsonrpc": "2.0", "id": 0, "method": "initialize",
-                            "params": {"protocolVersion": version, "capabilities": {}}})
-            return "-H", next(line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: "))
-        calls = [{"jsonrpc": "2.0", "id": 1, "method": "ping"},
-                 {"jsonrpc": "2.0", "method": "notifications/initialized"},
-                 {"jsonrpc": "2.0", "id": 2},
-                 {"jsonrpc": "2.0", "id": 3, "method": "tools/call",
-                  "params": {"name": "write", "arguments": {"line": "together"}}}]
-        session = initialize("2025-03-26")
-        _, text = post(calls, *session)
-        responses = {response["id"]: response for response in json.loads(text)}
-        assert responses[1]["result"] == {} and responses[2]["error"]["code"] == -32600, responses
-        assert responses[3]["result"]["content"][0]["text"] == "done" and len(responses) == 3, responses
-        header_block, _ = post([calls[1]], *session)
-        assert " 202 " in header_block.splitlines()[0], header_block
-        header_block, text = post(calls, *initialize("2025-06-18"))
-        assert " 400 " in header_block.splitlines()[0] and "only in MCP 2025-03-26" in text, header_block
+    def initialize(version):
+        header_block, _ = post({"jsonrpc": "2.0", "id": 0, "method": "initialize",
+                                "params": {"protocolVersion": version, "capabilities": {}}})
+        return "-H", next(line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: "))
+    calls = [{"jsonrpc": "2.0", "id": 1, "method": "ping"},
+             {"jsonrpc": "2.0", "method": "notifications/initialized"},
+             {"jsonrpc": "2.0", "id": 2},
+             {"jsonrpc": "2.0", "id": 3, "method": "tools/call",
+              "params": {"name": "write", "arguments": {"line": "together"}}}]
+    session = initialize("2025-03-26")
+    _, text = post(calls, *session)
+    responses = {response["id"]: response for response in json.loads(text)}
+    assert responses[1]["result"] == {} and responses[2]["error"]["code"] == -32600, responses
+    assert responses[3]["result"]["content"][0]["text"] == "done" and len(responses) == 3, responses
+    header_block, _ = post([calls[1]], *session)
+    assert " 202 " in header_block.splitlines()[0], header_block
+    header_block, text = post(calls, *initialize("2025-06-18"))
+    assert " 400 " in header_block.splitlines()[0] and "only in MCP 2025-03-26" in text, header_block
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
@@ -175,38 +177,36 @@ def test_requests_without_sessions_conform():
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_session_deletion_is_cluster_wide():
+def test_session_deletion_is_cluster_wide(lab):
     """after DELETE on one node, every node immediately returns 404"""
-    with Tools() as lab:
-        urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
-        ping = '{"jsonrpc":"2.0","id":1,"method":"ping"}'
-        for _ in range(20):
-            header_block = subprocess.run([*CURL, "-D", "-", "-o", "/dev/null", "-d", INITIALIZE, urls[0]],
-                                          check=True, stdout=subprocess.PIPE, text=True).stdout
-            session = next(line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: "))
+    urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
+    ping = '{"jsonrpc":"2.0","id":1,"method":"ping"}'
+    for _ in range(20):
+        header_block = subprocess.run([*CURL, "-D", "-", "-o", "/dev/null", "-d", INITIALIZE, urls[0]],
+                                      check=True, stdout=subprocess.PIPE, text=True).stdout
+        session = next(line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: "))
 
-            def code(url, *args, named=session):
-                return curl_status_and_body("-H", named, *args, url)[0]
-            assert [code(url, "-d", ping) for url in urls] == ["200"] * 3
-            assert code(urls[1], "-X", "DELETE") == "200"
-            assert [code(url, "-d", ping) for url in urls] == ["404"] * 3
+        def code(url, *args, named=session):
+            return curl_status_and_body("-H", named, *args, url)[0]
+        assert [code(url, "-d", ping) for url in urls] == ["200"] * 3
+        assert code(urls[1], "-X", "DELETE") == "200"
+        assert [code(url, "-d", ping) for url in urls] == ["404"] * 3
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_sessionless_request_is_deduplicated():
+def test_sessionless_request_is_deduplicated(lab):
     """a sessionless request sent to several nodes with one Idempotency-Key runs once, and all return its result"""
-    with Tools() as lab:
-        urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
-        args = ["-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", "Mcp-Name: write",
-                "-d", WRITE]
-        with ThreadPoolExecutor() as pool:
-            output = list(pool.map(lambda url: curl_status_and_body("-H", "Idempotency-Key: one", *args, url), urls))
-        output.append(curl_status_and_body("-H", "Idempotency-Key: one", *args, urls[0]))
-        assert all(code == "200" and "done" in body for code, body in output), output
-        assert lab.written() == ["kept"], lab.written()
-        assert curl_status_and_body("-H", "Idempotency-Key: two", *args, urls[0])[0] == "200"
-        assert lab.written() == ["kept", "kept"], "a request with a different key must run"
-        assert curl_status_and_body("-H", b"Idempotency-Key: \xff", *args, urls[0])[0] == "400"
+    urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
+    args = ["-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", "Mcp-Name: write",
+            "-d", WRITE]
+    with ThreadPoolExecutor() as pool:
+        output = list(pool.map(lambda url: curl_status_and_body("-H", "Idempotency-Key: one", *args, url), urls))
+    output.append(curl_status_and_body("-H", "Idempotency-Key: one", *args, urls[0]))
+    assert all(code == "200" and "done" in body for code, body in output), output
+    assert lab.written() == ["kept"], lab.written()
+    assert curl_status_and_body("-H", "Idempotency-Key: two", *args, urls[0])[0] == "200"
+    assert lab.written() == ["kept", "kept"], "a request with a different key must run"
+    assert curl_status_and_body("-H", b"Idempotency-Key: \xff", *args, urls[0])[0] == "400"
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

@@ -40,6 +40,12 @@ def call_with_fault(lab, client, inject_fault, tool, **arguments):
     return text
 
 
+@pytest.fixture
+def lab():
+    with Tools() as lab:
+        yield lab
+
+
 def test_client_survives_node_failures():
     """read-only calls complete and mutating calls run at most once across kills, pauses, partitions and restarts"""
     with Tools(mode="bridge") as lab:
@@ -70,44 +76,41 @@ def test_client_survives_node_failures():
         client.close()
 
 
-def test_sessionless_client_survives_owner_crash():
+def test_sessionless_client_survives_owner_crash(lab):
     """in 2026-07-28, read-only calls complete and mutating calls run once when the owner is killed"""
-    with Tools() as lab:
-        client = connect(lab, "sessionless")
-        assert call_with_fault(lab, client, lambda node: node.restart(), "slow", steps=STEPS) == "done"
-        lab.wait_serving()
-        assert call_with_fault(lab, client, lambda node: node.restart(), "write", line="once").startswith("Outcome unknown")
-        assert lab.written() == ["once"]
-        client.close()
+    client = connect(lab, "sessionless")
+    assert call_with_fault(lab, client, lambda node: node.restart(), "slow", steps=STEPS) == "done"
+    lab.wait_serving()
+    assert call_with_fault(lab, client, lambda node: node.restart(), "write", line="once").startswith("Outcome unknown")
+    assert lab.written() == ["once"]
+    client.close()
 
 
-def test_elicitation_survives_owner_crash():
+def test_elicitation_survives_owner_crash(lab):
     """an elicitation completes after its owner is killed, with and without a session"""
-    with Tools() as lab:
-        for version in ("v1", "sessionless"):
-            client = connect(lab, version)
-            call = client.call("greet")
-            client.wait(lambda event: "question" in event)
-            lab.worker().restart()
-            client.answer(name="Ada")
-            assert client.text(call) == "Hello, Ada", client.seen
-            client.close()
-            lab.wait_serving()
+    for version in ("v1", "sessionless"):
+        client = connect(lab, version)
+        call = client.call("greet")
+        client.wait(lambda event: "question" in event)
+        lab.worker().restart()
+        client.answer(name="Ada")
+        assert client.text(call) == "Hello, Ada", client.seen
+        client.close()
+        lab.wait_serving()
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_cancellation_stops_process():
+def test_cancellation_stops_process(lab):
     """canceling a call stops its process, with and without a session"""
-    with Tools() as lab:
-        for version in ("v1", "sessionless"):
-            client = connect(lab, version)
-            call = client.call("slow", steps=200)
-            client.wait(lambda event: event.get("progress") == 1)
-            worker = lab.worker()
-            client.cancel(call)
-            wait_until(lambda: not worker.children(), 5, "the process exits")
-            assert client.text(client.call("slow", steps=1)) == "done"
-            client.close()
+    for version in ("v1", "sessionless"):
+        client = connect(lab, version)
+        call = client.call("slow", steps=200)
+        client.wait(lambda event: event.get("progress") == 1)
+        worker = lab.worker()
+        client.cancel(call)
+        wait_until(lambda: not worker.children(), 5, "the process exits")
+        assert client.text(client.call("slow", steps=1)) == "done"
+        client.close()
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

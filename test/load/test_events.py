@@ -80,52 +80,56 @@ class Reader(threading.Thread):
                 self.seen.append((number, line[6:-1].decode(), time.monotonic()))
 
 
+@pytest.fixture
+def cluster():
+    with Events() as cluster:
+        yield cluster
+
+
 @pytest.mark.retry_on_stall
-def test_stream_resumes_at_another_node():
+def test_stream_resumes_at_another_node(cluster):
     """a reader whose node is killed resumes at another node without lost or duplicate events"""
-    with Events() as c:
-        first, second, third = c.nodes
-        path = f"/events/{session_of(first)}/1"
-        reader = Reader(c, [first, third], path)
-        reader.start()
-        writer = http.client.HTTPConnection(c.address(second), PORT, timeout=60)
-        sent_at = []
-        for i in range(EVENTS):
-            if i == EVENTS // 2:
-                first.kill9()
-            began = time.monotonic()
-            writer.request("POST", path, f"event {i}")
-            response = writer.getresponse()
-            text = response.read().decode()
-            premise(response.status != 503, text)
-            assert (response.status, text) == (200, f"{i + 1}\n"), (i, response.status, text)
-            sent_at.append(began)
-        wait_until(lambda: len(reader.seen) >= EVENTS, 30, "the reader has all events")
-        reader.stopped = True
-        assert [(n, t) for n, t, _ in reader.seen] == [(i + 1, f"event {i}") for i in range(EVENTS)]
-        premise(reader.reconnects == 1, f"{reader.reconnects} reconnects")
-        latencies = [(s[2] - t) * 1e3 for s, t in zip(reader.seen, sent_at)]
-        print(f"# from POST at one node to the reader at another: {statistics.median(latencies):.1f} ms, "
-                 f"maximum during failover {max(latencies):.0f} ms", flush=True)
+    first, second, third = cluster.nodes
+    path = f"/events/{session_of(first)}/1"
+    reader = Reader(cluster, [first, third], path)
+    reader.start()
+    writer = http.client.HTTPConnection(cluster.address(second), PORT, timeout=60)
+    sent_at = []
+    for i in range(EVENTS):
+        if i == EVENTS // 2:
+            first.kill9()
+        began = time.monotonic()
+        writer.request("POST", path, f"event {i}")
+        response = writer.getresponse()
+        text = response.read().decode()
+        premise(response.status != 503, text)
+        assert (response.status, text) == (200, f"{i + 1}\n"), (i, response.status, text)
+        sent_at.append(began)
+    wait_until(lambda: len(reader.seen) >= EVENTS, 30, "the reader has all events")
+    reader.stopped = True
+    assert [(n, t) for n, t, _ in reader.seen] == [(i + 1, f"event {i}") for i in range(EVENTS)]
+    premise(reader.reconnects == 1, f"{reader.reconnects} reconnects")
+    latencies = [(s[2] - t) * 1e3 for s, t in zip(reader.seen, sent_at)]
+    print(f"# from POST at one node to the reader at another: {statistics.median(latencies):.1f} ms, "
+          f"maximum during failover {max(latencies):.0f} ms", flush=True)
 
 
-def test_fenced_node_closes_streams():
+def test_fenced_node_closes_streams(cluster):
     """a node that loses its quorum closes its streams, because it may be missing events"""
-    with Events() as c:
-        first, *others = c.nodes
-        path = f"/events/{session_of(first)}/1"
-        writer = http.client.HTTPConnection(c.address(first), PORT, timeout=60)
-        writer.request("POST", path, "first")
-        assert writer.getresponse().read() == b"1\n"
-        reader = http.client.HTTPConnection(c.address(first), PORT, timeout=60)
-        reader.request("GET", path)
-        stream = reader.getresponse()
-        assert stream.readline() == b"id: 1\n"
-        for node in others:
-            node.pause()
-        assert stream.read() == b"data: first\n\n"
-        for node in others:
-            node.cont()
+    first, *others = cluster.nodes
+    path = f"/events/{session_of(first)}/1"
+    writer = http.client.HTTPConnection(cluster.address(first), PORT, timeout=60)
+    writer.request("POST", path, "first")
+    assert writer.getresponse().read() == b"1\n"
+    reader = http.client.HTTPConnection(cluster.address(first), PORT, timeout=60)
+    reader.request("GET", path)
+    stream = reader.getresponse()
+    assert stream.readline() == b"id: 1\n"
+    for node in others:
+        node.pause()
+    assert stream.read() == b"data: first\n\n"
+    for node in others:
+        node.cont()
 
 
 def test_probes_report_stalled_loop():
@@ -180,19 +184,18 @@ def connect_burst(address, path):
 
 
 @pytest.mark.retry_on_stall
-def test_connection_burst_does_not_delay_heartbeats():
+def test_connection_burst_does_not_delay_heartbeats(cluster):
     """5,000 clients that fail over at once are all served, and no peer becomes unreachable"""
-    with Events() as c:
-        first, second, third = c.nodes
-        path = f"/events/{session_of(first)}/1"
-        assert c.get(second, "/readyz")[0] == 200
-        post = http.client.HTTPConnection(c.address(second), PORT, timeout=60)
-        post.request("POST", path, "first")
-        assert post.getresponse().read() == b"1\n"
-        first.kill9()
-        wait_until(lambda: "degraded" in (second.state(), third.state()), 30, "the failure is detected")
-        c.wait_states([second, third], "degraded")
-        marks = {node: node.log.mark() for node in (second, third)}
-        assert connect_burst(c.address(second), path) == CLIENTS
-        for node, mark in marks.items():
-            premise(not node.log.grep(r"lost|fenced|syncing", since=mark), node)
+    first, second, third = cluster.nodes
+    path = f"/events/{session_of(first)}/1"
+    assert cluster.get(second, "/readyz")[0] == 200
+    post = http.client.HTTPConnection(cluster.address(second), PORT, timeout=60)
+    post.request("POST", path, "first")
+    assert post.getresponse().read() == b"1\n"
+    first.kill9()
+    wait_until(lambda: "degraded" in (second.state(), third.state()), 30, "the failure is detected")
+    cluster.wait_states([second, third], "degraded")
+    marks = {node: node.log.mark() for node in (second, third)}
+    assert connect_burst(cluster.address(second), path) == CLIENTS
+    for node, mark in marks.items():
+        premise(not node.log.grep(r"lost|fenced|syncing", since=mark), node)

@@ -11,6 +11,8 @@ import subprocess
 import sys
 import threading
 
+import pytest
+
 from lab import server_path, wait_until
 from template_server import upstream_reply
 from token_cluster import Cluster, next_event
@@ -39,29 +41,33 @@ def stdio_upstream():
     return {"command": sys.executable, "args": ["-B", server_path("template_server.py")]}
 
 
-def test_template_matching_is_bounded():
+@pytest.fixture
+def cluster():
+    with Cluster() as cluster:
+        yield cluster
+
+
+def test_template_matching_is_bounded(cluster):
     """neither a client's URI nor an upstream's resource links can hang template matching"""
-    with Cluster() as c:
-        c.serve(a=stdio_upstream(), b=stdio_upstream())
-        assert "result" in c.rpc("resources/read", uri="log://2026-01-02")
-        assert c.rpc("resources/read", uri="log://" + "-" * 8000 + "/")["error"]["message"].startswith("Resource not found")
-        assert "8192 bytes" in c.rpc("resources/read", uri="log://" + "-" * 9000)["error"]["message"]
-        links = [f"many://{'-' * 900}{i}" for i in range(200)]
-        returned = [item["uri"] for item in c.call("a_get", links=links)["result"]["content"]]
-        assert returned == [f"erlmcp://a/{link}" for link in links]
-        assert "result" in c.rpc("resources/read", uri=returned[-1])
+    cluster.serve(a=stdio_upstream(), b=stdio_upstream())
+    assert "result" in cluster.rpc("resources/read", uri="log://2026-01-02")
+    assert cluster.rpc("resources/read", uri="log://" + "-" * 8000 + "/")["error"]["message"].startswith("Resource not found")
+    assert "8192 bytes" in cluster.rpc("resources/read", uri="log://" + "-" * 9000)["error"]["message"]
+    links = [f"many://{'-' * 900}{i}" for i in range(200)]
+    returned = [item["uri"] for item in cluster.call("a_get", links=links)["result"]["content"]]
+    assert returned == [f"erlmcp://a/{link}" for link in links]
+    assert "result" in cluster.rpc("resources/read", uri=returned[-1])
 
 
-def test_subscriptions_are_limited():
+def test_subscriptions_are_limited(cluster):
     """one request cannot subscribe to an unlimited number of resources"""
-    with Cluster() as c:
-        c.serve()
-        params = {"notifications": {"resourceSubscriptions": ["a://b"] * 1025},
-                  "_meta": {META + "protocolVersion": "2026-07-28", META + "clientCapabilities": {},
-                            META + "clientInfo": {"name": "test", "version": "1"}}}
-        response = c.post("subscriptions/listen", params,
-                          headers={"MCP-Protocol-Version": "2026-07-28", "Mcp-Method": "subscriptions/listen"})
-        assert b"resourceSubscriptions is too large" in response.readline()
+    cluster.serve()
+    params = {"notifications": {"resourceSubscriptions": ["a://b"] * 1025},
+              "_meta": {META + "protocolVersion": "2026-07-28", META + "clientCapabilities": {},
+                        META + "clientInfo": {"name": "test", "version": "1"}}}
+    response = cluster.post("subscriptions/listen", params,
+                            headers={"MCP-Protocol-Version": "2026-07-28", "Mcp-Method": "subscriptions/listen"})
+    assert b"resourceSubscriptions is too large" in response.readline()
 
 
 def test_schema_validation_is_bounded():
@@ -83,52 +89,49 @@ def test_schema_validation_is_bounded():
         assert reply["result"]["content"][0]["text"] == "ran", reply
 
 
-def test_pending_requests_are_bounded():
+def test_pending_requests_are_bounded(cluster):
     """large pending calls share a memory budget, which spares small calls and is released when they end"""
-    with Cluster() as c:
-        c.settings["ERLMCP_MCP_REQUEST_BYTES_MAX"] = "64M"
-        gate = pathlib.Path(c.directory, "gate")
-        scripts = {"wait": f"until [ -e {gate} ]; do sleep 0.1; done", "quick": "echo ran"}
-        c.serve({name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", "cat >/dev/null; " + script]}
-                 for name, script in scripts.items()})
-        rows = "x" * 15000000
-        pending = [c.post("tools/call", {"name": "wait", "arguments": {"rows": rows, "n": n}},
-                          headers={"Mcp-Session-Id": c.session}) for n in range(2)]
-        assert "memory limit" in str(c.call("quick", rows=rows))
-        assert "ran" in str(c.call("quick"))
-        gate.touch()
-        assert all("result" in next_event(response) for response in pending)
-        wait_until(lambda: "ran" in str(c.call("quick", rows=rows)), 30, "the budget is released")
+    cluster.settings["ERLMCP_MCP_REQUEST_BYTES_MAX"] = "64M"
+    gate = pathlib.Path(cluster.directory, "gate")
+    scripts = {"wait": f"until [ -e {gate} ]; do sleep 0.1; done", "quick": "echo ran"}
+    cluster.serve({name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", "cat >/dev/null; " + script]}
+                   for name, script in scripts.items()})
+    rows = "x" * 15000000
+    pending = [cluster.post("tools/call", {"name": "wait", "arguments": {"rows": rows, "n": n}},
+                            headers={"Mcp-Session-Id": cluster.session}) for n in range(2)]
+    assert "memory limit" in str(cluster.call("quick", rows=rows))
+    assert "ran" in str(cluster.call("quick"))
+    gate.touch()
+    assert all("result" in next_event(response) for response in pending)
+    wait_until(lambda: "ran" in str(cluster.call("quick", rows=rows)), 30, "the budget is released")
 
 
-def test_authentication_precedes_the_body():
+def test_authentication_precedes_the_body(cluster):
     """every path rejects an unauthenticated request before its body is sent"""
-    with Cluster() as c:
-        c.serve()
-        wrong = {"Authorization": "Bearer wrong", "Content-Length": "16000000"}
-        for verb, path, status in [("POST", "/mcp", 401), ("GET", "/mcp", 401), ("DELETE", "/mcp", 401),
-                                   ("OPTIONS", "/mcp", 204), ("GET", "/sse", 401), ("POST", "/sse/x", 401),
-                                   ("GET", "/", 401), ("GET", "/page/events", 401), ("GET", "/metrics", 413),
-                                   ("POST", "/unknown", 404)]:
-            assert c.send(verb, path, headers=wrong).status == status, (verb, path)
-        assert c.send("POST", "/mcp", headers={"Authorization": "", "Transfer-Encoding": "chunked"}).status == 401
-        assert c.send("POST", "/mcp", headers={"Origin": "http://evil.example", "Content-Length": "9"}).status == 403
+    cluster.serve()
+    wrong = {"Authorization": "Bearer wrong", "Content-Length": "16000000"}
+    for verb, path, status in [("POST", "/mcp", 401), ("GET", "/mcp", 401), ("DELETE", "/mcp", 401),
+                               ("OPTIONS", "/mcp", 204), ("GET", "/sse", 401), ("POST", "/sse/x", 401),
+                               ("GET", "/", 401), ("GET", "/page/events", 401), ("GET", "/metrics", 413),
+                               ("POST", "/unknown", 404)]:
+        assert cluster.send(verb, path, headers=wrong).status == status, (verb, path)
+    assert cluster.send("POST", "/mcp", headers={"Authorization": "", "Transfer-Encoding": "chunked"}).status == 401
+    assert cluster.send("POST", "/mcp", headers={"Origin": "http://evil.example", "Content-Length": "9"}).status == 403
 
 
-def test_request_parsing_is_bounded():
+def test_request_parsing_is_bounded(cluster):
     """millions of values cost no memory in a payload, and are rejected where they would have to be decoded"""
-    with Cluster() as c:
-        c.serve({"program": {"inputSchema": {"type": "object"}, "command": ["true"]}})
-        before = c.peak_mib()
-        assert "result" in c.rpc("ping", values=[{}] * 2000000)
-        reply = c.rpc("ping", capabilities=[{}] * 2000000)
-        assert reply["id"] == 7 and TOO_COMPLEX in str(reply), reply
-        assert c.peak_mib() - before < 64
-        assert TOO_COMPLEX in str(c.call("program", values=[{}] * 2000000))
-        assert "64 levels" in str(c.call("program", values=json.loads("[" * 64 + "]" * 64)))
-        assert c.peak_mib() - before < 192
-        assert "result" in c.rpc("ping", text='"' + "{}," * 4000000)
-        assert "result" in c.rpc("ping", rows=[{"id": 1, "name": "a", "price": 1.5}] * 100000)
+    cluster.serve({"program": {"inputSchema": {"type": "object"}, "command": ["true"]}})
+    before = cluster.peak_mib()
+    assert "result" in cluster.rpc("ping", values=[{}] * 2000000)
+    reply = cluster.rpc("ping", capabilities=[{}] * 2000000)
+    assert reply["id"] == 7 and TOO_COMPLEX in str(reply), reply
+    assert cluster.peak_mib() - before < 64
+    assert TOO_COMPLEX in str(cluster.call("program", values=[{}] * 2000000))
+    assert "64 levels" in str(cluster.call("program", values=json.loads("[" * 64 + "]" * 64)))
+    assert cluster.peak_mib() - before < 192
+    assert "result" in cluster.rpc("ping", text='"' + "{}," * 4000000)
+    assert "result" in cluster.rpc("ping", rows=[{"id": 1, "name": "a", "price": 1.5}] * 100000)
 
 
 def test_response_parsing_is_bounded():
@@ -149,19 +152,18 @@ def test_response_parsing_is_bounded():
             server.shutdown()
 
 
-def test_sse_has_the_same_limits():
+def test_sse_has_the_same_limits(cluster):
     """/sse rejects the same oversized messages as /mcp"""
-    with Cluster() as c:
-        c.serve()
-        params = {"protocolVersion": "2024-11-05", "capabilities": {"x": "x" * 5000}}
-        stream = c.send("GET", "/sse")
-        path = next_event(stream)
-        c.post("initialize", params, path)
-        assert "limit of 4096 bytes" in next_event(stream)
-        assert b"limit of 4096 bytes" in c.post("initialize", params).read()
-        c.post("initialize", {**params, "capabilities": {}}, path)
-        assert "serverInfo" in next_event(stream)
-        assert c.post("ping", {"capabilities": [{}] * 600000}, path).status == 413
+    cluster.serve()
+    params = {"protocolVersion": "2024-11-05", "capabilities": {"x": "x" * 5000}}
+    stream = cluster.send("GET", "/sse")
+    path = next_event(stream)
+    cluster.post("initialize", params, path)
+    assert "limit of 4096 bytes" in next_event(stream)
+    assert b"limit of 4096 bytes" in cluster.post("initialize", params).read()
+    cluster.post("initialize", {**params, "capabilities": {}}, path)
+    assert "serverInfo" in next_event(stream)
+    assert cluster.post("ping", {"capabilities": [{}] * 600000}, path).status == 413
 
 
 @contextlib.contextmanager

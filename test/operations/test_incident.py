@@ -38,36 +38,41 @@ def wait_healthy_leader(lab):
     return lab.wait_until(healthy_leader, 60, "the leader reaches all members")
 
 
-def test_explain_a_fence():
-    """`explain` on a fenced node reports its votes, lease, rule, runbook and remedy"""
+@pytest.fixture
+def lab():
     with Lab(3, **LONG_TIMEOUTS) as lab:
-        lab.start()
-        lab.wait_fully_connected(timeout=60)
-        leader, report = wait_healthy_leader(lab)
-        assert report["counted"] == 3 and len(report["clock"]["others"]) == 2, report
-        for clock in report["clock"]["others"]:
-            # All lab hosts share a clock, so the true offset is zero.
-            assert abs(clock["offset_us"]) <= clock["error_us"] < 100000, clock
-        assert report["disk"]["free_bytes"] > 0 and not report["disk"]["full"], report
-        lab.isolate(leader)
-        lab.wait_until(lambda: admin_json(leader, "explain")["rule"]["word"] == "minority", 60,
-                       f"{leader} reports that it is in a minority")
-        report = admin_json(leader, "explain")
-        assert report["state"] == "fenced" and report["counted"] == 1 and report["needed"] == 2, report
-        assert report["lease_left_ms"] < 0 and report["countdown_left_ms"] > 0, report
-        assert report["decision"]["state"] == "fenced", report
-        assert report["decision"]["from"] in ("degraded", "serving"), report
-        assert True in [vote["in_sight"] for vote in report["decision"]["votes"]], report
-        text = admin(leader, "explain")
-        assert "RB-008, Step 1: Verify Partition Status" in text, text
-        # Remote nodes are queried over Erlang distribution, which fails for an isolated node.
-        other, third = lab.others(leader)
-        lab.wait_serving(other, third, timeout=60)
-        assert admin_json(other, "explain", third.name)["node"] == third.name
-        assert admin_json(other, "explain", third.name.split("@")[1])["node"] == third.name
-        admin(other, "explain", leader.name, code=2)
-        lab.wait_until(lambda: "some_away" in other.eval("erlmcp_split_brain_detector:explain()."), 60,
-                       f"{other} reports {leader} as unreachable")
+        yield lab
+
+
+def test_explain_a_fence(lab):
+    """`explain` on a fenced node reports its votes, lease, rule, runbook and remedy"""
+    lab.start()
+    lab.wait_fully_connected(timeout=60)
+    leader, report = wait_healthy_leader(lab)
+    assert report["counted"] == 3 and len(report["clock"]["others"]) == 2, report
+    for clock in report["clock"]["others"]:
+        # All lab hosts share a clock, so the true offset is zero.
+        assert abs(clock["offset_us"]) <= clock["error_us"] < 100000, clock
+    assert report["disk"]["free_bytes"] > 0 and not report["disk"]["full"], report
+    lab.isolate(leader)
+    lab.wait_until(lambda: admin_json(leader, "explain")["rule"]["word"] == "minority", 60,
+                   f"{leader} reports that it is in a minority")
+    report = admin_json(leader, "explain")
+    assert report["state"] == "fenced" and report["counted"] == 1 and report["needed"] == 2, report
+    assert report["lease_left_ms"] < 0 and report["countdown_left_ms"] > 0, report
+    assert report["decision"]["state"] == "fenced", report
+    assert report["decision"]["from"] in ("degraded", "serving"), report
+    assert True in [vote["in_sight"] for vote in report["decision"]["votes"]], report
+    text = admin(leader, "explain")
+    assert "RB-008, Step 1: Verify Partition Status" in text, text
+    # Remote nodes are queried over Erlang distribution, which fails for an isolated node.
+    other, third = lab.others(leader)
+    lab.wait_serving(other, third, timeout=60)
+    assert admin_json(other, "explain", third.name)["node"] == third.name
+    assert admin_json(other, "explain", third.name.split("@")[1])["node"] == third.name
+    admin(other, "explain", leader.name, code=2)
+    lab.wait_until(lambda: "some_away" in other.eval("erlmcp_split_brain_detector:explain()."), 60,
+                   f"{other} reports {leader} as unreachable")
 
 
 def event_indexes(report, event, **fields):
@@ -99,69 +104,68 @@ def wait_complete_timeline(node, *arguments):
 
 
 @pytest.mark.retry_on_stall
-def test_timeline_of_a_partition():
+def test_timeline_of_a_partition(lab):
     """the timeline of a partition shows the fence, the election and the downtime, and does not blame a brief pause"""
-    with Lab(3, **LONG_TIMEOUTS) as lab:
-        lab.start()
-        lab.wait_fully_connected(timeout=60)
-        leader, _ = wait_healthy_leader(lab)
-        cut_us = boottime() * 1e6
-        lab.isolate(leader)
-        lab.wait_until(lambda: leader.state() == "fenced", 60, f"{leader} is fenced")
-        others = lab.others(leader)
-        lab.wait_serving(*others, timeout=60)
-        # During the partition, a node reports its own events and lists the unreachable peers.
-        alone = admin_json(leader, "timeline")
-        assert {e["node"] for e in alone["events"]} == {leader.name}, alone
-        assert sorted(node["source"] for node in alone["nodes"]) == ["live", "silent", "silent"]
-        assert node_entry(alone, leader)["downtime_ongoing"] and node_entry(alone, others[0])["downtime_us"] is None, alone
+    lab.start()
+    lab.wait_fully_connected(timeout=60)
+    leader, _ = wait_healthy_leader(lab)
+    cut_us = boottime() * 1e6
+    lab.isolate(leader)
+    lab.wait_until(lambda: leader.state() == "fenced", 60, f"{leader} is fenced")
+    others = lab.others(leader)
+    lab.wait_serving(*others, timeout=60)
+    # During the partition, a node reports its own events and lists the unreachable peers.
+    alone = admin_json(leader, "timeline")
+    assert {e["node"] for e in alone["events"]} == {leader.name}, alone
+    assert sorted(node["source"] for node in alone["nodes"]) == ["live", "silent", "silent"]
+    assert node_entry(alone, leader)["downtime_ongoing"] and node_entry(alone, others[0])["downtime_us"] is None, alone
 
-        def pause_is_recorded():
-            leader.pause()
-            time.sleep(PAUSE_S)
-            leader.cont()
-            return any(e["event"] == "paused" and e["record"]["boot_us"] > cut_us
-                       for e in admin_json(leader, "timeline")["events"])
-        wait_until(pause_is_recorded, 60, f"{leader} records a pause")
-        healed_us = boottime() * 1e6
-        lab.heal()
-        lab.wait_fully_connected(timeout=60)
-        report = wait_complete_timeline(others[0], "--since", "10m")
-        check_order(report)
-        # The hosts share a clock, so the estimated times must match it.
-        for e in report["events"]:
-            assert e["error_us"] >= 0 and abs(e["at_us"] - e["record"]["boot_us"]) <= ERROR_MAX_US, e
-        since = [e["record"]["boot_us"] >= cut_us for e in report["events"]]
-        fence = [i for i in event_indexes(report, "state", to="fenced")
-                 if since[i] and report["events"][i]["node"] == leader.name]
-        taken = [i for i in event_indexes(report, "leader") if since[i] and
-                 report["events"][i]["record"].get("peer") == report["events"][i]["node"] != leader.name]
-        assert fence and taken and fence[0] < taken[0], (fence, taken)
-        downtime = node_entry(report, leader)
-        assert downtime["downtime_us"] >= healed_us - report["events"][fence[0]]["record"]["boot_us"], downtime
-        assert not downtime["downtime_ongoing"], downtime
-        events, _, totals = admin(others[0], "timeline").partition("\nDowntime\n")
-        assert f"CANNOT REACH {leader.name}" in " ".join(events.split()) and "was paused for" in events, events
-        assert re.search(rf"{leader.name} +[0-9.]+ m?s\n", totals) and "pause" not in totals, totals
+    def pause_is_recorded():
+        leader.pause()
+        time.sleep(PAUSE_S)
+        leader.cont()
+        return any(e["event"] == "paused" and e["record"]["boot_us"] > cut_us
+                   for e in admin_json(leader, "timeline")["events"])
+    wait_until(pause_is_recorded, 60, f"{leader} records a pause")
+    healed_us = boottime() * 1e6
+    lab.heal()
+    lab.wait_fully_connected(timeout=60)
+    report = wait_complete_timeline(others[0], "--since", "10m")
+    check_order(report)
+    # The hosts share a clock, so the estimated times must match it.
+    for e in report["events"]:
+        assert e["error_us"] >= 0 and abs(e["at_us"] - e["record"]["boot_us"]) <= ERROR_MAX_US, e
+    since = [e["record"]["boot_us"] >= cut_us for e in report["events"]]
+    fence = [i for i in event_indexes(report, "state", to="fenced")
+             if since[i] and report["events"][i]["node"] == leader.name]
+    taken = [i for i in event_indexes(report, "leader") if since[i] and
+             report["events"][i]["record"].get("peer") == report["events"][i]["node"] != leader.name]
+    assert fence and taken and fence[0] < taken[0], (fence, taken)
+    downtime = node_entry(report, leader)
+    assert downtime["downtime_us"] >= healed_us - report["events"][fence[0]]["record"]["boot_us"], downtime
+    assert not downtime["downtime_ongoing"], downtime
+    events, _, totals = admin(others[0], "timeline").partition("\nDowntime\n")
+    assert f"CANNOT REACH {leader.name}" in " ".join(events.split()) and "was paused for" in events, events
+    assert re.search(rf"{leader.name} +[0-9.]+ m?s\n", totals) and "pause" not in totals, totals
 
-        # Events survive a restart, and the files of stopped nodes give the same timeline.
-        others[1].restart()
-        lab.wait_fully_connected(timeout=60)
-        again = wait_complete_timeline(others[1])
-        check_order(again)
-        assert event_indexes(again, "state", to="fenced"), again
-        assert len(event_indexes(again, "start")) == 4, event_indexes(again, "start")
-        for node in lab.nodes:
-            node.stop(timeout=60)
-        offline = admin_json(leader, "timeline", *[node.data for node in lab.nodes])
-        check_order(offline)
-        assert len(offline["events"]) >= len(again["events"])
-        assert node_entry(offline, leader)["downtime_us"] >= healed_us - report["events"][fence[0]]["record"]["boot_us"]
-        one = admin_json(leader, "timeline", "--node", others[0].name, *[n.data for n in lab.nodes])
-        assert {e["node"] for e in one["events"]} == {others[0].name}, one
-        assert {one["name"]: one["source"] for one in admin_json(leader, "timeline")["nodes"]}[leader.name] == "file"
-        last = admin(leader, "explain", code=2)
-        assert "SIGTERM" in last and "before the node stopped" in last, last
+    # Events survive a restart, and the files of stopped nodes give the same timeline.
+    others[1].restart()
+    lab.wait_fully_connected(timeout=60)
+    again = wait_complete_timeline(others[1])
+    check_order(again)
+    assert event_indexes(again, "state", to="fenced"), again
+    assert len(event_indexes(again, "start")) == 4, event_indexes(again, "start")
+    for node in lab.nodes:
+        node.stop(timeout=60)
+    offline = admin_json(leader, "timeline", *[node.data for node in lab.nodes])
+    check_order(offline)
+    assert len(offline["events"]) >= len(again["events"])
+    assert node_entry(offline, leader)["downtime_us"] >= healed_us - report["events"][fence[0]]["record"]["boot_us"]
+    one = admin_json(leader, "timeline", "--node", others[0].name, *[n.data for n in lab.nodes])
+    assert {e["node"] for e in one["events"]} == {others[0].name}, one
+    assert {one["name"]: one["source"] for one in admin_json(leader, "timeline")["nodes"]}[leader.name] == "file"
+    last = admin(leader, "explain", code=2)
+    assert "SIGTERM" in last and "before the node stopped" in last, last
 
 
 def test_timeline_arguments():
@@ -237,48 +241,48 @@ def test_doctor():
         assert "failure" in levels["permissions"], report
 
 
-def test_functions_of_the_cluster():
+def test_functions_of_the_cluster(lab):
     """the cluster's Erlang functions report a partition, and help() documents them"""
-    with Lab(3, **LONG_TIMEOUTS) as lab:
-        lab.start()
-        lab.wait_fully_connected(timeout=60)
-        leader, _ = wait_healthy_leader(lab)
-        other, third = lab.others(leader)
-        names = sorted(node.name for node in lab.nodes)
-        assert other.eval("erlmcp_cluster_coordinator:get_leader().") == f"{{ok,'{leader.name}'}}"
-        assert leader.eval("erlmcp_cluster_coordinator:is_leader().") == "true"
-        assert other.eval("erlmcp_cluster_coordinator:get_state().") == "{ok,serving}"
-        assert other.eval("erlmcp_cluster_coordinator:has_quorum().") == "true"
-        assert other.eval("erlmcp_split_brain_detector:is_split().") == "false"
-        assert other.eval("erlmcp_split_brain_detector:get_side().") == "{ok,majority}"
-        assert other.eval(f"erlmcp_cluster_membership:is_member('{third.name}').") == "true"
-        assert other.eval("erlmcp_cluster_membership:is_member('erlmcp@nobody').") == "false"
-        voters = other.eval("erlmcp_cluster_membership:get_voters().")
-        assert sorted(re.findall(r"'([^']+)'", voters)) == names, voters
-        assert other.eval("erlmcp_cluster_membership:get_standbys().") == "{ok,[]}"
-        assert "reachable => 3" in other.eval("erlmcp_cluster_membership:get_status().")
-        lab.wait_until(lambda: other.eval("erlmcp_cluster_sync:is_in_sync().") == "true", 60,
-                       "all members are in sync")
-        assert "digest =>" in other.eval("erlmcp_session_ha:get_digest().")
-        done = other.eval("{ok, Id} = erlmcp_session:create(#{}), "
-                          "{ok, _} = erlmcp_session:get(Id), "
-                          "ok = erlmcp_session:touch(Id), "
-                          "{erlmcp_session:count(), "
-                          "length(erlmcp_session:list()), "
-                          "erlmcp_session:delete(Id)}.")
-        assert done == "{1,1,ok}", done
-        text = other.eval("help(erlmcp_cluster_sync).")
-        assert "erlmcp_cluster_sync:trigger_full_sync(Node)" in text and text.endswith("ok"), text
-        assert "Runbook: RB-010" in other.eval("help(erlmcp_cluster_sync, get_sync_status).")
-        assert "erlmcp_session_ha" in other.eval("help().")
-        assert "no such module or function" in other.eval("help(nobody).")
-        lab.isolate(third)
-        lab.wait_until(lambda: other.eval("erlmcp_split_brain_detector:is_split().") == "true", 60,
-                       f"{other} sees the split")
-        def is_partitioned():
-            parts = other.eval("erlmcp_split_brain_detector:get_partitions().")
-            return parts.count("[") == 3 and f"['{third.name}']" in parts
-        lab.wait_until(is_partitioned, 60, f"{third} is in its own partition")
-        lab.wait_until(lambda: third.eval("erlmcp_split_brain_detector:get_side().") ==
-                       "{ok,minority}", 60, f"{third} reports that it is in a minority")
-        assert "is_in_sync" in other.run("erlmcp", "functions", "erlmcp_cluster_sync").stdout
+    lab.start()
+    lab.wait_fully_connected(timeout=60)
+    leader, _ = wait_healthy_leader(lab)
+    other, third = lab.others(leader)
+    names = sorted(node.name for node in lab.nodes)
+    assert other.eval("erlmcp_cluster_coordinator:get_leader().") == f"{{ok,'{leader.name}'}}"
+    assert leader.eval("erlmcp_cluster_coordinator:is_leader().") == "true"
+    assert other.eval("erlmcp_cluster_coordinator:get_state().") == "{ok,serving}"
+    assert other.eval("erlmcp_cluster_coordinator:has_quorum().") == "true"
+    assert other.eval("erlmcp_split_brain_detector:is_split().") == "false"
+    assert other.eval("erlmcp_split_brain_detector:get_side().") == "{ok,majority}"
+    assert other.eval(f"erlmcp_cluster_membership:is_member('{third.name}').") == "true"
+    assert other.eval("erlmcp_cluster_membership:is_member('erlmcp@nobody').") == "false"
+    voters = other.eval("erlmcp_cluster_membership:get_voters().")
+    assert sorted(re.findall(r"'([^']+)'", voters)) == names, voters
+    assert other.eval("erlmcp_cluster_membership:get_standbys().") == "{ok,[]}"
+    assert "reachable => 3" in other.eval("erlmcp_cluster_membership:get_status().")
+    lab.wait_until(lambda: other.eval("erlmcp_cluster_sync:is_in_sync().") == "true", 60,
+                   "all members are in sync")
+    assert "digest =>" in other.eval("erlmcp_session_ha:get_digest().")
+    done = other.eval("{ok, Id} = erlmcp_session:create(#{}), "
+                      "{ok, _} = erlmcp_session:get(Id), "
+                      "ok = erlmcp_session:touch(Id), "
+                      "{erlmcp_session:count(), "
+                      "length(erlmcp_session:list()), "
+                      "erlmcp_session:delete(Id)}.")
+    assert done == "{1,1,ok}", done
+    text = other.eval("help(erlmcp_cluster_sync).")
+    assert "erlmcp_cluster_sync:trigger_full_sync(Node)" in text and text.endswith("ok"), text
+    assert "Runbook: RB-010" in other.eval("help(erlmcp_cluster_sync, get_sync_status).")
+    assert "erlmcp_session_ha" in other.eval("help().")
+    assert "no such module or function" in other.eval("help(nobody).")
+    lab.isolate(third)
+    lab.wait_until(lambda: other.eval("erlmcp_split_brain_detector:is_split().") == "true", 60,
+                   f"{other} sees the split")
+
+    def is_partitioned():
+        parts = other.eval("erlmcp_split_brain_detector:get_partitions().")
+        return parts.count("[") == 3 and f"['{third.name}']" in parts
+    lab.wait_until(is_partitioned, 60, f"{third} is in its own partition")
+    lab.wait_until(lambda: third.eval("erlmcp_split_brain_detector:get_side().") ==
+                   "{ok,minority}", 60, f"{third} reports that it is in a minority")
+    assert "is_in_sync" in other.run("erlmcp", "functions", "erlmcp_cluster_sync").stdout

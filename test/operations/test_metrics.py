@@ -7,6 +7,8 @@ import shutil
 import subprocess
 import sys
 
+import pytest
+
 from host import needs_strace
 from lab import Lab
 from scrape import OPENMETRICS, Metrics, get
@@ -151,54 +153,58 @@ def promtool(text):
     return done.stdout + done.stderr
 
 
-def test_partition_metrics():
+@pytest.fixture
+def lab():
+    with Lab(3, **RELAXED_TIMEOUTS) as lab:
+        yield lab
+
+
+def test_partition_metrics(lab):
     """metrics report partition detection, fencing, failover and recovery"""
-    with Lab(3, **RELAXED_TIMEOUTS) as lab:
-        lab.start()
-        lab.wait_fully_connected(timeout=60)
-        leader = lab.leader()
-        others = lab.others(leader)
-        before = {node: check_healthy(lab, node) for node in lab.nodes}
-        lab.isolate(leader)
-        lab.wait_until(lambda: Metrics(leader).value("erlmcp_fenced") == 1, 60,
-                       f"{leader} reports that it is fenced")
-        lab.wait_until(lambda: Metrics(leader).value("erlang_cluster_members") == 1, 60,
-                       f"{leader} cannot reach either peer")
-        metrics = check_minority(lab, leader, before[leader])
-        assert promtool(metrics.text) == "", promtool(metrics.text)
-        lab.wait_serving(*others, timeout=60)
-        check_majority(others, leader, before)
-        lab.heal()
-        lab.wait_fully_connected(timeout=60)
-        for node in lab.nodes:
-            lab.wait_until(lambda node=node:
-                           increase(before[node], Metrics(node), "erlmcp_in_sync_seconds_count") == 1,
-                           60, f"{node} reports all members in sync")
-            check_healed(lab, node, before[node])
+    lab.start()
+    lab.wait_fully_connected(timeout=60)
+    leader = lab.leader()
+    others = lab.others(leader)
+    before = {node: check_healthy(lab, node) for node in lab.nodes}
+    lab.isolate(leader)
+    lab.wait_until(lambda: Metrics(leader).value("erlmcp_fenced") == 1, 60,
+                   f"{leader} reports that it is fenced")
+    lab.wait_until(lambda: Metrics(leader).value("erlang_cluster_members") == 1, 60,
+                   f"{leader} cannot reach either peer")
+    metrics = check_minority(lab, leader, before[leader])
+    assert promtool(metrics.text) == "", promtool(metrics.text)
+    lab.wait_serving(*others, timeout=60)
+    check_majority(others, leader, before)
+    lab.heal()
+    lab.wait_fully_connected(timeout=60)
+    for node in lab.nodes:
+        lab.wait_until(lambda node=node:
+                       increase(before[node], Metrics(node), "erlmcp_in_sync_seconds_count") == 1,
+                       60, f"{node} reports all members in sync")
+        check_healed(lab, node, before[node])
 
 
-def test_manual_recovery_metrics():
+def test_manual_recovery_metrics(lab):
     """operator intervention during a partition counts as a manual recovery"""
-    with Lab(3, **RELAXED_TIMEOUTS) as lab:
-        lab.start()
-        lab.wait_fully_connected(timeout=60)
-        first, second, third = lab.nodes
-        lab.isolate(third)
-        lab.wait_until(lambda: Metrics(first).value("erlmcp_partition_active") == 1, 60,
-                       f"{first} has lost {third}")
-        first.eval("erlmcp_cluster_coordinator:reset_cluster_state().")
-        lab.heal()
-        lab.wait_fully_connected(timeout=60)
+    lab.start()
+    lab.wait_fully_connected(timeout=60)
+    first, second, third = lab.nodes
+    lab.isolate(third)
+    lab.wait_until(lambda: Metrics(first).value("erlmcp_partition_active") == 1, 60,
+                   f"{first} has lost {third}")
+    first.eval("erlmcp_cluster_coordinator:reset_cluster_state().")
+    lab.heal()
+    lab.wait_fully_connected(timeout=60)
 
-        def recoveries(node, kind):
-            return Metrics(node).value("erlmcp_partition_recoveries_total", kind=kind)
-        lab.wait_until(lambda: recoveries(first, "manual") == 1, 60, f"{first} counts a manual recovery")
-        lab.wait_until(lambda: recoveries(second, "automatic") > 0, 60, f"{second} counts an automatic recovery")
-        assert recoveries(second, "manual") == 0
-        metrics = Metrics(first)
-        assert metrics.value("erlmcp_manual_recovery_seconds_count") == 1
-        assert metrics.value("erlmcp_runbook_target", metric="manual_recovery_seconds") == 300
-        assert metrics.value("erlmcp_runbook_value", metric="manual_recovery_seconds") < 300
+    def recoveries(node, kind):
+        return Metrics(node).value("erlmcp_partition_recoveries_total", kind=kind)
+    lab.wait_until(lambda: recoveries(first, "manual") == 1, 60, f"{first} counts a manual recovery")
+    lab.wait_until(lambda: recoveries(second, "automatic") > 0, 60, f"{second} counts an automatic recovery")
+    assert recoveries(second, "manual") == 0
+    metrics = Metrics(first)
+    assert metrics.value("erlmcp_manual_recovery_seconds_count") == 1
+    assert metrics.value("erlmcp_runbook_target", metric="manual_recovery_seconds") == 300
+    assert metrics.value("erlmcp_runbook_value", metric="manual_recovery_seconds") < 300
 
 
 def test_http_endpoint():
@@ -259,26 +265,25 @@ except (OSError, http.client.HTTPException):
 """
 
 
-def test_health_during_shutdown():
+def test_health_during_shutdown(lab):
     """a stopping node reports live but not ready until it exits"""
-    with Lab(3, **RELAXED_TIMEOUTS) as lab:
-        lab.start()
-        lab.wait_fully_connected()
-        node = lab.leader()
-        done = node.shell(sys.executable, "-c", POLL_SHUTDOWN, lab.fabric.address(node.host),
-                          *[str(one.pid()) for one in [node, *lab.others(node)]])
-        assert node.wait_exit() == 0
-        report = done.stdout.splitlines()
-        assert done.returncode == 0, done.stderr
-        assert report[0] == "/readyz 200 ready", report
-        # The node reports "stopping" instead of "draining" once the paused peers have left it fenced.
-        stopping = [line for line in report[1:] if "draining" in line or "stopping" in line]
-        assert [line for line in stopping
-                if line.startswith(("/readyz 404 not ready: draining: ", "/readyz 503 not ready: stopping: "))], report
-        assert "/livez 200 alive" in report, report
-        # The signal is handled in a later loop iteration. After that, the node never reports ready.
-        after = report[report.index(stopping[0]):]
-        assert not [line for line in after if "ready: ok" in line or " ok" in line], report
+    lab.start()
+    lab.wait_fully_connected()
+    node = lab.leader()
+    done = node.shell(sys.executable, "-c", POLL_SHUTDOWN, lab.fabric.address(node.host),
+                      *[str(one.pid()) for one in [node, *lab.others(node)]])
+    assert node.wait_exit() == 0
+    report = done.stdout.splitlines()
+    assert done.returncode == 0, done.stderr
+    assert report[0] == "/readyz 200 ready", report
+    # The node reports "stopping" instead of "draining" once the paused peers have left it fenced.
+    stopping = [line for line in report[1:] if "draining" in line or "stopping" in line]
+    assert [line for line in stopping
+            if line.startswith(("/readyz 404 not ready: draining: ", "/readyz 503 not ready: stopping: "))], report
+    assert "/livez 200 alive" in report, report
+    # The signal is handled in a later loop iteration. After that, the node never reports ready.
+    after = report[report.index(stopping[0]):]
+    assert not [line for line in after if "ready: ok" in line or " ok" in line], report
 
 
 # Poll until the node is ready. Print each distinct response once.

@@ -90,54 +90,56 @@ class FakeDockerLab(Lab):
             raise AssertionError(f"{command}: exit {last[0]}, not {expected}: {last[1]}") from None
 
 
-def test_rb008_detection():
+@pytest.fixture
+def lab():
+    with FakeDockerLab() as lab:
+        yield lab
+
+
+def test_rb008_detection(lab):
     """RB-008, manual detection: names, connections, and a ping with bin/erl"""
-    with FakeDockerLab() as lab:
-        lab.expect("docker exec erlmcp epmd -names", "name erlmcp at port 91")
-        lab.expect("docker exec erlmcp netstat -an | grep ESTABLISHED", "tcp")
-        lab.expect("docker exec erlmcp erl -noshell -name detector@127.0.0.1 -setcookie "
-                   "\"$ERLANG_COOKIE\" -eval \"net_adm:ping('erlmcp@127.0.0.1'), halt().\"")
-        lab.expect("docker exec erlmcp erlmcp-admin cluster status", "serving")
+    lab.expect("docker exec erlmcp epmd -names", "name erlmcp at port 91")
+    lab.expect("docker exec erlmcp netstat -an | grep ESTABLISHED", "tcp")
+    lab.expect("docker exec erlmcp erl -noshell -name detector@127.0.0.1 -setcookie "
+               "\"$ERLANG_COOKIE\" -eval \"net_adm:ping('erlmcp@127.0.0.1'), halt().\"")
+    lab.expect("docker exec erlmcp erlmcp-admin cluster status", "serving")
 
 
-def test_rb008_partition():
+def test_rb008_partition(lab):
     """RB-008, simulate a network partition: minority noticed, majority continues, rejoin"""
-    with FakeDockerLab() as lab:
-        lab.expect("docker network disconnect erlmcp-network erlmcp-node2")
-        line = 'docker logs erlmcp-node2 | grep "MINORITY PARTITION"'
-        wait_until(lambda: lab.run(line)[0] == 0, 60, line)
-        lab.expect("docker ps | grep erlmcp", "erlmcp-node1", "erlmcp-node3")
-        wait_until(lambda: lab.nodes[1].state() == "fenced", 60, "node 2 is fenced")
-        script = "./scripts/runbooks/detect-and-shutdown-minority.sh"
-        code, text = lab.run(script, ERLMCP_CONTAINER="erlmcp-node2", ERLMCP_QUORUM_SIZE="3",
-                             SHUTDOWN_DELAY="1", FORCE_SHUTDOWN="false")
-        assert code == 1 and "MINORITY PARTITION DETECTED: Will shutdown" in text, text
-        lab.expect(script, "✅ MAJORITY PARTITION: Continue operations",
-                   "This node is part of the majority partition (2 >= 2)",
-                   ERLMCP_CONTAINER="erlmcp-node1")
-        code, text = lab.run("docker exec erlmcp-node2 /opt/erlmcp/scripts/check-partition.sh")
-        assert code == 1 and text.startswith("unhealthy"), text
-        mark = lab.nodes[1].log.mark()
-        lab.expect("docker network connect erlmcp-network erlmcp-node2")
-        wait_until(lambda: lab.nodes[1].log.grep("Node.*connected", since=mark), 60,
-                   "node 2 reports its connections")
-        lab.wait_fully_connected(timeout=60)
-        lab.expect("docker exec erlmcp-node2 /opt/erlmcp/scripts/check-partition.sh", "healthy")
+    lab.expect("docker network disconnect erlmcp-network erlmcp-node2")
+    line = 'docker logs erlmcp-node2 | grep "MINORITY PARTITION"'
+    wait_until(lambda: lab.run(line)[0] == 0, 60, line)
+    lab.expect("docker ps | grep erlmcp", "erlmcp-node1", "erlmcp-node3")
+    wait_until(lambda: lab.nodes[1].state() == "fenced", 60, "node 2 is fenced")
+    script = "./scripts/runbooks/detect-and-shutdown-minority.sh"
+    code, text = lab.run(script, ERLMCP_CONTAINER="erlmcp-node2", ERLMCP_QUORUM_SIZE="3",
+                         SHUTDOWN_DELAY="1", FORCE_SHUTDOWN="false")
+    assert code == 1 and "MINORITY PARTITION DETECTED: Will shutdown" in text, text
+    lab.expect(script, "✅ MAJORITY PARTITION: Continue operations",
+               "This node is part of the majority partition (2 >= 2)",
+               ERLMCP_CONTAINER="erlmcp-node1")
+    code, text = lab.run("docker exec erlmcp-node2 /opt/erlmcp/scripts/check-partition.sh")
+    assert code == 1 and text.startswith("unhealthy"), text
+    mark = lab.nodes[1].log.mark()
+    lab.expect("docker network connect erlmcp-network erlmcp-node2")
+    wait_until(lambda: lab.nodes[1].log.grep("Node.*connected", since=mark), 60,
+               "node 2 reports its connections")
+    lab.wait_fully_connected(timeout=60)
+    lab.expect("docker exec erlmcp-node2 /opt/erlmcp/scripts/check-partition.sh", "healthy")
 
 
-def test_rb010_diagnosis():
+def test_rb010_diagnosis(lab):
     """RB-010, diagnosis and validation: every node gives the same view"""
-    with FakeDockerLab() as lab:
-        for number in (1, 2, 3):
-            at = f"docker exec erlmcp_node{number} /opt/erlmcp/bin/erlmcp eval"
-            lab.expect(f'{at} "length(nodes())."', "2")
-            lab.expect(f'{at} "[net_adm:ping(N) || N <- nodes()].\n"', "[pong,pong]")
-            lab.expect(f'{at} "erlmcp_cluster_membership:get_members()."', "{ok,[")
+    for number in (1, 2, 3):
+        at = f"docker exec erlmcp_node{number} /opt/erlmcp/bin/erlmcp eval"
+        lab.expect(f'{at} "length(nodes())."', "2")
+        lab.expect(f'{at} "[net_adm:ping(N) || N <- nodes()].\n"', "[pong,pong]")
+        lab.expect(f'{at} "erlmcp_cluster_membership:get_members()."', "{ok,[")
 
 
-def test_rb010_script():
+def test_rb010_script(lab):
     """RB-010, automated test: the script passes"""
-    with FakeDockerLab() as lab:
-        lab.expect("./scripts/test-network-partition.sh", "Starting network partition test...",
-                   "Introducing partition...", "Restoring network...", "Test complete",
-                   "Before partition: 2", "During partition: 1", "After partition: 2")
+    lab.expect("./scripts/test-network-partition.sh", "Starting network partition test...",
+               "Introducing partition...", "Restoring network...", "Test complete",
+               "Before partition: 2", "During partition: 1", "After partition: 2")

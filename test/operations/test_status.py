@@ -4,6 +4,8 @@ import os
 import re
 import shutil
 
+import pytest
+
 from diagnostics import LONG_TIMEOUTS, member, text
 from disks import SmallDisks
 from lab import Lab, wait_until
@@ -14,6 +16,12 @@ from store import Cluster
 def unwrapped_text(node, *args):
     """Like text(), but collapse the output into one line."""
     return " ".join(text(node, *args).split())
+
+
+@pytest.fixture
+def lab():
+    with Lab(3) as lab:
+        yield lab
 
 
 def test_alarms_are_visible_cluster_wide():
@@ -121,26 +129,25 @@ def test_unresolvable_host_name():
         wait_until(lambda: node.log.grep("'erlmcp@one.example': host name now resolves"), 60, "the name resolves")
 
 
-def test_pause_is_not_a_partition():
+def test_pause_is_not_a_partition(lab):
     """a paused node reports the pause instead of blaming its peers for missed heartbeats"""
-    with Lab(3) as lab:
-        lab.start()
-        lab.wait_fully_connected()
-        victim = lab.follower()
-        mark = victim.log.mark()
-        victim.pause()
-        lab.wait_states(lab.others(victim), ("degraded",))
-        victim.cont()
-        lab.wait_fully_connected()
-        output = victim.log.text()[mark:]
-        assert re.search(r"This node was paused for \d+ ms and processed no heartbeats: the process was not scheduled", output), output
-        paused = output.index("This node was paused")
-        for lost in re.finditer(r"Node '.*' lost: (.*)", output):
-            assert lost.start() > paused and "this node was paused" in lost.group(1), output
-        assert "has been unreachable" not in output, output
-        for node in lab.others(victim):
-            wait_until(lambda n=node: member(n.status(), victim)["report"]["paused_ms"] > 100, 60,
-                       f"{node} reports that {victim} was paused")
+    lab.start()
+    lab.wait_fully_connected()
+    victim = lab.follower()
+    mark = victim.log.mark()
+    victim.pause()
+    lab.wait_states(lab.others(victim), ("degraded",))
+    victim.cont()
+    lab.wait_fully_connected()
+    output = victim.log.text()[mark:]
+    assert re.search(r"This node was paused for \d+ ms and processed no heartbeats: the process was not scheduled", output), output
+    paused = output.index("This node was paused")
+    for lost in re.finditer(r"Node '.*' lost: (.*)", output):
+        assert lost.start() > paused and "this node was paused" in lost.group(1), output
+    assert "has been unreachable" not in output, output
+    for node in lab.others(victim):
+        wait_until(lambda n=node: member(n.status(), victim)["report"]["paused_ms"] > 100, 60,
+                   f"{node} reports that {victim} was paused")
 
 
 def test_only_majority_logs_majority():
@@ -158,64 +165,61 @@ def test_only_majority_logs_majority():
                        f"{node} logs that it is in the majority")
 
 
-def test_may_stop():
+def test_may_stop(lab):
     """may-stop allows one of three nodes to stop, and no other until it returns"""
-    with Lab(3) as lab:
-        lab.start()
-        lab.wait_fully_connected()
-        first, second, third = lab.nodes
-        wait_until(lambda: first.run("erlmcp-admin", "may-stop").returncode == 0, 60, f"{first} may stop")
-        assert text(first, "may-stop", third.name.split("@")[1], code=0) == \
-            f"yes: without {third.name} 2 of 3 voters would serve, 2 are needed\n"
-        third.kill9()
-        lab.wait_states([first, second], ("degraded",))
-        rejection = " ".join(text(first, "may-stop", second.name, code=1).split())
-        assert rejection == f"no: without {second.name} 1 of 3 voters would serve, 2 are needed; {third.name} is unreachable", rejection
-        assert text(first, "may-stop", second.name, "--wait", "1", code=1)
-        third.start()
-        assert text(first, "may-stop", second.name, "--wait", "60", code=0).startswith("yes")
-        assert first.run("erlmcp-admin", "may-stop", "--wait", "soon").returncode == 64
-        assert third.stop() == 0
-        assert third.run("erlmcp-admin", "may-stop").returncode == 2
+    lab.start()
+    lab.wait_fully_connected()
+    first, second, third = lab.nodes
+    wait_until(lambda: first.run("erlmcp-admin", "may-stop").returncode == 0, 60, f"{first} may stop")
+    assert text(first, "may-stop", third.name.split("@")[1], code=0) == \
+        f"yes: without {third.name} 2 of 3 voters would serve, 2 are needed\n"
+    third.kill9()
+    lab.wait_states([first, second], ("degraded",))
+    rejection = " ".join(text(first, "may-stop", second.name, code=1).split())
+    assert rejection == f"no: without {second.name} 1 of 3 voters would serve, 2 are needed; {third.name} is unreachable", rejection
+    assert text(first, "may-stop", second.name, "--wait", "1", code=1)
+    third.start()
+    assert text(first, "may-stop", second.name, "--wait", "60", code=0).startswith("yes")
+    assert first.run("erlmcp-admin", "may-stop", "--wait", "soon").returncode == 64
+    assert third.stop() == 0
+    assert third.run("erlmcp-admin", "may-stop").returncode == 2
 
 
-def test_partial_partition():
+def test_partial_partition(lab):
     """all nodes report a partial partition and advise against restarts, and the connecting node may not stop"""
-    with Lab(3) as lab:
-        lab.start()
-        lab.wait_fully_connected()
-        first, bridge, third = lab.nodes
-        lab.partition_oneway(first, third)
-        diagnosis = f"{first.name} and {third.name} are up but cannot reach each other"
-        for node in lab.nodes:
-            wait_until(lambda one=node: diagnosis in " ".join(one.run("erlmcp-admin", "cluster", "status").stdout.split()), 60, f"{node} reports the partition")
-            wait_until(lambda one=node: "do not restart" in " ".join(one.run("erlmcp-admin", "explain").stdout.split()), 60, f"{node} explains the partition")
-        report = " ".join(first.run("erlmcp-admin", "doctor").stdout.split())
-        assert "host is up" not in report, report
-        wait_until(lambda: Metrics(first).value("erlang_cluster_members") == 3, 60, "SplitBrainDetected does not match")
-        rejection = " ".join(text(bridge, "may-stop", code=1).split())
-        assert rejection == f"no: without {bridge.name} 1 of 3 voters would serve, 2 are needed; {first.name} and {third.name} cannot reach each other", rejection
-        assert f"{third.name} is unreachable from here, but reachable from {bridge.name}: run may-stop there" in " ".join(text(first, "may-stop", code=1).split())
-        lab.heal()
-        for node in lab.nodes:
-            wait_until(lambda one=node: diagnosis not in " ".join(one.run("erlmcp-admin", "cluster", "status").stdout.split()), 60, f"{node} reports recovery")
-        wait_until(lambda: bridge.run("erlmcp-admin", "may-stop").returncode == 0, 60, f"{bridge} may stop")
+    lab.start()
+    lab.wait_fully_connected()
+    first, bridge, third = lab.nodes
+    lab.partition_oneway(first, third)
+    diagnosis = f"{first.name} and {third.name} are up but cannot reach each other"
+    for node in lab.nodes:
+        wait_until(lambda one=node: diagnosis in " ".join(one.run("erlmcp-admin", "cluster", "status").stdout.split()), 60, f"{node} reports the partition")
+        wait_until(lambda one=node: "do not restart" in " ".join(one.run("erlmcp-admin", "explain").stdout.split()), 60, f"{node} explains the partition")
+    report = " ".join(first.run("erlmcp-admin", "doctor").stdout.split())
+    assert "host is up" not in report, report
+    wait_until(lambda: Metrics(first).value("erlang_cluster_members") == 3, 60, "SplitBrainDetected does not match")
+    rejection = " ".join(text(bridge, "may-stop", code=1).split())
+    assert rejection == f"no: without {bridge.name} 1 of 3 voters would serve, 2 are needed; {first.name} and {third.name} cannot reach each other", rejection
+    assert f"{third.name} is unreachable from here, but reachable from {bridge.name}: run may-stop there" in " ".join(text(first, "may-stop", code=1).split())
+    lab.heal()
+    for node in lab.nodes:
+        wait_until(lambda one=node: diagnosis not in " ".join(one.run("erlmcp-admin", "cluster", "status").stdout.split()), 60, f"{node} reports recovery")
+    wait_until(lambda: bridge.run("erlmcp-admin", "may-stop").returncode == 0, 60, f"{bridge} may stop")
 
 
-def test_doctor_without_dns():
+def test_doctor_without_dns(lab):
     """doctor finishes promptly on an isolated node without DNS, and does not blame the host names"""
-    with Lab(3) as lab:
-        lab.start()
-        lab.wait_fully_connected()
-        victim, other, _ = lab.nodes
-        lab.isolate(victim)
-        wait_until(lambda: victim.status().get("reachable") == 1, 60, f"{victim} has no reachable peers")
-        names = f"{victim.name},erlmcp@n1.example,erlmcp@n2.example"
-        done = victim.shell("env", f"ERLMCP_SEED_NODES={names}", victim.lab.program("erlmcp-admin"), "doctor",
-                            timeout=20)
-        report = " ".join(done.stdout.split())
-        assert done.returncode == 2 and "has been fenced for" in report, report
-        assert "correct the name" not in report and report.count("DNS lookup timed out") == 2, report
-        other.pause()
-        report = " ".join(text(other, "doctor", code=2).split())
-        assert f"{other.name} (process {other.pid()}) was stopped by a signal -> resume the process with `kill -CONT`" in report, report
+    lab.start()
+    lab.wait_fully_connected()
+    victim, other, _ = lab.nodes
+    lab.isolate(victim)
+    wait_until(lambda: victim.status().get("reachable") == 1, 60, f"{victim} has no reachable peers")
+    names = f"{victim.name},erlmcp@n1.example,erlmcp@n2.example"
+    done = victim.shell("env", f"ERLMCP_SEED_NODES={names}", victim.lab.program("erlmcp-admin"), "doctor",
+                        timeout=20)
+    report = " ".join(done.stdout.split())
+    assert done.returncode == 2 and "has been fenced for" in report, report
+    assert "correct the name" not in report and report.count("DNS lookup timed out") == 2, report
+    other.pause()
+    report = " ".join(text(other, "doctor", code=2).split())
+    assert f"{other.name} (process {other.pid()}) was stopped by a signal -> resume the process with `kill -CONT`" in report, report

@@ -138,6 +138,12 @@ def check_notifications(lab, key):
         client.wait_updated(*streams)
 
 
+@pytest.fixture
+def cluster():
+    with State() as cluster:
+        yield cluster
+
+
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_upgrade_from_previous_release():
     """a rolling upgrade from the previous release keeps sessions, keys and blocks, and fails no call"""
@@ -171,70 +177,67 @@ def test_upgrade_from_previous_release():
         wait_consistent(lab)
 
 
-def test_rolling_upgrade():
+def test_rolling_upgrade(cluster):
     """a mixed cluster serves with the old state version until the last member is upgraded"""
-    with State() as c:
-        c.wait_put(1, 1)
-        for n, node in enumerate(c.nodes):
-            assert version(c, node) == CURRENT
-            install(c, node, NEXT)
-            c.wait_put(node, n + 2)
-            if n < 2:
-                c.pass_time(5)  # long enough for the leader to learn each member's supported version
-                assert {version(c, member) for member in c.nodes} == {CURRENT}
-            c.assert_value_on_all_nodes(n + 2)
-        for node in c.nodes:
-            wait_until(lambda n=node: version(c, n) == NEXT, 60, f"{node} has the new version")
-        wait_consistent(c)
+    cluster.wait_put(1, 1)
+    for n, node in enumerate(cluster.nodes):
+        assert version(cluster, node) == CURRENT
+        install(cluster, node, NEXT)
+        cluster.wait_put(node, n + 2)
+        if n < 2:
+            cluster.pass_time(5)  # long enough for the leader to learn each member's supported version
+            assert {version(cluster, member) for member in cluster.nodes} == {CURRENT}
+        cluster.assert_value_on_all_nodes(n + 2)
+    for node in cluster.nodes:
+        wait_until(lambda n=node: version(cluster, n) == NEXT, 60, f"{node} has the new version")
+    wait_consistent(cluster)
 
 
-def test_rollback():
+def test_rollback(cluster):
     """members can roll back as long as one member still runs the old release"""
-    with State() as c:
-        first, second = c.others(c.leader())
-        for node in (first, second):
-            install(c, node, NEXT)
-        c.wait_put(first, 2)
-        for node in (first, second):
-            install(c, node, CURRENT)
-            c.assert_value_on_all_nodes(2)
-        c.wait_put(second, 3)
-        c.assert_value_on_all_nodes(3)
-        wait_consistent(c)
+    first, second = cluster.others(cluster.leader())
+    for node in (first, second):
+        install(cluster, node, NEXT)
+    cluster.wait_put(first, 2)
+    for node in (first, second):
+        install(cluster, node, CURRENT)
+        cluster.assert_value_on_all_nodes(2)
+    cluster.wait_put(second, 3)
+    cluster.assert_value_on_all_nodes(3)
+    wait_consistent(cluster)
 
 
-def test_old_release_rejected():
+def test_old_release_rejected(cluster):
     """after a state upgrade, a member on the old release exits with instructions and loses no data"""
-    with State() as c:
-        leader = c.leader()
-        old = c.others(leader)[0]
-        for node in c.nodes:
-            install(c, node, NEXT)
-        wait_until(lambda: version(c, old) == NEXT, 60, "the state is upgraded")
-        old.stop(timeout=60)
-        c.wait_put(c.others(old)[0], 5)
-        old.release = RELEASES[CURRENT]
-        old.start()
-        assert old.wait_exit(90) == 78
-        assert old.log.grep(rf"REFUSED: the cluster state has version {NEXT}, "
-                            rf"but {old.name} supports only up to {CURRENT}. Install the same release as the other members")
-        assert not files_of(old, prefix="raft.aside"), "its data was set aside"
-        # The old release is also rejected with an empty data directory.
-        old.wipe()
-        mark = old.log.mark()
-        old.start()
-        words = (rf"ALARM.*{old.name}(: it)? supports state versions up to {CURRENT}, but this cluster uses "
-                 rf"version {NEXT}(: it is rejected|; upgrade that node)")
-        for node in c.others(old):
-            wait_until(lambda n=node: n.log.grep(words), 60, f"{node} logs the rejected member")
-        wait_until(lambda: old.log.grep(f"cannot join: .* this node supports only up to {CURRENT};", since=mark),
-                   60, f"{old} logs why it is waiting")
-        assert wait_until(old.state, 60, f"{old} answers") == "forming"
-        old.stop(timeout=60)
-        old.release = RELEASES[NEXT]
-        old.start()
-        c.assert_value_on_all_nodes(5)
-        wait_consistent(c)
+    leader = cluster.leader()
+    old = cluster.others(leader)[0]
+    for node in cluster.nodes:
+        install(cluster, node, NEXT)
+    wait_until(lambda: version(cluster, old) == NEXT, 60, "the state is upgraded")
+    old.stop(timeout=60)
+    cluster.wait_put(cluster.others(old)[0], 5)
+    old.release = RELEASES[CURRENT]
+    old.start()
+    assert old.wait_exit(90) == 78
+    assert old.log.grep(rf"REFUSED: the cluster state has version {NEXT}, "
+                        rf"but {old.name} supports only up to {CURRENT}. Install the same release as the other members")
+    assert not files_of(old, prefix="raft.aside"), "its data was set aside"
+    # The old release is also rejected with an empty data directory.
+    old.wipe()
+    mark = old.log.mark()
+    old.start()
+    words = (rf"ALARM.*{old.name}(: it)? supports state versions up to {CURRENT}, but this cluster uses "
+             rf"version {NEXT}(: it is rejected|; upgrade that node)")
+    for node in cluster.others(old):
+        wait_until(lambda n=node: n.log.grep(words), 60, f"{node} logs the rejected member")
+    wait_until(lambda: old.log.grep(f"cannot join: .* this node supports only up to {CURRENT};", since=mark),
+               60, f"{old} logs why it is waiting")
+    assert wait_until(old.state, 60, f"{old} answers") == "forming"
+    old.stop(timeout=60)
+    old.release = RELEASES[NEXT]
+    old.start()
+    cluster.assert_value_on_all_nodes(5)
+    wait_consistent(cluster)
 
 
 def test_newcomer_rejected():

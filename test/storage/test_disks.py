@@ -27,6 +27,12 @@ def log_of(node):
     return os.path.join(node.data, "raft")
 
 
+@pytest.fixture
+def cluster():
+    with FrozenDisks() as cluster:
+        yield cluster
+
+
 def test_log_lost():
     """a member that lost its log does not start, so its vote cannot discard acknowledged writes"""
     with Cluster() as c:
@@ -261,52 +267,48 @@ def test_follower_with_a_stuck_device():
         check_disk_stall(c, c.follower())
 
 
-def test_frozen_file_system():
+def test_frozen_file_system(cluster):
     """a leader is replaced when the file system with its data and log file is frozen"""
-    with FrozenDisks() as c:
-        check_disk_stall(c, c.leader())
+    check_disk_stall(cluster, cluster.leader())
 
 
-def test_alone_with_a_frozen_member():
+def test_alone_with_a_frozen_member(cluster):
     """`explain` blames the disk when the only remaining peer cannot persist a vote"""
-    with FrozenDisks() as c:
-        frozen = c.leader()
-        survivor, killed = c.others(frozen)
-        c.freeze_disk(frozen)
-        c.wait_put(survivor, 1)
-        wait_until(lambda: "disk_hangs" in alarms_of(survivor, frozen) and not frozen.serving(), 60, f"{frozen} is fenced")
-        killed.kill9()
-        wait_until(lambda: "too few disks" in " ".join(survivor.run("erlmcp-admin", "explain").stdout.split()), 60,
-                   "explain names the disks")
+    frozen = cluster.leader()
+    survivor, killed = cluster.others(frozen)
+    cluster.freeze_disk(frozen)
+    cluster.wait_put(survivor, 1)
+    wait_until(lambda: "disk_hangs" in alarms_of(survivor, frozen) and not frozen.serving(), 60, f"{frozen} is fenced")
+    killed.kill9()
+    wait_until(lambda: "too few disks" in " ".join(survivor.run("erlmcp-admin", "explain").stdout.split()), 60,
+               "explain names the disks")
 
 
-def test_rejoin_with_a_frozen_leader():
+def test_rejoin_with_a_frozen_leader(cluster):
     """recording a member's return on a frozen disk does not block heartbeats"""
-    with FrozenDisks() as c:
-        leader = c.leader()
-        killed = c.others(leader)[0]
-        killed.kill9()
-        c.freeze_disk(leader)
-        killed.start()
-        wait_until(lambda: "disk_hangs" in alarms_of(killed, leader), 60, f"{killed} receives the alarm of {leader}")
+    leader = cluster.leader()
+    killed = cluster.others(leader)[0]
+    killed.kill9()
+    cluster.freeze_disk(leader)
+    killed.start()
+    wait_until(lambda: "disk_hangs" in alarms_of(killed, leader), 60, f"{killed} receives the alarm of {leader}")
 
 
 @pytest.mark.retry_on_stall
-def test_frozen_with_nothing_to_store():
+def test_frozen_with_nothing_to_store(cluster):
     """a frozen but up-to-date member adds no failure tolerance, and a write does not clear its alarm"""
-    with FrozenDisks() as c:
-        leader = c.leader()
-        frozen, other = c.others(leader)
-        c.freeze_disk(frozen)
-        wait_until(lambda: "disk_hangs" in alarms_of(leader, frozen), 60, "the alarm")
-        asked = leader.run("erlmcp-admin", "may-stop")
-        assert asked.returncode == 1, asked
-        wait_until(lambda: "cannot write to disk" in leader.status().get("why", ""), 60, "the status reports the frozen member")
-        asked = leader.run("erlmcp-admin", "cluster", "leave", other.name, "--no-wait")
-        assert asked.returncode == 1, asked
-        premise(f"{frozen} cannot write its log" in " ".join((asked.stdout + asked.stderr).split()), asked)
-        c.wait_put(leader, 1)
-        assert "disk_hangs" in alarms_of(frozen, frozen)
+    leader = cluster.leader()
+    frozen, other = cluster.others(leader)
+    cluster.freeze_disk(frozen)
+    wait_until(lambda: "disk_hangs" in alarms_of(leader, frozen), 60, "the alarm")
+    asked = leader.run("erlmcp-admin", "may-stop")
+    assert asked.returncode == 1, asked
+    wait_until(lambda: "cannot write to disk" in leader.status().get("why", ""), 60, "the status reports the frozen member")
+    asked = leader.run("erlmcp-admin", "cluster", "leave", other.name, "--no-wait")
+    assert asked.returncode == 1, asked
+    premise(f"{frozen} cannot write its log" in " ".join((asked.stdout + asked.stderr).split()), asked)
+    cluster.wait_put(leader, 1)
+    assert "disk_hangs" in alarms_of(frozen, frozen)
 
 
 class FrozenGateway(TaggedCluster, FrozenDisks):

@@ -105,6 +105,12 @@ def sweep(writer, occurrences, reset_disk):
     return kills
 
 
+@pytest.fixture
+def cluster():
+    with SmallDisks() as cluster:
+        yield cluster
+
+
 def test_kill_during_bootstrap():
     """a node recovers from a crash at any system call during bootstrap"""
     needs_strace()
@@ -180,64 +186,61 @@ def accepts_write(c, value):
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_full_follower():
+def test_full_follower(cluster):
     """a follower with a full disk blocks no writes, raises an alarm, and catches up once space is freed"""
-    with SmallDisks() as c:
-        full = c.follower()
-        c.fill(full)
-        c.exhaust_preallocation()
-        wait_until(lambda: accepts_write(c, 7), 60, "the others accept a write")
-        wait_until(lambda: len(c.nodes_with_alarm("member_not_storing")) == 3, 60, "every node raises the alarm")
-        for node in c.nodes:
-            assert f"{full} cannot write to disk: one more failure stops writes" in node.status()["why"]
-        # The node applies the entries that fit in memory. After that it falls behind and cannot serve reads.
-        wait_until(lambda: c.write_large_values() >= 0 and "not ready: left_behind: " in get(full, "/readyz")[1],
-                   300, "the full node is not ready")
-        left = c.others(full)
-        for node in left:
-            wait_until(lambda n=node: get(n, "/readyz")[0] == 200, 60, f"{node} is ready")
-        c.free_space(full)
-        assert_converged(c, 7)
-        wait_until(lambda: not c.nodes_with_alarm("member_not_storing"), 60, "the alarms are cleared")
+    full = cluster.follower()
+    cluster.fill(full)
+    cluster.exhaust_preallocation()
+    wait_until(lambda: accepts_write(cluster, 7), 60, "the others accept a write")
+    wait_until(lambda: len(cluster.nodes_with_alarm("member_not_storing")) == 3, 60, "every node raises the alarm")
+    for node in cluster.nodes:
+        assert f"{full} cannot write to disk: one more failure stops writes" in node.status()["why"]
+    # The node applies the entries that fit in memory. After that it falls behind and cannot serve reads.
+    wait_until(lambda: cluster.write_large_values() >= 0 and "not ready: left_behind: " in get(full, "/readyz")[1],
+               300, "the full node is not ready")
+    left = cluster.others(full)
+    for node in left:
+        wait_until(lambda n=node: get(n, "/readyz")[0] == 200, 60, f"{node} is ready")
+    cluster.free_space(full)
+    assert_converged(cluster, 7)
+    wait_until(lambda: not cluster.nodes_with_alarm("member_not_storing"), 60, "the alarms are cleared")
 
 
-def test_leader_failure_with_full_follower():
+def test_leader_failure_with_full_follower(cluster):
     """losing the leader while a follower's disk is full stops service, and diagnostics give the fix"""
-    with SmallDisks() as c:
-        full = c.follower()
-        c.fill(full)
-        c.exhaust_preallocation()
-        wait_until(lambda: len(c.nodes_with_alarm("member_not_storing")) == 3, 60, "every node raises the alarm")
-        leader = c.leader()
-        leader.kill9()
-        other = c.others(full, leader)[0]
-        wait_until(lambda: "not ready: too_few_store: " in get(other, "/readyz")[1], 60,
-                   "the new leader reports why it is not ready")
-        assert f"{full} cannot write to disk: writes are blocked, 1 writable, 2 needed" in other.status()["why"]
-        assert "Free space" in other.run("erlmcp-admin", "explain").stdout
-        c.free_space(full)
-        c.wait_serving(full, other, timeout=60)
+    full = cluster.follower()
+    cluster.fill(full)
+    cluster.exhaust_preallocation()
+    wait_until(lambda: len(cluster.nodes_with_alarm("member_not_storing")) == 3, 60, "every node raises the alarm")
+    leader = cluster.leader()
+    leader.kill9()
+    other = cluster.others(full, leader)[0]
+    wait_until(lambda: "not ready: too_few_store: " in get(other, "/readyz")[1], 60,
+               "the new leader reports why it is not ready")
+    assert f"{full} cannot write to disk: writes are blocked, 1 writable, 2 needed" in other.status()["why"]
+    assert "Free space" in other.run("erlmcp-admin", "explain").stdout
+    cluster.free_space(full)
+    cluster.wait_serving(full, other, timeout=60)
 
 
-def test_full_majority():
+def test_full_majority(cluster):
     """a full leader disk loses no data, and a majority of full disks rejects writes until space is freed"""
-    with SmallDisks() as c:
-        c.fill(c.leader())
-        c.exhaust_preallocation()
-        wait_until(lambda: accepts_write(c, 7), 60, "writes succeed with one full disk")
-        for node in c.nodes:
-            c.fill(node)
-        wait_until(c.refused, 300, "writes are rejected")
-        wait_until(lambda: len(c.nodes_with_alarm()) >= 2, 60,
-                   "at least two nodes raise disk_full")
-        actual = c.read(c.leader(timeout=60))
-        assert actual == 7, f"the read returned {actual}, expected 7"
-        for node in c.nodes:
-            assert node.running(), f"{node} exited"
-            c.free_space(node)
-        wait_until(lambda: accepts_write(c, 8), 60, "writes succeed again")
-        assert_converged(c, 8)
-        wait_until(lambda: not c.nodes_with_alarm(), 60, "the alarms are cleared")
+    cluster.fill(cluster.leader())
+    cluster.exhaust_preallocation()
+    wait_until(lambda: accepts_write(cluster, 7), 60, "writes succeed with one full disk")
+    for node in cluster.nodes:
+        cluster.fill(node)
+    wait_until(cluster.refused, 300, "writes are rejected")
+    wait_until(lambda: len(cluster.nodes_with_alarm()) >= 2, 60,
+               "at least two nodes raise disk_full")
+    actual = cluster.read(cluster.leader(timeout=60))
+    assert actual == 7, f"the read returned {actual}, expected 7"
+    for node in cluster.nodes:
+        assert node.running(), f"{node} exited"
+        cluster.free_space(node)
+    wait_until(lambda: accepts_write(cluster, 8), 60, "writes succeed again")
+    assert_converged(cluster, 8)
+    wait_until(lambda: not cluster.nodes_with_alarm(), 60, "the alarms are cleared")
 
 
 def exits_on_write(c, node):

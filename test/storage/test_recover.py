@@ -7,6 +7,8 @@ import os
 import re
 import threading
 
+import pytest
+
 from disks import SmallDisks
 from lab import TOP, wait_until
 from recovery import admin, admin_ok, files_of, fill, sessions
@@ -82,64 +84,68 @@ def rejoin_empty(c, first, *others):
         wait_until(lambda n=node: is_fully_recovered(n), 60, f"{node} reports full recovery")
 
 
-def test_backup_and_restore():
+@pytest.fixture
+def cluster():
+    with Cluster() as cluster:
+        yield cluster
+
+
+def test_backup_and_restore(cluster):
     """an online backup contains all acknowledged writes and can bootstrap a new cluster"""
-    with Cluster() as c:
-        c.wait_put(1, 7)
-        fill(c.nodes[1], 300)
-        file = os.path.join(c.directory, "backup")
-        output = confirmed_backup(c.nodes[2], file)
-        assert re.search(r"301 sessions at index \d+", output) and "WARNING" not in output, output
-        assert "will not be overwritten" in expect_rejection(c.nodes[2], "already exists", "backup", file)
-        assert sessions(c.nodes[0]) == 301
-        assert "301 sessions" in admin_ok(c.nodes[0], "backup", "verify", file)
-        expect_rejection(c.nodes[0], "a node is running in", "restore", file)
-        for node in c.nodes:
-            node.stop(timeout=60)
-        expect_rejection(c.nodes[0], "already exists: restore requires an empty data directory",
-                         "restore", file)
-        first, *others = c.nodes
-        first.wipe()
-        assert "Nothing was changed" in admin_ok(first, "restore", file, "--dry-run")
-        assert not os.path.exists(os.path.join(first.data, "identity"))
-        output = admin_ok(first, "restore", file)
-        assert "can revive revoked API keys" in output, output
-        assert "it will serve alone" in output and "ERLMCP_QUORUM_SIZE is ignored" in output, output
-        first.start()
-        c.wait_serving(first)
-        check_recovering(first)
-        assert sessions(first) == 301 and c.read(first) == 7
-        rejoin_empty(c, first, *others)
-        c.wait_put(2, 8)
-        c.assert_value_on_all_nodes(8)
+    cluster.wait_put(1, 7)
+    fill(cluster.nodes[1], 300)
+    file = os.path.join(cluster.directory, "backup")
+    output = confirmed_backup(cluster.nodes[2], file)
+    assert re.search(r"301 sessions at index \d+", output) and "WARNING" not in output, output
+    assert "will not be overwritten" in expect_rejection(cluster.nodes[2], "already exists", "backup", file)
+    assert sessions(cluster.nodes[0]) == 301
+    assert "301 sessions" in admin_ok(cluster.nodes[0], "backup", "verify", file)
+    expect_rejection(cluster.nodes[0], "a node is running in", "restore", file)
+    for node in cluster.nodes:
+        node.stop(timeout=60)
+    expect_rejection(cluster.nodes[0], "already exists: restore requires an empty data directory",
+                     "restore", file)
+    first, *others = cluster.nodes
+    first.wipe()
+    assert "Nothing was changed" in admin_ok(first, "restore", file, "--dry-run")
+    assert not os.path.exists(os.path.join(first.data, "identity"))
+    output = admin_ok(first, "restore", file)
+    assert "can revive revoked API keys" in output, output
+    assert "it will serve alone" in output and "ERLMCP_QUORUM_SIZE is ignored" in output, output
+    first.start()
+    cluster.wait_serving(first)
+    check_recovering(first)
+    assert sessions(first) == 301 and cluster.read(first) == 7
+    rejoin_empty(cluster, first, *others)
+    cluster.wait_put(2, 8)
+    cluster.assert_value_on_all_nodes(8)
 
 
-def test_backup_while_writing():
+def test_backup_while_writing(cluster):
     """a backup taken during writes is valid and contains all previously acknowledged writes"""
-    with Cluster() as c:
-        fill(c.nodes[0], 200)
-        stop = threading.Event()
-        counts = []
+    fill(cluster.nodes[0], 200)
+    stop = threading.Event()
+    counts = []
 
-        def write():
-            while not stop.is_set():
-                fill(c.nodes[1], 5)
-                counts.append(1)
+    def write():
+        while not stop.is_set():
+            fill(cluster.nodes[1], 5)
+            counts.append(1)
 
-        writer = threading.Thread(target=write)
-        writer.start()
-        try:
-            for i in range(5):
-                file = os.path.join(c.directory, f"backup{i}")
-                before = 201 + 5 * len(counts)
-                confirmed_backup(c.nodes[2], file)
-                after = 201 + 5 * (len(counts) + 1)
-                got = int(re.search(r"(\d+) sessions", admin_ok(c.nodes[2], "backup", "verify", file)).group(1))
-                assert before <= got <= after, f"{before} <= {got} <= {after}"
-        finally:
-            stop.set()
-            writer.join()
-        assert counts, "no write completed during the backups"
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        for i in range(5):
+            file = os.path.join(cluster.directory, f"backup{i}")
+            before = 201 + 5 * len(counts)
+            confirmed_backup(cluster.nodes[2], file)
+            after = 201 + 5 * (len(counts) + 1)
+            got = int(re.search(r"(\d+) sessions", admin_ok(cluster.nodes[2], "backup", "verify", file)).group(1))
+            assert before <= got <= after, f"{before} <= {got} <= {after}"
+    finally:
+        stop.set()
+        writer.join()
+    assert counts, "no write completed during the backups"
 
 
 class Disks64(SmallDisks):
@@ -205,44 +211,43 @@ def test_bad_backups():
         expect_rejection(node, "cannot be created", "backup", "/nowhere/backup")
 
 
-def test_recover():
+def test_recover(cluster):
     """the last of three members recovers as a new cluster and rejects the old members"""
-    with Cluster() as c:
-        first, second, third = c.nodes
-        wait_until(lambda: "{ok," in first.eval(f"erlmcp_session:claim({c.session})."), 60,
-                   "the state is upgraded")
-        c.wait_put(1, 7)
-        fill(first, 100)
-        expect_rejection(first, "a node is running in", "cluster", "recover")
-        first.stop(timeout=60)
-        output = expect_rejection(first, "not needed: a majority of the voters is available", "cluster", "recover",
-                                  "--yes")
-        assert "2 of 3" in output or "3 of 3" in output, output
-        second.kill9()
-        third.kill9()
-        output = admin_ok(first, "cluster", "recover")
-        assert "Nothing was changed" in output and output.count("NOT RESPONDING: presumed lost") == 2, output
-        assert "1 of 3 voters are available, quorum is 2" in output and "101 sessions" in output, output
-        output = admin_ok(first, "cluster", "recover", "--yes")
-        aside = re.search(r"kept in (\S+raft\.aside-\d+)", output)
-        assert aside and os.path.isdir(aside.group(1)), output
-        first.start()
-        c.wait_serving(first)
-        check_recovering(first)
-        assert sessions(first) == 101 and c.read(first) == 7
-        # The other two nodes return and form a quorum of the old cluster.
-        second.start()
-        third.start()
-        c.wait_serving(second, third)
-        for node in c.nodes:
-            wait_until(lambda n=node: n.log.grep("SPLIT.BRAIN|split.brain|another cluster"), 60,
-                       f"{node} raises the alarm")
-        c.wait_put(first, 8)
-        assert c.read(first) == 8
-        assert c.read(second) == 7
-        resolve(c, first, second, third)
-        c.assert_value_on_all_nodes(8)
-        assert sessions(third) == 102
+    first, second, third = cluster.nodes
+    wait_until(lambda: "{ok," in first.eval(f"erlmcp_session:claim({cluster.session})."), 60,
+               "the state is upgraded")
+    cluster.wait_put(1, 7)
+    fill(first, 100)
+    expect_rejection(first, "a node is running in", "cluster", "recover")
+    first.stop(timeout=60)
+    output = expect_rejection(first, "not needed: a majority of the voters is available", "cluster", "recover",
+                              "--yes")
+    assert "2 of 3" in output or "3 of 3" in output, output
+    second.kill9()
+    third.kill9()
+    output = admin_ok(first, "cluster", "recover")
+    assert "Nothing was changed" in output and output.count("NOT RESPONDING: presumed lost") == 2, output
+    assert "1 of 3 voters are available, quorum is 2" in output and "101 sessions" in output, output
+    output = admin_ok(first, "cluster", "recover", "--yes")
+    aside = re.search(r"kept in (\S+raft\.aside-\d+)", output)
+    assert aside and os.path.isdir(aside.group(1)), output
+    first.start()
+    cluster.wait_serving(first)
+    check_recovering(first)
+    assert sessions(first) == 101 and cluster.read(first) == 7
+    # The other two nodes return and form a quorum of the old cluster.
+    second.start()
+    third.start()
+    cluster.wait_serving(second, third)
+    for node in cluster.nodes:
+        wait_until(lambda n=node: n.log.grep("SPLIT.BRAIN|split.brain|another cluster"), 60,
+                   f"{node} raises the alarm")
+    cluster.wait_put(first, 8)
+    assert cluster.read(first) == 8
+    assert cluster.read(second) == 7
+    resolve(cluster, first, second, third)
+    cluster.assert_value_on_all_nodes(8)
+    assert sessions(third) == 102
 
 
 def write_differently(c, first, second):
@@ -297,65 +302,63 @@ def resolve(c, first, second, third):
         join_node(first, node)
 
 
-def test_resolve_unrelated_clusters():
+def test_resolve_unrelated_clusters(cluster):
     """resolve rejects unrelated clusters, and the other cluster keeps serving its data"""
-    with Cluster() as c:
-        first, second = c.nodes[0], c.nodes[1]
-        for node in (first, second):
-            node.kill9()
-            node.wipe()
-            node.settings.update({"ERLMCP_SEED_NODES": "", "ERLMCP_QUORUM_SIZE": ""})
-            node.start()
-        c.wait_serving(first, second)
-        fill(second, 5)
-        for args in ((), ("--yes",)):
-            output = expect_rejection(first, "are unrelated", "cluster", "resolve", second.name, "--keep",
-                                      "THIS", *args)
-            assert first.name in output and second.name in output and "cluster leave" in output, output
-        assert second.serving() and sessions(second) == 5
+    first, second = cluster.nodes[0], cluster.nodes[1]
+    for node in (first, second):
+        node.kill9()
+        node.wipe()
+        node.settings.update({"ERLMCP_SEED_NODES": "", "ERLMCP_QUORUM_SIZE": ""})
+        node.start()
+    cluster.wait_serving(first, second)
+    fill(second, 5)
+    for args in ((), ("--yes",)):
+        output = expect_rejection(first, "are unrelated", "cluster", "resolve", second.name, "--keep",
+                                  "THIS", *args)
+        assert first.name in output and second.name in output and "cluster leave" in output, output
+    assert second.serving() and sessions(second) == 5
 
 
-def test_quorum_size_after_recovery():
+def test_quorum_size_after_recovery(cluster):
     """a recovered cluster waives its configured size only until it has reached that size again"""
-    with Cluster() as c:
-        first, second, third = c.nodes
-        c.wait_put(1, 7)
-        for node in c.nodes:
-            node.kill9()
-        admin_ok(first, "cluster", "recover", "--yes")
-        first.start()
-        c.wait_serving(first)
-        first.restart()
-        c.wait_serving(first)
-        check_recovering(first)
-        second.wipe()
-        second.start()
-        join_node(first, second)
-        # The second node learns of the recovery and retains that across a restart.
-        wait_until(lambda: second.status().get("quorum", {}).get("regrowing"), 60, "the second node reports the recovery")
-        second.restart()
-        c.wait_serving(first, second)
-        check_recovering(second, 2)
-        c.wait_put(second, 8)
-        # Two voters: both are needed.
-        second.kill9()
-        c.wait_fenced(first)
-        second.start()
-        c.wait_serving(first, second)
-        rejoin_empty(c, first, third)
-        c.assert_value_on_all_nodes(8)
-        # After full recovery, a single node must not serve, even after a restart.
-        third.kill9()
-        second.kill9()
-        c.wait_fenced(first)
-        first.restart()
-        wait_until(lambda: first.state() in ("syncing", "fenced"), 60, "the first node is up")
-        c.pass_time(2)
-        status = wait_until(first.status, 60, "the first node responds")
-        assert not status["serving"] and not status["quorum"]["regrowing"], status
-        second.start()
-        third.start()
-        c.assert_value_on_all_nodes(8)
+    first, second, third = cluster.nodes
+    cluster.wait_put(1, 7)
+    for node in cluster.nodes:
+        node.kill9()
+    admin_ok(first, "cluster", "recover", "--yes")
+    first.start()
+    cluster.wait_serving(first)
+    first.restart()
+    cluster.wait_serving(first)
+    check_recovering(first)
+    second.wipe()
+    second.start()
+    join_node(first, second)
+    # The second node learns of the recovery and retains that across a restart.
+    wait_until(lambda: second.status().get("quorum", {}).get("regrowing"), 60, "the second node reports the recovery")
+    second.restart()
+    cluster.wait_serving(first, second)
+    check_recovering(second, 2)
+    cluster.wait_put(second, 8)
+    # Two voters: both are needed.
+    second.kill9()
+    cluster.wait_fenced(first)
+    second.start()
+    cluster.wait_serving(first, second)
+    rejoin_empty(cluster, first, third)
+    cluster.assert_value_on_all_nodes(8)
+    # After full recovery, a single node must not serve, even after a restart.
+    third.kill9()
+    second.kill9()
+    cluster.wait_fenced(first)
+    first.restart()
+    wait_until(lambda: first.state() in ("syncing", "fenced"), 60, "the first node is up")
+    cluster.pass_time(2)
+    status = wait_until(first.status, 60, "the first node responds")
+    assert not status["serving"] and not status["quorum"]["regrowing"], status
+    second.start()
+    third.start()
+    cluster.assert_value_on_all_nodes(8)
 
 
 def fill_logs(c):
@@ -378,31 +381,30 @@ def damage_log(node):
     raise AssertionError("no open segment with entries")
 
 
-def test_damaged_log():
+def test_damaged_log(cluster):
     """a member with a corrupt log preserves it, does not vote, and rejoins automatically"""
-    with Cluster() as c:
-        victim = c.follower()
-        fill_logs(c)
-        before = wait_until(lambda: victim.status().get("cluster_id"), 60, f"{victim} belongs to a cluster")
-        victim.kill9()
-        path = damage_log(victim)
-        c.wait_put(c.others(victim)[0], 3)
-        victim.settings["ERLMCP_DAMAGED_LOG"] = "stop"
-        victim.start()
-        assert victim.wait_exit(60) == 74
-        assert os.path.exists(path), "the corrupt segment must not be moved"
-        del victim.settings["ERLMCP_DAMAGED_LOG"]
-        victim.start()
-        c.assert_value_on_all_nodes(3)
-        assert victim.log.grep(r"corrupted: .*open-\d+: damaged at byte \d+.*move it aside")
-        assert files_of(victim, prefix="raft.aside-") and files_of(victim, prefix="identity.aside-")
-        with open(os.path.join(victim.data, "flight.log"), encoding="utf-8") as flight:
-            assert '"set_aside"' in flight.read()
-        assert wait_until(lambda: victim.status().get("cluster_id"), 60, f"{victim} responds") == before
-        wait_until(lambda: not files_of(victim, prefix="lost-disk"), 60,
-                   "the node is admitted and removes its lost-disk marker")
-        victim.restart()
-        c.assert_value_on_all_nodes(3)
+    victim = cluster.follower()
+    fill_logs(cluster)
+    before = wait_until(lambda: victim.status().get("cluster_id"), 60, f"{victim} belongs to a cluster")
+    victim.kill9()
+    path = damage_log(victim)
+    cluster.wait_put(cluster.others(victim)[0], 3)
+    victim.settings["ERLMCP_DAMAGED_LOG"] = "stop"
+    victim.start()
+    assert victim.wait_exit(60) == 74
+    assert os.path.exists(path), "the corrupt segment must not be moved"
+    del victim.settings["ERLMCP_DAMAGED_LOG"]
+    victim.start()
+    cluster.assert_value_on_all_nodes(3)
+    assert victim.log.grep(r"corrupted: .*open-\d+: damaged at byte \d+.*move it aside")
+    assert files_of(victim, prefix="raft.aside-") and files_of(victim, prefix="identity.aside-")
+    with open(os.path.join(victim.data, "flight.log"), encoding="utf-8") as flight:
+        assert '"set_aside"' in flight.read()
+    assert wait_until(lambda: victim.status().get("cluster_id"), 60, f"{victim} responds") == before
+    wait_until(lambda: not files_of(victim, prefix="lost-disk"), 60,
+               "the node is admitted and removes its lost-disk marker")
+    victim.restart()
+    cluster.assert_value_on_all_nodes(3)
 
 
 def test_damaged_state():
@@ -422,22 +424,21 @@ def test_damaged_state():
         assert victim.log.grep(r"corrupted: chunk-\d+-\S+: .*offset")
 
 
-def test_all_damaged():
+def test_all_damaged(cluster):
     """if all three logs are corrupt, the nodes wait for an operator instead of bootstrapping"""
-    with Cluster() as c:
-        fill_logs(c)
-        for node in c.nodes:
-            node.kill9()
-            damage_log(node)
-        for node in c.nodes:
-            node.start()
-        for node in c.nodes:
-            wait_until(lambda n=node: n.log.grep("is kept in .*raft.aside"), 60, f"{node} sets its data aside")
-            wait_until(lambda n=node: n.state() == "forming", 60, f"{node} waits")
-        c.pass_time(2)
-        for node in c.nodes:
-            state = wait_until(node.state, 60, f"{node} responds")
-            assert state == "forming", f"{node}: {state}"
-            code, output = admin(node, "cluster", "bootstrap", "--members",
-                                 ",".join(n.name for n in c.nodes))
-            assert code == 1 and "after log corruption" in output, output
+    fill_logs(cluster)
+    for node in cluster.nodes:
+        node.kill9()
+        damage_log(node)
+    for node in cluster.nodes:
+        node.start()
+    for node in cluster.nodes:
+        wait_until(lambda n=node: n.log.grep("is kept in .*raft.aside"), 60, f"{node} sets its data aside")
+        wait_until(lambda n=node: n.state() == "forming", 60, f"{node} waits")
+    cluster.pass_time(2)
+    for node in cluster.nodes:
+        state = wait_until(node.state, 60, f"{node} responds")
+        assert state == "forming", f"{node}: {state}"
+        code, output = admin(node, "cluster", "bootstrap", "--members",
+                             ",".join(n.name for n in cluster.nodes))
+        assert code == 1 and "after log corruption" in output, output
