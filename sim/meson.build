@@ -8,7 +8,8 @@ sim_src = files('checkers/call.c', 'checkers/check.c', 'checkers/client.c', 'che
   'environment/system.c', 'plan.c', 'run.c', 'workloads/client.c', 'workloads/connection_flood.c',
   'workloads/foreign_node.c', 'workloads/key_holder.c',
   'workloads/mcp_client.c', 'workloads/object.c', 'workloads/op.c',
-  'workloads/operator.c', 'workloads/reader.c', 'workloads/session_stream.c', 'workloads/tool.c',
+  'workloads/operator.c', 'workloads/reader.c', 'workloads/session_stream.c',
+  'workloads/table_user.c', 'workloads/tool.c',
   'workloads/tool_call.c', 'workloads/tool_call_modern.c', 'world.c')
 # Upstream servers, and the I/O below upstream/.
 sim_src += files('checkers/upstream.c', 'environment/delivery.c', 'environment/http_client.c',

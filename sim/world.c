@@ -18,6 +18,7 @@
 #include "sim/workloads/object.h"
 #include "sim/workloads/operator.h"
 #include "sim/workloads/reader.h"
+#include "sim/workloads/table_user.h"
 
 enum {
 	MILLION = 1000000,
@@ -320,6 +321,7 @@ static void run_tick(struct world *w)
 	sim_processes_tick(w);
 	callers_tick(w);
 	key_holders_tick(w);
+	table_users_tick(w);
 }
 
 static struct delivery *delivery_of(const struct event *ev)
@@ -448,6 +450,7 @@ struct world *world_new(const struct sim_options *options, const struct plan *pl
 	w->upstreams = sim_upstreams_new(w);
 	w->mcp_clients = callers_new(w);
 	w->key_holders = key_holders_new(w);
+	w->table_users = table_users_new(w);
 	w->operator_state = operator_new(w);
 	return w;
 }
@@ -462,6 +465,7 @@ void world_free(struct world *w)
 		process_free(&w->nodes[i]);
 	callers_free(w->mcp_clients);
 	key_holders_free(w->key_holders);
+	free(w->table_users);
 	sim_http_free(w->http);
 	sim_upstreams_free(w->upstreams);
 	tools_free(w->tools);

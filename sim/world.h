@@ -21,6 +21,7 @@
 #include "sim/environment/disk.h"
 #include "sim/limits.h"
 #include "sim/plan.h"
+#include "table/request.h"
 
 struct world;
 struct network;
@@ -37,6 +38,7 @@ struct sim_upstreams;
 struct tools;
 struct callers;
 struct key_holders;
+struct table_users;
 struct uv_loop_s;
 
 enum event_type {
@@ -132,6 +134,7 @@ struct node {
 	uint64_t generation;           /* incremented per process, to discard stale events */
 	struct core *core;             /* NULL unless the process is running */
 	struct state *clients;         /* state API used by the node's clients */
+	struct tables tables;          /* table requests of those clients and the gateway */
 	struct ipc_server *ipc;        /* IPC endpoint for message-based clients */
 	struct uv_loop_s *http_loop;   /* event loop of the HTTP thread, or NULL */
 	bool graceful_close;           /* closing gracefully, so clients are notified */
@@ -212,6 +215,7 @@ struct sim_options {
 	X(ELICITATION, "elicitations")                          \
 	X(KEY_ACCEPTED, "requests served with an API key")      \
 	X(KEY_REJECTED, "requests rejected after a revocation") \
+	X(TABLE_WRITE, "increments and redemptions in a table") \
 	X(TASK, "tasks")
 enum sim_call_counter {
 #define SIM_CALL_ENUM(name, text) SIM_CALL_##name,
@@ -282,6 +286,7 @@ struct world {
 	struct sim_upstreams *upstreams;     /* owned */
 	struct callers *mcp_clients;         /* owned */
 	struct key_holders *key_holders;     /* owned */
+	struct table_users *table_users;     /* owned */
 	bool healed;                         /* the fault phase has ended */
 	int64_t healed_us;
 	int64_t settled_us;    /* when stable service resumed after healing, or 0 */

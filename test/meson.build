@@ -35,6 +35,7 @@ subdir('unit/os')
 subdir('unit/provider')
 subdir('unit/replica')
 subdir('unit/store')
+subdir('unit/table')
 subdir('unit/trace')
 subdir('unit/upstream')
 

@@ -14,7 +14,7 @@ BEGIN {
 		for (i = 1; i <= n; i++)
 			allowed[word[1], word[i]] = 1
 	}
-	sans_io = "^(base|erlang/(term|eval|dist)|cluster|store|replica|metrics|http|mcp|mcp/client|" \
+	sans_io = "^(base|erlang/(term|eval|dist)|cluster|store|replica|table|metrics|http|mcp|mcp/client|" \
 		"identity|audit|oauth|sim|sim/lin)$"
 	uses_libuv = "^(os|net|http/io|control|channel|erlang/(epmd|net))$"
 	io_header = "^<(sys/(socket|epoll|timerfd|time|un|stat|file|wait)|netinet/.*|arpa/.*|unistd|" \

@@ -104,6 +104,8 @@
 	  "replaced without cause, or its ID reaches a client")                                    \
 	X(REVOKED, "revoked",                                                                      \
 	  "a revoked key or blocked user is served or keeps a stream, or a valid key is rejected") \
+	X(TABLE, "table",                                                                          \
+	  "a table row is read stale, replaced or deleted twice, or used after it has expired")    \
 	X(CALL_SESSION, "call-session",                                                            \
 	  "an active MCP session is reported as unknown, or a deleted session remains usable")
 

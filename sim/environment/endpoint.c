@@ -64,7 +64,8 @@ void endpoint_open(struct node *node)
 	                                 .now_us = core.now_us,
 	                                 .wall_ms = core.wall_ms,
 	                                 .random = core.random};
-	struct frontend_config config = {.owner = core_origin(node->core),
+	struct frontend_config config = {.tables = &node->tables,
+	                                 .owner = core_origin(node->core),
 	                                 .secret = prng_next(&node->random)};
 	const bool authenticates = plan_has_credentials(&node->world->plan);
 	struct endpoint *e = calloc(1, sizeof *e);

@@ -161,6 +161,7 @@ static void open_client_interfaces(struct node *node)
 	enum status st = state_new(node->core, node->generation, &node->clients);
 
 	assert(st == ST_OK);
+	tables_init(&node->tables, node->clients);
 	st = ipc_server_new(node->clients, &ops, &node->ipc);
 	assert(st == ST_OK);
 	(void)st;

@@ -6,8 +6,9 @@
 #include <string.h>
 
 #include "identity/api_key.h"
-#include "replica/credentials.h"
+#include "identity/tables.h"
 #include "sim/environment/process.h"
+#include "sim/environment/system.h"
 #include "sim/workloads/mcp_client.h"
 
 enum {
@@ -52,10 +53,9 @@ struct key_holder {
 	char authorization[sizeof "Bearer " + API_KEY_SIZE];
 	char id[API_KEY_ID_SIZE]; /* also the name of the user */
 	char session[64];         /* empty until initialize succeeds */
-	struct state_write write;
-	struct node *writer;  /* the node with the pending write, or NULL */
-	int64_t revoke_us;    /* when to start the revocation */
-	int64_t unexcused_us; /* since when the stream has had no reason to stay open */
+	struct node *writer;      /* the node with the pending write, or NULL */
+	int64_t revoke_us;        /* when to start the revocation */
+	int64_t unexcused_us;     /* since when the stream has had no reason to stay open */
 	unsigned late_requests_left;
 	struct key_probe probes[PROBES];
 	struct sim_http_conn stream;
@@ -63,7 +63,6 @@ struct key_holder {
 
 struct key_holders {
 	struct prng random;
-	bool table_exists;
 	uint64_t next_id;                     /* JSON-RPC ID */
 	uint64_t late_calls[LATE_CALLS_KEPT]; /* ring of mutating calls that must never start */
 	size_t n_late_calls;
@@ -211,19 +210,18 @@ static void on_revoked(struct key_holder *h)
 }
 
 /* After any failure the write is repeated. A key whose creation failed is never used. */
-static void on_written(struct state_write *write, enum status st, const struct store_reply *reply)
+static void on_written(void *arg, enum status st, const struct table_row *row)
 {
-	struct key_holder *h = CONTAINER_OF(write, struct key_holder, write);
+	struct key_holder *h = arg;
 	struct key_holders *all = h->world->key_holders;
-	const enum store_result result =
-	    st == ST_OK && !h->writer->dead && !h->world->failed ? reply->result : RESULT_STALE;
 
+	(void)row;
+	if (h->writer->dead || h->world->failed)
+		st = ST_UNKNOWN;
 	if (h->state == KEY_REVOKING) {
-		if (result == RESULT_OK || result == RESULT_NO_KEY)
+		if (st == ST_OK || st == ST_NOT_FOUND)
 			on_revoked(h);
-	} else if (h->key[0] == '\0') {
-		all->table_exists |= result == RESULT_OK || result == RESULT_EXISTS;
-	} else if (result == RESULT_OK) {
+	} else if (st == ST_OK) {
 		h->state = KEY_VALID;
 		h->revoke_us = h->world->now_us + prng_range(&all->random, 0, USE_MAX_US);
 		if (h->probes[0].holder != NULL) /* the SIM_USERS have no probes */
@@ -232,21 +230,18 @@ static void on_written(struct state_write *write, enum status st, const struct s
 	h->writer = NULL;
 }
 
-/* Set an entry of the credential table, or remove it if value is NULL. Takes ownership of value. */
-static void write_entry(struct key_holder *h, const char *prefix, json_t *value)
+/* Put the holder's row, or delete it if value is NULL. Takes ownership of value. */
+static void write_row(struct key_holder *h, const struct table *table, json_t *value)
 {
-	char text[CREDENTIALS_VALUE_MAX];
-	char name[32];
-	const struct command_key key = {
-	    .bytes = (const uint8_t *)name,
-	    .len = (size_t)snprintf(name, sizeof name, "%s%s", prefix, h->id)};
+	char text[IDENTITY_RECORD_MAX];
+	struct table_request request = {
+	    .table = table, .action = value == NULL ? TABLE_DELETE : TABLE_PUT, .key = h->id};
 
-	if (value == NULL)
-		state_unset(h->writer->clients, &h->write, &key);
-	else
-		state_put(h->writer->clients, &h->write, &key,
-		          (struct bytes_view){(const uint8_t *)text,
-		                              json_dumpb(value, text, sizeof text, JSON_COMPACT)});
+	if (value != NULL)
+		request.value = (struct bytes_view){
+		    (const uint8_t *)text, json_dumpb(value, text, sizeof text, JSON_COMPACT)};
+	table_submit(&h->writer->tables, &request, system_core_ops(h->writer).wall_ms(h->writer),
+	             on_written, h);
 	json_decref(value);
 }
 
@@ -261,31 +256,25 @@ static void create_key(struct key_holder *h)
 	(void)snprintf(h->authorization, sizeof h->authorization, "Bearer %s", h->key);
 	h->session[0] = '\0';
 	h->block = world_chance(random, 33);
-	write_entry(
-	    h, CREDENTIALS_KEY_PREFIX,
+	write_row(
+	    h, &api_keys_table,
 	    api_key_record_new(h->key, &(struct user_identity){.user = h->id, .key_id = h->id}, 0));
 }
 
 static void start_write(struct key_holder *h)
 {
-	static const struct session_attrs table = {
-	    .principal = (const uint8_t *)CREDENTIALS_PRINCIPAL,
-	    .principal_len = sizeof CREDENTIALS_PRINCIPAL - 1};
 	struct world *w = h->world;
 	struct node *n = &w->nodes[prng_next(&w->key_holders->random) % w->n];
 
 	if (n->state != PROCESS_UP || n->paused || n->is_foreign || process_is_stalled(n))
 		return;
 	h->writer = n;
-	h->write = (struct state_write){.id = credentials_session(), .done = on_written};
-	if (!w->key_holders->table_exists)
-		state_create(n->clients, &h->write, &table);
-	else if (h->state == KEY_NONE)
+	if (h->state == KEY_NONE)
 		create_key(h);
 	else if (h->block)
-		write_entry(h, CREDENTIALS_BLOCK_PREFIX, json_object());
+		write_row(h, &blocked_users_table, json_object());
 	else
-		write_entry(h, CREDENTIALS_KEY_PREFIX, NULL);
+		write_row(h, &api_keys_table, NULL);
 	process_wake(n);
 }
 

@@ -10,20 +10,14 @@
 #include "api/host.h"
 #include "base/json_text.h"
 #include "identity/api_key.h"
-#include "replica/credentials.h"
+#include "identity/tables.h"
 
 enum { MESSAGE_MAX = 512, LIFETIME_MAX_S = 20 * 366 * 86400 };
 
-/* The addition or removal of one entry of the table. Allocated in the call's arena. */
+/* The replies to a change of a table. Allocated in the call's arena. */
 struct table_change {
-	const char *prefix;
-	char name[SESSION_KEY_MAX + 1]; /* including the prefix */
-	char value[CREDENTIALS_VALUE_MAX];
-	size_t value_len;          /* 0 to remove the entry */
-	char reply[MESSAGE_MAX];   /* text for success */
-	char missing[MESSAGE_MAX]; /* text if the entry to remove does not exist */
-	bool table_exists;
-	size_t others; /* other entries with the same prefix */
+	char reply[MESSAGE_MAX];   /* for success */
+	char missing[MESSAGE_MAX]; /* if the row to delete does not exist */
 };
 
 static const struct term *ok_text(struct arena *a, const void *text, size_t len)
@@ -31,130 +25,73 @@ static const struct term *ok_text(struct arena *a, const void *text, size_t len)
 	return api_ok_term(a, term_binary(a, text, len));
 }
 
-static bool has_prefix(const uint8_t *name, size_t len, const char *prefix)
-{
-	return len > strlen(prefix) && memcmp(name, prefix, strlen(prefix)) == 0;
-}
+/* --- Changing a table ------------------------------------------------------------------------ */
 
-/* --- Changing the table ---------------------------------------------------------------------- */
-
-static void on_entry_written(struct state_write *write, enum status st,
-                             const struct store_reply *reply)
+static void on_changed(void *arg, enum status st, const struct table_row *row)
 {
-	struct api_call *call = CONTAINER_OF(write, struct api_call, write);
+	struct api_call *call = arg;
 	const struct table_change *change = call->handler_data;
 
-	if (st == ST_OK && reply->result == RESULT_OK)
+	(void)row;
+	if (st == ST_OK)
 		api_reply(call, ok_text(&call->arena, change->reply, strlen(change->reply)));
-	else if (st == ST_OK && store_result_status(reply->result) == ST_NOT_FOUND)
+	else if (st == ST_NOT_FOUND)
 		api_reject(call, "not_found", change->missing);
+	else if (st == ST_LIMIT)
+		api_reject(call, "limit",
+		           "the limit of 10000 API keys or 10000 blocked users is reached: revoke "
+		           "unused or expired keys, or unblock users");
 	else if (st == ST_UNKNOWN)
 		api_reject(call, "unknown",
 		           "the change may not have taken effect: repeat it on a serving node");
 	else
-		api_finish_write(write, st, reply);
-}
-
-static void write_entry(struct api_call *call)
-{
-	const struct table_change *change = call->handler_data;
-	const struct command_key key = {.bytes = (const uint8_t *)change->name,
-	                                .len = strlen(change->name)};
-
-	call->write = (struct state_write){.id = credentials_session(), .done = on_entry_written};
-	if (change->value_len == 0)
-		state_unset(call->host->state, &call->write, &key);
-	else
-		state_put(call->host->state, &call->write, &key,
-		          (struct bytes_view){(const uint8_t *)change->value, change->value_len});
-}
-
-static void on_table_created(struct state_write *write, enum status st,
-                             const struct store_reply *reply)
-{
-	if (st == ST_OK && (reply->result == RESULT_OK || reply->result == RESULT_EXISTS))
-		write_entry(CONTAINER_OF(write, struct api_call, write));
-	else
-		api_finish_write(write, st, reply);
-}
-
-static void count_entry(void *arg, const uint8_t *name, size_t len, const uint8_t *value,
-                        size_t value_len)
-{
-	struct table_change *change = arg;
-
-	(void)value;
-	(void)value_len;
-	if (has_prefix(name, len, change->prefix) &&
-	    (len != strlen(change->name) || memcmp(name, change->name, len) != 0))
-		change->others++;
-}
-
-static void count_entries(struct state_query *read, const struct store *store)
-{
-	struct table_change *change = CONTAINER_OF(read, struct api_call, read)->handler_data;
-	const struct session_id id = credentials_session();
-
-	change->others = 0;
-	change->table_exists = store_foreach_key(store, &id, count_entry, change) == ST_OK;
-}
-
-static void on_entries_counted(struct state_query *read, enum status st)
-{
-	static const struct session_attrs attrs = {
-	    .principal = (const uint8_t *)CREDENTIALS_PRINCIPAL,
-	    .principal_len = sizeof CREDENTIALS_PRINCIPAL - 1};
-	struct api_call *call = CONTAINER_OF(read, struct api_call, read);
-	const struct table_change *change = call->handler_data;
-
-	if (st != ST_OK) {
 		api_reject_status(call, st);
-	} else if (change->others >= CREDENTIALS_ENTRIES_MAX) {
-		api_reject(call, "limit",
-		           "the limit of 10000 API keys or 10000 blocked users is reached: revoke "
-		           "unused or expired keys, or unblock users");
-	} else if (change->table_exists) {
-		write_entry(call);
-	} else {
-		call->write =
-		    (struct state_write){.id = credentials_session(), .done = on_table_created};
-		state_create(call->host->state, &call->write, &attrs);
-	}
 }
 
 /* Allocate the change of a call. If out of memory, complete the call and return NULL. */
-static struct table_change *change_new(struct api_call *call, const char *prefix, const char *name)
+static struct table_change *change_new(struct api_call *call)
 {
 	struct table_change *change = arena_alloc(&call->arena, sizeof *change);
 
-	if (change == NULL) {
-		api_raise(call, NULL);
-		return NULL;
-	}
-	*change = (struct table_change){.prefix = prefix};
-	(void)snprintf(change->name, sizeof change->name, "%s%s", prefix, name);
 	call->handler_data = change;
+	if (change == NULL)
+		api_raise(call, NULL);
 	return change;
 }
 
-/* Store value in the entry, creating the table if necessary. Takes ownership of value. */
-static void add_entry(struct api_call *call, json_t *value)
+static void submit_change(struct api_call *call, const struct table_request *request)
 {
-	struct table_change *change = call->handler_data;
+	const struct api_host *host = call->host;
 
-	change->value_len = json_dumpb(value, change->value, sizeof change->value, JSON_COMPACT);
-	json_decref(value);
-	if (change->value_len == 0) {
+	table_submit(host->tables, request, host->ops->wall_ms(host->arg), on_changed, call);
+}
+
+static void delete_row(struct api_call *call, const struct table *table, const char *key)
+{
+	submit_change(call,
+	              &(struct table_request){.table = table, .action = TABLE_DELETE, .key = key});
+}
+
+/* Takes ownership of record. */
+static void put_row(struct api_call *call, const struct table *table, const char *key,
+                    json_t *record)
+{
+	char text[IDENTITY_RECORD_MAX];
+	const struct table_request put = {
+	    .table = table,
+	    .action = TABLE_PUT,
+	    .key = key,
+	    .value = {(const uint8_t *)text, json_dumpb(record, text, sizeof text, JSON_COMPACT)}};
+
+	json_decref(record);
+	if (put.value.len == 0)
 		api_raise(call, NULL);
-	} else if (change->value_len > sizeof change->value) {
+	else if (put.value.len > sizeof text)
 		api_reject(call, "limit",
 		           "the groups and scopes are too long: together they may have about 750 "
 		           "bytes");
-	} else {
-		call->read =
-		    (struct state_query){.on_read = count_entries, .done = on_entries_counted};
-		state_read(call->host->state, &call->read);
-	}
+	else
+		submit_change(call, &put);
 }
 
 /* --- Arguments ------------------------------------------------------------------------------- */
@@ -275,10 +212,10 @@ static void api_auth_create_key(struct api_host *host, struct api_call *call)
 		random[i] = host->ops->random(host->arg);
 	api_key_format(random, key, id);
 	if (identity.user != NULL && parse_key_options(call, now_ms, &identity))
-		change = change_new(call, CREDENTIALS_KEY_PREFIX, id);
+		change = change_new(call);
 	if (change != NULL) {
 		memcpy(change->reply, key, sizeof key);
-		add_entry(call, api_key_record_new(key, &identity, now_ms));
+		put_row(call, &api_keys_table, id, api_key_record_new(key, &identity, now_ms));
 	}
 	json_decref(identity.groups);
 	json_decref(identity.scopes);
@@ -302,21 +239,20 @@ static void api_auth_revoke_key(struct api_host *host, struct api_call *call)
 		           "the IDs");
 		return;
 	}
-	change = change_new(call, CREDENTIALS_KEY_PREFIX, id);
+	change = change_new(call);
 	if (change == NULL)
 		return;
 	(void)snprintf(change->reply, sizeof change->reply, "revoked key %s", id);
 	(void)snprintf(change->missing, sizeof change->missing,
 	               "there is no key %s: it is misspelled or has already been revoked", id);
-	write_entry(call);
+	delete_row(call, &api_keys_table, id);
 }
 
 static void api_auth_set_blocked(struct api_host *host, struct api_call *call)
 {
 	const bool block = strcmp(call->entry->function, "block_user") == 0;
 	const char *user = parse_user(call, USER_NAME_MAX);
-	struct table_change *change =
-	    user == NULL ? NULL : change_new(call, CREDENTIALS_BLOCK_PREFIX, user);
+	struct table_change *change = user == NULL ? NULL : change_new(call);
 
 	if (change == NULL)
 		return;
@@ -324,10 +260,11 @@ static void api_auth_set_blocked(struct api_host *host, struct api_call *call)
 	               block ? "blocked" : "unblocked", user);
 	(void)snprintf(change->missing, sizeof change->missing, "user %s is not blocked", user);
 	if (block)
-		add_entry(call, json_pack("{s:I}", "created_ms",
-		                          (json_int_t)host->ops->wall_ms(host->arg)));
+		put_row(
+		    call, &blocked_users_table, user,
+		    json_pack("{s:I}", "created_ms", (json_int_t)host->ops->wall_ms(host->arg)));
 	else
-		write_entry(call);
+		delete_row(call, &blocked_users_table, user);
 }
 
 /* --- Listing --------------------------------------------------------------------------------- */
@@ -346,20 +283,22 @@ static json_t *listed_user(struct listing *l, const char *name)
 	return json_object_get(l->users, name);
 }
 
-/* Blocks sort before keys, so a key's user is already known to be blocked or not. */
-static void list_entry(void *arg, const uint8_t *name, size_t len, const uint8_t *value,
-                       size_t value_len)
+static void list_block(void *arg, const struct table_row *row)
 {
-	json_t *record = json_loadb((const char *)value, value_len, 0, NULL);
-	const struct user_identity key = user_identity_decode(record);
-	const size_t skip = strlen(CREDENTIALS_BLOCK_PREFIX);
-	struct listing *l = arg;
-	char blocked[USER_NAME_MAX];
+	char name[USER_NAME_MAX];
 
-	if (has_prefix(name, len, CREDENTIALS_BLOCK_PREFIX)) {
-		(void)snprintf(blocked, sizeof blocked, "%.*s", (int)(len - skip), name + skip);
-		(void)json_object_set_new(listed_user(l, blocked), "blocked", json_true());
-	} else if (has_prefix(name, len, CREDENTIALS_KEY_PREFIX) && key.user != NULL) {
+	(void)snprintf(name, sizeof name, "%.*s", (int)row->key.len, row->key.at);
+	(void)json_object_set_new(listed_user(arg, name), "blocked", json_true());
+}
+
+/* The blocks must have been listed already. */
+static void list_key(void *arg, const struct table_row *row)
+{
+	json_t *record = json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
+	const struct user_identity key = user_identity_decode(record);
+	struct listing *l = arg;
+
+	if (key.user != NULL) {
 		json_t *user = listed_user(l, key.user);
 
 		(void)json_array_append_new(json_object_get(user, "keys"), json_string(key.key_id));
@@ -375,15 +314,16 @@ static void list_entry(void *arg, const uint8_t *name, size_t len, const uint8_t
 
 static const struct term *query_listing(struct api_call *call, const struct store *store)
 {
-	const struct session_id id = credentials_session();
+	const int64_t now_ms = call->host->ops->wall_ms(call->host->arg);
 	struct listing l = {json_array(), json_object()};
 	const struct term *result = NULL;
 	const char *name;
 	json_t *user;
 	struct buf text;
 
-	if (store_foreach_key(store, &id, list_entry, &l) == ST_OK &&
-	    strcmp(call->entry->function, "list_users") == 0) {
+	table_foreach(store, &blocked_users_table, now_ms, list_block, &l);
+	table_foreach(store, &api_keys_table, now_ms, list_key, &l);
+	if (strcmp(call->entry->function, "list_users") == 0) {
 		(void)json_array_clear(l.keys);
 		json_object_foreach (l.users, name, user)
 			(void)json_array_append(l.keys, user);

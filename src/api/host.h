@@ -15,6 +15,7 @@
 #include "os/loop.h"
 #include "replica/core.h"
 #include "replica/state.h"
+#include "table/request.h"
 
 /* Callbacks that the node provides to API handlers. Each receives api_host.arg. */
 struct api_host_ops {
@@ -41,6 +42,7 @@ struct api_host_ops {
 struct api_host {
 	struct core *core;
 	struct state *state;
+	struct tables *tables;
 	struct net *net;
 	struct loop *loop;
 	struct log *log;

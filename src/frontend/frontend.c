@@ -283,7 +283,10 @@ static struct mailbox_message *on_ipc_requests(void *arg, struct mailbox_message
 		struct ipc_request *r = CONTAINER_OF(oldest, struct ipc_request, message);
 
 		oldest = oldest->next;
-		ipc_handle_request(f->ipc, r);
+		if (r->type == IPC_TABLE)
+			frontend_tables_execute(f, r);
+		else
+			ipc_handle_request(f->ipc, r);
 		if (frontend_now_us(f) >= until_us)
 			break;
 	}
@@ -294,15 +297,10 @@ static void on_ipc_reply(void *arg, struct ipc_reply *reply)
 {
 	struct frontend *f = arg;
 
-	if (f->stopped) {
-		free(reply);
-		return;
-	}
 	if (reply->outcome == IPC_PEER_ROUTES)
 		memcpy(&f->watchdog.peers, reply->bytes, sizeof f->watchdog.peers);
-	atomic_fetch_add_explicit(&f->queued_reply_bytes, sizeof *reply + reply->len,
-	                          memory_order_relaxed);
-	loop_thread_send(f->thread, &reply->message);
+	frontend_tables_send_mirrors(f);
+	replica_client_deliver(f, reply);
 }
 
 static bool has_reply_capacity(void *arg)
@@ -330,8 +328,7 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
 	                            .reply = on_ipc_reply,
 	                            .query = on_page_request,
 	                            .has_capacity = has_reply_capacity,
-	                            .on_peer_dequeued = frontend_peers_on_dequeued,
-	                            .mirror_credentials = true};
+	                            .on_peer_dequeued = frontend_peers_on_dequeued};
 	const struct loop_thread_ops thread = {.arg = f,
 	                                       .open = on_thread_open,
 	                                       .on_thread_messages = on_replica_messages,
@@ -371,6 +368,7 @@ void frontend_replica_tick(struct frontend *f, int64_t due_us)
 	if (f == NULL)
 		return;
 	atomic_store_explicit(&f->due_us, due_us > 0 ? due_us : 1, memory_order_relaxed);
+	frontend_tables_send_mirrors(f);
 	ipc_server_poll(f->ipc, f->ops.now_us(f->ops.arg));
 	frontend_peers_report_blocked(f);
 }

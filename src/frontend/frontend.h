@@ -22,6 +22,7 @@
 #include "replica/ipc.h"
 
 struct frontend;
+struct tables;
 struct uv_loop_s;
 
 /* The replica's event loop is considered stalled once an iteration is this late. By then, its peers
@@ -78,9 +79,6 @@ struct frontend_service_ops {
 	/* The HTTP thread of the process has been blocked for blocked_us, although its node still
 	 * sends heartbeats. Called twice per second after FRONTEND_BLOCKED_US. Optional. */
 	void (*on_peer_blocked)(void *arg, uint64_t process, int64_t blocked_us);
-	/* The credential table has changed (IPC_CREDENTIALS). table is valid only during the call,
-	 * and is NULL if it could not be sent. Optional. */
-	void (*on_credentials)(void *arg, const struct ipc_session *table);
 };
 
 /* A hosted service. arg is borrowed, and only the HTTP thread may use it until that thread ends. */
@@ -99,6 +97,7 @@ struct frontend_config {
 	uint64_t secret;                /* random seed for unguessable upload IDs */
 	int64_t liveness_timeout_us;    /* /livez fails once the replica's loop stalls this long */
 	size_t pending_write_bytes_max; /* for state_limit_pending(); 0 keeps its default */
+	struct tables *tables;          /* borrowed; used on the replica's loop */
 	/* Route table, borrowed. The last entry has a NULL path. */
 	const struct route *routes;
 	/* Hosted services, opened in order. Unused entries at the end are zero. */

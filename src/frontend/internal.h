@@ -6,6 +6,7 @@
 
 #include "frontend/frontend.h"
 #include "replica/peer_channel.h"
+#include "table/mirror.h"
 
 struct dashboard;
 struct ipc_server;
@@ -20,6 +21,7 @@ enum {
 	/* time limit per batch of messages: a tenth of a heartbeat on the replica's loop, and equal
 	 * to the HTTP thread's time slice for clients */
 	MESSAGE_SLICE_US = 2000,
+	FRONTEND_MIRRORS_MAX = 16,
 };
 
 /* The HTTP thread's state of the channel to other nodes. */
@@ -38,6 +40,18 @@ struct frontend_watchdog {
 	int64_t checked_us;
 	int64_t
 	    blocked_us; /* how long ticks has not changed while the replica's loop was running */
+};
+
+/* The tables that are mirrored on the HTTP thread. The list is complete before that thread starts,
+ * and only the replica's loop writes to this struct. */
+struct frontend_mirrors {
+	struct {
+		const struct table *table;
+		struct table_mirror *mirror; /* belongs to the HTTP thread */
+		struct table_version sent;
+	} list[FRONTEND_MIRRORS_MAX];
+	size_t n;
+	uint64_t revision; /* tables_revision() at the last comparison */
 };
 
 /* Draining state. The replica's loop writes the atomic fields; the rest is the HTTP thread's. */
@@ -65,6 +79,7 @@ struct frontend {
 	_Atomic(uint64_t) ticks; /* see frontend_ticks() */
 	struct frontend_peers peers;
 	struct frontend_drain drain;
+	struct frontend_mirrors mirrors;
 	struct frontend_watchdog watchdog; /* used on the replica's loop */
 	/* this and the following fields are for the HTTP thread only */
 	struct http_server *http;
@@ -108,8 +123,20 @@ void drain_apply_request(struct frontend *f);
  * DRAIN_CLOSED when that is due. Called on every tick. */
 void drain_tick(struct frontend *f);
 
+/* tables.c; these run on the replica's loop */
+
+/* Execute an IPC_TABLE request, and take ownership of it. */
+void frontend_tables_execute(struct frontend *f, struct ipc_request *message);
+/* Send the mirrored tables that have changed. Must precede every reply. */
+void frontend_tables_send_mirrors(struct frontend *f);
+
 /* replica_client.c */
 
+/* Send a request with a copy of payload to the replica's loop. req receives the reply. */
+void replica_client_send(struct frontend *f, struct replica_request *req,
+                         enum ipc_request_type type, struct bytes_view payload);
+/* Pass a reply to the HTTP thread, and take ownership of it. Runs on the replica's loop. */
+void replica_client_deliver(struct frontend *f, struct ipc_reply *reply);
 /* Forward an encoded write command to the replica's loop, and complete call when the reply arrives.
  * Implements state_send_cb; arg is the frontend. Copies bytes. */
 void replica_client_write(void *arg, struct state_write *call, const uint8_t *bytes, size_t len);

@@ -30,6 +30,13 @@ static void unregister_request(struct replica_request *req)
 	req->id = 0;
 }
 
+void replica_client_send(struct frontend *f, struct replica_request *req,
+                         enum ipc_request_type type, struct bytes_view payload)
+{
+	register_request(f, req);
+	send_to_replica(f, ipc_request_new(type, req->id, payload.at, payload.len));
+}
+
 static void send_stream_read(struct frontend *f, const struct replica_request *req)
 {
 	struct ipc_request *r = ipc_request_new(IPC_FOLLOW, req->id, NULL, 0);
@@ -202,8 +209,7 @@ void replica_client_write(void *arg, struct state_write *call, const uint8_t *by
 	}
 	w->request.on_reply = on_write_reply;
 	w->call = call;
-	register_request(f, &w->request);
-	send_to_replica(f, ipc_request_new(IPC_WRITE, w->request.id, bytes, len));
+	replica_client_send(f, &w->request, IPC_WRITE, (struct bytes_view){bytes, len});
 }
 
 static struct replica_request *find_request(struct frontend *f, uint64_t request_id)
@@ -220,18 +226,15 @@ static struct replica_request *find_request(struct frontend *f, uint64_t request
 	return NULL;
 }
 
-static void dispatch_credentials(const struct frontend *f, const struct ipc_reply *reply)
+void replica_client_deliver(struct frontend *f, struct ipc_reply *reply)
 {
-	struct ipc_session table = {.keys = cursor_of(reply->bytes, 0)};
-	const bool valid =
-	    reply->st == ST_OK && (reply->len == 0 || ipc_decode_session(reply, &table) == ST_OK);
-
-	for (size_t i = 0; i < f->n_services; i++) {
-		const struct frontend_service *service = &f->config.services[i];
-
-		if (service->ops->on_credentials != NULL)
-			service->ops->on_credentials(service->arg, valid ? &table : NULL);
+	if (f->stopped) {
+		free(reply);
+		return;
 	}
+	atomic_fetch_add_explicit(&f->queued_reply_bytes, sizeof *reply + reply->len,
+	                          memory_order_relaxed);
+	loop_thread_send(f->thread, &reply->message);
 }
 
 struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbox_message *oldest)
@@ -246,8 +249,11 @@ struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbo
 		oldest = oldest->next;
 		if (reply->index > f->applied_index)
 			f->applied_index = reply->index;
-		if (reply->outcome == IPC_CREDENTIALS) {
-			dispatch_credentials(f, reply);
+		if (reply->outcome == IPC_MIRROR) {
+			const struct bytes_view rows = {reply->bytes, reply->len};
+
+			table_mirror_update(f->mirrors.list[reply->first].mirror,
+			                    reply->st == ST_OK ? &rows : NULL);
 		} else if (reply->outcome >= IPC_PEER_MESSAGE) {
 			frontend_peers_dispatch(f, reply);
 		} else if (req != NULL && reply->outcome == IPC_RETRY) {

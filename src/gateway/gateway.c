@@ -13,7 +13,6 @@
 #include "gateway/access/query.h"
 #include "gateway/audit/audit.h"
 #include "gateway/auth/auth.h"
-#include "gateway/auth/credential_table.h"
 #include "gateway/auth/digest_key.h"
 #include "gateway/auth/oauth.h"
 #include "gateway/call/calls.h"
@@ -54,7 +53,6 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 		gw->instructions = exec_provider_instructions(config->commands);
 	(void)HMAC(EVP_sha256(), config->secret, (int)strlen(config->secret),
 	           (const uint8_t *)digest_label, sizeof digest_label - 1, gw->name_key, NULL);
-	digest_key_init(gw);
 	if (config->request_bytes_max > 0)
 		payload_limit_trees(config->request_bytes_max);
 	budget_init(&gw->request_budget,
@@ -62,7 +60,6 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 	budget_init(&gw->upstream_buffers, config->upstream_buffer_bytes_max > 0
 	                                       ? config->upstream_buffer_bytes_max
 	                                       : SIZE_MAX);
-	auth_state_init(&gw->auth);
 	queue_init(&gw->sse_responses);
 	mailbox_init(&gw->access_queries);
 	queue_init(&gw->listeners);
@@ -97,7 +94,8 @@ void gateway_free(struct gateway *gw)
 	access_query_discard_all(gw);
 	access_free(gw->access);
 	free(gw->admin_tools);
-	credential_table_free(gw->auth.table);
+	auth_state_close(&gw->auth);
+	digest_key_close(gw);
 	erlang_registry_free(gw);
 	catalog_changes_free(gw->changes);
 	placement_policy_free(gw->policy);
@@ -226,6 +224,8 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	                                     .buffers = &gw->upstream_buffers};
 
 	gw->frontend = f;
+	auth_state_open(gw);
+	digest_key_open(gw);
 	if (access_open(gw, loop) != ST_OK)
 		return ST_NOMEM;
 	if (placement_policy_new(f, &gw->policy) != ST_OK)
@@ -399,7 +399,6 @@ const struct frontend_service_ops gateway_service = {.name = GATEWAY_SERVICE,
                                                      .on_peer_message = gateway_on_peer_message,
                                                      .on_peer_reset = gateway_on_peer_reset,
                                                      .on_peer_blocked = gateway_on_peer_blocked,
-                                                     .on_credentials = auth_state_update,
                                                      .on_drain_change = gateway_on_drain_change,
                                                      .count_work = gateway_count_work,
                                                      .close = gateway_close};

@@ -8,7 +8,6 @@ gateway_src = files(
   'audit/write_ahead.c',
   'auth/auth.c',
   'auth/auth_state.c',
-  'auth/credential_table.c',
   'auth/digest_key.c',
   'auth/oauth.c',
   'call/authorize.c',

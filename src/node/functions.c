@@ -88,6 +88,7 @@ void node_init_api(struct node *n)
 	n->api = (struct api_host){
 	    .core = n->core,
 	    .state = n->state,
+	    .tables = &n->tables,
 	    .net = n->net,
 	    .loop = n->loop,
 	    .log = n->log,

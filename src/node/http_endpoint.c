@@ -10,8 +10,8 @@
 #include "dashboard/dashboard.h"
 #include "frontend/probes.h"
 #include "gateway/access/query.h"
-#include "gateway/gateway.h"
 #include "gateway/auth/oauth.h"
+#include "gateway/gateway.h"
 #include "net/socket.h"
 #include "node/explain.h"
 #include "node/health.h"
@@ -516,6 +516,7 @@ bool node_open_http(struct node *n)
 	             .tls = n->tls.ports[TLS_PORT_HTTP].context,
 	             .buffer_bytes_max = budgets.http_buffers},
 	    .pending_write_bytes_max = budgets.requests,
+	    .tables = &n->tables,
 	    .owner = core_origin(n->core),
 	    .secret = node_random(NULL),
 	    .liveness_timeout_us = n->config->liveness_stall_timeout_ms * 1000,

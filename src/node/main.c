@@ -320,7 +320,10 @@ static bool open_replica(struct node *n)
 		log_line(n->log, LOG_ERROR, "Invalid configuration: %s", fault.reason);
 		return false;
 	}
-	return state_new(n->core, node_random(NULL), &n->state) == ST_OK;
+	if (state_new(n->core, node_random(NULL), &n->state) != ST_OK)
+		return false;
+	tables_init(&n->tables, n->state);
+	return true;
 }
 
 /* Return true if the node may move its log aside and rejoin automatically. Only corruption

@@ -32,6 +32,7 @@
 #include "os/sd_notify.h"
 #include "replica/core.h"
 #include "replica/state.h"
+#include "table/request.h"
 #include "trace/config.h"
 
 struct explain_transition;
@@ -77,6 +78,7 @@ struct node {
 	struct storage *storage;
 	struct core *core;
 	struct state *state; /* client and operator interface to the core */
+	struct tables tables;
 	struct api_host api; /* context for API functions; set once all is open */
 	struct net *net;
 	struct control_server *control;

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/buf.h"
-#include "replica/credentials.h"
 #include "replica/peer_channel.h"
 #include "store/objects.h"
 #include "store/stream.h"
@@ -19,9 +18,8 @@ struct ipc_server {
 	struct ipc_ops ops;
 	/* pending IPC_FOLLOW requests, hashed by ticket */
 	struct queue follows[FOLLOW_BUCKETS];
-	struct queue with_owner;       /* the subset that waits on a specific owner process */
-	int64_t last_poll_us;          /* time of the last owner liveness check */
-	uint64_t credentials_revision; /* of the table that was last sent; 0 for none */
+	struct queue with_owner; /* the subset that waits on a specific owner process */
+	int64_t last_poll_us;    /* time of the last owner liveness check */
 };
 
 /* Allocate a reply with a NUL-terminated copy of bytes. Returns NULL if out of memory. */
@@ -33,9 +31,6 @@ static void ipc_send_reply(struct ipc_server *server, uint64_t ticket, struct ip
 
 /* Execute an IPC_SESSION request with a linearizable read. Takes ownership of the request. */
 static void ipc_handle_session(struct ipc_server *server, struct ipc_request *request);
-
-/* Send IPC_CREDENTIALS if the table has changed since it was last sent. */
-static void send_credentials(struct ipc_server *server);
 
 enum { REPLY_BYTES_MAX = 64 << 20 }; /* reply size limit; well above the largest event */
 
@@ -98,6 +93,20 @@ static struct ipc_reply *ipc_reply_new(uint64_t ticket, enum ipc_outcome outcome
 	return r;
 }
 
+struct ipc_reply *ipc_reply_of(uint64_t ticket, enum ipc_outcome outcome, const struct buf *payload)
+{
+	struct ipc_reply *r = buf_status(payload) == ST_OK
+	                          ? ipc_reply_new(ticket, outcome, payload->base, payload->len)
+	                          : NULL;
+
+	if (r == NULL) {
+		r = ipc_reply_new(ticket, outcome, NULL, 0);
+		assert(r != NULL);
+		r->st = ST_NOMEM;
+	}
+	return r;
+}
+
 /* Every request must get a reply. If even the ST_NOMEM reply cannot be allocated, abort, as
  * store_apply() does. */
 static void ipc_send_reply(struct ipc_server *server, uint64_t ticket, struct ipc_reply *r)
@@ -107,7 +116,6 @@ static void ipc_send_reply(struct ipc_server *server, uint64_t ticket, struct ip
 		assert(r != NULL);
 		r->st = ST_NOMEM;
 	}
-	send_credentials(server);
 	r->index = store_index(state_store(server->state));
 	r->request_id_floor = store_request_id_floor(state_store(server->state));
 	server->ops.reply(server->ops.arg, r);
@@ -386,6 +394,8 @@ void ipc_handle_request(struct ipc_server *server, struct ipc_request *r)
 	case IPC_SESSION:
 		ipc_handle_session(server, r);
 		return;
+	case IPC_TABLE:
+		break;
 	case IPC_PEER_SEND:
 		peer_channel_send(state_peer_channel(server->state), r);
 		return;
@@ -398,7 +408,6 @@ void ipc_server_poll(struct ipc_server *server, int64_t now_us)
 	struct queue *pos;
 	struct queue *next;
 
-	send_credentials(server);
 	if (queue_empty(&server->with_owner) || now_us - server->last_poll_us < IPC_OWNER_POLL_US)
 		return;
 	server->last_poll_us = now_us;
@@ -419,7 +428,6 @@ enum status ipc_server_new(struct state *state, const struct ipc_ops *ops, struc
 	server->state = state;
 	server->ops = *ops;
 	server->last_poll_us = 0;
-	server->credentials_revision = 0;
 	queue_init(&server->with_owner);
 	for (size_t i = 0; i < FOLLOW_BUCKETS; i++)
 		queue_init(&server->follows[i]);
@@ -584,36 +592,6 @@ static void ipc_handle_session(struct ipc_server *server, struct ipc_request *re
 	r->read.done = on_read_done;
 	buf_init(&r->payload, SESSION_REPLY_MAX);
 	state_read(server->state, &r->read);
-}
-
-static void send_credentials(struct ipc_server *server)
-{
-	const struct store *store = state_store(server->state);
-	struct ipc_request request = {.id = credentials_session()};
-	struct session_read r = {.server = server, .request = &request};
-	struct session_view table = {.revision = 0};
-	struct ipc_reply *reply = NULL;
-
-	if (!server->ops.mirror_credentials)
-		return;
-	if (store_get_session(store, &request.id, &table) != ST_OK)
-		table.revision = 0;
-	if (table.revision == server->credentials_revision)
-		return;
-	buf_init(&r.payload, REPLY_BYTES_MAX);
-	encode_session(&r.read, store);
-	if (buf_status(&r.payload) == ST_OK)
-		reply = ipc_reply_new(0, IPC_CREDENTIALS, r.payload.base, r.payload.len);
-	buf_close(&r.payload);
-	server->credentials_revision = table.revision;
-	if (reply == NULL) {
-		/* The receiver must stop trusting its copy. Try again with the next reply. */
-		reply = ipc_reply_new(0, IPC_CREDENTIALS, NULL, 0);
-		assert(reply != NULL);
-		reply->st = ST_NOMEM;
-		server->credentials_revision = UINT64_MAX;
-	}
-	server->ops.reply(server->ops.arg, reply);
 }
 
 /* --- Decoding -------------------------------------------------------------------------------- */

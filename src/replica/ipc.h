@@ -32,6 +32,7 @@ enum ipc_request_type {
 	IPC_SESSION,
 	/* send `bytes` to the node process whose ID is `ticket`; has no reply (peer_channel.h) */
 	IPC_PEER_SEND,
+	IPC_TABLE, /* executed by frontend/tables.c instead of ipc_handle_request() */
 };
 
 /* A request from another thread to the replica. Create it with ipc_request_new(). */
@@ -70,11 +71,8 @@ enum ipc_outcome {
 	IPC_TRIMMED,    /* requested events were discarded; `first` is the oldest one retained */
 	IPC_RETRY,      /* backpressure: retry after a delay, without `confirm` */
 	IPC_REJECTED,   /* this node cannot serve the request; `st` is the reason */
-	/* Notification with ticket 0 that the credential table (credentials.h) has changed. It
-	 * precedes every reply that reflects the change or any later state. Unless st is an error,
-	 * bytes is empty if there is no table, and is otherwise decoded with ipc_decode_session().
-	 */
-	IPC_CREDENTIALS,
+	IPC_MIRROR, /* ticket 0: bytes has the new rows of mirror number `first` (frontend/tables.h)
+	             */
 	/* The remaining values are notifications from the peer channel, which have ticket 0. */
 	IPC_PEER_MESSAGE,  /* bytes is a message from the process `first` */
 	IPC_PEER_RESET,    /* messages to or from the process `first` may have been lost */
@@ -143,6 +141,11 @@ bool ipc_next_stream(struct ipc_session *s, struct ipc_stream *ret);
 struct ipc_request *ipc_request_new(enum ipc_request_type type, uint64_t ticket,
                                     const uint8_t *bytes, size_t len);
 
+/* Allocate a reply with a copy of payload. If payload has failed or cannot be copied, the reply is
+ * empty and its st is ST_NOMEM. Never returns NULL. */
+struct ipc_reply *ipc_reply_of(uint64_t ticket, enum ipc_outcome outcome,
+                               const struct buf *payload);
+
 struct ipc_server;
 
 /* Callbacks of the IPC server, invoked on the replica's thread. */
@@ -161,7 +164,6 @@ struct ipc_ops {
 	 * also delivers the peer channel's notifications; at most one server per node may set it,
 	 * and it must be freed before the core. */
 	void (*on_peer_dequeued)(void *arg, size_t len);
-	bool mirror_credentials; /* send IPC_CREDENTIALS */
 };
 
 /* Create the server that executes other threads' requests against state, which must outlive it. ops
@@ -180,8 +182,7 @@ void ipc_handle_request(struct ipc_server *server, struct ipc_request *r);
 enum { IPC_OWNER_POLL_US = 20000 };
 
 /* Reply with IPC_OWNER_LOST to each long poll for stream events (IPC_FOLLOW) whose producing node
- * process is no longer presumed to be running, and send IPC_CREDENTIALS if it is due. Call
- * periodically with the monotonic time. */
+ * process is no longer presumed to be running. Call periodically with the monotonic time. */
 void ipc_server_poll(struct ipc_server *server, int64_t now_us);
 
 #endif

@@ -7,13 +7,12 @@
 #include "base/cursor.h"
 
 /* Return whether the configured limits are waived for a command that adds this many bytes. They are
- * for the credential table, so that a user who has filled the store can still be blocked. */
+ * for the tables, so that a user who has filled the store can still be blocked. */
 static bool is_exempt(const struct store *s, const struct command *cmd, size_t bytes)
 {
-	const struct session_id credentials = credentials_session();
+	const struct session_id tables = tables_session();
 
-	return memcmp(&cmd->id, &credentials, sizeof credentials) == 0 &&
-	       s->bytes + bytes <= STORE_BYTES_MAX;
+	return memcmp(&cmd->id, &tables, sizeof tables) == 0 && s->bytes + bytes <= STORE_BYTES_MAX;
 }
 
 /* Return the limit that creating this session would exceed, or RESULT_OK. */

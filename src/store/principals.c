@@ -35,7 +35,7 @@ static struct payer payer_of_attrs(const struct session_attrs *a)
 	return (struct payer){XXH64(name, len, 0), internal, principal_is_user(name, len)};
 }
 
-/* The gateway's own sessions have principals too, such as that of the credential table. */
+/* The gateway's own sessions have principals too, such as that of the tables. */
 static bool belongs_to_client(const struct object *o)
 {
 	static const char *const shared[] = {"anonymous", "token"};

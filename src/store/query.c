@@ -1,5 +1,6 @@
 /* Read-only queries on the applied state of the store. */
 #include <assert.h>
+#include <string.h>
 
 #include "store/internal.h"
 #include "store/objects.h"
@@ -55,6 +56,26 @@ enum status store_foreach_key(const struct store *s, const struct session_id *id
 	return ST_OK;
 }
 
+void store_foreach_prefix(const struct store *s, const struct session_id *id, const char *prefix,
+                          store_entry_cb cb, void *arg)
+{
+	const struct session *session = store_find_session(s, id);
+	const size_t len = strlen(prefix);
+	bool found;
+
+	if (session == NULL)
+		return;
+	for (uint32_t i = session_key_search(session, (const uint8_t *)prefix, len, &found);
+	     i < session->n_keys; i++) {
+		const struct kv_entry *entry = session->keys[i];
+
+		if (entry->key_len < len || memcmp(entry->bytes, prefix, len) != 0)
+			break;
+		cb(arg, (struct bytes_view){entry->bytes, entry->key_len},
+		   &(struct value_view){entry->value, entry->value_len, entry->revision});
+	}
+}
+
 enum status store_get_value_view(const struct store *s, const struct session_id *id,
                                  const uint8_t *key, size_t key_len, struct value_view *ret)
 {
@@ -90,7 +111,7 @@ enum status store_get_value(const struct store *s, const struct session_id *id, 
 
 size_t store_session_count(const struct store *s)
 {
-	const struct session_id reserved = credentials_session();
+	const struct session_id reserved = tables_session();
 	struct session_view unused;
 
 	return s->n[OBJECT_SESSION] - (store_get_session(s, &reserved, &unused) == ST_OK ? 1 : 0);

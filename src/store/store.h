@@ -211,14 +211,14 @@ typedef void (*store_key_cb)(void *arg, const uint8_t *key, size_t key_len, cons
 CHECKED enum status store_foreach_key(const struct store *s, const struct session_id *id,
                                       store_key_cb cb, void *arg);
 
-/* Return the ID of the session that is reserved for the credential table (replica/credentials.h).
- */
-static inline struct session_id credentials_session(void)
+/* Return the ID of the session that holds the replicated tables (table/table.h). They have limits
+ * of their own, so it is exempt from the configured ones. The ID is part of state version 1. */
+static inline struct session_id tables_session(void)
 {
 	return (struct session_id){{'c', 'r', 'e', 'd', 'e', 'n', 't', 'i', 'a', 'l', 's'}};
 }
 
-/* Return the number of sessions in the store, not counting credentials_session(). */
+/* Return the number of sessions in the store, not counting tables_session(). */
 size_t store_session_count(const struct store *s);
 
 /* Callback of store_list_sessions() that receives one session. The view is valid only during the
@@ -262,6 +262,14 @@ struct value_view {
 CHECKED enum status store_get_value_view(const struct store *s, const struct session_id *id,
                                          const uint8_t *key, size_t key_len,
                                          struct value_view *ret);
+
+/* Callback of store_foreach_prefix(). The key and value point into the store. */
+typedef void (*store_entry_cb)(void *arg, struct bytes_view key, const struct value_view *value);
+/* Call cb for each key of a session that starts with prefix, in bytewise order. Does nothing if the
+ * session does not exist. */
+void store_foreach_prefix(const struct store *s, const struct session_id *id, const char *prefix,
+                          store_entry_cb cb, void *arg);
+
 /* Return the total bytes charged to the store quota, including per-item overheads. */
 size_t store_bytes(const struct store *s);
 

@@ -28,6 +28,7 @@ fuzz_names = {
   'state': store_dep,
   'storage': consensus_dep,
   'incident': admin_dep,
+  'table': table_dep,
   'term': term_dep,
   'trace': trace_dep,
   'upstream_config': upstream_dep,

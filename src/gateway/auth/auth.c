@@ -12,7 +12,6 @@
 
 #include <openssl/evp.h>
 
-#include "gateway/auth/credential_table.h"
 #include "gateway/auth/oauth.h"
 #include "gateway/core/config.h"
 #include "gateway/core/session.h"
@@ -214,11 +213,10 @@ static struct http_text get_password(const struct http_head *head,
 static enum auth_result verify_api_key(struct authentication *a, struct http_text key,
                                        const char *id)
 {
-	const struct auth_state *s = &a->gateway->auth;
-	const struct credential_entry *entry = credential_table_find_key(s->table, id);
+	const struct known_key *entry;
 	char principal[MCP_PRINCIPAL_MAX];
 
-	if (s->table_lost) {
+	if (auth_find_key(a->gateway, id, &entry) != ST_OK) {
 		a->reason = status_text(ST_NOMEM);
 		return AUTH_UNAVAILABLE;
 	}
@@ -265,7 +263,7 @@ static enum auth_result result_of_lapse(enum auth_lapse lapse)
 	return results[lapse];
 }
 
-/* Apply the credential table to a user whose credential is genuine. A block may have just been
+/* Apply revocations and blocks to a user whose credential is genuine. A block may have just been
  * lifted on another node, and a page makes no confirmed read of its own. */
 static enum auth_result admit_user(struct authentication *a)
 {

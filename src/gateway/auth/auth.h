@@ -1,10 +1,10 @@
 /* Authentication of requests to the MCP endpoints and the status page. HTTP thread only.
  *
- * Headers are checked against this thread's copy of the credential table, which may be stale. Three
- * rules make revocation effective nevertheless (doc/internals/safety.md):
+ * Headers are checked against this thread's mirrors of the API keys and blocked users, which may be
+ * stale. Three rules make revocation effective nevertheless (doc/internals/safety.md):
  *
- *   1. The replica sends each change of the table before any reply that reflects later state.
- *   2. When the table changes, every open request whose credential it no longer allows is ended.
+ *   1. The replica sends each change of a table before any reply that reflects later state.
+ *   2. When a table changes, every open request whose credential it no longer allows is ended.
  *   3. A request with an identity is served only after a confirmed read that began after it
  *      arrived. Most requests make one anyway.
  *
@@ -20,14 +20,14 @@
 
 #include "frontend/frontend.h"
 #include "gateway/core/session.h"
+#include "identity/api_key.h"
 #include "identity/caller.h"
 #include "oauth/resource.h"
+#include "table/mirror.h"
 
 struct authentication;
-struct credential_table;
 struct gateway;
 struct http_head;
-struct ipc_session;
 
 /* Result of the access check for a protected HTTP endpoint. The values after AUTH_PENDING are
  * denials. */
@@ -78,14 +78,20 @@ struct authentication {
 	char resource[OAUTH_PATH_SIZE];    /* from oauth_resource_of_path(), if OAuth is enabled */
 };
 
+/* The decoded record of an API key. */
+struct known_key {
+	json_t *identity;
+	char hash[API_KEY_HASH_SIZE];
+};
+
 /* The gateway's part of the authentication state. */
 struct auth_state {
-	struct credential_table *table; /* owned; NULL if empty */
-	bool table_lost;                /* the latest table could not be copied */
-	struct queue open;              /* authenticated requests that have an identity */
-	int64_t recheck_ms;             /* Unix time at which one of them may have lapsed */
-	int64_t serving_us;             /* when the node last accepted requests */
-	struct replica_request read;    /* confirms the table for the requests in `confirming` */
+	struct table_mirror keys;
+	struct table_mirror blocks;
+	struct queue open;           /* authenticated requests that have an identity */
+	int64_t recheck_ms;          /* Unix time at which one of them may have lapsed */
+	int64_t serving_us;          /* when the node last accepted requests */
+	struct replica_request read; /* confirms the tables for the requests in `confirming` */
 	struct queue confirming;
 	struct queue next_read; /* requests that arrived after that read began */
 };
@@ -138,13 +144,15 @@ enum auth_lapse auth_find_lapse(struct authentication *a);
 /* Call a->on_lapse when a->caller is no longer accepted. */
 void auth_monitor(struct authentication *a);
 
-/* Initialize the authentication state of a zeroed gateway. */
-void auth_state_init(struct auth_state *s);
+/* Look up the API key with this public ID. *ret is NULL if this node does not know it, and is valid
+ * until the next reply from the replica. Returns ST_NOMEM if the mirror is lost. */
+CHECKED enum status auth_find_key(struct gateway *gw, const char *id, const struct known_key **ret);
 
-/* Replace the table with the entries of session, and end the requests that it no longer allows.
- * session is NULL if the table could not be sent. Implements frontend_service_ops.on_credentials.
- */
-void auth_state_update(void *gateway, const struct ipc_session *session);
+/* Initialize the zeroed authentication state and start mirroring, while the service opens. */
+void auth_state_open(struct gateway *gw);
+
+/* Free the mirrors, after the HTTP thread has ended. */
+void auth_state_close(struct auth_state *s);
 
 /* End the requests whose credentials have expired or cannot be verified. Called on every tick. */
 void auth_state_tick(struct gateway *gw);

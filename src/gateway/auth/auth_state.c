@@ -1,12 +1,12 @@
 /* Requests that wait to be authenticated, and revocation of open requests. See auth.h. */
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "frontend/tables.h"
 #include "gateway/auth/auth.h"
-#include "gateway/auth/credential_table.h"
-#include "gateway/auth/digest_key.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "replica/credentials.h"
+#include "identity/tables.h"
 
 enum {
 	RECHECK_INTERVAL_MS = 1000,
@@ -74,7 +74,7 @@ void auth_resume_all(struct queue *queue)
 	}
 }
 
-/* The reply needs no entries, because any change of the table precedes it. */
+/* The reply needs no rows, because any change of a mirrored table precedes it. */
 static void start_table_read(struct gateway *gw)
 {
 	const struct session_id nonexistent = {{0}};
@@ -118,21 +118,21 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 {
 	const struct auth_state *s = &a->gateway->auth;
 	const struct user_identity caller = a->caller.identity;
+	const int64_t now_ms = frontend_wall_ms(a->gateway->frontend);
 
-	if (s->table_lost) {
+	if (s->keys.lost || s->blocks.lost) {
 		a->reason = status_text(ST_NOMEM);
 		return LAPSE_UNVERIFIABLE;
 	}
-	if (caller.key_id != NULL &&
-	    credential_table_find(s->table, CREDENTIALS_KEY_PREFIX, caller.key_id) == NULL) {
+	if (caller.key_id != NULL && table_mirror_find(&s->keys, caller.key_id, now_ms) == NULL) {
 		a->reason = "the API key has been revoked";
 		return LAPSE_REVOKED;
 	}
-	if (credential_table_find(s->table, CREDENTIALS_BLOCK_PREFIX, caller.user) != NULL) {
+	if (table_mirror_find(&s->blocks, caller.user, now_ms) != NULL) {
 		a->reason = "this user has been blocked by an operator";
 		return LAPSE_BLOCKED;
 	}
-	if (caller.expires_ms != 0 && caller.expires_ms <= frontend_wall_ms(a->gateway->frontend)) {
+	if (caller.expires_ms != 0 && caller.expires_ms <= now_ms) {
 		a->reason =
 		    caller.key_id != NULL ? "the API key has expired" : "the token has expired";
 		return LAPSE_EXPIRED;
@@ -185,24 +185,73 @@ static void recheck_open_requests(struct gateway *gw)
 		s->recheck_ms = earliest_ms;
 }
 
-void auth_state_init(struct auth_state *s)
+/* --- Mirrors --------------------------------------------------------------------------------- */
+
+static void free_key(void *decoded)
 {
+	struct known_key *key = decoded;
+
+	json_decref(key->identity);
+	free(key);
+}
+
+static void *decode_key(const struct table_row *row)
+{
+	struct known_key *key = malloc(sizeof *key);
+
+	if (key == NULL)
+		return NULL;
+	key->identity = api_key_record_parse(row->value, key->hash);
+	if (key->identity != NULL)
+		return key;
+	free(key);
+	return NULL;
+}
+
+enum status auth_find_key(struct gateway *gw, const char *id, const struct known_key **ret)
+{
+	struct table_mirror *keys = &gw->auth.keys;
+
+	if (keys->lost)
+		return ST_NOMEM;
+	*ret =
+	    table_mirror_decoded(keys, table_mirror_find(keys, id, frontend_wall_ms(gw->frontend)));
+	return ST_OK;
+}
+
+static void on_keys_changed(struct table_mirror *keys)
+{
+	recheck_open_requests(CONTAINER_OF(keys, struct gateway, auth.keys));
+}
+
+static void on_blocks_changed(struct table_mirror *blocks)
+{
+	recheck_open_requests(CONTAINER_OF(blocks, struct gateway, auth.blocks));
+}
+
+void auth_state_open(struct gateway *gw)
+{
+	struct auth_state *s = &gw->auth;
+
 	queue_init(&s->open);
 	queue_init(&s->confirming);
 	queue_init(&s->next_read);
 	s->recheck_ms = INT64_MAX;
 	s->read.on_reply = on_table_read;
+	s->keys = (struct table_mirror){.table = &api_keys_table,
+	                                .on_change = on_keys_changed,
+	                                .decode = decode_key,
+	                                .free_decoded = free_key};
+	s->blocks =
+	    (struct table_mirror){.table = &blocked_users_table, .on_change = on_blocks_changed};
+	frontend_mirror_table(gw->frontend, &s->keys);
+	frontend_mirror_table(gw->frontend, &s->blocks);
 }
 
-void auth_state_update(void *gateway, const struct ipc_session *session)
+void auth_state_close(struct auth_state *s)
 {
-	struct gateway *gw = gateway;
-
-	credential_table_free(gw->auth.table);
-	gw->auth.table = session == NULL ? NULL : credential_table_new(session);
-	gw->auth.table_lost = gw->auth.table == NULL;
-	digest_key_update(gw);
-	recheck_open_requests(gw);
+	table_mirror_close(&s->keys);
+	table_mirror_close(&s->blocks);
 }
 
 void auth_state_tick(struct gateway *gw)

@@ -5,119 +5,85 @@
 #include <openssl/hmac.h>
 
 #include "gateway/auth/auth.h"
-#include "gateway/auth/credential_table.h"
-#include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/response.h"
-#include "replica/credentials.h"
 
 enum { SECRET_WORDS = 4 }; /* 256 bits */
 
-static void finish(struct gateway *gw, enum status st)
+/* Has one row, whose key is empty. */
+static const struct table secret_table = {
+    .name = "digest_secret", .rows_max = 1, .bytes_max = SECRET_WORDS * sizeof(uint64_t)};
+
+static void derive_key(struct gateway *gw, const struct table_row *secret)
 {
-	struct digest_key *key = &gw->digest_key_loader;
+	gw->digest_key_known =
+	    secret != NULL &&
+	    HMAC(EVP_sha256(), gw->name_key, sizeof gw->name_key, secret->value.at,
+	         secret->value.len, gw->digest_key, NULL) != NULL;
+}
+
+static void on_secret_changed(struct table_mirror *mirror)
+{
+	struct gateway *gw = CONTAINER_OF(mirror, struct gateway, digest_key_loader.secret);
+
+	derive_key(gw, table_mirror_find(mirror, "", frontend_wall_ms(gw->frontend)));
+}
+
+/* If another node's secret has won, the reply has that one. */
+static void on_secret_written(struct replica_request *write, const struct ipc_reply *reply)
+{
+	struct gateway *gw = CONTAINER_OF(write, struct gateway, digest_key_loader.write);
+	struct queue *waiting = &gw->digest_key_loader.waiting;
+	struct table_row secret;
+	enum status st = frontend_table_result(reply, &secret);
 	struct queue *pos;
 	struct queue *next;
 
-	key->loading = key->created = false;
-	QUEUE_EACH (pos, next, &key->waiting)
+	if (secret.revision != 0) {
+		derive_key(gw, &secret);
+		st = gw->digest_key_known ? ST_OK : ST_NOMEM;
+	} else if (st == ST_UNKNOWN) {
+		st = ST_NO_LEADER; /* the waiting requests have not been executed */
+	}
+	QUEUE_EACH (pos, next, waiting)
 		CONTAINER_OF(pos, struct authentication, link)->read_error = st;
-	auth_resume_all(&key->waiting);
+	auth_resume_all(waiting);
 }
 
-/* The reply needs no entries, because any change of the table precedes it. */
-static void read_table(struct gateway *gw)
-{
-	const struct session_id nonexistent = {{0}};
-
-	frontend_read_session(gw->frontend, &gw->digest_key_loader.read, &nonexistent,
-	                      MCP_KEY_PREFIX, 0);
-}
-
-/* Another node's secret may have won, so the outcome is read back in any case. */
-static void on_secret_written(struct state_write *write, enum status st,
-                              const struct store_reply *reply)
-{
-	struct gateway *gw = CONTAINER_OF(write, struct gateway, digest_key_loader.write);
-
-	(void)reply;
-	if (st == ST_OK || st == ST_UNKNOWN)
-		read_table(gw);
-	else
-		finish(gw, st);
-}
-
-static void on_table_created(struct state_write *write, enum status st,
-                             const struct store_reply *reply)
-{
-	struct gateway *gw = CONTAINER_OF(write, struct gateway, digest_key_loader.write);
-	const struct command_key if_absent = {.bytes = (const uint8_t *)CREDENTIALS_SECRET,
-	                                      .len = sizeof CREDENTIALS_SECRET - 1,
-	                                      .conditional = true};
-	uint64_t secret[SECRET_WORDS];
-
-	(void)reply;
-	if (st != ST_OK) {
-		finish(gw, st == ST_UNKNOWN ? ST_NO_LEADER : st);
-		return;
-	}
-	for (size_t i = 0; i < SECRET_WORDS; i++)
-		secret[i] = frontend_random(gw->frontend);
-	*write = (struct state_write){.id = credentials_session(), .done = on_secret_written};
-	state_put(frontend_state(gw->frontend), write, &if_absent,
-	          (struct bytes_view){(const uint8_t *)secret, sizeof secret});
-}
-
-static void on_table_read(struct replica_request *read, const struct ipc_reply *reply)
-{
-	static const struct session_attrs attrs = {
-	    .principal = (const uint8_t *)CREDENTIALS_PRINCIPAL,
-	    .principal_len = sizeof CREDENTIALS_PRINCIPAL - 1};
-	struct gateway *gw = CONTAINER_OF(read, struct gateway, digest_key_loader.read);
-	struct digest_key *key = &gw->digest_key_loader;
-
-	if (reply->outcome == IPC_REJECTED) {
-		finish(gw, reply->st);
-	} else if (gw->digest_key_known || key->created) {
-		finish(gw, gw->digest_key_known ? ST_OK : ST_NO_SPACE);
-	} else {
-		key->created = true;
-		key->write =
-		    (struct state_write){.id = credentials_session(), .done = on_table_created};
-		state_create(frontend_state(gw->frontend), &key->write, &attrs);
-	}
-}
-
-void digest_key_init(struct gateway *gw)
+void digest_key_open(struct gateway *gw)
 {
 	struct digest_key *key = &gw->digest_key_loader;
 
 	queue_init(&key->waiting);
-	key->read.on_reply = on_table_read;
+	key->write.on_reply = on_secret_written;
+	key->secret = (struct table_mirror){.table = &secret_table, .on_change = on_secret_changed};
 	memcpy(gw->digest_key, gw->name_key, sizeof gw->digest_key);
 	gw->digest_key_known = !gw->config.secret_is_guessable;
+	if (gw->config.secret_is_guessable)
+		frontend_mirror_table(gw->frontend, &key->secret);
 }
 
-void digest_key_update(struct gateway *gw)
+void digest_key_close(struct gateway *gw)
 {
-	const struct credential_entry *secret =
-	    credential_table_find(gw->auth.table, "", CREDENTIALS_SECRET);
-
-	if (gw->config.secret_is_guessable)
-		gw->digest_key_known =
-		    secret != NULL &&
-		    HMAC(EVP_sha256(), gw->name_key, sizeof gw->name_key, secret->value.at,
-		         secret->value.len, gw->digest_key, NULL) != NULL;
+	table_mirror_close(&gw->digest_key_loader.secret);
 }
 
 void digest_key_load(struct gateway *gw)
 {
-	struct digest_key *key = &gw->digest_key_loader;
+	struct replica_request *write = &gw->digest_key_loader.write;
+	uint64_t secret[SECRET_WORDS];
+	const struct table_request put_if_absent = {
+	    .table = &secret_table,
+	    .action = TABLE_PUT,
+	    .key = "",
+	    .value = {(const uint8_t *)secret, sizeof secret},
+	    .conditional = true};
 
-	if (!gw->digest_key_known && !key->loading) {
-		key->loading = true;
-		read_table(gw);
-	}
+	if (gw->digest_key_known || write->id != 0)
+		return;
+	for (size_t i = 0; i < SECRET_WORDS; i++)
+		secret[i] = frontend_random(gw->frontend);
+	frontend_table_submit(gw->frontend, write, &put_if_absent);
 }
 
 bool digest_key_require(struct authentication *a)

@@ -562,10 +562,10 @@ TEST(filling_store_refuses_large_writes_and_then_client_sessions)
 	store_free(s);
 }
 
-static void credential_table_grows_in_a_full_store(void **state)
+static void tables_grow_in_a_full_store(void **state)
 {
 	const struct store_limits limits = {.sessions = 1, .bytes = SESSION_OVERHEAD};
-	const struct session_id id = credentials_session();
+	const struct session_id id = tables_session();
 	const struct command_key key = make_key("!mallory");
 	struct command_header h = header_at(5);
 	struct store *s = new_store();
@@ -590,7 +590,7 @@ static void credential_table_grows_in_a_full_store(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(credential_table_grows_in_a_full_store),
+	    cmocka_unit_test(tables_grow_in_a_full_store),
 	    cmocka_unit_test(new_store_rejects_commands_until_version_is_set),
 	    cmocka_unit_test(compare_and_set_requires_expected_revision),
 	    cmocka_unit_test(claim_invalidates_earlier_epochs),

@@ -1,0 +1,16 @@
+/* The replicated tables of API keys and blocked users. */
+#ifndef IDENTITY_TABLES_H
+#define IDENTITY_TABLES_H
+
+#include "table/table.h"
+
+enum { IDENTITY_RECORD_MAX = 1024 }; /* bytes in the value of a row */
+
+/* Maps the public ID of a key to its record (identity/api_key.h). The row of an expired key stays
+ * until the key is revoked, so that its holder learns why it is rejected. */
+extern const struct table api_keys_table;
+
+/* Maps the name of a blocked user to a JSON object with "created_ms". */
+extern const struct table blocked_users_table;
+
+#endif

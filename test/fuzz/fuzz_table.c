@@ -1,0 +1,90 @@
+/* Fuzz the decoders of tables. The input is a sequence of encoded rows. It is given to a mirror,
+ * and each row is also stored as a raw entry of the tables' session and read back as a table's row.
+ */
+#include <assert.h>
+#include <stdlib.h>
+
+#include "store/command.h"
+#include "support/state.h"
+#include "table/layout.h"
+#include "table/mirror.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static const struct table table = {.name = "t"};
+
+static void on_change(struct table_mirror *mirror)
+{
+	assert(!mirror->lost);
+	(void)table_mirror_find(mirror, "a", 1);
+}
+
+static void apply(struct store *store, struct buf *command)
+{
+	struct buf result;
+
+	buf_init(&result, STORE_RESULT_MAX);
+	if (buf_status(command) == ST_OK &&
+	    store_apply(store, store_index(store) + 1, command->base, command->len, &result) !=
+	        ST_OK)
+		abort();
+	buf_close(&result);
+	buf_reset(command);
+}
+
+static void store_entries(struct store *store, const struct table_mirror *entries)
+{
+	const struct session_id id = tables_session();
+	const struct command_header header = {.now_ms = 1};
+	struct buf command;
+
+	buf_init(&command, COMMAND_MAX);
+	command_create(&command, &header, &id, &(struct session_attrs){.owner = 0});
+	apply(store, &command);
+	for (size_t i = 0; i < entries->n_rows; i++) {
+		const struct table_row *entry = &entries->rows[i];
+
+		command_put(&command, &header, &id,
+		            &(struct command_key){.bytes = entry->key.at, .len = entry->key.len},
+		            entry->value.at, entry->value.len);
+		apply(store, &command);
+	}
+	buf_close(&command);
+}
+
+static void check_in_mirror(void *mirror, const struct table_row *row)
+{
+	const struct table_row *copy;
+	char key[SESSION_KEY_MAX + 1] = "";
+
+	if (memchr(row->key.at, '\0', row->key.len) != NULL)
+		return;
+	memcpy(key, row->key.at, row->key.len);
+	copy = table_mirror_find(mirror, key, 1);
+	assert(copy != NULL && copy->revision == row->revision &&
+	       copy->expires_ms == row->expires_ms && copy->value.len == row->value.len &&
+	       memcmp(copy->value.at, row->value.at, row->value.len) == 0);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	struct table_mirror mirror = {.table = &table, .on_change = on_change};
+	struct bytes_view encoded = {data, size};
+	struct store *store;
+	struct buf rows;
+
+	if (test_store_new(&store) != ST_OK)
+		abort();
+	table_mirror_update(&mirror, &encoded);
+	store_entries(store, &mirror);
+	buf_init(&rows, SIZE_MAX);
+	table_encode(store, &table, &rows);
+	encoded = buf_view(&rows);
+	table_mirror_update(&mirror, &encoded);
+	assert(mirror.n_rows == table_version(store, &table).rows);
+	table_foreach(store, &table, 1, check_in_mirror, &mirror);
+	table_mirror_close(&mirror);
+	buf_close(&rows);
+	store_free(store);
+	return 0;
+}
