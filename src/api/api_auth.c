@@ -1,5 +1,5 @@
-/* erlmcp_auth: management of API keys and blocked users in the credential table
- * (replica/credentials.h). Each function replies with {ok, Text} or {error, {Reason, Text}}, and
+/* erlmcp_auth: management of API keys and blocked users
+ * (identity/tables.h). Each function replies with {ok, Text} or {error, {Reason, Text}}, and
  * needs a quorum. */
 #include <stdio.h>
 #include <stdlib.h>
