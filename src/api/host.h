@@ -33,7 +33,7 @@ struct api_host_ops {
 	/* Append the audit lines that match the JSON filter to b. Returns false if it is invalid.
 	 */
 	bool (*recent_calls)(void *arg, struct bytes_view filter, struct buf *b);
-	/* Likewise for the output of upstream processes (upstream/output_log.h). */
+	/* Likewise for the output of upstream processes (upstream/diagnostics/output_log.h). */
 	bool (*upstream_logs)(void *arg, struct bytes_view filter, struct buf *b);
 };
 

@@ -20,7 +20,7 @@
 #include "provider/exec_config.h"
 #include "provider/jsonc.h"
 #include "provider/skills.h"
-#include "upstream/config_status.h"
+#include "upstream/check.h"
 
 enum { LABEL_MAX = 128, SYS_CONFIG_LINES_MAX = 100000 };
 

@@ -7,7 +7,7 @@
 #include "node/node_internal.h"
 #include "node/status_json.h"
 #include "node/upstreams_json.h"
-#include "upstream/output.h"
+#include "upstream/upstream.h"
 
 static void on_stop(void *arg, const char *reason)
 {

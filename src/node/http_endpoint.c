@@ -31,7 +31,7 @@
 #include "os/host_limits.h"
 #include "provider/skills.h"
 #include "replica/core_consistency.h"
-#include "upstream/config_status.h"
+#include "upstream/upstream.h"
 
 static const char *find_leader_name(const struct raft_view *raft)
 {

@@ -10,44 +10,34 @@
 #ifndef UPSTREAM_CATALOG_H
 #define UPSTREAM_CATALOG_H
 
-#include "mcp/catalog_view.h"
+#include <stdbool.h>
+#include <stddef.h>
+
+#include <jansson.h>
+
+#include "base/buf.h"
+#include "mcp/catalog.h"
+#include "upstream/catalog/catalog.h"
+#include "upstream/catalog/conflicts.h"
+#include "upstream/provider.h"
 #include "upstream/upstream.h"
+
+struct affinity_key;
+struct provider;
+struct upstream_set;
 
 /* Return the configured upstream whose name is the len bytes at name, or NULL. */
 struct provider *upstream_set_find(const struct upstream_set *set, const char *name, size_t len);
 
 /* Return the upstream's name, which stays valid as long as its set. */
-const char *upstream_name(const struct provider *p);
+const char *upstream_name(const struct provider *provider);
 
 /* Return the prefix of the upstream's tool and prompt names on /mcp. It is valid until the
  * configuration is reloaded. */
-const char *upstream_prefix(const struct provider *p);
-
-/* Return whether p is an upstream rather than another kind of provider. */
-bool provider_is_upstream(const struct provider *p);
-
-/* Return the sources of an endpoint, without overrides. For /mcp, they are the node's own catalog
- * and then all upstreams. The view is empty if the endpoint does not exist or memory ran out. It is
- * valid until control returns to the event loop, and the caller frees its sources with free().
- * set may be NULL. */
-struct catalog_view upstream_set_view(const struct upstream_set *set, const struct catalog *own,
-                                      const char *endpoint);
-
-/* Apply a client's serialized overrides to an upstream's source in a view. Recently used overrides
- * are cached in parsed form. Invalid text is ignored. */
-void upstream_apply_overrides(struct catalog_source *source, struct bytes_view text);
-
-/* Return an entry for a request that the upstream is to decide on. The entry is borrowed until the
- * next call. Returns NULL if the upstream's filters deny the name, or if out of memory. */
-const struct catalog_entry *upstream_unlisted_entry(struct provider *p, enum catalog_kind kind,
-                                                    const char *name, bool read_only);
+const char *upstream_prefix(const struct provider *provider);
 
 /* Return whether the upstream's configuration restricts the entries of this kind. */
-bool upstream_has_filter(const struct provider *p, enum catalog_kind kind);
-
-/* Return the upstream's handshake result from any node: an object with "capabilities", "serverInfo"
- * and "instructions", each optional. The result is borrowed, and NULL until it is known. */
-const json_t *upstream_handshake(const struct provider *p);
+bool upstream_has_filter(const struct provider *provider, enum catalog_kind kind);
 
 /* Return whether an upstream of the endpoint is still starting and its handshake is not known. */
 bool upstream_set_awaits_handshake(const struct upstream_set *set, const char *endpoint);
@@ -64,15 +54,12 @@ void upstream_set_append_instructions(const struct upstream_set *set,
 
 /* Update the catalog with what another node passed to upstream_set_ops.publish_lists. lists is
  * borrowed, or NULL if no node has published any. */
-void upstream_import_lists(struct provider *p, json_t *lists);
+void upstream_import_lists(struct provider *provider, json_t *lists);
 
 /* Report the outcome of upstream_set_ops.store_overrides. If retry is true, they are stored again
  * later. */
-void upstream_overrides_stored(struct provider *p, const struct affinity_key *key, bool retry);
-
-/* Describe one tool or prompt that is omitted from /mcp because another source has its name.
- * Returns NULL if there is none. The text is valid until the next tick. */
-const char *upstream_set_name_conflict(const struct upstream_set *set);
+void upstream_overrides_stored(struct provider *provider, const struct affinity_key *key,
+                               bool retry);
 
 /* Return whether every upstream's lists are either known or have been looked up in the cluster (see
  * upstream_import_lists()). An upstream that a reload adds to a serving node does not count. */

@@ -1,10 +1,15 @@
 # Upstream MCP servers: configuration, instances and transports.
-upstream_src = files('calls.c', 'catalog.c', 'config.c', 'config_http.c', 'config_keys.c',
-  'config_status.c',
-  'call_window.c', 'confinement.c', 'crash_summary.c', 'output.c', 'output_log.c',
-  'credentials.c', 'forward_headers.c', 'http_pool.c', 'instance.c', 'isolation.c', 'links.c',
-  'overrides.c', 'process_pool.c', 'reload.c', 'remote_session.c', 'secrets.c', 'stats.c',
-  'transport_http.c', 'transport_stdio.c', 'upstream.c', 'user_values.c', 'variables.c')
+upstream_src = files('catalog.c', 'check.c', 'forward_headers.c', 'provider.c', 'reload.c',
+  'stats.c', 'upstream.c', 'auth/credentials.c', 'auth/secrets.c', 'catalog/catalog.c',
+  'catalog/conflicts.c', 'catalog/entries.c', 'catalog/links.c', 'catalog/overrides.c',
+  'config/config.c', 'config/entry.c', 'config/file.c', 'config/forward_headers.c', 'config/http.c',
+  'config/keys.c', 'config/layout.c', 'config/mask.c', 'config/sandbox.c', 'config/stdio.c',
+  'config/user_values.c', 'config/variables.c', 'core/backoff.c', 'core/options.c',
+  'diagnostics/call_window.c', 'diagnostics/crash_summary.c', 'diagnostics/health.c',
+  'diagnostics/output.c', 'diagnostics/output_log.c', 'instance/assignment.c', 'instance/calls.c',
+  'instance/instance.c', 'instance/isolation.c', 'instance/lists.c', 'instance/remote_session.c',
+  'instance/state.c', 'instance/subscriptions.c', 'process/confinement.c', 'process/pool.c',
+  'transport/http.c', 'transport/stdio.c')
 upstream_deps = [base_dep, identity_dep, os_dep, http_io_dep, metrics_dep, mcp_dep, mcp_client_dep, provider_dep,
   sandbox_dep, crypto_dep]
 upstream_lib = static_library('erlmcp_upstream', upstream_src, dependencies: upstream_deps,

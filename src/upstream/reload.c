@@ -1,12 +1,22 @@
-/* Live reload of the upstream configuration file. Upstreams whose entries are unchanged keep
- * running. */
+#include "upstream/reload.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "os/file_watch.h"
-#include "upstream/confinement.h"
-#include "upstream/internal.h"
+#include "upstream/auth/credentials.h"
+#include "upstream/catalog/catalog.h"
+#include "upstream/catalog/conflicts.h"
+#include "upstream/config/config.h"
+#include "upstream/config/entry.h"
+#include "upstream/config/file.h"
+#include "upstream/config/layout.h"
+#include "upstream/config/mask.h"
+#include "upstream/core/state.h"
+#include "upstream/instance/assignment.h"
+#include "upstream/process/confinement.h"
+#include "upstream/provider.h"
 
 enum { POLL_INTERVAL_MS = 1000 /* interval between checks of the file */ };
 
@@ -17,77 +27,191 @@ enum { POLL_INTERVAL_MS = 1000 /* interval between checks of the file */ };
 		(other) = kept;               \
 	} while (0)
 
-/* Swap only the configured settings. The struct keeps its address and name, which other modules
- * refer to. */
-static void swap_settings(struct upstream *a, struct upstream *b)
+struct upstream_reload {
+	struct file_watch *watch;
+	int64_t polled_ms;                     /* last check of the configuration file */
+	bool unloaded;                         /* see upstream_set_is_unloaded() */
+	char file_error[UPSTREAM_REASON_MAX];  /* why the last load failed, or "" */
+	char entry_error[UPSTREAM_REASON_MAX]; /* the first invalid entry of the file, or "" */
+	json_t *definitions;    /* entries in force by name, without secrets; owned */
+	char *definitions_text; /* see upstream_set_definitions(); owned */
+};
+
+struct upstream_reload *upstream_reload_new(void)
 {
-	SWAP(a->entry, b->entry);
-	SWAP(a->prefix, b->prefix);
-	/* Processes that are still running may print the previous secrets. */
-	if (json_object_update(a->secrets, b->secrets) != 0 && b->secrets != NULL)
-		SWAP(a->secrets, b->secrets);
-	for (size_t i = 0; i < UPSTREAM_ARGS_MAX; i++) {
-		SWAP(a->argv[i], b->argv[i]);
-		SWAP(a->env[i], b->env[i]);
-	}
-	SWAP(a->user_templates, b->user_templates);
-	SWAP(a->discovery_values, b->discovery_values);
-	SWAP(a->sandbox, b->sandbox);
-	SWAP(a->cwd, b->cwd);
-	SWAP(a->url, b->url);
-	SWAP(a->kind, b->kind);
-	SWAP(a->credentials, b->credentials);
-	SWAP(a->forward_roots, b->forward_roots);
-	SWAP(a->timeout_ms, b->timeout_ms);
-	SWAP(a->memory_max, b->memory_max);
-	SWAP(a->processes_max, b->processes_max);
-	SWAP(a->idle_timeout_ms, b->idle_timeout_ms);
+	return calloc(1, sizeof(struct upstream_reload));
 }
 
-/* Stop idle instances now, and busy ones once their calls finish. Clients get a restart notice with
- * their next result. */
-static void stop_instances(struct upstream *up)
+void upstream_reload_close(struct upstream_reload *reload)
 {
+	file_watch_close(reload->watch);
+	reload->watch = NULL;
+}
+
+void upstream_reload_free(struct upstream_reload *reload)
+{
+	if (reload == NULL)
+		return;
+	json_decref(reload->definitions);
+	free(reload->definitions_text);
+	free(reload);
+}
+
+/* --- Status ----------------------------------------------------------------------------------- */
+
+void upstream_set_mark_unloaded(struct upstream_set *set, const char *cause)
+{
+	set->reload->unloaded = true;
+	(void)snprintf(set->reload->file_error, sizeof set->reload->file_error, "%s", cause);
+}
+
+bool upstream_set_is_unloaded(const struct upstream_set *set)
+{
+	return set->reload->unloaded;
+}
+
+bool upstream_set_find_config_error(const struct upstream_set *set, char ret[UPSTREAM_REASON_MAX])
+{
+	const struct upstream_reload *reload = set->reload;
+	const char *error =
+	    reload->file_error[0] != '\0' ? reload->file_error : reload->entry_error;
 	struct queue *pos;
 	struct queue *next;
 
-	QUEUE_EACH (pos, next, &up->instances) {
-		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
+	(void)snprintf(ret, UPSTREAM_REASON_MAX, "%s", error);
+	QUEUE_EACH (pos, next, &set->upstreams) {
+		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		inst->backoff = (struct upstream_backoff){0};
-		/* They may be for another program or URL. */
-		json_decref(inst->user_values);
-		inst->user_values = NULL;
-		instance_retire(inst);
+		if (ret[0] != '\0' || up->removed || up->config->credentials == NULL)
+			continue;
+		error =
+		    credentials_check_token_file(up->config->credentials, upstream_set_now_ms(set));
+		if (error != NULL)
+			(void)snprintf(ret, UPSTREAM_REASON_MAX, "%.64s: \"tokenFile\": %.512s",
+			               up->config->name, error);
 	}
+	return ret[0] != '\0';
 }
+
+const char *upstream_set_definitions(const struct upstream_set *set)
+{
+	return set->reload->definitions_text;
+}
+
+static void serialize_definitions(struct upstream_reload *reload)
+{
+	const size_t flags = JSON_COMPACT | JSON_SORT_KEYS;
+	const size_t len = json_object_size(reload->definitions) == 0
+	                       ? 0
+	                       : json_dumpb(reload->definitions, NULL, 0, flags);
+
+	free(reload->definitions_text);
+	reload->definitions_text = len == 0 ? NULL : calloc(1, len + 1);
+	if (reload->definitions_text != NULL)
+		(void)json_dumpb(reload->definitions, reload->definitions_text, len, flags);
+}
+
+/* Update the definitions and the entry error for a parsed file that is being applied. */
+static void record_definitions(struct upstream_reload *reload, const struct upstream_file *parsed)
+{
+	json_t *definitions = json_object();
+	const char *name;
+	json_t *entry;
+
+	reload->entry_error[0] = '\0';
+	json_object_foreach (upstream_config_entries(parsed->json), name, entry) {
+		const json_t *skip = json_object_get(parsed->skipped, name);
+		const enum status st = skip == NULL ? ST_OK : skipped_status(skip);
+
+		if (st == ST_INVALID && reload->entry_error[0] == '\0')
+			(void)snprintf(reload->entry_error, sizeof reload->entry_error,
+			               "%.256s: %.64s: %.512s", parsed->path, name,
+			               skipped_reason(skip));
+		if (st == ST_INVALID) /* the previous entry, if any, stays in force */
+			(void)json_object_set(definitions, name,
+			                      json_object_get(reload->definitions, name));
+		else if (st == ST_OK && !upstream_config_is_disabled(entry))
+			(void)json_object_set_new(definitions, name, upstream_mask_entry(entry));
+	}
+	json_decref(reload->definitions);
+	reload->definitions = definitions;
+	serialize_definitions(reload);
+}
+
+/* --- Loading ---------------------------------------------------------------------------------- */
+
+/* Parse a loaded file, and hide the secrets that it names from the sandbox. */
+static enum status parse_file(struct upstream_set *set, struct upstream_file *file,
+                              char reason[UPSTREAM_REASON_MAX])
+{
+	const enum status st = confinement_protect_secrets(set->confinement, file);
+
+	return st == ST_OK ? upstream_file_parse(file, reason) : st;
+}
+
+/* Fill the empty queue upstreams with one for each usable entry. It stays empty on failure. */
+static enum status create_upstreams(struct upstream_set *set, struct upstream_file *file,
+                                    struct queue *upstreams)
+{
+	struct queue *front;
+
+	while ((front = queue_front(&file->configs)) != NULL) {
+		struct upstream *up =
+		    upstream_new(set, CONTAINER_OF(front, struct upstream_config, link));
+
+		if (up == NULL) {
+			while ((front = queue_front(upstreams)) != NULL)
+				upstream_free(CONTAINER_OF(front, struct upstream, link));
+			return ST_NOMEM;
+		}
+		queue_push(upstreams, &up->link);
+	}
+	return ST_OK;
+}
+
+enum status upstream_set_load(struct upstream_set *set, char reason[UPSTREAM_REASON_MAX])
+{
+	enum status st = upstream_file_load(set->file, reason);
+
+	if (st == ST_OK)
+		st = parse_file(set, set->file, reason);
+	if (st == ST_OK)
+		st = upstream_file_require_usable(set->file, reason);
+	if (st != ST_OK)
+		return st;
+	upstream_file_log_skipped(set->file);
+	record_definitions(set->reload, set->file);
+	return create_upstreams(set, set->file, &set->upstreams);
+}
+
+/* --- Reloading -------------------------------------------------------------------------------- */
 
 /* Withdraw an upstream's catalog entries and stop its instances. successor is its replacement of
  * the same name, or NULL; it inherits the lists until it has fetched its own. */
 static void retire_upstream(struct upstream *up, struct upstream *successor)
 {
 	if (successor == NULL) {
-		upstream_log(up, UPSTREAM_LOG_NOTICE, "removed from the configuration file");
+		upstream_log(up->config, UPSTREAM_LOG_NOTICE,
+		             "removed from the configuration file");
 	} else {
-		upstream_log(up, UPSTREAM_LOG_NOTICE,
+		upstream_log(up->config, UPSTREAM_LOG_NOTICE,
 		             "\"state\" changed in the configuration file; restarting");
-		successor->lists = json_deep_copy(up->lists);
+		upstream_inherit_lists(successor, up);
 	}
 	up->removed = true;
 	upstream_rebuild_catalog(up);
-	stop_instances(up);
+	upstream_retire_instances(up);
 }
 
 /* Apply the newly parsed settings in `up` to the existing upstream `old`, and free `up`. */
 static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 {
-	upstream_log(old, UPSTREAM_LOG_NOTICE, "configuration changed; restarting");
-	swap_settings(old, up);
-	if (up->lists != NULL)
-		SWAP(old->lists, up->lists);
+	upstream_log(old->config, UPSTREAM_LOG_NOTICE, "configuration changed; restarting");
+	upstream_config_update(old->config, up->config);
+	upstream_inherit_lists(old, up);
 	old->removed = false;
 	old->backoff = (struct upstream_backoff){0};
-	stop_instances(old);
+	upstream_retire_instances(old);
 	upstream_rebuild_catalog(old);
 	upstream_free(up);
 }
@@ -100,7 +224,7 @@ static struct upstream *find_by_name(const struct queue *upstreams, const char *
 	QUEUE_EACH (pos, next, upstreams) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (strcmp(up->name, name) == 0)
+		if (strcmp(up->config->name, name) == 0)
 			return up;
 	}
 	return NULL;
@@ -117,28 +241,31 @@ static struct upstream *find_by_name_and_scope(const struct queue *upstreams,
 	QUEUE_EACH (pos, next, upstreams) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (strcmp(up->name, key->name) == 0 && up->shared == key->shared &&
-		    up->cluster_wide == key->cluster_wide && up->per_user == key->per_user)
+		if (strcmp(up->config->name, key->config->name) == 0 &&
+		    up->config->shared == key->config->shared &&
+		    up->config->cluster_wide == key->config->cluster_wide &&
+		    up->config->per_user == key->config->per_user)
 			return up;
 	}
 	return NULL;
 }
 
 /* An upstream whose entry has become invalid keeps running as before, which grants nothing new. */
-static bool keep_despite_error(const struct upstream *up, struct upstream_set *parsed)
+static bool keep_despite_error(const struct upstream *up, struct upstream_file *parsed)
 {
-	const json_t *skip = json_object_get(parsed->skipped, up->name);
+	const json_t *skip = json_object_get(parsed->skipped, up->config->name);
 
 	if (skip == NULL || skipped_status(skip) != ST_INVALID)
 		return false;
-	upstream_log(up, UPSTREAM_LOG_WARNING,
+	upstream_log(up->config, UPSTREAM_LOG_WARNING,
 	             "configuration reload failed: %s. Keeping the previous entry",
 	             skipped_reason(skip));
-	(void)json_object_del(parsed->skipped, up->name);
+	(void)json_object_del(parsed->skipped, up->config->name);
 	return true;
 }
 
-static void apply_config(struct upstream_set *set, struct upstream_set *parsed, bool was_serving)
+static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
+                         struct queue *upstreams, bool was_serving)
 {
 	struct queue *front;
 	struct queue *pos;
@@ -147,11 +274,11 @@ static void apply_config(struct upstream_set *set, struct upstream_set *parsed, 
 	QUEUE_EACH (pos, next, &set->upstreams) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (!up->removed && find_by_name_and_scope(&parsed->upstreams, up) == NULL &&
+		if (!up->removed && find_by_name_and_scope(upstreams, up) == NULL &&
 		    !keep_despite_error(up, parsed))
-			retire_upstream(up, find_by_name(&parsed->upstreams, up->name));
+			retire_upstream(up, find_by_name(upstreams, up->config->name));
 	}
-	while ((front = queue_front(&parsed->upstreams)) != NULL) {
+	while ((front = queue_front(upstreams)) != NULL) {
 		struct upstream *up = CONTAINER_OF(front, struct upstream, link);
 		struct upstream *old = find_by_name_and_scope(&set->upstreams, up);
 
@@ -159,16 +286,13 @@ static void apply_config(struct upstream_set *set, struct upstream_set *parsed, 
 		if (old != NULL) { /* keep the order of the file, which resolves conflicts */
 			queue_remove(&old->link);
 			queue_push(&set->upstreams, &old->link);
-			set->conflicts_stale = true;
 		}
 		if (old == NULL) {
-			up->set = set;
 			up->added_later = was_serving;
-			upstream_init_provider(up);
 			queue_push(&set->upstreams, front);
 			upstream_rebuild_catalog(up);
-		} else if (old->removed || json_equal(old->entry, up->entry) != 1 ||
-		           strcmp(old->prefix, up->prefix) != 0) {
+		} else if (old->removed || json_equal(old->config->entry, up->config->entry) != 1 ||
+		           strcmp(old->config->prefix, up->config->prefix) != 0) {
 			reconfigure_upstream(old, up);
 		} else {
 			upstream_free(up);
@@ -176,61 +300,71 @@ static void apply_config(struct upstream_set *set, struct upstream_set *parsed, 
 	}
 }
 
-static enum status apply_file(struct upstream_set *set, struct upstream_set *parsed,
+static enum status apply_file(struct upstream_set *set, struct upstream_file *parsed,
                               char reason[UPSTREAM_REASON_MAX])
 {
-	const bool was_serving = !set->unloaded;
-	enum status st = confinement_protect_secrets(set, parsed);
+	struct upstream_reload *reload = set->reload;
+	struct upstream_file *file = set->file;
+	const bool was_serving = !reload->unloaded;
+	const enum status st = parse_file(set, parsed, reason);
+	struct queue upstreams;
+	bool serving;
 
-	if (st == ST_OK)
-		st = upstream_config_parse(parsed, reason);
 	if (st != ST_OK)
 		return st;
-	if (set->unloaded) {
-		SWAP(set->workspace, parsed->workspace);
-		set->is_project = parsed->is_project;
-		set->unloaded = upstream_config_require_usable(parsed, reason) != ST_OK;
+	serving = was_serving || upstream_file_require_usable(parsed, reason) == ST_OK;
+	queue_init(&upstreams);
+	if (create_upstreams(set, parsed, &upstreams) != ST_OK)
+		return ST_NOMEM;
+	if (!was_serving) {
+		SWAP(file->workspace, parsed->workspace);
+		file->is_project = parsed->is_project;
 	}
-	upstream_config_record(set, parsed);
-	apply_config(set, parsed, was_serving);
-	SWAP(set->file, parsed->file);
-	SWAP(set->skipped, parsed->skipped);
-	set->skipped_ms = upstream_set_now_ms(set);
-	upstream_config_log_skipped(set);
-	if (set->unloaded && set->entry_error[0] == '\0') /* every entry is excluded */
-		memcpy(set->entry_error, reason, UPSTREAM_REASON_MAX);
+	reload->unloaded = !serving;
+	record_definitions(reload, parsed);
+	apply_config(set, parsed, &upstreams, was_serving);
+	catalog_conflicts_invalidate(set->conflicts);
+	SWAP(file->json, parsed->json);
+	SWAP(file->skipped, parsed->skipped);
+	file->skipped_ms = upstream_set_now_ms(set);
+	upstream_file_log_skipped(file);
+	if (!serving && reload->entry_error[0] == '\0') /* every entry is excluded */
+		memcpy(reload->entry_error, reason, UPSTREAM_REASON_MAX);
 	return ST_OK;
 }
 
 static void reload_config(struct upstream_set *set)
 {
-	struct upstream_set parsed = {.options = set->options, .ops = set->ops};
+	struct upstream_reload *reload = set->reload;
+	struct upstream_file *parsed = upstream_file_new(set, set->file->path);
 	char text[UPSTREAM_REASON_MAX + 64];
 	char reason[UPSTREAM_REASON_MAX] = "out of memory";
-	enum status st;
+	enum status st = parsed == NULL ? ST_NOMEM : upstream_file_load(parsed, reason);
 
-	queue_init(&parsed.upstreams);
-	st = upstream_config_load(&parsed, set->path, reason);
-	if (st == ST_OK && json_equal(parsed.file, set->file) != 1)
-		st = apply_file(set, &parsed, reason);
-	if (st != ST_OK && strcmp(reason, set->file_error) != 0) {
+	if (st == ST_OK && json_equal(parsed->json, set->file->json) != 1)
+		st = apply_file(set, parsed, reason);
+	if (st != ST_OK && strcmp(reason, reload->file_error) != 0) {
 		(void)snprintf(text, sizeof text,
 		               "configuration reload failed: %s. Keeping the current upstreams",
 		               reason);
 		set->ops.log(set->ops.arg, UPSTREAM_LOG_WARNING, text);
 	}
-	(void)snprintf(set->file_error, sizeof set->file_error, "%s", st == ST_OK ? "" : reason);
-	upstream_config_unload(&parsed);
+	(void)snprintf(reload->file_error, sizeof reload->file_error, "%s",
+	               st == ST_OK ? "" : reason);
+	upstream_file_free(parsed);
 }
 
 void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms)
 {
-	if (now_ms - set->polled_ms < POLL_INTERVAL_MS)
+	struct upstream_reload *reload = set->reload;
+
+	if (now_ms - reload->polled_ms < POLL_INTERVAL_MS)
 		return;
-	set->polled_ms = now_ms;
-	if (set->watch == NULL && file_watch_open(set->loop, set->path, &set->watch) != ST_OK)
+	reload->polled_ms = now_ms;
+	if (reload->watch == NULL &&
+	    file_watch_open(set->loop, set->file->path, &reload->watch) != ST_OK)
 		return;
 	/* A failed load is repeated, because the watch does not notice a change of permissions. */
-	if (file_watch_poll(set->watch) || set->file_error[0] != '\0')
+	if (file_watch_poll(reload->watch) || reload->file_error[0] != '\0')
 		reload_config(set);
 }

@@ -9,9 +9,11 @@
 #include <unistd.h>
 
 #include "identity/user.h"
-#include "upstream/confinement.h"
-#include "upstream/internal.h"
-#include "upstream/user_values.h"
+#include "upstream/config/config.h"
+#include "upstream/config/file.h"
+#include "upstream/config/sandbox.h"
+#include "upstream/instance/assignment.h"
+#include "upstream/instance/state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -88,37 +90,37 @@ static int64_t fixed_time(void *arg)
 	return 0;
 }
 
-/* Parse a file with one entry into set, and return its upstream, or NULL if it is skipped. */
-static struct upstream *parse_entry(struct upstream_set *set, json_t *entry)
+static struct upstream_set set = {.options.sandbox = {.by_default = true, .abi = 1},
+                                  .ops = {.log = discard_log, .now_us = fixed_time}};
+
+/* Parse a file with one entry into set.file, and return its settings, or NULL if it is skipped. */
+static struct upstream_config *parse_entry(json_t *entry)
 {
+	struct upstream_file *file = upstream_file_new(&set, "servers.json");
+	json_t *secret_paths = json_object();
 	char reason[UPSTREAM_REASON_MAX];
 
-	*set = (struct upstream_set){
-	    .options.sandbox = {.by_default = true, .abi = 1},
-	    .ops = {.log = discard_log, .now_us = fixed_time},
-	    .path = strdup("servers.json"),
-	    .workspace = strdup(workspace),
-	    .file = json_pack("{s:{s:O}}", "mcpServers", "u", entry),
-	    .skipped = json_object(),
-	};
-	queue_init(&set->upstreams);
-	if (confinement_protect_secrets(set, set) != ST_OK ||
-	    upstream_config_parse(set, reason) != ST_OK)
+	set.file = file;
+	file->workspace = strdup(workspace);
+	file->json = json_pack("{s:{s:O}}", "mcpServers", "u", entry);
+	if (upstream_find_secret_files(file, secret_paths) != ST_OK ||
+	    upstream_file_parse(file, reason) != ST_OK)
 		abort();
-	if (!queue_empty(&set->upstreams))
-		return CONTAINER_OF(queue_front(&set->upstreams), struct upstream, link);
-	assert(skipped_reason(json_object_get(set->skipped, "u"))[0] != '\0');
+	json_decref(secret_paths);
+	if (!queue_empty(&file->configs))
+		return CONTAINER_OF(queue_front(&file->configs), struct upstream_config, link);
+	assert(skipped_reason(json_object_get(file->skipped, "u"))[0] != '\0');
 	return NULL;
 }
 
 /* Return the user's values as a new reference, or NULL if there are none or the call is denied. */
-static json_t *compute_values(struct upstream *up, const char *user)
+static json_t *compute_values(struct upstream_config *config, const char *user)
 {
-	struct instance inst = {.upstream = up};
+	struct instance inst = {.upstream = &(struct upstream){.set = &set, .config = config}};
 	char reason[UPSTREAM_REASON_MAX] = "";
-	const bool allowed = user_values_update(&inst, user, reason);
+	const bool allowed = instance_update_user_values(&inst, user, reason);
 
-	assert(allowed == (up->user_templates == NULL || inst.user_values != NULL));
+	assert(allowed == (config->user_templates == NULL || inst.user_values != NULL));
 	assert(allowed || strncmp(reason, "access denied", 13) == 0);
 	return inst.user_values;
 }
@@ -152,35 +154,35 @@ static void check_paths(const json_t *paths)
 	}
 }
 
-static void check_sandbox(const struct upstream *up)
+static void check_sandbox(const struct upstream_config *config)
 {
-	const bool opted_out = json_is_false(json_object_get(up->entry, "sandbox"));
-	const json_t *read = json_object_get(up->sandbox, "read");
-	const json_t *write = json_object_get(up->sandbox, "write");
+	const bool opted_out = json_is_false(json_object_get(config->entry, "sandbox"));
+	const json_t *read = json_object_get(config->sandbox, "read");
+	const json_t *write = json_object_get(config->sandbox, "write");
 
-	assert((up->sandbox == NULL) == (opted_out || up->url != NULL));
-	assert(json_object_size(up->sandbox) == (size_t)(read != NULL) + (size_t)(write != NULL));
+	assert((config->sandbox == NULL) == (opted_out || config->url != NULL));
+	assert(json_object_size(config->sandbox) ==
+	       (size_t)(read != NULL) + (size_t)(write != NULL));
 	check_paths(read);
 	check_paths(write);
 }
 
 static void fuzz_entry(json_t *entry, const char *user)
 {
-	struct upstream_set set;
-	struct upstream *up = parse_entry(&set, entry);
+	struct upstream_config *config = parse_entry(entry);
 
-	if (up != NULL) {
-		json_t *values = compute_values(up, user);
+	if (config != NULL) {
+		json_t *values = compute_values(config, user);
 
-		assert(values == NULL || (user != NULL && !up->shared));
-		if (up->url != NULL) {
+		assert(values == NULL || (user != NULL && !config->shared));
+		if (config->url != NULL) {
 			check_headers(values);
-			check_headers(up->discovery_values);
+			check_headers(config->discovery_values);
 		}
-		check_sandbox(up);
+		check_sandbox(config);
 		json_decref(values);
 	}
-	upstream_config_unload(&set);
+	upstream_file_free(set.file);
 }
 
 /* Check that a header with the given template has the expected value for the user. If expected is
@@ -189,17 +191,16 @@ static void check_header(const char *template, const char *user, const char *exp
 {
 	json_t *entry =
 	    json_pack("{s:s, s:{s:s}}", "url", "http://localhost/", "headers", "X", template);
-	struct upstream_set set;
-	struct upstream *up = parse_entry(&set, entry);
+	struct upstream_config *config = parse_entry(entry);
 	const char *value;
 	json_t *values;
 
-	assert(up != NULL);
-	values = compute_values(up, user);
+	assert(config != NULL);
+	values = compute_values(config, user);
 	value = json_string_value(json_object_get(values, "X"));
 	assert(expected == NULL ? value == NULL : value != NULL && strcmp(value, expected) == 0);
 	json_decref(values);
-	upstream_config_unload(&set);
+	upstream_file_free(set.file);
 	json_decref(entry);
 }
 

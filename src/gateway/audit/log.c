@@ -16,7 +16,7 @@
 #include "mcp/payload.h"
 #include "os/line_writer.h"
 #include "os/loop_thread.h"
-#include "upstream/secrets.h"
+#include "upstream/upstream.h"
 
 enum {
 	/* A class of records is dropped while the file's backlog has this many bytes. */
@@ -107,7 +107,7 @@ static void redact_known_secrets(const void *arg, char *text, size_t cap)
 	redact_literal(text, config->token);
 	redact_literal(text, config->secret);
 	if (config->upstreams != NULL)
-		secrets_redact_all(config->upstreams, text, cap);
+		upstream_set_redact(config->upstreams, text, cap);
 }
 
 /* The URI is the only argument of resources/read. */

@@ -14,12 +14,12 @@
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/response.h"
+#include "http/io/pool.h"
 #include "oauth/key_refresh.h"
 #include "oauth/token_cache.h"
 #include "os/async_writer.h"
 #include "os/atomic_file.h"
 #include "os/regular_file.h"
-#include "upstream/http_pool.h"
 #include "upstream/upstream.h"
 
 enum {

@@ -8,7 +8,7 @@
 #include "gateway/auth/digest_key.h"
 #include "gateway/core/config_drift.h"
 #include "gateway/core/state.h"
-#include "upstream/config_status.h"
+#include "upstream/reload.h"
 
 enum {
 	CHECK_INTERVAL_US = 250000,

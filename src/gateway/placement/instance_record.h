@@ -1,6 +1,6 @@
 /* Replication of instance records: what the next owner of an upstream instance needs to continue it
- * (upstream/remote_session.h). A record is a JSON object, stored next to the instance's placement
- * together with the epoch of the owner that wrote it. HTTP thread only. */
+ * (upstream/instance/remote_session.h). A record is a JSON object, stored next to the instance's
+ * placement together with the epoch of the owner that wrote it. HTTP thread only. */
 #ifndef GATEWAY_PLACEMENT_INSTANCE_RECORD_H
 #define GATEWAY_PLACEMENT_INSTANCE_RECORD_H
 

@@ -11,7 +11,6 @@
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "upstream/forward_headers.h"
-#include "upstream/internal.h"
 
 enum { SMALL_MESSAGE_BYTES = 16 << 10 };
 

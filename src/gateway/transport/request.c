@@ -28,7 +28,6 @@
 #include "gateway/transport/response.h"
 #include "upstream/catalog.h"
 #include "upstream/forward_headers.h"
-#include "upstream/internal.h"
 
 /* Each phase returns true to go on to the next one. It returns false if it has sent a response, or
  * if the request must wait for an event that calls run_phases() again. */

@@ -6,9 +6,13 @@
 #include <unistd.h>
 
 #include "mcp/payload.h"
-#include "upstream/credentials.h"
-#include "upstream/internal.h"
-#include "upstream/secrets.h"
+#include "upstream/auth/credentials.h"
+#include "upstream/auth/secrets.h"
+#include "upstream/config/config.h"
+#include "upstream/config/file.h"
+#include "upstream/config/keys.h"
+#include "upstream/core/state.h"
+#include "upstream/upstream.h"
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
@@ -44,16 +48,16 @@ static void load(const char *path, const char *text)
 	(void)unlink(path);
 }
 
-static struct upstream *find(const char *name)
+static struct upstream_config *find(const char *name)
 {
 	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
-		if (strcmp(CONTAINER_OF(pos, struct upstream, link)->name, name) == 0)
-			return CONTAINER_OF(pos, struct upstream, link);
+		if (strcmp(CONTAINER_OF(pos, struct upstream, link)->config->name, name) == 0)
+			return CONTAINER_OF(pos, struct upstream, link)->config;
 	}
 	return NULL;
 }
 
-static const char *env_of(const struct upstream *up, const char *name)
+static const char *env_of(const struct upstream_config *up, const char *name)
 {
 	for (char *const *at = up->env; *at != NULL; at++) {
 		if (strncmp(*at, name, strlen(name)) == 0 && (*at)[strlen(name)] == '=')
@@ -114,7 +118,7 @@ TEST(editor_variables_are_resolved)
 
 TEST(env_file_is_read)
 {
-	const struct upstream *up;
+	const struct upstream_config *up;
 
 	write_file(".env", "# A=no\r\nexport A = one # two\r\nB=`x\\n\\`y\\` # z`\nC='p\nq'\n"
 	                   "garbage\nD=a#b\nE=\nF=file");
@@ -157,7 +161,7 @@ TEST(faulty_or_excluded_entries_are_not_served)
 	     "`typo`: {`command`: `x`, `tool`: []}, `type`: {`command`: `x`, `tools`: [{}]},"
 	     "`denied`: {`command`: `x`}}}");
 	assert_non_null(find("ok"));
-	assert_int_equal(json_object_size(set->skipped), 4);
+	assert_int_equal(json_object_size(set->file->skipped), 4);
 	assert_ptr_equal(set->upstreams.next, set->upstreams.prev);
 }
 
@@ -174,17 +178,17 @@ TEST(default_prefixes_are_short_and_distinct)
 	     "`io.github.ChromeDevTools/chrome-devtools-mcp`: {`command`: `x`,"
 	     " `disabledTools`: [`io.github.ChromeDevTools_chrome-devtools-mcp_click`]}}}");
 	for (struct queue *a = set->upstreams.next; a != &set->upstreams; a = a->next) {
-		const char *prefix = CONTAINER_OF(a, struct upstream, link)->prefix;
+		const char *prefix = CONTAINER_OF(a, struct upstream, link)->config->prefix;
 
 		assert_in_range(strlen(prefix), 2, 24);
 		for (struct queue *b = a->next; b != &set->upstreams; b = b->next)
-			assert_string_not_equal(prefix,
-			                        CONTAINER_OF(b, struct upstream, link)->prefix);
+			assert_string_not_equal(
+			    prefix, CONTAINER_OF(b, struct upstream, link)->config->prefix);
 	}
 	assert_string_equal(find("a_b")->prefix, "a_b_");
 	assert_string_equal(find("c d")->prefix, "c_d_");
 	assert_string_equal(find(long_name)->prefix, "chrome-devtools-047ede_");
-	assert_false(upstream_allows_tool(find(long_name), "click"));
+	assert_false(upstream_allows(find(long_name), CATALOG_TOOL, "click"));
 }
 
 static void assert_redacted(const char *original, const char *expected)
@@ -192,7 +196,7 @@ static void assert_redacted(const char *original, const char *expected)
 	char text[128];
 
 	(void)snprintf(text, sizeof text, "%s", original);
-	secrets_redact(find("a"), text, sizeof text);
+	upstream_redact(find("a"), text, sizeof text);
 	assert_string_equal(text, expected);
 }
 
@@ -200,7 +204,8 @@ static void assert_result(const char *original, const char *expected)
 {
 	json_t *result =
 	    payload_new((struct bytes_view){(const uint8_t *)original, strlen(original)});
-	json_t *redacted = secrets_redact_result(&(struct instance){.upstream = find("a")}, result);
+	json_t *redacted =
+	    secrets_redact_result((struct secret_set){.configured = find("a")->secrets}, result);
 
 	assert_int_equal(payload_bytes(redacted).len, strlen(expected));
 	assert_memory_equal(payload_bytes(redacted).at, expected, strlen(expected));

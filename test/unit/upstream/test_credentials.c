@@ -1,6 +1,6 @@
 /* Tests for upstream credentials: static headers, token file rotation and the OAuth token request
  * form. Token renewal is covered by the lab test test_gateway_http.py. */
-#include "upstream/credentials.h"
+#include "upstream/auth/credentials.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "testing.h"
-#include "upstream/call_window.h"
-#include "upstream/crash_summary.h"
-#include "upstream/output_log.h"
+#include "upstream/diagnostics/call_window.h"
+#include "upstream/diagnostics/crash_summary.h"
+#include "upstream/diagnostics/output_log.h"
 
 static void assert_summary(const char *stderr_text, const char *expected)
 {

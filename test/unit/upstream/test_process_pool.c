@@ -6,8 +6,9 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "base/queue.h"
 #include "upstream/catalog.h"
-#include "upstream/internal.h"
+#include "upstream/process/pool.h"
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 

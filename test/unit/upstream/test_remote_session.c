@@ -2,7 +2,9 @@
 #include <string.h>
 
 #include "mcp/client/client.h"
-#include "upstream/internal.h"
+#include "upstream/config/config.h"
+#include "upstream/instance/state.h"
+#include "upstream/upstream.h"
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
@@ -10,6 +12,7 @@ enum { BLOCK = REMOTE_SESSION_ID_BLOCK };
 
 struct fixture {
 	struct upstream_set set;
+	struct upstream_config config;
 	struct upstream up;
 	struct instance inst;
 	char url[32];
@@ -52,7 +55,8 @@ static void setup(struct fixture *f, const char *patch)
 	*f = (struct fixture){.url = "http://a/mcp", .now_ms = 1000};
 	f->set.ops = (struct upstream_set_ops){
 	    .arg = f, .load_record = load_record, .store_record = store_record, .now_us = now_us};
-	f->up = (struct upstream){.set = &f->set, .url = f->url, .entry = json_object()};
+	f->config = (struct upstream_config){.url = f->url, .entry = json_object()};
+	f->up = (struct upstream){.set = &f->set, .config = &f->config};
 	f->inst = (struct instance){.upstream = &f->up, .assigned = true};
 	queue_init(&f->up.instances);
 	queue_init(&f->inst.calls);
@@ -69,7 +73,7 @@ static void teardown(struct fixture *f)
 {
 	remote_session_free(&f->inst.remote);
 	mcp_client_free(f->inst.client);
-	json_decref(f->up.entry);
+	json_decref(f->config.entry);
 	json_decref(f->stored);
 }
 

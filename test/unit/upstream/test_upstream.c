@@ -8,10 +8,11 @@
 #include <uv.h>
 
 #include "base/patterns.h"
+#include "upstream/auth/credentials.h"
 #include "upstream/catalog.h"
-#include "upstream/credentials.h"
-#include "upstream/internal.h"
-#include "upstream/transport.h"
+#include "upstream/config/config.h"
+#include "upstream/instance/state.h"
+#include "upstream/transport/stdio.h"
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
@@ -57,7 +58,7 @@ static const struct upstream *first_upstream(const struct loaded_config *r)
 	return CONTAINER_OF(r->upstreams->upstreams.next, struct upstream, link);
 }
 
-static bool has_env_var(const struct upstream *s, const char *text)
+static bool has_env_var(const struct upstream_config *s, const char *text)
 {
 	for (size_t i = 0; s->env[i] != NULL; i++) {
 		if (strcmp(s->env[i], text) == 0)
@@ -83,17 +84,18 @@ TEST(desktop_client_config_is_accepted_unmodified)
 	                "\"headers\": {\"X-Key\": \"${ERLANG_COOKIE}\"},"
 	                "\"oauth\": {\"clientId\": \"x\"}}}, \"theme\": \"dark\"}"),
 	    ST_OK);
-	assert_string_equal(first_upstream(&r)->argv[2], "/data/a");
-	assert_string_equal(first_upstream(&r)->argv[3], "bc");
-	assert_null(first_upstream(&r)->argv[4]);
-	assert_string_equal(first_upstream(&r)->prefix, "my_files_");
-	assert_int_equal(first_upstream(&r)->timeout_ms, 600000);
-	assert_true(has_env_var(first_upstream(&r), "KEY=</data>"));
-	assert_false(has_env_var(first_upstream(&r), "ERLANG_COOKIE=secret"));
+	assert_string_equal(first_upstream(&r)->config->argv[2], "/data/a");
+	assert_string_equal(first_upstream(&r)->config->argv[3], "bc");
+	assert_null(first_upstream(&r)->config->argv[4]);
+	assert_string_equal(first_upstream(&r)->config->prefix, "my_files_");
+	assert_int_equal(first_upstream(&r)->config->timeout_ms, 600000);
+	assert_true(has_env_var(first_upstream(&r)->config, "KEY=</data>"));
+	assert_false(has_env_var(first_upstream(&r)->config, "ERLANG_COOKIE=secret"));
 	web = CONTAINER_OF(first_upstream(&r)->link.next, struct upstream, link);
-	assert_string_equal(web->url, "http://a/mcp");
-	assert_int_equal(web->kind, MCP_HTTP_LEGACY_SSE);
-	assert_string_equal(credentials_config(web->credentials)->headers, "X-Key: secret\n");
+	assert_string_equal(web->config->url, "http://a/mcp");
+	assert_int_equal(web->config->kind, MCP_HTTP_LEGACY_SSE);
+	assert_string_equal(credentials_config(web->config->credentials)->headers,
+	                    "X-Key: secret\n");
 	assert_ptr_equal(web->link.next, &r.upstreams->upstreams);
 	assert_string_equal(
 	    r.log, "1 my files: ignoring unknown key \"autoApprove\"\n"
@@ -111,10 +113,10 @@ TEST(editor_config_may_contain_comments)
 	                    "{\"command\": \"a//\\\",}/*\", \"args\": [\"/*\", \"b\" // c\n,]"
 	                    ", }\n,},} /**/ //"),
 	    ST_OK);
-	assert_string_equal(first_upstream(&r)->argv[0], "a//\",}/*");
-	assert_string_equal(first_upstream(&r)->argv[1], "/*");
-	assert_string_equal(first_upstream(&r)->argv[2], "b");
-	assert_null(first_upstream(&r)->argv[3]);
+	assert_string_equal(first_upstream(&r)->config->argv[0], "a//\",}/*");
+	assert_string_equal(first_upstream(&r)->config->argv[1], "/*");
+	assert_string_equal(first_upstream(&r)->config->argv[2], "b");
+	assert_null(first_upstream(&r)->config->argv[3]);
 	assert_string_equal(r.log, "");
 	upstream_set_free(r.upstreams);
 }
@@ -128,7 +130,7 @@ TEST(upstream_with_unset_variable_is_skipped)
 	                             "\"b\": {\"command\": \"x\", \"args\": [\"${input:no-key}\"]},"
 	                             "\"c\": {\"command\": \"x\"}}}"),
 	                 ST_OK);
-	assert_string_equal(first_upstream(&r)->name, "c");
+	assert_string_equal(first_upstream(&r)->config->name, "c");
 	assert_ptr_equal(first_upstream(&r)->link.next, &r.upstreams->upstreams);
 	assert_string_equal(
 	    r.log,
@@ -268,7 +270,7 @@ static json_t *get_capabilities(void *arg, struct provider *p, const struct affi
 
 static const struct catalog_entry *find_tool(const struct fixture *w)
 {
-	return catalog_find(first_upstream(&w->config)->catalog.entries, CATALOG_TOOL, "t");
+	return catalog_find(upstream_entries(first_upstream(&w->config)), CATALOG_TOOL, "t");
 }
 
 static void discard_log(void *arg, enum upstream_log_level level, const char *text)
@@ -414,9 +416,10 @@ TEST(starting_instance_is_active_but_not_warm)
 		assert_int_not_equal(uv_run(&w.loop, UV_RUN_ONCE), 0);
 	assert_false(provider->affinity->is_active(provider, &key));
 	assert_true(provider->affinity->is_warm(provider, &key));
-	((struct upstream *)provider)->cluster_wide = true; /* its process alone makes it active */
+	((struct upstream *)provider)->config->cluster_wide =
+	    true; /* its process alone makes it active */
 	assert_true(provider->affinity->is_active(provider, &key));
-	((struct upstream *)provider)->cluster_wide = false;
+	((struct upstream *)provider)->config->cluster_wide = false;
 	teardown(&w);
 }
 
@@ -498,7 +501,7 @@ TEST(expired_failure_of_cluster_upstream_is_still_advertised)
 
 	setup(&w);
 	up = CONTAINER_OF(w.config.upstreams->upstreams.next, struct upstream, link);
-	up->cluster_wide = true;
+	up->config->cluster_wide = true;
 	assert_int_equal(upstream_get_capacity(&up->provider), UPSTREAM_HAS_ROOM);
 	upstream_backoff_record_failure(&up->backoff, w.now_ms, "why");
 	assert_int_equal(upstream_get_capacity(&up->provider), UPSTREAM_FAILED_EARLIER);
@@ -520,10 +523,10 @@ TEST(lists_that_arrive_while_an_upstream_is_removed_are_kept)
 	up->removed = true;
 	upstream_rebuild_catalog(up);
 	upstream_import_lists(&up->provider, lists);
-	assert_int_equal(up->entry_counts[CATALOG_TOOL], 0);
+	assert_int_equal(catalog_count(upstream_entries(up), CATALOG_TOOL), 0);
 	up->removed = false;
 	upstream_rebuild_catalog(up);
-	assert_int_equal(up->entry_counts[CATALOG_TOOL], 2);
+	assert_int_equal(catalog_count(upstream_entries(up), CATALOG_TOOL), 2);
 	json_decref(lists);
 	teardown(&w);
 }

@@ -1,0 +1,401 @@
+#include "upstream/catalog/catalog.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "upstream/catalog/entries.h"
+#include "upstream/catalog/overrides.h"
+#include "upstream/config/config.h"
+#include "upstream/config/keys.h"
+#include "upstream/core/state.h"
+
+enum {
+	ALL_LISTS = (1U << UPSTREAM_LIST_KINDS) - 1,
+	INSTRUCTIONS_MAX = 16 << 10, /* bytes; sent to every client */
+	STARTUP_WAIT_MS = 10000,     /* default of "startupWait" */
+	REPORT_DELAY_MS = 1000,      /* wait this long for the remaining lists before logging */
+};
+
+struct upstream_catalog {
+	json_t *lists;                           /* see upstream_lists(); owned */
+	struct catalog *entries;                 /* filtered and repaired, without prefix; owned */
+	struct buf uri_prefix;                   /* of its qualified URIs; NUL-terminated */
+	const struct catalog_entry *unlisted;    /* from upstream_unlisted_entry(); owned */
+	struct cached_overrides *override_cache; /* owned */
+	bool synced;                             /* see upstream_lists_are_synced() */
+	int64_t synced_ms;                       /* when synced was set */
+	bool report_pending;                     /* a change has not been logged yet */
+	int64_t changed_ms;                      /* when report_pending was set */
+};
+
+struct upstream_catalog *upstream_catalog_new(const char *name)
+{
+	struct upstream_catalog *catalog = calloc(1, sizeof *catalog);
+	struct buf *prefix;
+
+	if (catalog == NULL)
+		return NULL;
+	prefix = &catalog->uri_prefix;
+	buf_init(prefix, SIZE_MAX);
+	buf_printf(prefix, "%s", CATALOG_URI_SCHEME);
+	for (const unsigned char *at = (const unsigned char *)name; *at != '\0'; at++)
+		buf_printf(prefix, isalnum(*at) || strchr("-._~", *at) != NULL ? "%c" : "%%%02X",
+		           *at);
+	buf_u8(prefix, '/');
+	if (buf_text(prefix) != NULL && catalog_new(&catalog->entries) == ST_OK)
+		return catalog;
+	upstream_catalog_free(catalog);
+	return NULL;
+}
+
+void upstream_catalog_free(struct upstream_catalog *catalog)
+{
+	if (catalog == NULL)
+		return;
+	json_decref(catalog->lists);
+	override_cache_clear(&catalog->override_cache);
+	catalog_entry_unref(catalog->unlisted);
+	catalog_free(catalog->entries);
+	buf_close(&catalog->uri_prefix);
+	free(catalog);
+}
+
+/* --- Entries --------------------------------------------------------------------------------- */
+
+/* Clients prepend "mcp__SERVER__" to tool names. Several limit the result to 64 bytes and drop all
+ * tools if one name is longer. */
+static void warn_long_tool_name(const struct upstream *up)
+{
+	enum { SAFE_NAME_MAX = 40 };
+	const struct catalog_entry *entry;
+	const char *longest = "";
+
+	for (size_t i = 0; (entry = catalog_at(up->catalog->entries, CATALOG_TOOL, i)) != NULL; i++)
+		longest = strlen(entry->name) > strlen(longest) ? entry->name : longest;
+	if (longest[0] != '\0' && strlen(up->config->prefix) + strlen(longest) > SAFE_NAME_MAX)
+		upstream_log(
+		    up->config, UPSTREAM_LOG_NOTICE,
+		    "tool name %s%.64s has %zu characters; some clients add their own prefix and "
+		    "reject names over 64. Set a shorter \"prefix\" for this upstream",
+		    up->config->prefix, longest, strlen(up->config->prefix) + strlen(longest));
+}
+
+static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t *list)
+{
+	const struct upstream_set_ops *ops = &up->set->ops;
+	const size_t before = catalog_count(up->catalog->entries, kind);
+	unsigned warnings = 0;
+	json_t *item;
+	size_t i;
+
+	catalog_remove(up->catalog->entries, kind, &up->provider);
+	json_array_foreach (list, i, item)
+		upstream_add_entry(up, up->catalog->entries, kind, item, &warnings);
+	if (warnings > UPSTREAM_WARNINGS_MAX)
+		upstream_log(up->config, UPSTREAM_LOG_WARNING,
+		             "%u more %s entries repaired or omitted",
+		             warnings - UPSTREAM_WARNINGS_MAX, catalog_kind_name(kind));
+	if (kind == CATALOG_TOOL) {
+		warn_long_tool_name(up);
+		upstream_warn_unmatched_filters(up->config, list);
+	}
+	if (before + catalog_count(up->catalog->entries, kind) > 0)
+		ops->on_list_changed(
+		    ops->arg, &up->provider,
+		    catalog_kind_name(kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE : kind));
+}
+
+/* --- Updates --------------------------------------------------------------------------------- */
+
+static unsigned unknown_kinds(const struct upstream *up)
+{
+	unsigned kinds = 0;
+
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
+		kinds |= json_object_get(up->catalog->lists, catalog_kind_name(kind)) == NULL
+		             ? 1U << kind
+		             : 0;
+	return kinds;
+}
+
+static const char *handshake_version(const json_t *lists)
+{
+	const json_t *info = json_object_get(json_object_get(lists, "handshake"), "serverInfo");
+
+	return json_string_value(json_object_get(info, "version"));
+}
+
+/* Unpinned commands such as `npx -y` can run a different version on each node. */
+static void warn_version_mismatch(const struct upstream *up, const char *current)
+{
+	const char *previous = handshake_version(up->catalog->lists);
+
+	if (previous != NULL && current != NULL && strcmp(previous, current) != 0)
+		upstream_log(up->config, UPSTREAM_LOG_NOTICE,
+		             "upstream version mismatch (%.64s and %.64s): nodes may list "
+		             "different tools. Pin the version in the command",
+		             current, previous);
+}
+
+static void schedule_report(struct upstream *up)
+{
+	if (!up->catalog->report_pending)
+		up->catalog->changed_ms = upstream_set_now_ms(up->set);
+	up->catalog->report_pending = true;
+}
+
+/* Merge the members of update into the lists. A null list keeps its previous contents. Returns true
+ * if anything changed, and sets *ret_entries_changed if a list did. */
+static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_changed)
+{
+	bool changed = false;
+	const char *key;
+	json_t *value;
+
+	warn_version_mismatch(up, handshake_version(update));
+	if (up->catalog->lists == NULL)
+		up->catalog->lists = json_object();
+	json_object_foreach (update, key, value) {
+		const json_t *previous = json_object_get(up->catalog->lists, key);
+
+		if (previous != NULL && (json_is_null(value) || json_equal(previous, value) == 1))
+			continue;
+		changed = true;
+		(void)json_object_set(up->catalog->lists, key, value);
+		for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+			if (strcmp(key, catalog_kind_name(kind)) != 0)
+				continue;
+			replace_entries(up, kind, value);
+			schedule_report(up);
+			*ret_entries_changed = true;
+		}
+	}
+	return changed;
+}
+
+bool upstream_update_lists(struct upstream *up, json_t *update)
+{
+	const struct upstream_set_ops *ops = &up->set->ops;
+	bool entries_changed = false;
+
+	if (!up->removed && merge_lists(up, update, &entries_changed))
+		ops->publish_lists(ops->arg, &up->provider, up->catalog->lists);
+	return entries_changed;
+}
+
+void upstream_record_handshake(struct upstream *up, const json_t *result, bool has_client)
+{
+	json_t *instructions = json_object_get(result, "instructions");
+	json_t *update;
+
+	if (json_string_length(instructions) > INSTRUCTIONS_MAX && !has_client)
+		upstream_log(up->config, UPSTREAM_LOG_NOTICE,
+		             "ignoring the upstream's instructions: longer than 16 KiB");
+	if (json_string_length(instructions) > INSTRUCTIONS_MAX ||
+	    json_string_length(instructions) == 0 || json_string_value(instructions)[0] == '\0')
+		instructions = NULL;
+	update =
+	    json_pack("{s:b, s:{s:O*, s:O*, s:O*}}", "sessionless", up->sessionless, "handshake",
+	              "capabilities", json_object_get(result, "capabilities"), "serverInfo",
+	              json_object_get(result, "serverInfo"), "instructions", instructions);
+	/* A client's own instance may describe itself in terms of that client. If it is another
+	 * version, the catalog is out of date. */
+	if (has_client) {
+		const char *version = handshake_version(update);
+		const char *known = handshake_version(up->catalog->lists);
+
+		if (version != NULL && known != NULL && strcmp(version, known) != 0 &&
+		    upstream_set_now_ms(up->set) - up->refreshed_ms >= UPSTREAM_REFRESH_MS)
+			up->lists_fetched = false;
+		warn_version_mismatch(up, version);
+		(void)json_object_del(update, "handshake");
+	}
+	(void)upstream_update_lists(up, update);
+	json_decref(update);
+}
+
+bool upstream_sync_lists(struct upstream *up, json_t *lists)
+{
+	bool entries_changed = false;
+
+	if (!up->catalog->synced)
+		up->catalog->synced_ms = upstream_set_now_ms(up->set);
+	up->catalog->synced = true;
+	if (!json_is_object(lists))
+		return false;
+	if (up->removed) { /* it may be added again, and these lists are not delivered twice */
+		json_decref(up->catalog->lists);
+		up->catalog->lists = json_incref(lists);
+		return false;
+	}
+	if (!up->lists_fetched)
+		up->sessionless = json_is_true(json_object_get(lists, "sessionless"));
+	(void)merge_lists(up, lists, &entries_changed);
+	/* Only the latest publication is kept, and its sender is still waiting for some lists. */
+	if (up->lists_fetched && json_object_size(lists) < json_object_size(up->catalog->lists))
+		up->set->ops.publish_lists(up->set->ops.arg, &up->provider, up->catalog->lists);
+	return entries_changed;
+}
+
+void upstream_inherit_lists(struct upstream *up, const struct upstream *from)
+{
+	if (from->catalog->lists == NULL)
+		return;
+	json_decref(up->catalog->lists);
+	up->catalog->lists = json_deep_copy(from->catalog->lists);
+}
+
+void upstream_rebuild_catalog(struct upstream *up)
+{
+	up->lists_fetched = false;
+	override_cache_clear(&up->catalog->override_cache);
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
+		replace_entries(up, kind,
+		                up->removed
+		                    ? NULL
+		                    : json_object_get(up->catalog->lists, catalog_kind_name(kind)));
+	if (!up->removed && unknown_kinds(up) != ALL_LISTS)
+		schedule_report(up);
+}
+
+/* --- Views ----------------------------------------------------------------------------------- */
+
+static bool serves_endpoint(const struct upstream *up, const char *endpoint)
+{
+	return !up->removed && (endpoint == NULL || strcmp(up->config->name, endpoint) == 0);
+}
+
+/* The wait starts once the cluster can be asked, because a cluster-wide instance cannot start any
+ * earlier. */
+bool upstream_is_starting(const struct upstream *up)
+{
+	const json_t *seconds = json_object_get(up->config->entry, "startupWait");
+	const int64_t wait_ms =
+	    seconds == NULL ? STARTUP_WAIT_MS : (int64_t)(json_number_value(seconds) * 1000);
+
+	return up->backoff.failures == 0 && wait_ms > 0 &&
+	       (!up->catalog->synced ||
+	        upstream_set_now_ms(up->set) - up->catalog->synced_ms < wait_ms);
+}
+
+static bool allows_uri(const struct provider *provider, const char *uri)
+{
+	return upstream_allows(((const struct upstream *)provider)->config, CATALOG_RESOURCE, uri);
+}
+
+static struct catalog_source source_of(struct upstream *up, bool merged)
+{
+	const json_t *capabilities =
+	    json_object_get(json_object_get(up->catalog->lists, "handshake"), "capabilities");
+	const unsigned unknown = unknown_kinds(up);
+
+	return (struct catalog_source){.name = up->config->name,
+	                               .prefix = merged ? up->config->prefix : "",
+	                               .uri_prefix = merged ? upstream_uri_prefix(up) : NULL,
+	                               .catalog = up->catalog->entries,
+	                               .unknown_kinds = unknown,
+	                               .starting = unknown != 0 && upstream_is_starting(up),
+	                               .added_later = merged && up->added_later,
+	                               .serves_unlisted =
+	                                   json_object_get(capabilities, "resources") != NULL,
+	                               .provider = &up->provider,
+	                               .allows_uri = allows_uri};
+}
+
+struct catalog_view upstream_set_view(const struct upstream_set *set, const struct catalog *own,
+                                      const char *endpoint)
+{
+	struct catalog_view view = {.budget = CATALOG_MESSAGE_BUDGET};
+	const struct queue *head = set == NULL ? NULL : &set->upstreams;
+	struct queue *first = set == NULL ? NULL : head->next;
+	size_t n = 0;
+
+	for (struct queue *pos = first; pos != head; pos = pos->next)
+		n += serves_endpoint(CONTAINER_OF(pos, struct upstream, link), endpoint);
+	view.sources = malloc((n + 1) * sizeof *view.sources);
+	if (view.sources == NULL)
+		return view;
+	if (endpoint == NULL)
+		view.sources[view.n++] = (struct catalog_source){.prefix = "", .catalog = own};
+	for (struct queue *pos = first; pos != head; pos = pos->next) {
+		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
+
+		if (!serves_endpoint(up, endpoint))
+			continue;
+		view.sources[view.n] = source_of(up, endpoint == NULL);
+		/* Some servers serve resources without declaring the capability. */
+		view.sources[view.n++].serves_unlisted |= n == 1;
+	}
+	return view;
+}
+
+void upstream_apply_overrides(struct catalog_source *source, struct bytes_view text)
+{
+	override_cache_apply(&((struct upstream *)source->provider)->catalog->override_cache,
+	                     source, text);
+}
+
+const struct catalog *upstream_entries(const struct upstream *up)
+{
+	return up->catalog->entries;
+}
+
+json_t *upstream_lists(const struct upstream *up)
+{
+	return up->catalog->lists;
+}
+
+bool upstream_lists_are_synced(const struct upstream *up)
+{
+	return up->catalog->synced;
+}
+
+const char *upstream_uri_prefix(const struct upstream *up)
+{
+	return (const char *)up->catalog->uri_prefix.base;
+}
+
+const json_t *upstream_handshake(const struct provider *provider)
+{
+	return json_object_get(((const struct upstream *)provider)->catalog->lists, "handshake");
+}
+
+const struct catalog_entry *upstream_unlisted_entry(struct provider *provider,
+                                                    enum catalog_kind kind, const char *name,
+                                                    bool read_only)
+{
+	struct upstream *up = (struct upstream *)provider;
+
+	if (!upstream_allows(up->config, kind, name))
+		return NULL;
+	catalog_entry_unref(up->catalog->unlisted);
+	up->catalog->unlisted = catalog_entry_new_unlisted(kind, name, read_only, provider);
+	return up->catalog->unlisted;
+}
+
+/* --- Reports --------------------------------------------------------------------------------- */
+
+static void log_entry_counts(const struct upstream *up)
+{
+	const size_t tools = catalog_count(up->catalog->entries, CATALOG_TOOL);
+	const size_t resources = catalog_count(up->catalog->entries, CATALOG_RESOURCE) +
+	                         catalog_count(up->catalog->entries, CATALOG_TEMPLATE);
+	const size_t prompts = catalog_count(up->catalog->entries, CATALOG_PROMPT);
+
+	upstream_log(up->config, UPSTREAM_LOG_NOTICE, "%zu tool%s, %zu resource%s, %zu prompt%s",
+	             tools, tools == 1 ? "" : "s", resources, resources == 1 ? "" : "s", prompts,
+	             prompts == 1 ? "" : "s");
+}
+
+bool upstream_report_catalog(struct upstream *up, int64_t now_ms)
+{
+	const unsigned unknown = unknown_kinds(up);
+
+	if (!up->catalog->report_pending || (unknown & 1U << CATALOG_TOOL) != 0 ||
+	    (unknown != 0 && now_ms - up->catalog->changed_ms < REPORT_DELAY_MS))
+		return false;
+	up->catalog->report_pending = false;
+	log_entry_counts(up);
+	return true;
+}

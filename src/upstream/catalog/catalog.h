@@ -1,0 +1,83 @@
+/* The lists of one upstream, the catalog entries that are derived from them, and views of all
+ * upstreams. upstream/catalog.h explains the terms. */
+#ifndef UPSTREAM_CATALOG_CATALOG_H
+#define UPSTREAM_CATALOG_CATALOG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "base/cursor.h"
+#include "mcp/catalog.h"
+#include "mcp/catalog_view.h"
+
+struct catalog;
+struct provider;
+struct upstream;
+struct upstream_catalog;
+struct upstream_set;
+
+enum { UPSTREAM_REFRESH_MS = 300000 /* interval for refetching an HTTP upstream's lists */ };
+
+/* Create the empty catalog of the named upstream. Returns NULL if out of memory. */
+struct upstream_catalog *upstream_catalog_new(const char *name);
+/* Free it. Accepts NULL. */
+void upstream_catalog_free(struct upstream_catalog *catalog);
+
+/* --- Updates ---------------------------------------------------------------------------------- */
+
+/* Merge the members of the borrowed object update into the upstream's lists, and publish any change
+ * to the other nodes. A null list keeps its previous contents. Returns true if a list has changed.
+ */
+bool upstream_update_lists(struct upstream *up, json_t *update);
+/* Merge the borrowed lists that another node has published, which are NULL if none has. Returns
+ * true if a list has changed. */
+bool upstream_sync_lists(struct upstream *up, json_t *lists);
+/* Record the result of an instance's handshake in the replicated lists. has_client is true if it is
+ * a client's own instance. */
+void upstream_record_handshake(struct upstream *up, const json_t *result, bool has_client);
+/* Replace the lists with a copy of another upstream's, if it has any. Rebuild the catalog next. */
+void upstream_inherit_lists(struct upstream *up, const struct upstream *from);
+/* Rebuild the catalog from the known lists after a configuration change, and refetch them. */
+void upstream_rebuild_catalog(struct upstream *up);
+/* Log a change of the catalog once it is complete, and then return true. Call this on every tick.
+ */
+bool upstream_report_catalog(struct upstream *up, int64_t now_ms);
+
+/* --- Queries ---------------------------------------------------------------------------------- */
+
+/* Return the unfiltered lists by their result key, each absent until it has arrived, with
+ * "handshake" and "sessionless". The object is borrowed, and NULL until any is known. */
+json_t *upstream_lists(const struct upstream *up);
+/* Return whether the lookup of the lists that other nodes know has finished. */
+bool upstream_lists_are_synced(const struct upstream *up);
+/* Return whether requests should still wait for the upstream's unknown lists ("startupWait"). */
+bool upstream_is_starting(const struct upstream *up);
+/* Return the upstream's entries, without its prefix. They are borrowed. */
+const struct catalog *upstream_entries(const struct upstream *up);
+/* Return the prefix of the upstream's qualified URIs (mcp/catalog_view.h), borrowed. */
+const char *upstream_uri_prefix(const struct upstream *up);
+
+/* Return the upstream's handshake result from any node: an object with "capabilities", "serverInfo"
+ * and "instructions", each optional. The result is borrowed, and NULL until it is known. */
+const json_t *upstream_handshake(const struct provider *provider);
+
+/* Return the sources of an endpoint, without overrides. For /mcp, they are the node's own catalog
+ * and then all upstreams. The view is empty if the endpoint does not exist or memory ran out. It is
+ * valid until control returns to the event loop, and the caller frees its sources with free().
+ * set may be NULL. */
+struct catalog_view upstream_set_view(const struct upstream_set *set, const struct catalog *own,
+                                      const char *endpoint);
+
+/* Apply a client's serialized overrides to an upstream's source in a view. Recently used overrides
+ * are cached in parsed form. Invalid text is ignored. */
+void upstream_apply_overrides(struct catalog_source *source, struct bytes_view text);
+
+/* Return an entry for a request that the upstream is to decide on. The entry is borrowed until the
+ * next call. Returns NULL if the upstream's filters deny the name, or if out of memory. */
+const struct catalog_entry *upstream_unlisted_entry(struct provider *provider,
+                                                    enum catalog_kind kind, const char *name,
+                                                    bool read_only);
+
+#endif

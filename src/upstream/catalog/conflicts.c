@@ -1,0 +1,133 @@
+#include "upstream/catalog/conflicts.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "mcp/catalog.h"
+#include "mcp/catalog_view.h"
+#include "upstream/catalog/catalog.h"
+#include "upstream/catalog/entries.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+
+enum { CHECK_INTERVAL_MS = 1000 };
+
+struct catalog_conflicts {
+	bool stale; /* a catalog has changed since the last check */
+	int64_t checked_ms;
+	char example[UPSTREAM_REASON_MAX]; /* see upstream_set_name_conflict() */
+};
+
+/* The conflicts of one source of a view. */
+struct conflict_count {
+	uint32_t found;
+	uint32_t logged;
+};
+
+struct catalog_conflicts *catalog_conflicts_new(void)
+{
+	return calloc(1, sizeof(struct catalog_conflicts));
+}
+
+void catalog_conflicts_invalidate(struct catalog_conflicts *conflicts)
+{
+	conflicts->stale = true;
+}
+
+static void log_conflict(const struct upstream *up, const struct catalog_item *item)
+{
+	const char *name = item->entry->name;
+	const char *kind = catalog_kind_name(item->entry->kind);
+	const char *rival =
+	    item->rival->name == NULL ? "this node's own catalog" : item->rival->name;
+
+	if (item->prefix == NULL)
+		upstream_log(
+		    up->config, UPSTREAM_LOG_WARNING,
+		    "conflict: %s entry %s%.128s belongs to %.64s and is omitted from /mcp. "
+		    "Change \"prefix\" or filter one of them out",
+		    kind, up->config->prefix, name, rival);
+	else
+		upstream_log(up->config, UPSTREAM_LOG_WARNING,
+		             "conflict: %s entry %.128s overlaps with %.64s and is listed on /mcp "
+		             "under %.200s",
+		             kind, name, rival, item->prefix);
+}
+
+/* Overlapping URIs are not reported, because they stay reachable in qualified form. Neither are
+ * names that an upstream has only reserved. */
+static void note_name_conflict(const struct upstream *up, const struct catalog_item *item)
+{
+	if (item->prefix != NULL || (item->rival->unknown_kinds & 1U << item->entry->kind) != 0)
+		return;
+	(void)snprintf(
+	    up->set->conflicts->example, sizeof up->set->conflicts->example,
+	    "%.64s%.64s of %.64s is omitted from /mcp. Change \"prefix\" or filter it out",
+	    up->config->prefix, item->entry->name, up->config->name);
+}
+
+const char *upstream_set_name_conflict(const struct upstream_set *set)
+{
+	return set->conflicts->example[0] == '\0' ? NULL : set->conflicts->example;
+}
+
+/* Count the conflicts of each source. With log set, instead log those of the upstreams whose
+ * count differs from the previous one. */
+static void find_conflicts(struct catalog_view *view, enum catalog_kind kind,
+                           struct conflict_count *counts, bool log)
+{
+	struct catalog_item *items;
+	size_t n;
+
+	view->budget = CATALOG_MESSAGE_BUDGET;
+	if (catalog_view_items(view, kind, &items, &n) != ST_OK)
+		return;
+	for (const struct catalog_item *item = items; item < items + n; item++) {
+		struct upstream *up = (struct upstream *)item->source->provider;
+		struct conflict_count *count = &counts[item->source - view->sources];
+
+		/* A rival that is starting has only reserved the name. */
+		if (up == NULL || item->rival == NULL ||
+		    (item->rival->starting && (item->rival->unknown_kinds & 1U << kind) != 0))
+			continue;
+		note_name_conflict(up, item);
+		if (!log)
+			count->found++;
+		else if (count->found != up->conflicts && count->logged++ < UPSTREAM_WARNINGS_MAX)
+			log_conflict(up, item);
+	}
+	free(items);
+}
+
+static void report_conflicts(struct upstream_set *set)
+{
+	struct catalog_view view = upstream_set_view(set, set->catalog, NULL);
+	struct conflict_count *counts = calloc(view.n + 1, sizeof *counts);
+
+	if (counts == NULL) {
+		free(view.sources);
+		return;
+	}
+	set->conflicts->example[0] = '\0';
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
+		find_conflicts(&view, kind, counts, false);
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
+		find_conflicts(&view, kind, counts, true);
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next)
+		CONTAINER_OF(pos, struct upstream, link)->conflicts = 0;
+	for (size_t i = 1; i < view.n; i++) /* the first is the node's own catalog */
+		((struct upstream *)view.sources[i].provider)->conflicts = counts[i].found;
+	free(counts);
+	free(view.sources);
+}
+
+void catalog_conflicts_tick(struct upstream_set *set, int64_t now_ms)
+{
+	struct catalog_conflicts *conflicts = set->conflicts;
+
+	if (!conflicts->stale || now_ms - conflicts->checked_ms < CHECK_INTERVAL_MS)
+		return;
+	conflicts->stale = false;
+	conflicts->checked_ms = now_ms;
+	report_conflicts(set);
+}

@@ -1,0 +1,87 @@
+#include "upstream/catalog/entries.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/patterns.h"
+#include "mcp/definition.h"
+#include "upstream/config/config.h"
+#include "upstream/config/keys.h"
+#include "upstream/core/state.h"
+
+static void mark_read_only(json_t *tool)
+{
+	if (json_object_get(tool, "annotations") == NULL)
+		(void)json_object_set_new(tool, "annotations", json_object());
+	(void)json_object_set_new(json_object_get(tool, "annotations"), "readOnlyHint",
+	                          json_true());
+}
+
+/* Turn a copy of a list item into the definition that clients see. Returns the first defect that
+ * was repaired, or NULL. */
+static const char *adapt_definition(const struct upstream *up, enum catalog_kind kind,
+                                    json_t *definition)
+{
+	json_t *key = json_object_get(definition, catalog_name_key(kind));
+	const char *defect;
+	const char *schema_defect = NULL;
+
+	/* "execution" belongs to the experimental tasks of MCP 2025-11-25, which are not
+	 * supported. */
+	(void)json_object_del(definition, "execution");
+	defect = definition_repair(definition);
+	if (json_object_get(definition, "name") == NULL) {
+		(void)json_object_set(definition, "name", key);
+		defect = "name must be a string";
+	}
+	if (kind == CATALOG_TOOL) {
+		schema_defect = definition_repair_input_schema(definition);
+		if (patterns_match(json_object_get(up->config->entry, "readOnly"),
+		                   json_string_value(key)))
+			mark_read_only(definition);
+	}
+	return defect != NULL ? defect : schema_defect;
+}
+
+/* Return whether a tool requires the unsupported experimental tasks of MCP 2025-11-25. */
+static bool requires_tasks(const json_t *item)
+{
+	const char *support =
+	    json_string_value(json_object_get(json_object_get(item, "execution"), "taskSupport"));
+
+	return support != NULL && strcmp(support, "required") == 0;
+}
+
+void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
+                        json_t *item, unsigned *warnings)
+{
+	struct catalog_entry_spec spec = {.kind = kind,
+	                                  .provider_validates = true,
+	                                  .provider = &up->provider,
+	                                  .target = json_object_get(item, catalog_name_key(kind))};
+	const char *name = json_string_value(spec.target);
+	char reason[SCHEMA_REASON_MAX] =
+	    "it requires MCP 2025-11-25 tasks, which are not supported";
+	const char *defect = NULL;
+	enum status st = ST_INVALID;
+
+	if (name != NULL && !upstream_allows(up->config, kind, name))
+		return;
+	if (name == NULL) {
+		(void)snprintf(reason, sizeof reason, "it has no %s", catalog_name_key(kind));
+	} else if (!requires_tasks(item)) {
+		spec.definition = json_deep_copy(item);
+		defect =
+		    spec.definition == NULL ? NULL : adapt_definition(up, kind, spec.definition);
+		st = spec.definition == NULL ? ST_NOMEM : catalog_add(catalog, &spec, reason);
+		json_decref(spec.definition);
+	}
+	if ((st == ST_OK && defect == NULL) || warnings == NULL ||
+	    ++*warnings > UPSTREAM_WARNINGS_MAX)
+		return;
+	if (st != ST_OK)
+		defect = st == ST_INVALID || st == ST_EXISTS ? reason : status_text(st);
+	upstream_log(up->config, UPSTREAM_LOG_WARNING, "%s entry %.128s %s: %s",
+	             catalog_kind_name(kind), name == NULL ? "?" : name,
+	             st == ST_OK ? "repaired" : "omitted from the catalog", defect);
+}

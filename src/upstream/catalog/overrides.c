@@ -1,0 +1,158 @@
+#include "upstream/catalog/overrides.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "mcp/catalog_view.h"
+#include "upstream/catalog/entries.h"
+#include "upstream/config/config.h"
+#include "upstream/config/keys.h"
+#include "upstream/core/state.h"
+
+enum {
+	/* Bytes of differences per list. They are read with each of the client's requests. */
+	OVERRIDE_BYTES_MAX = 512 << 10,
+	CACHE_BYTES_MAX = 2 << 20, /* serialized size of one upstream's parsed overrides */
+};
+
+/* --- Owner ------------------------------------------------------------------------------------ */
+
+/* Return a new object with the allowed items of a list by name. The first duplicate wins. */
+static json_t *index_list(const struct upstream *up, enum catalog_kind kind, json_t *list)
+{
+	json_t *index = json_object();
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (list, i, item) {
+		const char *name = json_string_value(json_object_get(item, catalog_name_key(kind)));
+
+		if (name != NULL && name[0] != '\0' && strlen(name) <= CATALOG_NAME_MAX &&
+		    json_object_get(index, name) == NULL && upstream_allows(up->config, kind, name))
+			(void)json_object_set(index, name, item);
+	}
+	return index;
+}
+
+/* Add value to diff if it fits in *bytes, the total so far. */
+static void add_difference(json_t *diff, const char *name, json_t *value, size_t *bytes)
+{
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	rpc_put_value(&text, value);
+	*bytes += strlen(name) + text.len + strlen("\"\":,");
+	buf_close(&text);
+	if (*bytes <= OVERRIDE_BYTES_MAX)
+		(void)json_object_set(diff, name, value);
+}
+
+json_t *overrides_diff(const struct upstream *up, enum catalog_kind kind, json_t *shared_list,
+                       json_t *list)
+{
+	json_t *diff = json_object();
+	size_t bytes = 0;
+	const char *name;
+	json_t *shared;
+	json_t *own;
+	json_t *item;
+
+	if (json_equal(shared_list, list) == 1)
+		return diff;
+	shared = index_list(up, kind, shared_list);
+	own = index_list(up, kind, list);
+	json_object_foreach (own, name, item) {
+		if (json_equal(json_object_get(shared, name), item) != 1)
+			add_difference(diff, name, item, &bytes);
+	}
+	json_object_foreach (shared, name, item) {
+		if (json_object_get(own, name) == NULL)
+			add_difference(diff, name, json_null(), &bytes);
+	}
+	json_decref(shared);
+	json_decref(own);
+	if (bytes > OVERRIDE_BYTES_MAX)
+		upstream_log(up->config, UPSTREAM_LOG_WARNING,
+		             "a client's %s differ from the catalog by more than 512 KiB; the "
+		             "remaining differences are not listed",
+		             catalog_kind_name(kind));
+	return diff;
+}
+
+/* --- Entry node ------------------------------------------------------------------------------- */
+
+/* Parsed overrides. Clients with the same capabilities usually have the same ones. */
+struct cached_overrides {
+	struct cached_overrides *next; /* less recently used */
+	json_t *parsed;                /* owned */
+	struct catalog *entries;       /* owned */
+	size_t len;
+	uint8_t text[];
+};
+
+void override_cache_clear(struct cached_overrides **cache)
+{
+	while (*cache != NULL) {
+		struct cached_overrides *cached = *cache;
+
+		*cache = cached->next;
+		json_decref(cached->parsed);
+		catalog_free(cached->entries);
+		free(cached);
+	}
+}
+
+static struct cached_overrides *parse_overrides(struct upstream *up, struct bytes_view text)
+{
+	struct cached_overrides *cached = calloc(1, sizeof *cached + text.len);
+
+	if (cached == NULL)
+		return NULL;
+	cached->len = text.len;
+	memcpy(cached->text, text.at, text.len);
+	cached->parsed = rpc_load(text.at, text.len);
+	if (cached->parsed == NULL || catalog_new(&cached->entries) != ST_OK) {
+		override_cache_clear(&cached);
+		return NULL;
+	}
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		const char *name;
+		json_t *item;
+
+		json_object_foreach (json_object_get(cached->parsed, catalog_kind_name(kind)), name,
+		                     item)
+			upstream_add_entry(up, cached->entries, kind, item, NULL);
+	}
+	return cached;
+}
+
+void override_cache_apply(struct cached_overrides **cache, struct catalog_source *source,
+                          struct bytes_view text)
+{
+	enum { OVERHEAD = 4096 }; /* charged per cache entry; also bounds the search */
+	struct upstream *up = (struct upstream *)source->provider;
+	struct cached_overrides **link = cache;
+	struct cached_overrides *cached;
+	size_t bytes = 0;
+
+	if (text.len == 0)
+		return;
+	while ((cached = *link) != NULL &&
+	       (cached->len != text.len || memcmp(cached->text, text.at, text.len) != 0)) {
+		bytes += cached->len + OVERHEAD;
+		if (bytes > CACHE_BYTES_MAX)
+			override_cache_clear(link);
+		else
+			link = &cached->next;
+	}
+	if (cached != NULL)
+		*link = cached->next;
+	else
+		cached = parse_overrides(up, text);
+	if (cached == NULL)
+		return;
+	cached->next = *cache;
+	*cache = cached;
+	source->overridden = cached->parsed;
+	source->overrides = cached->entries;
+}

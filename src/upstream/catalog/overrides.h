@@ -1,0 +1,28 @@
+/* The lists of a client's own instance, kept as differences from the upstream's catalog. The owner
+ * of the instance computes them, and each entry node parses them from the client's session. See
+ * upstream/catalog.h. */
+#ifndef UPSTREAM_CATALOG_OVERRIDES_H
+#define UPSTREAM_CATALOG_OVERRIDES_H
+
+#include <jansson.h>
+
+#include "base/cursor.h"
+#include "mcp/catalog.h"
+
+struct cached_overrides;
+struct catalog_source;
+struct upstream;
+
+/* Return a new object with the items of a client's list that differ from the upstream's
+ * shared_list, by name, and null for those that it lacks. Both lists are borrowed. */
+json_t *overrides_diff(const struct upstream *up, enum catalog_kind kind, json_t *shared_list,
+                       json_t *list);
+
+/* Apply serialized overrides to an upstream's source. *cache starts as NULL, and keeps the recently
+ * used ones in parsed form. Invalid text is ignored. */
+void override_cache_apply(struct cached_overrides **cache, struct catalog_source *source,
+                          struct bytes_view text);
+/* Free the parsed overrides, and set *cache to NULL. */
+void override_cache_clear(struct cached_overrides **cache);
+
+#endif

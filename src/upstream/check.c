@@ -1,0 +1,82 @@
+#include "upstream/check.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "upstream/auth/credentials.h"
+#include "upstream/config/config.h"
+#include "upstream/config/entry.h"
+#include "upstream/config/file.h"
+#include "upstream/config/layout.h"
+#include "upstream/core/state.h"
+
+struct upstream_set *upstream_check_open(const char *path,
+                                         const struct upstream_set_options *options,
+                                         const struct upstream_set_ops *ops,
+                                         char reason[UPSTREAM_REASON_MAX])
+{
+	struct upstream_set *set = calloc(1, sizeof *set);
+
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
+	if (set == NULL)
+		return NULL;
+	set->options = *options;
+	json_incref(options->sandbox.protected_paths);
+	set->ops = *ops;
+	queue_init(&set->upstreams);
+	set->file = upstream_file_new(set, path);
+	if (set->file != NULL && upstream_file_load(set->file, reason) == ST_OK)
+		return set;
+	upstream_set_free(set);
+	return NULL;
+}
+
+json_t *upstream_check_entries(const struct upstream_set *set)
+{
+	return upstream_config_entries(set->file->json);
+}
+
+json_t *upstream_check_entries_path(const struct upstream_set *set)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (set->file->json, key, value) {
+		if (value == upstream_config_entries(set->file->json))
+			return json_pack("[s]", key);
+	}
+	return json_pack("[s, s]", "mcp", "servers");
+}
+
+enum status upstream_check_file(struct upstream_set *set, bool require_usable,
+                                char reason[UPSTREAM_REASON_MAX])
+{
+	enum status st = require_usable ? upstream_file_parse(set->file, reason)
+	                                : upstream_config_check_top_level(set->file->path,
+	                                                                  set->file->json, reason);
+
+	return st == ST_OK ? upstream_file_require_usable(set->file, reason) : st;
+}
+
+enum status upstream_check_entry(struct upstream_set *set, const char *name, json_t *entry,
+                                 char reason[UPSTREAM_REASON_MAX])
+{
+	struct upstream_config *config;
+	const char *error;
+	enum status st;
+
+	if (upstream_config_is_disabled(entry))
+		return ST_OK;
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
+	st = upstream_config_parse(set->file, name, entry, &config, reason);
+	if (st != ST_OK)
+		return st == ST_REFUSED ? ST_OK : st;
+	error = config->credentials == NULL ? NULL
+	                                    : credentials_check_token_file(config->credentials, 1);
+	if (error != NULL) {
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "\"tokenFile\": %.512s", error);
+		st = ST_NOT_FOUND;
+	}
+	upstream_config_free(config);
+	return st;
+}

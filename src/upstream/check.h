@@ -1,0 +1,38 @@
+/* Checks of the upstream configuration file that start nothing. */
+#ifndef UPSTREAM_CHECK_H
+#define UPSTREAM_CHECK_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "base/status.h"
+#include "upstream/core/options.h"
+#include "upstream/upstream.h"
+
+struct upstream_set;
+struct upstream_set_ops;
+
+/* Load the file at path without interpreting it. Returns NULL with a message in reason on failure.
+ * The result serves only for the functions below; free it with upstream_set_free(). Only ops->log
+ * is used. */
+struct upstream_set *upstream_check_open(const char *path,
+                                         const struct upstream_set_options *options,
+                                         const struct upstream_set_ops *ops,
+                                         char reason[UPSTREAM_REASON_MAX]);
+/* Return the file's object of entries by name, borrowed from set. */
+json_t *upstream_check_entries(const struct upstream_set *set);
+/* Return a new array of the keys that lead to that object from the top of the file. */
+json_t *upstream_check_entries_path(const struct upstream_set *set);
+/* Check the file outside its entries and, if require_usable is true, that a node would not reject
+ * it for lack of a usable entry. Call it last. Returns ST_OK, or an error with a message in
+ * reason. */
+CHECKED enum status upstream_check_file(struct upstream_set *set, bool require_usable,
+                                        char reason[UPSTREAM_REASON_MAX]);
+/* Parse a borrowed entry as a node would, and read the secret files that it names. Returns ST_OK,
+ * also if it is disabled or excluded. Otherwise returns ST_INVALID, ST_NOT_FOUND for a variable or
+ * file that is missing, or ST_NOMEM, with a message in reason. */
+CHECKED enum status upstream_check_entry(struct upstream_set *set, const char *name, json_t *entry,
+                                         char reason[UPSTREAM_REASON_MAX]);
+
+#endif

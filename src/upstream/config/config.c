@@ -1,0 +1,102 @@
+#include "upstream/config/config.h"
+
+#include <ctype.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "upstream/auth/credentials.h"
+#include "upstream/auth/secrets.h"
+#include "upstream/config/file.h"
+#include "upstream/core/state.h"
+
+void upstream_config_free(struct upstream_config *config)
+{
+	if (config == NULL)
+		return;
+	queue_remove(&config->link);
+	for (size_t i = 0; i < UPSTREAM_ARGS_MAX; i++) {
+		free(config->argv[i]);
+		free(config->env[i]);
+	}
+	free(config->name);
+	json_decref(config->entry);
+	json_decref(config->secrets);
+	json_decref(config->user_templates);
+	json_decref(config->discovery_values);
+	json_decref(config->sandbox);
+	free(config->cwd);
+	free(config->url);
+	credentials_unref(config->credentials);
+	free(config->prefix);
+	free(config);
+}
+
+void upstream_config_update(struct upstream_config *config, struct upstream_config *update)
+{
+	const struct upstream_config previous = *config;
+	const struct upstream_config next = *update;
+
+	*config = next;
+	*update = previous;
+	queue_init(&config->link);
+	queue_init(&update->link);
+	config->name = previous.name; /* other modules refer to it */
+	update->name = next.name;
+	config->log_lines = previous.log_lines;
+	config->log_window_ms = previous.log_window_ms;
+	/* Processes that are still running may print the previous secrets. */
+	if (next.secrets == NULL || json_object_update(previous.secrets, next.secrets) == 0) {
+		config->secrets = previous.secrets;
+		update->secrets = next.secrets;
+	}
+}
+
+void upstream_sanitize_prefix(char *text)
+{
+	for (; *text != '\0'; text++) {
+		if (!isalnum((unsigned char)*text) && *text != '-' && *text != '.')
+			*text = '_';
+	}
+}
+
+enum status upstream_config_error(char *reason, const char *message, const char *detail)
+{
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s%.200s", message, detail);
+	return ST_INVALID;
+}
+
+void upstream_redact(const struct upstream_config *config, char *text, size_t cap)
+{
+	secrets_redact((struct secret_set){.configured = config->secrets}, text, cap);
+}
+
+void upstream_log(const struct upstream_config *config, enum upstream_log_level level,
+                  const char *fmt, ...)
+{
+	char text[2 * UPSTREAM_REASON_MAX];
+	const size_t len = (size_t)snprintf(text, sizeof text, "%.64s: ", config->name);
+	va_list args;
+
+	va_start(args, fmt);
+	(void)vsnprintf(text + len, sizeof text - len, fmt, args);
+	va_end(args);
+	upstream_redact(config, text + len, sizeof text - len);
+	config->file->set->ops.log(config->file->set->ops.arg, level, text);
+}
+
+bool upstream_may_log_output(struct upstream_config *config)
+{
+	const int64_t now_ms = upstream_set_now_ms(config->file->set);
+	const uint32_t limit = config->file->set->options.log_lines_max;
+
+	if (now_ms - config->log_window_ms >= UPSTREAM_LOG_WINDOW_MS) {
+		config->log_window_ms = now_ms;
+		config->log_lines = 0;
+	}
+	if (config->log_lines++ == limit && limit > 0)
+		upstream_log(config, UPSTREAM_LOG_INFO,
+		             "log rate limit reached (upstream_log_lines_max); suppressing further "
+		             "upstream output. `erlmcp-admin logs` still shows stderr");
+	return config->log_lines <= limit;
+}

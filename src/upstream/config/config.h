@@ -1,0 +1,80 @@
+/* The settings of one upstream, as config/entry.h reads them, and messages about the upstream. */
+#ifndef UPSTREAM_CONFIG_CONFIG_H
+#define UPSTREAM_CONFIG_CONFIG_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "base/queue.h"
+#include "base/status.h"
+#include "mcp/client/http.h"
+#include "upstream/core/ops.h"
+
+struct credentials;
+struct upstream_file;
+
+enum {
+	UPSTREAM_NAME_MAX = 128,        /* bytes */
+	UPSTREAM_ARGS_MAX = 256,        /* entries in argv, and in the environment */
+	UPSTREAM_INSTANCES_MAX = 4096,  /* running or stopped instances per upstream */
+	UPSTREAM_LOG_WINDOW_MS = 10000, /* window of the log rate limit */
+};
+
+/* The settings of one upstream. It owns everything that it points to, except file. */
+struct upstream_config {
+	struct queue link; /* in upstream_file.configs, until an upstream takes it */
+	const struct upstream_file *file;
+	char *name;              /* key in the configuration file */
+	json_t *entry;           /* its value, normalized */
+	char *prefix;            /* prepended to tool and prompt names */
+	json_t *secrets;         /* see secrets_add() */
+	int64_t timeout_ms;      /* limit for each call and for startup */
+	int64_t idle_timeout_ms; /* an unshared instance stops when idle this long; 0 for never */
+	bool forward_roots;      /* the upstream may request its client's roots */
+	bool per_user;           /* one instance per principal */
+	bool shared;             /* all clients of a node share one instance */
+	bool cluster_wide;       /* one instance in the whole cluster; implies shared */
+	/* See config/user_values.h. Both are NULL if the upstream has no per-user values. */
+	json_t *user_templates;
+	json_t *discovery_values;
+
+	/* For stdio. */
+	char *argv[UPSTREAM_ARGS_MAX + 1];
+	char *env[UPSTREAM_ARGS_MAX + 1];
+	char *cwd;       /* working directory, or NULL to inherit the node's */
+	json_t *sandbox; /* {"read": PATHS, "write": PATHS}, both optional; NULL if not sandboxed */
+	uint64_t memory_max;    /* per-process limit in bytes, or 0 for no limit */
+	uint32_t processes_max; /* running processes on this node */
+
+	/* For HTTP. */
+	char *url; /* NULL for a stdio upstream */
+	enum mcp_http_kind kind;
+	struct credentials *credentials;
+
+	unsigned log_lines;    /* output lines in the current rate limit window */
+	int64_t log_window_ms; /* start of that window */
+};
+
+/* Unlink the settings from their file and free them. Accepts NULL. */
+void upstream_config_free(struct upstream_config *config);
+/* Apply the settings of update to config, which keeps its name and its secrets. Afterward, update
+ * can only be freed. */
+void upstream_config_update(struct upstream_config *config, struct upstream_config *update);
+
+/* Replace the characters that a tool name cannot contain with "_". */
+void upstream_sanitize_prefix(char *text);
+/* Write message followed by detail to reason (UPSTREAM_REASON_MAX bytes), and return ST_INVALID. */
+CHECKED enum status upstream_config_error(char *reason, const char *message, const char *detail);
+
+/* Redact the upstream's configured secrets from text; see secrets_redact(). */
+void upstream_redact(const struct upstream_config *config, char *text, size_t cap);
+/* Log a printf-style message, redacted and prefixed with the upstream's name. */
+void upstream_log(const struct upstream_config *config, enum upstream_log_level level,
+                  const char *fmt, ...) PRINTF(3, 4);
+/* Count a line toward the upstream's log rate limit. Returns false if it must be suppressed. */
+bool upstream_may_log_output(struct upstream_config *config);
+
+#endif

@@ -1,0 +1,308 @@
+#include "upstream/config/entry.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "upstream/config/config.h"
+#include "upstream/config/file.h"
+#include "upstream/config/forward_headers.h"
+#include "upstream/config/http.h"
+#include "upstream/config/keys.h"
+#include "upstream/config/layout.h"
+#include "upstream/config/sandbox.h"
+#include "upstream/config/stdio.h"
+#include "upstream/config/user_values.h"
+#include "upstream/core/state.h"
+
+enum {
+	TIMEOUT_MS_THRESHOLD = 10000,        /* a "timeout" of at least this is in milliseconds */
+	TIMEOUT_DEFAULT_S = 300,             /* default call timeout */
+	TIMEOUT_MAX_S = 24 * 3600,           /* largest configurable call timeout */
+	IDLE_TIMEOUT_MAX_S = 30 * 24 * 3600, /* the longest life of an idle session */
+	PROCESSES_DEFAULT = 256,             /* of "maxProcesses" */
+	DEFAULT_PREFIX_MAX = 24,             /* bytes; leaves 40 of a 64-character tool name */
+	PREFIX_STEM_MAX = 16, /* bytes of the name in a prefix that ends with a hash */
+};
+
+/* Cursor accepts a whole command line in "command". A first word with a slash is not split off,
+ * because it may be a path that contains spaces. */
+static void split_command_line(json_t *entry)
+{
+	const char *line = json_string_value(json_object_get(entry, "command"));
+	const size_t len = line == NULL ? 0 : strcspn(line, " /$");
+	json_t *args;
+
+	if (len == 0 || line[len] != ' ' || strpbrk(line, "\"'\\") != NULL ||
+	    json_array_size(json_object_get(entry, "args")) > 0 ||
+	    json_is_false(json_object_get(entry, "expand")))
+		return;
+	args = json_array();
+	for (const char *at = line + len; *(at += strspn(at, " ")) != '\0'; at += strcspn(at, " "))
+		(void)json_array_append_new(args, json_stringn(at, strcspn(at, " ")));
+	(void)json_object_set_new(entry, "args", args);
+	(void)json_object_set_new(entry, "command", json_stringn(line, len));
+}
+
+/* Rewrite the other forms in which clients write the same settings. */
+static void normalize_entry(json_t *entry)
+{
+	static const char *const type_keys[] = {"transportType", "transport"};
+	json_t *command = json_incref(json_object_get(entry, "command"));
+
+	/* Zed: {"command": {"path": ..., "args": ..., "env": ...}} */
+	if (json_is_string(json_object_get(command, "path"))) {
+		(void)json_object_set(entry, "command", json_object_get(command, "path"));
+		(void)json_object_del(command, "path");
+		(void)json_object_update_missing(entry, command);
+	}
+	json_decref(command);
+	for (size_t i = 0; i < sizeof type_keys / sizeof type_keys[0]; i++) {
+		json_t *type = json_object_get(entry, type_keys[i]);
+
+		if (!json_is_string(type))
+			continue;
+		if (json_object_get(entry, "type") == NULL)
+			(void)json_object_set(entry, "type", type);
+		(void)json_object_del(entry, type_keys[i]);
+	}
+	split_command_line(entry);
+}
+
+/* Some clients specify "timeout" in seconds and others in milliseconds. The magnitude decides,
+ * since timeouts of about three hours or more, or of less than ten seconds, are unlikely. */
+static enum status read_timeout(struct upstream_config *config, char *reason)
+{
+	const json_t *timeout = json_object_get(config->entry, "timeout");
+	const double seconds = json_number_value(timeout);
+
+	config->timeout_ms = (int64_t)TIMEOUT_DEFAULT_S * 1000;
+	if (seconds > 0 && seconds < TIMEOUT_MS_THRESHOLD)
+		config->timeout_ms = (int64_t)(seconds * 1000);
+	else if (seconds >= TIMEOUT_MS_THRESHOLD && seconds <= TIMEOUT_MAX_S * 1000.0)
+		config->timeout_ms = (int64_t)seconds;
+	else if (timeout != NULL && (!json_is_number(timeout) || seconds != 0))
+		return upstream_config_error(
+		    reason,
+		    "\"timeout\" must be a positive number without quotes or a "
+		    "unit: seconds, or milliseconds from 10000 up to 86400000",
+		    "");
+	return ST_OK;
+}
+
+static enum status read_memory_limit(struct upstream_config *config, char *reason)
+{
+	const json_t *memory = json_object_get(config->entry, "memory");
+
+	if (memory == NULL)
+		return ST_OK;
+	if (!json_is_integer(memory) || json_integer_value(memory) < 1 ||
+	    json_integer_value(memory) > INT32_MAX)
+		return upstream_config_error(reason, "memory must be a number of MiB", "");
+	config->memory_max = (uint64_t)json_integer_value(memory) << 20;
+	return ST_OK;
+}
+
+static enum status read_process_limits(struct upstream_config *config, char *reason)
+{
+	const json_t *processes = json_object_get(config->entry, "maxProcesses");
+	const json_t *idle = json_object_get(config->entry, "idleTimeout");
+
+	if (processes != NULL && (json_integer_value(processes) < 1 ||
+	                          json_integer_value(processes) > UPSTREAM_INSTANCES_MAX))
+		return upstream_config_error(
+		    reason, "\"maxProcesses\" must be an integer from 1 to 4096", "");
+	if (idle != NULL && (!json_is_number(idle) || json_number_value(idle) < 0 ||
+	                     json_number_value(idle) > IDLE_TIMEOUT_MAX_S))
+		return upstream_config_error(reason,
+		                             "\"idleTimeout\" must be a number of seconds up to 30 "
+		                             "days, without quotes or a unit, or 0 for never",
+		                             "");
+	config->processes_max =
+	    processes == NULL ? PROCESSES_DEFAULT : (uint32_t)json_integer_value(processes);
+	config->idle_timeout_ms = idle == NULL ? config->file->set->options.idle_timeout_ms
+	                                       : (int64_t)(json_number_value(idle) * 1000);
+	return ST_OK;
+}
+
+/* Return whether the sanitized name is short, and identifies the upstream among the file's entries.
+ * A name that sanitizing does not change always keeps its prefix. */
+static bool name_is_usable_as_prefix(const struct upstream_config *config)
+{
+	char mine[DEFAULT_PREFIX_MAX];
+	char theirs[DEFAULT_PREFIX_MAX + 1];
+	const char *name;
+	json_t *entry;
+
+	for (size_t i = 0; config->name[i] != '\0'; i++) {
+		if (i == DEFAULT_PREFIX_MAX - 1 || !isascii((unsigned char)config->name[i]))
+			return false;
+	}
+	(void)snprintf(mine, sizeof mine, "%s", config->name);
+	upstream_sanitize_prefix(mine);
+	if (strcmp(mine, config->name) == 0)
+		return true;
+	json_object_foreach (upstream_config_entries(config->file->json), name, entry) {
+		(void)snprintf(theirs, sizeof theirs, "%s", name);
+		upstream_sanitize_prefix(theirs);
+		if (strcmp(mine, theirs) == 0 && strcmp(name, config->name) != 0)
+			return false;
+	}
+	return true;
+}
+
+/* Return the words of the name's last path segment followed by a hash (FNV-1a) of the whole name,
+ * as in "chrome-devtools-1a2b3c_". It depends on nothing else, so it is the same on every node and
+ * after every reload. The caller frees it. */
+static char *hashed_prefix(const char *name)
+{
+	const char *slash = strrchr(name, '/');
+	char stem[PREFIX_STEM_MAX + 2];
+	uint32_t hash = 2166136261U;
+	size_t n = 0;
+	char *ret;
+
+	for (const char *at = name; *at != '\0'; at++)
+		hash = (hash ^ (uint8_t)*at) * 16777619U;
+	for (const char *at = slash == NULL ? name : slash + 1; *at != '\0' && n < PREFIX_STEM_MAX;
+	     at++) {
+		if (isalnum((unsigned char)*at))
+			stem[n++] = *at;
+		else if (n > 0 && stem[n - 1] != '-')
+			stem[n++] = '-';
+	}
+	n -= n > 0 && stem[n - 1] == '-';
+	stem[n] = '\0';
+	/* Some models require a tool name to start with a letter. */
+	return asprintf(&ret, "%s-%06x_", n == 0 ? "server" : stem,
+	                (unsigned)((hash >> 24 ^ hash) & 0xffffff)) < 0
+	           ? NULL
+	           : ret;
+}
+
+static enum status read_prefix(struct upstream_config *config, char *reason)
+{
+	const json_t *prefix = json_object_get(config->entry, "prefix");
+
+	if (prefix != NULL && !json_is_string(prefix))
+		return upstream_config_error(reason, "prefix must be a string", "");
+	if (prefix != NULL)
+		config->prefix = strdup(json_string_value(prefix));
+	else if (!name_is_usable_as_prefix(config))
+		config->prefix = hashed_prefix(config->name);
+	else if (asprintf(&config->prefix, "%s_", config->name) < 0)
+		config->prefix = NULL;
+	if (config->prefix == NULL)
+		return ST_NOMEM;
+	upstream_sanitize_prefix(config->prefix);
+	return ST_OK;
+}
+
+static enum status read_state(struct upstream_config *config, char *reason)
+{
+	const struct upstream_set_options *options = &config->file->set->options;
+	const json_t *state = json_object_get(config->entry, "state");
+	const char *text = json_string_value(state);
+
+	if (state == NULL)
+		text = options->default_state == NULL ? "session" : options->default_state;
+	if (text == NULL || !upstream_is_valid_scope(text))
+		return upstream_config_error(
+		    reason, "state must be \"session\", \"user\", \"shared\" or \"cluster\"", "");
+	config->per_user = strcmp(text, "user") == 0;
+	config->cluster_wide = strcmp(text, "cluster") == 0;
+	config->shared = config->cluster_wide || strcmp(text, "shared") == 0;
+	return ST_OK;
+}
+
+/* Servers such as server-filesystem replace their configured directories with the client's roots.
+ * That is safe by default only if the client is the user who started the node. */
+static enum status read_forward_roots(struct upstream_config *config, char *reason)
+{
+	const json_t *forward = json_object_get(config->entry, "forwardRoots");
+
+	if (config->shared && json_is_true(forward))
+		return upstream_config_error(
+		    reason,
+		    "\"forwardRoots\" cannot be used when all clients share the "
+		    "upstream; remove it or change \"state\"",
+		    "");
+	config->forward_roots =
+	    forward == NULL ? config->file->set->options.local : json_is_true(forward);
+	return ST_OK;
+}
+
+static enum status read_settings(struct upstream_config *config, char *reason)
+{
+	enum status st = upstream_config_url(config->entry) != NULL
+	                     ? upstream_read_http_config(config, reason)
+	                     : upstream_read_stdio_config(config, reason);
+
+	if (st == ST_OK)
+		st = read_prefix(config, reason);
+	if (st == ST_OK)
+		st = read_state(config, reason);
+	if (st == ST_OK)
+		st = user_values_finish_config(config, reason);
+	if (st == ST_OK)
+		st = read_forward_roots(config, reason);
+	if (st == ST_OK)
+		st = forward_headers_check(config->entry, reason);
+	if (st == ST_OK)
+		st = read_memory_limit(config, reason);
+	if (st == ST_OK)
+		st = read_timeout(config, reason);
+	if (st == ST_OK)
+		st = read_process_limits(config, reason);
+	if (st == ST_OK)
+		st = upstream_read_sandbox_config(config, reason);
+	return st;
+}
+
+bool upstream_config_is_disabled(const json_t *entry)
+{
+	return json_is_true(json_object_get(entry, "disabled")) ||
+	       json_is_false(json_object_get(entry, "enabled")) ||
+	       json_is_false(json_object_get(entry, "isActive")) ||
+	       json_is_false(json_object_get(entry, "active"));
+}
+
+static enum status read_entry(struct upstream_config *config, char *reason)
+{
+	const char *excluder = upstream_config_find_excluder(config->file->json, config->name);
+	enum status st;
+
+	if (excluder != NULL) {
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "excluded by top-level key \"%s\"",
+		               excluder);
+		return ST_REFUSED;
+	}
+	if (!json_is_object(config->entry))
+		return upstream_config_error(reason, "entry must be a JSON object", "");
+	if (strlen(config->name) > UPSTREAM_NAME_MAX)
+		return upstream_config_error(reason, "upstream name must be at most 128 bytes", "");
+	normalize_entry(config->entry);
+	st = upstream_check_keys(config, reason);
+	return st == ST_OK ? read_settings(config, reason) : st;
+}
+
+enum status upstream_config_parse(const struct upstream_file *file, const char *name, json_t *entry,
+                                  struct upstream_config **ret, char *reason)
+{
+	struct upstream_config *config = calloc(1, sizeof *config);
+	enum status st;
+
+	if (config == NULL)
+		return ST_NOMEM;
+	queue_init(&config->link);
+	config->file = file;
+	config->name = strdup(name);
+	config->entry = json_deep_copy(entry);
+	st = config->name == NULL || config->entry == NULL ? ST_NOMEM : read_entry(config, reason);
+	if (st == ST_OK)
+		*ret = config;
+	else
+		upstream_config_free(config);
+	return st;
+}

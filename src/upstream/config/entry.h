@@ -1,0 +1,26 @@
+/* Parser for one entry of the configuration file: the "mcpServers" format of desktop MCP clients,
+ * extended with erlmcp's own keys. A new key also needs a row in config/keys.c. */
+#ifndef UPSTREAM_CONFIG_ENTRY_H
+#define UPSTREAM_CONFIG_ENTRY_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "base/status.h"
+
+struct upstream_config;
+struct upstream_file;
+
+/* Return whether the entry is switched off, in the notation of any client. */
+bool upstream_config_is_disabled(const json_t *entry);
+
+/* Read a borrowed entry of file into *ret, which the caller frees with upstream_config_free().
+ * Returns ST_OK or ST_NOMEM or, with a message in reason (UPSTREAM_REASON_MAX bytes), ST_INVALID
+ * for an error in the entry, ST_NOT_FOUND if it refers to a variable or file that this node lacks,
+ * or ST_REFUSED if a top-level filter excludes it. */
+CHECKED enum status upstream_config_parse(const struct upstream_file *file, const char *name,
+                                          json_t *entry, struct upstream_config **ret,
+                                          char *reason);
+
+#endif

@@ -1,0 +1,123 @@
+#include "upstream/config/file.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/json_text.h"
+#include "provider/jsonc.h"
+#include "upstream/config/config.h"
+#include "upstream/config/entry.h"
+#include "upstream/config/layout.h"
+#include "upstream/config/variables.h"
+#include "upstream/core/state.h"
+
+struct upstream_file *upstream_file_new(const struct upstream_set *set, const char *path)
+{
+	struct upstream_file *file = calloc(1, sizeof *file);
+
+	if (file == NULL)
+		return NULL;
+	file->set = set;
+	file->path = strdup(path);
+	file->skipped = json_object();
+	queue_init(&file->configs);
+	if (file->path != NULL && file->skipped != NULL)
+		return file;
+	upstream_file_free(file);
+	return NULL;
+}
+
+void upstream_file_free(struct upstream_file *file)
+{
+	struct queue *front;
+
+	if (file == NULL)
+		return;
+	while ((front = queue_front(&file->configs)) != NULL)
+		upstream_config_free(CONTAINER_OF(front, struct upstream_config, link));
+	json_decref(file->json);
+	json_decref(file->skipped);
+	free(file->workspace);
+	free(file->path);
+	free(file);
+}
+
+enum status upstream_file_load(struct upstream_file *file, char reason[UPSTREAM_REASON_MAX])
+{
+	file->json = jsonc_load_file(file->path, reason, UPSTREAM_REASON_MAX);
+	if (file->json == NULL)
+		return ST_INVALID;
+	file->workspace = variables_find_workspace(file->path, &file->is_project);
+	if (file->workspace != NULL)
+		return ST_OK;
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s: cannot resolve its directory: %s",
+	               file->path, strerror(errno));
+	return ST_INVALID;
+}
+
+/* Returns false if out of memory. */
+static bool add_entry(struct upstream_file *file, const char *name, json_t *entry)
+{
+	char cause[UPSTREAM_REASON_MAX];
+	struct upstream_config *config;
+	const enum status st = upstream_config_parse(file, name, entry, &config, cause);
+
+	if (st == ST_OK) {
+		queue_push(&file->configs, &config->link);
+		return true;
+	}
+	return st != ST_NOMEM &&
+	       json_object_set_new(file->skipped, name,
+	                           json_pack("[i, o]", (int)st, json_text(cause))) == 0;
+}
+
+enum status upstream_file_parse(struct upstream_file *file, char reason[UPSTREAM_REASON_MAX])
+{
+	json_t *entries = upstream_config_entries(file->json);
+	const char *name;
+	json_t *entry;
+
+	if (upstream_config_check_top_level(file->path, file->json, reason) != ST_OK)
+		return ST_INVALID;
+	json_object_foreach (entries, name, entry) {
+		if (!upstream_config_is_disabled(entry) && !add_entry(file, name, entry)) {
+			(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
+			return ST_NOMEM;
+		}
+	}
+	return ST_OK;
+}
+
+enum status upstream_file_require_usable(const struct upstream_file *file,
+                                         char reason[UPSTREAM_REASON_MAX])
+{
+	const char *name;
+	json_t *skip;
+
+	json_object_foreach (file->skipped, name, skip) {
+		if (!queue_empty(&file->configs) || skipped_status(skip) == ST_NOT_FOUND)
+			continue;
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s: %.64s: %.512s", file->path, name,
+		               skipped_reason(skip));
+		return ST_INVALID;
+	}
+	return ST_OK;
+}
+
+void upstream_file_log_skipped(const struct upstream_file *file)
+{
+	char text[UPSTREAM_REASON_MAX + 128];
+	const char *name;
+	json_t *skip;
+
+	json_object_foreach (file->skipped, name, skip) {
+		(void)snprintf(text, sizeof text, "%.64s: skipping this upstream: %s", name,
+		               skipped_reason(skip));
+		file->set->ops.log(file->set->ops.arg,
+		                   skipped_status(skip) == ST_REFUSED ? UPSTREAM_LOG_NOTICE
+		                                                      : UPSTREAM_LOG_WARNING,
+		                   text);
+	}
+}

@@ -1,0 +1,60 @@
+/* One version of the upstream configuration file. Reading it starts nothing. */
+#ifndef UPSTREAM_CONFIG_FILE_H
+#define UPSTREAM_CONFIG_FILE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "base/queue.h"
+#include "base/status.h"
+#include "upstream/core/options.h"
+
+struct upstream_set;
+
+/* The file and its entries. It owns everything that it points to, except set. */
+struct upstream_file {
+	const struct upstream_set *set; /* for its options, log and clock */
+	char *path;
+	json_t *json;         /* NULL until it is loaded */
+	char *workspace;      /* value of ${workspaceFolder} */
+	bool is_project;      /* see variables_find_workspace() */
+	struct queue configs; /* a struct upstream_config for each usable entry */
+	json_t *skipped;      /* {NAME: [STATUS, REASON]} for the other enabled entries */
+	int64_t skipped_ms;   /* when skipped was last replaced */
+};
+
+/* Create a file that is not loaded yet. path is copied. Returns NULL if out of memory. */
+struct upstream_file *upstream_file_new(const struct upstream_set *set, const char *path);
+/* Free the file and the settings that are still in file->configs. Accepts NULL. */
+void upstream_file_free(struct upstream_file *file);
+
+/* Read the file into file->json. Returns ST_OK, or ST_INVALID with a message in reason. */
+CHECKED enum status upstream_file_load(struct upstream_file *file,
+                                       char reason[UPSTREAM_REASON_MAX]);
+/* Sort the enabled entries of the loaded file into file->configs and file->skipped. Returns ST_OK
+ * or, with a message in reason, ST_NOMEM, or ST_INVALID for an error outside the entries. */
+CHECKED enum status upstream_file_parse(struct upstream_file *file,
+                                        char reason[UPSTREAM_REASON_MAX]);
+
+/* Return ST_INVALID, with the first cause in reason, if the parsed file yields no upstream and that
+ * is the file's fault. Otherwise return ST_OK. */
+CHECKED enum status upstream_file_require_usable(const struct upstream_file *file,
+                                                 char reason[UPSTREAM_REASON_MAX]);
+/* Log each entry in file->skipped. */
+void upstream_file_log_skipped(const struct upstream_file *file);
+
+/* Return the error of upstream_config_parse() for a value in upstream_file.skipped. */
+static inline enum status skipped_status(const json_t *skip)
+{
+	return (enum status)json_integer_value(json_array_get(skip, 0));
+}
+
+/* Return the message, borrowed, for a value in upstream_file.skipped. */
+static inline const char *skipped_reason(const json_t *skip)
+{
+	return json_string_value(json_array_get(skip, 1));
+}
+
+#endif

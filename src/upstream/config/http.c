@@ -1,0 +1,157 @@
+#include "upstream/config/http.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "mcp/headers.h"
+#include "mcp/server_url.h"
+#include "upstream/auth/credentials.h"
+#include "upstream/auth/secrets.h"
+#include "upstream/config/config.h"
+#include "upstream/config/user_values.h"
+#include "upstream/config/variables.h"
+
+const json_t *upstream_config_url(const json_t *entry)
+{
+	static const char *const names[] = {"url", "serverUrl", "httpUrl"};
+	const json_t *url = NULL;
+
+	for (size_t i = 0; i < sizeof names / sizeof names[0] && url == NULL; i++)
+		url = json_object_get(entry, names[i]);
+	return json_object_get(entry, "command") == NULL ? url : NULL;
+}
+
+/* Map "type" ("sse", "http", "streamable-http", "streamableHttp", ...) to a transport. If it is
+ * missing or unrecognized, the transport is detected by probing the server. */
+static enum mcp_http_kind read_transport_kind(const json_t *entry)
+{
+	const char *type = json_string_value(json_object_get(entry, "type"));
+
+	if (type == NULL)
+		return MCP_HTTP_AUTO;
+	return strcmp(type, "sse") == 0               ? MCP_HTTP_LEGACY_SSE
+	       : strcmp(type, "http") == 0            ? MCP_HTTP_STREAMABLE
+	       : strncmp(type, "streamable", 10) == 0 ? MCP_HTTP_STREAMABLE
+	                                              : MCP_HTTP_AUTO;
+}
+
+/* Read an optional string and expand its variables. The caller frees *ret, which is left unchanged
+ * if the key is missing. */
+static enum status read_string(struct upstream_config *config, const json_t *object,
+                               const char *name, char **ret, char *reason)
+{
+	const json_t *value = json_object_get(object, name);
+
+	if (value == NULL)
+		return ST_OK;
+	return variables_expand(config, value, name, ret, reason);
+}
+
+/* Validate and append one header. Errors omit the value, because it may be a secret. */
+static enum status append_header(struct upstream_config *config, struct buf *b, json_t *headers,
+                                 const char *name, char *reason)
+{
+	static const char token_chars[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	                                  "0123456789!#$%&'*+-.^_`|~"; /* RFC 9110, 5.6.2 */
+	char *value = NULL;
+	const bool valid_name = name[0] != '\0' && name[strspn(name, token_chars)] == '\0';
+	enum status st;
+
+	if (valid_name && user_values_has_reference(config, json_object_get(headers, name)))
+		return user_values_add(config, name, json_object_get(headers, name), reason);
+	st = read_string(config, headers, name, &value, reason);
+	if (st == ST_OK && (!valid_name || !mcp_header_value_is_safe(value)))
+		st = upstream_config_error(reason, "invalid name or value for HTTP header ", name);
+	if (st == ST_OK && !secrets_add(&config->secrets, name, value, false))
+		st = ST_NOMEM;
+	if (st == ST_OK)
+		buf_printf(b, "%s: %s\n", name, value);
+	free(value);
+	return st;
+}
+
+static enum status read_headers(struct upstream_config *config, json_t *headers, char **ret,
+                                char *reason)
+{
+	enum status st = ST_OK;
+	const char *name;
+	json_t *value;
+	struct buf b;
+
+	if (headers == NULL)
+		return ST_OK;
+	if (!json_is_object(headers))
+		return upstream_config_error(reason, "headers must be an object", "");
+	buf_init(&b, SIZE_MAX);
+	json_object_foreach (headers, name, value) {
+		if (st == ST_OK && !json_is_null(value))
+			st = append_header(config, &b, headers, name, reason);
+	}
+	if (st == ST_OK)
+		*ret = buf_text(&b) == NULL ? NULL : strdup(buf_text(&b));
+	buf_close(&b);
+	return st != ST_OK ? st : *ret == NULL ? ST_NOMEM : ST_OK;
+}
+
+/* Read the OAuth client credentials. Desktop clients also use "oauth" for browser login, so an
+ * object without tokenUrl is ignored with a warning. */
+static enum status read_oauth(struct upstream_config *config, const json_t *oauth, char *reason)
+{
+	struct credentials_config *auth = credentials_config(config->credentials);
+	const struct {
+		const char *name;
+		char **ret;
+	} fields[] = {
+	    {"tokenUrl", &auth->token_url},         {"clientId", &auth->client_id},
+	    {"clientSecret", &auth->client_secret}, {"scope", &auth->scope},
+	    {"resource", &auth->resource},
+	};
+	enum status st = ST_OK;
+
+	if (oauth == NULL)
+		return ST_OK;
+	if (json_object_get(oauth, "tokenUrl") == NULL) {
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "ignoring \"oauth\": browser login is not supported, and the client "
+		             "credentials grant requires tokenUrl, clientId and clientSecret");
+		return ST_OK;
+	}
+	for (size_t i = 0; i < sizeof fields / sizeof fields[0] && st == ST_OK; i++)
+		st = read_string(config, oauth, fields[i].name, fields[i].ret, reason);
+	if (st == ST_OK && auth->client_secret != NULL &&
+	    !secrets_add(&config->secrets, "clientSecret", auth->client_secret, false))
+		return ST_NOMEM;
+	if (st == ST_OK && (auth->client_id == NULL || auth->client_secret == NULL ||
+	                    url_origin_length(auth->token_url) == 0))
+		return upstream_config_error(
+		    reason, "\"oauth\" requires a valid tokenUrl, clientId and clientSecret", "");
+	return st;
+}
+
+enum status upstream_read_http_config(struct upstream_config *config, char *reason)
+{
+	const json_t *entry = config->entry;
+	struct credentials_config *auth;
+	enum status st;
+
+	config->credentials = credentials_new();
+	st = config->credentials == NULL ? ST_NOMEM
+	                                 : variables_expand(config, upstream_config_url(entry),
+	                                                    "url", &config->url, reason);
+	if (st != ST_OK)
+		return st;
+	if (url_origin_length(config->url) == 0)
+		return upstream_config_error(
+		    reason, "url must begin with http:// or https:// and include a host", "");
+	config->kind = read_transport_kind(entry);
+	auth = credentials_config(config->credentials);
+	st = read_headers(config, json_object_get(entry, "headers"), &auth->headers, reason);
+	if (st == ST_OK)
+		st = read_string(config, entry, "tokenFile", &auth->token_file, reason);
+	if (st == ST_OK)
+		st = read_oauth(config, json_object_get(entry, "oauth"), reason);
+	if (st == ST_OK && auth->token_file != NULL && auth->token_url != NULL)
+		return upstream_config_error(
+		    reason, "\"tokenFile\" and \"oauth\" are mutually exclusive", "");
+	return st;
+}

@@ -1,0 +1,471 @@
+#include "upstream/config/keys.h"
+
+#include <ctype.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/patterns.h"
+#include "base/spelling.h"
+#include "upstream/config/config.h"
+#include "upstream/core/options.h"
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+enum key_type {
+	KEY_CUSTOM, /* validated where it is read */
+	KEY_BOOLEAN,
+	KEY_STRING,
+	KEY_PATTERNS,
+	KEY_ALLOW_LIST,
+	KEY_DENY_LIST,
+	KEY_ENTRY_FILTER, /* an allow list for prompts or resources */
+	KEY_SECONDS,
+};
+
+static const struct entry_key {
+	const char *name;
+	enum key_type type;
+} entry_keys[] = {
+    {"command", KEY_STRING},
+    {"args", KEY_CUSTOM},
+    {"env", KEY_CUSTOM},
+    {"discovery", KEY_CUSTOM},
+    {"envFile", KEY_STRING},
+    {"cwd", KEY_STRING},
+    {"sandbox", KEY_CUSTOM},
+    {"type", KEY_STRING},
+    {"url", KEY_STRING},
+    {"serverUrl", KEY_STRING},
+    {"httpUrl", KEY_STRING},
+    {"headers", KEY_CUSTOM},
+    {"tokenFile", KEY_STRING},
+    {"oauth", KEY_CUSTOM},
+    {"disabled", KEY_BOOLEAN},
+    {"enabled", KEY_BOOLEAN},
+    {"isActive", KEY_BOOLEAN},
+    {"active", KEY_BOOLEAN},
+    {"expand", KEY_BOOLEAN},
+    {"forwardHeaders", KEY_CUSTOM},
+    {"forwardRoots", KEY_BOOLEAN},
+    {"prefix", KEY_CUSTOM},
+    {"timeout", KEY_CUSTOM},
+    {"memory", KEY_CUSTOM},
+    {"maxProcesses", KEY_CUSTOM},
+    {"idleTimeout", KEY_CUSTOM},
+    {"state", KEY_CUSTOM},
+    {"readOnly", KEY_PATTERNS},
+    {"startupWait", KEY_SECONDS},
+    {"prompts", KEY_ENTRY_FILTER},
+    {"resources", KEY_ENTRY_FILTER},
+    {"tools", KEY_ALLOW_LIST},
+    /* The names that MCP clients use for their tool filters. */
+    {"allowedTools", KEY_ALLOW_LIST},
+    {"enabledTools", KEY_ALLOW_LIST},
+    {"includeTools", KEY_ALLOW_LIST},
+    {"disabledTools", KEY_DENY_LIST},
+    {"excludeTools", KEY_DENY_LIST},
+    {"blockedTools", KEY_DENY_LIST},
+};
+
+/* --- Validation ---------------------------------------------------------------------------- */
+
+static const char *entry_key_name(size_t i)
+{
+	return entry_keys[i].name;
+}
+
+static const struct entry_key *find_entry_key(const char *name)
+{
+	for (size_t i = 0; i < COUNT(entry_keys); i++) {
+		if (strcmp(entry_keys[i].name, name) == 0)
+			return &entry_keys[i];
+	}
+	return NULL;
+}
+
+static bool is_pattern_list(const json_t *list, bool allow_negation)
+{
+	const json_t *pattern;
+	size_t i;
+
+	json_array_foreach (list, i, pattern) {
+		if (!json_is_string(pattern) ||
+		    (!allow_negation && json_string_value(pattern)[0] == '!'))
+			return false;
+	}
+	return json_is_array(list);
+}
+
+static enum status check_value(const struct entry_key *key, const json_t *value, char *reason)
+{
+	const char *expected;
+
+	if (key->type == KEY_BOOLEAN && !json_is_boolean(value))
+		expected = "true or false, without quotes";
+	else if (key->type == KEY_STRING && !json_is_string(value))
+		expected = "a string";
+	else if ((key->type == KEY_PATTERNS || key->type == KEY_ALLOW_LIST) &&
+	         !is_pattern_list(value, true))
+		expected = "an array of tool name patterns, such as [\"read_*\"]";
+	else if (key->type == KEY_ENTRY_FILTER && !is_pattern_list(value, true))
+		expected = "an array of name or URI patterns, such as [\"docs*\"]";
+	else if (key->type == KEY_SECONDS &&
+	         (!json_is_number(value) || json_number_value(value) < 0 ||
+	          json_number_value(value) > 300))
+		expected = "a number of seconds from 0 to 300";
+	else if (key->type == KEY_DENY_LIST && !is_pattern_list(value, false))
+		expected = "an array of tool name patterns without \"!\", such as [\"delete_*\"]";
+	else
+		return ST_OK;
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "\"%s\" must be %s", key->name, expected);
+	return ST_INVALID;
+}
+
+/* Comments, and client settings that only resemble a typo or a restriction. */
+static bool is_harmless_key(const char *name, const json_t *value)
+{
+	static const char *const harmless[] = {"alwaysAllow", "autoAllow",  "auth",
+	                                       "comment",     "comments",   "serverName",
+	                                       "initTimeout", "callTimeout"};
+	const char *text = json_string_value(value);
+
+	if (strcmp(name, "sandboxEnabled") == 0)
+		return json_is_false(value);
+	if (strcmp(name, "status") == 0)
+		return text != NULL && !upstream_is_valid_scope(text) &&
+		       strcasecmp(text, "disabled") != 0 && strcasecmp(text, "inactive") != 0;
+	for (size_t i = 0; i < COUNT(harmless); i++) {
+		if (strcmp(harmless[i], name) == 0)
+			return true;
+	}
+	return strspn(name, "_$/#") > 0;
+}
+
+static bool resembles_restriction(const char *name, const json_t *value)
+{
+	static const char *const words[] = {"tool",    "allow",     "deny",      "denied",
+	                                    "block",   "include",   "exclude",   "disable",
+	                                    "filter",  "whitelist", "blacklist", "permission",
+	                                    "sandbox", "roots",     "hide"};
+
+	/* A number is a timeout or a size, as in "tool_timeout_sec". */
+	for (size_t i = 0; i < COUNT(words) && !json_is_number(value); i++) {
+		if (strcasestr(name, words[i]) != NULL)
+			return true;
+	}
+	return false;
+}
+
+static enum status check_unknown_key(const struct upstream_config *config, const char *name,
+                                     const json_t *value, char *reason)
+{
+	const char *nearest = spelling_nearest(name, entry_key_name, COUNT(entry_keys));
+
+	if (is_harmless_key(name, value) ||
+	    (nearest == NULL && !resembles_restriction(name, value))) {
+		upstream_log(config, UPSTREAM_LOG_NOTICE, "ignoring unknown key \"%.64s\"", name);
+		return ST_OK;
+	}
+	/* "disallowedTools" is closest to "allowedTools", which would invert the list. */
+	if (nearest != NULL && (find_entry_key(nearest)->type != KEY_ALLOW_LIST ||
+	                        spelling_distance(name, nearest) == 1))
+		(void)snprintf(reason, UPSTREAM_REASON_MAX,
+		               "unknown key \"%.64s\" (did you mean \"%s\"?)", name, nearest);
+	else
+		(void)snprintf(
+		    reason, UPSTREAM_REASON_MAX,
+		    "unknown key \"%.64s\" looks like a restriction that would not be enforced; "
+		    "remove it, and use \"tools\" to allow tools or \"disabledTools\" to deny them",
+		    name);
+	return ST_INVALID;
+}
+
+/* Serializers write null for an unset field. For an allow list or a switch, null could also mean
+ * "none" or "off", so it remains an error there. */
+static void remove_null_keys(json_t *entry)
+{
+	for (size_t i = 0; i < COUNT(entry_keys); i++) {
+		const struct entry_key *key = &entry_keys[i];
+
+		if (key->type != KEY_ALLOW_LIST && key->type != KEY_ENTRY_FILTER &&
+		    key->type != KEY_BOOLEAN && json_is_null(json_object_get(entry, key->name)))
+			(void)json_object_del(entry, key->name);
+	}
+}
+
+enum status upstream_check_keys(const struct upstream_config *config, char *reason)
+{
+	const char *name;
+	json_t *value;
+
+	remove_null_keys(config->entry);
+	json_object_foreach (config->entry, name, value) {
+		const struct entry_key *key = find_entry_key(name);
+		const enum status st = key != NULL ? check_value(key, value, reason)
+		                                   : check_unknown_key(config, name, value, reason);
+
+		if (st != ST_OK)
+			return st;
+	}
+	return ST_OK;
+}
+
+/* Whether name is the camelCase key in any naming style, such as snake_case. */
+static bool is_same_key(const char *name, const char *key)
+{
+	for (; *key != '\0'; name++, key++) {
+		if (isupper((unsigned char)*key))
+			name += strspn(name, "_-");
+		if (strncasecmp(name, key, 1) != 0)
+			return false;
+	}
+	return *name == '\0';
+}
+
+/* Rules such as "WebFetch" and "Read(./.env)" name a client's built-in tools. Any other rule, such
+ * as "mcp__github" or "*", may apply to an upstream. */
+static bool may_deny_mcp_tools(const json_t *rules)
+{
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (rules, i, item) {
+		const char *rule = json_string_value(item);
+
+		if (rule == NULL || !isupper((unsigned char)rule[0]) ||
+		    strncasecmp(rule, "mcp", 3) == 0 || strcspn(rule, "_*") < strcspn(rule, "("))
+			return true;
+	}
+	return false;
+}
+
+/* Top-level settings of MCP clients that filter servers or tools. */
+static const struct client_filter {
+	const char *key;
+	const char *member; /* NULL if the key itself holds the list */
+	bool denies;
+	bool names_servers;
+} client_filters[] = {
+    {"allowMCPServers", NULL, false, true},   {"excludeMCPServers", NULL, true, true},
+    {"disabledMcpServers", NULL, true, true}, {"mcp", "allowed", false, true},
+    {"mcp", "excluded", true, true},          {"disabledMcpjsonServers", NULL, true, true},
+    {"disabledServers", NULL, true, true},    {"deniedMcpServers", NULL, true, true},
+    {"allowedMcpServers", NULL, false, true}, {"tools", "exclude", true, false},
+    {"disallowedTools", NULL, true, false},
+};
+
+/* Return the filter's list if it is in the top-level member with this name and value, or NULL. */
+static const json_t *filter_list(const struct client_filter *filter, const char *name,
+                                 const json_t *value)
+{
+	if (!is_same_key(name, filter->key))
+		return NULL;
+	return filter->member == NULL ? value : json_object_get(value, filter->member);
+}
+
+static bool is_global_filter(const char *name, const json_t *value)
+{
+	for (size_t i = 0; i < COUNT(entry_keys); i++) {
+		if (is_same_key(name, entry_keys[i].name) &&
+		    ((entry_keys[i].type == KEY_ALLOW_LIST && json_is_array(value)) ||
+		     (entry_keys[i].type == KEY_DENY_LIST && json_array_size(value) > 0)))
+			return true;
+	}
+	for (size_t i = 0; i < COUNT(client_filters); i++) {
+		const struct client_filter *filter = &client_filters[i];
+		const json_t *list = filter_list(filter, name, value);
+
+		if (filter->names_servers
+		        ? list != NULL && !json_is_null(list) && !is_pattern_list(list, false)
+		        : json_array_size(list) > 0)
+			return true;
+	}
+	return strcmp(name, "permissions") == 0 &&
+	       may_deny_mcp_tools(json_object_get(value, "deny"));
+}
+
+/* Clients differ in how they compare names, so a deny list is read in the widest sense and an allow
+ * list in the narrowest. */
+static bool list_excludes(const json_t *list, bool denies, const char *server)
+{
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (list, i, item) {
+		const char *name = json_string_value(item);
+
+		if (strcmp(name, server) == 0 ||
+		    (denies && fnmatch(name, server, FNM_CASEFOLD) == 0))
+			return denies;
+	}
+	return json_is_array(list) && !denies;
+}
+
+const char *upstream_config_find_excluder(json_t *file, const char *server)
+{
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (file, name, value) {
+		for (size_t i = 0; i < COUNT(client_filters); i++) {
+			const struct client_filter *filter = &client_filters[i];
+
+			if (filter->names_servers &&
+			    list_excludes(filter_list(filter, name, value), filter->denies, server))
+				return name;
+		}
+	}
+	return NULL;
+}
+
+const char *upstream_config_find_global_filter(json_t *file)
+{
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (file, name, value) {
+		if (is_global_filter(name, value))
+			return name;
+	}
+	return NULL;
+}
+
+/* --- Tool filters -------------------------------------------------------------------------- */
+
+/* The pattern that a filter's item denies, or NULL if the item denies nothing. */
+static const char *deny_pattern(const struct entry_key *key, const json_t *item)
+{
+	const char *pattern = json_string_value(item);
+
+	if (key->type == KEY_DENY_LIST)
+		return pattern;
+	return key->type == KEY_ALLOW_LIST && pattern[0] == '!' ? pattern + 1 : NULL;
+}
+
+static bool matches_with_prefix(const char *pattern, const char *prefix, const char *name)
+{
+	char *prefixed;
+	bool matches;
+
+	if (asprintf(&prefixed, "%s%s", prefix, name) < 0)
+		return true;
+	matches = fnmatch(pattern, prefixed, 0) == 0;
+	free(prefixed);
+	return matches;
+}
+
+/* Operators copy names from their client, which shows them with the prefix. The upstream's full
+ * name counts as one too, so that a shortened default prefix cannot disable a pattern. */
+static bool pattern_denies(const struct upstream_config *config, const char *pattern,
+                           const char *name)
+{
+	char full_prefix[UPSTREAM_NAME_MAX + 2];
+
+	(void)snprintf(full_prefix, sizeof full_prefix, "%s_", config->name);
+	upstream_sanitize_prefix(full_prefix);
+	return fnmatch(pattern, name, 0) == 0 ||
+	       matches_with_prefix(pattern, config->prefix, name) ||
+	       (json_object_get(config->entry, "prefix") == NULL &&
+	        matches_with_prefix(pattern, full_prefix, name));
+}
+
+static bool allows_tool(const struct upstream_config *config, const char *name)
+{
+	for (size_t k = 0; k < COUNT(entry_keys); k++) {
+		const json_t *list = json_object_get(config->entry, entry_keys[k].name);
+		const json_t *item;
+		size_t i;
+
+		if (entry_keys[k].type == KEY_ALLOW_LIST && list != NULL &&
+		    !patterns_match(list, name))
+			return false;
+		json_array_foreach (list, i, item) {
+			const char *pattern = deny_pattern(&entry_keys[k], item);
+
+			if (pattern != NULL && pattern_denies(config, pattern, name))
+				return false;
+		}
+	}
+	return true;
+}
+
+static bool allows_prompt(const struct upstream_config *config, const json_t *patterns,
+                          const char *name)
+{
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (patterns, i, item) {
+		const char *pattern = json_string_value(item);
+
+		if (pattern[0] == '!' && pattern_denies(config, pattern + 1, name))
+			return false;
+	}
+	return patterns_match(patterns, name);
+}
+
+static const json_t *entry_filter(const struct upstream_config *config, enum catalog_kind kind)
+{
+	return json_object_get(config->entry, kind == CATALOG_PROMPT ? "prompts" : "resources");
+}
+
+bool upstream_allows(const struct upstream_config *config, enum catalog_kind kind, const char *name)
+{
+	if (kind == CATALOG_TOOL)
+		return allows_tool(config, name);
+	if (kind == CATALOG_METHOD || entry_filter(config, kind) == NULL)
+		return true;
+	return kind == CATALOG_PROMPT ? allows_prompt(config, entry_filter(config, kind), name)
+	                              : patterns_match_uri(entry_filter(config, kind), name);
+}
+
+bool upstream_config_has_filter(const struct upstream_config *config, enum catalog_kind kind)
+{
+	if (kind != CATALOG_TOOL)
+		return entry_filter(config, kind) != NULL;
+	for (size_t k = 0; k < COUNT(entry_keys); k++) {
+		const json_t *list = json_object_get(config->entry, entry_keys[k].name);
+
+		if ((entry_keys[k].type == KEY_ALLOW_LIST && list != NULL) ||
+		    (entry_keys[k].type == KEY_DENY_LIST && json_array_size(list) > 0))
+			return true;
+	}
+	return false;
+}
+
+static bool pattern_denies_any(const struct upstream_config *config, const char *pattern,
+                               const json_t *tools)
+{
+	const json_t *tool;
+	size_t i;
+
+	json_array_foreach (tools, i, tool) {
+		const char *name = json_string_value(json_object_get(tool, "name"));
+
+		if (name != NULL && pattern_denies(config, pattern, name))
+			return true;
+	}
+	return false;
+}
+
+void upstream_warn_unmatched_filters(const struct upstream_config *config, const json_t *tools)
+{
+	for (size_t k = 0; k < COUNT(entry_keys) && json_array_size(tools) > 0; k++) {
+		const json_t *list = json_object_get(config->entry, entry_keys[k].name);
+		const json_t *item;
+		size_t i;
+
+		json_array_foreach (list, i, item) {
+			const char *pattern = deny_pattern(&entry_keys[k], item);
+
+			if (pattern != NULL && !pattern_denies_any(config, pattern, tools))
+				upstream_log(
+				    config, UPSTREAM_LOG_WARNING,
+				    "\"%.128s\" in \"%s\" matches no tool; check its spelling",
+				    json_string_value(item), entry_keys[k].name);
+		}
+	}
+}

@@ -1,0 +1,37 @@
+/* The keys of an upstream's entry in the configuration file, and the tool filters among them.
+ *
+ * The file is often shared with an MCP client, so unknown keys cannot all be errors. But ignoring a
+ * restriction would expose what the operator meant to hide. A key is therefore ignored only if it
+ * resembles neither a known key nor a restriction. */
+#ifndef UPSTREAM_CONFIG_KEYS_H
+#define UPSTREAM_CONFIG_KEYS_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "base/status.h"
+#include "mcp/catalog.h"
+
+struct upstream_config;
+
+/* Validate the keys of config->entry and log those that are ignored. Returns ST_INVALID, with the
+ * fix in reason (UPSTREAM_REASON_MAX bytes), for a wrong type, a likely typo or an unsupported
+ * restriction. */
+CHECKED enum status upstream_check_keys(const struct upstream_config *config, char *reason);
+/* Return the top-level key whose list of server names excludes this server, borrowed from file, or
+ * NULL. upstream_config_find_global_filter() must have returned NULL. */
+const char *upstream_config_find_excluder(json_t *file, const char *server);
+/* Search the top level of a parsed configuration file for a filter that cannot be enforced. Returns
+ * its key, borrowed from file, or NULL if there is none. */
+const char *upstream_config_find_global_filter(json_t *file);
+
+/* Return whether the upstream's filters allow the unprefixed name or URI of an entry. */
+bool upstream_allows(const struct upstream_config *config, enum catalog_kind kind,
+                     const char *name);
+/* Log a warning for each deny pattern that matches none of the upstream's tool definitions. */
+void upstream_warn_unmatched_filters(const struct upstream_config *config, const json_t *tools);
+/* Return whether the upstream's configuration restricts the entries of this kind. */
+bool upstream_config_has_filter(const struct upstream_config *config, enum catalog_kind kind);
+
+#endif

@@ -1,0 +1,101 @@
+#include "upstream/config/layout.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/spelling.h"
+#include "upstream/config/keys.h"
+
+/* The top-level objects that may hold the server entries. */
+static const struct {
+	const char *parent; /* NULL if key is at the top level */
+	const char *key;
+	const char *label; /* for messages */
+} layouts[] = {
+    {NULL, "servers", "\"servers\""},                 /* VS Code */
+    {NULL, "mcpServers", "\"mcpServers\""},           /* most clients */
+    {NULL, "context_servers", "\"context_servers\""}, /* Zed */
+    {"mcp", "servers", "\"mcp\": {\"servers\"}"},     /* VS Code's settings.json */
+    {NULL, "mcp.servers", "\"mcp.servers\""},
+};
+
+enum { LAYOUT_COUNT = sizeof layouts / sizeof layouts[0] };
+
+static json_t *layout_value(const json_t *file, size_t i)
+{
+	return json_object_get(layouts[i].parent == NULL ? file
+	                                                 : json_object_get(file, layouts[i].parent),
+	                       layouts[i].key);
+}
+
+/* Return the index of the first layout from `from` on that has entries, or LAYOUT_COUNT. */
+static size_t next_used_layout(const json_t *file, size_t from)
+{
+	while (from < LAYOUT_COUNT && json_object_size(layout_value(file, from)) == 0)
+		from++;
+	return from < LAYOUT_COUNT ? from : LAYOUT_COUNT;
+}
+
+json_t *upstream_config_entries(const json_t *file)
+{
+	json_t *found = NULL;
+
+	for (size_t i = 0; i < LAYOUT_COUNT; i++) {
+		if (json_is_object(layout_value(file, i)) && json_object_size(found) == 0)
+			found = layout_value(file, i);
+	}
+	return found;
+}
+
+static const char *layout_key(size_t i)
+{
+	return layouts[i].parent == NULL ? layouts[i].key : NULL;
+}
+
+static void describe_missing_entries(const char *path, json_t *file,
+                                     char reason[UPSTREAM_REASON_MAX])
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (file, key, value) {
+		const char *nearest = spelling_nearest(key, layout_key, LAYOUT_COUNT);
+
+		if (nearest != NULL && strcmp(nearest, key) != 0 && json_is_object(value)) {
+			(void)snprintf(reason, UPSTREAM_REASON_MAX,
+			               "%s: unknown top-level key \"%.64s\" (did you mean \"%s\"?)",
+			               path, key, nearest);
+			return;
+		}
+	}
+	(void)snprintf(reason, UPSTREAM_REASON_MAX,
+	               "%s: missing top-level object \"mcpServers\" or \"servers\"", path);
+}
+
+enum status upstream_config_check_top_level(const char *path, json_t *file,
+                                            char reason[UPSTREAM_REASON_MAX])
+{
+	const char *filter = upstream_config_find_global_filter(file);
+	const size_t first = next_used_layout(file, 0);
+	const size_t second = next_used_layout(file, first + 1);
+
+	if (upstream_config_entries(file) == NULL) {
+		describe_missing_entries(path, file, reason);
+		return ST_INVALID;
+	}
+	if (first < LAYOUT_COUNT && second < LAYOUT_COUNT) {
+		(void)snprintf(reason, UPSTREAM_REASON_MAX,
+		               "%s: both %s and %s list servers; move all entries into one of them",
+		               path, layouts[first].label, layouts[second].label);
+		return ST_INVALID;
+	}
+	if (filter != NULL) {
+		(void)snprintf(
+		    reason, UPSTREAM_REASON_MAX,
+		    "%s: the filter in top-level key \"%s\" would not be enforced; remove it, and "
+		    "set \"tools\", \"disabledTools\" or \"disabled\" in each server's entry",
+		    path, filter);
+		return ST_INVALID;
+	}
+	return ST_OK;
+}

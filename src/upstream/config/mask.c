@@ -1,0 +1,81 @@
+#include "upstream/config/mask.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "audit/redact.h"
+#include "base/buf.h"
+
+/* Return a new string without the user information of a URL, and without the value of any
+ * NAME=VALUE whose name suggests a secret, as in "--token=..." or "?api_key=...". */
+static json_t *mask_text(const char *text)
+{
+	const char *scheme_end = strstr(text, "://");
+	const char *user = scheme_end == NULL ? NULL : scheme_end + strlen("://");
+	const char *host = user == NULL ? NULL : memrchr(user, '@', strcspn(user, "/"));
+	const char *name = text;
+	char word[64];
+	json_t *masked;
+	struct buf b;
+
+	buf_init(&b, SIZE_MAX);
+	for (const char *at = text; *at != '\0'; at++) {
+		if (at == user && host != NULL)
+			at = host;
+		buf_u8(&b, (uint8_t)*at);
+		if (strchr("?& ", *at) != NULL)
+			name = at + 1;
+		if (*at != '=')
+			continue;
+		(void)snprintf(word, sizeof word, "%.*s", (int)(at - name), name);
+		if (redact_is_secret_name(word))
+			at += strcspn(at + 1, "& ");
+	}
+	masked = json_string_nocheck(b.len == 0 || buf_text(&b) == NULL ? "" : buf_text(&b));
+	buf_close(&b);
+	return masked;
+}
+
+/* name is the key or command-line option that the value belongs to, or NULL. */
+static json_t *mask_value(const char *name, json_t *value)
+{
+	const char *text = json_string_value(value);
+
+	if (text == NULL)
+		return json_incref(value);
+	if (name != NULL && redact_is_secret_name(name) && strcmp(text, "true") != 0 &&
+	    strcmp(text, "false") != 0)
+		return json_null();
+	return mask_text(text);
+}
+
+json_t *upstream_mask_entry(json_t *entry)
+{
+	static const char *const maps[] = {"env", "headers", "oauth", "discovery"};
+	static const char *const texts[] = {"command", "url", "serverUrl", "httpUrl"};
+	const json_t *args = json_object_get(entry, "args");
+	json_t *masked = json_deep_copy(entry);
+	const char *option = NULL;
+	const char *name;
+	json_t *value;
+	size_t i;
+
+	for (i = 0; i < sizeof maps / sizeof maps[0]; i++) {
+		json_object_foreach (json_object_get(entry, maps[i]), name, value)
+			(void)json_object_set_new(json_object_get(masked, maps[i]), name,
+			                          mask_value(name, value));
+	}
+	for (i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+		value = json_object_get(entry, texts[i]);
+		if (value != NULL)
+			(void)json_object_set_new(masked, texts[i], mask_value(NULL, value));
+	}
+	json_array_foreach (args, i, value) {
+		(void)json_array_set_new(json_object_get(masked, "args"), i,
+		                         mask_value(option, value));
+		option = json_string_value(value);
+		if (option != NULL && (option[0] != '-' || strchr(option, '=') != NULL))
+			option = NULL;
+	}
+	return masked;
+}

@@ -1,0 +1,188 @@
+#include "upstream/config/sandbox.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "upstream/config/config.h"
+#include "upstream/config/file.h"
+#include "upstream/config/layout.h"
+#include "upstream/config/variables.h"
+#include "upstream/core/state.h"
+
+enum { PATHS_MAX = 256 /* in "read", and in "write" */ };
+
+/* Return path as a new JSON string. A relative one starts at the workspace, as in "envFile". */
+static json_t *absolute_path(const struct upstream_file *file, const char *path)
+{
+	const bool in_home = strncmp(path, "~/", 2) == 0 && getenv("HOME") != NULL;
+	json_t *value;
+	char *text;
+
+	if (path[0] == '/')
+		return json_string_nocheck(path);
+	if (asprintf(&text, "%s/%s", in_home ? getenv("HOME") : file->workspace,
+	             in_home ? path + 2 : path) < 0)
+		return NULL;
+	value = json_string_nocheck(text);
+	free(text);
+	return value;
+}
+
+/* --- The setting ------------------------------------------------------------------------------ */
+
+static enum status read_paths(struct upstream_config *config, const char *key, const json_t *list,
+                              char *reason)
+{
+	static const char expected[] = "expected an array of at most 256 paths in \"sandbox\".";
+	json_t *paths = json_array();
+	enum status st = json_object_set_new(config->sandbox, key, paths) == 0 ? ST_OK : ST_NOMEM;
+
+	if (strcmp(key, "read") != 0 && strcmp(key, "write") != 0)
+		return upstream_config_error(
+		    reason, "\"sandbox\" can contain only \"read\" and \"write\", not ", key);
+	if (!json_is_array(list) || json_array_size(list) > PATHS_MAX)
+		return upstream_config_error(reason, expected, key);
+	for (size_t i = 0; st == ST_OK && i < json_array_size(list); i++) {
+		const json_t *item = json_array_get(list, i);
+		char *path = NULL;
+
+		if (json_is_string(item))
+			st = variables_expand(config, item, "sandbox", &path, reason);
+		if (st == ST_OK && (path == NULL || path[0] == '\0'))
+			st = upstream_config_error(reason, expected, key);
+		else if (st == ST_OK &&
+		         json_array_append_new(paths, absolute_path(config->file, path)) != 0)
+			st = ST_NOMEM;
+		free(path);
+	}
+	return st;
+}
+
+enum status upstream_read_sandbox_config(struct upstream_config *config, char *reason)
+{
+	const struct upstream_sandbox_options *options = &config->file->set->options.sandbox;
+	json_t *setting = json_object_get(config->entry, "sandbox");
+	enum status st = ST_OK;
+	const char *key;
+	json_t *list;
+
+	if (json_is_false(setting) ||
+	    (setting == NULL && (config->url != NULL || !options->by_default)))
+		return ST_OK;
+	if (config->url != NULL)
+		return upstream_config_error(
+		    reason, "\"sandbox\" applies only to an upstream with a \"command\"; remove it",
+		    "");
+	if (setting != NULL && !json_is_true(setting) && !json_is_object(setting))
+		return upstream_config_error(
+		    reason,
+		    "\"sandbox\" must be true, false or an object such as "
+		    "{\"read\": [\"/srv/docs\"], \"write\": [\"/srv/notes\"]}",
+		    "");
+	config->sandbox = json_object();
+	json_object_foreach (setting, key, list) {
+		if (st == ST_OK)
+			st = read_paths(config, key, list, reason);
+	}
+	if (st == ST_OK && options->abi == 0)
+		return upstream_config_error(reason,
+		                             "cannot sandbox this upstream: Landlock is not "
+		                             "available. It needs Linux 5.13 or "
+		                             "later with Landlock enabled, and the landlock_* and "
+		                             "seccomp system calls. To run "
+		                             "the upstream with full access to this node, set "
+		                             "\"sandbox\": false in its entry",
+		                             "");
+	return config->sandbox == NULL ? ST_NOMEM : st;
+}
+
+/* --- Secret files ----------------------------------------------------------------------------- */
+
+static bool add_secret_path(json_t *paths, const struct upstream_file *file, const char *path)
+{
+	json_t *absolute = absolute_path(file, path);
+	const bool ok =
+	    json_object_set_new_nocheck(paths, json_string_value(absolute), json_true()) == 0;
+
+	json_decref(absolute);
+	return ok;
+}
+
+/* A path whose variables cannot be expanded names no file on this node. */
+static bool protect_path(json_t *paths, struct upstream_config *scratch, const json_t *value)
+{
+	char reason[UPSTREAM_REASON_MAX];
+	char *path = NULL;
+	const enum status st = json_string_length(value) == 0
+	                           ? ST_NOT_FOUND
+	                           : variables_expand(scratch, value, "path", &path, reason);
+	bool ok = st != ST_NOMEM;
+
+	if (st == ST_OK && path[0] != '\0')
+		ok = add_secret_path(paths, scratch->file, path);
+	/* A relative "tokenFile" starts at the node's working directory. */
+	if (ok && st == ST_OK && value == json_object_get(scratch->entry, "tokenFile") &&
+	    access(path, F_OK) == 0)
+		ok = json_object_set_new_nocheck(paths, path, json_true()) == 0;
+	free(path);
+	return ok;
+}
+
+/* Protect the paths of ${file:PATH} and ${user:file:PATH}, also inside defaults. */
+static bool protect_references(json_t *paths, struct upstream_config *scratch, const char *text)
+{
+	bool ok = true;
+
+	for (; ok && (text = strstr(text, "${")) != NULL; text += 2) {
+		const char *body = text + (strncmp(text, "${user:", 7) == 0 ? 7 : 2);
+		const char *end = variables_find_closing_brace(body);
+		const char *fallback = body == text + 2 ? strstr(body, ":-") : NULL;
+		json_t *path;
+
+		if (end == NULL || strncmp(body, "file:", 5) != 0)
+			continue;
+		if (fallback != NULL && fallback < end && fallback >= body + 5)
+			end = fallback;
+		path = json_stringn_nocheck(body + 5, (size_t)(end - body - 5));
+		ok = path != NULL && protect_path(paths, scratch, path);
+		json_decref(path);
+	}
+	return ok;
+}
+
+static bool protect_entry(json_t *paths, struct upstream_config *scratch)
+{
+	json_t *pending = json_pack("[O]", scratch->entry);
+	bool ok = pending != NULL &&
+	          protect_path(paths, scratch, json_object_get(scratch->entry, "envFile")) &&
+	          protect_path(paths, scratch, json_object_get(scratch->entry, "tokenFile"));
+
+	for (size_t i = 0; ok && i < json_array_size(pending); i++) {
+		json_t *value = json_array_get(pending, i);
+		const char *key;
+		json_t *member;
+
+		if (json_is_string(value))
+			ok = protect_references(paths, scratch, json_string_value(value));
+		else if (json_is_array(value))
+			ok = json_array_extend(pending, value) == 0;
+		json_object_foreach (value, key, member)
+			ok = ok && json_array_append(pending, member) == 0;
+	}
+	json_decref(pending);
+	return ok;
+}
+
+enum status upstream_find_secret_files(const struct upstream_file *file, json_t *paths)
+{
+	struct upstream_config scratch = {.file = file};
+	const char *name;
+	bool ok = json_object_set_new_nocheck(paths, file->path, json_true()) == 0;
+
+	json_object_foreach (upstream_config_entries(file->json), name, scratch.entry)
+		ok = ok && protect_entry(paths, &scratch);
+	json_decref(scratch.secrets);
+	return ok ? ST_OK : ST_NOMEM;
+}

@@ -1,0 +1,22 @@
+/* The "sandbox" setting of stdio upstreams, and the files that a sandbox must hide. See
+ * doc/guides/sandbox.md. */
+#ifndef UPSTREAM_CONFIG_SANDBOX_H
+#define UPSTREAM_CONFIG_SANDBOX_H
+
+#include <jansson.h>
+
+#include "base/status.h"
+
+struct upstream_config;
+struct upstream_file;
+
+/* Read "sandbox" from the entry into config->sandbox. Returns ST_INVALID if it is malformed or the
+ * kernel cannot enforce it, or the errors of variables_expand(), with a message in reason
+ * (UPSTREAM_REASON_MAX bytes). */
+CHECKED enum status upstream_read_sandbox_config(struct upstream_config *config, char *reason);
+
+/* Add the path of the file and the secret files that its entries refer to, including disabled and
+ * invalid entries, as keys to the object paths. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status upstream_find_secret_files(const struct upstream_file *file, json_t *paths);
+
+#endif

@@ -1,0 +1,34 @@
+/* Per-user values in an upstream's "env" or "headers", so that each person uses their own upstream
+ * account. ${user:name} is the caller's user name, and ${user:file:DIR} is the content of the
+ * caller's file in DIR. See doc/guides/per-user-credentials.md.
+ *
+ * On failure, these functions write a message to reason (UPSTREAM_REASON_MAX bytes). It never
+ * contains a secret. */
+#ifndef UPSTREAM_CONFIG_USER_VALUES_H
+#define UPSTREAM_CONFIG_USER_VALUES_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "base/status.h"
+
+struct upstream_config;
+
+/* Return whether value, a member of "env" or "headers", refers to the caller. */
+bool user_values_has_reference(const struct upstream_config *config, const json_t *value);
+
+/* Record the variable or header called name, whose value refers to the caller, and expand its other
+ * variables. Returns the errors of variables_expand(). */
+CHECKED enum status user_values_add(struct upstream_config *config, const char *name,
+                                    const json_t *value, char *reason);
+
+/* Check the recorded values against the rest of the upstream's settings, and read "discovery". Call
+ * after "state" has been read. Returns the errors of variables_expand(). */
+CHECKED enum status user_values_finish_config(struct upstream_config *config, char *reason);
+
+/* Read the user's files and return a new object with the user's variables or headers, as {NAME:
+ * VALUE}. Returns NULL if the call must be denied. */
+json_t *user_values_compute(struct upstream_config *config, const char *user, char *reason);
+
+#endif

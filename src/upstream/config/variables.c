@@ -1,0 +1,455 @@
+#include "upstream/config/variables.h"
+
+#include <ctype.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "os/regular_file.h"
+#include "upstream/auth/secrets.h"
+#include "upstream/config/config.h"
+#include "upstream/config/file.h"
+#include "upstream/core/options.h"
+
+enum {
+	REFERENCE_MAX = 512,  /* buffer size for the text between "${" and "}" */
+	REAL_DIGITS_MAX = 17, /* enough to identify any double */
+};
+
+const char *const upstream_inherited_variables[] = {"PATH",
+                                                    "HOME",
+                                                    "USER",
+                                                    "LOGNAME",
+                                                    "SHELL",
+                                                    "TERM",
+                                                    "LANG",
+                                                    "LC_ALL",
+                                                    "TZ",
+                                                    "TMPDIR",
+                                                    "HTTP_PROXY",
+                                                    "http_proxy",
+                                                    "HTTPS_PROXY",
+                                                    "https_proxy",
+                                                    "NO_PROXY",
+                                                    "no_proxy",
+                                                    "ALL_PROXY",
+                                                    "all_proxy",
+                                                    "SSL_CERT_FILE",
+                                                    "NODE_EXTRA_CA_CERTS",
+                                                    "XDG_CACHE_HOME",
+                                                    NULL};
+
+static bool is_one_of(const char *text, const char *const *list)
+{
+	while (*list != NULL && strcmp(*list, text) != 0)
+		list++;
+	return *list != NULL;
+}
+
+static size_t name_length(const char *text)
+{
+	size_t n = 0;
+
+	while (isalnum((unsigned char)text[n]) || text[n] == '_')
+		n++;
+	return n;
+}
+
+static const char *skip_prefix(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : NULL;
+}
+
+/* --- Files ----------------------------------------------------------------------------------- */
+
+char *variables_find_workspace(const char *path, bool *ret_is_project)
+{
+	static const char *const editor_dirs[] = {".vscode",  ".cursor",   ".gemini",   ".zed",
+	                                          ".roo",     ".windsurf", ".kilocode", ".claude",
+	                                          ".amazonq", ".vs",       NULL};
+	const char *slash = strrchr(path, '/');
+	/* The file itself is not resolved: it may be a link into a Kubernetes volume's snapshot. */
+	char *relative = slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
+	char *dir = relative == NULL ? NULL : realpath(relative, NULL);
+	char *last = dir == NULL ? NULL : strrchr(dir, '/');
+
+	free(relative);
+	*ret_is_project = strcmp(slash == NULL ? path : slash + 1, ".mcp.json") == 0;
+	if (last != NULL && is_one_of(last + 1, editor_dirs)) {
+		last[last == dir] = '\0';
+		*ret_is_project = true;
+	}
+	return dir;
+}
+
+/* Append a file of less than VARIABLE_BYTES_MAX bytes to b. */
+static enum status read_file(const struct upstream_config *config, const char *path, struct buf *b,
+                             char *reason)
+{
+	const char *in_home = getenv("HOME") == NULL ? NULL : skip_prefix(path, "~/");
+	const char *base = in_home != NULL ? getenv("HOME") : config->file->workspace;
+	char absolute[PATH_MAX];
+	const char *cause;
+	struct buf text;
+	enum status st;
+
+	(void)snprintf(absolute, sizeof absolute, "%s/%s", path[0] == '/' ? "" : base,
+	               in_home != NULL ? in_home : path);
+	buf_init(&text, VARIABLE_BYTES_MAX - 1);
+	st = regular_file_read(absolute, &text, &cause);
+	buf_bytes(b, text.base, text.len);
+	buf_close(&text);
+	if (st == ST_OK)
+		return buf_text(b) == NULL ? ST_NOMEM : ST_OK;
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read %.512s: %s", path,
+	               st == ST_LIMIT ? "it must be smaller than 128 KiB" : cause);
+	return ST_NOT_FOUND;
+}
+
+/* Append the dotenv value that starts at text to b, and return the position after it. A quoted
+ * value may span lines, and double quotes allow the escapes \n, \" and \\. */
+static const char *parse_env_value(const char *text, struct buf *b)
+{
+	const char quote = text[0];
+	size_t len = strcspn(text, "\r\n");
+
+	if ((quote == '"' || quote == '\'' || quote == '`') && strchr(text + 1, quote) != NULL) {
+		for (text++; *text != quote && *text != '\0'; text++) {
+			const bool escape = quote == '"' && text[0] == '\\' && text[1] != '\0' &&
+			                    strchr("n\"\\", text[1]) != NULL;
+
+			text += escape;
+			buf_u8(b, escape && *text == 'n' ? '\n' : (uint8_t)*text);
+		}
+		return text;
+	}
+	for (size_t i = 0; i < len; i++) {
+		if (text[i] == '#' && isblank((unsigned char)*(text + i - 1)))
+			len = i;
+	}
+	while (len > 0 && isblank((unsigned char)text[len - 1]))
+		len--;
+	buf_bytes(b, text, len);
+	return text + len;
+}
+
+/* Parse one assignment, or skip a line that is none. Returns the rest of the text, or NULL if out
+ * of memory. */
+static const char *parse_env_line(struct upstream_config *config, const char *at, json_t *env)
+{
+	char name[REFERENCE_MAX];
+	struct buf value;
+	size_t len;
+	bool ok = true;
+
+	at += strspn(at, " \t");
+	if (skip_prefix(at, "export ") != NULL)
+		at += strlen("export") + strspn(at + strlen("export"), " ");
+	len = strcspn(at, "=# \t\r\n");
+	(void)snprintf(name, sizeof name, "%.*s", (int)len, at);
+	at += len + strspn(at + len, " \t");
+	if (len > 0 && *at == '=') {
+		buf_init(&value, VARIABLE_BYTES_MAX);
+		at = parse_env_value(at + 1 + strspn(at + 1, " \t"), &value);
+		ok = buf_text(&value) != NULL &&
+		     secrets_add(&config->secrets, name, buf_text(&value), true) &&
+		     json_object_set_new_nocheck(env, name,
+		                                 json_string_nocheck(buf_text(&value))) == 0;
+		buf_close(&value);
+	}
+	at += strcspn(at, "\n");
+	return ok ? at + (*at == '\n') : NULL;
+}
+
+enum status variables_read_env_file(struct upstream_config *config, const char *path, json_t *env,
+                                    char *reason)
+{
+	const char *at = "";
+	struct buf text;
+	enum status st;
+
+	buf_init(&text, VARIABLE_BYTES_MAX);
+	st = read_file(config, path, &text, reason);
+	if (st == ST_OK)
+		at = buf_text(&text);
+	if (skip_prefix(at, "\xef\xbb\xbf") != NULL) /* byte order mark */
+		at += 3;
+	while (at != NULL && *at != '\0')
+		at = parse_env_line(config, at, env);
+	buf_close(&text);
+	return at == NULL ? ST_NOMEM : st;
+}
+
+/* --- Looking up one reference ---------------------------------------------------------------- */
+
+/* Numbers are written as JavaScript writes them, since that is what the editors pass. */
+static bool append_scalar(struct buf *b, const json_t *value)
+{
+	const double real = json_real_value(value);
+	char text[32] = "";
+
+	if (json_is_string(value))
+		buf_bytes(b, json_string_value(value), json_string_length(value));
+	else if (json_is_boolean(value))
+		buf_printf(b, "%s", json_is_true(value) ? "true" : "false");
+	else if (json_is_integer(value))
+		buf_printf(b, "%" JSON_INTEGER_FORMAT, json_integer_value(value));
+	else if (!json_is_real(value))
+		return false;
+	/* 15 digits reproduce any shorter decimal, and %g drops the trailing zeros. */
+	for (int digits = 15; json_is_real(value) && digits <= REAL_DIGITS_MAX; digits++) {
+		double parsed;
+
+		(void)snprintf(text, sizeof text, "%.*g", digits, real);
+		parsed = strtod(text, NULL);
+		if (!(parsed < real || parsed > real))
+			break;
+	}
+	buf_printf(b, "%s", text);
+	return true;
+}
+
+static const char *predefined_value(const struct upstream_config *config, const char *name)
+{
+	static const char *const workspace[] = {
+	    "workspaceFolder", "workspaceRoot",      "workspacePath",      "cwd",
+	    "extensionPath",   "CLAUDE_PROJECT_DIR", "CLAUDE_PLUGIN_ROOT", NULL};
+
+	if (is_one_of(name, workspace))
+		return config->file->workspace;
+	if (strcmp(name, "workspaceFolderBasename") == 0)
+		return strrchr(config->file->workspace, '/') + 1;
+	if (strcmp(name, "pathSeparator") == 0 || strcmp(name, "/") == 0)
+		return "/";
+	return strcmp(name, "userHome") == 0 ? getenv("HOME") : NULL;
+}
+
+/* Append the value of an environment variable. Returns false if it is not set. */
+static bool append_env(struct upstream_config *config, const char *name, struct buf *b)
+{
+	const char *value = getenv(name);
+
+	if (value == NULL)
+		return false;
+	if (!secrets_add(&config->secrets, name, value,
+	                 !is_one_of(name, upstream_inherited_variables)))
+		b->st = ST_NOMEM;
+	buf_printf(b, "%s", value);
+	return true;
+}
+
+static const json_t *find_input_default(const json_t *file, const char *id)
+{
+	const json_t *inputs = json_object_get(file, "inputs");
+	const json_t *input;
+	size_t i;
+
+	if (inputs == NULL)
+		inputs = json_object_get(json_object_get(file, "mcp"), "inputs");
+	json_array_foreach (inputs, i, input) {
+		const char *name = json_string_value(json_object_get(input, "id"));
+
+		if (name != NULL && strcmp(name, id) == 0)
+			return json_object_get(input, "default");
+	}
+	return NULL;
+}
+
+/* An editor would prompt for ${input:api-key}. Here it comes from INPUT_API_KEY or API_KEY, except
+ * that an input such as "path" must not pick up the node's own PATH. */
+static enum status append_input(struct upstream_config *config, const char *id, struct buf *b,
+                                char *reason)
+{
+	char name[REFERENCE_MAX + sizeof "INPUT_"];
+	const char *bare = name + strlen("INPUT_");
+
+	(void)snprintf(name, sizeof name, "INPUT_%s", id);
+	for (char *at = name; *at != '\0'; at++)
+		*at = isalnum((unsigned char)*at) ? (char)toupper((unsigned char)*at) : '_';
+	if (append_env(config, name, b) ||
+	    (!is_one_of(bare, upstream_inherited_variables) && strcmp(bare, "PWD") != 0 &&
+	     (append_env(config, bare, b) || append_env(config, id, b))) ||
+	    append_scalar(b, find_input_default(config->file->json, id)))
+		return ST_OK;
+	(void)snprintf(reason, UPSTREAM_REASON_MAX,
+	               "${input:%.128s} has no value; set the environment variable %.134s", id,
+	               name);
+	return ST_NOT_FOUND;
+}
+
+enum status variables_read_file(const struct upstream_config *config, const char *path,
+                                struct buf *b, char *reason)
+{
+	const enum status st = read_file(config, path, b, reason);
+
+	while (st == ST_OK && b->len > 0 && isspace(b->base[b->len - 1]))
+		b->len--;
+	return st == ST_OK && buf_text(b) == NULL ? ST_NOMEM : st;
+}
+
+static enum status append_file(struct upstream_config *config, const char *path, struct buf *b,
+                               char *reason)
+{
+	struct buf text;
+	enum status st;
+
+	buf_init(&text, VARIABLE_BYTES_MAX);
+	st = variables_read_file(config, path, &text, reason);
+	if (st == ST_OK && !secrets_add(&config->secrets, path, buf_text(&text), true))
+		st = ST_NOMEM;
+	if (st == ST_OK)
+		buf_bytes(b, text.base, text.len);
+	buf_close(&text);
+	return st;
+}
+
+/* Append the value of ${reference}. A variable that is not set is an error, although editors
+ * substitute an empty string: that would turn the directory "${ROOT}/" into "/". */
+static enum status append_reference(struct upstream_config *config, const char *reference,
+                                    struct buf *b, char *reason)
+{
+	const char *env = skip_prefix(reference, "env:");
+	const char *name = env != NULL ? env : reference;
+	const char *predefined = predefined_value(config, name);
+
+	if (skip_prefix(reference, "user:") != NULL)
+		return upstream_config_error(reason,
+		                             "${user:...} can be used only directly in the values "
+		                             "of \"env\" and \"headers\"",
+		                             "");
+	if (skip_prefix(reference, "input:") != NULL)
+		return append_input(config, reference + strlen("input:"), b, reason);
+	if (skip_prefix(reference, "file:") != NULL)
+		return append_file(config, reference + strlen("file:"), b, reason);
+	if (append_env(config, name, b))
+		return ST_OK;
+	if (predefined != NULL) {
+		buf_printf(b, "%s", predefined);
+		return ST_OK;
+	}
+	if (name[0] != '\0' && name[name_length(name)] == '\0')
+		(void)snprintf(reason, UPSTREAM_REASON_MAX,
+		               "environment variable is not set on this node: %.128s", name);
+	else
+		(void)snprintf(reason, UPSTREAM_REASON_MAX,
+		               "unsupported variable ${%.128s}; use ${NAME} or ${NAME:-default}",
+		               reference);
+	return ST_NOT_FOUND;
+}
+
+/* --- Expansion ------------------------------------------------------------------------------- */
+
+const char *variables_find_closing_brace(const char *text)
+{
+	unsigned depth = 0;
+
+	for (; *text != '\0'; text++) {
+		if (*text == '}' && depth-- == 0)
+			return text;
+		depth += text[0] == '$' && text[1] == '{';
+	}
+	return NULL;
+}
+
+const char *variables_find_user_reference(const char *text, size_t *ret_len)
+{
+	const char *close;
+
+	while ((text = strstr(text, "${")) != NULL &&
+	       (close = variables_find_closing_brace(text + 2)) != NULL) {
+		if (skip_prefix(text, "${user:") != NULL) {
+			if (ret_len != NULL)
+				*ret_len = (size_t)(close + 1 - text);
+			return text;
+		}
+		text = close + 1;
+	}
+	return NULL;
+}
+
+/* A default may contain references itself, so it is scanned in place and only its closing brace is
+ * dropped. */
+static enum status expand_references(struct upstream_config *config, const char *text,
+                                     struct buf *b, char *reason)
+{
+	char reference[REFERENCE_MAX];
+	unsigned open_defaults = 0;
+	enum status st = ST_OK;
+
+	while (st == ST_OK && *text != '\0' && buf_status(b) == ST_OK) {
+		const bool opens = text[0] == '$' && text[1] == '{';
+		const char *close = opens ? variables_find_closing_brace(text + 2) : NULL;
+		const size_t before = b->len;
+		char *fallback;
+
+		if (close == NULL) {
+			if (*text == '}' && open_defaults > 0)
+				open_defaults--;
+			else
+				buf_u8(b, (uint8_t)*text);
+			text++;
+			continue;
+		}
+		(void)snprintf(reference, sizeof reference, "%.*s", (int)(close - text - 2),
+		               text + 2);
+		fallback = strstr(reference, ":-");
+		if (fallback != NULL)
+			*fallback = '\0';
+		st = append_reference(config, reference, b, reason);
+		if (fallback != NULL && st != ST_NOMEM && st != ST_INVALID && b->len == before) {
+			st = ST_OK;
+			text += strlen("${") + strlen(reference) + strlen(":-");
+			open_defaults++;
+		} else {
+			text = close + 1;
+		}
+	}
+	return st;
+}
+
+/* Gemini CLI omits the braces. That form is expanded only as a whole value, because elsewhere it is
+ * more likely to be part of a shell script or a password. */
+static bool expand_bare_reference(struct upstream_config *config, const char *text, struct buf *b)
+{
+	const char *token = skip_prefix(text, "Bearer ");
+	const char *name = skip_prefix(token != NULL ? token : text, "$");
+
+	if (name == NULL || name[name_length(name)] != '\0' || getenv(name) == NULL)
+		return false;
+	buf_printf(b, "%s", token != NULL ? "Bearer " : "");
+	return append_env(config, name, b);
+}
+
+static enum status expand_text(struct upstream_config *config, const char *text, struct buf *b,
+                               char *reason)
+{
+	if (expand_bare_reference(config, text, b))
+		return ST_OK;
+	if (skip_prefix(text, "~/") != NULL && append_env(config, "HOME", b))
+		text++;
+	return expand_references(config, text, b, reason);
+}
+
+enum status variables_expand(struct upstream_config *config, const json_t *value, const char *what,
+                             char **ret, char *reason)
+{
+	const bool expand = !json_is_false(json_object_get(config->entry, "expand"));
+	enum status st = ST_OK;
+	struct buf b;
+
+	buf_init(&b, VARIABLE_BYTES_MAX);
+	if (expand && json_is_string(value) && json_string_length(value) < VARIABLE_BYTES_MAX)
+		st = expand_text(config, json_string_value(value), &b, reason);
+	else if (!append_scalar(&b, value))
+		st =
+		    upstream_config_error(reason, "expected a string, number or boolean in ", what);
+	if (st == ST_OK && buf_text(&b) == NULL && buf_status(&b) != ST_NOMEM)
+		st = upstream_config_error(reason, "value is longer than 128 KiB in ", what);
+	if (st == ST_OK) {
+		*ret = buf_text(&b) == NULL ? NULL : strdup(buf_text(&b));
+		st = *ret == NULL ? ST_NOMEM : ST_OK;
+	}
+	buf_close(&b);
+	return st;
+}

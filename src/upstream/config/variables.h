@@ -1,0 +1,56 @@
+/* Variables in the upstream configuration file, in the syntax of the MCP clients that share it. See
+ * "Variables" in doc/guides/upstream-servers.md.
+ *
+ * On failure, these functions write a message to reason (UPSTREAM_REASON_MAX bytes). It never
+ * contains a variable's value. */
+#ifndef UPSTREAM_CONFIG_VARIABLES_H
+#define UPSTREAM_CONFIG_VARIABLES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include <jansson.h>
+
+#include "base/buf.h"
+#include "base/status.h"
+
+struct upstream_config;
+
+/* Size limit of an expanded value in bytes, which is the kernel's limit for one argument. */
+enum { VARIABLE_BYTES_MAX = 128 * 1024 };
+
+/* Variables that every upstream process inherits from the node, terminated by NULL. They locate
+ * programs, proxies and certificates. */
+extern const char *const upstream_inherited_variables[];
+
+/* Return the absolute directory that ${workspaceFolder} stands for in the file at path, which the
+ * caller frees, or NULL with errno set. *ret_is_project is set if the file belongs to an editor's
+ * project, as .vscode/mcp.json does, so that its servers expect to run in that directory. */
+char *variables_find_workspace(const char *path, bool *ret_is_project);
+
+/* Convert a JSON string, number or boolean to text, substitute its variables unless the entry
+ * disables that, and remember substituted secrets for redaction. what names the value in messages.
+ * The caller frees *ret. Returns ST_OK, ST_NOT_FOUND for a variable that cannot be resolved on this
+ * node, ST_INVALID for another type of value, or ST_NOMEM. */
+CHECKED enum status variables_expand(struct upstream_config *config, const json_t *value,
+                                     const char *what, char **ret, char *reason);
+
+/* Add the NAME=VALUE lines of a dotenv file to the JSON object env, and remember their secrets. A
+ * relative path starts at the workspace. Returns ST_OK, ST_NOT_FOUND if the file cannot be read, or
+ * ST_NOMEM. */
+CHECKED enum status variables_read_env_file(struct upstream_config *config, const char *path,
+                                            json_t *env, char *reason);
+
+/* Read a small regular file into the empty buffer b, without trailing white space. A relative path
+ * starts at the workspace. Returns ST_OK, ST_NOT_FOUND if the file cannot be read, or ST_NOMEM. */
+CHECKED enum status variables_read_file(const struct upstream_config *config, const char *path,
+                                        struct buf *b, char *reason);
+
+/* Return the "}" that closes the reference whose body starts at text, or NULL. */
+const char *variables_find_closing_brace(const char *text);
+
+/* Return the first ${user:...} in text that is not inside another reference, or NULL. If there is
+ * one and ret_len is not NULL, it receives its length. */
+const char *variables_find_user_reference(const char *text, size_t *ret_len);
+
+#endif

@@ -1,0 +1,60 @@
+/* What upstreams need from the gateway. */
+#ifndef UPSTREAM_CORE_OPS_H
+#define UPSTREAM_CORE_OPS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+struct affinity_key;
+struct budget;
+struct provider;
+
+/* Severity of a log message about an upstream. */
+enum upstream_log_level { UPSTREAM_LOG_INFO, UPSTREAM_LOG_NOTICE, UPSTREAM_LOG_WARNING };
+
+/* Callbacks from the upstream set to the gateway. Each receives arg as its first argument. */
+struct upstream_set_ops {
+	void *arg;
+	void (*log)(void *arg, enum upstream_log_level level, const char *text);
+	/* A list in the catalog of p changed: "tools", "resources" or "prompts". */
+	void (*on_list_changed)(void *arg, const struct provider *p, const char *list);
+	/* Pass a notification on to the client of an instance, or to all clients if owner is NULL.
+	 * change is {"uri": URI} for a subscribed resource, otherwise {"method": ..., "params":
+	 * ...}. The callback takes ownership of it. */
+	void (*on_notification)(void *arg, const struct provider *p,
+	                        const struct affinity_key *owner, json_t *change);
+	/* Called on every tick for each upstream. Look up the lists that other nodes have published
+	 * and pass them to upstream_import_lists(). For a cluster-wide upstream, also ensure that
+	 * it has an owner; placed_here is true if that is this node. */
+	void (*poll_cluster)(void *arg, struct provider *p, bool placed_here);
+	/* Return whether another node is better suited to start an instance of the upstream, given
+	 * that this one has no room or fails to start it. Optional. */
+	bool (*has_better_node)(void *arg, struct provider *p);
+	/* Publish to other nodes the lists that this node fetched from the upstream. lists is
+	 * borrowed. */
+	void (*publish_lists)(void *arg, struct provider *p, json_t *lists);
+	/* Make the overrides of a client's instance known to all nodes (upstream/catalog.h).
+	 * overrides is borrowed and may be NULL. If this returns true, it must call
+	 * upstream_overrides_stored() later. */
+	bool (*store_overrides)(void *arg, struct provider *p, const struct affinity_key *owner,
+	                        const json_t *overrides);
+	/* Return the capabilities that the client of a session's instance declared, borrowed, or
+	 * NULL if they are unknown. */
+	json_t *(*client_capabilities)(void *arg, struct provider *p,
+	                               const struct affinity_key *owner);
+	/* Return the record of an instance that is placed on this node
+	 * (upstream/instance/remote_session.h), borrowed. Returns NULL if it may not account for an
+	 * earlier owner. */
+	json_t *(*load_record)(void *arg, struct provider *p, const struct affinity_key *owner);
+	/* Replicate a borrowed record. If this returns true, it calls upstream_record_stored()
+	 * later, unless the node shuts down. */
+	bool (*store_record)(void *arg, struct provider *p, const struct affinity_key *owner,
+	                     json_t *record);
+	bool (*is_serving)(void *arg); /* false while this node has no quorum */
+	int64_t (*now_us)(void *arg);  /* a monotonic clock */
+	struct budget *buffers;        /* for transports; must outlive the loop, or be NULL */
+};
+
+#endif

@@ -1,0 +1,48 @@
+/* Node-wide settings and limits of upstreams. */
+#ifndef UPSTREAM_CORE_OPTIONS_H
+#define UPSTREAM_CORE_OPTIONS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+/* Buffer size for an error message about an upstream, including the NUL. */
+enum { UPSTREAM_REASON_MAX = 1024 };
+
+/* Subscribed URIs of one user on one instance. Beyond that, the user's oldest is dropped. */
+enum { UPSTREAM_USER_SUBSCRIPTIONS_MAX = 4096 };
+
+/* Node-wide limits on the processes of stdio upstreams. */
+struct upstream_limits {
+	uint32_t processes;           /* running at once; 0 for no limit */
+	uint32_t principal_processes; /* running at once for one principal; 0 gives a user half */
+	uint32_t starts;              /* competing for the CPU at startup; 0 for one per CPU */
+	uint64_t memory; /* bytes for all process trees; 0 for 60% of host_memory_limit() */
+};
+
+/* Node-wide settings of the sandbox for stdio upstreams (doc/guides/sandbox.md). */
+struct upstream_sandbox_options {
+	bool by_default;   /* applies to entries without "sandbox" */
+	unsigned abi;      /* Landlock ABI version to use, or 0 if Landlock is not available */
+	const char *homes; /* parent of the private home directories; borrowed */
+	json_t *protected_paths; /* the node's data and secrets; the set takes a reference */
+};
+
+/* Properties of the node that affect how the configuration file is interpreted. */
+struct upstream_set_options {
+	bool local; /* loopback-only `erlmcp serve` or `erlmcp stdio`, which has a single user */
+	bool temporary; /* a local node without peers, whose sessions end with it */
+	/* for entries without "state"; borrowed; NULL means "session" */
+	const char *default_state;
+	int64_t idle_timeout_ms; /* for entries without "idleTimeout"; 0 means never */
+	uint32_t log_lines_max;  /* lines of output logged per upstream in 10 s */
+	struct upstream_limits limits;
+	struct upstream_sandbox_options sandbox;
+};
+
+/* Return whether text is a valid value for an upstream's "state" setting, which selects the clients
+ * that share an instance: "session", "user", "shared" or "cluster". */
+bool upstream_is_valid_scope(const char *text);
+
+#endif

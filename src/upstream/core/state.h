@@ -1,0 +1,94 @@
+/* The facts that all parts of upstream/ share. Each part keeps its own state behind a pointer. */
+#ifndef UPSTREAM_CORE_STATE_H
+#define UPSTREAM_CORE_STATE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include <jansson.h>
+
+#include "base/queue.h"
+#include "provider/provider.h"
+#include "upstream/core/backoff.h"
+#include "upstream/core/ops.h"
+#include "upstream/core/options.h"
+
+struct catalog;
+struct catalog_conflicts;
+struct confinement;
+struct health_tracker;
+struct http_pool;
+struct output_history;
+struct output_log;
+struct pool_account;
+struct process_pool;
+struct subprocess_watchdog;
+struct upstream_catalog;
+struct upstream_config;
+struct upstream_file;
+struct upstream_reload;
+struct uv_loop_s;
+
+/* All upstream MCP servers of a node, and the resources they share. */
+struct upstream_set {
+	struct upstream_set_options options;
+	struct upstream_set_ops ops;
+	struct uv_loop_s *loop;
+	struct subprocess_watchdog *guard;
+	const struct catalog *catalog; /* the node's own */
+	struct queue upstreams; /* includes removed upstreams, which may still be referenced */
+	int64_t last_tick_ms;   /* used to detect event loop stalls */
+
+	/* The parts; owned. */
+	struct upstream_file *file;
+	struct upstream_reload *reload;
+	struct catalog_conflicts *conflicts;
+	struct process_pool *processes;
+	struct confinement *confinement;
+	struct output_log *output;
+	struct http_pool *http; /* NULL until first needed */
+};
+
+/* One MCP server behind the gateway. */
+struct upstream {
+	struct provider provider; /* must be first */
+	struct provider_affinity affinity;
+	struct queue link;
+	struct upstream_set *set;
+	bool removed;         /* no longer in the configuration file */
+	bool added_later;     /* added by a reload, while clients may be using the others */
+	bool sessionless;     /* its last handshake over HTTP created no session */
+	bool lists_fetched;   /* this node fetched the lists from the upstream itself */
+	int64_t refreshed_ms; /* when the lists were last requested */
+	uint32_t conflicts;   /* catalog entries that another source takes precedence over */
+	struct upstream_backoff backoff; /* for failures during startup */
+	struct queue instances;          /* least recently used first */
+	unsigned n_instances;
+
+	bool placed_here;     /* this node owns the cluster-wide instance */
+	int64_t placed_at_ms; /* if placed_here: when it became the owner */
+	pid_t exiting_pid;    /* process of the last detached cluster-wide instance, or 0 */
+
+	/* The parts; owned. */
+	struct upstream_config *config; /* a reload changes its contents, but not its address */
+	struct upstream_catalog *catalog;
+	struct pool_account *account;
+	struct health_tracker *health;
+	struct output_history *output;
+};
+
+/* Whom a process or an HTTP session serves. All members are borrowed and may be NULL. */
+struct instance_owner {
+	const struct affinity_key *key; /* NULL for a spare or shared instance */
+	const char *principal;
+	json_t *user_values; /* variables or headers to start it with, as {NAME: VALUE} */
+};
+
+/* Return the monotonic time in milliseconds. */
+static inline int64_t upstream_set_now_ms(const struct upstream_set *set)
+{
+	return set->ops.now_us(set->ops.arg) / 1000;
+}
+
+#endif

@@ -1,0 +1,143 @@
+#include "upstream/diagnostics/health.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/principal.h"
+#include "base/printable.h"
+#include "mcp/catalog.h"
+#include "mcp/protocol.h"
+#include "metrics/upstream_stats.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/diagnostics/call_window.h"
+
+/* See metrics/upstream_stats.h for the meaning of most fields. */
+struct health_tracker {
+	char version[64];
+	uint64_t restarts;
+	struct histogram latency;
+	struct upstream_health calls;
+	struct call_window recent;
+	int64_t mostly_failing_since_ms; /* see call_window_mostly_fails(); 0 if it is false */
+	enum upstream_state state;       /* at the last report */
+	int64_t state_since_ms;
+};
+
+struct health_tracker *health_tracker_new(void)
+{
+	struct health_tracker *tracker = calloc(1, sizeof *tracker);
+
+	if (tracker != NULL)
+		tracker->latency.scale = SCALE_REQUEST;
+	return tracker;
+}
+
+static void extend_streak(struct upstream *up, const struct call *call, const char *reason)
+{
+	struct upstream_health *health = &up->health->calls;
+	const bool listed_tool =
+	    call->entry->kind == CATALOG_TOOL && call->entry->text.json.len > 0;
+	char text[UPSTREAM_REASON_MAX];
+	struct buf b;
+
+	health->streak++;
+	health->last_ms = upstream_set_now_ms(up->set);
+	(void)snprintf(text, sizeof text, "%.64s: %.300s",
+	               listed_tool ? call->entry->name : call->method, reason);
+	upstream_redact(up->config, text, sizeof text);
+	buf_init(&b, SIZE_MAX);
+	printable_text(&b, text);
+	if (buf_status(&b) == ST_OK)
+		(void)snprintf(health->last_error, sizeof health->last_error, "%s", buf_text(&b));
+	buf_close(&b);
+}
+
+static void count_recent(struct upstream *up, const struct call *call, bool failed)
+{
+	const char *principal = call->context.caller.principal;
+
+	call_window_add(&up->health->recent, upstream_set_now_ms(up->set),
+	                principal_group(principal) != 0 ? principal_name_hash(principal)
+	                                                : call->session,
+	                failed);
+}
+
+/* The text of a tool error is not kept, because it is the user's data. */
+void upstream_count_result(struct upstream *up, const struct call *call, const json_t *result)
+{
+	count_recent(up, call, false);
+	if (!mcp_result_is_error(payload_bytes(result))) {
+		up->health->calls.streak = 0;
+		return;
+	}
+	up->health->calls.tool_errors++;
+	extend_streak(up, call, "the result has isError set");
+}
+
+void upstream_count_error(struct upstream *up, const struct call *call, const json_t *error)
+{
+	json_t *code = payload_member(error, "code");
+	json_t *message = payload_member(error, "message");
+	char reason[256];
+
+	if (!rpc_code_blames_request(json_integer_value(code))) {
+		(void)snprintf(reason, sizeof reason, "error %" JSON_INTEGER_FORMAT ": %.200s",
+		               json_integer_value(code),
+		               json_is_string(message) ? json_string_value(message) : "");
+		upstream_count_failure(up, call, reason, true);
+	}
+	json_decref(code);
+	json_decref(message);
+}
+
+void upstream_count_failure(struct upstream *up, const struct call *call, const char *reason,
+                            bool upstream_at_fault)
+{
+	up->health->calls.failures++;
+	if (upstream_at_fault)
+		count_recent(up, call, true);
+	extend_streak(up, call, reason);
+}
+
+void upstream_count_latency(struct upstream *up, int64_t duration_us)
+{
+	histogram_add(&up->health->latency, duration_us);
+}
+
+void upstream_count_restart(struct upstream *up)
+{
+	up->health->restarts++;
+}
+
+void upstream_record_version(struct upstream *up, const char *version)
+{
+	(void)snprintf(up->health->version, sizeof up->health->version, "%s",
+	               version == NULL ? "" : version);
+}
+
+void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
+                           struct upstream_stats *stats)
+{
+	const struct call_counts recent = call_window_totals(&tracker->recent, now_ms);
+	const bool mostly_fails = call_window_mostly_fails(&tracker->recent, now_ms);
+
+	if (!mostly_fails)
+		tracker->mostly_failing_since_ms = 0;
+	else if (tracker->mostly_failing_since_ms == 0)
+		tracker->mostly_failing_since_ms = now_ms;
+	if (stats->state != tracker->state || tracker->state_since_ms == 0)
+		tracker->state_since_ms = now_ms;
+	tracker->state = stats->state;
+	stats->state_age_ms = now_ms - tracker->state_since_ms;
+	(void)snprintf(stats->version, sizeof stats->version, "%s", tracker->version);
+	stats->restarts = tracker->restarts;
+	stats->latency = tracker->latency;
+	stats->health = tracker->calls;
+	stats->recent_calls = recent.calls;
+	stats->recent_failures = recent.failures;
+	stats->last_call_error_age_ms = now_ms - tracker->calls.last_ms;
+	stats->mostly_failing_ms = mostly_fails ? now_ms - tracker->mostly_failing_since_ms : 0;
+	stats->failing = mostly_fails || (tracker->calls.streak >= UPSTREAM_FAILING_CALLS &&
+	                                  now_ms - tracker->calls.last_ms < UPSTREAM_FAILING_MS);
+}

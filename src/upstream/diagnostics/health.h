@@ -1,0 +1,38 @@
+/* How the calls to an upstream fare on this node. */
+#ifndef UPSTREAM_DIAGNOSTICS_HEALTH_H
+#define UPSTREAM_DIAGNOSTICS_HEALTH_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+struct call;
+struct health_tracker;
+struct upstream;
+struct upstream_stats;
+
+/* Create the state for upstream.health, to be freed with free(). Returns NULL if out of memory. */
+struct health_tracker *health_tracker_new(void);
+
+/* Count a call that has an opaque result. */
+void upstream_count_result(struct upstream *up, const struct call *call, const json_t *result);
+/* Count a call that has a JSON-RPC error, in which secrets are already redacted. */
+void upstream_count_error(struct upstream *up, const struct call *call, const json_t *error);
+/* Count a call that failed for the given reason. It counts toward the recent error
+ * rate only if upstream_at_fault is true. */
+void upstream_count_failure(struct upstream *up, const struct call *call, const char *reason,
+                            bool upstream_at_fault);
+/* Record how long a call took, whatever its outcome. */
+void upstream_count_latency(struct upstream *up, int64_t duration_us);
+/* Count an instance that exited or became unusable. */
+void upstream_count_restart(struct upstream *up);
+/* Record the version from the upstream's serverInfo, which is copied and may be NULL. */
+void upstream_record_version(struct upstream *up, const char *version);
+
+/* Fill in what the functions above have recorded, and the age of stats->state, which the caller has
+ * set. now_ms is monotonic time. */
+void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
+                           struct upstream_stats *stats);
+
+#endif

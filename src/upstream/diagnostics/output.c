@@ -1,0 +1,215 @@
+#include "upstream/diagnostics/output.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/principal.h"
+#include "base/printable.h"
+#include "metrics/upstream_stats.h"
+#include "os/subprocess.h"
+#include "upstream/config/config.h"
+#include "upstream/diagnostics/crash_summary.h"
+#include "upstream/diagnostics/output_log.h"
+
+enum {
+	KEPT_LINE_MAX = 2048,     /* bytes */
+	REDACTED_LINE_MAX = 8192, /* longer, so that truncation does not split a secret */
+	SUMMARY_MAX = 400,        /* bytes */
+	CRASH_LINES_MAX = 256,    /* searched for the cause of a crash */
+	CRASH_AGE_MS = 10000,     /* older lines are not the cause of a crash after startup */
+	EXCERPT_LINES_MAX = 20,   /* logged after a crash */
+	EXCERPT_REPEAT_MS = 300000,
+};
+
+struct output_history {
+	char last_error[256];
+	char last_stderr[256];
+	int64_t excerpt_ms;    /* when the stderr of a crash was last logged, or 0 */
+	uint32_t excerpt_hash; /* identifies the cause of that crash */
+};
+
+struct output_history *output_history_new(void)
+{
+	return calloc(1, sizeof(struct output_history));
+}
+
+void output_history_report(const struct output_history *history, struct upstream_stats *stats)
+{
+	(void)snprintf(stats->last_error, sizeof stats->last_error, "%s", history->last_error);
+	(void)snprintf(stats->last_stderr, sizeof stats->last_stderr, "%s", history->last_stderr);
+}
+
+static int64_t unix_ms(void)
+{
+	struct timespec now;
+
+	(void)clock_gettime(CLOCK_REALTIME, &now);
+	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+/* --- Lines ----------------------------------------------------------------------------------- */
+
+/* Remove color codes (ECMA-48, 8.3.117) in place. */
+static void strip_colors(char *text)
+{
+	const char *from = text;
+
+	while (*from != '\0') {
+		const size_t n =
+		    from[0] == '\033' && from[1] == '[' ? 2 + strspn(from + 2, "0123456789;") : 0;
+
+		if (n > 0 && from[n] == 'm')
+			from += n + 1;
+		else
+			*text++ = *from++;
+	}
+	*text = '\0';
+}
+
+static void clean_line(const struct upstream *up, const char *line, size_t len,
+                       char ret[REDACTED_LINE_MAX])
+{
+	const bool truncated = len >= REDACTED_LINE_MAX;
+
+	len = truncated ? REDACTED_LINE_MAX - 1 : len;
+	while (len > 0 && line[len - 1] == '\r')
+		len--;
+	memcpy(ret, line, len);
+	ret[len] = '\0';
+	for (char *at = ret; (at += strlen(at)) < ret + len;)
+		*at = ' ';
+	strip_colors(ret);
+	upstream_redact(up->config, ret, REDACTED_LINE_MAX);
+	/* A truncated line may end in part of a secret. Its end is dropped whatever it contains,
+	 * because a crash report shows the line to a client that may have chosen its text. */
+	len = strlen(ret);
+	if (truncated)
+		ret[len > KEPT_LINE_MAX ? len - KEPT_LINE_MAX : 0] = '\0';
+	ret[KEPT_LINE_MAX - 1] = '\0';
+	for (char *at = ret; (at = strchr(at, '\t')) != NULL;)
+		*at = ' ';
+}
+
+void process_output_line(struct process_output *output, struct upstream *up, const char *line,
+                         size_t len)
+{
+	const bool is_remainder = output->stderr_split;
+	char text[REDACTED_LINE_MAX];
+
+	/* The remainder of a line that was split may begin in the middle of a secret. */
+	output->stderr_split = len == SUBPROCESS_LINE_MAX;
+	if (is_remainder)
+		return;
+	clean_line(up, line, len, text);
+	if (text[strspn(text, " ")] == '\0')
+		return;
+	(void)snprintf(up->output->last_stderr, sizeof up->output->last_stderr, "%.255s", text);
+	process_log_add(output->log, OUTPUT_STDERR, unix_ms(), text);
+	if (upstream_may_log_output(up->config))
+		upstream_log(up->config, UPSTREAM_LOG_INFO, "stderr of process %d: %.255s",
+		             (int)output->pid, text);
+}
+
+/* --- Lifecycle ------------------------------------------------------------------------------- */
+
+void process_output_identify(struct process_output *output, struct instance_owner owner)
+{
+	const char *principal = owner.principal == NULL ? "" : owner.principal;
+	const struct affinity_key *key = owner.key;
+	char session[16] = "";
+
+	/* A session ID is a credential, so only its beginning is shown. */
+	if (key != NULL && !key->is_principal)
+		(void)snprintf(session, sizeof session, "%02x%02x%02x%02x", key->id[0], key->id[1],
+		               key->id[2], key->id[3]);
+	process_log_set_client(
+	    output->log,
+	    principal_is_user(principal, strlen(principal)) ? strchr(principal, ':') + 1 : "",
+	    session);
+}
+
+static void open_output(struct process_output *output, const struct upstream *up,
+                        struct instance_owner owner, pid_t pid)
+{
+	output->pid = pid;
+	output->stderr_split = false;
+	output->log = output_log_add_process(up->set->output, up->config->name, pid);
+	process_output_identify(output, owner);
+}
+
+void process_output_start(struct process_output *output, const struct upstream *up,
+                          struct instance_owner owner, pid_t pid)
+{
+	open_output(output, up, owner, pid);
+	process_log_add(output->log, OUTPUT_START, unix_ms(), "started");
+}
+
+void process_output_stop(struct process_output *output)
+{
+	process_log_add(output->log, OUTPUT_STOP, unix_ms(), "stopped by the node");
+	output->log = NULL;
+}
+
+/* Log the end of a crashed process's stderr or, if its stack trace is long, the beginning of that.
+ * A crash loop logs it only once in a while. */
+static void log_excerpt(struct upstream *up, const char *const *lines, size_t n, size_t cause)
+{
+	const int64_t now_ms = upstream_set_now_ms(up->set);
+	const uint32_t hash = principal_name_hash(lines[cause]);
+	size_t first = n > EXCERPT_LINES_MAX ? n - EXCERPT_LINES_MAX : 0;
+
+	if (up->output->excerpt_ms != 0 &&
+	    now_ms - up->output->excerpt_ms <
+	        (hash == up->output->excerpt_hash ? EXCERPT_REPEAT_MS : UPSTREAM_LOG_WINDOW_MS))
+		return;
+	up->output->excerpt_ms = now_ms;
+	up->output->excerpt_hash = hash;
+	first = cause < first ? cause : first;
+	for (size_t i = first; i < n && i < first + EXCERPT_LINES_MAX; i++)
+		upstream_log(up->config, UPSTREAM_LOG_WARNING, "  | %.255s", lines[i]);
+}
+
+static void append_printable(char *text, size_t cap, const char *separator, const char *more)
+{
+	const size_t len = strlen(text);
+	struct buf b;
+
+	buf_init(&b, SIZE_MAX);
+	printable_text(&b, more);
+	if (b.len > 0 && buf_text(&b) != NULL)
+		(void)snprintf(text + len, cap - len, "%s%s", separator, buf_text(&b));
+	buf_close(&b);
+}
+
+void process_output_fail(struct process_output *output, struct upstream *up,
+                         struct instance_owner owner, bool was_ready, char *reason)
+{
+	const int64_t now_ms = unix_ms();
+	const char *lines[CRASH_LINES_MAX];
+	const size_t n = process_log_tail(output->log, was_ready ? now_ms - CRASH_AGE_MS : 0, lines,
+	                                  CRASH_LINES_MAX);
+	char report[UPSTREAM_REASON_MAX];
+	char summary[SUMMARY_MAX];
+	const size_t cause = crash_summarize(lines, n, summary, sizeof summary);
+
+	upstream_redact(up->config, reason, UPSTREAM_REASON_MAX);
+	(void)snprintf(report, sizeof report, "%s", reason);
+	append_printable(report, sizeof report, ": ", summary);
+	if (!was_ready && owner.key == NULL && up->config->user_templates != NULL)
+		append_printable(report, sizeof report, " ",
+		                 "(while listing its tools without a user's credentials; set them "
+		                 "in \"discovery\")");
+	upstream_log(up->config, UPSTREAM_LOG_WARNING, "%s", report);
+	(void)snprintf(up->output->last_error, sizeof up->output->last_error, "%.255s", report);
+	if (n > 1)
+		log_excerpt(up, lines, n, cause);
+	if (output->log == NULL)
+		open_output(output, up, owner, 0);
+	process_log_add(output->log, OUTPUT_EXIT, now_ms, report);
+	output->log = NULL;
+	/* Once a shared process has served calls, its stderr may hold another client's data. */
+	if (!was_ready || !up->config->shared || up->set->options.local)
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", report);
+}

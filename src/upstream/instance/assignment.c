@@ -1,0 +1,336 @@
+#include "upstream/instance/assignment.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/principal.h"
+#include "mcp/client/client.h"
+#include "upstream/catalog/catalog.h"
+#include "upstream/config/config.h"
+#include "upstream/config/user_values.h"
+#include "upstream/core/state.h"
+#include "upstream/diagnostics/output.h"
+#include "upstream/instance/instance.h"
+#include "upstream/instance/isolation.h"
+#include "upstream/instance/lists.h"
+#include "upstream/instance/remote_session.h"
+#include "upstream/instance/state.h"
+#include "upstream/process/pool.h"
+
+enum { RECHECK_MS = 1000 /* how long a user's values are used without reading the files again */ };
+
+void instance_free(struct instance *inst)
+{
+	assert(instance_is_idle(inst));
+	inst->disposal = INSTANCE_DISCARD; /* leaves a recorded session to its next instance */
+	instance_stop(inst);
+	queue_remove(&inst->link);
+	inst->upstream->n_instances--;
+	json_decref(inst->input_requests);
+	json_decref(inst->subscriptions);
+	json_decref(inst->subscribers);
+	json_decref(inst->updated_uris);
+	json_decref(inst->lists.overrides);
+	json_decref(inst->user_values);
+	free(inst->principal);
+	free(inst);
+}
+
+static struct instance *instance_new(struct upstream *up)
+{
+	struct instance *inst = calloc(1, sizeof *inst);
+
+	if (inst == NULL)
+		return NULL;
+	inst->upstream = up;
+	inst->input_requests = json_array();
+	inst->subscriptions = json_object();
+	inst->subscribers = json_object();
+	inst->updated_uris = json_object();
+	inst->last_used_ms = upstream_set_now_ms(up->set);
+	queue_init(&inst->calls);
+	queue_push(&up->instances, &inst->link);
+	up->n_instances++;
+	return inst;
+}
+
+struct instance *upstream_find_instance(struct upstream *up, const struct affinity_key *key)
+{
+	struct instance *spare = NULL;
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &up->instances) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
+
+		if (inst->disposal == INSTANCE_DISCARD)
+			continue;
+		if (up->config->shared ||
+		    (inst->assigned && memcmp(&inst->owner, key, sizeof *key) == 0))
+			return inst;
+		if (!inst->assigned)
+			spare = inst;
+	}
+	return spare;
+}
+
+/* Return the principal_group() that has the most idle instances. */
+static uint8_t find_largest_group(const struct upstream *up)
+{
+	unsigned counts[PRINCIPAL_GROUPS] = {0};
+	uint8_t largest = 0;
+
+	for (struct queue *pos = up->instances.next; pos != &up->instances; pos = pos->next) {
+		const struct instance *inst = CONTAINER_OF(pos, struct instance, link);
+		const uint8_t group = principal_group(inst->principal);
+
+		if (instance_is_idle(inst) && ++counts[group] > counts[largest])
+			largest = group;
+	}
+	return largest;
+}
+
+/* At the instance limit, the user who has the most loses the least recently used stopped instance,
+ * or else the least recently used idle one. Returns false if all are busy. */
+static bool ensure_instance_slot(struct upstream *up)
+{
+	struct instance *victim = NULL;
+	struct queue *pos;
+	struct queue *next;
+	uint8_t group;
+
+	if (up->n_instances < UPSTREAM_INSTANCES_MAX)
+		return true;
+	group = find_largest_group(up);
+	/* False positive: the analyzer misses that instances are unlinked before they are freed. */
+	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
+	QUEUE_EACH (pos, next, &up->instances) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
+
+		if (instance_is_idle(inst) && principal_group(inst->principal) == group &&
+		    (victim == NULL || (instance_is_running(victim) && !instance_is_running(inst))))
+			victim = inst;
+	}
+	if (victim != NULL)
+		instance_free(victim);
+	return victim != NULL;
+}
+
+/* Assign a spare instance to a client, and prompt the upstream to request the roots again now that
+ * a client can respond. */
+static void assign_instance(struct instance *inst, const struct affinity_key *key)
+{
+	inst->assigned = true;
+	inst->owner = *key;
+	remote_session_load(inst);
+	inst->lists.unsaved = true; /* an earlier instance may have stored overrides */
+	instance_store_overrides(inst, upstream_set_now_ms(inst->upstream->set));
+	if (inst->client != NULL)
+		mcp_client_roots_changed(inst->client);
+}
+
+/* A running spare has declared the default capabilities, so it suits only a client that has the
+ * same. Otherwise it is stopped, because some servers cannot run twice on one host. It stays in
+ * place until it has listed everything. With per-user values or a private home, it suits nobody. */
+static bool claim_spare(struct instance *spare, const struct affinity_key *key)
+{
+	struct upstream *up = spare->upstream;
+	json_t *declared;
+	json_t *wanted;
+	bool suits;
+
+	if (spare->state == INSTANCE_STOPPED)
+		return true;
+	if (!up->lists_fetched || spare->processing)
+		return false;
+	declared = instance_capabilities(up, NULL);
+	wanted = instance_capabilities(up, key);
+	suits = up->config->user_templates == NULL && up->config->sandbox == NULL &&
+	        json_equal(declared, wanted) == 1 && !remote_session_exists(up, key);
+	json_decref(declared);
+	json_decref(wanted);
+	if (!suits)
+		instance_stop(spare);
+	return true;
+}
+
+struct instance *upstream_assign_instance(struct upstream *up, const struct affinity_key *key)
+{
+	struct instance *inst = upstream_find_instance(up, key);
+
+	if (inst != NULL && !inst->assigned && !up->config->shared && !claim_spare(inst, key))
+		inst = NULL;
+	if (inst == NULL && ensure_instance_slot(up))
+		inst = instance_new(up);
+	if (inst == NULL)
+		return NULL;
+	queue_remove(&inst->link);
+	queue_push(&up->instances, &inst->link);
+	if (!inst->assigned && !up->config->shared)
+		assign_instance(inst, key);
+	return inst;
+}
+
+void instance_set_principal(struct instance *inst, const char *principal)
+{
+	if (!inst->assigned || inst->principal != NULL || principal == NULL)
+		return;
+	inst->principal = strdup(principal);
+	process_output_identify(&inst->output, instance_get_owner(inst));
+	if (inst->process != NULL && !process_pool_transfer(inst->process, inst->principal) &&
+	    instance_is_idle(inst))
+		instance_stop(inst);
+}
+
+bool instance_update_user_values(struct instance *inst, const char *user, char *reason)
+{
+	struct upstream *up = inst->upstream;
+	const int64_t now_ms = upstream_set_now_ms(up->set);
+	json_t *values;
+
+	if (up->config->user_templates == NULL)
+		return true;
+	if (user == NULL) {
+		(void)snprintf(
+		    reason, UPSTREAM_REASON_MAX,
+		    "access denied: this upstream uses per-user credentials. The call did "
+		    "not run; connect with a personal API key or an OAuth token");
+		return false;
+	}
+	if (inst->user_values != NULL && now_ms - inst->user_values_ms < RECHECK_MS)
+		return true;
+	values = user_values_compute(up->config, user, reason);
+	if (json_equal(values, inst->user_values) != 1) {
+		inst->backoff = (struct upstream_backoff){0};
+		if (instance_is_running(inst))
+			instance_retire(inst);
+	}
+	json_decref(inst->user_values);
+	inst->user_values = values;
+	inst->user_values_ms = now_ms;
+	return values != NULL;
+}
+
+struct instance *upstream_start_instance(struct upstream *up, const struct affinity_key *key,
+                                         const struct call_context *context,
+                                         char ret_reason[UPSTREAM_REASON_MAX])
+{
+	const char *user = context->caller.identity.user;
+	struct instance *inst;
+
+	if (up->config->per_user && !up->set->options.local && context->caller.principal != NULL &&
+	    user == NULL) {
+		(void)snprintf(
+		    ret_reason, UPSTREAM_REASON_MAX,
+		    "access denied: this upstream has one instance per user, and anonymous "
+		    "clients and holders of mcp_token are not one user. The call did not "
+		    "run; connect with a personal API key or an OAuth token");
+		return NULL;
+	}
+	inst = upstream_assign_instance(up, key);
+	if (inst != NULL && instance_would_share_session(inst))
+		up->sessionless = false;
+	/* The entry node checked this, but its view of the upstream may be out of date. */
+	if (key->is_principal && upstream_requires_session(up)) {
+		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", UPSTREAM_SESSION_REQUIRED);
+		return NULL;
+	}
+	if (inst == NULL) {
+		(void)snprintf(
+		    ret_reason, UPSTREAM_REASON_MAX,
+		    "all %d instances of the upstream on this node are busy. The call did "
+		    "not run; retry later",
+		    UPSTREAM_INSTANCES_MAX);
+		return NULL;
+	}
+	instance_set_principal(inst, context->caller.principal);
+	if (!instance_update_user_values(inst, user, ret_reason))
+		return NULL;
+	return instance_start(inst, ret_reason) ? inst : NULL;
+}
+
+/* Start an instance to fetch the upstream's lists if necessary, and keep it as a spare for the
+ * first client. A cluster-wide upstream is always kept running on its owner. The lists of an HTTP
+ * upstream are refreshed periodically, because it can be redeployed without notice. An upstream
+ * that failed to start is retried, because no client is placed here until a start succeeds. */
+static void discover(struct upstream *up, int64_t now_ms)
+{
+	static const struct affinity_key no_client;
+	const bool lists_stale =
+	    up->config->url != NULL && now_ms - up->refreshed_ms >= UPSTREAM_REFRESH_MS;
+	const bool failing = up->backoff.failures > 0;
+	char reason[UPSTREAM_REASON_MAX];
+	struct queue *pos;
+	struct queue *next;
+	struct instance *inst;
+
+	if (up->removed)
+		return;
+	up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->placed_here);
+	if ((up->config->cluster_wide && !up->placed_here) ||
+	    (up->lists_fetched && !up->config->cluster_wide && !lists_stale && !failing) ||
+	    now_ms < up->backoff.retry_at_ms)
+		return;
+	QUEUE_EACH (pos, next, &up->instances) {
+		inst = CONTAINER_OF(pos, struct instance, link);
+		if (inst->assigned || inst->state == INSTANCE_STOPPED)
+			continue;
+		if (instance_is_ready(inst) && lists_stale) {
+			up->refreshed_ms = now_ms;
+			mcp_client_refresh_lists(inst->client);
+		}
+		return;
+	}
+	inst = upstream_find_instance(up, &no_client);
+	if (inst == NULL && ensure_instance_slot(up))
+		inst = instance_new(up);
+	if (inst == NULL)
+		return;
+	inst->last_used_ms = up->refreshed_ms = now_ms;
+	(void)instance_start(inst, reason);
+}
+
+void upstream_tick(struct upstream *up, int64_t now_ms)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	discover(up, now_ms);
+	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): instances are unlinked first */
+	QUEUE_EACH (pos, next, &up->instances) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
+
+		instance_tick(inst, now_ms);
+		if (inst->disposal == INSTANCE_DISCARD && instance_is_idle(inst))
+			instance_free(inst);
+	}
+}
+
+void upstream_retire_instances(struct upstream *up)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &up->instances) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
+
+		inst->backoff = (struct upstream_backoff){0};
+		/* They may be for another program or URL. */
+		json_decref(inst->user_values);
+		inst->user_values = NULL;
+		instance_retire(inst);
+	}
+}
+
+void upstream_free_instances(struct upstream *up)
+{
+	struct queue *front;
+
+	while ((front = queue_front(&up->instances)) != NULL) {
+		if (up->set->options.temporary)
+			remote_session_end(CONTAINER_OF(front, struct instance, link));
+		instance_free(CONTAINER_OF(front, struct instance, link));
+	}
+}

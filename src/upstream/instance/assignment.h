@@ -1,0 +1,45 @@
+/* The instances of one upstream: which client has which, and the one that discovers its lists. */
+#ifndef UPSTREAM_INSTANCE_ASSIGNMENT_H
+#define UPSTREAM_INSTANCE_ASSIGNMENT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/status.h"
+#include "upstream/core/options.h"
+
+struct affinity_key;
+struct call_context;
+struct instance;
+struct upstream;
+
+/* Return the instance that serves key, otherwise an unassigned spare, otherwise NULL. A detached
+ * instance is never returned. */
+struct instance *upstream_find_instance(struct upstream *up, const struct affinity_key *key);
+/* Find or create the instance for key, without starting it. Returns NULL if there is no capacity.
+ */
+struct instance *upstream_assign_instance(struct upstream *up, const struct affinity_key *key);
+/* Return the instance for key, running or queued, or NULL with a message in ret_reason. context
+ * identifies the caller, and is zero if there is none. */
+struct instance *upstream_start_instance(struct upstream *up, const struct affinity_key *key,
+                                         const struct call_context *context,
+                                         char ret_reason[UPSTREAM_REASON_MAX]);
+
+/* Charge a client's instance to principal, which is copied, unless it has one. */
+void instance_set_principal(struct instance *inst, const char *principal);
+/* Compute the values for user (config/user_values.h), which is NULL if the caller has no identity,
+ * and keep them in the client's instance. Files are read at most once per second. If the values
+ * have changed, the instance is retired. Returns false, with a message in reason
+ * (UPSTREAM_REASON_MAX bytes), if the call must be denied. */
+CHECKED bool instance_update_user_values(struct instance *inst, const char *user, char *reason);
+/* Stop and free an idle instance. */
+void instance_free(struct instance *inst);
+
+/* Run discovery and the periodic work of the upstream's instances. now_ms is monotonic time. */
+void upstream_tick(struct upstream *up, int64_t now_ms);
+/* Retire all instances after a change of the settings; see instance_retire(). */
+void upstream_retire_instances(struct upstream *up);
+/* Stop and free all instances, which must be idle. */
+void upstream_free_instances(struct upstream *up);
+
+#endif

@@ -1,0 +1,470 @@
+#include "upstream/instance/calls.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "mcp/catalog.h"
+#include "mcp/client/client.h"
+#include "mcp/params.h"
+#include "provider/result.h"
+#include "upstream/catalog/links.h"
+#include "upstream/config/config.h"
+#include "upstream/config/forward_headers.h"
+#include "upstream/core/state.h"
+#include "upstream/diagnostics/health.h"
+#include "upstream/instance/instance.h"
+#include "upstream/instance/isolation.h"
+#include "upstream/instance/lists.h"
+#include "upstream/instance/remote_session.h"
+#include "upstream/instance/state.h"
+#include "upstream/transport/transport.h"
+
+/* Longest delay of a result. Clients respond to roots/list immediately or not at all. */
+enum { HOLD_MS = 2000 };
+
+/* --- Call completion ------------------------------------------------------------------------- */
+
+static int64_t now_us(const struct instance *inst)
+{
+	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
+
+	return ops->now_us(ops->arg);
+}
+
+/* Release the unanswered input request of a finished call. Another call may have caused the
+ * request, so requeue it if the upstream is still waiting; otherwise reject it. */
+static void release_input_request(struct upstream_call *pending)
+{
+	struct instance *inst = pending->instance;
+
+	if (pending->input_id == 0 || inst->client == NULL)
+		return;
+	if (!pending->input_is_roots && !queue_empty(&inst->calls) &&
+	    mcp_client_input_pending(inst->client, pending->input_id))
+		(void)json_array_insert(inst->input_requests, 0, pending->input_request);
+	else
+		mcp_client_provide_input(inst->client, pending->input_id, NULL);
+}
+
+static void upstream_call_free(struct upstream_call *pending)
+{
+	upstream_count_latency(pending->instance->upstream,
+	                       now_us(pending->instance) - pending->started_us);
+	queue_remove(&pending->link);
+	release_input_request(pending);
+	instance_call_finished(pending->instance);
+	json_decref(pending->input_request);
+	json_decref(pending->result);
+	free(pending);
+}
+
+/* A process that never received the call says nothing about how the upstream handles calls: it
+ * could not start, which is reported separately, or a limit was reached. Nor does an HTTP upstream
+ * that rejects one user's credentials. */
+static bool is_upstream_at_fault(const struct upstream_call *pending)
+{
+	const struct upstream *up = pending->instance->upstream;
+
+	return !pending->not_executed ||
+	       (up->config->url != NULL && up->config->user_templates == NULL);
+}
+
+static void abort_call(struct upstream_call *pending, const char *reason, enum reroute_cause cause)
+{
+	struct call *call = pending->call;
+	const bool not_executed = pending->not_executed;
+	const enum principal_limit limit = pending->limit;
+	char text[UPSTREAM_REASON_MAX + 256];
+
+	call->outcome_unknown = !call->entry->read_only && !not_executed;
+	(void)snprintf(
+	    text, sizeof text, "%.64s: %s%s", pending->instance->upstream->config->name, reason,
+	    !call->outcome_unknown
+	        ? ""
+	        : ". Outcome unknown: the call may have taken effect. Check before retrying");
+	call->limited = not_executed && limit != PRINCIPAL_LIMIT_NONE;
+	if (!call->limited && cause != REROUTE_MOVED)
+		upstream_count_failure(pending->instance->upstream, call, reason,
+		                       is_upstream_at_fault(pending));
+	upstream_call_free(pending);
+	if (call->limited)
+		call_relay_error(call, limit_error_new((struct limit_rejection){limit, 0}, text,
+		                                       call->context.request_id));
+	else if ((!not_executed && cause != REROUTE_MOVED) || !call_reroute(call, cause))
+		provider_result_send(call, (struct bytes_view){NULL, 0}, text);
+}
+
+void upstream_call_abort(struct upstream_call *pending, const char *reason)
+{
+	abort_call(pending, reason, REROUTE_CANNOT_START);
+}
+
+void upstream_call_relocate(struct upstream_call *pending, const char *reason)
+{
+	assert(pending->call->entry->read_only || pending->not_executed);
+	abort_call(pending, reason, REROUTE_MOVED);
+}
+
+/* Return a new reference to the result. If a stateful upstream was restarted, it has a one-time
+ * notice appended to its content. */
+static json_t *with_restart_notice(struct instance *inst, const struct call *call, json_t *result)
+{
+	json_t *content = inst->state_lost && call->entry->kind == CATALOG_TOOL
+	                      ? payload_member(result, "content")
+	                      : NULL;
+	json_t *items = payload_expand(content, 1);
+
+	json_decref(content);
+	if (!json_is_array(items)) {
+		json_decref(items);
+		return json_incref(result);
+	}
+	inst->state_lost = false;
+	(void)json_array_append_new(
+	    items, json_pack("{s:s, s:o}", "type", "text", "text",
+	                     json_sprintf("Note: the server \"%s\" was restarted since your last "
+	                                  "call. Its in-memory state was lost.",
+	                                  inst->upstream->config->name)));
+	return payload_patched(result, json_pack("{s:o}", "content", items));
+}
+
+void upstream_call_finish(struct upstream_call *pending)
+{
+	struct call *call = pending->call;
+	json_t *result = json_incref(pending->result);
+
+	upstream_call_free(pending);
+	if (result != NULL)
+		call_complete(call, payload_bytes(result));
+	else
+		call_fail(call, RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
+	json_decref(result);
+}
+
+/* Servers often send roots/list at startup, and we relay it on the stream of an active call. A fast
+ * call would close that stream before the client could respond. And a client that has the result of
+ * a call that changed a list expects to see the change in its next request. */
+static bool must_hold_result(const struct upstream_call *pending)
+{
+	return (pending->input_id != 0 && pending->input_is_roots) ||
+	       instance_lists_are_changing(pending->instance);
+}
+
+void upstream_call_handle_result(struct upstream_call *pending, json_t *result)
+{
+	struct instance *inst = pending->instance;
+	json_t *qualified =
+	    upstream_qualify_links(inst->upstream, inst->lists.overrides, pending->call, result);
+
+	inst->has_state = transport_has_state(inst->transport);
+	inst->backoff.failures = 0;
+	upstream_count_result(inst->upstream, pending->call, result);
+	pending->result = with_restart_notice(inst, pending->call, qualified);
+	json_decref(qualified);
+	pending->held_since_ms = upstream_set_now_ms(inst->upstream->set);
+	if (pending->result == NULL || !must_hold_result(pending))
+		upstream_call_finish(pending);
+}
+
+void instance_flush_held_results(struct instance *inst, int64_t now_ms)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &inst->calls) {
+		struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
+
+		if (pending->result != NULL &&
+		    (now_ms - pending->held_since_ms >= HOLD_MS || !must_hold_result(pending)))
+			upstream_call_finish(pending);
+	}
+}
+
+void upstream_call_handle_error(struct upstream_call *pending, json_t *error)
+{
+	struct call *call = pending->call;
+	const int64_t timeout_s = pending->instance->upstream->config->timeout_ms / 1000;
+	char reason[128];
+
+	if (error == NULL) {
+		if (pending->made_progress)
+			(void)snprintf(reason, sizeof reason,
+			               "no response within %" PRId64
+			               " s of the last progress, or %" PRId64 " s in total",
+			               timeout_s, MCP_CLIENT_TIMEOUT_FACTOR_MAX * timeout_s);
+		else
+			(void)snprintf(reason, sizeof reason, "no response within %" PRId64 " s",
+			               timeout_s);
+		call->timed_out = true;
+		upstream_call_mark_abandoned(pending);
+		upstream_call_abort(pending, reason);
+		return;
+	}
+	upstream_count_error(pending->instance->upstream, call, error);
+	upstream_call_free(pending);
+	call_relay_error(call, json_incref(error));
+}
+
+/* --- Call dispatch --------------------------------------------------------------------------- */
+
+/* Build the params of the upstream request. The target is the one that the gateway resolved,
+ * without its catalog prefix. */
+static json_t *build_upstream_params(const struct upstream *up, const struct call *call)
+{
+	const bool named = call->entry->kind == CATALOG_TOOL || call->entry->kind == CATALOG_PROMPT;
+	json_t *params;
+	json_t *holder;
+	const char *uri;
+
+	if (call->entry->kind == CATALOG_METHOD)
+		return mcp_passthrough_params(call->params);
+	params =
+	    mcp_upstream_params(call->method, call->params, named ? call->entry->target : NULL);
+	holder = json_object_get(params, "ref") != NULL ? json_object_get(params, "ref") : params;
+	uri = json_string_value(json_object_get(holder, "uri"));
+	if (upstream_unqualified_uri(up, call, uri) != uri)
+		(void)json_object_set_new(holder, "uri",
+		                          json_string(upstream_unqualified_uri(up, call, uri)));
+	return params;
+}
+
+/* Make the call's span the parent of the upstream's, as MCP defines for _meta ("OpenTelemetry trace
+ * context"). Nothing changes if tracing is off. */
+static void set_trace_meta(json_t *params, const struct call *call)
+{
+	json_t *meta = json_object_get(params, "_meta");
+
+	if (call->traceparent[0] == '\0')
+		return;
+	(void)json_object_set_new(meta, "traceparent", json_string(call->traceparent));
+	if (call->context.tracestate == NULL)
+		(void)json_object_del(meta, "tracestate");
+	else
+		(void)json_object_set_new(meta, "tracestate",
+		                          json_string(call->context.tracestate));
+}
+
+/* The call's span replaces any trace context among the forwarded headers. */
+static void write_call_headers(struct buf *b, const struct upstream *up, const struct call *call)
+{
+	json_t *forwarded;
+
+	if (call->traceparent[0] == '\0' || up->config->url == NULL) {
+		forward_headers_write(b, up->config->entry, call->context.headers);
+		return;
+	}
+	forwarded = json_copy(call->context.headers);
+	(void)json_object_del(forwarded, "traceparent");
+	(void)json_object_del(forwarded, "tracestate");
+	forward_headers_write(b, up->config->entry, forwarded);
+	json_decref(forwarded);
+	buf_printf(b, "traceparent: %s\n", call->traceparent);
+	if (call->context.tracestate != NULL)
+		buf_printf(b, "tracestate: %s\n", call->context.tracestate);
+}
+
+bool upstream_call_send(struct upstream_call *pending)
+{
+	const struct call *call = pending->call;
+	const struct upstream *up = pending->instance->upstream;
+	struct mcp_client_call request = {
+	    .method = call->method,
+	    .deadline_ms = upstream_set_now_ms(up->set) + up->config->timeout_ms,
+	    .read_only = call->entry->read_only,
+	    .session_based = call->session != 0,
+	};
+	struct buf headers;
+
+	pending->request_id = 0;
+	pending->not_executed =
+	    instance_is_queued(pending->instance) || remote_session_holds_call(pending->instance);
+	if (pending->not_executed)
+		return true; /* it is sent later, and its timeout starts then */
+	buf_init(&headers, SIZE_MAX);
+	write_call_headers(&headers, up, call);
+	if (buf_status(&headers) == ST_OK) {
+		request.headers = headers.len == 0 ? NULL : buf_text(&headers);
+		request.params = build_upstream_params(up, call);
+		set_trace_meta(request.params, call);
+		pending->request_id = mcp_client_call(pending->instance->client, &request);
+	}
+	buf_close(&headers);
+	return pending->request_id != 0;
+}
+
+static struct upstream_call *find_waiting_call(const struct instance *inst)
+{
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
+		struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
+
+		if (pending->request_id == 0 && pending->result == NULL)
+			return pending;
+	}
+	return NULL;
+}
+
+/* A handshake has its own timeout. */
+bool instance_resolve_waiting_call(struct instance *inst)
+{
+	const struct upstream *up = inst->upstream;
+	struct upstream_call *pending = inst->remote.has_waiting ? find_waiting_call(inst) : NULL;
+
+	inst->remote.has_waiting = pending != NULL;
+	if (pending == NULL)
+		return false;
+	if (!remote_session_is_pending(inst)) {
+		if (!upstream_call_send(pending))
+			upstream_call_abort(pending, status_text(ST_NOMEM));
+	} else if (instance_is_released(inst)) {
+		upstream_call_relocate(pending,
+		                       "its instance moved to another node. The call did not "
+		                       "run; send it again");
+	} else if (inst->remote.rejected) {
+		upstream_call_abort(pending,
+		                    "cannot replicate the upstream's session: the store is full. "
+		                    "The call did not run");
+	} else if ((inst->remote.unsaved || instance_is_ready(inst)) &&
+	           upstream_set_now_ms(up->set) - pending->started_us / 1000 >=
+	               up->config->timeout_ms) {
+		upstream_call_abort(pending,
+		                    "timed out establishing the upstream's session. The call "
+		                    "did not run; retry later");
+	} else {
+		return false;
+	}
+	return true;
+}
+
+void instance_start_call(struct instance *inst, struct call *call)
+{
+	struct upstream_call *pending = calloc(1, sizeof *pending);
+
+	if (pending == NULL) {
+		call_fail(call, RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
+		return;
+	}
+	assert(inst->state != INSTANCE_STOPPED && inst->disposal != INSTANCE_DISCARD);
+	pending->instance = inst;
+	pending->started_us = now_us(inst);
+	pending->call = call;
+	pending->client = instance_identify_client(inst, call);
+	call->provider_data = pending;
+	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
+	queue_push(&inst->calls, &pending->link);
+	if (upstream_call_send(pending))
+		instance_process_events(inst);
+	else
+		upstream_call_abort(pending, status_text(ST_NOMEM));
+}
+
+void instance_cancel_call(struct call *call)
+{
+	struct upstream_call *pending = call->provider_data;
+	struct instance *inst = pending->instance;
+
+	if (instance_is_ready(inst) && pending->result == NULL)
+		upstream_call_mark_abandoned(pending);
+	if (pending->request_id != 0)
+		mcp_client_cancel(inst->client, pending->request_id);
+	upstream_call_free(pending);
+	instance_process_events(inst);
+}
+
+/* --- Input requests -------------------------------------------------------------------------- */
+
+/* Forward the client's response to the upstream. If there is none, roots/list gets an empty
+ * list. */
+static void send_input_response(struct instance *inst, uint64_t input_id, bool roots,
+                                json_t *response)
+{
+	json_t *empty_roots = roots ? json_pack("{s:[]}", "roots") : NULL;
+
+	mcp_client_provide_input(inst->client, input_id,
+	                         payload_is_object(response) ? response : empty_roots);
+	json_decref(empty_roots);
+}
+
+static void on_input_response(struct call *call, json_t *responses)
+{
+	struct upstream_call *pending = call->provider_data;
+	struct instance *inst = pending->instance;
+	const uint64_t input_id = pending->input_id;
+
+	pending->input_id = 0;
+	if (payload_is_object(call->input_error) && !pending->input_is_roots)
+		mcp_client_reject_input(inst->client, input_id, call->input_error);
+	else
+		send_input_response(inst, input_id, pending->input_is_roots,
+		                    json_object_iter_value(json_object_iter(responses)));
+	if (pending->result != NULL && !must_hold_result(pending))
+		upstream_call_finish(pending);
+	instance_process_events(inst);
+}
+
+/* Return the client's newest call that can carry an input request, or NULL. Older calls are more
+ * likely to have lost their connection. *ret_active is set if the client has any call in flight. */
+static struct upstream_call *find_relay_call(struct instance *inst, uint64_t client,
+                                             bool *ret_active)
+{
+	struct upstream_call *found = NULL;
+	struct queue *pos;
+	struct queue *next;
+
+	*ret_active = false;
+	QUEUE_EACH (pos, next, &inst->calls) {
+		struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
+
+		if (pending->client != client)
+			continue;
+		*ret_active = true;
+		if (pending->input_id == 0 && pending->result == NULL)
+			found = pending;
+	}
+	return found;
+}
+
+/* Deliver or reject a queued input request. Returns false if it has to wait: all calls of its
+ * client carry other input requests, or it is a roots/list for a session with no call in flight. */
+static bool dispatch_input_request(struct instance *inst, size_t index)
+{
+	json_t *queued = json_incref(json_array_get(inst->input_requests, index));
+	const uint64_t client = (uint64_t)json_integer_value(json_object_get(queued, "client"));
+	bool active;
+	struct upstream_call *pending = find_relay_call(inst, client, &active);
+	const uint64_t input_id = (uint64_t)json_integer_value(json_object_get(queued, "number"));
+	json_t *request = json_object_get(queued, "asked");
+	const char *method = json_string_value(json_object_get(request, "method"));
+	const bool roots = method != NULL && strcmp(method, "roots/list") == 0;
+	char name[32];
+
+	if (pending == NULL && (active || (roots && client == CLIENT_OWNER))) {
+		json_decref(queued);
+		return false;
+	}
+	(void)json_array_remove(inst->input_requests, index);
+	if (pending == NULL) {
+		send_input_response(inst, input_id, roots, NULL);
+	} else {
+		pending->input_id = input_id;
+		json_decref(pending->input_request);
+		pending->input_request = json_incref(queued);
+		pending->input_is_roots = roots;
+		(void)snprintf(name, sizeof name, "question%u", ++pending->input_count);
+		call_request_input(pending->call, json_pack("{s:O}", name, request),
+		                   on_input_response);
+	}
+	json_decref(queued);
+	return true;
+}
+
+bool instance_dispatch_input_request(struct instance *inst)
+{
+	for (size_t i = 0; i < json_array_size(inst->input_requests); i++) {
+		if (dispatch_input_request(inst, i))
+			return true;
+	}
+	return false;
+}

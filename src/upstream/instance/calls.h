@@ -1,0 +1,51 @@
+/* Lifecycle of calls to an upstream instance, and relaying of its input requests to clients. */
+#ifndef UPSTREAM_INSTANCE_CALLS_H
+#define UPSTREAM_INSTANCE_CALLS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "base/status.h"
+
+struct call;
+struct instance;
+struct upstream_call;
+
+/* Send a call to a running upstream instance. On failure, the call may complete before this
+ * returns. */
+void instance_start_call(struct instance *inst, struct call *call);
+/* Cancel a call started with instance_start_call() and free its upstream state. No result is
+ * delivered for it. */
+void instance_cancel_call(struct call *call);
+/* Queue the call's JSON-RPC request for the upstream, with a new ID and deadline. Returns false if
+ * out of memory. */
+CHECKED bool upstream_call_send(struct upstream_call *pending);
+/* Send or end the oldest call that waits for the instance's session (instance/remote_session.h).
+ * Returns false if it keeps waiting, or if there is none. inst->processing must be set. */
+bool instance_resolve_waiting_call(struct instance *inst);
+
+/* Fail a call that received no upstream response, and free pending. The client receives reason,
+ * followed by "Outcome unknown" for a mutating call that may have been executed. */
+void upstream_call_abort(struct upstream_call *pending, const char *reason);
+/* Give a call that is read-only or has not run back to the gateway, which sends it to the current
+ * owner of the instance. If that is not possible, abort it with reason. Frees pending. */
+void upstream_call_relocate(struct upstream_call *pending, const char *reason);
+/* Complete the call with the result stored in pending->result, and free pending. */
+void upstream_call_finish(struct upstream_call *pending);
+/* Complete the call with the upstream's result (borrowed), and free pending. That is deferred, for
+ * a bounded time, while the call carries a roots/list request or the instance's lists are changing.
+ */
+void upstream_call_handle_result(struct upstream_call *pending, json_t *result);
+/* Fail the call with the upstream's JSON-RPC error object, and free pending. A NULL error means
+ * that the request timed out. */
+void upstream_call_handle_error(struct upstream_call *pending, json_t *error);
+
+/* Complete the calls whose results no longer need to be held, or have been held too long. */
+void instance_flush_held_results(struct instance *inst, int64_t now_ms);
+/* Relay to a client, or reject, one queued input request (elicitation, sampling or roots). Returns
+ * false if the queue is empty or all requests have to wait. */
+bool instance_dispatch_input_request(struct instance *inst);
+
+#endif

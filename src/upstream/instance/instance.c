@@ -1,0 +1,765 @@
+#include "upstream/instance/instance.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/principal.h"
+#include "mcp/client/client.h"
+#include "mcp/params.h"
+#include "os/subprocess_watchdog.h"
+#include "upstream/auth/secrets.h"
+#include "upstream/catalog/catalog.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/diagnostics/health.h"
+#include "upstream/diagnostics/output.h"
+#include "upstream/instance/calls.h"
+#include "upstream/instance/isolation.h"
+#include "upstream/instance/lists.h"
+#include "upstream/instance/remote_session.h"
+#include "upstream/instance/state.h"
+#include "upstream/instance/subscriptions.h"
+#include "upstream/process/pool.h"
+#include "upstream/transport/http.h"
+#include "upstream/transport/stdio.h"
+#include "upstream/transport/transport.h"
+
+enum {
+	LOGGED_LINE_MAX = 255, /* bytes of a method name that are logged */
+	LINE_COST = 4096,      /* per-line processing overhead, charged in bytes */
+	/* Log and progress output that may accompany each response without counting as a flood. */
+	RESPONSE_ALLOWANCE = 16 * LINE_COST,
+};
+
+/* --- Lifecycle ------------------------------------------------------------------------------- */
+
+#define TO(state) (1U << INSTANCE_##state)
+
+static const unsigned transitions[INSTANCE_STATES] = {
+    [INSTANCE_STOPPED] = TO(STOPPED) | TO(QUEUED) | TO(STARTING),
+    [INSTANCE_QUEUED] = TO(STOPPED) | TO(STARTING),
+    [INSTANCE_STARTING] = TO(STOPPED) | TO(READY),
+    [INSTANCE_READY] = TO(STOPPED),
+};
+
+static bool has_sent_calls(const struct instance *inst)
+{
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
+		if (CONTAINER_OF(pos, struct upstream_call, link)->request_id != 0)
+			return true;
+	}
+	return false;
+}
+
+/* Return whether the instance has exactly the resources of its state. Request IDs and timeouts
+ * belong to the MCP client, so no call may have been sent unless there is one. */
+static bool invariant_holds(const struct instance *inst)
+{
+	if (instance_is_running(inst))
+		return inst->client != NULL && inst->transport != NULL;
+	if (inst->client != NULL || inst->transport != NULL)
+		return false;
+	if (instance_is_queued(inst))
+		return inst->process != NULL && !has_sent_calls(inst);
+	return inst->process == NULL && queue_empty(&inst->calls);
+}
+
+static void enter_state(struct instance *inst, enum instance_state next)
+{
+	assert((transitions[inst->state] & 1U << next) != 0);
+	/* A new MCP client must not inherit request IDs. */
+	assert(next != INSTANCE_STARTING || !has_sent_calls(inst));
+	inst->state = next;
+	assert(invariant_holds(inst));
+}
+
+static void release_process(struct instance *inst)
+{
+	process_pool_release(inst->process);
+	inst->process = NULL;
+}
+
+void instance_stop(struct instance *inst)
+{
+	const bool keeps_state = remote_session_stop(inst);
+
+	if (inst->transport != NULL)
+		transport_close(inst->transport);
+	process_output_stop(&inst->output);
+	release_process(inst);
+	mcp_client_free(inst->client);
+	json_array_clear(inst->input_requests);
+	inst->transport = NULL;
+	inst->client = NULL;
+	inst->abandoned_until_ms = 0;
+	inst->lists.received = 0;
+	if (inst->has_state && !keeps_state) {
+		inst->state_lost = inst->state_lost || !inst->upstream->config->shared;
+		inst->has_state = false;
+	}
+	if (inst->disposal == INSTANCE_RESTART)
+		inst->disposal = INSTANCE_KEEP;
+	enter_state(inst, INSTANCE_STOPPED);
+}
+
+void instance_retire(struct instance *inst)
+{
+	if (instance_is_idle(inst))
+		instance_stop(inst);
+	else if (inst->disposal == INSTANCE_KEEP)
+		inst->disposal = INSTANCE_RESTART;
+}
+
+void instance_detach(struct instance *inst)
+{
+	inst->disposal = INSTANCE_DISCARD;
+	inst->lists.storing = false; /* the outcome is reported to its successor */
+	if (!instance_is_ready(inst) && !inst->processing)
+		instance_interrupt(inst,
+		                   "its instance moved to another node. The call did not run; "
+		                   "send it again");
+}
+
+static bool has_stalled(const struct upstream *up)
+{
+	return upstream_set_now_ms(up->set) - up->set->last_tick_ms >= SUBPROCESS_WATCHDOG_STALL_MS;
+}
+
+/* Return whether another node owns the instance, or may have taken it over. */
+static bool is_displaced(const struct instance *inst)
+{
+	const struct upstream *up = inst->upstream;
+
+	return instance_is_released(inst) || (up->config->cluster_wide && has_stalled(up));
+}
+
+/* An instance that runs with its user's credentials can fail to start for reasons of its own, which
+ * must not affect other users. */
+static bool is_personal(const struct instance *inst)
+{
+	return inst->assigned && inst->upstream->config->user_templates != NULL;
+}
+
+static bool is_repeatable(const struct upstream_call *pending)
+{
+	return pending->call->entry->read_only || pending->not_executed;
+}
+
+/* Resend a call that is read-only or was not executed, restarting the instance if necessary. A call
+ * is retried at most once, and not while an input request is pending. Returns true if it was
+ * resent. */
+static bool retry_call(struct upstream_call *pending, bool input_pending)
+{
+	struct instance *inst = pending->instance;
+	char reason[UPSTREAM_REASON_MAX];
+
+	if (pending->retried || input_pending || !is_repeatable(pending) ||
+	    !instance_start(inst, reason))
+		return false;
+	pending->retried = true;
+	queue_remove(&pending->link);
+	queue_push(&inst->calls, &pending->link);
+	return upstream_call_send(pending);
+}
+
+/* Stop the instance and resolve all of its calls, which are retried on a new process or session if
+ * restart is true. The caller has set inst->processing, because ending a call can end its client's
+ * session. */
+static void stop_with_calls(struct instance *inst, bool restart, const char *reason)
+{
+	struct queue *front;
+	struct queue calls;
+
+	queue_init(&calls);
+	while ((front = queue_front(&inst->calls)) != NULL) {
+		struct upstream_call *pending = CONTAINER_OF(front, struct upstream_call, link);
+
+		pending->not_executed = pending->not_executed || !instance_is_ready(inst);
+		pending->lost_input = pending->input_id != 0;
+		pending->request_id = pending->input_id = 0;
+		queue_remove(front);
+		queue_push(&calls, front);
+	}
+	instance_stop(inst);
+	while ((front = queue_front(&calls)) != NULL) {
+		struct upstream_call *pending = CONTAINER_OF(front, struct upstream_call, link);
+
+		if (pending->result != NULL)
+			upstream_call_finish(pending);
+		else if (is_displaced(inst) && is_repeatable(pending))
+			upstream_call_relocate(pending, reason);
+		else if (!restart || !retry_call(pending, pending->lost_input))
+			upstream_call_abort(pending, reason);
+	}
+}
+
+/* Handle an instance that exited or became unusable: stop it, then retry or fail its calls. */
+static void handle_failure(struct instance *inst, const char *cause)
+{
+	struct upstream *up = inst->upstream;
+	const bool was_ready = instance_is_ready(inst);
+	char reason[UPSTREAM_REASON_MAX];
+
+	(void)snprintf(reason, sizeof reason, "%s", cause);
+	process_output_fail(&inst->output, up, instance_get_owner(inst), instance_is_ready(inst),
+	                    reason);
+	upstream_count_restart(up);
+	upstream_backoff_record_failure(was_ready || is_personal(inst) ? &inst->backoff
+	                                                               : &up->backoff,
+	                                upstream_set_now_ms(up->set), reason);
+	if (up->config->url != NULL && !is_personal(inst)) {
+		up->lists_fetched = false;
+		up->refreshed_ms -= UPSTREAM_REFRESH_MS;
+	}
+	stop_with_calls(inst, was_ready, reason);
+}
+
+/* Stop a running instance as if it had exited for this reason, and retry or fail its calls. */
+static void instance_fail(struct instance *inst, const char *reason)
+{
+	const bool was_processing = inst->processing;
+
+	inst->processing = true;
+	handle_failure(inst, reason);
+	inst->processing = was_processing;
+	instance_process_events(inst);
+}
+
+void instance_interrupt(struct instance *inst, const char *reason)
+{
+	const bool was_processing = inst->processing;
+
+	inst->processing = true;
+	stop_with_calls(inst, false, reason);
+	inst->processing = was_processing;
+	instance_process_events(inst);
+}
+
+void instance_call_finished(struct instance *inst)
+{
+	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
+	if (instance_is_ready(inst) && inst->calls_finished++ == 0)
+		inst->first_used_ms = inst->last_used_ms;
+	if (inst->process != NULL)
+		process_pool_notify(inst->process);
+	if (instance_is_queued(inst) && queue_empty(&inst->calls) &&
+	    json_object_size(inst->subscriptions) == 0)
+		instance_stop(inst);
+}
+
+/* --- Transport callbacks ---------------------------------------------------------------------- */
+
+/* Stop reading while unsolicited output exceeds the budget, so that a flooding upstream cannot
+ * monopolize the HTTP thread. */
+static void update_throttle(struct instance *inst)
+{
+	const bool over_budget = inst->output_bytes > inst->output_budget;
+
+	if (inst->transport == NULL || over_budget == inst->throttled)
+		return;
+	inst->throttled = over_budget;
+	transport_pause(inst->transport, over_budget);
+}
+
+/* The current message answers a pending request. Clients determine the rate of those, so it does
+ * not count against the budget. */
+static void refund_response(struct instance *inst)
+{
+	const size_t refund = inst->message_cost + RESPONSE_ALLOWANCE;
+
+	inst->output_bytes -= inst->output_bytes < refund ? inst->output_bytes : refund;
+	inst->message_cost = 0;
+}
+
+/* Start a new throttling interval. The budget is halved for as long as the upstream exceeds it,
+ * because the HTTP thread has other connections to serve. */
+static void reset_output_budget(struct instance *inst)
+{
+	const bool over_budget = inst->output_bytes > inst->output_budget;
+
+	inst->output_bytes = 0;
+	if (over_budget && inst->output_budget > UPSTREAM_OUTPUT_BUDGET_MIN)
+		inst->output_budget /= 2;
+	else if (!over_budget && inst->output_budget < UPSTREAM_OUTPUT_BUDGET_MAX)
+		inst->output_budget *= 2;
+	update_throttle(inst);
+}
+
+static void on_message(void *arg, const struct mcp_incoming *message)
+{
+	struct instance *inst = arg;
+
+	/* A sessionless upstream was replaced by one with sessions. Stop before the handshake
+	 * completes and releases the queued calls. */
+	if (instance_would_share_session(inst)) {
+		inst->upstream->sessionless = false;
+		mcp_client_fail(inst->client, UPSTREAM_SESSION_REQUIRED);
+	}
+	inst->message_cost =
+	    (message->oversized != NULL ? MCP_CLIENT_LINE_MAX : message->text.len) + LINE_COST;
+	inst->output_bytes += inst->message_cost;
+	if (!instance_is_ready(inst) && !transport_has_state(inst->transport))
+		mcp_client_set_sessionless(inst->client);
+	mcp_client_feed_message(inst->client, upstream_set_now_ms(inst->upstream->set), message);
+	instance_process_events(inst);
+	inst->message_cost = 0;
+	update_throttle(inst);
+}
+
+static void log_output(struct upstream *up, const char *prefix, const char *line, size_t len)
+{
+	if (upstream_may_log_output(up->config))
+		upstream_log(up->config, UPSTREAM_LOG_INFO, "%s%.*s", prefix, (int)len, line);
+}
+
+static void on_stderr(void *arg, const char *line, size_t len)
+{
+	struct instance *inst = arg;
+
+	process_output_line(&inst->output, inst->upstream, line, len);
+}
+
+static uint8_t request_group(void *arg, uint64_t request_id)
+{
+	struct instance *inst = arg;
+	const struct upstream_call *pending = inst->principal != NULL || request_id == 0
+	                                          ? NULL
+	                                          : instance_find_call(inst, request_id);
+
+	return principal_group(pending != NULL ? pending->call->context.caller.principal
+	                                       : inst->principal);
+}
+
+static void redact(const void *arg, char *text, size_t cap)
+{
+	secrets_redact(instance_secrets(arg), text, cap);
+}
+
+static void on_request_failed(void *arg, uint64_t request, const char *reason, bool not_executed)
+{
+	struct instance *inst = arg;
+
+	remote_session_on_request_failed(inst);
+	mcp_client_fail_request(inst->client, upstream_set_now_ms(inst->upstream->set), request,
+	                        reason, not_executed);
+	instance_process_events(inst);
+}
+
+/* Replace a session that expired before this node could continue it. No call was sent in it. */
+static void replace_session(struct instance *inst, const char *reason)
+{
+	const bool was_processing = inst->processing;
+	char ignored[UPSTREAM_REASON_MAX];
+
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next)
+		CONTAINER_OF(pos, struct upstream_call, link)->retried = false;
+	inst->processing = true;
+	stop_with_calls(inst, true, reason);
+	if (json_object_size(inst->subscriptions) > 0)
+		(void)instance_start(inst, ignored);
+	inst->processing = was_processing;
+	instance_process_events(inst);
+}
+
+static void on_close(void *arg, const char *reason, uint64_t unexecuted_id)
+{
+	struct instance *inst = arg;
+	struct upstream_call *pending =
+	    unexecuted_id == 0 ? NULL : instance_find_call(inst, unexecuted_id);
+	const bool expired_earlier = remote_session_on_close(inst);
+
+	inst->transport = NULL;
+	if (pending != NULL)
+		pending->not_executed = true;
+	if (expired_earlier)
+		replace_session(inst, reason);
+	else
+		instance_fail(inst, reason);
+}
+
+/* --- Starting --------------------------------------------------------------------------------- */
+
+static const char *start_blocked_reason(const struct instance *inst, int64_t now_ms)
+{
+	if (is_displaced(inst))
+		return "cannot start upstream: this node stalled or lost contact with the cluster, "
+		       "and another node may have taken it over";
+	if (now_ms < inst->backoff.retry_at_ms)
+		return inst->backoff.reason;
+	if (is_personal(inst))
+		return inst->user_values == NULL ? "the user's credentials have changed. The call "
+		                                   "did not run; send it again"
+		                                 : NULL;
+	return now_ms < inst->upstream->backoff.retry_at_ms ? inst->upstream->backoff.reason : NULL;
+}
+
+static struct mcp_client_config client_config(struct upstream *up, const struct affinity_key *owner)
+{
+	const struct upstream_set_ops *ops = &up->set->ops;
+
+	return (struct mcp_client_config){
+	    .accepts_input_requests = !up->config->shared,
+	    .roots = up->config->forward_roots,
+	    .timeout_ms = up->config->timeout_ms,
+	    .capabilities = owner == NULL || owner->is_principal
+	                        ? NULL
+	                        : ops->client_capabilities(ops->arg, &up->provider, owner)};
+}
+
+json_t *instance_capabilities(struct upstream *up, const struct affinity_key *owner)
+{
+	const struct mcp_client_config config = client_config(up, owner);
+
+	return mcp_client_capabilities(&config);
+}
+
+/* Enter INSTANCE_STARTING. If this returns false, the caller must stop the instance. */
+static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
+{
+	struct upstream *up = inst->upstream;
+	const int64_t now_ms = upstream_set_now_ms(up->set);
+	const struct transport_ops ops = {.arg = inst,
+	                                  .on_message = on_message,
+	                                  .on_stderr = on_stderr,
+	                                  .request_group = request_group,
+	                                  .on_request_failed = on_request_failed,
+	                                  .on_close = on_close};
+	const struct instance_owner owner = instance_get_owner(inst);
+	struct mcp_client_config client = client_config(up, owner.key);
+	enum status st;
+
+	client.redact = redact;
+	client.redact_arg = inst;
+	client.resume_after_id = remote_session_start(inst);
+	(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
+	st = mcp_client_new(&client, now_ms, &inst->client);
+	if (st == ST_OK)
+		st = up->config->url != NULL
+		         ? transport_open_http(up, owner, remote_session_get(inst), &ops,
+		                               &inst->transport, ret_reason)
+		         : transport_open_stdio(up, owner, &ops, &inst->transport, ret_reason);
+	if (st == ST_OK) {
+		if (up->config->url == NULL) {
+			process_pool_spawned(inst->process, transport_stdio_pid(inst->transport));
+			process_output_start(&inst->output, up, owner,
+			                     transport_stdio_pid(inst->transport));
+		}
+		inst->started_ms = now_ms;
+		inst->output_bytes = 0;
+		inst->output_budget = UPSTREAM_OUTPUT_BUDGET_MAX;
+		inst->throttled = false;
+		enter_state(inst, INSTANCE_STARTING);
+		return true;
+	}
+	mcp_client_free(inst->client);
+	inst->client = NULL;
+	process_output_fail(&inst->output, up, owner, false, ret_reason);
+	upstream_backoff_record_failure(is_personal(inst) ? &inst->backoff : &up->backoff, now_ms,
+	                                ret_reason);
+	return false;
+}
+
+/* Start an instance that has left the start queue, and send its calls. If that fails, so do the
+ * calls. */
+static void on_pool_launch(void *arg)
+{
+	struct instance *inst = arg;
+	const char *blocked = start_blocked_reason(inst, upstream_set_now_ms(inst->upstream->set));
+	char reason[UPSTREAM_REASON_MAX];
+	struct queue *pos;
+	struct queue *next;
+	bool sent = true;
+
+	if (inst->upstream->config->url !=
+	    NULL) /* a reload changed the transport in the meantime */
+		release_process(inst);
+	if (blocked != NULL)
+		(void)snprintf(reason, sizeof reason, "%s", blocked);
+	if (blocked != NULL || !open_transport(inst, reason)) {
+		instance_interrupt(inst, reason);
+		return;
+	}
+	QUEUE_EACH (pos, next, &inst->calls)
+		sent = sent && upstream_call_send(CONTAINER_OF(pos, struct upstream_call, link));
+	if (sent)
+		instance_process_events(inst);
+	else
+		instance_interrupt(inst, status_text(ST_NOMEM));
+}
+
+static void on_pool_stop(void *arg, enum pool_stop_cause cause, const char *reason)
+{
+	struct instance *inst = arg;
+
+	if (cause == POOL_STOP_LIMITED) {
+		for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next)
+			CONTAINER_OF(pos, struct upstream_call, link)->limit =
+			    PRINCIPAL_LIMIT_PROCESSES;
+	}
+	if (cause == POOL_STOP_FAILED)
+		instance_fail(inst, reason);
+	else
+		instance_interrupt(inst, reason);
+}
+
+static struct process_activity get_activity(const void *arg)
+{
+	const struct instance *inst = arg;
+
+	return (struct process_activity){
+	    .ready = instance_is_ready(inst),
+	    .has_client = inst->assigned,
+	    .has_calls = !queue_empty(&inst->calls),
+	    .has_state = inst->has_state,
+	    .pinned = inst->processing,
+	    .last_used_ms = inst->last_used_ms,
+	    .used_for_ms =
+	        inst->calls_finished == 0 ? 0 : inst->last_used_ms - inst->first_used_ms};
+}
+
+bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
+{
+	static const struct pool_process_ops ops = {get_activity, on_pool_launch, on_pool_stop};
+	const char *blocked = start_blocked_reason(inst, upstream_set_now_ms(inst->upstream->set));
+	enum status st;
+
+	if (inst->state != INSTANCE_STOPPED)
+		return true;
+	if (blocked != NULL) {
+		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", blocked);
+		return false;
+	}
+	st =
+	    inst->upstream->config->url != NULL
+	        ? ST_OK
+	        : process_pool_request(inst->upstream, inst->principal, &ops, inst, &inst->process);
+	if (st == ST_AGAIN)
+		enter_state(inst, INSTANCE_QUEUED);
+	else if (st != ST_OK)
+		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
+	else if (!open_transport(inst, ret_reason))
+		instance_stop(inst);
+	return inst->state != INSTANCE_STOPPED;
+}
+
+static bool idle_timeout_expired(const struct instance *inst, int64_t now_ms)
+{
+	const struct upstream *up = inst->upstream;
+
+	return !up->config->shared && up->config->idle_timeout_ms > 0 && instance_is_ready(inst) &&
+	       (inst->assigned || up->lists_fetched) &&
+	       now_ms - inst->last_used_ms >= up->config->idle_timeout_ms;
+}
+
+void instance_tick(struct instance *inst, int64_t now_ms)
+{
+	remote_session_tick(inst, now_ms);
+	assert(invariant_holds(inst));
+	if (!instance_is_running(inst))
+		return;
+	reset_output_budget(inst);
+	instance_flush_resource_updates(inst);
+	inst->notifications = 0;
+	instance_store_overrides(inst, now_ms);
+	instance_flush_held_results(inst, now_ms);
+	mcp_client_tick(inst->client, now_ms);
+	instance_process_events(inst);
+	if (inst->transport != NULL)
+		transport_tick(inst->transport);
+	if (instance_is_running(inst) && instance_is_idle(inst) &&
+	    (inst->disposal == INSTANCE_RESTART || idle_timeout_expired(inst, now_ms)))
+		instance_stop(inst);
+}
+
+/* --- Events from the upstream ---------------------------------------------------------------- */
+
+/* Deliver a log message through the recipient's newest call, or drop it if there is none. */
+static void forward_log_message(struct instance *inst, const struct mcp_client_event *event)
+{
+	const uint64_t client = instance_find_recipient(inst, event->origin);
+
+	for (struct queue *pos = inst->calls.prev; pos != &inst->calls; pos = pos->prev) {
+		const struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
+		json_t *params;
+
+		if (pending->client != client)
+			continue;
+		params = secrets_redact_json(instance_secrets(inst), event->value);
+		if (params != NULL)
+			call_relay_log(pending->call, params);
+		return;
+	}
+}
+
+/* The recipient is fixed on arrival, because the calls in flight may change while it is queued. */
+static void queue_input_request(struct instance *inst, const struct mcp_client_event *event)
+{
+	const uint64_t client = instance_find_recipient(inst, event->origin);
+	const char *method = json_string_value(json_object_get(event->value, "method"));
+
+	if (client == CLIENT_UNKNOWN && !queue_empty(&inst->calls))
+		log_output(inst->upstream,
+		           "rejected a request that cannot be attributed to one client: ", method,
+		           strnlen(method, LOGGED_LINE_MAX));
+	(void)json_array_append_new(
+	    inst->input_requests, json_pack("{s:I, s:I, s:O}", "number", (json_int_t)event->request,
+	                                    "client", (json_int_t)client, "asked", event->value));
+}
+
+/* Only a session's instance has a single client to notify. Notifications reach its stream through
+ * the Raft log, so their size and rate are limited. */
+static void forward_notification(struct instance *inst, const json_t *message)
+{
+	enum { PER_TICK_MAX = 4, BYTES_MAX = 16 << 10 };
+	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
+	const char *method = json_string_value(json_object_get(message, "method"));
+	struct buf text;
+
+	/* A cancellation refers to an ID that only the gateway knows. */
+	if (method == NULL || !inst->assigned || inst->owner.is_principal ||
+	    strcmp(method, "notifications/cancelled") == 0 ||
+	    strncmp(method, "notifications/subscriptions/", 28) == 0 ||
+	    !mcp_method_is_plain(method) || inst->notifications++ >= PER_TICK_MAX)
+		return;
+	buf_init(&text, BYTES_MAX);
+	rpc_put_value(&text, message);
+	if (buf_status(&text) == ST_OK)
+		ops->on_notification(ops->arg, &inst->upstream->provider, &inst->owner,
+		                     json_deep_copy(message));
+	buf_close(&text);
+}
+
+/* Handle a completed handshake. init_result is the upstream's result for initialize. */
+static void on_ready(struct instance *inst, const json_t *init_result)
+{
+	const char *version = json_string_value(
+	    json_object_get(json_object_get(init_result, "serverInfo"), "version"));
+
+	instance_restore_subscriptions(inst);
+	enter_state(inst, INSTANCE_READY);
+	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
+	if (inst->process != NULL)
+		process_pool_notify(inst->process);
+	inst->upstream->sessionless = !transport_has_state(inst->transport);
+	if (remote_session_on_ready(inst, init_result)) {
+		upstream_record_version(inst->upstream, version);
+		upstream_record_handshake(inst->upstream, init_result, inst->assigned);
+	}
+	if (!is_personal(inst))
+		inst->upstream->backoff.failures = 0;
+	upstream_log(inst->upstream->config, UPSTREAM_LOG_INFO, "ready after %" PRId64 " ms",
+	             upstream_set_now_ms(inst->upstream->set) - inst->started_ms);
+}
+
+/* Deliver progress, a result or an error to a call. uc is NULL if the call has already finished. */
+static void handle_call_event(struct upstream_call *pending, const struct mcp_client_event *event)
+{
+	json_t *value;
+
+	if (pending == NULL)
+		return;
+	pending->made_progress = pending->made_progress || event->type == CLIENT_EV_PROGRESS;
+	if (event->type == CLIENT_EV_PROGRESS) {
+		call_relay_progress(pending->call, json_incref(event->value));
+		return;
+	}
+	value = event->type == CLIENT_EV_RESULT
+	            ? secrets_redact_result(instance_secrets(pending->instance), event->value)
+	            : secrets_redact_json(instance_secrets(pending->instance), event->value);
+	if (value == NULL && event->value != NULL)
+		upstream_call_abort(pending, status_text(ST_NOMEM));
+	else if (event->type == CLIENT_EV_RESULT)
+		upstream_call_handle_result(pending, value);
+	else
+		upstream_call_handle_error(pending, value);
+	json_decref(value);
+}
+
+static void handle_lists(struct instance *inst, const struct mcp_client_event *event)
+{
+	if (event->reason[0] != '\0' && !inst->assigned)
+		upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING, "%s", event->reason);
+	instance_handle_lists(inst, event->value);
+	instance_flush_held_results(inst, upstream_set_now_ms(inst->upstream->set));
+}
+
+/* Handle a request whose response will never arrive. A read-only call is retried on the same
+ * transport. */
+static void handle_lost_request(struct upstream_call *pending, const struct mcp_client_event *event)
+{
+	char reason[UPSTREAM_REASON_MAX];
+
+	if (pending == NULL)
+		return;
+	(void)snprintf(reason, sizeof reason, "%s", event->reason);
+	redact(pending->instance, reason, sizeof reason);
+	pending->not_executed = event->not_executed;
+	if (!event->not_executed)
+		upstream_call_mark_abandoned(pending);
+	if (event->not_executed || !retry_call(pending, pending->input_id != 0))
+		upstream_call_abort(pending, reason);
+}
+
+static void handle_event(struct instance *inst, const struct mcp_client_event *event)
+{
+	switch (event->type) {
+	case CLIENT_EV_SEND:
+		transport_send(inst->transport, event->message);
+		break;
+	case CLIENT_EV_READY:
+		on_ready(inst, event->value);
+		break;
+	case CLIENT_EV_LISTS:
+		handle_lists(inst, event);
+		break;
+	case CLIENT_EV_NOTIFICATION:
+		forward_notification(inst, event->value);
+		break;
+	case CLIENT_EV_RESULT:
+	case CLIENT_EV_ERROR:
+		refund_response(inst);
+		handle_call_event(instance_find_call(inst, event->request), event);
+		break;
+	case CLIENT_EV_PROGRESS:
+		handle_call_event(instance_find_call(inst, event->request), event);
+		break;
+	case CLIENT_EV_REQUEST_LOST:
+		handle_lost_request(instance_find_call(inst, event->request), event);
+		break;
+	case CLIENT_EV_LOG:
+		forward_log_message(inst, event);
+		break;
+	case CLIENT_EV_INPUT_REQUEST:
+		queue_input_request(inst, event);
+		break;
+	case CLIENT_EV_RESOURCE_UPDATED:
+		instance_note_resource_update(inst, json_string_value(event->value));
+		break;
+	case CLIENT_EV_INVALID_LINE:
+		log_output(inst->upstream, "ignoring non-MCP output: ", event->reason,
+		           strlen(event->reason));
+		break;
+	case CLIENT_EV_FAILED:
+		handle_failure(inst, event->reason);
+		break;
+	}
+}
+
+void instance_process_events(struct instance *inst)
+{
+	struct mcp_client_event event;
+
+	if (inst->processing)
+		return;
+	inst->processing = true;
+	while (inst->client != NULL) {
+		if (mcp_client_next_event(inst->client, &event))
+			handle_event(inst, &event);
+		else if (!instance_dispatch_input_request(inst) && !remote_session_advance(inst) &&
+		         !instance_resolve_waiting_call(inst))
+			break;
+	}
+	inst->processing = false;
+}

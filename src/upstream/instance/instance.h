@@ -1,0 +1,49 @@
+/* Lifecycle and event handling of an upstream instance: one stdio process or one HTTP session. */
+#ifndef UPSTREAM_INSTANCE_INSTANCE_H
+#define UPSTREAM_INSTANCE_INSTANCE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "upstream/core/options.h"
+
+struct affinity_key;
+struct instance;
+struct upstream;
+
+/* Start a stopped instance: open its transport and queue the MCP handshake, or put it in the start
+ * queue, where it has no client yet. Returns false, with a message in ret_reason, if the start
+ * fails or is not allowed yet, as during backoff. Does nothing if the instance is running or
+ * queued. */
+bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX]);
+/* Stop the instance's process or HTTP session, if any. It must have no calls, and can be started
+ * again. */
+void instance_stop(struct instance *inst);
+/* Stop an instance whose upstream has not failed. Results that have arrived are delivered. If the
+ * instance no longer belongs on this node, calls that are read-only or have not run follow it to
+ * its new owner. Other calls fail with reason. */
+void instance_interrupt(struct instance *inst, const char *reason);
+/* Stop an instance whose settings are out of date: now if it is idle, and otherwise once its calls
+ * finish. Its client gets a restart notice with the next result. */
+void instance_retire(struct instance *inst);
+/* Take a client's instance out of service because it has moved or its session has ended. Calls that
+ * it has started keep running. The caller frees it once it is idle. */
+void instance_detach(struct instance *inst);
+
+/* Return a new object with the client capabilities that an instance declares if it is started for
+ * owner, which is NULL for a spare. Only a session's instance has a single client to take them
+ * from. */
+json_t *instance_capabilities(struct upstream *up, const struct affinity_key *owner);
+
+/* Record that a call has been removed from the instance, for the idle timeout and eviction. */
+void instance_call_finished(struct instance *inst);
+/* Run an instance's periodic work: reset its output budget, publish resource updates, check
+ * timeouts, and stop it if it is idle or outdated. now_ms is monotonic time. */
+void instance_tick(struct instance *inst, int64_t now_ms);
+/* Handle all queued events of the instance's MCP client, and dispatch its input requests. A
+ * reentrant call returns immediately. */
+void instance_process_events(struct instance *inst);
+
+#endif

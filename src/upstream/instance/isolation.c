@@ -1,0 +1,79 @@
+#include "upstream/instance/isolation.h"
+
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/instance/state.h"
+#include "upstream/transport/transport.h"
+
+static bool has_session_state(const struct upstream *up)
+{
+	return !up->config->shared && !up->config->per_user;
+}
+
+bool upstream_requires_session(const struct upstream *up)
+{
+	return has_session_state(up) && (up->config->url == NULL || !up->sessionless);
+}
+
+bool instance_would_share_session(const struct instance *inst)
+{
+	return has_session_state(inst->upstream) && inst->owner.is_principal &&
+	       instance_is_running(inst) && transport_has_state(inst->transport);
+}
+
+uint64_t instance_identify_client(struct instance *inst, const struct call *call)
+{
+	if (!inst->upstream->config->shared && !call->affinity_key.is_principal)
+		return CLIENT_OWNER;
+	/* Nothing links two sessionless calls, so each counts as a separate client. */
+	return call->session != 0 ? call->session : CLIENT_OWNER + ++inst->sessionless_calls;
+}
+
+static bool has_abandoned_calls(const struct instance *inst)
+{
+	return upstream_set_now_ms(inst->upstream->set) < inst->abandoned_until_ms;
+}
+
+/* MCP does not acknowledge cancellation, so allow the call one more timeout period to stop. */
+void upstream_call_mark_abandoned(const struct upstream_call *pending)
+{
+	struct instance *inst = pending->instance;
+	const bool several = has_abandoned_calls(inst) && inst->abandoned_client != pending->client;
+
+	inst->abandoned_client = several ? CLIENT_UNKNOWN : pending->client;
+	inst->abandoned_until_ms =
+	    upstream_set_now_ms(inst->upstream->set) + inst->upstream->config->timeout_ms;
+}
+
+static uint64_t find_only_active_client(const struct instance *inst)
+{
+	uint64_t client = CLIENT_UNKNOWN;
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &inst->calls) {
+		const struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
+
+		if (client != CLIENT_UNKNOWN && pending->client != client)
+			return CLIENT_UNKNOWN;
+		client = pending->client;
+	}
+	return has_abandoned_calls(inst) && inst->abandoned_client != client ? CLIENT_UNKNOWN
+	                                                                     : client;
+}
+
+uint64_t instance_find_recipient(struct instance *inst, uint64_t origin)
+{
+	if (!inst->assigned) /* a spare instance, or state "shared" or "cluster" */
+		return CLIENT_UNKNOWN;
+	if (!inst->owner.is_principal)
+		return CLIENT_OWNER;
+	if (origin != 0) {
+		const struct upstream_call *pending = instance_find_call(inst, origin);
+
+		return pending == NULL ? CLIENT_UNKNOWN : pending->client;
+	}
+	/* The message could also come from background work of a finished call. That is acceptable
+	 * among the clients of one user, but not among unrelated sessionless clients. */
+	return inst->upstream->config->per_user ? find_only_active_client(inst) : CLIENT_UNKNOWN;
+}

@@ -1,0 +1,42 @@
+/* Client isolation: which clients may use an upstream, and which client receives a request or log
+ * message from an instance that serves several. See "Client isolation" in
+ * doc/concepts/isolation.md. */
+#ifndef UPSTREAM_INSTANCE_ISOLATION_H
+#define UPSTREAM_INSTANCE_ISOLATION_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct call;
+struct instance;
+struct upstream;
+struct upstream_call;
+
+/* Error message for a sessionless client that calls an upstream with per-session state. */
+#define UPSTREAM_SESSION_REQUIRED \
+	"the upstream requires a session: reconnect with protocol version 2025-11-25 or earlier"
+
+/* Special values of the client IDs that tell apart the callers of one upstream instance. */
+enum {
+	CLIENT_UNKNOWN = 0, /* matches no call */
+	CLIENT_OWNER = 1,   /* the only client of an instance that belongs to a session */
+};
+
+/* Return whether the upstream can serve only clients that have a session. */
+bool upstream_requires_session(const struct upstream *up);
+/* Return whether using this instance could leak state between clients: the upstream is configured
+ * for per-session state and the running instance may hold some, but it serves all sessionless
+ * clients of a principal. Nothing may be sent to such an instance. */
+bool instance_would_share_session(const struct instance *inst);
+/* Return an ID for the client that made the call, used to route the upstream's requests and log
+ * messages. Two calls on inst get the same ID only if they are known to come from the same client,
+ * so each sessionless call gets a new one. */
+uint64_t instance_identify_client(struct instance *inst, const struct call *call);
+/* Record that a call ends without a response, so the upstream may still be running it. */
+void upstream_call_mark_abandoned(const struct upstream_call *pending);
+/* Return the ID (from instance_identify_client()) of the client that should receive a request or
+ * log message from the upstream, or CLIENT_UNKNOWN if that cannot be determined. origin is the
+ * request that caused the message, or 0 if the transport cannot tell. */
+uint64_t instance_find_recipient(struct instance *inst, uint64_t origin);
+
+#endif

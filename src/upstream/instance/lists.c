@@ -1,0 +1,144 @@
+#include "upstream/instance/lists.h"
+
+#include "mcp/catalog.h"
+#include "mcp/client/client.h"
+#include "upstream/catalog/catalog.h"
+#include "upstream/catalog/entries.h"
+#include "upstream/catalog/overrides.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/instance/state.h"
+#include "upstream/transport/transport.h"
+
+enum {
+	STORE_RETRY_MS = 1000,
+	STORE_RETRY_BUSY_MS = 50, /* with calls in flight; less than a tick */
+};
+
+static void update_overrides(struct instance *inst, enum catalog_kind kind, json_t *list)
+{
+	struct instance_lists *state = &inst->lists;
+	const char *key = catalog_kind_name(kind);
+	json_t *diff = overrides_diff(inst->upstream, kind,
+	                              json_object_get(upstream_lists(inst->upstream), key), list);
+	const json_t *previous = json_object_get(state->overrides, key);
+
+	if (state->overrides == NULL)
+		state->overrides = json_object();
+	if (json_object_size(previous) + json_object_size(diff) > 0 &&
+	    json_equal(previous, diff) != 1)
+		state->unsaved = true;
+	if (json_object_size(diff) > 0)
+		(void)json_object_set(state->overrides, key, diff);
+	else
+		(void)json_object_del(state->overrides, key);
+	json_decref(diff);
+}
+
+/* Until the tools have arrived, storing would briefly remove the overrides of an earlier process.
+ * A detached instance would overwrite those of its successor. */
+static bool has_unsaved_overrides(const struct instance *inst)
+{
+	return inst->lists.unsaved && inst->disposal != INSTANCE_DISCARD &&
+	       (inst->lists.received & 1U << CATALOG_TOOL) != 0;
+}
+
+/* The results of calls are held until the overrides are stored, so a long delay would make clients
+ * wait after the cluster has recovered. */
+static bool is_attempt_due(const struct instance *inst, int64_t now_ms)
+{
+	const int64_t delay_ms = queue_empty(&inst->calls) ? STORE_RETRY_MS : STORE_RETRY_BUSY_MS;
+
+	return inst->lists.failed_ms == 0 || now_ms - inst->lists.failed_ms >= delay_ms;
+}
+
+void instance_store_overrides(struct instance *inst, int64_t now_ms)
+{
+	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
+	struct instance_lists *state = &inst->lists;
+
+	if (!has_unsaved_overrides(inst) || state->storing || !is_attempt_due(inst, now_ms))
+		return;
+	state->unsaved = false;
+	state->storing = ops->store_overrides(ops->arg, &inst->upstream->provider, &inst->owner,
+	                                      state->overrides);
+}
+
+void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms)
+{
+	inst->lists.storing = false;
+	inst->lists.unsaved = inst->lists.unsaved || retry;
+	inst->lists.failed_ms = retry ? now_ms : 0;
+	instance_store_overrides(inst, now_ms);
+}
+
+/* A sessionless upstream has the same lists for all clients, so a difference means that the catalog
+ * is out of date. */
+static void check_catalog(struct upstream *up, enum catalog_kind kind, json_t *list, bool first)
+{
+	if (!first &&
+	    json_equal(json_object_get(upstream_lists(up), catalog_kind_name(kind)), list) != 1)
+		up->refreshed_ms = upstream_set_now_ms(up->set) - UPSTREAM_REFRESH_MS;
+}
+
+void instance_handle_lists(struct instance *inst, json_t *lists)
+{
+	struct upstream *up = inst->upstream;
+	/* With per-user credentials, even a sessionless upstream has different lists for each user.
+	 */
+	const bool stateless = inst->transport != NULL && !transport_has_state(inst->transport) &&
+	                       up->config->user_templates == NULL;
+	const int64_t now_ms = upstream_set_now_ms(up->set);
+
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		json_t *list = json_object_get(lists, catalog_kind_name(kind));
+
+		if (inst->assigned && json_is_array(list) && stateless)
+			check_catalog(up, kind, list, (inst->lists.received & 1U << kind) == 0);
+		else if (inst->assigned && json_is_array(list))
+			update_overrides(inst, kind, list);
+		inst->lists.received |= list == NULL ? 0 : 1U << kind;
+	}
+	if (!inst->assigned) {
+		if (upstream_update_lists(up, lists))
+			upstream_recompute_overrides(up);
+		if (inst->lists.received == (1U << UPSTREAM_LIST_KINDS) - 1)
+			up->lists_fetched = true;
+	}
+	instance_store_overrides(inst, now_ms);
+}
+
+bool instance_lists_are_changing(struct instance *inst)
+{
+	const int64_t now_ms = upstream_set_now_ms(inst->upstream->set);
+
+	return (inst->client != NULL && mcp_client_expedite_lists(inst->client, now_ms)) ||
+	       inst->lists.storing || has_unsaved_overrides(inst);
+}
+
+bool instance_redefines_tools(const struct instance *inst)
+{
+	const char *name;
+	json_t *tool;
+
+	json_object_foreach (json_object_get(inst->lists.overrides, "tools"), name, tool) {
+		if (!json_is_null(tool) &&
+		    catalog_find(upstream_entries(inst->upstream), CATALOG_TOOL, name) != NULL)
+			return true;
+	}
+	return false;
+}
+
+void upstream_recompute_overrides(struct upstream *up)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &up->instances) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
+
+		if (inst->assigned && instance_is_ready(inst) &&
+		    (up->config->user_templates != NULL || transport_has_state(inst->transport)))
+			mcp_client_refresh_lists(inst->client);
+	}
+}

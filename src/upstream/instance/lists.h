@@ -1,0 +1,29 @@
+/* The lists that an instance receives, and the overrides that it stores for its client
+ * (upstream/catalog.h). */
+#ifndef UPSTREAM_INSTANCE_LISTS_H
+#define UPSTREAM_INSTANCE_LISTS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+struct instance;
+struct upstream;
+
+/* Handle the borrowed value of CLIENT_EV_LISTS. The lists of an instance without a client update
+ * the catalog. Those of any other instance may be private, and become its client's overrides. */
+void instance_handle_lists(struct instance *inst, json_t *lists);
+/* Start storing the instance's overrides, if they have changed and an attempt is due. */
+void instance_store_overrides(struct instance *inst, int64_t now_ms);
+/* Record the outcome of that attempt. If retry is true, they are stored again later. */
+void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms);
+
+/* Return whether a list change of the instance has yet to become visible to its client. */
+bool instance_lists_are_changing(struct instance *inst);
+/* Return whether the instance defines a tool of the catalog differently. */
+bool instance_redefines_tools(const struct instance *inst);
+/* Refetch the lists of the clients' instances, to compare them with a changed catalog. */
+void upstream_recompute_overrides(struct upstream *up);
+
+#endif

@@ -1,0 +1,417 @@
+#include "upstream/instance/remote_session.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <openssl/evp.h>
+
+#include "mcp/client/client.h"
+#include "mcp/headers.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/instance/state.h"
+#include "upstream/transport/http.h"
+#include "upstream/transport/transport.h"
+
+enum {
+	RETRY_MS = 1000,    /* delay before a failed write is repeated */
+	RETRY_BUSY_MS = 50, /* with calls in flight; less than a tick */
+	/* Without a quorum for this long, the instance may have a new owner. */
+	STREAM_RELEASE_MS = 2000,
+};
+
+/* Below the limit of client_read_own_id(), and thus of 2^53. */
+#define LAST_ID_MAX ((json_int_t)1 << 48)
+
+/* A "shared" instance and a spare belong to this node alone. */
+static bool is_placed(const struct instance *inst)
+{
+	return inst->upstream->set->ops.load_record != NULL &&
+	       (inst->assigned || inst->upstream->config->cluster_wide);
+}
+
+static struct mcp_http *http_of(const struct instance *inst)
+{
+	return transport_http_state(inst->transport);
+}
+
+static const char *member_text(const json_t *object, const char *name)
+{
+	return json_string_value(json_object_get(object, name));
+}
+
+static void replace(json_t **slot, json_t *value)
+{
+	json_decref(*slot);
+	*slot = value;
+}
+
+/* Any change of the entry ends its sessions, as it does in a reload. The result is empty on
+ * failure. */
+static void compute_identity(const struct instance *inst, char ret[REMOTE_SESSION_IDENTITY_SIZE])
+{
+	const struct upstream *up = inst->upstream;
+	json_t *settings = up->config->url == NULL
+	                       ? NULL
+	                       : json_pack("[s, O, O?]", up->config->url, up->config->entry,
+	                                   instance_get_owner(inst).user_values);
+	char *text = settings == NULL ? NULL : json_dumps(settings, JSON_COMPACT | JSON_SORT_KEYS);
+	unsigned char hash[EVP_MAX_MD_SIZE];
+
+	ret[0] = '\0';
+	if (text != NULL && EVP_Digest(text, strlen(text), hash, NULL, EVP_sha256(), NULL) == 1) {
+		for (size_t i = 0; i < REMOTE_SESSION_IDENTITY_SIZE / 2; i++)
+			(void)snprintf(ret + 2 * i, 3, "%02x", hash[i]);
+	}
+	free(text);
+	json_decref(settings);
+}
+
+static bool has_identity(const json_t *session, const char *identity)
+{
+	return identity[0] != '\0' && strcmp(member_text(session, "identity"), identity) == 0;
+}
+
+/* --- The record ------------------------------------------------------------------------------ */
+
+static bool is_header_value(const char *text)
+{
+	return text != NULL && text[0] != '\0' && mcp_header_value_is_safe(text);
+}
+
+static bool has_valid_session(const json_t *record)
+{
+	const json_t *session = json_object_get(record, "session");
+	const json_int_t last_id = json_integer_value(json_object_get(record, "lastId"));
+
+	return last_id > 0 && last_id < LAST_ID_MAX && member_text(session, "identity") != NULL &&
+	       is_header_value(member_text(session, "id")) &&
+	       is_header_value(member_text(session, "version"));
+}
+
+bool remote_session_exists(struct upstream *up, const struct affinity_key *key)
+{
+	const struct upstream_set_ops *ops = &up->set->ops;
+
+	return ops->load_record != NULL &&
+	       has_valid_session(ops->load_record(ops->arg, &up->provider, key));
+}
+
+void remote_session_load(struct instance *inst)
+{
+	struct upstream *up = inst->upstream;
+	const struct upstream_set_ops *ops = &up->set->ops;
+	struct remote_session *remote = &inst->remote;
+	json_t *session;
+
+	if (!is_placed(inst) || remote->record != NULL)
+		return;
+	remote->record = json_incref(ops->load_record(ops->arg, &up->provider, &inst->owner));
+	session = json_object_get(remote->record, "session");
+	if (has_valid_session(remote->record)) {
+		remote->session = json_incref(session);
+		remote->last_id =
+		    (uint64_t)json_integer_value(json_object_get(remote->record, "lastId"));
+		inst->has_state = true;
+	}
+	inst->state_lost =
+	    !up->config->shared &&
+	    (session != remote->session || json_is_true(json_object_get(remote->record, "lost")));
+}
+
+static void submit_record(struct instance *inst)
+{
+	struct upstream *up = inst->upstream;
+	const struct upstream_set_ops *ops = &up->set->ops;
+	struct remote_session *remote = &inst->remote;
+
+	remote->unsaved = true;
+	remote->rejected = false;
+	remote->retry_ms = 0;
+	if (!ops->store_record(ops->arg, &up->provider, &inst->owner, remote->record))
+		remote->retry_ms = upstream_set_now_ms(up->set) + RETRY_MS;
+}
+
+/* A notice that is part of a held result has not reached the client yet. */
+static bool has_held_result(const struct instance *inst)
+{
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
+		if (CONTAINER_OF(pos, struct upstream_call, link)->result != NULL)
+			return true;
+	}
+	return false;
+}
+
+/* Submit a new record if the current one is out of date. An instance with neither a session nor a
+ * record needs none, because its next owner then assumes that state was lost. */
+static void update_record(struct instance *inst)
+{
+	struct remote_session *remote = &inst->remote;
+	const bool was_lost = json_is_true(json_object_get(remote->record, "lost"));
+	const bool has_other_state = remote->phase == REMOTE_SESSION_OPEN &&
+	                             remote->session == NULL &&
+	                             transport_has_state(inst->transport);
+	const bool lost =
+	    inst->state_lost || has_other_state || (was_lost && has_held_result(inst));
+	const json_int_t last_id = remote->session == NULL ? 0 : (json_int_t)remote->last_id;
+
+	if (remote->session == NULL && remote->record == NULL)
+		return;
+	if (remote->session == json_object_get(remote->record, "session") && lost == was_lost &&
+	    last_id == json_integer_value(json_object_get(remote->record, "lastId")))
+		return;
+	replace(&remote->record, json_pack("{s:O*, s:I, s:b}", "session", remote->session, "lastId",
+	                                   last_id, "lost", lost));
+	submit_record(inst);
+}
+
+static void send_delete_request(struct instance *inst)
+{
+	transport_http_send_delete(inst->upstream->set, inst->remote.delete_request);
+	replace(&inst->remote.delete_request, NULL);
+}
+
+bool remote_session_on_stored(struct instance *inst, const json_t *record, enum status st)
+{
+	if (!inst->remote.unsaved)
+		return false;
+	if (st == ST_OK && json_equal(record, inst->remote.record) == 1) {
+		inst->remote.unsaved = false;
+		send_delete_request(inst);
+	} else {
+		const bool urgent = st != ST_LIMIT && !queue_empty(&inst->calls);
+
+		inst->remote.rejected = st == ST_LIMIT;
+		inst->remote.retry_ms =
+		    upstream_set_now_ms(inst->upstream->set) + (urgent ? RETRY_BUSY_MS : RETRY_MS);
+	}
+	return true;
+}
+
+/* --- Starting and stopping ------------------------------------------------------------------- */
+
+struct mcp_http_session remote_session_get(const struct instance *inst)
+{
+	return (struct mcp_http_session){.id = member_text(inst->remote.session, "id"),
+	                                 .version = member_text(inst->remote.session, "version")};
+}
+
+uint64_t remote_session_start(struct instance *inst)
+{
+	struct remote_session *remote = &inst->remote;
+	uint64_t used_id;
+
+	if (inst->upstream->config->cluster_wide)
+		remote_session_load(inst);
+	compute_identity(inst, remote->identity);
+	remote->serving_ms = upstream_set_now_ms(inst->upstream->set);
+	if (remote->session == NULL)
+		return 0;
+	if (!has_identity(remote->session, remote->identity)) {
+		replace(&remote->session, NULL);
+		inst->state_lost = !inst->upstream->config->shared;
+		inst->has_state = false;
+		return 0;
+	}
+	used_id = remote->last_id;
+	remote->last_id += REMOTE_SESSION_ID_BLOCK;
+	remote->phase = REMOTE_SESSION_RESERVING;
+	update_record(inst);
+	return used_id;
+}
+
+bool remote_session_on_ready(struct instance *inst, const json_t *result)
+{
+	static const char *const lists[] = {"tools", "resources", "prompts"};
+	struct remote_session *remote = &inst->remote;
+
+	if (remote->phase == REMOTE_SESSION_PROBING) {
+		remote->phase = REMOTE_SESSION_OPEN;
+		remote->continued = true;
+		return false;
+	}
+	replace(&remote->capabilities, json_object());
+	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+		if (json_object_get(json_object_get(result, "capabilities"), lists[i]) != NULL)
+			(void)json_object_set_new(remote->capabilities, lists[i], json_object());
+	}
+	return true;
+}
+
+void remote_session_on_request_failed(struct instance *inst)
+{
+	inst->remote.keep = inst->remote.phase == REMOTE_SESSION_PROBING;
+}
+
+/* The record is not changed until there is a new session. If the upstream has only rejected this
+ * node's credentials, another node can then still continue the old one. */
+bool remote_session_on_close(struct instance *inst)
+{
+	struct remote_session *remote = &inst->remote;
+
+	remote->keep = remote->session != NULL && mcp_http_get_session(http_of(inst)).id != NULL;
+	if (remote->keep)
+		return false;
+	replace(&remote->session, NULL);
+	return remote->phase == REMOTE_SESSION_PROBING;
+}
+
+/* Drop the session, and prepare its deletion unless the settings that it needs are gone. */
+static void abandon_session(struct instance *inst)
+{
+	struct remote_session *remote = &inst->remote;
+	char identity[REMOTE_SESSION_IDENTITY_SIZE];
+
+	compute_identity(inst, identity);
+	if (http_of(inst) != NULL) {
+		replace(&remote->delete_request, transport_http_prepare_delete(inst->transport));
+		mcp_http_forget_session(http_of(inst));
+	} else if (has_identity(remote->session, identity)) {
+		replace(&remote->delete_request,
+		        transport_http_prepare_delete_recorded(
+		            inst->upstream, instance_get_owner(inst), remote_session_get(inst)));
+	}
+	replace(&remote->session, NULL);
+}
+
+bool remote_session_stop(struct instance *inst)
+{
+	struct remote_session *remote = &inst->remote;
+	const bool lives_on =
+	    remote->session != NULL && (remote->keep || instance_is_released(inst));
+
+	remote->phase = REMOTE_SESSION_NONE;
+	remote->keep = remote->continued = false;
+	if (lives_on && http_of(inst) != NULL)
+		mcp_http_forget_session(http_of(inst));
+	if (instance_is_released(inst)) {
+		remote_session_free(remote);
+	} else if (remote->session != NULL && !lives_on) {
+		abandon_session(inst);
+		inst->state_lost =
+		    inst->state_lost || (inst->has_state && !inst->upstream->config->shared);
+		update_record(inst);
+	}
+	return lives_on;
+}
+
+void remote_session_end(struct instance *inst)
+{
+	/* An open transport deletes a session that is not recorded, after the last call. */
+	if (inst->remote.phase == REMOTE_SESSION_OPEN)
+		replace(&inst->remote.session, NULL);
+	else if (inst->remote.session != NULL)
+		abandon_session(inst);
+	send_delete_request(inst);
+}
+
+void remote_session_end_recorded(struct upstream *up, const json_t *record)
+{
+	struct instance stopped = {.upstream = up, .assigned = true};
+
+	if (!has_valid_session(record))
+		return;
+	stopped.remote.session = json_incref(json_object_get(record, "session"));
+	abandon_session(&stopped);
+	send_delete_request(&stopped);
+}
+
+void remote_session_free(struct remote_session *remote)
+{
+	json_decref(remote->record);
+	json_decref(remote->session);
+	json_decref(remote->capabilities);
+	json_decref(remote->delete_request);
+	*remote = (struct remote_session){.phase = REMOTE_SESSION_NONE};
+}
+
+/* --- Calls ----------------------------------------------------------------------------------- */
+
+/* Adopt the session of a completed handshake. Its next owner will not send
+ * notifications/initialized, so this waits until the upstream has received that. */
+static void open_session(struct instance *inst)
+{
+	struct remote_session *remote = &inst->remote;
+	struct mcp_http_session session = {.id = NULL};
+
+	if (http_of(inst) != NULL)
+		session = mcp_http_get_session(http_of(inst));
+	if (session.id != NULL && session.version == NULL)
+		return;
+	if (session.id != NULL)
+		remote->session = json_pack("{s:s, s:s, s:s, s:O}", "identity", remote->identity,
+		                            "id", session.id, "version", session.version,
+		                            "capabilities", remote->capabilities);
+	remote->last_id = 0;
+	remote->phase = REMOTE_SESSION_OPEN;
+}
+
+static void refresh_record(struct instance *inst)
+{
+	struct remote_session *remote = &inst->remote;
+
+	if (instance_is_released(inst) || !instance_is_ready(inst))
+		return;
+	if (remote->phase == REMOTE_SESSION_NONE)
+		open_session(inst);
+	if (remote->phase != REMOTE_SESSION_OPEN)
+		return;
+	/* The margin is for requests other than calls, which do not wait for the record. */
+	while (mcp_client_last_id(inst->client) + REMOTE_SESSION_ID_BLOCK / 2 > remote->last_id)
+		remote->last_id += REMOTE_SESSION_ID_BLOCK;
+	update_record(inst);
+}
+
+bool remote_session_is_pending(const struct instance *inst)
+{
+	const struct remote_session *remote = &inst->remote;
+
+	return (http_of(inst) != NULL || remote->record != NULL) &&
+	       (remote->phase != REMOTE_SESSION_OPEN || remote->unsaved);
+}
+
+bool remote_session_holds_call(struct instance *inst)
+{
+	if (!is_placed(inst))
+		return false;
+	refresh_record(inst);
+	inst->remote.has_waiting = inst->remote.has_waiting || remote_session_is_pending(inst);
+	return remote_session_is_pending(inst);
+}
+
+bool remote_session_advance(struct instance *inst)
+{
+	struct remote_session *remote = &inst->remote;
+
+	if (!is_placed(inst))
+		return false;
+	if (remote->phase == REMOTE_SESSION_RESERVING && !remote->unsaved &&
+	    !instance_is_released(inst)) {
+		json_t *result = json_pack("{s:O*}", "capabilities",
+		                           json_object_get(remote->session, "capabilities"));
+
+		remote->phase = REMOTE_SESSION_PROBING;
+		mcp_client_resume(inst->client, upstream_set_now_ms(inst->upstream->set), result);
+		json_decref(result);
+		return true;
+	}
+	refresh_record(inst);
+	return false;
+}
+
+void remote_session_tick(struct instance *inst, int64_t now_ms)
+{
+	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
+	struct remote_session *remote = &inst->remote;
+
+	if (remote->unsaved && remote->retry_ms != 0 && now_ms >= remote->retry_ms &&
+	    !instance_is_released(inst))
+		submit_record(inst);
+	if (remote->session == NULL || http_of(inst) == NULL)
+		return;
+	if (ops->is_serving(ops->arg))
+		remote->serving_ms = now_ms;
+	mcp_http_set_listening(http_of(inst), !instance_is_released(inst) &&
+	                                          now_ms - remote->serving_ms < STREAM_RELEASE_MS);
+}

@@ -1,0 +1,40 @@
+#include "upstream/instance/state.h"
+
+#include "upstream/config/config.h"
+#include "upstream/transport/http.h"
+
+bool instance_is_released(const struct instance *inst)
+{
+	return inst->disposal == INSTANCE_DISCARD ||
+	       (inst->upstream->config->cluster_wide && !inst->upstream->placed_here);
+}
+
+struct instance_owner instance_get_owner(const struct instance *inst)
+{
+	struct instance_owner owner = {.key = inst->assigned ? &inst->owner : NULL,
+	                               .principal = inst->principal};
+
+	if (inst->upstream->config->user_templates != NULL)
+		owner.user_values =
+		    inst->assigned ? inst->user_values : inst->upstream->config->discovery_values;
+	return owner;
+}
+
+struct secret_set instance_secrets(const struct instance *inst)
+{
+	return transport_secrets(inst->upstream, inst->transport);
+}
+
+struct upstream_call *instance_find_call(struct instance *inst, uint64_t request_id)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &inst->calls) {
+		struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
+
+		if (pending->request_id == request_id)
+			return pending;
+	}
+	return NULL;
+}

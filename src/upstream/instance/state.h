@@ -1,0 +1,157 @@
+/* An instance and its calls, as the files of this directory share them. */
+#ifndef UPSTREAM_INSTANCE_STATE_H
+#define UPSTREAM_INSTANCE_STATE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "base/queue.h"
+#include "provider/limit_error.h"
+#include "provider/provider.h"
+#include "upstream/auth/secrets.h"
+#include "upstream/core/backoff.h"
+#include "upstream/core/state.h"
+#include "upstream/diagnostics/output.h"
+#include "upstream/instance/remote_session.h"
+
+struct mcp_client;
+struct pool_process;
+struct transport;
+
+/* Range of instance.output_budget, in bytes per tick. */
+enum { UPSTREAM_OUTPUT_BUDGET_MIN = 1 << 15, UPSTREAM_OUTPUT_BUDGET_MAX = 1 << 20 };
+
+/* The state of an instance's process or HTTP session. instance.c has the table of transitions and
+ * the invariant of each state.
+ *
+ *   STOPPED -> [QUEUED ->] STARTING -> READY
+ *
+ * Every state can return to STOPPED, which removes all calls from the instance. A request ID
+ * therefore never outlives the process or session that it was issued for. */
+enum instance_state {
+	INSTANCE_STOPPED,
+	INSTANCE_QUEUED,   /* waiting for room in the process pool; no call has been sent */
+	INSTANCE_STARTING, /* the handshake is in progress; the MCP client holds back the calls */
+	INSTANCE_READY,
+	INSTANCE_STATES
+};
+
+/* What happens to an instance when it has no more calls. */
+enum instance_disposal {
+	INSTANCE_KEEP,
+	INSTANCE_RESTART, /* its settings are out of date: it stops, and the next call starts it */
+	INSTANCE_DISCARD, /* it has been detached: it gets no new calls, and is freed */
+};
+
+/* The lists of one instance. */
+struct instance_lists {
+	unsigned received; /* bit (1 << kind) for each list that this process has sent or failed */
+	json_t *overrides; /* see upstream/catalog.h; owned; NULL if there are none */
+	bool unsaved;      /* the stored overrides may differ from these */
+	bool storing;      /* store_overrides() is in progress */
+	int64_t failed_ms; /* when the last attempt to store them failed; 0 if it succeeded */
+};
+
+/* One process of a stdio upstream, or one session with an HTTP upstream. The struct outlives the
+ * process or session, so that its client can be notified of lost state after a restart. */
+struct instance {
+	struct queue link;
+	struct upstream *upstream;
+	enum instance_state state;
+	enum instance_disposal disposal;
+	struct affinity_key owner;
+	bool assigned;       /* owner is set; false for a spare or shared instance */
+	char *principal;     /* of the client it is assigned to; owned; NULL until its first use */
+	json_t *user_values; /* from user_values_compute(); owned; may be NULL */
+	int64_t user_values_ms;       /* when they were computed */
+	struct pool_process *process; /* stdio only: set while queued or running */
+	struct transport *transport;  /* NULL while stopped or queued */
+	struct process_output output;
+	struct mcp_client *client;
+	struct remote_session remote;
+	bool processing; /* reentrancy guard for instance_process_events() */
+	bool has_state;  /* may hold state from calls since it started */
+	bool state_lost; /* state was lost, and the client has not been notified */
+	bool throttled;  /* reading is paused because output_bytes exceeds output_budget */
+	struct queue calls;
+	size_t message_cost; /* share of output_bytes charged for the current message */
+
+	json_t *input_requests; /* input requests waiting for delivery; owned */
+	size_t output_bytes;    /* output charged since the last tick */
+	size_t output_budget;   /* bytes per tick before reading is paused */
+	json_t *updated_uris;   /* updated URIs to publish on the next tick; owned */
+	struct instance_lists lists;
+	unsigned notifications; /* other notifications passed on since the last tick */
+	json_t *subscriptions;  /* number of subscribed principals by resource URI; owned */
+	json_t *subscribers; /* set of URIs by principal, least recently requested first; owned */
+	int64_t started_ms;
+	int64_t first_used_ms;           /* when its first call finished; kept across restarts */
+	int64_t last_used_ms;            /* when a call last started or finished */
+	uint64_t calls_finished;         /* kept across restarts */
+	struct upstream_backoff backoff; /* for failures after a successful handshake */
+
+	uint64_t sessionless_calls; /* generates client IDs for calls without a session */
+	uint64_t abandoned_client;  /* client whose calls may still run upstream; CLIENT_UNKNOWN if
+	                               several */
+	int64_t abandoned_until_ms; /* when those calls are assumed to have stopped */
+};
+
+/* State of one in-flight call to an upstream instance. */
+struct upstream_call {
+	struct queue link;
+	struct instance *instance;
+	struct call *call;
+	uint64_t client;       /* from instance_identify_client() */
+	uint64_t request_id;   /* handle in the instance's MCP client, or 0 if it is not sent */
+	uint64_t input_id;     /* input request awaiting the client's response, or 0 */
+	json_t *input_request; /* that request's queue entry; owned */
+	bool lost_input;       /* the instance stopped while an input request was pending */
+	bool input_is_roots;   /* that request is roots/list */
+	unsigned input_count;  /* input requests relayed so far */
+	bool made_progress;    /* the upstream reported progress, which extends the timeout */
+	bool retried;          /* the call has already been resent once */
+	bool not_executed;     /* the upstream is known not to have started the call */
+	json_t *result;        /* held; see upstream_call_handle_result(); owned */
+	int64_t held_since_ms; /* when the result arrived */
+	int64_t started_us;
+	enum principal_limit limit; /* the limit of its principal for which it is being aborted */
+};
+
+/* Return whether the instance's transport is open. The MCP handshake may still be in progress. */
+static inline bool instance_is_running(const struct instance *inst)
+{
+	return inst->state == INSTANCE_STARTING || inst->state == INSTANCE_READY;
+}
+
+/* Return whether the instance has completed the MCP handshake. */
+static inline bool instance_is_ready(const struct instance *inst)
+{
+	return inst->state == INSTANCE_READY;
+}
+
+/* Return whether the instance is waiting in the start queue. */
+static inline bool instance_is_queued(const struct instance *inst)
+{
+	return inst->state == INSTANCE_QUEUED;
+}
+
+/* Return whether the instance has no calls and is not handling an event, so that it may be freed.
+ */
+static inline bool instance_is_idle(const struct instance *inst)
+{
+	return queue_empty(&inst->calls) && !inst->processing;
+}
+
+/* Return whether the instance no longer belongs on this node. */
+bool instance_is_released(const struct instance *inst);
+/* Return whom the instance serves. An instance without a client uses the values of "discovery". */
+struct instance_owner instance_get_owner(const struct instance *inst);
+/* Return what to redact from the instance's diagnostics, borrowed. */
+struct secret_set instance_secrets(const struct instance *inst);
+/* Return the in-flight call with this upstream JSON-RPC request ID, or NULL. */
+struct upstream_call *instance_find_call(struct instance *inst, uint64_t request_id);
+
+#endif

@@ -1,0 +1,275 @@
+#include "upstream/process/confinement.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <openssl/evp.h>
+
+#include "os/subprocess_watchdog.h"
+#include "sandbox/sandbox.h"
+#include "upstream/config/config.h"
+#include "upstream/config/file.h"
+#include "upstream/config/sandbox.h"
+
+enum {
+	HOME_ID_BYTES = 12, /* of the hash */
+	HOME_ID_SIZE = 2 * HOME_ID_BYTES + 1,
+	SWEEP_INTERVAL_MS = 3600 * 1000,
+	SWEEP_TIMEOUT_MS = 300 * 1000,
+};
+
+#define OWN_PROGRAM "/proc/self/exe"
+
+struct confinement {
+	json_t *secret_paths;       /* set of secret files that entries have named; owned */
+	struct subprocess *sweeper; /* deletes expired home directories, or NULL */
+	int64_t next_sweep_ms;
+};
+
+struct confinement *confinement_new(void)
+{
+	return calloc(1, sizeof(struct confinement));
+}
+
+void confinement_free(struct confinement *confinement)
+{
+	if (confinement != NULL)
+		json_decref(confinement->secret_paths);
+	free(confinement);
+}
+
+enum status confinement_protect_secrets(struct confinement *confinement,
+                                        const struct upstream_file *file)
+{
+	if (confinement->secret_paths == NULL)
+		confinement->secret_paths = json_object();
+	return upstream_find_secret_files(file, confinement->secret_paths);
+}
+
+/* --- Policy ---------------------------------------------------------------------------------- */
+
+/* A policy is built as consecutive NUL-terminated strings. */
+static void add_item(struct buf *policy, enum sandbox_item item, const char *value)
+{
+	buf_printf(policy, "%c=%s", (char)item, value);
+	buf_u8(policy, 0);
+}
+
+static void add_number(struct buf *policy, enum sandbox_item item, uint64_t value)
+{
+	buf_printf(policy, "%c=%" PRIu64, (char)item, value);
+	buf_u8(policy, 0);
+}
+
+static void add_items(struct buf *policy, enum sandbox_item item, const json_t *values)
+{
+	for (size_t i = 0; i < json_array_size(values); i++)
+		add_item(policy, item, json_string_value(json_array_get(values, i)));
+}
+
+static void begin_policy(struct buf *policy, const struct upstream_set *set)
+{
+	/* What the launcher itself needs from the node's environment. */
+	static const char *const kept[] = {"PATH", "HOME", "LD_LIBRARY_PATH", "ASAN_OPTIONS",
+	                                   "UBSAN_OPTIONS"};
+
+	buf_init(policy, SIZE_MAX);
+	for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++) {
+		if (getenv(kept[i]) == NULL)
+			continue;
+		buf_printf(policy, "%s=%s", kept[i], getenv(kept[i]));
+		buf_u8(policy, 0);
+	}
+	add_number(policy, SANDBOX_ABI, set->options.sandbox.abi);
+	add_item(policy, SANDBOX_HOMES, set->options.sandbox.homes);
+}
+
+/* The directory is part of the hash because IDs also appear in /tmp, which nodes may share. */
+static void add_home_id(struct buf *policy, enum sandbox_item item, const struct upstream *up,
+                        const char *kind, struct bytes_view owner)
+{
+	unsigned char hash[EVP_MAX_MD_SIZE] = {0};
+	char id[HOME_ID_SIZE];
+	struct buf key;
+
+	buf_init(&key, SIZE_MAX);
+	buf_printf(&key, "%s\n%zu:%s%s\n", up->set->options.sandbox.homes, strlen(up->config->name),
+	           up->config->name, kind);
+	buf_bytes(&key, owner.at, owner.len);
+	if (buf_status(&key) != ST_OK ||
+	    EVP_Digest(key.base, key.len, hash, NULL, EVP_sha256(), NULL) != 1)
+		policy->st = ST_NOMEM;
+	buf_close(&key);
+	for (size_t i = 0; i < HOME_ID_BYTES; i++)
+		(void)snprintf(id + 2 * i, sizeof id - 2 * i, "%02x", hash[i]);
+	add_item(policy, item, id);
+}
+
+/* No client's input ever reaches the discovery instance, so its npm cache is safe to copy. An
+ * instance whose principal is unknown shares nothing. */
+static void add_home(struct buf *policy, const struct upstream *up, struct instance_owner owner)
+{
+	const struct bytes_view nobody = {(const uint8_t *)"", 0};
+
+	if (owner.key == NULL) {
+		add_home_id(policy, SANDBOX_HOME_ID, up,
+		            up->config->shared ? "shared" : "discovery", nobody);
+		return;
+	}
+	add_home_id(policy, SANDBOX_SEED_ID, up, "discovery", nobody);
+	if (owner.principal != NULL)
+		add_home_id(
+		    policy, SANDBOX_HOME_ID, up, "principal",
+		    (struct bytes_view){(const uint8_t *)owner.principal, strlen(owner.principal)});
+	else
+		add_home_id(policy, SANDBOX_HOME_ID, up, "client",
+		            (struct bytes_view){owner.key->id, sizeof owner.key->id});
+}
+
+static void add_paths(struct buf *policy, const struct upstream *up)
+{
+	struct upstream_set *set = up->set;
+	const char *path;
+	struct queue *pos;
+	struct queue *next;
+	json_t *value;
+
+	add_items(policy, SANDBOX_READ, json_object_get(up->config->sandbox, "read"));
+	add_items(policy, SANDBOX_WRITE, json_object_get(up->config->sandbox, "write"));
+	add_items(policy, SANDBOX_PROTECT, set->options.sandbox.protected_paths);
+	json_object_foreach (set->confinement->secret_paths, path, value)
+		add_item(policy, SANDBOX_PROTECT, path);
+	QUEUE_EACH (pos, next, &set->upstreams) {
+		const struct upstream *other = CONTAINER_OF(pos, struct upstream, link);
+
+		if (other != up)
+			add_items(policy, SANDBOX_HIDE,
+			          json_object_get(other->config->sandbox, "write"));
+	}
+}
+
+/* Whether NAME=VALUE is the node's own value of a variable that locates private files. */
+static bool is_inherited_location(const struct upstream *up, const char *variable)
+{
+	static const char *const names[] = {"HOME", "TMPDIR", "XDG_CACHE_HOME"};
+
+	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+		const size_t len = strlen(names[i]);
+
+		if (strncmp(variable, names[i], len) == 0 && variable[len] == '=')
+			return json_object_get(json_object_get(up->config->entry, "env"),
+			                       names[i]) == NULL;
+	}
+	return false;
+}
+
+/* Start the launcher with policy, which this closes, as its environment. */
+static enum status start_launcher(const struct upstream_set *set, struct subprocess_config config,
+                                  struct buf *policy, const struct subprocess_ops *ops,
+                                  struct subprocess **ret, char *errmsg)
+{
+	char **env = NULL;
+	enum status st = ST_NOMEM;
+	size_t n = 0;
+
+	for (size_t i = 0; i < policy->len; i++)
+		n += policy->base[i] == '\0';
+	if (buf_status(policy) == ST_OK)
+		env = (char **)calloc(n + 1, sizeof *env);
+	if (env != NULL) {
+		for (size_t i = 0; i < n; i++)
+			env[i] = i == 0 ? (char *)policy->base : strchr(env[i - 1], '\0') + 1;
+		config.program = OWN_PROGRAM;
+		config.env = env;
+		st = subprocess_start(set->loop, &config, ops,
+		                      (struct bytes_view){(const uint8_t *)"", 0}, ret, errmsg);
+	} else {
+		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX, "%s", status_text(st));
+	}
+	free((void *)env);
+	buf_close(policy);
+	return st;
+}
+
+static char launcher_name[] = SANDBOX_LAUNCHER;
+
+enum status confinement_spawn(const struct upstream *up, struct instance_owner owner,
+                              const struct subprocess_config *config,
+                              const struct subprocess_ops *ops, struct subprocess **ret,
+                              char errmsg[SUBPROCESS_ERRMSG_MAX])
+{
+	char *argv[UPSTREAM_ARGS_MAX + 2] = {launcher_name};
+	struct subprocess_config launcher = *config;
+	struct buf policy;
+
+	if (up->config->sandbox == NULL)
+		return subprocess_start(up->set->loop, config, ops,
+		                        (struct bytes_view){(const uint8_t *)"", 0}, ret, errmsg);
+	begin_policy(&policy, up->set);
+	add_home(&policy, up, owner);
+	add_paths(&policy, up);
+	add_number(&policy, SANDBOX_MEMORY, config->memory_max);
+	add_number(&policy, SANDBOX_GUARD, (uint64_t)subprocess_watchdog_pid(config->watchdog));
+	if (config->dir != NULL)
+		add_item(&policy, SANDBOX_DIRECTORY, config->dir);
+	for (char *const *variable = config->env; *variable != NULL; variable++) {
+		if (!is_inherited_location(up, *variable))
+			add_item(&policy, SANDBOX_VARIABLE, *variable);
+	}
+	for (size_t i = 0; config->argv[i] != NULL; i++)
+		argv[i + 1] = config->argv[i];
+	launcher.argv = argv;
+	launcher.dir = NULL;
+	launcher.memory_max = 0;
+	return start_launcher(up->set, launcher, &policy, ops, ret, errmsg);
+}
+
+/* --- Deleting expired homes ------------------------------------------------------------------ */
+
+static void on_sweeper_exit(void *arg, const struct subprocess_result *result)
+{
+	struct confinement *confinement = arg;
+
+	(void)result; /* the next sweep continues where this one stopped */
+	confinement->sweeper = NULL;
+}
+
+static bool uses_sandbox(const struct upstream_set *set)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &set->upstreams) {
+		if (CONTAINER_OF(pos, struct upstream, link)->config->sandbox != NULL)
+			return true;
+	}
+	return false;
+}
+
+void confinement_tick(struct upstream_set *set, int64_t now_ms)
+{
+	struct confinement *confinement = set->confinement;
+	char *argv[] = {launcher_name, NULL};
+	const struct subprocess_config config = {
+	    .argv = argv, .timeout_ms = SWEEP_TIMEOUT_MS, .output_max = 1, .watchdog = set->guard};
+	const struct subprocess_ops ops = {.arg = confinement, .on_exit = on_sweeper_exit};
+	char errmsg[SUBPROCESS_ERRMSG_MAX];
+	struct buf policy;
+
+	if (confinement->sweeper != NULL || now_ms < confinement->next_sweep_ms ||
+	    !uses_sandbox(set))
+		return;
+	confinement->next_sweep_ms = now_ms + SWEEP_INTERVAL_MS;
+	begin_policy(&policy, set);
+	if (start_launcher(set, config, &policy, &ops, &confinement->sweeper, errmsg) != ST_OK)
+		confinement->sweeper = NULL;
+}
+
+void confinement_close(struct confinement *confinement)
+{
+	if (confinement->sweeper != NULL)
+		subprocess_kill(confinement->sweeper);
+	confinement->sweeper = NULL;
+}

@@ -1,0 +1,40 @@
+/* Starts the processes of stdio upstreams, with the policy that the launcher (sandbox/sandbox.h)
+ * applies to them. See doc/guides/sandbox.md. */
+#ifndef UPSTREAM_PROCESS_CONFINEMENT_H
+#define UPSTREAM_PROCESS_CONFINEMENT_H
+
+#include <stdint.h>
+
+#include "base/status.h"
+#include "os/subprocess.h"
+#include "upstream/core/state.h"
+
+struct confinement;
+struct subprocess;
+struct upstream_file;
+
+/* Create the state for upstream_set.confinement. Returns NULL if out of memory. */
+struct confinement *confinement_new(void);
+/* Free it, after confinement_close() if the set was started. Accepts NULL. */
+void confinement_free(struct confinement *confinement);
+
+/* Hide the secret files that a loaded file refers to from all processes that start from now on.
+ * Returns ST_OK or ST_NOMEM. */
+CHECKED enum status confinement_protect_secrets(struct confinement *confinement,
+                                                const struct upstream_file *file);
+
+/* Start a process for owner like subprocess_start(), without input, and inside the sandbox if
+ * the upstream has one. A failure to set up the sandbox or to execute the command then appears as
+ * an exit with the cause on stderr. */
+CHECKED enum status confinement_spawn(const struct upstream *up, struct instance_owner owner,
+                                      const struct subprocess_config *config,
+                                      const struct subprocess_ops *ops, struct subprocess **ret,
+                                      char errmsg[SUBPROCESS_ERRMSG_MAX]);
+
+/* Once per hour, start a process that deletes expired home directories. now_ms is monotonic. */
+void confinement_tick(struct upstream_set *set, int64_t now_ms);
+
+/* Kill that process if it is running. */
+void confinement_close(struct confinement *confinement);
+
+#endif

@@ -1,0 +1,1081 @@
+#include "upstream/process/pool.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/principal.h"
+#include "metrics/upstream_stats.h"
+#include "os/process_monitor.h"
+#include "os/timer_queue.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+
+enum {
+	BUDGET_PERCENT = 60,          /* default share of the host's memory limit */
+	FREE_RESERVE_MAX = 128 << 20, /* bytes that are kept free for the node itself */
+	ESTIMATE_DEFAULT = 32 << 20,  /* bytes per process until one has been measured */
+	SHORTAGE_GRACE_MS = 1000,     /* see may_kill() */
+	OUTLIER_FACTOR = 4,           /* see find_largest() */
+	WAKEUP_DELAY_MS = 1, /* with 0, the timer could run again before the loop polls for I/O */
+	FULL_AFTER_REJECTION_MS = 1000,
+	FULL_AFTER_BLOCKED_START_MS = 15000, /* keeps an instance from returning at once */
+	EVICTION_LOG_INTERVAL_MS = 10000,
+};
+
+/* The limit that prevents a start. */
+enum limit {
+	LIMIT_NONE,
+	LIMIT_UPSTREAM,
+	LIMIT_NODE,
+	LIMIT_MEMORY,
+	/* The rest are limits of the requester's principal. */
+	LIMIT_PRINCIPAL,
+	LIMIT_UPSTREAM_SHARE,
+	LIMIT_MEMORY_SHARE,
+};
+
+/* A principal that has queued or running processes. Spare and shared instances belong to the
+ * principal with the empty name, which has no limit. */
+struct principal {
+	struct queue link;
+	unsigned references;
+	bool
+	    has_share; /* it is a user, and no limit is configured: it gets half of each capacity */
+	/* Scratch space of find_victim(), for the processes that count toward the limit. */
+	unsigned processes;
+	uint64_t weight;      /* their memory for LIMIT_MEMORY, otherwise their number */
+	uint64_t senior_room; /* weight that may still be spared for its age */
+	char name[];
+};
+
+/* A first-in, first-out queue of equivalent requests. Lanes are served in turn, so that a flood
+ * delays other upstreams, other principals and established sessions by only one start. */
+struct lane {
+	struct queue link;
+	struct queue waiting; /* struct pool_process */
+	const struct upstream *upstream;
+	const struct principal *principal;
+	bool established;
+	int64_t unblocked_ms; /* when it was last seen not to be blocked by a limit */
+};
+
+/* A process that is queued, running or exiting. */
+struct pool_process {
+	struct queue link;
+	struct upstream *upstream;
+	const struct pool_process_ops *ops;
+	void *arg; /* of ops; NULL once exiting, as is principal */
+	struct principal *principal;
+	bool queued;
+	bool busy;             /* it was using the CPU at the last report, or is too new to know */
+	bool settled;          /* it was measured after its first call, or is a ready spare */
+	pid_t pid;             /* 0 until spawned */
+	int64_t since_ms;      /* when it was queued or admitted */
+	int64_t unblocked_ms;  /* when a report last showed that it was not blocked, or 0 */
+	uint64_t memory;       /* bytes of its process tree at the last report */
+	uint64_t visible_from; /* first report that began after it was queued or spawned */
+	uint64_t settles_from; /* first report after its first call finished, or 0 */
+};
+
+/* The pool's state for one upstream. */
+struct pool_account {
+	uint64_t estimate;     /* expected memory of one process in bytes, or 0 if unknown */
+	uint64_t evictions;    /* idle processes stopped to make room */
+	uint64_t memory_kills; /* processes killed because the memory budget was exceeded */
+	uint64_t rejections;   /* starts abandoned while queued */
+	int64_t full_until_ms; /* after a rejection, report no room until this time */
+};
+
+struct process_pool {
+	struct upstream_set *set;
+	struct upstream_limits limits;
+	struct host_limits host;
+	struct process_monitor *monitor; /* NULL until the first request, as is timers */
+	struct timer_queue *timers;
+	struct timer_queue_entry wakeup;
+	uint64_t sequence;    /* of the latest report */
+	struct queue running; /* oldest first */
+	struct queue exiting;
+	struct queue lanes; /* next to be served first; may be empty until then */
+	struct queue principals;
+	/* The memory budget, lowered if the node or other programs leave less than that. */
+	uint64_t memory_limit;
+	int64_t within_limit_ms;  /* when a report last showed no shortage */
+	int64_t log_eviction_ms;  /* when the next eviction may be logged */
+	int64_t blocked_until_ms; /* until then, other nodes are preferred for new processes */
+};
+
+/* What the running processes use, as far as it matters to one request. */
+struct usage {
+	unsigned node;
+	unsigned upstream;
+	unsigned principal;
+	unsigned principal_upstream; /* of both the same principal and the same upstream */
+	uint64_t principal_memory;
+	unsigned starting;
+	bool upstream_starting;
+	uint64_t memory; /* includes what new processes are expected to allocate */
+};
+
+static void on_report(void *arg, const struct process_report *report);
+
+static struct pool_process *process_at(struct queue *link)
+{
+	return CONTAINER_OF(link, struct pool_process, link);
+}
+
+static struct process_activity activity_of(const struct pool_process *process)
+{
+	return process->ops->activity(process->arg);
+}
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+/* --- Accounting ------------------------------------------------------------------------------ */
+
+static struct principal *principal_ref(struct process_pool *pool, const char *principal_name)
+{
+	const char *name = principal_name == NULL ? "" : principal_name;
+	struct principal *principal;
+
+	for (struct queue *pos = pool->principals.next; pos != &pool->principals; pos = pos->next) {
+		principal = CONTAINER_OF(pos, struct principal, link);
+		if (strcmp(principal->name, name) == 0) {
+			principal->references++;
+			return principal;
+		}
+	}
+	principal = calloc(1, sizeof *principal + strlen(name) + 1);
+	if (principal == NULL)
+		return NULL;
+	principal->references = 1;
+	principal->has_share =
+	    pool->limits.principal_processes == UINT32_MAX && principal_is_user(name, strlen(name));
+	memcpy(principal->name, name, strlen(name) + 1);
+	queue_push(&pool->principals, &principal->link);
+	return principal;
+}
+
+static void principal_unref(struct principal *principal)
+{
+	if (principal == NULL || --principal->references > 0)
+		return;
+	queue_remove(&principal->link);
+	free(principal);
+}
+
+/* The cap keeps one runaway process from making later starts evict everything else. */
+static uint64_t expected_memory(const struct upstream *up)
+{
+	assert(up != NULL);
+	return smaller(up->account->estimate == 0 ? ESTIMATE_DEFAULT : up->account->estimate,
+	               up->set->processes->limits.memory / 4);
+}
+
+static uint64_t charged_memory(const struct pool_process *process)
+{
+	const uint64_t expected = expected_memory(process->upstream);
+
+	return process->settled || process->memory > expected ? process->memory : expected;
+}
+
+/* A start that waits for the network, sleeps or spins must not hold up the queue. */
+static bool occupies_start_slot(const struct pool_process *process, int64_t now_ms)
+{
+	return process->busy && now_ms - process->since_ms < POOL_SLOW_START_MS &&
+	       !activity_of(process).ready;
+}
+
+static struct usage measure_usage(const struct process_pool *pool, const struct lane *request)
+{
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
+	const bool has_limit = request->principal != NULL && request->principal->name[0] != '\0';
+	struct usage usage = {0};
+
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		const struct pool_process *process = process_at(pos);
+		const bool same_upstream = process->upstream == request->upstream;
+		const bool starting = occupies_start_slot(process, now_ms);
+
+		usage.node++;
+		usage.upstream += same_upstream;
+		if (has_limit && process->principal == request->principal) {
+			usage.principal++;
+			usage.principal_upstream += same_upstream;
+			usage.principal_memory += charged_memory(process);
+		}
+		usage.starting += starting;
+		usage.upstream_starting = usage.upstream_starting || (starting && same_upstream);
+		usage.memory += charged_memory(process);
+	}
+	return usage;
+}
+
+/* An upstream may always have one start in progress, up to twice the usual total. */
+static bool has_start_slot(const struct process_pool *pool, const struct usage *usage)
+{
+	return usage->starting < pool->limits.starts * (usage->upstream_starting ? 1 : 2);
+}
+
+/* Return half of a limit on processes, and at least 1. */
+static unsigned share_of(unsigned processes)
+{
+	return processes < 2 ? 1 : processes / 2;
+}
+
+static enum limit find_share_limit(const struct process_pool *pool, const struct lane *request,
+                                   const struct usage *usage)
+{
+	if (request->principal == NULL || !request->principal->has_share || usage->principal == 0)
+		return LIMIT_NONE;
+	if (usage->principal_upstream >= share_of(request->upstream->config->processes_max))
+		return LIMIT_UPSTREAM_SHARE;
+	if (usage->principal >= share_of(pool->limits.processes))
+		return LIMIT_PRINCIPAL;
+	return usage->principal_memory + expected_memory(request->upstream) > pool->memory_limit / 2
+	           ? LIMIT_MEMORY_SHARE
+	           : LIMIT_NONE;
+}
+
+/* A user's share comes first, so that a user who has reached it evicts nobody else's process. */
+static enum limit find_limit(const struct process_pool *pool, const struct lane *request,
+                             const struct usage *usage)
+{
+	const enum limit share = find_share_limit(pool, request, usage);
+	const struct upstream *up = request->upstream;
+
+	if (share != LIMIT_NONE)
+		return share;
+	if (usage->upstream >= up->config->processes_max)
+		return LIMIT_UPSTREAM;
+	if (usage->principal >= pool->limits.principal_processes)
+		return LIMIT_PRINCIPAL;
+	if (usage->node >= pool->limits.processes)
+		return LIMIT_NODE;
+	/* The last eighth is left for running processes to grow into. */
+	if (usage->node > 0 && usage->memory + expected_memory(up) > pool->memory_limit / 8 * 7)
+		return LIMIT_MEMORY;
+	return LIMIT_NONE;
+}
+
+/* Return whether a start has to wait for stopped processes to release their memory. */
+static bool awaits_exits(const struct process_pool *pool, const struct upstream *up,
+                         const struct usage *usage)
+{
+	uint64_t memory = usage->memory + expected_memory(up);
+
+	for (struct queue *pos = pool->exiting.next; pos != &pool->exiting; pos = pos->next)
+		memory += process_at(pos)->memory;
+	return !queue_empty(&pool->exiting) && memory > pool->memory_limit;
+}
+
+static void describe_limit(const struct upstream *up, enum limit limit, char *ret, size_t cap)
+{
+	const struct process_pool *pool = up->set->processes;
+
+	if (limit == LIMIT_UPSTREAM)
+		(void)snprintf(ret, cap,
+		               "the upstream's process limit is reached (maxProcesses: %u)",
+		               up->config->processes_max);
+	else if (limit >= LIMIT_PRINCIPAL && pool->limits.principal_processes == UINT32_MAX)
+		(void)snprintf(ret, cap,
+		               "the user has half of %s (upstream_principal_processes_max)",
+		               limit == LIMIT_PRINCIPAL        ? "the node's processes"
+		               : limit == LIMIT_UPSTREAM_SHARE ? "the upstream's maxProcesses"
+		                                               : "the memory for upstreams");
+	else if (limit == LIMIT_PRINCIPAL)
+		(void)snprintf(ret, cap,
+		               "the caller's process limit is reached "
+		               "(upstream_principal_processes_max: %u)",
+		               pool->limits.principal_processes);
+	else if (limit == LIMIT_NODE)
+		(void)snprintf(ret, cap,
+		               "the node's process limit is reached (upstream_processes_max: %u)",
+		               pool->limits.processes);
+	else if (limit == LIMIT_MEMORY && pool->memory_limit < pool->limits.memory)
+		(void)snprintf(ret, cap,
+		               "the node is low on memory (%" PRIu64 " MiB left for upstreams)",
+		               pool->memory_limit >> 20);
+	else if (limit == LIMIT_MEMORY)
+		(void)snprintf(
+		    ret, cap,
+		    "the node's memory budget is exhausted (upstream_memory_max: %" PRIu64 " MiB)",
+		    pool->limits.memory >> 20);
+	else
+		(void)snprintf(ret, cap, "too many processes are waiting to start");
+}
+
+/* --- Eviction -------------------------------------------------------------------------------- */
+
+/* Why a process may be evicted. Within one principal, earlier classes go first. */
+enum victim_class {
+	VICTIM_SPARE,       /* serves no client */
+	VICTIM_NEW,         /* its session is not established */
+	VICTIM_ESTABLISHED, /* its session is established, but no longer spared */
+	VICTIM_STUCK,       /* slow to start; its calls have not run */
+	VICTIM_FAIR_SHARE,  /* would be spared, but its principal has more than the requester */
+	VICTIM_NONE,
+};
+
+static bool is_established(const struct pool_process *process)
+{
+	return process->upstream->config->shared ||
+	       activity_of(process).used_for_ms >= POOL_ESTABLISHED_MS;
+}
+
+static bool counts_toward(const struct pool_process *process, const struct lane *request,
+                          enum limit limit)
+{
+	if ((limit == LIMIT_UPSTREAM || limit == LIMIT_UPSTREAM_SHARE) &&
+	    process->upstream != request->upstream)
+		return false;
+	return limit < LIMIT_PRINCIPAL || process->principal == request->principal;
+}
+
+static bool is_memory_limit(enum limit limit)
+{
+	return limit == LIMIT_MEMORY || limit == LIMIT_MEMORY_SHARE;
+}
+
+static uint64_t weight_of(const struct pool_process *process, enum limit limit)
+{
+	return is_memory_limit(limit) ? charged_memory(process) : 1;
+}
+
+static void weigh_principals(const struct process_pool *pool, const struct lane *request,
+                             enum limit limit)
+{
+	for (struct queue *pos = pool->principals.next; pos != &pool->principals; pos = pos->next) {
+		struct principal *principal = CONTAINER_OF(pos, struct principal, link);
+
+		principal->processes = 0;
+		principal->weight = 0;
+	}
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		const struct pool_process *process = process_at(pos);
+
+		if (!counts_toward(process, request, limit))
+			continue;
+		process->principal->processes++;
+		process->principal->weight += weight_of(process, limit);
+		process->principal->senior_room =
+		    (limit == LIMIT_MEMORY ? pool->memory_limit : process->principal->weight) / 2;
+	}
+}
+
+/* Classify a client's idle instance. Sessions that predate a flood cannot be told apart from its
+ * first members, so each principal's oldest processes (senior) are spared along with the
+ * established ones, up to half of the capacity. Newcomers compete for the rest. */
+static enum victim_class classify_idle(const struct pool_process *process,
+                                       const struct lane *request, bool recent, bool senior)
+{
+	const struct principal *requester = request->principal;
+	const bool established = is_established(process);
+	const bool other = requester != NULL && requester != process->principal;
+	const uint64_t average = process->principal->weight / process->principal->processes;
+
+	if (recent && other && process->principal->weight <= requester->weight)
+		return VICTIM_NONE;
+	if (!recent || (!senior && (!established || request->established)))
+		return established ? VICTIM_ESTABLISHED : VICTIM_NEW;
+	return other && requester->name[0] != '\0' &&
+	               process->principal->weight > requester->weight + average
+	           ? VICTIM_FAIR_SHARE
+	           : VICTIM_NONE;
+}
+
+/* Call for the processes in start order, after weigh_principals(). */
+static enum victim_class classify(const struct pool_process *process, const struct lane *request,
+                                  enum limit limit, int64_t now_ms)
+{
+	const struct process_activity activity = activity_of(process);
+	const bool recent = now_ms - activity.last_used_ms < POOL_RECENT_MS;
+	const bool senior = recent && weight_of(process, limit) <= process->principal->senior_room;
+
+	if (senior)
+		process->principal->senior_room -= weight_of(process, limit);
+	if (process->upstream->config->shared || activity.pinned)
+		return VICTIM_NONE;
+	if (!activity.ready)
+		return activity.has_client && now_ms - process->since_ms >= POOL_SLOW_START_MS &&
+		               request->upstream != NULL && request->upstream != process->upstream
+		           ? VICTIM_STUCK
+		           : VICTIM_NONE;
+	if (activity.has_calls)
+		return VICTIM_NONE;
+	if (!activity.has_client) /* it would be restarted at once if its lists were still needed */
+		return process->upstream->lists_fetched ? VICTIM_SPARE : VICTIM_NONE;
+	/* Without a request, the alternative is to kill a process rather than to wait. */
+	if (request->upstream != NULL && now_ms - activity.last_used_ms < POOL_IDLE_MIN_MS)
+		return VICTIM_NONE;
+	return classify_idle(process, request, recent, senior);
+}
+
+static bool is_better_victim(const struct pool_process *candidate,
+                             enum victim_class candidate_class, const struct pool_process *best,
+                             enum victim_class best_class)
+{
+	if (candidate_class != VICTIM_SPARE && best_class != VICTIM_SPARE &&
+	    candidate->principal->weight != best->principal->weight)
+		return candidate->principal->weight > best->principal->weight;
+	if (candidate_class != best_class)
+		return candidate_class < best_class;
+	return activity_of(candidate).last_used_ms < activity_of(best).last_used_ms;
+}
+
+/* Choose the process to evict so that request gets below the limit, or return NULL. The request's
+ * upstream and principal may be NULL. */
+static struct pool_process *find_victim(const struct process_pool *pool, const struct lane *request,
+                                        enum limit limit)
+{
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
+	enum victim_class best_class = VICTIM_NONE;
+	struct pool_process *best = NULL;
+
+	weigh_principals(pool, request, limit);
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		struct pool_process *process = process_at(pos);
+		const enum victim_class class = counts_toward(process, request, limit)
+		                                    ? classify(process, request, limit, now_ms)
+		                                    : VICTIM_NONE;
+
+		if (class != VICTIM_NONE &&
+		    (best == NULL || is_better_victim(process, class, best, best_class))) {
+			best = process;
+			best_class = class;
+		}
+	}
+	return best;
+}
+
+static void evict(struct process_pool *pool, struct pool_process *process, const char *limit_text)
+{
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
+	char reason[UPSTREAM_REASON_MAX];
+
+	process->upstream->account->evictions++;
+	if (now_ms >= pool->log_eviction_ms) {
+		pool->log_eviction_ms = now_ms + EVICTION_LOG_INTERVAL_MS;
+		upstream_log(process->upstream->config, UPSTREAM_LOG_NOTICE,
+		             "evicting idle processes because %s", limit_text);
+	}
+	(void)snprintf(reason, sizeof reason,
+	               "the process was slow to start and was stopped because %s. The call did not "
+	               "run; retry later",
+	               limit_text);
+	process->ops->stop(process->arg, POOL_STOP_INTERRUPTED, reason);
+}
+
+/* --- Start queue ----------------------------------------------------------------------------- */
+
+static void admit(struct process_pool *pool, struct pool_process *process)
+{
+	queue_remove(&process->link);
+	queue_push(&pool->running, &process->link);
+	process->queued = false;
+	process->busy = true;
+	process->since_ms = upstream_set_now_ms(pool->set);
+}
+
+/* Reject the requests that have waited too long. Waiting for a start slot, or behind requests that
+ * are being served, is progress; a limit that nothing gets past is not. */
+static void expire_requests(struct process_pool *pool, struct lane *lane, enum limit limit)
+{
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
+	const int64_t timeout_ms = lane->upstream->config->timeout_ms;
+	int64_t wait_ms = timeout_ms > POOL_WAIT_MS ? timeout_ms : POOL_WAIT_MS;
+	char reason[UPSTREAM_REASON_MAX];
+	char limit_text[128];
+	struct queue *front;
+
+	if (limit == LIMIT_NONE)
+		lane->unblocked_ms = now_ms;
+	else if (now_ms - lane->unblocked_ms >= POOL_STALL_MS)
+		wait_ms = POOL_STALL_MS;
+	while ((front = queue_front(&lane->waiting)) != NULL &&
+	       now_ms - process_at(front)->since_ms >= wait_ms) {
+		const struct pool_process *process = process_at(front);
+		const bool has_calls = activity_of(process).has_calls;
+
+		describe_limit(process->upstream, limit, limit_text, sizeof limit_text);
+		(void)snprintf(reason, sizeof reason, "cannot start a process: %s%s%s", limit_text,
+		               limit == LIMIT_NONE ? "" : " and all processes are in use",
+		               limit >= LIMIT_PRINCIPAL ? ""
+		                                        : ". The call did not run; retry later");
+		process->upstream->account->rejections += has_calls;
+		if (limit < LIMIT_PRINCIPAL && has_calls)
+			process->upstream->account->full_until_ms =
+			    now_ms + FULL_AFTER_REJECTION_MS;
+		process->ops->stop(
+		    process->arg,
+		    limit >= LIMIT_PRINCIPAL ? POOL_STOP_LIMITED : POOL_STOP_INTERRUPTED, reason);
+	}
+}
+
+enum lane_outcome { LANE_STARTED, LANE_BLOCKED, LANE_AWAITS_EXITS };
+
+/* Try to start the first request of a lane that is not empty, evicting if necessary. */
+static enum lane_outcome serve_lane(struct process_pool *pool, struct lane *lane)
+{
+	struct usage usage = measure_usage(pool, lane);
+	enum limit limit = find_limit(pool, lane, &usage);
+	struct pool_process *process;
+	char limit_text[128];
+
+	/* Estimates and old measurements are no reason to evict. */
+	if (!has_start_slot(pool, &usage) ||
+	    (is_memory_limit(limit) &&
+	     pool->sequence < process_at(lane->waiting.next)->visible_from)) {
+		expire_requests(pool, lane, LIMIT_NONE);
+		return LANE_BLOCKED;
+	}
+	while (limit != LIMIT_NONE && (process = find_victim(pool, lane, limit)) != NULL) {
+		describe_limit(lane->upstream, limit, limit_text, sizeof limit_text);
+		evict(pool, process, limit_text);
+		if (queue_empty(&lane->waiting))
+			return LANE_BLOCKED; /* the victim's client canceled these requests */
+		usage = measure_usage(pool, lane);
+		limit = find_limit(pool, lane, &usage);
+	}
+	if (limit != LIMIT_NONE || awaits_exits(pool, lane->upstream, &usage)) {
+		expire_requests(pool, lane, limit == LIMIT_NONE ? LIMIT_MEMORY : limit);
+		return limit == LIMIT_NONE ? LANE_AWAITS_EXITS : LANE_BLOCKED;
+	}
+	process = process_at(lane->waiting.next);
+	admit(pool, process);
+	lane->unblocked_ms = process->since_ms;
+	process->ops->launch(process->arg);
+	return LANE_STARTED;
+}
+
+/* Give each lane one turn. Returns true if a process was started. */
+static bool serve_lanes(struct process_pool *pool)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &pool->lanes) {
+		struct lane *lane = CONTAINER_OF(pos, struct lane, link);
+		enum lane_outcome outcome;
+
+		if (queue_empty(&lane->waiting)) {
+			queue_remove(pos);
+			free(lane);
+			continue;
+		}
+		outcome = serve_lane(pool, lane);
+		if (outcome == LANE_AWAITS_EXITS)
+			return false; /* later lanes must not take the memory that it freed */
+		if (outcome == LANE_STARTED) {
+			queue_remove(pos);
+			queue_push(&pool->lanes, pos);
+			return true;
+		}
+	}
+	return false;
+}
+
+static void update_monitor_rate(const struct process_pool *pool)
+{
+	enum process_monitor_rate rate = PROCESS_MONITOR_FAST;
+
+	if (queue_empty(&pool->lanes))
+		rate = queue_empty(&pool->running) && queue_empty(&pool->exiting)
+		           ? PROCESS_MONITOR_OFF
+		           : PROCESS_MONITOR_NORMAL;
+	if (pool->monitor != NULL)
+		process_monitor_set_rate(pool->monitor, rate);
+}
+
+static void on_wakeup(struct timer_queue_entry *entry)
+{
+	process_pool_tick(CONTAINER_OF(entry, struct process_pool, wakeup));
+}
+
+static void wake(struct process_pool *pool)
+{
+	if (!queue_empty(&pool->lanes) && queue_empty(&pool->wakeup.link))
+		timer_queue_add(pool->timers, &pool->wakeup);
+}
+
+/* Spawning takes about a millisecond, so the loop serves connections between two starts. */
+void process_pool_tick(struct process_pool *pool)
+{
+	if (serve_lanes(pool))
+		wake(pool);
+	update_monitor_rate(pool);
+}
+
+static struct lane *get_or_create_lane(struct process_pool *pool, const struct lane *request)
+{
+	struct lane *lane;
+
+	for (struct queue *pos = pool->lanes.next; pos != &pool->lanes; pos = pos->next) {
+		lane = CONTAINER_OF(pos, struct lane, link);
+		if (lane->upstream == request->upstream && !queue_empty(&lane->waiting) &&
+		    lane->principal == request->principal &&
+		    lane->established == request->established)
+			return lane;
+	}
+	lane = malloc(sizeof *lane);
+	if (lane == NULL)
+		return NULL;
+	*lane = *request;
+	queue_init(&lane->waiting);
+	queue_push(&pool->lanes, &lane->link);
+	return lane;
+}
+
+static bool can_start_now(const struct process_pool *pool, const struct lane *request)
+{
+	struct usage usage;
+
+	if (!queue_empty(&pool->lanes))
+		return false;
+	usage = measure_usage(pool, request);
+	return has_start_slot(pool, &usage) && find_limit(pool, request, &usage) == LIMIT_NONE &&
+	       !awaits_exits(pool, request->upstream, &usage);
+}
+
+static bool attach_to_loop(struct process_pool *pool)
+{
+	struct uv_loop_s *loop = pool->set->loop;
+
+	return (pool->timers != NULL ||
+	        timer_queue_open(loop, WAKEUP_DELAY_MS, &pool->timers) == ST_OK) &&
+	       (pool->monitor != NULL ||
+	        process_monitor_open(loop, &pool->host, on_report, pool, &pool->monitor) == ST_OK);
+}
+
+enum status process_pool_request(struct upstream *up, const char *principal_name,
+                                 const struct pool_process_ops *ops, void *arg,
+                                 struct pool_process **ret)
+{
+	struct process_pool *pool = up->set->processes;
+	struct principal *principal = principal_ref(pool, principal_name);
+	struct pool_process *process = principal == NULL ? NULL : calloc(1, sizeof *process);
+	struct lane request = {
+	    .upstream = up, .principal = principal, .unblocked_ms = upstream_set_now_ms(pool->set)};
+	struct lane *lane;
+
+	if (process == NULL || !attach_to_loop(pool)) {
+		free(process);
+		principal_unref(principal);
+		return ST_NOMEM;
+	}
+	*process = (struct pool_process){.upstream = up,
+	                                 .ops = ops,
+	                                 .arg = arg,
+	                                 .principal = principal,
+	                                 .since_ms = request.unblocked_ms};
+	queue_init(&process->link);
+	request.established = is_established(process);
+	if (can_start_now(pool, &request)) {
+		admit(pool, process);
+		*ret = process;
+		return ST_OK;
+	}
+	lane = get_or_create_lane(pool, &request);
+	if (lane == NULL) {
+		process_pool_release(process);
+		return ST_NOMEM;
+	}
+	process->queued = true;
+	process->visible_from = process_monitor_next_sequence(pool->monitor);
+	queue_push(&lane->waiting, &process->link);
+	wake(pool);
+	*ret = process;
+	return ST_AGAIN;
+}
+
+void process_pool_spawned(struct pool_process *process, pid_t pid)
+{
+	struct process_pool *pool = process->upstream->set->processes;
+
+	process->pid = pid;
+	process->visible_from = process_monitor_next_sequence(pool->monitor);
+	update_monitor_rate(pool);
+}
+
+void process_pool_release(struct pool_process *process)
+{
+	struct process_pool *pool;
+
+	if (process == NULL)
+		return;
+	pool = process->upstream->set->processes;
+	principal_unref(process->principal);
+	process->principal = NULL;
+	process->arg = NULL;
+	queue_remove(&process->link);
+	if (process->pid != 0)
+		queue_push(&pool->exiting, &process->link);
+	else
+		free(process);
+	wake(pool);
+}
+
+bool process_pool_transfer(struct pool_process *process, const char *principal_name)
+{
+	struct process_pool *pool = process->upstream->set->processes;
+	struct principal *principal;
+	struct lane request;
+	struct usage usage;
+
+	if (process->queued)
+		return false;
+	principal = principal_ref(pool, principal_name);
+	if (principal == NULL)
+		return false;
+	request = (struct lane){.upstream = process->upstream, .principal = principal};
+	usage = measure_usage(pool, &request);
+	if (usage.principal >= pool->limits.principal_processes ||
+	    find_share_limit(pool, &request, &usage) != LIMIT_NONE) {
+		principal_unref(principal);
+		return false;
+	}
+	principal_unref(process->principal);
+	process->principal = principal;
+	process->settled = false;
+	return true;
+}
+
+void process_pool_notify(struct pool_process *process)
+{
+	struct process_pool *pool = process->upstream->set->processes;
+	const struct process_activity activity = activity_of(process);
+
+	if (!activity.ready)
+		return;
+	if (process->settles_from == 0 && activity.has_state)
+		process->settles_from = process_monitor_next_sequence(pool->monitor);
+	wake(pool);
+}
+
+/* --- Memory enforcement ---------------------------------------------------------------------- */
+
+/* Return the memory of the running processes of up, or of all upstreams if up is NULL. */
+static uint64_t running_memory(const struct process_pool *pool, const struct upstream *up)
+{
+	uint64_t memory = 0;
+
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		if (up == NULL || process_at(pos)->upstream == up)
+			memory += process_at(pos)->memory;
+	}
+	return memory;
+}
+
+/* Forget the processes that have exited, and return the memory of those that have not. /proc stops
+ * showing a process's memory before the kernel has freed it, so the figure never decreases. */
+static uint64_t update_exiting(struct process_pool *pool, const struct process_report *report)
+{
+	uint64_t memory = 0;
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &pool->exiting) {
+		struct pool_process *process = process_at(pos);
+		const struct process_tree tree = process_report_find(report, process->pid);
+		bool exists = report->sequence < process->visible_from;
+
+		for (size_t i = 0; i < tree.n; i++)
+			exists = exists || tree.samples[i].pid == process->pid;
+		if (exists) {
+			process->memory =
+			    tree.memory > process->memory ? tree.memory : process->memory;
+			memory += process->memory;
+		} else {
+			queue_remove(pos);
+			free(process);
+		}
+	}
+	return memory;
+}
+
+static void update_running(struct process_pool *pool, const struct process_report *report)
+{
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		struct pool_process *process = process_at(pos);
+		const struct process_tree tree = process_report_find(report, process->pid);
+		const struct process_activity activity = activity_of(process);
+
+		if (report->sequence < process->visible_from)
+			continue;
+		process->memory = tree.memory;
+		process->busy = tree.busy;
+		if (!tree.blocked || process->unblocked_ms == 0)
+			process->unblocked_ms = upstream_set_now_ms(pool->set);
+		process->settled =
+		    (process->settles_from != 0 && report->sequence >= process->settles_from) ||
+		    (activity.ready && !activity.has_client);
+	}
+}
+
+/* Expect a new process to be as large as the average one that has served a call. Ready processes
+ * that have not can only raise the estimate, as many servers allocate on their first call. */
+static void update_estimate(const struct process_pool *pool, struct upstream *up)
+{
+	uint64_t sum[2] = {0};
+	unsigned n[2] = {0};
+
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		const struct pool_process *process = process_at(pos);
+		const bool served = process->settled && process->settles_from != 0;
+
+		if (process->upstream != up || !activity_of(process).ready ||
+		    process->memory == 0 ||
+		    (!served && process->busy && process->memory < expected_memory(up)))
+			continue;
+		sum[served] += process->memory;
+		n[served]++;
+	}
+	if (n[true] > 0)
+		up->account->estimate = sum[true] / n[true];
+	if (n[false] > 0 && sum[false] / n[false] > up->account->estimate)
+		up->account->estimate = sum[false] / n[false];
+}
+
+/* Return the process to kill when eviction is not enough: the largest busy newcomer, unless an idle
+ * or established process is so large that it must be the cause. */
+static struct pool_process *find_largest(const struct process_pool *pool)
+{
+	struct pool_process *newcomer = NULL;
+	struct pool_process *largest = NULL;
+
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		struct pool_process *process = process_at(pos);
+
+		if (largest == NULL || process->memory >= largest->memory)
+			largest = process;
+		if (process->memory > 0 && !is_established(process) &&
+		    activity_of(process).has_calls &&
+		    (newcomer == NULL || process->memory >= newcomer->memory))
+			newcomer = process;
+	}
+	if (newcomer == NULL || (largest->memory > OUTLIER_FACTOR * newcomer->memory &&
+	                         largest->memory > pool->memory_limit / OUTLIER_FACTOR))
+		return largest;
+	return newcomer;
+}
+
+static uint64_t free_reserve(const struct process_pool *pool)
+{
+	return smaller(pool->host.memory / 8, FREE_RESERVE_MAX);
+}
+
+/* Within the budget, the shortage may be someone else's brief peak, which does not justify killing
+ * a small process. */
+static bool may_kill(const struct process_pool *pool, const struct pool_process *process,
+                     uint64_t used)
+{
+	return used > pool->limits.memory || process->memory >= free_reserve(pool) ||
+	       upstream_set_now_ms(pool->set) - pool->within_limit_ms >= SHORTAGE_GRACE_MS;
+}
+
+static void kill_process(struct pool_process *process, const struct process_report *report,
+                         const char *limit_text)
+{
+	const struct process_tree tree = process_report_find(report, process->pid);
+	const struct process_activity activity = activity_of(process);
+	char reason[UPSTREAM_REASON_MAX];
+
+	process_tree_kill(&tree);
+	process->upstream->account->memory_kills++;
+	(void)snprintf(reason, sizeof reason, "killed while using %" PRIu64 " MiB, because %s%s",
+	               process->memory >> 20, limit_text,
+	               activity.ready ? "" : ". The call did not run");
+	/* A failed start would put the upstream in backoff and fail all of its queued calls. */
+	process->ops->stop(process->arg,
+	                   !activity.ready && activity.has_client ? POOL_STOP_INTERRUPTED
+	                                                          : POOL_STOP_FAILED,
+	                   reason);
+}
+
+/* Stop processes until the rest fit. Each iteration removes one that has been measured. */
+static void enforce_memory_limit(struct process_pool *pool, const struct process_report *report)
+{
+	static const struct lane anyone;
+	char limit_text[128];
+	uint64_t used;
+
+	while ((used = running_memory(pool, NULL)) > pool->memory_limit) {
+		struct pool_process *largest = find_largest(pool);
+		struct pool_process *idle = largest->memory > pool->memory_limit
+		                                ? NULL
+		                                : find_victim(pool, &anyone, LIMIT_MEMORY);
+
+		describe_limit(largest->upstream, LIMIT_MEMORY, limit_text, sizeof limit_text);
+		if (idle != NULL)
+			evict(pool, idle, limit_text);
+		else if (largest->memory > 0 && may_kill(pool, largest, used))
+			kill_process(largest, report, limit_text);
+		else
+			return;
+	}
+	pool->within_limit_ms = upstream_set_now_ms(pool->set);
+}
+
+/* A hung file system blocks a starting process without an error, for example when the sandbox
+ * creates its home directory. The start fails if its calls can run on another node instead. Without
+ * one it continues, because the disk may only be slow. Returns true if a start has failed. */
+static bool abandon_blocked_start(struct process_pool *pool, const struct process_report *report)
+{
+	const struct upstream_set_ops *ops = &pool->set->ops;
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
+
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		const struct pool_process *process = process_at(pos);
+		const struct process_tree tree = process_report_find(report, process->pid);
+		const struct process_activity activity = activity_of(process);
+
+		if (activity.ready || process->unblocked_ms == 0 ||
+		    now_ms - process->unblocked_ms < POOL_SLOW_START_MS)
+			continue;
+		pool->blocked_until_ms = now_ms + FULL_AFTER_BLOCKED_START_MS;
+		if (!activity.has_calls || ops->has_better_node == NULL ||
+		    !ops->has_better_node(ops->arg, &process->upstream->provider))
+			continue;
+		process_tree_kill(&tree);
+		process->ops->stop(process->arg, POOL_STOP_FAILED,
+		                   "the process is blocked by a file system that does not respond; "
+		                   "check upstream_home_dir and the upstream's own directories");
+		return true;
+	}
+	return false;
+}
+
+static void on_report(void *arg, const struct process_report *report)
+{
+	struct process_pool *pool = arg;
+	const struct queue *upstreams = &pool->set->upstreams;
+	uint64_t obtainable = report->free_memory + update_exiting(pool, report);
+
+	pool->sequence = report->sequence;
+	update_running(pool, report);
+	for (struct queue *pos = upstreams->next; pos != upstreams; pos = pos->next)
+		update_estimate(pool, CONTAINER_OF(pos, struct upstream, link));
+	obtainable += running_memory(pool, NULL);
+	obtainable -= smaller(obtainable, free_reserve(pool));
+	pool->memory_limit = smaller(pool->limits.memory, obtainable);
+	enforce_memory_limit(pool, report);
+	while (abandon_blocked_start(pool, report))
+		continue;
+	process_pool_tick(pool);
+}
+
+/* --- Status ---------------------------------------------------------------------------------- */
+
+/* Return the number of queued requests for up, and add all queued requests to *u. */
+static unsigned add_queued(const struct process_pool *pool, const struct upstream *up,
+                           struct usage *usage)
+{
+	unsigned n = 0;
+
+	for (struct queue *pos = pool->lanes.next; pos != &pool->lanes; pos = pos->next) {
+		const struct lane *lane = CONTAINER_OF(pos, struct lane, link);
+
+		for (struct queue *at = lane->waiting.next; at != &lane->waiting; at = at->next) {
+			n += lane->upstream == up;
+			usage->node++;
+			usage->memory += expected_memory(lane->upstream);
+		}
+	}
+	usage->upstream += n;
+	return n;
+}
+
+enum upstream_capacity process_pool_capacity(const struct upstream *up)
+{
+	const struct process_pool *pool = up->set->processes;
+	const struct lane request = {.upstream = up};
+	struct usage usage = measure_usage(pool, &request);
+	const unsigned queued = add_queued(pool, up, &usage);
+	const enum limit limit = find_limit(pool, &request, &usage);
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
+
+	if (now_ms < up->account->full_until_ms || now_ms < pool->blocked_until_ms)
+		return UPSTREAM_NO_ROOM;
+	if (limit == LIMIT_NONE)
+		return UPSTREAM_HAS_ROOM;
+	return queued == 0 && find_victim(pool, &request, limit) != NULL ? UPSTREAM_WOULD_EVICT
+	                                                                 : UPSTREAM_NO_ROOM;
+}
+
+void process_pool_get_stats(const struct upstream *up, struct upstream_stats *stats)
+{
+	const struct process_pool *pool = up->set->processes;
+
+	stats->stdio = up->config->url == NULL;
+	stats->queued = add_queued(pool, up, &(struct usage){0});
+	stats->memory = running_memory(pool, up);
+	stats->processes_max = up->config->shared ? 1 : up->config->processes_max;
+	stats->evictions = up->account->evictions;
+	stats->memory_kills = up->account->memory_kills;
+	stats->rejections = up->account->rejections;
+	stats->node_processes_max = pool->limits.processes;
+	stats->node_memory_max = pool->limits.memory;
+}
+
+/* --- Lifecycle ------------------------------------------------------------------------------- */
+
+struct pool_account *pool_account_new(void)
+{
+	return calloc(1, sizeof(struct pool_account));
+}
+
+struct process_pool *process_pool_new(struct upstream_set *set,
+                                      const struct upstream_limits *limits)
+{
+	struct process_pool *pool = calloc(1, sizeof *pool);
+
+	if (pool == NULL)
+		return NULL;
+	pool->set = set;
+	pool->limits = *limits;
+	host_limits_read("", &pool->host);
+	if (limits->memory == 0)
+		pool->limits.memory = pool->host.memory / 100 * BUDGET_PERCENT;
+	if (limits->starts == 0)
+		pool->limits.starts = pool->host.cpus;
+	if (limits->processes == 0)
+		pool->limits.processes = UINT32_MAX;
+	if (limits->principal_processes == 0)
+		pool->limits.principal_processes = UINT32_MAX;
+	pool->memory_limit = pool->limits.memory;
+	pool->wakeup.on_expire = on_wakeup;
+	queue_init(&pool->wakeup.link);
+	queue_init(&pool->running);
+	queue_init(&pool->exiting);
+	queue_init(&pool->lanes);
+	queue_init(&pool->principals);
+	return pool;
+}
+
+void process_pool_close(struct process_pool *pool)
+{
+	process_monitor_close(pool->monitor);
+	pool->monitor = NULL;
+	timer_queue_close(pool->timers);
+	pool->timers = NULL;
+}
+
+void process_pool_free(struct process_pool *pool)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	if (pool == NULL)
+		return;
+	QUEUE_EACH (pos, next, &pool->exiting)
+		free(process_at(pos));
+	QUEUE_EACH (pos, next, &pool->lanes)
+		free(CONTAINER_OF(pos, struct lane, link));
+	free(pool);
+}

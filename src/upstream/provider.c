@@ -1,0 +1,190 @@
+#include "upstream/provider.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "mcp/catalog.h"
+#include "provider/result.h"
+#include "upstream/catalog/catalog.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/diagnostics/health.h"
+#include "upstream/diagnostics/output.h"
+#include "upstream/instance/assignment.h"
+#include "upstream/instance/calls.h"
+#include "upstream/instance/instance.h"
+#include "upstream/instance/lists.h"
+#include "upstream/instance/state.h"
+#include "upstream/process/pool.h"
+#include "upstream/transport/stdio.h"
+
+/* Stop the cluster-wide instance immediately, because two instances must never write the same files
+ * concurrently. */
+static void detach_cluster_wide(struct upstream *up)
+{
+	struct queue *front = queue_front(&up->instances);
+	struct instance *inst = front == NULL ? NULL : CONTAINER_OF(front, struct instance, link);
+
+	up->placed_here = false;
+	if (inst == NULL)
+		return;
+	if (up->config->url == NULL && inst->transport != NULL)
+		up->exiting_pid = transport_stdio_pid(inst->transport);
+	instance_interrupt(inst, "upstream was stopped because this node lost contact with the "
+	                         "cluster");
+}
+
+static bool is_exiting(struct provider *provider)
+{
+	struct upstream *up = (struct upstream *)provider;
+
+	if (up->exiting_pid > 0 && kill(up->exiting_pid, 0) != 0)
+		up->exiting_pid = 0;
+	return up->exiting_pid > 0;
+}
+
+/* Called when this node is no longer the owner for key. upstream_set_tick() frees a busy instance
+ * once its calls have finished or been canceled by a takeover. */
+static void upstream_detach(struct provider *provider, const struct affinity_key *key)
+{
+	struct upstream *up = (struct upstream *)provider;
+	struct instance *inst = upstream_find_instance(up, key);
+
+	if (up->config->cluster_wide)
+		detach_cluster_wide(up);
+	if (inst == NULL || !inst->assigned)
+		return;
+	instance_detach(inst);
+	if (instance_is_idle(inst))
+		instance_free(inst);
+}
+
+/* Called when this node becomes the owner for key. An instance of an earlier placement has been
+ * detached, and may still be finishing its calls next to the new one. */
+static void upstream_attach(struct provider *provider, const struct affinity_key *key,
+                            bool state_lost)
+{
+	struct upstream *up = (struct upstream *)provider;
+	struct instance *inst = up->config->cluster_wide ? NULL : upstream_assign_instance(up, key);
+
+	if (up->config->cluster_wide) {
+		up->placed_here = true;
+		up->placed_at_ms = upstream_set_now_ms(up->set);
+	}
+	/* Without capacity, the call itself reports the error. A record knows what was lost. */
+	if (inst != NULL && inst->remote.record == NULL)
+		inst->state_lost = state_lost && (up->config->url == NULL || !up->sessionless);
+}
+
+static void upstream_start_call(struct provider *provider, struct call *call)
+{
+	struct upstream *up = (struct upstream *)provider;
+	char reason[UPSTREAM_REASON_MAX];
+	char text[UPSTREAM_REASON_MAX];
+	struct instance *inst =
+	    upstream_start_instance(up, &call->affinity_key, &call->context, reason);
+
+	if (inst != NULL) {
+		instance_start_call(inst, call);
+		return;
+	}
+	if (call_reroute(call, REROUTE_CANNOT_START))
+		return;
+	(void)snprintf(text, sizeof text, "%.64s: %.900s", up->config->name, reason);
+	provider_result_send(call, (struct bytes_view){NULL, 0}, text);
+}
+
+static void upstream_cancel_call(struct provider *provider, struct call *call)
+{
+	(void)provider;
+	instance_cancel_call(call);
+}
+
+static int64_t upstream_timeout_ms(const struct catalog_entry *entry)
+{
+	return ((const struct upstream *)entry->provider)->config->timeout_ms;
+}
+
+/* An instance with a pending restart notice is not warm: the notice is sent only once, so that
+ * response must not be lost. Nor is one whose tools may not be read-only as the catalog says. Nor
+ * is one that is still starting: if that fails, a speculative call could not follow it elsewhere.
+ */
+static bool is_warm(struct provider *provider, const struct affinity_key *key)
+{
+	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
+
+	return inst != NULL && inst->assigned && instance_is_ready(inst) && !inst->state_lost &&
+	       !instance_redefines_tools(inst);
+}
+
+static bool is_pristine(struct provider *provider, const struct affinity_key *key)
+{
+	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
+
+	return inst != NULL && inst->assigned && !inst->has_state && !inst->state_lost &&
+	       queue_empty(&inst->calls);
+}
+
+static bool is_active(struct provider *provider, const struct affinity_key *key)
+{
+	struct upstream *up = (struct upstream *)provider;
+	const struct instance *inst = upstream_find_instance(up, key);
+
+	return inst != NULL && (!queue_empty(&inst->calls) ||
+	                        (up->config->cluster_wide && instance_is_running(inst)));
+}
+
+bool provider_is_upstream(const struct provider *provider)
+{
+	return provider->start == upstream_start_call;
+}
+
+struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *config)
+{
+	struct upstream *up = calloc(1, sizeof *up);
+
+	if (up == NULL) {
+		upstream_config_free(config);
+		return NULL;
+	}
+	queue_remove(&config->link);
+	config->file = set->file;
+	queue_init(&up->link);
+	queue_init(&up->instances);
+	up->set = set;
+	up->config = config;
+	up->affinity = (struct provider_affinity){.name = config->name,
+	                                          .cluster_wide = config->cluster_wide,
+	                                          .attach = upstream_attach,
+	                                          .detach = upstream_detach,
+	                                          .is_warm = is_warm,
+	                                          .per_user = config->per_user,
+	                                          .is_pristine = is_pristine,
+	                                          .is_exiting = is_exiting,
+	                                          .is_active = is_active};
+	up->provider = (struct provider){
+	    .start = upstream_start_call,
+	    .cancel = upstream_cancel_call,
+	    .timeout_ms = upstream_timeout_ms,
+	    .affinity = config->shared && !config->cluster_wide ? NULL : &up->affinity};
+	up->catalog = upstream_catalog_new(config->name);
+	up->account = pool_account_new();
+	up->health = health_tracker_new();
+	up->output = output_history_new();
+	if (up->catalog != NULL && up->account != NULL && up->health != NULL && up->output != NULL)
+		return up;
+	upstream_free(up);
+	return NULL;
+}
+
+void upstream_free(struct upstream *up)
+{
+	queue_remove(&up->link);
+	upstream_config_free(up->config);
+	upstream_catalog_free(up->catalog);
+	free(up->account);
+	free(up->health);
+	free(up->output);
+	free(up);
+}

@@ -1,0 +1,22 @@
+/* An upstream as a provider (provider/provider.h): the callbacks through which the gateway places
+ * its instances and starts calls. */
+#ifndef UPSTREAM_PROVIDER_H
+#define UPSTREAM_PROVIDER_H
+
+#include <stdbool.h>
+
+struct provider;
+struct upstream;
+struct upstream_config;
+struct upstream_set;
+
+/* Create an upstream that is not in set->upstreams yet. It takes ownership of config, even on
+ * failure. Returns NULL if out of memory. */
+struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *config);
+/* Unlink an upstream from its set and free it. It must have no instances. */
+void upstream_free(struct upstream *up);
+
+/* Return whether provider is an upstream rather than another kind of provider. */
+bool provider_is_upstream(const struct provider *provider);
+
+#endif

@@ -1,0 +1,44 @@
+/* Loads the upstream configuration file into a set, and applies its changes while the node runs.
+ * Upstreams whose entries are unchanged keep running. See "Reloading" in
+ * doc/guides/upstream-servers.md. */
+#ifndef UPSTREAM_RELOAD_H
+#define UPSTREAM_RELOAD_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/status.h"
+#include "upstream/core/options.h"
+#include "upstream/upstream.h"
+
+struct upstream_reload;
+struct upstream_set;
+
+/* Create the state for upstream_set.reload. Returns NULL if out of memory. */
+struct upstream_reload *upstream_reload_new(void);
+/* Stop watching the file. The event loop must run afterward. */
+void upstream_reload_close(struct upstream_reload *reload);
+/* Free the state, after upstream_reload_close() if the set was started. Accepts NULL. */
+void upstream_reload_free(struct upstream_reload *reload);
+
+/* Load the file into a new set. Returns the errors of upstream_set_open(). */
+CHECKED enum status upstream_set_load(struct upstream_set *set, char reason[UPSTREAM_REASON_MAX]);
+/* Instead, record that the file could not be loaded, with the message cause. */
+void upstream_set_mark_unloaded(struct upstream_set *set, const char *cause);
+/* Check the upstream configuration file at most once per second, and apply any changes. If the file
+ * or an entry is invalid, log a warning and keep its current configuration. */
+void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms);
+
+/* Return true if the file has not been usable since upstream_set_open_unloaded(). */
+bool upstream_set_is_unloaded(const struct upstream_set *set);
+
+/* Return true, with the first cause in ret, if the file, one of its entries or a token file could
+ * not be loaded at the last attempt. The message contains no secrets. */
+bool upstream_set_find_config_error(const struct upstream_set *set, char ret[UPSTREAM_REASON_MAX]);
+
+/* Return the definitions in force as canonical JSON text, or NULL if there are none. It is valid
+ * until the next tick. Variables are not expanded and recognized secrets are removed, so that nodes
+ * with different credentials have the same text. It may still contain other secrets. */
+const char *upstream_set_definitions(const struct upstream_set *set);
+
+#endif

@@ -1,0 +1,353 @@
+#include "upstream/transport/http.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/budget.h"
+#include "http/io/client.h"
+#include "http/io/pool.h"
+#include "upstream/auth/credentials.h"
+#include "upstream/config/config.h"
+
+enum { SESSION_DELETE_TIMEOUT_MS = 1000 /* short, because an undeleted session expires anyway */ };
+
+struct http_transport {
+	struct transport transport; /* must be first */
+	struct http_pool_user user;
+	struct transport_ops ops;
+	const struct upstream *upstream;
+	/* reference to the credentials configured for this URL */
+	struct credentials *credentials;
+	json_t *user_headers; /* reference to instance_owner.user_values, or NULL */
+	struct mcp_http *protocol;
+	struct buf headers;          /* buffer for request headers */
+	struct budget_holder memory; /* incomplete responses */
+	bool processing;
+	bool closed; /* no more callbacks may run */
+};
+
+static int64_t now_ms(const struct http_transport *http)
+{
+	return upstream_set_now_ms(http->upstream->set);
+}
+
+/* --- HTTP pool callbacks --------------------------------------------------------------------- */
+
+static void on_headers(struct http_pool_user *user, uint64_t request_id,
+                       const struct http_client_head *head)
+{
+	const struct http_transport *http = CONTAINER_OF(user, struct http_transport, user);
+	const struct mcp_http_headers headers = {.status_code = head->code,
+	                                         .content_type = head->type,
+	                                         .session_id = head->session,
+	                                         .location = head->location};
+
+	mcp_http_on_headers(http->protocol, now_ms(http), request_id, &headers);
+}
+
+/* The failure is reported by the next process_actions(), on the next tick at the latest. */
+static void on_evicted(struct budget_holder *holder)
+{
+	struct http_transport *http = CONTAINER_OF(holder, struct http_transport, memory);
+
+	mcp_http_shed(http->protocol, PROVIDER_EVICTED_MESSAGE);
+}
+
+static void on_body(struct http_pool_user *user, uint64_t request_id, const void *bytes, size_t len)
+{
+	struct http_transport *http = CONTAINER_OF(user, struct http_transport, user);
+
+	mcp_http_on_body(http->protocol, now_ms(http), request_id, bytes, len);
+	budget_set_group(&http->memory, http->ops.request_group(http->ops.arg, 0));
+	budget_hold(&http->memory, mcp_http_buffered(http->protocol));
+}
+
+static void on_complete(struct http_pool_user *user, uint64_t request_id, const char *failure,
+                        bool sent)
+{
+	const struct http_transport *http = CONTAINER_OF(user, struct http_transport, user);
+
+	mcp_http_on_complete(http->protocol, now_ms(http), request_id, failure, sent);
+}
+
+/* --- State machine actions ------------------------------------------------------------------- */
+
+/* Send a request. ht->headers already holds the credentials, and the request's own headers are
+ * appended temporarily. */
+static void send_request(struct http_transport *http, const struct mcp_http_action *action)
+{
+	const size_t credentials_len = http->headers.len;
+	struct http_client_request req = {
+	    .id = action->http_id,
+	    .method = action->method,
+	    .url = action->url,
+	    .body = action->text,
+	    .at_most_once = action->no_retry,
+	};
+
+	buf_printf(&http->headers, "%s", action->headers);
+	req.headers = buf_text(&http->headers);
+	if (req.headers != NULL)
+		http_pool_send(&http->user, &req);
+	else
+		mcp_http_on_complete(http->protocol, now_ms(http), action->http_id,
+		                     status_text(ST_NOMEM), false);
+	http->headers.len = credentials_len;
+}
+
+static void fail_transport(struct http_transport *http, const char *reason, uint64_t unexecuted_id)
+{
+	const struct transport_ops ops = http->ops;
+	char text[UPSTREAM_REASON_MAX];
+
+	http->closed = true;
+	(void)snprintf(text, sizeof text, "%s", reason);
+	ops.on_close(ops.arg, text, unexecuted_id);
+}
+
+/* Rebuild the credential headers. Returns the status of credentials_append_headers(). */
+static enum status build_credentials(struct http_transport *http,
+                                     char reason[CREDENTIALS_REASON_MAX])
+{
+	const char *name;
+	json_t *value;
+
+	buf_reset(&http->headers);
+	json_object_foreach (http->user_headers, name, value)
+		buf_printf(&http->headers, "%s: %s\n", name, json_string_value(value));
+	return credentials_append_headers(http->credentials, http->user.pool, now_ms(http),
+	                                  &http->headers, reason);
+}
+
+/* Requests are held while a token is pending, and the transport fails if none can be obtained. */
+static void refresh_credentials(struct http_transport *http)
+{
+	char reason[CREDENTIALS_REASON_MAX];
+	const enum status st = build_credentials(http, reason);
+
+	mcp_http_set_paused(http->protocol, st != ST_OK);
+	if (st != ST_OK && st != ST_AGAIN)
+		fail_transport(http, st == ST_REFUSED ? reason : status_text(st), 0);
+}
+
+static void run_action(struct http_transport *http, const struct mcp_http_action *action)
+{
+	switch (action->type) {
+	case MCP_HTTP_MESSAGE:
+		http->ops.on_message(http->ops.arg, &action->message);
+		break;
+	case MCP_HTTP_REQUEST_FAILED:
+		http->ops.on_request_failed(http->ops.arg, action->request_id, action->reason,
+		                            action->not_executed);
+		break;
+	case MCP_HTTP_START_REQUEST:
+		send_request(http, action);
+		break;
+	case MCP_HTTP_ABORT_REQUEST:
+		http_pool_cancel(&http->user, action->http_id);
+		break;
+	case MCP_HTTP_UNAUTHORIZED:
+		credentials_invalidate(http->credentials, now_ms(http));
+		refresh_credentials(http);
+		break;
+	case MCP_HTTP_CLOSED:
+		fail_transport(http, action->reason, action->request_id);
+		break;
+	case MCP_HTTP_SESSION_EXPIRED:
+	case MCP_HTTP_RECONNECTED:
+		break; /* reported only for clusters */
+	}
+}
+
+static void http_transport_free(struct http_transport *http)
+{
+	budget_hold(&http->memory, 0);
+	http_pool_detach(&http->user);
+	mcp_http_free(http->protocol);
+	credentials_unref(http->credentials);
+	json_decref(http->user_headers);
+	buf_close(&http->headers);
+	free(http);
+}
+
+static void process_actions(struct http_transport *http)
+{
+	struct mcp_http_action action;
+
+	if (http->processing)
+		return;
+	http->processing = true;
+	refresh_credentials(http);
+	while (!http->closed && mcp_http_next_action(http->protocol, &action))
+		run_action(http, &action);
+	http->processing = false;
+	if (http->closed)
+		http_transport_free(http);
+	else
+		budget_hold(&http->memory, mcp_http_buffered(http->protocol));
+}
+
+static void on_process(struct http_pool_user *user)
+{
+	process_actions(CONTAINER_OF(user, struct http_transport, user));
+}
+
+/* --- Transport methods ----------------------------------------------------------------------- */
+
+static void http_transport_send(struct transport *transport, const struct mcp_outgoing *message)
+{
+	struct http_transport *http = (struct http_transport *)transport;
+
+	mcp_http_send(http->protocol, now_ms(http), message);
+	process_actions(http);
+}
+
+static void http_transport_pause(struct transport *transport, bool pause)
+{
+	http_pool_pause(&((struct http_transport *)transport)->user, pause);
+}
+
+static void http_transport_tick(struct transport *transport)
+{
+	struct http_transport *http = (struct http_transport *)transport;
+
+	mcp_http_tick(http->protocol, now_ms(http));
+	process_actions(http);
+}
+
+static bool http_transport_has_state(const struct transport *transport)
+{
+	return mcp_http_has_session(((const struct http_transport *)transport)->protocol);
+}
+
+static json_t *build_delete_request(struct http_transport *http)
+{
+	struct mcp_http_action action;
+
+	if (buf_text(&http->headers) == NULL || !mcp_http_delete_session(http->protocol, &action))
+		return NULL;
+	return json_pack("{s:I, s:s, s:s+}", "id", (json_int_t)action.http_id, "url", action.url,
+	                 "headers", buf_text(&http->headers), action.headers);
+}
+
+void transport_http_send_delete(struct upstream_set *set, const json_t *request)
+{
+	const struct http_client_request req = {
+	    .id = (uint64_t)json_integer_value(json_object_get(request, "id")),
+	    .method = "DELETE",
+	    .url = json_string_value(json_object_get(request, "url")),
+	    .headers = json_string_value(json_object_get(request, "headers")),
+	    .timeout_ms = SESSION_DELETE_TIMEOUT_MS,
+	};
+
+	if (request != NULL)
+		http_pool_send_oneway(set->http, &req);
+}
+
+static void http_transport_close(struct transport *transport)
+{
+	struct http_transport *http = (struct http_transport *)transport;
+	json_t *request = build_delete_request(http);
+
+	transport_http_send_delete(http->upstream->set, request);
+	json_decref(request);
+	http->closed = true;
+	if (!http->processing)
+		http_transport_free(http);
+}
+
+struct mcp_http *transport_http_state(const struct transport *transport)
+{
+	return transport != NULL && transport->type->close == http_transport_close
+	           ? ((const struct http_transport *)transport)->protocol
+	           : NULL;
+}
+
+struct secret_set transport_secrets(const struct upstream *up, const struct transport *transport)
+{
+	const struct mcp_http *protocol = transport_http_state(transport);
+
+	return (struct secret_set){up->config->secrets,
+	                           protocol == NULL ? NULL : mcp_http_get_session(protocol).id};
+}
+
+static void redact(const void *arg, char *text, size_t cap)
+{
+	const struct http_transport *http = arg;
+
+	secrets_redact(transport_secrets(http->upstream, &http->transport), text, cap);
+}
+
+enum status transport_open_http(const struct upstream *up, struct instance_owner owner,
+                                struct mcp_http_session session, const struct transport_ops *ops,
+                                struct transport **ret, char *reason)
+{
+	static const struct transport_type type = {http_transport_send, http_transport_pause,
+	                                           http_transport_tick, http_transport_has_state,
+	                                           http_transport_close};
+	static const struct http_pool_user_ops user = {on_headers, on_body, on_complete,
+	                                               on_process};
+	struct http_transport *http = calloc(1, sizeof *http);
+	enum status st = http == NULL ? ST_NOMEM : ST_OK;
+
+	if (st == ST_OK && up->set->http == NULL)
+		st = http_pool_open(up->set->loop, &up->set->http);
+	if (st == ST_OK) {
+		const struct credentials_config *auth = credentials_config(up->config->credentials);
+		const struct mcp_http_config config = {
+		    .url = up->config->url,
+		    .kind = up->config->kind,
+		    .session = session,
+		    .redact = redact,
+		    .redact_arg = http,
+		    .renews_token = auth->token_file != NULL || auth->token_url != NULL,
+		    .http_id_base = http_pool_attach(up->set->http, &http->user, &user)};
+
+		*http = (struct http_transport){
+		    .transport = {&type},
+		    .user = http->user,
+		    .ops = *ops,
+		    .upstream = up,
+		    .memory = {.budget = up->set->ops.buffers, .evict = on_evicted},
+		    .credentials = credentials_ref(up->config->credentials),
+		    .user_headers = json_incref(owner.user_values)};
+		buf_init(&http->headers, SIZE_MAX);
+		queue_init(&http->user.ready_link);
+		st = mcp_http_new(&config, now_ms(http), &http->protocol);
+	}
+	if (st == ST_OK) {
+		*ret = &http->transport;
+		return ST_OK;
+	}
+	if (http != NULL) {
+		credentials_unref(http->credentials);
+		json_decref(http->user_headers);
+	}
+	free(http);
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
+	return st;
+}
+
+json_t *transport_http_prepare_delete(struct transport *transport)
+{
+	struct http_transport *http = (struct http_transport *)transport;
+	char reason[CREDENTIALS_REASON_MAX];
+
+	return build_credentials(http, reason) == ST_OK ? build_delete_request(http) : NULL;
+}
+
+json_t *transport_http_prepare_delete_recorded(const struct upstream *up,
+                                               struct instance_owner owner,
+                                               struct mcp_http_session session)
+{
+	static const struct transport_ops no_callbacks;
+	char reason[UPSTREAM_REASON_MAX];
+	struct transport *transport;
+	json_t *request;
+
+	if (transport_open_http(up, owner, session, &no_callbacks, &transport, reason) != ST_OK)
+		return NULL;
+	request = transport_http_prepare_delete(transport);
+	http_transport_free((struct http_transport *)transport);
+	return request;
+}

@@ -1,0 +1,82 @@
+/* Bidirectional message transport to an upstream MCP server: transport/stdio.h or transport/http.h.
+ */
+#ifndef UPSTREAM_TRANSPORT_TRANSPORT_H
+#define UPSTREAM_TRANSPORT_TRANSPORT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct mcp_incoming;
+struct mcp_outgoing;
+struct transport;
+
+/* Callbacks from an upstream transport to its owner. Unless noted otherwise, they may call
+ * transport_close(). */
+struct transport_ops {
+	void *arg;
+	/* Called for each message from the upstream. */
+	void (*on_message)(void *arg, const struct mcp_incoming *message);
+	/* Called for lines that the process writes to stderr; during a flood, only for some. */
+	void (*on_stderr)(void *arg, const char *line, size_t len);
+	/* Called when a response to this request can no longer arrive, even if one was already
+	 * delivered. not_executed is true if the server is known not to have started the
+	 * request. */
+	void (*on_request_failed)(void *arg, uint64_t request, const char *reason,
+	                          bool not_executed);
+	/* Called when the transport has terminated. It frees itself, so do not call
+	 * transport_close(). not_executed is the ID of a request that the server is known not to
+	 * have started, or 0. */
+	void (*on_close)(void *arg, const char *reason, uint64_t not_executed);
+	/* Return the principal_group() of a request's caller or, if request is 0, of the principal
+	 * that has the instance to itself. Must not close the transport. */
+	uint8_t (*request_group)(void *arg, uint64_t request);
+};
+
+/* Methods of an upstream transport implementation (stdio or HTTP), called through the transport_*()
+ * wrappers. */
+struct transport_type {
+	void (*send)(struct transport *transport, const struct mcp_outgoing *message);
+	void (*pause)(struct transport *transport, bool pause);
+	void (*tick)(struct transport *transport);
+	bool (*has_state)(const struct transport *transport);
+	void (*close)(struct transport *transport);
+};
+
+/* Base of an upstream transport. Each implementation embeds it as its first member. */
+struct transport {
+	const struct transport_type *type;
+};
+
+/* Send one JSON-RPC message to the upstream. */
+static inline void transport_send(struct transport *transport, const struct mcp_outgoing *message)
+{
+	transport->type->send(transport, message);
+}
+
+/* Pause or resume reading from the upstream, to apply backpressure. */
+static inline void transport_pause(struct transport *transport, bool pause)
+{
+	transport->type->pause(transport, pause);
+}
+
+/* Run the transport's timers. Call about ten times per second. */
+static inline void transport_tick(struct transport *transport)
+{
+	transport->type->tick(transport);
+}
+
+/* Return whether closing the transport could discard state in the upstream. This is always true for
+ * stdio, and true for HTTP if the server created a session. */
+static inline bool transport_has_state(const struct transport *transport)
+{
+	return transport->type->has_state(transport);
+}
+
+/* Shut down the transport gracefully and free it. No more callbacks run. */
+static inline void transport_close(struct transport *transport)
+{
+	transport->type->close(transport);
+}
+
+#endif
