@@ -67,10 +67,8 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 	queue_init(&gw->sinks);
 	queue_init(&gw->catalog_syncs);
 	queue_init(&gw->awaiting_upstreams);
-	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
+	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
 		queue_init(&gw->session_streams[i]);
-		queue_init(&gw->placements[i]);
-	}
 	gw->quotas = quota_table_new(&config->quotas);
 	if (gw->quotas == NULL ||
 	    (config->admin_tools && admin_tools_open(gw, &gw->admin_tools) != ST_OK)) {
@@ -98,7 +96,7 @@ void gateway_free(struct gateway *gw)
 	digest_key_close(gw);
 	erlang_registry_free(gw);
 	catalog_changes_free(gw->changes);
-	placement_policy_free(gw->policy);
+	placement_free(gw->placements);
 	quota_table_free(gw->quotas);
 	calls_free(gw->calls);
 	audit_log_free(gw->audit);
@@ -136,7 +134,7 @@ static void on_upstream_sync(void *arg, struct provider *p, bool is_local)
 {
 	const struct gateway *gw = arg;
 
-	placement_policy_add_upstream(gw->policy, p);
+	placement_policy_add_upstream(placement_policy_of(gw), p);
 	catalog_sync_poll(arg, p, is_local);
 }
 
@@ -144,7 +142,7 @@ static bool has_better_node(void *arg, struct provider *p)
 {
 	const struct gateway *gw = arg;
 
-	return p->affinity != NULL && placement_policy_should_move(gw->policy, p);
+	return p->affinity != NULL && placement_policy_should_move(placement_policy_of(gw), p);
 }
 
 static void on_upstream_catalog(void *arg, struct provider *p, json_t *lists)
@@ -228,7 +226,7 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	digest_key_open(gw);
 	if (access_open(gw, loop) != ST_OK)
 		return ST_NOMEM;
-	if (placement_policy_new(f, &gw->policy) != ST_OK)
+	if (placement_open(gw) != ST_OK)
 		return ST_NOMEM;
 	frontend_defer_session_reads(f, is_loading_catalog(gw));
 	if (gw->config.commands != NULL)
@@ -285,7 +283,7 @@ static void send_keepalives(struct gateway *gw)
 
 static void update_accepting(struct gateway *gw)
 {
-	placement_policy_update_accepting(gw->policy, gateway_catalog_ready(gw));
+	placement_policy_update_accepting(placement_policy_of(gw), gateway_catalog_ready(gw));
 }
 
 static void gateway_tick(void *arg)
@@ -315,7 +313,7 @@ static void gateway_tick(void *arg)
 		request_resume_parked(&gw->awaiting_upstreams);
 	}
 	upstream_config_tick(gw);
-	placement_policy_tick(gw->policy);
+	placement_policy_tick(placement_policy_of(gw));
 	update_accepting(gw);
 	/* Hold requests while the replicated catalog is loading, so that a tool that other nodes
 	 * know is not reported as unknown. */
@@ -324,15 +322,21 @@ static void gateway_tick(void *arg)
 	                                               !frontend_is_rejecting(gw->frontend));
 }
 
+static void on_assignment(struct gateway *gw, struct bytes_view message)
+{
+	if (placement_on_assignment(gw, message))
+		catalog_sync_recheck_owners(gw);
+}
+
 /* The first byte of a message from another node selects its handler. */
 static void gateway_on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 {
 	struct gateway *gw = arg;
 
 	if (message.at[0] == PLACEMENT_ADVERTISEMENT)
-		placement_policy_receive(gw->policy, from, message);
+		placement_policy_receive(placement_policy_of(gw), from, message);
 	else if (message.at[0] == PLACEMENT_ASSIGNMENT)
-		placement_on_assignment(gw, message);
+		on_assignment(gw, message);
 	else if (message.at[0] == ACCESS_DIGEST_MESSAGE)
 		access_on_peer_digest(gw, from, message);
 	else if (message.at[0] == UPSTREAM_DIGEST_MESSAGE)
@@ -345,7 +349,7 @@ static void gateway_on_peer_reset(void *arg, uint64_t process)
 {
 	struct gateway *gw = arg;
 
-	placement_policy_on_reset(gw->policy, process);
+	placement_policy_on_reset(placement_policy_of(gw), process);
 	catalog_sync_recheck_owners(gw);
 	calls_on_peer_reset(gw, process);
 }
@@ -365,7 +369,7 @@ static void gateway_count_work(void *arg, struct drain_status *status)
 {
 	const struct gateway *gw = arg;
 
-	status->instances += gw->local_instances;
+	status->instances += placement_count_unmoved(gw);
 	status->calls += calls_in_flight(gw);
 	/* A legacy SSE request is acknowledged before it becomes a call, and a call ends before its
 	 * audit record is durable. */
@@ -381,7 +385,7 @@ static void gateway_close(void *arg)
 	append_close_all(gw);
 	calls_close(gw);
 	catalog_sync_close_all(gw);
-	placement_close_all(gw);
+	placement_close(gw);
 	response_sink_close_all(gw);
 	erlang_registry_close(gw);
 	access_close(gw);

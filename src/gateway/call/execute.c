@@ -90,7 +90,8 @@ static bool on_reroute(struct call *c, enum reroute_cause cause)
 
 	if (call->speculative || call->gateway->closing || c->entry->provider->affinity == NULL ||
 	    call->reroutes >= REROUTES_MAX || (must_move && gateway_call_start_is_overdue(call)) ||
-	    (must_move && !placement_policy_should_move(call->gateway->policy, c->entry->provider)))
+	    (must_move &&
+	     !placement_policy_should_move(placement_policy_of(call->gateway), c->entry->provider)))
 		return false;
 	gateway_call_ref(call);
 	call->reroutes++;

@@ -8,6 +8,7 @@
 #include "gateway/core/append.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
 #include "replica/changes.h"
 #include "upstream/catalog.h"
@@ -88,7 +89,8 @@ static void publish_next(struct gateway *gw)
 	append->keep = CHANGES_RETAINED;
 	append->done = on_published;
 	buf_init(&append->event, SIZE_MAX);
-	change_queue_take(&gw->changes->pending, placement_policy_peers_read_batches(gw->policy),
+	change_queue_take(&gw->changes->pending,
+	                  placement_policy_peers_read_batches(placement_policy_of(gw)),
 	                  &append->event);
 	gw->changes->publishing = true;
 	append_begin(append);

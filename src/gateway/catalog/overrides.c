@@ -5,9 +5,7 @@
  * which lists change for the client, even if an earlier owner stored them. */
 #include "gateway/catalog/overrides.h"
 
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "gateway/catalog/changes.h"
 #include "gateway/catalog/resolve.h"
@@ -23,7 +21,6 @@ struct override_write {
 	struct placement_key key;
 	json_t *overrides; /* owned */
 	unsigned changed;  /* bit (1 << kind) for each list that differs from the stored one */
-	char name[SESSION_KEY_MAX];
 };
 
 static void finish(struct override_write *w, enum status st)
@@ -76,10 +73,12 @@ static unsigned find_changes(const json_t *overrides, struct bytes_view stored_t
 
 static void write_overrides(struct override_write *w, const struct ipc_key *stored)
 {
-	const struct command_key key = {.bytes = (const uint8_t *)w->name,
-	                                .len = strlen(w->name),
-	                                .conditional = true,
-	                                .expected = stored->revision};
+	char name[SESSION_KEY_MAX];
+	const struct command_key key = {
+	    .bytes = (const uint8_t *)name,
+	    .len = upstream_key_name(MCP_KEY_LISTS, upstream_name(w->key.provider), name),
+	    .conditional = true,
+	    .expected = stored->revision};
 	struct state *state = frontend_state(w->gateway->frontend);
 	struct buf text;
 
@@ -100,19 +99,14 @@ static void write_overrides(struct override_write *w, const struct ipc_key *stor
 static void on_read(struct replica_request *read, const struct ipc_reply *reply)
 {
 	struct override_write *w = CONTAINER_OF(read, struct override_write, read);
-	struct ipc_key stored = {.revision = 0};
 	struct ipc_session session;
-	struct ipc_key key;
+	struct ipc_key stored;
 
 	if (reply->outcome != IPC_DONE || ipc_decode_session(reply, &session) != ST_OK) {
 		finish(w, reply->outcome == IPC_REJECTED ? reply->st : ST_OK);
 		return;
 	}
-	for (struct ipc_session keys = session; ipc_next_key(&keys, &key);) {
-		if (key.name.len == strlen(w->name) &&
-		    memcmp(key.name.at, w->name, key.name.len) == 0)
-			stored = key;
-	}
+	stored = upstream_key_find(session, MCP_KEY_LISTS, upstream_name(w->key.provider));
 	/* A former owner must not overwrite the lists of its successor. */
 	if (placement_is_current(w->gateway, &w->key, session))
 		w->changed = find_changes(w->overrides, stored.value);
@@ -134,7 +128,6 @@ bool overrides_store(struct gateway *gw, struct provider *p, const struct affini
 	w->overrides = json_deep_copy(overrides);
 	w->write.id = w->key.session.id;
 	w->read.on_reply = on_read;
-	(void)snprintf(w->name, sizeof w->name, "%s%s", MCP_KEY_LISTS, upstream_name(p));
 	frontend_read_session(gw->frontend, &w->read, &w->write.id, MCP_KEY_PREFIX, 0);
 	return true;
 }

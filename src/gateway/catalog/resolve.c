@@ -597,7 +597,7 @@ static struct subscription_route route_subscription(const struct gateway *gw,
 /* The subscriptions of one request to one upstream. */
 struct subscription_batch {
 	struct provider *upstream; /* NULL for the node's own providers */
-	struct buf list;           /* see placement_watch.h; empty if there is nothing to send */
+	struct buf list;           /* see watch.h; empty if there is nothing to send */
 	bool denied;               /* the access rules deny at least one URI */
 };
 

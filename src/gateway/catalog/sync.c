@@ -165,23 +165,8 @@ void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local)
 	if (!is_local && cs->follow.id == 0)
 		find_owner(cs, 0);
 	else if (is_local && upstream_get_capacity(p) == UPSTREAM_START_FAILING &&
-	         placement_policy_should_move(gw->policy, p))
+	         placement_policy_should_move(placement_policy_of(gw), p))
 		find_owner(cs, gw->process); /* no call would move it while it lists no tools */
-}
-
-struct provider *catalog_sync_find_provider(struct gateway *gw, const char *name)
-{
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &gw->catalog_syncs) {
-		struct provider *p = CONTAINER_OF(pos, struct catalog_sync, link)->provider;
-
-		if (p->affinity != NULL && strcmp(p->affinity->name, name) == 0 &&
-		    upstream_get_capacity(p) != UPSTREAM_START_FAILING)
-			return p;
-	}
-	return NULL;
 }
 
 void catalog_sync_recheck_owners(struct gateway *gw)

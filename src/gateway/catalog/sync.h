@@ -23,10 +23,6 @@ void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local);
  * lists is borrowed. */
 void catalog_sync_publish(struct gateway *gw, struct provider *p, json_t *lists);
 
-/* Return the provider of the stateful upstream with this name, or NULL if there is none, it was
- * removed from the configuration, or it fails to start on this node. */
-struct provider *catalog_sync_find_provider(struct gateway *gw, const char *name);
-
 /* Look up the owners of all cluster-wide instances again on the next tick. Call this when one may
  * have moved although its owner is alive. */
 void catalog_sync_recheck_owners(struct gateway *gw);

@@ -45,6 +45,25 @@ static bool view_equals(const struct bytes_view *v, const char *text)
 	return v->len == strlen(text) && memcmp(v->at, text, v->len) == 0;
 }
 
+size_t upstream_key_name(const char *prefix, const char *upstream, char ret[SESSION_KEY_MAX])
+{
+	return (size_t)snprintf(ret, SESSION_KEY_MAX, "%s%.128s", prefix, upstream);
+}
+
+struct ipc_key upstream_key_find(struct ipc_session stored, const char *prefix,
+                                 const char *upstream)
+{
+	char name[SESSION_KEY_MAX];
+	struct ipc_key key;
+
+	(void)upstream_key_name(prefix, upstream, name);
+	while (ipc_next_key(&stored, &key)) {
+		if (view_equals(&key.name, name))
+			return key;
+	}
+	return (struct ipc_key){.revision = 0};
+}
+
 bool mcp_session_decode(const struct session_id *id, struct ipc_session stored,
                         const char *principal, struct mcp_session *ret)
 {

@@ -11,6 +11,7 @@
 #include "mcp/protocol.h"
 #include "provider/limit_error.h"
 #include "replica/ipc.h"
+#include "store/limits.h"
 
 struct buf;
 struct gateway;
@@ -95,6 +96,14 @@ unsigned client_capabilities_parse(const json_t *declared);
 /* Return the capabilities that the client of a stored session declared, as a new reference, or NULL
  * if it declared none. */
 json_t *mcp_session_capabilities(struct ipc_session stored);
+
+/* Store the name of a session key that consists of a prefix and an upstream's name in ret. Returns
+ * its length. */
+size_t upstream_key_name(const char *prefix, const char *upstream, char ret[SESSION_KEY_MAX]);
+
+/* Return that key of a stored session, pointing into it. It is zeroed if it does not exist. */
+struct ipc_key upstream_key_find(struct ipc_session stored, const char *prefix,
+                                 const char *upstream);
 
 /* Decode a session read from the replica into *ret. Returns false if it belongs to another
  * principal or is not an MCP client session. */

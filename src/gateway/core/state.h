@@ -15,10 +15,11 @@
 struct access;
 struct admin_tools;
 struct audit_log;
+struct call_table;
 struct catalog_changes;
 struct erlang_registry;
 struct frontend;
-struct placement_policy;
+struct placement_table;
 struct provider;
 struct quota_table;
 struct telemetry;
@@ -78,22 +79,19 @@ struct gateway {
 	bool subscriptions_unread;       /* a listener could not read its session's subscriptions */
 	struct queue append_retry_queue; /* struct append: writes to retry on the next tick */
 	struct queue sinks;              /* open struct response_sink */
-	struct queue placements[GATEWAY_BUCKETS]; /* hashed by session ID */
-	struct placement_policy *policy;          /* owned */
-	struct telemetry *telemetry;              /* owned; NULL if disabled or closed */
-	int64_t stats_reported_us;                /* when upstream statistics were last reported */
-	bool closing;                    /* gateway_close() was called: start no more writes */
-	bool catalog_unavailable;        /* the replica rejected the last catalog read */
-	struct queue awaiting_upstreams; /* requests parked while an upstream starts */
-	struct queue catalog_syncs;      /* struct catalog_sync, one per upstream */
-	uint64_t process;                /* cluster-wide ID of this process, from the replica */
-	struct budget request_budget;    /* sum of all struct retained */
-	struct quota_table *quotas;      /* owned */
-	struct budget upstream_buffers;  /* shared by upstreams and command tools */
-	uint64_t request_id_prefix;      /* random, so that request IDs are unique in the cluster */
-	uint64_t requests;               /* number of requests received */
-	size_t local_instances;          /* while draining: instances that have yet to move */
-	int64_t last_tick_us;
+	struct placement_table *placements; /* owned */
+	struct telemetry *telemetry;        /* owned; NULL if disabled or closed */
+	int64_t stats_reported_us;          /* when upstream statistics were last reported */
+	bool closing;                       /* gateway_close() was called: start no more writes */
+	bool catalog_unavailable;           /* the replica rejected the last catalog read */
+	struct queue awaiting_upstreams;    /* requests parked while an upstream starts */
+	struct queue catalog_syncs;         /* struct catalog_sync, one per upstream */
+	uint64_t process;                   /* cluster-wide ID of this process, from the replica */
+	struct budget request_budget;       /* sum of all struct retained */
+	struct quota_table *quotas;         /* owned */
+	struct budget upstream_buffers;     /* shared by upstreams and command tools */
+	uint64_t request_id_prefix; /* random, so that request IDs are unique in the cluster */
+	uint64_t requests;          /* number of requests received */
 };
 
 /* Name of the gateway among the services of the HTTP thread. */

@@ -8,10 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/catalog/sync.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
 #include "gateway/placement/placement.h"
 #include "upstream/upstream.h"
 
@@ -26,30 +24,11 @@ struct record_write {
 	struct session_id session;
 };
 
-static size_t format_key_name(const struct provider *provider, char ret[SESSION_KEY_MAX])
-{
-	return (size_t)snprintf(ret, SESSION_KEY_MAX, "%s%.128s", RECORD_KEY_PREFIX,
-	                        provider->affinity->name);
-}
-
-/* The revision is 0 if the key does not exist. */
-static struct ipc_key find_key(struct ipc_session session, const struct provider *provider)
-{
-	char name[SESSION_KEY_MAX];
-	const size_t len = format_key_name(provider, name);
-	struct ipc_key key;
-
-	while (ipc_next_key(&session, &key)) {
-		if (key.name.len == len && memcmp(key.name.at, name, len) == 0)
-			return key;
-	}
-	return (struct ipc_key){.revision = 0};
-}
-
 json_t *instance_record_find(struct ipc_session session, const struct provider *provider,
                              uint64_t epoch)
 {
-	const struct ipc_key key = find_key(session, provider);
+	const struct ipc_key key =
+	    upstream_key_find(session, RECORD_KEY_PREFIX, provider->affinity->name);
 	json_t *stored;
 	json_t *value;
 
@@ -106,7 +85,7 @@ json_t *instance_record_find_orphans(struct gateway *gw, struct ipc_session sess
 			continue;
 		(void)snprintf(name, sizeof name, "%.*s", (int)(key.name.len - skip),
 		               (const char *)key.name.at + skip);
-		provider = catalog_sync_find_provider(gw, name);
+		provider = placement_find_provider(gw, name);
 		if (provider != NULL && !has_active_owner(gw, session, provider))
 			(void)json_object_set_new(orphans, name,
 			                          instance_record_find(session, provider, 0));
@@ -120,8 +99,7 @@ void instance_record_end_orphans(struct gateway *gw, json_t *orphans)
 	json_t *record;
 
 	json_object_foreach (orphans, name, record) {
-		struct provider *provider =
-		    gw->closing ? NULL : catalog_sync_find_provider(gw, name);
+		struct provider *provider = gw->closing ? NULL : placement_find_provider(gw, name);
 
 		if (provider != NULL)
 			upstream_end_recorded_session(provider, record);
@@ -166,11 +144,13 @@ static void on_written(struct state_write *write, enum status st, const struct s
 }
 
 static void write_record(struct record_write *w, const struct instance_record *record,
-                         uint64_t revision)
+                         struct ipc_session session)
 {
+	const char *upstream = w->key.provider->affinity->name;
+	const uint64_t revision = upstream_key_find(session, RECORD_KEY_PREFIX, upstream).revision;
 	char name[SESSION_KEY_MAX];
 	const struct command_key key = {.bytes = (const uint8_t *)name,
-	                                .len = format_key_name(w->key.provider, name),
+	                                .len = upstream_key_name(RECORD_KEY_PREFIX, upstream, name),
 	                                .conditional = true,
 	                                .expected = revision};
 	json_t *stored = json_pack("[I, O]", (json_int_t)record->epoch, record->value);
@@ -205,7 +185,7 @@ static void on_read(struct replica_request *read, const struct ipc_reply *reply)
 	if (json_equal(stored, record->value) == 1)
 		finish(w, stored, ST_OK);
 	else
-		write_record(w, record, find_key(session, w->key.provider).revision);
+		write_record(w, record, session);
 	json_decref(stored);
 }
 

@@ -1,10 +1,3 @@
-/* Assigns each instance of a stateful upstream to one node
- * (doc/internals/decisions/0017-gateway.md).
- *
- * A session key holds the owner's process ID. It is updated by compare-and-set, so two nodes cannot
- * both win a claim. If the owner fails, the next node that needs the instance assigns it again, as
- * placement_policy.h chooses. The owner follows the session's MCP_STREAM_PLACEMENT stream, from
- * which it learns of subscription changes and that the instance has moved. */
 #include "gateway/placement/placement.h"
 
 #include <assert.h>
@@ -13,7 +6,6 @@
 #include <string.h>
 
 #include "frontend/internal.h"
-#include "gateway/catalog/sync.h"
 #include "gateway/core/append.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
@@ -43,7 +35,7 @@ enum placement_flag {
 };
 
 /* An event of MCP_STREAM_PLACEMENT is a u8 type, a u64 number, the upstream's name with a u8
- * length, and any subscription list (placement_watch.h). The number is the new epoch for
+ * length, and any subscription list (watch.h). The number is the new epoch for
  * NOTICE_MOVED, and otherwise the process that the notice is meant for. NOTICE_ROOTS is for all of
  * the session's instances, and consists of the type alone. */
 enum notice_type {
@@ -78,6 +70,13 @@ struct placement {
 	struct stream_cursor cursor;   /* position in MCP_STREAM_PLACEMENT */
 };
 
+struct placement_table {
+	struct queue buckets[GATEWAY_BUCKETS]; /* struct placement, hashed by session ID */
+	struct placement_policy *policy;       /* owned */
+	size_t unmoved;                        /* see placement_count_unmoved() */
+	int64_t last_tick_us;
+};
+
 static const struct provider_affinity *affinity_of(const struct placement *p)
 {
 	return p->key.provider->affinity;
@@ -107,6 +106,17 @@ struct session_id upstream_session_id(const struct gateway *gw, const char *name
 	return session_id;
 }
 
+struct provider *placement_find_provider(const struct gateway *gw, const char *name)
+{
+	const struct upstream_set *upstreams = gw->config.upstreams;
+	struct provider *p =
+	    upstreams == NULL ? NULL : upstream_set_find(upstreams, name, strlen(name));
+
+	if (p == NULL || p->affinity == NULL || upstream_get_capacity(p) == UPSTREAM_START_FAILING)
+		return NULL;
+	return p;
+}
+
 /* Return the session that stores a placement: the client's own, or an internal session for the
  * principal or for the whole upstream. */
 static struct session_id placement_session_id(const struct gateway *gw,
@@ -126,7 +136,7 @@ static struct queue *bucket_of(struct gateway *gw, const struct session_id *sess
 	uint64_t hash;
 
 	memcpy(&hash, session_id->bytes, sizeof hash);
-	return &gw->placements[hash % GATEWAY_BUCKETS];
+	return &gw->placements->buckets[hash % GATEWAY_BUCKETS];
 }
 
 /* Return the table entry for the provider and session, or NULL if there is none. */
@@ -367,27 +377,22 @@ static void on_claim_written(struct state_write *call, enum status st,
 		fail_lookups(p, ST_LIMIT);
 }
 
-static size_t format_key_name(const struct provider *provider, char ret[SESSION_KEY_MAX])
-{
-	return (size_t)snprintf(ret, SESSION_KEY_MAX, "%s%.*s", MCP_KEY_PLACEMENT,
-	                        PLACEMENT_NAME_MAX, provider->affinity->name);
-}
-
 /* Make `process` the owner if the key still has the given revision. state_lost is whether the
  * client must be notified that an earlier instance was lost. */
 static void claim_instance(struct placement *p, uint64_t revision, uint64_t process,
                            bool state_lost)
 {
 	char name[SESSION_KEY_MAX];
-	const struct command_key key = {.bytes = (const uint8_t *)name,
-	                                .len = format_key_name(p->key.provider, name),
-	                                .conditional = true,
-	                                .expected = revision};
+	const struct command_key key = {
+	    .bytes = (const uint8_t *)name,
+	    .len = upstream_key_name(MCP_KEY_PLACEMENT, affinity_of(p)->name, name),
+	    .conditional = true,
+	    .expected = revision};
 	uint8_t value[PLACEMENT_VALUE_BYTES];
 
 	memcpy(value, &process, sizeof process);
 	value[sizeof process] = state_lost ? PLACEMENT_REPLACES : 0;
-	if (p->recorded && placement_policy_keeps_records(p->gateway->policy, process))
+	if (p->recorded && placement_policy_keeps_records(p->gateway->placements->policy, process))
 		value[sizeof process] |= PLACEMENT_RECORDED;
 	p->assigned_to = process == p->gateway->process ? 0 : process;
 	/* Other nodes will forward calls here even if all local lookups are canceled. */
@@ -425,17 +430,11 @@ static void create_internal_session(struct placement *p)
 static bool find_key(struct ipc_session session, const struct provider *provider,
                      struct ipc_key *ret, uint64_t *ret_process)
 {
-	char name[SESSION_KEY_MAX];
-	const size_t len = format_key_name(provider, name);
-
-	while (ipc_next_key(&session, ret)) {
-		if (ret->name.len != len || memcmp(ret->name.at, name, len) != 0 ||
-		    ret->value.len != PLACEMENT_VALUE_BYTES)
-			continue;
-		memcpy(ret_process, ret->value.at, sizeof *ret_process);
-		return true;
-	}
-	return false;
+	*ret = upstream_key_find(session, MCP_KEY_PLACEMENT, provider->affinity->name);
+	if (ret->value.len != PLACEMENT_VALUE_BYTES)
+		return false;
+	memcpy(ret_process, ret->value.at, sizeof *ret_process);
+	return true;
 }
 
 struct placement_owner placement_stored_owner(struct ipc_session session,
@@ -476,7 +475,7 @@ static void announce_assignment(const struct placement *p, uint64_t owner)
 	buf_close(&b);
 }
 
-void placement_on_assignment(struct gateway *gw, struct bytes_view message)
+bool placement_on_assignment(struct gateway *gw, struct bytes_view message)
 {
 	struct cursor c = cursor_of(message.at + 1, message.len - 1);
 	struct placement_key key = {.provider = NULL};
@@ -489,12 +488,10 @@ void placement_on_assignment(struct gateway *gw, struct bytes_view message)
 	if (cursor_bytes(&c, sizeof key.session.id.bytes, &session) != ST_OK ||
 	    cursor_bytes(&c, sizeof key.affinity.id, &affinity) != ST_OK ||
 	    cursor_u8(&c, &is_principal) != ST_OK || cursor_text16(&c, name, sizeof name) != ST_OK)
-		return;
-	key.provider = catalog_sync_find_provider(gw, name);
-	if (key.provider == NULL || key.provider->affinity->cluster_wide) {
-		catalog_sync_recheck_owners(gw);
-		return;
-	}
+		return false;
+	key.provider = placement_find_provider(gw, name);
+	if (key.provider == NULL || key.provider->affinity->cluster_wide)
+		return true;
 	memcpy(key.session.id.bytes, session, sizeof key.session.id.bytes);
 	memcpy(key.affinity.id, affinity, sizeof key.affinity.id);
 	key.affinity.is_principal = is_principal != 0;
@@ -502,6 +499,7 @@ void placement_on_assignment(struct gateway *gw, struct bytes_view message)
 	p->claim_unverified = true;
 	if (!p->busy && !p->backoff)
 		read_placement(p);
+	return false;
 }
 
 /* Hand this node's own instance to a better node. Returns false if it stays: there is none, it has
@@ -512,7 +510,8 @@ static bool move_instance(struct placement *p, uint64_t revision)
 {
 	const struct provider_affinity *affinity = affinity_of(p);
 	struct provider *provider = p->key.provider;
-	const uint64_t target = placement_policy_choose(p->gateway->policy, provider, 0);
+	const uint64_t target =
+	    placement_policy_choose(p->gateway->placements->policy, provider, 0);
 	const bool in_use = affinity->is_active(provider, &p->key.affinity) ||
 	                    affinity->is_warm(provider, &p->key.affinity);
 	bool pristine;
@@ -536,9 +535,10 @@ static bool replace_owner(struct placement *p, uint64_t process, uint64_t revisi
 		return false;
 	if (process == p->gateway->process)
 		return move_instance(p, revision);
-	claim_instance(p, revision,
-	               placement_policy_choose(p->gateway->policy, p->key.provider, process),
-	               revision != 0);
+	claim_instance(
+	    p, revision,
+	    placement_policy_choose(p->gateway->placements->policy, p->key.provider, process),
+	    revision != 0);
 	return true;
 }
 
@@ -549,7 +549,7 @@ static uint64_t find_successor(const struct placement *p)
 {
 	if (!frontend_is_draining(p->gateway->frontend))
 		return 0;
-	return placement_policy_choose_other(p->gateway->policy, p->key.provider);
+	return placement_policy_choose_other(p->gateway->placements->policy, p->key.provider);
 }
 
 /* Return whether new calls must wait for the instance's replacement. They would otherwise keep it
@@ -802,7 +802,26 @@ void placement_send_roots_changed(struct gateway *gw, const struct session_id *s
 	append_begin(notice_new(gw, *session, NOTICE_ROOTS));
 }
 
-/* Periodic work and shutdown */
+/* Lifecycle */
+
+enum status placement_open(struct gateway *gw)
+{
+	struct placement_table *table = calloc(1, sizeof *table);
+
+	if (table == NULL || placement_policy_new(gw->frontend, &table->policy) != ST_OK) {
+		free(table);
+		return ST_NOMEM;
+	}
+	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
+		queue_init(&table->buckets[i]);
+	gw->placements = table;
+	return ST_OK;
+}
+
+struct placement_policy *placement_policy_of(const struct gateway *gw)
+{
+	return gw->placements->policy;
+}
 
 static void for_each_placement(struct gateway *gw, void (*fn)(struct placement *p))
 {
@@ -810,7 +829,7 @@ static void for_each_placement(struct gateway *gw, void (*fn)(struct placement *
 	struct queue *after;
 
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
-		QUEUE_EACH (pos, after, &gw->placements[i])
+		QUEUE_EACH (pos, after, &gw->placements->buckets[i])
 			fn(CONTAINER_OF(pos, struct placement, link));
 	}
 }
@@ -844,26 +863,31 @@ void placement_drain(struct gateway *gw)
 
 	if (!frontend_is_draining(gw->frontend))
 		return;
-	gw->local_instances = 0;
+	gw->placements->unmoved = 0;
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
-		QUEUE_EACH (pos, after, &gw->placements[i]) {
+		QUEUE_EACH (pos, after, &gw->placements->buckets[i]) {
 			struct placement *p = CONTAINER_OF(pos, struct placement, link);
 
 			if (p->is_local || p->claim_unverified)
-				gw->local_instances++;
+				gw->placements->unmoved++;
 			if (started < RELEASES_PER_TICK && start_release(p))
 				started++;
 		}
 	}
 }
 
+size_t placement_count_unmoved(const struct gateway *gw)
+{
+	return gw->placements->unmoved;
+}
+
 void placement_tick(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
 
-	if (now_us - gw->last_tick_us >= (int64_t)SUBPROCESS_WATCHDOG_STALL_MS * 1000)
+	if (now_us - gw->placements->last_tick_us >= (int64_t)SUBPROCESS_WATCHDOG_STALL_MS * 1000)
 		for_each_placement(gw, revalidate_after_stall);
-	gw->last_tick_us = now_us;
+	gw->placements->last_tick_us = now_us;
 	for_each_placement(gw, tick_placement);
 	placement_drain(gw);
 }
@@ -879,7 +903,14 @@ static void close_placement(struct placement *p)
 	free(p);
 }
 
-void placement_close_all(struct gateway *gw)
+void placement_close(struct gateway *gw)
 {
 	for_each_placement(gw, close_placement);
+}
+
+void placement_free(struct placement_table *table)
+{
+	if (table != NULL)
+		placement_policy_free(table->policy);
+	free(table);
 }

@@ -3,7 +3,7 @@
  *
  * A session key holds the owner's process ID. It is updated by compare-and-set, so two nodes cannot
  * both win a claim. If the owner fails, the next node that needs the instance assigns it again, as
- * placement_policy.h chooses. The owner follows the session's MCP_STREAM_PLACEMENT stream, from
+ * policy.h chooses. The owner follows the session's MCP_STREAM_PLACEMENT stream, from
  * which it learns of subscription changes and that the instance has moved. */
 #ifndef GATEWAY_PLACEMENT_PLACEMENT_H
 #define GATEWAY_PLACEMENT_PLACEMENT_H
@@ -18,6 +18,8 @@
 
 struct gateway;
 struct placement;
+struct placement_policy;
+struct placement_table;
 
 /* Identifies an instance of a stateful provider by the session or principal that it serves. */
 struct placement_key {
@@ -49,8 +51,9 @@ void placement_find(struct gateway *gw, const struct placement_key *key, uint64_
                     struct placement_lookup *lookup);
 
 /* Handle a PLACEMENT_ASSIGNMENT message, in which another node reports that it has assigned an
- * instance, by reading the placement. Malformed messages and unknown upstreams are ignored. */
-void placement_on_assignment(struct gateway *gw, struct bytes_view message);
+ * instance, by reading the placement. A malformed message is ignored. Returns true if the instance
+ * may be cluster-wide, in which case the caller must look up the owners of those again. */
+CHECKED bool placement_on_assignment(struct gateway *gw, struct bytes_view message);
 
 /* Return whether a lookup started with placement_find() has yet to complete. */
 bool placement_lookup_pending(const struct placement_lookup *lookup);
@@ -106,13 +109,26 @@ bool placement_is_current(struct gateway *gw, const struct placement_key *key,
  * is detached. Returns NULL if they are unknown. */
 json_t *placement_client_capabilities(struct gateway *gw, const struct placement_key *key);
 
+/* Return the provider of the stateful upstream with this name, or NULL if there is none, it was
+ * removed from the configuration, or it fails to start on this node. */
+struct provider *placement_find_provider(const struct gateway *gw, const char *name);
+
 /* Return the ID of the internal session that holds the named upstream's catalog and cluster-wide
  * placement. The ID is the same on all nodes. */
 struct session_id upstream_session_id(const struct gateway *gw, const char *name);
 
-/* If this node is draining, start moving a batch of its idle instances to other nodes and update
- * gw->local_instances. A busy instance moves when its last call leaves. */
+/* Create gw->placements. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status placement_open(struct gateway *gw);
+
+/* Return the policy that chooses the nodes for new instances (policy.h). */
+struct placement_policy *placement_policy_of(const struct gateway *gw);
+
+/* If this node is draining, start moving a batch of its idle instances to other nodes. A busy
+ * instance moves when its last call leaves. */
 void placement_drain(struct gateway *gw);
+
+/* Return the number of instances that had yet to move at the last placement_drain(). */
+size_t placement_count_unmoved(const struct gateway *gw);
 
 /* Retry failed placement reads, and revalidate the ownership of cluster-wide instances if this node
  * has stalled. Called on every gateway tick. */
@@ -120,6 +136,9 @@ void placement_tick(struct gateway *gw);
 
 /* Free this node's in-memory records of which nodes own upstream instances, without completing
  * pending lookups. Called at shutdown. */
-void placement_close_all(struct gateway *gw);
+void placement_close(struct gateway *gw);
+
+/* Free gw->placements, after the event loop has stopped. Accepts NULL. */
+void placement_free(struct placement_table *table);
 
 #endif
