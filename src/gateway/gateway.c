@@ -12,6 +12,7 @@
 #include "gateway/access/access.h"
 #include "gateway/access/query.h"
 #include "gateway/audit/audit.h"
+#include "gateway/audit/write_ahead.h"
 #include "gateway/auth/auth.h"
 #include "gateway/auth/digest_key.h"
 #include "gateway/auth/oauth.h"

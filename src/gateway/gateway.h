@@ -30,27 +30,6 @@ CHECKED enum status gateway_new(const struct gateway_config *config, struct gate
 /* Free a gateway after its event loop has stopped. Does nothing if gw is NULL. */
 void gateway_free(struct gateway *gw);
 
-/* Settings of the audit log (doc/operations/audit-log.md). */
-struct audit_config {
-	const char *path;    /* a file, "stdout", or "" for neither; must outlive the gateway */
-	uint64_t file_bytes; /* size at which the file is rotated; 0 for never */
-	unsigned files;      /* number of rotated files to keep */
-	bool arguments;      /* include the redacted arguments of calls */
-	bool reject;         /* reject mutating calls rather than drop their records */
-	struct address_ranges trusted_proxies; /* whose X-Forwarded-For is believed */
-};
-
-/* Apply the settings and open the audit log, before the gateway starts serving. Returns ST_OK, or
- * ST_INVALID or ST_IO with a message in the cap bytes at error. */
-CHECKED enum status gateway_configure_audit(struct gateway *gw, const struct audit_config *config,
-                                            char *error, size_t cap);
-/* Append this node's recent audit lines that match filter (audit/recent_calls.h) to b. May be
- * called from any thread. */
-void gateway_find_recent_calls(struct gateway *gw, const json_t *filter, struct buf *b);
-/* Return the number of records that were not written to the audit log. May be called from any
- * thread. */
-uint64_t gateway_dropped_audit_records(const struct gateway *gw);
-
 /* Hosts the gateway on the HTTP thread. The service argument is a struct gateway. */
 extern const struct frontend_service_ops gateway_service;
 

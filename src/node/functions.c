@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/json_text.h"
+#include "gateway/audit/audit.h"
 #include "gateway/gateway.h"
 #include "node/explain.h"
 #include "node/node_internal.h"

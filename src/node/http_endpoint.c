@@ -10,6 +10,7 @@
 #include "dashboard/dashboard.h"
 #include "frontend/probes.h"
 #include "gateway/access/query.h"
+#include "gateway/audit/audit.h"
 #include "gateway/auth/oauth.h"
 #include "gateway/gateway.h"
 #include "net/socket.h"

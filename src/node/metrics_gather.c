@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "consensus/consensus.h"
+#include "gateway/audit/audit.h"
 #include "gateway/gateway.h"
 #include "metrics/metrics_render.h"
 #include "node/node_internal.h"

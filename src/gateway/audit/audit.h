@@ -13,9 +13,8 @@
 #include <jansson.h>
 
 #include "audit/call_record.h"
+#include "base/address_range.h"
 
-struct address_ranges;
-struct audit_entry;
 struct audit_log;
 struct catalog_entry;
 struct gateway;
@@ -35,6 +34,29 @@ bool gateway_record_call(struct gateway *gw, const struct call_record *record);
 /* Create a gateway's audit log, which has no file until gateway_configure_audit(). Returns NULL if
  * out of memory. */
 struct audit_log *audit_log_new(struct gateway *gw);
+/* Settings of the audit log (doc/operations/audit-log.md). */
+struct audit_config {
+	const char *path;    /* a file, "stdout", or "" for neither; must outlive the gateway */
+	uint64_t file_bytes; /* size at which the file is rotated; 0 for never */
+	unsigned files;      /* number of rotated files to keep */
+	bool arguments;      /* include the redacted arguments of calls */
+	bool reject;         /* reject mutating calls rather than drop their records */
+	struct address_ranges trusted_proxies; /* whose X-Forwarded-For is believed */
+};
+
+/* Apply the settings and open the audit log, before the gateway starts serving. Returns ST_OK, or
+ * ST_INVALID or ST_IO with a message in the cap bytes at error. */
+CHECKED enum status gateway_configure_audit(struct gateway *gw, const struct audit_config *config,
+                                            char *error, size_t cap);
+
+/* Append this node's recent audit lines that match filter (audit/recent_calls.h) to b. May be
+ * called from any thread. */
+void gateway_find_recent_calls(struct gateway *gw, const json_t *filter, struct buf *b);
+
+/* Return the number of records that were not written to the audit log. May be called from any
+ * thread. */
+uint64_t gateway_dropped_audit_records(const struct gateway *gw);
+
 /* Write what is pending, for a limited time, and free the log. The HTTP thread must have ended.
  * Accepts NULL. */
 void audit_log_free(struct audit_log *log);
@@ -49,27 +71,5 @@ bool audit_log_has_file(const struct audit_log *log);
 const struct address_ranges *audit_log_trusted_proxies(const struct audit_log *log);
 /* Return whether mutating calls must be rejected because their records could not be written. */
 bool audit_log_rejects_calls(const struct audit_log *log);
-
-/* --- Write-ahead records (audit/write_ahead.c) ----------------------------------------------- */
-
-/* Called when a write-ahead record has been committed or abandoned. If may_run is false, the call
- * must not be dispatched. */
-typedef void (*write_ahead_cb)(void *arg, bool may_run);
-
-/* Store the record that other nodes log if this process fails before it has logged the call. done
- * is called later, unless the entry has been passed to write_ahead_finish() or
- * write_ahead_cancel(), one of which must eventually happen. The log must have a file. Never
- * returns NULL. */
-struct audit_entry *write_ahead_begin(struct audit_log *log, const struct call_record *record,
-                                      write_ahead_cb done, void *arg);
-/* Return whether done has yet to be called. Returns false if entry is NULL. */
-bool write_ahead_is_pending(const struct audit_entry *entry);
-/* Release the entry of a call that this process has not dispatched. */
-void write_ahead_cancel(struct audit_entry *entry);
-/* Release the entry of a dispatched call. logged is the result of gateway_record_call(). */
-void write_ahead_finish(struct audit_entry *entry, bool logged);
-/* Return whether records of finished calls are about to be deleted. If the node stopped now, other
- * nodes would log those calls again. */
-bool write_ahead_is_busy(const struct audit_log *log);
 
 #endif

@@ -12,7 +12,6 @@
 #include "audit/redact.h"
 #include "gateway/audit/audit.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
 #include "mcp/payload.h"
 #include "os/line_writer.h"
 #include "os/loop_thread.h"

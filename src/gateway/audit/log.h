@@ -10,7 +10,8 @@
 
 #include "audit/call_record.h"
 #include "audit/recent_calls.h"
-#include "gateway/gateway.h"
+#include "frontend/frontend.h"
+#include "gateway/audit/audit.h"
 
 struct gateway;
 struct line_writer;

@@ -1,9 +1,5 @@
-/* Write-ahead audit records (doc/internals/decisions/0020-write-ahead-audit.md).
- *
- * Before a mutating call is dispatched, its record is stored under a key of one cluster-wide
- * session. A process deletes a key only if it has made a line for that call durable in its own log,
- * has counted that line as dropped, or knows that it has not dispatched the call. Any process may
- * therefore recover any key at any time; detecting failures only serves to avoid duplicates. */
+#include "gateway/audit/write_ahead.h"
+
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>

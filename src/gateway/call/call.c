@@ -9,7 +9,7 @@
 #include <openssl/hmac.h>
 
 #include "frontend/internal.h"
-#include "gateway/audit/audit.h"
+#include "gateway/audit/write_ahead.h"
 #include "gateway/call/forward.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/journal_cache.h"

@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "gateway/audit/audit.h"
+#include "gateway/audit/write_ahead.h"
 #include "gateway/call/call.h"
 #include "gateway/call/input.h"
 #include "gateway/call/journal_write.h"

@@ -1,6 +1,7 @@
 #include "gateway/call/record.h"
 
 #include "gateway/audit/audit.h"
+#include "gateway/audit/write_ahead.h"
 #include "gateway/call/call.h"
 #include "gateway/core/state.h"
 
