@@ -167,3 +167,64 @@ void api_error(struct api_call *call, const struct term *reason)
 
 	api_reply(call, term_tuple2(a, term_atom(a, "error"), reason));
 }
+
+void api_reply_with_matches(struct api_call *call,
+                            void (*find)(void *arg, const json_t *filter, struct buf *b))
+{
+	enum { FILTER_BYTES_MAX = 8192 };
+	struct term_bytes text = {.len = 0};
+	struct arena *a = &call->arena;
+	json_t *filter = NULL;
+	struct buf b;
+
+	if (term_type(call->args[0]) == TERM_BINARY)
+		text = term_binary_bytes(call->args[0]);
+	if (text.len > 0 && text.len <= FILTER_BYTES_MAX)
+		filter = json_loadb((const char *)text.base, text.len, 0, NULL);
+	buf_init(&b, API_MEMORY_MAX);
+	if (json_is_object(filter)) {
+		find(call->host->arg, filter, &b);
+		api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
+	} else {
+		api_badarg(call);
+	}
+	buf_close(&b);
+	json_decref(filter);
+}
+
+/* --- Results as text ------------------------------------------------------------------------- */
+
+static bool is_pair(const struct term *t)
+{
+	return term_type(t) == TERM_TUPLE && term_tuple_size(t) == 2;
+}
+
+/* Return true if the error means that this node cannot process commands now, rather than that the
+ * command is invalid. */
+static bool is_unavailable_error(const struct term *reason)
+{
+	return term_is_atom(reason, "fenced") || term_is_atom(reason, "no_leader");
+}
+
+bool api_describe_result(bool ok, const struct term *value, struct buf *b)
+{
+	const struct term *detail = ok && is_pair(value) ? term_element(value, 1) : NULL;
+	const bool succeeded = detail != NULL && term_is_atom(term_element(value, 0), "ok");
+	const char *hint = "";
+	char text[CHANGE_TEXT_MAX];
+	size_t len;
+
+	if (detail != NULL && !succeeded && is_pair(detail)) {
+		if (is_unavailable_error(term_element(detail, 0)))
+			hint = "; nothing was changed: retry on a node that is serving";
+		detail = term_element(detail, 1);
+	}
+	if (detail != NULL && term_type(detail) == TERM_BINARY)
+		buf_bytes(b, term_binary_bytes(detail).base, term_binary_bytes(detail).len);
+	else if (detail != NULL && term_text(detail, text, sizeof text, &len) == ST_OK)
+		buf_bytes(b, text, len);
+	else
+		buf_printf(b, "the command could not be executed");
+	buf_printf(b, "%s\n", hint);
+	return succeeded;
+}

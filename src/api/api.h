@@ -10,6 +10,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <jansson.h>
+
 #include "base/arena.h"
 #include "base/status.h"
 #include "erlang/term/term.h"
@@ -111,5 +113,14 @@ void api_badarg(struct api_call *call);
 /* Complete an API call with {error, Reason} and free the call. Use this for failures that the
  * caller is expected to handle. */
 void api_error(struct api_call *call, const struct term *reason);
+
+/* Complete a call whose only argument is a filter, a binary with a JSON object. Replies with {ok,
+ * Text}, which is what find appends to b, or raises badarg. find receives api_host.arg. */
+void api_reply_with_matches(struct api_call *call,
+                            void (*find)(void *arg, const json_t *filter, struct buf *b));
+
+/* Append the result of an operator's command, {ok, Text} or {error, {Reason, Text}}, to b as a line
+ * of plain text. ok and value are those of api_done_cb. Returns true if the command succeeded. */
+bool api_describe_result(bool ok, const struct term *value, struct buf *b);
 
 #endif

@@ -86,33 +86,9 @@ static void api_list_upstreams(struct api_host *host, struct api_call *call)
 	buf_close(&b);
 }
 
-static void reply_with_matches(struct api_host *host, struct api_call *call,
-                               bool (*find)(void *arg, struct bytes_view filter, struct buf *b))
-{
-	enum { FILTER_BYTES_MAX = 8192 };
-	struct term_bytes filter = {.len = 0};
-	struct arena *a = &call->arena;
-	struct buf b;
-
-	if (term_type(call->args[0]) == TERM_BINARY)
-		filter = term_binary_bytes(call->args[0]);
-	buf_init(&b, API_MEMORY_MAX);
-	if (filter.len > 0 && filter.len <= FILTER_BYTES_MAX &&
-	    find(host->arg, (struct bytes_view){filter.base, filter.len}, &b))
-		api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
-	else
-		api_badarg(call);
-	buf_close(&b);
-}
-
-static void api_recent_calls(struct api_host *host, struct api_call *call)
-{
-	reply_with_matches(host, call, host->ops->recent_calls);
-}
-
 static void api_upstream_logs(struct api_host *host, struct api_call *call)
 {
-	reply_with_matches(host, call, host->ops->upstream_logs);
+	api_reply_with_matches(call, host->ops->upstream_logs);
 }
 
 /* clang-format off */
@@ -140,10 +116,6 @@ const struct api_entry api_diagnostic_functions[] = {
      .doc = "Returns {ok, Text} with the recent stderr of an upstream on this node in JSON Lines format. Filter is a binary with a JSON object that names the \"upstream\".",
      .details = "Used by `erlmcp-admin logs`.",
      .example = "erlmcp_upstreams:logs(<<\"{}\">>)."},
-    {"erlmcp_calls", "recent", 1, "Filter", .handler = api_recent_calls,
-     .doc = "Returns {ok, Text} with this node's recent audit records in JSON Lines format. Filter is a binary with a JSON object.",
-     .details = "Used by `erlmcp-admin calls`.",
-     .example = "erlmcp_calls:recent(<<\"{}\">>)."},
     {0},
 };
 /* clang-format on */

@@ -30,11 +30,8 @@ struct api_host_ops {
 	/* Append the flight recorder events since since_ms to b. Returns false on a read error. */
 	bool (*read_flight_log)(void *arg, int64_t since_ms, struct buf *b);
 	void (*upstreams)(void *arg, struct buf *b); /* append upstreams_json() */
-	/* Append the audit lines that match the JSON filter to b. Returns false if it is invalid.
-	 */
-	bool (*recent_calls)(void *arg, struct bytes_view filter, struct buf *b);
-	/* Likewise for the output of upstream processes (upstream/diagnostics/output_log.h). */
-	bool (*upstream_logs)(void *arg, struct bytes_view filter, struct buf *b);
+	/* Append the output that matches filter (upstream/diagnostics/output_log.h) to b. */
+	void (*upstream_logs)(void *arg, const json_t *filter, struct buf *b);
 };
 
 /* The node components that API handlers use. Must be initialized before the first call. All

@@ -393,6 +393,7 @@ static int run_command(struct cli *c, const struct cli_command *cmd, int argc, c
 		return CLI_FAILED;
 	kept = extract_options(c, cmd, split_flag_values(cmd, argc, argv, args), args, &n);
 	args[kept] = NULL;
+	c->command = cmd->name;
 	if (n < cmd->min_args || n > cmd->max_args)
 		cli_print_usage_error(c, cmd);
 	else

@@ -26,6 +26,7 @@ struct cli_help;
 /* Options and configuration for one invocation of a command-line program. */
 struct cli {
 	const char *program;            /* program name, such as "erlmcp" */
+	const char *command;            /* name of the command that is running */
 	const struct cli_help *help;    /* source for help, man page and completion */
 	char root[CLI_PATH_MAX];        /* release directory, or "" if there is none */
 	char *options[CLI_OPTIONS_MAX]; /* --key VALUE pairs, borrowed from argv */

@@ -54,7 +54,6 @@ static void subcommand_full_name(const struct cli_subcommand *sub, char ret[COMM
 int cli_cmd_help(struct cli *c, int argc, char **argv)
 {
 	const struct cli_help *p = c->help;
-	struct cli_subcommand sub;
 	char name[COMMAND_NAME_SIZE];
 
 	(void)argc;
@@ -63,10 +62,11 @@ int cli_cmd_help(struct cli *c, int argc, char **argv)
 	for (size_t i = 0; i < p->n_commands; i++)
 		cli_print_command_help(p->commands[i].name, p->commands[i].args,
 		                       p->commands[i].help);
-	for (size_t i = 0; p->get_subcommand != NULL && p->get_subcommand(i, &sub); i++) {
-		subcommand_full_name(&sub, name);
-		(void)printf(i == 0 ? "\n" : "");
-		cli_print_command_help(name, sub.args, sub.help);
+	for (const struct cli_subcommand *sub = p->subcommands; sub != NULL && sub->name != NULL;
+	     sub++) {
+		subcommand_full_name(sub, name);
+		(void)printf(sub == p->subcommands ? "\n" : "");
+		cli_print_command_help(name, sub->args, sub->help);
 	}
 	(void)printf("\n");
 	print_wrapped(stdout, p->description, 0);
@@ -125,7 +125,6 @@ int cli_cmd_version(struct cli *c, int argc, char **argv)
 int cli_cmd_man(struct cli *c, int argc, char **argv)
 {
 	const struct cli_help *p = c->help;
-	struct cli_subcommand sub;
 	char name[COMMAND_NAME_SIZE];
 
 	(void)argc;
@@ -140,9 +139,10 @@ int cli_cmd_man(struct cli *c, int argc, char **argv)
 	(void)printf(".SH COMMANDS\n");
 	for (size_t i = 0; i < p->n_commands; i++)
 		print_roff_entry(p->commands[i].name, p->commands[i].args, p->commands[i].help);
-	for (size_t i = 0; p->get_subcommand != NULL && p->get_subcommand(i, &sub); i++) {
-		subcommand_full_name(&sub, name);
-		print_roff_entry(name, sub.args, sub.help);
+	for (const struct cli_subcommand *sub = p->subcommands; sub != NULL && sub->name != NULL;
+	     sub++) {
+		subcommand_full_name(sub, name);
+		print_roff_entry(name, sub->args, sub->help);
 	}
 	(void)printf(".SH OPTIONS\n");
 	print_roff_text("Any setting listed by `erlmcp config --help` can be given as --key value, "
@@ -180,11 +180,10 @@ static void print_flags(const struct cli_command *cmd)
 
 static void print_subcommands(const struct cli_help *p, const char *parent)
 {
-	struct cli_subcommand sub;
-
-	for (size_t i = 0; p->get_subcommand != NULL && p->get_subcommand(i, &sub); i++) {
-		if (strcmp(sub.parent, parent) == 0)
-			(void)printf("%s ", sub.name);
+	for (const struct cli_subcommand *sub = p->subcommands; sub != NULL && sub->name != NULL;
+	     sub++) {
+		if (strcmp(sub->parent, parent) == 0)
+			(void)printf("%s ", sub->name);
 	}
 }
 

@@ -6,14 +6,7 @@
 #include <stddef.h>
 
 #include "cli/cli.h"
-
-/* Help entry for a subcommand, such as "cluster join". */
-struct cli_subcommand {
-	const char *parent;
-	const char *name;
-	const char *args;
-	const char *help;
-};
+#include "cli/subcommand.h"
 
 /* An exit code and its description, for help output and the man page. */
 struct cli_exit_text {
@@ -28,7 +21,7 @@ struct cli_help {
 	const char *description; /* paragraph for help output and the man page */
 	const struct cli_command *commands;
 	size_t n_commands;
-	bool (*get_subcommand)(size_t i, struct cli_subcommand *ret); /* NULL if no subcommands */
+	const struct cli_subcommand *subcommands; /* NULL if there are none */
 	const struct cli_exit_text *exit_codes;
 	size_t n_exit_codes;
 };

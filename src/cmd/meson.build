@@ -16,13 +16,12 @@ erlmcp_exe = executable('erlmcp', erlmcp_src, dependencies: erlmcp_deps, install
 
 # A library, so that unit tests and fuzzers can link the subcommands.
 admin_src = files('admin/doctor/doctor.c', 'admin/doctor/host.c', 'admin/doctor/mtu.c',
-  'admin/doctor/net.c', 'admin/drain.c', 'admin/keys.c',
+  'admin/doctor/net.c', 'admin/drain.c',
   'admin/explain.c', 'admin/may_stop.c', 'admin/members.c', 'admin/metrics.c',
   'admin/recover.c', 'admin/resolve.c', 'admin/sync.c',
   'admin/timeline/clock.c', 'admin/timeline/downtime.c', 'admin/timeline/incident.c',
   'admin/timeline/order.c', 'admin/timeline/print.c',
-  'admin/timeline/timeline.c', 'admin/upstreams.c',
-  'admin/calls.c', 'admin/logs.c', 'admin/node_lines.c', 'admin/can_i.c')
+  'admin/timeline/timeline.c', 'admin/upstreams.c', 'admin/logs.c')
 admin_deps = [base_dep, os_dep, net_dep, control_dep, term_dep, erlang_net_dep, store_dep,
   cluster_dep, metrics_dep, config_dep, mcp_dep, node_dep, cli_dep]
 admin_lib = static_library('erlmcp_admin', admin_src, dependencies: admin_deps, kwargs: module_args)

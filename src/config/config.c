@@ -300,7 +300,6 @@ struct constraint {
 static void check_constraints(struct config *c)
 {
 	const struct node_config *v = &c->values;
-	const char *oauth_error = oauth_settings_check(&v->oauth);
 	const bool dist_tls = v->dist_tls_cert_file[0] != '\0';
 	const struct constraint rules[] = {
 	    {(v->http_tls_cert_file[0] != '\0') != (v->http_tls_key_file[0] != '\0'),
@@ -312,7 +311,6 @@ static void check_constraints(struct config *c)
 	    {dist_tls && v->client_port != 0 && !is_loopback(v->client_interface),
 	     "the client channel is not encrypted and would bypass TLS between nodes: set "
 	     "client_interface to 127.0.0.1 or client_port to 0"},
-	    {oauth_error != NULL, oauth_error},
 	    {v->dist_listen_min > v->dist_listen_max,
 	     "dist_listen_min is above dist_listen_max: swap them"},
 	    {v->heartbeat_ms * 5 > v->election_ms,
@@ -376,6 +374,7 @@ enum status config_load(const struct config_input *in, struct config *ret)
 		config_snprintf(ret->values.runbooks_dir, CONFIG_PATH_MAX, "%s/skills", in->root);
 	resolve_dist_interface(in, ret);
 	check_constraints(ret);
+	config_check_sections(ret);
 	if (ret->values.http_port == 0 && ret->values.mcp_servers_file[0] != '\0')
 		config_report(ret, DIAGNOSTIC_WARNING,
 		              "mcp_servers_file has no effect, because http_port is 0");

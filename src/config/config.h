@@ -19,7 +19,6 @@
 #include "base/status.h"
 #include "cluster/limits.h"
 #include "config/limits.h"
-#include "oauth/settings.h"
 
 /* How the Raft leader serves linearizable reads: after a quorum confirms its leadership, or
  * directly while it holds a lease (a period in which no other leader can be elected). */
@@ -27,15 +26,14 @@ enum config_read_mode { READS_CONFIRMED, READS_LEASE };
 
 /* What a node does if its data on disk is corrupt: rejoin the cluster without it, or exit. */
 enum config_damage_policy { DAMAGED_REJOIN, DAMAGED_STOP };
-/* What a node does when its audit log cannot be written: reject mutating calls, or drop records. */
-enum config_audit_policy { AUDIT_REJECT, AUDIT_DROP };
 /* Format of the node's log: one line of plain text or one JSON object per event. */
 enum config_log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 
 /* Whether upstreams are sandboxed by default. AUTO means yes, unless the node is local. */
 enum config_sandbox_mode { UPSTREAM_SANDBOX_AUTO, UPSTREAM_SANDBOX_ON, UPSTREAM_SANDBOX_OFF };
 
-/* The effective settings of a node. The suffix of a duration field gives its unit. */
+/* The effective settings of a node. Those of features are in `sections`. The suffix of a duration
+ * field gives its unit. */
 struct node_config {
 	char node_name[NODE_NAME_MAX];  /* name@host */
 	bool short_names;               /* the host part has no dot, as with Erlang's -sname */
@@ -57,12 +55,6 @@ struct node_config {
 	uint32_t log_format; /* enum config_log_format */
 	int64_t log_file_bytes;
 	uint32_t log_files;
-	char audit_log[CONFIG_PATH_MAX]; /* a file, "stdout", or "" */
-	bool audit_log_arguments;
-	uint32_t audit_log_on_failure; /* enum config_audit_policy */
-	int64_t audit_log_file_bytes;  /* 0 disables rotation */
-	uint32_t audit_log_files;
-	char http_trusted_proxies[CONFIG_PATH_MAX]; /* addresses and CIDR ranges, or "" */
 	uint32_t net_ticktime_s;
 	char dist_interface[CONFIG_ADDRESS_MAX];   /* listen address, or "" for all */
 	uint32_t client_port;                      /* client channel port; 0 disables it */
@@ -106,26 +98,10 @@ struct node_config {
 	int64_t state_bytes_max;
 	int64_t session_bytes_max; /* size limit per session; the leader's value applies */
 	int64_t value_bytes_max;   /* size limit per stored value; the leader's value applies */
-	/* Per-principal limits; 0 selects the default for users, and no limit for others. */
-	uint32_t principal_rate_max;
-	uint32_t principal_burst_max;
-	uint32_t principal_calls_max;
-	uint32_t principal_connections_max;
 	int64_t principal_state_bytes_max;
-	uint32_t principal_sessions_max;      /* limit per principal; the leader's value applies */
-	char mcp_tools_file[CONFIG_PATH_MAX]; /* tool, resource and prompt definitions, or "" */
-	char mcp_rules_file[CONFIG_PATH_MAX]; /* access rules, or "" */
-	char mcp_servers_file[CONFIG_PATH_MAX];  /* upstream definitions, or "" */
-	char mcp_skills[CONFIG_PATH_MAX];        /* skills directory, or "" */
-	char runbooks_dir[CONFIG_PATH_MAX];      /* bundled skills, or "" outside a release */
-	bool mcp_prefer_sessions;                /* steer negotiating MCP clients to a session */
-	bool mcp_admin_tools;                    /* expose read-only admin tools to MCP clients */
-	bool mcp_admin_tools_write;              /* expose admin tools that modify the cluster */
-	bool mcp_allow_anonymous;                /* accept remote clients without a token */
-	bool mcp_api_keys;                       /* require credentials and accept API keys */
-	char mcp_token[CONFIG_COOKIE_MAX];       /* required bearer token, or "" */
-	char mcp_allowed_hosts[CONFIG_PATH_MAX]; /* Host and Origin names besides localhost */
-	struct oauth_settings oauth;
+	uint32_t principal_sessions_max; /* limit per principal; the leader's value applies */
+	char mcp_servers_file[CONFIG_PATH_MAX]; /* upstream definitions, or "" */
+	char runbooks_dir[CONFIG_PATH_MAX];     /* bundled skills, or "" outside a release */
 
 	uint32_t upstream_processes_max;           /* processes of stdio upstreams on this node */
 	uint32_t upstream_principal_processes_max; /* 0 gives a user half of the capacity */
@@ -137,14 +113,13 @@ struct node_config {
 	uint32_t upstream_sandbox_abi_max;         /* highest Landlock ABI version to use */
 	char upstream_home_dir[CONFIG_PATH_MAX];   /* parent of the private home directories */
 
-	int64_t mcp_partition_grace_ms;      /* wait for the unreachable owner of a mutating call */
-	int64_t mcp_replay_bytes_max;        /* largest replicated result of a mutating call */
-	int64_t mcp_session_idle_timeout_ms; /* 0 means that sessions never expire */
-
 	/* The node belongs to `erlmcp serve` or `erlmcp stdio`: it listens on loopback only and
 	 * serves the user who started it. Deliberately not a configuration key. */
 	bool local;
 	const char *default_state; /* --state option (borrowed from argv), or NULL */
+
+	/* The structs of the registered sections; see config_register(). */
+	_Alignas(max_align_t) unsigned char sections[CONFIG_SECTION_BYTES];
 };
 
 /* The type of a setting, which determines its syntax and the C type of its field in struct
@@ -189,9 +164,31 @@ struct config_key {
 	bool no_option;             /* rejected on the command line, which other users can read */
 };
 
-/* All settings, in the order in which they are documented and printed. */
-extern const struct config_key config_keys[];
-extern const size_t config_n_keys;
+/* All settings, in the order in which they are documented and printed: those of the core, then the
+ * registered ones. Only config_register() changes these variables. */
+extern const struct config_key *config_keys;
+extern size_t config_n_keys;
+
+/* Settings that are defined outside this module, and kept in a struct of their own. */
+struct config_section {
+	const struct config_key *keys; /* offsets are into that struct; ends with a zero entry */
+	size_t size;                   /* of that struct */
+	/* Check the values together. Returns NULL, or a static error message. Optional. */
+	const char *(*check)(const void *values);
+};
+
+/* Add a static section to config_keys. Call it before config_load() and before any thread is
+ * started. */
+void config_register(const struct config_section *section);
+
+/* Return the struct of a registered section, which is part of *values. */
+const void *config_section_values(const struct node_config *values,
+                                  const struct config_section *section);
+
+/* Return the value of the named CONFIG_STRING setting, which must exist. It is "" if unset. */
+const char *config_get_text(const struct node_config *values, const char *name);
+/* Return the value of the named CONFIG_BOOL setting, which must exist. */
+bool config_get_bool(const struct node_config *values, const char *name);
 
 /* Severity of a configuration diagnostic. Only an error makes config_load() fail. */
 enum config_severity { DIAGNOSTIC_NOTE, DIAGNOSTIC_WARNING, DIAGNOSTIC_ERROR };

@@ -56,6 +56,9 @@ void config_from_environment(const struct config_input *in, struct config *c);
 /* Apply the command-line options to c. Errors add a diagnostic and set c->bad_options. */
 void config_from_options(const struct config_input *in, struct config *c);
 
+/* Add an error to c for each registered section whose check fails. */
+void config_check_sections(struct config *c);
+
 /* Read ~/.erlang.cookie into c, creating the file if it is missing and in->create_cookie is set.
  * Failures are reported as diagnostics. */
 void config_load_cookie(const struct config_input *in, struct config *c);

@@ -1,7 +1,9 @@
-/* The table of settings. To add one, add an entry here and a field to struct node_config. */
+/* The settings of the core, each with a field in struct node_config. Features define their own
+ * (feature/feature.h). */
 #include <stddef.h>
 
 #include "config/config.h"
+#include "config/units.h"
 #include "store/limits.h"
 #include "store/store.h"
 
@@ -9,21 +11,15 @@
 
 static const char *const log_levels[] = {"debug", "info", "notice", "warning", "error", NULL};
 static const char *const log_formats[] = {"text", "json", NULL};
-static const char *const audit_policies[] = {"reject", "drop", NULL};
 static const char *const join_modes[] = {"no", "standby", "voter", NULL};
 static const char *const read_modes[] = {"confirmed", "lease", NULL};
 static const char *const sandbox_modes[] = {"auto", "on", "off", NULL};
 static const char *const damage_policies[] = {"rejoin", "stop", NULL};
 
-enum {
-	PORT_MAX = 65535,
-	DAY_MS = 24 * 3600 * 1000,
-	KIBI = 1024,
-	GIBI = 1024 * 1024 * 1024,
-};
+enum { PORT_MAX = 65535 };
 
 /* clang-format off */
-const struct config_key config_keys[] = {
+static const struct config_key core_keys[] = {
 	{ .name = "node_name", .type = CONFIG_NODE, .offset = FIELD(node_name),
 	  .env = "ERLMCP_NODE_NAME", .flag = "-name",
 	  .help = "Name of this node (name@host), unique in the cluster. It is a long name (-name) if the host contains a dot, and a short name (-sname) otherwise. Default: erlmcp@HOSTNAME if the host name resolves, otherwise erlmcp@127.0.0.1." },
@@ -72,21 +68,6 @@ const struct config_key config_keys[] = {
 	{ .name = "log_files", .type = CONFIG_INT, .offset = FIELD(log_files), .min = 1,
 	  .max = LOG_FILES_MAX, .default_value = "5", .env = "ERLMCP_LOG_FILES", .unit = "files",
 	  .help = "Number of rotated log files to keep, in addition to the current one." },
-	{ .name = "audit_log", .type = CONFIG_STRING, .offset = FIELD(audit_log), .max = CONFIG_PATH_MAX,
-	  .env = "ERLMCP_AUDIT_LOG",
-	  .help = "File that receives one JSON line per MCP call or denial, or stdout (doc/operations/audit-log.md). Set it on every member. The node fails to start if it cannot create the file. Default: none." },
-	{ .name = "audit_log_arguments", .type = CONFIG_BOOL, .offset = FIELD(audit_log_arguments),
-	  .default_value = "false", .env = "ERLMCP_AUDIT_LOG_ARGUMENTS",
-	  .help = "If true, audit records include the arguments of calls, shortened and with recognizable secrets redacted." },
-	{ .name = "audit_log_on_failure", .type = CONFIG_ENUM, .offset = FIELD(audit_log_on_failure),
-	  .choices = audit_policies, .default_value = "reject", .env = "ERLMCP_AUDIT_LOG_ON_FAILURE",
-	  .help = "What a node does while its audit log is full or too slow. reject: reject mutating calls, so that none runs without a record. drop: keep serving, and drop records once the backlog is full. Both raise an alarm." },
-	{ .name = "audit_log_file_bytes", .type = CONFIG_SIZE, .offset = FIELD(audit_log_file_bytes),
-	  .min = 0, .max = (int64_t)KIBI * GIBI, .default_value = "100M", .env = "ERLMCP_AUDIT_LOG_FILE_BYTES",
-	  .help = "Size at which the audit log is rotated. 0 leaves rotation to a tool such as logrotate." },
-	{ .name = "audit_log_files", .type = CONFIG_INT, .offset = FIELD(audit_log_files), .min = 1,
-	  .max = 1000, .default_value = "10", .env = "ERLMCP_AUDIT_LOG_FILES", .unit = "files",
-	  .help = "Number of rotated audit logs to keep. Older ones are deleted." },
 	{ .name = "net_ticktime", .type = CONFIG_INT, .offset = FIELD(net_ticktime_s), .min = 1,
 	  .max = 3600, .default_value = "60", .env = "ERLMCP_NET_TICKTIME", .kernel = "net_ticktime",
 	  .unit = "seconds",
@@ -132,9 +113,6 @@ const struct config_key config_keys[] = {
 	{ .name = "tls_expiry_warning", .type = CONFIG_DURATION, .offset = FIELD(tls_expiry_warning_ms),
 	  .min = 0, .max = 365LL * DAY_MS, .default_value = "504h", .env = "ERLMCP_TLS_EXPIRY_WARNING",
 	  .help = "How long before a certificate or its CA expires the node raises the certificate_expiring alarm. The default is 21 days. Lower it for short-lived certificates." },
-	{ .name = "http_trusted_proxies", .type = CONFIG_STRING, .offset = FIELD(http_trusted_proxies),
-	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_HTTP_TRUSTED_PROXIES",
-	  .help = "Comma-separated addresses and CIDR ranges of load balancers whose X-Forwarded-For header gives the client address in audit records. It grants no access. Default: none." },
 	{ .name = "http_max_connections", .type = CONFIG_INT, .offset = FIELD(http_max_connections), .min = 1,
 	  .max = 60000, .default_value = "10000", .env = "ERLMCP_HTTP_MAX_CONNECTIONS", .unit = "connections",
 	  .help = "Maximum number of concurrent HTTP client requests and event streams. Further requests are rejected with 503. Health probes and metrics have separate slots. Each connection needs a file descriptor, and 5,500 more are reserved for the rest of the node; the limit is reduced if ulimit -n is too low." },
@@ -144,15 +122,9 @@ const struct config_key config_keys[] = {
 	{ .name = "mcp_request_bytes_max", .type = CONFIG_SIZE, .offset = FIELD(mcp_request_bytes_max),
 	  .min = 0, .max = 1024LL * GIBI, .default_value = "0", .env = "ERLMCP_MCP_REQUEST_BYTES_MAX",
 	  .help = "Memory budget for parsed MCP requests until their calls end. Further requests are rejected without being executed, large ones first. 0 selects 1/16 of the node's cgroup limit or physical memory, up to 1G. Values below 32M are raised to 32M." },
-	{ .name = "mcp_tools_file", .type = CONFIG_STRING, .offset = FIELD(mcp_tools_file),
-	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_TOOLS_FILE",
-	  .help = "File that defines the tools, resources and prompts served at /mcp (doc/guides/custom-tools.md). Must be the same on all members. The node fails to start if it cannot read the file. Default: none." },
 	{ .name = "mcp_servers_file", .type = CONFIG_STRING, .offset = FIELD(mcp_servers_file),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_SERVERS_FILE",
 	  .help = "File that lists the upstream MCP servers exposed at /mcp, in the \"mcpServers\" format of desktop clients (doc/guides/upstream-servers.md). Short option: --config. The node fails to start if it cannot read the file, and reloads it when it changes. Default: none." },
-	{ .name = "mcp_rules_file", .type = CONFIG_STRING, .offset = FIELD(mcp_rules_file),
-	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_RULES_FILE",
-	  .help = "File of access rules that grant users, groups and scopes the use of upstreams, tools, prompts and resources, and the operator role (doc/guides/access-control.md). Everything else is denied. Must be the same on all members, and is reloaded when it changes. If it is missing or invalid at startup, the node denies everything and raises an alarm. Default: none, which lets every accepted client use all upstreams." },
 	{ .name = "upstream_processes_max", .type = CONFIG_INT, .offset = FIELD(upstream_processes_max),
 	  .min = 1, .max = 16384, .default_value = "1024", .env = "ERLMCP_UPSTREAM_PROCESSES_MAX", .unit = "processes",
 	  .help = "Maximum number of stdio upstream processes on this node, not counting their children. At the limit, idle processes are evicted and then calls are rejected (doc/guides/upstream-servers.md)." },
@@ -183,75 +155,6 @@ const struct config_key config_keys[] = {
 	{ .name = "upstream_home_dir", .type = CONFIG_STRING, .offset = FIELD(upstream_home_dir),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_UPSTREAM_HOME_DIR",
 	  .help = "Directory for the private home and temporary directories of sandboxed upstreams. Put it on another file system than data_dir, so that upstreams cannot fill the node's disk. Default: homes/ in data_dir." },
-	{ .name = "mcp_skills", .type = CONFIG_STRING, .offset = FIELD(mcp_skills),
-	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_SKILLS",
-	  .help = "Directory of skills for MCP clients. Each subdirectory that contains a SKILL.md is one skill (doc/guides/custom-tools.md). Read at startup; must be the same on all members. Default: none." },
-	{ .name = "mcp_allow_anonymous", .type = CONFIG_BOOL, .offset = FIELD(mcp_allow_anonymous), .default_value = "false",
-	  .env = "ERLMCP_MCP_ALLOW_ANONYMOUS",
-	  .help = "If true, remote MCP clients may connect without a token. If false, only local clients are accepted or, if mcp_token is set, clients that present the token." },
-	{ .name = "mcp_prefer_sessions", .type = CONFIG_BOOL, .offset = FIELD(mcp_prefer_sessions),
-	  .default_value = "true", .env = "ERLMCP_MCP_PREFER_SESSIONS",
-	  .help = "If true, decline server/discover, so that clients that negotiate the protocol version use a session, whose calls survive a node failure. Other sessionless requests are served either way. Set it to false on every node for clients that support only MCP 2026-07-28 (doc/concepts/isolation.md)." },
-	{ .name = "mcp_admin_tools", .type = CONFIG_BOOL, .offset = FIELD(mcp_admin_tools),
-	  .default_value = "false", .env = "ERLMCP_MCP_ADMIN_TOOLS",
-	  .help = "If true, expose read-only cluster administration tools to MCP clients, along with the runbooks as a skill for agents (doc/guides/custom-tools.md)." },
-	{ .name = "mcp_admin_tools_write", .type = CONFIG_BOOL, .offset = FIELD(mcp_admin_tools_write),
-	  .default_value = "false", .env = "ERLMCP_MCP_ADMIN_TOOLS_WRITE",
-	  .help = "If true, expose administration tools that modify the cluster to MCP clients. Only operators can call them (doc/guides/access-control.md)." },
-	{ .name = "mcp_api_keys", .type = CONFIG_BOOL, .offset = FIELD(mcp_api_keys),
-	  .default_value = "false", .env = "ERLMCP_MCP_API_KEYS",
-	  .help = "If true, accept the keys made by `erlmcp-admin key create`, and require a credential from every MCP client, including local ones (doc/guides/authentication.md). Set it on every node." },
-	{ .name = "mcp_token", .type = CONFIG_STRING, .offset = FIELD(mcp_token),
-	  .max = CONFIG_COOKIE_MAX, .env = "ERLMCP_MCP_TOKEN", .secret = true, .no_option = true,
-	  .help = "Token that every MCP client must send as \"Authorization: Bearer SECRET\". Protect it in transit with http_tls_cert_file or a TLS proxy. Default: none." },
-	{ .name = "oauth_issuer", .type = CONFIG_STRING, .offset = FIELD(oauth.issuer),
-	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OAUTH_ISSUER",
-	  .help = "Issuer URL of the identity provider whose JWT access tokens are accepted, exactly as in their iss claim (doc/guides/oauth.md). Setting it makes credentials mandatory for all MCP clients. Must use HTTPS, except on loopback. Default: none." },
-	{ .name = "oauth_resource", .type = CONFIG_STRING, .offset = FIELD(oauth.resource),
-	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OAUTH_RESOURCE",
-	  .help = "Public URL of the MCP endpoint, such as https://mcp.example.com/mcp. Clients request tokens for this URL, and it is the audience that tokens must have. Required with oauth_issuer, and must be the same on all members." },
-	{ .name = "oauth_audience", .type = CONFIG_STRING, .offset = FIELD(oauth.audience),
-	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OAUTH_AUDIENCE",
-	  .help = "Comma-separated audiences that are accepted in addition to oauth_resource, for providers that do not copy the resource parameter (RFC 8707) into the aud claim. Default: none." },
-	{ .name = "oauth_user_claim", .type = CONFIG_STRING, .offset = FIELD(oauth.user_claim),
-	  .max = OAUTH_SETTING_MAX, .default_value = "sub", .env = "ERLMCP_OAUTH_USER_CLAIM",
-	  .help = "Claim of an access token that holds the user name for rules, blocks, per-user secrets and the audit log. Users must not be able to choose its value. Dots select nested claims." },
-	{ .name = "oauth_groups_claim", .type = CONFIG_STRING, .offset = FIELD(oauth.groups_claim),
-	  .max = OAUTH_SETTING_MAX, .default_value = "groups", .env = "ERLMCP_OAUTH_GROUPS_CLAIM",
-	  .help = "Claim of an access token that holds the user's groups. Dots select nested claims, as in realm_access.roles; a name that is a URL works too." },
-	{ .name = "oauth_required_scopes", .type = CONFIG_STRING, .offset = FIELD(oauth.required_scopes),
-	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OAUTH_REQUIRED_SCOPES",
-	  .help = "Comma-separated scopes that every access token must have. Other tokens are rejected with HTTP 403 and insufficient_scope. Default: none." },
-	{ .name = "oauth_scopes", .type = CONFIG_STRING, .offset = FIELD(oauth.scopes),
-	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OAUTH_SCOPES",
-	  .help = "Comma-separated scopes that clients are told to request at login in addition to oauth_required_scopes, such as those that access rules refer to. Default: none." },
-	{ .name = "oauth_algorithms", .type = CONFIG_STRING, .offset = FIELD(oauth.algorithms),
-	  .max = OAUTH_SETTING_MAX, .default_value = "RS256,RS384,RS512,PS256,PS384,PS512,ES256,ES384,ES512", .env = "ERLMCP_OAUTH_ALGORITHMS",
-	  .help = "Comma-separated signature algorithms that access tokens may use. Only those in the default list are supported." },
-	{ .name = "oauth_jwks_uri", .type = CONFIG_STRING, .offset = FIELD(oauth.jwks_uri),
-	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OAUTH_JWKS_URI",
-	  .help = "URL of the identity provider's signing keys. Default: the jwks_uri in the provider's RFC 8414 or OpenID Connect metadata." },
-	{ .name = "oauth_ca_file", .type = CONFIG_STRING, .offset = FIELD(oauth.ca_file),
-	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OAUTH_CA_FILE",
-	  .help = "PEM file with the CA certificates to trust for connections to the identity provider. Default: SSL_CERT_FILE, or the system's trust store." },
-	{ .name = "oauth_jwks_refresh_interval", .type = CONFIG_DURATION, .offset = FIELD(oauth.jwks_refresh_interval_ms),
-	  .min = 2000, .max = DAY_MS, .default_value = "300", .env = "ERLMCP_OAUTH_JWKS_REFRESH_INTERVAL",
-	  .help = "How often each node fetches the identity provider's signing keys, and thus how long a withdrawn key stays trusted. A token with an unknown key ID triggers an earlier refresh." },
-	{ .name = "oauth_clock_skew", .type = CONFIG_DURATION, .offset = FIELD(oauth.clock_skew_ms),
-	  .min = 0, .max = 600000, .default_value = "30", .env = "ERLMCP_OAUTH_CLOCK_SKEW",
-	  .help = "How long an access token is still accepted after its exp time, and already accepted before its nbf time." },
-	{ .name = "mcp_allowed_hosts", .type = CONFIG_STRING, .offset = FIELD(mcp_allowed_hosts),
-	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_ALLOWED_HOSTS",
-	  .help = "Comma-separated host names that MCP clients may use in the Host and Origin headers, in addition to localhost. Omit ports, and write addresses as in a URL: 10.0.0.1 or [fd00::1]. If unset, local clients must use localhost and remote clients may use any name. Default: none." },
-	{ .name = "mcp_session_idle_timeout", .type = CONFIG_DURATION, .offset = FIELD(mcp_session_idle_timeout_ms),
-	  .min = 600000, .max = 30LL * DAY_MS, .default_value = "24h", .env = "ERLMCP_MCP_SESSION_IDLE_TIMEOUT",
-	  .help = "Idle time after which an MCP session expires. Must be longer than the longest call." },
-	{ .name = "mcp_partition_grace", .type = CONFIG_DURATION, .offset = FIELD(mcp_partition_grace_ms),
-	  .min = 1000, .max = 600000, .default_value = "10", .env = "ERLMCP_MCP_PARTITION_GRACE",
-	  .help = "How long a running mutating call waits for an unreachable node to return before it ends with \"Outcome unknown\". There is no wait if the node is known to have exited." },
-	{ .name = "mcp_replay_bytes_max", .type = CONFIG_SIZE, .offset = FIELD(mcp_replay_bytes_max),
-	  .min = KIBI, .max = VALUE_BYTES_MAX, .default_value = "256K", .env = "ERLMCP_MCP_REPLAY_BYTES_MAX",
-	  .help = "Largest result of a mutating call that is replicated, so that a client can get it after a failover. Larger results are delivered normally, but only the node that ran the call keeps a copy." },
 	{ .name = "liveness_stall_timeout", .type = CONFIG_DURATION, .offset = FIELD(liveness_stall_timeout_ms), .min = 1000,
 	  .max = DAY_MS, .default_value = "30", .env = "ERLMCP_LIVENESS_STALL_TIMEOUT",
 	  .help = "If the event loop stalls for this long, /livez returns 503 so that a supervisor restarts the node. /readyz returns 503 immediately. Loading a large state at startup does not count as a stall." },
@@ -322,18 +225,6 @@ const struct config_key config_keys[] = {
 	  .help = "Maximum size of one value or event in the "
 	          "replicated state. The leader's value applies to the whole cluster, so use the same value on "
 	          "all members." },
-	{ .name = "principal_rate_max", .type = CONFIG_INT, .offset = FIELD(principal_rate_max),
-	  .min = 0, .max = 10000000, .default_value = "0", .env = "ERLMCP_PRINCIPAL_RATE_MAX", .unit = "requests per second",
-	  .help = "Maximum sustained rate of MCP requests from one principal to this node. Further requests are rejected with 429. 0 selects 500 for each user, and no limit for anonymous clients and holders of mcp_token (doc/guides/limits.md)." },
-	{ .name = "principal_burst_max", .type = CONFIG_INT, .offset = FIELD(principal_burst_max),
-	  .min = 0, .max = 10000000, .default_value = "0", .env = "ERLMCP_PRINCIPAL_BURST_MAX", .unit = "requests",
-	  .help = "Number of requests that a principal with a rate limit may send at once after a pause. 0 selects twice its rate." },
-	{ .name = "principal_calls_max", .type = CONFIG_INT, .offset = FIELD(principal_calls_max),
-	  .min = 0, .max = 10000000, .default_value = "0", .env = "ERLMCP_PRINCIPAL_CALLS_MAX", .unit = "calls",
-	  .help = "Maximum number of concurrent calls of one principal that this node has received or is running. 0 selects 256 for each user, and no limit for anonymous clients and holders of mcp_token (doc/guides/limits.md)." },
-	{ .name = "principal_connections_max", .type = CONFIG_INT, .offset = FIELD(principal_connections_max),
-	  .min = 0, .max = 60000, .default_value = "0", .env = "ERLMCP_PRINCIPAL_CONNECTIONS_MAX", .unit = "connections",
-	  .help = "Maximum number of open MCP requests and streams of one principal on this node. 0 selects a quarter of http_max_connections for each user, and no limit for anonymous clients and holders of mcp_token (doc/guides/limits.md)." },
 	{ .name = "principal_state_bytes_max", .type = CONFIG_SIZE, .offset = FIELD(principal_state_bytes_max),
 	  .min = 0, .max = 1024LL * GIBI, .default_value = "0", .env = "ERLMCP_PRINCIPAL_STATE_BYTES_MAX",
 	  .help = "Maximum size of one principal's sessions and call journals in the replicated state. The leader's value applies to the whole cluster. 0 selects a quarter of state_bytes_max for each user, and no limit for anonymous clients and holders of mcp_token (doc/guides/limits.md)." },
@@ -344,7 +235,5 @@ const struct config_key config_keys[] = {
 };
 /* clang-format on */
 
-const size_t config_n_keys = sizeof config_keys / sizeof config_keys[0];
-
-_Static_assert(sizeof config_keys / sizeof config_keys[0] <= CONFIG_KEYS_MAX,
-               "CONFIG_KEYS_MAX is smaller than the table of keys");
+const struct config_key *config_keys = core_keys;
+size_t config_n_keys = sizeof core_keys / sizeof core_keys[0];

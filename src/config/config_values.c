@@ -8,6 +8,7 @@
 
 #include "base/address.h"
 #include "config/config_internal.h"
+#include "config/units.h"
 
 struct field {
 	const struct config_key *key;
@@ -25,8 +26,6 @@ struct unit {
 
 static const struct unit duration_units[] = {{"", 1000},   {"ms", 1},      {"s", 1000},
                                              {"m", 60000}, {"h", 3600000}, {NULL, 0}};
-enum { KIBI = 1 << 10, MEBI = 1 << 20, GIBI = 1 << 30 };
-
 static const struct unit size_units[] = {{"", 1}, {"K", KIBI}, {"M", MEBI}, {"G", GIBI}, {NULL, 0}};
 static const struct unit no_units[] = {{"", 1}, {NULL, 0}};
 

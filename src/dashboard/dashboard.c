@@ -1,5 +1,7 @@
-#include "dashboard/dashboard.h"
-
+/* Web dashboard. GET / shows this node's view of the cluster, updated through server-sent events.
+ *
+ * One status query serves all connected viewers, so a hundred open pages put no more load on the
+ * node than one. Viewers are authenticated as for /mcp, and need the operator role. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,6 +9,7 @@
 
 #include "base/json_text.h"
 #include "dashboard/web.h"
+#include "feature/list.h"
 #include "frontend/probes.h"
 #include "gateway/access/access.h"
 #include "gateway/auth/auth.h"
@@ -14,7 +17,13 @@
 #include "gateway/gateway.h"
 #include "gateway/transport/denial.h"
 
-enum { RESPONSE_MAX = 4 << 20 }; /* bytes; fits any status page of the node */
+#define DASHBOARD_PREFIX "/page/"
+
+enum {
+	DASHBOARD_REFRESH_MS = 1000, /* full status refresh interval; events are sent sooner */
+	DASHBOARD_VIEWERS_MAX = 500,
+	RESPONSE_MAX = 4 << 20, /* bytes; fits any status page of the node */
+};
 
 /* A browser connected to the dashboard's event stream. */
 struct viewer {
@@ -32,21 +41,6 @@ struct dashboard {
 	uint64_t query_cursor;   /* viewer cursor that the current query was made for */
 	int64_t last_refresh_us; /* time of the last periodic full status query */
 };
-
-struct dashboard *dashboard_new(void)
-{
-	struct dashboard *d = calloc(1, sizeof *d);
-
-	if (d == NULL)
-		return NULL;
-	queue_init(&d->viewers);
-	return d;
-}
-
-void dashboard_free(struct dashboard *d)
-{
-	free(d);
-}
 
 /* --- Access control -------------------------------------------------------------------------- */
 
@@ -168,7 +162,7 @@ static void on_page_lapse(struct authentication *a, enum auth_lapse lapse)
 	close_page_request(CONTAINER_OF(a, struct page_request, auth));
 }
 
-bool dashboard_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
+static bool dashboard_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
 	struct gateway *gateway = gateway_of(f);
 	struct page_request *p = find_page_request(f, connection);
@@ -239,8 +233,8 @@ static void serve_catalog(struct frontend *f, uint64_t connection)
 	buf_close(&text);
 }
 
-void dashboard_serve_file(struct frontend *f, uint64_t connection,
-                          const struct http_request *request)
+static void dashboard_serve_file(struct frontend *f, uint64_t connection,
+                                 const struct http_request *request)
 {
 	const struct http_text *path = &request->head.path;
 	const size_t prefix_len = sizeof DASHBOARD_PREFIX - 1;
@@ -397,7 +391,7 @@ static void dashboard_tick(void *arg)
 	poll_status(d);
 }
 
-const struct frontend_service_ops dashboard_service = {
+static const struct frontend_service_ops dashboard_service = {
     .name = "dashboard", .open = dashboard_open, .tick = dashboard_tick};
 
 static void on_viewer_disconnected(struct frontend_client *c)
@@ -416,8 +410,8 @@ static void on_viewer_drained(struct frontend_client *c)
 	CONTAINER_OF(c, struct viewer, client)->write_blocked = false;
 }
 
-void dashboard_serve_events(struct frontend *f, uint64_t connection,
-                            const struct http_request *request)
+static void dashboard_serve_events(struct frontend *f, uint64_t connection,
+                                   const struct http_request *request)
 {
 	static const char retry_field[] = "retry: 1000\n\n";
 	struct dashboard *d = frontend_service_arg(f, dashboard_service.name);
@@ -446,3 +440,31 @@ void dashboard_serve_events(struct frontend *f, uint64_t connection,
 	frontend_begin_stream(f, connection, &response);
 	poll_status(d);
 }
+
+/* --- Registration ---------------------------------------------------------------------------- */
+
+static enum status start_dashboard(struct feature_context *self)
+{
+	struct dashboard *d = self->state;
+
+	queue_init(&d->viewers);
+	self->service = (struct frontend_service){&dashboard_service, d};
+	return ST_OK;
+}
+
+/* clang-format off */
+static const struct route routes[] = {
+	{"/", "cluster dashboard for web browsers", PROBE_METHODS, {0},
+	 dashboard_serve_file, dashboard_admit},
+	{DASHBOARD_PREFIX "events", NULL, 1U << HTTP_METHOD_GET, {.long_running = true},
+	 dashboard_serve_events, dashboard_admit},
+	{DASHBOARD_PREFIX, NULL, PROBE_METHODS, {0}, dashboard_serve_file, dashboard_admit},
+	{0},
+};
+/* clang-format on */
+
+const struct feature dashboard_feature = {
+    .routes = routes,
+    .state_size = sizeof(struct dashboard),
+    .start = start_dashboard,
+};

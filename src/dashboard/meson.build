@@ -9,7 +9,7 @@ web_files = custom_target('web_files', output: 'web_files.c',
     '../../doc/runbooks/SESSION_FAILOVER.md'),
   command: [find_program('python3'), files('../../tools/embed.py'), '@OUTPUT@', '@INPUT@'])
 dashboard_src = files('dashboard.c', 'web.c')
-dashboard_deps = [base_dep, frontend_dep, gateway_dep]
+dashboard_deps = [base_dep, frontend_dep, gateway_dep, feature_dep]
 dashboard_lib = static_library('erlmcp_dashboard', dashboard_src, web_files,
   dependencies: dashboard_deps, kwargs: module_args)
 dashboard_dep = declare_dependency(link_with: dashboard_lib, dependencies: dashboard_deps,

@@ -1,7 +1,7 @@
 /* The HTTP thread. Clients are served on a separate thread because handling thousands of them on
  * the replica's event loop would delay it enough for the node to lose its lease.
  *
- * Route handlers (node/routes.c) run on this thread. They modify the replicated state through
+ * Route handlers (feature/feature.h) run on this thread. They modify the replicated state through
  * frontend_state(), read event streams with frontend_read_events(), and fetch the node's status
  * pages with frontend_query_status(). Requests and replies cross between the threads as copied
  * messages (replica/ipc.h). Apart from messages, the threads share the replica loop's next
@@ -88,7 +88,7 @@ struct frontend_service {
 };
 
 /* Maximum number of services that the HTTP thread can host. */
-enum { FRONTEND_SERVICES_MAX = 2 };
+enum { FRONTEND_SERVICES_MAX = 8 };
 
 /* Configuration of the HTTP thread, copied by frontend_open(). */
 struct frontend_config {

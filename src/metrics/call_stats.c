@@ -3,12 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "metrics/exposition.h"
-#include "metrics/metrics_view.h"
-#include "metrics/metrics_write.h"
-
-/* --- Recording ------------------------------------------------------------------------------- */
-
 /* These are the characters that MCP recommends for tool names, and the slash of method names. */
 static const char *plain_or_other(const char *name)
 {
@@ -103,47 +97,4 @@ void call_stats_add_denials(struct call_stats *stats, const char *reason, uint64
 size_t call_stats_size(const struct call_stats *stats)
 {
 	return offsetof(struct call_stats, series) + stats->n_series * sizeof stats->series[0];
-}
-
-/* --- Exposition ------------------------------------------------------------------------------ */
-
-void metrics_write_calls(struct exposition *x, const struct metrics_view *v)
-{
-	for (size_t i = 0; v->calls != NULL && i < v->calls->n_series; i++) {
-		const struct call_series *s = &v->calls->series[i];
-		const struct exposition_label labels[] = {{"server", s->server},
-		                                          {"method", s->method},
-		                                          {"tool", s->tool},
-		                                          {"outcome", s->outcome}};
-		const size_t n_labels = sizeof labels / sizeof labels[0];
-
-		if (x->metric->type == METRIC_HISTOGRAM)
-			exposition_write_histogram(x, labels, n_labels, &s->duration);
-		else
-			exposition_write_sample(x, labels, n_labels, (double)s->duration.n);
-	}
-}
-
-void metrics_write_denials(struct exposition *x, const struct metrics_view *v)
-{
-	for (size_t i = 0; v->calls != NULL && i < CALL_OUTCOMES_MAX; i++) {
-		if (v->calls->denials[i].reason != NULL)
-			exposition_write_value(x, "reason", v->calls->denials[i].reason,
-			                       (double)v->calls->denials[i].count);
-	}
-}
-
-void metrics_write_spans_exported(struct exposition *x, const struct metrics_view *v)
-{
-	if (v->calls != NULL && v->calls->spans.enabled)
-		exposition_write_value(x, NULL, NULL, (double)v->calls->spans.exported);
-}
-
-void metrics_write_spans_dropped(struct exposition *x, const struct metrics_view *v)
-{
-	if (v->calls == NULL || !v->calls->spans.enabled)
-		return;
-	exposition_write_value(x, "reason", "queue_full", (double)v->calls->spans.dropped_queue);
-	exposition_write_value(x, "reason", "export_failed",
-	                       (double)v->calls->spans.dropped_export);
 }

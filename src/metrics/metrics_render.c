@@ -31,6 +31,10 @@ static void write_metric(struct exposition *x, const struct metrics_view *v)
 	case METRIC_FROM_FUNCTION:
 		m->write_samples(x, v);
 		break;
+	case METRIC_FROM_FEATURE:
+		if (v->loading == 0)
+			m->write_feature_samples(x);
+		break;
 	}
 }
 

@@ -1,26 +1,29 @@
 #include "metrics/metrics_table.h"
 
+#include <assert.h>
+#include <string.h>
+
 #include "metrics/metrics_view.h"
 #include "metrics/metrics_write.h"
 
 /* clang-format off */
 #define SCALAR(type, group, name, unit, help, field)                     \
 	{METRICS_##group, METRIC_##type, name, unit, "", help, METRIC_FROM_VIEW, \
-	 offsetof(struct metrics_view, field), NULL}
+	 offsetof(struct metrics_view, field), NULL, NULL}
 #define PEER(type, group, name, unit, help, field)                           \
 	{METRICS_##group, METRIC_##type, name, unit, "node", help, METRIC_FROM_PEER, \
-	 offsetof(struct metrics_peer, field), NULL}
+	 offsetof(struct metrics_peer, field), NULL, NULL}
 #define GAUGE(group, name, unit, help, field) SCALAR(GAUGE, group, name, unit, help, field)
 #define COUNTER(group, name, unit, help, field) SCALAR(COUNTER, group, name, unit, help, field)
 #define PEER_GAUGE(group, name, unit, help, field) PEER(GAUGE, group, name, unit, help, field)
 #define PEER_COUNTER(group, name, unit, help, field) PEER(COUNTER, group, name, unit, help, field)
 #define DURATIONS(group, name, help, field)                                                        \
 	{METRICS_##group, METRIC_HISTOGRAM, name, "seconds", "", help, METRIC_FROM_HISTOGRAM,         \
-	 offsetof(struct metrics, field), NULL}
+	 offsetof(struct metrics, field), NULL, NULL}
 #define LABELED(type, group, name, unit, labels, help, put) \
-	{METRICS_##group, METRIC_##type, name, unit, labels, help, METRIC_FROM_FUNCTION, 0, put}
+	{METRICS_##group, METRIC_##type, name, unit, labels, help, METRIC_FROM_FUNCTION, 0, put, NULL}
 
-const struct metric metrics_table[] = {
+static const struct metric core_metrics[] = {
 	PEER_GAUGE(RUNBOOK, "erlang_up", "",
 		   "1 if the member is this node or is reachable from it, otherwise 0. While all members are up and the link_cut alarm is active, members reachable through another one count too. Reported for every expected member.",
 		   up),
@@ -355,9 +358,6 @@ const struct metric metrics_table[] = {
 	COUNTER(REQUESTS, "erlmcp_http_refused_connections_total", "",
 	      "New HTTP connections rejected because the connection limit was reached.",
 	      http_refused_connections),
-	COUNTER(REQUESTS, "erlmcp_audit_records_dropped_total", "",
-	      "Records that were not written to the audit log, because it could not keep up or because of a flood of denials.",
-	      audit_records_dropped),
 	LABELED(GAUGE, REQUESTS, "erlmcp_upstream_up", "", "server",
 		 "1 if the upstream MCP server is available, 0 if it is starting or has failed. Reported for every configured upstream.",
 		 metrics_write_upstream_up),
@@ -403,21 +403,6 @@ const struct metric metrics_table[] = {
 	LABELED(GAUGE, REQUESTS, "erlmcp_upstream_failing", "", "server",
 		 "1 if most recent calls from this node to the upstream failed, or the last 5 all failed or returned a tool error, the latest within 5 minutes.",
 		 metrics_write_upstream_failing),
-	LABELED(COUNTER, REQUESTS, "erlmcp_calls_total", "", "server method tool outcome",
-		 "Finished MCP calls. Each is counted on one node. Names beyond the cardinality limit are reported as (other).",
-		 metrics_write_calls),
-	LABELED(HISTOGRAM, REQUESTS, "erlmcp_call_duration_seconds", "seconds", "server method tool outcome",
-		 "Duration of finished MCP calls, including those that timed out.",
-		 metrics_write_calls),
-	LABELED(COUNTER, REQUESTS, "erlmcp_denials_total", "", "reason",
-		 "MCP requests denied by authentication, authorization or a limit.",
-		 metrics_write_denials),
-	LABELED(COUNTER, REQUESTS, "erlmcp_spans_exported_total", "", "",
-		 "Spans that the OTLP collector accepted. Absent when tracing is off.",
-		 metrics_write_spans_exported),
-	LABELED(COUNTER, REQUESTS, "erlmcp_spans_dropped_total", "", "reason",
-		 "Spans lost because the queue was full or their export failed. Absent when tracing is off.",
-		 metrics_write_spans_dropped),
 	GAUGE(REQUESTS, "erlmcp_scrape_render_seconds", "seconds",
 	      "Time taken to render the previous metrics scrape.",
 	      scrape_render_seconds),
@@ -461,7 +446,21 @@ const struct metric metrics_table[] = {
 };
 /* clang-format on */
 
-const size_t metrics_table_len = sizeof metrics_table / sizeof metrics_table[0];
+const struct metric *metrics_table = core_metrics;
+size_t metrics_table_len = sizeof core_metrics / sizeof core_metrics[0];
+
+void metrics_register(const struct metric *table)
+{
+	enum { REGISTERED_MAX = 128 };
+	static struct metric all[sizeof core_metrics / sizeof core_metrics[0] + REGISTERED_MAX];
+
+	memmove(all, metrics_table, metrics_table_len * sizeof all[0]);
+	metrics_table = all;
+	for (; table->name != NULL; table++) {
+		assert(metrics_table_len < sizeof all / sizeof all[0]);
+		all[metrics_table_len++] = *table;
+	}
+}
 
 const char *metric_type_name(enum metric_type type)
 {

@@ -1,6 +1,6 @@
 /* The table of all metrics served at /metrics. It drives the output, the reference
- * (doc/reference/metrics.md) and the tests. To add a metric, add a row and the field or callback
- * that supplies its value.
+ * (doc/reference/metrics.md) and the tests. A metric of the core is a row in metrics_table.c with
+ * the field or callback that supplies its value. Features define their own (feature/feature.h).
  *
  * Names follow the Prometheus conventions: base units, and a _total suffix for counters. A released
  * name must keep its meaning, because alerts and dashboards depend on it. */
@@ -40,6 +40,7 @@ enum metric_source {
 	METRIC_FROM_PEER,      /* a double field of struct metrics_peer; one sample per member */
 	METRIC_FROM_HISTOGRAM, /* a histogram field of struct metrics */
 	METRIC_FROM_FUNCTION,
+	METRIC_FROM_FEATURE, /* a function that needs no view; see FEATURE_METRIC() */
 };
 
 struct exposition;
@@ -57,12 +58,25 @@ struct metric {
 	size_t offset; /* offset of the source field; unused for METRIC_FROM_FUNCTION */
 	/* writes the samples for METRIC_FROM_FUNCTION */
 	void (*write_samples)(struct exposition *x, const struct metrics_view *v);
+	/* the same for METRIC_FROM_FEATURE; called on the node's loop, once the node has loaded */
+	void (*write_feature_samples)(struct exposition *x);
 };
 
+/* An entry for metrics_register(). type is GAUGE, COUNTER or HISTOGRAM. */
+#define FEATURE_METRIC(type, name, unit, labels, help, write)                                      \
+	{                                                                                          \
+		METRICS_REQUESTS, METRIC_##type, name, unit, labels, help, METRIC_FROM_FEATURE, 0, \
+		    NULL, write                                                                    \
+	}
+
 /* Definitions of all metrics served at /metrics. */
-extern const struct metric metrics_table[];
+extern const struct metric *metrics_table;
 /* Number of entries in metrics_table. */
-extern const size_t metrics_table_len;
+extern size_t metrics_table_len;
+
+/* Append a table that ends with a zero entry to metrics_table. Call it before any thread is
+ * started. */
+void metrics_register(const struct metric *table);
 
 /* Return the Prometheus name of a metric type, as a static string. */
 const char *metric_type_name(enum metric_type type);

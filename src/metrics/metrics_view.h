@@ -8,7 +8,6 @@
 #include <stddef.h>
 
 #include "cluster/cluster.h"
-#include "metrics/call_stats.h"
 #include "metrics/metrics.h"
 #include "metrics/upstream_stats.h"
 
@@ -68,7 +67,6 @@ struct metrics_view {
 	struct metrics_device devices[METRICS_DEVICES_MAX];
 	const struct upstream_stats *upstreams; /* borrowed */
 	size_t n_upstreams;
-	const struct call_stats *calls; /* borrowed; may be NULL */
 	size_t n_limits;
 	struct metrics_limit limits[METRICS_LIMITS_MAX];
 
@@ -141,7 +139,6 @@ struct metrics_view {
 	double dist_certificate_expiry;
 	double http_evicted_connections;
 	double http_refused_connections;
-	double audit_records_dropped;
 	double scrape_render_seconds;
 	double clock_jumps;
 	double clock_jump_seconds;

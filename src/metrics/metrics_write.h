@@ -100,19 +100,6 @@ void metrics_write_upstream_failures(struct exposition *x, const struct metrics_
 /* Write Prometheus samples to x: upstream_stats.failing of each upstream. */
 void metrics_write_upstream_failing(struct exposition *x, const struct metrics_view *v);
 
-/* Write Prometheus samples to x: the histogram of each struct call_series if x->metric is a
- * histogram, and otherwise its count. */
-void metrics_write_calls(struct exposition *x, const struct metrics_view *v);
-
-/* Write Prometheus samples to x: the number of denied MCP requests, by reason. */
-void metrics_write_denials(struct exposition *x, const struct metrics_view *v);
-
-/* Write a Prometheus sample to x: the number of exported spans, if tracing is on. */
-void metrics_write_spans_exported(struct exposition *x, const struct metrics_view *v);
-
-/* Write Prometheus samples to x: the number of dropped spans by reason, if tracing is on. */
-void metrics_write_spans_dropped(struct exposition *x, const struct metrics_view *v);
-
 /* Write a Prometheus info sample labeled with the erlmcp version and the compiler to x. */
 void metrics_write_build_info(struct exposition *x, const struct metrics_view *v);
 

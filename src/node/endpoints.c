@@ -5,9 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "api/api_state.h"
 #include "api/registry.h"
-#include "gateway/access/query.h"
 #include "metrics/metrics_runbook.h"
 #include "node/explain.h"
 #include "node/node_internal.h"
@@ -16,11 +14,8 @@
 #include "node/sync_json.h"
 #include "replica/core_consistency.h"
 
-enum {
-	/* Same as API_MEMORY_MAX, because a printed term is about as large as the term itself. */
-	REPLY_BYTES_MAX = 64 << 20,
-	HINT_MAX = 64 /* space for the hint appended to an error message */
-};
+/* Same as API_MEMORY_MAX, because a printed term is about as large as the term itself. */
+enum { REPLY_BYTES_MAX = 64 << 20 };
 
 enum { RPC_ARG_COUNT = 3 };
 
@@ -34,7 +29,6 @@ struct reply_context {
 	struct node *node;
 	uint64_t id; /* ID of the control request or Erlang RPC */
 	struct arg_span spans[RPC_ARG_COUNT];
-	bool creates_key;
 };
 
 static void reply_text(struct node *n, uint64_t id, int exit_code, const char *out, const char *err)
@@ -164,39 +158,21 @@ static void on_rpc(struct node *n, uint64_t id, const char *const *args, size_t 
 	buf_close(&text);
 }
 
-static bool is_pair(const struct term *t)
-{
-	return term_type(t) == TERM_TUPLE && term_tuple_size(t) == 2;
-}
-
-/* Return true if the error means that this node cannot process commands now, rather than that the
- * command is invalid. */
-static bool is_unavailable_error(const struct term *reason)
-{
-	return term_is_atom(reason, "fenced") || term_is_atom(reason, "no_leader");
-}
-
 /* Send the result of an operator command, {ok, Text} or {error, {Reason, Text}}, to the control
  * client as plain text. */
 static void on_operator_command_done(void *arg, bool ok, const struct term *value)
 {
 	struct reply_context *ctx = arg;
-	const struct term *detail = ok && is_pair(value) ? term_element(value, 1) : NULL;
-	const bool succeeded = detail != NULL && term_is_atom(term_element(value, 0), "ok");
-	const char *hint = "";
-	char text[CHANGE_TEXT_MAX + HINT_MAX];
-	size_t len = 0;
+	struct buf text;
+	struct buf empty;
 
-	if (detail != NULL && !succeeded && is_pair(detail)) {
-		if (is_unavailable_error(term_element(detail, 0)))
-			hint = "; nothing was changed: retry on a node that is serving";
-		detail = term_element(detail, 1);
-	}
-	if (detail == NULL || term_text(detail, text, CHANGE_TEXT_MAX, &len) != ST_OK)
-		len = (size_t)snprintf(text, sizeof text, "the command could not be executed");
-	(void)snprintf(text + len, sizeof text - len, "%s\n", hint);
-	reply_text(ctx->node, ctx->id, succeeded ? EVAL_EXIT_OK : EVAL_EXIT_FAILED,
-	           succeeded ? text : "", succeeded ? "" : text);
+	buf_init(&text, REPLY_BYTES_MAX);
+	buf_init(&empty, 1);
+	if (api_describe_result(ok, value, &text))
+		control_reply(ctx->node->control, ctx->id, EVAL_EXIT_OK, &text, &empty);
+	else
+		control_reply(ctx->node->control, ctx->id, EVAL_EXIT_FAILED, &empty, &text);
+	buf_close(&text);
 	free(ctx);
 }
 
@@ -267,60 +243,6 @@ static void on_backup(struct node *n, uint64_t id, const char *const *args, size
 		reply_text(n, id, EVAL_EXIT_FAILED, "", "backup takes one file\n");
 	} else {
 		api_call(&n->api, entry, &file, NULL, on_operator_command_done, ctx);
-	}
-	arena_close(&arena);
-}
-
-/* Like on_operator_command_done(), but a successful result may be long. */
-static void on_auth_command_done(void *arg, bool ok, const struct term *value)
-{
-	struct reply_context *ctx = arg;
-	struct term_bytes text;
-	struct buf out;
-	struct buf err;
-
-	if (!ok || !is_pair(value) || !term_is_atom(term_element(value, 0), "ok")) {
-		on_operator_command_done(arg, ok, value);
-		return;
-	}
-	text = term_binary_bytes(term_element(value, 1));
-	buf_init(&out, REPLY_BYTES_MAX);
-	buf_init(&err, REPLY_BYTES_MAX);
-	buf_printf(&out, "%.*s\n", (int)text.len, (const char *)text.base);
-	if (ctx->creates_key && !ctx->node->config->mcp_api_keys)
-		buf_printf(&err, "warning: this node ignores API keys: set mcp_api_keys to true on "
-		                 "every node\n");
-	control_reply(ctx->node->control, ctx->id, EVAL_EXIT_OK, &out, &err);
-	buf_close(&out);
-	buf_close(&err);
-	free(ctx);
-}
-
-/* Handle `auth FUNCTION [ARGUMENT [OPTION VALUE]...]` by calling erlmcp_auth:FUNCTION. */
-static void on_auth_command(struct node *n, uint64_t id, const char *const *args, size_t n_args)
-{
-	const unsigned arity = n_args > 2 ? 2 : n_args == 2;
-	const struct api_entry *entry =
-	    n_args == 0 ? NULL : api_find("erlmcp_auth", args[0], arity);
-	struct reply_context *ctx = NULL;
-	struct arena arena;
-	struct api_map_builder options = {.arena = &arena};
-	const struct term *terms[2] = {NULL, NULL};
-
-	arena_init(&arena, API_MEMORY_MAX);
-	if (n_args > 1)
-		terms[0] = term_binary(&arena, args[1], strlen(args[1]));
-	for (size_t i = 2; i + 1 < n_args && options.n < API_MAP_FIELDS_MAX; i += 2)
-		api_map_add(&options, args[i],
-		            term_binary(&arena, args[i + 1], strlen(args[i + 1])));
-	terms[1] = api_map_build(&options);
-	if (entry != NULL && terms[1] != NULL && !arena.failed)
-		ctx = reply_context_new(n, id);
-	if (ctx == NULL) {
-		reply_text(n, id, EVAL_EXIT_FAILED, "", "unknown key or user command\n");
-	} else {
-		ctx->creates_key = strcmp(entry->function, "create_key") == 0;
-		api_call(&n->api, entry, terms, NULL, on_auth_command_done, ctx);
 	}
 	arena_close(&arena);
 }
@@ -406,17 +328,6 @@ static void on_cluster_status(struct node *n, uint64_t id, const char *const *ar
 	(void)args;
 	(void)n_args;
 	reply_json(n, id, node_status_json);
-}
-
-/* Handle `can-i QUERY`. The HTTP thread answers it. */
-static void on_can_i(struct node *n, uint64_t id, const char *const *args, size_t n_args)
-{
-	if (n->frontend == NULL || n->gateway == NULL)
-		reply_text(n, id, EVAL_EXIT_FAILED, "",
-		           "this node does not serve MCP: its HTTP port is not open\n");
-	else if (n_args != 1 || access_query_submit(n->gateway, id, args[0]) != ST_OK)
-		reply_text(n, id, EVAL_EXIT_FAILED, "",
-		           "the query is malformed, or the node is out of memory\n");
 }
 
 static void on_explain(struct node *n, uint64_t id, const char *const *args, size_t n_args)
@@ -515,12 +426,10 @@ static const struct control_command {
     {"drain-cancel", on_drain_cancel},
     {"cluster-status", on_cluster_status},
     {"cluster-sync", on_cluster_sync},
-    {"can-i", on_can_i},
     {"explain", on_explain},
     {"metrics", on_metrics},
     {"flight", on_flight_recorder},
     {"order", on_membership_command},
-    {"auth", on_auth_command},
     {"backup", on_backup},
 };
 
@@ -536,9 +445,10 @@ void node_on_control(void *arg, uint64_t id, const char *command, const char *co
 			return;
 		}
 	}
-	reply_text(
-	    n, id, EVAL_EXIT_FAILED, "",
-	    "the node does not support this command; it may be running a different version\n");
+	if (!features_run_control(command, id, args, n_args))
+		reply_text(n, id, EVAL_EXIT_FAILED, "",
+		           "the node does not support this command; it may be running a different "
+		           "version\n");
 }
 
 /* Reply to an Erlang RPC and free ctx. value is the return value if klass is NULL, or else the

@@ -2,8 +2,6 @@
 #include <stdio.h>
 
 #include "base/json_text.h"
-#include "gateway/audit/audit.h"
-#include "gateway/gateway.h"
 #include "node/explain.h"
 #include "node/node_internal.h"
 #include "node/status_json.h"
@@ -46,28 +44,12 @@ static void on_upstreams(void *arg, struct buf *b)
 	json_write_line(b, upstreams_json(n->upstream_stats, n->n_upstreams));
 }
 
-static bool on_recent_calls(void *arg, struct bytes_view filter, struct buf *b)
+static void on_upstream_logs(void *arg, const json_t *filter, struct buf *b)
 {
 	const struct node *n = arg;
-	json_t *parsed = json_loadb((const char *)filter.at, filter.len, 0, NULL);
-	const bool valid = json_is_object(parsed);
 
-	if (valid && n->gateway != NULL)
-		gateway_find_recent_calls(n->gateway, parsed, b);
-	json_decref(parsed);
-	return valid;
-}
-
-static bool on_upstream_logs(void *arg, struct bytes_view filter, struct buf *b)
-{
-	const struct node *n = arg;
-	json_t *parsed = json_loadb((const char *)filter.at, filter.len, 0, NULL);
-	const bool valid = json_is_object(parsed);
-
-	if (valid && n->upstream_set != NULL)
-		upstream_set_find_output(n->upstream_set, parsed, n->config->node_name, b);
-	json_decref(parsed);
-	return valid;
+	if (n->upstream_set != NULL)
+		upstream_set_find_output(n->upstream_set, filter, n->config->node_name, b);
 }
 
 void node_init_api(struct node *n)
@@ -82,7 +64,6 @@ void node_init_api(struct node *n)
 	    .explain = on_explain,
 	    .read_flight_log = on_flight_recorder,
 	    .upstreams = on_upstreams,
-	    .recent_calls = on_recent_calls,
 	    .upstream_logs = on_upstream_logs,
 	};
 
@@ -97,6 +78,6 @@ void node_init_api(struct node *n)
 	    .config = n->config,
 	    .ops = &ops,
 	    .arg = n,
-	    .local_entries = n->local_entries,
+	    .local_entries = n->features.local_entries,
 	};
 }

@@ -7,12 +7,7 @@
 
 #include "api/erlang_registry.h"
 #include "base/json_text.h"
-#include "dashboard/dashboard.h"
 #include "frontend/probes.h"
-#include "gateway/access/query.h"
-#include "gateway/audit/audit.h"
-#include "gateway/auth/oauth.h"
-#include "gateway/gateway.h"
 #include "net/socket.h"
 #include "node/explain.h"
 #include "node/health.h"
@@ -21,16 +16,12 @@
 #include "node/loading.h"
 #include "node/memory_budgets.h"
 #include "node/node_internal.h"
-#include "node/node_limits.h"
 #include "node/node_metrics.h"
-#include "node/operator_tools.h"
-#include "node/routes.h"
 #include "node/sandbox_options.h"
 #include "node/service_view.h"
 #include "node/status_json.h"
 #include "node/upstream_watch.h"
 #include "os/host_limits.h"
-#include "provider/skills.h"
 #include "replica/core_consistency.h"
 #include "upstream/upstream.h"
 
@@ -123,54 +114,6 @@ static void update_upstream_stats(struct node *n, const uint8_t *bytes, size_t l
 	upstream_watch_update(n);
 }
 
-static void update_call_stats(struct node *n, const uint8_t *bytes, size_t len)
-{
-	assert(len <= sizeof *n->call_stats);
-	if (n->call_stats == NULL)
-		n->call_stats = calloc(1, sizeof *n->call_stats);
-	if (n->call_stats != NULL)
-		memcpy(n->call_stats, bytes, len);
-}
-
-static void log_trace_warning(void *arg, const char *text)
-{
-	const struct node *n = arg;
-
-	log_line(n->log, LOG_WARNING, "Tracing: %s", text);
-}
-
-static const char *get_variable(void *arg, const char *name)
-{
-	(void)arg;
-	return getenv(name);
-}
-
-/* Read the OTEL_* variables. Returns NULL if tracing is off. */
-static const struct trace_config *load_tracing(struct node *n)
-{
-	const struct trace_environment env = {
-	    .arg = n, .get = get_variable, .warn = log_trace_warning, .node = n->config->node_name};
-
-	if (!trace_config_load(&env, &n->tracing))
-		return NULL;
-	log_line(n->log, LOG_INFO, "Tracing: exporting spans over OTLP/HTTP");
-	return &n->tracing;
-}
-
-/* Handle a notification with statistics or status. Returns false for any other page. */
-static bool on_telemetry(struct node *n, uint32_t page, const uint8_t *bytes, size_t len)
-{
-	if (page == FRONTEND_PAGE_CALL_STATS)
-		update_call_stats(n, bytes, len);
-	else if (page == FRONTEND_PAGE_UPSTREAM_CONFIG && len == sizeof n->upstream_config)
-		memcpy(&n->upstream_config, bytes, len);
-	else if (page == FRONTEND_PAGE_TRACE_WARNING)
-		log_trace_warning(n, (const char *)bytes);
-	else
-		return false;
-	return true;
-}
-
 /* Append a dashboard update to ret. bytes holds the sequence number (uint64_t) of the first flight
  * recorder event to include. Returns the next sequence number. */
 static uint64_t render_dashboard_update(struct node *n, uint32_t page, const uint8_t *bytes,
@@ -212,24 +155,18 @@ static void on_drain_status(struct node *n, const uint8_t *bytes, size_t len)
 	node_on_drain_status(n, &status);
 }
 
-static void on_access_answer(const struct node *n, const uint8_t *bytes)
-{
-	struct access_answer answer;
-
-	memcpy(&answer, bytes, sizeof answer);
-	if (n->control != NULL)
-		control_reply_text(n->control, answer.id, answer.allowed ? 0 : 1,
-		                   (const char *)bytes + sizeof answer, NULL);
-}
-
 static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
                                 struct buf *ret)
 {
 	struct node *n = arg;
 	struct health_inputs v;
 
-	if (on_telemetry(n, page, bytes, len))
+	if (features_notify(page, (struct bytes_view){bytes, len}))
 		return 200;
+	if (page == FRONTEND_PAGE_UPSTREAM_CONFIG && len == sizeof n->upstream_config) {
+		memcpy(&n->upstream_config, bytes, len);
+		return 200;
+	}
 	if (page == FRONTEND_PAGE_LOG) {
 		log_line(n->log, to_log_level((enum upstream_log_level)(bytes[0] - '0')), "%s",
 		         (const char *)bytes + 1);
@@ -241,10 +178,6 @@ static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, 
 	}
 	if (page == FRONTEND_PAGE_ALARM) {
 		on_frontend_alarm(n, bytes, len);
-		return 200;
-	}
-	if (page == FRONTEND_PAGE_ACCESS) {
-		on_access_answer(n, bytes);
 		return 200;
 	}
 	if (page == FRONTEND_PAGE_UPSTREAMS) {
@@ -323,23 +256,6 @@ static uint64_t on_status_fallback(void *arg, uint32_t page, int64_t stall_us, s
 	return render_health(&v, page, ret);
 }
 
-/* Load the configured skills and, if the admin tools are enabled, the runbooks. */
-static enum status open_skills(struct node *n, char error[SKILLS_ERROR_MAX])
-{
-	const struct node_config *c = n->config;
-	enum status st = ST_OK;
-
-	if (c->mcp_skills[0] != '\0')
-		st = skills_open(c->mcp_skills, n->catalog, &n->skills, error);
-	if (st != ST_OK || !c->mcp_admin_tools || c->runbooks_dir[0] == '\0')
-		return st;
-	st = skills_open(c->runbooks_dir, n->catalog, &n->runbooks, error);
-	if (st != ST_NOT_FOUND)
-		return st;
-	log_line(n->log, LOG_WARNING, "Runbooks are not available to MCP clients: %s", error);
-	return ST_OK;
-}
-
 /* Load the upstream definitions from the servers file, if one is configured. */
 static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX])
 {
@@ -371,116 +287,32 @@ static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX
 	return st;
 }
 
-/* Create the OAuth resource server, if enabled. Logs the error and returns false on failure. */
-static bool open_oauth(struct node *n)
+/* Start the features, which create the gateway. Logs the error and returns false on failure. */
+static bool start_features(struct node *n, const struct memory_budgets *budgets)
 {
-	const struct oauth_settings *s = &n->config->oauth;
-	const enum status st =
-	    s->issuer[0] == '\0' ? ST_OK : oauth_server_new(s, n->config->data_dir, &n->oauth);
+	char error[UPSTREAM_REASON_MAX] = "out of memory";
+	struct gateway_config *gateway = &n->features.gateway_config;
+	enum status st = open_upstreams(n, error);
 
-	if (st == ST_INVALID)
-		log_line(n->log, LOG_ERROR,
-		         "Cannot read oauth_ca_file %s: it must be a readable PEM file with the "
-		         "identity provider's CA certificates",
-		         s->ca_file);
-	else if (st != ST_OK)
-		log_line(n->log, LOG_ERROR, "Cannot enable OAuth: %s", status_text(st));
-	if (st == ST_INVALID)
-		n->exit_code = EXIT_CONFIG;
-	return st == ST_OK;
-}
-
-/* Build the catalog and create the MCP gateway. Logs the error and returns false on failure. */
-static bool open_gateway(struct node *n, const struct memory_budgets *budgets)
-{
-	char error[EXEC_ERROR_MAX] = "out of memory";
-	enum status st = catalog_new(&n->catalog);
-
-	if (st == ST_OK)
-		st = exec_provider_new(&n->commands);
-	if (st == ST_OK && n->config->mcp_tools_file[0] != '\0')
-		st = exec_provider_load(n->commands, n->config->mcp_tools_file, n->catalog, error);
-	if (st == ST_OK)
-		st = operator_tools_add(n, error);
-	if (st == ST_OK)
-		st = open_skills(n, error);
-	if (st == ST_OK)
-		st = open_upstreams(n, error);
-	if (st == ST_OK)
-		st = gateway_new(
-		    &(struct gateway_config){
-		        .catalog = n->catalog,
-		        .commands = n->commands,
-		        .upstreams = n->upstream_set,
-		        .rules_file = n->config->mcp_rules_file,
-		        .oauth = n->oauth,
-		        .admin_tools = n->config->mcp_admin_tools,
-		        .allow_anonymous = n->config->mcp_allow_anonymous,
-		        .prefer_sessions = n->config->mcp_prefer_sessions,
-		        .request_bytes_max = budgets->requests,
-		        .upstream_buffer_bytes_max = budgets->upstream_buffers,
-		        .quotas = node_quota_config(n->config, budgets->requests),
-		        .log_requests = log_enabled(n->log, LOG_DEBUG),
-		        .api_keys = n->config->mcp_api_keys,
-		        .telemetry = true,
-		        .tracing = load_tracing(n),
-		        .token = n->config->mcp_token,
-		        .allowed_hosts = n->config->mcp_allowed_hosts,
-		        .secret = n->config->cookie,
-		        .secret_is_guessable = true,
-		        .node = n->config->node_name,
-		        .epmd_port = (uint16_t)n->config->epmd_port,
-		        .partition_grace_ms = n->config->mcp_partition_grace_ms,
-		        .replay_bytes_max = (size_t)n->config->mcp_replay_bytes_max,
-		        .session_ttl_ms = (uint64_t)n->config->mcp_session_idle_timeout_ms,
-		    },
-		    &n->gateway);
-	if (st == ST_OK)
-		n->local_entries = catalog_names(n->catalog);
-	if (st != ST_OK)
+	if (st == ST_OK) {
+		gateway->upstreams = n->upstream_set;
+		gateway->request_bytes_max = budgets->requests;
+		gateway->upstream_buffer_bytes_max = budgets->upstream_buffers;
+		st = features_start();
+	} else {
 		log_line(n->log, LOG_ERROR, "Cannot load the MCP catalog: %s", error);
+	}
 	if (st != ST_OK && st != ST_NOMEM && st != ST_IO)
 		n->exit_code = EXIT_CONFIG;
 	return st == ST_OK;
 }
 
-/* Logs the error and returns false on failure. */
-static bool open_audit_log(struct node *n)
-{
-	const struct node_config *c = n->config;
-	struct audit_config config = {.path = c->audit_log,
-	                              .file_bytes = (uint64_t)c->audit_log_file_bytes,
-	                              .files = c->audit_log_files,
-	                              .arguments = c->audit_log_arguments,
-	                              .reject = c->audit_log_on_failure == AUDIT_REJECT};
-	char error[512];
-
-	if (!address_ranges_parse(c->http_trusted_proxies, &config.trusted_proxies))
-		(void)snprintf(error, sizeof error,
-		               "http_trusted_proxies must list at most %d IP addresses or ranges, "
-		               "such as 10.0.0.5,192.168.0.0/16",
-		               ADDRESS_RANGES_MAX);
-	else if (gateway_configure_audit(n->gateway, &config, error, sizeof error) == ST_OK)
-		return true;
-	log_line(n->log, LOG_ERROR, "Cannot set up the audit log: %s", error);
-	return false;
-}
-
 void node_close_mcp(struct node *n)
 {
-	dashboard_free(n->dashboard);
 	service_view_free(n->service_view);
-	gateway_free(n->gateway);
-	oauth_server_free(n->oauth);
-	catalog_free(n->catalog);
-	exec_provider_free(n->commands);
+	features_close();
 	upstream_set_free(n->upstream_set);
 	free(n->upstream_stats);
-	free(n->call_stats);
-	trace_config_close(&n->tracing);
-	skills_free(n->skills);
-	skills_free(n->runbooks);
-	json_decref(n->local_entries);
 }
 
 /* Log why the HTTP port could not be opened. Returns true if the node can run without it. */
@@ -524,18 +356,17 @@ bool node_open_http(struct node *n)
 	};
 	enum status st;
 
-	if (config.http.port == 0)
-		return true;
-	if (!open_oauth(n) || !open_gateway(n, &budgets) || !open_audit_log(n))
-		return false;
-	n->dashboard = dashboard_new();
-	if (n->dashboard == NULL) {
-		log_line(n->log, LOG_ERROR, "Cannot create the status page: out of memory");
+	n->features = (struct feature_host){.config = n->config, .log = n->log, .api = &n->api};
+	if (features_open(&n->features) != ST_OK) {
+		log_line(n->log, LOG_ERROR, "Cannot start the node: out of memory");
 		return false;
 	}
-	config.routes = node_routes;
-	config.services[0] = (struct frontend_service){&dashboard_service, n->dashboard};
-	config.services[1] = (struct frontend_service){&gateway_service, n->gateway};
+	if (config.http.port == 0)
+		return true;
+	if (!start_features(n, &budgets))
+		return false;
+	features_configure_frontend(&config);
 	st = frontend_open(loop_uv(n->loop), &config, &ops, n->state, &n->frontend);
+	n->features.frontend = n->frontend;
 	return st == ST_OK || report_listen_failure(n, st);
 }

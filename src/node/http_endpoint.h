@@ -7,12 +7,10 @@
 
 struct node;
 
-/* Create the MCP gateway and start the HTTP server, unless http_port is 0. Logs an error and
- * returns false if the MCP catalog cannot be loaded or the dashboard cannot be allocated. Failure
- * to listen only logs a warning, and the node continues without HTTP. */
+/* Start the features and the HTTP server, unless http_port is 0. Logs an error and returns false on
+ * failure, except that a busy port is only a warning unless n->http_required is set. */
 bool node_open_http(struct node *n);
-/* Free the MCP gateway, its catalog and providers, and the dashboard. Call only after the HTTP
- * frontend has been freed. */
+/* Stop the features and free the upstreams. Call only after the HTTP frontend has been freed. */
 void node_close_mcp(struct node *n);
 
 #endif

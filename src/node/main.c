@@ -384,8 +384,10 @@ static bool open_control(struct node *n)
 	char reason[LOG_LINE_MAX];
 
 	if (control_server_open(loop_uv(n->loop), n->config->data_dir, &ops, &n->control, reason,
-	                        sizeof reason) == ST_OK)
+	                        sizeof reason) == ST_OK) {
+		n->features.control = n->control;
 		return true;
+	}
 	log_line(n->log, LOG_ERROR, "The control socket cannot be opened: %s", reason);
 	return false;
 }

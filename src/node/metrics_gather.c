@@ -6,8 +6,6 @@
 #include <string.h>
 
 #include "consensus/consensus.h"
-#include "gateway/audit/audit.h"
-#include "gateway/gateway.h"
 #include "metrics/metrics_render.h"
 #include "node/node_internal.h"
 #include "node/node_limits.h"
@@ -118,13 +116,10 @@ static void gather_load(struct node *n, struct metrics_view *v)
 	v->dist_certificate_expiry = tls_watch_expiry(n, TLS_PORT_DIST);
 	v->http_evicted_connections = (double)http.evicted;
 	v->http_refused_connections = (double)http.rejected;
-	v->audit_records_dropped =
-	    n->gateway == NULL ? 0 : (double)gateway_dropped_audit_records(n->gateway);
 	v->scrape_render_seconds = (double)n->render_us / 1e6;
 	v->n_limits = node_collect_limits(n, v->limits);
 	v->upstreams = n->upstream_stats;
 	v->n_upstreams = n->n_upstreams;
-	v->calls = n->call_stats;
 }
 
 static void gather_all(struct node *n, struct metrics_view *v, int64_t now_us)

@@ -14,6 +14,7 @@
 #include "consensus/storage.h"
 #include "control/server.h"
 #include "erlang/net/net.h"
+#include "feature/feature.h"
 #include "frontend/frontend.h"
 #include "gateway/catalog/upstream_config.h"
 #include "metrics/metrics.h"
@@ -33,7 +34,6 @@
 #include "replica/core.h"
 #include "replica/state.h"
 #include "table/request.h"
-#include "trace/config.h"
 
 struct explain_transition;
 
@@ -85,16 +85,9 @@ struct node {
 	struct sd_notifier *notifier;   /* NULL if there is no service manager */
 	struct channel_server *clients; /* NULL if the client channel is disabled */
 	struct frontend *frontend;
+	struct feature_host features;
 	bool http_required;                /* a busy HTTP port is a startup error */
-	struct catalog *catalog;           /* MCP catalog; modified by the HTTP thread */
-	json_t *local_entries;             /* names of this node's catalog entries; owned */
-	struct exec_provider *commands;    /* command provider, or NULL */
 	struct upstream_set *upstream_set; /* upstream MCP servers, or NULL */
-	struct skills *skills;             /* skills from the operator's directory, or NULL */
-	struct skills *runbooks;           /* skills shipped with the release, or NULL */
-	struct oauth_server *oauth;        /* NULL unless oauth_issuer is set */
-	struct gateway *gateway;           /* NULL if HTTP is disabled */
-	struct dashboard *dashboard;
 	struct service_view *service_view; /* NULL until the status page is opened; owned */
 	struct frontend_stats http_stats;  /* latest counters from the HTTP thread */
 	struct node_load_progress progress;
@@ -113,12 +106,10 @@ struct node {
 	} sample; /* latest sample for metrics and health checks; too large for the stack */
 	struct upstream_stats *upstream_stats; /* per-upstream statistics; owned */
 	size_t n_upstreams;
-	struct call_stats *call_stats; /* latest copy from the HTTP thread; owned; may be NULL */
-	struct trace_config tracing;   /* zero if tracing is off */
-	uint32_t upstream_down;        /* identifies the subject of ALARM_UPSTREAM, or is 0 */
-	uint32_t upstream_failing;     /* likewise for ALARM_UPSTREAM_FAILING */
-	int64_t sync_checked_us;       /* last check of member catch-up after a partition */
-	int64_t render_us;             /* how long the last scrape took */
+	uint32_t upstream_down;    /* identifies the subject of ALARM_UPSTREAM, or is 0 */
+	uint32_t upstream_failing; /* likewise for ALARM_UPSTREAM_FAILING */
+	int64_t sync_checked_us;   /* last check of member catch-up after a partition */
+	int64_t render_us;         /* how long the last scrape took */
 	struct active_alarm alarms[ALARMS_MAX];
 	size_t n_alarms;
 	int64_t cpu_us;     /* node_cpu_us() at the last member report */

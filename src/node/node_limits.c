@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <math.h>
 
-#include "net/listener.h"
 #include "node/node_internal.h"
 #include "replica/requests.h"
 #include "store/limits.h"
@@ -75,27 +74,15 @@ static void add_budget(struct limit_list *l, const char *name, const struct budg
 	add_limit(l, name, (double)b->used, (double)b->limit, b->rejections);
 }
 
-struct quota_config node_quota_config(const struct node_config *config, uint64_t request_bytes)
-{
-	return (struct quota_config){.rate = config->principal_rate_max,
-	                             .burst = config->principal_burst_max,
-	                             .calls = config->principal_calls_max,
-	                             .connections = config->principal_connections_max,
-	                             .node_connections =
-	                                 listener_http_conn_limit(config->http_max_connections),
-	                             .node_request_bytes = request_bytes};
-}
-
 /* Report the limits of a user. The store counts the rejections for its own limits. */
 static void add_principal_limits(const struct node *n, struct limit_list *l)
 {
-	const struct quota_config config =
-	    node_quota_config(n->config, n->http_stats.requests.limit);
+	const struct quota_config *config = &n->features.gateway_config.quotas;
 	const uint32_t processes = n->config->upstream_principal_processes_max;
 
 	_Static_assert((int)PRINCIPAL_LIMITS <= (int)FRONTEND_LIMITS_MAX, "each has a counter");
 	for (enum principal_limit i = PRINCIPAL_LIMIT_RATE; i < PRINCIPAL_LIMIT_PROCESSES; i++)
-		add_limit(l, principal_limit_name(i), NAN, (double)quota_user_limit(&config, i),
+		add_limit(l, principal_limit_name(i), NAN, (double)quota_user_limit(config, i),
 		          n->http_stats.limited[i]);
 	add_limit(l, principal_limit_name(PRINCIPAL_LIMIT_PROCESSES), NAN,
 	          processes > 0 ? processes : (n->config->upstream_processes_max + 1) >> 1,

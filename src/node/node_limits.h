@@ -4,8 +4,6 @@
 
 #include <stddef.h>
 
-#include "config/config.h"
-#include "gateway/limits/quota.h"
 #include "metrics/metrics_view.h"
 
 struct node;
@@ -14,8 +12,5 @@ struct node;
  * requests it has rejected since startup, before or after replication. Returns the number of
  * entries. */
 size_t node_collect_limits(struct node *n, struct metrics_limit ret[METRICS_LIMITS_MAX]);
-
-/* Return the per-principal limits for a node whose budget for parsed requests is request_bytes. */
-struct quota_config node_quota_config(const struct node_config *config, uint64_t request_bytes);
 
 #endif

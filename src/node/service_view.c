@@ -7,6 +7,7 @@
 #include "base/arena.h"
 #include "base/json_text.h"
 #include "erlang/term/term.h"
+#include "gateway/audit/audit.h"
 #include "node/node_internal.h"
 
 enum {
@@ -139,8 +140,7 @@ static void on_failures(void *arg, const struct term *result, const char *reason
 
 static void query_self(struct node *n, struct member_view *m)
 {
-	const struct bytes_view filter = {(const uint8_t *)failures_filter,
-	                                  sizeof failures_filter - 1};
+	json_t *filter = json_loads(failures_filter, 0, NULL);
 	struct buf b;
 
 	buf_init(&b, RESPONSE_BYTES_MAX);
@@ -148,7 +148,9 @@ static void query_self(struct node *n, struct member_view *m)
 	finish_query(m, &m->upstreams, parse_upstreams(buf_view(&b)), NULL);
 	buf_close(&b);
 	buf_init(&b, RESPONSE_BYTES_MAX);
-	(void)n->api.ops->recent_calls(n, filter, &b);
+	if (filter != NULL)
+		gateway_find_recent_calls(n->features.gateway, filter, &b);
+	json_decref(filter);
 	finish_query(m, &m->failures, parse_failures(buf_view(&b)), NULL);
 	buf_close(&b);
 }

@@ -7,6 +7,7 @@
 #include "base/arena.h"
 #include "config/config_internal.h"
 #include "config/vmargs.h"
+#include "feature/list.h"
 
 enum { MEMORY_MAX = 8 << 20 };
 
@@ -40,6 +41,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct vmargs args;
 	struct arena a;
 
+	if (feature_at(0) == NULL)
+		feature_register(&limits_feature);
 	arena_init(&a, MEMORY_MAX);
 	if (vmargs_parse(&a, (const char *)data, size, &args, &fault) == ST_OK) {
 		for (size_t i = 0; i < args.n;) {

@@ -32,7 +32,7 @@ fuzz_names = {
   'term': term_dep,
   'trace': trace_dep,
   'upstream_config': upstream_dep,
-  'vmargs': config_dep,
+  'vmargs': feature_dep,
 }
 
 fuzzers = []

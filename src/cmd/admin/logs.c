@@ -10,8 +10,8 @@
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/format.h"
+#include "cli/node_lines.h"
 #include "cli/remote.h"
-#include "cmd/admin/node_lines.h"
 
 enum {
 	TAIL_MAX = 10000,

@@ -1,6 +1,7 @@
 /* bin/erlmcp-admin: inspects and manages the cluster through the local node.
  *
- * Commands and subcommands are defined in tables. To add one, add a row and a handler. */
+ * The tables here have the commands of the core. Features add theirs (feature/feature.h). */
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -8,12 +9,9 @@
 #include "cli/cli.h"
 #include "cli/help.h"
 #include "cli/status.h"
-#include "cmd/admin/calls.h"
-#include "cmd/admin/can_i.h"
 #include "cmd/admin/doctor/doctor.h"
 #include "cmd/admin/drain.h"
 #include "cmd/admin/explain.h"
-#include "cmd/admin/keys.h"
 #include "cmd/admin/logs.h"
 #include "cmd/admin/may_stop.h"
 #include "cmd/admin/members.h"
@@ -23,24 +21,17 @@
 #include "cmd/admin/sync.h"
 #include "cmd/admin/timeline/timeline.h"
 #include "cmd/admin/upstreams.h"
+#include "feature/feature.h"
+#include "node/features.h"
 
 enum {
+	COMMANDS_MAX = 64,
 	REQUEST_TIMEOUT_MS = 5000,
 	WATCH_INTERVAL_MS = 1000, /* refresh interval of --watch */
 };
 
 /* Exit codes of `cluster status`. Health checks and runbook RB-008 depend on them. */
 enum { ADMIN_SERVING = 0, ADMIN_PEER_STALLED = 1, ADMIN_NOT_SERVING = 2 };
-
-struct subcommand {
-	const char *parent;
-	const char *name;
-	const char *args;
-	const char *help;
-	int min_args; /* number of positional arguments */
-	int max_args;
-	int (*run)(struct cli *c, int argc, char **argv);
-};
 
 static int print_status(struct cli *c, bool json)
 {
@@ -88,7 +79,7 @@ static int watch_status(struct cli *c, bool json)
 	return ADMIN_SERVING;
 }
 
-static int cluster_status(struct cli *c, int argc, char **argv)
+static int show_cluster_status(struct cli *c, int argc, char **argv)
 {
 	const bool json = cli_has_flag(argc, argv, "--json");
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
@@ -100,10 +91,10 @@ static int cluster_status(struct cli *c, int argc, char **argv)
 	return code;
 }
 
-static const struct subcommand subcommands[] = {
+static const struct cli_subcommand core_subcommands[] = {
     {"cluster", "status", "[--json] [--watch]",
      "Show cluster health, members, quorum, reachability and disagreements between nodes.", 0, 0,
-     cluster_status},
+     show_cluster_status},
     {"cluster", "join", "NODE [--standby]",
      "Add NODE to the cluster. It becomes a voter once it has caught up. With --standby, it is "
      "promoted only if a voter is unreachable for longer than standby_after.",
@@ -134,133 +125,25 @@ static const struct subcommand subcommands[] = {
      "Show each member's replication and snapshot transfer progress. --full first compares all "
      "replicas and resyncs a divergent one. --watch runs until all are in sync.",
      0, 0, sync_command},
-    {"key", "create", "--user NAME [--groups A,B] [--scopes A,B] [--expires 90d]",
-     "Create an API key and print it. Only its hash is stored, so it cannot be shown again.", 0, 4,
-     key_create_command},
-    {"key", "list", "[--json]", "List the API keys with their IDs, users and expiry.", 0, 0,
-     key_list_command},
-    {"key", "revoke", "ID|KEY",
-     "Revoke an API key. Once this returns, no node serves a request with it, and its streams "
-     "close.",
-     1, 1, access_change_command},
-    {"user", "block", "NAME",
-     "Reject all API keys and OAuth tokens of a user, with the same guarantee as `key revoke`.", 1,
-     1, access_change_command},
-    {"user", "unblock", "NAME", "Accept a blocked user's credentials again.", 1, 1,
-     access_change_command},
-    {"user", "list", "[--json]", "List the users that have API keys or are blocked.", 0, 0,
-     user_list_command},
+    {0},
 };
-
-enum { N_SUBCOMMANDS = sizeof subcommands / sizeof subcommands[0] };
-
-/* Print the usage of the named subcommand, or of all subcommands if name is NULL or unknown.
- * Returns CLI_USAGE. */
-static int print_usage(const char *parent, const char *name)
-{
-	bool known = false;
-
-	for (size_t i = 0; i < N_SUBCOMMANDS && name != NULL; i++)
-		known |= strcmp(subcommands[i].parent, parent) == 0 &&
-		         strcmp(subcommands[i].name, name) == 0;
-	if (known)
-		(void)fprintf(stderr, "usage:\n");
-	else if (name != NULL)
-		(void)fprintf(stderr,
-		              "erlmcp-admin: unknown command \"%s %s\"; available commands:\n",
-		              parent, name);
-	else
-		(void)fprintf(stderr, "erlmcp-admin: \"%s\" needs a command:\n", parent);
-	for (size_t i = 0; i < N_SUBCOMMANDS; i++) {
-		if (strcmp(subcommands[i].parent, parent) == 0 &&
-		    (!known || strcmp(subcommands[i].name, name) == 0))
-			(void)fprintf(stderr, "  erlmcp-admin %s %s %s\n", subcommands[i].parent,
-			              subcommands[i].name, subcommands[i].args);
-	}
-	return CLI_USAGE;
-}
-
-/* Handle `PARENT [COMMAND] --help`. */
-static int print_group_help(const char *parent, int argc, char **argv)
-{
-	for (size_t i = 0; i < N_SUBCOMMANDS; i++) {
-		char heading[64];
-		bool selected = argc == 1; /* --help alone lists all subcommands */
-
-		for (int k = 0; k < argc; k++)
-			selected |= strcmp(argv[k], subcommands[i].name) == 0;
-		(void)snprintf(heading, sizeof heading, "%s %s", subcommands[i].parent,
-		               subcommands[i].name);
-		if (selected && strcmp(subcommands[i].parent, parent) == 0)
-			cli_print_command_help(heading, subcommands[i].args, subcommands[i].help);
-	}
-	return CLI_OK;
-}
-
-static int run_subcommand(struct cli *c, const char *parent, int argc, char **argv)
-{
-	int n_args = -1; /* the subcommand name is not counted */
-
-	if (cli_has_flag(argc, argv, "--help"))
-		return print_group_help(parent, argc, argv);
-	/* Move the subcommand name to argv[0], since flags may precede it. */
-	for (int i = 0; i < argc; i++) {
-		char *arg = argv[i];
-
-		if (strncmp(arg, "--", 2) == 0)
-			continue;
-		if (++n_args == 0) {
-			argv[i] = argv[0];
-			argv[0] = arg;
-		}
-	}
-	for (size_t i = 0; i < N_SUBCOMMANDS; i++) {
-		if (strcmp(subcommands[i].parent, parent) == 0 && n_args >= 0 &&
-		    strcmp(argv[0], subcommands[i].name) == 0 &&
-		    n_args >= subcommands[i].min_args && n_args <= subcommands[i].max_args)
-			return subcommands[i].run(c, argc, argv);
-	}
-	return print_usage(parent, n_args >= 0 ? argv[0] : NULL);
-}
-
-static int cluster_command(struct cli *c, int argc, char **argv)
-{
-	return run_subcommand(c, "cluster", argc, argv);
-}
-
-static int key_command(struct cli *c, int argc, char **argv)
-{
-	return run_subcommand(c, "key", argc, argv);
-}
-
-static int user_command(struct cli *c, int argc, char **argv)
-{
-	return run_subcommand(c, "user", argc, argv);
-}
 
 static const char *const flags[] = {"--json", "--watch", MEMBERS_FLAGS, SYNC_FLAGS,
                                     "--yes",  "--keep",  "--help",      NULL};
-static const char *const key_flags[] = {KEY_FLAGS, "--help", NULL};
-static const char *const user_flags[] = {"--json", "--help", NULL};
 static const char *const status_flags[] = {"--json", "--watch", NULL};
 static const char *const may_stop_flags[] = {MAY_STOP_FLAGS, NULL};
-static const char *const can_i_flags[] = {CAN_I_FLAGS, NULL};
 static const char *const drain_flags[] = {DRAIN_FLAGS, NULL};
 static const char *const metrics_flags[] = {METRICS_FLAGS, NULL};
-static const char *const calls_flags[] = {CALLS_FLAGS, NULL};
 static const char *const logs_flags[] = {LOGS_FLAGS, NULL};
 static const char *const json_flags[] = {"--json", NULL};
 static const char *const timeline_flags[] = {TIMELINE_FLAGS, NULL};
 static const char *const restore_flags[] = {"--dry-run", NULL};
 
-static const struct cli_command commands[] = {
+static const struct cli_command core_commands[] = {
     {"cluster", "COMMAND", "Inspect or change the cluster through the local node.", 0, 17, flags,
-     true, cluster_command},
+     true, cli_run_subcommand},
     {"status", "[--json] [--watch]", "Alias for `cluster status`.", 0, 0, status_flags, true,
-     cluster_status},
-    {"key", "COMMAND", "Create, list and revoke the API keys of MCP clients.", 0, 5, key_flags,
-     true, key_command},
-    {"user", "COMMAND", "Block, unblock and list users.", 0, 2, user_flags, true, user_command},
+     show_cluster_status},
     {"may-stop", "[NODE] [--wait SECONDS]",
      "Check whether the cluster would keep serving if NODE (default: the local node) stopped now. "
      "Prints yes or no, with the reason. --wait waits up to SECONDS for a yes.",
@@ -292,16 +175,6 @@ static const struct cli_command commands[] = {
      "--node, --user, --pid or --since, followed by a value. Exits with 1 if a node did not "
      "respond.",
      1, 13, logs_flags, true, logs_show},
-    {"can-i", "USER [--prompt|--resource] NAME [--groups A,B] [--scopes A,B]",
-     "Check whether the local node lets USER use the tool, prompt or resource NAME, and show which "
-     "access rule grants it or why none does. Groups and scopes default to those of the user's API "
-     "keys. --anonymous or --token replaces USER. Exits with 0 for yes and 1 for no.",
-     1, 4, can_i_flags, true, can_i_command},
-    {"calls", "[FILTER...] [--limit N] [--json]",
-     "List the latest calls and denials of all nodes (default: 50). FILTER is --user, --upstream, "
-     "--tool, --outcome, --request-id or --since, followed by a value. Exits with 1 if a node did "
-     "not respond.",
-     0, 14, calls_flags, true, calls_show},
     {"backup", "[verify] FILE",
      "Have the running node write a consistent backup to a new FILE. With verify, check FILE and "
      "show a summary, or where it is corrupt.",
@@ -314,21 +187,17 @@ static const struct cli_command commands[] = {
      "Show the running node's metrics: those of runbook RB-010 with their targets, or all whose "
      "name contains PATTERN. --reference describes each metric.",
      0, 1, metrics_flags, true, metrics_command},
+    {0},
+};
+
+static const struct cli_command general_commands[] = {
     {"version", "", "Print the version.", 0, 0, NULL, false, cli_cmd_version},
     {"completion", "bash|zsh", "Print the shell completion script.", 1, 1, NULL, false,
      cli_cmd_completion},
     {"man", "", "Print the manual page in roff format.", 0, 0, NULL, false, cli_cmd_man},
     {"help", "", "Print this help.", 0, 0, NULL, false, cli_cmd_help},
+    {0},
 };
-
-static bool get_subcommand(size_t i, struct cli_subcommand *ret)
-{
-	if (i >= N_SUBCOMMANDS)
-		return false;
-	*ret = (struct cli_subcommand){subcommands[i].parent, subcommands[i].name,
-	                               subcommands[i].args, subcommands[i].help};
-	return true;
-}
 
 static const struct cli_exit_text exit_codes[] = {
     {0, "success; `cluster status`: the node is serving; doctor: all checks passed"},
@@ -339,7 +208,10 @@ static const struct cli_exit_text exit_codes[] = {
     {CLI_CONFIG, "invalid configuration"},
 };
 
-static const struct cli_help pages = {
+static struct cli_command commands[COMMANDS_MAX];
+static struct cli_subcommand subcommands[COMMANDS_MAX + 1];
+
+static struct cli_help pages = {
     .program = "erlmcp-admin",
     .summary = "inspect and manage an erlmcp cluster",
     .description =
@@ -348,15 +220,35 @@ static const struct cli_help pages = {
         "is rejected, with the vote counts. Changes continue in the background, even if the leader "
         "changes; --no-wait returns as soon as one has started.",
     .commands = commands,
-    .n_commands = sizeof commands / sizeof commands[0],
-    .get_subcommand = get_subcommand,
+    .subcommands = subcommands,
     .exit_codes = exit_codes,
     .n_exit_codes = sizeof exit_codes / sizeof exit_codes[0],
 };
 
+/* Either table may be NULL. */
+static void add_commands(const struct cli_command *table, const struct cli_subcommand *subtable)
+{
+	static size_t n_subcommands;
+
+	for (; table != NULL && table->name != NULL; table++) {
+		assert(pages.n_commands < COMMANDS_MAX);
+		commands[pages.n_commands++] = *table;
+	}
+	for (; subtable != NULL && subtable->name != NULL; subtable++) {
+		assert(n_subcommands < COMMANDS_MAX);
+		subcommands[n_subcommands++] = *subtable;
+	}
+}
+
 int main(int argc, char **argv)
 {
 	struct cli c = {.program = "erlmcp-admin", .help = &pages};
+	const struct feature *feature;
 
-	return cli_main(&c, commands, sizeof commands / sizeof commands[0], argc, argv);
+	node_register_features();
+	add_commands(core_commands, core_subcommands);
+	for (size_t i = 0; (feature = feature_at(i)) != NULL; i++)
+		add_commands(feature->commands, feature->subcommands);
+	add_commands(general_commands, NULL);
+	return cli_main(&c, commands, pages.n_commands, argc, argv);
 }

@@ -9,6 +9,7 @@
 #include "cli/status.h"
 #include "cmd/erlmcp/main.h"
 #include "cmd/erlmcp/validate.h"
+#include "node/features.h"
 #include "node/node.h"
 #include "sandbox/sandbox.h"
 
@@ -274,5 +275,6 @@ int main(int argc, char **argv)
 
 	if (argc > 0 && strcmp(argv[0], SANDBOX_LAUNCHER) == 0)
 		sandbox_launcher_main(argv);
+	node_register_features();
 	return cli_main(&c, commands, N_COMMANDS, argc, argv);
 }

@@ -47,20 +47,22 @@ static void print_client_settings(const char *url, bool needs_token)
 
 static void print_banner(const struct local_cluster *cluster, const struct node_config *v)
 {
-	const bool needs_token = v->mcp_token[0] != '\0' || v->mcp_api_keys;
+	const bool api_keys = config_get_bool(v, "mcp_api_keys");
+	const bool needs_token = api_keys || config_get_text(v, "mcp_token")[0] != '\0';
 	const char *url = cluster->url;
 
 	(void)printf("Serving MCP at %s\n\n", url);
 	print_client_settings(url, needs_token);
 	if (needs_token)
 		(void)printf("Replace TOKEN with %s.\n",
-		             v->mcp_api_keys ? "a key from `erlmcp-admin key create`"
-		                             : "the value of mcp_token");
+		             api_keys ? "a key from `erlmcp-admin key create`"
+		                      : "the value of mcp_token");
 	if (cluster->exposed)
 		(void)printf("Listening on %s, port %u. %s\n",
 		             v->http_interface[0] == '\0' ? "all addresses" : v->http_interface,
 		             v->http_port,
-		             needs_token || v->oauth.issuer[0] != '\0' || v->mcp_allow_anonymous
+		             needs_token || config_get_text(v, "oauth_issuer")[0] != '\0' ||
+		                     config_get_bool(v, "mcp_allow_anonymous")
 		                 ? "Other hosts use this host's name or address in the URL."
 		                 : "Other hosts are rejected until you set ERLMCP_MCP_TOKEN.");
 	(void)printf(
@@ -208,7 +210,7 @@ static int run_local_cluster(struct cli *c, struct local_cluster_config *config)
 
 	if (code == CLI_OK && config->servers == NULL &&
 	    c->config.values.mcp_servers_file[0] == '\0' &&
-	    c->config.values.mcp_tools_file[0] == '\0') {
+	    config_get_text(&c->config.values, "mcp_tools_file")[0] == '\0') {
 		(void)fprintf(stderr, "usage: erlmcp serve [OPTION...] --config FILE\n"
 		                      "       erlmcp serve [OPTION...] -- COMMAND [ARGUMENT...]\n");
 		code = CLI_USAGE;

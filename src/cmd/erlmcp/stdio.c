@@ -378,7 +378,9 @@ static int create_local_bridge(struct cli *c, struct bridge_driver *d)
 	    .name = "stdio", .log_level = "warning", .n_nodes = 1};
 	const int code = local_cluster_start(c, &config, &d->cluster);
 
-	return code == CLI_OK ? create_bridge(d, d->cluster.url, c->config.values.mcp_token) : code;
+	return code == CLI_OK ? create_bridge(d, d->cluster.url,
+	                                      config_get_text(&c->config.values, "mcp_token"))
+	                      : code;
 }
 
 int run_stdio(struct cli *c, int argc, char **argv)

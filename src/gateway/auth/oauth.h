@@ -63,15 +63,4 @@ bool oauth_send_insufficient_scope(const struct authentication *a, const char *s
 /* The route.handler callback for the protected resource metadata, which is public. */
 void oauth_serve_metadata(struct frontend *f, uint64_t connection, const struct http_request *req);
 
-/* The struct route entries of the metadata, for inclusion in a route table. */
-#define OAUTH_ROUTES OAUTH_ROUTE(OAUTH_METADATA_PATH), OAUTH_ROUTE(OAUTH_METADATA_PATH "/")
-/* One of those entries. */
-#define OAUTH_ROUTE(route_path)                                                                 \
-	{                                                                                       \
-		.path = (route_path),                                                           \
-		.methods =                                                                      \
-		    1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_HEAD | 1U << HTTP_METHOD_OPTIONS, \
-		.handler = oauth_serve_metadata                                                 \
-	}
-
 #endif

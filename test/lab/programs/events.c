@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "feature/feature.h"
 #include "frontend/probes.h"
-#include "node/routes.h"
 
 enum { PATH_LEN = sizeof "/events/" - 1, EVENT_MAX = 1 << 20 };
 
@@ -196,8 +196,7 @@ static void on_request(struct frontend *f, uint64_t connection, const struct htt
 		handle_get(f, connection, q, &cursor);
 }
 
-const struct route node_routes[] = {
-    PROBE_ROUTES,
+static const struct route routes[] = {
     {"/events/",
      "events of a session",
      1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_POST,
@@ -206,3 +205,11 @@ const struct route node_routes[] = {
      NULL},
     {.path = NULL},
 };
+
+/* The program has erlmcp's main(), so this registers before it. */
+__attribute__((constructor)) static void register_events(void)
+{
+	static const struct feature events_feature = {.routes = routes};
+
+	feature_register(&events_feature);
+}

@@ -7,6 +7,7 @@
 
 #include "api/api_help.h"
 #include "api/registry.h"
+#include "node/features.h"
 #include "reference.h"
 #include "testing.h"
 
@@ -141,5 +142,6 @@ int main(void)
 	    cmocka_unit_test(results_map_to_metric_outcomes),
 	};
 
+	node_register_features();
 	return RUN_TESTS(tests);
 }

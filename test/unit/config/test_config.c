@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "config/config.h"
+#include "node/features.h"
 #include "reference.h"
 #include "testing.h"
 
@@ -655,5 +656,6 @@ int main(void)
 	    cmocka_unit_test(misspelled_host_restriction_is_an_error),
 	};
 
+	node_register_features();
 	return RUN_TESTS(tests);
 }

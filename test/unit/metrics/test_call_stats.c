@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "feature/list.h"
 #include "metrics/call_stats.h"
 #include "metrics/metrics_render.h"
 
@@ -44,6 +45,7 @@ TEST(one_upstream_cannot_take_all_series)
 /* The page for /metrics is limited to 4 MiB (frontend/probes.c). */
 TEST(overflow_loses_no_call_and_fits_in_a_scrape)
 {
+	struct feature_host host = {.config = NULL};
 	static struct metrics recorded;
 	static struct metrics_view view;
 	char name[CALL_LABEL_SIZE];
@@ -60,11 +62,18 @@ TEST(overflow_loses_no_call_and_fits_in_a_scrape)
 	assert_int_equal(total, 3000);
 	assert_int_equal(stats.n_series, CALL_SERIES_UPSTREAM + 2);
 	metrics_view_init(&view, &recorded);
-	view.calls = &stats;
+	view.loading = 0;
+	feature_register(&telemetry_feature);
+	assert_int_equal(features_open(&host), ST_OK);
+	assert_true(
+	    features_notify(FRONTEND_PAGE_CALL_STATS,
+	                    (struct bytes_view){(const uint8_t *)&stats, call_stats_size(&stats)}));
 	buf_init(&b, 3 << 20);
 	metrics_render(&view, FORMAT_PROMETHEUS, "erlmcp_call", &b);
 	assert_int_equal(buf_status(&b), ST_OK);
+	assert_non_null(strstr(buf_text(&b), "erlmcp_call_duration_seconds_bucket{"));
 	buf_close(&b);
+	features_close();
 }
 
 int main(void)

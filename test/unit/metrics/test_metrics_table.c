@@ -1,3 +1,4 @@
+#include "node/features.h"
 #include "reference.h"
 #include "testing.h"
 
@@ -90,5 +91,6 @@ int main(void)
 	    cmocka_unit_test(reference_documentation_matches_the_table),
 	};
 
+	node_register_features();
 	return RUN_TESTS(tests);
 }

@@ -14,6 +14,7 @@
 #include "cli/cli.h"
 #include "cli/format.h"
 #include "cli/remote.h"
+#include "cli/since.h"
 #include "cli/status.h"
 #include "cmd/admin/explain.h"
 #include "cmd/admin/timeline/incident.h"
@@ -59,62 +60,12 @@ static int64_t boot_us(void)
 }
 
 /* Convert an age such as "90" (seconds), "5m", "2h" or "1d" to Unix milliseconds. */
-static bool parse_relative_time(const char *text, int64_t *ret)
-{
-	static const struct {
-		char unit;
-		int64_t ms;
-	} units[] = {{'\0', 1000}, {'s', 1000}, {'m', 60000}, {'h', 3600000}, {'d', 86400000}};
-	char *end;
-	const long long n = strtoll(text, &end, 10);
-
-	if (end == text || n < 0 || n > 100000000 || (*end != '\0' && end[1] != '\0'))
-		return false;
-	for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
-		if (*end == units[i].unit) {
-			*ret = now_ms() - n * units[i].ms;
-			return true;
-		}
-	}
-	return false;
-}
-
-/* Convert a UTC time to Unix milliseconds. Accepts "2026-11-22T03:10:00", also with a space for the
- * T, or "03:10[:00]" for today. */
-static bool parse_absolute_time(const char *text, int64_t *ret)
-{
-	static const char *const formats[] = {"%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M:%S",
-	                                      "%Y-%m-%dT%H:%M",    "%Y-%m-%d %H:%M",
-	                                      "%H:%M:%S",          "%H:%M"};
-	const time_t now = time(NULL);
-
-	for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++) {
-		struct tm tm;
-		const char *end;
-
-		if (gmtime_r(&now, &tm) == NULL)
-			return false;
-		tm.tm_sec = 0;
-		end = strptime(text, formats[i], &tm);
-		if (end == NULL || (strcmp(end, "") != 0 && strcmp(end, "Z") != 0))
-			continue;
-		*ret = (int64_t)timegm(&tm) * 1000;
-		return true;
-	}
-	return false;
-}
-
-bool timeline_parse_time(const char *text, int64_t *ret_unix_ms)
-{
-	return parse_relative_time(text, ret_unix_ms) || parse_absolute_time(text, ret_unix_ms);
-}
-
 /* Store the value of --since or --node. Returns false if it is invalid. */
 static bool parse_option(struct timeline_options *opts, const char *flag, const char *value)
 {
 	if (strcmp(flag, "--since") == 0) {
 		opts->since_given = true;
-		return timeline_parse_time(value, &opts->since_ms);
+		return cli_parse_since(value, &opts->since_ms);
 	}
 	opts->node = value;
 	return true;

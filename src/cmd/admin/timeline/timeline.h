@@ -16,8 +16,4 @@ struct cli;
  * Arguments: [--since TIME] [--node NODE] [--json] [RECORDER...] */
 int timeline_show(struct cli *c, int argc, char **argv);
 
-/* Parse the value of --since: an age such as "5m", or a time in UTC such as "03:10" or
- * "2026-11-22T03:10:00". Returns false if text is neither. */
-bool timeline_parse_time(const char *text, int64_t *ret_unix_ms);
-
 #endif

@@ -1,7 +1,7 @@
 /* Collects JSON Lines from several nodes and merges them by time, for `erlmcp-admin calls` and
  * `erlmcp-admin logs`. */
-#ifndef CMD_ADMIN_NODE_LINES_H
-#define CMD_ADMIN_NODE_LINES_H
+#ifndef CLI_NODE_LINES_H
+#define CLI_NODE_LINES_H
 
 #include <stdbool.h>
 

@@ -1,4 +1,4 @@
-#include "cmd/admin/can_i.h"
+#include "feature/access/can_i.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -208,7 +208,7 @@ static int ask_for_user(struct cli *c, const struct question *q)
 	                                              : ask_for_each_key(c, q);
 }
 
-int can_i_command(struct cli *c, int argc, char **argv)
+static int can_i_command(struct cli *c, int argc, char **argv)
 {
 	struct question q = {.kind = CATALOG_TOOL};
 	int code;
@@ -227,3 +227,15 @@ int can_i_command(struct cli *c, int argc, char **argv)
 	config_close(&c->config);
 	return code;
 }
+
+static const char *const can_i_flags[] = {"--groups",    "--scopes", "--prompt", "--resource",
+                                          "--anonymous", "--token",  NULL};
+
+const struct cli_command can_i_commands[] = {
+    {"can-i", "USER [--prompt|--resource] NAME [--groups A,B] [--scopes A,B]",
+     "Check whether the local node lets USER use the tool, prompt or resource NAME, and show which "
+     "access rule grants it or why none does. Groups and scopes default to those of the user's API "
+     "keys. --anonymous or --token replaces USER. Exits with 0 for yes and 1 for no.",
+     1, 4, can_i_flags, true, can_i_command},
+    {0},
+};

@@ -1,4 +1,4 @@
-#include "cmd/admin/calls.h"
+#include "feature/audit/calls.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -10,8 +10,8 @@
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/format.h"
+#include "cli/node_lines.h"
 #include "cli/remote.h"
-#include "cmd/admin/node_lines.h"
 
 enum { LIMIT_DEFAULT = 50, COLUMNS = 9 };
 
@@ -186,7 +186,7 @@ static int print_calls(struct cli *c, const json_t *filter, bool as_json)
 	return list.responded == 0 ? CLI_DOWN : code;
 }
 
-int calls_show(struct cli *c, int argc, char **argv)
+static int calls_show(struct cli *c, int argc, char **argv)
 {
 	json_t *filter = json_pack("{s:i}", "limit", LIMIT_DEFAULT);
 	int code = CLI_USAGE;
@@ -200,3 +200,16 @@ int calls_show(struct cli *c, int argc, char **argv)
 	json_decref(filter);
 	return code;
 }
+
+static const char *const calls_flags[] = {"--json",  "--user",    "--upstream",
+                                          "--tool",  "--outcome", "--request-id",
+                                          "--since", "--limit",   NULL};
+
+const struct cli_command calls_commands[] = {
+    {"calls", "[FILTER...] [--limit N] [--json]",
+     "List the latest calls and denials of all nodes (default: 50). FILTER is --user, --upstream, "
+     "--tool, --outcome, --request-id or --since, followed by a value. Exits with 1 if a node did "
+     "not respond.",
+     0, 14, calls_flags, true, calls_show},
+    {0},
+};

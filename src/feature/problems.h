@@ -1,6 +1,6 @@
 /* The list of problems that a configuration check finds, and their positions in JSON files. */
-#ifndef NODE_CONFIG_PROBLEMS_H
-#define NODE_CONFIG_PROBLEMS_H
+#ifndef FEATURE_PROBLEMS_H
+#define FEATURE_PROBLEMS_H
 
 #include <stdbool.h>
 
@@ -8,7 +8,10 @@
 
 #include "base/status.h"
 
-enum { CONFIG_MESSAGE_MAX = 1024 }; /* buffer size of a loader's message, including the NUL */
+enum {
+	CONFIG_MESSAGE_MAX = 1024, /* buffer size of a loader's message, including the NUL */
+	CONFIG_LABEL_MAX = 128,    /* the same for the label of an entry */
+};
 
 /* Where problems are collected, and the defaults for those that are added. */
 struct config_problems {
@@ -29,6 +32,13 @@ enum config_problem_kind {
  * leading file name and line are used as the position, and a trailing fix as the suggestion. */
 void config_problems_add(const struct config_problems *p, enum config_problem_kind kind,
                          unsigned line, const char *message);
+
+/* Add an error about the JSON file p->file as a whole, at the top-level key that it names, if any.
+ */
+void config_problems_add_for_file(const struct config_problems *p, const char *message);
+
+/* Remove prefix, which a loader has put before the cause, from the start of message. */
+void config_problems_strip_prefix(char *message, const char *prefix);
 
 /* One entry of a JSON file, such as an upstream, a tool or a rule. Pointers are borrowed. */
 struct config_entry {

@@ -1,4 +1,4 @@
-#include "cmd/admin/keys.h"
+#include "feature/keys/commands.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -38,7 +38,7 @@ static int call_node(struct cli *c, const char *const *args, size_t n_args, json
 	return response.exit_code;
 }
 
-int key_create_command(struct cli *c, int argc, char **argv)
+static int key_create_command(struct cli *c, int argc, char **argv)
 {
 	const char *args[CREATE_ARGS_MAX] = {"create_key"};
 	bool valid = argc % 2 == 1;
@@ -61,7 +61,7 @@ int key_create_command(struct cli *c, int argc, char **argv)
 	return CLI_USAGE;
 }
 
-int access_change_command(struct cli *c, int argc, char **argv)
+static int access_change_command(struct cli *c, int argc, char **argv)
 {
 	const char *args[] = {strcmp(argv[0], "revoke") == 0  ? "revoke_key"
 	                      : strcmp(argv[0], "block") == 0 ? "block_user"
@@ -162,7 +162,7 @@ static int print_listing(struct cli *c, int argc, char **argv, const char *funct
 	return code;
 }
 
-int key_list_command(struct cli *c, int argc, char **argv)
+static int key_list_command(struct cli *c, int argc, char **argv)
 {
 	static const struct column columns[COLUMNS + 1] = {{"ID", "id"},
 	                                                   {"USER", "user"},
@@ -175,10 +175,44 @@ int key_list_command(struct cli *c, int argc, char **argv)
 	return print_listing(c, argc, argv, "list_keys", columns);
 }
 
-int user_list_command(struct cli *c, int argc, char **argv)
+static int user_list_command(struct cli *c, int argc, char **argv)
 {
 	static const struct column columns[COLUMNS + 1] = {
 	    {"USER", "user"}, {"STATUS", "blocked"}, {"KEYS", "keys"}};
 
 	return print_listing(c, argc, argv, "list_users", columns);
 }
+
+/* --- Commands -------------------------------------------------------------------------------- */
+
+static const char *const key_flags[] = {"--user", "--groups", "--scopes", "--expires",
+                                        "--json", "--help",   NULL};
+static const char *const user_flags[] = {"--json", "--help", NULL};
+
+const struct cli_command key_commands[] = {
+    {"key", "COMMAND", "Create, list and revoke the API keys of MCP clients.", 0, 5, key_flags,
+     true, cli_run_subcommand},
+    {"user", "COMMAND", "Block, unblock and list users.", 0, 2, user_flags, true,
+     cli_run_subcommand},
+    {0},
+};
+
+const struct cli_subcommand key_subcommands[] = {
+    {"key", "create", "--user NAME [--groups A,B] [--scopes A,B] [--expires 90d]",
+     "Create an API key and print it. Only its hash is stored, so it cannot be shown again.", 0, 4,
+     key_create_command},
+    {"key", "list", "[--json]", "List the API keys with their IDs, users and expiry.", 0, 0,
+     key_list_command},
+    {"key", "revoke", "ID|KEY",
+     "Revoke an API key. Once this returns, no node serves a request with it, and its streams "
+     "close.",
+     1, 1, access_change_command},
+    {"user", "block", "NAME",
+     "Reject all API keys and OAuth tokens of a user, with the same guarantee as `key revoke`.", 1,
+     1, access_change_command},
+    {"user", "unblock", "NAME", "Accept a blocked user's credentials again.", 1, 1,
+     access_change_command},
+    {"user", "list", "[--json]", "List the users that have API keys or are blocked.", 0, 0,
+     user_list_command},
+    {0},
+};

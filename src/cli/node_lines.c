@@ -1,4 +1,4 @@
-#include "cmd/admin/node_lines.h"
+#include "cli/node_lines.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,7 +10,7 @@
 #include "cli/cli.h"
 #include "cli/format.h"
 #include "cli/remote.h"
-#include "cmd/admin/timeline/timeline.h"
+#include "cli/since.h"
 #include "erlang/term/term.h"
 
 enum { REQUEST_TIMEOUT_MS = 3000 };
@@ -102,7 +102,7 @@ json_t *node_lines_parse_since(const char *value)
 	char since[TIMESTAMP_SIZE];
 	int64_t unix_ms;
 
-	if (timestamp_parse(value, &unix_ms) || timeline_parse_time(value, &unix_ms)) {
+	if (timestamp_parse(value, &unix_ms) || cli_parse_since(value, &unix_ms)) {
 		timestamp_format(unix_ms, since);
 		return json_string(since);
 	}

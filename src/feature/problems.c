@@ -1,10 +1,11 @@
-#include "node/config_problems.h"
+#include "feature/problems.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/json_text.h"
+#include "os/regular_file.h"
 #include "provider/jsonc.h"
 
 enum {
@@ -241,4 +242,47 @@ void config_problems_check_entry(const struct config_problems *p, const struct c
 	}
 	json_decref(removed);
 	json_decref(copy);
+}
+
+/* --- Whole files ----------------------------------------------------------------------------- */
+
+/* Return the fix for an error message from jsonc_load_file(). */
+static const char *suggest_for_load_error(const char *error)
+{
+	if (strstr(error, "duplicate object key") != NULL)
+		return "remove or rename one of the two keys";
+	if (strstr(error, "contains a NUL character") != NULL)
+		return "remove that character";
+	if (strstr(error, ", line ") != NULL)
+		return "look for a missing or extra comma, quote or bracket here or just before";
+	if (strstr(error, "the file is empty") != NULL)
+		return "restore its contents, which must be a JSON object";
+	if (strstr(error, REGULAR_FILE_WRONG_TYPE) != NULL)
+		return "save the contents in a file; pipes and devices are not supported";
+	return "correct the path, or make the file readable by the node's user";
+}
+
+void config_problems_add_for_file(const struct config_problems *p, const char *message)
+{
+	char error[CONFIG_MESSAGE_MAX] = "";
+	json_t *top = json_array();
+	const struct config_entry file = {.path = top,
+	                                  .value = jsonc_load_file(p->file, error, sizeof error)};
+	struct config_problems with_fix = *p;
+
+	if (file.value == NULL)
+		with_fix.suggestion = suggest_for_load_error(error);
+	config_problems_add(&with_fix, PROBLEM_ERROR,
+	                    file.value == NULL ? 0 : config_problems_locate(p, &file, message),
+	                    message);
+	json_decref(file.value);
+	json_decref(top);
+}
+
+void config_problems_strip_prefix(char *message, const char *prefix)
+{
+	const size_t len = strlen(prefix);
+
+	if (strncmp(message, prefix, len) == 0)
+		memmove(message, message + len, strlen(message + len) + 1);
 }

@@ -1,6 +1,4 @@
-/* MCP admin tools that let an agent follow the runbooks. Each one runs the local erlmcp-admin or
- * erlmcp executable through the command provider. */
-#include "node/operator_tools.h"
+#include "feature/mcp/operator_tools.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -9,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "node/node_internal.h"
+#include "config/config.h"
 
 #define SINCE_PROPERTY                                                                          \
 	"{\"since\":{\"type\":\"string\",\"pattern\":\"^([0-9]+[smhd]|[0-9]{1,2}:[0-9]{2})$\"," \
@@ -98,16 +96,14 @@ static json_t *build_definition(const struct operator_tool *t, const struct node
 	                 command, "env", build_environment(c));
 }
 
-enum status operator_tools_add(const struct node *n, char errmsg[EXEC_ERROR_MAX])
+json_t *operator_tools_define(const struct node_config *config, bool read_only, bool mutating)
 {
-	const struct node_config *c = n->config;
 	json_t *enabled = json_object();
 
 	for (size_t i = 0; i < sizeof tools / sizeof tools[0]; i++) {
-		if (tools[i].mutating ? c->mcp_admin_tools_write : c->mcp_admin_tools)
+		if (tools[i].mutating ? mutating : read_only)
 			(void)json_object_set_new(enabled, tools[i].name,
-			                          build_definition(&tools[i], c));
+			                          build_definition(&tools[i], config));
 	}
-	return exec_provider_add(n->commands, json_pack("{s:o}", "tools", enabled), "erlmcp",
-	                         n->catalog, errmsg);
+	return json_pack("{s:o}", "tools", enabled);
 }

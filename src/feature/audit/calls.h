@@ -1,0 +1,10 @@
+/* The `erlmcp-admin calls` command: lists the recent calls and denials of all nodes. */
+#ifndef FEATURE_AUDIT_CALLS_H
+#define FEATURE_AUDIT_CALLS_H
+
+#include "cli/cli.h"
+
+/* A table with that command. */
+extern const struct cli_command calls_commands[];
+
+#endif

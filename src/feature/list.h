@@ -1,0 +1,24 @@
+/* The features that are built into the programs. */
+#ifndef FEATURE_LIST_H
+#define FEATURE_LIST_H
+
+#include "feature/feature.h"
+
+/* X(NAME) stands for the descriptor NAME_feature. Features start in this order and stop in reverse.
+ * mcp creates the gateway, so a feature that configures the gateway precedes it, and one that uses
+ * the gateway at startup follows it. */
+#define FEATURE_LIST(X) \
+	X(keys)         \
+	X(oauth)        \
+	X(access)       \
+	X(limits)       \
+	X(telemetry)    \
+	X(dashboard)    \
+	X(mcp)          \
+	X(audit)
+
+#define FEATURE_DECLARE(name) extern const struct feature name##_feature;
+FEATURE_LIST(FEATURE_DECLARE)
+#undef FEATURE_DECLARE
+
+#endif
