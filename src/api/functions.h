@@ -28,7 +28,5 @@ extern const struct api_entry api_session_functions[];
 extern const struct api_entry api_session_list_functions[];
 /* The event streams of sessions. */
 extern const struct api_entry api_stream_functions[];
-/* API keys and blocked users. */
-extern const struct api_entry api_auth_functions[];
 
 #endif

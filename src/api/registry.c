@@ -13,7 +13,6 @@ static const struct api_entry *tables[TABLES_MAX + 1] = {
     api_sync_functions,       api_recovery_functions,     api_backup_functions,
     api_diagnostic_functions, api_help_functions,         api_server_functions,
     api_session_functions,    api_session_list_functions, api_stream_functions,
-    api_auth_functions,
 };
 
 void api_register(const struct api_entry *table)

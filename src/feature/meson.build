@@ -7,6 +7,7 @@ feature_src = files(
   'feature.c',
   'keys/commands.c',
   'keys/feature.c',
+  'keys/functions.c',
   'limits/feature.c',
   'mcp/feature.c',
   'mcp/operator_tools.c',
@@ -14,7 +15,7 @@ feature_src = files(
   'problems.c',
   'telemetry/feature.c',
 )
-feature_deps = [base_dep, control_dep, metrics_dep, config_dep, frontend_dep, gateway_dep, api_dep,
+feature_deps = [base_dep, control_dep, metrics_dep, config_dep, identity_dep, frontend_dep, gateway_dep, api_dep,
   cli_dep]
 feature_lib = static_library('erlmcp_feature', feature_src, dependencies: feature_deps,
   kwargs: module_args)

@@ -6,6 +6,7 @@
 #include "api/registry.h"
 #include "control/server.h"
 #include "feature/keys/commands.h"
+#include "feature/keys/functions.h"
 #include "feature/list.h"
 
 struct key_settings {
@@ -98,6 +99,7 @@ static const struct feature_control controls[] = {{"auth", on_auth}, {0}};
 
 const struct feature keys_feature = {
     .settings = {.keys = keys, .size = sizeof(struct key_settings)},
+    .functions = key_functions,
     .commands = key_commands,
     .subcommands = key_subcommands,
     .controls = controls,

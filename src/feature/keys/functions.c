@@ -1,12 +1,10 @@
-/* erlmcp_auth: management of API keys and blocked users
- * (identity/tables.h). Each function replies with {ok, Text} or {error, {Reason, Text}}, and
- * needs a quorum. */
+#include "feature/keys/functions.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "api/api_state.h"
-#include "api/functions.h"
 #include "api/host.h"
 #include "base/json_text.h"
 #include "identity/api_key.h"
@@ -344,7 +342,7 @@ static void api_auth_list(struct api_host *host, struct api_call *call)
 }
 
 /* clang-format off */
-const struct api_entry api_auth_functions[] = {
+const struct api_entry key_functions[] = {
     {"erlmcp_auth", "create_key", 1, "User", .handler = api_auth_create_key,
      .doc = "Creates an API key. Returns {ok, Key}.",
      .details = "Only a hash is stored, so the key cannot be shown again.",
