@@ -57,8 +57,7 @@
 	  "a session's history is not linearizable; or a reply is older than state that a "        \
 	  "client saw before the request, or misses the latest write")                             \
 	X(CONFIRMATION, "confirmation",                                                            \
-	  "a reply is sent without a quorum confirmation newer than the request or, with "         \
-	  "reads = lease, without a valid lease")                                                  \
+	  "a reply is sent without a quorum confirmation newer than the request")                  \
 	X(ONCE, "once", "a write took effect twice")                                               \
 	X(REFUSED, "refused", "a rejected write took effect")                                      \
 	X(RESULT, "result", "the result of a write cannot be decoded")                             \

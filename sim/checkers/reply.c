@@ -1,8 +1,7 @@
 /* Checkers for every reply that a node sends, whether or not the client receives it.
  *
  * A reply requires confirmation by a quorum after the request was made. For a read, the voters must
- * have acknowledged their leader; for a write, they must have the entry on disk. With reads =
- * lease, a read on the leader only requires a lease that is valid when the reply is sent. */
+ * have acknowledged their leader; for a write, they must have the entry on disk. */
 #include <inttypes.h>
 
 #include "sim/checkers/internal.h"
@@ -116,17 +115,9 @@ static const struct raft_view *effective_view(const struct node *node, int64_t s
 static void check_read(struct node *node, const struct op *op)
 {
 	struct world *w = node->world;
-	const struct raft_view *view = core_raft_view(node->core);
+	const struct raft_view *view;
 	unsigned n;
 
-	if (node->config.reads_by_lease && view->role == ROLE_LEADER) {
-		w->stats.reads_checked++;
-		if (!core_may_serve(node->core) || !view->term_committed)
-			world_fail(w, CHECK_CONFIRMATION,
-			           "%s replied to operation %" PRIu64 " without a valid lease",
-			           node->name, op->id);
-		return;
-	}
 	if (!own_config_unchanged(node, op->invoked_us))
 		return;
 	view = effective_view(node, op->invoked_us);

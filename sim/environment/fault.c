@@ -240,10 +240,6 @@ static void begin_disk_fault(struct node *node, const struct plan_fault *f)
 
 static void jump_clock(struct node *node, int64_t us)
 {
-	if (node->config.reads_by_lease) {
-		world_trace(node->world, node, "fault", "clock jump skipped because reads = lease");
-		return;
-	}
 	clock_stop_for(node, -us);
 	node->clock.wall_offset_ms -= us / MS; /* the wall clock does not jump */
 	check_on_transient_fault(node);

@@ -26,7 +26,7 @@ static void configure_node(struct world *w, struct node *node, struct prng *p)
 	node->config.heartbeat_ms = election / 10;
 	node->config.snapshot_threshold = (unsigned)prng_range(p, 12, 200);
 	node->config.snapshot_trailing = (unsigned)prng_range(p, 1, 32);
-	node->config.reads_by_lease = prng_next(p) % 5 == 0;
+	(void)prng_next(p); /* so that the seeds in test/sim/kept select the same settings */
 	node->config.request_timeout_us = 5000000;
 	if (election != 250) { /* enable consistency checks in two out of five runs */
 		node->config.consistency_interval_us = 2000000;

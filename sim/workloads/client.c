@@ -293,8 +293,7 @@ static void send_attempt(struct world *w, struct op *op, unsigned index)
 	world_trace(w, node, "ask", "%s %s (operation %" PRIu64 ", client %u, attempt %u)",
 	            op_name(op->kind), format_target(op, text), op->id, op->client, op->attempts);
 	if (op_is_read(op->kind)) {
-		a->read = (struct state_query){
-		    .on_read = on_read, .done = on_read_done, .force_confirm = op->confirm};
+		a->read = (struct state_query){.on_read = on_read, .done = on_read_done};
 		state_read(node->clients, &a->read);
 	} else {
 		send_write(a, op);
@@ -355,8 +354,7 @@ static void start_op(struct world *w, unsigned index)
 	                  .client = index,
 	                  .process = client->process,
 	                  .invoked_us = w->now_us,
-	                  .min_index = check_max_observed_index(w),
-	                  .confirm = world_chance(&c->random, 10)};
+	                  .min_index = check_max_observed_index(w)};
 	if (world_chance(&c->random, OBJECT_PERCENT))
 		sim_objects_generate_op(w, op);
 	else

@@ -70,16 +70,6 @@ struct key_holders {
 	struct key_holder users[SIM_USERS];
 };
 
-/* Lease reads are linearizable only while the clocks keep their bound. */
-static bool reads_are_linearizable(const struct world *w)
-{
-	for (unsigned i = 0; i < w->n; i++) {
-		if (w->untrusted_clocks && w->nodes[i].config.reads_by_lease)
-			return false;
-	}
-	return true;
-}
-
 /* --- Requests -------------------------------------------------------------------------------- */
 
 static void send_with_key(struct key_holder *h, struct sim_http_conn *conn,
@@ -174,12 +164,11 @@ static void on_probe_response(struct sim_http_conn *conn, const struct sim_http_
 
 	if (part->type != SIM_HTTP_RESPONSE && part->type != SIM_HTTP_STREAM_BEGIN)
 		return;
-	if (p->late && part->code < 400 && reads_are_linearizable(w))
+	if (p->late && part->code < 400)
 		world_fail(w, CHECK_REVOKED,
 		           "request of kind %d got status %u although key %s had been revoked",
 		           p->kind, part->code, h->id);
-	if (h->state == KEY_VALID && (part->code == 401 || part->code == 403) &&
-	    reads_are_linearizable(w))
+	if (h->state == KEY_VALID && (part->code == 401 || part->code == 403))
 		world_fail(w, CHECK_REVOKED, "valid key %s was rejected with status %u", h->id,
 		           part->code);
 	w->stats.calls[SIM_CALL_KEY_REJECTED] += p->late;
@@ -345,8 +334,7 @@ void key_holders_tick(struct world *w)
 			start_write(&all->users[i]);
 	}
 	for (size_t i = 0; i < all->n_late_calls && i < LATE_CALLS_KEPT; i++) {
-		if (tools_ledger_entry(w, all->late_calls[i])->runs > 0 &&
-		    reads_are_linearizable(w))
+		if (tools_ledger_entry(w, all->late_calls[i])->runs > 0)
 			world_fail(w, CHECK_REVOKED,
 			           "mutating call %" PRIu64 " was started with a revoked key",
 			           all->late_calls[i]);

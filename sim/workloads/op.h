@@ -63,7 +63,6 @@ struct op {
 	uint64_t epoch;           /* the session's epoch */
 	uint64_t detail;          /* write: command-specific result from the store */
 	uint64_t count;           /* OP_COUNT: number of sessions */
-	bool confirm;             /* read: requires a confirmation round */
 	bool is_blob;             /* write: the value is too large for one command */
 	uint64_t prev_write;      /* ID of the previous write to the same register, or 0 */
 };

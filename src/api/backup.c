@@ -290,7 +290,7 @@ static void api_backup(struct api_host *host, struct api_call *call)
 	(void)snprintf(b->temp_path, sizeof b->temp_path, "%s.part", b->path);
 	buf_init(&b->bytes, SIZE_MAX);
 	host->backing_up = true;
-	if (core_read(host->core, true, on_read, b) != ST_OK)
+	if (core_read(host->core, on_read, b) != ST_OK)
 		on_read(b, ST_BUSY, NULL, 0);
 }
 

@@ -20,10 +20,6 @@
 #include "cluster/limits.h"
 #include "config/limits.h"
 
-/* How the Raft leader serves linearizable reads: after a quorum confirms its leadership, or
- * directly while it holds a lease (a period in which no other leader can be elected). */
-enum config_read_mode { READS_CONFIRMED, READS_LEASE };
-
 /* What a node does if its data on disk is corrupt: rejoin the cluster without it, or exit. */
 enum config_damage_policy { DAMAGED_REJOIN, DAMAGED_STOP };
 /* Format of the node's log: one line of plain text or one JSON object per event. */
@@ -81,7 +77,6 @@ struct node_config {
 	                             than twice this value. */
 	uint32_t lease_guard_ms;
 	uint32_t request_timeout_ms;
-	uint32_t reads;       /* enum config_read_mode */
 	uint32_t damaged_log; /* enum config_damage_policy */
 	uint32_t snapshot_threshold;
 	uint32_t snapshot_trailing;

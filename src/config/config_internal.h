@@ -79,9 +79,10 @@ const char *config_nearest_env(const char *word);
 /* Return the Erlang kernel parameter closest to a misspelled word, or NULL if none is similar. */
 const char *config_nearest_kernel(const char *word);
 
-/* If name is the former key or environment variable of a setting, add an error that gives its
- * replacement, and return true. location says where name was used. */
-bool config_reject_former_name(struct config *c, const char *name, const char *location);
+/* If name is the key or environment variable of a renamed or removed setting, add a diagnostic that
+ * gives its replacement, and return true. value may be NULL. location says where name was used. */
+bool config_report_former_name(struct config *c, const char *name, const char *value,
+                               const char *location);
 
 /* Return the severity of an unknown key or variable name (without "ERLMCP_"). It is an error if it
  * resembles a setting that restricts access, because ignoring it would leave the node open. */

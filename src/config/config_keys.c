@@ -12,7 +12,6 @@
 static const char *const log_levels[] = {"debug", "info", "notice", "warning", "error", NULL};
 static const char *const log_formats[] = {"text", "json", NULL};
 static const char *const join_modes[] = {"no", "standby", "voter", NULL};
-static const char *const read_modes[] = {"confirmed", "lease", NULL};
 static const char *const sandbox_modes[] = {"auto", "on", "off", NULL};
 static const char *const damage_policies[] = {"rejoin", "stop", NULL};
 
@@ -190,9 +189,6 @@ static const struct config_key core_keys[] = {
 	  .min = 100, .max = 60000, .default_value = "5000", .env = "ERLMCP_REQUEST_TIMEOUT_MS",
 	  .unit = "milliseconds",
 	  .help = "A request that the cluster has not confirmed after this time fails." },
-	{ .name = "reads", .type = CONFIG_ENUM, .offset = FIELD(reads), .choices = read_modes,
-	  .default_value = "confirmed", .env = "ERLMCP_READS",
-	  .help = "How reads are kept consistent. confirmed: a quorum confirms the leader for each batch of reads, so clock errors cannot cause stale reads. lease: the leader responds immediately while it holds a lease, which is faster but relies on the clocks and the hypervisor." },
 	{ .name = "snapshot_threshold", .type = CONFIG_INT, .offset = FIELD(snapshot_threshold),
 	  .min = 16, .max = 10000000, .default_value = "8192", .env = "ERLMCP_SNAPSHOT_THRESHOLD",
 	  .unit = "entries", .help = "Log entries between snapshots of the replicated state." },

@@ -38,10 +38,30 @@ static void spell_key(const char *key, enum spelling spelling, char ret[SPELLING
 	}
 }
 
-bool config_reject_former_name(struct config *c, const char *name, const char *location)
+static void report_read_mode(struct config *c, const char *name, const char *value,
+                             const char *location)
+{
+	if (value != NULL && strcasecmp(value, "confirmed") == 0)
+		config_report(c, DIAGNOSTIC_WARNING,
+		              "%s (%s) is ignored, because all reads are confirmed; remove it",
+		              name, location);
+	else
+		config_report(
+		    c, DIAGNOSTIC_ERROR,
+		    "%s (%s): lease reads were replaced by confirmed reads, which need no "
+		    "setting; remove it",
+		    name, location);
+}
+
+bool config_report_former_name(struct config *c, const char *name, const char *value,
+                               const char *location)
 {
 	char spelled[SPELLING_WORD_MAX + 1];
 
+	if (strcmp(name, "reads") == 0 || strcmp(name, "ERLMCP_READS") == 0) {
+		report_read_mode(c, name, value, location);
+		return true;
+	}
 	for (size_t i = 0; i < sizeof renamed / sizeof renamed[0]; i++) {
 		for (enum spelling spelling = 0; spelling < SPELLINGS; spelling++) {
 			spell_key(renamed[i].former, spelling, spelled);

@@ -94,13 +94,24 @@ static int find_kernel_key(const char *name)
 	return -1;
 }
 
+static void report_unknown_setting(struct sys_config_parser *s, const char *app, const char *name,
+                                   bool kernel)
+{
+	const char *suggestion = kernel ? config_nearest_kernel(name) : config_nearest_key(name);
+
+	config_report(
+	    s->c, kernel && suggestion == NULL ? DIAGNOSTIC_NOTE : config_unknown_severity(name),
+	    "%s: {%s,[{%s,...}]} is not used here%s%s%s", s->path, app, name,
+	    suggestion == NULL ? "" : "; did you mean ", suggestion == NULL ? "" : suggestion,
+	    suggestion == NULL ? "" : "?");
+}
+
 static void parse_setting(struct sys_config_parser *s, const char *app, const struct term *pair)
 {
 	const bool kernel = strcmp(app, "kernel") == 0;
 	struct buf text;
 	char location[CONFIG_LOCATION_MAX];
 	const char *name;
-	const char *suggestion;
 	int k;
 
 	if (term_type(pair) != TERM_TUPLE || term_tuple_size(pair) != 2 ||
@@ -113,26 +124,18 @@ static void parse_setting(struct sys_config_parser *s, const char *app, const st
 	}
 	name = term_atom_text(term_element(pair, 0));
 	config_snprintf(location, sizeof location, "%s {%s,[{%s,...}]}", s->path, app, name);
-	if (!kernel && config_reject_former_name(s->c, name, location))
-		return;
-	k = kernel ? find_kernel_key(name) : config_find_key(name, strlen(name));
-	if (k < 0) {
-		suggestion = kernel ? config_nearest_kernel(name) : config_nearest_key(name);
-		config_report(s->c,
-		              kernel && suggestion == NULL ? DIAGNOSTIC_NOTE
-		                                           : config_unknown_severity(name),
-		              "%s: {%s,[{%s,...}]} is not used here%s%s%s", s->path, app, name,
-		              suggestion == NULL ? "" : "; did you mean ",
-		              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
-		return;
-	}
 	buf_init(&text, CONFIG_TEXT_MAX);
 	append_value(term_element(pair, 1), &text);
-	if (buf_status(&text) == ST_OK && buf_text(&text) != NULL)
+	k = kernel ? find_kernel_key(name) : config_find_key(name, strlen(name));
+	if (k < 0) {
+		if (kernel || !config_report_former_name(s->c, name, buf_text(&text), location))
+			report_unknown_setting(s, app, name, kernel);
+	} else if (buf_status(&text) == ST_OK && buf_text(&text) != NULL) {
 		config_set(s->c, (size_t)k, SOURCE_SYS_CONFIG, location, buf_text(&text));
-	else
+	} else {
 		config_report(s->c, DIAGNOSTIC_ERROR, "%s: the value is longer than %d bytes",
 		              location, CONFIG_TEXT_MAX);
+	}
 	buf_close(&text);
 }
 
@@ -258,7 +261,7 @@ static void report_unknown_variable(struct config *c, const char *entry)
 	name[equals - entry] = '\0';
 	if (config_find_env(name) >= 0 || is_reserved_variable(name))
 		return;
-	if (equals[1] != '\0' && config_reject_former_name(c, name, "environment"))
+	if (equals[1] != '\0' && config_report_former_name(c, name, equals + 1, "environment"))
 		return;
 	suggestion = config_nearest_env(name);
 	config_report(c, config_unknown_severity(name + strlen("ERLMCP_")),
@@ -342,12 +345,12 @@ bool config_requires_http(const struct config *c)
 	return false;
 }
 
-static void report_unknown_option(struct config *c, const char *word)
+static void report_unknown_option(struct config *c, const char *word, const char *value)
 {
 	const char *nearest = config_nearest_key(word);
 	char spelling[64];
 
-	if (config_reject_former_name(c, word, "command line"))
+	if (config_report_former_name(c, word, value, "command line"))
 		return;
 	if (nearest == NULL)
 		nearest = spelling_nearest(word, short_option_name, N_SHORT_OPTIONS);
@@ -387,7 +390,7 @@ static void set_option(struct config *c, const char *name, size_t len, const cha
 	if (strcmp(word, "state") == 0) {
 		set_default_state(c, value);
 	} else if (k < 0) {
-		report_unknown_option(c, word);
+		report_unknown_option(c, word, value);
 	} else if (config_keys[k].no_option) {
 		config_report(
 		    c, DIAGNOSTIC_ERROR,

@@ -462,17 +462,6 @@ int64_t core_log_ms(struct core *c)
 	                      c->ops.now_us(c->ops.arg));
 }
 
-bool core_reads_valid(struct core *c)
-{
-	if (!c->config.reads_by_lease)
-		return true; /* quorum-confirmed reads do not depend on a clock */
-	core_refresh_view(c);
-	if (c->view.role != ROLE_LEADER)
-		return true; /* follower reads are always quorum-confirmed */
-	return c->view.term_committed &&
-	       cluster_may_serve(c->cluster, &c->view, c->ops.now_us(c->ops.arg));
-}
-
 struct watch_table *core_watches(struct core *c)
 {
 	return c->watches;

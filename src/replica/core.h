@@ -110,8 +110,6 @@ struct core_config {
 	uint64_t checkpoint_bytes; /* command bytes between commit checkpoints */
 	uint32_t block_bytes;      /* snapshot bytes fetched per message; 0 for the maximum */
 	bool trace; /* emit Raft trace events, at the cost of formatting each message */
-	/* reads = lease: the leader serves reads locally under its lease */
-	bool reads_by_lease;
 	int64_t request_timeout_us;
 	int64_t consistency_interval_us; /* time between checks; 0 for on demand only */
 	int64_t scrub_period_us;         /* time to scrub the whole store; 0 disables it */
@@ -144,8 +142,7 @@ void core_link_up(struct core *c, const char *peer, uint64_t epoch);
 /* Notify the replica that the link to peer identified by epoch was closed. */
 void core_link_down(struct core *c, const char *peer, uint64_t epoch);
 /* Notify the replica that a liveness connection (an idle connection that the kernel closes if the
- * peer exits) is open next to the link identified by epoch. Ignored if lease-based reads are
- * configured, since they must depend only on clocks. */
+ * peer exits) is open next to the link identified by epoch. */
 void core_link_liveness_up(struct core *c, const char *peer, uint64_t epoch,
                            const struct link_endpoints *ends);
 
@@ -188,11 +185,10 @@ typedef void (*core_done_cb)(void *arg, enum status st, const uint8_t *result, s
  * ST_BUSY, without calling cb, if too many requests are pending. */
 CHECKED enum status core_write(struct core *c, const uint8_t *bytes, size_t len, core_done_cb cb,
                                void *arg);
-/* Start a linearizable read; query the store in cb if it reports success. confirm forces a quorum
- * confirmation round even if lease-based reads are configured. On ST_OK, cb is called exactly once,
- * never before this returns. Returns ST_BUSY, without calling cb, if too many requests are
- * pending. */
-CHECKED enum status core_read(struct core *c, bool confirm, core_done_cb cb, void *arg);
+/* Start a linearizable read; query the store in cb if it reports success. On ST_OK, cb is called
+ * exactly once, never before this returns. Returns ST_BUSY, without calling cb, if too many
+ * requests are pending. */
+CHECKED enum status core_read(struct core *c, core_done_cb cb, void *arg);
 
 /* Return the registry of watches on store objects (see store/watch.h). core_run() delivers their
  * notifications. */
@@ -216,11 +212,6 @@ enum run_liveness core_process_liveness(const struct core *c, uint64_t process, 
 
 /* Return the channel to the HTTP threads of other nodes (replica/peer_channel.h), owned by c. */
 struct peer_channel *core_peer_channel(struct core *c);
-
-/* Return true if data just read from the store may be sent to the client. If lease-based reads are
- * configured, this checks that the leader's lease still holds: call it between reading and
- * replying, and repeat the read if it fails. Always true for quorum-confirmed reads. */
-bool core_reads_valid(struct core *c);
 
 /* Return the local copy of the replicated store, owned by c. It may be stale; use core_read() for
  * linearizable reads. */

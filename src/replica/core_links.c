@@ -33,12 +33,8 @@ static void dispatch_link_event(struct core *c, enum cluster_event_type type, co
 void core_link_liveness_up(struct core *c, const char *peer, uint64_t epoch,
                            const struct link_endpoints *ends)
 {
-	struct cluster_event ev;
+	struct cluster_event ev = make_peer_event(c, CLUSTER_LIVENESS_UP, peer);
 
-	/* Lease-based reads must depend only on clocks, so liveness connections are ignored. */
-	if (c->config.reads_by_lease)
-		return;
-	ev = make_peer_event(c, CLUSTER_LIVENESS_UP, peer);
 	ev.epoch = epoch;
 	ev.ends = *ends;
 	core_step(c, &ev);

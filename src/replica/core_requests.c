@@ -38,14 +38,9 @@ enum status core_write(struct core *c, const uint8_t *bytes, size_t len, core_do
 	return ST_OK;
 }
 
-enum status core_read(struct core *c, bool confirm, core_done_cb cb, void *arg)
+enum status core_read(struct core *c, core_done_cb cb, void *arg)
 {
-	struct request *q = submit_request(c, true, NULL, 0, cb, arg);
-
-	if (q == NULL)
-		return ST_BUSY;
-	q->force_confirm = confirm;
-	return ST_OK;
+	return submit_request(c, true, NULL, 0, cb, arg) == NULL ? ST_BUSY : ST_OK;
 }
 
 /* Client writes stay queued until the members of a new cluster have agreed on a state version. */
@@ -98,11 +93,7 @@ void core_send_reads(struct core *c, int64_t now_us)
 	if (b == NULL)
 		return;
 	f.request_id = b->id;
-	if (c->view.role == ROLE_LEADER && c->config.reads_by_lease && !b->force_confirm &&
-	    core_reads_valid(c)) {
-		b->confirmed = true; /* the reader checks core_reads_valid() again after reading */
-		b->index = c->view.commit;
-	} else if (c->view.role == ROLE_LEADER) {
+	if (c->view.role == ROLE_LEADER) {
 		const struct requester self = {.local = true, .request_id = b->id};
 
 		core_queue_read(c, &self);

@@ -160,7 +160,6 @@ struct read_batch *requests_open_batch(struct requests *r, const struct raft_vie
 
 		queue_remove(front);
 		queue_push(&b->reads, front);
-		b->force_confirm |= CONTAINER_OF(front, struct request, link)->force_confirm;
 	}
 	b->id = r->next_id++;
 	b->leader_id = raft->leader_id;

@@ -41,7 +41,6 @@ struct request {
 	uint64_t id;         /* sequence number, local to this node */
 	enum request_state state;
 	bool is_read;        /* true for a read, false for a write */
-	bool force_confirm;  /* read needs a confirmation round even with lease reads */
 	bool ever_sent;      /* write may have reached a leader */
 	bool resent;         /* write was resent; an earlier attempt may still commit */
 	int64_t deadline_us; /* time at which the request times out */
@@ -63,9 +62,8 @@ struct read_batch {
 	uint64_t id;        /* echoed in the leader's reply */
 	uint64_t leader_id;
 	uint64_t term;
-	uint64_t index;     /* read index that must be applied first; valid once confirmed */
-	bool force_confirm; /* a read needs a confirmation round even with lease reads */
-	bool confirmed;     /* the leader has confirmed the read index */
+	uint64_t index; /* read index that must be applied first; valid once confirmed */
+	bool confirmed; /* the leader has confirmed the read index */
 	int64_t sent_us;
 };
 

@@ -368,19 +368,11 @@ void state_upload(struct state *s, struct state_write *c, size_t len, uint64_t p
 static void on_read_ready(void *arg, enum status st, const uint8_t *result, size_t len)
 {
 	struct state_query *query = arg;
-	struct core *core = query->state->core;
 
 	(void)result;
 	(void)len;
 	if (st == ST_OK)
-		query->on_read(query, core_store(core));
-	/* With reads = lease, the data is valid only if the lease still holds after the read. */
-	if (st == ST_OK && !core_reads_valid(core)) {
-		query->force_confirm = true;
-		st = core_read(core, true, on_read_ready, query);
-		if (st == ST_OK)
-			return;
-	}
+		query->on_read(query, core_store(query->state->core));
 	query->done(query, st);
 }
 
@@ -389,7 +381,7 @@ void state_read(struct state *s, struct state_query *query)
 	enum status st;
 
 	query->state = s;
-	st = core_read(s->core, query->force_confirm, on_read_ready, query);
+	st = core_read(s->core, on_read_ready, query);
 	if (st != ST_OK)
 		query->done(query, st);
 }

@@ -58,15 +58,10 @@ struct state_write {
 /* An asynchronous linearizable read of the replicated store. Zero it, set the callbacks, pass it to
  * state_read() and keep it alive until done() is called. */
 struct state_query {
-	/* Copy the required data from the store. Called again if the read is retried, in which case
-	 * the earlier data must be discarded. */
+	/* Copy the required data from the store. */
 	void (*on_read)(struct state_query *query, const struct store *store);
-	/* Called exactly once, on completion. With ST_OK, the data from the last on_read() may be
-	 * returned to the client. Otherwise on_read() was not called, or its data must be
-	 * discarded. */
+	/* Called exactly once, on completion. on_read() was called before if st is ST_OK. */
 	void (*done)(struct state_query *query, enum status st);
-
-	bool force_confirm; /* require a confirmation round even with lease reads */
 
 	struct state *state; /* private */
 };

@@ -605,6 +605,30 @@ TEST(former_names_are_errors_in_every_source)
 	}
 }
 
+TEST(lease_reads_are_an_error_and_confirmed_reads_are_not)
+{
+	struct config_fixture cases[] = {
+	    {.sys_config = "[{erlmcp,[{reads,lease}]}]."},
+	    {.sys_config = "[{erlmcp,[{reads,confirmed}]}]."},
+	    {.vm_args = "-erlmcp reads lease"},
+	    {.vm_args = "-erlmcp reads confirmed"},
+	    {.vm_args = "-env ERLMCP_READS lease"},
+	    {.vm_args = "-env ERLMCP_READS confirmed"},
+	    {.environment = {mutable_copy("ERLMCP_READS=lease")}},
+	    {.environment = {mutable_copy("ERLMCP_READS=confirmed")}},
+	    {.options = {mutable_copy("--reads"), mutable_copy("lease")}},
+	    {.options = {mutable_copy("--reads"), mutable_copy("confirmed")}},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		const bool lease = i % 2 == 0;
+
+		assert_int_equal(load(&cases[i]), lease ? ST_INVALID : ST_OK);
+		assert_diagnostic(&cases[i], lease ? "replaced by confirmed reads" : "is ignored");
+		teardown(&cases[i]);
+	}
+}
+
 /* Docker Compose passes the variables that are not set as empty ones. */
 TEST(empty_former_variable_is_not_an_error)
 {
@@ -652,6 +676,7 @@ int main(void)
 	    cmocka_unit_test(reference_documentation_matches_settings_table),
 	    cmocka_unit_test(diagnostics_over_limit_are_counted),
 	    cmocka_unit_test(former_names_are_errors_in_every_source),
+	    cmocka_unit_test(lease_reads_are_an_error_and_confirmed_reads_are_not),
 	    cmocka_unit_test(empty_former_variable_is_not_an_error),
 	    cmocka_unit_test(misspelled_host_restriction_is_an_error),
 	};

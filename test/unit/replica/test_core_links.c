@@ -81,8 +81,7 @@ static void on_event(void *arg, const struct core_event *ev)
 		s->other_events++;
 }
 
-static void test_node_open(struct test_node *s, const char *self, uint64_t raft_id,
-                           bool reads_by_lease)
+static void test_node_open(struct test_node *s, const char *self, uint64_t raft_id)
 {
 	const struct core_ops ops = {.arg = s,
 	                             .now_us = now_us,
@@ -104,7 +103,6 @@ static void test_node_open(struct test_node *s, const char *self, uint64_t raft_
 	    .election_ms = 250,
 	    .election_max_ms = 1000,
 	    .heartbeat_ms = 25,
-	    .reads_by_lease = reads_by_lease,
 	};
 	static const struct consensus_disks no_disks;
 	struct parse_error fault;
@@ -133,8 +131,8 @@ static void test_node_close(struct test_node *s)
  * in a->sent but not yet delivered to b. */
 static void connect_nodes(struct test_node *a, struct test_node *b)
 {
-	test_node_open(a, "erlmcp@a", 1, false);
-	test_node_open(b, "erlmcp@b", 2, false);
+	test_node_open(a, "erlmcp@a", 1);
+	test_node_open(b, "erlmcp@b", 2);
 	core_link_up(b->core, "erlmcp@a", 1);
 	core_link_up(a->core, "erlmcp@b", 1);
 	core_run(a->core);
@@ -201,32 +199,12 @@ TEST(intact_message_marks_peer_reachable)
 	test_node_close(&b);
 }
 
-/* With lease reads, a leader must never be declared dead on the evidence of a liveness connection:
- * the safety of its reads would then depend on more than clocks. */
-TEST(liveness_endpoints_are_not_sent_with_lease_reads)
-{
-	const struct link_endpoints ends = {0x10001, 0x20002};
-
-	for (int by_lease = 0; by_lease < 2; by_lease++) {
-		struct test_node a;
-		size_t before;
-
-		test_node_open(&a, "erlmcp@a", 1, by_lease);
-		core_link_up(a.core, "erlmcp@b", 1);
-		before = a.n_sent;
-		core_link_liveness_up(a.core, "erlmcp@b", 1, &ends);
-		assert_int_equal(a.n_sent - before, by_lease ? 0 : 1);
-		test_node_close(&a);
-	}
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(message_with_flipped_bit_is_dropped_and_reported),
 	    cmocka_unit_test(truncated_or_extended_message_is_dropped),
 	    cmocka_unit_test(intact_message_marks_peer_reachable),
-	    cmocka_unit_test(liveness_endpoints_are_not_sent_with_lease_reads),
 	};
 
 	return RUN_TESTS(tests);
