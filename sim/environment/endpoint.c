@@ -7,6 +7,7 @@
 #include "frontend/frontend.h"
 #include "frontend/probes.h"
 #include "gateway/gateway.h"
+#include "gateway/transport/pipeline.h"
 #include "mcp/catalog.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/system.h"

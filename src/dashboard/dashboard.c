@@ -12,10 +12,11 @@
 #include "feature/list.h"
 #include "frontend/probes.h"
 #include "gateway/access/access.h"
+#include "gateway/audit/client.h"
 #include "gateway/auth/auth.h"
+#include "gateway/catalog/resolve.h"
 #include "gateway/core/state.h"
 #include "gateway/gateway.h"
-#include "gateway/transport/denial.h"
 
 #define DASHBOARD_PREFIX "/page/"
 

@@ -54,8 +54,10 @@ static void count_request(void *arg, uint64_t connection, int64_t arrived_us)
 {
 	struct request_count *count = arg;
 	const struct frontend_client *client = frontend_find_client(count->frontend, connection);
+	const struct frontend_client *observer =
+	    frontend_find_observer(count->frontend, connection);
 
-	if (client != NULL && client->listening)
+	if ((client != NULL && client->listening) || (observer != NULL && observer->listening))
 		return;
 	count->total++;
 	if (arrived_us - count->frontend->drain.since_us < NOTICE_US)
@@ -103,8 +105,7 @@ static void end_listening_streams(struct frontend *f)
 
 			if (!c->listening)
 				continue;
-			frontend_detach(c);
-			c->on_disconnect(c);
+			frontend_abandon_response(f, connection);
 			frontend_end_stream(f, connection);
 		}
 	}

@@ -31,12 +31,9 @@
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
 #include "gateway/telemetry/telemetry.h"
-#include "gateway/transport/get.h"
-#include "gateway/transport/request.h"
+#include "gateway/transport/listener.h"
+#include "gateway/transport/pipeline.h"
 #include "gateway/transport/response.h"
-#include "gateway/transport/sink.h"
-#include "gateway/transport/subscriptions.h"
-#include "os/timer_queue.h"
 #include "provider/exec_config.h"
 #include "upstream/catalog.h"
 
@@ -61,15 +58,9 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 	budget_init(&gw->upstream_buffers, config->upstream_buffer_bytes_max > 0
 	                                       ? config->upstream_buffer_bytes_max
 	                                       : SIZE_MAX);
-	queue_init(&gw->sse_responses);
 	mailbox_init(&gw->access_queries);
-	queue_init(&gw->listeners);
 	queue_init(&gw->append_retry_queue);
-	queue_init(&gw->sinks);
 	queue_init(&gw->catalog_syncs);
-	queue_init(&gw->awaiting_upstreams);
-	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
-		queue_init(&gw->session_streams[i]);
 	gw->quotas = quota_table_new(&config->quotas);
 	if (gw->quotas == NULL ||
 	    (config->admin_tools && admin_tools_open(gw, &gw->admin_tools) != ST_OK)) {
@@ -78,7 +69,8 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 		return ST_NOMEM;
 	}
 	gw->audit = audit_log_new(gw);
-	if (gw->audit == NULL || catalog_changes_new(gw, &subscriptions_observer) != ST_OK) {
+	if (gw->audit == NULL || listeners_new(gw) != ST_OK ||
+	    catalog_changes_new(gw, &listeners_observer) != ST_OK) {
 		gateway_free(gw);
 		return ST_NOMEM;
 	}
@@ -96,6 +88,8 @@ void gateway_free(struct gateway *gw)
 	auth_state_close(&gw->auth);
 	digest_key_close(gw);
 	erlang_registry_free(gw);
+	free(gw->transport);
+	free(gw->listeners);
 	catalog_changes_free(gw->changes);
 	placement_free(gw->placements);
 	quota_table_free(gw->quotas);
@@ -236,50 +230,15 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 		upstream_set_start(gw->config.upstreams, loop, &ops, gw->config.catalog);
 	if (calls_open(gw, loop) != ST_OK)
 		return ST_NOMEM;
-	if (timer_queue_open(loop, SSE_UPGRADE_MS, &gw->upgrade_timers) != ST_OK)
-		goto err_holds;
-	if (oauth_server_open(gw->config.oauth, f, loop) == ST_OK &&
+	if (pipeline_open(gw, loop) == ST_OK &&
+	    oauth_server_open(gw->config.oauth, f, loop) == ST_OK &&
 	    telemetry_open(gw, loop) == ST_OK && erlang_registry_open(gw, loop) == ST_OK)
 		return ST_OK;
 	oauth_server_close(gw->config.oauth);
 	telemetry_close(gw);
-	timer_queue_close(gw->upgrade_timers);
-err_holds:
+	pipeline_close(gw);
 	calls_close(gw);
 	return ST_NOMEM;
-}
-
-/* Once a stream has had an event ID, the Python SDK takes every blank line for an event without
- * data, which its releases before MCP 2025-11-25 report as an error. Omit that line for them. */
-static struct bytes_view keepalive_for(const struct response *r, struct bytes_view comment)
-{
-	if (mcp_supports_resumption(r->version) && !mcp_supports_priming(r->version) &&
-	    comment.len > 0)
-		comment.len--;
-	return comment;
-}
-
-static void send_keepalives(struct gateway *gw)
-{
-	const int64_t now_us = frontend_now_us(gw->frontend);
-	struct queue *front;
-	struct buf comment;
-
-	buf_init(&comment, 16);
-	sse_append_keepalive(&comment);
-	while ((front = queue_front(&gw->sse_responses)) != NULL) {
-		struct response *r = CONTAINER_OF(front, struct response, idle_link);
-
-		if (now_us - r->last_write_us < SSE_KEEPALIVE_US)
-			break;
-		gateway_sse_write(gw, r->client.connection, keepalive_for(r, buf_view(&comment)),
-		                  (struct bytes_view){NULL, 0});
-		gateway_refresh_session(gw, r);
-		r->last_write_us = now_us;
-		queue_remove(front);
-		queue_push(&gw->sse_responses, front);
-	}
-	buf_close(&comment);
 }
 
 static void update_accepting(struct gateway *gw)
@@ -293,13 +252,13 @@ static void gateway_tick(void *arg)
 
 	frontend_record_budgets(gw->frontend, &gw->request_budget, &gw->upstream_buffers);
 	auth_state_tick(gw);
-	send_keepalives(gw);
+	response_send_keepalives(gw);
 	append_tick(gw);
 	calls_tick(gw);
 	audit_log_tick(gw->audit);
 	placement_tick(gw);
 	catalog_changes_tick(gw);
-	subscriptions_tick(gw);
+	listeners_tick(gw);
 	if (access_tick(gw))
 		catalog_change_notify_all_lists(gw);
 	access_query_tick(gw);
@@ -311,7 +270,7 @@ static void gateway_tick(void *arg)
 		report_upstream_stats(gw);
 		frontend_set_alarm(gw->frontend, ALARM_NAME_CONFLICT,
 		                   upstream_set_name_conflict(gw->config.upstreams));
-		request_resume_parked(&gw->awaiting_upstreams);
+		pipeline_resume_parked(gw);
 	}
 	upstream_config_tick(gw);
 	placement_policy_tick(placement_policy_of(gw));
@@ -374,7 +333,7 @@ static void gateway_count_work(void *arg, struct drain_status *status)
 	status->calls += calls_in_flight(gw);
 	/* A legacy SSE request is acknowledged before it becomes a call, and a call ends before its
 	 * audit record is durable. */
-	if (status->calls == 0 && (!queue_empty(&gw->sinks) || write_ahead_is_busy(gw->audit)))
+	if (status->calls == 0 && (pipeline_has_subrequests(gw) || write_ahead_is_busy(gw->audit)))
 		status->calls = 1;
 }
 
@@ -387,14 +346,13 @@ static void gateway_close(void *arg)
 	calls_close(gw);
 	catalog_sync_close_all(gw);
 	placement_close(gw);
-	response_sink_close_all(gw);
+	pipeline_close(gw);
 	erlang_registry_close(gw);
 	access_close(gw);
 	oauth_server_close(gw->config.oauth);
 	if (gw->config.upstreams != NULL)
 		upstream_set_close(gw->config.upstreams);
 	telemetry_close(gw);
-	timer_queue_close(gw->upgrade_timers);
 }
 
 const struct frontend_service_ops gateway_service = {.name = GATEWAY_SERVICE,

@@ -9,6 +9,7 @@
 #include "feature/mcp/operator_tools.h"
 #include "feature/problems.h"
 #include "gateway/gateway.h"
+#include "gateway/transport/pipeline.h"
 #include "provider/exec_config.h"
 #include "provider/jsonc.h"
 #include "provider/skills.h"

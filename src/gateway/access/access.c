@@ -7,7 +7,6 @@
 #include "gateway/access/rules.h"
 #include "gateway/core/config_drift.h"
 #include "gateway/core/state.h"
-#include "gateway/transport/request.h"
 #include "os/file_watch.h"
 #include "provider/jsonc.h"
 #include "upstream/catalog.h"
@@ -183,14 +182,6 @@ bool access_tick(struct gateway *gw)
 bool access_has_rules(const struct gateway *gw)
 {
 	return gw->access->rules != NULL;
-}
-
-const struct caller *access_caller_of(const struct gateway *gw, uint64_t connection)
-{
-	static const struct caller unknown;
-	const struct mcp_request *rq = request_of_connection(gw, connection);
-
-	return rq == NULL ? &unknown : rq->caller;
 }
 
 static const char *find_prefix(const struct gateway *gw, const char *upstream)

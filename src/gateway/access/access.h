@@ -39,10 +39,6 @@ void access_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view 
 /* Return whether a rules file is configured, so that callers can differ in what they see. */
 bool access_has_rules(const struct gateway *gw);
 
-/* Return the caller of the request that is being answered on a connection or sink, borrowed from
- * that request. If there is none, the result matches no rule. */
-const struct caller *access_caller_of(const struct gateway *gw, uint64_t connection);
-
 /* Return whether the caller may use the target. target->prefix is ignored, and looked up. */
 bool access_allows(const struct gateway *gw, const struct caller *caller,
                    const struct access_target *target);

@@ -16,18 +16,8 @@
 #include "gateway/core/config.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/transport/response.h"
-#include "gateway/transport/sink.h"
-#include "mcp/jsonrpc.h"
 
 enum { BASIC_CREDENTIALS_MAX = 1024 }; /* bytes of decoded "user:password" */
-
-const struct http_field gateway_headers[] = {
-    {"Access-Control-Allow-Origin", "*"}, /* Origin is validated separately */
-    {"Access-Control-Expose-Headers", "Mcp-Session-Id, X-Request-Id, Retry-After"},
-    {"X-Accel-Buffering", "no"}, /* stop nginx from buffering SSE events */
-    {NULL, NULL},
-};
 
 /* Return the host part of "name", "name:port" or "[address]:port". */
 static struct http_text host_name(const struct http_text *host)
@@ -173,10 +163,7 @@ static bool has_several_authorizations(const struct http_head *head)
 	return n > 1;
 }
 
-/* Return why a request whose credential was not accepted is an invalid_request (RFC 6750, 3.1), or
- * NULL. Another scheme counts as no credential, and a single malformed token is an invalid_token.
- */
-static const char *find_syntax_error(const struct http_head *head)
+const char *auth_find_syntax_error(const struct http_head *head)
 {
 	const struct http_text *header = http_header(head, "authorization");
 	const struct http_text token = get_credentials(head, "Bearer ");
@@ -252,7 +239,7 @@ static enum auth_result verify_credential(struct authentication *a, struct http_
 	return AUTH_BAD_TOKEN;
 }
 
-static enum auth_result result_of_lapse(enum auth_lapse lapse)
+enum auth_result auth_result_of_lapse(enum auth_lapse lapse)
 {
 	static const enum auth_result results[] = {
 	    [LAPSE_NONE] = AUTH_VALID_USER,          [LAPSE_REVOKED] = AUTH_BAD_TOKEN,
@@ -276,56 +263,9 @@ static enum auth_result admit_user(struct authentication *a)
 		return AUTH_VALID_USER;
 	}
 	if (!must_confirm)
-		return result_of_lapse(lapse);
+		return auth_result_of_lapse(lapse);
 	auth_release(a);
 	return auth_wait_for_table(a);
-}
-
-static void send_bearer_challenge(const struct authentication *a, unsigned code,
-                                  const char *challenge)
-{
-	const struct http_field fields[] = {
-	    {"WWW-Authenticate", challenge},
-	    {"Access-Control-Allow-Origin", "*"},
-	    {"Access-Control-Expose-Headers", "WWW-Authenticate, X-Request-Id"},
-	    {NULL, NULL},
-	};
-	char message[512] = "Authentication required. Send the header Authorization: Bearer TOKEN";
-	char text[sizeof message + 128];
-	struct http_response response = {.code = code,
-	                                 .content_type = "text/plain; charset=utf-8",
-	                                 .headers = fields,
-	                                 .body = text};
-	struct buf quoted;
-
-	if (a->reason != NULL)
-		(void)snprintf(message, sizeof message, "Authentication failed: %s", a->reason);
-	(void)snprintf(text, sizeof text, "%s\n",
-	               gateway_quote_request_id(a->gateway, a->connection, &quoted, message));
-	buf_close(&quoted);
-	response.len = strlen(text);
-	frontend_respond(a->gateway->frontend, a->connection, &response);
-}
-
-/* The origin has already been checked. The requested headers are echoed because tools define their
- * own Mcp-Param-* names, and the wildcard does not cover Authorization (Fetch, "CORS protocol"). */
-static void send_preflight_response(struct gateway *gw, uint64_t connection,
-                                    const struct http_head *head)
-{
-	const struct http_text *requested = http_header(head, "access-control-request-headers");
-	char allowed[HTTP_HEAD_MAX] = "";
-	const struct http_field fields[] = {
-	    {"Access-Control-Allow-Origin", "*"},
-	    {"Access-Control-Allow-Methods", "GET, POST, DELETE"},
-	    {"Access-Control-Allow-Headers", allowed},
-	    {"Access-Control-Max-Age", "86400"},
-	    {NULL, NULL},
-	};
-	struct http_response a = {.code = 204, .headers = fields};
-
-	if (requested != NULL)
-		(void)snprintf(allowed, sizeof allowed, "%.*s", (int)requested->len, requested->at);
-	frontend_respond(gw->frontend, connection, &a);
 }
 
 static enum auth_result check_credential(struct authentication *a, const struct http_head *head)
@@ -364,88 +304,13 @@ enum auth_result auth_check(struct authentication *a, const struct http_head *he
 	return check_credential(a, head);
 }
 
-static void send_forbidden(const struct authentication *a, const char *reason)
+const char *auth_explain_forbidden(enum auth_result result, const struct http_head *head)
 {
-	gateway_send_error(a->gateway, a->connection, 403, NULL, RPC_REJECTED, reason);
-}
-
-/* The delay is short because the retry may reach another node. */
-static void send_unavailable(const struct authentication *a)
-{
-	enum { FIELDS = sizeof gateway_headers / sizeof gateway_headers[0] };
-	struct http_field fields[1 + FIELDS] = {{"Retry-After", "1"}};
-	struct http_response response = {
-	    .code = 503, .content_type = "application/json", .headers = fields};
-	char reason[512];
-	struct buf quoted;
-	struct buf text;
-
-	memcpy(fields + 1, gateway_headers, sizeof gateway_headers);
-	(void)snprintf(reason, sizeof reason,
-	               "cannot verify the credential: %s; this attempt was not executed: try "
-	               "another node",
-	               a->reason);
-	buf_init(&text, SIZE_MAX);
-	rpc_put_error(&text, NULL, RPC_REJECTED,
-	              gateway_quote_request_id(a->gateway, a->connection, &quoted, reason), NULL);
-	buf_close(&quoted);
-	response.body = text.base;
-	response.len = buf_status(&text) == ST_OK ? text.len : 0;
-	gateway_send_response(a->gateway, a->connection, &response);
-	buf_close(&text);
-}
-
-static void send_invalid_request(struct authentication *a, const char *reason)
-{
-	a->reason = reason;
-	if (a->gateway->config.oauth != NULL)
-		oauth_send_invalid_request(a);
-	else
-		send_bearer_challenge(a, 400, "Bearer error=\"invalid_request\"");
-}
-
-static void send_credential_error(const struct authentication *a, enum auth_result result)
-{
-	if (result == AUTH_BAD_TOKEN && a->gateway->config.oauth != NULL) {
-		oauth_send_unauthorized(a);
-	} else if (result == AUTH_BAD_TOKEN) {
-		send_bearer_challenge(
-		    a, 401, a->reason == NULL ? "Bearer" : "Bearer error=\"invalid_token\"");
-	} else if (result == AUTH_INSUFFICIENT_SCOPE) {
-		(void)oauth_send_insufficient_scope(a, NULL);
-	} else if (result == AUTH_BLOCKED) {
-		send_forbidden(a, a->reason);
-	} else {
-		send_unavailable(a);
-	}
-}
-
-void auth_send_lapsed(const struct authentication *a, enum auth_lapse lapse)
-{
-	send_credential_error(a, result_of_lapse(lapse));
-}
-
-bool auth_require(struct authentication *a, const struct http_head *head, enum auth_result *ret)
-{
-	*ret = auth_check(a, head);
-	if (*ret == AUTH_REMOTE_DENIED)
-		send_forbidden(a,
-		               "remote access denied: only localhost clients are accepted unless "
-		               "mcp_token is set, or mcp_api_keys or mcp_allow_anonymous is true");
-	else if (*ret == AUTH_BAD_HOST_OR_ORIGIN && http_header(head, "origin") == NULL &&
-	         is_cross_site(head, false))
-		send_forbidden(a, "cross-site browser request without an Origin header: send it "
-		                  "with fetch() in CORS mode from an allowed origin");
-	else if (*ret == AUTH_BAD_HOST_OR_ORIGIN)
-		send_forbidden(
-		    a, "Host or Origin header not allowed: add the host name to mcp_allowed_hosts");
-	else if (*ret == AUTH_BAD_TOKEN && find_syntax_error(head) != NULL)
-		send_invalid_request(a, find_syntax_error(head));
-	else if (*ret > AUTH_PENDING)
-		send_credential_error(a, *ret);
-	else if (head->method == HTTP_METHOD_OPTIONS)
-		send_preflight_response(a->gateway, a->connection, head);
-	else
-		return *ret != AUTH_PENDING;
-	return false;
+	if (result == AUTH_REMOTE_DENIED)
+		return "remote access denied: only localhost clients are accepted unless "
+		       "mcp_token is set, or mcp_api_keys or mcp_allow_anonymous is true";
+	if (http_header(head, "origin") == NULL && is_cross_site(head, false))
+		return "cross-site browser request without an Origin header: send it "
+		       "with fetch() in CORS mode from an allowed origin";
+	return "Host or Origin header not allowed: add the host name to mcp_allowed_hosts";
 }

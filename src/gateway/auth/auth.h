@@ -103,12 +103,16 @@ struct auth_state {
  * page may be served at once; an MCP request must first make a confirmed read. */
 enum auth_result auth_check(struct authentication *a, const struct http_head *head);
 
-/* Like auth_check(), for an MCP request. Returns true if it is allowed. Otherwise it is pending, or
- * has been sent an error or a CORS preflight response. The result of the check is in *ret. */
-bool auth_require(struct authentication *a, const struct http_head *head, enum auth_result *ret);
+/* Return the message for AUTH_REMOTE_DENIED or AUTH_BAD_HOST_OR_ORIGIN. It is static. */
+const char *auth_explain_forbidden(enum auth_result result, const struct http_head *head);
 
-/* Send the error for a credential that has lapsed to an MCP request that has not been executed. */
-void auth_send_lapsed(const struct authentication *a, enum auth_lapse lapse);
+/* Return why a request whose credential was not accepted is an invalid_request (RFC 6750, 3.1), or
+ * NULL. Another scheme counts as no credential, and a single malformed token is an invalid_token.
+ */
+const char *auth_find_syntax_error(const struct http_head *head);
+
+/* Return the result that a new request would get for a credential that has lapsed. */
+enum auth_result auth_result_of_lapse(enum auth_lapse lapse);
 
 /* --- Waiting and revocation (auth_state.c) --------------------------------------------------- */
 
@@ -156,8 +160,5 @@ void auth_state_close(struct auth_state *s);
 
 /* End the requests whose credentials have expired or cannot be verified. Called on every tick. */
 void auth_state_tick(struct gateway *gw);
-
-/* CORS and proxy headers added to MCP responses. The array ends with a NULL entry. */
-extern const struct http_field gateway_headers[];
 
 #endif

@@ -4,9 +4,9 @@
 
 #include <openssl/hmac.h>
 
+#include "frontend/tables.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
-#include "gateway/transport/response.h"
 
 enum { SECRET_WORDS = 4 }; /* 256 bits */
 
@@ -93,10 +93,8 @@ bool digest_key_require(struct authentication *a)
 
 	if (gw->digest_key_known)
 		return true;
-	if (a->read_error != ST_OK) {
-		gateway_send_unavailable(gw, a->connection, NULL, a->read_error);
+	if (a->read_error != ST_OK)
 		return false;
-	}
 	auth_release(a); /* its credential is checked again afterward */
 	(void)auth_wait(a, &key->waiting);
 	digest_key_load(gw);

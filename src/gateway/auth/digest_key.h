@@ -10,7 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "frontend/tables.h"
+#include "frontend/frontend.h"
+#include "table/mirror.h"
 
 struct authentication;
 struct gateway;
@@ -31,8 +32,8 @@ void digest_key_close(struct gateway *gw);
 /* Start an attempt to obtain the key, unless it is known or one is in progress. */
 void digest_key_load(struct gateway *gw);
 
-/* Return true if the key is known. Otherwise the request either waits, as with auth_wait(), or has
- * been sent 503. */
+/* Return true if the key is known. Otherwise the request either waits, as with auth_wait(), or
+ * a->read_error says why the key cannot be loaded. */
 bool digest_key_require(struct authentication *a);
 
 #endif

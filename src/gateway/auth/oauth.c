@@ -13,14 +13,13 @@
 #include "frontend/internal.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
-#include "gateway/transport/response.h"
 #include "http/io/pool.h"
 #include "oauth/key_refresh.h"
 #include "oauth/token_cache.h"
 #include "os/async_writer.h"
 #include "os/atomic_file.h"
 #include "os/regular_file.h"
-#include "upstream/upstream.h"
+#include "upstream/core/ops.h"
 
 enum {
 	TOKEN_CACHE_BYTES = 8 << 20,
@@ -356,63 +355,11 @@ enum auth_result oauth_verify(struct authentication *a, struct http_text token)
 	return a->reason == NULL ? AUTH_VALID_USER : AUTH_INSUFFICIENT_SCOPE;
 }
 
-/* The body has the format of RFC 6749, 5.2, which clients show to the user. */
-static void send_challenge(const struct authentication *a, unsigned code,
-                           const struct oauth_challenge *challenge)
+void oauth_put_challenge(const struct authentication *a, struct buf *b, const char *error,
+                         const char *description)
 {
-	struct http_field fields[] = {
-	    {"WWW-Authenticate", "Bearer"},
-	    {"Access-Control-Allow-Origin", "*"},
-	    {"Access-Control-Expose-Headers", "WWW-Authenticate, X-Request-Id"},
-	    {NULL, NULL},
-	};
-	char body[512];
-	struct http_response response = {
-	    .code = code, .content_type = "application/json", .headers = fields, .body = body};
-	struct buf quoted;
-	struct buf value;
-
-	buf_init(&value, HTTP_HEAD_MAX);
-	oauth_append_challenge(&value, a->gateway->config.oauth->settings, challenge);
-	if (buf_text(&value) != NULL)
-		fields[0].value = buf_text(&value);
-	response.len = (size_t)snprintf(
-	    body, sizeof body, "{\"error\":\"%.32s\",\"error_description\":\"%.400s\"}\n",
-	    challenge->error == NULL ? "unauthorized" : challenge->error,
-	    gateway_quote_request_id(a->gateway, a->connection, &quoted, challenge->description));
-	buf_close(&quoted);
-	frontend_respond(a->gateway->frontend, a->connection, &response);
-	buf_close(&value);
-}
-
-void oauth_send_unauthorized(const struct authentication *a)
-{
-	struct oauth_challenge challenge = {resource_of(a), "invalid_token", a->reason, NULL};
-
-	if (a->reason == NULL) { /* RFC 6750, 3.1 */
-		challenge.error = NULL;
-		challenge.description = "authentication required: log in with OAuth, and send the "
-		                        "header Authorization: Bearer TOKEN";
-	}
-	send_challenge(a, 401, &challenge);
-}
-
-void oauth_send_invalid_request(const struct authentication *a)
-{
-	send_challenge(
-	    a, 400, &(struct oauth_challenge){resource_of(a), "invalid_request", a->reason, NULL});
-}
-
-bool oauth_send_insufficient_scope(const struct authentication *a, const char *scopes)
-{
-	if (a->gateway->config.oauth == NULL || !caller_is_user(&a->caller) ||
-	    a->caller.identity.key_id != NULL)
-		return false;
-	send_challenge(a, 403,
-	               &(struct oauth_challenge){resource_of(a), "insufficient_scope",
-	                                         "the token lacks a scope that this request needs",
-	                                         scopes});
-	return true;
+	oauth_append_challenge(b, a->gateway->config.oauth->settings,
+	                       &(struct oauth_challenge){resource_of(a), error, description, NULL});
 }
 
 void oauth_serve_metadata(struct frontend *f, uint64_t connection, const struct http_request *req)

@@ -9,9 +9,9 @@
 
 #include "gateway/auth/auth.h"
 
+struct buf;
 struct frontend;
 struct http_request;
-struct http_text;
 struct oauth_server;
 struct oauth_settings;
 struct uv_loop_s;
@@ -46,19 +46,10 @@ void oauth_select_resource(struct authentication *a, const struct http_text *pat
  * AUTH_UNAVAILABLE. Returns AUTH_PENDING while it waits for the provider's current keys. */
 enum auth_result oauth_verify(struct authentication *a, struct http_text token);
 
-/* Send HTTP 401 with a challenge that names the resource's metadata. It has the error invalid_token
- * if a->reason is set. OAuth must be enabled. */
-void oauth_send_unauthorized(const struct authentication *a);
-
-/* Send HTTP 400 with an invalid_request challenge (RFC 6750, 3.1) that gives a->reason, which must
- * be set. OAuth must be enabled. */
-void oauth_send_invalid_request(const struct authentication *a);
-
-/* Send HTTP 403 with an insufficient_scope challenge, which makes MCP clients log in again with the
- * configured scopes and the space-separated ones in `scopes`, which may be NULL. That list should
- * include those that the caller has and still needs. Returns false, and sends nothing, unless the
- * caller presented a valid access token. Not for subrequests. */
-bool oauth_send_insufficient_scope(const struct authentication *a, const char *scopes);
+/* Append a WWW-Authenticate value that names the metadata of a->resource (RFC 9728, 5.1). error is
+ * a code of RFC 6750, 3.1, or NULL. OAuth must be enabled. */
+void oauth_put_challenge(const struct authentication *a, struct buf *b, const char *error,
+                         const char *description);
 
 /* The route.handler callback for the protected resource metadata, which is public. */
 void oauth_serve_metadata(struct frontend *f, uint64_t connection, const struct http_request *req);

@@ -1,4 +1,3 @@
-/* Resolves requests to catalog entries, and serves the list and completion methods. */
 #include "gateway/catalog/resolve.h"
 
 #include <stdlib.h>
@@ -7,16 +6,7 @@
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
-#include "gateway/core/digest.h"
-#include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
-#include "gateway/placement/placement.h"
-#include "gateway/placement/watch.h"
-#include "gateway/transport/denial.h"
-#include "gateway/transport/legacy_sse.h"
-#include "gateway/transport/modern.h"
-#include "gateway/transport/response.h"
 #include "mcp/params.h"
 #include "upstream/catalog.h"
 
@@ -44,8 +34,7 @@ static void apply_overrides(struct catalog_view *view, const struct ipc_session 
 	}
 }
 
-/* The caller frees the view's sources. */
-static struct catalog_view open_view(const struct gateway *gw, const struct catalog_client *client)
+struct catalog_view catalog_open_view(const struct gateway *gw, const struct catalog_client *client)
 {
 	struct catalog_view view =
 	    upstream_set_view(gw->config.upstreams, gw->config.catalog, client->endpoint);
@@ -146,7 +135,7 @@ static struct resolution resolve_target(struct catalog_view *view, const struct 
 	if (result.entry == NULL && !t->is_completion)
 		result = not_found(t->kind, &route);
 	else if (result.entry != NULL && t->is_completion && !result.entry->provider_validates)
-		result.entry = NULL; /* see gateway_handle_completion() */
+		result.entry = NULL; /* see lists_send_completion() */
 	result.uses_lists = true;
 	result.provisional = route.provisional;
 	if (route.source == NULL && result.entry != NULL)
@@ -291,7 +280,7 @@ static struct resolution resolve(const struct gateway *gw, const struct catalog_
 	/* Some serializers write null for an absent field. */
 	if (meta != NULL && !json_is_object(meta) && !json_is_null(meta))
 		return failure(RPC_INVALID_PARAMS, "Invalid params: _meta must be an object");
-	view = open_view(gw, client);
+	view = catalog_open_view(gw, client);
 	if (target.kind == CATALOG_SKILL && client->endpoint != NULL)
 		target.kind = CATALOG_METHOD;
 	if (target.kind == CATALOG_METHOD) {
@@ -376,109 +365,10 @@ const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json
 	return result.entry;
 }
 
-/* --- Lists and completion -------------------------------------------------------------------- */
-
-void gateway_send_result(struct response *r, const json_t *id, const struct buf *result)
-{
-	struct buf text;
-
-	buf_init(&text, SIZE_MAX);
-	rpc_put_result(&text, id, (struct bytes_view){result->base, result->len});
-	if (r->id != NULL)
-		modern_send_response(r, (struct bytes_view){text.base, text.len});
-	else
-		response_send_final(r, NULL, (struct bytes_view){text.base, text.len});
-	buf_close(&text);
-}
-
-/* Return whether the upstream of /mcp/NAME is known to lack the capability for a list. */
-static bool lacks_capability(const struct catalog_view *view, enum catalog_kind kind)
-{
-	const json_t *capabilities =
-	    view->n == 1 && view->sources[0].provider != NULL && view->sources[0].overrides == NULL
-	        ? json_object_get(upstream_handshake(view->sources[0].provider), "capabilities")
-	        : NULL;
-
-	return capabilities != NULL &&
-	       json_object_get(
-	           capabilities,
-	           catalog_kind_name(kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE : kind)) == NULL;
-}
-
-struct lister {
-	const struct gateway *gateway;
-	const struct caller *caller;
-	uint64_t connection;
-};
-
-/* A template is listed if its text matches the resource patterns. */
-static struct access_target listed_target(const struct catalog_source *source,
-                                          const struct catalog_entry *entry)
-{
-	return (struct access_target){.kind = entry->kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE
-	                                                                      : entry->kind,
-	                              .upstream = source->name,
-	                              .name = entry->name};
-}
-
-static bool is_listed(const void *arg, const struct catalog_source *source,
-                      const struct catalog_entry *entry)
-{
-	const struct access_target target = listed_target(source, entry);
-	const struct lister *lister = arg;
-
-	return access_allows(lister->gateway, lister->caller, &target);
-}
-
-static void label_entry(const void *arg, const struct catalog_source *source,
-                        const struct catalog_entry *entry)
-{
-	const struct access_target target = listed_target(source, entry);
-	const struct lister *lister = arg;
-
-	legacy_sse_add_label(lister->connection, LEGACY_LABEL_ENTRY, &target);
-}
-
-void gateway_handle_list(struct response *r, const struct catalog_client *client,
-                         const struct rpc_message *message, enum catalog_kind kind)
-{
-	const char *cursor = json_string_value(json_object_get(message->params, "cursor"));
-	const bool has_session = r->version != MCP_2026_07_28;
-	struct catalog_view view = open_view(r->gateway, client);
-	const struct lister lister = {r->gateway, client->caller, r->client.connection};
-	const bool is_private = client->user != NULL || access_has_rules(r->gateway) ||
-	                        (r->gateway->config.admin_tools && caller_is_user(client->caller));
-	struct buf result;
-	enum status st;
-
-	view.is_listed = is_listed;
-	view.on_listed = label_entry;
-	view.is_listed_arg = &lister;
-	buf_init(&result, SIZE_MAX);
-	st = lacks_capability(&view, kind)
-	         ? ST_NOT_FOUND
-	         : catalog_view_list(&view, kind, cursor, has_session, &result);
-	free(view.sources);
-	if (st == ST_OK && !has_session) {
-		result.len--; /* reopen the object */
-		buf_printf(&result, ",\"ttlMs\":%d,\"cacheScope\":\"%s\"}", CACHE_TTL_MS,
-		           is_private ? "private" : "public");
-	}
-	if (st == ST_OK)
-		gateway_send_result(r, message->id, &result);
-	else if (st == ST_NOT_FOUND)
-		response_send_error(r, has_session ? 200 : 404, message->id, RPC_METHOD_NOT_FOUND,
-		                    "Method not found");
-	else if (st == ST_INVALID)
-		response_send_error(r, 200, message->id, RPC_INVALID_PARAMS, "Invalid cursor");
-	else
-		response_send_error(r, 503, message->id, RPC_REJECTED, status_text(st));
-	buf_close(&result);
-}
-
 json_t *gateway_catalog_names(const struct gateway *gw)
 {
-	struct catalog_view view = open_view(gw, &(struct catalog_client){.endpoint = NULL});
+	struct catalog_view view =
+	    catalog_open_view(gw, &(struct catalog_client){.endpoint = NULL});
 	json_t *all = json_object();
 
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
@@ -504,209 +394,15 @@ json_t *gateway_catalog_names(const struct gateway *gw)
 	return all;
 }
 
-static const struct catalog_entry *find_own_completion_target(const struct response *r,
-                                                              const json_t *params)
+const struct catalog_entry *catalog_find_own_completion(const struct gateway *gw,
+                                                        const struct catalog_client *client,
+                                                        const json_t *params)
 {
 	const struct target t = target_of("completion/complete", params);
 	const struct access_target target = {.kind = t.kind, .name = json_string_value(t.name)};
 
-	if (r->endpoint != NULL || target.name == NULL ||
-	    !access_allows(r->gateway, access_caller_of(r->gateway, r->client.connection), &target))
+	if (client->endpoint != NULL || target.name == NULL ||
+	    !access_allows(gw, client->caller, &target))
 		return NULL;
-	return catalog_find(r->gateway->config.catalog, t.kind, json_string_value(t.name));
-}
-
-/* Handle completion/complete: return the values of a prompt or template argument that start with
- * the given prefix. */
-void gateway_handle_completion(struct response *r, const struct rpc_message *message)
-{
-	enum { VALUES_MAX = 100 }; /* limit from the MCP specification, "Completion" */
-	const json_t *argument = json_object_get(message->params, "argument");
-	const char *prefix = json_string_value(json_object_get(argument, "value"));
-	const char *name = json_string_value(json_object_get(argument, "name"));
-	const struct catalog_entry *entry = find_own_completion_target(r, message->params);
-	json_t *values = json_array();
-	struct buf result;
-	size_t total = 0;
-	json_t *value;
-	size_t i;
-
-	if (entry == NULL || prefix == NULL || name == NULL) {
-		json_decref(values);
-		response_send_error(r, 200, message->id, RPC_INVALID_PARAMS,
-		                    "ref must name a prompt or template, and argument must have a "
-		                    "name and a value");
-		return;
-	}
-	legacy_sse_add_label(r->client.connection, LEGACY_LABEL_TARGET,
-	                     &(struct access_target){.kind = entry->kind, .name = entry->name});
-	json_array_foreach (json_object_get(entry->completions, name), i, value) {
-		if (!json_is_string(value) ||
-		    strncmp(json_string_value(value), prefix, strlen(prefix)) != 0)
-			continue;
-		if (total++ < VALUES_MAX)
-			(void)json_array_append(values, value);
-	}
-	value = json_pack("{s:{s:o, s:I, s:b}}", "completion", "values", values, "total",
-	                  (json_int_t)total, "hasMore", total > VALUES_MAX);
-	buf_init(&result, SIZE_MAX);
-	rpc_put_value(&result, value);
-	json_decref(value);
-	gateway_send_result(r, message->id, &result);
-	buf_close(&result);
-}
-
-/* --- Subscriptions --------------------------------------------------------------------------- */
-
-enum {
-	SUBSCRIPTION_URI_MAX = 255, /* bytes */
-	/* Size at which a subscription list is sent. A placement stream retains 64 of them. */
-	SUBSCRIPTION_LIST_BYTES = 16 << 10,
-};
-
-/* Where a subscription goes. */
-struct subscription_route {
-	struct provider *upstream; /* NULL if no upstream serves the URI */
-	const char *uri;           /* the upstream's; borrowed from the client's */
-	bool denied;
-};
-
-/* Also appends the subscription's target to ret_target. A denied URI gets the target of an unknown
- * URI. */
-static struct subscription_route route_subscription(const struct gateway *gw,
-                                                    const struct catalog_client *client,
-                                                    const char *uri, struct buf *ret_target)
-{
-	struct catalog_view view = open_view(gw, client);
-	const struct catalog_route found = catalog_view_find(&view, CATALOG_RESOURCE, uri);
-	struct subscription_route route = {.uri = found.name};
-
-	if (found.source != NULL) {
-		route.upstream = found.source->provider;
-		route.denied =
-		    !may_use(gw, client->caller, found.source, CATALOG_RESOURCE, found.name);
-	}
-	free(view.sources);
-	if (route.upstream == NULL || route.denied)
-		subscriptions_put_target(ret_target, NULL, uri);
-	else
-		subscriptions_put_target(ret_target, upstream_name(route.upstream), route.uri);
-	return route;
-}
-
-/* The subscriptions of one request to one upstream. */
-struct subscription_batch {
-	struct provider *upstream; /* NULL for the node's own providers */
-	struct buf list;           /* see watch.h; empty if there is nothing to send */
-	bool denied;               /* the access rules deny at least one URI */
-};
-
-static void batch_add(struct subscription_batch *batch, const char *principal,
-                      const struct subscription_route *route)
-{
-	batch->denied = batch->denied || route->denied;
-	if (route->denied || route->upstream == NULL)
-		return;
-	if (batch->list.len == 0)
-		subscription_list_add(&batch->list, principal);
-	subscription_list_add(&batch->list, route->uri);
-}
-
-static void batch_send(struct gateway *gw, struct subscription_batch *batch,
-                       const struct subscription_request *request)
-{
-	if (batch->list.len > 0 && buf_status(&batch->list) == ST_OK)
-		placement_set_subscriptions(
-		    gw,
-		    &(struct placement_key){batch->upstream, *request->session,
-		                            gateway_affinity_key(batch->upstream, request->session,
-		                                                 request->principal)},
-		    buf_view(&batch->list), request->subscribe);
-	buf_reset(&batch->list);
-}
-
-void catalog_set_subscription(struct gateway *gw, const struct catalog_client *client,
-                              const struct subscription_request *request, struct buf *ret_target)
-{
-	const struct subscription_route route =
-	    route_subscription(gw, client, request->uri, ret_target);
-	struct subscription_batch batch = {.upstream = route.upstream};
-
-	buf_init(&batch.list, SIZE_MAX);
-	batch_add(&batch, client->caller->principal, &route);
-	batch_send(gw, &batch, request);
-	buf_close(&batch.list);
-}
-
-/* Return the upstream's batch among the first *n, adding it if necessary. */
-static struct subscription_batch *batch_of(struct subscription_batch *batches, size_t *n,
-                                           struct provider *upstream)
-{
-	for (size_t i = 0; i < *n; i++) {
-		if (batches[i].upstream == upstream)
-			return &batches[i];
-	}
-	batches[*n].upstream = upstream;
-	buf_init(&batches[*n].list, SIZE_MAX);
-	return &batches[(*n)++];
-}
-
-void catalog_listen(struct response *r, const struct mcp_session *client, const json_t *uris)
-{
-	const struct catalog_client viewer = {
-	    .endpoint = r->endpoint, .caller = access_caller_of(r->gateway, r->client.connection)};
-	const struct subscription_request request = {client, r->principal, NULL, true};
-	struct subscription_batch *batches = calloc(json_array_size(uris) + 1, sizeof *batches);
-	struct buf target;
-	size_t n = 0;
-
-	r->targets = json_object();
-	buf_init(&target, SIZE_MAX);
-	for (size_t i = 0; batches != NULL && i < json_array_size(uris); i++) {
-		const char *uri = json_string_value(json_array_get(uris, i));
-		struct subscription_batch *batch;
-		struct subscription_route route;
-
-		if (uri == NULL)
-			continue;
-		buf_reset(&target);
-		route = route_subscription(r->gateway, &viewer, uri, &target);
-		(void)json_object_set_new(r->targets, uri,
-		                          json_stringn((const char *)target.base, target.len));
-		batch = batch_of(batches, &n, route.upstream);
-		batch_add(batch, viewer.caller->principal, &route);
-		if (batch->list.len >= SUBSCRIPTION_LIST_BYTES)
-			batch_send(r->gateway, batch, &request);
-	}
-	for (size_t i = 0; i < n; i++) {
-		const struct provider *upstream = batches[i].upstream;
-
-		batch_send(r->gateway, &batches[i], &request);
-		buf_close(&batches[i].list);
-		if (batches[i].denied)
-			gateway_record_partial_denial(
-			    r->gateway, r->client.connection,
-			    upstream == NULL ? NULL : upstream_name(upstream), NULL);
-	}
-	buf_close(&target);
-	free(batches);
-}
-
-/* Every subscription costs a template lookup and a request to its upstream. */
-bool catalog_subscriptions_within_limits(const struct gateway *gw, const char *endpoint,
-                                         const json_t *uris)
-{
-	enum { SUBSCRIPTIONS_MAX = 1024 };
-	struct catalog_view view = open_view(gw, &(struct catalog_client){.endpoint = endpoint});
-	bool fits = json_array_size(uris) <= SUBSCRIPTIONS_MAX;
-
-	for (size_t i = 0; fits && i < json_array_size(uris); i++) {
-		const json_t *uri = json_array_get(uris, i);
-
-		if (json_is_string(uri) && json_string_length(uri) <= SUBSCRIPTION_URI_MAX)
-			(void)catalog_view_find(&view, CATALOG_RESOURCE, json_string_value(uri));
-		fits = json_string_length(uri) <= SUBSCRIPTION_URI_MAX && view.budget > 0;
-	}
-	free(view.sources);
-	return fits;
+	return catalog_find(gw->config.catalog, t.kind, target.name);
 }

@@ -1,6 +1,5 @@
-/* The catalog as the gateway's clients see it (doc/concepts/catalog.md): endpoints, resolution of
- * requests, list and completion methods, and the lists of a client's own upstream instances.
- * HTTP thread only. */
+/* Resolves requests to entries of the catalog as a client sees it (doc/concepts/catalog.md). HTTP
+ * thread only. */
 #ifndef GATEWAY_CATALOG_RESOLVE_H
 #define GATEWAY_CATALOG_RESOLVE_H
 
@@ -10,17 +9,12 @@
 #include <jansson.h>
 
 #include "gateway/access/rules.h"
-#include "mcp/protocol.h"
-#include "store/store.h"
+#include "mcp/catalog_view.h"
 
-struct buf;
 struct caller;
+struct catalog_entry;
 struct gateway;
-struct http_text;
 struct ipc_session;
-struct mcp_session;
-struct response;
-struct rpc_message;
 
 /* Prefix of the session keys that hold a client's overrides (upstream/catalog.h). The upstream's
  * name follows it. For state "user", they are in the principal's internal session. */
@@ -58,71 +52,25 @@ struct resolution catalog_resolve_for(const struct gateway *gw, const struct cat
  * points into root. */
 struct access_target catalog_access_target(const json_t *root);
 
-/* Handle a list method, such as tools/list, of any protocol version and send the result to r. */
-void gateway_handle_list(struct response *r, const struct catalog_client *client,
-                         const struct rpc_message *message, enum catalog_kind kind);
-
-/* Handle a completion/complete request that no provider serves, and send the result to r. */
-void gateway_handle_completion(struct response *r, const struct rpc_message *message);
-
-/* A client's request to start or stop receiving the updates of a resource. */
-struct subscription_request {
-	const struct mcp_session *session;
-	uint64_t principal; /* from gateway_principal_digest() */
-	const char *uri;    /* as the client sent it */
-	bool subscribe;
-};
-
-/* Pass a subscription on to the upstream that serves its URI, if any. Appends the target of the
- * subscription to ret_target, in the format of subscriptions_put_target(). */
-void catalog_set_subscription(struct gateway *gw, const struct catalog_client *client,
-                              const struct subscription_request *request, struct buf *ret_target);
-
-/* Handle resources/subscribe or resources/unsubscribe. Updates the session and the upstream, and
- * responds to request id once the session change is committed. request->uri is NULL if missing. */
-void gateway_handle_subscribe(struct gateway *gw, uint64_t connection, const json_t *id,
-                              const struct catalog_client *client,
-                              const struct subscription_request *request);
-
-/* Like catalog_set_subscription() for the strings in the array uris, which come from the
- * subscriptions/listen request of r. Sets r->targets. Denied URIs are recorded in the audit log,
- * once per upstream. */
-void catalog_listen(struct response *r, const struct mcp_session *client, const json_t *uris);
-
-/* Return whether the array of URIs of one subscriptions/listen request is small enough to route. */
-bool catalog_subscriptions_within_limits(const struct gateway *gw, const char *endpoint,
-                                         const json_t *uris);
-
-/* Store in *ret the NAME of a request for /mcp/NAME, or NULL for any other path. The string stays
- * valid as long as the gateway. Returns false if there is no such upstream. */
-bool endpoint_from_path(const struct gateway *gw, const struct http_text *path, const char **ret);
-
-/* Error message for a path that endpoint_from_path() rejects, or that the caller may not use. */
-#define ENDPOINT_UNKNOWN_MESSAGE                                                                   \
-	"no upstream is served under this name: it is misspelled or disabled, its entry was "      \
-	"skipped, or no access rule grants it. `erlmcp-admin upstreams` shows the names, and the " \
-	"reason for a skipped entry"
-
-/* Convert between the Mcp-Session-Id that a client of the endpoint sees and the ID of its stored
- * session, in either direction. They differ by a keyed hash of the endpoint's name, so an ID names
- * no session on any other endpoint. For /mcp, they are equal. */
-struct session_id endpoint_map_session_id(const struct gateway *gw, const char *endpoint,
-                                          const struct session_id *id);
-
-/* Build the result of `initialize` or server/discover for protocol version v. /mcp has the
- * instructions of the gateway and the upstreams that the caller on connection may use, and
- * /mcp/NAME describes its upstream. Returns a new reference. */
-json_t *endpoint_handshake_result(const struct gateway *gw, uint64_t connection,
-                                  const char *endpoint, enum mcp_version v);
-
-/* Send the serialized result of request id to r, adapted to its protocol version, and release r. */
-void gateway_send_result(struct response *r, const json_t *id, const struct buf *result);
-
 /* Return the catalog entry that the JSON-RPC request in root refers to, following the route in its
  * context if it has one. The entry is borrowed until the next resolution. On failure, return NULL
  * with a JSON-RPC error in *ret_code and *ret_reason. NULL with *ret_code set to 0 means that
  * providers do not handle this request. */
 const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json_t *root,
                                             int *ret_code, const char **ret_reason);
+
+/* Return the catalog as a client sees it, before access rules. The caller frees its sources. */
+struct catalog_view catalog_open_view(const struct gateway *gw,
+                                      const struct catalog_client *client);
+
+/* Return the node's own prompt or template that the params of completion/complete refer to, or NULL
+ * if there is none that the client may use. It is borrowed until the catalog changes. */
+const struct catalog_entry *catalog_find_own_completion(const struct gateway *gw,
+                                                        const struct catalog_client *client,
+                                                        const json_t *params);
+
+/* Return the names of the catalog entries that clients can list, as {"tools": {NAME: true, ...},
+ * ...}. Returns a new reference, or NULL if out of memory. */
+json_t *gateway_catalog_names(const struct gateway *gw);
 
 #endif

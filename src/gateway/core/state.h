@@ -19,11 +19,12 @@ struct call_table;
 struct catalog_changes;
 struct erlang_registry;
 struct frontend;
+struct listeners;
 struct placement_table;
 struct provider;
 struct quota_table;
 struct telemetry;
-struct timer_queue;
+struct transport;
 
 /* Timeouts and size limits of the gateway. */
 enum {
@@ -69,22 +70,17 @@ struct gateway {
 	struct upstream_config_watch upstream_config;
 	struct frontend *frontend;
 	struct auth_state auth;
-	struct catalog_changes *changes;               /* owned */
-	struct audit_log *audit;                       /* owned */
-	struct timer_queue *upgrade_timers;            /* responses waiting for SSE_UPGRADE_MS */
-	struct queue sse_responses;                    /* open SSE responses, longest idle first */
-	struct queue session_streams[GATEWAY_BUCKETS]; /* GET responses, hashed by session ID */
-	struct call_table *calls;                      /* owned */
-	struct queue listeners;          /* responses that receive change notifications */
-	bool subscriptions_unread;       /* a listener could not read its session's subscriptions */
-	struct queue append_retry_queue; /* struct append: writes to retry on the next tick */
-	struct queue sinks;              /* open struct response_sink */
+	struct catalog_changes *changes;    /* owned */
+	struct audit_log *audit;            /* owned */
+	struct transport *transport;        /* owned */
+	struct listeners *listeners;        /* owned */
+	struct call_table *calls;           /* owned */
+	struct queue append_retry_queue;    /* struct append: writes to retry on the next tick */
 	struct placement_table *placements; /* owned */
 	struct telemetry *telemetry;        /* owned; NULL if disabled or closed */
 	int64_t stats_reported_us;          /* when upstream statistics were last reported */
 	bool closing;                       /* gateway_close() was called: start no more writes */
 	bool catalog_unavailable;           /* the replica rejected the last catalog read */
-	struct queue awaiting_upstreams;    /* requests parked while an upstream starts */
 	struct queue catalog_syncs;         /* struct catalog_sync, one per upstream */
 	uint64_t process;                   /* cluster-wide ID of this process, from the replica */
 	struct budget request_budget;       /* sum of all struct retained */

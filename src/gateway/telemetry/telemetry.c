@@ -6,7 +6,6 @@
 
 #include "audit/call_record.h"
 #include "gateway/core/state.h"
-#include "gateway/transport/request.h"
 #include "trace/tracer.h"
 #include "upstream/catalog.h"
 
@@ -228,10 +227,11 @@ static json_t *meta_tracestate(const json_t *meta)
 
 /* The context in _meta belongs to this message, whereas the headers belong to the HTTP request
  * that carried it. So the former is the parent, and the latter becomes a link. */
-static void find_parent(const struct mcp_request *rq, struct server_span *s)
+static void find_parent(const json_t *root, const struct rpc_message *message,
+                        struct server_span *s)
 {
-	const struct call_context context = call_context_get(rq->root);
-	const json_t *meta = json_object_get(rq->message.params, "_meta");
+	const struct call_context context = call_context_get(root);
+	const json_t *meta = json_object_get(message->params, "_meta");
 	const struct span_context header = span_context_parse(context.traceparent);
 
 	s->parent = span_context_parse(json_string_value(json_object_get(meta, "traceparent")));
@@ -259,55 +259,48 @@ static void copy_names(const struct rpc_message *message, struct server_span *s)
 		       strnlen(json_string_value(message->id), sizeof s->rpc_id - 1));
 }
 
-void server_span_start(struct mcp_request *rq)
+struct server_span *server_span_start(struct gateway *gw, json_t *root,
+                                      const struct rpc_message *message,
+                                      char ret_traceparent[TRACEPARENT_SIZE])
 {
-	struct tracer *tracer = tracer_of(rq->gateway);
-	struct server_span *s;
+	struct tracer *tracer = tracer_of(gw);
+	struct server_span *s =
+	    tracer == NULL || message->method == NULL ? NULL : calloc(1, sizeof *s);
 
-	if (tracer == NULL || rq->span != NULL || rq->message.method == NULL ||
-	    (rq->legacy_sse && !rq->is_subrequest))
-		return;
-	s = calloc(1, sizeof *s);
 	if (s == NULL)
-		return;
-	find_parent(rq, s);
+		return NULL;
+	find_parent(root, message, s);
 	s->context = tracer_start_span(tracer, &s->parent);
-	span_context_format(&s->context, rq->traceparent);
-	if (call_context_set_trace(rq->root, rq->traceparent, s->tracestate) &&
-	    s->context.sampled) {
-		copy_names(&rq->message, s);
-		rq->span = s;
-		return;
+	span_context_format(&s->context, ret_traceparent);
+	if (call_context_set_trace(root, ret_traceparent, s->tracestate) && s->context.sampled) {
+		copy_names(message, s);
+		return s;
 	}
 	json_decref(s->tracestate);
 	free(s);
+	return NULL;
 }
 
-void server_span_set_target(struct mcp_request *rq)
+void server_span_set_target(struct server_span *s, const struct catalog_entry *entry,
+                            enum mcp_version version)
 {
-	if (rq->span == NULL || rq->entry == NULL)
+	if (s == NULL || entry == NULL)
 		return;
-	rq->span->version = mcp_version_name(rq->session.version);
-	rq->span->upstream = upstream_of(rq->entry);
-	rq->span->listed = rq->entry->text.json.len > 0;
+	s->version = mcp_version_name(version);
+	s->upstream = upstream_of(entry);
+	s->listed = entry->text.json.len > 0;
 }
 
-void server_span_set_response(struct gateway *gw, uint64_t connection, struct bytes_view response)
+void server_span_set_response(struct server_span *s, struct bytes_view response)
 {
-	const struct mcp_request *rq =
-	    tracer_of(gw) == NULL ? NULL : request_of_connection(gw, connection);
-
-	if (rq != NULL && rq->span != NULL && response.len > 0)
-		rq->span->result = classify_response(response);
+	if (s != NULL && response.len > 0)
+		s->result = classify_response(response);
 }
 
-static void export_server_span(const struct mcp_request *rq, int64_t duration_us)
+static void export_server_span(struct gateway *gw, struct server_span *s,
+                               const struct request_summary *summary)
 {
-	static const char *const denials[] = {[DENIAL_UNAUTHENTICATED] = "unauthenticated",
-	                                      [DENIAL_FORBIDDEN] = "forbidden",
-	                                      [DENIAL_LIMITED] = "limited"};
-	struct server_span *s = rq->span;
-	const char *method = rq->method->name[0] == '(' ? "_OTHER" : rq->method->name;
+	const char *method = summary->method;
 	struct span span = {.context = s->context,
 	                    .parent = s->parent,
 	                    .link = s->link,
@@ -320,32 +313,30 @@ static void export_server_span(const struct mcp_request *rq, int64_t duration_us
 		(void)snprintf(name, sizeof name, "%s %s", method, s->name);
 		span.name = name;
 	}
-	if (rq->denial != DENIAL_NONE)
-		s->result.error_type = denials[rq->denial];
-	else if (rq->http_status == 0 && strcmp(method, "subscriptions/listen") != 0)
+	if (summary->denial != NULL)
+		s->result.error_type = summary->denial;
+	else if (summary->http_status == 0 && strcmp(method, "subscriptions/listen") != 0)
 		s->result.error_type = "disconnected";
 	span_add_text(&span, "jsonrpc.request.id", s->rpc_id);
 	span_add_text(&span, "mcp.protocol.version", s->version);
 	span_add_text(&span, "network.transport", "tcp");
 	span_add_text(&span, "network.protocol.name", "http");
-	span_add_text(&span, "client.address", rq->address);
-	span_add_text(&span, "erlmcp.request.id", rq->id);
+	span_add_text(&span, "client.address", summary->address);
+	span_add_text(&span, "erlmcp.request.id", summary->id);
 	span_add_text(&span, "erlmcp.upstream", s->upstream);
-	if (rq->http_status != 0)
-		span_add_number(&span, "http.response.status_code", rq->http_status);
+	if (summary->http_status != 0)
+		span_add_number(&span, "http.response.status_code", summary->http_status);
 	add_result(&span, &s->result);
-	tracer_end_span(tracer_of(rq->gateway), &span, duration_us);
+	tracer_end_span(tracer_of(gw), &span, summary->duration_us);
 }
 
-void server_span_end(struct mcp_request *rq, int64_t duration_us)
+void server_span_end(struct gateway *gw, struct server_span *s,
+                     const struct request_summary *summary)
 {
-	if (rq->span == NULL)
-		return;
-	if (tracer_of(rq->gateway) != NULL)
-		export_server_span(rq, duration_us);
-	json_decref(rq->span->tracestate);
-	free(rq->span);
-	rq->span = NULL;
+	if (tracer_of(gw) != NULL)
+		export_server_span(gw, s, summary);
+	json_decref(s->tracestate);
+	free(s);
 }
 
 /* --- Client spans ---------------------------------------------------------------------------- */

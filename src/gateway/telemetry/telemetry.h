@@ -10,12 +10,17 @@
 
 #include <stdint.h>
 
-#include "base/cursor.h"
+#include <jansson.h>
+
+#include "mcp/protocol.h"
+#include "mcp/trace.h"
 
 struct call;
 struct call_record;
+struct catalog_entry;
 struct gateway;
-struct mcp_request;
+struct rpc_message;
+struct server_span;
 struct uv_loop_s;
 
 /* Create gw->telemetry, if the configuration asks for it. Returns ST_OK or ST_NOMEM. */
@@ -30,14 +35,29 @@ void telemetry_count_call(struct gateway *gw, const struct call_record *record);
 
 /* The functions below do nothing if tracing is off. If memory runs out, a span is omitted. */
 
-/* Start the server span of a request that has been parsed. */
-void server_span_start(struct mcp_request *rq);
-/* Name the server span after the catalog entry that the request is dispatched to. */
-void server_span_set_target(struct mcp_request *rq);
-/* Note the JSON-RPC response that is about to be sent on a connection or sink. */
-void server_span_set_response(struct gateway *gw, uint64_t connection, struct bytes_view response);
-/* End and free the server span of a request, if it has one. */
-void server_span_end(struct mcp_request *rq, int64_t duration_us);
+/* Start the server span of the JSON-RPC message decoded from root, and make it the trace context of
+ * root and of ret_traceparent. Returns NULL unless the span is sampled. */
+struct server_span *server_span_start(struct gateway *gw, json_t *root,
+                                      const struct rpc_message *message,
+                                      char ret_traceparent[TRACEPARENT_SIZE]);
+/* Name a server span after the catalog entry that serves its request. Either may be NULL. */
+void server_span_set_target(struct server_span *s, const struct catalog_entry *entry,
+                            enum mcp_version version);
+/* Note the JSON-RPC response that is about to be sent. s may be NULL. */
+void server_span_set_response(struct server_span *s, struct bytes_view response);
+/* How a request ended. Strings are borrowed. */
+struct request_summary {
+	const char *method; /* one that the gateway knows, or "_OTHER" */
+	const char *id;
+	const char *address;
+	const char *denial;   /* static; NULL unless it was denied */
+	unsigned http_status; /* 0 if the client disconnected */
+	int64_t duration_us;
+};
+
+/* End and free a server span. */
+void server_span_end(struct gateway *gw, struct server_span *s,
+                     const struct request_summary *summary);
 
 /* How an attempt to execute a call ended. */
 enum attempt_end { ATTEMPT_RESPONDED, ATTEMPT_CANCELED, ATTEMPT_INTERRUPTED };

@@ -1,135 +1,62 @@
-/* GET requests to the MCP endpoint. A client opens an SSE stream either to receive server-initiated
- * messages or to resume an interrupted response, which may have started on any node. */
+/* --- Standalone session stream --------------------------------------------------------------- */
 #include "gateway/transport/get.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include "gateway/call/calls.h"
-#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/legacy_sse.h"
+#include "gateway/transport/listener.h"
+#include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/subscriber.h"
-#include "gateway/transport/subscriptions.h"
 
-enum { SESSION_REFRESH_US = 300000000 }; /* how often an open stream renews its session's TTL */
-
-/* A GET request that is waiting for its session lookup. */
-struct pending_get {
-	struct frontend_client client;
-	struct replica_request lookup;
-	struct gateway *gateway;
-	char principal[MCP_PRINCIPAL_MAX];
-	struct stream_request request;
-};
-
-static void on_disconnect(struct frontend_client *c)
+static void on_stream_events(struct replica_request *follow, const struct ipc_reply *reply)
 {
-	struct pending_get *g = CONTAINER_OF(c, struct pending_get, client);
-
-	frontend_cancel_request(c->frontend, &g->lookup);
-	free(g);
-}
-
-/* --- Standalone session stream --------------------------------------------------------------- */
-
-static bool uses_event_ids(const struct response *r)
-{
-	return r->legacy_sse || mcp_supports_resumption(r->version);
-}
-
-/* Close a session's standalone SSE stream. If reconnect is set, first send the current event ID and
- * a retry delay, so that the client resumes on another node. */
-static void close_session_stream(struct response *r, bool reconnect)
-{
-	const struct sse_event_id last = {0, r->cursor.after, -1};
-
-	if (reconnect && mcp_supports_priming(r->version))
-		response_send_event(r, &last, UNAVAILABLE_RETRY_MIN_MS,
-		                    (struct bytes_view){NULL, 0});
-	r->keep_open = false;
-	response_close(r);
-}
-
-static void follow_session_stream(struct response *r)
-{
-	frontend_read_events(r->gateway->frontend, &r->follow, &r->cursor);
-}
-
-static void on_stream_events(struct replica_request *a, const struct ipc_reply *reply)
-{
-	struct response *r = CONTAINER_OF(a, struct response, follow);
-	struct cursor c = cursor_of(reply->bytes, reply->len);
+	struct listener *listener = CONTAINER_OF(follow, struct listener, follow);
+	struct response *r = listener->response;
+	const bool uses_event_ids = r->names_session || mcp_supports_resumption(r->version);
+	struct cursor events = cursor_of(reply->bytes, reply->len);
+	struct sse_event_id position = {0, listener->cursor.after, -1};
 	struct bytes_view event;
 
-	if (reply->outcome == IPC_EVENTS) {
-		while (ipc_next_event(&c, &r->cursor.after, &event)) {
-			const struct sse_event_id position = {0, r->cursor.after, -1};
-
-			legacy_sse_deliver(r, uses_event_ids(r) ? &position : NULL, event);
-		}
-		follow_session_stream(r);
-	} else if (reply->outcome == IPC_TRIMMED) {
-		r->cursor.after = reply->first - 1;
-		follow_session_stream(r);
+	if (reply->outcome == IPC_TRIMMED) {
+		position.number = reply->first - 1;
+	} else if (reply->outcome == IPC_EVENTS) {
+		while (ipc_next_event(&events, &position.number, &event))
+			legacy_sse_deliver(r, uses_event_ids ? &position : NULL, event);
 	} else {
-		close_session_stream(r, reply->outcome == IPC_REJECTED);
-	}
-}
-
-void gateway_refresh_session(struct gateway *gw, struct response *r)
-{
-	const int64_t now_us = frontend_now_us(gw->frontend);
-
-	if (!r->keep_open || now_us - r->refreshed_us < SESSION_REFRESH_US)
+		/* An event ID and a delay make the client resume on another node. */
+		if (reply->outcome == IPC_REJECTED && mcp_supports_priming(r->version))
+			response_send_event(r, &position, UNAVAILABLE_RETRY_MIN_MS,
+			                    (struct bytes_view){NULL, 0});
+		response_close(r);
 		return;
-	r->refreshed_us = now_us;
-	subscriptions_read_session(r);
-}
-
-/* Register r as its session's only standalone stream on this node. Any previous stream is closed,
- * since the client has disconnected from it or no longer needs it. */
-static void register_session_stream(struct gateway *m, struct response *r)
-{
-	struct queue *bucket;
-	struct queue *after;
-	struct queue *pos;
-	uint64_t hash;
-
-	memcpy(&hash, r->cursor.session.bytes, sizeof hash);
-	bucket = &m->session_streams[hash % GATEWAY_BUCKETS];
-	QUEUE_EACH (pos, after, bucket) {
-		struct response *old = CONTAINER_OF(pos, struct response, session_link);
-
-		if (memcmp(&old->cursor.session, &r->cursor.session, sizeof r->cursor.session) == 0)
-			close_session_stream(old, false);
 	}
-	queue_push(bucket, &r->session_link);
+	listener->cursor.after = position.number;
+	frontend_read_events(r->gateway->frontend, follow, &listener->cursor);
 }
 
-static void open_session_stream(struct response *r, const struct stream_request *request)
+/* A session has one such stream on a node. The client has disconnected from the previous one, or no
+ * longer needs it. */
+static void open_session_stream(struct response *r)
 {
-	const struct sse_event_id position = {0, request->last.number, -1};
+	const struct mcp_request *rq = r->request;
+	const struct sse_event_id position = {0, rq->last_event.number, -1};
+	struct listener *listener = listener_of_session(r->gateway, &rq->session.id);
 
-	r->keep_open = true;
-	r->endpoint = request->endpoint;
-	r->legacy_sse = request->legacy_sse;
-	r->refreshed_us = frontend_now_us(r->gateway->frontend);
-	r->cursor = (struct stream_cursor){.session = request->session,
-	                                   .stream = MCP_STREAM_SESSION,
-	                                   .after = request->last.number};
-	r->follow.on_reply = on_stream_events;
-	register_session_stream(r->gateway, r);
-	response_start_sse(r);
-	if (r->legacy_sse)
-		legacy_sse_send_endpoint(r);
+	if (listener != NULL)
+		response_close(listener->response);
+	r->names_session = rq->legacy_sse;
+	listener = listener_open(r, NULL);
+	if (listener == NULL)
+		return;
+	if (rq->legacy_sse)
+		legacy_sse_send_endpoint(r, &position);
 	else if (mcp_supports_priming(r->version))
 		response_send_event(r, &position, SSE_RETRY_MS, (struct bytes_view){NULL, 0});
-	follow_session_stream(r);
-	subscriptions_listen(r, NULL);
+	listener->cursor.stream = MCP_STREAM_SESSION;
+	listener->cursor.after = position.number;
+	listener->follow.on_reply = on_stream_events;
+	frontend_read_events(r->gateway->frontend, &listener->follow, &listener->cursor);
 }
 
 /* --- GET ------------------------------------------------------------------------------------- */
@@ -145,92 +72,73 @@ static bool has_stream(struct ipc_session session, uint32_t id)
 	return false;
 }
 
-static void send_method_not_allowed(struct gateway *m, uint64_t connection)
-{
-	static const struct http_field allow[] = {{"Allow", "POST, DELETE"}, {NULL, NULL}};
-	struct http_response a = {.code = 405, .headers = allow};
-
-	frontend_respond(m->frontend, connection, &a);
-}
-
 /* Send a retry delay and close the stream, so that the client reconnects, possibly to another node.
  * An HTTP error would make it give up. */
-static void send_reconnect(struct pending_get *g, uint64_t connection)
+static void send_reconnect(struct mcp_request *rq)
 {
-	struct response *r = response_new(g->gateway, connection, MCP_2025_11_25);
+	struct response *r = response_new(rq, MCP_2025_11_25);
 
 	if (r == NULL)
 		return;
-	r->legacy_sse = g->request.legacy_sse;
-	r->cursor.session = g->request.session;
+	r->names_session = rq->legacy_sse;
 	response_start_sse(r);
-	response_send_event(r, &g->request.last, UNAVAILABLE_RETRY_MIN_MS,
+	response_send_event(r, &rq->last_event, UNAVAILABLE_RETRY_MIN_MS,
 	                    (struct bytes_view){NULL, 0});
 	response_close(r);
 }
 
-static void on_session_lookup(struct replica_request *a, const struct ipc_reply *reply)
+static void start_stream(struct mcp_request *rq)
 {
-	struct pending_get *g = CONTAINER_OF(a, struct pending_get, lookup);
-	const uint64_t connection = g->client.connection;
-	const struct stream_request *request = &g->request;
-	struct ipc_session session;
-	struct mcp_session s;
-	struct response *r;
+	/* Resuming can end the request. */
+	const struct mcp_session session = rq->session;
+	const struct sse_event_id last = rq->last_event;
+	struct response *r = response_new(rq, session.version);
 
-	frontend_detach(&g->client);
+	if (r != NULL && last.stream != 0) {
+		response_start_sse(r);
+		response_resume_call(r, &session, &last);
+	} else if (r != NULL) {
+		open_session_stream(r);
+	}
+}
+
+static void on_session_lookup(struct replica_request *lookup, const struct ipc_reply *reply)
+{
+	static const struct http_field allow[] = {{"Allow", "POST, DELETE"}, {NULL, NULL}};
+	struct mcp_request *rq = CONTAINER_OF(lookup, struct mcp_request, lookup);
+	const struct session_id id = rq->session.id;
+	struct ipc_session stored;
+
 	if (reply->outcome == IPC_REJECTED) {
-		send_reconnect(g, connection);
-	} else if (reply->outcome != IPC_DONE || ipc_decode_session(reply, &session) != ST_OK ||
-	           !mcp_session_decode(&request->session, session, g->principal, &s)) {
-		gateway_send_error(g->gateway, connection, 404, NULL, RPC_SESSION_NOT_FOUND,
-		                   "Session not found");
-	} else if (request->last.stream != 0 && !has_stream(session, request->last.stream)) {
-		send_method_not_allowed(g->gateway, connection); /* already delivered, or expired */
+		send_reconnect(rq);
+	} else if (reply->outcome != IPC_DONE || ipc_decode_session(reply, &stored) != ST_OK ||
+	           !mcp_session_decode(&id, stored, rq->caller->principal, &rq->session)) {
+		request_send_error(rq, 404, NULL, RPC_SESSION_NOT_FOUND, "Session not found");
+	} else if (rq->last_event.stream != 0 && !has_stream(stored, rq->last_event.stream)) {
+		/* The response has been delivered already, or has expired. */
+		request_respond(rq, &(struct http_response){.code = 405, .headers = allow});
 	} else {
-		g->gateway->process = reply->first;
-		r = response_new(g->gateway, connection, s.version);
-		if (r != NULL)
-			r->principal = gateway_principal_digest(g->gateway, g->principal);
-		if (r != NULL && request->last.stream != 0) {
-			response_start_sse(r);
-			response_resume_call(r, &s, &request->last);
-		} else if (r != NULL) {
-			open_session_stream(r, request);
-		}
+		rq->gateway->process = reply->first;
+		start_stream(rq);
 	}
-	free(g);
 }
 
-void gateway_open_stream(struct gateway *gw, uint64_t connection, const char *principal,
-                         const struct stream_request *request)
+void get_open_stream(struct mcp_request *rq)
 {
-	struct pending_get *g = calloc(1, sizeof *g);
-
-	if (g == NULL) {
-		gateway_send_unavailable(gw, connection, NULL, ST_NOMEM);
-		return;
-	}
-	g->gateway = gw;
-	g->request = *request;
-	(void)snprintf(g->principal, sizeof g->principal, "%s", principal);
-	g->client.on_disconnect = on_disconnect;
-	g->lookup.on_reply = on_session_lookup;
-	frontend_attach(gw->frontend, &g->client, connection);
-	frontend_read_session(gw->frontend, &g->lookup, &g->request.session, MCP_KEY_PREFIX, 1);
+	rq->lookup.on_reply = on_session_lookup;
+	rq->lookup.deferrable = false;
+	frontend_read_session(rq->gateway->frontend, &rq->lookup, &rq->session.id, MCP_KEY_PREFIX,
+	                      1);
 }
 
-void gateway_handle_get(struct gateway *gw, uint64_t connection, const struct http_head *head,
-                        const struct session_id *session, const char *principal,
-                        const char *endpoint)
+void handle_get(struct mcp_request *rq)
 {
-	const struct http_text *last = http_header(head, "last-event-id");
-	struct stream_request request = {
-	    .session = *session, .endpoint = endpoint, .last.progress = -1};
+	const struct http_text *last = http_header(rq->head, "last-event-id");
 
-	if (last != NULL && !sse_event_id_parse(last->at, last->len, &request.last))
-		gateway_send_error(gw, connection, 400, NULL, RPC_REJECTED,
+	rq->last_event.progress = -1;
+	if (last != NULL && !sse_event_id_parse(last->at, last->len, &rq->last_event))
+		request_send_error(rq, 400, NULL, RPC_REJECTED,
 		                   "Last-Event-ID was not issued by this server");
 	else
-		gateway_open_stream(gw, connection, principal, &request);
+		get_open_stream(rq);
 }

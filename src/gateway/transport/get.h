@@ -3,36 +3,13 @@
 #ifndef GATEWAY_TRANSPORT_GET_H
 #define GATEWAY_TRANSPORT_GET_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "mcp/sse.h"
-#include "store/store.h"
-
-struct gateway;
-struct http_head;
-struct response;
+struct mcp_request;
 
 /* Handle GET /mcp: open the session's SSE stream, or resume a stream from Last-Event-ID. */
-void gateway_handle_get(struct gateway *gw, uint64_t connection, const struct http_head *head,
-                        const struct session_id *session, const char *principal,
-                        const char *endpoint);
+void handle_get(struct mcp_request *rq);
 
-/* A client's request to open or resume an SSE stream. The session has not been validated yet. */
-struct stream_request {
-	struct session_id session;
-	const char *endpoint;     /* NAME of /mcp/NAME, or NULL */
-	struct sse_event_id last; /* last event that the client received */
-	bool legacy_sse;          /* the client uses MCP 2024-11-05 */
-};
-
-/* Look up the requested session and, if it belongs to principal, open or resume the SSE stream on
- * connection. Otherwise send an error. */
-void gateway_open_stream(struct gateway *gw, uint64_t connection, const char *principal,
-                         const struct stream_request *request);
-
-/* Reset the idle timeout of the session of a long-lived stream, so that it does not expire while r
- * is open. Does nothing if it was refreshed recently. */
-void gateway_refresh_session(struct gateway *gw, struct response *r);
+/* Read the session rq->session.id and, if it belongs to the caller, open or resume the SSE stream
+ * at rq->last_event. Otherwise send an error. */
+void get_open_stream(struct mcp_request *rq);
 
 #endif

@@ -8,7 +8,7 @@
  *
  * An event is a JSON-RPC message, preceded by labels that name the access targets it refers to.
  * They are checked against the access rules whenever the event is delivered. A label is a u8 enum
- * legacy_label, a u8 enum catalog_kind, and the NUL-terminated upstream and name, each empty if
+ * access_label, a u8 enum catalog_kind, and the NUL-terminated upstream and name, each empty if
  * there is none. The labels of one event are all of the same type. */
 #include "gateway/transport/legacy_sse.h"
 
@@ -17,20 +17,18 @@
 #include <string.h>
 
 #include "base/json_scan.h"
+#include "frontend/internal.h"
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
-#include "gateway/call/calls.h"
 #include "gateway/core/append.h"
 #include "gateway/core/config.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/limits/quota.h"
-#include "gateway/transport/denial.h"
 #include "gateway/transport/get.h"
-#include "gateway/transport/limit.h"
+#include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
-#include "gateway/transport/sink.h"
 #include "gateway/transport/subscriber.h"
 
 enum {
@@ -48,24 +46,19 @@ static const char endpoint_prefix[] = "/sse/"; /* POST endpoint; the session ID 
 
 struct legacy_sink {
 	struct response_sink base;
+	struct gateway *gateway;
 	struct session_id session;
 	struct quota_account *account; /* of the session's principal; holds a reference */
 	struct buf labels;             /* precede each message */
 };
 
-static const struct response_sink_ops legacy_sink_ops;
-
-void legacy_sse_add_label(uint64_t connection, enum legacy_label type,
-                          const struct access_target *target)
+static void legacy_sink_label(struct response_sink *base, enum access_label type,
+                              const struct access_target *target)
 {
-	struct response_sink *sink = response_sink_of(connection);
+	struct buf *labels = &CONTAINER_OF(base, struct legacy_sink, base)->labels;
 	const char *upstream = target->upstream == NULL ? "" : target->upstream;
 	const char *name = target->name == NULL ? "" : target->name;
-	struct buf *labels;
 
-	if (sink == NULL || sink->ops != &legacy_sink_ops)
-		return;
-	labels = &CONTAINER_OF(sink, struct legacy_sink, base)->labels;
 	buf_u8(labels, (uint8_t)type);
 	buf_u8(labels, (uint8_t)target->kind);
 	buf_bytes(labels, upstream, strlen(upstream) + 1);
@@ -92,7 +85,7 @@ static bool take_label(struct bytes_view *event, struct access_target *ret)
 	uint8_t type;
 	uint8_t kind;
 
-	if (cursor_u8(&c, &type) != ST_OK || type >= LEGACY_LABEL_TYPES)
+	if (cursor_u8(&c, &type) != ST_OK || type >= ACCESS_LABEL_TYPES)
 		return false;
 	*ret = (struct access_target){.kind = CATALOG_METHOD};
 	event->len = 0;
@@ -166,7 +159,7 @@ static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 	a = calloc(1, sizeof *a);
 	if (a == NULL)
 		return; /* the message is lost, as on a broken connection */
-	a->gateway = o->gateway;
+	a->gateway = sink->gateway;
 	a->target.session = sink->session;
 	a->target.stream = MCP_STREAM_SESSION;
 	a->keep = RETAINED_EVENTS;
@@ -197,19 +190,19 @@ static void legacy_sink_end(struct response_sink *o)
 	free(sink);
 }
 
-static const struct response_sink_ops legacy_sink_ops = {NULL, legacy_sink_send, legacy_sink_end};
-
-uint64_t legacy_sse_open_sink(struct gateway *gw, const struct session_id *session,
-                              struct quota_account *account)
+struct response_sink *legacy_sse_open_sink(const struct mcp_request *rq)
 {
-	struct legacy_sink *a = calloc(1, sizeof *a);
+	struct legacy_sink *sink = calloc(1, sizeof *sink);
 
-	if (a == NULL)
-		return 0;
-	a->session = *session;
-	buf_init(&a->labels, SIZE_MAX);
-	a->account = quota_ref(account);
-	return response_sink_open(gw, &a->base, &legacy_sink_ops);
+	if (sink == NULL)
+		return NULL;
+	sink->base = (struct response_sink){
+	    .label = legacy_sink_label, .send = legacy_sink_send, .end = legacy_sink_end};
+	sink->gateway = rq->gateway;
+	sink->session = rq->session.id;
+	sink->account = quota_ref(rq->limit.account);
+	buf_init(&sink->labels, SIZE_MAX);
+	return &sink->base;
 }
 
 /* --- SSE stream ------------------------------------------------------------------------------ */
@@ -225,8 +218,7 @@ static void withhold_message(struct response *r, const struct sse_event_id *posi
 
 	buf_init(&text, SIZE_MAX);
 	if (rpc_decode(envelope, &decoded, &error) == ST_OK && decoded.kind == RPC_RESPONSE) {
-		gateway_record_partial_denial(r->gateway, r->client.connection, target->upstream,
-		                              named ? target->name : NULL);
+		request_record_denial(r->request, target->upstream, named ? target->name : NULL);
 		gateway_put_withheld_result(&text, r, decoded.id, target->kind == CATALOG_TOOL);
 		if (buf_status(&text) == ST_OK)
 			response_send_event(r, position, -1, buf_view(&text));
@@ -285,7 +277,7 @@ static bool put_without_instructions(struct buf *ret, struct bytes_view message)
 static bool find_denied_label(const struct gateway *gw, const struct caller *caller,
                               struct bytes_view event, struct access_target *ret)
 {
-	const bool any_grant_suffices = event.len > 0 && event.at[0] == LEGACY_LABEL_INSTRUCTIONS;
+	const bool any_grant_suffices = event.len > 0 && event.at[0] == ACCESS_LABEL_INSTRUCTIONS;
 
 	while (take_label(&event, ret)) {
 		if (!(any_grant_suffices ? access_allows_some(gw, caller, ret->upstream)
@@ -298,7 +290,7 @@ static bool find_denied_label(const struct gateway *gw, const struct caller *cal
 void legacy_sse_deliver(struct response *r, const struct sse_event_id *position,
                         struct bytes_view event)
 {
-	const struct caller *caller = access_caller_of(r->gateway, r->client.connection);
+	const struct caller *caller = r->request->caller;
 	const struct bytes_view message = message_of(event);
 	struct access_target denied;
 	struct buf text;
@@ -308,12 +300,12 @@ void legacy_sse_deliver(struct response *r, const struct sse_event_id *position,
 		response_send_event(r, position, -1, message);
 		return;
 	}
-	if (event.at[0] == LEGACY_LABEL_TARGET) {
+	if (event.at[0] == ACCESS_LABEL_TARGET) {
 		withhold_message(r, position, &denied, message);
 		return;
 	}
 	buf_init(&text, SIZE_MAX);
-	filtered = event.at[0] == LEGACY_LABEL_ENTRY
+	filtered = event.at[0] == ACCESS_LABEL_ENTRY
 	               ? put_allowed_entries(&text, r->gateway, caller, event)
 	               : put_without_instructions(&text, message);
 	if (filtered && buf_status(&text) == ST_OK)
@@ -326,116 +318,105 @@ void legacy_sse_deliver(struct response *r, const struct sse_event_id *position,
 	buf_close(&text);
 }
 
-void legacy_sse_send_endpoint(struct response *r)
+void legacy_sse_send_endpoint(struct response *r, const struct sse_event_id *position)
 {
-	const struct sse_event_id position = {0, r->cursor.after, -1};
 	char session[SESSION_ID_STR_SIZE];
 	char endpoint[sizeof endpoint_prefix + SESSION_ID_STR_SIZE];
 	struct buf event;
 	char id[SSE_EVENT_ID_MAX];
 
-	session_id_format(&r->cursor.session, session);
-	sse_event_id_format(&position, session, id);
+	session_id_format(&r->request->session.id, session);
+	sse_event_id_format(position, session, id);
 	(void)snprintf(endpoint, sizeof endpoint, "%s%s", endpoint_prefix, session);
 	buf_init(&event, 512);
 	buf_printf(&event, "event: endpoint\n");
 	sse_append_event(&event, id, RETRY_MS,
 	                 (struct bytes_view){(const uint8_t *)endpoint, strlen(endpoint)});
-	gateway_sse_write(r->gateway, r->client.connection, buf_view(&event),
-	                  (struct bytes_view){NULL, 0});
+	request_write_event(r->request, buf_view(&event), (struct bytes_view){NULL, 0});
 	buf_close(&event);
 }
 
 /* A GET /sse request that is waiting for its session to be created. */
-struct pending_sse_open {
-	struct state_write call;
-	struct frontend_client client;
-	struct gateway *gateway;
-	bool disconnected;
-	char principal[MCP_PRINCIPAL_MAX];
+struct pending_open {
+	struct state_write write;
+	struct cleanup cleanup;
+	struct mcp_request *request; /* NULL once it has ended */
 };
 
-static void on_disconnect(struct frontend_client *c)
+static void on_abandoned(struct cleanup *cleanup)
 {
-	CONTAINER_OF(c, struct pending_sse_open, client)->disconnected = true;
+	CONTAINER_OF(cleanup, struct pending_open, cleanup)->request = NULL;
 }
 
 /* Send a retry delay and close the stream. An SSE client reconnects after a stream ends, but never
  * after an HTTP error ("Server-sent events", "fail the connection"). */
-static void send_reconnect(struct gateway *m, uint64_t connection)
+static void send_reconnect(struct mcp_request *rq)
 {
-	struct response *r = response_new(m, connection, MCP_2024_11_05);
 	struct buf event;
 
-	if (r == NULL)
-		return;
 	buf_init(&event, 64);
 	buf_printf(&event, "retry: %d\n\n", UNAVAILABLE_RETRY_MS);
-	response_start_sse(r);
-	gateway_sse_write(m, connection, buf_view(&event), (struct bytes_view){NULL, 0});
-	response_close(r);
+	request_begin_stream(rq);
+	request_write_event(rq, buf_view(&event), (struct bytes_view){NULL, 0});
+	request_end_stream(rq);
 	buf_close(&event);
 }
 
-static void on_session_created(struct state_write *call, enum status st,
+static void on_session_created(struct state_write *write, enum status st,
                                const struct store_reply *reply)
 {
-	static const struct sse_event_id beginning = {.progress = -1};
-	struct pending_sse_open *o = CONTAINER_OF(call, struct pending_sse_open, call);
-	const uint64_t connection = o->client.connection;
+	struct pending_open *pending = CONTAINER_OF(write, struct pending_open, write);
+	struct mcp_request *rq = pending->request;
 
-	if (!o->disconnected) {
-		frontend_detach(&o->client);
+	if (rq != NULL) {
+		rq->cleanup = NULL;
 		if (st != ST_OK)
-			send_reconnect(o->gateway, connection);
+			send_reconnect(rq);
 		else if (reply->result != RESULT_OK)
-			gateway_send_store_error(o->gateway, connection, NULL, reply->result);
+			request_send_store_error(rq, NULL, reply->result);
 		else
-			gateway_open_stream(o->gateway, connection, o->principal,
-			                    &(struct stream_request){.session = call->id,
-			                                             .last = beginning,
-			                                             .legacy_sse = true});
+			get_open_stream(rq);
 	}
-	free(o);
+	free(pending);
 }
 
-static void create_session(struct gateway *m, uint64_t connection, const char *principal)
+static void create_session(struct mcp_request *rq)
 {
+	struct frontend *f = rq->gateway->frontend;
 	const char *protocol = mcp_version_name(MCP_2024_11_05);
-	const uint64_t random[2] = {frontend_random(m->frontend), frontend_random(m->frontend)};
-	struct pending_sse_open *o = calloc(1, sizeof *o);
+	const uint64_t random[2] = {frontend_random(f), frontend_random(f)};
+	struct pending_open *pending = calloc(1, sizeof *pending);
 
-	if (o == NULL) {
-		gateway_send_unavailable(m, connection, NULL, ST_NOMEM);
+	if (pending == NULL) {
+		request_send_unavailable(rq, NULL, ST_NOMEM);
 		return;
 	}
-	o->gateway = m;
-	(void)snprintf(o->principal, sizeof o->principal, "%s", principal);
-	o->client.on_disconnect = on_disconnect;
-	frontend_attach(m->frontend, &o->client, connection);
-	memcpy(o->call.id.bytes, random, sizeof random);
-	o->call.done = on_session_created;
-	state_create(frontend_state(m->frontend), &o->call,
+	memcpy(rq->session.id.bytes, random, sizeof random);
+	rq->last_event = (struct sse_event_id){.progress = -1};
+	rq->cleanup = &pending->cleanup;
+	pending->request = rq;
+	pending->cleanup.run = on_abandoned;
+	pending->write.id = rq->session.id;
+	pending->write.done = on_session_created;
+	state_create(frontend_state(f), &pending->write,
 	             &(struct session_attrs){.protocol = (const uint8_t *)protocol,
 	                                     .protocol_len = strlen(protocol),
-	                                     .principal = (const uint8_t *)principal,
-	                                     .principal_len = strlen(principal),
-	                                     .ttl_ms = m->config.session_ttl_ms});
+	                                     .principal = (const uint8_t *)rq->caller->principal,
+	                                     .principal_len = strlen(rq->caller->principal),
+	                                     .ttl_ms = rq->gateway->config.session_ttl_ms});
 }
 
-void legacy_sse_get(struct gateway *gw, uint64_t connection, const struct http_head *head,
-                    const char *principal)
+void handle_legacy_get(struct mcp_request *rq)
 {
-	const struct http_text *last = http_header(head, "last-event-id");
+	const struct http_text *last = http_header(rq->head, "last-event-id");
 	const char *session = last == NULL ? NULL : memchr(last->at, '_', last->len);
-	struct stream_request request = {.legacy_sse = true};
 
-	if (session != NULL && sse_event_id_parse(last->at, last->len, &request.last) &&
+	if (session != NULL && sse_event_id_parse(last->at, last->len, &rq->last_event) &&
 	    session_id_parse(session + 1, (size_t)(last->at + last->len - session - 1),
-	                     &request.session) == ST_OK)
-		gateway_open_stream(gw, connection, principal, &request);
+	                     &rq->session.id) == ST_OK)
+		get_open_stream(rq);
 	else
-		create_session(gw, connection, principal);
+		create_session(rq);
 }
 
 bool legacy_sse_matches_path(const struct http_head *head)

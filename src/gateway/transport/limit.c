@@ -1,83 +1,17 @@
-/* Applies the per-principal limits to requests (doc/guides/limits.md). */
 #include "gateway/transport/limit.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
-#include "gateway/auth/auth.h"
 #include "gateway/core/retained.h"
-#include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/limits/quota.h"
+#include "gateway/transport/post.h"
 #include "gateway/transport/request.h"
-#include "gateway/transport/response.h"
-#include "gateway/transport/sink.h"
-
-/* --- Rejections ------------------------------------------------------------------------------ */
-
-void gateway_note_limited(struct gateway *gw, uint64_t connection, enum principal_limit limit)
-{
-	struct mcp_request *rq = request_of_connection(gw, connection);
-
-	frontend_count_limited(gw->frontend, limit);
-	if (rq != NULL && !rq->has_call) /* a call is recorded by the node that rejected it */
-		rq->denial = DENIAL_LIMITED;
-}
-
-void gateway_send_limit_error(struct gateway *gw, uint64_t connection, const json_t *id,
-                              struct limit_rejection rejection, const json_t *error)
-{
-	enum { FIELDS_MAX = 12 };
-	char seconds[16];
-	struct http_field fields[FIELDS_MAX] = {{"Retry-After", seconds}};
-	struct http_response response = {
-	    .code = 429, .content_type = "application/json", .headers = fields};
-	struct buf text;
-
-	(void)snprintf(seconds, sizeof seconds, "%" PRIu32,
-	               (limit_rejection_delay_ms(rejection) + 999) / 1000);
-	for (size_t i = 0; i + 2 < FIELDS_MAX && gateway_headers[i].name != NULL; i++)
-		fields[i + 1] = gateway_headers[i];
-	buf_init(&text, SIZE_MAX);
-	rpc_put_error_object(&text, id, error);
-	response.body = text.base;
-	response.len = buf_status(&text) == ST_OK ? text.len : 0;
-	gateway_note_limited(gw, connection, rejection.limit);
-	gateway_send_response(gw, connection, &response);
-	buf_close(&text);
-}
-
-void gateway_send_limited(struct gateway *gw, uint64_t connection, const json_t *id,
-                          struct limit_rejection rejection)
-{
-	const struct mcp_request *rq = request_of_connection(gw, connection);
-	json_t *error = limit_error_new(rejection, NULL, rq == NULL ? NULL : rq->id);
-
-	if (error == NULL)
-		gateway_send_unavailable(gw, connection, id, ST_NOMEM);
-	else
-		gateway_send_limit_error(gw, connection, id, rejection, error);
-	json_decref(error);
-}
-
-void gateway_send_store_error(struct gateway *gw, uint64_t connection, const json_t *id,
-                              enum store_result result)
-{
-	const struct limit_rejection rejection = {principal_limit_of_result(result), 0};
-
-	if (rejection.limit != PRINCIPAL_LIMIT_NONE)
-		gateway_send_limited(gw, connection, id, rejection);
-	else
-		gateway_send_error(gw, connection, 503, id, RPC_REJECTED,
-		                   store_result_text(result));
-}
 
 static bool reject(struct mcp_request *rq, enum principal_limit limit, uint32_t retry_ms)
 {
-	gateway_send_limited(rq->gateway, request_connection(rq),
-	                     rq->message.kind == RPC_REQUEST ? rq->message.id : NULL,
-	                     (struct limit_rejection){limit, retry_ms});
+	request_send_limited(rq, rq->message.kind == RPC_REQUEST ? rq->message.id : NULL,
+	                     (struct limit_rejection){limit, retry_ms}, NULL);
 	return false;
 }
 
@@ -87,12 +21,12 @@ static bool reject(struct mcp_request *rq, enum principal_limit limit, uint32_t 
 static bool admit_connection(struct mcp_request *rq)
 {
 	if (!quota_open(rq->gateway->quotas, rq->caller->principal, &rq->limit.account)) {
-		gateway_send_unavailable(rq->gateway, request_connection(rq), NULL, ST_NOMEM);
+		request_send_unavailable(rq, NULL, ST_NOMEM);
 		return false;
 	}
 	rq->limit.holds_connection = true;
 	quota_add(rq->limit.account, QUOTA_CONNECTIONS, 1);
-	frontend_set_buffer_group(rq->gateway->frontend, request_connection(rq),
+	frontend_set_buffer_group(rq->gateway->frontend, rq->client.connection,
 	                          principal_group(rq->caller->principal));
 	return quota_within_connection_reserve(rq->limit.account) ||
 	       reject(rq, PRINCIPAL_LIMIT_CONNECTIONS, 0);
@@ -153,7 +87,7 @@ static bool admit_rate(struct mcp_request *rq, bool control)
 {
 	uint32_t retry_ms;
 
-	if (rq->legacy_sse && rq->is_subrequest)
+	if (rq->legacy_sse && rq->sink != NULL)
 		return true;
 	rq->limit.bucket = control || (rq->http_method == HTTP_METHOD_GET && rq->has_session_id)
 	                       ? QUOTA_BUCKET_CONTROL
@@ -175,11 +109,11 @@ static bool admit_message(struct mcp_request *rq, bool control)
 	retained_assign(&rq->retained, rq->limit.account, rq->entry != NULL && !control);
 	limit = retained_exceeded_limit(&rq->retained);
 	if (limit == PRINCIPAL_LIMIT_REQUEST_BYTES &&
-	    (rq->is_subrequest || (control && !json_is_array(rq->root))))
+	    (rq->sink != NULL || (control && !json_is_array(rq->root))))
 		limit = PRINCIPAL_LIMIT_NONE;
 	if (limit != PRINCIPAL_LIMIT_NONE)
 		return reject(rq, limit, 0);
-	return rq->is_subrequest || post_check_memory(rq);
+	return rq->sink != NULL || post_check_memory(rq);
 }
 
 /* The target may be known only once the session has been read or an upstream has started. */
@@ -201,8 +135,7 @@ bool limit_admit_request(struct mcp_request *rq)
 		return admit_late_call(rq);
 	rq->limit.admitted = true;
 	control = has_control_message(rq);
-	if (!control && !rq->is_subrequest &&
-	    !quota_within(rq->limit.account, QUOTA_CONNECTIONS, 1))
+	if (!control && rq->sink == NULL && !quota_within(rq->limit.account, QUOTA_CONNECTIONS, 1))
 		return reject(rq, PRINCIPAL_LIMIT_CONNECTIONS, 0);
 	return admit_rate(rq, control) && admit_message(rq, control);
 }

@@ -2,29 +2,22 @@
 #ifndef GATEWAY_TRANSPORT_LIMIT_H
 #define GATEWAY_TRANSPORT_LIMIT_H
 
-#include <stdint.h>
+#include <stdbool.h>
 
-#include <jansson.h>
+struct mcp_request;
 
-#include "provider/limit_error.h"
-#include "store/store.h"
+/* PHASE_READ_BODY, before and after the body arrives: charge the connection and the body to the
+ * principal. Returns false after sending an error. */
+bool limit_admit_transfer(struct mcp_request *rq);
 
-struct gateway;
+/* PHASE_LIMIT: charge the request to its principal and to the node. It is charged once, however
+ * often the phase runs. Returns false after sending an error. */
+bool limit_admit_request(struct mcp_request *rq);
 
-/* Count a rejection, and mark the request on connection as denied. Sends nothing. */
-void gateway_note_limited(struct gateway *gw, uint64_t connection, enum principal_limit limit);
+/* Return the token that a batch has taken, because each of its messages now takes one. */
+void limit_split_batch(struct mcp_request *rq);
 
-/* Call gateway_note_limited(), and send 429 with Retry-After (RFC 6585, 4) and the JSON-RPC error
- * object `error`. id is the request's ID, or NULL. */
-void gateway_send_limit_error(struct gateway *gw, uint64_t connection, const json_t *id,
-                              struct limit_rejection rejection, const json_t *error);
-
-/* Like gateway_send_limit_error(), with the usual error object for the rejection. */
-void gateway_send_limited(struct gateway *gw, uint64_t connection, const json_t *id,
-                          struct limit_rejection rejection);
-
-/* Respond to a request whose write the store rejected: 429 for a principal's limit, else 503. */
-void gateway_send_store_error(struct gateway *gw, uint64_t connection, const json_t *id,
-                              enum store_result result);
+/* Release the connection and the account of a request that has ended. */
+void limit_release(struct mcp_request *rq);
 
 #endif

@@ -1,5 +1,5 @@
-/* The method table for all transports and protocol versions, and the handlers of the methods that
- * the gateway serves itself. */
+#include "gateway/transport/methods.h"
+
 #include <string.h>
 
 #include "gateway/access/rules.h"
@@ -7,28 +7,30 @@
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_index.h"
 #include "gateway/catalog/resolve.h"
-#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/placement/placement.h"
+#include "gateway/transport/batch.h"
 #include "gateway/transport/get.h"
 #include "gateway/transport/legacy_sse.h"
+#include "gateway/transport/limit.h"
+#include "gateway/transport/lists.h"
+#include "gateway/transport/modern.h"
+#include "gateway/transport/pipeline.h"
 #include "gateway/transport/post.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "gateway/transport/result.h"
 #include "gateway/transport/session_write.h"
-#include "gateway/transport/sink.h"
 #include "gateway/transport/subscriber.h"
 #include "gateway/transport/tasks.h"
 
 /* Create the response for a JSON-RPC request. If out of memory, send 503 and return NULL. */
-static struct response *open_response(const struct mcp_request *rq)
+static struct response *open_response(struct mcp_request *rq)
 {
-	struct response *r = response_new(rq->gateway, request_connection(rq), rq->session.version);
+	struct response *r = response_new(rq, rq->session.version);
 
 	if (r == NULL)
 		return NULL;
-	r->endpoint = rq->endpoint;
-	r->principal = gateway_principal_digest(rq->gateway, rq->caller->principal);
 	if (rq->protocol->init_response != NULL)
 		rq->protocol->init_response(rq, r);
 	return r;
@@ -40,19 +42,6 @@ static void handle_unknown(struct mcp_request *rq)
 {
 	(void)request_reject(rq, rq->protocol->unknown_method_status, RPC_METHOD_NOT_FOUND,
 	                     "Method not found");
-}
-
-static void handle_initialize(struct mcp_request *rq)
-{
-	if (rq->legacy_sse)
-		gateway_handle_legacy_initialize(rq->gateway, request_connection(rq), &rq->session,
-		                                 &rq->message);
-	else if (!rq->has_session_id)
-		gateway_handle_initialize(rq->gateway, request_connection(rq), &rq->message,
-		                          rq->caller->principal, rq->endpoint);
-	else
-		(void)request_reject(rq, 400, RPC_INVALID_REQUEST,
-		                     "this session is already initialized");
 }
 
 static void handle_discover(struct mcp_request *rq)
@@ -78,12 +67,10 @@ static void handle_ping(struct mcp_request *rq)
 
 static void handle_list(struct mcp_request *rq)
 {
-	const struct catalog_client client = request_catalog_client(rq);
 	struct response *r = open_response(rq);
 
 	if (r != NULL)
-		gateway_handle_list(r, &client, &rq->message,
-		                    (enum catalog_kind)rq->method->variant);
+		lists_send(r, (enum catalog_kind)rq->method->variant);
 }
 
 static void handle_completion(struct mcp_request *rq)
@@ -91,25 +78,7 @@ static void handle_completion(struct mcp_request *rq)
 	struct response *r = open_response(rq);
 
 	if (r != NULL)
-		gateway_handle_completion(r, &rq->message);
-}
-
-static void handle_set_level(struct mcp_request *rq)
-{
-	gateway_handle_set_level(rq->gateway, request_connection(rq), &rq->session, &rq->message);
-}
-
-static void handle_subscribe(struct mcp_request *rq)
-{
-	const struct catalog_client client = request_catalog_client(rq);
-	const struct subscription_request request = {
-	    .session = &rq->session,
-	    .principal = gateway_principal_digest(rq->gateway, rq->caller->principal),
-	    .uri = json_string_value(json_object_get(rq->message.params, "uri")),
-	    .subscribe = rq->method->variant != 0};
-
-	gateway_handle_subscribe(rq->gateway, request_connection(rq), rq->message.id, &client,
-	                         &request);
+		lists_send_completion(r);
 }
 
 static void handle_listen(struct mcp_request *rq)
@@ -132,7 +101,7 @@ static void handle_task(struct mcp_request *rq)
 
 static void acknowledge(struct mcp_request *rq)
 {
-	gateway_send_status(rq->gateway, request_connection(rq), 202);
+	request_send_status(rq, 202);
 }
 
 /* The call may be running on any node. Unknown and finished calls are not errors. */
@@ -149,9 +118,8 @@ static void handle_cancellation(struct mcp_request *rq)
 	    !journal_find_by_request_id(*rq->stored, buf_view(&text), &stream))
 		acknowledge(rq);
 	else
-		gateway_append_client_event(rq->gateway, request_connection(rq), &rq->session.id,
-		                            stream, &(struct journal_event){.type = JOURNAL_CANCEL},
-		                            NULL);
+		append_client_event(rq, &rq->session.id, stream,
+		                    &(struct journal_event){.type = JOURNAL_CANCEL}, NULL);
 	buf_close(&text);
 }
 
@@ -181,8 +149,7 @@ static void handle_input_response(struct mcp_request *rq)
 	rpc_put_value(&text, rq->root);
 	e.number = (uint32_t)position.number;
 	e.payload = buf_view(&text);
-	gateway_append_client_event(rq->gateway, request_connection(rq), &rq->session.id,
-	                            position.stream, &e, NULL);
+	append_client_event(rq, &rq->session.id, position.stream, &e, NULL);
 	buf_close(&text);
 }
 
@@ -190,16 +157,15 @@ static void handle_input_response(struct mcp_request *rq)
 
 static void handle_batch(struct mcp_request *rq)
 {
-	uint64_t sinks[RPC_BATCH_MAX];
+	struct response_sink *sinks[RPC_BATCH_MAX];
 	json_t *message;
 	size_t i;
 
 	if (!mcp_supports_batching(rq->session.version))
 		(void)request_reject(rq, 400, RPC_INVALID_REQUEST,
 		                     "JSON-RPC batches are supported only in MCP 2025-03-26");
-	else if (!response_batch_new(rq->gateway, request_connection(rq), json_array_size(rq->root),
-	                             sinks))
-		gateway_send_unavailable(rq->gateway, request_connection(rq), NULL, ST_NOMEM);
+	else if (!batch_open(rq, json_array_size(rq->root), sinks))
+		request_send_unavailable(rq, NULL, ST_NOMEM);
 	else {
 		limit_split_batch(rq);
 		json_array_foreach (rq->root, i, message)
@@ -210,31 +176,14 @@ static void handle_batch(struct mcp_request *rq)
 /* Accept the POST, and send the response on the session's SSE stream. */
 static void handle_legacy_post(struct mcp_request *rq)
 {
-	const uint64_t sink = legacy_sse_open_sink(rq->gateway, &rq->session.id, rq->limit.account);
+	struct response_sink *sink = legacy_sse_open_sink(rq);
 
-	if (sink == 0) {
-		gateway_send_unavailable(rq->gateway, request_connection(rq), NULL, ST_NOMEM);
+	if (sink == NULL) {
+		request_send_unavailable(rq, NULL, ST_NOMEM);
 		return;
 	}
 	acknowledge(rq);
 	request_start_subrequest(rq, sink, rq->root);
-}
-
-static void handle_legacy_get(struct mcp_request *rq)
-{
-	legacy_sse_get(rq->gateway, request_connection(rq), rq->head, rq->caller->principal);
-}
-
-static void handle_get(struct mcp_request *rq)
-{
-	gateway_handle_get(rq->gateway, request_connection(rq), rq->head, &rq->session.id,
-	                   rq->caller->principal, rq->endpoint);
-}
-
-static void handle_delete(struct mcp_request *rq)
-{
-	gateway_handle_delete(rq->gateway, request_connection(rq), &rq->session.id,
-	                      rq->caller->principal);
 }
 
 /* --- The table ------------------------------------------------------------------------------- */
@@ -292,7 +241,7 @@ const struct mcp_method *method_find(const struct mcp_request *rq)
 	    .name = "(SSE-GET)", .flags = METHOD_OPENS_SESSION, .handle = handle_legacy_get};
 	const struct mcp_method *m = methods;
 
-	if (rq->legacy_sse && !rq->is_subrequest)
+	if (rq->legacy_sse && rq->sink == NULL)
 		return rq->http_method == HTTP_METHOD_POST ? &legacy_post : &legacy_get;
 	if (rq->http_method != HTTP_METHOD_POST)
 		return rq->http_method == HTTP_METHOD_GET ? &get : &delete;
@@ -311,7 +260,7 @@ static void dispatch_call(struct mcp_request *rq, struct response *r)
 	if (rq->legacy_sse) {
 		const struct access_target target = catalog_access_target(rq->root);
 
-		legacy_sse_add_label(request_connection(rq), LEGACY_LABEL_TARGET, &target);
+		request_add_label(rq, ACCESS_LABEL_TARGET, &target);
 	}
 	if (!gateway_validate_arguments(r, rq->root, rq->entry) ||
 	    !rq->protocol->prepare_call(rq, r, &params.stream))

@@ -16,16 +16,17 @@
 #include <openssl/evp.h>
 
 #include "gateway/access/access.h"
-#include "gateway/auth/auth.h"
-#include "gateway/call/calls.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/catalog/subscribe.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/transport/handshake.h"
+#include "gateway/transport/listener.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "gateway/transport/result.h"
 #include "gateway/transport/subscriber.h"
-#include "gateway/transport/subscriptions.h"
 #include "gateway/transport/tasks.h"
 #include "mcp/headers.h"
 #include "upstream/catalog.h"
@@ -79,129 +80,15 @@ static bool derive_session_id(struct mcp_request *rq, const struct http_head *he
 	return key == NULL || text != NULL;
 }
 
-/* --- Responses ------------------------------------------------------------------------------- */
-
-/* Mark a rarely changing result as cacheable. scope is "public", or "private" if the result may
- * depend on the user. Returns result. */
-static json_t *mark_cacheable(json_t *result, const char *scope)
-{
-	(void)json_object_set_new(result, "ttlMs", json_integer(CACHE_TTL_MS));
-	(void)json_object_set_new(result, "cacheScope", json_string(scope));
-	return result;
-}
-
-void modern_send_result(struct response *r, json_t *result)
-{
-	struct buf text;
-	struct buf envelope;
-
-	buf_init(&text, SIZE_MAX);
-	buf_init(&envelope, SIZE_MAX);
-	rpc_put_value(&text, mcp_add_result_meta(result));
-	json_decref(result);
-	rpc_put_result(&envelope, r->id, (struct bytes_view){text.base, text.len});
-	response_send_final(r, NULL, (struct bytes_view){envelope.base, envelope.len});
-	buf_close(&text);
-	buf_close(&envelope);
-}
-
-/* Return the caching fields that a provider's result lacks. Unless the provider says otherwise, the
- * result may depend on the user. */
-static json_t *default_cache_fields(struct bytes_view result)
-{
-	json_t *fields = mark_cacheable(json_object(), "private");
-	struct bytes_view value;
-
-	if (payload_find(result, "ttlMs", &value))
-		(void)json_object_del(fields, "ttlMs");
-	if (payload_find(result, "cacheScope", &value))
-		(void)json_object_del(fields, "cacheScope");
-	return fields;
-}
-
-/* Under access rules, a shared cache must not give one caller's result to another, even if the
- * upstream allows it. */
-static void put_cacheable_result(struct buf *out, const struct gateway *gw,
-                                 struct bytes_view result)
-{
-	struct bytes_view scope;
-	struct buf patched;
-
-	buf_init(&patched, SIZE_MAX);
-	if (access_has_rules(gw) && payload_find(result, "cacheScope", &scope)) {
-		json_t *patch = json_pack("{s:s}", "cacheScope", "private");
-
-		payload_patch(&patched, result, patch);
-		json_decref(patch);
-		result = buf_view(&patched);
-	}
-	if (buf_status(&patched) == ST_OK)
-		mcp_splice_result_meta(out, result, default_cache_fields(result));
-	else
-		out->st = buf_status(&patched);
-	buf_close(&patched);
-}
-
-void modern_send_response(struct response *r, struct bytes_view text)
-{
-	struct bytes_view part;
-	struct buf out;
-
-	buf_init(&out, SIZE_MAX);
-	if (rpc_extract_result(text, &part)) {
-		rpc_begin_result(&out, r->id);
-		if (r->cacheable)
-			put_cacheable_result(&out, r->gateway, part);
-		else
-			mcp_splice_result_meta(&out, part, NULL);
-		buf_u8(&out, '}');
-	} else {
-		json_t *patch = json_pack("{s:O}", "id", r->id);
-
-		payload_patch(&out, text, patch);
-		json_decref(patch);
-	}
-	if (buf_status(&out) == ST_OK)
-		response_send_final(r, NULL, buf_view(&out));
-	else
-		response_send_error(r, 200, r->id, RPC_INTERNAL_ERROR,
-		                    status_text(buf_status(&out)));
-	buf_close(&out);
-}
-
-void modern_send_input_required(struct response *r, const struct session_id *session,
-                                uint32_t stream, uint64_t event, uint32_t input_number,
-                                struct bytes_view requests)
-{
-	struct resume_token token = {
-	    .stream = stream, .event = event, .input_request = input_number};
-	json_t *parsed = payload_new(requests);
-	char state[RESUME_TOKEN_TEXT_MAX];
-
-	memcpy(token.session, session->bytes, sizeof token.session);
-	resume_token_format(&token, r->binding, r->gateway->digest_key, state);
-	modern_send_result(r, json_pack("{s:s, s:o, s:s}", "resultType", "input_required",
-	                                "inputRequests", parsed, "requestState", state));
-}
-
 /* --- Request validation ---------------------------------------------------------------------- */
 
-static void send_bad_request(struct gateway *m, uint64_t connection, const json_t *id, int error,
-                             const char *reason, json_t *data)
+static void send_bad_request(struct mcp_request *rq, int rpc_code, const char *reason, json_t *data)
 {
-	struct http_response a = {
-	    .code = 400, .content_type = "application/json", .headers = gateway_headers};
-	struct buf quoted;
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	rpc_put_error(&text, id, error, gateway_quote_request_id(m, connection, &quoted, reason),
-	              data);
-	buf_close(&quoted);
-	a.body = text.base;
-	a.len = buf_status(&text) == ST_OK ? text.len : 0;
-	frontend_respond(m->frontend, connection, &a);
-	buf_close(&text);
+	request_put_error(rq, &text, rq->message.id, rpc_code, reason, data);
+	request_send_buf(rq, 400, NULL, &text);
 }
 
 static bool header_equals(const struct http_text *header, const char *text)
@@ -255,8 +142,7 @@ static const char *check_routing_headers(const struct http_head *head,
 /* Clients that negotiate fall back to `initialize` on this error, but not on a 403 or 503. */
 static bool require_session(struct mcp_request *rq, const char *reason)
 {
-	send_bad_request(rq->gateway, request_connection(rq), rq->message.id,
-	                 RPC_UNSUPPORTED_VERSION, reason,
+	send_bad_request(rq, RPC_UNSUPPORTED_VERSION, reason,
 	                 mcp_session_version_error_data(mcp_version_name(MCP_2026_07_28)));
 	return false;
 }
@@ -285,23 +171,20 @@ static bool check_discovery(struct mcp_request *rq)
 
 static bool validate_request(struct mcp_request *rq, const struct http_head *head)
 {
-	struct gateway *m = rq->gateway;
-	const uint64_t connection = request_connection(rq);
 	const struct rpc_message *message = &rq->message;
 	const char *version = json_string_value(get_meta(message, MCP_META("protocolVersion")));
 	const char *header_error = check_routing_headers(head, message);
 
 	if (version == NULL || !json_is_object(get_meta(message, MCP_META("clientCapabilities"))))
-		send_bad_request(m, connection, message->id, RPC_INVALID_PARAMS,
+		send_bad_request(rq, RPC_INVALID_PARAMS,
 		                 "Invalid params: _meta needs " MCP_META(
 		                     "protocolVersion") " and " MCP_META("clientCapabilities"),
 		                 NULL);
 	else if (header_error != NULL)
-		send_bad_request(m, connection, message->id, RPC_HEADER_MISMATCH, header_error,
-		                 NULL);
+		send_bad_request(rq, RPC_HEADER_MISMATCH, header_error, NULL);
 	else if (mcp_version_parse(version, strlen(version)) != MCP_2026_07_28)
-		send_bad_request(m, connection, message->id, RPC_UNSUPPORTED_VERSION,
-		                 "Unsupported protocol version", mcp_version_error_data(version));
+		send_bad_request(rq, RPC_UNSUPPORTED_VERSION, "Unsupported protocol version",
+		                 mcp_version_error_data(version));
 	else
 		return true;
 	return false;
@@ -404,6 +287,7 @@ static json_t *missing_capabilities(const struct catalog_entry *entry,
  * with input responses or query a task. */
 struct pending_session_read {
 	struct replica_request lookup;
+	struct cleanup cleanup;
 	struct response *response;
 	struct mcp_session session;
 	struct resume_token token;
@@ -416,7 +300,7 @@ static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *
 	struct ipc_stream s = {.next = 0};
 	struct ipc_session session;
 
-	r->resume_read = NULL;
+	r->source = NULL;
 	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &session) == ST_OK)
 		while (ipc_next_stream(&session, &s) && s.id != pending->token.stream)
 			s.next = 0;
@@ -437,6 +321,15 @@ static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *
 	free(pending);
 }
 
+static void cancel_resume(struct cleanup *cleanup)
+{
+	struct pending_session_read *pending =
+	    CONTAINER_OF(cleanup, struct pending_session_read, cleanup);
+
+	frontend_cancel_request(pending->response->gateway->frontend, &pending->lookup);
+	free(pending);
+}
+
 void modern_resume(struct response *r, const struct mcp_session *client,
                    const struct resume_token *token)
 {
@@ -451,17 +344,10 @@ void modern_resume(struct response *r, const struct mcp_session *client,
 	pending->token = *token;
 	pending->response = r;
 	pending->lookup.on_reply = on_resume_lookup;
-	r->resume_read = &pending->lookup;
+	pending->cleanup.run = cancel_resume;
+	r->source = &pending->cleanup;
 	frontend_read_session(r->gateway->frontend, &pending->lookup, &pending->session.id,
 	                      MCP_KEY_PREFIX, 1);
-}
-
-void modern_cancel_resume(struct response *r)
-{
-	if (r->resume_read == NULL)
-		return;
-	frontend_cancel_request(r->gateway->frontend, r->resume_read);
-	free(CONTAINER_OF(r->resume_read, struct pending_session_read, lookup));
 }
 
 void modern_send_capability_error(struct response *r, json_t *required)
@@ -475,35 +361,20 @@ void modern_send_capability_error(struct response *r, json_t *required)
 void modern_discover(struct response *r)
 {
 	modern_send_result(
-	    r, mark_cacheable(endpoint_handshake_result(r->gateway, r->client.connection,
-	                                                r->endpoint, MCP_2026_07_28),
-	                      access_has_rules(r->gateway) ? "private" : "public"));
-}
-
-/* Return the number of URIs in a principal's subscriptions/listen streams on this node. */
-static size_t count_subscriptions(const struct gateway *gw, uint64_t principal)
-{
-	size_t n = 0;
-
-	for (struct queue *pos = gw->listeners.next; pos != &gw->listeners; pos = pos->next) {
-		const struct response *r = CONTAINER_OF(pos, struct response, listener_link);
-
-		if (r->principal == principal)
-			n += json_object_size(r->targets);
-	}
-	return n;
+	    r, modern_mark_cacheable(handshake_result(r->request, MCP_2026_07_28),
+	                             access_has_rules(r->gateway) ? "private" : "public"));
 }
 
 /* Reject a request whose subscriptions would displace those of the same user's other streams.
  * Returns false after sending the error. */
 static bool admit_subscriptions(struct response *r, size_t n)
 {
-	struct mcp_request *rq = request_of_connection(r->gateway, r->client.connection);
+	struct mcp_request *rq = r->request;
 	char reason[160];
 
-	if (n == 0 || rq == NULL ||
-	    !principal_is_user(rq->caller->principal, strlen(rq->caller->principal)) ||
-	    count_subscriptions(r->gateway, r->principal) + n <= UPSTREAM_USER_SUBSCRIPTIONS_MAX)
+	if (n == 0 || !principal_is_user(rq->caller->principal, strlen(rq->caller->principal)) ||
+	    listeners_count_targets(r->gateway, r->principal) + n <=
+	        UPSTREAM_USER_SUBSCRIPTIONS_MAX)
 		return true;
 	(void)snprintf(reason, sizeof reason,
 	               "a user may subscribe to at most %d resources: close other "
@@ -514,30 +385,42 @@ static bool admit_subscriptions(struct response *r, size_t n)
 	return false;
 }
 
+static void start_listening(struct response *r, json_t *filter, const json_t *uris)
+{
+	const struct mcp_request *rq = r->request;
+	const struct mcp_session session = mcp_session_from_meta(&rq->message);
+	const struct catalog_client client = {.endpoint = rq->endpoint, .caller = rq->caller};
+	const struct subscription_request subscription = {&session, r->principal, NULL, true};
+	struct listener *listener = listener_open(r, filter);
+	json_t *denied = json_array();
+
+	if (listener != NULL)
+		listener->targets =
+		    catalog_listen(r->gateway, &client, &subscription, uris, denied);
+	for (size_t i = 0; i < json_array_size(denied); i++)
+		request_record_denial(rq, json_string_value(json_array_get(denied, i)), NULL);
+	json_decref(denied);
+}
+
 void modern_listen(struct response *r, const struct rpc_message *message)
 {
 	json_t *filter = json_object_get(message->params, "notifications");
 	const json_t *uris = json_object_get(filter, "resourceSubscriptions");
-	const struct mcp_session client = mcp_session_from_meta(message);
 
 	if (!json_is_object(filter)) {
 		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS,
 		                    "params.notifications must be an object");
 		return;
 	}
-	if (!catalog_subscriptions_within_limits(r->gateway, r->endpoint, uris)) {
+	if (!catalog_subscriptions_within_limits(r->gateway, r->request->endpoint, uris)) {
 		response_send_error(
 		    r, 200, r->id, RPC_INVALID_PARAMS,
 		    "resourceSubscriptions is too large: send fewer or shorter URIs "
 		    "(at most 1024, of at most 255 bytes each)");
 		return;
 	}
-	if (!admit_subscriptions(r, json_array_size(uris)))
-		return;
-	r->keep_open = true;
-	response_start_sse(r);
-	catalog_listen(r, &client, uris);
-	subscriptions_listen(r, filter);
+	if (admit_subscriptions(r, json_array_size(uris)))
+		start_listening(r, filter, uris);
 }
 
 /* --- Pipeline operations --------------------------------------------------------------------- */
@@ -603,8 +486,7 @@ static bool authorize(struct mcp_request *rq)
 	required = missing_capabilities(rq->entry, &rq->message);
 	if (required == NULL)
 		return true;
-	send_bad_request(rq->gateway, request_connection(rq), rq->message.id,
-	                 RPC_MISSING_CAPABILITY, missing_capability_message,
+	send_bad_request(rq, RPC_MISSING_CAPABILITY, missing_capability_message,
 	                 json_pack("{s:o}", "requiredCapabilities", required));
 	return false;
 }

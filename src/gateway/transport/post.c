@@ -1,15 +1,15 @@
-/* The body of a POST request: its media types, parsing, context, memory and arguments. */
 #include "gateway/transport/post.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/catalog/resolve.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "gateway/transport/result.h"
+#include "upstream/core/state.h"
 #include "upstream/forward_headers.h"
 
 enum { SMALL_MESSAGE_BYTES = 16 << 10 };
@@ -73,11 +73,10 @@ bool gateway_validate_arguments(struct response *r, const json_t *root,
 		                    reason);
 		return false;
 	}
-	tool_error = json_pack("{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
-	                       json_sprintf("Invalid arguments: %s",
-	                                    gateway_quote_request_id(
-	                                        r->gateway, r->client.connection, &quoted, reason)),
-	                       "isError", true);
+	tool_error = json_pack(
+	    "{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
+	    json_sprintf("Invalid arguments: %s", request_quote_id(r->request, &quoted, reason)),
+	    "isError", true);
 	buf_close(&quoted);
 	buf_init(&result, SIZE_MAX);
 	rpc_put_value(&result, tool_error);
@@ -151,8 +150,7 @@ static bool attach_context(struct mcp_request *rq, json_t *headers)
 			ok = call_context_attach(message, &context);
 	}
 	if (!ok)
-		gateway_send_unavailable(rq->gateway, request_connection(rq), rq->message.id,
-		                         ST_NOMEM);
+		request_send_unavailable(rq, rq->message.id, ST_NOMEM);
 	return ok;
 }
 
@@ -183,16 +181,15 @@ static enum status read_message(json_t *root, struct rpc_message *ret, const cha
 
 /* Fail only the request if its ID is known. HTTP+SSE clients ignore the body of a successful POST,
  * so they need an error status. */
-static void reject_too_complex(struct gateway *m, uint64_t connection, const struct http_request *q,
-                               bool sse)
+static void reject_too_complex(struct mcp_request *rq)
 {
-	json_t *envelope = rpc_parse_envelope(q->body, q->body_len);
+	json_t *envelope = rpc_parse_envelope(rq->http->body, rq->http->body_len);
 	struct rpc_message message;
 	const char *error;
 	const bool request =
 	    rpc_decode(envelope, &message, &error) == ST_OK && message.kind == RPC_REQUEST;
 
-	gateway_send_error(m, connection, request && !sse ? 200 : 413, request ? message.id : NULL,
+	request_send_error(rq, request && !rq->legacy_sse ? 200 : 413, request ? message.id : NULL,
 	                   RPC_INVALID_REQUEST, RPC_TOO_COMPLEX);
 	json_decref(envelope);
 }
@@ -208,7 +205,7 @@ bool post_parse(struct mcp_request *rq)
 		return false;
 	rq->root = rpc_parse(http->body, http->body_len, reason);
 	if (rq->root == NULL && strcmp(reason, RPC_TOO_COMPLEX) == 0) {
-		reject_too_complex(rq->gateway, request_connection(rq), http, rq->legacy_sse);
+		reject_too_complex(rq);
 		return false;
 	}
 	if (rq->root == NULL)
@@ -228,8 +225,7 @@ bool post_check_memory(struct mcp_request *rq)
 	    retained_fits(&rq->retained))
 		return true;
 	rq->overloaded = true;
-	gateway_send_error(rq->gateway, request_connection(rq),
-	                   request && !rq->legacy_sse ? 200 : 429, request ? rq->message.id : NULL,
-	                   RPC_REJECTED, MCP_OVERLOADED);
+	request_send_error(rq, request && !rq->legacy_sse ? 200 : 429,
+	                   request ? rq->message.id : NULL, RPC_REJECTED, MCP_OVERLOADED);
 	return false;
 }

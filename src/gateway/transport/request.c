@@ -1,324 +1,205 @@
-/* The phases of a request and its finalizer. See request.h. */
 #include "gateway/transport/request.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "frontend/internal.h"
-#include "gateway/access/access.h"
+#include "gateway/access/rules.h"
 #include "gateway/audit/audit.h"
-#include "gateway/auth/auth.h"
-#include "gateway/auth/digest_key.h"
-#include "gateway/call/speculation.h"
-#include "gateway/catalog/resolve.h"
-#include "gateway/catalog/upstream_config.h"
-#include "gateway/core/digest.h"
-#include "gateway/core/retained.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
-#include "gateway/limits/quota.h"
 #include "gateway/telemetry/telemetry.h"
-#include "gateway/transport/denial.h"
-#include "gateway/transport/legacy_sse.h"
-#include "gateway/transport/modern.h"
-#include "gateway/transport/response.h"
-#include "upstream/catalog.h"
-#include "upstream/forward_headers.h"
 
-/* Each phase returns true to go on to the next one. It returns false if it has sent a response, or
- * if the request must wait for an event that calls run_phases() again. */
+/* --- Responses ------------------------------------------------------------------------------- */
+
+const struct http_field request_default_headers[] = {
+    {"Access-Control-Allow-Origin", "*"}, /* Origin is validated separately */
+    {"Access-Control-Expose-Headers", "Mcp-Session-Id, X-Request-Id, Retry-After"},
+    {"X-Accel-Buffering", "no"}, /* stop nginx from buffering SSE events */
+    {NULL, NULL},
+};
+
+void request_close_sink(struct mcp_request *rq, unsigned http_status)
+{
+	struct response_sink *sink = rq->sink;
+
+	queue_remove(&rq->sink_link);
+	rq->client.on_complete(&rq->client, http_status);
+	sink->end(sink);
+}
+
+void request_respond(struct mcp_request *rq, struct http_response *response)
+{
+	const struct bytes_view body = {response->body, response->len};
+
+	server_span_set_response(rq->span, body);
+	if (rq->sink == NULL) {
+		frontend_respond(rq->gateway->frontend, rq->client.connection, response);
+		return;
+	}
+	if (body.len > 0)
+		rq->sink->send(rq->sink, body);
+	request_close_sink(rq, response->code);
+}
+
+void request_send_json(struct mcp_request *rq, unsigned http_status, const struct http_field *extra,
+                       struct bytes_view body)
+{
+	struct http_field fields[1 + sizeof request_default_headers / sizeof *extra];
+	struct http_response response = {.code = http_status,
+	                                 .content_type = body.len > 0 ? "application/json" : NULL,
+	                                 .headers = request_default_headers,
+	                                 .body = body.at,
+	                                 .len = body.len};
+
+	if (extra != NULL) {
+		fields[0] = *extra;
+		memcpy(fields + 1, request_default_headers, sizeof request_default_headers);
+		response.headers = fields;
+	}
+	request_respond(rq, &response);
+}
+
+void request_send_status(struct mcp_request *rq, unsigned http_status)
+{
+	request_send_json(rq, http_status, NULL, (struct bytes_view){NULL, 0});
+}
+
+void request_begin_stream(struct mcp_request *rq)
+{
+	struct http_response head = {.code = 200, .headers = request_default_headers};
+
+	if (rq->sink == NULL)
+		frontend_begin_stream(rq->gateway->frontend, rq->client.connection, &head);
+	else if (rq->sink->begin != NULL)
+		rq->sink->begin(rq->sink);
+}
+
+void request_write_event(struct mcp_request *rq, struct bytes_view event, struct bytes_view message)
+{
+	if (rq->sink == NULL)
+		(void)frontend_write(rq->gateway->frontend, rq->client.connection, event.at,
+		                     event.len);
+	else
+		rq->sink->send(rq->sink, message);
+}
+
+void request_end_stream(struct mcp_request *rq)
+{
+	if (rq->sink == NULL)
+		frontend_end_stream(rq->gateway->frontend, rq->client.connection);
+	else
+		request_close_sink(rq, 200);
+}
+
+void request_abandon(struct mcp_request *rq)
+{
+	struct cleanup *cleanup = rq->cleanup;
+
+	rq->cleanup = NULL;
+	if (cleanup != NULL)
+		cleanup->run(cleanup);
+}
+
+void request_add_label(const struct mcp_request *rq, enum access_label type,
+                       const struct access_target *target)
+{
+	if (rq->sink != NULL && rq->sink->label != NULL)
+		rq->sink->label(rq->sink, type, target);
+}
+
+/* --- Errors ---------------------------------------------------------------------------------- */
+
+const char *request_quote_id(const struct mcp_request *rq, struct buf *b, const char *message)
+{
+	buf_init(b, SIZE_MAX);
+	return call_record_quote_id(b, message, rq->id);
+}
+
+void request_put_error(const struct mcp_request *rq, struct buf *text, const json_t *id,
+                       int rpc_code, const char *reason, json_t *data)
+{
+	struct buf quoted;
+
+	rpc_put_error(text, id, rpc_code, request_quote_id(rq, &quoted, reason), data);
+	buf_close(&quoted);
+}
+
+void request_send_buf(struct mcp_request *rq, unsigned http_status, const struct http_field *extra,
+                      struct buf *text)
+{
+	request_send_json(
+	    rq, http_status, extra,
+	    (struct bytes_view){text->base, buf_status(text) == ST_OK ? text->len : 0});
+	buf_close(text);
+}
+
+void request_send_error(struct mcp_request *rq, unsigned http_status, const json_t *id,
+                        int rpc_code, const char *reason)
+{
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	request_put_error(rq, &text, id, rpc_code, reason, NULL);
+	request_send_buf(rq, http_status, NULL, &text);
+}
 
 bool request_reject(struct mcp_request *rq, unsigned http_status, int rpc_code, const char *reason)
 {
-	gateway_send_error(rq->gateway, request_connection(rq), http_status, rq->message.id,
-	                   rpc_code, reason);
+	request_send_error(rq, http_status, rq->message.id, rpc_code, reason);
 	return false;
 }
 
-/* A request that is denied keeps its identity, if it has one, so that it can be logged. */
-static bool authenticate(struct mcp_request *rq)
+void request_send_unavailable(struct mcp_request *rq, const json_t *id, enum status st)
 {
-	enum auth_result result;
-	const bool allowed = auth_require(&rq->auth, rq->head, &result);
+	char reason[160];
 
-	if (result == AUTH_PENDING ||
-	    (allowed && rq->http_method == HTTP_METHOD_POST && !digest_key_require(&rq->auth)))
-		return false;
-	if (result > AUTH_PENDING && result != AUTH_UNAVAILABLE)
-		rq->denial = result == AUTH_BLOCKED || result == AUTH_INSUFFICIENT_SCOPE
-		                 ? DENIAL_FORBIDDEN
-		                 : DENIAL_UNAUTHENTICATED;
-	if (allowed && upstream_config_is_unloaded(rq->gateway))
-		return request_reject(rq, 503, RPC_REJECTED, UPSTREAMS_UNLOADED_MESSAGE);
-	return allowed && (endpoint_from_path(rq->gateway, &rq->head->path, &rq->endpoint) ||
-	                   request_reject(rq, 404, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE));
+	(void)snprintf(reason, sizeof reason, "%s; this attempt was not executed: try another node",
+	               status_text(st));
+	request_send_error(rq, 503, id, RPC_REJECTED, reason);
 }
 
-static void record_lapse(struct mcp_request *rq, enum auth_lapse lapse)
+void request_note_limited(struct mcp_request *rq, enum principal_limit limit)
 {
-	if (lapse != LAPSE_UNVERIFIABLE)
-		rq->denial = lapse == LAPSE_BLOCKED ? DENIAL_FORBIDDEN : DENIAL_UNAUTHENTICATED;
+	frontend_count_limited(rq->gateway->frontend, limit);
+	if (!rq->has_call) /* a call is recorded by the node that rejected it */
+		rq->denial = DENIAL_LIMITED;
 }
 
-static bool reject_lapsed(struct mcp_request *rq, enum auth_lapse lapse)
+void request_send_limited(struct mcp_request *rq, const json_t *id,
+                          struct limit_rejection rejection, const json_t *error)
 {
-	record_lapse(rq, lapse);
-	if (rq->is_subrequest)
-		return request_reject(rq, 403, RPC_REJECTED, rq->auth.reason);
-	auth_send_lapsed(&rq->auth, lapse);
-	return false;
-}
+	json_t *usual = error == NULL ? limit_error_new(rejection, NULL, rq->id) : NULL;
+	char seconds[16];
+	struct buf text;
 
-static bool read_body(struct mcp_request *rq)
-{
-	if (!limit_admit_transfer(rq) || rq->http == NULL)
-		return false;
-	rq->received_us = frontend_now_us(rq->gateway->frontend);
-	return rq->lapse == LAPSE_NONE || reject_lapsed(rq, rq->lapse);
-}
-
-static bool parse_subrequest(struct mcp_request *rq)
-{
-	const char *error;
-
-	if (rpc_decode(rq->root, &rq->message, &error) != ST_OK)
-		return request_reject(rq, 400, RPC_INVALID_REQUEST, error);
-	rq->method = method_find(rq);
-	server_span_start(rq);
-	return true;
-}
-
-static bool parse_envelope(struct mcp_request *rq)
-{
-	if (rq->is_subrequest)
-		return parse_subrequest(rq);
-	rq->legacy_sse = legacy_sse_matches_path(rq->head);
-	if (rq->http_method == HTTP_METHOD_POST && !post_parse(rq))
-		return false;
-	if (!rq->legacy_sse && json_is_object(rq->root) &&
-	    is_modern_request(rq->head, &rq->message))
-		rq->protocol = &sessionless_ops;
-	rq->method = method_find(rq);
-	server_span_start(rq);
-	return rq->protocol->check_envelope(rq, rq->head);
-}
-
-static void set_entry(struct mcp_request *rq, const struct catalog_entry *entry)
-{
-	const struct catalog_entry *previous = rq->entry;
-
-	rq->entry = entry == NULL ? NULL : catalog_entry_ref(entry);
-	catalog_entry_unref(previous);
-}
-
-static bool resolve(struct mcp_request *rq)
-{
-	const struct catalog_client client = request_catalog_client(rq);
-	const bool served = (rq->method->flags & METHOD_RESOLVES) != 0;
-	struct resolution result = {.entry = NULL};
-
-	if (rq->message.kind == RPC_REQUEST && rq->message.method != NULL &&
-	    (!rq->legacy_sse || rq->is_subrequest))
-		result = catalog_resolve_for(rq->gateway, &client, rq->root);
-	set_entry(rq, served ? result.entry : NULL);
-	rq->unresolved_code = served ? result.code : 0;
-	rq->unresolved_reason = result.reason;
-	rq->target_denied = result.denied;
-	rq->uses_lists = result.uses_lists;
-	rq->provisional = result.provisional;
-	if (rq->entry != rq->speculated)
-		speculation_discard(&rq->speculation);
-	return true;
-}
-
-/* Make what the access rules deny look as if it did not exist. Clients take 401 and 403 as a reason
- * to log in again and 404 as the end of their session, so a request in a session continues to the
- * JSON-RPC error for an unknown target. */
-static bool apply_access_rules(struct mcp_request *rq)
-{
-	rq->denial = rq->target_denied ? DENIAL_FORBIDDEN : DENIAL_NONE;
-	if (rq->target_denied) {
-		set_entry(rq, NULL);
-		speculation_discard(&rq->speculation);
+	if (error == NULL && usual == NULL) {
+		request_send_unavailable(rq, id, ST_NOMEM);
+		return;
 	}
-	if (rq->endpoint == NULL || rq->has_session_id ||
-	    access_allows_some(rq->gateway, rq->caller, rq->endpoint))
-		return true;
-	rq->denial = DENIAL_FORBIDDEN;
-	gateway_send_error(rq->gateway, request_connection(rq), 404, NULL, RPC_REJECTED,
-	                   ENDPOINT_UNKNOWN_MESSAGE);
-	return false;
+	(void)snprintf(seconds, sizeof seconds, "%" PRIu32,
+	               (limit_rejection_delay_ms(rejection) + 999) / 1000);
+	buf_init(&text, SIZE_MAX);
+	rpc_put_error_object(&text, id, error != NULL ? error : usual);
+	json_decref(usual);
+	request_note_limited(rq, rejection.limit);
+	request_send_buf(rq, 429, &(struct http_field){"Retry-After", seconds}, &text);
 }
 
-static bool check_forwarded_headers(struct mcp_request *rq)
+void request_send_store_error(struct mcp_request *rq, const json_t *id, enum store_result result)
 {
-	char reason[UPSTREAM_REASON_MAX];
+	const struct limit_rejection rejection = {principal_limit_of_result(result), 0};
 
-	return rq->entry == NULL || !provider_is_upstream(rq->entry->provider) ||
-	       forward_headers_check_values(rq->entry->provider, call_context_get(rq->root).headers,
-	                                    reason) == ST_OK ||
-	       request_reject(rq, 400, RPC_REJECTED, reason);
+	if (rejection.limit != PRINCIPAL_LIMIT_NONE)
+		request_send_limited(rq, id, rejection, NULL);
+	else
+		request_send_error(rq, 503, id, RPC_REJECTED, store_result_text(result));
 }
 
-static bool authorize(struct mcp_request *rq)
-{
-	return apply_access_rules(rq) && rq->protocol->authorize(rq) && check_forwarded_headers(rq);
-}
-
-/* The overrides of a user's instance are not in the client's session. A call of a listed tool or
- * prompt does not need them if it goes to another upstream, or if it is sessionless and therefore
- * reads the principal's session anyway. */
-static bool needs_user_overrides(const struct mcp_request *rq)
-{
-	const struct upstream_set *upstreams = rq->gateway->config.upstreams;
-	const struct catalog_entry *entry = rq->entry;
-
-	if (!rq->uses_lists || rq->user_state != USER_UNREAD || upstreams == NULL)
-		return false;
-	if (entry != NULL && (entry->kind == CATALOG_TOOL || entry->kind == CATALOG_PROMPT) &&
-	    (rq->protocol == &sessionless_ops || entry->provider->affinity == NULL ||
-	     !entry->provider->affinity->per_user))
-		return false;
-	return upstream_set_has_user_state(upstreams, rq->endpoint);
-}
-
-static void read_user_overrides(struct mcp_request *rq)
-{
-	const uint64_t principal = gateway_principal_digest(rq->gateway, rq->caller->principal);
-	struct session_id id = {{0}};
-
-	memcpy(id.bytes, &principal, sizeof principal); /* as in gateway_affinity_key() */
-	rq->user_state = USER_READING;
-	frontend_read_session(rq->gateway->frontend, &rq->lookup, &id, MCP_KEY_LISTS, 0);
-}
-
-static void keep_user_overrides(struct mcp_request *rq, const struct ipc_session *stored)
-{
-	buf_init(&rq->user_keys, SIZE_MAX);
-	if (stored != NULL)
-		buf_bytes(&rq->user_keys, stored->keys.at, stored->keys.left);
-	rq->user.keys = cursor_of(rq->user_keys.base, rq->user_keys.len);
-	rq->user_state = USER_READ;
-}
-
-/* A user's request that needs no other read makes one to confirm the credential (auth.h). A GET
- * reads its session after dispatch, before it sends any data. */
-static bool start_confirming_read(struct mcp_request *rq)
-{
-	const struct session_id nonexistent = {{0}};
-
-	if (!caller_is_user(rq->caller) || rq->auth.confirmed || rq->http_method == HTTP_METHOD_GET)
-		return false;
-	rq->confirming = true;
-	frontend_read_session(rq->gateway->frontend, &rq->lookup, &nonexistent, MCP_KEY_PREFIX, 0);
-	return true;
-}
-
-static bool route(struct mcp_request *rq)
-{
-	if (needs_user_overrides(rq)) {
-		read_user_overrides(rq);
-		return false;
-	}
-	if (!rq->read && rq->protocol->start_read(rq)) {
-		if (rq->entry != NULL && rq->has_session_id && rq->speculation.call == NULL &&
-		    !rq->provisional) {
-			rq->speculation = speculation_begin(rq->gateway, &rq->session.id,
-			                                    rq->caller->principal, rq->root);
-			rq->speculated = rq->entry;
-		}
-		return false;
-	}
-	if (start_confirming_read(rq))
-		return false;
-	if (rq->provisional && !rq->gateway->catalog_unavailable)
-		return request_park(rq, &rq->gateway->awaiting_upstreams);
-	/* A node that has just rejoined confirms reads before it has loaded the catalogs. A waiting
-	 * request repeats its read, so it fails if the quorum is lost again. */
-	if (rq->read && !gateway_catalog_ready(rq->gateway))
-		return request_park(rq, &rq->gateway->awaiting_upstreams);
-	return true;
-}
-
-/* Tools and prompts are logged with their prefix. A requested URI may hold a secret, so only what
- * the provider lists is logged. */
-static const char *requested_name(const struct mcp_request *rq)
-{
-	const char *name = json_string_value(json_object_get(rq->message.params, "name"));
-
-	if (rq->entry->text.json.len == 0)
-		return "(unlisted)";
-	return name != NULL && strcmp(rq->method->name, "completion/complete") != 0 &&
-	               (rq->entry->kind == CATALOG_TOOL || rq->entry->kind == CATALOG_PROMPT)
-	           ? name
-	           : rq->entry->name;
-}
-
-static bool dispatch(struct mcp_request *rq)
-{
-	if (rq->entry != NULL && rq->gateway->config.log_requests)
-		rq->target = strdup(requested_name(rq));
-	server_span_set_target(rq);
-	retained_release(&rq->retained); /* a call charges the request itself */
-	method_dispatch(rq);
-	return true;
-}
-
-static void release_message(struct mcp_request *rq)
-{
-	speculation_discard(&rq->speculation);
-	retained_release(&rq->retained);
-	set_entry(rq, NULL);
-	buf_close(&rq->user_keys);
-	json_decref(rq->root);
-	json_decref(rq->param_headers);
-	rq->root = rq->param_headers = NULL;
-	rq->message = (struct rpc_message){.id = NULL};
-}
-
-/* The handler or the call now has what it needs, and a stream can stay open for days. */
-static bool await_response(struct mcp_request *rq)
-{
-	release_message(rq);
-	return false;
-}
-
-static void log_request(const struct mcp_request *rq, int64_t duration_us)
-{
-	char line[FRONTEND_LOG_MAX];
-
-	(void)snprintf(line, sizeof line,
-	               "MCP request id=%s traceparent=%s principal=%s method=%s status=%u "
-	               "duration_us=%" PRId64 " target=%.512s",
-	               rq->id, rq->traceparent[0] == '\0' ? "-" : rq->traceparent,
-	               rq->caller->principal[0] == '\0' ? "-" : rq->caller->principal,
-	               rq->method == NULL ? "-" : rq->method->name, rq->http_status, duration_us,
-	               rq->target == NULL ? "-" : rq->target);
-	frontend_notify_node(rq->gateway->frontend, FRONTEND_PAGE_REQUEST_LOG, line,
-	                     strlen(line) + 1);
-}
-
-static enum call_outcome outcome_without_call(const struct mcp_request *rq)
-{
-	static const enum call_outcome denials[] = {[DENIAL_UNAUTHENTICATED] =
-	                                                CALL_OUTCOME_UNAUTHENTICATED,
-	                                            [DENIAL_FORBIDDEN] = CALL_OUTCOME_FORBIDDEN,
-	                                            [DENIAL_LIMITED] = CALL_OUTCOME_LIMITED};
-
-	if (rq->denial != DENIAL_NONE)
-		return denials[rq->denial];
-	if (rq->http_status == 0)
-		return CALL_OUTCOME_CANCELED;
-	return rq->overloaded || rq->http_status >= 500 ? CALL_OUTCOME_UNAVAILABLE
-	                                                : CALL_OUTCOME_INVALID;
-}
+/* --- Audit records --------------------------------------------------------------------------- */
 
 /* A request that was denied before it was parsed has no context. */
-static struct call_record describe_request(const struct mcp_request *rq, int64_t duration_us)
+struct call_record request_describe(const struct mcp_request *rq, int64_t duration_us)
 {
 	const struct user_identity identity = rq->caller->identity;
 	struct call_record record =
@@ -337,322 +218,12 @@ static struct call_record describe_request(const struct mcp_request *rq, int64_t
 	return record;
 }
 
-/* Record a denial, or a call that ended before it started. */
-static void record_request(const struct mcp_request *rq, int64_t duration_us)
+void request_record_denial(const struct mcp_request *rq, const char *upstream, const char *tool)
 {
-	struct call_record record = describe_request(rq, duration_us);
+	struct call_record record = request_describe(rq, 0);
 
-	record.outcome = outcome_without_call(rq);
-	(void)gateway_record_call(rq->gateway, &record);
-}
-
-void gateway_record_partial_denial(struct gateway *gw, uint64_t connection, const char *upstream,
-                                   const char *tool)
-{
-	const struct mcp_request *rq = request_of_connection(gw, connection);
-	struct call_record record;
-
-	if (rq == NULL)
-		return;
-	record = describe_request(rq, 0);
 	record.upstream = upstream;
 	record.tool = tool;
 	record.outcome = CALL_OUTCOME_FORBIDDEN;
-	(void)gateway_record_call(gw, &record);
-}
-
-void gateway_record_page_denial(const struct authentication *a, const char *address, bool forbidden,
-                                char ret_id[REQUEST_ID_SIZE])
-{
-	struct gateway *gw = a->gateway;
-	const struct user_identity identity = a->caller.identity;
-	struct call_record record =
-	    gateway_describe_call(gw, NULL, NULL, frontend_now_us(gw->frontend));
-
-	gateway_next_request_id(gw, ret_id);
-	record.request_id = ret_id;
-	record.user = identity.user;
-	record.key_id = identity.key_id;
-	record.address = address;
-	record.method = "(PAGE)";
-	record.outcome = forbidden ? CALL_OUTCOME_FORBIDDEN : CALL_OUTCOME_UNAUTHENTICATED;
-	(void)gateway_record_call(gw, &record);
-}
-
-/* Every request ends here, exactly once. */
-static void finalize(struct mcp_request *rq)
-{
-	struct frontend *f = rq->gateway->frontend;
-	const int64_t duration_us = rq->received_us == 0 ? 0 : frontend_now_us(f) - rq->received_us;
-
-	if (rq->method != NULL && (rq->method->flags & METHOD_TIMED) != 0)
-		frontend_record_latency(f, duration_us);
-	if (rq->gateway->config.log_requests)
-		log_request(rq, duration_us);
-	if (rq->denial != DENIAL_NONE ||
-	    (!rq->has_call && rq->method != NULL && (rq->method->flags & METHOD_RECORDED) != 0))
-		record_request(rq, duration_us);
-	server_span_end(rq, duration_us);
-	frontend_cancel_request(f, &rq->lookup);
-	queue_remove(&rq->park_link);
-	release_message(rq);
-	auth_release(&rq->auth);
-	limit_release(rq);
-	free(rq->target);
-	free(rq);
-}
-
-/* Run phases until the request waits or ends. Returns false if it has ended and rq is freed. */
-static bool run_phases(struct mcp_request *rq)
-{
-	static bool (*const phases[PHASE_LOG])(struct mcp_request * rq) = {
-	    [PHASE_AUTHENTICATE] = authenticate,
-	    [PHASE_READ_BODY] = read_body,
-	    [PHASE_PARSE] = parse_envelope,
-	    [PHASE_RESOLVE] = resolve,
-	    [PHASE_AUTHORIZE] = authorize,
-	    [PHASE_LIMIT] = limit_admit_request,
-	    [PHASE_ROUTE] = route,
-	    [PHASE_DISPATCH] = dispatch,
-	    [PHASE_RESPOND] = await_response,
-	};
-
-	rq->running = true;
-	while (phases[rq->phase](rq) && rq->phase != PHASE_LOG)
-		rq->phase++;
-	rq->running = false;
-	if (rq->phase == PHASE_LOG) {
-		finalize(rq);
-		return false;
-	}
-	rq->head = NULL;
-	rq->http = NULL;
-	set_entry(rq, NULL);
-	rq->stored = NULL;
-	rq->read = false;
-	return true;
-}
-
-/* --- Events ---------------------------------------------------------------------------------- */
-
-static void on_complete(struct frontend_client *c, unsigned http_status)
-{
-	struct mcp_request *rq = CONTAINER_OF(c, struct mcp_request, client);
-
-	rq->http_status = http_status;
-	rq->phase = PHASE_LOG;
-	if (!rq->running)
-		finalize(rq);
-}
-
-static void on_disconnect(struct frontend_client *c)
-{
-	on_complete(c, 0);
-}
-
-/* Return whether a client can continue a response with a new request. Closing any other response
- * would lose the result of a call that was authorized. */
-static bool can_reconnect(const struct mcp_request *rq)
-{
-	return rq->client.streaming &&
-	       (rq->http_method == HTTP_METHOD_GET ||
-	        (rq->protocol == &sessionless_ops ? (rq->method->flags & METHOD_TIMED) == 0
-	                                          : mcp_supports_priming(rq->session.version)));
-}
-
-/* A dispatched POST does not get 401 or 503, because its client would send it again. With an
- * Idempotency-Key that is safe, and another node may be able to check the credential. */
-static void end_response(struct mcp_request *rq, enum auth_lapse lapse)
-{
-	struct frontend *f = rq->gateway->frontend;
-	const bool resend = lapse == LAPSE_UNVERIFIABLE && rq->has_idempotency_key;
-	char reason[256];
-
-	frontend_abandon_response(f, request_connection(rq));
-	if (rq->client.streaming) {
-		frontend_end_stream(f, request_connection(rq));
-	} else if (rq->http_method == HTTP_METHOD_GET) {
-		(void)reject_lapsed(rq, lapse);
-	} else {
-		(void)snprintf(
-		    reason, sizeof reason,
-		    "the response is withheld because %s; the request may have been executed",
-		    rq->auth.reason);
-		(void)request_reject(rq, resend ? 503 : 403, RPC_REJECTED, reason);
-	}
-}
-
-/* A dispatched subrequest responds through a stream or batch, which is ended instead. */
-static void on_lapse(struct authentication *a, enum auth_lapse lapse)
-{
-	struct mcp_request *rq = CONTAINER_OF(a, struct mcp_request, auth);
-
-	if (rq->phase == PHASE_READ_BODY)
-		rq->lapse = lapse;
-	else if (rq->phase < PHASE_DISPATCH)
-		(void)reject_lapsed(rq, lapse);
-	else if (!rq->is_subrequest && (lapse != LAPSE_EXPIRED || can_reconnect(rq)))
-		end_response(rq, lapse);
-}
-
-static void on_read(struct replica_request *lookup, const struct ipc_reply *reply)
-{
-	struct mcp_request *rq = CONTAINER_OF(lookup, struct mcp_request, lookup);
-	struct ipc_session stored;
-
-	if (reply->outcome == IPC_REJECTED) {
-		gateway_send_unavailable(rq->gateway, request_connection(rq), rq->message.id,
-		                         reply->st);
-		return;
-	}
-	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &stored) == ST_OK)
-		rq->stored = &stored;
-	if (rq->stored != NULL || !rq->has_session_id)
-		rq->gateway->process = reply->first;
-	rq->auth.confirmed = true;
-	rq->read = rq->user_state != USER_READING && !rq->confirming;
-	rq->confirming = false;
-	if (rq->user_state == USER_READING) {
-		keep_user_overrides(rq, rq->stored);
-		rq->stored = NULL;
-	}
-	rq->phase = PHASE_RESOLVE;
-	(void)run_phases(rq);
-}
-
-struct mcp_request *request_of_connection(const struct gateway *gw, uint64_t connection)
-{
-	struct frontend_client *c = frontend_find_observer(gw->frontend, connection);
-
-	return c != NULL && c->on_complete == on_complete
-	           ? CONTAINER_OF(c, struct mcp_request, client)
-	           : NULL;
-}
-
-bool request_park(struct mcp_request *rq, struct queue *queue)
-{
-	queue_push(queue, &rq->park_link);
-	return false;
-}
-
-void request_resume_parked(struct queue *queue)
-{
-	struct queue resuming;
-	struct queue *front;
-
-	queue_init(&resuming);
-	while ((front = queue_front(queue)) != NULL) {
-		queue_remove(front);
-		queue_push(&resuming, front);
-	}
-	while ((front = queue_front(&resuming)) != NULL) {
-		struct mcp_request *rq = CONTAINER_OF(front, struct mcp_request, park_link);
-
-		queue_remove(front);
-		rq->phase = PHASE_RESOLVE;
-		(void)run_phases(rq);
-	}
-}
-
-/* Create a request that responds on connection. If out of memory, send 503 and return NULL. */
-static struct mcp_request *request_new(struct gateway *gw, uint64_t connection)
-{
-	struct mcp_request *rq = calloc(1, sizeof *rq);
-
-	if (rq == NULL) {
-		gateway_send_unavailable(gw, connection, NULL, ST_NOMEM);
-		return NULL;
-	}
-	rq->gateway = gw;
-	rq->protocol = &session_based_ops;
-	queue_init(&rq->park_link);
-	auth_init(&rq->auth, gw, connection, on_lapse);
-	rq->caller = &rq->auth.caller;
-	rq->lookup.on_reply = on_read;
-	rq->lookup.deferrable = true;
-	rq->client.on_disconnect = on_disconnect;
-	rq->client.on_complete = on_complete;
-	rq->client.request_id = rq->id;
-	frontend_attach(gw->frontend, &rq->client, connection);
-	return rq;
-}
-
-/* A proxy may add a header of its own after the client's. */
-void gateway_client_address(const struct gateway *gw, uint64_t connection,
-                            const struct http_head *head, char ret[ADDRESS_TEXT_MAX])
-{
-	const struct address_ranges *trusted = audit_log_trusted_proxies(gw->audit);
-
-	frontend_client_address(gw->frontend, connection, ret);
-	for (size_t i = trusted->n == 0 ? 0 : head->n_headers; i > 0; i--) {
-		const struct http_header *h = &head->headers[i - 1];
-
-		if (http_text_iequals(&h->name, "x-forwarded-for") &&
-		    !address_follow_forwarded(trusted, h->value.at, h->value.len, ret))
-			return;
-	}
-}
-
-bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
-{
-	struct gateway *gw = gateway_of(f);
-	const struct http_text *traceparent = http_header(head, "traceparent");
-	struct mcp_request *rq;
-
-	if (gw == NULL) {
-		frontend_respond(f, connection, &(struct http_response){.code = 404});
-		return false;
-	}
-	rq = request_of_connection(gw, connection);
-	if (rq != NULL) { /* authentication had to wait */
-		rq->head = head;
-		return run_phases(rq) && rq->phase != PHASE_AUTHENTICATE;
-	}
-	rq = request_new(gw, connection);
-	if (rq == NULL)
-		return false;
-	gateway_next_request_id(gw, rq->id);
-	if (traceparent != NULL)
-		(void)traceparent_parse(traceparent->at, traceparent->len, rq->traceparent);
-	gateway_client_address(gw, connection, head, rq->address);
-	rq->http_method = head->method;
-	rq->has_idempotency_key = http_header(head, MCP_IDEMPOTENCY_KEY) != NULL;
-	rq->head = head;
-	return run_phases(rq) && rq->phase != PHASE_AUTHENTICATE;
-}
-
-void gateway_handle_request(struct frontend *f, uint64_t connection, const struct http_request *req)
-{
-	struct mcp_request *rq = request_of_connection(gateway_of(f), connection);
-
-	assert(rq != NULL && rq->phase == PHASE_READ_BODY);
-	rq->head = &req->head;
-	rq->http = req;
-	(void)run_phases(rq);
-}
-
-void request_start_subrequest(const struct mcp_request *parent, uint64_t sink, json_t *message)
-{
-	const char *id = call_context_get(message).request_id;
-	struct mcp_request *rq = request_new(parent->gateway, sink);
-
-	if (rq == NULL)
-		return;
-	rq->phase = PHASE_PARSE;
-	rq->is_subrequest = true;
-	rq->received_us = parent->received_us;
-	rq->http_method = parent->http_method;
-	auth_inherit(&rq->auth, &parent->auth);
-	memcpy(rq->address, parent->address, sizeof rq->address);
-	(void)snprintf(rq->id, sizeof rq->id, "%s", id != NULL ? id : parent->id);
-	memcpy(rq->traceparent, parent->traceparent, sizeof rq->traceparent);
-	rq->root = json_incref(message);
-	rq->limit.account = quota_ref(parent->limit.account);
-	rq->endpoint = parent->endpoint;
-	rq->legacy_sse = parent->legacy_sse;
-	rq->has_session_id = true;
-	rq->session = parent->session;
-	rq->read = true;
-	rq->stored = parent->stored;
-	(void)run_phases(rq);
+	(void)gateway_record_call(rq->gateway, &record);
 }

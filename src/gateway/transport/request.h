@@ -1,16 +1,11 @@
-/* The request pipeline. Every request to an MCP endpoint, whatever its transport and protocol
- * version, is one struct mcp_request that passes through the phases below in order
- * (doc/internals/architecture.md, "MCP call path"). HTTP thread only.
+/* A request to an MCP endpoint, and the ways to respond to it. Every handler receives the request,
+ * whatever its transport and protocol version. pipeline.h takes it through its phases. HTTP thread
+ * only.
  *
- *   request.c        the phases and the finalizer
- *   post.c           media types, parsing and the context of a POST body
- *   limit.c          per-principal limits
- *   methods.c        the method table, and the only place where calls start
- *   session_based.c  operations for the protocol versions that have sessions
- *   modern.c         operations for the sessionless version, MCP 2026-07-28
+ * Each message of a batch, and a message posted to the HTTP+SSE transport, becomes a subrequest,
+ * whose response goes to a sink instead of a connection.
  *
- * Each message of a batch, and a message posted to the HTTP+SSE transport, becomes a subrequest
- * whose response goes to a sink (transport/sink.c). */
+ * A function that completes the response frees the request, unless a phase is running. */
 #ifndef GATEWAY_TRANSPORT_REQUEST_H
 #define GATEWAY_TRANSPORT_REQUEST_H
 
@@ -19,21 +14,23 @@
 
 #include <jansson.h>
 
+#include "audit/call_record.h"
 #include "gateway/call/speculation.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
-#include "mcp/jsonrpc.h"
+#include "mcp/sse.h"
 #include "mcp/trace.h"
 
+struct access_target;
 struct caller;
 struct catalog_entry;
-struct http_head;
 struct http_request;
 struct mcp_request;
 struct quota_account;
 struct response;
 struct server_span;
+struct timer_queue;
 
 /* The phases of a request, in order. */
 enum request_phase {
@@ -111,10 +108,49 @@ extern const struct protocol_ops session_based_ops;
 /* Operations for MCP 2026-07-28. */
 extern const struct protocol_ops sessionless_ops;
 
+/* Releases what waits for an event on behalf of a request or response that has ended early. Embed
+ * it in that state. */
+struct cleanup {
+	void (*run)(struct cleanup *cleanup);
+};
+
+/* What an access label says about a message. The values are stored in the streams of HTTP+SSE
+ * sessions, and must differ from the first byte of any JSON text. */
+enum access_label {
+	ACCESS_LABEL_TARGET,       /* the message belongs to a request for the target */
+	ACCESS_LABEL_ENTRY,        /* the target is the next entry of the list in the result */
+	ACCESS_LABEL_INSTRUCTIONS, /* the result has the instructions of the target's upstream */
+	ACCESS_LABEL_TYPES,
+};
+
+/* The destination of a subrequest's response. Embed it in the owning struct. */
+struct response_sink {
+	void (*begin)(struct response_sink *sink); /* the response switched to SSE; may be NULL */
+	/* See request_add_label(). May be NULL. */
+	void (*label)(struct response_sink *sink, enum access_label type,
+	              const struct access_target *target);
+	/* Deliver a single-line JSON-RPC message. An empty message is a keep-alive. */
+	void (*send)(struct response_sink *sink, struct bytes_view message);
+	void (*end)(struct response_sink *sink); /* the response is complete; free the sink */
+};
+
+/* The state that the files of this directory share (gateway.transport). */
+struct transport {
+	struct queue subrequests;       /* open struct mcp_request that have a sink */
+	struct queue parked;            /* requests that wait for an upstream or a catalog */
+	struct queue sse_responses;     /* open struct response, longest idle first */
+	struct timer_queue *sse_timers; /* calls that will switch to SSE */
+};
+
 /* A request to an MCP endpoint, from the arrival of its headers until its response is complete or
  * its client disconnects. */
 struct mcp_request {
-	struct frontend_client client;
+	struct frontend_client client; /* attached only if there is no sink */
+	struct response_sink *sink;    /* NULL unless it is a subrequest */
+	struct queue sink_link;        /* in transport.subrequests, or unlinked */
+	/* Set by the handler that will respond later, which must clear it before it does. It runs
+	 * if the request ends first, and must then forget the request. */
+	struct cleanup *cleanup;
 	struct gateway *gateway;
 	enum request_phase phase;
 	bool running;         /* a phase is executing, so the finalizer must wait */
@@ -146,7 +182,6 @@ struct mcp_request {
 	json_t *root;                    /* a JSON-RPC message or batch; NULL unless POST */
 	struct rpc_message message;      /* decoded from root; zero unless it is one message */
 	json_t *param_headers;           /* Mcp-Param-* headers of a sessionless request, or NULL */
-	bool is_subrequest;
 	bool has_idempotency_key;
 	bool legacy_sse;     /* uses the HTTP+SSE transport of MCP 2024-11-05 */
 	bool has_session_id; /* session.id was given by the client */
@@ -154,7 +189,8 @@ struct mcp_request {
 	 * a sessionless request, they come from _meta, and the ID is derived from Idempotency-Key.
 	 */
 	struct mcp_session session;
-	uint64_t binding; /* sessionless: digest of the request and its caller */
+	struct sse_event_id last_event; /* GET: the last event that the client received */
+	uint64_t binding;               /* sessionless: digest of the request and its caller */
 
 	/* Set by PHASE_RESOLVE. entry holds a reference, and is resolved again after every wait. */
 	const struct catalog_entry *entry; /* NULL if no provider serves the request */
@@ -182,23 +218,13 @@ struct mcp_request {
 	struct buf user_keys;
 	struct ipc_session user; /* points into user_keys */
 	bool confirming;         /* the read only confirms the credential */
-	struct queue park_link;  /* in the queue given to request_park(), or unlinked */
+	struct queue park_link;  /* in transport.parked, or unlinked */
 	bool read;               /* a quorum has confirmed the read */
 	const struct ipc_session
 	    *stored; /* what it returned, or NULL if there is no such session */
 
 	char *target; /* name of entry, kept only if requests are logged; owned */
 };
-
-/* Return the ID of the connection or sink that receives the response to rq. */
-static inline uint64_t request_connection(const struct mcp_request *rq)
-{
-	return rq->client.connection;
-}
-
-/* Return the request that is being answered on a connection or sink, or NULL if its response is
- * complete. A request outlives its struct response, so a stream can use this to find its caller. */
-struct mcp_request *request_of_connection(const struct gateway *gw, uint64_t connection);
 
 /* Return what determines the client's view of the catalog. Valid until the request waits. */
 static inline struct catalog_client request_catalog_client(const struct mcp_request *rq)
@@ -210,51 +236,86 @@ static inline struct catalog_client request_catalog_client(const struct mcp_requ
 /* Send a JSON-RPC error in response to rq. Returns false, for the convenience of checks. */
 bool request_reject(struct mcp_request *rq, unsigned http_status, int rpc_code, const char *reason);
 
-/* Make rq wait in a queue, from a phase before PHASE_DISPATCH. It leaves the queue if its client
- * disconnects. Returns false, which the phase must return. */
-bool request_park(struct mcp_request *rq, struct queue *queue);
+/* --- Responses ------------------------------------------------------------------------------- */
 
-/* Restart the requests in a queue at PHASE_RESOLVE, oldest first. They may park there again. */
-void request_resume_parked(struct queue *queue);
+/* CORS and proxy headers added to MCP responses. The array ends with a NULL entry. */
+extern const struct http_field request_default_headers[];
 
-/* Process one message of parent as a request of its own, whose response goes to the sink with the
- * given connection ID. It shares the caller and the session read of parent, which must be in
- * PHASE_DISPATCH. Adds its own reference to message. */
-void request_start_subrequest(const struct mcp_request *parent, uint64_t sink, json_t *message);
+/* Send a complete HTTP response. A subrequest's sink receives only the body. */
+void request_respond(struct mcp_request *rq, struct http_response *response);
 
-/* PHASE_PARSE of a POST: check its media types, parse the body into rq->root and rq->message, and
- * attach the context to each request in it. Returns false after sending an error. */
-bool post_parse(struct mcp_request *rq);
+/* Respond with the default headers and the JSON text in body, or without a body if it is empty.
+ * extra is one more header, or NULL. */
+void request_send_json(struct mcp_request *rq, unsigned http_status, const struct http_field *extra,
+                       struct bytes_view body);
 
-/* PHASE_LIMIT of a POST: check that rq->retained fits the node's budget. Returns false after
- * sending an error if it does not. */
-bool post_check_memory(struct mcp_request *rq);
+/* Like request_send_json(), but closes text, and omits it if it is incomplete. */
+void request_send_buf(struct mcp_request *rq, unsigned http_status, const struct http_field *extra,
+                      struct buf *text);
 
-/* PHASE_READ_BODY, before and after the body arrives: charge the connection and the body to the
- * principal. Returns false after sending an error. */
-bool limit_admit_transfer(struct mcp_request *rq);
+/* Respond without a body. */
+void request_send_status(struct mcp_request *rq, unsigned http_status);
 
-/* PHASE_LIMIT: charge the request to its principal and to the node. It is charged once, however
- * often the phase runs. Returns false after sending an error. */
-bool limit_admit_request(struct mcp_request *rq);
+/* Start an SSE response. */
+void request_begin_stream(struct mcp_request *rq);
 
-/* Return the token that a batch has taken, because each of its messages now takes one. */
-void limit_split_batch(struct mcp_request *rq);
+/* Write one SSE event. A connection receives the encoded event. A sink receives only message, the
+ * JSON-RPC message in the event, which is empty if there is none. */
+void request_write_event(struct mcp_request *rq, struct bytes_view event,
+                         struct bytes_view message);
 
-/* Release the connection and the account of a request that has ended. */
-void limit_release(struct mcp_request *rq);
+/* End an SSE response. */
+void request_end_stream(struct mcp_request *rq);
 
-/* Return the method table entry for a parsed request. Batches, GET, DELETE and unknown methods have
- * entries too, so the result is never NULL. */
-const struct mcp_method *method_find(const struct mcp_request *rq);
+/* End a subrequest and its sink. http_status is 0 if there was no response. */
+void request_close_sink(struct mcp_request *rq, unsigned http_status);
 
-/* PHASE_DISPATCH: start the call that rq resolved to, or run the handler of its method. */
-void method_dispatch(struct mcp_request *rq);
+/* Run the cleanup of a request, if it has one. The caller must then end the response. */
+void request_abandon(struct mcp_request *rq);
 
-/* Handle subscriptions/listen: stream the requested change notifications on r. */
-void modern_listen(struct response *r, const struct rpc_message *message);
+/* Say what the following messages reveal, so that a transport that stores them can apply the access
+ * rules again when it delivers them. Copies target. */
+void request_add_label(const struct mcp_request *rq, enum access_label type,
+                       const struct access_target *target);
 
-/* Handle server/discover and release r. */
-void modern_discover(struct response *r);
+/* --- Errors ---------------------------------------------------------------------------------- */
+
+/* In these functions, id is the JSON-RPC ID of the request, or NULL if it is unknown. */
+
+/* Return message followed by the request ID. The result is valid until b, which this initializes,
+ * is closed. The functions that send errors do this themselves. */
+const char *request_quote_id(const struct mcp_request *rq, struct buf *b, const char *message);
+
+/* Append a JSON-RPC error response to text. Takes ownership of data, which may be NULL. */
+void request_put_error(const struct mcp_request *rq, struct buf *text, const json_t *id,
+                       int rpc_code, const char *reason, json_t *data);
+
+/* Respond with a JSON-RPC error. */
+void request_send_error(struct mcp_request *rq, unsigned http_status, const json_t *id,
+                        int rpc_code, const char *reason);
+
+/* Send 503 with a JSON-RPC error that gives st as the cause, states that the request was not
+ * executed and advises trying another node. */
+void request_send_unavailable(struct mcp_request *rq, const json_t *id, enum status st);
+
+/* Count a rejection by a per-principal limit, and mark the request as denied. Sends nothing. */
+void request_note_limited(struct mcp_request *rq, enum principal_limit limit);
+
+/* Call request_note_limited(), and send 429 with Retry-After (RFC 6585, 4). error is the JSON-RPC
+ * error object, or NULL for the usual one. */
+void request_send_limited(struct mcp_request *rq, const json_t *id,
+                          struct limit_rejection rejection, const json_t *error);
+
+/* Respond to a request whose write the store rejected: 429 for a principal's limit, else 503. */
+void request_send_store_error(struct mcp_request *rq, const json_t *id, enum store_result result);
+
+/* --- Audit records --------------------------------------------------------------------------- */
+
+/* Describe a request that arrived duration_us ago. The outcome is not set. Valid until rq waits. */
+struct call_record request_describe(const struct mcp_request *rq, int64_t duration_us);
+
+/* Record that the access rules withhold something from a request, which continues. upstream is NULL
+ * for the node's own providers, and tool is NULL unless it concerns a tool or prompt. */
+void request_record_denial(const struct mcp_request *rq, const char *upstream, const char *tool);
 
 #endif

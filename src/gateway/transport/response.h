@@ -7,14 +7,12 @@
 
 #include <jansson.h>
 
-#include "frontend/frontend.h"
 #include "gateway/call/subscriber.h"
-#include "mcp/protocol.h"
-#include "mcp/sse.h"
+#include "gateway/transport/request.h"
 #include "os/timer_queue.h"
 
-struct buf;
 struct gateway;
+struct sse_event_id;
 
 /* The operation of the MCP tasks extension that a request performs (transport/tasks.c). */
 enum tasks_request { TASKS_NONE, TASKS_CREATE, TASKS_GET, TASKS_UPDATE, TASKS_CANCEL };
@@ -22,15 +20,15 @@ enum tasks_request { TASKS_NONE, TASKS_CREATE, TASKS_GET, TASKS_UPDATE, TASKS_CA
 /* A pending response to an MCP client: a single JSON body or an SSE stream. It is freed when it
  * completes or the client disconnects. */
 struct response {
-	struct frontend_client client;
+	struct mcp_request *request; /* outlives the response */
+	struct cleanup cleanup;      /* the request's */
+	struct cleanup *source;      /* of what else waits to write the response; may be NULL */
 	struct gateway *gateway;
-	const char *endpoint; /* NAME of /mcp/NAME, or NULL */
 	enum mcp_version version;
 	bool streaming;         /* the SSE headers have been sent */
-	bool keep_open;         /* stay open even when no calls are pending */
-	bool legacy_sse;        /* uses the HTTP+SSE transport of MCP 2024-11-05 */
+	bool names_session;     /* its event IDs include the session ID, as HTTP+SSE needs */
 	int64_t last_write_us;  /* time of the last write to the stream */
-	struct queue idle_link; /* in gateway.sse_responses, or unlinked */
+	struct queue idle_link; /* in transport.sse_responses, or unlinked */
 	uint64_t principal; /* gateway_principal_digest() of the caller; task IDs are bound to it */
 
 	/* While it waits for a call (transport/subscriber.c): */
@@ -45,24 +43,12 @@ struct response {
 	json_t *progress_token;  /* owned; NULL if progress was not requested */
 	json_t *input_responses; /* sent with the request; owned; may be NULL */
 	uint32_t input_number;   /* the journaled input request that they respond to */
-	struct replica_request *resume_read; /* pending read for resumption, or NULL */
-
-	/* For streams that belong to no call, such as a session's GET stream: */
-	struct queue listener_link; /* in gateway.listeners, or unlinked */
-	json_t *filter;             /* notifications to deliver; owned; NULL means all */
-	json_t *changed_uris;       /* set of changed targets to report; owned; may be NULL */
-	json_t *targets; /* subscriptions_put_target() of each URI in filter; owned; may be NULL */
-	enum tasks_request task;             /* requested task operation */
-	struct queue session_link;           /* in gateway.session_streams, or unlinked */
-	struct replica_request follow;       /* waits for events on the session's stream */
-	struct replica_request session_read; /* keeps the session alive; reads subscriptions */
-	struct stream_cursor cursor;
-	int64_t refreshed_us;
+	enum tasks_request task; /* requested task operation */
 };
 
-/* Create a response for the request pending on connection. It is freed when it completes or the
- * client disconnects. If out of memory, send 503 and return NULL. */
-struct response *response_new(struct gateway *gw, uint64_t connection, enum mcp_version version);
+/* Create the response to a request. It is freed when it completes or the request ends. If out of
+ * memory, send 503 and return NULL. */
+struct response *response_new(struct mcp_request *rq, enum mcp_version version);
 
 /* Switch the response to SSE by sending its headers. Does nothing if it is already streaming. */
 void response_start_sse(struct response *r);
@@ -73,17 +59,15 @@ void response_send_event(struct response *r, const struct sse_event_id *position
                          struct bytes_view data);
 
 /* Send the JSON-RPC response in text: as an SSE event if r is streaming, otherwise as the HTTP
- * body. position is the SSE event ID, or NULL. Frees r, unless it has keep_open set. */
+ * body. position is the SSE event ID, or NULL. Frees r. */
 void response_send_final(struct response *r, const struct sse_event_id *position,
                          struct bytes_view text);
 
-/* End the response and free r, unless it has keep_open set. Sends 202 if
- * nothing has been sent yet. */
+/* End the response and free r. Sends 202 if nothing has been sent yet. */
 void response_close(struct response *r);
 
-/* Free r without sending anything, and return its connection ID. The caller becomes responsible for
- * responding on that connection. */
-uint64_t response_detach(struct response *r);
+/* Free r without sending anything, and return its request, to which the caller must respond. */
+struct mcp_request *response_detach(struct response *r);
 
 /* Send a JSON-RPC error for request id and release r. If r is already streaming, the error is sent
  * as an SSE event and http_status is ignored. */
@@ -95,23 +79,7 @@ void response_send_error(struct response *r, unsigned http_status, const json_t 
 void response_send_error_data(struct response *r, unsigned http_status, int rpc_code,
                               const char *reason, json_t *data);
 
-/* Return message followed by the ID of the request that is being answered on connection. The result
- * is valid until b, which this initializes, is closed. The functions that send errors do this
- * themselves. */
-const char *gateway_quote_request_id(const struct gateway *gw, uint64_t connection, struct buf *b,
-                                     const char *message);
-
-/* Send a JSON-RPC error on a connection that has no struct response. id is the request's ID, or
- * NULL if unknown. */
-void gateway_send_error(struct gateway *gw, uint64_t connection, unsigned http_status,
-                        const json_t *id, int rpc_code, const char *reason);
-
-/* Send an HTTP response with the given status and no body. */
-void gateway_send_status(struct gateway *gw, uint64_t connection, unsigned http_status);
-
-/* Send 503 with a JSON-RPC error that gives st as the cause, states that the request was not
- * executed and advises trying another node. id is the request's ID, or NULL. */
-void gateway_send_unavailable(struct gateway *gw, uint64_t connection, const json_t *id,
-                              enum status st);
+/* Send a comment on the SSE streams that have been idle for a while. Called on every tick. */
+void response_send_keepalives(struct gateway *gw);
 
 #endif

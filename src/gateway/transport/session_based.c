@@ -1,11 +1,10 @@
 /* Pipeline operations for the protocol versions that have sessions, MCP 2024-11-05 through
  * 2025-11-25. */
-#include "gateway/call/calls.h"
 #include "gateway/call/eviction.h"
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_index.h"
 #include "gateway/call/speculation.h"
-#include "gateway/catalog/resolve.h"
+#include "gateway/catalog/endpoint.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"

@@ -1,33 +1,30 @@
-/* MCP requests that modify a session. The response is sent once a quorum has committed the
- * change. */
 #include "gateway/transport/session_write.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/auth/auth.h"
 #include "gateway/call/journal.h"
+#include "gateway/catalog/endpoint.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/catalog/subscribe.h"
 #include "gateway/core/config.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/instance_record.h"
-#include "gateway/transport/limit.h"
-#include "gateway/transport/response.h"
-#include "gateway/transport/sink.h"
-#include "mcp/jsonrpc.h"
+#include "gateway/transport/handshake.h"
+#include "gateway/transport/request.h"
 
 struct session_write {
 	struct state_write call;
-	struct frontend_client client;
+	struct cleanup cleanup;
+	struct mcp_request *request; /* NULL once it has ended */
 	struct gateway *gateway;
-	const char *endpoint; /* on which a session is created */
-	bool disconnected;    /* the client disconnected; send no response */
-	bool is_create;       /* include Mcp-Session-Id in the response */
-	bool is_delete;       /* send 200: the official clients treat 202 as a failure */
-	json_t *id;           /* JSON-RPC request ID; owned; NULL if not a request */
-	struct buf result;    /* serialized JSON-RPC result */
+	bool is_create;    /* include Mcp-Session-Id in the response */
+	bool is_delete;    /* send 200: the official clients treat 202 as a failure */
+	json_t *id;        /* JSON-RPC request ID; owned; NULL if not a request */
+	struct buf result; /* serialized JSON-RPC result */
 
 	/* A deletion first reads the session. */
 	struct replica_request read;
@@ -35,54 +32,45 @@ struct session_write {
 	json_t *orphans; /* from instance_record_find_orphans(); owned */
 };
 
-static void on_disconnect(struct frontend_client *c)
+static void on_abandoned(struct cleanup *cleanup)
 {
-	CONTAINER_OF(c, struct session_write, client)->disconnected = true;
+	CONTAINER_OF(cleanup, struct session_write, cleanup)->request = NULL;
 }
 
 static void send_success(struct session_write *w)
 {
-	struct http_field fields[5] = {{"Mcp-Session-Id", NULL}};
 	char session[SESSION_ID_STR_SIZE];
-	struct http_response a = {
-	    .code = 200, .content_type = "application/json", .headers = gateway_headers};
+	const struct http_field field = {"Mcp-Session-Id", session};
 	struct buf text;
 
 	if (w->id == NULL) {
-		gateway_send_status(w->gateway, w->client.connection, w->is_delete ? 200 : 202);
+		request_send_status(w->request, w->is_delete ? 200 : 202);
 		return;
 	}
 	if (w->is_create) {
 		const struct session_id visible =
-		    endpoint_map_session_id(w->gateway, w->endpoint, &w->call.id);
+		    endpoint_map_session_id(w->gateway, w->request->endpoint, &w->call.id);
 
 		session_id_format(&visible, session);
-		fields[0].value = session;
-		memcpy(&fields[1], gateway_headers, 4 * sizeof fields[0]);
-		a.headers = fields;
 	}
 	buf_init(&text, SIZE_MAX);
-	rpc_put_result(&text, w->id, (struct bytes_view){w->result.base, w->result.len});
-	a.body = text.base;
-	a.len = text.len;
-	gateway_send_response(w->gateway, w->client.connection, &a);
-	buf_close(&text);
+	rpc_put_result(&text, w->id, buf_view(&w->result));
+	request_send_buf(w->request, 200, w->is_create ? &field : NULL, &text);
 }
 
 static void on_written(struct state_write *c, enum status st, const struct store_reply *a)
 {
 	struct session_write *w = CONTAINER_OF(c, struct session_write, call);
 
-	if (!w->disconnected) {
-		frontend_detach(&w->client);
+	if (w->request != NULL) {
+		w->request->cleanup = NULL;
 		if (st != ST_OK)
-			gateway_send_unavailable(w->gateway, w->client.connection, w->id, st);
+			request_send_unavailable(w->request, w->id, st);
 		else if (a->result == RESULT_NOT_FOUND || a->result == RESULT_WRONG_PRINCIPAL)
-			gateway_send_error(w->gateway, w->client.connection, 404, w->id,
-			                   RPC_SESSION_NOT_FOUND, "Session not found");
+			request_send_error(w->request, 404, w->id, RPC_SESSION_NOT_FOUND,
+			                   "Session not found");
 		else if (a->result != RESULT_OK && a->result != RESULT_NO_KEY)
-			gateway_send_store_error(w->gateway, w->client.connection, w->id,
-			                         a->result);
+			request_send_store_error(w->request, w->id, a->result);
 		else
 			send_success(w);
 	}
@@ -94,25 +82,25 @@ static void on_written(struct state_write *c, enum status st, const struct store
 	free(w);
 }
 
-/* Allocate a session write for the request on connection. If out of memory, send 503 and return
- * NULL. */
-static struct session_write *session_write_new(struct gateway *gw, uint64_t connection,
+/* If out of memory, send 503 and return NULL. */
+static struct session_write *session_write_new(struct mcp_request *rq,
                                                const struct session_id *session, const json_t *id)
 {
 	struct session_write *w = calloc(1, sizeof *w);
 
 	if (w == NULL) {
-		gateway_send_unavailable(gw, connection, id, ST_NOMEM);
+		request_send_unavailable(rq, id, ST_NOMEM);
 		return NULL;
 	}
-	w->gateway = gw;
+	w->request = rq;
+	w->gateway = rq->gateway;
 	w->id = id == NULL ? NULL : json_deep_copy(id);
 	w->call.id = *session;
 	w->call.done = on_written;
 	buf_init(&w->result, SIZE_MAX);
 	buf_printf(&w->result, "{}");
-	w->client.on_disconnect = on_disconnect;
-	frontend_attach(gw->frontend, &w->client, connection);
+	w->cleanup.run = on_abandoned;
+	rq->cleanup = &w->cleanup;
 	return w;
 }
 
@@ -138,8 +126,7 @@ static void create_session(struct session_write *w, const struct rpc_message *me
 {
 	const struct gateway_config *config = &w->gateway->config;
 	const char *protocol = mcp_version_name(version);
-	json_t *result =
-	    endpoint_handshake_result(w->gateway, w->client.connection, w->endpoint, version);
+	json_t *result = handshake_result(w->request, version);
 	struct buf capabilities;
 	struct buf info;
 
@@ -168,44 +155,41 @@ static void create_session(struct session_write *w, const struct rpc_message *me
 
 /* Capabilities are replicated for the life of the session, so both transports limit their size.
  * Returns false after sending the error. */
-static bool check_capabilities(struct gateway *gw, uint64_t connection,
-                               const struct rpc_message *message)
+static bool check_capabilities(struct mcp_request *rq)
 {
-	const json_t *capabilities = json_object_get(message->params, "capabilities");
+	const json_t *capabilities = json_object_get(rq->message.params, "capabilities");
 
 	if (json_dumpb(capabilities, NULL, 0, JSON_COMPACT | JSON_ENCODE_ANY) <=
 	    SESSION_CAPABILITIES_MAX)
 		return true;
-	gateway_send_error(gw, connection, 400, message->id, RPC_INVALID_PARAMS,
+	request_send_error(rq, 400, rq->message.id, RPC_INVALID_PARAMS,
 	                   "initialize: capabilities exceed the limit of 4096 bytes");
 	return false;
 }
 
-void gateway_handle_initialize(struct gateway *gw, uint64_t connection,
-                               const struct rpc_message *message, const char *principal,
-                               const char *endpoint)
+static void initialize_session(struct mcp_request *rq)
 {
 	const char *requested =
-	    json_string_value(json_object_get(message->params, "protocolVersion"));
-	const uint64_t random[2] = {frontend_random(gw->frontend), frontend_random(gw->frontend)};
+	    json_string_value(json_object_get(rq->message.params, "protocolVersion"));
+	const uint64_t random[2] = {frontend_random(rq->gateway->frontend),
+	                            frontend_random(rq->gateway->frontend)};
 	struct session_id session;
 	struct session_write *w;
 
 	if (requested == NULL ||
-	    !json_is_object(json_object_get(message->params, "capabilities"))) {
-		gateway_send_error(gw, connection, 400, message->id, RPC_INVALID_PARAMS,
+	    !json_is_object(json_object_get(rq->message.params, "capabilities"))) {
+		request_send_error(rq, 400, rq->message.id, RPC_INVALID_PARAMS,
 		                   "initialize needs protocolVersion and capabilities");
 		return;
 	}
-	if (!check_capabilities(gw, connection, message))
+	if (!check_capabilities(rq))
 		return;
 	memcpy(session.bytes, random, sizeof session.bytes);
-	w = session_write_new(gw, connection, &session, message->id);
+	w = session_write_new(rq, &session, rq->message.id);
 	if (w == NULL)
 		return;
 	w->is_create = true;
-	w->endpoint = endpoint;
-	create_session(w, message, mcp_negotiate_version(requested), principal);
+	create_session(w, &rq->message, mcp_negotiate_version(requested), rq->caller->principal);
 }
 
 static void delete_session(struct session_write *w)
@@ -230,49 +214,46 @@ static void on_read_for_delete(struct replica_request *read, const struct ipc_re
 	delete_session(w);
 }
 
-void gateway_handle_delete(struct gateway *gw, uint64_t connection,
-                           const struct session_id *session, const char *principal)
+void handle_delete(struct mcp_request *rq)
 {
-	struct session_write *w = session_write_new(gw, connection, session, NULL);
+	struct session_write *w = session_write_new(rq, &rq->session.id, NULL);
 
 	if (w == NULL)
 		return;
 	w->is_delete = true;
-	(void)snprintf(w->principal, sizeof w->principal, "%s", principal);
+	(void)snprintf(w->principal, sizeof w->principal, "%s", rq->caller->principal);
 	w->read.on_reply = on_read_for_delete;
-	if (gw->config.upstreams == NULL)
+	if (rq->gateway->config.upstreams == NULL)
 		delete_session(w);
 	else
-		frontend_read_session(gw->frontend, &w->read, session, MCP_KEY_PREFIX, 0);
+		frontend_read_session(rq->gateway->frontend, &w->read, &w->call.id, MCP_KEY_PREFIX,
+		                      0);
 }
 
 /* --- Updating sessions ----------------------------------------------------------------------- */
 
-void gateway_handle_set_level(struct gateway *gw, uint64_t connection, const struct mcp_session *s,
-                              const struct rpc_message *message)
+void handle_set_level(struct mcp_request *rq)
 {
-	const char *name = json_string_value(json_object_get(message->params, "level"));
+	const char *name = json_string_value(json_object_get(rq->message.params, "level"));
 	const uint8_t level = name == NULL ? 8 : (uint8_t)mcp_log_level_parse(name);
 	const struct command_key key = {.bytes = (const uint8_t *)MCP_KEY_LEVEL,
 	                                .len = sizeof MCP_KEY_LEVEL - 1};
 	struct session_write *w;
 
 	if (level > 7) {
-		gateway_send_error(
-		    gw, connection, 200, message->id, RPC_INVALID_PARAMS,
+		request_send_error(
+		    rq, 200, rq->message.id, RPC_INVALID_PARAMS,
 		    "level must be one of debug, info, notice, warning, error, critical, "
 		    "alert, emergency");
 		return;
 	}
-	w = session_write_new(gw, connection, &s->id, message->id);
+	w = session_write_new(rq, &rq->session.id, rq->message.id);
 	if (w != NULL)
-		state_put(frontend_state(gw->frontend), &w->call, &key,
+		state_put(frontend_state(rq->gateway->frontend), &w->call, &key,
 		          (struct bytes_view){&level, 1});
 }
 
-void gateway_handle_legacy_initialize(struct gateway *gw, uint64_t connection,
-                                      const struct mcp_session *s,
-                                      const struct rpc_message *message)
+static void initialize_legacy_session(struct mcp_request *rq)
 {
 	const struct command_key key = {.bytes = (const uint8_t *)MCP_KEY_CLIENT,
 	                                .len = sizeof MCP_KEY_CLIENT - 1};
@@ -280,53 +261,68 @@ void gateway_handle_legacy_initialize(struct gateway *gw, uint64_t connection,
 	struct session_write *w;
 	json_t *result;
 
-	if (!check_capabilities(gw, connection, message))
+	if (!check_capabilities(rq))
 		return;
-	w = session_write_new(gw, connection, &s->id, message->id);
-	result = endpoint_handshake_result(gw, connection, NULL, s->version);
+	w = session_write_new(rq, &rq->session.id, rq->message.id);
+	result = handshake_result(rq, rq->session.version);
 	if (w != NULL) {
 		buf_reset(&w->result);
 		rpc_put_value(&w->result, result);
 		buf_init(&capabilities, SIZE_MAX);
-		rpc_put_value(&capabilities, json_object_get(message->params, "capabilities"));
-		state_put(frontend_state(gw->frontend), &w->call, &key, buf_view(&capabilities));
+		rpc_put_value(&capabilities, json_object_get(rq->message.params, "capabilities"));
+		state_put(frontend_state(rq->gateway->frontend), &w->call, &key,
+		          buf_view(&capabilities));
 		buf_close(&capabilities);
 	}
 	json_decref(result);
 }
 
-void gateway_handle_subscribe(struct gateway *gw, uint64_t connection, const json_t *id,
-                              const struct catalog_client *client,
-                              const struct subscription_request *request)
+void handle_initialize(struct mcp_request *rq)
 {
+	if (rq->legacy_sse)
+		initialize_legacy_session(rq);
+	else if (!rq->has_session_id)
+		initialize_session(rq);
+	else
+		(void)request_reject(rq, 400, RPC_INVALID_REQUEST,
+		                     "this session is already initialized");
+}
+
+void handle_subscribe(struct mcp_request *rq)
+{
+	const struct catalog_client client = request_catalog_client(rq);
+	const struct subscription_request change = {
+	    .session = &rq->session,
+	    .principal = gateway_principal_digest(rq->gateway, rq->caller->principal),
+	    .uri = json_string_value(json_object_get(rq->message.params, "uri")),
+	    .subscribe = rq->method->variant != 0};
 	char name[SESSION_KEY_MAX];
 	struct command_key key = {.bytes = (const uint8_t *)name};
 	struct session_write *w;
 	struct buf target;
 
-	if (request->uri == NULL || strlen(request->uri) > sizeof name - sizeof MCP_KEY_RESOURCE) {
-		gateway_send_error(gw, connection, 200, id, RPC_INVALID_PARAMS,
-		                   "uri must be a string of at most 240 bytes");
+	if (change.uri == NULL || strlen(change.uri) > sizeof name - sizeof MCP_KEY_RESOURCE) {
+		(void)request_reject(rq, 200, RPC_INVALID_PARAMS,
+		                     "uri must be a string of at most 240 bytes");
 		return;
 	}
-	key.len = (size_t)snprintf(name, sizeof name, "%s%s", MCP_KEY_RESOURCE, request->uri);
-	w = session_write_new(gw, connection, &request->session->id, id);
+	key.len = (size_t)snprintf(name, sizeof name, "%s%s", MCP_KEY_RESOURCE, change.uri);
+	w = session_write_new(rq, &rq->session.id, rq->message.id);
 	if (w == NULL)
 		return;
 	buf_init(&target, SIZE_MAX);
-	catalog_set_subscription(gw, client, request, &target);
-	if (request->subscribe)
-		state_put(frontend_state(gw->frontend), &w->call, &key, buf_view(&target));
+	catalog_set_subscription(rq->gateway, &client, &change, &target);
+	if (change.subscribe)
+		state_put(frontend_state(rq->gateway->frontend), &w->call, &key, buf_view(&target));
 	else
-		state_unset(frontend_state(gw->frontend), &w->call, &key);
+		state_unset(frontend_state(rq->gateway->frontend), &w->call, &key);
 	buf_close(&target);
 }
 
-void gateway_append_client_event(struct gateway *gw, uint64_t connection,
-                                 const struct session_id *session, uint32_t stream,
-                                 const struct journal_event *e, const json_t *id)
+void append_client_event(struct mcp_request *rq, const struct session_id *session, uint32_t stream,
+                         const struct journal_event *e, const json_t *id)
 {
-	struct session_write *w = session_write_new(gw, connection, session, id);
+	struct session_write *w = session_write_new(rq, session, id);
 	json_t *result = mcp_add_result_meta(json_object());
 	struct journal_event stamped = *e;
 	struct buf event;
@@ -338,10 +334,10 @@ void gateway_append_client_event(struct gateway *gw, uint64_t connection,
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
 	json_decref(result);
-	stamped.wall_ms = frontend_wall_ms(gw->frontend);
+	stamped.wall_ms = frontend_wall_ms(rq->gateway->frontend);
 	buf_init(&event, SIZE_MAX);
 	journal_event_encode(&event, &stamped);
-	state_append(frontend_state(gw->frontend), &w->call, stream, 0,
+	state_append(frontend_state(rq->gateway->frontend), &w->call, stream, 0,
 	             (struct bytes_view){event.base, event.len});
 	buf_close(&event);
 }

@@ -7,37 +7,27 @@
 
 #include <jansson.h>
 
-struct gateway;
 struct journal_event;
-struct mcp_session;
-struct rpc_message;
+struct mcp_request;
 struct session_id;
 
-/* Handle `initialize`: create a session owned by principal, and respond with its Mcp-Session-Id
- * once it is committed. */
-void gateway_handle_initialize(struct gateway *gw, uint64_t connection,
-                               const struct rpc_message *message, const char *principal,
-                               const char *endpoint);
+/* Handle `initialize`: create a session owned by the caller, and respond with its Mcp-Session-Id.
+ * An HTTP+SSE client has its session already, so only its capabilities are stored. */
+void handle_initialize(struct mcp_request *rq);
 
-/* Handle DELETE /mcp: delete the session given by Mcp-Session-Id. Responds with 404 if it does not
- * exist or belongs to another principal. */
-void gateway_handle_delete(struct gateway *gw, uint64_t connection,
-                           const struct session_id *session, const char *principal);
+/* Handle DELETE /mcp. Responds with 404 if the session does not exist or belongs to another
+ * principal. */
+void handle_delete(struct mcp_request *rq);
 
-/* Handle logging/setLevel: store the level in the session and respond once it is committed. */
-void gateway_handle_set_level(struct gateway *gw, uint64_t connection, const struct mcp_session *s,
-                              const struct rpc_message *message);
+/* Handle logging/setLevel. */
+void handle_set_level(struct mcp_request *rq);
 
-/* Handle `initialize` from a legacy SSE client, whose session already exists. Stores the client's
- * capabilities and responds once they are committed. */
-void gateway_handle_legacy_initialize(struct gateway *gw, uint64_t connection,
-                                      const struct mcp_session *s,
-                                      const struct rpc_message *message);
+/* Handle resources/subscribe or resources/unsubscribe, which also updates the upstream. */
+void handle_subscribe(struct mcp_request *rq);
 
 /* Append e to a call's journal on behalf of a client. Once it is committed, respond with an empty
  * result for JSON-RPC request id, or with 202 if id is NULL. */
-void gateway_append_client_event(struct gateway *gw, uint64_t connection,
-                                 const struct session_id *session, uint32_t stream,
-                                 const struct journal_event *e, const json_t *id);
+void append_client_event(struct mcp_request *rq, const struct session_id *session, uint32_t stream,
+                         const struct journal_event *e, const json_t *id);
 
 #endif

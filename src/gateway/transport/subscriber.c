@@ -4,21 +4,16 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "frontend/internal.h"
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/call/calls.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/transport/limit.h"
-#include "gateway/transport/modern.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
-#include "gateway/transport/sink.h"
+#include "gateway/transport/result.h"
 #include "gateway/transport/tasks.h"
-#include "mcp/payload.h"
-#include "mcp/sse.h"
 
 #define RESUME_DENIED_MESSAGE                                                                    \
 	"Access denied: the access rules no longer allow this call, so its result is withheld. " \
@@ -43,7 +38,7 @@ static struct sse_event_id event_id_of(const struct subscriber *s)
 static bool is_resumable(const struct response *r)
 {
 	return mcp_supports_resumption(r->version) && r->subscriber.stream != 0 &&
-	       response_sink_of(r->client.connection) == NULL;
+	       r->request->sink == NULL;
 }
 
 /* The response becomes an SSE stream. The event has an ID if the client can resume from it. */
@@ -130,7 +125,6 @@ static void send_message(struct subscriber *s, struct bytes_view message, bool i
  * been sent 429 and is freed. */
 static bool respond_limited(struct response *r, const json_t *call_id, struct bytes_view text)
 {
-	struct gateway *gw = r->gateway;
 	struct limit_rejection rejection;
 	json_t *error = limit_error_parse(text, &rejection);
 	const bool has_status = error != NULL && !r->streaming;
@@ -138,11 +132,11 @@ static bool respond_limited(struct response *r, const json_t *call_id, struct by
 	if (has_status) {
 		json_t *own_id = json_incref(r->id);
 
-		gateway_send_limit_error(gw, response_detach(r), own_id != NULL ? own_id : call_id,
-		                         rejection, error);
+		request_send_limited(response_detach(r), own_id != NULL ? own_id : call_id,
+		                     rejection, error);
 		json_decref(own_id);
 	} else if (error != NULL) {
-		gateway_note_limited(gw, r->client.connection, rejection.limit);
+		request_note_limited(r->request, rejection.limit);
 	}
 	json_decref(error);
 	return has_status;
@@ -231,8 +225,7 @@ static bool is_allowed(struct subscriber *s, const struct access_target *target)
 		return true;
 	if (target == NULL)
 		return !access_has_rules(r->gateway);
-	return access_allows(r->gateway, access_caller_of(r->gateway, r->client.connection),
-	                     target);
+	return access_allows(r->gateway, r->request->caller, target);
 }
 
 /* A tool's client gets a result, because some clients keep resuming after a JSON-RPC error. */
@@ -240,8 +233,7 @@ void gateway_put_withheld_result(struct buf *text, const struct response *r, con
                                  bool is_tool)
 {
 	struct buf quoted;
-	const char *message = gateway_quote_request_id(r->gateway, r->client.connection, &quoted,
-	                                               RESUME_DENIED_MESSAGE);
+	const char *message = request_quote_id(r->request, &quoted, RESUME_DENIED_MESSAGE);
 	json_t *result;
 
 	if (is_tool) {
@@ -260,11 +252,9 @@ static void deny(struct subscriber *s, const json_t *id, bool is_tool)
 {
 	const struct sse_event_id end = {NO_SUCH_STREAM, 1, -1};
 	struct response *r = response_of(s);
-	struct mcp_request *rq = request_of_connection(r->gateway, r->client.connection);
 	struct buf text;
 
-	if (rq != NULL)
-		rq->denial = DENIAL_FORBIDDEN;
+	r->request->denial = DENIAL_FORBIDDEN;
 	if (r->id != NULL) {
 		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS,
 		                    r->task != TASKS_NONE ? "task not found"
@@ -279,14 +269,6 @@ static void deny(struct subscriber *s, const json_t *id, bool is_tool)
 
 /* --- Subscribing ----------------------------------------------------------------------------- */
 
-static void set_has_call(const struct response *r, bool has_call)
-{
-	struct mcp_request *rq = request_of_connection(r->gateway, r->client.connection);
-
-	if (rq != NULL)
-		rq->has_call = has_call;
-}
-
 struct subscriber *response_subscriber(struct response *r)
 {
 	static const struct subscriber_ops ops = {.is_allowed = is_allowed,
@@ -299,7 +281,7 @@ struct subscriber *response_subscriber(struct response *r)
 	                                          .deny = deny,
 	                                          .abort = abort_response};
 
-	set_has_call(r, true);
+	r->request->has_call = true;
 	r->subscriber = (struct subscriber){.ops = &ops,
 	                                    .principal = r->principal,
 	                                    .accepts_task = r->task == TASKS_CREATE,
@@ -308,7 +290,7 @@ struct subscriber *response_subscriber(struct response *r)
 	                                    .progress = -1};
 	r->upgrade_timer.on_expire = on_upgrade_timer;
 	if (!mcp_supports_priming(r->version) && (r->task == TASKS_NONE || r->task == TASKS_CREATE))
-		timer_queue_add(r->gateway->upgrade_timers, &r->upgrade_timer);
+		timer_queue_add(r->gateway->transport->sse_timers, &r->upgrade_timer);
 	return &r->subscriber;
 }
 
@@ -326,7 +308,7 @@ void response_start_call(struct response *r, const struct call_params *params)
 {
 	if (gateway_call_start(r->gateway, response_subscriber(r), params))
 		return;
-	set_has_call(r, false);
+	r->request->has_call = false;
 	response_send_error(r, 503, json_object_get(params->request, "id"), RPC_REJECTED,
 	                    status_text(ST_NOMEM));
 }

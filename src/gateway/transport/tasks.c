@@ -13,8 +13,8 @@
 #include "gateway/core/state.h"
 #include "gateway/transport/modern.h"
 #include "gateway/transport/response.h"
+#include "gateway/transport/result.h"
 #include "gateway/transport/session_write.h"
-#include "mcp/catalog.h"
 
 enum { POLL_INTERVAL_MS = 500 }; /* minimum polling interval advertised to clients */
 
@@ -95,7 +95,6 @@ static void handle_task_get(struct response *r, const struct task_status *status
 static void handle_task_update(struct response *r, const struct task_status *status)
 {
 	json_t *responses = json_object();
-	struct gateway *m = r->gateway;
 	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE, .number = status->input_number};
 	const char *name;
 	json_t *request;
@@ -118,15 +117,14 @@ static void handle_task_update(struct response *r, const struct task_status *sta
 	json_decref(responses);
 	e.payload = (struct bytes_view){text.base, text.len};
 	id = json_incref(r->id);
-	gateway_append_client_event(m, response_detach(r), &status->journal.session,
-	                            status->journal.stream, &e, id);
+	append_client_event(response_detach(r), &status->journal.session, status->journal.stream,
+	                    &e, id);
 	json_decref(id);
 	buf_close(&text);
 }
 
 static void handle_task_cancel(struct response *r, const struct task_status *status)
 {
-	struct gateway *m = r->gateway;
 	json_t *id;
 
 	if (status->ended) {
@@ -134,9 +132,8 @@ static void handle_task_cancel(struct response *r, const struct task_status *sta
 		return;
 	}
 	id = json_incref(r->id);
-	gateway_append_client_event(m, response_detach(r), &status->journal.session,
-	                            status->journal.stream,
-	                            &(struct journal_event){.type = JOURNAL_CANCEL}, id);
+	append_client_event(response_detach(r), &status->journal.session, status->journal.stream,
+	                    &(struct journal_event){.type = JOURNAL_CANCEL}, id);
 	json_decref(id);
 }
 

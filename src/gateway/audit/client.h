@@ -1,7 +1,6 @@
-/* Audit records of denials that the finalizer of an MCP request does not report
- * (transport/request.c). HTTP thread only. */
-#ifndef GATEWAY_TRANSPORT_DENIAL_H
-#define GATEWAY_TRANSPORT_DENIAL_H
+/* What the audit log records about HTTP clients. HTTP thread only. */
+#ifndef GATEWAY_AUDIT_CLIENT_H
+#define GATEWAY_AUDIT_CLIENT_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -14,12 +13,6 @@ struct http_head;
 /* Store the address of a request's client in ret, as far as trusted proxies report it. */
 void gateway_client_address(const struct gateway *gw, uint64_t connection,
                             const struct http_head *head, char ret[ADDRESS_TEXT_MAX]);
-
-/* Record that the access rules withhold something from the MCP request on connection, which
- * continues. upstream is NULL for the node's own providers, and tool is NULL unless it concerns a
- * tool or prompt. Does nothing if the response is complete. */
-void gateway_record_partial_denial(struct gateway *gw, uint64_t connection, const char *upstream,
-                                   const char *tool);
 
 /* Record that a request for the status page was denied: as "forbidden" if that is set, otherwise as
  * "unauthenticated". a->gateway must not be NULL. Stores the record's request ID in ret_id. */

@@ -1,0 +1,40 @@
+/* A proxy may add a header of its own after the client's. */
+#include "gateway/audit/client.h"
+
+#include "base/address_range.h"
+#include "gateway/audit/audit.h"
+#include "gateway/auth/auth.h"
+#include "gateway/core/state.h"
+
+void gateway_client_address(const struct gateway *gw, uint64_t connection,
+                            const struct http_head *head, char ret[ADDRESS_TEXT_MAX])
+{
+	const struct address_ranges *trusted = audit_log_trusted_proxies(gw->audit);
+
+	frontend_client_address(gw->frontend, connection, ret);
+	for (size_t i = trusted->n == 0 ? 0 : head->n_headers; i > 0; i--) {
+		const struct http_header *h = &head->headers[i - 1];
+
+		if (http_text_iequals(&h->name, "x-forwarded-for") &&
+		    !address_follow_forwarded(trusted, h->value.at, h->value.len, ret))
+			return;
+	}
+}
+
+void gateway_record_page_denial(const struct authentication *a, const char *address, bool forbidden,
+                                char ret_id[REQUEST_ID_SIZE])
+{
+	struct gateway *gw = a->gateway;
+	const struct user_identity identity = a->caller.identity;
+	struct call_record record =
+	    gateway_describe_call(gw, NULL, NULL, frontend_now_us(gw->frontend));
+
+	gateway_next_request_id(gw, ret_id);
+	record.request_id = ret_id;
+	record.user = identity.user;
+	record.key_id = identity.key_id;
+	record.address = address;
+	record.method = "(PAGE)";
+	record.outcome = forbidden ? CALL_OUTCOME_FORBIDDEN : CALL_OUTCOME_UNAUTHENTICATED;
+	(void)gateway_record_call(gw, &record);
+}

@@ -1,0 +1,142 @@
+#include "gateway/transport/challenge.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "gateway/auth/auth.h"
+#include "gateway/auth/oauth.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/request.h"
+
+static void send_challenge(struct mcp_request *rq, unsigned http_status, const char *challenge,
+                           const char *content_type, const char *body)
+{
+	const struct http_field fields[] = {
+	    {"WWW-Authenticate", challenge},
+	    {"Access-Control-Allow-Origin", "*"},
+	    {"Access-Control-Expose-Headers", "WWW-Authenticate, X-Request-Id"},
+	    {NULL, NULL},
+	};
+
+	request_respond(rq, &(struct http_response){.code = http_status,
+	                                            .content_type = content_type,
+	                                            .headers = fields,
+	                                            .body = body,
+	                                            .len = strlen(body)});
+}
+
+static void send_bearer_challenge(struct mcp_request *rq, unsigned http_status, const char *error,
+                                  const char *reason)
+{
+	char message[512] = "Authentication required. Send the header Authorization: Bearer TOKEN";
+	char challenge[64] = "Bearer";
+	char body[sizeof message + 128];
+	struct buf quoted;
+
+	if (error != NULL) {
+		(void)snprintf(challenge, sizeof challenge, "Bearer error=\"%s\"", error);
+		(void)snprintf(message, sizeof message, "Authentication failed: %s", reason);
+	}
+	(void)snprintf(body, sizeof body, "%s\n", request_quote_id(rq, &quoted, message));
+	buf_close(&quoted);
+	send_challenge(rq, http_status, challenge, "text/plain; charset=utf-8", body);
+}
+
+/* The body has the format of RFC 6749, 5.2, which clients show to the user. */
+static void send_oauth_challenge(struct mcp_request *rq, unsigned http_status, const char *error,
+                                 const char *reason)
+{
+	const char *description = error != NULL
+	                              ? reason
+	                              : "authentication required: log in with OAuth, and send the "
+	                                "header Authorization: Bearer TOKEN";
+	struct buf challenge;
+	struct buf quoted;
+	char body[512];
+
+	buf_init(&challenge, HTTP_HEAD_MAX);
+	oauth_put_challenge(&rq->auth, &challenge, error, description);
+	(void)snprintf(
+	    body, sizeof body, "{\"error\":\"%.32s\",\"error_description\":\"%.400s\"}\n",
+	    error == NULL ? "unauthorized" : error, request_quote_id(rq, &quoted, description));
+	buf_close(&quoted);
+	send_challenge(rq, http_status,
+	               buf_text(&challenge) == NULL ? "Bearer" : buf_text(&challenge),
+	               "application/json", body);
+	buf_close(&challenge);
+}
+
+/* error is a code of RFC 6750, 3.1, or NULL if the request has no credential. */
+static void reject_token(struct mcp_request *rq, unsigned http_status, const char *error,
+                         const char *reason)
+{
+	if (rq->gateway->config.oauth != NULL)
+		send_oauth_challenge(rq, http_status, error, reason);
+	else
+		send_bearer_challenge(rq, http_status, error, reason);
+}
+
+/* The delay is short because the retry may reach another node. */
+static void send_unverifiable(struct mcp_request *rq)
+{
+	char reason[512];
+	struct buf text;
+
+	(void)snprintf(reason, sizeof reason,
+	               "cannot verify the credential: %s; this attempt was not executed: try "
+	               "another node",
+	               rq->auth.reason);
+	buf_init(&text, SIZE_MAX);
+	request_put_error(rq, &text, NULL, RPC_REJECTED, reason, NULL);
+	request_send_buf(rq, 503, &(struct http_field){"Retry-After", "1"}, &text);
+}
+
+void challenge_send(struct mcp_request *rq, enum auth_result result)
+{
+	const char *reason = rq->auth.reason;
+
+	if (result == AUTH_BAD_TOKEN)
+		reject_token(rq, 401, reason == NULL ? NULL : "invalid_token", reason);
+	else if (result == AUTH_INSUFFICIENT_SCOPE)
+		reject_token(rq, 403, "insufficient_scope",
+		             "the token lacks a scope that this request needs");
+	else if (result == AUTH_BLOCKED)
+		request_send_error(rq, 403, NULL, RPC_REJECTED, reason);
+	else
+		send_unverifiable(rq);
+}
+
+/* The origin has already been checked. The requested headers are echoed because tools define their
+ * own Mcp-Param-* names, and the wildcard does not cover Authorization (Fetch, "CORS protocol"). */
+static void send_preflight_response(struct mcp_request *rq)
+{
+	const struct http_text *requested = http_header(rq->head, "access-control-request-headers");
+	char allowed[HTTP_HEAD_MAX] = "";
+	const struct http_field fields[] = {
+	    {"Access-Control-Allow-Origin", "*"},
+	    {"Access-Control-Allow-Methods", "GET, POST, DELETE"},
+	    {"Access-Control-Allow-Headers", allowed},
+	    {"Access-Control-Max-Age", "86400"},
+	    {NULL, NULL},
+	};
+	struct http_response response = {.code = 204, .headers = fields};
+
+	if (requested != NULL)
+		(void)snprintf(allowed, sizeof allowed, "%.*s", (int)requested->len, requested->at);
+	request_respond(rq, &response);
+}
+
+void challenge_send_initial(struct mcp_request *rq, enum auth_result result)
+{
+	const char *malformed = result == AUTH_BAD_TOKEN ? auth_find_syntax_error(rq->head) : NULL;
+
+	if (result < AUTH_PENDING)
+		send_preflight_response(rq);
+	else if (result == AUTH_REMOTE_DENIED || result == AUTH_BAD_HOST_OR_ORIGIN)
+		request_send_error(rq, 403, NULL, RPC_REJECTED,
+		                   auth_explain_forbidden(result, rq->head));
+	else if (malformed != NULL)
+		reject_token(rq, 400, "invalid_request", malformed);
+	else
+		challenge_send(rq, result);
+}

@@ -1,0 +1,80 @@
+#include "gateway/transport/handshake.h"
+
+#include <string.h>
+
+#include "gateway/access/access.h"
+#include "gateway/access/rules.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/request.h"
+#include "upstream/catalog.h"
+
+static bool is_text(const json_t *value)
+{
+	return payload_type(value) == JSON_STRING;
+}
+
+/* Return the upstream's capabilities without those that the gateway does not relay. */
+static json_t *relayed_capabilities(const json_t *declared, enum mcp_version v)
+{
+	json_t *capabilities = json_deep_copy(declared);
+
+	(void)json_object_del(capabilities, "tasks");
+	(void)json_object_del(json_object_get(capabilities, "extensions"), MCP_META("tasks"));
+	if (v > MCP_2025_11_25)
+		(void)json_object_del(capabilities, "logging");
+	return capabilities;
+}
+
+/* Until the upstream's handshake is known, the gateway describes itself. */
+static json_t *describe_upstream(const struct provider *upstream, enum mcp_version v)
+{
+	const json_t *handshake = upstream == NULL ? NULL : upstream_handshake(upstream);
+	const json_t *capabilities = json_object_get(handshake, "capabilities");
+	json_t *info = json_object_get(handshake, "serverInfo");
+	json_t *result = mcp_handshake_result(v, NULL, false);
+
+	if (json_is_object(capabilities))
+		(void)json_object_set_new(result, "capabilities",
+		                          relayed_capabilities(capabilities, v));
+	if (v <= MCP_2025_11_25 && is_text(json_object_get(info, "name")) &&
+	    is_text(json_object_get(info, "version")))
+		(void)json_object_set(result, "serverInfo", info);
+	if (json_object_get(handshake, "instructions") != NULL)
+		(void)json_object_set(result, "instructions",
+		                      json_object_get(handshake, "instructions"));
+	return result;
+}
+
+/* Return whether to include the instructions of an upstream, and label the response if so. */
+static bool admit_instructions(const void *arg, const char *upstream)
+{
+	const struct mcp_request *rq = arg;
+
+	if (!access_allows_some(rq->gateway, rq->caller, upstream))
+		return false;
+	request_add_label(rq, ACCESS_LABEL_INSTRUCTIONS,
+	                  &(struct access_target){.kind = CATALOG_METHOD, .upstream = upstream});
+	return true;
+}
+
+json_t *handshake_result(const struct mcp_request *rq, enum mcp_version v)
+{
+	const struct gateway *gw = rq->gateway;
+	const char *endpoint = rq->endpoint;
+	const bool skills = catalog_count(gw->config.catalog, CATALOG_SKILL) > 0;
+	struct buf text;
+	json_t *result;
+
+	if (endpoint != NULL)
+		return describe_upstream(
+		    upstream_set_find(gw->config.upstreams, endpoint, strlen(endpoint)), v);
+	buf_init(&text, SIZE_MAX);
+	if (gw->instructions != NULL && admit_instructions(rq, NULL))
+		buf_printf(&text, "%s", gw->instructions);
+	if (gw->config.upstreams != NULL)
+		upstream_set_append_instructions(gw->config.upstreams, admit_instructions, rq,
+		                                 &text);
+	result = mcp_handshake_result(v, text.len == 0 ? NULL : buf_text(&text), skills);
+	buf_close(&text);
+	return result;
+}

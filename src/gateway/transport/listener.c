@@ -1,0 +1,362 @@
+#include "gateway/transport/listener.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/access/access.h"
+#include "gateway/access/rules.h"
+#include "gateway/catalog/changes.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/request.h"
+#include "gateway/transport/response.h"
+
+enum {
+	SESSION_REFRESH_US = 300000000, /* how often an open stream renews its session's TTL */
+	REFRESH_SCAN_US = 15000000,
+};
+
+struct listeners {
+	struct queue all;
+	struct queue by_session[GATEWAY_BUCKETS]; /* those without a filter */
+	bool unread; /* a listener could not read its session's subscriptions */
+	int64_t scanned_us;
+};
+
+static void send_notification(struct listener *listener, const char *method, json_t *params)
+{
+	struct buf text;
+
+	if (listener->response->id != NULL) {
+		if (params == NULL)
+			params = json_object();
+		(void)json_object_set_new(
+		    params, "_meta",
+		    json_pack("{s:O}", MCP_META("subscriptionId"), listener->response->id));
+	}
+	buf_init(&text, SIZE_MAX);
+	rpc_put_request(&text, NULL, method, params);
+	if (buf_status(&text) == ST_OK)
+		response_send_event(listener->response, NULL, -1,
+		                    (struct bytes_view){text.base, text.len});
+	buf_close(&text);
+}
+
+/* Return whether the client may use an entry of an upstream, which is NULL for the node's own
+ * providers. The rules may have changed since it subscribed. */
+static bool may_use(const struct listener *listener, const char *upstream, enum catalog_kind kind,
+                    const char *name)
+{
+	const struct access_target target = {.kind = kind, .upstream = upstream, .name = name};
+
+	return access_allows(listener->gateway, listener->response->request->caller, &target);
+}
+
+/* The key in listener.changed_uris that matches every target. Other keys contain a NUL. */
+#define ANY_TARGET "*"
+
+/* Notify the client if the target of its subscription to uri is in listener->changed_uris. */
+static void notify_subscription(struct listener *listener, struct bytes_view uri,
+                                struct bytes_view target)
+{
+	const char *upstream;
+	struct buf names;
+
+	if (json_object_getn(listener->changed_uris, (const char *)target.at, target.len) == NULL &&
+	    json_object_get(listener->changed_uris, ANY_TARGET) == NULL)
+		return;
+	buf_init(&names, SIZE_MAX);
+	buf_bytes(&names, target.at, target.len);
+	buf_u16(&names, 0);
+	upstream = (const char *)names.base;
+	if (buf_status(&names) == ST_OK &&
+	    may_use(listener, upstream[0] == '\0' ? NULL : upstream, CATALOG_RESOURCE,
+	            upstream + strlen(upstream) + 1))
+		send_notification(listener, "notifications/resources/updated",
+		                  json_pack("{s:s%}", "uri", (const char *)uri.at, uri.len));
+	buf_close(&names);
+}
+
+static void forget_changed_uris(struct listener *listener)
+{
+	json_decref(listener->changed_uris);
+	listener->changed_uris = NULL;
+}
+
+/* Notify the client of the changed resources that it subscribes to. Subscriptions are read from the
+ * session because the client may have subscribed through another node. */
+static void on_subscriptions(struct replica_request *a, const struct ipc_reply *reply)
+{
+	struct listener *listener = CONTAINER_OF(a, struct listener, session_read);
+	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
+	struct ipc_session from;
+	struct ipc_key key;
+
+	if (reply->outcome == IPC_REJECTED) {
+		listener->gateway->listeners->unread = true;
+		return;
+	}
+	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &from) == ST_OK) {
+		while (ipc_next_key(&from, &key))
+			notify_subscription(
+			    listener, (struct bytes_view){key.name.at + skip, key.name.len - skip},
+			    key.value);
+	}
+	forget_changed_uris(listener);
+}
+
+static void read_subscriptions(struct listener *listener)
+{
+	if (listener->session_read.id != 0)
+		return;
+	listener->session_read.on_reply = on_subscriptions;
+	frontend_read_session(listener->gateway->frontend, &listener->session_read,
+	                      &listener->cursor.session, MCP_KEY_RESOURCE, 0);
+}
+
+/* Send the resource updates that the listeners have collected. */
+static void flush_changed_uris(struct gateway *gw)
+{
+	struct queue *after;
+	struct queue *pos;
+
+	gw->listeners->unread = false;
+	QUEUE_EACH (pos, after, &gw->listeners->all) {
+		struct listener *listener = CONTAINER_OF(pos, struct listener, link);
+		const char *uri;
+		json_t *target;
+
+		if (listener->changed_uris == NULL)
+			continue;
+		if (listener->filter == NULL) {
+			read_subscriptions(listener);
+			continue;
+		}
+		json_object_foreach (listener->targets, uri, target)
+			notify_subscription(
+			    listener, (struct bytes_view){(const uint8_t *)uri, strlen(uri)},
+			    (struct bytes_view){(const uint8_t *)json_string_value(target),
+			                        json_string_length(target)});
+		forget_changed_uris(listener);
+	}
+}
+
+/* Note an update of a resource, or of any if uri is NULL, for flush_changed_uris(). */
+static void collect_changed_uri(struct listener *listener, const char *upstream, const char *uri)
+{
+	struct buf target;
+
+	buf_init(&target, SIZE_MAX);
+	if (uri == NULL)
+		buf_printf(&target, ANY_TARGET);
+	else
+		subscriptions_put_target(&target, upstream, uri);
+	if (listener->changed_uris == NULL)
+		listener->changed_uris = json_object();
+	if (buf_status(&target) == ST_OK)
+		(void)json_object_setn_new_nocheck(
+		    listener->changed_uris, (const char *)target.base, target.len, json_true());
+	buf_close(&target);
+}
+
+static bool is_recipient(const struct listener *listener, const json_t *change)
+{
+	const char *upstream = json_string_value(json_object_get(change, "upstream"));
+	const json_t *session = json_object_get(change, "session");
+	const json_t *principal = json_object_get(change, "principal");
+
+	if (json_object_get(change, "all") != NULL)
+		return true;
+	if (listener->response->request->endpoint != NULL &&
+	    (upstream == NULL || strcmp(upstream, listener->response->request->endpoint) != 0))
+		return false;
+	if (upstream != NULL &&
+	    !access_allows_some(listener->gateway, listener->response->request->caller, upstream))
+		return false;
+	if (session != NULL)
+		return listener->filter == NULL &&
+		       json_integer_value(session) ==
+		           catalog_change_recipient(listener->cursor.session.bytes);
+	return principal == NULL ||
+	       (uint64_t)json_integer_value(principal) == listener->response->principal;
+}
+
+/* An unknown notification from a shared instance could be about anything that it serves. */
+static bool may_receive_unknown(const struct listener *listener, const json_t *change)
+{
+	return json_object_get(change, "session") != NULL ||
+	       json_object_get(change, "principal") != NULL ||
+	       may_use(listener, json_string_value(json_object_get(change, "upstream")),
+	               CATALOG_METHOD, NULL);
+}
+
+static void notify_client(struct listener *listener, const json_t *change)
+{
+	static const struct {
+		const char *list;
+		const char *wanted;
+		const char *method;
+	} lists[] = {
+	    {"tools", "toolsListChanged", "notifications/tools/list_changed"},
+	    {"prompts", "promptsListChanged", "notifications/prompts/list_changed"},
+	    {"resources", "resourcesListChanged", "notifications/resources/list_changed"},
+	};
+	const char *list = json_string_value(json_object_get(change, "list"));
+	const char *method = json_string_value(json_object_get(change, "method"));
+	const char *uri = json_string_value(json_object_get(change, "uri"));
+
+	if (!is_recipient(listener, change))
+		return;
+	/* On /mcp, the client could not tell which upstream an unknown notification is from. */
+	if (method != NULL && listener->filter == NULL && may_receive_unknown(listener, change) &&
+	    (listener->response->request->endpoint != NULL ||
+	     strcmp(method, "notifications/elicitation/complete") == 0))
+		send_notification(listener, method, json_incref(json_object_get(change, "params")));
+	if (uri != NULL || json_object_get(change, "resources") != NULL)
+		collect_changed_uri(listener,
+		                    json_string_value(json_object_get(change, "upstream")), uri);
+	for (size_t i = 0; list != NULL && i < sizeof lists / sizeof lists[0]; i++) {
+		if (strcmp(lists[i].list, list) == 0 &&
+		    (listener->filter == NULL ||
+		     json_is_true(json_object_get(listener->filter, lists[i].wanted))))
+			send_notification(listener, lists[i].method, NULL);
+	}
+}
+
+/* A session's stream is found by its ID, so that its changes cost other listeners nothing. */
+static void notify_clients(struct gateway *gw, const json_t *change)
+{
+	const json_t *session = json_object_get(change, "session");
+	struct queue *bucket =
+	    &gw->listeners->by_session[(uint64_t)json_integer_value(session) % GATEWAY_BUCKETS];
+	struct queue *after;
+	struct queue *pos;
+
+	QUEUE_EACH (pos, after, session != NULL ? bucket : &gw->listeners->all)
+		notify_client(session != NULL ? CONTAINER_OF(pos, struct listener, session_link)
+		                              : CONTAINER_OF(pos, struct listener, link),
+		              change);
+}
+
+const struct change_observer listeners_observer = {notify_clients, flush_changed_uris};
+
+/* --- Lifecycle ------------------------------------------------------------------------------- */
+
+enum status listeners_new(struct gateway *gw)
+{
+	gw->listeners = calloc(1, sizeof *gw->listeners);
+	if (gw->listeners == NULL)
+		return ST_NOMEM;
+	queue_init(&gw->listeners->all);
+	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
+		queue_init(&gw->listeners->by_session[i]);
+	return ST_OK;
+}
+
+/* Reading a session renews its TTL. */
+static void refresh_sessions(struct gateway *gw, int64_t now_us)
+{
+	struct queue *after;
+	struct queue *pos;
+
+	gw->listeners->scanned_us = now_us;
+	QUEUE_EACH (pos, after, &gw->listeners->all) {
+		struct listener *listener = CONTAINER_OF(pos, struct listener, link);
+
+		if (listener->filter != NULL ||
+		    now_us - listener->refreshed_us < SESSION_REFRESH_US)
+			continue;
+		listener->refreshed_us = now_us;
+		read_subscriptions(listener);
+	}
+}
+
+void listeners_tick(struct gateway *gw)
+{
+	const int64_t now_us = frontend_now_us(gw->frontend);
+
+	if (gw->listeners->unread)
+		flush_changed_uris(gw);
+	if (now_us - gw->listeners->scanned_us >= REFRESH_SCAN_US)
+		refresh_sessions(gw, now_us);
+}
+
+static void free_listener(struct cleanup *cleanup)
+{
+	struct listener *listener = CONTAINER_OF(cleanup, struct listener, cleanup);
+
+	queue_remove(&listener->link);
+	queue_remove(&listener->session_link);
+	frontend_cancel_request(listener->gateway->frontend, &listener->follow);
+	frontend_cancel_request(listener->gateway->frontend, &listener->session_read);
+	json_decref(listener->filter);
+	json_decref(listener->changed_uris);
+	json_decref(listener->targets);
+	free(listener);
+}
+
+static struct queue *session_bucket(const struct gateway *gw, const struct session_id *session)
+{
+	const uint64_t hash = (uint64_t)catalog_change_recipient(session->bytes);
+
+	return &gw->listeners->by_session[hash % GATEWAY_BUCKETS];
+}
+
+struct listener *listener_open(struct response *r, json_t *filter)
+{
+	struct listener *listener = calloc(1, sizeof *listener);
+
+	if (listener == NULL) {
+		request_send_unavailable(response_detach(r), NULL, ST_NOMEM);
+		return NULL;
+	}
+	listener->response = r;
+	listener->gateway = r->gateway;
+	listener->filter = json_incref(filter);
+	listener->cursor.session = r->request->session.id;
+	listener->refreshed_us = frontend_now_us(r->gateway->frontend);
+	listener->cleanup.run = free_listener;
+	r->source = &listener->cleanup;
+	r->request->client.listening = true;
+	queue_push(&r->gateway->listeners->all, &listener->link);
+	queue_init(&listener->session_link);
+	response_start_sse(r);
+	if (filter == NULL)
+		queue_push(session_bucket(r->gateway, &listener->cursor.session),
+		           &listener->session_link);
+	else
+		send_notification(listener, "notifications/subscriptions/acknowledged",
+		                  json_pack("{s:O}", "notifications", filter));
+	catalog_changes_tick(r->gateway);
+	return listener;
+}
+
+struct listener *listener_of_session(const struct gateway *gw, const struct session_id *session)
+{
+	struct queue *bucket = session_bucket(gw, session);
+	struct queue *after;
+	struct queue *pos;
+
+	QUEUE_EACH (pos, after, bucket) {
+		struct listener *listener = CONTAINER_OF(pos, struct listener, session_link);
+
+		if (memcmp(&listener->cursor.session, session, sizeof *session) == 0)
+			return listener;
+	}
+	return NULL;
+}
+
+size_t listeners_count_targets(const struct gateway *gw, uint64_t principal)
+{
+	struct queue *after;
+	struct queue *pos;
+	size_t n = 0;
+
+	QUEUE_EACH (pos, after, &gw->listeners->all) {
+		const struct listener *listener = CONTAINER_OF(pos, struct listener, link);
+
+		if (listener->response->principal == principal)
+			n += json_object_size(listener->targets);
+	}
+	return n;
+}

@@ -1,0 +1,58 @@
+/* Streams on which clients receive list and resource changes (catalog/changes.h). */
+#ifndef GATEWAY_TRANSPORT_LISTENER_H
+#define GATEWAY_TRANSPORT_LISTENER_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "gateway/catalog/changes.h"
+#include "gateway/transport/request.h"
+
+struct gateway;
+struct response;
+struct session_id;
+
+/* A session's GET stream, or the response to subscriptions/listen. It is freed with its response.
+ */
+struct listener {
+	struct response *response;
+	struct gateway *gateway;
+	json_t *filter;  /* notifications to deliver; owned; NULL for a session's stream */
+	json_t *targets; /* subscriptions_put_target() of each URI in filter; owned; may be NULL */
+	struct replica_request follow; /* waits for events on the session's stream (get.c) */
+	struct stream_cursor cursor;   /* of that stream */
+
+	/* Private: */
+	struct cleanup cleanup;
+	struct queue link;
+	struct queue session_link;
+	json_t *changed_uris;                /* set of changed targets to report; may be NULL */
+	struct replica_request session_read; /* keeps the session alive; reads subscriptions */
+	int64_t refreshed_us;
+};
+
+/* Set gw->listeners, which must be passed to free() after the loop has stopped. Returns ST_OK or
+ * ST_NOMEM. */
+CHECKED enum status listeners_new(struct gateway *gw);
+
+/* Passes changes on to the listeners. */
+extern const struct change_observer listeners_observer;
+
+/* Renew the sessions of listeners, and retry failed reads. Called on every tick. */
+void listeners_tick(struct gateway *gw);
+
+/* Switch r to SSE and send change notifications on it until it ends. filter is an object such as
+ * {"toolsListChanged": true}, which gets another reference. NULL selects all list changes and the
+ * resource subscriptions of the request's session. If out of memory, send 503 and return NULL. */
+struct listener *listener_open(struct response *r, json_t *filter);
+
+/* Return the session's stream on this node, or NULL. */
+struct listener *listener_of_session(const struct gateway *gw, const struct session_id *session);
+
+/* Return the number of URIs in this node's subscriptions/listen streams of a principal, which is
+ * given by gateway_principal_digest(). */
+size_t listeners_count_targets(const struct gateway *gw, uint64_t principal);
+
+#endif

@@ -1,0 +1,133 @@
+#include "gateway/transport/lists.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/access/access.h"
+#include "gateway/access/rules.h"
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/request.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/result.h"
+#include "upstream/catalog/catalog.h"
+
+/* Return whether the upstream of /mcp/NAME is known to lack the capability for a list. */
+static bool lacks_capability(const struct catalog_view *view, enum catalog_kind kind)
+{
+	const json_t *capabilities =
+	    view->n == 1 && view->sources[0].provider != NULL && view->sources[0].overrides == NULL
+	        ? json_object_get(upstream_handshake(view->sources[0].provider), "capabilities")
+	        : NULL;
+
+	return capabilities != NULL &&
+	       json_object_get(
+	           capabilities,
+	           catalog_kind_name(kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE : kind)) == NULL;
+}
+
+/* A template is listed if its text matches the resource patterns. */
+static struct access_target listed_target(const struct catalog_source *source,
+                                          const struct catalog_entry *entry)
+{
+	return (struct access_target){.kind = entry->kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE
+	                                                                      : entry->kind,
+	                              .upstream = source->name,
+	                              .name = entry->name};
+}
+
+static bool is_listed(const void *arg, const struct catalog_source *source,
+                      const struct catalog_entry *entry)
+{
+	const struct access_target target = listed_target(source, entry);
+	const struct mcp_request *rq = arg;
+
+	return access_allows(rq->gateway, rq->caller, &target);
+}
+
+static void label_entry(const void *arg, const struct catalog_source *source,
+                        const struct catalog_entry *entry)
+{
+	const struct access_target target = listed_target(source, entry);
+	const struct mcp_request *rq = arg;
+
+	request_add_label(rq, ACCESS_LABEL_ENTRY, &target);
+}
+
+void lists_send(struct response *r, enum catalog_kind kind)
+{
+	const struct catalog_client client = request_catalog_client(r->request);
+	const struct rpc_message *message = &r->request->message;
+	const char *cursor = json_string_value(json_object_get(message->params, "cursor"));
+	const bool has_session = r->version != MCP_2026_07_28;
+	struct catalog_view view = catalog_open_view(r->gateway, &client);
+	const bool is_private = client.user != NULL || access_has_rules(r->gateway) ||
+	                        (r->gateway->config.admin_tools && caller_is_user(client.caller));
+	struct buf result;
+	enum status st;
+
+	view.is_listed = is_listed;
+	view.on_listed = label_entry;
+	view.is_listed_arg = r->request;
+	buf_init(&result, SIZE_MAX);
+	st = lacks_capability(&view, kind)
+	         ? ST_NOT_FOUND
+	         : catalog_view_list(&view, kind, cursor, has_session, &result);
+	free(view.sources);
+	if (st == ST_OK && !has_session) {
+		result.len--; /* reopen the object */
+		buf_printf(&result, ",\"ttlMs\":%d,\"cacheScope\":\"%s\"}", CACHE_TTL_MS,
+		           is_private ? "private" : "public");
+	}
+	if (st == ST_OK)
+		gateway_send_result(r, message->id, &result);
+	else if (st == ST_NOT_FOUND)
+		response_send_error(r, has_session ? 200 : 404, message->id, RPC_METHOD_NOT_FOUND,
+		                    "Method not found");
+	else if (st == ST_INVALID)
+		response_send_error(r, 200, message->id, RPC_INVALID_PARAMS, "Invalid cursor");
+	else
+		response_send_error(r, 503, message->id, RPC_REJECTED, status_text(st));
+	buf_close(&result);
+}
+
+void lists_send_completion(struct response *r)
+{
+	enum { VALUES_MAX = 100 }; /* limit from the MCP specification, "Completion" */
+	const struct catalog_client client = request_catalog_client(r->request);
+	const struct rpc_message *message = &r->request->message;
+	const json_t *argument = json_object_get(message->params, "argument");
+	const char *prefix = json_string_value(json_object_get(argument, "value"));
+	const char *name = json_string_value(json_object_get(argument, "name"));
+	const struct catalog_entry *entry =
+	    catalog_find_own_completion(r->gateway, &client, message->params);
+	json_t *values = json_array();
+	struct buf result;
+	size_t total = 0;
+	json_t *value;
+	size_t i;
+
+	if (entry == NULL || prefix == NULL || name == NULL) {
+		json_decref(values);
+		response_send_error(r, 200, message->id, RPC_INVALID_PARAMS,
+		                    "ref must name a prompt or template, and argument must have a "
+		                    "name and a value");
+		return;
+	}
+	request_add_label(r->request, ACCESS_LABEL_TARGET,
+	                  &(struct access_target){.kind = entry->kind, .name = entry->name});
+	json_array_foreach (json_object_get(entry->completions, name), i, value) {
+		if (!json_is_string(value) ||
+		    strncmp(json_string_value(value), prefix, strlen(prefix)) != 0)
+			continue;
+		if (total++ < VALUES_MAX)
+			(void)json_array_append(values, value);
+	}
+	value = json_pack("{s:{s:o, s:I, s:b}}", "completion", "values", values, "total",
+	                  (json_int_t)total, "hasMore", total > VALUES_MAX);
+	buf_init(&result, SIZE_MAX);
+	rpc_put_value(&result, value);
+	json_decref(value);
+	gateway_send_result(r, message->id, &result);
+	buf_close(&result);
+}

@@ -1,0 +1,15 @@
+/* The method table, and the only place where calls start. */
+#ifndef GATEWAY_TRANSPORT_METHODS_H
+#define GATEWAY_TRANSPORT_METHODS_H
+
+struct mcp_method;
+struct mcp_request;
+
+/* Return the method table entry for a parsed request. Batches, GET, DELETE and unknown methods have
+ * entries too, so the result is never NULL. */
+const struct mcp_method *method_find(const struct mcp_request *rq);
+
+/* PHASE_DISPATCH: start the call that rq resolved to, or run the handler of its method. */
+void method_dispatch(struct mcp_request *rq);
+
+#endif

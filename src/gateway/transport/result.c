@@ -1,0 +1,121 @@
+#include "gateway/transport/result.h"
+
+#include <string.h>
+
+#include "gateway/access/access.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/response.h"
+
+json_t *modern_mark_cacheable(json_t *result, const char *scope)
+{
+	(void)json_object_set_new(result, "ttlMs", json_integer(CACHE_TTL_MS));
+	(void)json_object_set_new(result, "cacheScope", json_string(scope));
+	return result;
+}
+
+void modern_send_result(struct response *r, json_t *result)
+{
+	struct buf text;
+	struct buf envelope;
+
+	buf_init(&text, SIZE_MAX);
+	buf_init(&envelope, SIZE_MAX);
+	rpc_put_value(&text, mcp_add_result_meta(result));
+	json_decref(result);
+	rpc_put_result(&envelope, r->id, (struct bytes_view){text.base, text.len});
+	response_send_final(r, NULL, (struct bytes_view){envelope.base, envelope.len});
+	buf_close(&text);
+	buf_close(&envelope);
+}
+
+/* Return the caching fields that a provider's result lacks. Unless the provider says otherwise, the
+ * result may depend on the user. */
+static json_t *default_cache_fields(struct bytes_view result)
+{
+	json_t *fields = modern_mark_cacheable(json_object(), "private");
+	struct bytes_view value;
+
+	if (payload_find(result, "ttlMs", &value))
+		(void)json_object_del(fields, "ttlMs");
+	if (payload_find(result, "cacheScope", &value))
+		(void)json_object_del(fields, "cacheScope");
+	return fields;
+}
+
+/* Under access rules, a shared cache must not give one caller's result to another, even if the
+ * upstream allows it. */
+static void put_cacheable_result(struct buf *out, const struct gateway *gw,
+                                 struct bytes_view result)
+{
+	struct bytes_view scope;
+	struct buf patched;
+
+	buf_init(&patched, SIZE_MAX);
+	if (access_has_rules(gw) && payload_find(result, "cacheScope", &scope)) {
+		json_t *patch = json_pack("{s:s}", "cacheScope", "private");
+
+		payload_patch(&patched, result, patch);
+		json_decref(patch);
+		result = buf_view(&patched);
+	}
+	if (buf_status(&patched) == ST_OK)
+		mcp_splice_result_meta(out, result, default_cache_fields(result));
+	else
+		out->st = buf_status(&patched);
+	buf_close(&patched);
+}
+
+void modern_send_response(struct response *r, struct bytes_view text)
+{
+	struct bytes_view part;
+	struct buf out;
+
+	buf_init(&out, SIZE_MAX);
+	if (rpc_extract_result(text, &part)) {
+		rpc_begin_result(&out, r->id);
+		if (r->cacheable)
+			put_cacheable_result(&out, r->gateway, part);
+		else
+			mcp_splice_result_meta(&out, part, NULL);
+		buf_u8(&out, '}');
+	} else {
+		json_t *patch = json_pack("{s:O}", "id", r->id);
+
+		payload_patch(&out, text, patch);
+		json_decref(patch);
+	}
+	if (buf_status(&out) == ST_OK)
+		response_send_final(r, NULL, buf_view(&out));
+	else
+		response_send_error(r, 200, r->id, RPC_INTERNAL_ERROR,
+		                    status_text(buf_status(&out)));
+	buf_close(&out);
+}
+
+void modern_send_input_required(struct response *r, const struct session_id *session,
+                                uint32_t stream, uint64_t event, uint32_t input_number,
+                                struct bytes_view requests)
+{
+	struct resume_token token = {
+	    .stream = stream, .event = event, .input_request = input_number};
+	json_t *parsed = payload_new(requests);
+	char state[RESUME_TOKEN_TEXT_MAX];
+
+	memcpy(token.session, session->bytes, sizeof token.session);
+	resume_token_format(&token, r->binding, r->gateway->digest_key, state);
+	modern_send_result(r, json_pack("{s:s, s:o, s:s}", "resultType", "input_required",
+	                                "inputRequests", parsed, "requestState", state));
+}
+
+void gateway_send_result(struct response *r, const json_t *id, const struct buf *result)
+{
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	rpc_put_result(&text, id, (struct bytes_view){result->base, result->len});
+	if (r->id != NULL)
+		modern_send_response(r, (struct bytes_view){text.base, text.len});
+	else
+		response_send_final(r, NULL, (struct bytes_view){text.base, text.len});
+	buf_close(&text);
+}
