@@ -15,8 +15,9 @@
 #include "consensus/aio_reaper.h"
 
 #include <assert.h>
-#include <signal.h>
 #include <string.h>
+
+#include "os/thread.h"
 
 static struct tracked_aio_context *find_context(struct aio_reaper *reaper, unsigned long id)
 {
@@ -105,25 +106,11 @@ static void *reaper_main(void *arg)
 	return NULL;
 }
 
-/* Start the thread with all signals blocked, so that the event loop thread receives them. */
-static bool start_thread(struct aio_reaper *reaper)
-{
-	sigset_t all;
-	sigset_t saved;
-	bool started;
-
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &saved);
-	started = pthread_create(&reaper->thread, NULL, reaper_main, reaper) == 0;
-	pthread_sigmask(SIG_SETMASK, &saved, NULL);
-	return started;
-}
-
 void aio_reaper_start(struct aio_reaper *reaper)
 {
 	pthread_mutex_lock(&reaper->lock);
 	if (reaper->users++ == 0)
-		reaper->running = start_thread(reaper);
+		reaper->running = thread_start(&reaper->thread, reaper_main, reaper) == 0;
 	pthread_mutex_unlock(&reaper->lock);
 }
 

@@ -10,9 +10,10 @@
 #include "metrics/metrics_render.h"
 #include "node/host_stats.h"
 #include "node/node_internal.h"
-#include "os/startup_loop.h"
+#include "os/loop_thread.h"
 
 enum {
+	OPEN_AFTER_TICKS = 3, /* most nodes have loaded by then, and nothing needs to be opened */
 	NOTIFY_INTERVAL_US = 1000000, /* between status updates to the service manager */
 	/* Stop extending the service manager's start timeout after this long without progress. */
 	PROGRESS_TIMEOUT_S = 60,
@@ -23,7 +24,9 @@ enum {
 struct loading {
 	/* the thread reads its configuration and shares its control socket */
 	struct node *node;
-	struct startup_loop *startup_loop;
+	struct loop_thread *thread;
+	struct uv_loop_s *loop; /* of that thread */
+	unsigned ticks;
 	struct control_server *control; /* NULL if the socket could not be shared */
 	struct sd_notifier *manager;    /* NULL if there is no service manager */
 	int64_t last_notify_us;         /* time of the last service manager update */
@@ -72,14 +75,21 @@ static void on_request(void *arg, uint64_t id, const char *command, const char *
 	control_reply_text(l->control, id, CLIENT_EXIT_LOADING, "", text);
 }
 
-static void on_open(void *arg, struct uv_loop_s *loop)
+static enum status on_open(void *arg, struct uv_loop_s *loop)
 {
 	struct loading *l = arg;
+
+	l->loop = loop;
+	return ST_OK;
+}
+
+static void start_reporting(struct loading *l)
+{
 	const struct control_server_ops control = {.arg = l, .on_request = on_request};
 
-	if (control_server_share(l->node->control, loop, &control, &l->control) != ST_OK)
+	if (control_server_share(l->node->control, l->loop, &control, &l->control) != ST_OK)
 		l->control = NULL;
-	l->manager = notify_open_from_environment(loop);
+	l->manager = notify_open_from_environment(l->loop);
 }
 
 static void on_tick(void *arg)
@@ -90,6 +100,10 @@ static void on_tick(void *arg)
 	char progress_text[STATUS_REASON_MAX];
 	char text[STATUS_REASON_MAX + 16];
 
+	if (++l->ticks < OPEN_AFTER_TICKS)
+		return;
+	if (l->ticks == OPEN_AFTER_TICKS)
+		start_reporting(l);
 	if (done != l->loaded_bytes)
 		l->last_progress_us = now_us;
 	l->loaded_bytes = done;
@@ -104,19 +118,14 @@ static void on_tick(void *arg)
 		notify_status(l->manager, text);
 }
 
-static void on_drain(void *arg)
-{
-	struct loading *l = arg;
-
-	if (l->control != NULL)
-		control_server_stop_accepting(l->control);
-}
-
-static bool is_drained(void *arg)
+static bool drain(void *arg)
 {
 	const struct loading *l = arg;
 
-	return l->control == NULL || control_server_client_count(l->control) == 0;
+	if (l->control == NULL)
+		return true;
+	control_server_stop_accepting(l->control);
+	return control_server_client_count(l->control) == 0;
 }
 
 static void on_close(void *arg)
@@ -134,12 +143,11 @@ static void on_close(void *arg)
 static struct loading *start_status_thread(struct node *n)
 {
 	struct loading *l = calloc(1, sizeof *l);
-	const struct startup_loop_ops ops = {
+	const struct loop_thread_ops ops = {
 	    .arg = l,
 	    .open = on_open,
 	    .on_tick = on_tick,
-	    .stop_accepting = on_drain,
-	    .is_drained = is_drained,
+	    .drain = drain,
 	    .close = on_close,
 	};
 
@@ -147,7 +155,7 @@ static struct loading *start_status_thread(struct node *n)
 		return NULL;
 	l->node = n;
 	l->last_progress_us = node_now_us(NULL);
-	if (startup_loop_start(&ops, &l->startup_loop) == ST_OK)
+	if (loop_thread_start(loop_uv(n->loop), &ops, &l->thread) == ST_OK)
 		return l;
 	free(l);
 	return NULL;
@@ -166,12 +174,12 @@ void loading_set_progress(struct node *n, uint64_t loaded_bytes, uint64_t total_
 	atomic_store(&n->progress.total, total_bytes);
 }
 
-/* Stop the status thread and free l, which may be NULL. The node's main loop takes over. */
+/* Stop the status thread and free l, which may be NULL. The node's main loop takes over. A thread
+ * that is stuck keeps its memory. */
 static void stop_status_thread(struct loading *l)
 {
-	if (l == NULL)
+	if (l == NULL || !loop_thread_stop(l->thread))
 		return;
-	startup_loop_stop(l->startup_loop);
 	control_server_free(l->control);
 	free(l);
 }

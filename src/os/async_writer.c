@@ -1,16 +1,12 @@
 #include "os/async_writer.h"
 
-#include <pthread.h>
-#include <signal.h>
 #include <stdalign.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/queue.h"
-
-enum { NS_PER_MS = 1000000, NS_PER_S = 1000000000 };
+#include "os/thread.h"
 
 struct write_item {
 	struct queue link;
@@ -62,9 +58,6 @@ static void *writer_main(void *arg)
 enum status async_writer_new(async_writer_cb *cb, void *arg, struct async_writer **ret)
 {
 	struct async_writer *w = malloc(sizeof *w);
-	sigset_t all;
-	sigset_t old_mask;
-	int rv;
 
 	if (w == NULL)
 		return ST_NOMEM;
@@ -73,12 +66,7 @@ enum status async_writer_new(async_writer_cb *cb, void *arg, struct async_writer
 	                           .lock = PTHREAD_MUTEX_INITIALIZER,
 	                           .changed = PTHREAD_COND_INITIALIZER};
 	queue_init(&w->items);
-	/* Block all signals in the new thread; the event loop thread handles them. */
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &old_mask);
-	rv = pthread_create(&w->thread, NULL, writer_main, w);
-	pthread_sigmask(SIG_SETMASK, &old_mask, NULL);
-	if (rv != 0) {
+	if (thread_start(&w->thread, writer_main, w) != 0) {
 		free(w);
 		return ST_NOMEM;
 	}
@@ -102,16 +90,10 @@ void async_writer_free(struct async_writer *w)
 
 static void wait_for_drain(struct async_writer *w)
 {
-	struct timespec deadline = {0, 0};
+	const int64_t deadline_us = thread_now_us() + (int64_t)ASYNC_WRITER_WAIT_MS * 1000;
 
-	(void)clock_gettime(CLOCK_MONOTONIC, &deadline);
-	deadline.tv_nsec += (long)ASYNC_WRITER_WAIT_MS * NS_PER_MS;
-	deadline.tv_sec += deadline.tv_nsec / NS_PER_S;
-	deadline.tv_nsec %= NS_PER_S;
-	while (!queue_empty(&w->items)) {
-		if (pthread_cond_clockwait(&w->changed, &w->lock, CLOCK_MONOTONIC, &deadline) != 0)
-			return;
-	}
+	while (!queue_empty(&w->items) && thread_wait_until(&w->changed, &w->lock, deadline_us))
+		;
 }
 
 static enum status enqueue_locked(struct async_writer *w, const void *data, size_t len)

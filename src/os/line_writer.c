@@ -5,16 +5,14 @@
 #include <libgen.h>
 #include <limits.h>
 #include <poll.h>
-#include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "os/thread.h"
 
 enum {
 	/* Between synchronizations, which compete with the Raft log's, and between retries. */
@@ -40,21 +38,8 @@ struct line_writer {
 	struct stat file; /* of fd, when it was opened */
 	struct buf batch; /* lines that are not durable yet */
 	size_t written;   /* bytes of batch that have been written to fd */
-	int64_t due_ms;   /* earliest time of the next synchronization or retry */
+	int64_t due_us;   /* earliest time of the next synchronization or retry */
 };
-
-static int64_t now_ms(void)
-{
-	struct timespec t;
-
-	(void)clock_gettime(CLOCK_MONOTONIC, &t);
-	return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
-
-static struct timespec timespec_of(int64_t ms)
-{
-	return (struct timespec){.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
-}
 
 /* --- The destination. These functions return 0 or an errno value. ---------------------------- */
 
@@ -212,19 +197,17 @@ static int write_and_sync(struct line_writer *w, bool due, size_t *ret_durable)
 		error = write_batch(w);
 	if (due) {
 		sync_error = sync_batch(w, ret_durable);
-		w->due_ms = now_ms() + INTERVAL_MS;
+		w->due_us = thread_now_us() + (int64_t)INTERVAL_MS * 1000;
 	}
 	return error != 0 ? error : sync_error;
 }
 
 static void wait_for_work(struct line_writer *w)
 {
-	const struct timespec due = timespec_of(w->due_ms);
-
 	while (!w->closing && w->batch.len == 0 && w->incoming.len == 0 && w->status.error == 0)
 		(void)pthread_cond_wait(&w->wake, &w->lock);
 	while (!w->closing && (w->incoming.len == 0 || w->status.error != 0) &&
-	       pthread_cond_clockwait(&w->wake, &w->lock, CLOCK_MONOTONIC, &due) == 0)
+	       thread_wait_until(&w->wake, &w->lock, w->due_us))
 		;
 }
 
@@ -251,7 +234,7 @@ static void *writer_main(void *arg)
 		take_incoming(w);
 		closing = w->closing;
 		(void)pthread_mutex_unlock(&w->lock);
-		due = closing || now_ms() >= w->due_ms;
+		due = closing || thread_now_us() >= w->due_us;
 		error = write_and_sync(w, due, &durable);
 		(void)pthread_mutex_lock(&w->lock);
 		w->status.durable += durable;
@@ -267,20 +250,6 @@ static void line_writer_free(struct line_writer *w)
 	buf_close(&w->incoming);
 	buf_close(&w->batch);
 	free(w);
-}
-
-/* The event loop's thread handles all signals. That also keeps SIGXFSZ from ending the process. */
-static int start_thread(struct line_writer *w)
-{
-	sigset_t all;
-	sigset_t old_mask;
-	int error;
-
-	(void)sigfillset(&all);
-	(void)pthread_sigmask(SIG_SETMASK, &all, &old_mask);
-	error = pthread_create(&w->thread, NULL, writer_main, w);
-	(void)pthread_sigmask(SIG_SETMASK, &old_mask, NULL);
-	return error;
 }
 
 int line_writer_open(const struct line_writer_config *config, struct line_writer **ret)
@@ -301,7 +270,7 @@ int line_writer_open(const struct line_writer_config *config, struct line_writer
 	w->status.error = error;
 	/* These are not mistakes in the configuration, and can pass. */
 	if (error == 0 || error == ENXIO || error == ENOSPC || error == EDQUOT)
-		error = start_thread(w);
+		error = thread_start(&w->thread, writer_main, w); /* also blocks SIGXFSZ */
 	if (error == 0)
 		*ret = w;
 	else
@@ -345,17 +314,13 @@ struct line_writer_status line_writer_status(struct line_writer *w)
 
 void line_writer_close(struct line_writer *w)
 {
-	struct timespec deadline;
-
 	if (w == NULL)
 		return;
 	(void)pthread_mutex_lock(&w->lock);
 	w->closing = true;
 	(void)pthread_mutex_unlock(&w->lock);
 	(void)pthread_cond_signal(&w->wake);
-	(void)clock_gettime(CLOCK_REALTIME, &deadline);
-	deadline.tv_sec += CLOSE_TIMEOUT_MS / 1000;
-	if (pthread_timedjoin_np(w->thread, NULL, &deadline) == 0)
+	if (thread_join_within(w->thread, CLOSE_TIMEOUT_MS))
 		line_writer_free(w);
 	else
 		(void)pthread_detach(w->thread);

@@ -1,12 +1,13 @@
 #include "os/loop_thread.h"
 
 #include <assert.h>
-#include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 #include <uv.h>
+
+#include "os/thread.h"
 
 /* Wakes an event loop from another thread. uv_async_t is avoided because in libuv 1.44 the woken
  * thread spins until the sender returns, which the sender cannot do while both share a CPU. */
@@ -21,8 +22,9 @@ struct loop_thread {
 	uv_loop_t loop;
 	struct waker waker;        /* wakes the thread for messages or shutdown */
 	struct waker parent_waker; /* wakes the parent loop */
-	uv_timer_t timer;          /* calls ops.on_tick */
-	struct mailbox inbox;      /* messages to the thread */
+	uv_timer_t timer;          /* calls ops.on_tick, and at the end ops.drain */
+	unsigned drain_polls;
+	struct mailbox inbox; /* messages to the thread */
 	struct mailbox outbox;
 	struct mailbox_message *in_backlog;  /* deferred messages to the thread */
 	struct mailbox_message *out_backlog; /* deferred messages to the parent */
@@ -77,6 +79,19 @@ static bool deliver_messages(struct mailbox *m, struct mailbox_message **backlog
 	return had_backlog || *backlog != NULL;
 }
 
+static void drain_and_close(uv_timer_t *timer)
+{
+	struct loop_thread *t = timer->data;
+
+	if (t->ops.drain != NULL && !t->ops.drain(t->ops.arg) &&
+	    t->drain_polls++ < LOOP_THREAD_DRAIN_POLLS) {
+		(void)uv_timer_start(timer, drain_and_close, LOOP_THREAD_DRAIN_POLL_MS, 0);
+		return;
+	}
+	t->ops.close(t->ops.arg);
+	uv_close((uv_handle_t *)timer, NULL);
+}
+
 static void on_thread_wake(uv_poll_t *poll, int status, int events)
 {
 	struct loop_thread *t = poll->data;
@@ -96,9 +111,8 @@ static void on_thread_wake(uv_poll_t *poll, int status, int events)
 	while (more)
 		more = deliver_messages(&t->inbox, &t->in_backlog, t->ops.on_thread_messages,
 		                        t->ops.arg);
-	t->ops.close(t->ops.arg);
 	uv_close((uv_handle_t *)&t->waker.poll, NULL);
-	uv_close((uv_handle_t *)&t->timer, NULL);
+	drain_and_close(&t->timer);
 }
 
 static void on_parent_wake(uv_poll_t *poll, int status, int events)
@@ -221,27 +235,13 @@ void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *m
 		waker_wake(&t->parent_waker);
 }
 
-/* Counts sleeps instead of setting a deadline, so that a clock step or a pause of the whole process
- * is not mistaken for a stalled thread. */
-static bool join_with_timeout(pthread_t id)
-{
-	enum { POLL_MS = 5 };
-
-	for (unsigned waited_ms = 0; waited_ms < LOOP_THREAD_STOP_MS; waited_ms += POLL_MS) {
-		if (pthread_tryjoin_np(id, NULL) == 0)
-			return true;
-		uv_sleep(POLL_MS);
-	}
-	return false;
-}
-
 bool loop_thread_stop(struct loop_thread *t)
 {
 	if (t == NULL)
 		return true;
 	atomic_store(&t->stopping, true);
 	waker_wake(&t->waker);
-	if (!join_with_timeout(t->id))
+	if (!thread_join_within(t->id, LOOP_THREAD_STOP_MS))
 		return false;
 	close_loop(t);
 	free_messages(mailbox_drain(&t->inbox));

@@ -16,8 +16,11 @@ struct uv_loop_s;
 
 enum { LOOP_THREAD_TICK_MS = 100 };  /* interval between on_tick() calls */
 enum { LOOP_THREAD_STOP_MS = 5000 }; /* below the 10 s after which Docker sends SIGKILL */
+/* The calls of drain() allow for a few round trips. */
+enum { LOOP_THREAD_DRAIN_POLL_MS = 2, LOOP_THREAD_DRAIN_POLLS = 25 };
 
-/* Callbacks of an event loop thread. Each receives arg. */
+/* Callbacks of an event loop thread. Each receives arg. Those for messages may be NULL if none are
+ * sent. */
 struct loop_thread_ops {
 	void *arg;
 	/* Open handles on the thread's loop. Called before the thread is created; an error cancels
@@ -27,6 +30,9 @@ struct loop_thread_ops {
 	 * other handles on the loop can run, or NULL if all were processed. */
 	struct mailbox_message *(*on_thread_messages)(void *arg, struct mailbox_message *oldest);
 	void (*on_tick)(void *arg);
+	/* Optional. Once the thread is stopped, this is called instead of on_tick() until it
+	 * returns true, or LOOP_THREAD_DRAIN_POLLS more times. */
+	bool (*drain)(void *arg);
 	void (*close)(void *arg); /* close all handles; this is the last callback */
 	/* Process a linked list of the thread's messages on the parent loop. Returns the remainder
 	 * to defer, or NULL if all were processed. */

@@ -2,7 +2,6 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +9,8 @@
 #include <time.h>
 #include <unistd.h>
 #include <uv.h>
+
+#include "os/thread.h"
 
 enum {
 	FAST_INTERVAL_MS = 25,
@@ -245,12 +246,11 @@ static int64_t clock_ms(clockid_t clock)
 /* Sleep for at least delay_ms and until the monitor is on. Returns OFF if it is being closed. */
 static enum process_monitor_rate rest(struct process_monitor *m, int64_t delay_ms)
 {
-	const int64_t until_ms = clock_ms(CLOCK_MONOTONIC) + delay_ms;
-	const struct timespec until = {until_ms / 1000, until_ms % 1000 * 1000000};
+	const int64_t until_us = thread_now_us() + delay_ms * 1000;
 	enum process_monitor_rate rate;
 
 	(void)pthread_mutex_lock(&m->lock);
-	while (!m->closing && pthread_cond_timedwait(&m->changed, &m->lock, &until) == 0)
+	while (!m->closing && thread_wait_until(&m->changed, &m->lock, until_us))
 		;
 	while (!m->closing && m->rate == PROCESS_MONITOR_OFF) {
 		m->known.n = 0; /* PIDs may be reused in the meantime */
@@ -331,27 +331,10 @@ static void on_closed(uv_handle_t *handle)
 	free(m);
 }
 
-/* The thread blocks all signals, so that they are handled by the threads that expect them. */
-static bool start_thread(struct process_monitor *m)
-{
-	sigset_t all;
-	sigset_t saved;
-	int error;
-
-	(void)sigfillset(&all);
-	(void)pthread_sigmask(SIG_SETMASK, &all, &saved);
-	error = pthread_create(&m->thread, NULL, monitor_main, m);
-	(void)pthread_sigmask(SIG_SETMASK, &saved, NULL);
-	if (error == 0)
-		(void)pthread_setname_np(m->thread, "erlmcp-monitor");
-	return error == 0;
-}
-
 enum status process_monitor_open(struct uv_loop_s *loop, const struct host_limits *limits,
                                  process_monitor_cb *cb, void *arg, struct process_monitor **ret)
 {
 	struct process_monitor *m = calloc(1, sizeof *m);
-	pthread_condattr_t attr;
 
 	if (m == NULL || uv_async_init(loop, &m->async, deliver_report) != 0) {
 		free(m);
@@ -362,14 +345,12 @@ enum status process_monitor_open(struct uv_loop_s *loop, const struct host_limit
 	m->arg = arg;
 	m->async.data = m;
 	(void)pthread_mutex_init(&m->lock, NULL);
-	(void)pthread_condattr_init(&attr);
-	(void)pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-	(void)pthread_cond_init(&m->changed, &attr);
-	(void)pthread_condattr_destroy(&attr);
-	if (!start_thread(m)) {
+	(void)pthread_cond_init(&m->changed, NULL);
+	if (thread_start(&m->thread, monitor_main, m) != 0) {
 		uv_close((uv_handle_t *)&m->async, on_closed);
 		return ST_NOMEM;
 	}
+	(void)pthread_setname_np(m->thread, "erlmcp-monitor");
 	*ret = m;
 	return ST_OK;
 }

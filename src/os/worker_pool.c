@@ -1,19 +1,15 @@
 #include "os/worker_pool.h"
 
-#include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <uv.h>
 
-/* Matches libuv's own workers. The default depends on RLIMIT_STACK, which may be too small for the
- * evaluator's recursion. */
-enum { WORKER_STACK_BYTES = 8 << 20 };
+#include "os/thread.h"
 
 struct worker {
 	struct queue link; /* in pool->idle while the thread has no work */
 	struct worker_pool *pool;
-	uv_thread_t thread;
+	pthread_t thread;
 	uv_sem_t start;          /* posted once for each function, and once to stop the thread */
 	uv_async_t wakeup;       /* tells the loop that work() has returned */
 	atomic_bool finished;    /* publishes the results of work() to the loop thread */
@@ -22,7 +18,7 @@ struct worker {
 	void *arg;
 };
 
-static void worker_main(void *arg)
+static void *worker_main(void *arg)
 {
 	struct worker *w = arg;
 
@@ -31,6 +27,7 @@ static void worker_main(void *arg)
 		atomic_store(&w->finished, true);
 		(void)uv_async_send(&w->wakeup);
 	}
+	return NULL;
 }
 
 static void on_worker_closed(uv_handle_t *handle)
@@ -47,7 +44,7 @@ static void worker_stop(struct worker *w)
 {
 	w->work = NULL;
 	uv_sem_post(&w->start);
-	(void)uv_thread_join(&w->thread);
+	(void)pthread_join(w->thread, NULL);
 	uv_close((uv_handle_t *)&w->wakeup, on_worker_closed);
 }
 
@@ -65,22 +62,6 @@ static void on_work_finished(uv_async_t *handle)
 	w->done(w->arg);
 }
 
-/* Start the thread with all signals blocked; the event loop thread handles them. */
-static bool start_thread(struct worker *w)
-{
-	const uv_thread_options_t options = {.flags = UV_THREAD_HAS_STACK_SIZE,
-	                                     .stack_size = WORKER_STACK_BYTES};
-	sigset_t all;
-	sigset_t old_mask;
-	int rv;
-
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &old_mask);
-	rv = uv_thread_create_ex(&w->thread, &options, worker_main, w);
-	pthread_sigmask(SIG_SETMASK, &old_mask, NULL);
-	return rv == 0;
-}
-
 /* Return a new thread that is waiting for work, or NULL on failure. */
 static struct worker *worker_new(struct worker_pool *pool)
 {
@@ -95,7 +76,7 @@ static struct worker *worker_new(struct worker_pool *pool)
 		goto err_free;
 	if (uv_async_init(pool->loop, &w->wakeup, on_work_finished) != 0)
 		goto err_semaphore;
-	if (!start_thread(w)) {
+	if (thread_start(&w->thread, worker_main, w) != 0) {
 		uv_close((uv_handle_t *)&w->wakeup, on_worker_closed);
 		return NULL;
 	}

@@ -1,5 +1,5 @@
 /* Tests for an event loop on its own thread: messages are delivered in both directions without
- * loss. */
+ * loss, and it drains before it closes. */
 #include "os/loop_thread.h"
 
 #include <assert.h>
@@ -22,6 +22,8 @@ struct fixture {
 	unsigned received;  /* replies received on the test's loop */
 	unsigned processed; /* messages processed by the worker thread */
 	bool closed;
+	unsigned polls;         /* calls of drain() */
+	unsigned drained_after; /* that many of them */
 };
 
 static void post_numbered(void (*send_fn)(struct loop_thread *t, struct mailbox_message *l),
@@ -109,10 +111,48 @@ TEST(no_message_is_lost_when_processed_one_at_a_time)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
+static bool drain(void *arg)
+{
+	struct fixture *p = arg;
+
+	assert(!p->closed);
+	return ++p->polls >= p->drained_after;
+}
+
+/* Stop a thread at once, and return how often it was asked to drain. */
+static unsigned count_drain_polls(unsigned drained_after)
+{
+	struct fixture p = {.drained_after = drained_after};
+	const struct loop_thread_ops ops = {
+	    .arg = &p, .open = on_open, .on_tick = on_tick, .drain = drain, .close = on_close};
+	uv_loop_t loop;
+
+	assert_int_equal(uv_loop_init(&loop), 0);
+	assert_int_equal(loop_thread_start(&loop, &ops, &p.thread), ST_OK);
+	assert_true(loop_thread_stop(p.thread));
+	assert_true(p.closed);
+	(void)uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	return p.polls;
+}
+
+TEST(stop_waits_for_active_clients)
+{
+	assert_int_equal(count_drain_polls(0), 1);
+	assert_int_equal(count_drain_polls(5), 5);
+}
+
+TEST(wait_for_active_clients_is_bounded)
+{
+	assert_int_equal(count_drain_polls(1U << 30), LOOP_THREAD_DRAIN_POLLS + 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(no_message_is_lost_when_processed_one_at_a_time),
+	    cmocka_unit_test(stop_waits_for_active_clients),
+	    cmocka_unit_test(wait_for_active_clients_is_bounded),
 	};
 
 	return RUN_TESTS(tests);
