@@ -35,7 +35,6 @@
 #include "upstream/core/ops.h"
 #include "upstream/core/options.h"
 
-struct catalog;
 struct upstream_set;
 struct uv_loop_s;
 
