@@ -11,7 +11,7 @@
 
 static void on_stream_events(struct replica_request *follow, const struct ipc_reply *reply)
 {
-	struct listener *listener = CONTAINER_OF(follow, struct listener, follow);
+	struct change_listener *listener = CONTAINER_OF(follow, struct change_listener, follow);
 	struct response *r = listener->response;
 	const bool uses_event_ids = r->names_session || mcp_supports_resumption(r->version);
 	struct cursor events = cursor_of(reply->bytes, reply->len);
@@ -41,12 +41,12 @@ static void open_session_stream(struct response *r)
 {
 	const struct mcp_request *rq = r->request;
 	const struct sse_event_id position = {0, rq->last_event.number, -1};
-	struct listener *listener = listener_of_session(r->gateway, &rq->session.id);
+	struct change_listener *listener = change_listener_of_session(r->gateway, &rq->session.id);
 
 	if (listener != NULL)
 		response_close(listener->response);
 	r->names_session = rq->legacy_sse;
-	listener = listener_open(r, NULL);
+	listener = change_listener_open(r, NULL);
 	if (listener == NULL)
 		return;
 	if (rq->legacy_sse)

@@ -23,7 +23,7 @@ struct listeners {
 	int64_t scanned_us;
 };
 
-static void send_notification(struct listener *listener, const char *method, json_t *params)
+static void send_notification(struct change_listener *listener, const char *method, json_t *params)
 {
 	struct buf text;
 
@@ -44,8 +44,8 @@ static void send_notification(struct listener *listener, const char *method, jso
 
 /* Return whether the client may use an entry of an upstream, which is NULL for the node's own
  * providers. The rules may have changed since it subscribed. */
-static bool may_use(const struct listener *listener, const char *upstream, enum catalog_kind kind,
-                    const char *name)
+static bool may_use(const struct change_listener *listener, const char *upstream,
+                    enum catalog_kind kind, const char *name)
 {
 	const struct access_target target = {.kind = kind, .upstream = upstream, .name = name};
 
@@ -56,7 +56,7 @@ static bool may_use(const struct listener *listener, const char *upstream, enum 
 #define ANY_TARGET "*"
 
 /* Notify the client if the target of its subscription to uri is in listener->changed_uris. */
-static void notify_subscription(struct listener *listener, struct bytes_view uri,
+static void notify_subscription(struct change_listener *listener, struct bytes_view uri,
                                 struct bytes_view target)
 {
 	const char *upstream;
@@ -77,7 +77,7 @@ static void notify_subscription(struct listener *listener, struct bytes_view uri
 	buf_close(&names);
 }
 
-static void forget_changed_uris(struct listener *listener)
+static void forget_changed_uris(struct change_listener *listener)
 {
 	json_decref(listener->changed_uris);
 	listener->changed_uris = NULL;
@@ -87,7 +87,7 @@ static void forget_changed_uris(struct listener *listener)
  * session because the client may have subscribed through another node. */
 static void on_subscriptions(struct replica_request *a, const struct ipc_reply *reply)
 {
-	struct listener *listener = CONTAINER_OF(a, struct listener, session_read);
+	struct change_listener *listener = CONTAINER_OF(a, struct change_listener, session_read);
 	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
 	struct ipc_session from;
 	struct ipc_key key;
@@ -105,7 +105,7 @@ static void on_subscriptions(struct replica_request *a, const struct ipc_reply *
 	forget_changed_uris(listener);
 }
 
-static void read_subscriptions(struct listener *listener)
+static void read_subscriptions(struct change_listener *listener)
 {
 	if (listener->session_read.id != 0)
 		return;
@@ -122,7 +122,7 @@ static void flush_changed_uris(struct gateway *gw)
 
 	gw->listeners->unread = false;
 	QUEUE_EACH (pos, after, &gw->listeners->all) {
-		struct listener *listener = CONTAINER_OF(pos, struct listener, link);
+		struct change_listener *listener = CONTAINER_OF(pos, struct change_listener, link);
 		const char *uri;
 		json_t *target;
 
@@ -142,7 +142,8 @@ static void flush_changed_uris(struct gateway *gw)
 }
 
 /* Note an update of a resource, or of any if uri is NULL, for flush_changed_uris(). */
-static void collect_changed_uri(struct listener *listener, const char *upstream, const char *uri)
+static void collect_changed_uri(struct change_listener *listener, const char *upstream,
+                                const char *uri)
 {
 	struct buf target;
 
@@ -159,7 +160,7 @@ static void collect_changed_uri(struct listener *listener, const char *upstream,
 	buf_close(&target);
 }
 
-static bool is_recipient(const struct listener *listener, const json_t *change)
+static bool is_recipient(const struct change_listener *listener, const json_t *change)
 {
 	const char *upstream = json_string_value(json_object_get(change, "upstream"));
 	const json_t *session = json_object_get(change, "session");
@@ -182,7 +183,7 @@ static bool is_recipient(const struct listener *listener, const json_t *change)
 }
 
 /* An unknown notification from a shared instance could be about anything that it serves. */
-static bool may_receive_unknown(const struct listener *listener, const json_t *change)
+static bool may_receive_unknown(const struct change_listener *listener, const json_t *change)
 {
 	return json_object_get(change, "session") != NULL ||
 	       json_object_get(change, "principal") != NULL ||
@@ -190,7 +191,7 @@ static bool may_receive_unknown(const struct listener *listener, const json_t *c
 	               CATALOG_METHOD, NULL);
 }
 
-static void notify_client(struct listener *listener, const json_t *change)
+static void notify_client(struct change_listener *listener, const json_t *change)
 {
 	static const struct {
 		const char *list;
@@ -233,8 +234,9 @@ static void notify_clients(struct gateway *gw, const json_t *change)
 	struct queue *pos;
 
 	QUEUE_EACH (pos, after, session != NULL ? bucket : &gw->listeners->all)
-		notify_client(session != NULL ? CONTAINER_OF(pos, struct listener, session_link)
-		                              : CONTAINER_OF(pos, struct listener, link),
+		notify_client(session != NULL
+		                  ? CONTAINER_OF(pos, struct change_listener, session_link)
+		                  : CONTAINER_OF(pos, struct change_listener, link),
 		              change);
 }
 
@@ -261,7 +263,7 @@ static void refresh_sessions(struct gateway *gw, int64_t now_us)
 
 	gw->listeners->scanned_us = now_us;
 	QUEUE_EACH (pos, after, &gw->listeners->all) {
-		struct listener *listener = CONTAINER_OF(pos, struct listener, link);
+		struct change_listener *listener = CONTAINER_OF(pos, struct change_listener, link);
 
 		if (listener->filter != NULL ||
 		    now_us - listener->refreshed_us < SESSION_REFRESH_US)
@@ -283,7 +285,7 @@ void listeners_tick(struct gateway *gw)
 
 static void free_listener(struct cleanup *cleanup)
 {
-	struct listener *listener = CONTAINER_OF(cleanup, struct listener, cleanup);
+	struct change_listener *listener = CONTAINER_OF(cleanup, struct change_listener, cleanup);
 
 	queue_remove(&listener->link);
 	queue_remove(&listener->session_link);
@@ -302,9 +304,9 @@ static struct queue *session_bucket(const struct gateway *gw, const struct sessi
 	return &gw->listeners->by_session[hash % GATEWAY_BUCKETS];
 }
 
-struct listener *listener_open(struct response *r, json_t *filter)
+struct change_listener *change_listener_open(struct response *r, json_t *filter)
 {
-	struct listener *listener = calloc(1, sizeof *listener);
+	struct change_listener *listener = calloc(1, sizeof *listener);
 
 	if (listener == NULL) {
 		request_send_unavailable(response_detach(r), NULL, ST_NOMEM);
@@ -331,14 +333,16 @@ struct listener *listener_open(struct response *r, json_t *filter)
 	return listener;
 }
 
-struct listener *listener_of_session(const struct gateway *gw, const struct session_id *session)
+struct change_listener *change_listener_of_session(const struct gateway *gw,
+                                                   const struct session_id *session)
 {
 	struct queue *bucket = session_bucket(gw, session);
 	struct queue *after;
 	struct queue *pos;
 
 	QUEUE_EACH (pos, after, bucket) {
-		struct listener *listener = CONTAINER_OF(pos, struct listener, session_link);
+		struct change_listener *listener =
+		    CONTAINER_OF(pos, struct change_listener, session_link);
 
 		if (memcmp(&listener->cursor.session, session, sizeof *session) == 0)
 			return listener;
@@ -353,7 +357,8 @@ size_t listeners_count_targets(const struct gateway *gw, uint64_t principal)
 	size_t n = 0;
 
 	QUEUE_EACH (pos, after, &gw->listeners->all) {
-		const struct listener *listener = CONTAINER_OF(pos, struct listener, link);
+		const struct change_listener *listener =
+		    CONTAINER_OF(pos, struct change_listener, link);
 
 		if (listener->response->principal == principal)
 			n += json_object_size(listener->targets);

@@ -16,7 +16,7 @@ struct session_id;
 
 /* A session's GET stream, or the response to subscriptions/listen. It is freed with its response.
  */
-struct listener {
+struct change_listener {
 	struct response *response;
 	struct gateway *gateway;
 	json_t *filter;  /* notifications to deliver; owned; NULL for a session's stream */
@@ -46,10 +46,11 @@ void listeners_tick(struct gateway *gw);
 /* Switch r to SSE and send change notifications on it until it ends. filter is an object such as
  * {"toolsListChanged": true}, which gets another reference. NULL selects all list changes and the
  * resource subscriptions of the request's session. If out of memory, send 503 and return NULL. */
-struct listener *listener_open(struct response *r, json_t *filter);
+struct change_listener *change_listener_open(struct response *r, json_t *filter);
 
 /* Return the session's stream on this node, or NULL. */
-struct listener *listener_of_session(const struct gateway *gw, const struct session_id *session);
+struct change_listener *change_listener_of_session(const struct gateway *gw,
+                                                   const struct session_id *session);
 
 /* Return the number of URIs in this node's subscriptions/listen streams of a principal, which is
  * given by gateway_principal_digest(). */

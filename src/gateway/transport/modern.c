@@ -391,7 +391,7 @@ static void start_listening(struct response *r, json_t *filter, const json_t *ur
 	const struct mcp_session session = mcp_session_from_meta(&rq->message);
 	const struct catalog_client client = {.endpoint = rq->endpoint, .caller = rq->caller};
 	const struct subscription_request subscription = {&session, r->principal, NULL, true};
-	struct listener *listener = listener_open(r, filter);
+	struct change_listener *listener = change_listener_open(r, filter);
 	json_t *denied = json_array();
 
 	if (listener != NULL)
