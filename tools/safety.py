@@ -103,7 +103,7 @@ def validate_test(test):
         return None if f"'{pathlib.Path(path).stem}'" in kept else "not among the kept schedules"
     if path.endswith(".py"):
         return None if f"\ndef {case}(" in text else "no such case"
-    listed = re.search(rf"cmocka_unit_test\(\s*{case}\)", text)
+    listed = re.search(rf"cmocka_unit_test\w*\(\s*{case}[,)]", text)
     return None if f"TEST({case})" in text and listed else "no such case, or it is not run"
 
 

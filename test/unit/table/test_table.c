@@ -417,22 +417,29 @@ TEST(mirror_is_updated_before_the_reply)
 	assert_true(service.hides_expired_row);
 }
 
-#define TABLE_TEST(name) cmocka_unit_test_setup_teardown(name, open_replica, close_replica)
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    TABLE_TEST(tables_keep_their_rows_apart),
-	    TABLE_TEST(failed_condition_returns_the_current_row),
-	    TABLE_TEST(concurrent_writes_take_effect_one_at_a_time),
-	    TABLE_TEST(expired_row_is_absent),
-	    TABLE_TEST(put_deletes_expired_rows),
-	    TABLE_TEST(limits_count_puts_in_flight),
-	    TABLE_TEST(flood_of_puts_does_not_delay_other_tables),
-	    TABLE_TEST(values_can_be_large_but_keys_cannot),
-	    TABLE_TEST(requests_fail_without_a_quorum),
-	    TABLE_TEST(keys_and_blocks_are_stored_as_in_0_3_0),
-	    TABLE_TEST(mirror_is_updated_before_the_reply),
+	    cmocka_unit_test_setup_teardown(tables_keep_their_rows_apart, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(failed_condition_returns_the_current_row, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(concurrent_writes_take_effect_one_at_a_time,
+	                                    open_replica, close_replica),
+	    cmocka_unit_test_setup_teardown(expired_row_is_absent, open_replica, close_replica),
+	    cmocka_unit_test_setup_teardown(put_deletes_expired_rows, open_replica, close_replica),
+	    cmocka_unit_test_setup_teardown(limits_count_puts_in_flight, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(flood_of_puts_does_not_delay_other_tables, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(values_can_be_large_but_keys_cannot, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(requests_fail_without_a_quorum, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(keys_and_blocks_are_stored_as_in_0_3_0, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(mirror_is_updated_before_the_reply, open_replica,
+	                                    close_replica),
 	};
 
 	return RUN_TESTS(tests);
