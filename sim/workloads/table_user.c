@@ -10,7 +10,7 @@
 
 enum {
 	USERS = 3,
-	REQUEST_PERCENT = 10, /* chance per tick that all idle users send the same request */
+	REQUEST_PERCENT = 50, /* chance per tick that all idle users send the same request */
 	CODE_TTL_MAX_MS = 600,
 	NUMBERS_MAX = 4096, /* counter values and codes per run */
 };

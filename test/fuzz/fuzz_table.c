@@ -39,6 +39,8 @@ static void store_entries(struct store *store, const struct table_mirror *entrie
 	struct buf command;
 
 	buf_init(&command, COMMAND_MAX);
+	command_delete(&command, &header, &id);
+	apply(store, &command);
 	command_create(&command, &header, &id, &(struct session_attrs){.owner = 0});
 	apply(store, &command);
 	for (size_t i = 0; i < entries->n_rows; i++) {
@@ -70,10 +72,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct table_mirror mirror = {.table = &table, .on_change = on_change};
 	struct bytes_view encoded = {data, size};
-	struct store *store;
+	static struct store *store; /* reused, because creating one takes long */
 	struct buf rows;
 
-	if (test_store_new(&store) != ST_OK)
+	if (store == NULL && test_store_new(&store) != ST_OK)
 		abort();
 	table_mirror_update(&mirror, &encoded);
 	store_entries(store, &mirror);
@@ -85,6 +87,5 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	table_foreach(store, &table, 1, check_in_mirror, &mirror);
 	table_mirror_close(&mirror);
 	buf_close(&rows);
-	store_free(store);
 	return 0;
 }

@@ -123,10 +123,23 @@ def open_clients(lab, key):
     return routes + [(Caller(None, team.SESSIONLESS, f"/mcp/{name}", key), ("read", "write")) for name in ("user", "shared")]
 
 
-def check_rejected(lab, statuses):
-    """Check that every node rejects each key with its HTTP status."""
+def change_credentials(creator, changer, tag):
+    """Create keys on one node, revoke and block on another, and return the HTTP status that each key must get."""
+    revoked, blocked, unblocked = (team.create_key(creator, f"{name}{tag}") for name in ("revoked", "blocked", "unblocked"))
+    team.admin(changer, "key", "revoke", revoked)
+    team.admin(changer, "user", "block", f"blocked{tag}")
+    team.admin(creator, "user", "block", f"unblocked{tag}")
+    team.admin(changer, "user", "unblock", f"unblocked{tag}")
+    return {revoked: 401, blocked: 403, unblocked: 200}
+
+
+def check_keys(lab, statuses):
+    """Check that every node responds to each key with its HTTP status, and lists the same keys and users."""
     for node, (key, status) in itertools.product(lab.nodes, statuses.items()):
-        assert team.User(node, "rejected", key).post("tools/list").status == status, (node, status)
+        response = team.User(node, "holder", key).post("initialize", protocolVersion="2025-11-25", capabilities={})
+        assert response.status == status, (node, status)
+    for noun in "key", "user":
+        assert len({team.admin(node, noun, "list", "--json") for node in lab.nodes}) == 1
 
 
 def check_notifications(lab, key):
@@ -157,23 +170,32 @@ def test_upgrade_from_previous_release():
         lab.serve("web", *servers)
         key = team.create_key(lab.nodes[0], "alice")
         routes = open_clients(lab, key)
-        rejected = {}
+        first, _, last = lab.nodes
+        statuses = {}
         with Traffic(lab, routes) as traffic:
             for step, node in enumerate(lab.nodes):
-                # Old and new nodes take turns at revoking and blocking.
-                revoked, blocked = (team.create_key(lab.nodes[0], f"{name}{step}") for name in ("revoked", "blocked"))
-                team.admin(lab.nodes[step % 2], "key", "revoke", revoked)
-                team.admin(lab.nodes[2 - step], "user", "block", f"blocked{step}")
-                rejected.update({revoked: 401, blocked: 403})
+                # The first node is upgraded first, so old and new nodes change each other's keys.
+                statuses.update(change_credentials(first, last, f"a{step}"))
+                statuses.update(change_credentials(last, first, f"b{step}"))
                 traffic.cover()
-                check_rejected(lab, rejected)
+                check_keys(lab, statuses)
                 install(lab, node, CURRENT)
                 check_notifications(lab, key)
             traffic.cover()
         assert not traffic.failures, "\n".join(traffic.failures)
-        check_rejected(lab, rejected)
+        check_keys(lab, statuses)
         executions = busy.effects(lab) + collections.Counter(web.effects)
         assert executions == collections.Counter(traffic.acknowledged), executions.most_common(3)
+        wait_consistent(lab)
+        # A node can still be rolled back.
+        last.stop(timeout=60)
+        last.release = release
+        last.start()
+        holder = team.User(last, "alice", key)
+        lab.wait_fully_connected(timeout=60)
+        wait_until(lambda: holder.post("initialize", protocolVersion="2025-11-25", capabilities={}).status == 200, 60,
+                   f"{last} serves clients")
+        check_keys(lab, statuses)
         wait_consistent(lab)
 
 
