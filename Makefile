@@ -28,7 +28,7 @@ pytest = LAB_BUILD="$(abspath $(BUILD))/release" /usr/bin/python3 -B -m pytest -
 export BUILD JOBS
 
 .PHONY: help deps deps-test deps-system build run test test-system test-kubernetes test-release check \
-	pictures drill drill-matrix sim sim-report model mutants soak soak-files bench bench-mcp fuzz install \
+	pictures drill drill-matrix sim model mutants soak soak-files bench bench-mcp fuzz install \
 	image-root image image-nodejs image-haproxy engine package release format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
@@ -103,14 +103,11 @@ bench-mcp: ## against other gateways: build/bench/gateways.md (root; OPTIONS=--q
 sim: build ## simulate SEEDS=200 clusters in virtual time and summarize the injected faults
 	@"$(BUILD)/release/sim/sim" --seeds "$(SEEDS)" --jobs "$(JOBS)" --table
 
-sim-report: build ## simulate SEEDS (required, such as 10000) on all cores and update doc/internals/testing.md
-	@tools/sim-report.sh "$(SEEDS)"
-
 model: ## check doc/internals/model exhaustively, and that removing each rule fails (2 minutes)
 	@tools/model.sh "$(BUILD)/model"
 
-mutants: ## check that the tests detect every mutant (table in doc/internals/testing.md)
-	@python3 tools/mutants.py run --build "$(BUILD)/mutants" --jobs "$(JOBS)" --document doc/internals/testing.md
+mutants: ## check that the tests detect every mutant
+	@python3 tools/mutants.py run --build "$(BUILD)/mutants" --jobs "$(JOBS)"
 
 fuzz: ## SECONDS=30 of libFuzzer for each decoder
 	@tools/fuzz.sh "$(SECONDS)"

@@ -1,5 +1,4 @@
-/* Aggregates statistics over simulation runs and prints the tables shown in
- * doc/internals/testing.md. */
+/* Aggregates statistics over simulation runs and prints them as tables. */
 #ifndef SIM_STATS_H
 #define SIM_STATS_H
 

@@ -1,7 +1,7 @@
 """Apply each patch in test/mutants to a copy of the tree and check that a test detects it.
 
   mutants.py check                     verify that all patches still apply
-  mutants.py run [--build DIR] [--jobs N] [--document FILE] [NAME...]
+  mutants.py run [--build DIR] [--jobs N] [NAME...]
 
 A patch starts with a description of the bug, followed by `field: value` lines:
   rule       the rule or guarantee that it violates
@@ -28,8 +28,6 @@ PATCHES = ROOT / "test" / "mutants"
 SEEDS = 200
 TEST_SECONDS = 300
 SIM_SECONDS = 1800
-BEGIN = "<!-- mutants:begin -->"
-END = "<!-- mutants:end -->"
 FIELDS = ("rule", "caught-by", "sim", "seeds")
 FAILURE = re.compile(r"^seed (\d+)(?:, \d+ nodes)?: ([a-z-]+): ?(.*)")
 FAILED_CASE = re.compile(r"^not ok \d+ - (\w+)", re.MULTILINE)
@@ -194,7 +192,7 @@ class Workspace:
             assert reverted.returncode == 0, reverted.stderr
 
 
-def work(workspace, waiting, results):
+def work(workspace, waiting, caught):
     while True:
         try:
             mutant = waiting.get_nowait()
@@ -203,37 +201,16 @@ def work(workspace, waiting, results):
         begin = time.monotonic()
         try:
             by, seeds, text = workspace.try_mutant(mutant)
-            row = (mutant, by, seeds, time.monotonic() - begin)
-            print(f"{mutant.name}: {by}, {seeds or 'test'}, {row[3]:.0f} s: {text}", flush=True)
+            print(f"{mutant.name}: {by}, {seeds or 'test'}, {time.monotonic() - begin:.0f} s: {text}", flush=True)
+            caught.append(mutant)
         except (Failure, subprocess.TimeoutExpired) as error:
-            row = (mutant, None, str(error), time.monotonic() - begin)
             print(f"{mutant.name}: NOT CAUGHT: {error}", flush=True)
-        results.append(row)
-
-
-def table(results, seconds):
-    lines = ["| mutant | violated rule | caught by | seeds needed | seconds |",
-             "|---|---|---|---:|---:|"]
-    for mutant, by, seeds, spent in sorted(results, key=lambda row: row[0].name):
-        lines.append(f"| {mutant.name} | {mutant.rule} | {by or 'NOT CAUGHT'} | {seeds} | "
-                     f"{spent:.0f} |")
-    caught = sum(row[1] is not None for row in results)
-    lines += ["", f"{caught} of {len(results)} caught, in {seconds / 60:.1f} minutes."]
-    return "\n".join(lines)
-
-
-def write_document(path, text):
-    old = path.read_text()
-    if BEGIN not in old or END not in old:
-        sys.exit(f"{path}: no {BEGIN} and {END}")
-    head, rest = old.split(BEGIN, 1)
-    path.write_text(f"{head}{BEGIN}\n{text}\n{END}{rest.split(END, 1)[1]}")
 
 
 def run(options, mutants):
     begin = time.monotonic()
     waiting = queue.Queue()
-    results = []
+    caught = []
     threads = []
     for mutant in mutants:
         waiting.put(mutant)
@@ -241,15 +218,12 @@ def run(options, mutants):
     for workspace in workspaces:
         workspace.prepare({"sim/sim"})
     for workspace in workspaces:
-        threads.append(threading.Thread(target=work, args=(workspace, waiting, results)))
+        threads.append(threading.Thread(target=work, args=(workspace, waiting, caught)))
         threads[-1].start()
     for thread in threads:
         thread.join()
-    text = table(results, time.monotonic() - begin)
-    print(text)
-    if options.document and not options.names:
-        write_document(pathlib.Path(options.document), text)
-    return 0 if all(row[1] for row in results) and len(results) == len(mutants) else 1
+    print(f"{len(caught)} of {len(mutants)} caught, in {(time.monotonic() - begin) / 60:.1f} minutes")
+    return 0 if len(caught) == len(mutants) else 1
 
 
 def check(mutants):
@@ -268,7 +242,6 @@ def main():
     parser.add_argument("what", choices=["run", "check"])
     parser.add_argument("--build", default=str(ROOT / "build" / "mutants"))
     parser.add_argument("--jobs", type=int, default=1)
-    parser.add_argument("--document")
     parser.add_argument("names", nargs="*")
     options = parser.parse_intermixed_args()
     mutants = [Mutant(path) for path in sorted(PATCHES.glob("*.patch"))]

@@ -12,8 +12,7 @@
 
 #include <raft.h>
 
-/* All checkers, as X(enum suffix, name, failure condition). Printed by sim --checks and listed in
- * doc/internals/testing.md. */
+/* All checkers, as X(enum suffix, name, failure condition). Printed by sim --checks. */
 #define CHECK_MAP(X)                                                                               \
 	X(ONE_LEADER, "one-leader", "two nodes are leader in the same term")                       \
 	X(LOG_MATCHING, "log-matching",                                                            \

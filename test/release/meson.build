@@ -1,4 +1,4 @@
-# Long runs for `make test-release`. doc/internals/testing.md names the short instance of each that CI runs.
+# Long runs for `make test-release`.
 kills = files('../drills/kills.py')
 rolling = files('../drills/rolling.py')
 long_runs = {
