@@ -89,7 +89,8 @@ class Report:
 
     def require(self, key, figure):
         if self.errors(key):
-            raise Unmeasured("missed: calls failed" if key.path in (*ROUTES, "secured") else f"not measured: {PATHS[key.path].title} failed")
+            raise Unmeasured("missed: calls failed" if key.path in (*ROUTES, "secured")
+                             else f"not measured: {PATHS[key.path].title} failed")
         if key not in self.rounds:
             raise Unmeasured("not measured")
         return self.median(key, figure)

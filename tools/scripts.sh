@@ -1,5 +1,5 @@
 #!/bin/sh
-# Checks shell scripts with shellcheck and shfmt, and the syntax of Python files. With --write,
+# Checks shell scripts with shellcheck and shfmt, and Python files with flake8. With --write,
 # formats the shell scripts.
 set -eu
 cd "$(dirname "$0")/.."
@@ -18,11 +18,7 @@ fi
 bad=0
 echo "$scripts" | xargs shellcheck -x -P SCRIPTDIR || bad=1
 echo "$scripts" | xargs shfmt -d || bad=1
-tools/files.sh '*.py' | xargs -r python3 -c '
-import ast, sys
-for name in sys.argv[1:]:
-    with open(name) as file:
-        ast.parse(file.read(), name)' || bad=1
+tools/files.sh '*.py' scripts/run-demo | xargs flake8 || bad=1
 for file in $scripts; do
 	[ -x "$file" ] || {
 		echo "$file: script is not executable"

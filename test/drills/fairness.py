@@ -67,6 +67,7 @@ FLOODS = {
     "processes": (90, call("own", "hold"), "in a session"),
 }
 
+
 async def exchange(reader, writer, request, statuses):
     """Return the response's headers once it is complete."""
     writer.write(request)
@@ -80,6 +81,7 @@ async def exchange(reader, writer, request, statuses):
             await reader.readexactly(size + 2)
         await reader.readline()
     return fields
+
 
 async def attack(address, key, request, flood, statuses):
     behavior = flood[2]

@@ -156,7 +156,8 @@ def main():
             write(lab, {**small, **added})
             show(name, with_background_load(lab, hosts, list(added), lambda: measure(sessions, options.calls)))
         write(lab, small)
-        wait_until(lambda: all(node.log.grep("MCP server crashes: removed from the configuration file") for node in lab.nodes), 20, "the upstreams are removed")
+        wait_until(lambda: all(node.log.grep("MCP server crashes: removed from the configuration file") for node in lab.nodes),
+                   20, "the upstreams are removed")
         show("alone again", measure(sessions, options.calls))
         print("memory of the nodes:", ", ".join(f"{node.rss_kib() // 1024} MiB" for node in lab.nodes))
 

@@ -20,6 +20,7 @@ from load import Load
 
 START_MAX_S = 60.0
 
+
 async def serving(lab):
     """Wait until every node is serving."""
     controls = [Control(node.data) for node in lab.nodes]

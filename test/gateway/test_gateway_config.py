@@ -149,7 +149,9 @@ def test_secrets_are_redacted():
         with closing(lab.serve("a").stdio_client()) as client:
             assert client.call("a_spam", error=f"no access to {secret}.") == "no access to [redacted]."
             assert "cannot open [redacted]" in client.call("a_spam", last=f"cannot open {secret}")
-        report = lambda: lab.nodes[0].run("erlmcp-admin", "upstreams", "--json").stdout
+
+        def report():
+            return lab.nodes[0].run("erlmcp-admin", "upstreams", "--json").stdout
         wait_until(lambda: "cannot open" in report(), 20, "the exit is reported")
         assert secret not in report() + lab.log.text()
         assert "last error: spam" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout

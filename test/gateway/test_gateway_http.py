@@ -112,7 +112,8 @@ def test_each_client_has_a_session():
 
 def test_credentials():
     """static headers, rotated token files and expiring OAuth tokens are sent upstream and never logged"""
-    with HttpUpstream(secret="hush") as fixed, HttpUpstream(secret="hush") as rotated, HttpUpstream(secret="hush", token_lifetime_s=2) as issued, Gateway() as lab:
+    with HttpUpstream(secret="hush") as fixed, HttpUpstream(secret="hush") as rotated, \
+            HttpUpstream(secret="hush", token_lifetime_s=2) as issued, Gateway() as lab:
         fixed.tokens.add("token-1")
         rotated.tokens.add("token-2")
         path = os.path.join(lab.directory, "token")
@@ -137,7 +138,8 @@ def test_credentials():
         wait_until(lambda: client.call("rotated_remember", word="b") == "a b", 10, "the file is read again")
         wait_until(lambda: issued.times("token") > 2, 20, "a token is renewed before it expires")
         assert client.call("issued_remember", word="b") == "a b"
-        wait_until(lambda: lab.log.grep("MCP server wrong: .*OAuth token request failed: HTTP 401: invalid_client"), 10, "the token error is logged")
+        wait_until(lambda: lab.log.grep("MCP server wrong: .*OAuth token request failed: HTTP 401: invalid_client"), 10,
+                   "the token error is logged")
         wait_until(lambda: lab.log.grep("MCP server none: HTTP 401: .*credentials"), 10, "the rejection is logged")
         assert not re.search("hush|token-[0-9]", lab.log.text())
         client.close()

@@ -294,4 +294,5 @@ def test_version_mismatch_is_reported():
         wait_until(lambda: any(node.log.grep(r"MCP server updates: upstream version mismatch \([0-9]+ and [0-9]+\)")
                                for node in lab.nodes), 20,
                    "the mismatch is logged")
-        wait_until(lambda: "Versions differ between nodes" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, 20, "the command reports the mismatch")
+        wait_until(lambda: "Versions differ between nodes" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, 20,
+                   "the command reports the mismatch")

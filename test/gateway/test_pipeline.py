@@ -115,7 +115,8 @@ def test_forwarded_headers():
         assert b'"result"' in call(first, "web_read", None).getresponse().read()
         owner = lab.node(received(web)["x-node"])
         entry = lab.others(owner)[0]
-        for node, tool, tenant in (owner, "web_read", "a"), (entry, "web_read", "b"), (entry, "web_remember", "c"), (owner, "web_read", None):
+        for node, tool, tenant in ((owner, "web_read", "a"), (entry, "web_read", "b"),
+                                   (entry, "web_remember", "c"), (owner, "web_read", None)):
             assert b'"result"' in call(node, tool, tenant).getresponse().read()
             assert received(web).get("x-tenant") == tenant and received(web)["traceparent"] == TRACEPARENT
             assert not {"cookie", "authorization", "x-other"} & set(received(web))

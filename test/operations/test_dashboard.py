@@ -128,7 +128,8 @@ for line in sys.stdin:
     request = json.loads(line)
     if "id" not in request:
         continue
-    reply = {"result": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}}, "serverInfo": {"name": "search", "version": "2.4.1"},
+    reply = {"result": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
+                        "serverInfo": {"name": "search", "version": "2.4.1"},
                         "tools": [{"name": "query", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}}]}}
     if request["method"] == "tools/call":
         reply = {"error": {"code": -32603, "message": request["params"]["arguments"]["error"]}}

@@ -34,7 +34,8 @@ def test_alarms_are_visible_cluster_wide():
         for node in c.nodes:
             def report(n=node):
                 output = member(n.status(), victim)["report"]
-                return output["disk_free_bytes"] is not None and output["disk_free_bytes"] < 1 << 20 and "disk_full" in [one["word"] for one in output["alarms"]]
+                return (output["disk_free_bytes"] is not None and output["disk_free_bytes"] < 1 << 20
+                        and "disk_full" in [one["word"] for one in output["alarms"]])
             wait_until(report, 60, f"{node} reports the alarm of {victim}")
             shown = text(node, "cluster", "status")
             assert re.search(rf"^ \d!{victim.name} ", shown, re.M), shown
@@ -46,7 +47,8 @@ def test_alarms_are_visible_cluster_wide():
         leader = c.leader()
         stopped = c.others(victim, leader)[0]
         stopped.stop()
-        wait_until(lambda: c.put(leader, 1) != "ok" and re.search("writes: waiting for a majority|, ongoing", unwrapped_text(leader, "timeline")),
+        wait_until(lambda: c.put(leader, 1) != "ok"
+                   and re.search("writes: waiting for a majority|, ongoing", unwrapped_text(leader, "timeline")),
                    60, "the timeline reports blocked writes or an intervening election")
         c.free_space(victim)
         stopped.start()
@@ -193,17 +195,22 @@ def test_partial_partition(lab):
     lab.partition_oneway(first, third)
     diagnosis = f"{first.name} and {third.name} are up but cannot reach each other"
     for node in lab.nodes:
-        wait_until(lambda one=node: diagnosis in " ".join(one.run("erlmcp-admin", "cluster", "status").stdout.split()), 60, f"{node} reports the partition")
-        wait_until(lambda one=node: "do not restart" in " ".join(one.run("erlmcp-admin", "explain").stdout.split()), 60, f"{node} explains the partition")
+        wait_until(lambda one=node: diagnosis in " ".join(one.run("erlmcp-admin", "cluster", "status").stdout.split()), 60,
+                   f"{node} reports the partition")
+        wait_until(lambda one=node: "do not restart" in " ".join(one.run("erlmcp-admin", "explain").stdout.split()), 60,
+                   f"{node} explains the partition")
     report = " ".join(first.run("erlmcp-admin", "doctor").stdout.split())
     assert "host is up" not in report, report
     wait_until(lambda: Metrics(first).value("erlang_cluster_members") == 3, 60, "SplitBrainDetected does not match")
     rejection = " ".join(text(bridge, "may-stop", code=1).split())
-    assert rejection == f"no: without {bridge.name} 1 of 3 voters would serve, 2 are needed; {first.name} and {third.name} cannot reach each other", rejection
-    assert f"{third.name} is unreachable from here, but reachable from {bridge.name}: run may-stop there" in " ".join(text(first, "may-stop", code=1).split())
+    assert rejection == (f"no: without {bridge.name} 1 of 3 voters would serve, 2 are needed; "
+                         f"{first.name} and {third.name} cannot reach each other"), rejection
+    assert f"{third.name} is unreachable from here, but reachable from {bridge.name}: run may-stop there" in " ".join(
+        text(first, "may-stop", code=1).split())
     lab.heal()
     for node in lab.nodes:
-        wait_until(lambda one=node: diagnosis not in " ".join(one.run("erlmcp-admin", "cluster", "status").stdout.split()), 60, f"{node} reports recovery")
+        wait_until(lambda one=node: diagnosis not in " ".join(one.run("erlmcp-admin", "cluster", "status").stdout.split()), 60,
+                   f"{node} reports recovery")
     wait_until(lambda: bridge.run("erlmcp-admin", "may-stop").returncode == 0, 60, f"{bridge} may stop")
 
 

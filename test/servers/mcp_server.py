@@ -95,7 +95,8 @@ def call(name, arguments, meta):
 
 def answer(method, params):
     if method == "initialize":
-        return {"protocolVersion": params["protocolVersion"], "serverInfo": {"name": KIND, "version": str(os.getpid() if KIND == "updates" else 1)},
+        return {"protocolVersion": params["protocolVersion"],
+                "serverInfo": {"name": KIND, "version": str(os.getpid() if KIND == "updates" else 1)},
                 "capabilities": {"tools": {"listChanged": True}, "resources": {"subscribe": True}}}
     if method == "tools/list":
         return {"tools": [{"name": name, "inputSchema": {"type": "object"},
