@@ -8,6 +8,7 @@
 set -u
 cd "$(dirname "$0")/.." || exit 1
 mode=run
+strict=
 case ${1:-} in --plan | --background) mode=$1 && shift ;; esac
 tier=${1:-}
 build=${BUILD:-build}
@@ -95,7 +96,7 @@ run_queue() {
 			--timeout-multiplier=5 --logbase="testlog-$name" $options "${@:3}" && outcome=passed || outcome=FAILED
 		cp "$log" "$results/testlog-$name.json" || outcome=FAILED
 		# Meson can also fail without logging a failed test, for example when it is killed.
-		if [ $outcome = passed ] || grep -sqvE '"result": "(OK|SKIP)"' "$log"; then
+		if [ "$outcome" = passed ] || grep -sqvE '"result": "(OK|SKIP)"' "$log"; then
 			rm "$results/$name.broken"
 		fi
 		announce "$name: $outcome"
@@ -107,7 +108,7 @@ for area in $areas; do
 done
 parts=$(plan)
 [ -n "$parts" ] || usage "the first argument must be one of: check test system release"
-trap 'for job in $(jobs -p); do kill -- "-$job"; done 2>/dev/null; exit 130' INT TERM HUP
+trap 'jobs -p | xargs -I % kill -- -% 2>/dev/null; exit 130' INT TERM HUP
 
 case $mode in
 --plan) echo "$parts" ;;
@@ -125,7 +126,7 @@ run)
 	worker=$!
 	run_queue foreground ""
 	wait "$worker"
-	[ "$tier" = release ] && set -- --no-skips || set --
-	python3 tools/tally.py "$@" "$results"
+	[ "$tier" != release ] || strict=--no-skips
+	python3 tools/tally.py ${strict:+"$strict"} "$results"
 	;;
 esac
