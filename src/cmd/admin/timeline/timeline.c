@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <time.h>
+#include <sys/stat.h>
 
 #include "base/arena.h"
 #include "cli/cli.h"
@@ -27,7 +27,6 @@ enum {
 	CLOCK_SAMPLES = 5, /* round trips per node; the fastest one is used */
 	RECORDER_MAX = 64 << 20,
 	OUTPUT_MAX = 256 << 20,
-	DEFAULT_SINCE_S = 3600,
 	/* extra history to read, since clock offsets are recorded only periodically */
 	LOOKBACK_MS = 600000,
 };
@@ -42,14 +41,6 @@ struct timeline_options {
 };
 
 /* --- Options --------------------------------------------------------------------------------- */
-
-static int64_t now_ms(void)
-{
-	struct timespec t;
-
-	(void)clock_gettime(CLOCK_REALTIME, &t);
-	return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
 
 static int64_t boot_us(void)
 {
@@ -92,7 +83,7 @@ static bool parse_args(struct timeline_options *opts, int argc, char **argv)
 		}
 	}
 	if (!opts->since_given && opts->n_files == 0)
-		opts->since_ms = now_ms() - (int64_t)DEFAULT_SINCE_S * 1000;
+		return cli_parse_since("1h", &opts->since_ms);
 	return true;
 }
 

@@ -3,9 +3,6 @@
 #ifndef CMD_ADMIN_TIMELINE_TIMELINE_H
 #define CMD_ADMIN_TIMELINE_TIMELINE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 struct cli;
 
 #define TIMELINE_FLAGS "--json", "--since", "--node"
