@@ -85,8 +85,9 @@ void gateway_free(struct gateway *gw)
 	access_query_discard_all(gw);
 	access_free(gw->access);
 	free(gw->admin_tools);
-	auth_state_close(&gw->auth);
-	digest_key_close(gw);
+	auth_state_free(gw->auth);
+	digest_key_free(gw->digest_key_loader);
+	free(gw->upstream_config);
 	erlang_registry_free(gw);
 	free(gw->transport);
 	free(gw->listeners);
@@ -217,9 +218,8 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	                                     .buffers = &gw->upstream_buffers};
 
 	gw->frontend = f;
-	auth_state_open(gw);
-	digest_key_open(gw);
-	if (access_open(gw, loop) != ST_OK)
+	if (auth_state_open(gw) != ST_OK || digest_key_open(gw) != ST_OK ||
+	    upstream_config_open(gw) != ST_OK || access_open(gw, loop) != ST_OK)
 		return ST_NOMEM;
 	if (placement_open(gw) != ST_OK)
 		return ST_NOMEM;

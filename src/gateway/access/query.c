@@ -3,10 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "frontend/frontend.h"
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/core/state.h"
-#include "upstream/catalog.h"
+#include "identity/caller.h"
+#include "upstream/catalog/catalog.h"
 
 struct query {
 	struct mailbox_message link; /* must be the first member */

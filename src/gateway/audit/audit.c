@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "frontend/frontend.h"
 #include "gateway/core/state.h"
 #include "gateway/telemetry/telemetry.h"
 #include "upstream/catalog.h"

@@ -1,7 +1,7 @@
 /* A proxy may add a header of its own after the client's. */
 #include "gateway/audit/client.h"
 
-#include "base/address_range.h"
+#include "frontend/frontend.h"
 #include "gateway/audit/audit.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"

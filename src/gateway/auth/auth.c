@@ -12,6 +12,7 @@
 
 #include <openssl/evp.h>
 
+#include "frontend/frontend.h"
 #include "gateway/auth/oauth.h"
 #include "gateway/core/config.h"
 #include "gateway/core/session.h"

@@ -23,8 +23,8 @@
 #include "identity/api_key.h"
 #include "identity/caller.h"
 #include "oauth/resource.h"
-#include "table/mirror.h"
 
+struct auth_state;
 struct authentication;
 struct gateway;
 struct http_head;
@@ -84,18 +84,6 @@ struct known_key {
 	char hash[API_KEY_HASH_SIZE];
 };
 
-/* The gateway's part of the authentication state. */
-struct auth_state {
-	struct table_mirror keys;
-	struct table_mirror blocks;
-	struct queue open;           /* authenticated requests that have an identity */
-	int64_t recheck_ms;          /* Unix time at which one of them may have lapsed */
-	int64_t serving_us;          /* when the node last accepted requests */
-	struct replica_request read; /* confirms the tables for the requests in `confirming` */
-	struct queue confirming;
-	struct queue next_read; /* requests that arrived after that read began */
-};
-
 /* --- Checking a request (auth.c) ------------------------------------------------------------- */
 
 /* Check a request's peer address, Host, Origin and credential, without sending a response. Call it
@@ -152,11 +140,11 @@ void auth_monitor(struct authentication *a);
  * until the next reply from the replica. Returns ST_NOMEM if the mirror is lost. */
 CHECKED enum status auth_find_key(struct gateway *gw, const char *id, const struct known_key **ret);
 
-/* Initialize the zeroed authentication state and start mirroring, while the service opens. */
-void auth_state_open(struct gateway *gw);
+/* Set gw->auth and start mirroring the keys and blocks. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status auth_state_open(struct gateway *gw);
 
-/* Free the mirrors, after the HTTP thread has ended. */
-void auth_state_close(struct auth_state *s);
+/* Free gw->auth after the HTTP thread has ended. Accepts NULL. */
+void auth_state_free(struct auth_state *s);
 
 /* End the requests whose credentials have expired or cannot be verified. Called on every tick. */
 void auth_state_tick(struct gateway *gw);

@@ -14,6 +14,18 @@ enum {
 	UNVERIFIABLE_AFTER_US = 3000000,
 };
 
+struct auth_state {
+	struct gateway *gateway;
+	struct table_mirror keys;
+	struct table_mirror blocks;
+	struct queue open;           /* authenticated requests that have an identity */
+	int64_t recheck_ms;          /* Unix time at which one of them may have lapsed */
+	int64_t serving_us;          /* when the node last accepted requests */
+	struct replica_request read; /* confirms the tables for the requests in `confirming` */
+	struct queue confirming;
+	struct queue next_read; /* requests that arrived after that read began */
+};
+
 void auth_init(struct authentication *a, struct gateway *gw, uint64_t connection,
                auth_lapse_cb on_lapse)
 {
@@ -79,25 +91,25 @@ static void start_table_read(struct gateway *gw)
 {
 	const struct session_id nonexistent = {{0}};
 
-	if (gw->auth.read.id != 0 || queue_empty(&gw->auth.next_read))
+	if (gw->auth->read.id != 0 || queue_empty(&gw->auth->next_read))
 		return;
-	move_all(&gw->auth.next_read, &gw->auth.confirming);
-	frontend_read_session(gw->frontend, &gw->auth.read, &nonexistent, MCP_KEY_PREFIX, 0);
+	move_all(&gw->auth->next_read, &gw->auth->confirming);
+	frontend_read_session(gw->frontend, &gw->auth->read, &nonexistent, MCP_KEY_PREFIX, 0);
 }
 
 static void on_table_read(struct replica_request *read, const struct ipc_reply *reply)
 {
-	struct gateway *gw = CONTAINER_OF(read, struct gateway, auth.read);
+	struct gateway *gw = CONTAINER_OF(read, struct auth_state, read)->gateway;
 	struct queue *pos;
 	struct queue *next;
 
-	QUEUE_EACH (pos, next, &gw->auth.confirming) {
+	QUEUE_EACH (pos, next, &gw->auth->confirming) {
 		struct authentication *a = CONTAINER_OF(pos, struct authentication, link);
 
 		a->confirmed = reply->outcome != IPC_REJECTED;
 		a->read_error = reply->st;
 	}
-	auth_resume_all(&gw->auth.confirming);
+	auth_resume_all(&gw->auth->confirming);
 	start_table_read(gw);
 }
 
@@ -107,7 +119,7 @@ enum auth_result auth_wait_for_table(struct authentication *a)
 		a->reason = status_text(a->read_error);
 		return AUTH_UNAVAILABLE;
 	}
-	(void)auth_wait(a, &a->gateway->auth.next_read);
+	(void)auth_wait(a, &a->gateway->auth->next_read);
 	start_table_read(a->gateway);
 	return AUTH_PENDING;
 }
@@ -116,7 +128,7 @@ enum auth_result auth_wait_for_table(struct authentication *a)
 
 enum auth_lapse auth_find_lapse(struct authentication *a)
 {
-	const struct auth_state *s = &a->gateway->auth;
+	const struct auth_state *s = a->gateway->auth;
 	const struct user_identity caller = a->caller.identity;
 	const int64_t now_ms = frontend_wall_ms(a->gateway->frontend);
 
@@ -142,7 +154,7 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 
 void auth_monitor(struct authentication *a)
 {
-	struct auth_state *s = &a->gateway->auth;
+	struct auth_state *s = a->gateway->auth;
 	const int64_t expires_ms = a->caller.identity.expires_ms;
 
 	queue_push(&s->open, &a->link);
@@ -152,7 +164,7 @@ void auth_monitor(struct authentication *a)
 
 static bool is_unverifiable(const struct gateway *gw)
 {
-	return frontend_now_us(gw->frontend) - gw->auth.serving_us >= UNVERIFIABLE_AFTER_US &&
+	return frontend_now_us(gw->frontend) - gw->auth->serving_us >= UNVERIFIABLE_AFTER_US &&
 	       !frontend_is_serving(gw->frontend);
 }
 
@@ -161,7 +173,7 @@ static void recheck_open_requests(struct gateway *gw)
 {
 	const int64_t earliest_ms = frontend_wall_ms(gw->frontend) + RECHECK_INTERVAL_MS;
 	const bool unverifiable = is_unverifiable(gw);
-	struct auth_state *s = &gw->auth;
+	struct auth_state *s = gw->auth;
 	struct queue unchecked;
 	struct queue *front;
 
@@ -210,7 +222,7 @@ static void *decode_key(const struct table_row *row)
 
 enum status auth_find_key(struct gateway *gw, const char *id, const struct known_key **ret)
 {
-	struct table_mirror *keys = &gw->auth.keys;
+	struct table_mirror *keys = &gw->auth->keys;
 
 	if (keys->lost)
 		return ST_NOMEM;
@@ -221,18 +233,22 @@ enum status auth_find_key(struct gateway *gw, const char *id, const struct known
 
 static void on_keys_changed(struct table_mirror *keys)
 {
-	recheck_open_requests(CONTAINER_OF(keys, struct gateway, auth.keys));
+	recheck_open_requests(CONTAINER_OF(keys, struct auth_state, keys)->gateway);
 }
 
 static void on_blocks_changed(struct table_mirror *blocks)
 {
-	recheck_open_requests(CONTAINER_OF(blocks, struct gateway, auth.blocks));
+	recheck_open_requests(CONTAINER_OF(blocks, struct auth_state, blocks)->gateway);
 }
 
-void auth_state_open(struct gateway *gw)
+enum status auth_state_open(struct gateway *gw)
 {
-	struct auth_state *s = &gw->auth;
+	struct auth_state *s = calloc(1, sizeof *s);
 
+	if (s == NULL)
+		return ST_NOMEM;
+	gw->auth = s;
+	s->gateway = gw;
 	queue_init(&s->open);
 	queue_init(&s->confirming);
 	queue_init(&s->next_read);
@@ -246,19 +262,23 @@ void auth_state_open(struct gateway *gw)
 	    (struct table_mirror){.table = &blocked_users_table, .on_change = on_blocks_changed};
 	frontend_mirror_table(gw->frontend, &s->keys);
 	frontend_mirror_table(gw->frontend, &s->blocks);
+	return ST_OK;
 }
 
-void auth_state_close(struct auth_state *s)
+void auth_state_free(struct auth_state *s)
 {
+	if (s == NULL)
+		return;
 	table_mirror_close(&s->keys);
 	table_mirror_close(&s->blocks);
+	free(s);
 }
 
 void auth_state_tick(struct gateway *gw)
 {
 	if (frontend_is_serving(gw->frontend))
-		gw->auth.serving_us = frontend_now_us(gw->frontend);
-	if (!queue_empty(&gw->auth.open) &&
-	    (frontend_wall_ms(gw->frontend) >= gw->auth.recheck_ms || is_unverifiable(gw)))
+		gw->auth->serving_us = frontend_now_us(gw->frontend);
+	if (!queue_empty(&gw->auth->open) &&
+	    (frontend_wall_ms(gw->frontend) >= gw->auth->recheck_ms || is_unverifiable(gw)))
 		recheck_open_requests(gw);
 }

@@ -1,5 +1,6 @@
 #include "gateway/auth/digest_key.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include <openssl/hmac.h>
@@ -11,6 +12,13 @@
 enum { SECRET_WORDS = 4 }; /* 256 bits */
 
 /* Has one row, whose key is empty. */
+struct digest_key_loader {
+	struct gateway *gateway;
+	struct table_mirror secret;
+	struct replica_request write; /* of a new secret, unless there is one */
+	struct queue waiting;         /* struct authentication */
+};
+
 static const struct table secret_table = {
     .name = "digest_secret", .rows_max = 1, .bytes_max = SECRET_WORDS * sizeof(uint64_t)};
 
@@ -24,7 +32,7 @@ static void derive_key(struct gateway *gw, const struct table_row *secret)
 
 static void on_secret_changed(struct table_mirror *mirror)
 {
-	struct gateway *gw = CONTAINER_OF(mirror, struct gateway, digest_key_loader.secret);
+	struct gateway *gw = CONTAINER_OF(mirror, struct digest_key_loader, secret)->gateway;
 
 	derive_key(gw, table_mirror_find(mirror, "", frontend_wall_ms(gw->frontend)));
 }
@@ -32,8 +40,8 @@ static void on_secret_changed(struct table_mirror *mirror)
 /* If another node's secret has won, the reply has that one. */
 static void on_secret_written(struct replica_request *write, const struct ipc_reply *reply)
 {
-	struct gateway *gw = CONTAINER_OF(write, struct gateway, digest_key_loader.write);
-	struct queue *waiting = &gw->digest_key_loader.waiting;
+	struct gateway *gw = CONTAINER_OF(write, struct digest_key_loader, write)->gateway;
+	struct queue *waiting = &gw->digest_key_loader->waiting;
 	struct table_row secret;
 	enum status st = frontend_table_result(reply, &secret);
 	struct queue *pos;
@@ -50,10 +58,14 @@ static void on_secret_written(struct replica_request *write, const struct ipc_re
 	auth_resume_all(waiting);
 }
 
-void digest_key_open(struct gateway *gw)
+enum status digest_key_open(struct gateway *gw)
 {
-	struct digest_key *key = &gw->digest_key_loader;
+	struct digest_key_loader *key = calloc(1, sizeof *key);
 
+	if (key == NULL)
+		return ST_NOMEM;
+	gw->digest_key_loader = key;
+	key->gateway = gw;
 	queue_init(&key->waiting);
 	key->write.on_reply = on_secret_written;
 	key->secret = (struct table_mirror){.table = &secret_table, .on_change = on_secret_changed};
@@ -61,16 +73,19 @@ void digest_key_open(struct gateway *gw)
 	gw->digest_key_known = !gw->config.secret_is_guessable;
 	if (gw->config.secret_is_guessable)
 		frontend_mirror_table(gw->frontend, &key->secret);
+	return ST_OK;
 }
 
-void digest_key_close(struct gateway *gw)
+void digest_key_free(struct digest_key_loader *loader)
 {
-	table_mirror_close(&gw->digest_key_loader.secret);
+	if (loader != NULL)
+		table_mirror_close(&loader->secret);
+	free(loader);
 }
 
 void digest_key_load(struct gateway *gw)
 {
-	struct replica_request *write = &gw->digest_key_loader.write;
+	struct replica_request *write = &gw->digest_key_loader->write;
 	uint64_t secret[SECRET_WORDS];
 	const struct table_request put_if_absent = {
 	    .table = &secret_table,
@@ -89,7 +104,7 @@ void digest_key_load(struct gateway *gw)
 bool digest_key_require(struct authentication *a)
 {
 	struct gateway *gw = a->gateway;
-	struct digest_key *key = &gw->digest_key_loader;
+	struct digest_key_loader *key = gw->digest_key_loader;
 
 	if (gw->digest_key_known)
 		return true;

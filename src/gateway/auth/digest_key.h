@@ -10,24 +10,17 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "frontend/frontend.h"
-#include "table/mirror.h"
+#include "base/status.h"
 
 struct authentication;
+struct digest_key_loader;
 struct gateway;
 
-/* The key, and the state of the attempt to obtain it. */
-struct digest_key {
-	struct table_mirror secret;
-	struct replica_request write; /* of a new secret, unless there is one */
-	struct queue waiting;         /* struct authentication */
-};
+/* Set gw->digest_key_loader and start mirroring the secret. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status digest_key_open(struct gateway *gw);
 
-/* Initialize the zeroed state and start mirroring the secret, while the service opens. */
-void digest_key_open(struct gateway *gw);
-
-/* Free the mirror, after the HTTP thread has ended. */
-void digest_key_close(struct gateway *gw);
+/* Free gw->digest_key_loader after the HTTP thread has ended. Accepts NULL. */
+void digest_key_free(struct digest_key_loader *loader);
 
 /* Start an attempt to obtain the key, unless it is known or one is in progress. */
 void digest_key_load(struct gateway *gw);

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "frontend/frontend.h"
 #include "gateway/auth/auth.h"
 
 struct buf;

@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "frontend/frontend.h"
 #include "gateway/catalog/changes.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/session.h"

@@ -8,6 +8,7 @@
 #include "gateway/access/rules.h"
 #include "gateway/core/state.h"
 #include "mcp/params.h"
+#include "replica/ipc.h"
 #include "upstream/catalog.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))

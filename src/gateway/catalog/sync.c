@@ -12,10 +12,8 @@
 #include "gateway/core/append.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
-#include "gateway/transport/session_write.h"
 #include "upstream/catalog.h"
 
 /* Interval between reads that keep an upstream's session from expiring

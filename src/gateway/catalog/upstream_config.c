@@ -1,6 +1,7 @@
 #include "gateway/catalog/upstream_config.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <openssl/hmac.h>
@@ -17,6 +18,22 @@ enum {
 	DIGEST_BYTES_SHOWN = 6,
 };
 
+struct upstream_config_watch {
+	struct config_drift drift;
+	struct upstream_config_report report; /* as last sent to the node */
+	int64_t checked_us;
+};
+
+enum status upstream_config_open(struct gateway *gw)
+{
+	gw->upstream_config = calloc(1, sizeof *gw->upstream_config);
+	if (gw->upstream_config == NULL)
+		return ST_NOMEM;
+	gw->upstream_config->drift.message_type = UPSTREAM_DIGEST_MESSAGE;
+	gw->upstream_config->drift.grace_us = DIFFERENCE_GRACE_US;
+	return ST_OK;
+}
+
 bool upstream_config_is_unloaded(const struct gateway *gw)
 {
 	return gw->config.upstreams != NULL && upstream_set_is_unloaded(gw->config.upstreams);
@@ -30,7 +47,7 @@ static void update_digest(struct gateway *gw, char text[2 * DIGEST_BYTES_SHOWN +
 	static const uint8_t label[] = "erlmcp: upstream definitions";
 	const char *definitions =
 	    gw->config.upstreams == NULL ? NULL : upstream_set_definitions(gw->config.upstreams);
-	uint8_t *digest = gw->upstream_config.drift.digest;
+	uint8_t *digest = gw->upstream_config->drift.digest;
 	uint8_t key[CONFIG_DIGEST_BYTES];
 
 	memset(digest, 0, CONFIG_DIGEST_BYTES);
@@ -62,7 +79,7 @@ static void update_invalid_alarm(struct gateway *gw, const struct upstream_confi
 
 static void update_report(struct gateway *gw)
 {
-	struct upstream_config_report *previous = &gw->upstream_config.report;
+	struct upstream_config_report *previous = &gw->upstream_config->report;
 	struct upstream_config_report report = {.unloaded = upstream_config_is_unloaded(gw)};
 	char error[UPSTREAM_REASON_MAX];
 	bool error_changed;
@@ -84,13 +101,11 @@ static void update_report(struct gateway *gw)
 void upstream_config_tick(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
-	struct upstream_config_watch *w = &gw->upstream_config;
+	struct upstream_config_watch *w = gw->upstream_config;
 
 	if (now_us - w->checked_us < CHECK_INTERVAL_US || frontend_is_loading(gw->frontend))
 		return;
 	w->checked_us = now_us;
-	w->drift.message_type = UPSTREAM_DIGEST_MESSAGE;
-	w->drift.grace_us = DIFFERENCE_GRACE_US;
 	update_report(gw);
 	config_drift_announce(&w->drift, gw->frontend);
 	frontend_set_alarm(gw->frontend, ALARM_UPSTREAMS_DIFFER,
@@ -103,6 +118,6 @@ void upstream_config_tick(struct gateway *gw)
 
 void upstream_config_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view message)
 {
-	if (gw->upstream_config.report.digest[0] != '\0')
-		config_drift_on_message(&gw->upstream_config.drift, gw->frontend, from, message);
+	if (gw->upstream_config->report.digest[0] != '\0')
+		config_drift_on_message(&gw->upstream_config->drift, gw->frontend, from, message);
 }

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "gateway/core/config_drift.h"
+#include "base/cursor.h"
 
 struct gateway;
 
@@ -28,13 +28,8 @@ struct upstream_config_report {
 	char error[400]; /* why the file or a part of it could not be loaded, or "" */
 };
 
-/* What the gateway keeps between ticks. It starts zeroed. */
-struct upstream_config_watch {
-	struct config_drift drift;
-	struct upstream_config_report report; /* as last sent to the node */
-	int64_t checked_us;
-};
-
+/* Set gw->upstream_config, which must be passed to free(). Returns ST_OK or ST_NOMEM. */
+CHECKED enum status upstream_config_open(struct gateway *gw);
 /* Update the report and the alarms, and exchange digests with the other nodes. Call on every
  * gateway tick. */
 void upstream_config_tick(struct gateway *gw);

@@ -6,43 +6,33 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "gateway/auth/auth.h"
-#include "gateway/auth/digest_key.h"
-#include "gateway/catalog/upstream_config.h"
+#include "base/budget.h"
+#include "base/mailbox.h"
+#include "frontend/frontend.h"
 #include "gateway/core/config.h"
 #include "mcp/resume_token.h"
 
 struct access;
 struct admin_tools;
 struct audit_log;
+struct auth_state;
 struct call_table;
 struct catalog_changes;
+struct digest_key_loader;
 struct erlang_registry;
-struct frontend;
 struct listeners;
 struct placement_table;
 struct provider;
 struct quota_table;
 struct telemetry;
 struct transport;
+struct upstream_config_watch;
 
 /* Timeouts and size limits of the gateway. */
 enum {
-	/* Delay before a silent call switches to SSE if its version has no priming events. */
-	SSE_UPGRADE_MS = 15000,
-	/* Reconnection delay that clients are asked to use after an SSE stream breaks. */
-	SSE_RETRY_MS = 400,
-	/* Minimum reconnection delay sent to a client when this node is unavailable. */
-	UNAVAILABLE_RETRY_MIN_MS = 200,
-	/* Maximum of that delay. It is short because other nodes can serve the client. */
-	UNAVAILABLE_RETRY_MAX_MS = 1500,
-	/* Interval between SSE keep-alive comments. Many proxies close idle streams. */
-	SSE_KEEPALIVE_US = 15000000,
 	/* How long a completed journal is retained. Clients resume within seconds, or after a
 	 * laptop wakes from sleep. */
 	JOURNAL_RETENTION_US = 300000000,
-	/* How long a sessionless client may cache a result. Changes are also announced. */
-	CACHE_TTL_MS = 5000,
 	/* How long an owner may be unreachable before a mutating call, or any call to a
 	 * cluster-wide upstream, moves its instance. Exceeds SUBPROCESS_WATCHDOG_STALL_MS, after
 	 * which a stalled node's cluster-wide instance is killed. */
@@ -53,41 +43,45 @@ enum {
 	GATEWAY_BUCKETS = 1024, /* Number of buckets in each of the gateway's hash tables. */
 };
 
-/* State of a node's MCP endpoint. Once opened, it is used only on the HTTP thread. */
+/* A node's MCP endpoint. Once opened, it is used only on the HTTP thread. */
 struct gateway {
 	struct gateway_config config;
-	struct access *access;                   /* owned */
-	struct mailbox access_queries;           /* from other threads; see access_query.h */
-	struct admin_tools *admin_tools;         /* owned; NULL if disabled */
-	struct erlang_registry *erlang_registry; /* owned; NULL if disabled */
+	struct frontend *frontend;
 	const char *instructions; /* configured text for the initialize result, or NULL */
+	uint64_t process;         /* cluster-wide ID of this process, from the replica */
+	bool closing;             /* the service is stopping: start no more writes */
+	bool catalog_unavailable; /* the replica rejected the last catalog read */
+
 	/* HMAC key from the cookie alone, for internal IDs that clients never see. */
 	uint8_t name_key[RESUME_TOKEN_KEY_BYTES];
-	/* HMAC key for digests that clients can see. Valid once auth/digest_key.h has loaded it. */
+	/* HMAC key for digests that clients can see (auth/digest_key.h). */
 	uint8_t digest_key[RESUME_TOKEN_KEY_BYTES];
 	bool digest_key_known;
-	struct digest_key digest_key_loader;
-	struct upstream_config_watch upstream_config;
-	struct frontend *frontend;
-	struct auth_state auth;
-	struct catalog_changes *changes;    /* owned */
-	struct audit_log *audit;            /* owned */
-	struct transport *transport;        /* owned */
-	struct listeners *listeners;        /* owned */
-	struct call_table *calls;           /* owned */
-	struct queue append_retry_queue;    /* struct append: writes to retry on the next tick */
-	struct placement_table *placements; /* owned */
-	struct telemetry *telemetry;        /* owned; NULL if disabled or closed */
-	int64_t stats_reported_us;          /* when upstream statistics were last reported */
-	bool closing;                       /* gateway_close() was called: start no more writes */
-	bool catalog_unavailable;           /* the replica rejected the last catalog read */
-	struct queue catalog_syncs;         /* struct catalog_sync, one per upstream */
-	uint64_t process;                   /* cluster-wide ID of this process, from the replica */
-	struct budget request_budget;       /* sum of all struct retained */
-	struct quota_table *quotas;         /* owned */
-	struct budget upstream_buffers;     /* shared by upstreams and command tools */
-	uint64_t request_id_prefix; /* random, so that request IDs are unique in the cluster */
-	uint64_t requests;          /* number of requests received */
+
+	struct budget request_budget;   /* sum of all struct retained */
+	struct budget upstream_buffers; /* shared by upstreams and command tools */
+	uint64_t request_id_prefix;     /* random, so that request IDs are unique in the cluster */
+	uint64_t requests;              /* number of request IDs generated */
+	int64_t stats_reported_us;      /* when upstream statistics were last reported */
+
+	/* The state of each part, which only that part can see. All of it is owned. */
+	struct queue append_retry_queue;
+	struct quota_table *quotas;
+	struct auth_state *auth;
+	struct digest_key_loader *digest_key_loader;
+	struct access *access;
+	struct mailbox access_queries;
+	struct telemetry *telemetry; /* NULL if disabled or closed */
+	struct audit_log *audit;
+	struct placement_table *placements;
+	struct queue catalog_syncs;
+	struct catalog_changes *changes;
+	struct upstream_config_watch *upstream_config;
+	struct admin_tools *admin_tools;         /* NULL if disabled */
+	struct erlang_registry *erlang_registry; /* NULL if disabled */
+	struct call_table *calls;
+	struct transport *transport;
+	struct listeners *listeners;
 };
 
 /* Name of the gateway among the services of the HTTP thread. */

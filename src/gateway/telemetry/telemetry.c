@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "audit/call_record.h"
+#include "frontend/frontend.h"
 #include "gateway/core/state.h"
 #include "trace/tracer.h"
 #include "upstream/catalog.h"

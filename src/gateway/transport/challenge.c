@@ -7,6 +7,8 @@
 #include "gateway/auth/oauth.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
+#include "http/head.h"
+#include "http/response.h"
 
 static void send_challenge(struct mcp_request *rq, unsigned http_status, const char *challenge,
                            const char *content_type, const char *body)

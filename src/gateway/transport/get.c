@@ -1,6 +1,7 @@
 /* --- Standalone session stream --------------------------------------------------------------- */
 #include "gateway/transport/get.h"
 
+#include "frontend/frontend.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/legacy_sse.h"

@@ -2,11 +2,13 @@
 
 #include <string.h>
 
+#include "frontend/frontend.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
 #include "gateway/limits/quota.h"
 #include "gateway/transport/post.h"
 #include "gateway/transport/request.h"
+#include "mcp/jsonrpc.h"
 
 static bool reject(struct mcp_request *rq, enum principal_limit limit, uint32_t retry_ms)
 {

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "frontend/frontend.h"
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/catalog/changes.h"

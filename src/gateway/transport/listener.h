@@ -7,6 +7,7 @@
 
 #include <jansson.h>
 
+#include "frontend/frontend.h"
 #include "gateway/catalog/changes.h"
 #include "gateway/transport/request.h"
 

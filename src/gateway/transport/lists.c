@@ -10,6 +10,7 @@
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/result.h"
+#include "identity/caller.h"
 #include "upstream/catalog/catalog.h"
 
 /* Return whether the upstream of /mcp/NAME is known to lack the capability for a list. */

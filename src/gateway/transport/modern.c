@@ -15,6 +15,7 @@
 
 #include <openssl/evp.h>
 
+#include "frontend/frontend.h"
 #include "gateway/access/access.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/catalog/subscribe.h"

@@ -29,6 +29,7 @@
 #include "gateway/transport/modern.h"
 #include "gateway/transport/post.h"
 #include "gateway/transport/request.h"
+#include "gateway/transport/response.h"
 #include "os/timer_queue.h"
 #include "upstream/catalog.h"
 #include "upstream/core/state.h"

@@ -15,10 +15,14 @@
 #include <jansson.h>
 
 #include "audit/call_record.h"
+#include "frontend/frontend.h"
+#include "gateway/auth/auth.h"
 #include "gateway/call/speculation.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
+#include "identity/caller.h"
+#include "mcp/jsonrpc.h"
 #include "mcp/sse.h"
 #include "mcp/trace.h"
 

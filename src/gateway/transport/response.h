@@ -14,6 +14,22 @@
 struct gateway;
 struct sse_event_id;
 
+/* Timing of responses. */
+enum {
+	/* Delay before a silent call switches to SSE if its version has no priming events. */
+	SSE_UPGRADE_MS = 15000,
+	/* Reconnection delay that clients are asked to use after an SSE stream breaks. */
+	SSE_RETRY_MS = 400,
+	/* Minimum reconnection delay sent to a client when this node is unavailable. */
+	UNAVAILABLE_RETRY_MIN_MS = 200,
+	/* Maximum of that delay. It is short because other nodes can serve the client. */
+	UNAVAILABLE_RETRY_MAX_MS = 1500,
+	/* Interval between SSE keep-alive comments. Many proxies close idle streams. */
+	SSE_KEEPALIVE_US = 15000000,
+	/* How long a sessionless client may cache a result. Changes are also announced. */
+	CACHE_TTL_MS = 5000,
+};
+
 /* The operation of the MCP tasks extension that a request performs (transport/tasks.c). */
 enum tasks_request { TASKS_NONE, TASKS_CREATE, TASKS_GET, TASKS_UPDATE, TASKS_CANCEL };
 
