@@ -1,4 +1,4 @@
-/* Closed-loop load generator for replicated stores and MCP servers. Every system is measured with
+/* Load generator for replicated stores and MCP servers. Every system is measured with
  * the same event loop, clients and clock.
  *
  * Each client has one outstanding request. Several clients can share a connection if the protocol
@@ -48,13 +48,13 @@ struct load;
 /* A benchmark client, which has at most one outstanding request. */
 struct load_client {
 	struct connection *connection;
-	unsigned number;      /* index among all clients */
-	unsigned index;       /* index among the clients of its connection */
-	unsigned setup_step;  /* number of setup steps completed */
-	enum op op;           /* operation in progress */
-	uint64_t sent_ns;     /* time of the request's first attempt */
-	unsigned retries;     /* failed attempts of the current request */
-	uint64_t retry_at_ns; /* time of the next attempt after a failure */
+	unsigned number;     /* index among all clients */
+	unsigned index;      /* index among the clients of its connection */
+	unsigned setup_step; /* number of setup steps completed */
+	enum op op;          /* operation in progress */
+	uint64_t sent_ns;    /* time of the request's first attempt */
+	unsigned retries;    /* failed attempts of the current request */
+	uint64_t due_ns;     /* when its queued request is sent */
 };
 
 /* An error message and the number of requests that failed with it. */
@@ -105,7 +105,6 @@ extern const struct protocol erlmcp_protocol;
 extern const struct protocol redis_protocol;
 extern const struct protocol etcd_protocol;
 extern const struct protocol mcp_protocol;
-extern const struct protocol mcp_modern_protocol;
 extern const struct protocol mcp_gateway_protocol;
 extern const struct protocol mcp_stdio_protocol;
 
@@ -125,13 +124,12 @@ struct options {
 	bool create;           /* each request creates a new session or key */
 	bool retry;            /* retry failed requests until they succeed */
 	bool hold_streams;     /* hold SSE streams open until the process is killed */
-	const char *tool;      /* mcp: tool to call, or "" for tools/list */
+	const char *tool;      /* mcp: tool to call */
 	const char *arguments; /* mcp: tool arguments as JSON */
-	bool progress;         /* mcp: request progress notifications */
 	enum route route;      /* mcp-gateway: which host receives each call */
 	size_t result_bytes;   /* mcp: a shorter response to a call is an error */
 	bool take_turns;       /* only one client at a time has a request outstanding */
-	bool own_cpu;          /* exclude the CPU time of the servers' child processes */
+	unsigned rate;         /* requests per second over all clients, or 0 for no limit */
 	unsigned min_requests; /* extend the warm-up and the measurement to this many responses */
 	const char *trace;     /* path of the per-response trace file, or NULL */
 	unsigned value_bytes;
@@ -178,11 +176,11 @@ struct load {
 	uint64_t n_issued; /* requests issued, excluding setup and retries */
 	uint64_t errors;
 	struct error_count error_counts[ERROR_KINDS_MAX]; /* in order of first occurrence */
-	struct load_client *
-	    *retry_queue;        /* ring buffer ordered by retry_at_ns, sized for all clients */
-	unsigned retry_head;     /* index of the oldest entry in retry_queue */
-	unsigned retry_len;      /* number of entries in retry_queue */
-	void *trace;             /* FILE pointer of the trace file, or NULL */
+	struct load_client **queue; /* clients that wait to send: a ring buffer ordered by due_ns */
+	unsigned queue_head;
+	unsigned queue_len;
+	uint64_t next_due_ns; /* with options.rate: time of the next request that is not queued */
+	void *trace;          /* FILE pointer of the trace file, or NULL */
 	uint64_t wall_offset_ns; /* CLOCK_REALTIME minus now_ns() */
 	struct histogram reads;
 	struct histogram writes;

@@ -1,12 +1,13 @@
 """Measure the overhead of erlmcp and other MCP gateways in front of the same upstream.
 
-Each cell is a combination of upstream transport, path, tool, result size and number of clients.
-The options that take lists select a subset. Writes gateways.json, gateways.md and gateways.svg.
-See doc/internals/gateway-performance.md for the method.
+The "typical" suite calls a tool that takes 150 ms from 200 sessions at a fixed rate. The "instant"
+suite calls a tool that responds at once, as fast as possible. Writes gateways.json, gateways.md
+and gateways.svg. See doc/internals/gateway-performance.md for the method.
 """
 
 import argparse
 import contextlib
+import glob
 import itertools
 import json
 import os
@@ -23,17 +24,19 @@ import fabric
 import gateway_report
 import team
 from compare import machine
-from gateway_report import CLIENTS, PATHS, ROUTES, SIZES, TOOLS, Key
+from gateway_report import PATHS, ROUTES, SUITES
 from lab import build_directory, wait_until
-from systems import MCP_PORT, MCP_SERVERS, Erlmcp, Servers, load, node_program
+from systems import Erlmcp, Servers, load
 
+NODE_MODULES = os.path.join(TOP, "bench", "mcp", "node_modules")
+MCP_PORT = 8080
 UPSTREAM_PORT = 8000
 NODES = 3
 CELL_TIMEOUT_S = 45  # in addition to the warm-up and the measurement
 MIN_REQUESTS = 15  # per warm-up and measurement; with more clients than this, one for each
-MARKERS = {"read": b"read-only result: the ", "write": b"mutating result: the "}  # see mcp_upstream.c
-FULL = {"rounds": 3, "seconds": 1.5, "warm_up": 0.3, "jit_warm_up": 8}
-QUICK = {"rounds": 1, "seconds": 0.5, "warm_up": 0.1, "jit_warm_up": 4}
+SECONDS = {"typical": 12, "instant": 1.5}  # per cell; the typical suite must span several log segments
+WARM_UP_SHARE = 0.2
+JIT_WARM_UP_S = 6
 HAPROXY_CONFIG = """defaults
     mode http
     timeout connect 5s
@@ -56,7 +59,7 @@ def http_upstream_command(program, address):
 class Proxy(Servers):
     """A single-process gateway on one host, or the upstream itself for the direct path."""
 
-    options = ("--own-cpu",)
+    options = ()
 
     def __init__(self, name, transport, program):
         super().__init__(1)
@@ -85,12 +88,15 @@ class Proxy(Servers):
         self.gateway = self.spawn(1, "haproxy", "-db", "-f", path)
 
     def start_node(self, script, *arguments):
-        self.gateway = self.spawn(1, node_program(), os.path.join(MCP_SERVERS, "node_modules", self.name, script), *arguments)
+        node = glob.glob(os.path.join(NODE_MODULES, "node-linux-*", "bin", "node"))
+        if not node:
+            sys.exit(f"bench: {self.name} is not installed: run tools/node-deps.sh bench/mcp")
+        self.gateway = self.spawn(1, node[0], os.path.join(NODE_MODULES, self.name, script), *arguments)
 
     def version(self):
         if self.name == "haproxy":
             return fabric.run("haproxy", "-v").split()[2].split("-")[0]
-        with open(os.path.join(MCP_SERVERS, "node_modules", self.name, "package.json"), encoding="utf-8") as file:
+        with open(os.path.join(NODE_MODULES, self.name, "package.json"), encoding="utf-8") as file:
             return json.load(file)["version"]
 
     def pids(self):
@@ -121,7 +127,7 @@ class Cluster(Erlmcp):
     """
 
     protocol = "mcp-gateway"
-    options = ("--own-cpu",)
+    options = ()
 
     def __init__(self, build, transport, program, secured=False):
         self.resources = contextlib.ExitStack()
@@ -143,37 +149,22 @@ class Cluster(Erlmcp):
     def target(self):
         return ",".join(self.lab.fabric.address(node.host) for node in self.lab.nodes), MCP_PORT
 
-    def store_write_us(self, program, seconds):
-        """Median latency of one client that writes 256 bytes at the leader."""
-        host, port = Erlmcp.target(self)
-        output = fabric.run(*self.observer(program, *Erlmcp.options, "--seconds", str(seconds), "--warm-up", "0.2",
-                                           Erlmcp.protocol, host, str(port)))
-        return json.loads(output)["write"]["p50_us"]
-
-    def has_result_on_disk(self, tool):
-        """Whether any file in a data directory contains part of a result of this tool."""
-        for node in self.lab.nodes:
-            for directory, _, names in os.walk(node.data):
-                for path in filter(os.path.isfile, (os.path.join(directory, name) for name in names)):
-                    with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
-                        if MARKERS[tool] in file.read():
-                            return True
-        return False
-
     def close(self):
         self.resources.close()
         super().close()
 
 
-def run_cell(system, program, cell, seconds, warm_up):
-    """Return the figures of one cell. If the load generator fails, they consist of its message."""
-    arguments = ["--reads", "100", "--tool", cell["tool"], "--arguments", json.dumps({"size": cell["size"]}),
-                 "--result-bytes", str(cell["size"]), "--seconds", str(seconds), "--warm-up", str(warm_up),
-                 "--min-requests", str(max(MIN_REQUESTS, cell["clients"]))]
-    sessions = cell["clients"]
+def run_cell(system, program, cell, seconds):
+    """Return the measurements of one cell, or the load generator's message if it fails."""
+    warm_up = seconds * WARM_UP_SHARE
+    arguments = ["--reads", "100", "--tool", cell.tool, "--rate", str(cell.rate),
+                 "--arguments", json.dumps({"size": cell.size, "delay_ms": cell.delay_ms}),
+                 "--result-bytes", str(cell.size), "--seconds", str(seconds), "--warm-up", str(warm_up),
+                 "--min-requests", str(max(MIN_REQUESTS, cell.clients))]
+    sessions = cell.clients
     if isinstance(system, Cluster):
-        arguments += ["--route", {"baseline": "owner", "secured": "round-robin"}.get(cell["path"], cell["path"])]
-        if sessions == 1:  # One session per node, so that the figure covers every owner.
+        arguments += ["--route", cell.path if cell.path in ROUTES else "round-robin"]
+        if sessions == 1:  # One session per node, so that the result covers every owner.
             sessions = NODES
             arguments.append("--take-turns")
     try:
@@ -185,46 +176,35 @@ def run_cell(system, program, cell, seconds, warm_up):
     if done["read"]["n"] == 0:
         return {"failure": "every call failed: " + ", ".join(done["reasons"])}
     return {"calls": done["read"]["n"], "p50_us": done["read"]["p50_us"], "p99_us": done["read"]["p99_us"],
-            "client_cores": done["client_cpu_us"] * done["per_s"] / 1e6,
             **{key: done[key] for key in ("per_s", "cpu_us", "disk_bytes", "errors", "reasons") if key in done}}
 
 
-def warm_up_system(system, program, path, options):
-    cell = {"path": path, "tool": "read", "size": 100, "clients": 1}
+def warm_up_system(system, program, cell):
+    cell = cell._replace(tool="read", size=100, clients=1, delay_ms=0, rate=0)
     last = {}
 
     def responds():
-        last.update(failure=None)
-        last.update(run_cell(system, program, cell, 0, 0))
+        last["failure"] = run_cell(system, program, cell, 0).get("failure")
         if last["failure"]:
             time.sleep(0.1)
         return not last["failure"]
     try:
-        wait_until(responds, 60, f"{path} serves a call")
+        wait_until(responds, 60, f"{cell.path} serves a call")
     except AssertionError as timeout:
         sys.exit(f"bench: {timeout}: {last['failure']}")
-    if path in ("supergateway", "mcp-proxy"):
-        run_cell(system, program, {**cell, "clients": 4}, options.jit_warm_up, 0)
+    if cell.path in ("supergateway", "mcp-proxy"):
+        run_cell(system, program, cell._replace(clients=4), JIT_WARM_UP_S)
 
 
 def measure_cells(system, cells, options, result):
     """Remove cells from the list and measure them, until one fails."""
-    program = options.program
-    warm_up_system(system, program, cells[0]["path"], options)
-    is_candidate = cells[0]["path"] in ROUTES
-    if is_candidate:
-        result["store_write_us"].append(system.store_write_us(program, max(1, options.seconds)))
+    warm_up_system(system, options.program, cells[0])
     while cells:
         cell = cells.pop(0)
-        transport, path, tool, size, clients = (cell[field] for field in Key._fields)
-        cell.update(run_cell(system, program, cell, options.seconds, options.warm_up))
-        # Small mutating results are always stored, which shows that the search works.
-        if is_candidate and (tool == "read" or (size, clients) == (SIZES[0], 1)):
-            cell["result_on_disk"] = system.has_result_on_disk(tool)
-        result["cells"].append(cell)
-        log(f"{transport:5} {path:12} {tool:5} {size:7} B {clients:2} clients  " + (
-            cell.get("failure") or f"{cell['p50_us'] / 1000:8.2f} ms {cell['per_s']:8.0f}/s {cell['reasons'] or ''}"))
-        if "failure" in cell:
+        values = run_cell(system, options.program, cell, options.seconds or SECONDS["typical" if cell.rate else "instant"])
+        result["cells"].append({**cell._asdict(), **values})
+        log(" ".join(f"{name}={value}" for name, value in result["cells"][-1].items()))
+        if "failure" in values:
             return
 
 
@@ -248,25 +228,24 @@ def start_system(transport, path, options, versions):
 
 def measure_round(options, result, reverse):
     """Start each system in turn. Alternating the order cancels a drift in the machine's speed."""
-    for transport in options.transports:
-        paths = [path for path in options.paths if transport in PATHS[path].transports]
-        groups = [[path] for path in paths if path not in ROUTES] + [[path for path in paths if path in ROUTES]]
-        for group in reversed(groups) if reverse else groups:
-            # Read-only cells come first, while the log is small enough to search.
-            cells = [Key(transport, path, tool, size, clients)._asdict()
-                     for tool, size, clients, path in itertools.product(options.tools, options.sizes, options.clients, group)]
-            while cells:  # A failed cell must not affect later ones, so the system is restarted.
-                with start_system(transport, group[0], options, result["versions"]) as system:
-                    measure_cells(system, cells, options, result)
+    def system_of(cell):
+        return cell.transport, ROUTES[0] if cell.path in ROUTES else cell.path
+
+    selected = sorted((cell for suite in options.suites for cell in SUITES[suite] if cell.path in options.paths),
+                      key=system_of, reverse=reverse)
+    for (transport, path), group in itertools.groupby(selected, system_of):
+        cells = list(group)
+        while cells:  # A failed cell must not affect later ones, so the system is restarted.
+            with start_system(transport, path, options, result["versions"]) as system:
+                measure_cells(system, cells, options, result)
 
 
 def subset_of(choices):
-    """Return an argparse type for a comma-separated subset, which keeps the order of choices."""
+    """Return an argparse type for a comma-separated subset of choices."""
     def parse(text):
-        words = set(text.split(","))
-        if not words <= set(map(str, choices)):
-            raise argparse.ArgumentTypeError("expected some of " + ",".join(map(str, choices)))
-        return [choice for choice in choices if str(choice) in words]
+        if not set(text.split(",")) <= set(choices):
+            raise argparse.ArgumentTypeError("expected some of " + ",".join(choices))
+        return text.split(",")
     return parse
 
 
@@ -274,21 +253,18 @@ def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", help="build directory (default: build/release)")
     parser.add_argument("--out", default="build/bench", help="output directory")
-    parser.add_argument("--quick", action="store_true", help="one round of short measurements")
+    parser.add_argument("--quick", action="store_true", help="one round of the typical suite (two minutes)")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=float, help=f"per cell (default: {SECONDS})")
     parser.add_argument("--baseline", metavar="ERLMCP",
-                        help="also measure this erlmcp binary at the owner; erlmcp-admin must be next to it")
-    parser.add_argument("--publish", action="store_true", help="also write the tables and the plot into doc/")
+                        help="also measure this erlmcp binary; erlmcp-admin must be next to it")
+    parser.add_argument("--publish", action="store_true", help="update the tables and the plot in doc/ for the suites that were run")
     parser.add_argument("--report", metavar="JSON", help="format the results of an earlier run instead of measuring")
-    for name, default in FULL.items():
-        parser.add_argument("--" + name.replace("_", "-"), type=int if name == "rounds" else float,
-                            help=f"default: {default}, or {QUICK[name]} with --quick")
-    for name, choices in (("transports", ("stdio", "http")), ("paths", PATHS), ("tools", TOOLS), ("sizes", SIZES),
-                          ("clients", CLIENTS)):
-        parser.add_argument("--" + name, type=subset_of(choices), default=list(choices), metavar=",".join(map(str, choices)))
+    for name, choices in (("suites", SUITES), ("paths", PATHS)):
+        parser.add_argument("--" + name, type=subset_of(choices), default=list(choices), metavar=",".join(choices))
     options = parser.parse_args()
-    for name, default in (QUICK if options.quick else FULL).items():
-        if getattr(options, name) is None:
-            setattr(options, name, default)
+    if options.quick:
+        options.rounds, options.suites = 1, ["typical"]
     options.paths = [path for path in options.paths if path != "baseline" or options.baseline]
     options.build = build_directory(options.build)
     options.program = os.path.join(options.build, "bench", "erlmcp-bench")
@@ -302,8 +278,8 @@ def measure(options, json_path):
     reason = fabric.why_no_namespaces()
     if reason:
         sys.exit(f"bench: network namespaces are needed: {reason}")
-    result = {"machine": machine(), "load_average": os.getloadavg()[0], "versions": {}, "store_write_us": [], "cells": [],
-              **{name: getattr(options, name) for name in FULL}}
+    result = {"machine": machine(), "load_average": os.getloadavg()[0], "versions": {}, "cells": [],
+              "rounds": options.rounds}
     try:
         for number in range(options.rounds):
             measure_round(options, result, reverse=number % 2 == 1)
@@ -323,7 +299,7 @@ def main():
         result = measure(options, os.path.join(options.out, "gateways.json"))
     report = gateway_report.Report(result)
     report.write(options.out)
-    print(report.markdown("gateways.svg"))
+    print(report.markdown())
     if options.publish:
         report.publish(os.path.join(TOP, "doc"))
 

@@ -79,6 +79,28 @@ static void issue_request(struct load_client *s, uint64_t now)
 
 static void flush_output(struct connection *c);
 
+static void enqueue(struct load_client *s, uint64_t due_ns)
+{
+	struct load *l = s->connection->load;
+
+	s->due_ns = due_ns;
+	l->queue[(l->queue_head + l->queue_len++) % l->options.clients] = s;
+}
+
+/* Issue the client's next request, or queue it for the next free slot of options.rate. */
+static void issue_in_turn(struct load_client *s, uint64_t now)
+{
+	struct load *l = s->connection->load;
+
+	if (l->options.rate == 0) {
+		issue_request(s, now);
+		return;
+	}
+	l->next_due_ns =
+	    (l->next_due_ns > now ? l->next_due_ns : now) + 1000000000U / l->options.rate;
+	enqueue(s, l->next_due_ns);
+}
+
 /* Start the workload on all clients at once, after all have completed their setup. */
 static void start_workload(struct load *l)
 {
@@ -92,7 +114,7 @@ static void start_workload(struct load *l)
 	for (i = 0; i < (l->options.take_turns ? 1 : l->options.connections); i++) {
 		for (k = 0; k < l->clients_per_conn; k++) {
 			l->n_issued++;
-			issue_request(&l->connections[i].clients[k], now);
+			issue_in_turn(&l->connections[i].clients[k], now);
 		}
 		flush_output(&l->connections[i]);
 	}
@@ -181,10 +203,7 @@ static void record_response(struct load *l, const struct load_client *s, const c
 
 static void schedule_retry(struct load_client *s, uint64_t ms)
 {
-	struct load *l = s->connection->load;
-
-	s->retry_at_ns = now_ns() + ms * 1000000U;
-	l->retry_queue[(l->retry_head + l->retry_len++) % l->options.clients] = s;
+	enqueue(s, now_ns() + ms * 1000000U);
 }
 
 void load_stream_opened(const struct load_client *s)
@@ -204,7 +223,7 @@ static void issue_next_request(struct load_client *s)
 	struct connection *next;
 
 	if (!l->options.take_turns) {
-		issue_request(s, now_ns());
+		issue_in_turn(s, now_ns());
 		return;
 	}
 	next = &l->connections[(s->number + 1) % l->options.connections];
@@ -412,24 +431,27 @@ static void open_connection(struct load *l, unsigned i)
 	flush_output(c);
 }
 
-/* Resend the failed requests whose retry is due. Returns the milliseconds until the next retry, or
+/* Send the queued requests that are due. Returns the milliseconds until the next one, or
  * the stall timeout if none is queued. */
-static int send_due_retries(struct load *l)
+static int send_due_requests(struct load *l)
 {
 	const uint64_t now = now_ns();
 
-	while (l->retry_len > 0) {
-		struct load_client *s = l->retry_queue[l->retry_head];
+	while (l->queue_len > 0) {
+		struct load_client *s = l->queue[l->queue_head];
 
-		if (s->retry_at_ns > now)
-			return (int)((s->retry_at_ns - now) / 1000000U) + 1;
-		l->retry_head = (l->retry_head + 1) % l->options.clients;
-		l->retry_len--;
+		if (s->due_ns > now)
+			return (int)((s->due_ns - now) / 1000000U) + 1;
+		l->queue_head = (l->queue_head + 1) % l->options.clients;
+		l->queue_len--;
 		if (s->connection->fd < 0)
 			connect_to(l, s->connection);
 		if (s->connection->fd < 0)
 			continue;
-		l->options.protocol->encode_request(s->connection, s);
+		if (l->options.rate > 0)
+			issue_request(s, now);
+		else
+			l->options.protocol->encode_request(s->connection, s);
 		flush_output(s->connection);
 	}
 	return STALL_S * 1000;
@@ -445,7 +467,7 @@ static void run_loop_once(struct load *l)
 	if (!l->started && l->n_ready == l->options.connections &&
 	    l->n_set_up == l->options.clients)
 		start_workload(l);
-	wait_ms = send_due_retries(l);
+	wait_ms = send_due_requests(l);
 	n = epoll_wait(l->epoll, events, EVENTS_MAX, wait_ms);
 	if (n == 0 && wait_ms == STALL_S * 1000)
 		die("no response from the server for %d s", STALL_S);
@@ -491,8 +513,8 @@ int load_run(struct load *l)
 		l->value[i] = (uint8_t)prng_next(&l->prng);
 	l->epoll = epoll_create1(EPOLL_CLOEXEC);
 	l->connections = calloc(l->options.connections, sizeof *l->connections);
-	l->retry_queue = calloc(l->options.clients, sizeof(struct load_client *));
-	if (l->epoll < 0 || l->connections == NULL || l->retry_queue == NULL)
+	l->queue = calloc(l->options.clients, sizeof(struct load_client *));
+	if (l->epoll < 0 || l->connections == NULL || l->queue == NULL)
 		die("cannot start the benchmark: %s", strerror(errno));
 	for (i = 0; i < l->options.connections; i++)
 		open_connection(l, i);
@@ -509,7 +531,7 @@ int load_run(struct load *l)
 		free(c->clients);
 	}
 	free(l->connections);
-	free(l->retry_queue);
+	free(l->queue);
 	(void)close(l->epoll);
 	close_trace(l);
 	return 0;

@@ -12,12 +12,12 @@ static const char usage[] =
     "       erlmcp-bench --echo ADDRESS PORT\n"
     "       erlmcp-bench --probe DIRECTORY ADDRESS PORT\n"
     "       erlmcp-bench --mcp-upstream [ADDRESS PORT]\n"
-    "PROTOCOL is erlmcp, redis, etcd, mcp (with sessions) or mcp-modern (sessionless). For the\n"
-    "tools of --mcp-upstream, it is mcp-gateway, or mcp-stdio, which starts one upstream per\n"
-    "client and ignores the address.\n"
+    "PROTOCOL is erlmcp, redis, etcd or mcp. For the tools of --mcp-upstream, it is mcp-gateway,\n"
+    "or mcp-stdio, which starts one upstream per client and ignores the address.\n"
     "  --clients N      concurrent clients, each with one outstanding request (1)\n"
     "  --connections N  TCP connections; must divide --clients (one per client)\n"
     "  --take-turns     only one of the clients has an outstanding request at a time\n"
+    "  --rate N         send N evenly spaced requests per second, as far as clients are idle\n"
     "  --tls CA_FILE    connect with TLS and trust this CA\n"
     "  --token TOKEN    mcp: send this bearer token\n"
     "  --reads N        percentage of requests that are reads (0)\n"
@@ -30,16 +30,14 @@ static const char usage[] =
     "  --warm-up S      duration of the warm-up (2)\n"
     "  --requests N     stop after N requests instead of --seconds\n"
     "  --min-requests N extend the warm-up and the measurement to N responses each\n"
-    "  --tool NAME      mcp: tool to call; the default is to send tools/list\n"
+    "  --tool NAME      mcp: tool to call (read)\n"
     "  --arguments JSON mcp: tool arguments ({})\n"
-    "  --progress       mcp: request progress notifications\n"
     "  --result-bytes N mcp: count a shorter response as an error\n"
     "  --route ROUTE    mcp-gateway: send calls by owner, forwarded or round-robin\n"
     "  --wait N         redis: wait for N replicas after each write (1)\n"
     "  --cookie TEXT    erlmcp: cookie for authentication\n"
     "  --prefix TEXT    key prefix (bench)\n"
-    "  --pid N          server process whose CPU time is measured; may be repeated\n"
-    "  --own-cpu        exclude the CPU time of the servers' child processes\n";
+    "  --pid N          server process whose CPU time is measured; may be repeated\n";
 
 enum {
 	OPT_CLIENTS = 256,
@@ -50,7 +48,6 @@ enum {
 	OPT_HEAR,
 	OPT_TOOL,
 	OPT_ARGUMENTS,
-	OPT_PROGRESS,
 	OPT_TRACE,
 	OPT_VALUE,
 	OPT_SECONDS,
@@ -66,7 +63,7 @@ enum {
 	OPT_MIN_REQUESTS,
 	OPT_RESULT_BYTES,
 	OPT_ROUTE,
-	OPT_OWN_CPU,
+	OPT_RATE,
 	OPT_MCP_UPSTREAM,
 	OPT_PROBE,
 	OPT_ECHO
@@ -81,7 +78,6 @@ static const struct option long_options[] = {
     {"hear", no_argument, NULL, OPT_HEAR},
     {"tool", required_argument, NULL, OPT_TOOL},
     {"arguments", required_argument, NULL, OPT_ARGUMENTS},
-    {"progress", no_argument, NULL, OPT_PROGRESS},
     {"trace", required_argument, NULL, OPT_TRACE},
     {"value", required_argument, NULL, OPT_VALUE},
     {"seconds", required_argument, NULL, OPT_SECONDS},
@@ -97,7 +93,7 @@ static const struct option long_options[] = {
     {"min-requests", required_argument, NULL, OPT_MIN_REQUESTS},
     {"result-bytes", required_argument, NULL, OPT_RESULT_BYTES},
     {"route", required_argument, NULL, OPT_ROUTE},
-    {"own-cpu", no_argument, NULL, OPT_OWN_CPU},
+    {"rate", required_argument, NULL, OPT_RATE},
     {"mcp-upstream", no_argument, NULL, OPT_MCP_UPSTREAM},
     {"probe", required_argument, NULL, OPT_PROBE},
     {"echo", no_argument, NULL, OPT_ECHO},
@@ -144,9 +140,6 @@ static bool parse_protocol_option(struct options *o, int opt, const char *text)
 		return true;
 	case OPT_ARGUMENTS:
 		o->arguments = text;
-		return true;
-	case OPT_PROGRESS:
-		o->progress = true;
 		return true;
 	case OPT_TLS:
 		o->ca_file = text;
@@ -212,8 +205,8 @@ static void parse_option(struct options *o, int opt, const char *text)
 	case OPT_TAKE_TURNS:
 		o->take_turns = true;
 		break;
-	case OPT_OWN_CPU:
-		o->own_cpu = true;
+	case OPT_RATE:
+		o->rate = (unsigned)parse_number(text, 1000000);
 		break;
 	case OPT_PREFIX:
 		o->prefix = text;
@@ -245,6 +238,8 @@ static void validate_options(struct options *o)
 		die("--route requires the mcp-gateway protocol and at least two addresses");
 	if (o->requests > 0 && (o->protocol->has_teardown || o->min_requests > 0))
 		die("--requests cannot be combined with mcp-gateway or --min-requests");
+	if (o->rate > 0 && (o->take_turns || o->retry || o->hold_streams))
+		die("--rate cannot be combined with --take-turns, --retry or --hear");
 	if (strlen(o->prefix) > 32)
 		die("the prefix is too long");
 }
@@ -252,8 +247,8 @@ static void validate_options(struct options *o)
 static void parse_target(struct options *o, char *const *args)
 {
 	static const struct protocol *const protocols[] = {
-	    &erlmcp_protocol,     &redis_protocol,       &etcd_protocol,     &mcp_protocol,
-	    &mcp_modern_protocol, &mcp_gateway_protocol, &mcp_stdio_protocol};
+	    &erlmcp_protocol, &redis_protocol,       &etcd_protocol,
+	    &mcp_protocol,    &mcp_gateway_protocol, &mcp_stdio_protocol};
 	char *rest = NULL;
 	size_t i;
 
@@ -339,7 +334,7 @@ int main(int argc, char **argv)
 	                              .warm_up_s = 2,
 	                              .seconds = 5,
 	                              .wait_replicas = 1,
-	                              .tool = "",
+	                              .tool = "read",
 	                              .arguments = "{}"};
 	while ((opt = getopt_long(argc, argv, "", long_options, NULL)) != -1) {
 		if (opt == OPT_PROBE)

@@ -1,6 +1,6 @@
-/* Benchmark driver for MCP over HTTP or stdio. Each client creates a session (except in MCP
- * 2026-07-28, which has none) and calls one tool repeatedly. The server may respond with a JSON
- * body or with an SSE stream whose last event is the response. */
+/* Benchmark driver for MCP over HTTP or stdio. Each client creates a session and calls one
+ * tool repeatedly. The server may respond with a JSON body or with an SSE stream whose last event
+ * is the response. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -131,33 +131,17 @@ static void route_call(struct connection *c)
 		connection_switch_host(c, o->route == ROUTE_OWNER ? m->owner : host);
 }
 
-static const char *request_method(const struct options *o)
-{
-	return o->tool[0] != '\0' ? "tools/call" : "tools/list";
-}
-
-/* Append the body of a tools/call or tools/list request. meta holds the _meta members that MCP
- * 2026-07-28 requires, or is empty. With --progress, a progress token is added. */
-static void encode_call(struct connection *c, const char *meta)
+static void encode_call(struct connection *c)
 {
 	const struct options *o = &c->load->options;
 	struct mcp_driver *m = c->state;
-	const unsigned long long id = ++m->id;
-	char token[48] = "";
-	char params[TEXT_MAX / 2] = "";
 	char text[TEXT_MAX];
 
-	if (o->progress)
-		(void)snprintf(token, sizeof token, "%s\"progressToken\":%llu",
-		               meta[0] == '\0' ? "" : ",", id);
-	if (o->tool[0] != '\0')
-		(void)snprintf(params, sizeof params, "\"name\":\"%s\",\"arguments\":%s,", o->tool,
-		               o->arguments);
 	append_body(c, text,
 	            snprintf(text, sizeof text,
-	                     "{\"jsonrpc\":\"2.0\",\"id\":%llu,\"method\":\"%s\",\"params\":{%s"
-	                     "\"_meta\":{%s%s}}}",
-	                     id, request_method(o), params, meta, token));
+	                     "{\"jsonrpc\":\"2.0\",\"id\":%llu,\"method\":\"tools/call\","
+	                     "\"params\":{\"name\":\"%s\",\"arguments\":%s}}",
+	                     (unsigned long long)++m->id, o->tool, o->arguments));
 }
 
 static void mcp_encode_request(struct connection *c, struct load_client *s)
@@ -177,25 +161,8 @@ static void mcp_encode_request(struct connection *c, struct load_client *s)
 	} else {
 		route_call(c);
 		append_headers(c, "POST");
-		encode_call(c, "");
+		encode_call(c);
 	}
-}
-
-static void modern_encode_request(struct connection *c, struct load_client *s)
-{
-	const struct options *o = &c->load->options;
-
-	if (s->op != OP_READ)
-		die("mcp-modern supports only calls; use --reads 100");
-	append_headers(c, "POST");
-	buf_printf(&c->out, "MCP-Protocol-Version: 2026-07-28\r\nMcp-Method: %s\r\n%s%s%s",
-	           request_method(o), o->tool[0] != '\0' ? "Mcp-Name: " : "", o->tool,
-	           o->tool[0] != '\0' ? "\r\n" : "");
-	encode_call(
-	    c,
-	    "\"io.modelcontextprotocol/protocolVersion\":\"2026-07-28\","
-	    "\"io.modelcontextprotocol/clientInfo\":{\"name\":\"erlmcp-bench\",\"version\":\"1\"},"
-	    "\"io.modelcontextprotocol/clientCapabilities\":{}");
 }
 
 /* --- Responses ------------------------------------------------------------------------------- */
@@ -368,14 +335,6 @@ const struct protocol mcp_protocol = {
     .open = mcp_open,
     .close = mcp_close,
     .encode_request = mcp_encode_request,
-    .on_data = mcp_on_data,
-};
-
-const struct protocol mcp_modern_protocol = {
-    .name = "mcp-modern",
-    .open = mcp_open,
-    .close = mcp_close,
-    .encode_request = modern_encode_request,
     .on_data = mcp_on_data,
 };
 

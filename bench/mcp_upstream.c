@@ -1,7 +1,7 @@
 /* The upstream of the gateway benchmark: an MCP server over stdio or Streamable HTTP that costs
  * almost no CPU time and starts in a millisecond, so that the figures describe the gateway.
  *
- *   read     returns a text of `size` bytes; has readOnlyHint
+ *   read     returns a text of `size` bytes after `delay_ms`; has readOnlyHint
  *   write    the same without annotations, so gateways must treat it as mutating
  *   locate   returns "owner=ADDRESS;" with the address of the host that runs the gateway's end */
 #include <arpa/inet.h>
@@ -23,9 +23,8 @@
 
 enum { LINE_BYTES = 100, RESULT_MAX = 1000000, REQUEST_MAX = 65536, PART_MAX = 1024 };
 
-/* Results, already escaped for JSON. compare_gateways.py searches the disks for their lines. */
-static char read_text[RESULT_MAX];
-static char write_text[RESULT_MAX];
+/* The text of every result, already escaped for JSON. */
+static char result_text[RESULT_MAX];
 
 /* One client's connection. */
 struct peer {
@@ -43,28 +42,22 @@ struct response {
 };
 
 /* Like source code and logs, each line has some escape sequences. */
-static void fill_text(char *text, const char *kind)
+static void prepare_text(void)
 {
 	char line[LINE_BYTES + 1];
 
-	(void)snprintf(line, sizeof line, "%-98s\\n", kind);
+	(void)snprintf(line, sizeof line, "%-98s\\n",
+	               "the \\\"quick\\\" brown fox jumps over the lazy dog");
 	for (size_t at = 0; at < RESULT_MAX; at += LINE_BYTES)
-		memcpy(text + at, line, LINE_BYTES);
-}
-
-static void prepare_texts(void)
-{
-	fill_text(read_text,
-	          "read-only result: the \\\"quick\\\" brown fox jumps over the lazy dog");
-	fill_text(write_text,
-	          "mutating result: the \\\"quick\\\" brown fox jumps over the lazy dog");
+		memcpy(result_text + at, line, LINE_BYTES);
 }
 
 static void call_tool(struct peer *p, const json_t *params, struct response *r)
 {
 	const char *name = json_string_value(json_object_get(params, "name"));
-	const size_t size = (size_t)json_integer_value(
-	    json_object_get(json_object_get(params, "arguments"), "size"));
+	const json_t *arguments = json_object_get(params, "arguments");
+	const size_t size = (size_t)json_integer_value(json_object_get(arguments, "size"));
+	const json_int_t delay_ms = json_integer_value(json_object_get(arguments, "delay_ms"));
 	const size_t used = strlen(r->head);
 	const bool locate = name == NULL || strcmp(name, "locate") == 0;
 
@@ -74,7 +67,9 @@ static void call_tool(struct peer *p, const json_t *params, struct response *r)
 	(void)snprintf(r->tail, sizeof r->tail, "\"}]}}\n");
 	if (locate)
 		return;
-	r->text = strcmp(name, "read") == 0 ? read_text : write_text;
+	if (delay_ms > 0)
+		(void)usleep((useconds_t)delay_ms * 1000);
+	r->text = result_text;
 	r->text_len = size > RESULT_MAX ? RESULT_MAX : size - size % LINE_BYTES;
 }
 
@@ -155,7 +150,7 @@ int mcp_upstream_run_stdio(void)
 	char prefix[] = "";
 	struct response r;
 
-	prepare_texts();
+	prepare_text();
 	find_own_address(p.owner);
 	while (fgets(line, sizeof line, p.in) != NULL) {
 		(void)handle_message(&p, line, strlen(line), &r);
@@ -236,7 +231,7 @@ int mcp_upstream_run_http(const char *host, uint16_t port)
 	struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
 	const int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-	prepare_texts();
+	prepare_text();
 	(void)signal(SIGPIPE, SIG_IGN);
 	if (listener < 0 || inet_pton(AF_INET, host, &address.sin_addr) != 1 ||
 	    bind(listener, (struct sockaddr *)&address, sizeof address) != 0 ||

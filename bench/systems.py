@@ -4,7 +4,6 @@ Each data store syncs writes to disk before responding, configured as its docume
 All other settings are defaults.
 """
 
-import glob
 import json
 import os
 import re
@@ -20,8 +19,6 @@ ERLMCP_PORT = 9200
 ETCD_PORT = 2379
 ETCD_PEER_PORT = 2380
 REDIS_PORT = 6379
-MCP_PORT = 8080
-MCP_SERVERS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "mcp")
 
 
 class Servers:
@@ -201,88 +198,6 @@ class Erlmcp:
 
     def __exit__(self, *_what):
         self.close()
-
-
-class McpCluster(Erlmcp):
-    """erlmcp as an MCP server with the admin tools and two command tools. Connections rotate over
-    the nodes.
-    """
-
-    protocol = "mcp"
-    options = ()
-    settings = "3 members, defaults"
-    tools = {"call": ("erlmcp_status", "{}"), "streamed": ("progress", "{}"), "recorded": ("change", "{}")}
-
-    def __init__(self, build=None, **settings):
-        super().__init__(build=build, ERLMCP_MCP_ALLOW_ANONYMOUS="true", ERLMCP_MCP_ADMIN_TOOLS="true",
-                         ERLMCP_MCP_TOOLS_FILE=os.path.join(MCP_SERVERS, "tools.json"), **settings)
-
-    def target(self, _workload=None):
-        return ",".join(self.lab.fabric.address(node.host) for node in self.lab.nodes), MCP_PORT
-
-
-def node_program():
-    node = glob.glob(os.path.join(MCP_SERVERS, "node_modules", "node-linux-*", "bin", "node"))
-    if not node:
-        raise RuntimeError("the official servers are not installed: tools/node-deps.sh bench/mcp")
-    return node[0]
-
-
-class McpServer(Servers):
-    """A server made with the official TypeScript SDK: one process that keeps everything in its memory."""
-
-    protocol = "mcp"
-    options = ()
-    settings = "1 process"
-    tools = {"call": ("echo", '{"message": "hello"}'), "streamed": ("progress", "{}")}
-    argv = ()  # arguments to Node.js
-
-    def __init__(self):
-        super().__init__(1)
-        address = self.fabric.address(1)
-        self.spawn(1, "env", f"PORT={MCP_PORT}", node_program(),
-                   *(arg.format(address=address, port=MCP_PORT) for arg in self.argv))
-        wait_until(lambda: subprocess.run(self.observer("curl", "-so", "/dev/null", f"{address}:{MCP_PORT}/"),
-                                          check=False).returncode == 0, 30, f"{self.name} responds")
-
-    @classmethod
-    def version(cls):
-        with open(os.path.join(MCP_SERVERS, "node_modules", "@modelcontextprotocol", cls.package, "package.json"),
-                  encoding="utf-8") as file:
-            return json.load(file)["version"]
-
-    def target(self, _workload=None):
-        return self.fabric.address(1), MCP_PORT
-
-    @staticmethod
-    def shape(_clients):
-        return []
-
-
-class SdkV1(McpServer):
-    name = "SDK v1"
-    package = "sdk"
-    argv = (os.path.join(MCP_SERVERS, "server.mjs"), "v1", "{address}", "{port}")
-
-    def target(self, workload=None):
-        """Use the JSON port, which is faster, unless the workload requires SSE."""
-        return self.fabric.address(1), MCP_PORT + (workload == "streamed")
-
-
-class SdkV2(McpServer):
-    name = "SDK v2"
-    package = "server"
-    settings = "1 process without sessions"
-    argv = (os.path.join(MCP_SERVERS, "server.mjs"), "v2", "{address}", "{port}")
-
-
-class Everything(McpServer):
-    name = "server-everything"
-    package = "server-everything"
-    settings = "1 process that stores responses for resumption"
-    argv = (os.path.join(MCP_SERVERS, "node_modules", "@modelcontextprotocol", "server-everything", "dist",
-                          "index.js"), "streamableHttp")
-    tools = {"recorded": McpServer.tools["call"]}
 
 
 def load(system, program, clients, *options, pids=None, timeout=300):

@@ -37,9 +37,8 @@ static uint64_t read_disk_bytes(long pid)
 	return bytes;
 }
 
-static void add_process_usage(long pid, bool own_cpu, struct usage *u)
+static void add_process_usage(long pid, struct usage *u)
 {
-	long children[2] = {0, 0}; /* user and system time of reaped child processes */
 	long pages = 0;
 	char path[64];
 	char text[1024];
@@ -59,14 +58,12 @@ static void add_process_usage(long pid, bool own_cpu, struct usage *u)
 	 * it. */
 	after = strrchr(text, ')');
 	if (after == NULL || sscanf(after + 1,
-	                            " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %ld %ld "
+	                            " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d "
 	                            "%*d %*d %*d %*d %*u %*u %ld",
-	                            &children[0], &children[1], &pages) != 3)
+	                            &pages) != 1)
 		die("cannot parse %s", path);
 	rss = (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE);
 	u->cpu_s += read_cpu_s(pid);
-	if (!own_cpu)
-		u->cpu_s += (double)(children[0] + children[1]) / (double)sysconf(_SC_CLK_TCK);
 	u->disk_bytes += read_disk_bytes(pid);
 	u->rss += rss;
 	if (rss > u->rss_max)
@@ -79,5 +76,5 @@ void usage_read(const struct options *o, struct usage *ret)
 
 	memset(ret, 0, sizeof *ret);
 	for (i = 0; i < o->n_servers; i++)
-		add_process_usage(o->server_pids[i], o->own_cpu, ret);
+		add_process_usage(o->server_pids[i], ret);
 }

@@ -3,7 +3,6 @@
 #   tools/bench.sh [options]                    compare with etcd and Redis (bench/compare.py)
 #   tools/bench.sh sessions|nodes [options]     measure scaling (bench/scale.py)
 #   tools/bench.sh mcp [options]                compare with other gateways (bench/compare_gateways.py)
-#   tools/bench.sh servers [options]            compare with official MCP servers (bench/compare_mcp.py)
 #   tools/bench.sh streams [STREAMS [SECONDS]]  measure the cost of event streams (bench/streams.c)
 set -eu
 cd "$(dirname "$0")/.."
@@ -30,11 +29,6 @@ mcp)
 	tools/node-deps.sh bench/mcp
 	shift
 	exec python3 bench/compare_gateways.py --build "$build/release" --out "$build/bench" "$@"
-	;;
-servers)
-	tools/node-deps.sh bench/mcp
-	shift
-	exec python3 bench/compare_mcp.py --build "$build/release" --out "$build/bench" "$@"
 	;;
 sessions | nodes) exec python3 bench/scale.py --build "$build/release" --out "$build/bench" "$@" ;;
 *) exec python3 bench/compare.py --build "$build/release" --out "$build/bench" "$@" ;;
