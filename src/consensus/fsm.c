@@ -15,6 +15,7 @@
 
 #include "base/cursor.h"
 #include "consensus/internal.h"
+#include "consensus/segment.h"
 
 enum { BATCH_VERSION = 1, BATCH_FRAME = 4, BATCH_ALIGN = 8 };
 
@@ -158,6 +159,7 @@ static void apply_command(struct consensus *c, raft_index index, const uint8_t *
 
 	buf_init(&result, STORE_RESULT_MAX);
 	snapshotter_on_applied(c, len);
+	segment_count_command(len);
 	st = store_apply(c->store, index, bytes, len, &result);
 	if (st != ST_OK) {
 		consensus_fatal(c, "out of memory while applying a command");

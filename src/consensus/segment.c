@@ -4,7 +4,8 @@
  * one. A journaling file system marks those blocks as unwritten, so the first write to each changes
  * metadata. A synchronous write then also waits for a journal commit, as do all others on that file
  * system. This file overrides posix_fallocate() to write zeros, which does not change the segment's
- * contents.
+ * contents. That writes every byte of the log twice, which pays only for small commands, so it is
+ * skipped while large ones fill the log.
  *
  * This is only an optimization. The kernel still allocates the space, and its errors are returned.
  * A failure while filling leaves the segment as libraft would have created it; only a full disk and
@@ -14,6 +15,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/limits.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,9 +28,22 @@ enum {
 	FILL_BLOCK_BYTES = 128 * 1024, /* small enough not to delay log writes for long */
 	DIRECT_IO_ALIGN = 4096,        /* buffer alignment for O_DIRECT */
 	THROTTLE_MAX_NS = 2000000,     /* capped so that a slow disk still gets new segments */
+	LARGE_COMMAND_BYTES = 4096,
+	LARGE_TO_SMALL_MIN = 4, /* ratio of their bytes above which a segment is not filled */
 };
 
 static const char open_prefix[] = "open-";
+
+/* Bytes of large commands since the last allocation, minus the weighted bytes of small ones. It is
+ * global because posix_fallocate() has no context argument. */
+static _Atomic int64_t large_surplus;
+
+void segment_count_command(size_t len)
+{
+	const int64_t weight = len >= LARGE_COMMAND_BYTES ? 1 : -LARGE_TO_SMALL_MIN;
+
+	atomic_fetch_add_explicit(&large_surplus, weight * (int64_t)len, memory_order_relaxed);
+}
 
 bool segment_is_open(int fd)
 {
@@ -132,7 +147,7 @@ int segment_allocate(int fd, off_t offset, off_t len)
 		return errno;
 	if (!segment_is_open(fd))
 		return 0;
-	rv = zero_fill(fd, offset, offset + len);
+	rv = atomic_exchange(&large_surplus, 0) > 0 ? 0 : zero_fill(fd, offset, offset + len);
 	return rv == 0 ? check_fd_available(fd) : rv;
 }
 

@@ -14,6 +14,10 @@ int segment_allocate(int fd, off_t offset, off_t len) __asm__("posix_fallocate")
  * an errno value. */
 int segment_allocate_large(int fd, off_t offset, off_t len) __asm__("posix_fallocate64");
 
+/* Account for a command of len bytes in the log. The next open segment is not zero-filled if the
+ * commands since the previous one were mostly large. Thread-safe. */
+void segment_count_command(size_t len);
+
 /* Return true if fd refers to an open (not yet finalized) Raft log segment, that is, a file named
  * "open-*". */
 bool segment_is_open(int fd);

@@ -63,6 +63,29 @@ TEST(open_segment_has_no_unwritten_extents)
 	disk_dir_remove(dir);
 }
 
+/* Allocate a segment after `large` commands of 20 kB and `small` ones of 256 bytes. */
+static void expect_fill(unsigned large, unsigned small, bool filled)
+{
+	char dir[DISK_DIR_MAX];
+	bool known;
+	int fd;
+
+	for (unsigned i = 0; i < large + small; i++)
+		segment_count_command(i < large ? 20000 : 256);
+	disk_dir_make(dir);
+	fd = create_file(dir, "open-7");
+	assert_int_equal(segment_allocate(fd, 0, BYTES), 0);
+	assert_true(is_written(fd, &known) == filled || !known);
+	close(fd);
+	disk_dir_remove(dir);
+}
+
+TEST(segment_is_not_filled_after_mostly_large_commands)
+{
+	expect_fill(100, 200, false);
+	expect_fill(1, 100, true);
+}
+
 TEST(other_files_are_only_allocated)
 {
 	char dir[DISK_DIR_MAX];
