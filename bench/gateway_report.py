@@ -180,6 +180,6 @@ class Report:
         if self.measured("typical"):
             replace_block(page + ".md", "typical", "\n".join(self.typical_lines()))
         if self.measured("instant"):
-            replace_block(page + ".md", "latency", "\n".join(self.summary_lines()))
+            replace_block(os.path.join(doc, "guides", "upstream-servers.md"), "latency", "\n".join(self.summary_lines()))
             with open(page + ".svg", "w", encoding="utf-8") as file:
                 file.write(self.svg())
