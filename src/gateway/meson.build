@@ -73,6 +73,7 @@ gateway_src = files(
   'transport/post.c',
   'transport/request.c',
   'transport/response.c',
+  'transport/restart.c',
   'transport/result.c',
   'transport/session_based.c',
   'transport/session_write.c',

@@ -9,7 +9,7 @@
 
 /* Limits on the id, retry and data fields of a received server-sent event. */
 enum {
-	SSE_PARSER_ID_MAX = 256, /* size of an event ID buffer; longer IDs are ignored */
+	SSE_PARSER_ID_MAX = 2048, /* size of an event ID buffer; longer IDs are ignored */
 	SSE_RETRY_MAX_MS = 86400000,
 	SSE_DATA_MAX = 64 << 20, /* bytes per event: four times the largest response */
 };

@@ -88,6 +88,22 @@ def test_forwarded_call_gets_three_attempts():
 
 
 @pytest.mark.retry_on_stall
+def test_attempt_without_journal_counts(lab):
+    """a call that is restarted from its event ID still runs only three times"""
+    client = RoamingClient(lab)
+    call = Call(lab, client, "block", journaled=False)
+    assert call.has_restart_id()
+    for attempt in (1, 2, 3):
+        lab.wait_count("block", attempt)
+        lab.crash()
+        lab.wait_ready()
+        call.resume()
+        call.next_data()
+    assert_error(call.next_message(), -32603, "after 3 attempts")
+    assert lab.count("block") == 3
+
+
+@pytest.mark.retry_on_stall
 def test_task_gets_three_attempts():
     """a task loses its node three times: it runs three times, then its status is failed"""
     with Cluster() as lab:

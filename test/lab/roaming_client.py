@@ -86,13 +86,18 @@ class RoamingClient:
 
 
 class Call:
-    """A tool call whose event stream can be resumed at any node."""
+    """A tool call whose event stream can be resumed at any node. Waits for its journal, unless journaled is false."""
 
-    def __init__(self, lab, client, tool, node=0, **arguments):
+    def __init__(self, lab, client, tool, node=0, journaled=True, **arguments):
         self.lab, self.client = lab, client
         self.stream = client.request(node, "tools/call", name=tool, arguments=arguments)
         self.last_event = None
         self.next_data()
+        while journaled and self.has_restart_id():
+            self.next_data()
+
+    def has_restart_id(self):
+        return (self.last_event or "").startswith("r-")
 
     def next_data(self):
         deadline = time.monotonic() + 30  # keep-alive comments defeat the socket timeout

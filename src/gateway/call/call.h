@@ -38,8 +38,10 @@ struct audit_entry;
 struct placement;
 
 enum {
-	/* A read-only call that runs longer than this is journaled. */
+	/* The client of a read-only call that runs longer than this gets a way to resume it. */
 	JOURNAL_DELAY_MS = 20,
+	/* Further delay for a call with late_journal. It bounds the work that a restart repeats. */
+	LATE_JOURNAL_DELAY_MS = 1000,
 	/* Maximum bytes of progress and log notifications buffered for one call. */
 	NOTIFICATION_BUFFER_MAX = 1 << 20,
 };
@@ -131,6 +133,11 @@ struct gateway_call {
 	bool may_be_task; /* the client supports tasks */
 	bool is_task;     /* runs as a task, even with no client waiting */
 	bool speculative; /* dispatched before its session was validated */
+	/* Read-only, and its client needs no journal yet: it can restart the call, or has no event
+	 * ID to resume from. */
+	bool late_journal;
+	bool is_slow;        /* with late_journal: it has been running for JOURNAL_DELAY_MS */
+	bool second_attempt; /* its owner failed while is_slow was set */
 
 	/* Listeners */
 	struct queue subscribers;       /* local clients waiting for the result */
@@ -184,6 +191,7 @@ struct call_table {
 	struct queue by_stream[GATEWAY_BUCKETS]; /* hashed by journal stream ID */
 	struct queue retries;                    /* calls that continue on the next tick */
 	struct timer_queue *timers;              /* calls waiting for JOURNAL_DELAY_MS */
+	struct timer_queue *late_timers;         /* calls waiting for LATE_JOURNAL_DELAY_MS */
 	struct queue finished;                   /* journals to delete, oldest first (eviction.c) */
 	struct queue evictions;                  /* in flight (eviction.c) */
 	struct backlog backlog;

@@ -41,6 +41,7 @@ bool gateway_call_start(struct gateway *gw, struct subscriber *s, const struct c
 	call->is_task = call->may_be_task && !params->entry->task_deferred;
 	call->undispatched = true;
 	call->owner = params->owner;
+	gateway_call_plan_journal(call, s);
 	if (gateway_call_needs_journal(call))
 		gateway_call_set_stream(call, params->stream);
 	gateway_call_route(call);
@@ -142,7 +143,11 @@ enum status calls_open(struct gateway *gw, struct uv_loop_s *loop)
 {
 	struct call_table *table = calloc(1, sizeof *table);
 
-	if (table == NULL || timer_queue_open(loop, JOURNAL_DELAY_MS, &table->timers) != ST_OK) {
+	if (table == NULL)
+		return ST_NOMEM;
+	if (timer_queue_open(loop, JOURNAL_DELAY_MS, &table->timers) != ST_OK ||
+	    timer_queue_open(loop, LATE_JOURNAL_DELAY_MS, &table->late_timers) != ST_OK) {
+		timer_queue_close(table->timers);
 		free(table);
 		return ST_NOMEM;
 	}
@@ -187,12 +192,23 @@ static void close_stale_relays(struct gateway_call *call, void *now_us)
 	relay_close_stale(call, *(const int64_t *)now_us);
 }
 
+/* A call that follows its journal learns from the replica that this node cannot serve. */
+static void release_slow_call(struct gateway_call *call, void *arg)
+{
+	(void)arg;
+	if (call->is_slow && call->replication != CALL_JOURNALED)
+		gateway_call_abort_subscribers(call, ABORT_NODE_UNAVAILABLE,
+		                               status_text(ST_FENCED));
+}
+
 void calls_tick(struct gateway *gw)
 {
 	int64_t now_us = frontend_now_us(gw->frontend);
 
 	backlog_flush(gw);
 	gateway_call_for_each(gw, close_stale_relays, &now_us);
+	if (frontend_is_rejecting(gw->frontend))
+		gateway_call_for_each(gw, release_slow_call, NULL);
 	gateway_call_check_deadlines(gw, now_us - gw->calls->last_tick_us);
 	gw->calls->last_tick_us = now_us;
 	continue_waiting_calls(gw);
@@ -227,6 +243,7 @@ void calls_close(struct gateway *gw)
 	result_cache_expire(gw, INT64_MAX);
 	journal_cancel_deletions(gw);
 	timer_queue_close(gw->calls->timers);
+	timer_queue_close(gw->calls->late_timers);
 }
 
 void calls_free(struct call_table *table)

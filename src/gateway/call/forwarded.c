@@ -54,6 +54,7 @@ static bool read_type_fields(struct cursor *c, struct forwarded_message *f)
 	case FORWARD_ATTACH:
 	case FORWARD_DETACH:
 	case FORWARD_CANCEL:
+	case FORWARD_SLOW:
 	case FORWARD_STARTED:
 	case FORWARD_NOTIFY:
 	case FORWARD_GONE:

@@ -32,6 +32,7 @@ enum forward_type {
 	FORWARD_DETACH = 'd',  /* the entry node has no more clients for the call */
 	FORWARD_CANCEL = 'c',  /* the client canceled the call whose JSON-RPC ID is the payload */
 	/* From the owner: */
+	FORWARD_SLOW = 'w',     /* the call is slow, and its journal is delayed as requested */
 	FORWARD_STARTED = 's',  /* the call has a journal */
 	FORWARD_NOTIFY = 'n',   /* the payload is a batch of progress and log notifications */
 	FORWARD_RESPONSE = 'e', /* the payload is the final JSON-RPC response */
@@ -50,7 +51,10 @@ enum forward_flag {
 	/* ATTACH: the journal shows that the receiver completed the call; send the cached result.
 	 */
 	FORWARD_FETCH = 16,
-	FORWARD_ALL_FLAGS = 31,
+	/* REQUEST, never sent to release 0.3.0: see the fields of struct gateway_call. */
+	FORWARD_LATE_JOURNAL = 32,
+	FORWARD_SECOND_ATTEMPT = 64,
+	FORWARD_ALL_FLAGS = 127,
 };
 
 enum { FORWARD_ID_BYTES = 16 }; /* size of a session ID and of an attempt ID */

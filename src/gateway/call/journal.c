@@ -130,6 +130,7 @@ bool journal_apply(struct journal *journal, const struct journal_event *e)
 		journal->retryable = e->retryable;
 		journal->task = e->task;
 		journal->cluster_wide = e->cluster_wide;
+		journal->failovers = e->retryable && e->digest != 0;
 		journal->started_ms = e->wall_ms;
 		journal->owner = e->owner;
 		journal->execution = e->execution;

@@ -69,7 +69,9 @@ struct journal_event {
 	uint64_t owner;      /* BEGIN, CLAIM, COMPLETED: node process that executes the call */
 	uint64_t execution;  /* BEGIN, CLAIM: random ID by which the writer recognizes its event */
 	uint64_t prev_owner; /* CLAIM: the owner being replaced */
-	uint64_t digest;     /* BEGIN: hash of the ID and params, to detect duplicates */
+	/* BEGIN: hash of the ID and params, to detect duplicates. If retryable, 1 if an attempt
+	 * failed before the call had a journal, otherwise 0. */
+	uint64_t digest;
 	/* INPUT_REQUEST, INPUT_RESPONSE: input request number, starting at 1. CLAIM: count of
 	 * claims accepted so far, used to reject stale claims. */
 	uint32_t number;

@@ -25,6 +25,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
+#include "gateway/placement/policy.h"
 
 enum {
 	BEGIN_ATTEMPTS_MAX = 50, /* 100 ms apart, enough to outlast an election */
@@ -157,6 +158,7 @@ static void append_begin_event(struct gateway_call *call)
 	buf_init(&id, SIZE_MAX);
 	rpc_put_value(&id, call->id);
 	if (call->retryable) {
+		e.digest = call->second_attempt;
 		rpc_put_value(&request, call->request);
 	} else {
 		e.digest = gateway_json_digest(call->gateway, call->request);
@@ -334,10 +336,15 @@ static void on_slow_call(struct timer_queue_entry *timer)
 	struct gateway_call *call = CONTAINER_OF(timer, struct gateway_call, timer);
 
 	gateway_call_ref(call);
-	if (call->state == CALL_FORWARDED)
+	if (call->state == CALL_FORWARDED) {
 		gateway_call_follow_journal(call);
-	else if (call->state == CALL_RUNNING && call->client.can_resume)
+	} else if (call->state == CALL_RUNNING && call->replication == CALL_LOCAL &&
+	           call->late_journal && !call->is_slow) {
+		timer_queue_add(call->gateway->calls->late_timers, timer);
+		gateway_call_report_slow(call, call->gateway->process);
+	} else if (call->state == CALL_RUNNING && call->client.can_resume) {
 		gateway_call_start_journal(call);
+	}
 	gateway_call_unref(call);
 }
 
@@ -345,6 +352,16 @@ void gateway_call_start_timer(struct gateway_call *call)
 {
 	call->timer.on_expire = on_slow_call;
 	timer_queue_add(call->gateway->calls->timers, &call->timer);
+}
+
+/* Only a journal counts attempts, so the second one gets it early. A node that runs 0.3.0 would
+ * reject a restart ID. */
+void gateway_call_plan_journal(struct gateway_call *call, const struct subscriber *s)
+{
+	call->second_attempt = s->second_attempt;
+	call->late_journal = !gateway_call_needs_journal(call) && call->client.can_resume &&
+	                     (s->can_restart || !call->client.is_primed) &&
+	                     placement_policy_peers_upgraded(placement_policy_of(call->gateway));
 }
 
 void gateway_call_defer_journal(struct gateway_call *call)
@@ -489,7 +506,7 @@ static void on_append_rejected(struct gateway_call *call, const struct journal_w
 	               store_result_text(result));
 	if (w->type == JOURNAL_BEGIN && result == RESULT_REUSED) {
 		on_begin_committed(call, false);
-	} else if (w->type == JOURNAL_BEGIN) {
+	} else if (w->type == JOURNAL_BEGIN && (result != RESULT_NOT_FOUND || !call->is_slow)) {
 		on_not_begun(call, reason, principal_limit_of_result(result));
 	} else if (result == RESULT_NOT_FOUND) {
 		gateway_call_end_without_session(call);

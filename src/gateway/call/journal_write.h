@@ -16,6 +16,9 @@ void gateway_call_on_write_stalled(struct gateway_call *call);
  * CALL_LOCAL. */
 void gateway_call_start_journal(struct gateway_call *call);
 
+/* Set late_journal and second_attempt for a new call, whose first subscriber is s. */
+void gateway_call_plan_journal(struct gateway_call *call, const struct subscriber *s);
+
 /* Start the timer of a running read-only call, which is journaled only if it runs longer than
  * JOURNAL_DELAY_MS and its client can resume streams. */
 void gateway_call_defer_journal(struct gateway_call *call);
@@ -31,8 +34,9 @@ void gateway_call_journal_response(struct gateway_call *call);
  * client polls. The write is asynchronous. */
 void gateway_call_journal_task(struct gateway_call *call);
 
-/* Start or restart the call's timer. After JOURNAL_DELAY_MS, a running call gets a journal and a
- * forwarded one starts to monitor its owner. Until then, a follower is not freed. */
+/* Start or restart the call's timer. After JOURNAL_DELAY_MS, a running call gets a journal or
+ * is reported as slow, and a forwarded one starts to monitor its owner. Until then, a follower is
+ * not freed. */
 void gateway_call_start_timer(struct gateway_call *call);
 
 #endif

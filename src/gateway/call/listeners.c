@@ -35,6 +35,21 @@ struct journal_position gateway_call_position(const struct gateway_call *call, u
 	return (struct journal_position){call->session.id, call->cursor.stream, event};
 }
 
+void gateway_call_report_slow(struct gateway_call *call, uint64_t owner)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	call->is_slow = true;
+	QUEUE_EACH (pos, after, &call->subscribers) {
+		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
+
+		if (s->can_restart)
+			s->ops->on_slow(s, call->request, owner);
+	}
+	relay_signal(call, FORWARD_SLOW);
+}
+
 void gateway_call_send_task(struct gateway_call *call)
 {
 	const struct journal_position journal = gateway_call_position(call, 0);

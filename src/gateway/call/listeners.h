@@ -16,6 +16,10 @@ void gateway_call_unsubscribe(struct subscriber *s);
 /* Return the position of an event in the call's journal. */
 struct journal_position gateway_call_position(const struct gateway_call *call, uint64_t event);
 
+/* Notify the subscribers and entry nodes of a call with late_journal that the node process `owner`
+ * has been running it for JOURNAL_DELAY_MS. */
+void gateway_call_report_slow(struct gateway_call *call, uint64_t owner);
+
 /* Respond to all local clients that are waiting for the call with an MCP task to poll, and detach
  * them. The call keeps running. */
 void gateway_call_send_task(struct gateway_call *call);

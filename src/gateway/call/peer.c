@@ -100,6 +100,8 @@ static void accept_new_call(struct gateway_call *call, uint64_t from,
 	gateway_call_set_stream(call, f->stream);
 	memcpy(call->begin.id, f->begin_id, sizeof call->begin.id);
 	call->begin.after = f->begin_after;
+	call->late_journal = (f->flags & FORWARD_LATE_JOURNAL) != 0;
+	call->second_attempt = (f->flags & FORWARD_SECOND_ATTEMPT) != 0;
 	call->owner = (struct placement_owner){call->gateway->process, f->epoch};
 	relay_add(call, from, f);
 	if (gateway_call_admit(call) && gateway_call_resolve(call))
@@ -227,6 +229,10 @@ static void on_gone(struct gateway_call *call)
 static void on_owner_message(struct gateway_call *call, const struct forwarded_message *f)
 {
 	switch (f->type) {
+	case FORWARD_SLOW:
+		if (call->late_journal && call->replication == CALL_LOCAL)
+			gateway_call_report_slow(call, call->forward.target);
+		break;
 	case FORWARD_STARTED:
 		on_started(call);
 		break;

@@ -45,7 +45,7 @@ static void send_on_relay(struct gateway_call *call, struct relay *r, enum forwa
 
 	memcpy(f.session, call->session.id.bytes, sizeof f.session);
 	relay_reply(call->gateway, r->process, &f, type, payload, call->group);
-	if (type != FORWARD_STARTED && type != FORWARD_NOTIFY) {
+	if (type != FORWARD_SLOW && type != FORWARD_STARTED && type != FORWARD_NOTIFY) {
 		queue_remove(&r->link);
 		free(r);
 	}
@@ -89,6 +89,8 @@ void relay_add(struct gateway_call *call, uint64_t process, const struct forward
 	r->seen_us = frontend_now_us(call->gateway->frontend);
 	if (call->replication == CALL_JOURNALED)
 		send_on_relay(call, r, FORWARD_STARTED, 0, (struct bytes_view){NULL, 0});
+	else if (call->is_slow)
+		send_on_relay(call, r, FORWARD_SLOW, 0, (struct bytes_view){NULL, 0});
 }
 
 void relay_remove(struct gateway_call *call, uint64_t process, uint64_t id)

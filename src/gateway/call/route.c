@@ -213,6 +213,8 @@ void forward_retry(struct gateway_call *call, bool lost)
 		call->failed_owner = call->forward.target;
 		call->forward.declined = 0;
 		call->forward.lost_owners++;
+		call->second_attempt = call->second_attempt || call->is_slow;
+		call->late_journal = call->late_journal && !call->is_slow;
 	}
 	call->owner = (struct placement_owner){0, 0};
 	if (call->replication == CALL_JOURNALED) {

@@ -96,6 +96,7 @@ bool speculation_confirm(struct speculation *s, struct subscriber *subscriber,
 	call->principal = subscriber->principal;
 	if (call->state == CALL_COMPLETING)
 		gateway_call_record_response(call);
+	gateway_call_plan_journal(call, subscriber);
 	gateway_call_defer_journal(call);
 	if (gateway_call_emit_withheld(call))
 		gateway_call_start_journal(call);

@@ -52,6 +52,9 @@ struct subscriber_ops {
 	/* Return whether the client may attach to a call of target, which is NULL if the journal
 	 * does not identify it. */
 	bool (*is_allowed)(struct subscriber *s, const struct access_target *target);
+	/* With can_restart: the node process `owner` is running request without a journal, so the
+	 * client needs the means to restart it. */
+	void (*on_slow)(struct subscriber *s, json_t *request, uint64_t owner);
 	/* s->stream has been set, so the client can now resume the call. */
 	void (*on_journaled)(struct subscriber *s);
 	/* Deliver a JSON-RPC notification or input request. s already reflects it. */
@@ -81,8 +84,10 @@ struct subscriber_ops {
  * a function of calls.h. */
 struct subscriber {
 	const struct subscriber_ops *ops;
-	uint64_t principal; /* gateway_principal_digest() of the caller */
-	bool accepts_task;  /* the client supports tasks */
+	uint64_t principal;  /* gateway_principal_digest() of the caller */
+	bool accepts_task;   /* the client supports tasks */
+	bool can_restart;    /* it can repeat a read-only call whose response is interrupted */
+	bool second_attempt; /* it is doing so, and the owner of the first attempt has failed */
 	/* Responses that a sessionless client sent for an input request; borrowed; may be NULL. */
 	const json_t *input_responses;
 	uint32_t input_number;

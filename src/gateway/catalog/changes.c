@@ -90,8 +90,7 @@ static void publish_next(struct gateway *gw)
 	append->done = on_published;
 	buf_init(&append->event, SIZE_MAX);
 	change_queue_take(&gw->changes->pending,
-	                  placement_policy_peers_read_batches(placement_policy_of(gw)),
-	                  &append->event);
+	                  placement_policy_peers_upgraded(placement_policy_of(gw)), &append->event);
 	gw->changes->publishing = true;
 	append_begin(append);
 }

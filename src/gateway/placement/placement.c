@@ -392,7 +392,7 @@ static void claim_instance(struct placement *p, uint64_t revision, uint64_t proc
 
 	memcpy(value, &process, sizeof process);
 	value[sizeof process] = state_lost ? PLACEMENT_REPLACES : 0;
-	if (p->recorded && placement_policy_keeps_records(p->gateway->placements->policy, process))
+	if (p->recorded && placement_policy_is_upgraded(p->gateway->placements->policy, process))
 		value[sizeof process] |= PLACEMENT_RECORDED;
 	p->assigned_to = process == p->gateway->process ? 0 : process;
 	/* Other nodes will forward calls here even if all local lookups are canceled. */

@@ -299,18 +299,12 @@ bool placement_policy_should_move(const struct placement_policy *policy,
 	return local >= RANK_FULL && best_peer(policy, provider, 0, local) != 0;
 }
 
-/* Return whether a process is known to run a release after 0.3.0. */
-static bool is_upgraded(const struct placement_policy *policy, uint64_t process)
+bool placement_policy_is_upgraded(const struct placement_policy *policy, uint64_t process)
 {
 	const size_t index = peer_index(policy, process);
 
 	return process == frontend_process_id(policy->frontend) ||
 	       (index < PEERS_MAX && find_capacity(&policy->peers[index].list, "") != NULL);
-}
-
-bool placement_policy_keeps_records(const struct placement_policy *policy, uint64_t process)
-{
-	return is_upgraded(policy, process);
 }
 
 uint64_t placement_policy_choose_other(const struct placement_policy *policy,
@@ -319,12 +313,12 @@ uint64_t placement_policy_choose_other(const struct placement_policy *policy,
 	return best_peer(policy, provider, 0, RANK_DRAINING);
 }
 
-bool placement_policy_peers_read_batches(const struct placement_policy *policy)
+bool placement_policy_peers_upgraded(const struct placement_policy *policy)
 {
 	uint64_t serving[MEMBERS_MAX];
 
 	for (size_t n = frontend_peer_list(policy->frontend, serving, MEMBERS_MAX); n > 0; n--) {
-		if (!is_upgraded(policy, serving[n - 1]))
+		if (!placement_policy_is_upgraded(policy, serving[n - 1]))
 			return false;
 	}
 	return true;

@@ -274,6 +274,14 @@ void method_dispatch(struct mcp_request *rq)
 {
 	struct response *r;
 
+	/* A client may present a restart ID many times, and the tool may have changed. */
+	if (rq->restart.active &&
+	    (rq->entry == NULL ? rq->unresolved_code == 0 : !rq->entry->read_only)) {
+		(void)request_reject(rq, 200, RPC_INVALID_REQUEST,
+		                     "cannot restart this request, because it is not a read-only "
+		                     "call: send it again");
+		return;
+	}
 	if (rq->entry == NULL && rq->unresolved_code == 0) {
 		rq->method->handle(rq);
 		return;

@@ -111,7 +111,7 @@ static bool parse_envelope(struct mcp_request *rq)
 	rq->legacy_sse = legacy_sse_matches_path(rq->head);
 	if (rq->http_method == HTTP_METHOD_POST && !post_parse(rq))
 		return false;
-	if (!rq->legacy_sse && json_is_object(rq->root) &&
+	if (!rq->legacy_sse && !rq->restart.active && json_is_object(rq->root) &&
 	    is_modern_request(rq->head, &rq->message))
 		rq->protocol = &sessionless_ops;
 	rq->method = method_find(rq);
@@ -380,6 +380,7 @@ static void finalize(struct mcp_request *rq)
 	auth_release(&rq->auth);
 	limit_release(rq);
 	free(rq->target);
+	buf_close(&rq->restart.body);
 	free(rq);
 }
 
@@ -575,6 +576,9 @@ bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_he
 		(void)traceparent_parse(traceparent->at, traceparent->len, rq->traceparent);
 	gateway_client_address(gw, connection, head, rq->address);
 	rq->http_method = head->method;
+	if (head->method == HTTP_METHOD_GET && !legacy_sse_matches_path(head) &&
+	    restart_parse(head, &rq->restart))
+		rq->http_method = HTTP_METHOD_POST;
 	rq->has_idempotency_key = http_header(head, MCP_IDEMPOTENCY_KEY) != NULL;
 	rq->head = head;
 	return run_phases(rq) && rq->phase != PHASE_AUTHENTICATE;

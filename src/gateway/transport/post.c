@@ -181,9 +181,9 @@ static enum status read_message(json_t *root, struct rpc_message *ret, const cha
 
 /* Fail only the request if its ID is known. HTTP+SSE clients ignore the body of a successful POST,
  * so they need an error status. */
-static void reject_too_complex(struct mcp_request *rq)
+static void reject_too_complex(struct mcp_request *rq, struct bytes_view body)
 {
-	json_t *envelope = rpc_parse_envelope(rq->http->body, rq->http->body_len);
+	json_t *envelope = rpc_parse_envelope(body.at, body.len);
 	struct rpc_message message;
 	const char *error;
 	const bool request =
@@ -196,16 +196,19 @@ static void reject_too_complex(struct mcp_request *rq)
 
 bool post_parse(struct mcp_request *rq)
 {
-	const struct http_request *http = rq->http;
+	const struct bytes_view body =
+	    rq->restart.active ? buf_view(&rq->restart.body)
+	                       : (struct bytes_view){rq->http->body, rq->http->body_len};
 	char reason[RPC_REASON_MAX];
 	const char *error;
 	enum status st;
 
-	if (!rq->legacy_sse && !check_media_types(rq))
+	if (!rq->legacy_sse && !rq->restart.active && !check_media_types(rq))
 		return false;
-	rq->root = rpc_parse(http->body, http->body_len, reason);
+	rq->body_len = body.len;
+	rq->root = rpc_parse(body.at, body.len, reason);
 	if (rq->root == NULL && strcmp(reason, RPC_TOO_COMPLEX) == 0) {
-		reject_too_complex(rq);
+		reject_too_complex(rq, body);
 		return false;
 	}
 	if (rq->root == NULL)

@@ -28,11 +28,31 @@ void request_close_sink(struct mcp_request *rq, unsigned http_status)
 	sink->end(sink);
 }
 
+/* Returns false, without sending anything, if the response needs no conversion. */
+static bool respond_to_restart(struct mcp_request *rq, const struct http_response *response)
+{
+	const uint32_t suffix = (uint32_t)frontend_random(rq->gateway->frontend);
+	struct buf event;
+	bool converted;
+
+	buf_init(&event, SIZE_MAX);
+	converted = restart_put_response(&event, &rq->restart, response, suffix);
+	if (converted) {
+		request_begin_stream(rq);
+		request_write_event(rq, buf_view(&event), (struct bytes_view){NULL, 0});
+		request_end_stream(rq);
+	}
+	buf_close(&event);
+	return converted;
+}
+
 void request_respond(struct mcp_request *rq, struct http_response *response)
 {
 	const struct bytes_view body = {response->body, response->len};
 
 	server_span_set_response(rq->span, body);
+	if (rq->restart.active && respond_to_restart(rq, response))
+		return;
 	if (rq->sink == NULL) {
 		frontend_respond(rq->gateway->frontend, rq->client.connection, response);
 		return;

@@ -21,6 +21,7 @@
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
+#include "gateway/transport/restart.h"
 #include "identity/caller.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/sse.h"
@@ -186,6 +187,8 @@ struct mcp_request {
 	json_t *root;                    /* a JSON-RPC message or batch; NULL unless POST */
 	struct rpc_message message;      /* decoded from root; zero unless it is one message */
 	json_t *param_headers;           /* Mcp-Param-* headers of a sessionless request, or NULL */
+	size_t body_len;
+	struct restart restart; /* if active, the request is a GET that is processed as a POST */
 	bool has_idempotency_key;
 	bool legacy_sse;     /* uses the HTTP+SSE transport of MCP 2024-11-05 */
 	bool has_session_id; /* session.id was given by the client */

@@ -50,7 +50,8 @@ struct response {
 	/* While it waits for a call (transport/subscriber.c): */
 	struct subscriber subscriber;
 	struct timer_queue_entry upgrade_timer; /* switches to SSE */
-	bool has_event_id; /* it has carried one, with the reconnection delay */
+	bool has_event_id;   /* it has carried one, with the reconnection delay */
+	bool has_restart_id; /* the client's last event ID restarts the call (restart.h) */
 
 	/* For sessionless requests, which any node can complete: */
 	json_t *id;              /* JSON-RPC ID; owned; NULL if the client has a session */

@@ -12,15 +12,14 @@
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "gateway/transport/restart.h"
 #include "gateway/transport/result.h"
 #include "gateway/transport/tasks.h"
+#include "provider/context.h"
 
 #define RESUME_DENIED_MESSAGE                                                                    \
 	"Access denied: the access rules no longer allow this call, so its result is withheld. " \
 	"It may have taken effect."
-
-/* Neither a journal nor a session stream, so that a client that resumes from it stops trying. */
-enum { NO_SUCH_STREAM = MCP_STREAM_JOURNAL_BIT - 1 };
 
 static struct response *response_of(struct subscriber *s)
 {
@@ -73,10 +72,26 @@ static void prime(struct response *r)
 	send_event(r, (struct bytes_view){(const uint8_t *)ping, strlen(ping)});
 }
 
+static void on_slow(struct subscriber *s, json_t *request, uint64_t owner)
+{
+	struct response *r = response_of(s);
+	struct buf event;
+
+	buf_init(&event, SIZE_MAX);
+	if (restart_put_event(&event, request, owner,
+	                      (uint32_t)frontend_random(r->gateway->frontend))) {
+		r->has_restart_id = true;
+		response_start_sse(r);
+		request_write_event(r->request, buf_view(&event), (struct bytes_view){NULL, 0});
+	}
+	buf_close(&event);
+}
+
 static void on_journaled(struct subscriber *s)
 {
 	struct response *r = response_of(s);
 
+	r->has_restart_id = false;
 	if (mcp_supports_priming(r->version) || r->streaming)
 		prime(r);
 }
@@ -155,7 +170,7 @@ static void respond(struct subscriber *s, const json_t *id, const struct journal
 	else if (outcome->event != 0 && mcp_supports_resumption(r->version))
 		response_send_final(r, &position, response);
 	else
-		response_send_final(r, NULL, response);
+		response_send_final(r, r->has_restart_id ? &final_event_id : NULL, response);
 }
 
 static void require_input(struct subscriber *s, const struct journal_position *at,
@@ -205,9 +220,12 @@ static void abort_response(struct subscriber *s, const json_t *id, enum abort_re
 	};
 	struct response *r = response_of(s);
 
-	if (r->streaming && reason == ABORT_NODE_UNAVAILABLE && mcp_supports_priming(r->version))
+	if (r->has_restart_id && reason == ABORT_CANCELED)
+		response_send_event(r, &final_event_id, -1, (struct bytes_view){NULL, 0});
+	else if (r->streaming && !r->has_restart_id && reason == ABORT_NODE_UNAVAILABLE &&
+	         mcp_supports_priming(r->version))
 		send_reconnection_delay(r);
-	if (r->streaming && !errors[reason].ends_stream_with_error)
+	if (r->has_restart_id || (r->streaming && !errors[reason].ends_stream_with_error))
 		response_close(r);
 	else
 		response_send_error(r, errors[reason].http_status, r->id != NULL ? r->id : id,
@@ -250,7 +268,6 @@ void gateway_put_withheld_result(struct buf *text, const struct response *r, con
 
 static void deny(struct subscriber *s, const json_t *id, bool is_tool)
 {
-	const struct sse_event_id end = {NO_SUCH_STREAM, 1, -1};
 	struct response *r = response_of(s);
 	struct buf text;
 
@@ -263,15 +280,31 @@ static void deny(struct subscriber *s, const json_t *id, bool is_tool)
 	}
 	buf_init(&text, SIZE_MAX);
 	gateway_put_withheld_result(&text, r, id, is_tool);
-	response_send_final(r, mcp_supports_resumption(r->version) ? &end : NULL, buf_view(&text));
+	response_send_final(r, mcp_supports_resumption(r->version) ? &final_event_id : NULL,
+	                    buf_view(&text));
 	buf_close(&text);
 }
 
 /* --- Subscribing ----------------------------------------------------------------------------- */
 
+/* Headers that are forwarded to the upstream may be missing from the client's GET. */
+static bool can_restart(const struct mcp_request *rq)
+{
+	return mcp_supports_priming(rq->session.version) && rq->sink == NULL &&
+	       !rq->restart.active && rq->body_len <= RESTART_BODY_MAX &&
+	       json_object_size(call_context_get(rq->root).headers) == 0;
+}
+
+static bool has_lost_owner(const struct mcp_request *rq)
+{
+	return rq->restart.active &&
+	       !frontend_process_is_available(rq->gateway->frontend, rq->restart.owner);
+}
+
 struct subscriber *response_subscriber(struct response *r)
 {
 	static const struct subscriber_ops ops = {.is_allowed = is_allowed,
+	                                          .on_slow = on_slow,
 	                                          .on_journaled = on_journaled,
 	                                          .send = send_message,
 	                                          .respond = respond,
@@ -285,6 +318,8 @@ struct subscriber *response_subscriber(struct response *r)
 	r->subscriber = (struct subscriber){.ops = &ops,
 	                                    .principal = r->principal,
 	                                    .accepts_task = r->task == TASKS_CREATE,
+	                                    .can_restart = can_restart(r->request),
+	                                    .second_attempt = has_lost_owner(r->request),
 	                                    .input_responses = r->input_responses,
 	                                    .input_number = r->input_number,
 	                                    .progress = -1};

@@ -20,6 +20,7 @@
 #include "mcp/sse_parser.h"
 
 enum {
+	HEADER_VALUE_SIZE = 256,     /* buffer for a session ID or protocol version */
 	REDIRECTS_MAX = 5,           /* limit on consecutive redirects */
 	SSE_RETRY_DEFAULT_MS = 1000, /* reconnect delay if the stream has no SSE retry field */
 	SSE_RETRY_MIN_MS = 50,       /* lower bound on the server's SSE retry value */
@@ -101,8 +102,8 @@ struct mcp_http {
 	bool muted;           /* see mcp_http_set_listening() */
 	char url[SERVER_URL_MAX];
 	char endpoint[SERVER_URL_MAX];      /* POST URL for legacy SSE; empty until announced */
-	char session_id[SSE_PARSER_ID_MAX]; /* Mcp-Session-Id, or empty */
-	char version[SSE_PARSER_ID_MAX];    /* protocol version; empty until negotiated */
+	char session_id[HEADER_VALUE_SIZE]; /* Mcp-Session-Id, or empty */
+	char version[HEADER_VALUE_SIZE];    /* protocol version; empty until negotiated */
 	uint64_t last_http_id;              /* most recently assigned HTTP request ID */
 	struct prng random;
 	int64_t now_ms;

@@ -1,0 +1,86 @@
+"""Slow read-only calls that are resumed from a restart ID, before they have a journal."""
+
+import base64
+import json
+
+import pytest
+
+from forwarding import ENTRY, OWNER, THIRD, Cluster, text_of
+from lab import wait_until
+from roaming_client import Call, assert_error
+from stalls import premise
+
+pytestmark = [pytest.mark.retry_on_stall, pytest.mark.usefixtures("relaxed_timeouts")]
+
+
+@pytest.fixture
+def lab():
+    with Cluster().serve("upstream") as lab:
+        yield lab
+
+
+def start(lab, client, name, node=ENTRY):
+    """Start a read-only call that runs until the gate opens, and read only its restart ID."""
+    call = Call(lab, client, "read", node, journaled=False, name=name, gate="open")
+    assert call.has_restart_id(), call.last_event
+    lab.wait_event(name)
+    return call
+
+
+def resume_from(lab, client, event, node=THIRD):
+    return lab.send(node, "GET", None, {**client.headers, "Last-Event-ID": event})
+
+
+def restart_id(message):
+    text = json.dumps(message).encode()
+    return f"r-{0:016x}-{base64.b64encode(text + b' ' * (-len(text) % 3)).decode()}_0"
+
+
+def test_no_journal_and_no_restart_after_the_end(lab):
+    """a slow read-only call writes nothing, and neither its response nor its cancellation can be followed by a restart"""
+    client = lab.client()
+    canceled = start(lab, client, "canceled-call")
+    client.send(THIRD, {"method": "notifications/cancelled", "params": {"requestId": client.number}}).read()
+    canceled.next_data()
+    completed = start(lab, client, "completed-call")
+    lab.open_gate()
+    response = completed.next_data()
+    premise(response, "the call ran long enough to get a journal")
+    assert text_of(json.loads(response)) == "COMPLETED-CALL"
+    premise(not lab.stored("canceled-call"), "the canceled call ran long enough to get a journal")
+    assert not lab.stored("completed-call")
+    for call in canceled, completed:
+        assert resume_from(lab, client, call.last_event).status == 405
+
+
+def test_restart_after_node_failures(lab):
+    """a call whose only node is killed restarts elsewhere; without a quorum, its client is asked to reconnect"""
+    client = lab.client()
+    call = start(lab, client, "once", OWNER)
+    lab.nodes[OWNER].kill9()
+    lab.nodes[ENTRY].kill9()
+    wait_until(lambda: not client.is_ready(THIRD), 30, "the last node is fenced")
+    call.resume(THIRD)
+    assert call.next_data() == "" and call.has_restart_id() and not call.stream.read().strip()
+    lab.nodes[ENTRY].start()
+    wait_until(lambda: client.is_ready(THIRD), 30, "the quorum is back")
+    lab.open_gate()
+    call.resume(THIRD)
+    assert "ONCE" in json.dumps(call.next_message())
+
+
+def test_restart_id_is_untrusted(lab):
+    """a forged restart ID runs nothing but a read-only call, and only in a session"""
+    client = lab.client()
+    write = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "write", "arguments": {"name": "forged"}}}
+    for message in write, [write], {"jsonrpc": "2.0", "id": 1, "method": "logging/setLevel", "params": {"level": "debug"}}:
+        response = resume_from(lab, client, restart_id(message))
+        data = next(line for line in response if line.startswith(b"data:"))
+        assert_error(json.loads(data[5:]), -32600, "not a read-only call")
+    write["params"]["name"] = "read"
+    event = restart_id(write)
+    for malformed in event[:19], event[:-3], event[:-3] + "_", event[:-3] + "!_0", restart_id("text"):
+        assert resume_from(lab, client, malformed).status == 400, malformed
+    client.headers["Mcp-Session-Id"] = client.headers["Mcp-Session-Id"][::-1]
+    assert resume_from(lab, client, event).status == 404
+    assert lab.count("forged") == 0
