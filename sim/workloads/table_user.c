@@ -45,7 +45,7 @@ static void check_counter_read(struct table_user *user, const struct table_row *
 
 	if (row->value.len == sizeof counter)
 		memcpy(&counter, row->value.at, sizeof counter);
-	if (counter < user->number && !user->world->untrusted_clocks)
+	if (counter < user->number)
 		world_fail(user->world, CHECK_TABLE, "%s read counter %" PRIu64 " after %" PRIu64,
 		           user->node->name, counter, user->number);
 	all->counter = counter > all->counter ? counter : all->counter;
