@@ -1,6 +1,7 @@
 #!/bin/sh
 # Checks the layering of src/ and sim/:
 #   - a module includes only the modules that tools/layers.txt lists for it;
+#   - the diagram in doc/internals/architecture.md has the same modules, in a compatible order;
 #   - libuv and libraft headers are included only by the modules that wrap those libraries;
 #   - sans-I/O modules include no system header for sockets, files, threads or clocks, so that a
 #     simulator run depends only on its seed.
@@ -8,12 +9,47 @@ set -eu
 cd "$(dirname "$0")/.."
 # shellcheck disable=SC2046 # file names contain no spaces
 exec awk '
+# Ranks the modules of the diagram from the bottom left, expanding "prefix/{a b}".
+function read_diagram(    line, row, prefix, name, word, n, i) {
+	while ((getline line < "doc/internals/architecture.md") > 0) {
+		if (!sub(/^[A-Z][A-Za-z ]* [|] /, "", line))
+			continue
+		row++
+		n = split(line, word, " ")
+		for (i = 1; i <= n; i++) {
+			name = word[i]
+			if (match(name, /[{]/)) {
+				prefix = substr(name, 1, RSTART - 1)
+				name = substr(name, RSTART + 1)
+			}
+			name = prefix name
+			if (sub(/[}]$/, "", name))
+				prefix = ""
+			rank[name] = i - 100 * row
+		}
+	}
+}
+function report_diagram(text) {
+	print "doc/internals/architecture.md: " text
+	failed = 1
+}
 BEGIN {
+	read_diagram()
 	while ((getline line < "tools/layers.txt") > 0) {
 		n = split(line, word, /[: ]+/)
-		for (i = 1; i <= n; i++)
+		for (i = 1; i <= n; i++) {
 			allowed[word[1], word[i]] = 1
+			if (word[1] ~ /^sim/ || word[i] == "")
+				continue
+			if (!(word[i] in rank))
+				report_diagram(word[i] " is missing")
+			else if ((word[1] in rank) && rank[word[i]] > rank[word[1]])
+				report_diagram(word[1] " uses " word[i] ", which comes after it")
+		}
 	}
+	for (name in rank)
+		if (!((name, name) in allowed))
+			report_diagram(name " is not a module")
 	sans_io = "^(base|erlang/(term|eval|dist)|cluster|store|replica|table|metrics|http|mcp|mcp/client|" \
 		"identity|audit|oauth|sim|sim/lin)$"
 	uses_libuv = "^(os|net|http/io|control|channel|erlang/(epmd|net))$"
