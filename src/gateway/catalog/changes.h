@@ -26,7 +26,7 @@ struct provider;
 /* The receiver of the changes that concern this node's clients. */
 struct change_observer {
 	void (*on_change)(struct gateway *gw, const json_t *change); /* change is borrowed */
-	void (*flush)(struct gateway *gw); /* no further change follows for now */
+	void (*flush)(struct gateway *gw); /* called after each group of changes */
 };
 
 /* Set gw->changes. observer must outlive it. Returns ST_OK or ST_NOMEM. */
