@@ -1,12 +1,8 @@
 #include "gateway/call/call.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <openssl/evp.h>
-#include <openssl/hmac.h>
 
 #include "frontend/internal.h"
 #include "gateway/audit/write_ahead.h"
@@ -22,7 +18,7 @@
 #include "gateway/placement/placement.h"
 #include "gateway/telemetry/telemetry.h"
 
-/* --- State machine ---------------------------------------------------------------------------- */
+/* --- State machine --------------------------------------------------------------------------- */
 
 #define TO(state) (1U << CALL_##state)
 /* The journal can overrule this node at any time, and the gateway can fail any unfinished call. */
@@ -121,7 +117,7 @@ void gateway_call_retry_later(struct gateway_call *call)
 	queue_push(&call->gateway->calls->retries, &call->retry_link);
 }
 
-/* --- Lifecycle -------------------------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_session *s)
 {
@@ -134,7 +130,6 @@ struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_sessi
 	call->client = mcp_session_traits(s);
 	call->received_us = frontend_now_us(gw->frontend);
 	call->progress = -1;
-
 	queue_push(&gw->calls->all, &call->link);
 	queue_init(&call->timer.link);
 	queue_init(&call->subscribers);

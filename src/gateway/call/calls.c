@@ -23,7 +23,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 
-/* --- Clients ---------------------------------------------------------------------------------- */
+/* --- Clients --------------------------------------------------------------------------------- */
 
 bool gateway_call_start(struct gateway *gw, struct subscriber *s, const struct call_params *params)
 {
@@ -104,7 +104,7 @@ bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, c
 	return false;
 }
 
-/* --- Other nodes ------------------------------------------------------------------------------ */
+/* --- Other nodes ----------------------------------------------------------------------------- */
 
 void calls_on_peer_message(struct gateway *gw, uint64_t from, struct bytes_view message)
 {
@@ -137,7 +137,7 @@ void calls_on_peer_blocked(struct gateway *gw, uint64_t process, int64_t blocked
 	                      &(struct blocked_owner){process, blocked_us});
 }
 
-/* --- Lifecycle -------------------------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 enum status calls_open(struct gateway *gw, struct uv_loop_s *loop)
 {

@@ -12,7 +12,6 @@ enum {
 	/* A longer interval between ticks means that this process was paused, which says nothing
 	 * about what a call is waiting for. */
 	TICK_MAX_US = 500000,
-
 };
 
 /* The call is held by a drain, or declined by each node that it is sent to. In that case it is

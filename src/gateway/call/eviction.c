@@ -62,7 +62,7 @@ static struct eviction *eviction_new(struct gateway *gw, const struct mcp_sessio
 	return eviction;
 }
 
-/* --- Deletion --------------------------------------------------------------------------------- */
+/* --- Deletion -------------------------------------------------------------------------------- */
 
 static void on_deleted(struct state_write *write, enum status st, const struct store_reply *reply)
 {
@@ -180,7 +180,7 @@ void journal_cancel_deletions(struct gateway *gw)
 	}
 }
 
-/* --- Eviction --------------------------------------------------------------------------------- */
+/* --- Eviction -------------------------------------------------------------------------------- */
 
 struct victim {
 	bool awaited;     /* a client may still resume it */

@@ -80,7 +80,6 @@ bool forward_send_request(struct gateway_call *call)
 
 	open_relay(call, call->owner.process);
 	f = message_for(call, FORWARD_REQUEST);
-
 	f.flags = (uint8_t)((call->retryable ? FORWARD_RETRYABLE : 0) |
 	                    (call->may_be_task ? FORWARD_MAY_BE_TASK : 0) |
 	                    (call->is_task ? FORWARD_IS_TASK : 0) |

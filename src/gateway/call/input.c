@@ -242,7 +242,7 @@ void gateway_call_request_input(struct call *c, json_t *requests, call_input_cb 
 	gateway_call_unref(call);
 }
 
-/* --- Sending input requests to subscribers ---------------------------------------------------- */
+/* --- Sending input requests to subscribers --------------------------------------------------- */
 
 /* Return whether responses, which may be NULL, has a member for each input request in entry. */
 static bool has_all_responses(const struct journal_entry *entry, const json_t *responses)
@@ -319,7 +319,7 @@ void gateway_call_send_input_request(struct gateway_call *call)
 		(void)send_input_request(CONTAINER_OF(pos, struct subscriber, link), entry);
 }
 
-/* --- Task status ------------------------------------------------------------------------------ */
+/* --- Task status ----------------------------------------------------------------------------- */
 
 /* Return a new JSON object of the call's input requests that have no response yet, by name. */
 static json_t *pending_inputs(const struct gateway_call *call)

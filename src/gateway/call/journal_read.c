@@ -1,8 +1,6 @@
 #include "gateway/call/journal_read.h"
 
 #include <assert.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "gateway/call/authorize.h"
@@ -22,7 +20,7 @@
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
 
-/* --- Applying events -------------------------------------------------------------------------- */
+/* --- Applying events ------------------------------------------------------------------------- */
 
 /* Learn the request from the BEGIN event, as far as it is journaled. */
 static void load_request(struct gateway_call *call, const struct journal_event *e)
@@ -151,7 +149,7 @@ static void apply_events(struct gateway_call *call, const struct ipc_reply *repl
 	}
 }
 
-/* --- Ownership -------------------------------------------------------------------------------- */
+/* --- Ownership ------------------------------------------------------------------------------- */
 
 void gateway_call_claim(struct gateway_call *call, uint64_t prev_owner, uint32_t claims,
                         bool failover)
@@ -211,7 +209,7 @@ static void join_local_executor(struct gateway_call *call)
 	}
 }
 
-/* --- Outcomes --------------------------------------------------------------------------------- */
+/* --- Outcomes -------------------------------------------------------------------------------- */
 
 /* Deliver the response that is not in the journal, but in the memory of the journal's owner. */
 static void deliver_completed(struct gateway_call *call)
@@ -277,7 +275,7 @@ static void reconcile(struct gateway_call *call)
 	}
 }
 
-/* --- Journal lookup --------------------------------------------------------------------------- */
+/* --- Journal lookup -------------------------------------------------------------------------- */
 
 /* A call that is writing BEGIN must not read the journal yet, so it is not shared. */
 struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_session *s,
@@ -300,7 +298,7 @@ struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_sess
 	return call;
 }
 
-/* --- Task status queries ---------------------------------------------------------------------- */
+/* --- Task status queries --------------------------------------------------------------------- */
 
 void gateway_call_answer_status_queries(struct gateway_call *call)
 {
@@ -322,7 +320,7 @@ static void fail_status_queries(struct gateway_call *call, enum abort_reason rea
 	gateway_call_abort_queue(call, &call->status_waiters, reason, message);
 }
 
-/* --- Following the journal -------------------------------------------------------------------- */
+/* --- Following the journal ------------------------------------------------------------------- */
 
 static void on_owner_lost(struct gateway_call *call, uint64_t process)
 {

@@ -87,7 +87,7 @@ static const char *principal_of(const struct gateway_call *call)
 	return principal != NULL ? principal : MCP_PRINCIPAL_ANONYMOUS;
 }
 
-/* --- Dispatch markers ------------------------------------------------------------------------- */
+/* --- Dispatch markers ------------------------------------------------------------------------ */
 
 static void on_marked(struct append *a, enum status st, const struct store_reply *reply)
 {
@@ -141,7 +141,7 @@ static bool has_idempotency_key(const struct gateway_call *call)
 	return json_object_get(call->request, MCP_IDEMPOTENCY_KEY) != NULL;
 }
 
-/* --- Creating the journal --------------------------------------------------------------------- */
+/* --- Creating the journal -------------------------------------------------------------------- */
 
 static void append_begin_event(struct gateway_call *call)
 {
@@ -414,7 +414,7 @@ static void on_begin_committed(struct gateway_call *call, bool appended)
 		gateway_call_journal_input_requests(call);
 }
 
-/* --- Outcomes --------------------------------------------------------------------------------- */
+/* --- Outcomes -------------------------------------------------------------------------------- */
 
 /* The cache is filled first, so that the response is available when a node reads the event. */
 static void append_completed_event(struct gateway_call *call)
@@ -449,7 +449,7 @@ void gateway_call_journal_task(struct gateway_call *call)
 	gateway_call_append(call, &(struct journal_event){.type = JOURNAL_TASK});
 }
 
-/* --- Results of appends ----------------------------------------------------------------------- */
+/* --- Results of appends ---------------------------------------------------------------------- */
 
 static void on_outcome_rejected(struct gateway_call *call, const struct journal_write *w)
 {

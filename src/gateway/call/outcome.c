@@ -57,7 +57,7 @@ void gateway_call_complete(struct gateway_call *call)
 	gateway_call_unref(call);
 }
 
-/* --- Errors ----------------------------------------------------------------------------------- */
+/* --- Errors ---------------------------------------------------------------------------------- */
 
 void gateway_call_fail(struct gateway_call *call, int code, const char *message)
 {
@@ -136,7 +136,7 @@ void gateway_call_respond_tool_error(struct gateway_call *call, const char *text
 	gateway_call_respond(call, 0, buf_view(&call->response));
 }
 
-/* --- Cancellation ----------------------------------------------------------------------------- */
+/* --- Cancellation ---------------------------------------------------------------------------- */
 
 /* If the journal is being created, the cancellation is appended once it exists. */
 void gateway_call_cancel_by_client(struct gateway_call *call)

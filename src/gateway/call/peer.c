@@ -28,7 +28,7 @@ static struct session_id session_of(const struct forwarded_message *f)
 	return session;
 }
 
-/* --- At the owner: messages from entry nodes -------------------------------------------------- */
+/* --- At the owner: messages from entry nodes ------------------------------------------------- */
 
 /* Return whether f carries a request other than the call's. Two concurrent calls of a session can
  * select the same stream, in which case the later one fails when it reads the journal. */
@@ -193,7 +193,7 @@ static void on_entry_message(struct gateway *gw, uint64_t from, const struct for
 		on_attach_without_call(gw, from, f);
 }
 
-/* --- At the entry node: messages from the owner ----------------------------------------------- */
+/* --- At the entry node: messages from the owner ---------------------------------------------- */
 
 /* After a handoff, the journal must show the target's claim before this node stands down. */
 static void on_started(struct gateway_call *call)

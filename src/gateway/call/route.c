@@ -1,6 +1,5 @@
 #include "gateway/call/route.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "gateway/access/access.h"
