@@ -1,7 +1,7 @@
 """Run a test file through pytest and tally.py, as `make test` does."""
 
 import json
-import os
+import shutil
 import subprocess
 import sys
 
@@ -27,8 +27,8 @@ def run_pytest(tmp_path, summarize):
     """A function that runs source code as a test file. It returns pytest's output and the lines of tally.py."""
     def run(source):
         (tmp_path / "test_case.py").write_text(source)
-        done = subprocess.run([sys.executable, "-m", "pytest", "-p", "conftest", "--tap", "-c", f"{TOP}/pytest.ini",
-                               tmp_path / "test_case.py"], stdout=subprocess.PIPE, text=True, check=False,
-                              env={**os.environ, "PYTHONPATH": f"{TOP}/test:{TOP}/test/lab"})
+        shutil.copy(f"{TOP}/test/conftest.py", tmp_path)
+        done = subprocess.run([sys.executable, "-B", "-m", "pytest", "--tap", "-c", f"{TOP}/pytest.ini",
+                               tmp_path / "test_case.py"], stdout=subprocess.PIPE, text=True, check=False)
         return done.stdout, summarize(done.stdout, "FAIL" if done.returncode else "OK")[1]
     return run

@@ -6,6 +6,7 @@ import pytest
 
 from lab import Lab
 
+LINE_MAX = 400
 RETRY = re.compile(r"^# RETRY .*", re.MULTILINE)
 
 
@@ -35,7 +36,7 @@ def pytest_exception_interact(node, call):
 def failure_line(report):
     crash = getattr(report.longrepr, "reprcrash", None)
     text = f"{crash.path.rpartition('/')[2]}:{crash.lineno}: {crash.message}" if crash else str(report.longrepr)
-    return "# " + " ".join(text.split())
+    return "# " + " ".join(text.split())[:LINE_MAX]
 
 
 class CaseLines:

@@ -14,6 +14,7 @@ import tempfile
 # With GCC, UBSan writes only its summary line to log_path. The details go to standard error.
 OPTIONS = {"ASAN_OPTIONS": "detect_leaks=1", "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1",
            "TSAN_OPTIONS": "print_summary=1"}
+REPORT_LINES_MAX = 120
 REPORT = re.compile(r"ERROR: \w+Sanitizer|SUMMARY: |runtime error: |fatal error|CHECK failed")
 
 
@@ -22,8 +23,7 @@ class SanitizerError(AssertionError):
 
     def __init__(self, report):
         summaries = dict.fromkeys(re.findall(r"SUMMARY: (.*)", report))
-        super().__init__("; ".join(summaries) or "incomplete report")
-        self.report = report
+        super().__init__("\n".join(["; ".join(summaries) or "incomplete report", *report.splitlines()[:REPORT_LINES_MAX]]))
 
 
 @functools.cache
