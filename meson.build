@@ -30,7 +30,6 @@ pcre2_dep = dependency('libpcre2-8')
 seccomp_dep = dependency('libseccomp', version: '>=2.5')
 yaml_dep = dependency('yaml-0.1')
 http_parser_dep = cc.find_library('http_parser', has_headers: 'http_parser.h')
-gmp_dep = cc.find_library('gmp')
 m_dep = cc.find_library('m')
 
 # src/consensus depends on internals of this exact release (doc/internals/decisions/0003). The header is
@@ -42,11 +41,6 @@ if not raft_dep.found() or not cc.compiles('''#include <raft.h>
   error('erlmcp requires exactly libraft 0.22.1. Run `make deps` to install it (from backports ' +
     'on Debian 12). See doc/internals/decisions/0003-libraft-behind-a-guard.md.')
 endif
-
-ei_dep = declare_dependency(
-  dependencies: cc.find_library('ei', dirs: ['/usr/lib/erlang/usr/lib', '/usr/lib/erlang/lib/erl_interface/lib'],
-    required: false).found() ? cc.find_library('ei', dirs: ['/usr/lib/erlang/usr/lib']) : cc.find_library('ei'),
-  compile_args: ['-D_REENTRANT'])
 
 # A module's own directory is not searched, because its limits.h would hide the system header.
 module_args = {'include_directories': src_inc, 'implicit_include_directories': false}

@@ -15,7 +15,7 @@ import sys
 
 FILES_MAX = 8
 # Larger cycles that may shrink but not grow.
-EXCEPTIONS = {"cluster": 25, "erlang": 20, "replica": 19}
+EXCEPTIONS = {"cluster": 25, "erlang": 9, "replica": 19}
 
 
 def read_symbols(build):

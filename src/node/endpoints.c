@@ -70,6 +70,19 @@ static void print_result(const struct reply_context *ctx, const struct eval_resu
 		eval_print(&adjusted, b);
 }
 
+static void print_erl_hint(const char *node_name, struct buf *b)
+{
+	const char *host = strchr(node_name, '@') + 1;
+
+	buf_printf(
+	    b,
+	    "This node evaluates only a subset of Erlang; `erlmcp functions` lists its own\n"
+	    "functions. For anything else, call it from the erl of an Erlang/OTP installation:\n"
+	    "    erl -hidden %s shell@%s -setcookie \"$ERLANG_COOKIE\"\n"
+	    "    1> rpc:call('%s', erlang, nodes, []).\n",
+	    strpbrk(host, ".:") == NULL ? "-sname" : "-name", host, node_name);
+}
+
 static void on_eval_done(void *arg, const struct eval_result *result)
 {
 	struct reply_context *ctx = arg;
@@ -85,6 +98,8 @@ static void on_eval_done(void *arg, const struct eval_result *result)
 	buf_init(&err, REPLY_BYTES_MAX);
 	buf_bytes(&out, result->output, result->output_len);
 	print_result(ctx, result, ok ? &out : &err);
+	if (result->unsupported)
+		print_erl_hint(ctx->node->config->node_name, &err);
 	control_reply(ctx->node->control, ctx->id, ok ? EVAL_EXIT_OK : EVAL_EXIT_FAILED, &out,
 	              &err);
 	buf_close(&out);

@@ -36,7 +36,7 @@ static bool append_chardata(struct buf *b, const struct term *t)
 static void append_term(struct buf *b, const struct term *t)
 {
 	const struct term_print_options options = {
-	    .pretty = true, .unicode = true, .column = 1, .depth = PRINTED_DEPTH};
+	    .unicode = true, .column = 1, .depth = PRINTED_DEPTH};
 	const size_t saved_len = b->len;
 
 	if (append_chardata(b, t))
@@ -91,6 +91,12 @@ bool erlang_format_result(const struct term *value, enum catalog_kind kind, stru
 	if (type == TERM_TUPLE && term_tuple_size(value) == 2 &&
 	    term_is_atom(term_element(value, 0), "error")) {
 		erlang_format_reason(term_element(value, 1), error);
+		return false;
+	}
+	if (term_contains_big(value)) {
+		(void)snprintf(error, ERLANG_ERROR_MAX,
+		               "the result has an integer that does not fit in 64 bits, with a "
+		               "sign: return it as a binary");
 		return false;
 	}
 	if (type != TERM_MAP && type != TERM_CONS) {

@@ -39,7 +39,7 @@ class SlowLinkCluster(Cluster):
         """Create `sessions` sessions with four 60 kB values each."""
         output = node.eval(
             "length([ok || {ok, S} <- [erlmcp_session:create(x) || _ <- lists:seq(1, "
-            f"{sessions})], ok <- [erlmcp_session:put(S, <<K>>, binary:copy(<<0>>, {VALUE})) "
+            f"{sessions})], ok <- [erlmcp_session:put(S, [$k, $0 + K], binary:copy(<<0>>, {VALUE})) "
             "|| K <- lists:seq(1, 4)]]).")
         premise(output == str(4 * sessions), f"{output} of {4 * sessions} writes")
 

@@ -185,3 +185,20 @@ def test_real_erlang():
             return not NOT_SERVED.search(output[0])
         wait_until(served, 60, "every RPC is served")
         assert output == ["all matched"], output[0]
+
+
+def test_unsupported_function():
+    """an unsupported function suggests commands for a real Erlang shell, and they work"""
+    if not os.path.exists("/usr/bin/erl"):
+        pytest.skip("Erlang is not installed")
+    with Lab(1) as lab:
+        lab.start()
+        lab.wait_serving()
+        node = lab.nodes[0]
+        done = node.run("erlmcp", "eval", 'string:trim(" a").')
+        assert done.returncode == 1 and "undefined function string:trim/1" in done.stderr, done
+        command, call = re.search(r"^ +(erl .*)\n +1> (.*)\.$", done.stderr, re.MULTILINE).groups()
+        big = f"rpc:call('{node.name}', erlmcp_session, create, [1 bsl 64])"
+        done = node.shell("env", f"ERLANG_COOKIE={COOKIE}", "sh", "-c", f'/usr/bin/{command} -noshell -eval "$0"',
+                          f'io:format("~0p ~0p", [{call}, {big}]), halt().', timeout=WAIT_TIMEOUT_S)
+        assert done.stdout.startswith("[] {badrpc,{'EXIT',{{integer_too_large,"), done

@@ -41,7 +41,6 @@ def test_static():
     """each statically linked third-party library is listed"""
     parts = {os.path.basename(path)[:-len(".a")]
              for path in re.findall(r"\s(/\S+/lib\w+\.a)\s", read(BUILD, "build.ninja"))}
-    assert "libei" in parts, parts
     assert parts <= listed(), parts - listed()
 
 

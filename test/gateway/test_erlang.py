@@ -16,7 +16,7 @@ from lab import COOKIE, TOP, wait_until
 from mcp import PORT, Client, Tools
 
 EXAMPLE = os.path.join(TOP, "examples", "calculator.erl")
-NAMES = {"echo", "steps", "crash", "deep", "wait", "waits"}
+NAMES = {"echo", "steps", "crash", "deep", "big", "wait", "waits"}
 
 
 class Beam:
@@ -116,6 +116,8 @@ def test_tools_follow_erlang_node_lifetime(lab):
         assert client.text(call) == "done"
         assert client.text(client.call("steps", steps=1)) == "done"
         assert lists_tools(sessions[1:], NAMES)()
+        big = client.end(client.call("big"))["result"]
+        assert big["isError"] and "does not fit in 64 bits" in big["content"][0]["text"], big
         deep = client.end(client.call("deep"))["result"]
         assert deep["isError"] and "exit: system_limit (request ID" in deep["content"][0]["text"], deep
         call = client.call("steps", steps=100)

@@ -117,6 +117,14 @@ ok "erpc:multicall reaches both" "[{ok,1},{ok,1}]" \
 	"$(erlang "erpc:multicall([$alpha, 'beta@127.0.0.1'], net_echo, echo, [1])")"
 ok "legacy RPC through rex works" "old" \
 	"$(erlang "gen_server:call({rex, $alpha}, {call, net_echo, echo, [old], group_leader()})")"
+ok "64-bit integers round-trip" "[9223372036854775807,-9223372036854775808]" \
+	"$(erlang "rpc:call($alpha, net_echo, echo, [[(1 bsl 63) - 1, -(1 bsl 63)]])")"
+ok "larger ones get an error, and the connection stays up" "{integer_too_large,integer_too_large,up}" \
+	"$(erlang "pong = net_adm:ping($alpha), monitor_node($alpha, true),
+		{badrpc, {'EXIT', {{A, _}, _}}} = rpc:call($alpha, net_echo, echo, [#{a => 1 bsl 63}]),
+		{badrpc, {'EXIT', {{B, _}, _}}} =
+			gen_server:call({rex, $alpha}, {call, net_echo, echo, [-(1 bsl 100000)], user}),
+		{A, B, receive {nodedown, _} -> down after 0 -> up end}")"
 ok "an unknown name is noproc" "noproc" \
 	"$(erlang "R = monitor(process, {nobody, $alpha}),
 		receive {'DOWN', R, _, _, W} -> W after 5000 -> silence end")"

@@ -63,7 +63,7 @@ class SmallDisks(Cluster):
         """Write 60 values of 60 kB and return how many were acknowledged."""
         try:
             return self.leader(timeout=60).eval(
-                f"[erlmcp_session:put({self.session}, big, <<0:480000>>)"
+                f"[erlmcp_session:put({self.session}, big, binary:copy(<<0>>, 60000))"
                 " || _ <- lists:seq(1, 60)].", timeout=60).count("ok")
         except RuntimeError:
             return 0  # the leader changed

@@ -101,7 +101,7 @@ def test_mtu_black_hole():
             c.fabric.drop_large(sender.host, peer.host)
 
         def alarmed():
-            sender.eval(f"erlmcp_session:put({c.session}, big, <<0:160000>>).")
+            sender.eval(f"erlmcp_session:put({c.session}, big, binary:copy(<<0>>, 20000)).")
             return sender.log.grep(f"ALARM: large packets lost: packets of 1500 bytes from {sender} do not reach "
                                    f"({leader}|{other})")
         wait_until(alarmed, 60, f"{sender} reports the loss of large packets")

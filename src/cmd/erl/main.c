@@ -208,6 +208,10 @@ static int evaluate(struct erl_host *h, const char *text)
 	if (!h->halted && r.outcome != EVAL_VALUE) {
 		buf_init(&printed, PRINTED_MAX);
 		eval_print(&r, &printed);
+		if (r.unsupported)
+			buf_printf(&printed,
+			           "This erl evaluates only a subset of Erlang. Run the same "
+			           "command with the\nerl of an Erlang/OTP installation.\n");
 		(void)fwrite(printed.base, 1, printed.len, stderr);
 		buf_close(&printed);
 		code = ERL_FAILED;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "erlang/eval/builtins.h"
 #include "erlang/eval/machine.h"
 
 /* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers */

@@ -13,7 +13,6 @@ enum ast_kind {
 	AST_LIST,      /* [children | tail] */
 	AST_TUPLE,     /* {children} */
 	AST_MAP,       /* children: alternating keys and values; tail: map to update */
-	AST_BINARY,    /* segments */
 	AST_UNARY,     /* op children[0] */
 	AST_BINARY_OP, /* children[0] op children[1] */
 	AST_ANDALSO,
@@ -29,11 +28,10 @@ enum ast_kind {
 	AST_FUN,       /* clauses; name, for a named fun */
 	AST_FUN_REF,   /* children: optional module, then function and arity */
 	AST_LIST_COMP, /* [children[0] || qualifiers] */
-	AST_BIN_COMP,
 };
 
-/* Erlang operator of a unary or binary syntax tree node. OP_EQUAL is ==, OP_EXACT is =:=, OP_APPEND
- * and OP_SUBTRACT are the list operators ++ and --, and OP_SEND is the ! operator. */
+/* Erlang operator of a unary or binary syntax tree node. OP_EQUAL is ==, OP_EXACT is =:=, and
+ * OP_APPEND and OP_SUBTRACT are the list operators ++ and --. */
 enum ast_op {
 	OP_PLUS,
 	OP_MINUS,
@@ -41,12 +39,6 @@ enum ast_op {
 	OP_DIVIDE,
 	OP_DIV,
 	OP_REM,
-	OP_BAND,
-	OP_BOR,
-	OP_BXOR,
-	OP_BSL,
-	OP_BSR,
-	OP_BNOT,
 	OP_NOT,
 	OP_AND,
 	OP_OR,
@@ -61,30 +53,9 @@ enum ast_op {
 	OP_GREATER_EQUAL,
 	OP_APPEND,
 	OP_SUBTRACT,
-	OP_SEND,
-};
-
-/* Type specifier of a segment in Erlang's bit syntax, <<Value:Size/Type>>. */
-enum segment_type {
-	SEGMENT_INTEGER,
-	SEGMENT_FLOAT,
-	SEGMENT_BINARY, /* binary or bitstring, depending on the unit */
-	SEGMENT_UTF8,
-	SEGMENT_UTF16,
-	SEGMENT_UTF32,
 };
 
 struct ast;
-
-/* One segment of an Erlang bit syntax expression or pattern: Value:Size/Type. */
-struct ast_segment {
-	const struct ast *value;
-	const struct ast *size; /* NULL for the type's default size */
-	enum segment_type type;
-	bool little_endian;
-	bool is_signed;
-	unsigned unit; /* the segment has size * unit bits */
-};
 
 /* One clause of an Erlang fun, case, if or try expression: Patterns when Guards -> Body. */
 struct ast_clause {
@@ -101,10 +72,7 @@ struct ast_clause {
 struct ast_qualifier {
 	const struct ast *pattern; /* NULL for a filter */
 	const struct ast *source;
-	bool bits; /* bitstring generator (<=) */
 };
-
-struct builtin;
 
 /* A node of an Erlang syntax tree. kind determines which fields are used; see enum ast_kind. */
 struct ast {
@@ -123,9 +91,8 @@ struct ast {
 	const struct ast_clause *catches;
 	size_t n_catches;
 	const struct ast *after;
-	const struct ast_segment *segments;
 	const struct ast_qualifier *qualifiers;
-	size_t n_items; /* number of segments or qualifiers */
+	size_t n_qualifiers;
 };
 
 #endif

@@ -1,29 +1,150 @@
-/* Built-in functions of the Erlang io and io_lib modules. Output is buffered and returned to the
- * caller of the evaluator. */
+/* io:format/1,2 with the control sequences ~p, ~w, ~s, ~b, ~n and ~~, and the t modifier. The
+ * output is buffered as UTF-8 and returned to the caller of the evaluator. */
 #include <string.h>
 
 #include "base/utf8.h"
 #include "erlang/eval/builtins.h"
-#include "erlang/eval/format.h"
 #include "erlang/eval/limits.h"
 
-static const struct term *write_output(struct machine *m, const uint32_t *codes, size_t n)
+/* The state of one call of io:format. */
+struct formatter {
+	struct machine *m;
+	struct buf text;         /* output so far, which is discarded on an error */
+	const struct term *args; /* remaining arguments */
+	bool unicode;            /* the current control sequence has the t modifier */
+};
+
+static bool append_char(struct buf *text, int64_t code, bool unicode)
 {
 	uint8_t bytes[4];
 
-	for (size_t i = 0; i < n; i++)
-		buf_bytes(m->output, bytes, utf8_write(bytes, codes[i]));
-	if (buf_status(m->output) != ST_OK)
-		return machine_raise_limit(m, "too much output");
-	return term_atom(m->arena, "ok");
+	if (!utf8_is_code_point(code) || (!unicode && code > 255))
+		return false;
+	buf_bytes(text, bytes, utf8_write(bytes, (uint32_t)code));
+	return true;
 }
 
-static const struct term *write_formatted(struct machine *m, const struct term *format,
+/* Append bytes that are UTF-8 if unicode is set, and otherwise Latin-1. */
+static bool append_bytes(struct buf *text, struct term_bytes bytes, bool unicode)
+{
+	for (size_t at = 0; at < bytes.len && buf_status(text) == ST_OK;) {
+		uint32_t code = bytes.base[at];
+		const size_t width =
+		    unicode ? utf8_read(bytes.base + at, bytes.len - at, &code) : 1;
+
+		if (width == 0 || !append_char(text, code, unicode))
+			return false;
+		at += width;
+	}
+	return bytes.tail_bits == 8;
+}
+
+/* Append a binary, or a nested list of characters and binaries. Returns false for other terms.
+ * NOLINTNEXTLINE(misc-no-recursion): bounded by TERM_DEPTH_MAX */
+static bool append_chardata(struct buf *text, const struct term *t, bool unicode)
+{
+	for (; term_type(t) == TERM_CONS; t = term_tail(t)) {
+		const struct term *item = term_head(t);
+
+		if (term_type(item) == TERM_INT ? !append_char(text, term_int_value(item), unicode)
+		                                : !append_chardata(text, item, unicode))
+			return false;
+	}
+	if (term_type(t) == TERM_BINARY)
+		return append_bytes(text, term_binary_bytes(t), unicode);
+	return term_type(t) == TERM_NIL;
+}
+
+static bool append_string(struct buf *text, const struct term *t, bool unicode)
+{
+	if (term_type(t) != TERM_ATOM)
+		return append_chardata(text, t, unicode);
+	buf_printf(text, "%s", term_atom_text(t));
+	return true;
+}
+
+static void append_pretty(struct formatter *f, const struct term *t)
+{
+	struct term_print_options options = {.unicode = f->unicode, .column = 1, .width = 80};
+	size_t at = f->text.len;
+
+	for (; at > 0 && f->text.base[at - 1] != '\n'; at--)
+		options.column += (f->text.base[at - 1] & 0xc0) != 0x80;
+	if (machine_charge(f->m, (f->text.len - at) / 16))
+		term_print_with(&f->text, t, &options);
+}
+
+/* Apply one control sequence. Returns false if it is invalid or its argument does not fit it. */
+static bool apply_control(struct formatter *f, char control)
+{
+	const struct term *arg;
+
+	if (control == 'n' || control == '~')
+		return append_char(&f->text, control == 'n' ? '\n' : '~', false);
+	if (control == '\0')
+		return false;
+	if (strchr("pwsbB", control) == NULL) {
+		(void)machine_raise_unsupported(f->m,
+		                                "io:format supports only ~p, ~w, ~s, ~b and ~n");
+		return false;
+	}
+	if (term_type(f->args) != TERM_CONS)
+		return false;
+	arg = term_head(f->args);
+	f->args = term_tail(f->args);
+	if (control == 's')
+		return append_string(&f->text, arg, f->unicode);
+	if (control == 'p')
+		append_pretty(f, arg);
+	else if (control == 'w' || term_type(arg) == TERM_INT)
+		term_print(&f->text, arg);
+	else
+		return false;
+	return true;
+}
+
+static bool apply_format(struct formatter *f, const char *at, const char *end)
+{
+	for (; at < end; at++) {
+		if (*at != '~') {
+			buf_u8(&f->text, (uint8_t)*at);
+			continue;
+		}
+		f->unicode = at[1] == 't';
+		at += f->unicode ? 2 : 1;
+		if (!apply_control(f, *at))
+			return false;
+	}
+	return term_type(f->args) == TERM_NIL;
+}
+
+static const struct term *write_formatted(struct machine *m, const struct term *format_term,
                                           const struct term *args)
 {
-	struct chars out = {0};
+	struct formatter f = {.m = m, .args = args};
+	struct buf format;
+	bool valid;
+	bool fits;
 
-	return format_text(m, format, args, &out) ? write_output(m, out.data, out.n) : NULL;
+	if (!machine_charge(m, (uint64_t)term_weight(format_term) + term_weight(args)))
+		return NULL;
+	buf_init(&format, EVAL_OUTPUT_MAX);
+	buf_init(&f.text, EVAL_OUTPUT_MAX);
+	valid = append_string(&format, format_term, true);
+	if (valid && buf_text(&format) != NULL) {
+		const char *text = buf_text(&format);
+
+		valid = apply_format(&f, text, text + format.len);
+	}
+	if (valid)
+		buf_bytes(m->output, f.text.base, f.text.len);
+	fits = buf_status(&format) == ST_OK && buf_status(&f.text) == ST_OK &&
+	       buf_status(m->output) == ST_OK;
+	buf_close(&format);
+	buf_close(&f.text);
+	if (!fits)
+		return machine_raise_limit(m, "too much output");
+	return valid ? term_atom(m->arena, "ok") : badarg(m);
 }
 
 BUILTIN(io_format_1)
@@ -36,163 +157,5 @@ BUILTIN(io_format_2)
 	return write_formatted(m, args[0], args[1]);
 }
 
-/* io:format/3. The device argument is ignored because there is only one output stream. */
-BUILTIN(io_format_3)
-{
-	return write_formatted(m, args[1], args[2]);
-}
-
-BUILTIN(io_put_chars)
-{
-	struct chars c;
-
-	if (!text_flatten_chardata(m, args[0], TEXT_UTF8, &c))
-		return badarg(m);
-	return write_output(m, c.data, c.n);
-}
-
-BUILTIN(io_put_chars_2)
-{
-	return io_put_chars(m, args + 1);
-}
-
-BUILTIN(io_nl)
-{
-	static const uint32_t newline = '\n';
-
-	return write_output(m, &newline, 1);
-}
-
-static const struct term *render_term(struct machine *m, const struct term *t, bool pretty,
-                                      bool to_output)
-{
-	const struct term_print_options o = {.pretty = pretty, .column = 1, .width = 80};
-	const struct term *v = NULL;
-	struct buf text;
-
-	if (!machine_charge(m, term_weight(t)))
-		return NULL;
-	buf_init(&text, EVAL_OUTPUT_MAX);
-	if (pretty)
-		term_print_with(&text, t, &o);
-	else
-		term_print(&text, t);
-	if (buf_status(&text) != ST_OK) {
-		(void)machine_raise_limit(m, "too much output");
-	} else if (to_output) {
-		buf_bytes(m->output, text.base, text.len);
-		v = buf_status(m->output) == ST_OK ? term_atom(m->arena, "ok")
-		                                   : machine_raise_limit(m, "too much output");
-	} else {
-		v = text_from_utf8(m, text.base, text.len);
-	}
-	buf_close(&text);
-	return v;
-}
-
-BUILTIN(io_write)
-{
-	return render_term(m, args[0], false, true);
-}
-
-BUILTIN(io_print)
-{
-	return render_term(m, args[0], true, true);
-}
-
-BUILTIN(io_lib_format)
-{
-	struct chars out = {0};
-
-	return format_text(m, args[0], args[1], &out) ? text_to_list(m, out.data, out.n) : NULL;
-}
-
-BUILTIN(io_lib_write)
-{
-	return render_term(m, args[0], false, false);
-}
-
-BUILTIN(io_lib_print)
-{
-	return render_term(m, args[0], true, false);
-}
-
-static bool is_printable_list(const struct term *t, bool unicode)
-{
-	if (term_length(t) < 0)
-		return false;
-	for (; term_type(t) == TERM_CONS; t = term_tail(t)) {
-		const struct term *x = term_head(t);
-		int64_t c;
-
-		if (!get_small_int(x, &c))
-			return false;
-		if (!((c >= 32 && c <= 126) || (c >= 0xa0 && c <= 0xff) || (c >= 8 && c <= 13) ||
-		      c == 27 || (unicode && c > 0xff && utf8_is_code_point(c))))
-			return false;
-	}
-	return true;
-}
-
-BUILTIN(io_lib_printable)
-{
-	return term_bool(m->arena, is_printable_list(args[0], false));
-}
-
-BUILTIN(io_lib_printable_unicode)
-{
-	return term_bool(m->arena, is_printable_list(args[0], true));
-}
-
-/* Implement help/0,1,2 by printing the text returned by the host function erlmcp_help:text. */
-static const struct term *print_help(struct machine *m, const struct term *const args[], size_t n)
-{
-	const struct term *result = apply_function(m, "erlmcp_help", "text", args, n);
-	struct term_bytes text;
-
-	if (result == NULL)
-		return NULL;
-	if (term_type(result) != TERM_TUPLE || term_tuple_size(result) != 2 ||
-	    term_type(term_element(result, 1)) != TERM_BINARY)
-		return result;
-	text = term_binary_bytes(term_element(result, 1));
-	buf_bytes(m->output, text.base, text.len);
-	return buf_status(m->output) == ST_OK ? term_atom(m->arena, "ok")
-	                                      : machine_raise_limit(m, "too much output");
-}
-
-BUILTIN(help_0)
-{
-	return print_help(m, args, 0);
-}
-
-BUILTIN(help_1)
-{
-	return print_help(m, args, 1);
-}
-
-BUILTIN(help_2)
-{
-	return print_help(m, args, 2);
-}
-
-const struct builtin builtins_help[] = {
-    {"help", 0, help_0}, {"help", 1, help_1}, {"help", 2, help_2}, {NULL, 0, NULL}};
-
 const struct builtin builtins_io[] = {
-    {"format", 1, io_format_1}, {"format", 2, io_format_2},     {"format", 3, io_format_3},
-    {"fwrite", 1, io_format_1}, {"fwrite", 2, io_format_2},     {"fwrite", 3, io_format_3},
-    {"nl", 0, io_nl},           {"put_chars", 1, io_put_chars}, {"put_chars", 2, io_put_chars_2},
-    {"write", 1, io_write},     {"print", 1, io_print},         {NULL, 0, NULL},
-};
-
-const struct builtin builtins_io_lib[] = {
-    {"format", 2, io_lib_format},
-    {"fwrite", 2, io_lib_format},
-    {"print", 1, io_lib_print},
-    {"printable_latin1_list", 1, io_lib_printable},
-    {"printable_list", 1, io_lib_printable},
-    {"printable_unicode_list", 1, io_lib_printable_unicode},
-    {"write", 1, io_lib_write},
-    {NULL, 0, NULL},
-};
+    {"format", 1, io_format_1}, {"format", 2, io_format_2}, {NULL, 0, NULL}};

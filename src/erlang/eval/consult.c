@@ -22,12 +22,6 @@ static bool is_constant(const struct ast *x, const struct ast **ret_invalid)
 	case AST_LIST:
 	case AST_TUPLE:
 		break;
-	case AST_BINARY:
-		for (size_t i = 0; i < x->n_items; i++) {
-			if (!is_constant(x->segments[i].value, ret_invalid))
-				return false;
-		}
-		return true;
 	default:
 		*ret_invalid = x;
 		return false;
@@ -56,12 +50,13 @@ static enum status consult_terms(struct arena *a, const struct ast *program,
 		const struct term *t;
 
 		if (invalid != NULL || !is_constant(body->children[0], &invalid)) {
-			*error = (struct syntax_error){invalid->line, invalid->column, "bad term"};
+			*error = (struct syntax_error){invalid->line, invalid->column, "bad term",
+			                               false};
 			return ST_INVALID;
 		}
 		t = machine_eval(&m, body->children[0], &env, false);
 		if (t == NULL || !vec_push(&m, &terms, t)) {
-			*error = (struct syntax_error){body->line, body->column, "bad term"};
+			*error = (struct syntax_error){body->line, body->column, "bad term", false};
 			return m.signal == SIGNAL_RAISE ? ST_INVALID : ST_LIMIT;
 		}
 	}

@@ -2,7 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "erlang/eval/bits.h"
+#include "erlang/eval/builtins.h"
 #include "erlang/eval/machine.h"
 
 /* NOLINTBEGIN(misc-no-recursion): recursion is bounded by machine_enter() */
@@ -15,14 +15,14 @@ static void clear_signal(struct machine *m)
 }
 
 /* Evaluate one guard of a guard sequence. Returns true if all its tests are true; a test that
- * raises an exception counts as false. */
+ * raises an exception counts as false, unless it calls an unsupported function. */
 static bool eval_guard(struct machine *m, const struct ast *tests, const struct binding *env)
 {
 	for (size_t i = 0; i < tests->n_children; i++) {
 		const struct binding *inner = env;
 		const struct term *v = machine_eval(m, tests->children[i], &inner, false);
 
-		if (m->signal == SIGNAL_RAISE)
+		if (m->signal == SIGNAL_RAISE && !term_is_atom(m->reason, "undef"))
 			clear_signal(m);
 		if (v == NULL || !term_is_atom(v, "true"))
 			return false;
@@ -182,11 +182,10 @@ const struct term *eval_catch(struct machine *m, const struct ast *x, const stru
 	return term_tuple2(m->arena, term_atom(m->arena, "EXIT"), reason);
 }
 
-/* Evaluation state of a list or binary comprehension. */
+/* Evaluation state of a list comprehension. */
 struct comprehension {
 	const struct ast *ast;
-	struct vec out;          /* result of a list comprehension */
-	struct bits_writer bits; /* result of a binary comprehension */
+	struct vec out;
 };
 
 static bool run_qualifier(struct machine *m, struct comprehension *c, size_t i,
@@ -198,17 +197,10 @@ static bool emit_element(struct machine *m, struct comprehension *c, const struc
 
 	if (v == NULL)
 		return false;
-	if (c->ast->kind == AST_LIST_COMP) {
-		if (vec_push(m, &c->out, v))
-			return true;
-		(void)machine_raise_limit(m, NULL);
-		return false;
-	}
-	if (term_type(v) != TERM_BINARY) {
-		(void)machine_error_atom(m, "badarg");
-		return false;
-	}
-	return bits_append_term(m, &c->bits, v, term_bit_size(v));
+	if (vec_push(m, &c->out, v))
+		return true;
+	(void)machine_raise_limit(m, NULL);
+	return false;
 }
 
 /* Return true if x is a valid guard expression. A call qualifies only if it is to a guard BIF. */
@@ -288,34 +280,6 @@ static bool run_list_generator(struct machine *m, struct comprehension *c, size_
 	return false;
 }
 
-static bool run_bits_generator(struct machine *m, struct comprehension *c, size_t i,
-                               const struct binding *env)
-{
-	const struct ast_qualifier *q = &c->ast->qualifiers[i];
-	const struct binding *source_env = env;
-	const struct term *source = machine_eval(m, q->source, &source_env, false);
-	size_t at = 0;
-
-	if (source == NULL)
-		return false;
-	if (term_type(source) != TERM_BINARY || q->pattern->kind != AST_BINARY) {
-		(void)machine_error_tagged(m, "bad_generator", source);
-		return false;
-	}
-	for (;;) {
-		const struct binding *inner = env;
-		size_t before = at;
-		enum match result = bits_match_at(m, q->pattern, source, &at, &inner, env);
-
-		if (result == MATCH_ERROR || !machine_charge(m, 1))
-			return false;
-		if (result == MATCH_YES && !run_qualifier(m, c, i + 1, inner))
-			return false;
-		if (at == before)
-			return true; /* too few bits remain, or the pattern consumes none */
-	}
-}
-
 /* Evaluate qualifier i and those after it. The recursion depth is bounded by the number of
  * qualifiers. */
 static bool run_qualifier(struct machine *m, struct comprehension *c, size_t i,
@@ -323,14 +287,12 @@ static bool run_qualifier(struct machine *m, struct comprehension *c, size_t i,
 {
 	bool ok;
 
-	if (i == c->ast->n_items)
+	if (i == c->ast->n_qualifiers)
 		return emit_element(m, c, env);
 	if (!machine_enter(m))
 		return false;
 	if (c->ast->qualifiers[i].pattern == NULL)
 		ok = run_filter(m, c, i, env);
-	else if (c->ast->qualifiers[i].bits)
-		ok = run_bits_generator(m, c, i, env);
 	else
 		ok = run_list_generator(m, c, i, env);
 	machine_leave(m);
@@ -341,13 +303,7 @@ const struct term *eval_comprehension(struct machine *m, const struct ast *x,
                                       const struct binding *env)
 {
 	struct comprehension c = {.ast = x};
-	const struct term *v = NULL;
 
-	bits_writer_init(&c.bits);
-	if (run_qualifier(m, &c, 0, env))
-		v = x->kind == AST_LIST_COMP ? vec_to_list(m, &c.out)
-		                             : bits_writer_to_term(m, &c.bits);
-	bits_writer_close(&c.bits);
-	return v;
+	return run_qualifier(m, &c, 0, env) ? vec_to_list(m, &c.out) : NULL;
 }
 /* NOLINTEND(misc-no-recursion) */

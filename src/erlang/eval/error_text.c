@@ -19,7 +19,6 @@ static const struct {
     {"noconnection", "no connection"},
     {"timeout_value", "bad receive timeout value"},
     {"illegal_pattern", "illegal pattern"},
-    {"sending_is_not_supported", "sending messages is not supported here"},
 };
 
 /* Message prefixes for error reasons of the form {Tag, Value}. */
@@ -41,8 +40,8 @@ static const struct {
 
 static void print_value(struct buf *b, size_t start, const struct term *t)
 {
-	const struct term_print_options o = {
-	    .pretty = true, .column = (unsigned)(b->len - start + 1), .width = SCREEN_WIDTH};
+	const struct term_print_options o = {.column = (unsigned)(b->len - start + 1),
+	                                     .width = SCREEN_WIDTH};
 
 	term_print_with(b, t, &o);
 }

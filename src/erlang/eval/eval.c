@@ -75,12 +75,14 @@ static void fill_result(struct machine *m, const struct term *value, struct eval
 		ret->klass = m->klass;
 		ret->reason = m->reason;
 		ret->message = m->detail;
+		ret->unsupported = m->detail != NULL && term_is_atom(m->reason, "undef");
 		ret->line = m->line;
 		ret->column = m->column;
 		break;
 	case SIGNAL_LIMIT:
 		ret->outcome = EVAL_EXCEPTION;
 		ret->klass = "error";
+		ret->unsupported = m->unsupported;
 		ret->message = m->detail;
 		break;
 	case SIGNAL_WAIT:
@@ -114,6 +116,7 @@ void eval_run(struct eval *e, struct eval_result *ret)
 		ret->line = e->parse_error.line;
 		ret->column = e->parse_error.column;
 		ret->message = e->parse_error.message;
+		ret->unsupported = e->parse_error.unsupported;
 		ret->output = "";
 		return;
 	}

@@ -1,4 +1,4 @@
-/* Erlang expression evaluator, used by `erlmcp eval` and bin/erl -eval.
+/* Evaluator for a subset of Erlang, used by `erlmcp eval` and bin/erl -eval.
  *
  * The evaluator performs no I/O. Functions with side effects are delegated to the host, the code
  * that embeds it. If a host function cannot complete immediately, it returns HOST_PENDING: the run
@@ -44,8 +44,6 @@ struct eval_host {
 	enum host_call_result (*call)(void *arg, uint32_t call, const char *module,
 	                              const char *function, const struct term *const args[],
 	                              size_t n_args, struct arena *arena, const struct term **ret);
-	/* The pid that self() returns, or NULL for a placeholder local pid like <0.0.0>. */
-	const struct term *self;
 };
 
 /* Resource limits of one evaluation. Exceeding one ends it with a system_limit error. */
@@ -82,7 +80,8 @@ struct eval_result {
 	/* one-line description of the syntax error, undefined function, exceeded limit or bad
 	 * argument; otherwise NULL */
 	const char *message;
-	const char *output; /* NUL-terminated output of io:format etc. */
+	bool unsupported;   /* failed on a function or syntax that a real Erlang node may have */
+	const char *output; /* NUL-terminated output of io:format */
 	size_t output_len;
 };
 

@@ -266,8 +266,6 @@ static const struct term *eval_node(struct machine *m, const struct ast *x,
 		return make_tuple(m, x, env);
 	case AST_MAP:
 		return make_map(m, x, env);
-	case AST_BINARY:
-		return bits_construct(m, x, env);
 	case AST_UNARY:
 		return eval_unary_op(m, x, env);
 	case AST_BINARY_OP:
@@ -296,7 +294,6 @@ static const struct term *eval_node(struct machine *m, const struct ast *x,
 	case AST_FUN_REF:
 		return eval_fun_ref(m, x, env);
 	case AST_LIST_COMP:
-	case AST_BIN_COMP:
 		return eval_comprehension(m, x, *env);
 	}
 	return NULL;

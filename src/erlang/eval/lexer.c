@@ -1,13 +1,13 @@
 #include "erlang/eval/lexer.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/utf8.h"
 #include "erlang/eval/limits.h"
-#include "erlang/term/integer.h"
 
 static const char *const keywords[] = {
     "after", "and",    "andalso", "band", "begin", "bnot", "bor", "bsl", "bsr",
@@ -99,18 +99,21 @@ static void scan_digits(struct lexer *lx, unsigned base, struct buf *text)
 	}
 }
 
-static enum status make_integer_token(struct lexer *lx, const struct buf *text, unsigned base,
+/* text holds only digits of the given base. */
+static enum status make_integer_token(struct lexer *lx, struct buf *text, unsigned base,
                                       struct token *ret)
 {
-	enum status st =
-	    integer_parse(lx->arena, (const char *)text->base, text->len, base, &ret->value);
+	long long value;
 
-	if (st == ST_LIMIT)
-		return lexer_fail(lx, "integer too large");
-	if (st == ST_INVALID)
-		return lexer_fail(lx, "illegal integer");
+	if (buf_text(text) == NULL)
+		return ST_LIMIT;
+	errno = 0;
+	value = strtoll(buf_text(text), NULL, (int)base);
+	if (errno != 0)
+		return lexer_fail(lx, EVAL_INTEGER_TOO_LARGE);
 	ret->kind = TOKEN_INTEGER;
-	return st;
+	ret->value = term_int(lx->arena, value);
+	return ret->value == NULL ? ST_LIMIT : ST_OK;
 }
 
 static enum status scan_radix_integer(struct lexer *lx, struct buf *text, struct token *ret)

@@ -14,14 +14,11 @@ enum {
 	EVAL_NESTING_MAX = 300,
 	/* Maximum number of distinct variables in a program. Lookup is a linear search. */
 	EVAL_VARIABLES_MAX = 256,
-	/* Maximum bytes that io:format and related functions may write in one run. The output is
+	/* Maximum bytes that io:format may write in one run. The output is
 	 * meant for a human reader. */
 	EVAL_OUTPUT_MAX = 1024 * 1024,
-	/* Maximum field width for io:format and string:pad. A larger one is assumed to be a
-	 * mistake. */
-	EVAL_FIELD_MAX = 100000,
-	/* Maximum size of one binary in bits (16 MiB). */
-	EVAL_BITS_MAX = 128 * 1024 * 1024,
+	/* Maximum size of one binary in bytes. */
+	EVAL_BINARY_MAX = 16 * 1024 * 1024,
 	/* Maximum bytes of cached host call results in one evaluation. */
 	EVAL_HOST_RESULTS_MAX = 64 * 1024 * 1024,
 	/* Default limits. The step and memory budgets each run out in well under 100 ms on a slow
@@ -33,5 +30,7 @@ enum {
 	EVAL_DEFAULT_DEPTH = 5000,
 	EVAL_DEFAULT_CALLS = 1000,
 };
+
+#define EVAL_INTEGER_TOO_LARGE "integers must fit in 64 bits, with a sign"
 
 #endif

@@ -44,6 +44,12 @@ const struct term *machine_raise_limit(struct machine *m, const char *detail)
 	return NULL;
 }
 
+const struct term *machine_raise_unsupported(struct machine *m, const char *detail)
+{
+	m->unsupported = m->signal == SIGNAL_NONE;
+	return machine_raise_limit(m, detail);
+}
+
 bool machine_charge(struct machine *m, uint64_t steps)
 {
 	if (steps > m->limits->steps - m->steps) {

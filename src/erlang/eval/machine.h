@@ -55,6 +55,7 @@ struct machine {
 	const char *klass;
 	const struct term *reason;
 	const char *detail; /* error detail, e.g. the exceeded limit or undefined function */
+	bool unsupported;   /* with SIGNAL_LIMIT: a real Erlang node could evaluate the program */
 	unsigned line;      /* source position of an unbound variable */
 	unsigned column;
 
@@ -68,17 +69,6 @@ struct machine {
 struct closure {
 	const struct ast *fun;
 	const struct binding *env;
-};
-
-/* C implementation of an Erlang function. args has as many terms as the function's arity. Returns
- * the result, or NULL if it raises an exception or evaluation must stop. */
-typedef const struct term *builtin_fn(struct machine *m, const struct term *const args[]);
-
-/* Table entry for an Erlang function that is implemented in C. */
-struct builtin {
-	const char *name;
-	unsigned arity;
-	builtin_fn *fn;
 };
 
 /* A growable array of terms, allocated from the interpreter's arena. */
@@ -108,6 +98,11 @@ const struct term *machine_error_tagged(struct machine *m, const char *tag, cons
 /* Abort the run with an uncatchable system_limit error. detail describes the exceeded limit; NULL
  * means memory. Always returns NULL. */
 const struct term *machine_raise_limit(struct machine *m, const char *detail);
+
+/* Abort the run like machine_raise_limit(), because it needs a feature of Erlang that the evaluator
+ * lacks. Always returns NULL. */
+const struct term *machine_raise_unsupported(struct machine *m, const char *detail);
+
 /* Charge steps against the run's step budget. Returns false and sets SIGNAL_LIMIT if the budget
  * would be exceeded. */
 bool machine_charge(struct machine *m, uint64_t steps);
@@ -161,11 +156,11 @@ const struct term *eval_try(struct machine *m, const struct ast *x, const struct
  * exceeded or a host call is pending. */
 const struct term *eval_catch(struct machine *m, const struct ast *x, const struct binding **env);
 
-/* Evaluate a list or binary comprehension. Returns NULL on failure. */
+/* Evaluate a list comprehension. Returns NULL on failure. */
 const struct term *eval_comprehension(struct machine *m, const struct ast *x,
                                       const struct binding *env);
-/* Return true if clause c has no guards or one of them succeeds. An exception only fails the guard
- * that raised it; any other signal stays set and makes the result false. */
+/* Return true if clause c has no guards or one of them succeeds. An exception other than undef only
+ * fails the guard that raised it; any other signal stays set and makes the result false. */
 bool eval_guards(struct machine *m, const struct ast_clause *c, const struct binding *env);
 
 /* Match value against pattern and add new bindings to *env. The bindings from barrier to the end of
@@ -173,21 +168,6 @@ bool eval_guards(struct machine *m, const struct ast_clause *c, const struct bin
  * NULL. */
 enum match match_pattern(struct machine *m, const struct ast *pattern, const struct term *value,
                          const struct binding **env, const struct binding *barrier);
-
-/* Evaluate the bit syntax expression x (<<...>>). Returns the bitstring, or NULL on failure. */
-const struct term *bits_construct(struct machine *m, const struct ast *x,
-                                  const struct binding **env);
-
-/* Match value against an Erlang bit syntax pattern and add new bindings to *env. The bindings from
- * barrier (which may be NULL) to the end of the list are treated as unbound, so that the pattern
- * can shadow them. MATCH_ERROR means that m->signal is set. */
-enum match bits_match(struct machine *m, const struct ast *pattern, const struct term *value,
-                      const struct binding **env, const struct binding *barrier);
-/* Run one iteration of a bitstring generator (<=): match pattern at bit offset *at of value, and
- * advance *at. A mismatch also advances it if the pattern has a fixed size that fits. New bindings
- * are added to *env; those from barrier onward are treated as unbound. */
-enum match bits_match_at(struct machine *m, const struct ast *pattern, const struct term *value,
-                         size_t *at, const struct binding **env, const struct binding *barrier);
 
 /* Apply an Erlang prefix operator to x. Returns NULL on failure; an invalid operand raises badarith
  * or badarg. */
@@ -197,9 +177,6 @@ const struct term *operator_unary(struct machine *m, enum ast_op op, const struc
  * badarith or badarg. */
 const struct term *operator_binary(struct machine *m, enum ast_op op, const struct term *x,
                                    const struct term *y);
-
-/* Return x ++ y, or NULL on failure. Raises badarg if x is not a proper list. */
-const struct term *operator_append(struct machine *m, const struct term *x, const struct term *y);
 
 /* Call an Erlang fun with n arguments. Returns its value, or NULL on failure. */
 const struct term *apply_fun(struct machine *m, const struct term *fun,
@@ -219,10 +196,5 @@ const struct term *apply_call(struct machine *m, const struct ast *x, const stru
 
 /* Return true if t is a fun of the given arity. */
 bool is_fun_of_arity(const struct term *t, unsigned arity);
-
-/* Look up the builtin module:function/arity. Returns NULL if there is none. */
-const struct builtin *builtin_find(const char *module, const char *function, size_t arity);
-/* Return true if erlang:function/arity may be called in a guard. */
-bool builtin_is_guard_bif(const char *function, size_t arity);
 
 #endif

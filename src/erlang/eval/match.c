@@ -125,8 +125,6 @@ static enum match match_node(struct machine *m, const struct ast *pattern, const
 		return match_tuple(m, pattern, value, env, barrier);
 	case AST_MAP:
 		return match_map(m, pattern, value, env, barrier);
-	case AST_BINARY:
-		return bits_match(m, pattern, value, env, barrier);
 	case AST_MATCH:
 		return match_both(m, pattern, value, env, barrier);
 	case AST_BINARY_OP:

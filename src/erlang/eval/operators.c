@@ -2,40 +2,55 @@
 #include <assert.h>
 #include <math.h>
 
+#include "erlang/eval/limits.h"
 #include "erlang/eval/machine.h"
-#include "erlang/term/integer.h"
 
 static const struct term *badarith(struct machine *m)
 {
 	return machine_error_atom(m, "badarith");
 }
 
-static const struct term *apply_integer_op(struct machine *m, enum integer_op op,
-                                           const struct term *x, const struct term *y)
+/* Store x op y in *ret. Returns true if the result does not fit. */
+static bool integer_op_overflows(enum ast_op op, int64_t x, int64_t y, int64_t *ret)
 {
-	const struct term *t = NULL;
-	enum status st;
+	switch (op) {
+	case OP_PLUS:
+		return __builtin_add_overflow(x, y, ret);
+	case OP_MINUS:
+		return __builtin_sub_overflow(x, y, ret);
+	case OP_TIMES:
+		return __builtin_mul_overflow(x, y, ret);
+	case OP_DIV:
+		if (x == INT64_MIN && y == -1)
+			return true;
+		*ret = x / y;
+		return false;
+	default:
+		assert(op == OP_REM);
+		*ret = y == -1 ? 0 : x % y;
+		return false;
+	}
+}
 
-	if (!term_is_integer(x) || !term_is_integer(y))
+static const struct term *apply_integer_op(struct machine *m, enum ast_op op, const struct term *x,
+                                           const struct term *y)
+{
+	int64_t result;
+
+	if (term_type(x) != TERM_INT || term_type(y) != TERM_INT ||
+	    ((op == OP_DIV || op == OP_REM) && term_int_value(y) == 0))
 		return badarith(m);
-	if (!machine_charge(m, (term_weight(x) + term_weight(y)) / 4))
-		return NULL;
-	st = integer_compute(m->arena, op, x, y, &t);
-	if (st == ST_OK)
-		return t;
-	if (st == ST_INVALID)
-		return badarith(m);
-	return st == ST_LIMIT ? machine_error_atom(m, "system_limit")
-	                      : machine_raise_limit(m, NULL);
+	if (integer_op_overflows(op, term_int_value(x), term_int_value(y), &result))
+		return machine_raise_unsupported(m, EVAL_INTEGER_TOO_LARGE);
+	return term_int(m->arena, result);
 }
 
 static bool number_to_double(const struct term *t, double *ret)
 {
-	if (term_type(t) == TERM_FLOAT) {
-		*ret = term_float_value(t);
-		return true;
-	}
-	return term_is_integer(t) && integer_to_double(t, ret) == ST_OK;
+	if (term_type(t) != TERM_FLOAT && term_type(t) != TERM_INT)
+		return false;
+	*ret = term_type(t) == TERM_FLOAT ? term_float_value(t) : (double)term_int_value(t);
+	return true;
 }
 
 static const struct term *apply_float_op(struct machine *m, enum ast_op op, const struct term *x,
@@ -58,13 +73,16 @@ static const struct term *apply_float_op(struct machine *m, enum ast_op op, cons
 	return isfinite(v) ? term_float(m->arena, v) : badarith(m);
 }
 
-static const struct term *apply_arithmetic(struct machine *m, enum ast_op op,
-                                           enum integer_op integer, const struct term *x,
+static const struct term *apply_arithmetic(struct machine *m, enum ast_op op, const struct term *x,
                                            const struct term *y)
 {
-	if (term_type(x) == TERM_FLOAT || term_type(y) == TERM_FLOAT)
+	const bool has_float = term_type(x) == TERM_FLOAT || term_type(y) == TERM_FLOAT;
+
+	if (term_type(x) == TERM_BIG || term_type(y) == TERM_BIG)
+		return machine_raise_unsupported(m, EVAL_INTEGER_TOO_LARGE);
+	if (op == OP_DIVIDE || (has_float && op != OP_DIV && op != OP_REM))
 		return apply_float_op(m, op, x, y);
-	return apply_integer_op(m, integer, x, y);
+	return apply_integer_op(m, op, x, y);
 }
 
 static const struct term *apply_boolean_op(struct machine *m, enum ast_op op, const struct term *x,
@@ -106,7 +124,8 @@ static const struct term *apply_comparison(struct machine *m, enum ast_op op, co
 	return term_bool(m->arena, holds);
 }
 
-const struct term *operator_append(struct machine *m, const struct term *x, const struct term *y)
+static const struct term *append_lists(struct machine *m, const struct term *x,
+                                       const struct term *y)
 {
 	struct vec v;
 
@@ -151,39 +170,13 @@ const struct term *operator_unary(struct machine *m, enum ast_op op, const struc
 		if (term_is_atom(x, "true") || term_is_atom(x, "false"))
 			return term_bool(m->arena, term_is_atom(x, "false"));
 		return machine_error_atom(m, "badarg");
-	case OP_BNOT:
-		return apply_integer_op(m, INTEGER_SUB, term_int(m->arena, -1), x);
 	case OP_MINUS:
 		if (term_type(x) == TERM_FLOAT)
 			return term_float(m->arena, -term_float_value(x));
-		return apply_integer_op(m, INTEGER_SUB, term_int(m->arena, 0), x);
+		return apply_arithmetic(m, OP_MINUS, term_int(m->arena, 0), x);
 	default:
 		assert(op == OP_PLUS);
-		if (term_type(x) == TERM_FLOAT || term_is_integer(x))
-			return x;
-		return badarith(m);
-	}
-}
-
-static const struct term *operator_integer(struct machine *m, enum ast_op op, const struct term *x,
-                                           const struct term *y)
-{
-	switch (op) {
-	case OP_DIV:
-		return apply_integer_op(m, INTEGER_DIV, x, y);
-	case OP_REM:
-		return apply_integer_op(m, INTEGER_REM, x, y);
-	case OP_BAND:
-		return apply_integer_op(m, INTEGER_AND, x, y);
-	case OP_BOR:
-		return apply_integer_op(m, INTEGER_OR, x, y);
-	case OP_BXOR:
-		return apply_integer_op(m, INTEGER_XOR, x, y);
-	case OP_BSL:
-		return apply_integer_op(m, INTEGER_SHIFT_LEFT, x, y);
-	default:
-		assert(op == OP_BSR);
-		return apply_integer_op(m, INTEGER_SHIFT_RIGHT, x, y);
+		return apply_arithmetic(m, OP_TIMES, term_int(m->arena, 1), x);
 	}
 }
 
@@ -191,24 +184,14 @@ const struct term *operator_binary(struct machine *m, enum ast_op op, const stru
                                    const struct term *y)
 {
 	switch (op) {
-	case OP_PLUS:
-		return apply_arithmetic(m, op, INTEGER_ADD, x, y);
-	case OP_MINUS:
-		return apply_arithmetic(m, op, INTEGER_SUB, x, y);
-	case OP_TIMES:
-		return apply_arithmetic(m, op, INTEGER_MUL, x, y);
-	case OP_DIVIDE:
-		return apply_float_op(m, op, x, y);
 	case OP_AND:
 	case OP_OR:
 	case OP_XOR:
 		return apply_boolean_op(m, op, x, y);
 	case OP_APPEND:
-		return operator_append(m, x, y);
+		return append_lists(m, x, y);
 	case OP_SUBTRACT:
 		return subtract_lists(m, x, y);
-	case OP_SEND:
-		return machine_error_atom(m, "sending_is_not_supported");
 	case OP_EQUAL:
 	case OP_NOT_EQUAL:
 	case OP_EXACT:
@@ -219,6 +202,6 @@ const struct term *operator_binary(struct machine *m, enum ast_op op, const stru
 	case OP_GREATER_EQUAL:
 		return apply_comparison(m, op, x, y);
 	default:
-		return operator_integer(m, op, x, y);
+		return apply_arithmetic(m, op, x, y);
 	}
 }

@@ -34,7 +34,6 @@ static const struct operator_def {
 	enum associativity assoc;
 } operators[] = {
     {"=", AST_MATCH, OP_EXACT, LEVEL_MATCH, ASSOC_RIGHT},
-    {"!", AST_BINARY_OP, OP_SEND, LEVEL_MATCH, ASSOC_RIGHT},
     {"orelse", AST_ORELSE, OP_OR, LEVEL_ORELSE, ASSOC_RIGHT},
     {"andalso", AST_ANDALSO, OP_AND, LEVEL_ANDALSO, ASSOC_RIGHT},
     {"==", AST_BINARY_OP, OP_EQUAL, LEVEL_COMPARE, ASSOC_NONE},
@@ -49,24 +48,18 @@ static const struct operator_def {
     {"--", AST_BINARY_OP, OP_SUBTRACT, LEVEL_LIST, ASSOC_RIGHT},
     {"+", AST_BINARY_OP, OP_PLUS, LEVEL_ADD, ASSOC_LEFT},
     {"-", AST_BINARY_OP, OP_MINUS, LEVEL_ADD, ASSOC_LEFT},
-    {"bor", AST_BINARY_OP, OP_BOR, LEVEL_ADD, ASSOC_LEFT},
-    {"bxor", AST_BINARY_OP, OP_BXOR, LEVEL_ADD, ASSOC_LEFT},
-    {"bsl", AST_BINARY_OP, OP_BSL, LEVEL_ADD, ASSOC_LEFT},
-    {"bsr", AST_BINARY_OP, OP_BSR, LEVEL_ADD, ASSOC_LEFT},
     {"or", AST_BINARY_OP, OP_OR, LEVEL_ADD, ASSOC_LEFT},
     {"xor", AST_BINARY_OP, OP_XOR, LEVEL_ADD, ASSOC_LEFT},
     {"*", AST_BINARY_OP, OP_TIMES, LEVEL_MULTIPLY, ASSOC_LEFT},
     {"/", AST_BINARY_OP, OP_DIVIDE, LEVEL_MULTIPLY, ASSOC_LEFT},
     {"div", AST_BINARY_OP, OP_DIV, LEVEL_MULTIPLY, ASSOC_LEFT},
     {"rem", AST_BINARY_OP, OP_REM, LEVEL_MULTIPLY, ASSOC_LEFT},
-    {"band", AST_BINARY_OP, OP_BAND, LEVEL_MULTIPLY, ASSOC_LEFT},
     {"and", AST_BINARY_OP, OP_AND, LEVEL_MULTIPLY, ASSOC_LEFT},
 };
 
 static const struct operator_def prefixes[] = {
     {"+", AST_UNARY, OP_PLUS, LEVEL_PREFIX, ASSOC_RIGHT},
     {"-", AST_UNARY, OP_MINUS, LEVEL_PREFIX, ASSOC_RIGHT},
-    {"bnot", AST_UNARY, OP_BNOT, LEVEL_PREFIX, ASSOC_RIGHT},
     {"not", AST_UNARY, OP_NOT, LEVEL_PREFIX, ASSOC_RIGHT},
 };
 
@@ -75,7 +68,7 @@ bool parser_out_of_memory(struct parser *p)
 	if (p->st == ST_OK) {
 		p->st = ST_LIMIT;
 		p->error = (struct syntax_error){p->token.line, p->token.column,
-		                                 "the program is too large"};
+		                                 "the program is too large", false};
 	}
 	return false;
 }
@@ -92,7 +85,8 @@ bool parser_advance(struct parser *p)
 	if (st != ST_INVALID)
 		return parser_out_of_memory(p);
 	p->st = st;
-	p->error = (struct syntax_error){p->token.line, p->token.column, p->lexer.message};
+	p->error = (struct syntax_error){p->token.line, p->token.column, p->lexer.message,
+	                                 strcmp(p->lexer.message, EVAL_INTEGER_TOO_LARGE) == 0};
 	return false;
 }
 
@@ -120,9 +114,29 @@ const struct ast *parser_fail(struct parser *p, const char *message)
 {
 	if (p->st == ST_OK) {
 		p->st = ST_INVALID;
-		p->error = (struct syntax_error){p->token.line, p->token.column, message};
+		p->error = (struct syntax_error){p->token.line, p->token.column, message, false};
 	}
 	return NULL;
+}
+
+const struct ast *parser_unsupported(struct parser *p, const char *message)
+{
+	if (p->st != ST_OK)
+		return NULL;
+	(void)parser_fail(p, message);
+	p->error.unsupported = true;
+	return NULL;
+}
+
+static bool at_unsupported_operator(const struct parser *p)
+{
+	static const char *const names[] = {"!", "<=", "band", "bnot", "bor", "bsl", "bsr", "bxor"};
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+		if (parser_at(p, names[i]))
+			return true;
+	}
+	return false;
 }
 
 const struct ast *parser_unexpected(struct parser *p)
@@ -133,6 +147,8 @@ const struct ast *parser_unexpected(struct parser *p)
 
 	if (p->st != ST_OK)
 		return NULL;
+	if (at_unsupported_operator(p))
+		return parser_unsupported(p, "this operator is not supported");
 	buf_init(&found, 4096);
 	if (p->token.kind == TOKEN_END || p->token.kind == TOKEN_DOT)
 		buf_printf(&found, "the end");
@@ -361,7 +377,7 @@ static enum status parse_source(struct arena *a, const char *text, size_t len, b
 	struct ast *x;
 
 	if (len > EVAL_TEXT_MAX) {
-		*ret_error = (struct syntax_error){1, 1, "the program is too large"};
+		*ret_error = (struct syntax_error){1, 1, "the program is too large", false};
 		return ST_LIMIT;
 	}
 	lexer_init(&p.lexer, a, text, len);

@@ -49,6 +49,8 @@ bool parser_expect(struct parser *p, const char *word_or_punct);
 /* Record a syntax error at the current token, unless an error is already recorded. message is not
  * copied. Always returns NULL. */
 const struct ast *parser_fail(struct parser *p, const char *message);
+/* Like parser_fail(), for valid Erlang that the evaluator does not implement. */
+const struct ast *parser_unsupported(struct parser *p, const char *message);
 /* Record the error "syntax error before: ..." for the current token. Always returns NULL. */
 const struct ast *parser_unexpected(struct parser *p);
 /* Make items the children of the node x, without copying them, and return x. */
@@ -84,11 +86,7 @@ const struct ast *parse_body(struct parser *p);
 
 /* Parse an expression that starts with case, if, try, fun or begin. Returns NULL on error. */
 const struct ast *parse_keyword_expr(struct parser *p);
-/* Parse a binary or a binary comprehension. The current token must be "<<". Returns NULL on
- * error. */
+/* Parse a binary literal. The current token must be "<<". Returns NULL on error. */
 const struct ast *parse_binary(struct parser *p);
-/* Parse the generators and filters of the comprehension x, and consume the closing bracket. Returns
- * false on error. */
-bool parse_qualifiers(struct parser *p, struct ast *x, const char *closing);
 
 #endif

@@ -284,7 +284,7 @@ const struct ast *parse_keyword_expr(struct parser *p)
 	if (x == NULL)
 		return NULL;
 	if (parser_at(p, "receive"))
-		return parser_fail(p, "receive is not supported: there is no mailbox here");
+		return parser_unsupported(p, "receive is not supported: there is no mailbox here");
 	if (parser_accept(p, "case"))
 		return parse_case(p, x);
 	if (parser_accept(p, "if"))

@@ -1,5 +1,7 @@
 /* Parsing of operands (literals, variables, lists, tuples, maps and parenthesized expressions) and
  * their suffixes. */
+#include <string.h>
+
 #include "erlang/eval/parser_core.h"
 
 /* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers */
@@ -65,13 +67,46 @@ static bool parse_sequence(struct parser *p, const char *closing, struct ast_vec
 	return parser_expect(p, closing);
 }
 
+/* Parse the generators and filters of the comprehension x, and consume the closing bracket. */
+static bool parse_qualifiers(struct parser *p, struct ast *x)
+{
+	struct ast_qualifier *at = NULL;
+	size_t cap = 0;
+	size_t n = 0;
+
+	do {
+		if (n == cap) {
+			struct ast_qualifier *grown;
+
+			cap = cap == 0 ? 4 : cap * 2;
+			grown = parser_alloc_array(p, cap, sizeof *grown);
+			if (grown == NULL)
+				return false;
+			if (n > 0)
+				memcpy(grown, at, n * sizeof *grown);
+			at = grown;
+		}
+		at[n].source = parse_expr(p);
+		if (parser_accept(p, "<-")) {
+			at[n].pattern = at[n].source;
+			at[n].source = parse_expr(p);
+		}
+		if (at[n].source == NULL)
+			return false;
+		n++;
+	} while (parser_accept(p, ","));
+	x->qualifiers = at;
+	x->n_qualifiers = n;
+	return parser_expect(p, "]");
+}
+
 static const struct ast *parse_list_comprehension(struct parser *p, struct ast *x,
                                                   const struct ast *body)
 {
 	struct ast_vec items = {0};
 
 	x->kind = AST_LIST_COMP;
-	if (!parser_push(p, &items, body) || !parse_qualifiers(p, x, "]"))
+	if (!parser_push(p, &items, body) || !parse_qualifiers(p, x))
 		return NULL;
 	return parser_set_children(x, &items);
 }
@@ -123,7 +158,7 @@ static const struct ast *parse_map(struct parser *p, const struct ast *base)
 	if (x == NULL || !parser_advance(p))
 		return NULL;
 	if (!parser_at(p, "{"))
-		return parser_fail(p, "records are not supported");
+		return parser_unsupported(p, "records are not supported");
 	(void)parser_advance(p);
 	x->tail = base;
 	while (!parser_at(p, "}")) {

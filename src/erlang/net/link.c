@@ -267,6 +267,21 @@ enum status link_send_message(struct net_conn *c, const struct dist_message *m)
 	return st;
 }
 
+static void reject_big_integer(struct net *n, uint64_t call_id)
+{
+	static const char text[] =
+	    "integers must fit in 64 bits, with a sign; send a binary instead";
+	struct arena a;
+	const struct term *reason;
+
+	arena_init(&a, 4096);
+	reason = term_tuple2(&a, term_atom(&a, "integer_too_large"),
+	                     term_binary(&a, text, sizeof text - 1));
+	if (reason != NULL)
+		(void)!net_call_fail(n, call_id, "error", reason);
+	arena_close(&a);
+}
+
 static void dispatch_call(struct net_conn *c, const struct service_result *r)
 {
 	struct net *n = c->net;
@@ -278,7 +293,9 @@ static void dispatch_call(struct net_conn *c, const struct service_result *r)
 	                        .group_leader = r->group_leader,
 	                        .id = r->id};
 
-	if (n->ops.on_call != NULL)
+	if (term_contains_big(call.args))
+		reject_big_integer(n, call.id);
+	else if (n->ops.on_call != NULL)
 		n->ops.on_call(n->ops.arg, &call);
 }
 

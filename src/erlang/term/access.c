@@ -33,9 +33,22 @@ bool term_is_list(const struct term *t)
 	return t->type == TERM_NIL || t->type == TERM_CONS;
 }
 
-bool term_is_integer(const struct term *t)
+/* NOLINTNEXTLINE(misc-no-recursion): bounded by TERM_DEPTH_MAX */
+bool term_contains_big(const struct term *t)
 {
-	return t->type == TERM_INT || t->type == TERM_BIG;
+	for (; t->type == TERM_CONS; t = t->cons.tail) {
+		if (term_contains_big(t->cons.head))
+			return true;
+	}
+	for (size_t i = 0; t->type == TERM_TUPLE && i < t->tuple.n; i++) {
+		if (term_contains_big(t->tuple.items[i]))
+			return true;
+	}
+	for (size_t i = 0; t->type == TERM_MAP && i < t->map.n; i++) {
+		if (term_contains_big(t->map.keys[i]) || term_contains_big(t->map.values[i]))
+			return true;
+	}
+	return t->type == TERM_BIG;
 }
 
 struct term_bytes term_binary_bytes(const struct term *t)

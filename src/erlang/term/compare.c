@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "erlang/term/integer.h"
 #include "erlang/term/repr.h"
 #include "erlang/term/term.h"
 
@@ -120,7 +121,7 @@ int term_compare(const struct term *x, const struct term *y, bool exact)
 	case TERM_INT:
 	case TERM_BIG:
 	case TERM_FLOAT:
-		return term_compare_numbers(x, y, exact);
+		return integer_compare_numbers(x, y, exact);
 	case TERM_ATOM:
 		return strcmp(x->atom.text, y->atom.text);
 	case TERM_REF:

@@ -93,10 +93,10 @@ static enum status decode_big(struct decoder *d, uint8_t tag, const struct term 
 	uint8_t sign;
 	size_t len;
 
-	if (read_size(d, tag == ERL_SMALL_BIG_EXT ? 1 : 4, &len) != ST_OK ||
+	if (read_size(d, tag == ETF_SMALL_BIG ? 1 : 4, &len) != ST_OK ||
 	    cursor_u8(&d->in, &sign) != ST_OK || cursor_bytes(&d->in, len, &bytes) != ST_OK)
 		return ST_MALFORMED;
-	return integer_from_bytes(d->arena, bytes, len, sign != 0, ret);
+	return set_result(integer_from_bytes(d->arena, bytes, len, sign != 0), ret);
 }
 
 static enum status decode_float(struct decoder *d, uint8_t tag, const struct term **ret)
@@ -158,7 +158,7 @@ static enum status decode_atom_utf8(struct decoder *d, uint8_t tag, const struct
 	const uint8_t *bytes;
 	size_t len;
 
-	if (read_block(d, tag == ERL_SMALL_ATOM_UTF8_EXT ? 1 : 2, &bytes, &len) != ST_OK)
+	if (read_block(d, tag == ETF_SMALL_ATOM_UTF8 ? 1 : 2, &bytes, &len) != ST_OK)
 		return ST_MALFORMED;
 	return atom_from_utf8(d, bytes, len, ret);
 }
@@ -170,7 +170,7 @@ static enum status decode_atom_latin1(struct decoder *d, uint8_t tag, const stru
 	size_t out = 0;
 	size_t len;
 
-	if (read_block(d, tag == ERL_SMALL_ATOM_EXT ? 1 : 2, &bytes, &len) != ST_OK ||
+	if (read_block(d, tag == ETF_SMALL_ATOM ? 1 : 2, &bytes, &len) != ST_OK ||
 	    len > ATOM_BYTES_MAX / 4)
 		return ST_MALFORMED;
 	for (size_t i = 0; i < len; i++)
@@ -210,7 +210,7 @@ static enum status decode_pid(struct decoder *d, uint8_t tag, const struct term 
 	if (st != ST_OK)
 		return st;
 	if (cursor_u32(&d->in, &number) != ST_OK || cursor_u32(&d->in, &id.serial) != ST_OK ||
-	    read_creation(d, tag == ERL_NEW_PID_EXT, &id.creation) != ST_OK)
+	    read_creation(d, tag == ETF_NEW_PID, &id.creation) != ST_OK)
 		return ST_MALFORMED;
 	id.id = number;
 	return set_result(term_pid(d->arena, &id), ret);
@@ -224,7 +224,7 @@ static enum status decode_port(struct decoder *d, uint8_t tag, const struct term
 
 	if (st != ST_OK)
 		return st;
-	if (tag == ERL_V4_PORT_EXT) {
+	if (tag == ETF_V4_PORT) {
 		if (cursor_u64(&d->in, &id.id) != ST_OK)
 			return ST_MALFORMED;
 	} else {
@@ -232,7 +232,7 @@ static enum status decode_port(struct decoder *d, uint8_t tag, const struct term
 			return ST_MALFORMED;
 		id.id = number;
 	}
-	if (read_creation(d, tag != ERL_PORT_EXT, &id.creation) != ST_OK)
+	if (read_creation(d, tag != ETF_PORT, &id.creation) != ST_OK)
 		return ST_MALFORMED;
 	return set_result(term_port(d->arena, &id), ret);
 }
@@ -243,7 +243,7 @@ static enum status decode_ref(struct decoder *d, uint8_t tag, const struct term 
 	enum status st;
 	size_t n = 1;
 
-	if (tag != ERL_REFERENCE_EXT && read_size(d, 2, &n) != ST_OK)
+	if (tag != ETF_REFERENCE && read_size(d, 2, &n) != ST_OK)
 		return ST_MALFORMED;
 	if (n < 1 || n > 5)
 		return ST_MALFORMED;
@@ -252,11 +252,11 @@ static enum status decode_ref(struct decoder *d, uint8_t tag, const struct term 
 		return st;
 	id.n_words = (unsigned)n;
 	/* In the legacy REFERENCE_EXT format, the ID precedes the creation. */
-	if (tag == ERL_REFERENCE_EXT && cursor_u32(&d->in, &id.words[0]) != ST_OK)
+	if (tag == ETF_REFERENCE && cursor_u32(&d->in, &id.words[0]) != ST_OK)
 		return ST_MALFORMED;
-	if (read_creation(d, tag == ERL_NEWER_REFERENCE_EXT, &id.creation) != ST_OK)
+	if (read_creation(d, tag == ETF_NEWER_REFERENCE, &id.creation) != ST_OK)
 		return ST_MALFORMED;
-	for (size_t i = 0; tag != ERL_REFERENCE_EXT && i < n; i++) {
+	for (size_t i = 0; tag != ETF_REFERENCE && i < n; i++) {
 		if (cursor_u32(&d->in, &id.words[i]) != ST_OK)
 			return ST_MALFORMED;
 	}
@@ -288,7 +288,7 @@ static enum status decode_tuple(struct decoder *d, uint8_t tag, const struct ter
 	enum status st;
 	size_t n;
 
-	if (read_size(d, tag == ERL_SMALL_TUPLE_EXT ? 1 : 4, &n) != ST_OK || n > ETF_ARITY_MAX)
+	if (read_size(d, tag == ETF_SMALL_TUPLE ? 1 : 4, &n) != ST_OK || n > ETF_ARITY_MAX)
 		return ST_MALFORMED;
 	st = decode_items(d, n, &items);
 	return st == ST_OK ? set_result(term_tuple(d->arena, items, n), ret) : st;
@@ -445,34 +445,34 @@ static enum status decode_fun(struct decoder *d, uint8_t tag, const struct term 
 typedef enum status decode_fn(struct decoder *d, uint8_t tag, const struct term **ret);
 
 static decode_fn *const decoders[256] = {
-    [ERL_SMALL_INTEGER_EXT] = decode_small_int,
-    [ERL_INTEGER_EXT] = decode_int,
-    [ERL_SMALL_BIG_EXT] = decode_big,
-    [ERL_LARGE_BIG_EXT] = decode_big,
+    [ETF_SMALL_INTEGER] = decode_small_int,
+    [ETF_INTEGER] = decode_int,
+    [ETF_SMALL_BIG] = decode_big,
+    [ETF_LARGE_BIG] = decode_big,
     [ETF_NEW_FLOAT] = decode_float,
-    [ERL_FLOAT_EXT] = decode_legacy_float,
-    [ERL_ATOM_UTF8_EXT] = decode_atom_utf8,
-    [ERL_SMALL_ATOM_UTF8_EXT] = decode_atom_utf8,
-    [ERL_ATOM_EXT] = decode_atom_latin1,
-    [ERL_SMALL_ATOM_EXT] = decode_atom_latin1,
-    [ERL_PID_EXT] = decode_pid,
-    [ERL_NEW_PID_EXT] = decode_pid,
-    [ERL_PORT_EXT] = decode_port,
-    [ERL_NEW_PORT_EXT] = decode_port,
-    [ERL_V4_PORT_EXT] = decode_port,
-    [ERL_REFERENCE_EXT] = decode_ref,
-    [ERL_NEW_REFERENCE_EXT] = decode_ref,
-    [ERL_NEWER_REFERENCE_EXT] = decode_ref,
-    [ERL_SMALL_TUPLE_EXT] = decode_tuple,
-    [ERL_LARGE_TUPLE_EXT] = decode_tuple,
-    [ERL_NIL_EXT] = decode_nil,
-    [ERL_STRING_EXT] = decode_string,
-    [ERL_LIST_EXT] = decode_list,
-    [ERL_MAP_EXT] = decode_map,
-    [ERL_BINARY_EXT] = decode_binary,
-    [ERL_BIT_BINARY_EXT] = decode_bits,
-    [ERL_EXPORT_EXT] = decode_export,
-    [ERL_NEW_FUN_EXT] = decode_fun,
+    [ETF_FLOAT] = decode_legacy_float,
+    [ETF_ATOM_UTF8] = decode_atom_utf8,
+    [ETF_SMALL_ATOM_UTF8] = decode_atom_utf8,
+    [ETF_ATOM] = decode_atom_latin1,
+    [ETF_SMALL_ATOM] = decode_atom_latin1,
+    [ETF_PID] = decode_pid,
+    [ETF_NEW_PID] = decode_pid,
+    [ETF_PORT] = decode_port,
+    [ETF_NEW_PORT] = decode_port,
+    [ETF_V4_PORT] = decode_port,
+    [ETF_REFERENCE] = decode_ref,
+    [ETF_NEW_REFERENCE] = decode_ref,
+    [ETF_NEWER_REFERENCE] = decode_ref,
+    [ETF_SMALL_TUPLE] = decode_tuple,
+    [ETF_LARGE_TUPLE] = decode_tuple,
+    [ETF_NIL] = decode_nil,
+    [ETF_STRING] = decode_string,
+    [ETF_LIST] = decode_list,
+    [ETF_MAP] = decode_map,
+    [ETF_BINARY] = decode_binary,
+    [ETF_BIT_BINARY] = decode_bits,
+    [ETF_EXPORT] = decode_export,
+    [ETF_NEW_FUN] = decode_fun,
 };
 
 /* Decode one term. Recursion is bounded by ETF_DEPTH_MAX. */

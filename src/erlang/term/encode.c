@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "erlang/term/etf.h"
-#include "erlang/term/integer.h"
 #include "erlang/term/repr.h"
 #include "erlang/term/term.h"
 
@@ -15,42 +14,44 @@ static enum status encode_term(struct buf *b, const struct term *t);
 static void encode_atom(struct buf *b, const char *text, size_t len)
 {
 	if (len < 256) {
-		buf_u8(b, ERL_SMALL_ATOM_UTF8_EXT);
+		buf_u8(b, ETF_SMALL_ATOM_UTF8);
 		buf_u8(b, (uint8_t)len);
 	} else {
-		buf_u8(b, ERL_ATOM_UTF8_EXT);
+		buf_u8(b, ETF_ATOM_UTF8);
 		buf_u16(b, (uint16_t)len);
 	}
 	buf_bytes(b, text, len);
 }
 
-static void encode_integer(struct buf *b, const struct term *t)
+static void encode_big(struct buf *b, const struct term_big *big)
 {
-	size_t len;
-	uint8_t *bytes;
-
-	if (t->type == TERM_INT && t->integer >= 0 && t->integer < 256) {
-		buf_u8(b, ERL_SMALL_INTEGER_EXT);
-		buf_u8(b, (uint8_t)t->integer);
-		return;
-	}
-	if (t->type == TERM_INT && t->integer >= INT32_MIN && t->integer <= INT32_MAX) {
-		buf_u8(b, ERL_INTEGER_EXT);
-		buf_u32(b, (uint32_t)t->integer);
-		return;
-	}
-	len = integer_byte_count(t);
-	if (len < 256) {
-		buf_u8(b, ERL_SMALL_BIG_EXT);
-		buf_u8(b, (uint8_t)len);
+	if (big->len < 256) {
+		buf_u8(b, ETF_SMALL_BIG);
+		buf_u8(b, (uint8_t)big->len);
 	} else {
-		buf_u8(b, ERL_LARGE_BIG_EXT);
-		buf_u32(b, (uint32_t)len);
+		buf_u8(b, ETF_LARGE_BIG);
+		buf_u32(b, (uint32_t)big->len);
 	}
-	buf_u8(b, integer_sign(t) < 0);
-	bytes = buf_extend(b, len);
-	if (bytes != NULL)
-		integer_to_bytes(t, bytes);
+	buf_u8(b, big->negative);
+	buf_bytes(b, big->magnitude, big->len);
+}
+
+static void encode_integer(struct buf *b, int64_t v)
+{
+	uint8_t bytes[sizeof v];
+	struct term_big big = {bytes, 0, v < 0};
+
+	if (v >= 0 && v < 256) {
+		buf_u8(b, ETF_SMALL_INTEGER);
+		buf_u8(b, (uint8_t)v);
+	} else if (v >= INT32_MIN && v <= INT32_MAX) {
+		buf_u8(b, ETF_INTEGER);
+		buf_u32(b, (uint32_t)v);
+	} else {
+		for (uint64_t rest = v < 0 ? 0 - (uint64_t)v : (uint64_t)v; rest != 0; rest >>= 8)
+			bytes[big.len++] = (uint8_t)rest;
+		encode_big(b, &big);
+	}
 }
 
 static void encode_float(struct buf *b, double v)
@@ -68,19 +69,19 @@ static void encode_identifier(struct buf *b, const struct term *t)
 
 	switch ((enum term_type)t->type) {
 	case TERM_PID:
-		buf_u8(b, ERL_NEW_PID_EXT);
+		buf_u8(b, ETF_NEW_PID);
 		encode_atom(b, id->node, strlen(id->node));
 		buf_u32(b, (uint32_t)id->id);
 		buf_u32(b, id->serial);
 		break;
 	case TERM_PORT:
-		buf_u8(b, ERL_V4_PORT_EXT);
+		buf_u8(b, ETF_V4_PORT);
 		encode_atom(b, id->node, strlen(id->node));
 		buf_u64(b, id->id);
 		break;
 	default:
 		assert(t->type == TERM_REF);
-		buf_u8(b, ERL_NEWER_REFERENCE_EXT);
+		buf_u8(b, ETF_NEWER_REFERENCE);
 		buf_u16(b, (uint16_t)id->n_words);
 		encode_atom(b, id->node, strlen(id->node));
 		break;
@@ -98,10 +99,10 @@ static enum status encode_fun(struct buf *b, const struct term_fun *fun)
 		buf_bytes(b, fun->raw, fun->raw_len);
 		return ST_OK;
 	}
-	buf_u8(b, ERL_EXPORT_EXT);
+	buf_u8(b, ETF_EXPORT);
 	encode_atom(b, fun->module, strlen(fun->module));
 	encode_atom(b, fun->function, strlen(fun->function));
-	buf_u8(b, ERL_SMALL_INTEGER_EXT);
+	buf_u8(b, ETF_SMALL_INTEGER);
 	buf_u8(b, (uint8_t)fun->arity);
 	return ST_OK;
 }
@@ -110,7 +111,7 @@ static void encode_bytes(struct buf *b, const struct term_bytes *bytes)
 {
 	const bool byte_aligned = bytes->tail_bits == 8;
 
-	buf_u8(b, byte_aligned ? ERL_BINARY_EXT : ERL_BIT_BINARY_EXT);
+	buf_u8(b, byte_aligned ? ETF_BINARY : ETF_BIT_BINARY);
 	buf_u32(b, (uint32_t)bytes->len);
 	if (!byte_aligned)
 		buf_u8(b, (uint8_t)bytes->tail_bits);
@@ -137,7 +138,7 @@ static enum status encode_list(struct buf *b, const struct term *t)
 	uint32_t n = 0;
 
 	if (is_byte_list(t)) {
-		buf_u8(b, ERL_STRING_EXT);
+		buf_u8(b, ETF_STRING);
 		buf_u16(b, (uint16_t)term_length(t));
 		for (; t->type == TERM_CONS; t = t->cons.tail)
 			buf_u8(b, (uint8_t)t->cons.head->integer);
@@ -145,7 +146,7 @@ static enum status encode_list(struct buf *b, const struct term *t)
 	}
 	for (const struct term *l = t; l->type == TERM_CONS; l = l->cons.tail)
 		n++;
-	buf_u8(b, ERL_LIST_EXT);
+	buf_u8(b, ETF_LIST);
 	buf_u32(b, n);
 	for (; st == ST_OK && t->type == TERM_CONS; t = t->cons.tail)
 		st = encode_term(b, t->cons.head);
@@ -157,10 +158,10 @@ static enum status encode_tuple(struct buf *b, const struct term *t)
 	enum status st = ST_OK;
 
 	if (t->tuple.n < 256) {
-		buf_u8(b, ERL_SMALL_TUPLE_EXT);
+		buf_u8(b, ETF_SMALL_TUPLE);
 		buf_u8(b, (uint8_t)t->tuple.n);
 	} else {
-		buf_u8(b, ERL_LARGE_TUPLE_EXT);
+		buf_u8(b, ETF_LARGE_TUPLE);
 		buf_u32(b, (uint32_t)t->tuple.n);
 	}
 	for (size_t i = 0; st == ST_OK && i < t->tuple.n; i++)
@@ -172,7 +173,7 @@ static enum status encode_map(struct buf *b, const struct term *t)
 {
 	enum status st = ST_OK;
 
-	buf_u8(b, ERL_MAP_EXT);
+	buf_u8(b, ETF_MAP);
 	buf_u32(b, (uint32_t)t->map.n);
 	for (size_t i = 0; st == ST_OK && i < t->map.n; i++) {
 		st = encode_term(b, t->map.keys[i]);
@@ -189,8 +190,10 @@ static enum status encode_term(struct buf *b, const struct term *t)
 		return buf_status(b);
 	switch ((enum term_type)t->type) {
 	case TERM_INT:
+		encode_integer(b, t->integer);
+		return ST_OK;
 	case TERM_BIG:
-		encode_integer(b, t);
+		encode_big(b, &t->big);
 		return ST_OK;
 	case TERM_FLOAT:
 		encode_float(b, t->real);
@@ -210,7 +213,7 @@ static enum status encode_term(struct buf *b, const struct term *t)
 	case TERM_MAP:
 		return encode_map(b, t);
 	case TERM_NIL:
-		buf_u8(b, ERL_NIL_EXT);
+		buf_u8(b, ETF_NIL);
 		return ST_OK;
 	case TERM_CONS:
 		return encode_list(b, t);

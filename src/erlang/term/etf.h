@@ -1,17 +1,41 @@
-/* Tags of the Erlang external term format (ETF). Most come from libei's header, so that the values
- * stay in sync.
- *
- * libei's decoders are not used: they take no input length, and read past the end of a message with
- * invalid size fields. This module reads all input through a bounds-checked cursor. */
+/* Tags of the external term format (Erlang Run-Time System User's Guide, "External Term Format").
+ */
 #ifndef ERLANG_TERM_ETF_H
 #define ERLANG_TERM_ETF_H
 
-#include <ei.h>
+enum { ETF_VERSION = 131 };
 
-enum {
-	ETF_VERSION = 131,
-	ETF_COMPRESSED = 'P',
-	ETF_NEW_FLOAT = 'F',
+/* The first byte of an encoded term. */
+enum etf_tag {
+	ETF_NEW_FLOAT = 70,
+	ETF_BIT_BINARY = 77,
+	ETF_COMPRESSED = 80,
+	ETF_NEW_PID = 88,
+	ETF_NEW_PORT = 89,
+	ETF_NEWER_REFERENCE = 90,
+	ETF_SMALL_INTEGER = 97,
+	ETF_INTEGER = 98,
+	ETF_FLOAT = 99,
+	ETF_ATOM = 100,
+	ETF_REFERENCE = 101,
+	ETF_PORT = 102,
+	ETF_PID = 103,
+	ETF_SMALL_TUPLE = 104,
+	ETF_LARGE_TUPLE = 105,
+	ETF_NIL = 106,
+	ETF_STRING = 107,
+	ETF_LIST = 108,
+	ETF_BINARY = 109,
+	ETF_SMALL_BIG = 110,
+	ETF_LARGE_BIG = 111,
+	ETF_NEW_FUN = 112,
+	ETF_EXPORT = 113,
+	ETF_NEW_REFERENCE = 114,
+	ETF_SMALL_ATOM = 115,
+	ETF_MAP = 116,
+	ETF_ATOM_UTF8 = 118,
+	ETF_SMALL_ATOM_UTF8 = 119,
+	ETF_V4_PORT = 120,
 };
 
 #endif

@@ -231,8 +231,7 @@ static bool measure_bytes(struct measurer *m, const struct term *t, unsigned dep
 {
 	const struct term_bytes *bytes = &t->bytes;
 	size_t shown = bytes->len;
-	const bool strings = !m->options->no_strings;
-	const bool utf8 = strings && m->options->unicode && bytes_are_utf8(bytes);
+	const bool utf8 = m->options->unicode && bytes_are_utf8(bytes);
 	uint32_t code;
 
 	if (bytes->len == 0)
@@ -241,7 +240,7 @@ static bool measure_bytes(struct measurer *m, const struct term *t, unsigned dep
 		return init_literal_node("<<...>>", ret);
 	if (depth > 0 && shown > (size_t)STRING_CHARS_PER_DEPTH * (depth - 1))
 		shown = (size_t)STRING_CHARS_PER_DEPTH * (depth - 1);
-	if (!utf8 && !(strings && bytes_are_text(bytes, shown))) {
+	if (!utf8 && !bytes_are_text(bytes, shown)) {
 		print_bytes(&m->text, t, depth);
 		return init_text_node(m, SHAPE_BYTES, ret);
 	}
@@ -269,7 +268,7 @@ static bool measure_subterm(struct measurer *m, const struct term *t, unsigned d
 	case TERM_NIL:
 		return init_literal_node("[]", ret);
 	case TERM_CONS:
-		if (depth != 1 && !m->options->no_strings && list_is_text(t))
+		if (depth != 1 && list_is_text(t))
 			return measure_string(m, t, ret);
 		return measure_list(m, t, depth, ret);
 	case TERM_TUPLE:

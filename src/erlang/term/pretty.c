@@ -336,16 +336,11 @@ static void print_nodes(struct printer *p, const struct layout_node *root, long 
 
 void term_print_with(struct buf *b, const struct term *t, const struct term_print_options *o)
 {
-	struct term_print_options options = *o;
 	struct printer p = {.out = b, .line_max = (long)o->width};
 	struct measurer m;
 	struct layout_node root;
 
-	if (!o->pretty) {
-		options.no_strings = true;
-		p.line_max = 0;
-	}
-	measure_init(&m, &options);
+	measure_init(&m, o);
 	if (measure_term(&m, t, &root))
 		print_nodes(&p, &root, o->column > 0 ? (long)o->column : 1);
 	else if (b->st == ST_OK)
@@ -355,7 +350,7 @@ void term_print_with(struct buf *b, const struct term *t, const struct term_prin
 
 void term_print_pretty(struct buf *b, const struct term *t, unsigned column_max)
 {
-	const struct term_print_options o = {.pretty = true, .column = 1, .width = column_max};
+	const struct term_print_options o = {.column = 1, .width = column_max};
 
 	term_print_with(b, t, &o);
 }

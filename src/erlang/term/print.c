@@ -233,7 +233,7 @@ void print_leaf(struct buf *b, const struct term *t, bool unicode)
 		buf_printf(b, "%lld", (long long)t->integer);
 		return;
 	case TERM_BIG:
-		integer_print(b, t, 10, false);
+		integer_print_big(b, t);
 		return;
 	case TERM_FLOAT:
 		term_print_float(b, t->real);

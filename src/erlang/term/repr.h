@@ -8,8 +8,8 @@
 
 /* Sign and magnitude of an integer that does not fit in an int64_t. */
 struct term_big {
-	const uint64_t *limbs; /* magnitude, least significant first, no leading zero */
-	size_t n;
+	const uint8_t *magnitude; /* little-endian; the last byte is not zero */
+	size_t len;
 	bool negative;
 };
 
@@ -49,13 +49,5 @@ struct term {
 /* Allocate a term whose value the caller fills in. Returns NULL and marks the arena as failed if it
  * is exhausted, or if depth (nesting) or weight (traversal cost) exceeds its limit. */
 struct term *term_alloc(struct arena *a, enum term_type type, size_t depth, uint64_t weight);
-
-/* Create a bignum term, or return NULL on allocation failure. The limbs are borrowed and must
- * outlive the term. */
-const struct term *term_big(struct arena *a, const struct term_big *big);
-
-/* Compare two numeric terms, returning a negative, zero or positive value. If exact is set, all
- * integers sort before all floats. */
-int term_compare_numbers(const struct term *x, const struct term *y, bool exact);
 
 #endif

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/utf8.h"
+#include "erlang/term/integer.h"
 #include "erlang/term/repr.h"
 
 /* NOLINTBEGIN(misc-no-recursion,bugprone-sizeof-expression): recursion is bounded by
@@ -66,16 +67,6 @@ const struct term *term_int(struct arena *a, int64_t v)
 	t = term_alloc(a, TERM_INT, 1, 1);
 	if (t != NULL)
 		t->integer = v;
-	return t;
-}
-
-const struct term *term_big(struct arena *a, const struct term_big *big)
-{
-	struct term *t = term_alloc(a, TERM_BIG, 1, 1 + big->n / 4);
-
-	assert(big->n > 0 && big->limbs[big->n - 1] != 0);
-	if (t != NULL)
-		t->big = *big;
 	return t;
 }
 
@@ -464,12 +455,8 @@ const struct term *term_copy(struct arena *a, const struct term *t)
 		return term_atom_n(a, t->atom.text, t->atom.len);
 	case TERM_NIL:
 		return &nil_term;
-	case TERM_BIG: {
-		struct term_big big = t->big;
-
-		big.limbs = (uint64_t *)(void *)arena_copy(a, big.limbs, big.n * sizeof *big.limbs);
-		return big.limbs == NULL ? NULL : term_big(a, &big);
-	}
+	case TERM_BIG:
+		return integer_from_bytes(a, t->big.magnitude, t->big.len, t->big.negative);
 	case TERM_REF:
 	case TERM_PORT:
 	case TERM_PID:

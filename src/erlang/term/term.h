@@ -209,8 +209,8 @@ const struct term_node_id *term_node_id(const struct term *t);
 /* Return the fields of t, which must be a TERM_FUN. */
 const struct term_fun *term_fun_value(const struct term *t);
 
-/* Return whether t, which may have any type, is a TERM_INT or TERM_BIG. */
-bool term_is_integer(const struct term *t);
+/* Return whether t or any of its subterms is an integer that does not fit in an int64_t. */
+bool term_contains_big(const struct term *t);
 
 /* Return the size in bits of a binary or bitstring. */
 size_t term_bit_size(const struct term *t);
@@ -234,15 +234,13 @@ void term_print_pretty(struct buf *b, const struct term *t, unsigned column_max)
 /* Formatting options for term_print_with(), corresponding to the control sequences of Erlang's
  * io:format. */
 struct term_print_options {
-	bool pretty;     /* print strings as text and wrap lines (~p instead of ~w) */
-	bool no_strings; /* with pretty, disable string detection (~lp) */
-	bool unicode;    /* do not escape Unicode characters (~tp, ~tw) */
+	bool unicode;    /* do not escape Unicode characters (~tp) */
 	unsigned column; /* column at which the output starts, 1-based */
 	unsigned width;  /* line width; 0 disables wrapping */
-	unsigned depth;  /* elide with "..." beyond this depth (~P, ~W); 0 means no limit */
+	unsigned depth;  /* elide with "..." beyond this depth (~P); 0 means no limit */
 };
 
-/* Append t to b with the given formatting options. Errors are recorded in the buffer's status. */
+/* Like term_print_pretty(), with options. Errors are recorded in the buffer's status. */
 void term_print_with(struct buf *b, const struct term *t, const struct term_print_options *o);
 
 /* Append v to b as Erlang prints it: the shortest text that parses back to the same value. */

@@ -1,11 +1,11 @@
 %% Functions that test_erlang.py registers as tools.
 -module(beam).
--export([start/1, stay/1, echo/1, steps/2, crash/1, deep/1, wait/1, waits/1]).
+-export([start/1, stay/1, echo/1, steps/2, crash/1, deep/1, big/1, wait/1, waits/1]).
 
 start(Erlmcp) ->
     [ok = add(Erlmcp, Name, Function) || {Name, Function} <-
         [{echo, {beam, echo}}, {steps, fun beam:steps/2}, {crash, {beam, crash}}, {deep, {beam, deep}},
-         {wait, {beam, wait}}, {waits, {beam, waits}}]],
+         {big, {beam, big}}, {wait, {beam, wait}}, {waits, {beam, waits}}]],
     Resource = [<<"beam://motto">>, <<"A text.">>, {beam, echo}],
     ok = erpc:call(Erlmcp, erlmcp_server, add_resource, Resource),
     ok.
@@ -35,6 +35,9 @@ steps(#{<<"steps">> := Steps}, Client) ->
 
 crash(_) ->
     error({no_such_city, bern}).
+
+big(_) ->
+    1 bsl 64.
 
 %% Return a term that exceeds erlmcp's nesting limit.
 deep(_) ->

@@ -1,4 +1,4 @@
-foreach name : ['bits', 'consult', 'error_text', 'eval', 'format', 'lexer', 'limits', 'parser']
+foreach name : ['consult', 'error_text', 'eval', 'format', 'lexer', 'limits', 'parser']
   test(name, executable('test_' + name, 'test_' + name + '.c', dependencies: [eval_dep, cmocka_dep],
     include_directories: [src_inc, test_inc]), suite: ['unit', 'eval'], protocol: 'tap',
     env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

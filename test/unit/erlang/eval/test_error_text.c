@@ -51,10 +51,58 @@ TEST(exception_escaping_try_keeps_its_message)
 	            "** exception error: undefined function\n");
 }
 
+static bool is_unsupported(const char *text)
+{
+	struct eval_result r;
+	struct eval *e = NULL;
+
+	assert_int_equal(eval_new(text, strlen(text), NULL, NULL, &e), ST_OK);
+	eval_run(e, &r);
+	eval_free(e);
+	assert_int_not_equal(r.outcome, EVAL_VALUE);
+	return r.unsupported;
+}
+
+TEST(unsupported_erlang_is_distinguished_from_mistakes)
+{
+	static const char *const unsupported[] = {
+	    "string:trim(\"a\")",
+	    "if is_pid(a) -> a; true -> b end",
+	    "[X || X <- [a], is_pid(X)]",
+	    "<<1:16>>",
+	    "X = 1, <<X>>",
+	    "<<\"a\", Rest/binary>> = <<\"ab\">>",
+	    "<<1/float>>",
+	    "[X || X <= <<1>>]",
+	    "1 bsl 2",
+	    "bnot 1",
+	    "a ! b",
+	    "receive X -> X end",
+	    "#r{}",
+	    "io:format(\"~5.2f\", [1.0])",
+	    "9223372036854775808",
+	    "catch 9223372036854775807 + 1",
+	    "4294967296 * 4294967296",
+	    "(-9223372036854775807 - 1) div -1",
+	    "-(-9223372036854775807 - 1)",
+	};
+	static const char *const mistakes[] = {"1 +",    "<<1,",         "1 div 0",
+	                                       "hd([])", "error(undef)", "lists:seq(1, 100000000)"};
+
+	for (size_t i = 0; i < sizeof unsupported / sizeof unsupported[0]; i++) {
+		if (!is_unsupported(unsupported[i]))
+			fail_msg("%s", unsupported[i]);
+	}
+	for (size_t i = 0; i < sizeof mistakes / sizeof mistakes[0]; i++)
+		assert_false(is_unsupported(mistakes[i]));
+	ASSERT_EVAL("16#10000000000000000", "** 1:1: integers must fit in 64 bits, with a sign\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(error_messages_match_erlang_shell),
+	    cmocka_unit_test(unsupported_erlang_is_distinguished_from_mistakes),
 	    cmocka_unit_test(exits_and_throws_show_their_reason),
 	    cmocka_unit_test(unbound_variable_is_reported_with_position),
 	    cmocka_unit_test(exception_escaping_try_keeps_its_message),

@@ -145,7 +145,7 @@ TEST(async_call_can_raise_error)
 TEST(output_is_separate_from_value)
 {
 	ASSERT_EVAL("io:format(\"~s is ~p~n\", [\"x\", {a, \"b\"}])", "x is {a,\"b\"}\nok\n");
-	ASSERT_EVAL("io:fwrite(\"a~n\"), io:nl(), io:put_chars(\"z\\n\"), done", "a\n\nz\ndone\n");
+	ASSERT_EVAL("io:format(\"a~n~n\"), io:format(<<\"z\\n\">>), done", "a\n\nz\ndone\n");
 }
 
 TEST(tail_calls_do_not_nest)

@@ -25,22 +25,15 @@ TEST(huge_values_are_rejected_before_allocation)
 {
 	LIMIT("lists:seq(1, 100000000)", "a list is too long");
 	LIMIT("lists:duplicate(100000000, x)", "a list is too long");
-	LIMIT("string:pad(\"x\", 100000000)", "padding is too long");
-	LIMIT("string:copies(\"abc\", 100000000)", "a list is too long");
 	LIMIT("binary:copy(<<\"abc\">>, 100000000)", "a binary is too large");
-	LIMIT("<<1:100000000000>>", "a binary is too large");
-	ASSERT_EVAL("1 bsl 100000000", "** exception error: a system limit has been reached\n");
-	ASSERT_EVAL("erlang:make_tuple(100000000, x)",
-	            "** exception error: a system limit has been reached\n");
-	ASSERT_EVAL("F = fun F(0, X) -> X; F(N, X) -> F(N - 1, X * X) end, F(100, 3)",
-	            "** exception error: a system limit has been reached\n");
+	LIMIT("lists:seq(-9223372036854775807, 9223372036854775807)", "a list is too long");
 }
 
 TEST(growing_terms_hit_memory_or_size_limit)
 {
 	LIMIT("F = fun F(X) -> F([X, X]) end, F([])",
 	      "too much memory, or a term that is too large or too deep");
-	LIMIT("F = fun F(X) -> F(<<X/binary, X/binary>>) end, F(<<\"abcdefgh\">>)",
+	LIMIT("F = fun F(X) -> F(binary:copy(X, 2)) end, F(<<\"abcdefgh\">>)",
 	      "too much memory, or a term that is too large or too deep");
 	LIMIT("F = fun F(X) -> F(X ++ X) end, F([1])",
 	      "too much memory, or a term that is too large or too deep");
@@ -48,8 +41,8 @@ TEST(growing_terms_hit_memory_or_size_limit)
 
 TEST(output_size_is_limited)
 {
-	LIMIT("[io:format(\"~100000s\", [\"x\"]) || _ <- lists:seq(1, 1000)]", "too much output");
-	ASSERT_EVAL("io:format(\"~1000000000s\", [\"x\"])", "** exception error: bad argument\n");
+	LIMIT("[io:format(binary:copy(<<\"x\">>, 100000)) || _ <- lists:seq(1, 1000)]",
+	      "too much output");
 }
 
 TEST(a_limit_cannot_be_caught)
@@ -91,10 +84,10 @@ TEST(host_call_count_is_limited)
 
 TEST(any_memory_limit_yields_value_or_limit_error)
 {
-	const char *text = "M = maps:from_list([{X, integer_to_list(X)} || X <- lists:seq(1, 30)]),"
-	                   "io:format(\"~p~n\", [M]), lists:sort(maps:values(M)), "
-	                   "string:split(\"a,b,c\", \",\", all), <<A:4, _/bits>> = <<16#1234:16>>, "
-	                   "try error(A) catch error:E -> E end";
+	const char *text = "M = #{a => [{X, <<1>>} || X <- lists:seq(1, 30)], b => 2},"
+	                   "io:format(\"~p~n\", [M]), lists:sort(lists:reverse(maps:to_list(M))), "
+	                   "lists:map(fun(X) -> binary:copy(<<1>>, X) end, [1, 200]), "
+	                   "try error(lists:sum([1])) catch error:E -> E end";
 
 	for (size_t memory = 64; memory < 200000; memory = memory * 9 / 8) {
 		const struct eval_limits limits = {

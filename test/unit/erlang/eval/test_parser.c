@@ -18,7 +18,6 @@ TEST(unsupported_syntax_is_reported)
 	ASSERT_EVAL("#rec{a = 1}", "** 1:2: records are not supported\n");
 	ASSERT_EVAL("", "** 1:1: expected an expression\n");
 	ASSERT_EVAL("% nothing", "** 1:10: expected an expression\n");
-	ASSERT_EVAL("<<1/foo>>", "** 1:5: undefined bit type\n");
 }
 
 TEST(operator_precedence_matches_erlang)
@@ -28,7 +27,6 @@ TEST(operator_precedence_matches_erlang)
 	ASSERT_EVAL("[1,2,3] -- [1,2] -- [1]", "[1,3]\n");
 	ASSERT_EVAL("not true orelse true", "true\n");
 	ASSERT_EVAL("- 2 + 5", "3\n");
-	ASSERT_EVAL("1 bsl 2 + 1", "5\n");
 	ASSERT_EVAL("2 * 3 rem 4", "2\n");
 	ASSERT_EVAL("X = Y = 2, X + Y", "4\n");
 	ASSERT_EVAL("1 == 1 andalso 2 > 1", "true\n");

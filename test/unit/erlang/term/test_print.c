@@ -133,7 +133,7 @@ static void depth_limit_elides_nested_and_trailing_elements(void **state)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
-	const struct term_print_options o = {.pretty = true, .width = 80, .depth = 3};
+	const struct term_print_options o = {.width = 80, .depth = 3};
 	const struct term *items[] = {term_int(a, 1), term_int(a, 2), term_int(a, 3)};
 	const struct term *list = term_list(a, items, 3);
 
