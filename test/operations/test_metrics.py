@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from host import needs_strace
-from lab import Lab
+from lab import Lab, wait_until
 from scrape import OPENMETRICS, Metrics, get
 from stalls import RELAXED_TIMEOUTS
 
@@ -324,17 +324,23 @@ def slow_to_open(path):
             "-e", "signal=none", "-e", "inject=openat:delay_enter=4000000:when=1")
 
 
+def restart_slowly(lab):
+    """Start the only node, restart it with a log that is slow to load, and return it."""
+    lab.start()
+    lab.wait_serving(timeout=60)
+    node = lab.nodes[0]
+    node.stop()
+    log = os.path.join(node.data, "raft")
+    first = sorted(name for name in os.listdir(log) if SEGMENT.fullmatch(name))[0]
+    node.start(under=slow_to_open(os.path.join(log, first)))
+    return node
+
+
 def test_health_during_loading():
     """a node that is loading its state reports live but not ready"""
     needs_strace()
     with Lab(1) as lab:
-        lab.start()
-        lab.wait_serving(timeout=60)
-        node = lab.nodes[0]
-        node.stop()
-        log = os.path.join(node.data, "raft")
-        first = sorted(name for name in os.listdir(log) if SEGMENT.fullmatch(name))[0]
-        node.start(under=slow_to_open(os.path.join(log, first)))
+        node = restart_slowly(lab)
         done = node.shell(sys.executable, "-c", POLL_STARTUP, lab.fabric.address(node.host), timeout=150)
         report = done.stdout.splitlines()
         assert done.returncode == 0, done.stderr
@@ -345,3 +351,14 @@ def test_health_during_loading():
         assert report[-1].startswith("/readyz 200 ready"), report
         assert Metrics(node).value("erlmcp_loading") == 0
         assert Metrics(node).value("erlmcp_load_seconds") > 1
+
+
+def test_commands_during_loading():
+    """a node that is loading its state reports that to commands, and serves them afterward"""
+    needs_strace()
+    with Lab(1) as lab:
+        node = restart_slowly(lab)
+        wait_until(lambda: "is loading" in node.run("erlmcp", "eval", "1.").stderr, 60,
+                   "the node reports that it is loading")
+        lab.wait_serving(timeout=60)
+        assert node.run("erlmcp", "eval", "1.").stdout == "1\n"
