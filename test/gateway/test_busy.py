@@ -25,8 +25,10 @@ STREAMS_MAX = 256
 RETENTION_S = 300
 VERSION = "2025-11-25"
 CHANGES = '<<"%s">>' % b"erlmcp changes.\0".hex()  # the ID of the session with the change stream
+JOURNALED_SIZE = 2000  # too large for a restart ID, so a read-only call gets its journal early
 # Tool, milliseconds, and size of the request and the result.
-KINDS = [("write", 0, 0), ("write", 30, 0), ("write", 150, 0), ("write", 30, 24000), ("read", 30, 0), ("read", 150, 24000)]
+KINDS = [("write", 0, 0), ("write", 30, 0), ("write", 150, 0), ("write", 30, 24000),
+         ("read", 30, 0), ("read", 30, JOURNALED_SIZE), ("read", 150, 24000)]
 
 
 def cluster(**settings):
@@ -75,9 +77,9 @@ def holding_calls(lab):
 
 def abandon(node, client, tool, key=None):
     """Start a call and disconnect once it has a journal. Return its tag, its message and the event ID."""
-    tag, message = call_message(client, tool)
+    tag, message = call_message(client, tool, size=JOURNALED_SIZE if tool == "read" else 0)
     with client.open(node, message, key and {"Idempotency-Key": key}) as response:
-        return tag, message, re.fullmatch(r"id: (\S+)\n", response.readline().decode()).group(1)
+        return tag, message, re.fullmatch(r"id: ([0-9a-f]+-\S+)\n", response.readline().decode()).group(1)
 
 
 @pytest.fixture
