@@ -1,7 +1,6 @@
 """A cluster that requires a bearer token."""
 
 import http.client
-import http.server
 import json
 import pathlib
 import re
@@ -22,7 +21,7 @@ class Cluster(Lab):
         self.session = None
 
     def serve(self, tools=None, **servers):
-        for key, content in ("FILE", {"tools": tools}), ("CONFIG", {"mcpServers": servers}):
+        for key, content in ("TOOLS_FILE", {"tools": tools}), ("SERVERS_FILE", {"mcpServers": servers}):
             if any(content.values()):
                 path = pathlib.Path(self.directory, key + ".json")
                 path.write_text(json.dumps(content), encoding="utf-8")
