@@ -1,17 +1,24 @@
-"""Check that the assets in src/dashboard are well-formed, self-contained and within size limits."""
+"""Check the status page and the size of the documentation.
+
+The assets in src/dashboard must be well-formed, self-contained and within size limits, and doc/ must
+stay below a number of words that one person can read and keep correct.
+"""
 
 import html.parser
 import os
+import pathlib
 import re
 import shutil
 import subprocess
 import sys
 
-DIRECTORY = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "src", "dashboard")
+ROOT = pathlib.Path(__file__).resolve().parent.parent
+DIRECTORY = ROOT / "src" / "dashboard"
 VOID = {"br", "hr", "img", "input", "link", "meta"}
 FUNCTION_MAX = 60
 FILE_MAX = 600
 COLUMNS_MAX = 150
+DOC_WORDS_LIMIT = 65000
 
 
 class Page(html.parser.HTMLParser):
@@ -87,9 +94,18 @@ def errors(path):
         yield from script_errors(text, path)
 
 
+def documentation_errors():
+    pages = [path for path in (ROOT / "doc").rglob("*") if path.suffix in (".md", ".txt")]
+    words = sum(len(path.read_text(encoding="utf-8").split()) for path in pages)
+    if words >= DOC_WORDS_LIMIT:
+        yield (f"doc/ has {words} words and must stay below {DOC_WORDS_LIMIT}: remove repetition, or move "
+               "details to the headers, but do not compress sentences")
+
+
 def main():
     found = [f"{name}: {error}" for name in sorted(os.listdir(DIRECTORY)) if name.endswith((".html", ".css", ".js"))
              for error in errors(os.path.join(DIRECTORY, name))]
+    found += documentation_errors()
     print("\n".join(found))
     return 1 if found else 0
 
