@@ -9,7 +9,7 @@ struct syntax_error {
 	unsigned line;
 	unsigned column;
 	const char *message; /* static, or allocated from the parser's arena */
-	bool unsupported;    /* the text uses a part of Erlang that is not implemented */
+	bool unsupported;    /* the text uses a part of Erlang that the evaluator lacks */
 };
 
 /* Parse Erlang expressions into one AST_BLOCK allocated from a. Returns ST_INVALID for a syntax
