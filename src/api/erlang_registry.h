@@ -1,8 +1,8 @@
 /* Replicated storage for the tools, resources and prompts that Erlang nodes register.
  *
  * Each Erlang node has one session, which expires unless it is kept active
- * (gateway/catalog/erlang_registry.c). Its keys consist of a kind and a name, such as "tools/add". Each
- * value is a JSON object with the MCP definition in "text" and the call target that
+ * (gateway/catalog/erlang_registry.c). Its keys consist of a kind and a name, such as "tools/add".
+ * Each value is a JSON object with the MCP definition in "text" and the call target that
  * provider/erlang.h requires. */
 #ifndef API_ERLANG_REGISTRY_H
 #define API_ERLANG_REGISTRY_H
