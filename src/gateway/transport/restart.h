@@ -1,6 +1,6 @@
 /* Restart IDs: SSE event IDs that contain a read-only request, so that its client can resume the
  * response at any node although the call has no journal
- * (doc/internals/decisions/0022-restart-ids.md). Performs no I/O.
+ * (doc/internals/decisions/0023-restart-ids.md). Performs no I/O.
  *
  *   r-OWNER-REQUEST_SUFFIX
  *
