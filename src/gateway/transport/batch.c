@@ -126,14 +126,14 @@ static void batch_sink_end(struct response_sink *sink)
 	free(b);
 }
 
-bool batch_open(struct mcp_request *rq, size_t n, struct response_sink **ret_sinks)
+bool batch_open(struct mcp_request *request, size_t n, struct response_sink **ret_sinks)
 {
 	struct batch *b = calloc(1, sizeof *b + n * sizeof b->sinks[0]);
 
 	if (b == NULL)
 		return false;
-	b->request = rq;
-	b->gateway = rq->gateway;
+	b->request = request;
+	b->gateway = request->gateway;
 	b->n_open = n;
 	buf_init(&b->responses, SIZE_MAX);
 	for (size_t i = 0; i < n; i++) {
@@ -142,6 +142,6 @@ bool batch_open(struct mcp_request *rq, size_t n, struct response_sink **ret_sin
 		ret_sinks[i] = &b->sinks[i].base;
 	}
 	b->cleanup.run = on_abandoned;
-	rq->cleanup = &b->cleanup;
+	request->cleanup = &b->cleanup;
 	return true;
 }

@@ -7,10 +7,10 @@
 struct mcp_request;
 
 /* Respond to a request that auth_check() has just denied, or to a CORS preflight request. */
-void challenge_send_initial(struct mcp_request *rq, enum auth_result result);
+void challenge_send_initial(struct mcp_request *request, enum auth_result result);
 
 /* Respond to a request that has not been executed because of its credential, for the reason in
- * rq->auth. Not for subrequests. */
-void challenge_send(struct mcp_request *rq, enum auth_result result);
+ * request->auth. Not for subrequests. */
+void challenge_send(struct mcp_request *request, enum auth_result result);
 
 #endif

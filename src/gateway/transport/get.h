@@ -6,10 +6,10 @@
 struct mcp_request;
 
 /* Handle GET /mcp: open the session's SSE stream, or resume a stream from Last-Event-ID. */
-void handle_get(struct mcp_request *rq);
+void handle_get(struct mcp_request *request);
 
-/* Read the session rq->session.id and, if it belongs to the caller, open or resume the SSE stream
- * at rq->last_event. Otherwise send an error. */
-void get_open_stream(struct mcp_request *rq);
+/* Read the session request->session.id and, if it belongs to the caller, open or resume the SSE
+ * stream at request->last_event. Otherwise send an error. */
+void get_open_stream(struct mcp_request *request);
 
 #endif

@@ -48,19 +48,19 @@ static json_t *describe_upstream(const struct provider *upstream, enum mcp_versi
 /* Return whether to include the instructions of an upstream, and label the response if so. */
 static bool admit_instructions(const void *arg, const char *upstream)
 {
-	const struct mcp_request *rq = arg;
+	const struct mcp_request *request = arg;
 
-	if (!access_allows_some(rq->gateway, rq->caller, upstream))
+	if (!access_allows_some(request->gateway, request->caller, upstream))
 		return false;
-	request_add_label(rq, ACCESS_LABEL_INSTRUCTIONS,
+	request_add_label(request, ACCESS_LABEL_INSTRUCTIONS,
 	                  &(struct access_target){.kind = CATALOG_METHOD, .upstream = upstream});
 	return true;
 }
 
-json_t *handshake_result(const struct mcp_request *rq, enum mcp_version v)
+json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
 {
-	const struct gateway *gw = rq->gateway;
-	const char *endpoint = rq->endpoint;
+	const struct gateway *gw = request->gateway;
+	const char *endpoint = request->endpoint;
 	const bool skills = catalog_count(gw->config.catalog, CATALOG_SKILL) > 0;
 	struct buf text;
 	json_t *result;
@@ -69,10 +69,10 @@ json_t *handshake_result(const struct mcp_request *rq, enum mcp_version v)
 		return describe_upstream(
 		    upstream_set_find(gw->config.upstreams, endpoint, strlen(endpoint)), v);
 	buf_init(&text, SIZE_MAX);
-	if (gw->instructions != NULL && admit_instructions(rq, NULL))
+	if (gw->instructions != NULL && admit_instructions(request, NULL))
 		buf_printf(&text, "%s", gw->instructions);
 	if (gw->config.upstreams != NULL)
-		upstream_set_append_instructions(gw->config.upstreams, admit_instructions, rq,
+		upstream_set_append_instructions(gw->config.upstreams, admit_instructions, request,
 		                                 &text);
 	result = mcp_handshake_result(v, text.len == 0 ? NULL : buf_text(&text), skills);
 	buf_close(&text);

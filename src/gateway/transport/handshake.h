@@ -11,6 +11,6 @@ struct mcp_request;
 /* Build the result of `initialize` or server/discover for protocol version v. /mcp has the
  * instructions of the gateway and the upstreams that the caller may use, and /mcp/NAME describes
  * its upstream. Returns a new reference. */
-json_t *handshake_result(const struct mcp_request *rq, enum mcp_version v);
+json_t *handshake_result(const struct mcp_request *request, enum mcp_version v);
 
 #endif

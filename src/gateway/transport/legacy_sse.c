@@ -190,7 +190,7 @@ static void legacy_sink_end(struct response_sink *o)
 	free(sink);
 }
 
-struct response_sink *legacy_sse_open_sink(const struct mcp_request *rq)
+struct response_sink *legacy_sse_open_sink(const struct mcp_request *request)
 {
 	struct legacy_sink *sink = calloc(1, sizeof *sink);
 
@@ -198,16 +198,16 @@ struct response_sink *legacy_sse_open_sink(const struct mcp_request *rq)
 		return NULL;
 	sink->base = (struct response_sink){
 	    .label = legacy_sink_label, .send = legacy_sink_send, .end = legacy_sink_end};
-	sink->gateway = rq->gateway;
-	sink->session = rq->session.id;
-	sink->account = quota_ref(rq->limit.account);
+	sink->gateway = request->gateway;
+	sink->session = request->session.id;
+	sink->account = quota_ref(request->limit.account);
 	buf_init(&sink->labels, SIZE_MAX);
 	return &sink->base;
 }
 
 /* --- SSE stream ------------------------------------------------------------------------------ */
 
-static void withhold_message(struct response *r, const struct sse_event_id *position,
+static void withhold_message(struct response *response, const struct sse_event_id *position,
                              const struct access_target *target, struct bytes_view message)
 {
 	const bool named = target->kind == CATALOG_TOOL || target->kind == CATALOG_PROMPT;
@@ -218,10 +218,12 @@ static void withhold_message(struct response *r, const struct sse_event_id *posi
 
 	buf_init(&text, SIZE_MAX);
 	if (rpc_decode(envelope, &decoded, &error) == ST_OK && decoded.kind == RPC_RESPONSE) {
-		request_record_denial(r->request, target->upstream, named ? target->name : NULL);
-		gateway_put_withheld_result(&text, r, decoded.id, target->kind == CATALOG_TOOL);
+		request_record_denial(response->request, target->upstream,
+		                      named ? target->name : NULL);
+		gateway_put_withheld_result(&text, response, decoded.id,
+		                            target->kind == CATALOG_TOOL);
 		if (buf_status(&text) == ST_OK)
-			response_send_event(r, position, -1, buf_view(&text));
+			response_send_event(response, position, -1, buf_view(&text));
 	}
 	buf_close(&text);
 	json_decref(envelope);
@@ -287,52 +289,52 @@ static bool find_denied_label(const struct gateway *gw, const struct caller *cal
 	return false;
 }
 
-void legacy_sse_deliver(struct response *r, const struct sse_event_id *position,
+void legacy_sse_deliver(struct response *response, const struct sse_event_id *position,
                         struct bytes_view event)
 {
-	const struct caller *caller = r->request->caller;
+	const struct caller *caller = response->request->caller;
 	const struct bytes_view message = message_of(event);
 	struct access_target denied;
 	struct buf text;
 	bool filtered;
 
-	if (!find_denied_label(r->gateway, caller, event, &denied)) {
-		response_send_event(r, position, -1, message);
+	if (!find_denied_label(response->gateway, caller, event, &denied)) {
+		response_send_event(response, position, -1, message);
 		return;
 	}
 	if (event.at[0] == ACCESS_LABEL_TARGET) {
-		withhold_message(r, position, &denied, message);
+		withhold_message(response, position, &denied, message);
 		return;
 	}
 	buf_init(&text, SIZE_MAX);
 	filtered = event.at[0] == ACCESS_LABEL_ENTRY
-	               ? put_allowed_entries(&text, r->gateway, caller, event)
+	               ? put_allowed_entries(&text, response->gateway, caller, event)
 	               : put_without_instructions(&text, message);
 	if (filtered && buf_status(&text) == ST_OK)
-		response_send_event(r, position, -1, buf_view(&text));
+		response_send_event(response, position, -1, buf_view(&text));
 	else
 		withhold_message(
-		    r, position,
+		    response, position,
 		    &(struct access_target){.kind = CATALOG_METHOD, .upstream = denied.upstream},
 		    message);
 	buf_close(&text);
 }
 
-void legacy_sse_send_endpoint(struct response *r, const struct sse_event_id *position)
+void legacy_sse_send_endpoint(struct response *response, const struct sse_event_id *position)
 {
 	char session[SESSION_ID_STR_SIZE];
 	char endpoint[sizeof endpoint_prefix + SESSION_ID_STR_SIZE];
 	struct buf event;
 	char id[SSE_EVENT_ID_MAX];
 
-	session_id_format(&r->request->session.id, session);
+	session_id_format(&response->request->session.id, session);
 	sse_event_id_format(position, session, id);
 	(void)snprintf(endpoint, sizeof endpoint, "%s%s", endpoint_prefix, session);
 	buf_init(&event, 512);
 	buf_printf(&event, "event: endpoint\n");
 	sse_append_event(&event, id, RETRY_MS,
 	                 (struct bytes_view){(const uint8_t *)endpoint, strlen(endpoint)});
-	request_write_event(r->request, buf_view(&event), (struct bytes_view){NULL, 0});
+	request_write_event(response->request, buf_view(&event), (struct bytes_view){NULL, 0});
 	buf_close(&event);
 }
 
@@ -350,15 +352,15 @@ static void on_abandoned(struct cleanup *cleanup)
 
 /* Send a retry delay and close the stream. An SSE client reconnects after a stream ends, but never
  * after an HTTP error ("Server-sent events", "fail the connection"). */
-static void send_reconnect(struct mcp_request *rq)
+static void send_reconnect(struct mcp_request *request)
 {
 	struct buf event;
 
 	buf_init(&event, 64);
 	buf_printf(&event, "retry: %d\n\n", UNAVAILABLE_RETRY_MS);
-	request_begin_stream(rq);
-	request_write_event(rq, buf_view(&event), (struct bytes_view){NULL, 0});
-	request_end_stream(rq);
+	request_begin_stream(request);
+	request_write_event(request, buf_view(&event), (struct bytes_view){NULL, 0});
+	request_end_stream(request);
 	buf_close(&event);
 }
 
@@ -366,57 +368,58 @@ static void on_session_created(struct state_write *write, enum status st,
                                const struct store_reply *reply)
 {
 	struct pending_open *pending = CONTAINER_OF(write, struct pending_open, write);
-	struct mcp_request *rq = pending->request;
+	struct mcp_request *request = pending->request;
 
-	if (rq != NULL) {
-		rq->cleanup = NULL;
+	if (request != NULL) {
+		request->cleanup = NULL;
 		if (st != ST_OK)
-			send_reconnect(rq);
+			send_reconnect(request);
 		else if (reply->result != RESULT_OK)
-			request_send_store_error(rq, NULL, reply->result);
+			request_send_store_error(request, NULL, reply->result);
 		else
-			get_open_stream(rq);
+			get_open_stream(request);
 	}
 	free(pending);
 }
 
-static void create_session(struct mcp_request *rq)
+static void create_session(struct mcp_request *request)
 {
-	struct frontend *f = rq->gateway->frontend;
+	struct frontend *f = request->gateway->frontend;
 	const char *protocol = mcp_version_name(MCP_2024_11_05);
 	const uint64_t random[2] = {frontend_random(f), frontend_random(f)};
 	struct pending_open *pending = calloc(1, sizeof *pending);
 
 	if (pending == NULL) {
-		request_send_unavailable(rq, NULL, ST_NOMEM);
+		request_send_unavailable(request, NULL, ST_NOMEM);
 		return;
 	}
-	memcpy(rq->session.id.bytes, random, sizeof random);
-	rq->last_event = (struct sse_event_id){.progress = -1};
-	rq->cleanup = &pending->cleanup;
-	pending->request = rq;
+	memcpy(request->session.id.bytes, random, sizeof random);
+	request->last_event = (struct sse_event_id){.progress = -1};
+	request->cleanup = &pending->cleanup;
+	pending->request = request;
 	pending->cleanup.run = on_abandoned;
-	pending->write.id = rq->session.id;
+	pending->write.id = request->session.id;
 	pending->write.done = on_session_created;
-	state_create(frontend_state(f), &pending->write,
-	             &(struct session_attrs){.protocol = (const uint8_t *)protocol,
-	                                     .protocol_len = strlen(protocol),
-	                                     .principal = (const uint8_t *)rq->caller->principal,
-	                                     .principal_len = strlen(rq->caller->principal),
-	                                     .ttl_ms = rq->gateway->config.session_ttl_ms});
+	state_create(
+	    frontend_state(f), &pending->write,
+	    &(struct session_attrs){.protocol = (const uint8_t *)protocol,
+	                            .protocol_len = strlen(protocol),
+	                            .principal = (const uint8_t *)request->caller->principal,
+	                            .principal_len = strlen(request->caller->principal),
+	                            .ttl_ms = request->gateway->config.session_ttl_ms});
 }
 
-void handle_legacy_get(struct mcp_request *rq)
+void handle_legacy_get(struct mcp_request *request)
 {
-	const struct http_text *last = http_header(rq->head, "last-event-id");
+	const struct http_text *last = http_header(request->head, "last-event-id");
 	const char *session = last == NULL ? NULL : memchr(last->at, '_', last->len);
 
-	if (session != NULL && sse_event_id_parse(last->at, last->len, &rq->last_event) &&
+	if (session != NULL && sse_event_id_parse(last->at, last->len, &request->last_event) &&
 	    session_id_parse(session + 1, (size_t)(last->at + last->len - session - 1),
-	                     &rq->session.id) == ST_OK)
-		get_open_stream(rq);
+	                     &request->session.id) == ST_OK)
+		get_open_stream(request);
 	else
-		create_session(rq);
+		create_session(request);
 }
 
 bool legacy_sse_matches_path(const struct http_head *head)

@@ -15,7 +15,7 @@ struct session_id;
 struct sse_event_id;
 
 /* Handle GET /sse: open the event stream of an MCP 2024-11-05 client. */
-void handle_legacy_get(struct mcp_request *rq);
+void handle_legacy_get(struct mcp_request *request);
 
 /* Return whether a request's path is LEGACY_SSE_PATH or below it. */
 bool legacy_sse_matches_path(const struct http_head *head);
@@ -26,15 +26,16 @@ bool legacy_sse_parse_session(const struct http_head *head, struct session_id *r
 
 /* Return a sink whose messages are delivered on the SSE stream of the request's session, or NULL if
  * out of memory. They are charged to the caller until they are stored. */
-struct response_sink *legacy_sse_open_sink(const struct mcp_request *rq);
+struct response_sink *legacy_sse_open_sink(const struct mcp_request *request);
 
-/* Send r an event of its session's stream, with the SSE event ID position, which may be NULL. List
- * entries and instructions that the current access rules deny r's caller are removed. If they deny
- * the event's target, a response is replaced with an error and any other message is dropped. */
-void legacy_sse_deliver(struct response *r, const struct sse_event_id *position,
+/* Send the response an event of its session's stream, with the SSE event ID position, which may be
+ * NULL. List entries and instructions that the current access rules deny the response's caller are
+ * removed. If they deny the event's target, a response is replaced with an error and any other
+ * message is dropped. */
+void legacy_sse_deliver(struct response *response, const struct sse_event_id *position,
                         struct bytes_view event);
 
 /* Send the "endpoint" event, which gives a legacy SSE client the URL to POST its messages to. */
-void legacy_sse_send_endpoint(struct response *r, const struct sse_event_id *position);
+void legacy_sse_send_endpoint(struct response *response, const struct sse_event_id *position);
 
 #endif

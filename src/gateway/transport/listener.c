@@ -305,32 +305,32 @@ static struct queue *session_bucket(const struct gateway *gw, const struct sessi
 	return &gw->listeners->by_session[hash % GATEWAY_BUCKETS];
 }
 
-struct change_listener *change_listener_open(struct response *r, json_t *filter)
+struct change_listener *change_listener_open(struct response *response, json_t *filter)
 {
 	struct change_listener *listener = calloc(1, sizeof *listener);
 
 	if (listener == NULL) {
-		request_send_unavailable(response_detach(r), NULL, ST_NOMEM);
+		request_send_unavailable(response_detach(response), NULL, ST_NOMEM);
 		return NULL;
 	}
-	listener->response = r;
-	listener->gateway = r->gateway;
+	listener->response = response;
+	listener->gateway = response->gateway;
 	listener->filter = json_incref(filter);
-	listener->cursor.session = r->request->session.id;
-	listener->refreshed_us = frontend_now_us(r->gateway->frontend);
+	listener->cursor.session = response->request->session.id;
+	listener->refreshed_us = frontend_now_us(response->gateway->frontend);
 	listener->cleanup.run = free_listener;
-	r->source = &listener->cleanup;
-	r->request->client.listening = true;
-	queue_push(&r->gateway->listeners->all, &listener->link);
+	response->source = &listener->cleanup;
+	response->request->client.listening = true;
+	queue_push(&response->gateway->listeners->all, &listener->link);
 	queue_init(&listener->session_link);
-	response_start_sse(r);
+	response_start_sse(response);
 	if (filter == NULL)
-		queue_push(session_bucket(r->gateway, &listener->cursor.session),
+		queue_push(session_bucket(response->gateway, &listener->cursor.session),
 		           &listener->session_link);
 	else
 		send_notification(listener, "notifications/subscriptions/acknowledged",
 		                  json_pack("{s:O}", "notifications", filter));
-	catalog_changes_tick(r->gateway);
+	catalog_changes_tick(response->gateway);
 	return listener;
 }
 

@@ -44,10 +44,11 @@ extern const struct change_observer listeners_observer;
 /* Renew the sessions of listeners, and retry failed reads. Called on every tick. */
 void listeners_tick(struct gateway *gw);
 
-/* Switch r to SSE and send change notifications on it until it ends. filter is an object such as
+/* Switch the response to SSE and send change notifications on it until it ends. filter is an object
+ * such as
  * {"toolsListChanged": true}, which gets another reference. NULL selects all list changes and the
  * resource subscriptions of the request's session. If out of memory, send 503 and return NULL. */
-struct change_listener *change_listener_open(struct response *r, json_t *filter);
+struct change_listener *change_listener_open(struct response *response, json_t *filter);
 
 /* Return the session's stream on this node, or NULL. */
 struct change_listener *change_listener_of_session(const struct gateway *gw,

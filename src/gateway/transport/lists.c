@@ -41,35 +41,36 @@ static bool is_listed(const void *arg, const struct catalog_source *source,
                       const struct catalog_entry *entry)
 {
 	const struct access_target target = listed_target(source, entry);
-	const struct mcp_request *rq = arg;
+	const struct mcp_request *request = arg;
 
-	return access_allows(rq->gateway, rq->caller, &target);
+	return access_allows(request->gateway, request->caller, &target);
 }
 
 static void label_entry(const void *arg, const struct catalog_source *source,
                         const struct catalog_entry *entry)
 {
 	const struct access_target target = listed_target(source, entry);
-	const struct mcp_request *rq = arg;
+	const struct mcp_request *request = arg;
 
-	request_add_label(rq, ACCESS_LABEL_ENTRY, &target);
+	request_add_label(request, ACCESS_LABEL_ENTRY, &target);
 }
 
-void lists_send(struct response *r, enum catalog_kind kind)
+void lists_send(struct response *response, enum catalog_kind kind)
 {
-	const struct catalog_client client = request_catalog_client(r->request);
-	const struct rpc_message *message = &r->request->message;
+	const struct catalog_client client = request_catalog_client(response->request);
+	const struct rpc_message *message = &response->request->message;
 	const char *cursor = json_string_value(json_object_get(message->params, "cursor"));
-	const bool has_session = r->version != MCP_2026_07_28;
-	struct catalog_view view = catalog_open_view(r->gateway, &client);
-	const bool is_private = client.user != NULL || access_has_rules(r->gateway) ||
-	                        (r->gateway->config.admin_tools && caller_is_user(client.caller));
+	const bool has_session = response->version != MCP_2026_07_28;
+	struct catalog_view view = catalog_open_view(response->gateway, &client);
+	const bool is_private =
+	    client.user != NULL || access_has_rules(response->gateway) ||
+	    (response->gateway->config.admin_tools && caller_is_user(client.caller));
 	struct buf result;
 	enum status st;
 
 	view.is_listed = is_listed;
 	view.on_listed = label_entry;
-	view.is_listed_arg = r->request;
+	view.is_listed_arg = response->request;
 	buf_init(&result, SIZE_MAX);
 	st = lacks_capability(&view, kind)
 	         ? ST_NOT_FOUND
@@ -81,27 +82,28 @@ void lists_send(struct response *r, enum catalog_kind kind)
 		           is_private ? "private" : "public");
 	}
 	if (st == ST_OK)
-		gateway_send_result(r, message->id, &result);
+		gateway_send_result(response, message->id, &result);
 	else if (st == ST_NOT_FOUND)
-		response_send_error(r, has_session ? 200 : 404, message->id, RPC_METHOD_NOT_FOUND,
-		                    "Method not found");
+		response_send_error(response, has_session ? 200 : 404, message->id,
+		                    RPC_METHOD_NOT_FOUND, "Method not found");
 	else if (st == ST_INVALID)
-		response_send_error(r, 200, message->id, RPC_INVALID_PARAMS, "Invalid cursor");
+		response_send_error(response, 200, message->id, RPC_INVALID_PARAMS,
+		                    "Invalid cursor");
 	else
-		response_send_error(r, 503, message->id, RPC_REJECTED, status_text(st));
+		response_send_error(response, 503, message->id, RPC_REJECTED, status_text(st));
 	buf_close(&result);
 }
 
-void lists_send_completion(struct response *r)
+void lists_send_completion(struct response *response)
 {
 	enum { VALUES_MAX = 100 }; /* limit from the MCP specification, "Completion" */
-	const struct catalog_client client = request_catalog_client(r->request);
-	const struct rpc_message *message = &r->request->message;
+	const struct catalog_client client = request_catalog_client(response->request);
+	const struct rpc_message *message = &response->request->message;
 	const json_t *argument = json_object_get(message->params, "argument");
 	const char *prefix = json_string_value(json_object_get(argument, "value"));
 	const char *name = json_string_value(json_object_get(argument, "name"));
 	const struct catalog_entry *entry =
-	    catalog_find_own_completion(r->gateway, &client, message->params);
+	    catalog_find_own_completion(response->gateway, &client, message->params);
 	json_t *values = json_array();
 	struct buf result;
 	size_t total = 0;
@@ -110,12 +112,12 @@ void lists_send_completion(struct response *r)
 
 	if (entry == NULL || prefix == NULL || name == NULL) {
 		json_decref(values);
-		response_send_error(r, 200, message->id, RPC_INVALID_PARAMS,
+		response_send_error(response, 200, message->id, RPC_INVALID_PARAMS,
 		                    "ref must name a prompt or template, and argument must have a "
 		                    "name and a value");
 		return;
 	}
-	request_add_label(r->request, ACCESS_LABEL_TARGET,
+	request_add_label(response->request, ACCESS_LABEL_TARGET,
 	                  &(struct access_target){.kind = entry->kind, .name = entry->name});
 	json_array_foreach (json_object_get(entry->completions, name), i, value) {
 		if (!json_is_string(value) ||
@@ -129,6 +131,6 @@ void lists_send_completion(struct response *r)
 	buf_init(&result, SIZE_MAX);
 	rpc_put_value(&result, value);
 	json_decref(value);
-	gateway_send_result(r, message->id, &result);
+	gateway_send_result(response, message->id, &result);
 	buf_close(&result);
 }

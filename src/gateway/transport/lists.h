@@ -7,10 +7,10 @@
 struct response;
 
 /* Respond to a list method, such as tools/list, of any protocol version. */
-void lists_send(struct response *r, enum catalog_kind kind);
+void lists_send(struct response *response, enum catalog_kind kind);
 
 /* Respond to a completion/complete request that no provider serves, with the values of a prompt or
  * template argument that start with the given prefix. */
-void lists_send_completion(struct response *r);
+void lists_send_completion(struct response *response);
 
 #endif

@@ -25,165 +25,166 @@
 #include "gateway/transport/tasks.h"
 
 /* Create the response for a JSON-RPC request. If out of memory, send 503 and return NULL. */
-static struct response *open_response(struct mcp_request *rq)
+static struct response *open_response(struct mcp_request *request)
 {
-	struct response *r = response_new(rq, rq->session.version);
+	struct response *response = response_new(request, request->session.version);
 
-	if (r == NULL)
+	if (response == NULL)
 		return NULL;
-	if (rq->protocol->init_response != NULL)
-		rq->protocol->init_response(rq, r);
-	return r;
+	if (request->protocol->init_response != NULL)
+		request->protocol->init_response(request, response);
+	return response;
 }
 
 /* --- Requests -------------------------------------------------------------------------------- */
 
-static void handle_unknown(struct mcp_request *rq)
+static void handle_unknown(struct mcp_request *request)
 {
-	(void)request_reject(rq, rq->protocol->unknown_method_status, RPC_METHOD_NOT_FOUND,
-	                     "Method not found");
+	(void)request_reject(request, request->protocol->unknown_method_status,
+	                     RPC_METHOD_NOT_FOUND, "Method not found");
 }
 
-static void handle_discover(struct mcp_request *rq)
+static void handle_discover(struct mcp_request *request)
 {
-	struct response *r = open_response(rq);
+	struct response *response = open_response(request);
 
-	if (r != NULL)
-		modern_discover(r);
+	if (response != NULL)
+		modern_discover(response);
 }
 
-static void handle_ping(struct mcp_request *rq)
+static void handle_ping(struct mcp_request *request)
 {
-	struct response *r = open_response(rq);
+	struct response *response = open_response(request);
 	struct buf result;
 
-	if (r == NULL)
+	if (response == NULL)
 		return;
 	buf_init(&result, 16);
 	buf_printf(&result, "{}");
-	gateway_send_result(r, rq->message.id, &result);
+	gateway_send_result(response, request->message.id, &result);
 	buf_close(&result);
 }
 
-static void handle_list(struct mcp_request *rq)
+static void handle_list(struct mcp_request *request)
 {
-	struct response *r = open_response(rq);
+	struct response *response = open_response(request);
 
-	if (r != NULL)
-		lists_send(r, (enum catalog_kind)rq->method->variant);
+	if (response != NULL)
+		lists_send(response, (enum catalog_kind)request->method->variant);
 }
 
-static void handle_completion(struct mcp_request *rq)
+static void handle_completion(struct mcp_request *request)
 {
-	struct response *r = open_response(rq);
+	struct response *response = open_response(request);
 
-	if (r != NULL)
-		lists_send_completion(r);
+	if (response != NULL)
+		lists_send_completion(response);
 }
 
-static void handle_listen(struct mcp_request *rq)
+static void handle_listen(struct mcp_request *request)
 {
-	struct response *r = open_response(rq);
+	struct response *response = open_response(request);
 
-	if (r != NULL)
-		modern_listen(r, &rq->message);
+	if (response != NULL)
+		modern_listen(response, &request->message);
 }
 
-static void handle_task(struct mcp_request *rq)
+static void handle_task(struct mcp_request *request)
 {
-	struct response *r = open_response(rq);
+	struct response *response = open_response(request);
 
-	if (r != NULL)
-		tasks_handle_request(r, &rq->message, (enum tasks_request)rq->method->variant);
+	if (response != NULL)
+		tasks_handle_request(response, &request->message,
+		                     (enum tasks_request)request->method->variant);
 }
 
 /* --- Notifications and responses ------------------------------------------------------------- */
 
-static void acknowledge(struct mcp_request *rq)
+static void acknowledge(struct mcp_request *request)
 {
-	request_send_status(rq, 202);
+	request_send_status(request, 202);
 }
 
 /* The call may be running on any node. Unknown and finished calls are not errors. */
-static void handle_cancellation(struct mcp_request *rq)
+static void handle_cancellation(struct mcp_request *request)
 {
-	const json_t *id = json_object_get(rq->message.params, "requestId");
+	const json_t *id = json_object_get(request->message.params, "requestId");
 	uint32_t stream;
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
 	if (id != NULL)
 		rpc_put_value(&text, id);
-	if (id == NULL || gateway_call_cancel(rq->gateway, &rq->session.id, id) ||
-	    !journal_find_by_request_id(*rq->stored, buf_view(&text), &stream))
-		acknowledge(rq);
+	if (id == NULL || gateway_call_cancel(request->gateway, &request->session.id, id) ||
+	    !journal_find_by_request_id(*request->stored, buf_view(&text), &stream))
+		acknowledge(request);
 	else
-		append_client_event(rq, &rq->session.id, stream,
+		append_client_event(request, &request->session.id, stream,
 		                    &(struct journal_event){.type = JOURNAL_CANCEL}, NULL);
 	buf_close(&text);
 }
 
-static void handle_roots_changed(struct mcp_request *rq)
+static void handle_roots_changed(struct mcp_request *request)
 {
-	if ((rq->session.capabilities & CLIENT_CAP_ROOTS) != 0)
-		placement_send_roots_changed(rq->gateway, &rq->session.id);
-	acknowledge(rq);
+	if ((request->session.capabilities & CLIENT_CAP_ROOTS) != 0)
+		placement_send_roots_changed(request->gateway, &request->session.id);
+	acknowledge(request);
 }
 
 /* Journal the client's response to an input request, which any node may have sent. Its ID has the
  * form "STREAM-NUMBER". Late responses and unknown IDs are ignored. */
-static void handle_input_response(struct mcp_request *rq)
+static void handle_input_response(struct mcp_request *request)
 {
-	const char *id = json_string_value(rq->message.id);
+	const char *id = json_string_value(request->message.id);
 	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE};
 	struct sse_event_id position;
 	struct buf text;
 
 	if (id == NULL || !sse_event_id_parse(id, strlen(id), &position) ||
 	    position.number > UINT32_MAX ||
-	    !journal_stream_is_active(*rq->stored, position.stream)) {
-		acknowledge(rq);
+	    !journal_stream_is_active(*request->stored, position.stream)) {
+		acknowledge(request);
 		return;
 	}
 	buf_init(&text, SIZE_MAX);
-	rpc_put_value(&text, rq->root);
+	rpc_put_value(&text, request->root);
 	e.number = (uint32_t)position.number;
 	e.payload = buf_view(&text);
-	append_client_event(rq, &rq->session.id, position.stream, &e, NULL);
+	append_client_event(request, &request->session.id, position.stream, &e, NULL);
 	buf_close(&text);
 }
 
 /* --- HTTP requests that are not a single JSON-RPC message ------------------------------------ */
 
-static void handle_batch(struct mcp_request *rq)
+static void handle_batch(struct mcp_request *request)
 {
 	struct response_sink *sinks[RPC_BATCH_MAX];
 	json_t *message;
 	size_t i;
 
-	if (!mcp_supports_batching(rq->session.version))
-		(void)request_reject(rq, 400, RPC_INVALID_REQUEST,
+	if (!mcp_supports_batching(request->session.version))
+		(void)request_reject(request, 400, RPC_INVALID_REQUEST,
 		                     "JSON-RPC batches are supported only in MCP 2025-03-26");
-	else if (!batch_open(rq, json_array_size(rq->root), sinks))
-		request_send_unavailable(rq, NULL, ST_NOMEM);
+	else if (!batch_open(request, json_array_size(request->root), sinks))
+		request_send_unavailable(request, NULL, ST_NOMEM);
 	else {
-		limit_split_batch(rq);
-		json_array_foreach (rq->root, i, message)
-			request_start_subrequest(rq, sinks[i], message);
+		limit_split_batch(request);
+		json_array_foreach (request->root, i, message)
+			request_start_subrequest(request, sinks[i], message);
 	}
 }
 
 /* Accept the POST, and send the response on the session's SSE stream. */
-static void handle_legacy_post(struct mcp_request *rq)
+static void handle_legacy_post(struct mcp_request *request)
 {
-	struct response_sink *sink = legacy_sse_open_sink(rq);
+	struct response_sink *sink = legacy_sse_open_sink(request);
 
 	if (sink == NULL) {
-		request_send_unavailable(rq, NULL, ST_NOMEM);
+		request_send_unavailable(request, NULL, ST_NOMEM);
 		return;
 	}
-	acknowledge(rq);
-	request_start_subrequest(rq, sink, rq->root);
+	acknowledge(request);
+	request_start_subrequest(request, sink, request->root);
 }
 
 /* --- The table ------------------------------------------------------------------------------- */
@@ -224,13 +225,14 @@ static const struct mcp_method methods[] = {
 };
 /* clang-format on */
 
-static bool method_matches(const struct mcp_method *m, const struct mcp_request *rq)
+static bool method_matches(const struct mcp_method *m, const struct mcp_request *request)
 {
-	return m->kind == rq->message.kind && (m->versions & rq->protocol->versions) != 0 &&
-	       (m->name[0] == '(' || strcmp(m->name, rq->message.method) == 0);
+	return m->kind == request->message.kind &&
+	       (m->versions & request->protocol->versions) != 0 &&
+	       (m->name[0] == '(' || strcmp(m->name, request->message.method) == 0);
 }
 
-const struct mcp_method *method_find(const struct mcp_request *rq)
+const struct mcp_method *method_find(const struct mcp_request *request)
 {
 	static const struct mcp_method batch = {.name = "(batch)", .handle = handle_batch};
 	static const struct mcp_method get = {.name = "(GET)", .handle = handle_get};
@@ -241,54 +243,54 @@ const struct mcp_method *method_find(const struct mcp_request *rq)
 	    .name = "(SSE-GET)", .flags = METHOD_OPENS_SESSION, .handle = handle_legacy_get};
 	const struct mcp_method *m = methods;
 
-	if (rq->legacy_sse && rq->sink == NULL)
-		return rq->http_method == HTTP_METHOD_POST ? &legacy_post : &legacy_get;
-	if (rq->http_method != HTTP_METHOD_POST)
-		return rq->http_method == HTTP_METHOD_GET ? &get : &delete;
-	if (json_is_array(rq->root))
+	if (request->legacy_sse && request->sink == NULL)
+		return request->http_method == HTTP_METHOD_POST ? &legacy_post : &legacy_get;
+	if (request->http_method != HTTP_METHOD_POST)
+		return request->http_method == HTTP_METHOD_GET ? &get : &delete;
+	if (json_is_array(request->root))
 		return &batch;
-	while (!method_matches(m, rq))
+	while (!method_matches(m, request))
 		m++;
 	return m;
 }
 
-static void dispatch_call(struct mcp_request *rq, struct response *r)
+static void dispatch_call(struct mcp_request *request, struct response *response)
 {
 	struct call_params params = {
-	    .session = &rq->session, .request = rq->root, .entry = rq->entry};
+	    .session = &request->session, .request = request->root, .entry = request->entry};
 
-	if (rq->legacy_sse) {
-		const struct access_target target = catalog_access_target(rq->root);
+	if (request->legacy_sse) {
+		const struct access_target target = catalog_access_target(request->root);
 
-		request_add_label(rq, ACCESS_LABEL_TARGET, &target);
+		request_add_label(request, ACCESS_LABEL_TARGET, &target);
 	}
-	if (!gateway_validate_arguments(r, rq->root, rq->entry) ||
-	    !rq->protocol->prepare_call(rq, r, &params.stream))
+	if (!gateway_validate_arguments(response, request->root, request->entry) ||
+	    !request->protocol->prepare_call(request, response, &params.stream))
 		return;
-	if (rq->stored != NULL)
-		params.owner = placement_stored_owner(*rq->stored, rq->entry->provider);
-	response_start_call(r, &params);
+	if (request->stored != NULL)
+		params.owner = placement_stored_owner(*request->stored, request->entry->provider);
+	response_start_call(response, &params);
 }
 
-void method_dispatch(struct mcp_request *rq)
+void method_dispatch(struct mcp_request *request)
 {
-	struct response *r;
+	struct response *response;
 
 	/* A client may present a restart ID many times, and the tool may have changed. */
-	if (rq->restart.active &&
-	    (rq->entry == NULL ? rq->unresolved_code == 0 : !rq->entry->read_only)) {
-		(void)request_reject(rq, 200, RPC_INVALID_REQUEST,
+	if (request->restart.active &&
+	    (request->entry == NULL ? request->unresolved_code == 0 : !request->entry->read_only)) {
+		(void)request_reject(request, 200, RPC_INVALID_REQUEST,
 		                     "cannot restart this request, because it is not a read-only "
 		                     "call: send it again");
 		return;
 	}
-	if (rq->entry == NULL && rq->unresolved_code == 0) {
-		rq->method->handle(rq);
+	if (request->entry == NULL && request->unresolved_code == 0) {
+		request->method->handle(request);
 		return;
 	}
-	r = open_response(rq);
-	if (r != NULL && rq->entry != NULL)
-		dispatch_call(rq, r);
-	else if (r != NULL)
-		rq->protocol->send_unresolved(rq, r);
+	response = open_response(request);
+	if (response != NULL && request->entry != NULL)
+		dispatch_call(request, response);
+	else if (response != NULL)
+		request->protocol->send_unresolved(request, response);
 }

@@ -7,9 +7,9 @@ struct mcp_request;
 
 /* Return the method table entry for a parsed request. Batches, GET, DELETE and unknown methods have
  * entries too, so the result is never NULL. */
-const struct mcp_method *method_find(const struct mcp_request *rq);
+const struct mcp_method *method_find(const struct mcp_request *request);
 
-/* PHASE_DISPATCH: start the call that rq resolved to, or run the handler of its method. */
-void method_dispatch(struct mcp_request *rq);
+/* PHASE_DISPATCH: start the call that the request resolved to, or run the handler of its method. */
+void method_dispatch(struct mcp_request *request);
 
 #endif

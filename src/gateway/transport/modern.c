@@ -68,28 +68,29 @@ static uint64_t request_binding(struct gateway *m, const json_t *root, const cha
 /* Derive the ID of the request's internal session from its Idempotency-Key header, if present
  * (draft-ietf-httpapi-idempotency-key-header). A proxy's retry after a node failure then finds the
  * same journal. Returns false if the key is not UTF-8. */
-static bool derive_session_id(struct mcp_request *rq, const struct http_head *head)
+static bool derive_session_id(struct mcp_request *request, const struct http_head *head)
 {
 	const struct http_text *key = http_header(head, "idempotency-key");
 	json_t *text = key == NULL ? NULL : json_stringn(key->at, key->len);
-	const uint64_t session_id[2] = {rq->binding,
-	                                text == NULL ? 0 : gateway_json_digest(rq->gateway, text)};
+	const uint64_t session_id[2] = {
+	    request->binding, text == NULL ? 0 : gateway_json_digest(request->gateway, text)};
 
 	if (text != NULL)
-		memcpy(rq->session.id.bytes, session_id, sizeof session_id);
+		memcpy(request->session.id.bytes, session_id, sizeof session_id);
 	json_decref(text);
 	return key == NULL || text != NULL;
 }
 
 /* --- Request validation ---------------------------------------------------------------------- */
 
-static void send_bad_request(struct mcp_request *rq, int rpc_code, const char *reason, json_t *data)
+static void send_bad_request(struct mcp_request *request, int rpc_code, const char *reason,
+                             json_t *data)
 {
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	request_put_error(rq, &text, rq->message.id, rpc_code, reason, data);
-	request_send_buf(rq, 400, NULL, &text);
+	request_put_error(request, &text, request->message.id, rpc_code, reason, data);
+	request_send_buf(request, 400, NULL, &text);
 }
 
 static bool header_equals(const struct http_text *header, const char *text)
@@ -141,50 +142,51 @@ static const char *check_routing_headers(const struct http_head *head,
 }
 
 /* Clients that negotiate fall back to `initialize` on this error, but not on a 403 or 503. */
-static bool require_session(struct mcp_request *rq, const char *reason)
+static bool require_session(struct mcp_request *request, const char *reason)
 {
-	send_bad_request(rq, RPC_UNSUPPORTED_VERSION, reason,
+	send_bad_request(request, RPC_UNSUPPORTED_VERSION, reason,
 	                 mcp_session_version_error_data(mcp_version_name(MCP_2026_07_28)));
 	return false;
 }
 
 /* Reject a request that is meant for the named upstream if that keeps state per session. */
-static bool check_upstream_state(struct mcp_request *rq, const char *upstream)
+static bool check_upstream_state(struct mcp_request *request, const char *upstream)
 {
 	char reason[UPSTREAM_REASON_MAX];
 	const enum upstream_sessions sessions =
-	    upstream_set_requires_sessions(rq->gateway->config.upstreams, upstream, reason);
+	    upstream_set_requires_sessions(request->gateway->config.upstreams, upstream, reason);
 
-	rq->provisional = rq->provisional || sessions == UPSTREAM_SESSIONS_UNDECIDED;
-	return sessions != UPSTREAM_SESSIONS_REQUIRED || require_session(rq, reason);
+	request->provisional = request->provisional || sessions == UPSTREAM_SESSIONS_UNDECIDED;
+	return sessions != UPSTREAM_SESSIONS_REQUIRED || require_session(request, reason);
 }
 
 /* Only discovery is declined, so a client that is already sessionless keeps working. */
-static bool check_discovery(struct mcp_request *rq)
+static bool check_discovery(struct mcp_request *request)
 {
-	return !rq->gateway->config.prefer_sessions ||
-	       strcmp(rq->method->name, "server/discover") != 0 ||
+	return !request->gateway->config.prefer_sessions ||
+	       strcmp(request->method->name, "server/discover") != 0 ||
 	       require_session(
-	           rq, "Unsupported protocol version: use 2025-11-25 or earlier, whose calls "
-	               "survive a node failure. To accept clients that support only 2026-07-28, "
-	               "set mcp_prefer_sessions (ERLMCP_MCP_PREFER_SESSIONS) to false.");
+	           request,
+	           "Unsupported protocol version: use 2025-11-25 or earlier, whose calls "
+	           "survive a node failure. To accept clients that support only 2026-07-28, "
+	           "set mcp_prefer_sessions (ERLMCP_MCP_PREFER_SESSIONS) to false.");
 }
 
-static bool validate_request(struct mcp_request *rq, const struct http_head *head)
+static bool validate_request(struct mcp_request *request, const struct http_head *head)
 {
-	const struct rpc_message *message = &rq->message;
+	const struct rpc_message *message = &request->message;
 	const char *version = json_string_value(get_meta(message, MCP_META("protocolVersion")));
 	const char *header_error = check_routing_headers(head, message);
 
 	if (version == NULL || !json_is_object(get_meta(message, MCP_META("clientCapabilities"))))
-		send_bad_request(rq, RPC_INVALID_PARAMS,
+		send_bad_request(request, RPC_INVALID_PARAMS,
 		                 "Invalid params: _meta needs " MCP_META(
 		                     "protocolVersion") " and " MCP_META("clientCapabilities"),
 		                 NULL);
 	else if (header_error != NULL)
-		send_bad_request(rq, RPC_HEADER_MISMATCH, header_error, NULL);
+		send_bad_request(request, RPC_HEADER_MISMATCH, header_error, NULL);
 	else if (mcp_version_parse(version, strlen(version)) != MCP_2026_07_28)
-		send_bad_request(rq, RPC_UNSUPPORTED_VERSION, "Unsupported protocol version",
+		send_bad_request(request, RPC_UNSUPPORTED_VERSION, "Unsupported protocol version",
 		                 mcp_version_error_data(version));
 	else
 		return true;
@@ -297,26 +299,28 @@ struct pending_session_read {
 static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct pending_session_read *pending = CONTAINER_OF(a, struct pending_session_read, lookup);
-	struct response *r = pending->response;
+	struct response *response = pending->response;
 	struct ipc_stream s = {.next = 0};
 	struct ipc_session session;
 
-	r->source = NULL;
+	response->source = NULL;
 	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &session) == ST_OK)
 		while (ipc_next_stream(&session, &s) && s.id != pending->token.stream)
 			s.next = 0;
-	r->gateway->process = reply->outcome == IPC_DONE ? reply->first : r->gateway->process;
+	response->gateway->process =
+	    reply->outcome == IPC_DONE ? reply->first : response->gateway->process;
 	if (reply->outcome == IPC_REJECTED)
-		response_send_error(r, 503, r->id, RPC_REJECTED, status_text(reply->st));
+		response_send_error(response, 503, response->id, RPC_REJECTED,
+		                    status_text(reply->st));
 	else if (s.next == 0)
-		response_send_error(r, 400, r->id, RPC_INVALID_PARAMS,
+		response_send_error(response, 400, response->id, RPC_INVALID_PARAMS,
 		                    "the task or requestState has expired");
-	else if (r->task != TASKS_NONE)
+	else if (response->task != TASKS_NONE)
 		response_query_task(
-		    r, &pending->session,
+		    response, &pending->session,
 		    &(struct sse_event_id){(uint32_t)pending->token.stream, s.next - 1, -1});
 	else /* replay the input request, unless the client has responded to it */
-		response_resume_call(r, &pending->session,
+		response_resume_call(response, &pending->session,
 		                     &(struct sse_event_id){(uint32_t)pending->token.stream,
 		                                            pending->token.event - 1, -1});
 	free(pending);
@@ -331,97 +335,103 @@ static void cancel_resume(struct cleanup *cleanup)
 	free(pending);
 }
 
-void modern_resume(struct response *r, const struct mcp_session *client,
+void modern_resume(struct response *response, const struct mcp_session *client,
                    const struct resume_token *token)
 {
 	struct pending_session_read *pending = calloc(1, sizeof *pending);
 
 	if (pending == NULL) {
-		response_send_error(r, 503, r->id, RPC_REJECTED, status_text(ST_NOMEM));
+		response_send_error(response, 503, response->id, RPC_REJECTED,
+		                    status_text(ST_NOMEM));
 		return;
 	}
 	pending->session = *client;
 	pending->session.id = modern_token_session(token);
 	pending->token = *token;
-	pending->response = r;
+	pending->response = response;
 	pending->lookup.on_reply = on_resume_lookup;
 	pending->cleanup.run = cancel_resume;
-	r->source = &pending->cleanup;
-	frontend_read_session(r->gateway->frontend, &pending->lookup, &pending->session.id,
+	response->source = &pending->cleanup;
+	frontend_read_session(response->gateway->frontend, &pending->lookup, &pending->session.id,
 	                      MCP_KEY_PREFIX, 1);
 }
 
-void modern_send_capability_error(struct response *r, json_t *required)
+void modern_send_capability_error(struct response *response, json_t *required)
 {
-	response_send_error_data(r, 400, RPC_MISSING_CAPABILITY, missing_capability_message,
+	response_send_error_data(response, 400, RPC_MISSING_CAPABILITY, missing_capability_message,
 	                         json_pack("{s:o}", "requiredCapabilities", required));
 }
 
 /* --- Methods --------------------------------------------------------------------------------- */
 
-void modern_discover(struct response *r)
+void modern_discover(struct response *response)
 {
 	modern_send_result(
-	    r, modern_mark_cacheable(handshake_result(r->request, MCP_2026_07_28),
-	                             access_has_rules(r->gateway) ? "private" : "public"));
+	    response,
+	    modern_mark_cacheable(handshake_result(response->request, MCP_2026_07_28),
+	                          access_has_rules(response->gateway) ? "private" : "public"));
 }
 
 /* Reject a request whose subscriptions would displace those of the same user's other streams.
  * Returns false after sending the error. */
-static bool admit_subscriptions(struct response *r, size_t n)
+static bool admit_subscriptions(struct response *response, size_t n)
 {
-	struct mcp_request *rq = r->request;
+	struct mcp_request *request = response->request;
 	char reason[160];
 
-	if (n == 0 || !principal_is_user(rq->caller->principal, strlen(rq->caller->principal)) ||
-	    listeners_count_targets(r->gateway, r->principal) + n <=
+	if (n == 0 ||
+	    !principal_is_user(request->caller->principal, strlen(request->caller->principal)) ||
+	    listeners_count_targets(response->gateway, response->principal) + n <=
 	        UPSTREAM_USER_SUBSCRIPTIONS_MAX)
 		return true;
 	(void)snprintf(reason, sizeof reason,
 	               "a user may subscribe to at most %d resources: close other "
 	               "subscriptions/listen streams, or send fewer URIs",
 	               UPSTREAM_USER_SUBSCRIPTIONS_MAX);
-	rq->denial = DENIAL_LIMITED;
-	response_send_error(r, 429, r->id, RPC_REJECTED, reason);
+	request->denial = DENIAL_LIMITED;
+	response_send_error(response, 429, response->id, RPC_REJECTED, reason);
 	return false;
 }
 
-static void start_listening(struct response *r, json_t *filter, const json_t *uris)
+static void start_listening(struct response *response, json_t *filter, const json_t *uris)
 {
-	const struct mcp_request *rq = r->request;
-	const struct mcp_session session = mcp_session_from_meta(&rq->message);
-	const struct catalog_client client = {.endpoint = rq->endpoint, .caller = rq->caller};
-	const struct subscription_request subscription = {&session, r->principal, NULL, true};
-	struct change_listener *listener = change_listener_open(r, filter);
+	const struct mcp_request *request = response->request;
+	const struct mcp_session session = mcp_session_from_meta(&request->message);
+	const struct catalog_client client = {.endpoint = request->endpoint,
+	                                      .caller = request->caller};
+	const struct subscription_request subscription = {&session, response->principal, NULL,
+	                                                  true};
+	struct change_listener *listener = change_listener_open(response, filter);
 	json_t *denied = json_array();
 
 	if (listener != NULL)
 		listener->targets =
-		    catalog_listen(r->gateway, &client, &subscription, uris, denied);
+		    catalog_listen(response->gateway, &client, &subscription, uris, denied);
 	for (size_t i = 0; i < json_array_size(denied); i++)
-		request_record_denial(rq, json_string_value(json_array_get(denied, i)), NULL);
+		request_record_denial(request, json_string_value(json_array_get(denied, i)), NULL);
 	json_decref(denied);
 }
 
-void modern_listen(struct response *r, const struct rpc_message *message)
+void modern_listen(struct response *response, const struct rpc_message *message)
 {
 	json_t *filter = json_object_get(message->params, "notifications");
 	const json_t *uris = json_object_get(filter, "resourceSubscriptions");
 
 	if (!json_is_object(filter)) {
-		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS,
+		response_send_error(response, 200, response->id, RPC_INVALID_PARAMS,
 		                    "params.notifications must be an object");
 		return;
 	}
-	if (!catalog_subscriptions_within_limits(r->gateway, r->request->endpoint, uris)) {
+	if (!catalog_subscriptions_within_limits(response->gateway, response->request->endpoint,
+	                                         uris)) {
 		response_send_error(
-		    r, 200, r->id, RPC_INVALID_PARAMS,
+		    response, 200, response->id, RPC_INVALID_PARAMS,
 		    "resourceSubscriptions is too large: send fewer or shorter URIs "
 		    "(at most 1024, of at most 255 bytes each)");
 		return;
 	}
-	if (admit_subscriptions(r, json_array_size(uris)))
-		start_listening(r, filter, uris);
+	if (admit_subscriptions(response, json_array_size(uris)))
+		start_listening(response, filter, uris);
 }
 
 /* --- Pipeline operations --------------------------------------------------------------------- */
@@ -450,44 +460,48 @@ static json_t *copy_param_headers(const struct http_head *head)
 	return headers;
 }
 
-static bool check_envelope(struct mcp_request *rq, const struct http_head *head)
+static bool check_envelope(struct mcp_request *request, const struct http_head *head)
 {
-	if (rq->message.kind != RPC_REQUEST)
+	if (request->message.kind != RPC_REQUEST)
 		return true;
-	if (!validate_request(rq, head))
+	if (!validate_request(request, head))
 		return false;
-	rq->session = mcp_session_from_meta(&rq->message);
-	rq->binding = request_binding(rq->gateway, rq->root, rq->caller->principal);
-	rq->param_headers = copy_param_headers(head);
-	return derive_session_id(rq, head) ||
-	       request_reject(rq, 400, RPC_HEADER_MISMATCH, "Idempotency-Key must be valid UTF-8");
+	request->session = mcp_session_from_meta(&request->message);
+	request->binding =
+	    request_binding(request->gateway, request->root, request->caller->principal);
+	request->param_headers = copy_param_headers(head);
+	return derive_session_id(request, head) ||
+	       request_reject(request, 400, RPC_HEADER_MISMATCH,
+	                      "Idempotency-Key must be valid UTF-8");
 }
 
 /* A proxy may have applied its policy to the Mcp-Param headers, so they must be truthful. */
-static bool authorize(struct mcp_request *rq)
+static bool authorize(struct mcp_request *request)
 {
 	const char *header_error;
 	json_t *required;
 
 	/* These errors describe the configuration, so a user's credential must be confirmed first.
 	 */
-	if (rq->message.kind != RPC_REQUEST || (caller_is_user(rq->caller) && !rq->auth.confirmed))
+	if (request->message.kind != RPC_REQUEST ||
+	    (caller_is_user(request->caller) && !request->auth.confirmed))
 		return true;
-	if ((rq->endpoint != NULL && !check_upstream_state(rq, rq->endpoint)) ||
-	    !check_discovery(rq))
+	if ((request->endpoint != NULL && !check_upstream_state(request, request->endpoint)) ||
+	    !check_discovery(request))
 		return false;
-	if (rq->entry == NULL)
+	if (request->entry == NULL)
 		return true;
-	if (provider_is_upstream(rq->entry->provider) &&
-	    !check_upstream_state(rq, upstream_name(rq->entry->provider)))
+	if (provider_is_upstream(request->entry->provider) &&
+	    !check_upstream_state(request, upstream_name(request->entry->provider)))
 		return false;
-	header_error = check_param_headers(rq->param_headers, &rq->message, rq->entry);
+	header_error =
+	    check_param_headers(request->param_headers, &request->message, request->entry);
 	if (header_error != NULL)
-		return request_reject(rq, 400, RPC_HEADER_MISMATCH, header_error);
-	required = missing_capabilities(rq->entry, &rq->message);
+		return request_reject(request, 400, RPC_HEADER_MISMATCH, header_error);
+	required = missing_capabilities(request->entry, &request->message);
 	if (required == NULL)
 		return true;
-	send_bad_request(rq, RPC_MISSING_CAPABILITY, missing_capability_message,
+	send_bad_request(request, RPC_MISSING_CAPABILITY, missing_capability_message,
 	                 json_pack("{s:o}", "requiredCapabilities", required));
 	return false;
 }
@@ -495,63 +509,67 @@ static bool authorize(struct mcp_request *rq)
 /* Every call needs a read, so that a node without a quorum executes nothing. For a stateful
  * provider, read the session that holds the placement of the client's instance; otherwise read a
  * nonexistent session. */
-static bool start_read(struct mcp_request *rq)
+static bool start_read(struct mcp_request *request)
 {
 	struct session_id id = {{0}};
 
-	if (rq->entry == NULL && gateway_catalog_ready(rq->gateway))
+	if (request->entry == NULL && gateway_catalog_ready(request->gateway))
 		return false;
-	if (rq->entry != NULL && rq->entry->provider->affinity != NULL) {
+	if (request->entry != NULL && request->entry->provider->affinity != NULL) {
 		const struct affinity_key owner = gateway_affinity_key(
-		    rq->entry->provider, &rq->session,
-		    gateway_principal_digest(rq->gateway, rq->caller->principal));
+		    request->entry->provider, &request->session,
+		    gateway_principal_digest(request->gateway, request->caller->principal));
 
 		memcpy(id.bytes, owner.id, sizeof id.bytes);
 	}
-	frontend_read_session(rq->gateway->frontend, &rq->lookup, &id, MCP_KEY_PREFIX, 0);
+	frontend_read_session(request->gateway->frontend, &request->lookup, &id, MCP_KEY_PREFIX, 0);
 	return true;
 }
 
-static void init_response(const struct mcp_request *rq, struct response *r)
+static void init_response(const struct mcp_request *request, struct response *response)
 {
-	r->id = json_incref(rq->message.id);
-	r->progress_token = json_incref(get_meta(&rq->message, "progressToken"));
-	r->binding = rq->binding;
+	response->id = json_incref(request->message.id);
+	response->progress_token = json_incref(get_meta(&request->message, "progressToken"));
+	response->binding = request->binding;
 }
 
-static void send_unresolved(const struct mcp_request *rq, struct response *r)
+static void send_unresolved(const struct mcp_request *request, struct response *response)
 {
-	if (rq->unresolved_code == RPC_RESOURCE_NOT_FOUND)
+	if (request->unresolved_code == RPC_RESOURCE_NOT_FOUND)
 		response_send_error_data(
-		    r, 200, RPC_INVALID_PARAMS, rq->unresolved_reason,
-		    json_pack("{s:O}", "uri", json_object_get(rq->message.params, "uri")));
+		    response, 200, RPC_INVALID_PARAMS, request->unresolved_reason,
+		    json_pack("{s:O}", "uri", json_object_get(request->message.params, "uri")));
 	else
-		response_send_error(r, 200, r->id, rq->unresolved_code, rq->unresolved_reason);
+		response_send_error(response, 200, response->id, request->unresolved_code,
+		                    request->unresolved_reason);
 }
 
 /* A request with a requestState resumes the call that issued it. */
-static bool prepare_call(struct mcp_request *rq, struct response *r, uint32_t *ret_stream)
+static bool prepare_call(struct mcp_request *request, struct response *response,
+                         uint32_t *ret_stream)
 {
-	const char *state = json_string_value(json_object_get(rq->message.params, "requestState"));
-	json_t *responses = json_object_get(rq->message.params, "inputResponses");
-	const struct catalog_entry *entry = rq->entry;
+	const char *state =
+	    json_string_value(json_object_get(request->message.params, "requestState"));
+	json_t *responses = json_object_get(request->message.params, "inputResponses");
+	const struct catalog_entry *entry = request->entry;
 	struct resume_token token;
 
-	r->cacheable = entry->kind == CATALOG_RESOURCE || entry->kind == CATALOG_TEMPLATE ||
-	               entry->kind == CATALOG_SKILL;
-	r->input_responses = json_is_object(responses) ? json_incref(responses) : NULL;
+	response->cacheable = entry->kind == CATALOG_RESOURCE || entry->kind == CATALOG_TEMPLATE ||
+	                      entry->kind == CATALOG_SKILL;
+	response->input_responses = json_is_object(responses) ? json_incref(responses) : NULL;
 	if (state == NULL) {
-		r->task = tasks_supported(entry, &rq->message) ? TASKS_CREATE : TASKS_NONE;
+		response->task =
+		    tasks_supported(entry, &request->message) ? TASKS_CREATE : TASKS_NONE;
 		if (entry->read_only) /* a retry may simply run again */
-			rq->session.id = (struct session_id){{0}};
-		*ret_stream = (uint32_t)r->binding | MCP_STREAM_JOURNAL_BIT;
+			request->session.id = (struct session_id){{0}};
+		*ret_stream = (uint32_t)response->binding | MCP_STREAM_JOURNAL_BIT;
 		return true;
 	}
-	if (resume_token_parse(state, r->binding, r->gateway->digest_key, &token)) {
-		r->input_number = (uint32_t)token.input_request;
-		modern_resume(r, &rq->session, &token);
+	if (resume_token_parse(state, response->binding, response->gateway->digest_key, &token)) {
+		response->input_number = (uint32_t)token.input_request;
+		modern_resume(response, &request->session, &token);
 	} else {
-		response_send_error(r, 400, r->id, RPC_INVALID_PARAMS,
+		response_send_error(response, 400, response->id, RPC_INVALID_PARAMS,
 		                    "requestState was changed, or belongs to another request");
 	}
 	return false;

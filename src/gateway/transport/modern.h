@@ -28,19 +28,19 @@ static inline struct session_id modern_token_session(const struct resume_token *
 }
 
 /* Continue a sessionless call from a verified requestState or task ID. Reads the token's session
- * asynchronously, then attaches r to the call or sends it the task's status. Copies client and
- * token. Errors are sent to r. */
-void modern_resume(struct response *r, const struct mcp_session *client,
+ * asynchronously, then attaches the response to the call or sends it the task's status. Copies
+ * client and token. Errors are sent to the response. */
+void modern_resume(struct response *response, const struct mcp_session *client,
                    const struct resume_token *token);
 
 /* Reject a sessionless request with HTTP 400 because the client did not declare the capabilities
- * listed in `required`. Takes ownership of `required` and frees r. */
-void modern_send_capability_error(struct response *r, json_t *required);
+ * listed in `required`. Takes ownership of `required` and frees the response. */
+void modern_send_capability_error(struct response *response, json_t *required);
 
-/* Handle subscriptions/listen: stream the requested change notifications on r. */
-void modern_listen(struct response *r, const struct rpc_message *message);
+/* Handle subscriptions/listen: stream the requested change notifications on the response. */
+void modern_listen(struct response *response, const struct rpc_message *message);
 
-/* Handle server/discover and release r. */
-void modern_discover(struct response *r);
+/* Handle server/discover and release the response. */
+void modern_discover(struct response *response);
 
 #endif

@@ -39,355 +39,368 @@
  * if the request must wait for an event that calls run_phases() again. */
 
 /* A request that is denied keeps its identity, if it has one, so that it can be logged. */
-static bool authenticate(struct mcp_request *rq)
+static bool authenticate(struct mcp_request *request)
 {
-	const enum auth_result result = auth_check(&rq->auth, rq->head);
-	const bool allowed = result < AUTH_PENDING && rq->http_method != HTTP_METHOD_OPTIONS;
+	const enum auth_result result = auth_check(&request->auth, request->head);
+	const bool allowed = result < AUTH_PENDING && request->http_method != HTTP_METHOD_OPTIONS;
 
 	if (result == AUTH_PENDING)
 		return false;
 	if (!allowed)
-		challenge_send_initial(rq, result);
-	if (allowed && rq->http_method == HTTP_METHOD_POST && !digest_key_require(&rq->auth)) {
-		if (rq->auth.read_error != ST_OK)
-			request_send_unavailable(rq, NULL, rq->auth.read_error);
+		challenge_send_initial(request, result);
+	if (allowed && request->http_method == HTTP_METHOD_POST &&
+	    !digest_key_require(&request->auth)) {
+		if (request->auth.read_error != ST_OK)
+			request_send_unavailable(request, NULL, request->auth.read_error);
 		return false;
 	}
 	if (result > AUTH_PENDING && result != AUTH_UNAVAILABLE)
-		rq->denial = result == AUTH_BLOCKED || result == AUTH_INSUFFICIENT_SCOPE
-		                 ? DENIAL_FORBIDDEN
-		                 : DENIAL_UNAUTHENTICATED;
-	if (allowed && upstream_config_is_unloaded(rq->gateway))
-		return request_reject(rq, 503, RPC_REJECTED, UPSTREAMS_UNLOADED_MESSAGE);
-	return allowed && (endpoint_from_path(rq->gateway, &rq->head->path, &rq->endpoint) ||
-	                   request_reject(rq, 404, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE));
+		request->denial = result == AUTH_BLOCKED || result == AUTH_INSUFFICIENT_SCOPE
+		                      ? DENIAL_FORBIDDEN
+		                      : DENIAL_UNAUTHENTICATED;
+	if (allowed && upstream_config_is_unloaded(request->gateway))
+		return request_reject(request, 503, RPC_REJECTED, UPSTREAMS_UNLOADED_MESSAGE);
+	return allowed &&
+	       (endpoint_from_path(request->gateway, &request->head->path, &request->endpoint) ||
+	        request_reject(request, 404, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE));
 }
 
-static void record_lapse(struct mcp_request *rq, enum auth_lapse lapse)
+static void record_lapse(struct mcp_request *request, enum auth_lapse lapse)
 {
 	if (lapse != LAPSE_UNVERIFIABLE)
-		rq->denial = lapse == LAPSE_BLOCKED ? DENIAL_FORBIDDEN : DENIAL_UNAUTHENTICATED;
+		request->denial =
+		    lapse == LAPSE_BLOCKED ? DENIAL_FORBIDDEN : DENIAL_UNAUTHENTICATED;
 }
 
-static bool reject_lapsed(struct mcp_request *rq, enum auth_lapse lapse)
+static bool reject_lapsed(struct mcp_request *request, enum auth_lapse lapse)
 {
-	record_lapse(rq, lapse);
-	if (rq->sink != NULL)
-		return request_reject(rq, 403, RPC_REJECTED, rq->auth.reason);
-	challenge_send(rq, auth_result_of_lapse(lapse));
+	record_lapse(request, lapse);
+	if (request->sink != NULL)
+		return request_reject(request, 403, RPC_REJECTED, request->auth.reason);
+	challenge_send(request, auth_result_of_lapse(lapse));
 	return false;
 }
 
-static bool read_body(struct mcp_request *rq)
+static bool read_body(struct mcp_request *request)
 {
-	if (!limit_admit_transfer(rq) || rq->http == NULL)
+	if (!limit_admit_transfer(request) || request->http == NULL)
 		return false;
-	rq->received_us = frontend_now_us(rq->gateway->frontend);
-	return rq->lapse == LAPSE_NONE || reject_lapsed(rq, rq->lapse);
+	request->received_us = frontend_now_us(request->gateway->frontend);
+	return request->lapse == LAPSE_NONE || reject_lapsed(request, request->lapse);
 }
 
 /* A POST of the HTTP+SSE transport only carries its message, which has a span of its own. */
-static void start_span(struct mcp_request *rq)
+static void start_span(struct mcp_request *request)
 {
-	if (rq->span == NULL && (!rq->legacy_sse || rq->sink != NULL))
-		rq->span = server_span_start(rq->gateway, rq->root, &rq->message, rq->traceparent);
+	if (request->span == NULL && (!request->legacy_sse || request->sink != NULL))
+		request->span = server_span_start(request->gateway, request->root,
+		                                  &request->message, request->traceparent);
 }
 
-static bool parse_subrequest(struct mcp_request *rq)
+static bool parse_subrequest(struct mcp_request *request)
 {
 	const char *error;
 
-	if (rpc_decode(rq->root, &rq->message, &error) != ST_OK)
-		return request_reject(rq, 400, RPC_INVALID_REQUEST, error);
-	rq->method = method_find(rq);
-	start_span(rq);
+	if (rpc_decode(request->root, &request->message, &error) != ST_OK)
+		return request_reject(request, 400, RPC_INVALID_REQUEST, error);
+	request->method = method_find(request);
+	start_span(request);
 	return true;
 }
 
-static bool parse_envelope(struct mcp_request *rq)
+static bool parse_envelope(struct mcp_request *request)
 {
-	if (rq->sink != NULL)
-		return parse_subrequest(rq);
-	rq->legacy_sse = legacy_sse_matches_path(rq->head);
-	if (rq->http_method == HTTP_METHOD_POST && !post_parse(rq))
+	if (request->sink != NULL)
+		return parse_subrequest(request);
+	request->legacy_sse = legacy_sse_matches_path(request->head);
+	if (request->http_method == HTTP_METHOD_POST && !post_parse(request))
 		return false;
-	if (!rq->legacy_sse && !rq->restart.active && json_is_object(rq->root) &&
-	    is_modern_request(rq->head, &rq->message))
-		rq->protocol = &sessionless_ops;
-	rq->method = method_find(rq);
-	start_span(rq);
-	return rq->protocol->check_envelope(rq, rq->head);
+	if (!request->legacy_sse && !request->restart.active && json_is_object(request->root) &&
+	    is_modern_request(request->head, &request->message))
+		request->protocol = &sessionless_ops;
+	request->method = method_find(request);
+	start_span(request);
+	return request->protocol->check_envelope(request, request->head);
 }
 
-static void set_entry(struct mcp_request *rq, const struct catalog_entry *entry)
+static void set_entry(struct mcp_request *request, const struct catalog_entry *entry)
 {
-	const struct catalog_entry *previous = rq->entry;
+	const struct catalog_entry *previous = request->entry;
 
-	rq->entry = entry == NULL ? NULL : catalog_entry_ref(entry);
+	request->entry = entry == NULL ? NULL : catalog_entry_ref(entry);
 	catalog_entry_unref(previous);
 }
 
-static bool resolve(struct mcp_request *rq)
+static bool resolve(struct mcp_request *request)
 {
-	const struct catalog_client client = request_catalog_client(rq);
-	const bool served = (rq->method->flags & METHOD_RESOLVES) != 0;
+	const struct catalog_client client = request_catalog_client(request);
+	const bool served = (request->method->flags & METHOD_RESOLVES) != 0;
 	struct resolution result = {.entry = NULL};
 
-	if (rq->message.kind == RPC_REQUEST && rq->message.method != NULL &&
-	    (!rq->legacy_sse || rq->sink != NULL))
-		result = catalog_resolve_for(rq->gateway, &client, rq->root);
-	set_entry(rq, served ? result.entry : NULL);
-	rq->unresolved_code = served ? result.code : 0;
-	rq->unresolved_reason = result.reason;
-	rq->target_denied = result.denied;
-	rq->uses_lists = result.uses_lists;
-	rq->provisional = result.provisional;
-	if (rq->entry != rq->speculated)
-		speculation_discard(&rq->speculation);
+	if (request->message.kind == RPC_REQUEST && request->message.method != NULL &&
+	    (!request->legacy_sse || request->sink != NULL))
+		result = catalog_resolve_for(request->gateway, &client, request->root);
+	set_entry(request, served ? result.entry : NULL);
+	request->unresolved_code = served ? result.code : 0;
+	request->unresolved_reason = result.reason;
+	request->target_denied = result.denied;
+	request->uses_lists = result.uses_lists;
+	request->provisional = result.provisional;
+	if (request->entry != request->speculated)
+		speculation_discard(&request->speculation);
 	return true;
 }
 
 /* Make what the access rules deny look as if it did not exist. Clients take 401 and 403 as a reason
  * to log in again and 404 as the end of their session, so a request in a session continues to the
  * JSON-RPC error for an unknown target. */
-static bool apply_access_rules(struct mcp_request *rq)
+static bool apply_access_rules(struct mcp_request *request)
 {
-	rq->denial = rq->target_denied ? DENIAL_FORBIDDEN : DENIAL_NONE;
-	if (rq->target_denied) {
-		set_entry(rq, NULL);
-		speculation_discard(&rq->speculation);
+	request->denial = request->target_denied ? DENIAL_FORBIDDEN : DENIAL_NONE;
+	if (request->target_denied) {
+		set_entry(request, NULL);
+		speculation_discard(&request->speculation);
 	}
-	if (rq->endpoint == NULL || rq->has_session_id ||
-	    access_allows_some(rq->gateway, rq->caller, rq->endpoint))
+	if (request->endpoint == NULL || request->has_session_id ||
+	    access_allows_some(request->gateway, request->caller, request->endpoint))
 		return true;
-	rq->denial = DENIAL_FORBIDDEN;
-	request_send_error(rq, 404, NULL, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE);
+	request->denial = DENIAL_FORBIDDEN;
+	request_send_error(request, 404, NULL, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE);
 	return false;
 }
 
-static bool check_forwarded_headers(struct mcp_request *rq)
+static bool check_forwarded_headers(struct mcp_request *request)
 {
 	char reason[UPSTREAM_REASON_MAX];
 
-	return rq->entry == NULL || !provider_is_upstream(rq->entry->provider) ||
-	       forward_headers_check_values(rq->entry->provider, call_context_get(rq->root).headers,
+	return request->entry == NULL || !provider_is_upstream(request->entry->provider) ||
+	       forward_headers_check_values(request->entry->provider,
+	                                    call_context_get(request->root).headers,
 	                                    reason) == ST_OK ||
-	       request_reject(rq, 400, RPC_REJECTED, reason);
+	       request_reject(request, 400, RPC_REJECTED, reason);
 }
 
-static bool authorize(struct mcp_request *rq)
+static bool authorize(struct mcp_request *request)
 {
-	return apply_access_rules(rq) && rq->protocol->authorize(rq) && check_forwarded_headers(rq);
+	return apply_access_rules(request) && request->protocol->authorize(request) &&
+	       check_forwarded_headers(request);
 }
 
 /* The overrides of a user's instance are not in the client's session. A call of a listed tool or
  * prompt does not need them if it goes to another upstream, or if it is sessionless and therefore
  * reads the principal's session anyway. */
-static bool needs_user_overrides(const struct mcp_request *rq)
+static bool needs_user_overrides(const struct mcp_request *request)
 {
-	const struct upstream_set *upstreams = rq->gateway->config.upstreams;
-	const struct catalog_entry *entry = rq->entry;
+	const struct upstream_set *upstreams = request->gateway->config.upstreams;
+	const struct catalog_entry *entry = request->entry;
 
-	if (!rq->uses_lists || rq->user_state != USER_UNREAD || upstreams == NULL)
+	if (!request->uses_lists || request->user_state != USER_UNREAD || upstreams == NULL)
 		return false;
 	if (entry != NULL && (entry->kind == CATALOG_TOOL || entry->kind == CATALOG_PROMPT) &&
-	    (rq->protocol == &sessionless_ops || entry->provider->affinity == NULL ||
+	    (request->protocol == &sessionless_ops || entry->provider->affinity == NULL ||
 	     !entry->provider->affinity->per_user))
 		return false;
-	return upstream_set_has_user_state(upstreams, rq->endpoint);
+	return upstream_set_has_user_state(upstreams, request->endpoint);
 }
 
-static void read_user_overrides(struct mcp_request *rq)
+static void read_user_overrides(struct mcp_request *request)
 {
-	const uint64_t principal = gateway_principal_digest(rq->gateway, rq->caller->principal);
+	const uint64_t principal =
+	    gateway_principal_digest(request->gateway, request->caller->principal);
 	struct session_id id = {{0}};
 
 	memcpy(id.bytes, &principal, sizeof principal); /* as in gateway_affinity_key() */
-	rq->user_state = USER_READING;
-	frontend_read_session(rq->gateway->frontend, &rq->lookup, &id, MCP_KEY_LISTS, 0);
+	request->user_state = USER_READING;
+	frontend_read_session(request->gateway->frontend, &request->lookup, &id, MCP_KEY_LISTS, 0);
 }
 
-static void keep_user_overrides(struct mcp_request *rq, const struct ipc_session *stored)
+static void keep_user_overrides(struct mcp_request *request, const struct ipc_session *stored)
 {
-	buf_init(&rq->user_keys, SIZE_MAX);
+	buf_init(&request->user_keys, SIZE_MAX);
 	if (stored != NULL)
-		buf_bytes(&rq->user_keys, stored->keys.at, stored->keys.left);
-	rq->user.keys = cursor_of(rq->user_keys.base, rq->user_keys.len);
-	rq->user_state = USER_READ;
+		buf_bytes(&request->user_keys, stored->keys.at, stored->keys.left);
+	request->user.keys = cursor_of(request->user_keys.base, request->user_keys.len);
+	request->user_state = USER_READ;
 }
 
 /* A user's request that needs no other read makes one to confirm the credential (auth.h). A GET
  * reads its session after dispatch, before it sends any data. */
-static bool start_confirming_read(struct mcp_request *rq)
+static bool start_confirming_read(struct mcp_request *request)
 {
 	const struct session_id nonexistent = {{0}};
 
-	if (!caller_is_user(rq->caller) || rq->auth.confirmed || rq->http_method == HTTP_METHOD_GET)
+	if (!caller_is_user(request->caller) || request->auth.confirmed ||
+	    request->http_method == HTTP_METHOD_GET)
 		return false;
-	rq->confirming = true;
-	frontend_read_session(rq->gateway->frontend, &rq->lookup, &nonexistent, MCP_KEY_PREFIX, 0);
+	request->confirming = true;
+	frontend_read_session(request->gateway->frontend, &request->lookup, &nonexistent,
+	                      MCP_KEY_PREFIX, 0);
 	return true;
 }
 
-static bool park(struct mcp_request *rq)
+static bool park(struct mcp_request *request)
 {
-	queue_push(&rq->gateway->transport->parked, &rq->park_link);
+	queue_push(&request->gateway->transport->parked, &request->park_link);
 	return false;
 }
 
-static bool route(struct mcp_request *rq)
+static bool route(struct mcp_request *request)
 {
-	if (needs_user_overrides(rq)) {
-		read_user_overrides(rq);
+	if (needs_user_overrides(request)) {
+		read_user_overrides(request);
 		return false;
 	}
-	if (!rq->read && rq->protocol->start_read(rq)) {
-		if (rq->entry != NULL && rq->has_session_id && rq->speculation.call == NULL &&
-		    !rq->provisional) {
-			rq->speculation = speculation_begin(rq->gateway, &rq->session.id,
-			                                    rq->caller->principal, rq->root);
-			rq->speculated = rq->entry;
+	if (!request->read && request->protocol->start_read(request)) {
+		if (request->entry != NULL && request->has_session_id &&
+		    request->speculation.call == NULL && !request->provisional) {
+			request->speculation =
+			    speculation_begin(request->gateway, &request->session.id,
+			                      request->caller->principal, request->root);
+			request->speculated = request->entry;
 		}
 		return false;
 	}
-	if (start_confirming_read(rq))
+	if (start_confirming_read(request))
 		return false;
-	if (rq->provisional && !rq->gateway->catalog_unavailable)
-		return park(rq);
+	if (request->provisional && !request->gateway->catalog_unavailable)
+		return park(request);
 	/* A node that has just rejoined confirms reads before it has loaded the catalogs. A waiting
 	 * request repeats its read, so it fails if the quorum is lost again. */
-	if (rq->read && !gateway_catalog_ready(rq->gateway))
-		return park(rq);
+	if (request->read && !gateway_catalog_ready(request->gateway))
+		return park(request);
 	return true;
 }
 
 /* Tools and prompts are logged with their prefix. A requested URI may hold a secret, so only what
  * the provider lists is logged. */
-static const char *requested_name(const struct mcp_request *rq)
+static const char *requested_name(const struct mcp_request *request)
 {
-	const char *name = json_string_value(json_object_get(rq->message.params, "name"));
+	const char *name = json_string_value(json_object_get(request->message.params, "name"));
 
-	if (rq->entry->text.json.len == 0)
+	if (request->entry->text.json.len == 0)
 		return "(unlisted)";
-	return name != NULL && strcmp(rq->method->name, "completion/complete") != 0 &&
-	               (rq->entry->kind == CATALOG_TOOL || rq->entry->kind == CATALOG_PROMPT)
+	return name != NULL && strcmp(request->method->name, "completion/complete") != 0 &&
+	               (request->entry->kind == CATALOG_TOOL ||
+	                request->entry->kind == CATALOG_PROMPT)
 	           ? name
-	           : rq->entry->name;
+	           : request->entry->name;
 }
 
-static bool dispatch(struct mcp_request *rq)
+static bool dispatch(struct mcp_request *request)
 {
-	if (rq->entry != NULL && rq->gateway->config.log_requests)
-		rq->target = strdup(requested_name(rq));
-	server_span_set_target(rq->span, rq->entry, rq->session.version);
-	retained_release(&rq->retained); /* a call charges the request itself */
-	method_dispatch(rq);
+	if (request->entry != NULL && request->gateway->config.log_requests)
+		request->target = strdup(requested_name(request));
+	server_span_set_target(request->span, request->entry, request->session.version);
+	retained_release(&request->retained); /* a call charges the request itself */
+	method_dispatch(request);
 	return true;
 }
 
-static void release_message(struct mcp_request *rq)
+static void release_message(struct mcp_request *request)
 {
-	speculation_discard(&rq->speculation);
-	retained_release(&rq->retained);
-	set_entry(rq, NULL);
-	buf_close(&rq->user_keys);
-	json_decref(rq->root);
-	json_decref(rq->param_headers);
-	rq->root = rq->param_headers = NULL;
-	rq->message = (struct rpc_message){.id = NULL};
+	speculation_discard(&request->speculation);
+	retained_release(&request->retained);
+	set_entry(request, NULL);
+	buf_close(&request->user_keys);
+	json_decref(request->root);
+	json_decref(request->param_headers);
+	request->root = request->param_headers = NULL;
+	request->message = (struct rpc_message){.id = NULL};
 }
 
 /* The handler or the call now has what it needs, and a stream can stay open for days. */
-static bool await_response(struct mcp_request *rq)
+static bool await_response(struct mcp_request *request)
 {
-	release_message(rq);
+	release_message(request);
 	return false;
 }
 
-static void log_request(const struct mcp_request *rq, int64_t duration_us)
+static void log_request(const struct mcp_request *request, int64_t duration_us)
 {
 	char line[FRONTEND_LOG_MAX];
 
 	(void)snprintf(line, sizeof line,
 	               "MCP request id=%s traceparent=%s principal=%s method=%s status=%u "
 	               "duration_us=%" PRId64 " target=%.512s",
-	               rq->id, rq->traceparent[0] == '\0' ? "-" : rq->traceparent,
-	               rq->caller->principal[0] == '\0' ? "-" : rq->caller->principal,
-	               rq->method == NULL ? "-" : rq->method->name, rq->http_status, duration_us,
-	               rq->target == NULL ? "-" : rq->target);
-	frontend_notify_node(rq->gateway->frontend, FRONTEND_PAGE_REQUEST_LOG, line,
+	               request->id, request->traceparent[0] == '\0' ? "-" : request->traceparent,
+	               request->caller->principal[0] == '\0' ? "-" : request->caller->principal,
+	               request->method == NULL ? "-" : request->method->name, request->http_status,
+	               duration_us, request->target == NULL ? "-" : request->target);
+	frontend_notify_node(request->gateway->frontend, FRONTEND_PAGE_REQUEST_LOG, line,
 	                     strlen(line) + 1);
 }
 
-static enum call_outcome outcome_without_call(const struct mcp_request *rq)
+static enum call_outcome outcome_without_call(const struct mcp_request *request)
 {
 	static const enum call_outcome denials[] = {[DENIAL_UNAUTHENTICATED] =
 	                                                CALL_OUTCOME_UNAUTHENTICATED,
 	                                            [DENIAL_FORBIDDEN] = CALL_OUTCOME_FORBIDDEN,
 	                                            [DENIAL_LIMITED] = CALL_OUTCOME_LIMITED};
 
-	if (rq->denial != DENIAL_NONE)
-		return denials[rq->denial];
-	if (rq->http_status == 0)
+	if (request->denial != DENIAL_NONE)
+		return denials[request->denial];
+	if (request->http_status == 0)
 		return CALL_OUTCOME_CANCELED;
-	return rq->overloaded || rq->http_status >= 500 ? CALL_OUTCOME_UNAVAILABLE
-	                                                : CALL_OUTCOME_INVALID;
+	return request->overloaded || request->http_status >= 500 ? CALL_OUTCOME_UNAVAILABLE
+	                                                          : CALL_OUTCOME_INVALID;
 }
 
 /* Record a denial, or a call that ended before it started. */
-static void record_request(const struct mcp_request *rq, int64_t duration_us)
+static void record_request(const struct mcp_request *request, int64_t duration_us)
 {
-	struct call_record record = request_describe(rq, duration_us);
+	struct call_record record = request_describe(request, duration_us);
 
-	record.outcome = outcome_without_call(rq);
-	(void)gateway_record_call(rq->gateway, &record);
+	record.outcome = outcome_without_call(request);
+	(void)gateway_record_call(request->gateway, &record);
 }
 
-static void end_span(const struct mcp_request *rq, int64_t duration_us)
+static void end_span(const struct mcp_request *request, int64_t duration_us)
 {
 	static const char *const denials[] = {[DENIAL_UNAUTHENTICATED] = "unauthenticated",
 	                                      [DENIAL_FORBIDDEN] = "forbidden",
 	                                      [DENIAL_LIMITED] = "limited"};
 	const struct request_summary summary = {
-	    .method = rq->method->name[0] == '(' ? "_OTHER" : rq->method->name,
-	    .id = rq->id,
-	    .address = rq->address,
-	    .denial = denials[rq->denial],
-	    .http_status = rq->http_status,
+	    .method = request->method->name[0] == '(' ? "_OTHER" : request->method->name,
+	    .id = request->id,
+	    .address = request->address,
+	    .denial = denials[request->denial],
+	    .http_status = request->http_status,
 	    .duration_us = duration_us};
 
-	server_span_end(rq->gateway, rq->span, &summary);
+	server_span_end(request->gateway, request->span, &summary);
 }
 
 /* Every request ends here, exactly once. */
-static void finalize(struct mcp_request *rq)
+static void finalize(struct mcp_request *request)
 {
-	struct frontend *f = rq->gateway->frontend;
-	const int64_t duration_us = rq->received_us == 0 ? 0 : frontend_now_us(f) - rq->received_us;
+	struct frontend *f = request->gateway->frontend;
+	const int64_t duration_us =
+	    request->received_us == 0 ? 0 : frontend_now_us(f) - request->received_us;
 
-	if (rq->method != NULL && (rq->method->flags & METHOD_TIMED) != 0)
+	if (request->method != NULL && (request->method->flags & METHOD_TIMED) != 0)
 		frontend_record_latency(f, duration_us);
-	if (rq->gateway->config.log_requests)
-		log_request(rq, duration_us);
-	if (rq->denial != DENIAL_NONE ||
-	    (!rq->has_call && rq->method != NULL && (rq->method->flags & METHOD_RECORDED) != 0))
-		record_request(rq, duration_us);
-	if (rq->span != NULL)
-		end_span(rq, duration_us);
-	frontend_cancel_request(f, &rq->lookup);
-	queue_remove(&rq->park_link);
-	release_message(rq);
-	auth_release(&rq->auth);
-	limit_release(rq);
-	free(rq->target);
-	buf_close(&rq->restart.body);
-	free(rq);
+	if (request->gateway->config.log_requests)
+		log_request(request, duration_us);
+	if (request->denial != DENIAL_NONE || (!request->has_call && request->method != NULL &&
+	                                       (request->method->flags & METHOD_RECORDED) != 0))
+		record_request(request, duration_us);
+	if (request->span != NULL)
+		end_span(request, duration_us);
+	frontend_cancel_request(f, &request->lookup);
+	queue_remove(&request->park_link);
+	release_message(request);
+	auth_release(&request->auth);
+	limit_release(request);
+	free(request->target);
+	buf_close(&request->restart.body);
+	free(request);
 }
 
-/* Run phases until the request waits or ends. Returns false if it has ended and rq is freed. */
-static bool run_phases(struct mcp_request *rq)
+/* Run phases until the request waits or ends. Returns false if it has ended and the request is
+ * freed. */
+static bool run_phases(struct mcp_request *request)
 {
-	static bool (*const phases[PHASE_LOG])(struct mcp_request * rq) = {
+	static bool (*const phases[PHASE_LOG])(struct mcp_request * request) = {
 	    [PHASE_AUTHENTICATE] = authenticate,
 	    [PHASE_READ_BODY] = read_body,
 	    [PHASE_PARSE] = parse_envelope,
@@ -399,19 +412,19 @@ static bool run_phases(struct mcp_request *rq)
 	    [PHASE_RESPOND] = await_response,
 	};
 
-	rq->running = true;
-	while (phases[rq->phase](rq) && rq->phase != PHASE_LOG)
-		rq->phase++;
-	rq->running = false;
-	if (rq->phase == PHASE_LOG) {
-		finalize(rq);
+	request->running = true;
+	while (phases[request->phase](request) && request->phase != PHASE_LOG)
+		request->phase++;
+	request->running = false;
+	if (request->phase == PHASE_LOG) {
+		finalize(request);
 		return false;
 	}
-	rq->head = NULL;
-	rq->http = NULL;
-	set_entry(rq, NULL);
-	rq->stored = NULL;
-	rq->read = false;
+	request->head = NULL;
+	request->http = NULL;
+	set_entry(request, NULL);
+	request->stored = NULL;
+	request->read = false;
 	return true;
 }
 
@@ -419,13 +432,13 @@ static bool run_phases(struct mcp_request *rq)
 
 static void on_complete(struct frontend_client *c, unsigned http_status)
 {
-	struct mcp_request *rq = CONTAINER_OF(c, struct mcp_request, client);
+	struct mcp_request *request = CONTAINER_OF(c, struct mcp_request, client);
 
-	request_abandon(rq);
-	rq->http_status = http_status;
-	rq->phase = PHASE_LOG;
-	if (!rq->running)
-		finalize(rq);
+	request_abandon(request);
+	request->http_status = http_status;
+	request->phase = PHASE_LOG;
+	if (!request->running)
+		finalize(request);
 }
 
 static void on_disconnect(struct frontend_client *c)
@@ -435,70 +448,71 @@ static void on_disconnect(struct frontend_client *c)
 
 /* Return whether a client can continue a response with a new request. Closing any other response
  * would lose the result of a call that was authorized. */
-static bool can_reconnect(const struct mcp_request *rq)
+static bool can_reconnect(const struct mcp_request *request)
 {
-	return rq->client.streaming &&
-	       (rq->http_method == HTTP_METHOD_GET ||
-	        (rq->protocol == &sessionless_ops ? (rq->method->flags & METHOD_TIMED) == 0
-	                                          : mcp_supports_priming(rq->session.version)));
+	return request->client.streaming &&
+	       (request->http_method == HTTP_METHOD_GET ||
+	        (request->protocol == &sessionless_ops
+	             ? (request->method->flags & METHOD_TIMED) == 0
+	             : mcp_supports_priming(request->session.version)));
 }
 
 /* A dispatched POST does not get 401 or 503, because its client would send it again. With an
  * Idempotency-Key that is safe, and another node may be able to check the credential. */
-static void end_response(struct mcp_request *rq, enum auth_lapse lapse)
+static void end_response(struct mcp_request *request, enum auth_lapse lapse)
 {
-	const bool resend = lapse == LAPSE_UNVERIFIABLE && rq->has_idempotency_key;
+	const bool resend = lapse == LAPSE_UNVERIFIABLE && request->has_idempotency_key;
 	char reason[256];
 
-	request_abandon(rq);
-	if (rq->client.streaming) {
-		request_end_stream(rq);
-	} else if (rq->http_method == HTTP_METHOD_GET) {
-		(void)reject_lapsed(rq, lapse);
+	request_abandon(request);
+	if (request->client.streaming) {
+		request_end_stream(request);
+	} else if (request->http_method == HTTP_METHOD_GET) {
+		(void)reject_lapsed(request, lapse);
 	} else {
 		(void)snprintf(
 		    reason, sizeof reason,
 		    "the response is withheld because %s; the request may have been executed",
-		    rq->auth.reason);
-		(void)request_reject(rq, resend ? 503 : 403, RPC_REJECTED, reason);
+		    request->auth.reason);
+		(void)request_reject(request, resend ? 503 : 403, RPC_REJECTED, reason);
 	}
 }
 
 /* A dispatched subrequest responds through a stream or batch, which is ended instead. */
 static void on_lapse(struct authentication *a, enum auth_lapse lapse)
 {
-	struct mcp_request *rq = CONTAINER_OF(a, struct mcp_request, auth);
+	struct mcp_request *request = CONTAINER_OF(a, struct mcp_request, auth);
 
-	if (rq->phase == PHASE_READ_BODY)
-		rq->lapse = lapse;
-	else if (rq->phase < PHASE_DISPATCH)
-		(void)reject_lapsed(rq, lapse);
-	else if (rq->sink == NULL && (lapse != LAPSE_EXPIRED || can_reconnect(rq)))
-		end_response(rq, lapse);
+	if (request->phase == PHASE_READ_BODY)
+		request->lapse = lapse;
+	else if (request->phase < PHASE_DISPATCH)
+		(void)reject_lapsed(request, lapse);
+	else if (request->sink == NULL && (lapse != LAPSE_EXPIRED || can_reconnect(request)))
+		end_response(request, lapse);
 }
 
 static void on_read(struct replica_request *lookup, const struct ipc_reply *reply)
 {
-	struct mcp_request *rq = CONTAINER_OF(lookup, struct mcp_request, lookup);
+	struct mcp_request *request = CONTAINER_OF(lookup, struct mcp_request, lookup);
 	struct ipc_session stored;
 
 	if (reply->outcome == IPC_REJECTED) {
-		request_send_unavailable(rq, rq->message.id, reply->st);
+		request_send_unavailable(request, request->message.id, reply->st);
 		return;
 	}
 	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &stored) == ST_OK)
-		rq->stored = &stored;
-	if (rq->stored != NULL || !rq->has_session_id)
-		rq->gateway->process = reply->first;
-	rq->auth.confirmed = true;
-	rq->read = rq->user_state != USER_READING && !rq->confirming;
-	rq->confirming = false;
-	if (rq->user_state == USER_READING) {
-		keep_user_overrides(rq, rq->stored);
-		rq->stored = NULL;
+		request->stored = &stored;
+	if (request->stored != NULL || !request->has_session_id)
+		request->gateway->process = reply->first;
+	request->auth.confirmed = true;
+	request->read = request->user_state != USER_READING && !request->confirming;
+	request->confirming = false;
+	if (request->user_state == USER_READING) {
+		keep_user_overrides(request, request->stored);
+		request->stored = NULL;
 	}
-	rq->phase = PHASE_RESOLVE;
-	(void)run_phases(rq);
+	request->phase = PHASE_RESOLVE;
+	(void)run_phases(request);
 }
 
 static struct mcp_request *request_of_connection(const struct gateway *gw, uint64_t connection)
@@ -522,106 +536,106 @@ void pipeline_resume_parked(struct gateway *gw)
 		queue_push(&resuming, front);
 	}
 	while ((front = queue_front(&resuming)) != NULL) {
-		struct mcp_request *rq = CONTAINER_OF(front, struct mcp_request, park_link);
+		struct mcp_request *request = CONTAINER_OF(front, struct mcp_request, park_link);
 
 		queue_remove(front);
-		rq->phase = PHASE_RESOLVE;
-		(void)run_phases(rq);
+		request->phase = PHASE_RESOLVE;
+		(void)run_phases(request);
 	}
 }
 
 static struct mcp_request *request_new(struct gateway *gw, uint64_t connection)
 {
-	struct mcp_request *rq = calloc(1, sizeof *rq);
+	struct mcp_request *request = calloc(1, sizeof *request);
 
-	if (rq == NULL)
+	if (request == NULL)
 		return NULL;
-	rq->gateway = gw;
-	rq->protocol = &session_based_ops;
-	queue_init(&rq->park_link);
-	queue_init(&rq->sink_link);
-	auth_init(&rq->auth, gw, connection, on_lapse);
-	rq->caller = &rq->auth.caller;
-	rq->lookup.on_reply = on_read;
-	rq->lookup.deferrable = true;
-	rq->client.on_disconnect = on_disconnect;
-	rq->client.on_complete = on_complete;
-	rq->client.request_id = rq->id;
-	return rq;
+	request->gateway = gw;
+	request->protocol = &session_based_ops;
+	queue_init(&request->park_link);
+	queue_init(&request->sink_link);
+	auth_init(&request->auth, gw, connection, on_lapse);
+	request->caller = &request->auth.caller;
+	request->lookup.on_reply = on_read;
+	request->lookup.deferrable = true;
+	request->client.on_disconnect = on_disconnect;
+	request->client.on_complete = on_complete;
+	request->client.request_id = request->id;
+	return request;
 }
 
 bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
 	struct gateway *gw = gateway_of(f);
 	const struct http_text *traceparent = http_header(head, "traceparent");
-	struct mcp_request *rq;
+	struct mcp_request *request;
 
 	if (gw == NULL) {
 		frontend_respond(f, connection, &(struct http_response){.code = 404});
 		return false;
 	}
-	rq = request_of_connection(gw, connection);
-	if (rq != NULL) { /* authentication had to wait */
-		rq->head = head;
-		return run_phases(rq) && rq->phase != PHASE_AUTHENTICATE;
+	request = request_of_connection(gw, connection);
+	if (request != NULL) { /* authentication had to wait */
+		request->head = head;
+		return run_phases(request) && request->phase != PHASE_AUTHENTICATE;
 	}
-	rq = request_new(gw, connection);
-	if (rq == NULL) {
+	request = request_new(gw, connection);
+	if (request == NULL) {
 		frontend_respond(f, connection, &(struct http_response){.code = 503});
 		return false;
 	}
-	frontend_attach(f, &rq->client, connection);
-	gateway_next_request_id(gw, rq->id);
+	frontend_attach(f, &request->client, connection);
+	gateway_next_request_id(gw, request->id);
 	if (traceparent != NULL)
-		(void)traceparent_parse(traceparent->at, traceparent->len, rq->traceparent);
-	gateway_client_address(gw, connection, head, rq->address);
-	rq->http_method = head->method;
+		(void)traceparent_parse(traceparent->at, traceparent->len, request->traceparent);
+	gateway_client_address(gw, connection, head, request->address);
+	request->http_method = head->method;
 	if (head->method == HTTP_METHOD_GET && !legacy_sse_matches_path(head) &&
-	    restart_parse(head, &rq->restart))
-		rq->http_method = HTTP_METHOD_POST;
-	rq->has_idempotency_key = http_header(head, MCP_IDEMPOTENCY_KEY) != NULL;
-	rq->head = head;
-	return run_phases(rq) && rq->phase != PHASE_AUTHENTICATE;
+	    restart_parse(head, &request->restart))
+		request->http_method = HTTP_METHOD_POST;
+	request->has_idempotency_key = http_header(head, MCP_IDEMPOTENCY_KEY) != NULL;
+	request->head = head;
+	return run_phases(request) && request->phase != PHASE_AUTHENTICATE;
 }
 
 void gateway_handle_request(struct frontend *f, uint64_t connection, const struct http_request *req)
 {
-	struct mcp_request *rq = request_of_connection(gateway_of(f), connection);
+	struct mcp_request *request = request_of_connection(gateway_of(f), connection);
 
-	assert(rq != NULL && rq->phase == PHASE_READ_BODY);
-	rq->head = &req->head;
-	rq->http = req;
-	(void)run_phases(rq);
+	assert(request != NULL && request->phase == PHASE_READ_BODY);
+	request->head = &req->head;
+	request->http = req;
+	(void)run_phases(request);
 }
 
 void request_start_subrequest(const struct mcp_request *parent, struct response_sink *sink,
                               json_t *message)
 {
 	const char *id = call_context_get(message).request_id;
-	struct mcp_request *rq = request_new(parent->gateway, 0);
+	struct mcp_request *request = request_new(parent->gateway, 0);
 
-	if (rq == NULL) {
+	if (request == NULL) {
 		sink->end(sink);
 		return;
 	}
-	rq->sink = sink;
-	queue_push(&rq->gateway->transport->subrequests, &rq->sink_link);
-	rq->phase = PHASE_PARSE;
-	rq->received_us = parent->received_us;
-	rq->http_method = parent->http_method;
-	auth_inherit(&rq->auth, &parent->auth);
-	memcpy(rq->address, parent->address, sizeof rq->address);
-	(void)snprintf(rq->id, sizeof rq->id, "%s", id != NULL ? id : parent->id);
-	memcpy(rq->traceparent, parent->traceparent, sizeof rq->traceparent);
-	rq->root = json_incref(message);
-	rq->limit.account = quota_ref(parent->limit.account);
-	rq->endpoint = parent->endpoint;
-	rq->legacy_sse = parent->legacy_sse;
-	rq->has_session_id = true;
-	rq->session = parent->session;
-	rq->read = true;
-	rq->stored = parent->stored;
-	(void)run_phases(rq);
+	request->sink = sink;
+	queue_push(&request->gateway->transport->subrequests, &request->sink_link);
+	request->phase = PHASE_PARSE;
+	request->received_us = parent->received_us;
+	request->http_method = parent->http_method;
+	auth_inherit(&request->auth, &parent->auth);
+	memcpy(request->address, parent->address, sizeof request->address);
+	(void)snprintf(request->id, sizeof request->id, "%s", id != NULL ? id : parent->id);
+	memcpy(request->traceparent, parent->traceparent, sizeof request->traceparent);
+	request->root = json_incref(message);
+	request->limit.account = quota_ref(parent->limit.account);
+	request->endpoint = parent->endpoint;
+	request->legacy_sse = parent->legacy_sse;
+	request->has_session_id = true;
+	request->session = parent->session;
+	request->read = true;
+	request->stored = parent->stored;
+	(void)run_phases(request);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */

@@ -57,7 +57,7 @@ static bool arguments_are_valid(const struct catalog_entry *entry, const json_t 
 }
 
 /* Invalid tool arguments are reported in a tool result, so that the model can correct them. */
-bool gateway_validate_arguments(struct response *r, const json_t *root,
+bool gateway_validate_arguments(struct response *response, const json_t *root,
                                 const struct catalog_entry *entry)
 {
 	const json_t *arguments = json_object_get(json_object_get(root, "params"), "arguments");
@@ -69,35 +69,35 @@ bool gateway_validate_arguments(struct response *r, const json_t *root,
 	if (entry->provider_validates || arguments_are_valid(entry, arguments, reason))
 		return true;
 	if (entry->kind != CATALOG_TOOL) {
-		response_send_error(r, 200, json_object_get(root, "id"), RPC_INVALID_PARAMS,
+		response_send_error(response, 200, json_object_get(root, "id"), RPC_INVALID_PARAMS,
 		                    reason);
 		return false;
 	}
-	tool_error = json_pack(
-	    "{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
-	    json_sprintf("Invalid arguments: %s", request_quote_id(r->request, &quoted, reason)),
-	    "isError", true);
+	tool_error = json_pack("{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
+	                       json_sprintf("Invalid arguments: %s",
+	                                    request_quote_id(response->request, &quoted, reason)),
+	                       "isError", true);
 	buf_close(&quoted);
 	buf_init(&result, SIZE_MAX);
 	rpc_put_value(&result, tool_error);
 	json_decref(tool_error);
-	gateway_send_result(r, json_object_get(root, "id"), &result);
+	gateway_send_result(response, json_object_get(root, "id"), &result);
 	buf_close(&result);
 	return false;
 }
 
 /* --- Parsing --------------------------------------------------------------------------------- */
 
-static bool check_media_types(struct mcp_request *rq)
+static bool check_media_types(struct mcp_request *request)
 {
-	if (!http_accepts(rq->head, "application/json") ||
-	    !http_accepts(rq->head, "text/event-stream"))
+	if (!http_accepts(request->head, "application/json") ||
+	    !http_accepts(request->head, "text/event-stream"))
 		return request_reject(
-		    rq, 406, RPC_REJECTED,
+		    request, 406, RPC_REJECTED,
 		    "Not Acceptable: Accept must include application/json and text/event-stream");
-	if (!http_content_type_is(rq->head, "application/json"))
+	if (!http_content_type_is(request->head, "application/json"))
 		return request_reject(
-		    rq, 415, RPC_REJECTED,
+		    request, 415, RPC_REJECTED,
 		    "Unsupported Media Type: Content-Type must be application/json");
 	return true;
 }
@@ -116,32 +116,33 @@ static const char *copy_tracestate(const struct http_head *head, char ret[TRACES
 
 /* Give each request its context, and remove any that the client supplied. The trace context comes
  * from the HTTP headers or, failing that, from _meta, where MCP 2026-07-28 defines it. */
-static bool attach_context(struct mcp_request *rq, json_t *headers)
+static bool attach_context(struct mcp_request *request, json_t *headers)
 {
 	const json_t *parent =
-	    json_object_get(json_object_get(rq->message.params, "_meta"), "traceparent");
-	const size_t count = json_is_array(rq->root) ? json_array_size(rq->root) : 1;
-	struct call_context context = {.caller = *rq->caller,
-	                               .endpoint = rq->endpoint,
+	    json_object_get(json_object_get(request->message.params, "_meta"), "traceparent");
+	const size_t count = json_is_array(request->root) ? json_array_size(request->root) : 1;
+	struct call_context context = {.caller = *request->caller,
+	                               .endpoint = request->endpoint,
 
-	                               .address = rq->address,
-	                               .request_id = rq->id,
+	                               .address = request->address,
+	                               .request_id = request->id,
 	                               .headers = headers};
 	char tracestate[TRACESTATE_MAX + 1];
 	char batch_id[REQUEST_ID_SIZE];
 	bool ok = true;
 
-	if (rq->traceparent[0] != '\0')
-		context.tracestate = copy_tracestate(rq->head, tracestate);
+	if (request->traceparent[0] != '\0')
+		context.tracestate = copy_tracestate(request->head, tracestate);
 	else if (json_is_string(parent))
 		(void)traceparent_parse(json_string_value(parent), json_string_length(parent),
-		                        rq->traceparent);
-	context.traceparent = rq->traceparent[0] == '\0' ? NULL : rq->traceparent;
+		                        request->traceparent);
+	context.traceparent = request->traceparent[0] == '\0' ? NULL : request->traceparent;
 	for (size_t i = 0; ok && i < count; i++) {
-		json_t *message = json_is_array(rq->root) ? json_array_get(rq->root, i) : rq->root;
+		json_t *message =
+		    json_is_array(request->root) ? json_array_get(request->root, i) : request->root;
 
-		if (json_is_array(rq->root)) {
-			(void)snprintf(batch_id, sizeof batch_id, "%.35s.%u", rq->id,
+		if (json_is_array(request->root)) {
+			(void)snprintf(batch_id, sizeof batch_id, "%.35s.%u", request->id,
 			               (uint8_t)(i + 1));
 			context.request_id = batch_id;
 		}
@@ -150,18 +151,18 @@ static bool attach_context(struct mcp_request *rq, json_t *headers)
 			ok = call_context_attach(message, &context);
 	}
 	if (!ok)
-		request_send_unavailable(rq, rq->message.id, ST_NOMEM);
+		request_send_unavailable(request, request->message.id, ST_NOMEM);
 	return ok;
 }
 
-static bool attach_context_with_headers(struct mcp_request *rq)
+static bool attach_context_with_headers(struct mcp_request *request)
 {
-	const struct upstream_set *upstreams = rq->gateway->config.upstreams;
+	const struct upstream_set *upstreams = request->gateway->config.upstreams;
 	json_t *headers = NULL;
 	const enum status st =
-	    upstreams == NULL ? ST_OK : forward_headers_collect(upstreams, rq->head, &headers);
-	const bool ok = st == ST_OK ? attach_context(rq, headers)
-	                            : request_reject(rq, 503, RPC_REJECTED, status_text(st));
+	    upstreams == NULL ? ST_OK : forward_headers_collect(upstreams, request->head, &headers);
+	const bool ok = st == ST_OK ? attach_context(request, headers)
+	                            : request_reject(request, 503, RPC_REJECTED, status_text(st));
 
 	json_decref(headers);
 	return ok;
@@ -181,54 +182,55 @@ static enum status read_message(json_t *root, struct rpc_message *ret, const cha
 
 /* Fail only the request if its ID is known. HTTP+SSE clients ignore the body of a successful POST,
  * so they need an error status. */
-static void reject_too_complex(struct mcp_request *rq, struct bytes_view body)
+static void reject_too_complex(struct mcp_request *request, struct bytes_view body)
 {
 	json_t *envelope = rpc_parse_envelope(body.at, body.len);
 	struct rpc_message message;
 	const char *error;
-	const bool request =
+	const bool is_request =
 	    rpc_decode(envelope, &message, &error) == ST_OK && message.kind == RPC_REQUEST;
 
-	request_send_error(rq, request && !rq->legacy_sse ? 200 : 413, request ? message.id : NULL,
-	                   RPC_INVALID_REQUEST, RPC_TOO_COMPLEX);
+	request_send_error(request, is_request && !request->legacy_sse ? 200 : 413,
+	                   is_request ? message.id : NULL, RPC_INVALID_REQUEST, RPC_TOO_COMPLEX);
 	json_decref(envelope);
 }
 
-bool post_parse(struct mcp_request *rq)
+bool post_parse(struct mcp_request *request)
 {
 	const struct bytes_view body =
-	    rq->restart.active ? buf_view(&rq->restart.body)
-	                       : (struct bytes_view){rq->http->body, rq->http->body_len};
+	    request->restart.active
+	        ? buf_view(&request->restart.body)
+	        : (struct bytes_view){request->http->body, request->http->body_len};
 	char reason[RPC_REASON_MAX];
 	const char *error;
 	enum status st;
 
-	if (!rq->legacy_sse && !rq->restart.active && !check_media_types(rq))
+	if (!request->legacy_sse && !request->restart.active && !check_media_types(request))
 		return false;
-	rq->body_len = body.len;
-	rq->root = rpc_parse(body.at, body.len, reason);
-	if (rq->root == NULL && strcmp(reason, RPC_TOO_COMPLEX) == 0) {
-		reject_too_complex(rq, body);
+	request->body_len = body.len;
+	request->root = rpc_parse(body.at, body.len, reason);
+	if (request->root == NULL && strcmp(reason, RPC_TOO_COMPLEX) == 0) {
+		reject_too_complex(request, body);
 		return false;
 	}
-	if (rq->root == NULL)
-		return request_reject(rq, 400, RPC_PARSE_ERROR, reason);
-	st = read_message(rq->root, &rq->message, &error);
-	return st == ST_OK ? attach_context_with_headers(rq)
-	                   : request_reject(rq, 400, RPC_INVALID_REQUEST, error);
+	if (request->root == NULL)
+		return request_reject(request, 400, RPC_PARSE_ERROR, reason);
+	st = read_message(request->root, &request->message, &error);
+	return st == ST_OK ? attach_context_with_headers(request)
+	                   : request_reject(request, 400, RPC_INVALID_REQUEST, error);
 }
 
 /* Small notifications and responses are always admitted, because they let pending calls end. */
-bool post_check_memory(struct mcp_request *rq)
+bool post_check_memory(struct mcp_request *request)
 {
-	const bool single = json_is_object(rq->root);
-	const bool request = single && rq->message.kind == RPC_REQUEST;
+	const bool single = json_is_object(request->root);
+	const bool is_request = single && request->message.kind == RPC_REQUEST;
 
-	if ((single && !request && rq->retained.bytes <= SMALL_MESSAGE_BYTES) ||
-	    retained_fits(&rq->retained))
+	if ((single && !is_request && request->retained.bytes <= SMALL_MESSAGE_BYTES) ||
+	    retained_fits(&request->retained))
 		return true;
-	rq->overloaded = true;
-	request_send_error(rq, request && !rq->legacy_sse ? 200 : 429,
-	                   request ? rq->message.id : NULL, RPC_REJECTED, MCP_OVERLOADED);
+	request->overloaded = true;
+	request_send_error(request, is_request && !request->legacy_sse ? 200 : 429,
+	                   is_request ? request->message.id : NULL, RPC_REJECTED, MCP_OVERLOADED);
 	return false;
 }

@@ -11,16 +11,17 @@ struct mcp_request;
 struct response;
 
 /* Validate the arguments of the tool call or prompt request in root. On failure, send the error to
- * the client, free r and return false. */
-bool gateway_validate_arguments(struct response *r, const json_t *root,
+ * the client, free the response and return false. */
+bool gateway_validate_arguments(struct response *response, const json_t *root,
                                 const struct catalog_entry *entry);
 
-/* PHASE_PARSE of a POST: check its media types, parse the body into rq->root and rq->message, and
- * attach the context to each request in it. Returns false after sending an error. */
-bool post_parse(struct mcp_request *rq);
+/* PHASE_PARSE of a POST: check its media types, parse the body into request->root and
+ * request->message, and attach the context to each request in it. Returns false after sending an
+ * error. */
+bool post_parse(struct mcp_request *request);
 
-/* PHASE_LIMIT of a POST: check that rq->retained fits the node's budget. Returns false after
+/* PHASE_LIMIT of a POST: check that request->retained fits the node's budget. Returns false after
  * sending an error if it does not. */
-bool post_check_memory(struct mcp_request *rq);
+bool post_check_memory(struct mcp_request *request);
 
 #endif

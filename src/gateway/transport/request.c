@@ -19,182 +19,185 @@ const struct http_field request_default_headers[] = {
     {NULL, NULL},
 };
 
-void request_close_sink(struct mcp_request *rq, unsigned http_status)
+void request_close_sink(struct mcp_request *request, unsigned http_status)
 {
-	struct response_sink *sink = rq->sink;
+	struct response_sink *sink = request->sink;
 
-	queue_remove(&rq->sink_link);
-	rq->client.on_complete(&rq->client, http_status);
+	queue_remove(&request->sink_link);
+	request->client.on_complete(&request->client, http_status);
 	sink->end(sink);
 }
 
 /* Returns false, without sending anything, if the response needs no conversion. */
-static bool respond_to_restart(struct mcp_request *rq, const struct http_response *response)
+static bool respond_to_restart(struct mcp_request *request, const struct http_response *http)
 {
-	const uint32_t suffix = (uint32_t)frontend_random(rq->gateway->frontend);
+	const uint32_t suffix = (uint32_t)frontend_random(request->gateway->frontend);
 	struct buf event;
 	bool converted;
 
 	buf_init(&event, SIZE_MAX);
-	converted = restart_put_response(&event, &rq->restart, response, suffix);
+	converted = restart_put_response(&event, &request->restart, http, suffix);
 	if (converted) {
-		request_begin_stream(rq);
-		request_write_event(rq, buf_view(&event), (struct bytes_view){NULL, 0});
-		request_end_stream(rq);
+		request_begin_stream(request);
+		request_write_event(request, buf_view(&event), (struct bytes_view){NULL, 0});
+		request_end_stream(request);
 	}
 	buf_close(&event);
 	return converted;
 }
 
-void request_respond(struct mcp_request *rq, struct http_response *response)
+void request_respond(struct mcp_request *request, struct http_response *http)
 {
-	const struct bytes_view body = {response->body, response->len};
+	const struct bytes_view body = {http->body, http->len};
 
-	server_span_set_response(rq->span, body);
-	if (rq->restart.active && respond_to_restart(rq, response))
+	server_span_set_response(request->span, body);
+	if (request->restart.active && respond_to_restart(request, http))
 		return;
-	if (rq->sink == NULL) {
-		frontend_respond(rq->gateway->frontend, rq->client.connection, response);
+	if (request->sink == NULL) {
+		frontend_respond(request->gateway->frontend, request->client.connection, http);
 		return;
 	}
 	if (body.len > 0)
-		rq->sink->send(rq->sink, body);
-	request_close_sink(rq, response->code);
+		request->sink->send(request->sink, body);
+	request_close_sink(request, http->code);
 }
 
-void request_send_json(struct mcp_request *rq, unsigned http_status, const struct http_field *extra,
-                       struct bytes_view body)
+void request_send_json(struct mcp_request *request, unsigned http_status,
+                       const struct http_field *extra, struct bytes_view body)
 {
 	struct http_field fields[1 + sizeof request_default_headers / sizeof *extra];
-	struct http_response response = {.code = http_status,
-	                                 .content_type = body.len > 0 ? "application/json" : NULL,
-	                                 .headers = request_default_headers,
-	                                 .body = body.at,
-	                                 .len = body.len};
+	struct http_response http = {.code = http_status,
+	                             .content_type = body.len > 0 ? "application/json" : NULL,
+	                             .headers = request_default_headers,
+	                             .body = body.at,
+	                             .len = body.len};
 
 	if (extra != NULL) {
 		fields[0] = *extra;
 		memcpy(fields + 1, request_default_headers, sizeof request_default_headers);
-		response.headers = fields;
+		http.headers = fields;
 	}
-	request_respond(rq, &response);
+	request_respond(request, &http);
 }
 
-void request_send_status(struct mcp_request *rq, unsigned http_status)
+void request_send_status(struct mcp_request *request, unsigned http_status)
 {
-	request_send_json(rq, http_status, NULL, (struct bytes_view){NULL, 0});
+	request_send_json(request, http_status, NULL, (struct bytes_view){NULL, 0});
 }
 
-void request_begin_stream(struct mcp_request *rq)
+void request_begin_stream(struct mcp_request *request)
 {
 	struct http_response head = {.code = 200, .headers = request_default_headers};
 
-	if (rq->sink == NULL)
-		frontend_begin_stream(rq->gateway->frontend, rq->client.connection, &head);
-	else if (rq->sink->begin != NULL)
-		rq->sink->begin(rq->sink);
+	if (request->sink == NULL)
+		frontend_begin_stream(request->gateway->frontend, request->client.connection,
+		                      &head);
+	else if (request->sink->begin != NULL)
+		request->sink->begin(request->sink);
 }
 
-void request_write_event(struct mcp_request *rq, struct bytes_view event, struct bytes_view message)
+void request_write_event(struct mcp_request *request, struct bytes_view event,
+                         struct bytes_view message)
 {
-	if (rq->sink == NULL)
-		(void)frontend_write(rq->gateway->frontend, rq->client.connection, event.at,
-		                     event.len);
+	if (request->sink == NULL)
+		(void)frontend_write(request->gateway->frontend, request->client.connection,
+		                     event.at, event.len);
 	else
-		rq->sink->send(rq->sink, message);
+		request->sink->send(request->sink, message);
 }
 
-void request_end_stream(struct mcp_request *rq)
+void request_end_stream(struct mcp_request *request)
 {
-	if (rq->sink == NULL)
-		frontend_end_stream(rq->gateway->frontend, rq->client.connection);
+	if (request->sink == NULL)
+		frontend_end_stream(request->gateway->frontend, request->client.connection);
 	else
-		request_close_sink(rq, 200);
+		request_close_sink(request, 200);
 }
 
-void request_abandon(struct mcp_request *rq)
+void request_abandon(struct mcp_request *request)
 {
-	struct cleanup *cleanup = rq->cleanup;
+	struct cleanup *cleanup = request->cleanup;
 
-	rq->cleanup = NULL;
+	request->cleanup = NULL;
 	if (cleanup != NULL)
 		cleanup->run(cleanup);
 }
 
-void request_add_label(const struct mcp_request *rq, enum access_label type,
+void request_add_label(const struct mcp_request *request, enum access_label type,
                        const struct access_target *target)
 {
-	if (rq->sink != NULL && rq->sink->label != NULL)
-		rq->sink->label(rq->sink, type, target);
+	if (request->sink != NULL && request->sink->label != NULL)
+		request->sink->label(request->sink, type, target);
 }
 
 /* --- Errors ---------------------------------------------------------------------------------- */
 
-const char *request_quote_id(const struct mcp_request *rq, struct buf *b, const char *message)
+const char *request_quote_id(const struct mcp_request *request, struct buf *b, const char *message)
 {
 	buf_init(b, SIZE_MAX);
-	return call_record_quote_id(b, message, rq->id);
+	return call_record_quote_id(b, message, request->id);
 }
 
-void request_put_error(const struct mcp_request *rq, struct buf *text, const json_t *id,
+void request_put_error(const struct mcp_request *request, struct buf *text, const json_t *id,
                        int rpc_code, const char *reason, json_t *data)
 {
 	struct buf quoted;
 
-	rpc_put_error(text, id, rpc_code, request_quote_id(rq, &quoted, reason), data);
+	rpc_put_error(text, id, rpc_code, request_quote_id(request, &quoted, reason), data);
 	buf_close(&quoted);
 }
 
-void request_send_buf(struct mcp_request *rq, unsigned http_status, const struct http_field *extra,
-                      struct buf *text)
+void request_send_buf(struct mcp_request *request, unsigned http_status,
+                      const struct http_field *extra, struct buf *text)
 {
 	request_send_json(
-	    rq, http_status, extra,
+	    request, http_status, extra,
 	    (struct bytes_view){text->base, buf_status(text) == ST_OK ? text->len : 0});
 	buf_close(text);
 }
 
-void request_send_error(struct mcp_request *rq, unsigned http_status, const json_t *id,
+void request_send_error(struct mcp_request *request, unsigned http_status, const json_t *id,
                         int rpc_code, const char *reason)
 {
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	request_put_error(rq, &text, id, rpc_code, reason, NULL);
-	request_send_buf(rq, http_status, NULL, &text);
+	request_put_error(request, &text, id, rpc_code, reason, NULL);
+	request_send_buf(request, http_status, NULL, &text);
 }
 
-bool request_reject(struct mcp_request *rq, unsigned http_status, int rpc_code, const char *reason)
+bool request_reject(struct mcp_request *request, unsigned http_status, int rpc_code,
+                    const char *reason)
 {
-	request_send_error(rq, http_status, rq->message.id, rpc_code, reason);
+	request_send_error(request, http_status, request->message.id, rpc_code, reason);
 	return false;
 }
 
-void request_send_unavailable(struct mcp_request *rq, const json_t *id, enum status st)
+void request_send_unavailable(struct mcp_request *request, const json_t *id, enum status st)
 {
 	char reason[160];
 
 	(void)snprintf(reason, sizeof reason, "%s; this attempt was not executed: try another node",
 	               status_text(st));
-	request_send_error(rq, 503, id, RPC_REJECTED, reason);
+	request_send_error(request, 503, id, RPC_REJECTED, reason);
 }
 
-void request_note_limited(struct mcp_request *rq, enum principal_limit limit)
+void request_note_limited(struct mcp_request *request, enum principal_limit limit)
 {
-	frontend_count_limited(rq->gateway->frontend, limit);
-	if (!rq->has_call) /* a call is recorded by the node that rejected it */
-		rq->denial = DENIAL_LIMITED;
+	frontend_count_limited(request->gateway->frontend, limit);
+	if (!request->has_call) /* a call is recorded by the node that rejected it */
+		request->denial = DENIAL_LIMITED;
 }
 
-void request_send_limited(struct mcp_request *rq, const json_t *id,
+void request_send_limited(struct mcp_request *request, const json_t *id,
                           struct limit_rejection rejection, const json_t *error)
 {
-	json_t *usual = error == NULL ? limit_error_new(rejection, NULL, rq->id) : NULL;
+	json_t *usual = error == NULL ? limit_error_new(rejection, NULL, request->id) : NULL;
 	char seconds[16];
 	struct buf text;
 
 	if (error == NULL && usual == NULL) {
-		request_send_unavailable(rq, id, ST_NOMEM);
+		request_send_unavailable(request, id, ST_NOMEM);
 		return;
 	}
 	(void)snprintf(seconds, sizeof seconds, "%" PRIu32,
@@ -202,48 +205,50 @@ void request_send_limited(struct mcp_request *rq, const json_t *id,
 	buf_init(&text, SIZE_MAX);
 	rpc_put_error_object(&text, id, error != NULL ? error : usual);
 	json_decref(usual);
-	request_note_limited(rq, rejection.limit);
-	request_send_buf(rq, 429, &(struct http_field){"Retry-After", seconds}, &text);
+	request_note_limited(request, rejection.limit);
+	request_send_buf(request, 429, &(struct http_field){"Retry-After", seconds}, &text);
 }
 
-void request_send_store_error(struct mcp_request *rq, const json_t *id, enum store_result result)
+void request_send_store_error(struct mcp_request *request, const json_t *id,
+                              enum store_result result)
 {
 	const struct limit_rejection rejection = {principal_limit_of_result(result), 0};
 
 	if (rejection.limit != PRINCIPAL_LIMIT_NONE)
-		request_send_limited(rq, id, rejection, NULL);
+		request_send_limited(request, id, rejection, NULL);
 	else
-		request_send_error(rq, 503, id, RPC_REJECTED, store_result_text(result));
+		request_send_error(request, 503, id, RPC_REJECTED, store_result_text(result));
 }
 
 /* --- Audit records --------------------------------------------------------------------------- */
 
 /* A request that was denied before it was parsed has no context. */
-struct call_record request_describe(const struct mcp_request *rq, int64_t duration_us)
+struct call_record request_describe(const struct mcp_request *request, int64_t duration_us)
 {
-	const struct user_identity identity = rq->caller->identity;
-	struct call_record record =
-	    gateway_describe_call(rq->gateway, rq->message.method == NULL ? NULL : rq->root,
-	                          rq->entry, frontend_now_us(rq->gateway->frontend) - duration_us);
+	const struct user_identity identity = request->caller->identity;
+	struct call_record record = gateway_describe_call(
+	    request->gateway, request->message.method == NULL ? NULL : request->root,
+	    request->entry, frontend_now_us(request->gateway->frontend) - duration_us);
 
-	record.request_id = rq->id;
+	record.request_id = request->id;
 	record.user = identity.user;
 	record.key_id = identity.key_id;
-	record.address = rq->address;
-	record.traceparent = rq->traceparent[0] == '\0' ? NULL : rq->traceparent;
-	if (record.method == NULL && rq->method != NULL)
-		record.method = rq->method->name;
+	record.address = request->address;
+	record.traceparent = request->traceparent[0] == '\0' ? NULL : request->traceparent;
+	if (record.method == NULL && request->method != NULL)
+		record.method = request->method->name;
 	if (record.upstream == NULL)
-		record.upstream = rq->endpoint;
+		record.upstream = request->endpoint;
 	return record;
 }
 
-void request_record_denial(const struct mcp_request *rq, const char *upstream, const char *tool)
+void request_record_denial(const struct mcp_request *request, const char *upstream,
+                           const char *tool)
 {
-	struct call_record record = request_describe(rq, 0);
+	struct call_record record = request_describe(request, 0);
 
 	record.upstream = upstream;
 	record.tool = tool;
 	record.outcome = CALL_OUTCOME_FORBIDDEN;
-	(void)gateway_record_call(rq->gateway, &record);
+	(void)gateway_record_call(request->gateway, &record);
 }

@@ -84,7 +84,7 @@ struct mcp_method {
 	enum method_versions versions;
 	unsigned flags; /* enum method_flags */
 	/* Serve a request that no provider serves, responding now or later. */
-	void (*handle)(struct mcp_request *rq);
+	void (*handle)(struct mcp_request *request);
 	int variant; /* distinguishes methods that share a handler */
 };
 
@@ -93,19 +93,21 @@ struct protocol_ops {
 	enum method_versions versions;
 	unsigned unknown_method_status; /* HTTP status of "Method not found" */
 	/* PHASE_PARSE: check the headers against the envelope, and keep what later phases need. */
-	bool (*check_envelope)(struct mcp_request *rq, const struct http_head *head);
-	/* PHASE_AUTHORIZE. Runs again once rq->read is set. */
-	bool (*authorize)(struct mcp_request *rq);
-	/* PHASE_ROUTE: start the linearizable read with rq->lookup. Unlike the other functions, it
-	 * returns false if the request needs no read. */
-	bool (*start_read)(struct mcp_request *rq);
+	bool (*check_envelope)(struct mcp_request *request, const struct http_head *head);
+	/* PHASE_AUTHORIZE. Runs again once request->read is set. */
+	bool (*authorize)(struct mcp_request *request);
+	/* PHASE_ROUTE: start the linearizable read with request->lookup. Unlike the other
+	 * functions, it returns false if the request needs no read. */
+	bool (*start_read)(struct mcp_request *request);
 	/* PHASE_DISPATCH: fill in the fields of a new response that this version uses, or NULL. */
-	void (*init_response)(const struct mcp_request *rq, struct response *r);
+	void (*init_response)(const struct mcp_request *request, struct response *response);
 	/* PHASE_DISPATCH: respond to a request whose target is not in the catalog. */
-	void (*send_unresolved)(const struct mcp_request *rq, struct response *r);
+	void (*send_unresolved)(const struct mcp_request *request, struct response *response);
 	/* PHASE_DISPATCH: choose the journal stream of a new call and store its ID in *ret_stream.
-	 * Returns false if r has been attached to an existing call, or has been sent an error. */
-	bool (*prepare_call)(struct mcp_request *rq, struct response *r, uint32_t *ret_stream);
+	 * Returns false if the response has been attached to an existing call, or has been sent an
+	 * error. */
+	bool (*prepare_call)(struct mcp_request *request, struct response *response,
+	                     uint32_t *ret_stream);
 };
 
 /* Operations for MCP 2024-11-05 through 2025-11-25. */
@@ -234,14 +236,17 @@ struct mcp_request {
 };
 
 /* Return what determines the client's view of the catalog. Valid until the request waits. */
-static inline struct catalog_client request_catalog_client(const struct mcp_request *rq)
+static inline struct catalog_client request_catalog_client(const struct mcp_request *request)
 {
-	return (struct catalog_client){rq->endpoint, rq->stored,
-	                               rq->user_state == USER_READ ? &rq->user : NULL, rq->caller};
+	return (struct catalog_client){request->endpoint, request->stored,
+	                               request->user_state == USER_READ ? &request->user : NULL,
+	                               request->caller};
 }
 
-/* Send a JSON-RPC error in response to rq. Returns false, for the convenience of checks. */
-bool request_reject(struct mcp_request *rq, unsigned http_status, int rpc_code, const char *reason);
+/* Send a JSON-RPC error in response to the request. Returns false, for the convenience of checks.
+ */
+bool request_reject(struct mcp_request *request, unsigned http_status, int rpc_code,
+                    const char *reason);
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
@@ -249,40 +254,40 @@ bool request_reject(struct mcp_request *rq, unsigned http_status, int rpc_code, 
 extern const struct http_field request_default_headers[];
 
 /* Send a complete HTTP response. A subrequest's sink receives only the body. */
-void request_respond(struct mcp_request *rq, struct http_response *response);
+void request_respond(struct mcp_request *request, struct http_response *http);
 
 /* Respond with the default headers and the JSON text in body, or without a body if it is empty.
  * extra is one more header, or NULL. */
-void request_send_json(struct mcp_request *rq, unsigned http_status, const struct http_field *extra,
-                       struct bytes_view body);
+void request_send_json(struct mcp_request *request, unsigned http_status,
+                       const struct http_field *extra, struct bytes_view body);
 
 /* Like request_send_json(), but closes text, and omits it if it is incomplete. */
-void request_send_buf(struct mcp_request *rq, unsigned http_status, const struct http_field *extra,
-                      struct buf *text);
+void request_send_buf(struct mcp_request *request, unsigned http_status,
+                      const struct http_field *extra, struct buf *text);
 
 /* Respond without a body. */
-void request_send_status(struct mcp_request *rq, unsigned http_status);
+void request_send_status(struct mcp_request *request, unsigned http_status);
 
 /* Start an SSE response. */
-void request_begin_stream(struct mcp_request *rq);
+void request_begin_stream(struct mcp_request *request);
 
 /* Write one SSE event. A connection receives the encoded event. A sink receives only message, the
  * JSON-RPC message in the event, which is empty if there is none. */
-void request_write_event(struct mcp_request *rq, struct bytes_view event,
+void request_write_event(struct mcp_request *request, struct bytes_view event,
                          struct bytes_view message);
 
 /* End an SSE response. */
-void request_end_stream(struct mcp_request *rq);
+void request_end_stream(struct mcp_request *request);
 
 /* End a subrequest and its sink. http_status is 0 if there was no response. */
-void request_close_sink(struct mcp_request *rq, unsigned http_status);
+void request_close_sink(struct mcp_request *request, unsigned http_status);
 
 /* Run the cleanup of a request, if it has one. The caller must then end the response. */
-void request_abandon(struct mcp_request *rq);
+void request_abandon(struct mcp_request *request);
 
 /* Say what the following messages reveal, so that a transport that stores them can apply the access
  * rules again when it delivers them. Copies target. */
-void request_add_label(const struct mcp_request *rq, enum access_label type,
+void request_add_label(const struct mcp_request *request, enum access_label type,
                        const struct access_target *target);
 
 /* --- Errors ---------------------------------------------------------------------------------- */
@@ -291,38 +296,41 @@ void request_add_label(const struct mcp_request *rq, enum access_label type,
 
 /* Return message followed by the request ID. The result is valid until b, which this initializes,
  * is closed. The functions that send errors do this themselves. */
-const char *request_quote_id(const struct mcp_request *rq, struct buf *b, const char *message);
+const char *request_quote_id(const struct mcp_request *request, struct buf *b, const char *message);
 
 /* Append a JSON-RPC error response to text. Takes ownership of data, which may be NULL. */
-void request_put_error(const struct mcp_request *rq, struct buf *text, const json_t *id,
+void request_put_error(const struct mcp_request *request, struct buf *text, const json_t *id,
                        int rpc_code, const char *reason, json_t *data);
 
 /* Respond with a JSON-RPC error. */
-void request_send_error(struct mcp_request *rq, unsigned http_status, const json_t *id,
+void request_send_error(struct mcp_request *request, unsigned http_status, const json_t *id,
                         int rpc_code, const char *reason);
 
 /* Send 503 with a JSON-RPC error that gives st as the cause, states that the request was not
  * executed and advises trying another node. */
-void request_send_unavailable(struct mcp_request *rq, const json_t *id, enum status st);
+void request_send_unavailable(struct mcp_request *request, const json_t *id, enum status st);
 
 /* Count a rejection by a per-principal limit, and mark the request as denied. Sends nothing. */
-void request_note_limited(struct mcp_request *rq, enum principal_limit limit);
+void request_note_limited(struct mcp_request *request, enum principal_limit limit);
 
 /* Call request_note_limited(), and send 429 with Retry-After (RFC 6585, 4). error is the JSON-RPC
  * error object, or NULL for the usual one. */
-void request_send_limited(struct mcp_request *rq, const json_t *id,
+void request_send_limited(struct mcp_request *request, const json_t *id,
                           struct limit_rejection rejection, const json_t *error);
 
 /* Respond to a request whose write the store rejected: 429 for a principal's limit, else 503. */
-void request_send_store_error(struct mcp_request *rq, const json_t *id, enum store_result result);
+void request_send_store_error(struct mcp_request *request, const json_t *id,
+                              enum store_result result);
 
 /* --- Audit records --------------------------------------------------------------------------- */
 
-/* Describe a request that arrived duration_us ago. The outcome is not set. Valid until rq waits. */
-struct call_record request_describe(const struct mcp_request *rq, int64_t duration_us);
+/* Describe a request that arrived duration_us ago. The outcome is not set. Valid until the request
+ * waits. */
+struct call_record request_describe(const struct mcp_request *request, int64_t duration_us);
 
 /* Record that the access rules withhold something from a request, which continues. upstream is NULL
  * for the node's own providers, and tool is NULL unless it concerns a tool or prompt. */
-void request_record_denial(const struct mcp_request *rq, const char *upstream, const char *tool);
+void request_record_denial(const struct mcp_request *request, const char *upstream,
+                           const char *tool);
 
 #endif

@@ -65,35 +65,36 @@ struct response {
 
 /* Create the response to a request. It is freed when it completes or the request ends. If out of
  * memory, send 503 and return NULL. */
-struct response *response_new(struct mcp_request *rq, enum mcp_version version);
+struct response *response_new(struct mcp_request *request, enum mcp_version version);
 
 /* Switch the response to SSE by sending its headers. Does nothing if it is already streaming. */
-void response_start_sse(struct response *r);
+void response_start_sse(struct response *response);
 
 /* Send one SSE event on a streaming response. position becomes the event's "id" field and retry_ms
  * its "retry" field. Pass NULL or a negative value, respectively, to omit them. */
-void response_send_event(struct response *r, const struct sse_event_id *position, int retry_ms,
-                         struct bytes_view data);
+void response_send_event(struct response *response, const struct sse_event_id *position,
+                         int retry_ms, struct bytes_view data);
 
-/* Send the JSON-RPC response in text: as an SSE event if r is streaming, otherwise as the HTTP
- * body. position is the SSE event ID, or NULL. Frees r. */
-void response_send_final(struct response *r, const struct sse_event_id *position,
+/* Send the JSON-RPC response in text: as an SSE event if the response is streaming, otherwise as
+ * the HTTP body. position is the SSE event ID, or NULL. Frees the response. */
+void response_send_final(struct response *response, const struct sse_event_id *position,
                          struct bytes_view text);
 
-/* End the response and free r. Sends 202 if nothing has been sent yet. */
-void response_close(struct response *r);
+/* End the response and free the response. Sends 202 if nothing has been sent yet. */
+void response_close(struct response *response);
 
-/* Free r without sending anything, and return its request, to which the caller must respond. */
-struct mcp_request *response_detach(struct response *r);
+/* Free the response without sending anything, and return its request, to which the caller must
+ * respond. */
+struct mcp_request *response_detach(struct response *response);
 
-/* Send a JSON-RPC error for request id and release r. If r is already streaming, the error is sent
- * as an SSE event and http_status is ignored. */
-void response_send_error(struct response *r, unsigned http_status, const json_t *id, int rpc_code,
-                         const char *reason);
+/* Send a JSON-RPC error for request id and release the response. If the response is already
+ * streaming, the error is sent as an SSE event and http_status is ignored. */
+void response_send_error(struct response *response, unsigned http_status, const json_t *id,
+                         int rpc_code, const char *reason);
 
-/* Send a JSON-RPC error with a "data" member in response to a sessionless request, and release r.
- * Takes ownership of data. */
-void response_send_error_data(struct response *r, unsigned http_status, int rpc_code,
+/* Send a JSON-RPC error with a "data" member in response to a sessionless request, and release the
+ * response. Takes ownership of data. */
+void response_send_error_data(struct response *response, unsigned http_status, int rpc_code,
                               const char *reason, json_t *data);
 
 /* Send a comment on the SSE streams that have been idle for a while. Called on every tick. */

@@ -13,7 +13,7 @@ json_t *modern_mark_cacheable(json_t *result, const char *scope)
 	return result;
 }
 
-void modern_send_result(struct response *r, json_t *result)
+void modern_send_result(struct response *response, json_t *result)
 {
 	struct buf text;
 	struct buf envelope;
@@ -22,8 +22,8 @@ void modern_send_result(struct response *r, json_t *result)
 	buf_init(&envelope, SIZE_MAX);
 	rpc_put_value(&text, mcp_add_result_meta(result));
 	json_decref(result);
-	rpc_put_result(&envelope, r->id, (struct bytes_view){text.base, text.len});
-	response_send_final(r, NULL, (struct bytes_view){envelope.base, envelope.len});
+	rpc_put_result(&envelope, response->id, (struct bytes_view){text.base, text.len});
+	response_send_final(response, NULL, (struct bytes_view){envelope.base, envelope.len});
 	buf_close(&text);
 	buf_close(&envelope);
 }
@@ -65,34 +65,34 @@ static void put_cacheable_result(struct buf *out, const struct gateway *gw,
 	buf_close(&patched);
 }
 
-void modern_send_response(struct response *r, struct bytes_view text)
+void modern_send_response(struct response *response, struct bytes_view text)
 {
 	struct bytes_view part;
 	struct buf out;
 
 	buf_init(&out, SIZE_MAX);
 	if (rpc_extract_result(text, &part)) {
-		rpc_begin_result(&out, r->id);
-		if (r->cacheable)
-			put_cacheable_result(&out, r->gateway, part);
+		rpc_begin_result(&out, response->id);
+		if (response->cacheable)
+			put_cacheable_result(&out, response->gateway, part);
 		else
 			mcp_splice_result_meta(&out, part, NULL);
 		buf_u8(&out, '}');
 	} else {
-		json_t *patch = json_pack("{s:O}", "id", r->id);
+		json_t *patch = json_pack("{s:O}", "id", response->id);
 
 		payload_patch(&out, text, patch);
 		json_decref(patch);
 	}
 	if (buf_status(&out) == ST_OK)
-		response_send_final(r, NULL, buf_view(&out));
+		response_send_final(response, NULL, buf_view(&out));
 	else
-		response_send_error(r, 200, r->id, RPC_INTERNAL_ERROR,
+		response_send_error(response, 200, response->id, RPC_INTERNAL_ERROR,
 		                    status_text(buf_status(&out)));
 	buf_close(&out);
 }
 
-void modern_send_input_required(struct response *r, const struct session_id *session,
+void modern_send_input_required(struct response *response, const struct session_id *session,
                                 uint32_t stream, uint64_t event, uint32_t input_number,
                                 struct bytes_view requests)
 {
@@ -102,20 +102,20 @@ void modern_send_input_required(struct response *r, const struct session_id *ses
 	char state[RESUME_TOKEN_TEXT_MAX];
 
 	memcpy(token.session, session->bytes, sizeof token.session);
-	resume_token_format(&token, r->binding, r->gateway->digest_key, state);
-	modern_send_result(r, json_pack("{s:s, s:o, s:s}", "resultType", "input_required",
-	                                "inputRequests", parsed, "requestState", state));
+	resume_token_format(&token, response->binding, response->gateway->digest_key, state);
+	modern_send_result(response, json_pack("{s:s, s:o, s:s}", "resultType", "input_required",
+	                                       "inputRequests", parsed, "requestState", state));
 }
 
-void gateway_send_result(struct response *r, const json_t *id, const struct buf *result)
+void gateway_send_result(struct response *response, const json_t *id, const struct buf *result)
 {
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
 	rpc_put_result(&text, id, (struct bytes_view){result->base, result->len});
-	if (r->id != NULL)
-		modern_send_response(r, (struct bytes_view){text.base, text.len});
+	if (response->id != NULL)
+		modern_send_response(response, (struct bytes_view){text.base, text.len});
 	else
-		response_send_final(r, NULL, (struct bytes_view){text.base, text.len});
+		response_send_final(response, NULL, (struct bytes_view){text.base, text.len});
 	buf_close(&text);
 }

@@ -13,19 +13,19 @@
 #include "gateway/transport/response.h"
 #include "gateway/transport/subscriber.h"
 
-static bool reject_unknown_session(struct mcp_request *rq)
+static bool reject_unknown_session(struct mcp_request *request)
 {
-	return request_reject(rq, 404, RPC_SESSION_NOT_FOUND, "Session not found");
+	return request_reject(request, 404, RPC_SESSION_NOT_FOUND, "Session not found");
 }
 
 /* MCP-Protocol-Version is optional, because the session stores the negotiated version. */
-static bool check_version_header(struct mcp_request *rq, const struct http_head *head)
+static bool check_version_header(struct mcp_request *request, const struct http_head *head)
 {
 	const struct http_text *version = http_header(head, "mcp-protocol-version");
 
 	return version == NULL ||
 	       mcp_version_parse(version->at, version->len) != MCP_VERSION_NONE ||
-	       request_reject(rq, 400, RPC_REJECTED,
+	       request_reject(request, 400, RPC_REJECTED,
 	                      "Bad Request: MCP-Protocol-Version must be one of 2026-07-28, "
 	                      "2025-11-25, 2025-06-18, 2025-03-26, 2024-11-05");
 }
@@ -52,71 +52,77 @@ static bool attach_idempotency_key(const struct http_head *head, json_t *root)
 	return ok;
 }
 
-static bool check_envelope(struct mcp_request *rq, const struct http_head *head)
+static bool check_envelope(struct mcp_request *request, const struct http_head *head)
 {
 	const struct http_text *id = http_header(head, "mcp-session-id");
-	const bool post = rq->http_method == HTTP_METHOD_POST;
+	const bool post = request->http_method == HTTP_METHOD_POST;
 
-	if (rq->http_method == HTTP_METHOD_GET && !rq->legacy_sse &&
+	if (request->http_method == HTTP_METHOD_GET && !request->legacy_sse &&
 	    !http_accepts(head, "text/event-stream"))
-		return request_reject(rq, 406, RPC_REJECTED,
+		return request_reject(request, 406, RPC_REJECTED,
 		                      "Not Acceptable: Accept must include text/event-stream");
-	if (post && !rq->legacy_sse && !check_version_header(rq, head))
+	if (post && !request->legacy_sse && !check_version_header(request, head))
 		return false;
-	rq->has_session_id = rq->legacy_sse ? post : id != NULL;
-	if (rq->has_session_id &&
-	    !(rq->legacy_sse ? legacy_sse_parse_session(head, &rq->session.id)
-	                     : session_id_parse(id->at, id->len, &rq->session.id) == ST_OK))
-		return reject_unknown_session(rq);
-	rq->session.id = endpoint_map_session_id(rq->gateway, rq->endpoint, &rq->session.id);
-	if (post && rq->has_session_id && !attach_idempotency_key(head, rq->root))
-		return request_reject(rq, 400, RPC_REJECTED,
+	request->has_session_id = request->legacy_sse ? post : id != NULL;
+	if (request->has_session_id &&
+	    !(request->legacy_sse
+	          ? legacy_sse_parse_session(head, &request->session.id)
+	          : session_id_parse(id->at, id->len, &request->session.id) == ST_OK))
+		return reject_unknown_session(request);
+	request->session.id =
+	    endpoint_map_session_id(request->gateway, request->endpoint, &request->session.id);
+	if (post && request->has_session_id && !attach_idempotency_key(head, request->root))
+		return request_reject(request, 400, RPC_REJECTED,
 		                      "Bad Request: Idempotency-Key must be UTF-8");
 	return true;
 }
 
 /* Another principal's session is indistinguishable from one that does not exist. */
-static bool authorize(struct mcp_request *rq)
+static bool authorize(struct mcp_request *request)
 {
-	if (!rq->has_session_id && (rq->method->flags & METHOD_OPENS_SESSION) == 0)
+	if (!request->has_session_id && (request->method->flags & METHOD_OPENS_SESSION) == 0)
 		return request_reject(
-		    rq, 400, RPC_REJECTED,
+		    request, 400, RPC_REJECTED,
 		    "missing Mcp-Session-Id header: send initialize to create a session");
-	if (rq->read &&
-	    (rq->stored == NULL || !mcp_session_decode(&rq->session.id, *rq->stored,
-	                                               rq->caller->principal, &rq->session)))
-		return reject_unknown_session(rq);
+	if (request->read && (request->stored == NULL ||
+	                      !mcp_session_decode(&request->session.id, *request->stored,
+	                                          request->caller->principal, &request->session)))
+		return reject_unknown_session(request);
 	return true;
 }
 
 /* GET reads the session itself, because it responds to a failed read with a reconnection delay
  * instead of an error. DELETE is a conditional write. */
-static bool start_read(struct mcp_request *rq)
+static bool start_read(struct mcp_request *request)
 {
-	if (!rq->has_session_id || rq->http_method != HTTP_METHOD_POST)
+	if (!request->has_session_id || request->http_method != HTTP_METHOD_POST)
 		return false;
-	frontend_read_session(rq->gateway->frontend, &rq->lookup, &rq->session.id, MCP_KEY_PREFIX,
-	                      JOURNAL_HEADER_BYTES);
+	frontend_read_session(request->gateway->frontend, &request->lookup, &request->session.id,
+	                      MCP_KEY_PREFIX, JOURNAL_HEADER_BYTES);
 	return true;
 }
 
-static void send_unresolved(const struct mcp_request *rq, struct response *r)
+static void send_unresolved(const struct mcp_request *request, struct response *response)
 {
-	response_send_error(r, 200, rq->message.id, rq->unresolved_code, rq->unresolved_reason);
+	response_send_error(response, 200, request->message.id, request->unresolved_code,
+	                    request->unresolved_reason);
 }
 
-static bool prepare_call(struct mcp_request *rq, struct response *r, uint32_t *ret_stream)
+static bool prepare_call(struct mcp_request *request, struct response *response,
+                         uint32_t *ret_stream)
 {
-	const bool has_key = json_object_get(rq->root, MCP_IDEMPOTENCY_KEY) != NULL;
+	const bool has_key = json_object_get(request->root, MCP_IDEMPOTENCY_KEY) != NULL;
 	struct sse_event_id position = {.progress = -1};
 
-	journal_evict(rq->gateway, &rq->session, r->principal, rq->stored);
-	if (speculation_confirm(&rq->speculation, response_subscriber(r), &rq->session, rq->stored))
+	journal_evict(request->gateway, &request->session, response->principal, request->stored);
+	if (speculation_confirm(&request->speculation, response_subscriber(response),
+	                        &request->session, request->stored))
 		return false;
-	if (!rq->entry->read_only &&
-	    journal_select_stream(*rq->stored, gateway_json_digest(rq->gateway, rq->root), has_key,
+	if (!request->entry->read_only &&
+	    journal_select_stream(*request->stored,
+	                          gateway_json_digest(request->gateway, request->root), has_key,
 	                          &position.stream)) {
-		response_resume_call(r, &rq->session, &position);
+		response_resume_call(response, &request->session, &position);
 		return false;
 	}
 	*ret_stream = position.stream;

@@ -83,24 +83,24 @@ static void on_written(struct state_write *c, enum status st, const struct store
 }
 
 /* If out of memory, send 503 and return NULL. */
-static struct session_write *session_write_new(struct mcp_request *rq,
+static struct session_write *session_write_new(struct mcp_request *request,
                                                const struct session_id *session, const json_t *id)
 {
 	struct session_write *w = calloc(1, sizeof *w);
 
 	if (w == NULL) {
-		request_send_unavailable(rq, id, ST_NOMEM);
+		request_send_unavailable(request, id, ST_NOMEM);
 		return NULL;
 	}
-	w->request = rq;
-	w->gateway = rq->gateway;
+	w->request = request;
+	w->gateway = request->gateway;
 	w->id = id == NULL ? NULL : json_deep_copy(id);
 	w->call.id = *session;
 	w->call.done = on_written;
 	buf_init(&w->result, SIZE_MAX);
 	buf_printf(&w->result, "{}");
 	w->cleanup.run = on_abandoned;
-	rq->cleanup = &w->cleanup;
+	request->cleanup = &w->cleanup;
 	return w;
 }
 
@@ -155,41 +155,42 @@ static void create_session(struct session_write *w, const struct rpc_message *me
 
 /* Capabilities are replicated for the life of the session, so both transports limit their size.
  * Returns false after sending the error. */
-static bool check_capabilities(struct mcp_request *rq)
+static bool check_capabilities(struct mcp_request *request)
 {
-	const json_t *capabilities = json_object_get(rq->message.params, "capabilities");
+	const json_t *capabilities = json_object_get(request->message.params, "capabilities");
 
 	if (json_dumpb(capabilities, NULL, 0, JSON_COMPACT | JSON_ENCODE_ANY) <=
 	    SESSION_CAPABILITIES_MAX)
 		return true;
-	request_send_error(rq, 400, rq->message.id, RPC_INVALID_PARAMS,
+	request_send_error(request, 400, request->message.id, RPC_INVALID_PARAMS,
 	                   "initialize: capabilities exceed the limit of 4096 bytes");
 	return false;
 }
 
-static void initialize_session(struct mcp_request *rq)
+static void initialize_session(struct mcp_request *request)
 {
 	const char *requested =
-	    json_string_value(json_object_get(rq->message.params, "protocolVersion"));
-	const uint64_t random[2] = {frontend_random(rq->gateway->frontend),
-	                            frontend_random(rq->gateway->frontend)};
+	    json_string_value(json_object_get(request->message.params, "protocolVersion"));
+	const uint64_t random[2] = {frontend_random(request->gateway->frontend),
+	                            frontend_random(request->gateway->frontend)};
 	struct session_id session;
 	struct session_write *w;
 
 	if (requested == NULL ||
-	    !json_is_object(json_object_get(rq->message.params, "capabilities"))) {
-		request_send_error(rq, 400, rq->message.id, RPC_INVALID_PARAMS,
+	    !json_is_object(json_object_get(request->message.params, "capabilities"))) {
+		request_send_error(request, 400, request->message.id, RPC_INVALID_PARAMS,
 		                   "initialize needs protocolVersion and capabilities");
 		return;
 	}
-	if (!check_capabilities(rq))
+	if (!check_capabilities(request))
 		return;
 	memcpy(session.bytes, random, sizeof session.bytes);
-	w = session_write_new(rq, &session, rq->message.id);
+	w = session_write_new(request, &session, request->message.id);
 	if (w == NULL)
 		return;
 	w->is_create = true;
-	create_session(w, &rq->message, mcp_negotiate_version(requested), rq->caller->principal);
+	create_session(w, &request->message, mcp_negotiate_version(requested),
+	               request->caller->principal);
 }
 
 static void delete_session(struct session_write *w)
@@ -214,27 +215,27 @@ static void on_read_for_delete(struct replica_request *read, const struct ipc_re
 	delete_session(w);
 }
 
-void handle_delete(struct mcp_request *rq)
+void handle_delete(struct mcp_request *request)
 {
-	struct session_write *w = session_write_new(rq, &rq->session.id, NULL);
+	struct session_write *w = session_write_new(request, &request->session.id, NULL);
 
 	if (w == NULL)
 		return;
 	w->is_delete = true;
-	(void)snprintf(w->principal, sizeof w->principal, "%s", rq->caller->principal);
+	(void)snprintf(w->principal, sizeof w->principal, "%s", request->caller->principal);
 	w->read.on_reply = on_read_for_delete;
-	if (rq->gateway->config.upstreams == NULL)
+	if (request->gateway->config.upstreams == NULL)
 		delete_session(w);
 	else
-		frontend_read_session(rq->gateway->frontend, &w->read, &w->call.id, MCP_KEY_PREFIX,
-		                      0);
+		frontend_read_session(request->gateway->frontend, &w->read, &w->call.id,
+		                      MCP_KEY_PREFIX, 0);
 }
 
 /* --- Updating sessions ----------------------------------------------------------------------- */
 
-void handle_set_level(struct mcp_request *rq)
+void handle_set_level(struct mcp_request *request)
 {
-	const char *name = json_string_value(json_object_get(rq->message.params, "level"));
+	const char *name = json_string_value(json_object_get(request->message.params, "level"));
 	const uint8_t level = name == NULL ? 8 : (uint8_t)mcp_log_level_parse(name);
 	const struct command_key key = {.bytes = (const uint8_t *)MCP_KEY_LEVEL,
 	                                .len = sizeof MCP_KEY_LEVEL - 1};
@@ -242,18 +243,18 @@ void handle_set_level(struct mcp_request *rq)
 
 	if (level > 7) {
 		request_send_error(
-		    rq, 200, rq->message.id, RPC_INVALID_PARAMS,
+		    request, 200, request->message.id, RPC_INVALID_PARAMS,
 		    "level must be one of debug, info, notice, warning, error, critical, "
 		    "alert, emergency");
 		return;
 	}
-	w = session_write_new(rq, &rq->session.id, rq->message.id);
+	w = session_write_new(request, &request->session.id, request->message.id);
 	if (w != NULL)
-		state_put(frontend_state(rq->gateway->frontend), &w->call, &key,
+		state_put(frontend_state(request->gateway->frontend), &w->call, &key,
 		          (struct bytes_view){&level, 1});
 }
 
-static void initialize_legacy_session(struct mcp_request *rq)
+static void initialize_legacy_session(struct mcp_request *request)
 {
 	const struct command_key key = {.bytes = (const uint8_t *)MCP_KEY_CLIENT,
 	                                .len = sizeof MCP_KEY_CLIENT - 1};
@@ -261,68 +262,70 @@ static void initialize_legacy_session(struct mcp_request *rq)
 	struct session_write *w;
 	json_t *result;
 
-	if (!check_capabilities(rq))
+	if (!check_capabilities(request))
 		return;
-	w = session_write_new(rq, &rq->session.id, rq->message.id);
-	result = handshake_result(rq, rq->session.version);
+	w = session_write_new(request, &request->session.id, request->message.id);
+	result = handshake_result(request, request->session.version);
 	if (w != NULL) {
 		buf_reset(&w->result);
 		rpc_put_value(&w->result, result);
 		buf_init(&capabilities, SIZE_MAX);
-		rpc_put_value(&capabilities, json_object_get(rq->message.params, "capabilities"));
-		state_put(frontend_state(rq->gateway->frontend), &w->call, &key,
+		rpc_put_value(&capabilities,
+		              json_object_get(request->message.params, "capabilities"));
+		state_put(frontend_state(request->gateway->frontend), &w->call, &key,
 		          buf_view(&capabilities));
 		buf_close(&capabilities);
 	}
 	json_decref(result);
 }
 
-void handle_initialize(struct mcp_request *rq)
+void handle_initialize(struct mcp_request *request)
 {
-	if (rq->legacy_sse)
-		initialize_legacy_session(rq);
-	else if (!rq->has_session_id)
-		initialize_session(rq);
+	if (request->legacy_sse)
+		initialize_legacy_session(request);
+	else if (!request->has_session_id)
+		initialize_session(request);
 	else
-		(void)request_reject(rq, 400, RPC_INVALID_REQUEST,
+		(void)request_reject(request, 400, RPC_INVALID_REQUEST,
 		                     "this session is already initialized");
 }
 
-void handle_subscribe(struct mcp_request *rq)
+void handle_subscribe(struct mcp_request *request)
 {
-	const struct catalog_client client = request_catalog_client(rq);
+	const struct catalog_client client = request_catalog_client(request);
 	const struct subscription_request change = {
-	    .session = &rq->session,
-	    .principal = gateway_principal_digest(rq->gateway, rq->caller->principal),
-	    .uri = json_string_value(json_object_get(rq->message.params, "uri")),
-	    .subscribe = rq->method->variant != 0};
+	    .session = &request->session,
+	    .principal = gateway_principal_digest(request->gateway, request->caller->principal),
+	    .uri = json_string_value(json_object_get(request->message.params, "uri")),
+	    .subscribe = request->method->variant != 0};
 	char name[SESSION_KEY_MAX];
 	struct command_key key = {.bytes = (const uint8_t *)name};
 	struct session_write *w;
 	struct buf target;
 
 	if (change.uri == NULL || strlen(change.uri) > sizeof name - sizeof MCP_KEY_RESOURCE) {
-		(void)request_reject(rq, 200, RPC_INVALID_PARAMS,
+		(void)request_reject(request, 200, RPC_INVALID_PARAMS,
 		                     "uri must be a string of at most 240 bytes");
 		return;
 	}
 	key.len = (size_t)snprintf(name, sizeof name, "%s%s", MCP_KEY_RESOURCE, change.uri);
-	w = session_write_new(rq, &rq->session.id, rq->message.id);
+	w = session_write_new(request, &request->session.id, request->message.id);
 	if (w == NULL)
 		return;
 	buf_init(&target, SIZE_MAX);
-	catalog_set_subscription(rq->gateway, &client, &change, &target);
+	catalog_set_subscription(request->gateway, &client, &change, &target);
 	if (change.subscribe)
-		state_put(frontend_state(rq->gateway->frontend), &w->call, &key, buf_view(&target));
+		state_put(frontend_state(request->gateway->frontend), &w->call, &key,
+		          buf_view(&target));
 	else
-		state_unset(frontend_state(rq->gateway->frontend), &w->call, &key);
+		state_unset(frontend_state(request->gateway->frontend), &w->call, &key);
 	buf_close(&target);
 }
 
-void append_client_event(struct mcp_request *rq, const struct session_id *session, uint32_t stream,
-                         const struct journal_event *e, const json_t *id)
+void append_client_event(struct mcp_request *request, const struct session_id *session,
+                         uint32_t stream, const struct journal_event *e, const json_t *id)
 {
-	struct session_write *w = session_write_new(rq, session, id);
+	struct session_write *w = session_write_new(request, session, id);
 	json_t *result = mcp_add_result_meta(json_object());
 	struct journal_event stamped = *e;
 	struct buf event;
@@ -334,10 +337,10 @@ void append_client_event(struct mcp_request *rq, const struct session_id *sessio
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
 	json_decref(result);
-	stamped.wall_ms = frontend_wall_ms(rq->gateway->frontend);
+	stamped.wall_ms = frontend_wall_ms(request->gateway->frontend);
 	buf_init(&event, SIZE_MAX);
 	journal_event_encode(&event, &stamped);
-	state_append(frontend_state(rq->gateway->frontend), &w->call, stream, 0,
+	state_append(frontend_state(request->gateway->frontend), &w->call, stream, 0,
 	             (struct bytes_view){event.base, event.len});
 	buf_close(&event);
 }

@@ -13,21 +13,21 @@ struct session_id;
 
 /* Handle `initialize`: create a session owned by the caller, and respond with its Mcp-Session-Id.
  * An HTTP+SSE client has its session already, so only its capabilities are stored. */
-void handle_initialize(struct mcp_request *rq);
+void handle_initialize(struct mcp_request *request);
 
 /* Handle DELETE /mcp. Responds with 404 if the session does not exist or belongs to another
  * principal. */
-void handle_delete(struct mcp_request *rq);
+void handle_delete(struct mcp_request *request);
 
 /* Handle logging/setLevel. */
-void handle_set_level(struct mcp_request *rq);
+void handle_set_level(struct mcp_request *request);
 
 /* Handle resources/subscribe or resources/unsubscribe, which also updates the upstream. */
-void handle_subscribe(struct mcp_request *rq);
+void handle_subscribe(struct mcp_request *request);
 
 /* Append e to a call's journal on behalf of a client. Once it is committed, respond with an empty
  * result for JSON-RPC request id, or with 202 if id is NULL. */
-void append_client_event(struct mcp_request *rq, const struct session_id *session, uint32_t stream,
-                         const struct journal_event *e, const json_t *id);
+void append_client_event(struct mcp_request *request, const struct session_id *session,
+                         uint32_t stream, const struct journal_event *e, const json_t *id);
 
 #endif

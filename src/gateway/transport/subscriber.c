@@ -34,22 +34,22 @@ static struct sse_event_id event_id_of(const struct subscriber *s)
 /* --- Messages -------------------------------------------------------------------------------- */
 
 /* The responses to a batch share one stream, which no position in a single journal describes. */
-static bool is_resumable(const struct response *r)
+static bool is_resumable(const struct response *response)
 {
-	return mcp_supports_resumption(r->version) && r->subscriber.stream != 0 &&
-	       r->request->sink == NULL;
+	return mcp_supports_resumption(response->version) && response->subscriber.stream != 0 &&
+	       response->request->sink == NULL;
 }
 
 /* The response becomes an SSE stream. The event has an ID if the client can resume from it. */
-static void send_event(struct response *r, struct bytes_view message)
+static void send_event(struct response *response, struct bytes_view message)
 {
-	const struct sse_event_id position = event_id_of(&r->subscriber);
-	const bool resumable = is_resumable(r);
-	const bool sets_retry = resumable && !r->has_event_id;
+	const struct sse_event_id position = event_id_of(&response->subscriber);
+	const bool resumable = is_resumable(response);
+	const bool sets_retry = resumable && !response->has_event_id;
 
-	r->has_event_id = resumable;
-	response_start_sse(r);
-	response_send_event(r, resumable ? &position : NULL, sets_retry ? SSE_RETRY_MS : -1,
+	response->has_event_id = resumable;
+	response_start_sse(response);
+	response_send_event(response, resumable ? &position : NULL, sets_retry ? SSE_RETRY_MS : -1,
 	                    message);
 }
 
@@ -57,43 +57,44 @@ static void send_event(struct response *r, struct bytes_view message)
  *
  * Clients of the versions without priming events parse every event as a message. A ping is the only
  * one that all of them accept and that has no effect. handle_input_response() ignores the reply. */
-static void prime(struct response *r)
+static void prime(struct response *response)
 {
 	char ping[80] = "";
 
-	response_start_sse(r);
-	if (!is_resumable(r))
+	response_start_sse(response);
+	if (!is_resumable(response))
 		return;
-	if (!mcp_supports_priming(r->version))
+	if (!mcp_supports_priming(response->version))
 		(void)snprintf(ping, sizeof ping,
 		               "{\"jsonrpc\":\"2.0\",\"id\":\"ping-%" PRIx64
 		               "\",\"method\":\"ping\"}",
-		               frontend_random(r->gateway->frontend));
-	send_event(r, (struct bytes_view){(const uint8_t *)ping, strlen(ping)});
+		               frontend_random(response->gateway->frontend));
+	send_event(response, (struct bytes_view){(const uint8_t *)ping, strlen(ping)});
 }
 
-static void on_slow(struct subscriber *s, json_t *request, uint64_t owner)
+static void on_slow(struct subscriber *s, json_t *message, uint64_t owner)
 {
-	struct response *r = response_of(s);
+	struct response *response = response_of(s);
 	struct buf event;
 
 	buf_init(&event, SIZE_MAX);
-	if (restart_put_event(&event, request, owner,
-	                      (uint32_t)frontend_random(r->gateway->frontend))) {
-		r->has_restart_id = true;
-		response_start_sse(r);
-		request_write_event(r->request, buf_view(&event), (struct bytes_view){NULL, 0});
+	if (restart_put_event(&event, message, owner,
+	                      (uint32_t)frontend_random(response->gateway->frontend))) {
+		response->has_restart_id = true;
+		response_start_sse(response);
+		request_write_event(response->request, buf_view(&event),
+		                    (struct bytes_view){NULL, 0});
 	}
 	buf_close(&event);
 }
 
 static void on_journaled(struct subscriber *s)
 {
-	struct response *r = response_of(s);
+	struct response *response = response_of(s);
 
-	r->has_restart_id = false;
-	if (mcp_supports_priming(r->version) || r->streaming)
-		prime(r);
+	response->has_restart_id = false;
+	if (mcp_supports_priming(response->version) || response->streaming)
+		prime(response);
 }
 
 /* If the client's version has no priming events, its response switches to SSE after SSE_UPGRADE_MS,
@@ -101,76 +102,79 @@ static void on_journaled(struct subscriber *s)
  * can retry a silent call, which also helps the clients that never resume. */
 static void on_upgrade_timer(struct timer_queue_entry *timer)
 {
-	struct response *r = CONTAINER_OF(timer, struct response, upgrade_timer);
+	struct response *response = CONTAINER_OF(timer, struct response, upgrade_timer);
 
-	if (!r->streaming)
-		prime(r);
+	if (!response->streaming)
+		prime(response);
 }
 
 /* Each sessionless request that delivers input responses has a different progress token than the
- * original request. Sends nothing if r has no token. */
-static void send_progress_with_token(struct response *r, struct bytes_view text)
+ * original request. Sends nothing if the response has no token. */
+static void send_progress_with_token(struct response *response, struct bytes_view text)
 {
 	json_t *message = rpc_parse_trusted(text.at, text.len, NULL);
 	struct buf rewritten;
 
 	buf_init(&rewritten, SIZE_MAX);
-	if (r->progress_token != NULL && json_object_set(json_object_get(message, "params"),
-	                                                 "progressToken", r->progress_token) == 0)
+	if (response->progress_token != NULL &&
+	    json_object_set(json_object_get(message, "params"), "progressToken",
+	                    response->progress_token) == 0)
 		rpc_put_value(&rewritten, message);
 	if (rewritten.len > 0 && buf_status(&rewritten) == ST_OK)
-		send_event(r, buf_view(&rewritten));
+		send_event(response, buf_view(&rewritten));
 	buf_close(&rewritten);
 	json_decref(message);
 }
 
 static void send_message(struct subscriber *s, struct bytes_view message, bool is_progress)
 {
-	struct response *r = response_of(s);
+	struct response *response = response_of(s);
 
-	if (is_progress && r->id != NULL)
-		send_progress_with_token(r, message);
+	if (is_progress && response->id != NULL)
+		send_progress_with_token(response, message);
 	else
-		send_event(r, message);
+		send_event(response, message);
 }
 
 /* --- Outcomes -------------------------------------------------------------------------------- */
 
-/* If text is a limit error, which may come from the owner, report it as such. Returns true if r has
- * been sent 429 and is freed. */
-static bool respond_limited(struct response *r, const json_t *call_id, struct bytes_view text)
+/* If text is a limit error, which may come from the owner, report it as such. Returns true if the
+ * response has been sent 429 and is freed. */
+static bool respond_limited(struct response *response, const json_t *call_id,
+                            struct bytes_view text)
 {
 	struct limit_rejection rejection;
 	json_t *error = limit_error_parse(text, &rejection);
-	const bool has_status = error != NULL && !r->streaming;
+	const bool has_status = error != NULL && !response->streaming;
 
 	if (has_status) {
-		json_t *own_id = json_incref(r->id);
+		json_t *own_id = json_incref(response->id);
 
-		request_send_limited(response_detach(r), own_id != NULL ? own_id : call_id,
+		request_send_limited(response_detach(response), own_id != NULL ? own_id : call_id,
 		                     rejection, error);
 		json_decref(own_id);
 	} else if (error != NULL) {
-		request_note_limited(r->request, rejection.limit);
+		request_note_limited(response->request, rejection.limit);
 	}
 	json_decref(error);
 	return has_status;
 }
 
 static void respond(struct subscriber *s, const json_t *id, const struct journal_position *outcome,
-                    struct bytes_view response)
+                    struct bytes_view text)
 {
 	const struct sse_event_id position = {outcome->stream, outcome->event, -1};
-	struct response *r = response_of(s);
+	struct response *response = response_of(s);
 
-	if (respond_limited(r, id, response))
+	if (respond_limited(response, id, text))
 		return;
-	if (r->id != NULL)
-		modern_send_response(r, response);
-	else if (outcome->event != 0 && mcp_supports_resumption(r->version))
-		response_send_final(r, &position, response);
+	if (response->id != NULL)
+		modern_send_response(response, text);
+	else if (outcome->event != 0 && mcp_supports_resumption(response->version))
+		response_send_final(response, &position, text);
 	else
-		response_send_final(r, r->has_restart_id ? &final_event_id : NULL, response);
+		response_send_final(response, response->has_restart_id ? &final_event_id : NULL,
+		                    text);
 }
 
 static void require_input(struct subscriber *s, const struct journal_position *at,
@@ -191,15 +195,15 @@ static void send_status(struct subscriber *s, const struct task_status *status)
 }
 
 /* The delay is random, so that the clients of a node do not all reconnect at once. */
-static void send_reconnection_delay(struct response *r)
+static void send_reconnection_delay(struct response *response)
 {
-	const struct sse_event_id position = event_id_of(&r->subscriber);
-	const uint64_t random = frontend_random(r->gateway->frontend);
+	const struct sse_event_id position = event_id_of(&response->subscriber);
+	const uint64_t random = frontend_random(response->gateway->frontend);
 	const int retry_ms =
 	    UNAVAILABLE_RETRY_MIN_MS +
 	    (int)(random % (uint64_t)(UNAVAILABLE_RETRY_MAX_MS - UNAVAILABLE_RETRY_MIN_MS));
 
-	response_send_event(r, &position, retry_ms, (struct bytes_view){NULL, 0});
+	response_send_event(response, &position, retry_ms, (struct bytes_view){NULL, 0});
 }
 
 static void abort_response(struct subscriber *s, const json_t *id, enum abort_reason reason,
@@ -218,17 +222,19 @@ static void abort_response(struct subscriber *s, const json_t *id, enum abort_re
 	    [ABORT_RESEND] = {503, RPC_REJECTED, true},
 	    [ABORT_NOT_EXECUTED] = {200, RPC_REJECTED, true},
 	};
-	struct response *r = response_of(s);
+	struct response *response = response_of(s);
 
-	if (r->has_restart_id && reason == ABORT_CANCELED)
-		response_send_event(r, &final_event_id, -1, (struct bytes_view){NULL, 0});
-	else if (r->streaming && !r->has_restart_id && reason == ABORT_NODE_UNAVAILABLE &&
-	         mcp_supports_priming(r->version))
-		send_reconnection_delay(r);
-	if (r->has_restart_id || (r->streaming && !errors[reason].ends_stream_with_error))
-		response_close(r);
+	if (response->has_restart_id && reason == ABORT_CANCELED)
+		response_send_event(response, &final_event_id, -1, (struct bytes_view){NULL, 0});
+	else if (response->streaming && !response->has_restart_id &&
+	         reason == ABORT_NODE_UNAVAILABLE && mcp_supports_priming(response->version))
+		send_reconnection_delay(response);
+	if (response->has_restart_id ||
+	    (response->streaming && !errors[reason].ends_stream_with_error))
+		response_close(response);
 	else
-		response_send_error(r, errors[reason].http_status, r->id != NULL ? r->id : id,
+		response_send_error(response, errors[reason].http_status,
+		                    response->id != NULL ? response->id : id,
 		                    errors[reason].rpc_code, message);
 }
 
@@ -236,22 +242,22 @@ static void abort_response(struct subscriber *s, const json_t *id, enum abort_re
 
 static bool is_allowed(struct subscriber *s, const struct access_target *target)
 {
-	const struct response *r = response_of(s);
+	const struct response *response = response_of(s);
 
 	/* Stopping one's own task reveals nothing, and is most useful once access is lost. */
-	if (r->task == TASKS_CANCEL)
+	if (response->task == TASKS_CANCEL)
 		return true;
 	if (target == NULL)
-		return !access_has_rules(r->gateway);
-	return access_allows(r->gateway, r->request->caller, target);
+		return !access_has_rules(response->gateway);
+	return access_allows(response->gateway, response->request->caller, target);
 }
 
 /* A tool's client gets a result, because some clients keep resuming after a JSON-RPC error. */
-void gateway_put_withheld_result(struct buf *text, const struct response *r, const json_t *id,
-                                 bool is_tool)
+void gateway_put_withheld_result(struct buf *text, const struct response *response,
+                                 const json_t *id, bool is_tool)
 {
 	struct buf quoted;
-	const char *message = request_quote_id(r->request, &quoted, RESUME_DENIED_MESSAGE);
+	const char *message = request_quote_id(response->request, &quoted, RESUME_DENIED_MESSAGE);
 	json_t *result;
 
 	if (is_tool) {
@@ -268,19 +274,20 @@ void gateway_put_withheld_result(struct buf *text, const struct response *r, con
 
 static void deny(struct subscriber *s, const json_t *id, bool is_tool)
 {
-	struct response *r = response_of(s);
+	struct response *response = response_of(s);
 	struct buf text;
 
-	r->request->denial = DENIAL_FORBIDDEN;
-	if (r->id != NULL) {
-		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS,
-		                    r->task != TASKS_NONE ? "task not found"
-		                                          : RESUME_DENIED_MESSAGE);
+	response->request->denial = DENIAL_FORBIDDEN;
+	if (response->id != NULL) {
+		response_send_error(response, 200, response->id, RPC_INVALID_PARAMS,
+		                    response->task != TASKS_NONE ? "task not found"
+		                                                 : RESUME_DENIED_MESSAGE);
 		return;
 	}
 	buf_init(&text, SIZE_MAX);
-	gateway_put_withheld_result(&text, r, id, is_tool);
-	response_send_final(r, mcp_supports_resumption(r->version) ? &final_event_id : NULL,
+	gateway_put_withheld_result(&text, response, id, is_tool);
+	response_send_final(response,
+	                    mcp_supports_resumption(response->version) ? &final_event_id : NULL,
 	                    buf_view(&text));
 	buf_close(&text);
 }
@@ -288,20 +295,20 @@ static void deny(struct subscriber *s, const json_t *id, bool is_tool)
 /* --- Subscribing ----------------------------------------------------------------------------- */
 
 /* Headers that are forwarded to the upstream may be missing from the client's GET. */
-static bool can_restart(const struct mcp_request *rq)
+static bool can_restart(const struct mcp_request *request)
 {
-	return mcp_supports_priming(rq->session.version) && rq->sink == NULL &&
-	       !rq->restart.active && rq->body_len <= RESTART_BODY_MAX &&
-	       json_object_size(call_context_get(rq->root).headers) == 0;
+	return mcp_supports_priming(request->session.version) && request->sink == NULL &&
+	       !request->restart.active && request->body_len <= RESTART_BODY_MAX &&
+	       json_object_size(call_context_get(request->root).headers) == 0;
 }
 
-static bool has_lost_owner(const struct mcp_request *rq)
+static bool has_lost_owner(const struct mcp_request *request)
 {
-	return rq->restart.active &&
-	       !frontend_process_is_available(rq->gateway->frontend, rq->restart.owner);
+	return request->restart.active &&
+	       !frontend_process_is_available(request->gateway->frontend, request->restart.owner);
 }
 
-struct subscriber *response_subscriber(struct response *r)
+struct subscriber *response_subscriber(struct response *response)
 {
 	static const struct subscriber_ops ops = {.is_allowed = is_allowed,
 	                                          .on_slow = on_slow,
@@ -314,24 +321,26 @@ struct subscriber *response_subscriber(struct response *r)
 	                                          .deny = deny,
 	                                          .abort = abort_response};
 
-	r->request->has_call = true;
-	r->subscriber = (struct subscriber){.ops = &ops,
-	                                    .principal = r->principal,
-	                                    .accepts_task = r->task == TASKS_CREATE,
-	                                    .can_restart = can_restart(r->request),
-	                                    .second_attempt = has_lost_owner(r->request),
-	                                    .input_responses = r->input_responses,
-	                                    .input_number = r->input_number,
-	                                    .progress = -1};
-	r->upgrade_timer.on_expire = on_upgrade_timer;
-	if (!mcp_supports_priming(r->version) && (r->task == TASKS_NONE || r->task == TASKS_CREATE))
-		timer_queue_add(r->gateway->transport->sse_timers, &r->upgrade_timer);
-	return &r->subscriber;
+	response->request->has_call = true;
+	response->subscriber =
+	    (struct subscriber){.ops = &ops,
+	                        .principal = response->principal,
+	                        .accepts_task = response->task == TASKS_CREATE,
+	                        .can_restart = can_restart(response->request),
+	                        .second_attempt = has_lost_owner(response->request),
+	                        .input_responses = response->input_responses,
+	                        .input_number = response->input_number,
+	                        .progress = -1};
+	response->upgrade_timer.on_expire = on_upgrade_timer;
+	if (!mcp_supports_priming(response->version) &&
+	    (response->task == TASKS_NONE || response->task == TASKS_CREATE))
+		timer_queue_add(response->gateway->transport->sse_timers, &response->upgrade_timer);
+	return &response->subscriber;
 }
 
-static struct subscriber *subscriber_at(struct response *r, const struct sse_event_id *at)
+static struct subscriber *subscriber_at(struct response *response, const struct sse_event_id *at)
 {
-	struct subscriber *s = response_subscriber(r);
+	struct subscriber *s = response_subscriber(response);
 
 	s->stream = at->stream;
 	s->event = at->number;
@@ -339,27 +348,27 @@ static struct subscriber *subscriber_at(struct response *r, const struct sse_eve
 	return s;
 }
 
-void response_start_call(struct response *r, const struct call_params *params)
+void response_start_call(struct response *response, const struct call_params *params)
 {
-	if (gateway_call_start(r->gateway, response_subscriber(r), params))
+	if (gateway_call_start(response->gateway, response_subscriber(response), params))
 		return;
-	r->request->has_call = false;
-	response_send_error(r, 503, json_object_get(params->request, "id"), RPC_REJECTED,
+	response->request->has_call = false;
+	response_send_error(response, 503, json_object_get(params->request, "id"), RPC_REJECTED,
 	                    status_text(ST_NOMEM));
 }
 
-void response_resume_call(struct response *r, const struct mcp_session *session,
+void response_resume_call(struct response *response, const struct mcp_session *session,
                           const struct sse_event_id *at)
 {
-	struct subscriber *s = subscriber_at(r, at);
+	struct subscriber *s = subscriber_at(response, at);
 
-	if (mcp_supports_priming(r->version))
-		prime(r);
-	gateway_call_resume(r->gateway, s, session);
+	if (mcp_supports_priming(response->version))
+		prime(response);
+	gateway_call_resume(response->gateway, s, session);
 }
 
-void response_query_task(struct response *r, const struct mcp_session *session,
+void response_query_task(struct response *response, const struct mcp_session *session,
                          const struct sse_event_id *at)
 {
-	gateway_call_query_status(r->gateway, subscriber_at(r, at), session);
+	gateway_call_query_status(response->gateway, subscriber_at(response, at), session);
 }

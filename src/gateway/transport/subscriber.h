@@ -13,24 +13,26 @@ struct response;
 struct sse_event_id;
 struct subscriber;
 
-/* Prepare r to wait for a call, and return its subscriber. The call that takes it frees r. */
-struct subscriber *response_subscriber(struct response *r);
+/* Prepare the response to wait for a call, and return its subscriber. The call that takes it frees
+ * the response. */
+struct subscriber *response_subscriber(struct response *response);
 
-/* Start a call that responds on r. */
-void response_start_call(struct response *r, const struct call_params *params);
+/* Start a call that responds on the response. */
+void response_start_call(struct response *response, const struct call_params *params);
 
-/* Attach r to the journaled call that the SSE event ID `at` refers to, and deliver the events that
- * follow that ID. */
-void response_resume_call(struct response *r, const struct mcp_session *session,
+/* Attach the response to the journaled call that the SSE event ID `at` refers to, and deliver the
+ * events that follow that ID. */
+void response_resume_call(struct response *response, const struct mcp_session *session,
                           const struct sse_event_id *at);
 
-/* Perform r->task on the task whose journal `at` refers to, once that has been read up to there. */
-void response_query_task(struct response *r, const struct mcp_session *session,
+/* Perform response->task on the task whose journal `at` refers to, once that has been read up to
+ * there. */
+void response_query_task(struct response *response, const struct mcp_session *session,
                          const struct sse_event_id *at);
 
 /* Append the response to JSON-RPC request id which says that the access rules withhold its result.
- * It quotes the ID of the request that r answers. */
-void gateway_put_withheld_result(struct buf *text, const struct response *r, const json_t *id,
-                                 bool is_tool);
+ * It quotes the ID of the request that the response answers. */
+void gateway_put_withheld_result(struct buf *text, const struct response *response,
+                                 const json_t *id, bool is_tool);
 
 #endif

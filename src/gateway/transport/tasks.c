@@ -44,32 +44,32 @@ static json_t *timestamp_to_json(int64_t wall_ms)
 	return json_sprintf("%s.%03dZ", text, (int)(wall_ms % 1000));
 }
 
-static json_t *task_to_json(const struct response *r, const struct journal_position *journal,
+static json_t *task_to_json(const struct response *response, const struct journal_position *journal,
                             const char *status, int64_t created_ms, int64_t updated_ms)
 {
 	struct resume_token token = {.stream = journal->stream};
 	char id[RESUME_TOKEN_TEXT_MAX];
 
 	memcpy(token.session, journal->session.bytes, sizeof token.session);
-	resume_token_format(&token, r->principal, r->gateway->digest_key, id);
+	resume_token_format(&token, response->principal, response->gateway->digest_key, id);
 	return json_pack("{s:s, s:s, s:o, s:o, s:i, s:i}", "taskId", id, "status", status,
 	                 "createdAt", timestamp_to_json(created_ms), "lastUpdatedAt",
 	                 timestamp_to_json(updated_ms), "ttlMs", INTERNAL_SESSION_TTL_MS,
 	                 "pollIntervalMs", POLL_INTERVAL_MS);
 }
 
-void tasks_send_created(struct response *r, const struct journal_position *journal)
+void tasks_send_created(struct response *response, const struct journal_position *journal)
 {
-	const int64_t wall_ms = frontend_wall_ms(r->gateway->frontend);
-	json_t *task = task_to_json(r, journal, "working", wall_ms, wall_ms);
+	const int64_t wall_ms = frontend_wall_ms(response->gateway->frontend);
+	json_t *task = task_to_json(response, journal, "working", wall_ms, wall_ms);
 
 	(void)json_object_set_new(task, "resultType", json_string("task"));
-	modern_send_result(r, task);
+	modern_send_result(response, task);
 }
 
 /* --- tasks/get, tasks/update and tasks/cancel ------------------------------------------------ */
 
-static void handle_task_get(struct response *r, const struct task_status *status)
+static void handle_task_get(struct response *response, const struct task_status *status)
 {
 	json_t *result = json_object_get(status->response, "result");
 	const char *name = "working";
@@ -81,89 +81,92 @@ static void handle_task_get(struct response *r, const struct task_status *status
 		name = "cancelled";
 	else if (json_object_size(status->pending_inputs) > 0)
 		name = "input_required";
-	task = task_to_json(r, &status->journal, name, status->started_ms, status->updated_ms);
+	task =
+	    task_to_json(response, &status->journal, name, status->started_ms, status->updated_ms);
 	if (result != NULL)
 		(void)json_object_set(task, "result", result);
 	else if (status->response != NULL)
 		(void)json_object_set(task, "error", json_object_get(status->response, "error"));
 	else if (!status->ended && json_object_size(status->pending_inputs) > 0)
 		(void)json_object_set(task, "inputRequests", status->pending_inputs);
-	modern_send_result(r, task);
+	modern_send_result(response, task);
 }
 
 /* Handle tasks/update: journal the responses to pending input requests and ignore any others. */
-static void handle_task_update(struct response *r, const struct task_status *status)
+static void handle_task_update(struct response *response, const struct task_status *status)
 {
 	json_t *responses = json_object();
 	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE, .number = status->input_number};
 	const char *name;
-	json_t *request;
+	json_t *input;
 	struct buf text;
 	json_t *id;
 
-	json_object_foreach (status->pending_inputs, name, request) {
-		json_t *response = json_object_get(r->input_responses, name);
+	json_object_foreach (status->pending_inputs, name, input) {
+		json_t *answer = json_object_get(response->input_responses, name);
 
-		if (payload_is_object(response))
-			(void)json_object_set(responses, name, response);
+		if (payload_is_object(answer))
+			(void)json_object_set(responses, name, answer);
 	}
 	if (status->ended || json_object_size(responses) == 0) {
 		json_decref(responses);
-		modern_send_result(r, json_object());
+		modern_send_result(response, json_object());
 		return;
 	}
 	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, responses);
 	json_decref(responses);
 	e.payload = (struct bytes_view){text.base, text.len};
-	id = json_incref(r->id);
-	append_client_event(response_detach(r), &status->journal.session, status->journal.stream,
-	                    &e, id);
+	id = json_incref(response->id);
+	append_client_event(response_detach(response), &status->journal.session,
+	                    status->journal.stream, &e, id);
 	json_decref(id);
 	buf_close(&text);
 }
 
-static void handle_task_cancel(struct response *r, const struct task_status *status)
+static void handle_task_cancel(struct response *response, const struct task_status *status)
 {
 	json_t *id;
 
 	if (status->ended) {
-		modern_send_result(r, json_object());
+		modern_send_result(response, json_object());
 		return;
 	}
-	id = json_incref(r->id);
-	append_client_event(response_detach(r), &status->journal.session, status->journal.stream,
-	                    &(struct journal_event){.type = JOURNAL_CANCEL}, id);
+	id = json_incref(response->id);
+	append_client_event(response_detach(response), &status->journal.session,
+	                    status->journal.stream, &(struct journal_event){.type = JOURNAL_CANCEL},
+	                    id);
 	json_decref(id);
 }
 
-void tasks_send_status(struct response *r, const struct task_status *status)
+void tasks_send_status(struct response *response, const struct task_status *status)
 {
-	if (r->task == TASKS_UPDATE)
-		handle_task_update(r, status);
-	else if (r->task == TASKS_CANCEL)
-		handle_task_cancel(r, status);
+	if (response->task == TASKS_UPDATE)
+		handle_task_update(response, status);
+	else if (response->task == TASKS_CANCEL)
+		handle_task_cancel(response, status);
 	else
-		handle_task_get(r, status);
+		handle_task_get(response, status);
 }
 
-void tasks_handle_request(struct response *r, const struct rpc_message *message,
+void tasks_handle_request(struct response *response, const struct rpc_message *message,
                           enum tasks_request task)
 {
 	const char *id = json_string_value(json_object_get(message->params, "taskId"));
 	const struct mcp_session client = {.version = MCP_2026_07_28, .log_level = 8};
 	struct resume_token token;
 
-	r->task = task;
+	response->task = task;
 	if (!client_supports_tasks(message)) {
 		modern_send_capability_error(
-		    r, json_pack("{s:{s:{}}}", "extensions", MCP_META("tasks")));
-	} else if (id == NULL ||
-	           !resume_token_parse(id, r->principal, r->gateway->digest_key, &token)) {
-		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS, "task not found");
+		    response, json_pack("{s:{s:{}}}", "extensions", MCP_META("tasks")));
+	} else if (id == NULL || !resume_token_parse(id, response->principal,
+	                                             response->gateway->digest_key, &token)) {
+		response_send_error(response, 200, response->id, RPC_INVALID_PARAMS,
+		                    "task not found");
 	} else {
-		r->input_responses =
+		response->input_responses =
 		    json_incref(json_object_get(message->params, "inputResponses"));
-		modern_resume(r, &client, &token);
+		modern_resume(response, &client, &token);
 	}
 }

@@ -16,14 +16,15 @@ struct rpc_message;
  * the tasks extension. */
 bool tasks_supported(const struct catalog_entry *entry, const struct rpc_message *message);
 
-/* Respond that the task with this journal has been created, and free r. */
-void tasks_send_created(struct response *r, const struct journal_position *journal);
+/* Respond that the task with this journal has been created, and free the response. */
+void tasks_send_created(struct response *response, const struct journal_position *journal);
 
-/* Perform r->task on a task with this status, respond and free r. */
-void tasks_send_status(struct response *r, const struct task_status *status);
+/* Perform response->task on a task with this status, respond and free the response. */
+void tasks_send_status(struct response *response, const struct task_status *status);
 
-/* Handle tasks/get, tasks/update or tasks/cancel, as given by task, and send the result to r. */
-void tasks_handle_request(struct response *r, const struct rpc_message *message,
+/* Handle tasks/get, tasks/update or tasks/cancel, as given by task, and send the result to the
+ * response. */
+void tasks_handle_request(struct response *response, const struct rpc_message *message,
                           enum tasks_request task);
 
 #endif
