@@ -7,6 +7,8 @@ import pytest
 
 from forwarding import ENTRY, MEGABYTE, OWNER, THIRD, Cluster, request, start_gated, text_of
 from lab import wait_until
+from mcp import PORT
+from roaming_client import HEADERS, RoamingClient
 
 
 @pytest.fixture
@@ -132,3 +134,33 @@ def test_cancellation_without_journal(lab):
             assert "cancelled" in json.load(connection.getresponse())["error"]["message"]
         connection.close()
         wait_until(lambda count=count: lab.count("canceled") == count, 30, "the upstream receives the cancellation")
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_session_deleted_as_its_first_call_starts(lab):
+    """a call that loses its session while its instance is being placed gets 404, not an invitation to retry"""
+    lab.client()
+    for node in list(range(3)) * 4:
+        client = RoamingClient(lab)
+        deletion = lab.connect(client.hosts[node], PORT)
+        deletion.request("DELETE", "/mcp", headers=client.headers)
+        response = request(client, node, "read", name="late")
+        assert response.status != 503 or b"not found" not in response.read()
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_stop_during_legacy_sse_call(lab):
+    """a node that stops without waiting for an HTTP+SSE call exits cleanly, and leaks nothing in a sanitizer build"""
+    lab.client()
+    with lab.send(ENTRY, "GET", None, HEADERS, "/sse") as stream:
+        path = next(line for line in stream if line.startswith(b"data: /sse/"))[6:].strip().decode()
+
+        def post(number, method, **params):
+            message = {"jsonrpc": "2.0", "id": number, "method": method, "params": params}
+            assert lab.send(ENTRY, "POST", json.dumps(message), HEADERS, path).status == 202
+        post(1, "initialize", protocolVersion="2024-11-05", capabilities={})
+        next(line for line in stream if b"serverInfo" in line)
+        for tool in "write", "read":
+            post(tool, "tools/call", name=tool, arguments={"name": tool, "gate": "open"})
+            lab.wait_event(tool)
+        assert lab.nodes[ENTRY].stop(drain=False) == 0

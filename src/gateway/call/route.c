@@ -154,7 +154,9 @@ static void on_owner_found(struct placement_lookup *p, uint64_t process, enum st
 	call->owner = (struct placement_owner){process, p->epoch};
 	if (process != 0)
 		call->failed_owner = 0;
-	if (process == 0 && call->replication == CALL_LOCAL) {
+	if (process == 0 && call->replication == CALL_LOCAL && st == ST_NOT_FOUND) {
+		gateway_call_end_without_session(call);
+	} else if (process == 0 && call->replication == CALL_LOCAL) {
 		gateway_call_enter(call, CALL_DONE);
 		gateway_call_abort_subscribers(call, ABORT_UNAVAILABLE, status_text(st));
 	} else if (process == 0 || !send_to_owner(call)) {

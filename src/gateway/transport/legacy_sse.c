@@ -154,7 +154,7 @@ static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 	const struct legacy_sink *sink = CONTAINER_OF(o, struct legacy_sink, base);
 	struct append *a;
 
-	if (message.len == 0 || buf_status(&sink->labels) != ST_OK)
+	if (message.len == 0 || buf_status(&sink->labels) != ST_OK || sink->gateway->closing)
 		return;
 	a = calloc(1, sizeof *a);
 	if (a == NULL)
