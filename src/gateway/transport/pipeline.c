@@ -467,7 +467,7 @@ static void end_response(struct mcp_request *request, enum auth_lapse lapse)
 	request_abandon(request);
 	if (request->client.streaming) {
 		request_end_stream(request);
-	} else if (request->http_method == HTTP_METHOD_GET) {
+	} else if (request->http_method == HTTP_METHOD_GET || request->restart.active) {
 		(void)reject_lapsed(request, lapse);
 	} else {
 		(void)snprintf(

@@ -25,7 +25,7 @@ static void put_priming_event(struct buf *b, const struct restart *restart, int 
 	uint8_t *encoded;
 
 	buf_printf(b, "id: r-%016" PRIx64 "-", restart->owner);
-	encoded = buf_extend(b, request.len / 3 * 4 + 1);
+	encoded = buf_extend(b, (request.len + 2) / 3 * 4 + 1);
 	if (encoded == NULL)
 		return;
 	(void)EVP_EncodeBlock(encoded, request.at, (int)request.len);
