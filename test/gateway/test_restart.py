@@ -84,3 +84,25 @@ def test_restart_id_is_untrusted(lab):
     client.headers["Mcp-Session-Id"] = client.headers["Mcp-Session-Id"][::-1]
     assert resume_from(lab, client, event).status == 404
     assert lab.count("forged") == 0
+
+
+@pytest.mark.parametrize("journaled", [False, True])
+def test_cancellation_ends_every_attempt(lab, journaled):
+    """a cancellation ends both a restarted call and its first attempt, whose node has not noticed a disconnect"""
+    client = lab.client()
+    first = start(lab, client, "twice")
+    second = resume_from(lab, client, first.last_event)
+    wait_until(lambda: lab.count("twice") == 2, 30, "both attempts run")
+    while journaled and first.has_restart_id():
+        first.next_data()
+    client.send(OWNER, {"method": "notifications/cancelled", "params": {"requestId": client.number}}).read()
+    wait_until(lambda: lab.count("canceled") == 2, 30, "both attempts are canceled")
+    assert b"TWICE" not in second.read()
+
+
+def test_first_attempt_ends_with_its_entry_node(lab):
+    """a call whose entry node is killed gets no journal, so it does not keep running beside its restart"""
+    start(lab, lab.client(), "abandoned-call")
+    lab.nodes[ENTRY].kill9()
+    wait_until(lambda: lab.count("canceled") or lab.stored("abandoned-call"), 30, "the call is canceled or journaled")
+    premise(not lab.stored("abandoned-call"), "the call got a journal before the failure was noticed")

@@ -91,17 +91,20 @@ void gateway_call_on_disconnect(struct subscriber *s, bool cancels)
 	gateway_call_unref(call);
 }
 
-bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id)
+void gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id)
 {
 	uint64_t peers[MEMBERS_MAX];
-	size_t n;
+	const size_t n = frontend_peer_list(gw->frontend, peers, MEMBERS_MAX);
 
-	if (gateway_call_cancel_local(gw, session, id))
-		return true;
-	n = frontend_peer_list(gw->frontend, peers, MEMBERS_MAX);
+	gateway_call_cancel_local(gw, session, id);
 	for (size_t i = 0; i < n; i++)
 		forward_cancel(gw, peers[i], session, 0, id);
-	return false;
+}
+
+void gateway_call_cancel_journaled(struct gateway *gw, const struct mcp_session *session,
+                                   uint32_t stream, uint64_t principal)
+{
+	gateway_call_cancel_by_client(gateway_call_open(gw, session, stream, principal));
 }
 
 /* --- Other nodes ----------------------------------------------------------------------------- */

@@ -81,8 +81,12 @@ void gateway_call_query_status(struct gateway *gw, struct subscriber *s,
  * is canceled if it has no journal, or if cancels is set and it is not a task. */
 void gateway_call_on_disconnect(struct subscriber *s, bool cancels);
 
-/* Cancel the session's call with the given JSON-RPC ID, if it is on this node and has no journal.
- * Otherwise, ask the other nodes to do so and return false. */
-bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id);
+/* Cancel the session's calls with the given JSON-RPC ID that have no journal, on all nodes. */
+void gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id);
+
+/* Cancel the call whose journal is the given stream. The write is asynchronous. principal is the
+ * gateway_principal_digest() of the caller. */
+void gateway_call_cancel_journaled(struct gateway *gw, const struct mcp_session *session,
+                                   uint32_t stream, uint64_t principal);
 
 #endif

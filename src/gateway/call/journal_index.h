@@ -7,9 +7,9 @@
 
 #include "replica/ipc.h"
 
-/* Find the journal of the unfinished call whose serialized JSON-RPC ID is id, and store its stream
- * ID in *ret. Returns false if the session has no such call. */
-bool journal_find_by_request_id(struct ipc_session session, struct bytes_view id, uint32_t *ret);
+/* Advance to the next journal of an unfinished call whose serialized JSON-RPC ID is id, and store
+ * its stream ID in *ret. Returns false if there are no more. */
+bool journal_next_by_request_id(struct ipc_session *session, struct bytes_view id, uint32_t *ret);
 
 /* Return whether the session's stored event stream with this ID is the journal (replicated event
  * log) of a call that has not finished. */

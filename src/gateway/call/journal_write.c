@@ -342,6 +342,12 @@ static void on_slow_call(struct timer_queue_entry *timer)
 	           call->late_journal && !call->is_slow) {
 		timer_queue_add(call->gateway->calls->late_timers, timer);
 		gateway_call_report_slow(call, call->gateway->process);
+	} else if (call->state == CALL_RUNNING && call->replication == CALL_LOCAL &&
+	           call->is_slow && queue_empty(&call->subscribers) &&
+	           !relay_any_is_available(call)) {
+		/* No client would learn of a journal, which would keep the call running beside its
+		 * restart. Without one, it ends when its relays are closed. */
+		timer_queue_add(call->gateway->calls->late_timers, timer);
 	} else if (call->state == CALL_RUNNING && call->client.can_resume) {
 		gateway_call_start_journal(call);
 	}

@@ -153,21 +153,23 @@ void gateway_call_cancel_by_client(struct gateway_call *call)
 	gateway_call_unref(call);
 }
 
-bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
+struct cancellation {
+	const struct session_id *session;
+	const json_t *id;
+};
+
+static void cancel_if_matching(struct gateway_call *call, void *arg)
+{
+	const struct cancellation *wanted = arg;
+
+	if (call->replication != CALL_JOURNALED && call->state != CALL_DONE && !call->speculative &&
+	    memcmp(&call->session.id, wanted->session, sizeof *wanted->session) == 0 &&
+	    json_equal(call->id, wanted->id) == 1)
+		gateway_call_cancel_by_client(call);
+}
+
+void gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
                                const json_t *id)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &gw->calls->all) {
-		struct gateway_call *call = CONTAINER_OF(pos, struct gateway_call, link);
-
-		if (call->replication == CALL_JOURNALED || call->state == CALL_DONE ||
-		    call->speculative || memcmp(&call->session.id, session, sizeof *session) != 0 ||
-		    json_equal(call->id, id) != 1)
-			continue;
-		gateway_call_cancel_by_client(call);
-		return true;
-	}
-	return false;
+	gateway_call_for_each(gw, cancel_if_matching, &(struct cancellation){session, id});
 }

@@ -33,9 +33,8 @@ void gateway_call_respond_tool_error(struct gateway_call *call, const char *text
 /* Cancel a call on behalf of its client, recording that in the journal if there is one. */
 void gateway_call_cancel_by_client(struct gateway_call *call);
 
-/* Cancel the session's unjournaled call with this JSON-RPC ID. Returns false if this node has
- * none. */
-bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
+/* Cancel the session's unjournaled calls with this JSON-RPC ID on this node. */
+void gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
                                const json_t *id);
 
 /* Complete the call with call->response from its provider, which no longer refers to it. */

@@ -168,7 +168,7 @@ static void on_cancel(struct gateway *gw, const struct forwarded_message *f)
 	json_t *id = rpc_load(f->payload.at, f->payload.len);
 
 	if (id != NULL)
-		(void)gateway_call_cancel_local(gw, &session, id);
+		gateway_call_cancel_local(gw, &session, id);
 	json_decref(id);
 }
 

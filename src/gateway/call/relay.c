@@ -103,6 +103,16 @@ void relay_remove(struct gateway_call *call, uint64_t process, uint64_t id)
 	free(r);
 }
 
+bool relay_any_is_available(const struct gateway_call *call)
+{
+	for (struct queue *pos = call->relays.next; pos != &call->relays; pos = pos->next) {
+		if (frontend_process_is_available(call->gateway->frontend,
+		                                  CONTAINER_OF(pos, struct relay, link)->process))
+			return true;
+	}
+	return false;
+}
+
 void relay_close_stale(struct gateway_call *call, int64_t now_us)
 {
 	struct queue *pos;

@@ -30,6 +30,9 @@ void relay_add(struct gateway_call *call, uint64_t process, const struct forward
 /* Close a relay without a message. Does nothing if it is not open. */
 void relay_remove(struct gateway_call *call, uint64_t process, uint64_t id);
 
+/* Return whether an entry node that waits for the call is known to be serving. */
+bool relay_any_is_available(const struct gateway_call *call);
+
 /* Close the relays to entry nodes that have not been serving for a while. Call it on every tick. */
 void relay_close_stale(struct gateway_call *call, int64_t now_us);
 

@@ -7,6 +7,7 @@
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_index.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/placement/placement.h"
 #include "gateway/transport/batch.h"
@@ -105,22 +106,33 @@ static void acknowledge(struct mcp_request *request)
 	request_send_status(request, 202);
 }
 
-/* The call may be running on any node. Unknown and finished calls are not errors. */
+/* The call may be running on any node, and more than once if its client has restarted it. Unknown
+ * and finished calls are not errors. */
 static void handle_cancellation(struct mcp_request *request)
 {
 	const json_t *id = json_object_get(request->message.params, "requestId");
+	struct gateway *gw = request->gateway;
+	struct ipc_session journals = *request->stored;
 	uint32_t stream;
 	struct buf text;
 
-	buf_init(&text, SIZE_MAX);
-	if (id != NULL)
-		rpc_put_value(&text, id);
-	if (id == NULL || gateway_call_cancel(request->gateway, &request->session.id, id) ||
-	    !journal_find_by_request_id(*request->stored, buf_view(&text), &stream))
+	if (id == NULL) {
 		acknowledge(request);
-	else
+		return;
+	}
+	buf_init(&text, SIZE_MAX);
+	rpc_put_value(&text, id);
+	gateway_call_cancel(gw, &request->session.id, id);
+	if (journal_next_by_request_id(&journals, buf_view(&text), &stream)) {
 		append_client_event(request, &request->session.id, stream,
 		                    &(struct journal_event){.type = JOURNAL_CANCEL}, NULL);
+		while (journal_next_by_request_id(&journals, buf_view(&text), &stream))
+			gateway_call_cancel_journaled(
+			    gw, &request->session, stream,
+			    gateway_principal_digest(gw, request->caller->principal));
+	} else {
+		acknowledge(request);
+	}
 	buf_close(&text);
 }
 
