@@ -66,7 +66,7 @@ python_tests = [
     'admin_tools', 'oauth', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'principal_limits', 'sandbox', 'random_faults']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'forwarding', 'gateway_nodes', 'mcp', 'quick_start',
-    'retries', 'stdio', 'tls', 'telemetry']],
+    'restart', 'retries', 'stdio', 'tls', 'telemetry']],
   ['load', 'area-load', parallel, ['limits', 'process_limits']],
   ['load', 'area-load', serial, ['balancers', 'events', 'latency', 'memory', 'connection_floods', 'kills']],
   ['cluster', 'area-cluster', parallel, ['addresses', 'members', 'state']],
