@@ -34,9 +34,13 @@ UPSTREAM_PORT = 8000
 NODES = 3
 CELL_TIMEOUT_S = 45  # in addition to the warm-up and the measurement
 MIN_REQUESTS = 15  # per warm-up and measurement; with more clients than this, one for each
-SECONDS = {"typical": 12, "instant": 1.5}  # per cell; the typical suite must span several log segments
+INSTANT_S = 1.5  # per cell
+TYPICAL_S = {"read": 10, "write": 30}  # mutating calls must span several snapshots
 WARM_UP_SHARE = 0.2
 JIT_WARM_UP_S = 6
+# The nodes share their processors with the load, and a stall must not fence them. Heartbeats keep their rate.
+SLOW_DETECTION = {"ERLMCP_DETECTION_MS": "3000", "ERLMCP_ELECTION_MS": "3000", "ERLMCP_ELECTION_MAX_MS": "3000",
+                  "ERLMCP_PEER_IDLE_TIMEOUT_MS": "6000"}
 HAPROXY_CONFIG = """defaults
     mode http
     timeout connect 5s
@@ -121,7 +125,7 @@ def secured_settings(directory):
 
 
 class Cluster(Erlmcp):
-    """Three erlmcp nodes with default settings. The HTTP upstream runs on the clients' host.
+    """Three erlmcp nodes. The HTTP upstream runs on the clients' host.
 
     If secured, they use HTTPS, mutual TLS, an API key, access rules and an audit log.
     """
@@ -138,7 +142,7 @@ class Cluster(Erlmcp):
         with open(path, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": {"bench": {**upstream, "prefix": ""}}}, file)
         access = secured_settings(os.path.dirname(path)) if secured else {"ERLMCP_MCP_ALLOW_ANONYMOUS": "true"}
-        super().__init__(NODES, build, ERLMCP_MCP_SERVERS_FILE=path, no_proxy="*", **access)
+        super().__init__(NODES, build, ERLMCP_MCP_SERVERS_FILE=path, no_proxy="*", **SLOW_DETECTION, **access)
         if secured:
             self.options += ("--tls", self.lab.authority.ca_file, "--token", team.create_key(self.leader, "bench", groups="dev"))
         if transport == "http":
@@ -201,7 +205,8 @@ def measure_cells(system, cells, options, result):
     warm_up_system(system, options.program, cells[0])
     while cells:
         cell = cells.pop(0)
-        values = run_cell(system, options.program, cell, options.seconds or SECONDS["typical" if cell.rate else "instant"])
+        seconds = options.seconds or (TYPICAL_S[cell.tool] if cell.rate else INSTANT_S)
+        values = run_cell(system, options.program, cell, seconds)
         result["cells"].append({**cell._asdict(), **values})
         log(" ".join(f"{name}={value}" for name, value in result["cells"][-1].items()))
         if "failure" in values:
@@ -255,7 +260,7 @@ def parse_options():
     parser.add_argument("--out", default="build/bench", help="output directory")
     parser.add_argument("--quick", action="store_true", help="one round of the typical suite (two minutes)")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=float, help=f"per cell (default: {SECONDS})")
+    parser.add_argument("--seconds", type=float, help="duration of every cell")
     parser.add_argument("--baseline", metavar="ERLMCP",
                         help="also measure this erlmcp binary; erlmcp-admin must be next to it")
     parser.add_argument("--publish", action="store_true", help="update the tables and the plot in doc/ for the suites that were run")
