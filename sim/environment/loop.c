@@ -283,7 +283,15 @@ void http_server_respond(struct http_server *s, uint64_t connection,
                          const struct http_response *response)
 {
 	s->last_responded = connection;
-	sim_http_respond(s->node, connection, response);
+	if (response->content_type == NULL ||
+	    strcmp(response->content_type, "text/event-stream") != 0) {
+		sim_http_respond(s->node, connection, response);
+		return;
+	}
+	/* A client cannot distinguish this from a stream with one event. */
+	sim_http_stream_begin(s->node, connection, response);
+	sim_http_stream_write(s->node, connection, response->body, response->len);
+	sim_http_stream_end(s->node, connection);
 }
 
 void http_server_begin_stream(struct http_server *s, uint64_t connection,

@@ -31,6 +31,15 @@ def resume_from(lab, client, event, node=THIRD):
     return lab.send(node, "GET", None, {**client.headers, "Last-Event-ID": event})
 
 
+def reconnects(call):
+    """Resume at THIRD, and return whether the response is only a new restart ID. Returns None if THIRD is down."""
+    try:
+        call.resume(THIRD)
+    except ConnectionRefusedError:
+        return None
+    return call.next_data() == "" and call.has_restart_id() and not call.stream.read().strip()
+
+
 def restart_id(message):
     text = json.dumps(message).encode()
     return f"r-{0:016x}-{base64.b64encode(text + b' ' * (-len(text) % 3)).decode()}_0"
@@ -60,8 +69,10 @@ def test_restart_after_node_failures(lab):
     lab.nodes[OWNER].kill9()
     lab.nodes[ENTRY].kill9()
     wait_until(lambda: not client.is_ready(THIRD), 30, "the last node is fenced")
-    call.resume(THIRD)
-    assert call.next_data() == "" and call.has_restart_id() and not call.stream.read().strip()
+    assert reconnects(call)
+    lab.nodes[THIRD].kill9()
+    lab.nodes[THIRD].start()  # it now rejects the request before it has parsed it
+    wait_until(lambda: reconnects(call), 30, "the restarted node asks the client to reconnect")
     lab.nodes[ENTRY].start()
     wait_until(lambda: client.is_ready(THIRD), 30, "the quorum is back")
     lab.open_gate()

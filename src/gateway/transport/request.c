@@ -37,11 +37,13 @@ static bool respond_to_restart(struct mcp_request *request, const struct http_re
 
 	buf_init(&event, SIZE_MAX);
 	converted = restart_put_response(&event, &request->restart, http, suffix);
-	if (converted) {
-		request_begin_stream(request);
-		request_write_event(request, buf_view(&event), (struct bytes_view){NULL, 0});
-		request_end_stream(request);
-	}
+	if (converted) /* in one piece, because a request that is not admitted yet cannot stream */
+		frontend_respond(request->gateway->frontend, request->client.connection,
+		                 &(struct http_response){.code = 200,
+		                                         .content_type = "text/event-stream",
+		                                         .headers = request_default_headers,
+		                                         .body = event.base,
+		                                         .len = event.len});
 	buf_close(&event);
 	return converted;
 }
