@@ -1,5 +1,5 @@
 /* Tests that JSON Schema errors give the path of the value and the violated rule.
- * test/mcp/test_schemas.py checks that the results agree with ajv. */
+ * test/mcp/schemas.sh checks that the results agree with ajv. */
 #include "mcp/schema.h"
 
 #include <string.h>
