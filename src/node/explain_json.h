@@ -1,7 +1,7 @@
 /* JSON explanation of a node's cluster state, read by `erlmcp-admin explain`.
  *
- * The format (version 1) is documented in doc/troubleshooting/incidents.md. Key names include the
- * unit, and unknown values are null. */
+ * The format has version 1, and cluster/explain.h lists its causes. Key names include the unit, and
+ * unknown values are null. */
 #ifndef NODE_EXPLAIN_JSON_H
 #define NODE_EXPLAIN_JSON_H
 
