@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "http/io/server.h"
 #include "os/loop_thread.h"
