@@ -297,6 +297,9 @@ void frontend_read_session(struct frontend *f, struct replica_request *req,
 /* While defer is true, queue session reads that are marked deferrable instead of sending them to
  * the replica, which makes their clients wait. Passing false sends the queued reads. */
 void frontend_defer_session_reads(struct frontend *f, bool defer);
+
+/* Answer the reads that are queued by frontend_defer_session_reads() with IPC_REJECTED and st. */
+void frontend_reject_deferred_reads(struct frontend *f, enum status st);
 /* Request a status page (enum probe_page) from the replica's event loop. req->on_reply receives the
  * page, or ST_TIMEOUT if that loop is stalled. */
 void frontend_query_status(struct frontend *f, struct replica_request *req, uint32_t page);

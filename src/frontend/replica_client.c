@@ -286,6 +286,22 @@ static void fail_request(struct replica_request *req, enum status st)
 	req->on_reply(req, &reply);
 }
 
+void frontend_reject_deferred_reads(struct frontend *f, enum status st)
+{
+	struct mailbox_message *next = f->deferred_reads;
+
+	f->deferred_reads = NULL;
+	while (next != NULL) {
+		struct ipc_request *read = CONTAINER_OF(next, struct ipc_request, message);
+		struct replica_request *req = find_request(f, read->ticket);
+
+		next = next->next;
+		free(read);
+		if (req != NULL)
+			fail_request(req, st);
+	}
+}
+
 /* Only a stalled loop times out queries. A running loop will reply eventually, and a reply that is
  * late for another reason says nothing about the node's health. */
 void replica_client_expire_queries(struct frontend *f)

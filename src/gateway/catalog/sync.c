@@ -19,6 +19,8 @@
 /* Interval between reads that keep an upstream's session from expiring
  * (INTERNAL_SESSION_TTL_MS). */
 enum { SESSION_REFRESH_US = 600000000 };
+/* A read that is rejected after this long has timed out. */
+enum { SLOW_READ_US = 3000000 };
 
 struct catalog_sync {
 	struct queue link;
@@ -131,6 +133,9 @@ static void on_session_read(struct replica_request *a, const struct ipc_reply *r
 
 	cs->gateway->catalog_unavailable = reply->outcome == IPC_REJECTED;
 	if (reply->outcome == IPC_REJECTED) {
+		/* The clients' reads have waited behind this one, and would wait as long again. */
+		if (frontend_now_us(cs->gateway->frontend) - cs->read_us >= SLOW_READ_US)
+			frontend_reject_deferred_reads(cs->gateway->frontend, reply->st);
 		cs->read_us = 0;
 		return;
 	}
