@@ -198,18 +198,16 @@ void consensus_ensure_term_entry(struct consensus *c)
 	libraft_leave(c);
 }
 
-void consensus_on_link_reset(struct consensus *c, uint64_t raft_id)
+void consensus_on_link_reset(struct consensus *c, const char *name)
 {
-	unsigned i;
-
-	for (i = 0; i < MEMBERS_MAX; i++) {
-		if (c->peers[i].id != raft_id)
+	for (unsigned i = 0; i < MEMBERS_MAX; i++) {
+		if (strcmp(c->peers[i].window.name, name) != 0)
 			continue;
 		c->peers[i].snapshot_index = 0;
 		send_window_reset(&c->peers[i].window, 0);
-		if (c->fetch.active && c->fetch.from == raft_id)
-			c->fetch.retry_timeout_ms = FETCH_RETRY_MS;
 	}
+	if (c->fetch.active && strcmp(c->fetch.name, name) == 0)
+		c->fetch.retry_timeout_ms = FETCH_RETRY_MS;
 }
 
 static void fill_view_members(const struct consensus *c, struct raft_view *view)

@@ -215,8 +215,8 @@ CHECKED enum status consensus_transfer_leadership(struct consensus *c, uint64_t 
                                                   consensus_change_cb done_cb, void *arg);
 
 /* Report that the link to a member was reestablished. Data in flight is assumed lost and is
- * retransmitted soon. */
-void consensus_on_link_reset(struct consensus *c, uint64_t raft_id);
+ * retransmitted soon. name is its node name. */
+void consensus_on_link_reset(struct consensus *c, const char *name);
 
 /* Report that the process of this node's leader in the given term has definitely exited. It no
  * longer holds a lease, so this follower may vote again, and the voter that is first in the

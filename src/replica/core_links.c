@@ -55,11 +55,9 @@ void core_link_rejected(struct core *c, const char *peer, enum node_refusal reas
 
 void core_link_up(struct core *c, const char *peer, uint64_t epoch)
 {
-	const uint64_t id = cluster_peer_id(c->cluster, peer);
-
 	dispatch_link_event(c, CLUSTER_LINK_UP, peer, epoch);
-	if (c->started && !c->closing && id != 0)
-		consensus_on_link_reset(c->consensus, id);
+	if (c->started && !c->closing)
+		consensus_on_link_reset(c->consensus, peer);
 }
 
 void core_link_down(struct core *c, const char *peer, uint64_t epoch)

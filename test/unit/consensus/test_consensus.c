@@ -112,7 +112,7 @@ TEST(slow_link_sends_entries_once_and_prioritizes_heartbeats)
 	all = 400 * 100;
 	rc_isolate(&rc, slow, false);
 	rc_start(&rc, slow);
-	consensus_on_link_reset(rc.nodes[leader].consensus, rc.nodes[slow].id);
+	consensus_on_link_reset(rc.nodes[leader].consensus, rc.nodes[slow].name);
 	traffic.to = slow;
 	traffic.bytes = 0;
 	traffic.empty = 0;
