@@ -26,13 +26,18 @@ static const struct {
 
 enum spelling { SPELLING_KEY, SPELLING_OPTION, SPELLING_VARIABLE, SPELLINGS };
 
+static char upper_case(char c)
+{
+	return (char)toupper((unsigned char)c);
+}
+
 static void spell_key(const char *key, enum spelling spelling, char ret[SPELLING_WORD_MAX + 1])
 {
 	config_snprintf(ret, SPELLING_WORD_MAX + 1, "%s%s",
 	                spelling == SPELLING_VARIABLE ? "ERLMCP_" : "", key);
 	for (char *c = ret; *c != '\0'; c++) {
 		if (spelling == SPELLING_VARIABLE)
-			*c = (char)toupper((unsigned char)*c);
+			*c = upper_case(*c);
 		else if (spelling == SPELLING_OPTION && *c == '_')
 			*c = '-';
 	}
