@@ -176,8 +176,8 @@ def check_operators_and_can_i(node, alice, bob):
 
 
 def start_call(user, tool):
-    """Start a call, disconnect and return the ID of its first event."""
-    with user.post("tools/call", name=tool, _meta={"progressToken": 1}) as response:
+    """Start a call, disconnect and return the ID of its first event. The request is too large for a restart ID."""
+    with user.post("tools/call", name=tool, _meta={"progressToken": 1, "padding": "x" * 2000}) as response:
         return next(line for line in response if line.startswith(b"id: "))[4:].strip().decode()
 
 
