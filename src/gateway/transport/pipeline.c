@@ -359,13 +359,15 @@ static void end_span(const struct mcp_request *request, int64_t duration_us)
 	static const char *const denials[] = {[DENIAL_UNAUTHENTICATED] = "unauthenticated",
 	                                      [DENIAL_FORBIDDEN] = "forbidden",
 	                                      [DENIAL_LIMITED] = "limited"};
-	const struct request_summary summary = {
-	    .method = request->method->name[0] == '(' ? "_OTHER" : request->method->name,
-	    .id = request->id,
-	    .address = request->address,
-	    .denial = denials[request->denial],
-	    .http_status = request->http_status,
-	    .duration_us = duration_us};
+	const struct request_summary summary = {.method = request->method == NULL ||
+	                                                          request->method->name[0] == '('
+	                                                      ? "_OTHER"
+	                                                      : request->method->name,
+	                                        .id = request->id,
+	                                        .address = request->address,
+	                                        .denial = denials[request->denial],
+	                                        .http_status = request->http_status,
+	                                        .duration_us = duration_us};
 
 	server_span_end(request->gateway, request->span, &summary);
 }
