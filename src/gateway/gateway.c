@@ -141,6 +141,14 @@ static bool has_better_node(void *arg, struct provider *p)
 	return p->affinity != NULL && placement_policy_should_move(placement_policy_of(gw), p);
 }
 
+static bool has_other_node(void *arg, struct provider *p)
+{
+	const struct gateway *gw = arg;
+
+	return p->affinity != NULL &&
+	       placement_policy_choose_other(placement_policy_of(gw), p) != 0;
+}
+
 static void on_upstream_catalog(void *arg, struct provider *p, json_t *lists)
 {
 	catalog_sync_publish(arg, p, lists);
@@ -208,6 +216,7 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	                                     .on_notification = on_upstream_notification,
 	                                     .poll_cluster = on_upstream_sync,
 	                                     .has_better_node = has_better_node,
+	                                     .has_other_node = has_other_node,
 	                                     .publish_lists = on_upstream_catalog,
 	                                     .store_overrides = on_upstream_overrides,
 	                                     .client_capabilities = get_client_capabilities,

@@ -210,7 +210,8 @@ static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 	upstream_config_update(old->config, up->config);
 	upstream_inherit_lists(old, up);
 	old->removed = false;
-	old->backoff = (struct upstream_backoff){0};
+	upstream_backoff_reset(&old->backoff);
+	old->needs_probe = false;
 	upstream_retire_instances(old);
 	upstream_rebuild_catalog(old);
 	upstream_free(up);

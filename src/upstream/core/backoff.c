@@ -15,3 +15,9 @@ void upstream_backoff_record_failure(struct upstream_backoff *backoff, int64_t n
 	backoff->retry_at_ms = now_ms + delay_ms;
 	(void)snprintf(backoff->reason, sizeof backoff->reason, "%s", reason);
 }
+
+void upstream_backoff_reset(struct upstream_backoff *backoff)
+{
+	backoff->failures = 0;
+	backoff->retry_at_ms = 0;
+}

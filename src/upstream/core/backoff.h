@@ -20,5 +20,7 @@ struct upstream_backoff {
  * s, 2 s, 4 s and so on, up to UPSTREAM_BACKOFF_MAX_MS. */
 void upstream_backoff_record_failure(struct upstream_backoff *backoff, int64_t now_ms,
                                      const char *reason);
+/* Forget the failures and allow the next attempt at once. The reason is kept. */
+void upstream_backoff_reset(struct upstream_backoff *backoff);
 
 #endif

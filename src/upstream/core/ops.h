@@ -32,6 +32,8 @@ struct upstream_set_ops {
 	/* Return whether another node is better suited to start an instance of the upstream, given
 	 * that this one has no room or fails to start it. Optional. */
 	bool (*has_better_node)(void *arg, struct provider *p);
+	/* Return whether any other node could start an instance of the upstream. Optional. */
+	bool (*has_other_node)(void *arg, struct provider *p);
 	/* Publish to other nodes the lists that this node fetched from the upstream. lists is
 	 * borrowed. */
 	void (*publish_lists)(void *arg, struct provider *p, json_t *lists);

@@ -56,15 +56,20 @@ struct upstream {
 	struct provider_affinity affinity;
 	struct queue link;
 	struct upstream_set *set;
-	bool removed;         /* no longer in the configuration file */
-	bool added_later;     /* added by a reload, while clients may be using the others */
-	bool sessionless;     /* its last handshake over HTTP created no session */
-	bool lists_fetched;   /* this node fetched the lists from the upstream itself */
-	int64_t refreshed_ms; /* when the lists were last requested */
-	uint32_t conflicts;   /* catalog entries that another source takes precedence over */
-	struct upstream_backoff backoff; /* for failures during startup */
-	struct queue instances;          /* least recently used first */
+	bool removed;           /* no longer in the configuration file */
+	bool added_later;       /* added by a reload, while clients may be using the others */
+	bool sessionless;       /* its last handshake over HTTP created no session */
+	bool lists_fetched;     /* this node fetched the lists from the upstream itself */
+	int64_t refreshed_ms;   /* when the lists were last requested */
+	uint32_t conflicts;     /* catalog entries that another source takes precedence over */
+	struct queue instances; /* least recently used first */
 	unsigned n_instances;
+
+	/* A client can make its own instance fail, so that says nothing about the upstream. It only
+	 * asks for a probe: the start of an instance that belongs to no client. */
+	struct upstream_backoff backoff; /* for failed starts of instances without a client */
+	bool needs_probe;                /* a client's start has failed since the last probe */
+	int64_t probed_ms;               /* when a probe that was needed last ended */
 
 	bool placed_here;     /* this node owns the cluster-wide instance */
 	int64_t placed_at_ms; /* if placed_here: when it became the owner */

@@ -19,7 +19,10 @@
 #include "upstream/instance/state.h"
 #include "upstream/process/pool.h"
 
-enum { RECHECK_MS = 1000 /* how long a user's values are used without reading the files again */ };
+enum {
+	RECHECK_MS = 1000, /* how long a user's values are used without reading the files again */
+	PROBE_INTERVAL_MS = 1000, /* least time between probes, which any client can cause */
+};
 
 void instance_free(struct instance *inst)
 {
@@ -133,7 +136,8 @@ static void assign_instance(struct instance *inst, const struct affinity_key *ke
 
 /* A running spare has declared the default capabilities, so it suits only a client that has the
  * same. Otherwise it is stopped, because some servers cannot run twice on one host. It stays in
- * place until it has listed everything. With per-user values or a private home, it suits nobody. */
+ * place until it has listed everything, and while it is a probe. With per-user values or a private
+ * home, it suits nobody. */
 static bool claim_spare(struct instance *spare, const struct affinity_key *key)
 {
 	struct upstream *up = spare->upstream;
@@ -143,7 +147,7 @@ static bool claim_spare(struct instance *spare, const struct affinity_key *key)
 
 	if (spare->state == INSTANCE_STOPPED)
 		return true;
-	if (!up->lists_fetched || spare->processing)
+	if (!up->lists_fetched || up->needs_probe || spare->processing)
 		return false;
 	declared = instance_capabilities(up, NULL);
 	wanted = instance_capabilities(up, key);
@@ -203,7 +207,7 @@ bool instance_update_user_values(struct instance *inst, const char *user, char *
 		return true;
 	values = user_values_compute(up->config, user, reason);
 	if (json_equal(values, inst->user_values) != 1) {
-		inst->backoff = (struct upstream_backoff){0};
+		upstream_backoff_reset(&inst->backoff);
 		if (instance_is_running(inst))
 			instance_retire(inst);
 	}
@@ -254,13 +258,15 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 /* Start an instance to fetch the upstream's lists if necessary, and keep it as a spare for the
  * first client. A cluster-wide upstream is always kept running on its owner. The lists of an HTTP
  * upstream are refreshed periodically, because it can be redeployed without notice. An upstream
- * that failed to start is retried, because no client is placed here until a start succeeds. */
+ * that failed to start is retried, because no client is placed here until a start succeeds. A
+ * probe needs a new start, because a spare that is ready may be older than the fault. */
 static void discover(struct upstream *up, int64_t now_ms)
 {
 	static const struct affinity_key no_client;
 	const bool lists_stale =
 	    up->config->url != NULL && now_ms - up->refreshed_ms >= UPSTREAM_REFRESH_MS;
-	const bool failing = up->backoff.failures > 0;
+	const bool probing = up->needs_probe && now_ms - up->probed_ms >= PROBE_INTERVAL_MS;
+	const bool must_start = probing || up->backoff.failures > 0;
 	char reason[UPSTREAM_REASON_MAX];
 	struct queue *pos;
 	struct queue *next;
@@ -270,13 +276,17 @@ static void discover(struct upstream *up, int64_t now_ms)
 		return;
 	up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->placed_here);
 	if ((up->config->cluster_wide && !up->placed_here) ||
-	    (up->lists_fetched && !up->config->cluster_wide && !lists_stale && !failing) ||
+	    (up->lists_fetched && !up->config->cluster_wide && !lists_stale && !must_start) ||
 	    now_ms < up->backoff.retry_at_ms)
 		return;
 	QUEUE_EACH (pos, next, &up->instances) {
 		inst = CONTAINER_OF(pos, struct instance, link);
 		if (inst->assigned || inst->state == INSTANCE_STOPPED)
 			continue;
+		if (probing && instance_is_idle(inst) && instance_has_all_lists(inst)) {
+			instance_stop(inst);
+			break;
+		}
 		if (instance_is_ready(inst) && lists_stale) {
 			up->refreshed_ms = now_ms;
 			mcp_client_refresh_lists(inst->client);
@@ -316,7 +326,7 @@ void upstream_retire_instances(struct upstream *up)
 	QUEUE_EACH (pos, next, &up->instances) {
 		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		inst->backoff = (struct upstream_backoff){0};
+		upstream_backoff_reset(&inst->backoff);
 		/* They may be for another program or URL. */
 		json_decref(inst->user_values);
 		inst->user_values = NULL;

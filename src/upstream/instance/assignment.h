@@ -19,7 +19,7 @@ struct instance *upstream_find_instance(struct upstream *up, const struct affini
 /* Find or create the instance for key, without starting it. Returns NULL if there is no capacity.
  */
 struct instance *upstream_assign_instance(struct upstream *up, const struct affinity_key *key);
-/* Return the instance for key, running or queued, or NULL with a message in ret_reason. context
+/* Return the instance for key, ready to take calls, or NULL with a message in ret_reason. context
  * identifies the caller, and is zero if there is none. */
 struct instance *upstream_start_instance(struct upstream *up, const struct affinity_key *key,
                                          const struct call_context *context,

@@ -280,7 +280,7 @@ bool upstream_call_send(struct upstream_call *pending)
 
 	pending->request_id = 0;
 	pending->not_executed =
-	    instance_is_queued(pending->instance) || remote_session_holds_call(pending->instance);
+	    !instance_is_running(pending->instance) || remote_session_holds_call(pending->instance);
 	if (pending->not_executed)
 		return true; /* it is sent later, and its timeout starts then */
 	buf_init(&headers, SIZE_MAX);

@@ -31,6 +31,7 @@ enum {
 	LINE_COST = 4096,      /* per-line processing overhead, charged in bytes */
 	/* Log and progress output that may accompany each response without counting as a flood. */
 	RESPONSE_ALLOWANCE = 16 * LINE_COST,
+	PROBE_WAIT_MS = 15000, /* longest stay in INSTANCE_AWAITING_PROBE */
 };
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
@@ -38,10 +39,11 @@ enum {
 #define TO(state) (1U << INSTANCE_##state)
 
 static const unsigned transitions[INSTANCE_STATES] = {
-    [INSTANCE_STOPPED] = TO(STOPPED) | TO(QUEUED) | TO(STARTING),
+    [INSTANCE_STOPPED] = TO(STOPPED) | TO(QUEUED) | TO(STARTING) | TO(AWAITING_PROBE),
     [INSTANCE_QUEUED] = TO(STOPPED) | TO(STARTING),
     [INSTANCE_STARTING] = TO(STOPPED) | TO(READY),
     [INSTANCE_READY] = TO(STOPPED),
+    [INSTANCE_AWAITING_PROBE] = TO(STOPPED),
 };
 
 static bool has_sent_calls(const struct instance *inst)
@@ -59,6 +61,8 @@ static bool invariant_holds(const struct instance *inst)
 {
 	if (instance_is_running(inst))
 		return inst->client != NULL && inst->transport != NULL;
+	if (inst->state == INSTANCE_AWAITING_PROBE)
+		return inst->client == NULL && inst->process == NULL && !has_sent_calls(inst);
 	if (inst->client != NULL || inst->transport != NULL)
 		return false;
 	if (instance_is_queued(inst))
@@ -135,11 +139,42 @@ static bool is_displaced(const struct instance *inst)
 	return instance_is_released(inst) || (up->config->cluster_wide && has_stalled(up));
 }
 
-/* An instance that runs with its user's credentials can fail to start for reasons of its own, which
- * must not affect other users. */
-static bool is_personal(const struct instance *inst)
+/* Such an instance can start even if one with the credentials in "discovery" cannot. */
+static bool has_user_credentials(const struct instance *inst)
 {
 	return inst->assigned && inst->upstream->config->user_templates != NULL;
+}
+
+static void end_probe(struct upstream *up)
+{
+	if (up->needs_probe)
+		up->probed_ms = upstream_set_now_ms(up->set);
+	up->needs_probe = false;
+}
+
+/* A client's capabilities, credentials or home directory can make a start fail, and the reason
+ * quotes its stderr. Neither may reach other clients. */
+static void record_failed_start(struct instance *inst, const char *reason)
+{
+	struct upstream *up = inst->upstream;
+
+	upstream_backoff_record_failure(inst->assigned ? &inst->backoff : &up->backoff,
+	                                upstream_set_now_ms(up->set), reason);
+	if (inst->assigned)
+		up->needs_probe = true;
+	else
+		end_probe(up);
+}
+
+/* Return whether the probe that follows a failed start decides where the instance's calls run. */
+static bool should_await_probe(const struct instance *inst)
+{
+	struct upstream *up = inst->upstream;
+	const struct upstream_set_ops *ops = &up->set->ops;
+
+	return inst->assigned && !is_displaced(inst) && up->backoff.failures == 0 &&
+	       ops->has_other_node != NULL && ops->has_other_node(ops->arg, &up->provider) &&
+	       (ops->has_better_node == NULL || !ops->has_better_node(ops->arg, &up->provider));
 }
 
 static bool is_repeatable(const struct upstream_call *pending)
@@ -164,6 +199,38 @@ static bool retry_call(struct upstream_call *pending, bool input_pending)
 	return upstream_call_send(pending);
 }
 
+/* Stop the instance, and move its calls to ret_calls, which need not be initialized. */
+static void stop_and_take_calls(struct instance *inst, struct queue *ret_calls)
+{
+	struct queue *front;
+
+	queue_init(ret_calls);
+	while ((front = queue_front(&inst->calls)) != NULL) {
+		struct upstream_call *pending = CONTAINER_OF(front, struct upstream_call, link);
+
+		pending->not_executed = pending->not_executed || !instance_is_ready(inst);
+		pending->lost_input = pending->input_id != 0;
+		pending->request_id = pending->input_id = 0;
+		queue_remove(front);
+		queue_push(ret_calls, front);
+	}
+	instance_stop(inst);
+}
+
+/* Stop an instance that failed to start, but keep its calls. */
+static void await_probe(struct instance *inst)
+{
+	struct queue *front;
+	struct queue calls;
+
+	stop_and_take_calls(inst, &calls);
+	enter_state(inst, INSTANCE_AWAITING_PROBE);
+	while ((front = queue_front(&calls)) != NULL) {
+		queue_remove(front);
+		queue_push(&inst->calls, front);
+	}
+}
+
 /* Stop the instance and resolve all of its calls, which are retried on a new process or session if
  * restart is true. The caller has set inst->processing, because ending a call can end its client's
  * session. */
@@ -172,17 +239,7 @@ static void stop_with_calls(struct instance *inst, bool restart, const char *rea
 	struct queue *front;
 	struct queue calls;
 
-	queue_init(&calls);
-	while ((front = queue_front(&inst->calls)) != NULL) {
-		struct upstream_call *pending = CONTAINER_OF(front, struct upstream_call, link);
-
-		pending->not_executed = pending->not_executed || !instance_is_ready(inst);
-		pending->lost_input = pending->input_id != 0;
-		pending->request_id = pending->input_id = 0;
-		queue_remove(front);
-		queue_push(&calls, front);
-	}
-	instance_stop(inst);
+	stop_and_take_calls(inst, &calls);
 	while ((front = queue_front(&calls)) != NULL) {
 		struct upstream_call *pending = CONTAINER_OF(front, struct upstream_call, link);
 
@@ -200,20 +257,26 @@ static void handle_failure(struct instance *inst, const char *cause)
 {
 	struct upstream *up = inst->upstream;
 	const bool was_ready = instance_is_ready(inst);
+	const int64_t now_ms = upstream_set_now_ms(up->set);
 	char reason[UPSTREAM_REASON_MAX];
 
 	(void)snprintf(reason, sizeof reason, "%s", cause);
 	process_output_fail(&inst->output, up, instance_get_owner(inst), instance_is_ready(inst),
 	                    reason);
 	upstream_count_restart(up);
-	upstream_backoff_record_failure(was_ready || is_personal(inst) ? &inst->backoff
-	                                                               : &up->backoff,
-	                                upstream_set_now_ms(up->set), reason);
-	if (up->config->url != NULL && !is_personal(inst)) {
+	if (was_ready)
+		upstream_backoff_record_failure(&inst->backoff, now_ms, reason);
+	else
+		record_failed_start(inst, reason);
+	if (up->config->url != NULL && !has_user_credentials(inst)) {
 		up->lists_fetched = false;
 		up->refreshed_ms -= UPSTREAM_REFRESH_MS;
 	}
-	stop_with_calls(inst, was_ready, reason);
+	/* A probe would take as long to fail as this start did. */
+	if (!was_ready && now_ms - inst->started_ms < PROBE_WAIT_MS && should_await_probe(inst))
+		await_probe(inst);
+	else
+		stop_with_calls(inst, was_ready, reason);
 }
 
 /* Stop a running instance as if it had exited for this reason, and retry or fail its calls. */
@@ -388,7 +451,7 @@ static const char *start_blocked_reason(const struct instance *inst, int64_t now
 		       "and another node may have taken it over";
 	if (now_ms < inst->backoff.retry_at_ms)
 		return inst->backoff.reason;
-	if (is_personal(inst))
+	if (has_user_credentials(inst))
 		return inst->user_values == NULL ? "the user's credentials have changed. The call "
 		                                   "did not run; send it again"
 		                                 : NULL;
@@ -415,7 +478,8 @@ json_t *instance_capabilities(struct upstream *up, const struct affinity_key *ow
 	return mcp_client_capabilities(&config);
 }
 
-/* Enter INSTANCE_STARTING. If this returns false, the caller must stop the instance. */
+/* Enter INSTANCE_STARTING or, if that fails, INSTANCE_AWAITING_PROBE. If this returns false, it did
+ * neither, and the caller must stop the instance. */
 static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
 {
 	struct upstream *up = inst->upstream;
@@ -456,9 +520,11 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	mcp_client_free(inst->client);
 	inst->client = NULL;
 	process_output_fail(&inst->output, up, owner, false, ret_reason);
-	upstream_backoff_record_failure(is_personal(inst) ? &inst->backoff : &up->backoff, now_ms,
-	                                ret_reason);
-	return false;
+	record_failed_start(inst, ret_reason);
+	if (!should_await_probe(inst))
+		return false;
+	await_probe(inst);
+	return true;
 }
 
 /* Start an instance that has left the start queue, and send its calls. If that fails, so do the
@@ -553,10 +619,21 @@ static bool idle_timeout_expired(const struct instance *inst, int64_t now_ms)
 	       now_ms - inst->last_used_ms >= up->config->idle_timeout_ms;
 }
 
+static bool probe_wait_is_over(const struct instance *inst, int64_t now_ms)
+{
+	const struct upstream *up = inst->upstream;
+
+	return !up->needs_probe || up->probed_ms > inst->backoff.failed_at_ms ||
+	       now_ms - inst->backoff.failed_at_ms >= PROBE_WAIT_MS;
+}
+
 void instance_tick(struct instance *inst, int64_t now_ms)
 {
 	remote_session_tick(inst, now_ms);
 	assert(invariant_holds(inst));
+	/* The calls move to another node if the probe has failed, and otherwise fail. */
+	if (inst->state == INSTANCE_AWAITING_PROBE && probe_wait_is_over(inst, now_ms))
+		instance_interrupt(inst, inst->backoff.reason);
 	if (!instance_is_running(inst))
 		return;
 	reset_output_budget(inst);
@@ -647,8 +724,10 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 		upstream_record_version(inst->upstream, version);
 		upstream_record_handshake(inst->upstream, init_result, inst->assigned);
 	}
-	if (!is_personal(inst))
+	if (!has_user_credentials(inst))
 		inst->upstream->backoff.failures = 0;
+	if (!inst->assigned)
+		end_probe(inst->upstream);
 	upstream_log(inst->upstream->config, UPSTREAM_LOG_INFO, "ready after %" PRId64 " ms",
 	             upstream_set_now_ms(inst->upstream->set) - inst->started_ms);
 }

@@ -14,9 +14,9 @@ struct instance;
 struct upstream;
 
 /* Start a stopped instance: open its transport and queue the MCP handshake, or put it in the start
- * queue, where it has no client yet. Returns false, with a message in ret_reason, if the start
- * fails or is not allowed yet, as during backoff. Does nothing if the instance is running or
- * queued. */
+ * queue, where it has no client yet. Returns false, with a message in ret_reason, if it is still
+ * stopped, because the start failed or is not allowed yet, as during backoff. Does nothing unless
+ * the instance is stopped. */
 bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX]);
 /* Stop the instance's process or HTTP session, if any. It must have no calls, and can be started
  * again. */

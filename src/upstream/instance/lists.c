@@ -81,6 +81,11 @@ static void check_catalog(struct upstream *up, enum catalog_kind kind, json_t *l
 		up->refreshed_ms = upstream_set_now_ms(up->set) - UPSTREAM_REFRESH_MS;
 }
 
+bool instance_has_all_lists(const struct instance *inst)
+{
+	return inst->lists.received == (1U << UPSTREAM_LIST_KINDS) - 1;
+}
+
 void instance_handle_lists(struct instance *inst, json_t *lists)
 {
 	struct upstream *up = inst->upstream;
@@ -102,7 +107,7 @@ void instance_handle_lists(struct instance *inst, json_t *lists)
 	if (!inst->assigned) {
 		if (upstream_update_lists(up, lists))
 			upstream_recompute_overrides(up);
-		if (inst->lists.received == (1U << UPSTREAM_LIST_KINDS) - 1)
+		if (instance_has_all_lists(inst))
 			up->lists_fetched = true;
 	}
 	instance_store_overrides(inst, now_ms);

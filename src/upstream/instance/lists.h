@@ -25,5 +25,7 @@ bool instance_lists_are_changing(struct instance *inst);
 bool instance_redefines_tools(const struct instance *inst);
 /* Refetch the lists of the clients' instances, to compare them with a changed catalog. */
 void upstream_recompute_overrides(struct upstream *up);
+/* Return whether the current process or session has sent, or failed to send, each of its lists. */
+bool instance_has_all_lists(const struct instance *inst);
 
 #endif

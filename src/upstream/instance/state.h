@@ -28,6 +28,7 @@ enum { UPSTREAM_OUTPUT_BUDGET_MIN = 1 << 15, UPSTREAM_OUTPUT_BUDGET_MAX = 1 << 2
  * the invariant of each state.
  *
  *   STOPPED -> [QUEUED ->] STARTING -> READY
+ *   STOPPED -> AWAITING_PROBE
  *
  * Every state can return to STOPPED, which removes all calls from the instance. A request ID
  * therefore never outlives the process or session that it was issued for. */
@@ -36,6 +37,9 @@ enum instance_state {
 	INSTANCE_QUEUED,   /* waiting for room in the process pool; no call has been sent */
 	INSTANCE_STARTING, /* the handshake is in progress; the MCP client holds back the calls */
 	INSTANCE_READY,
+	/* A client's instance failed to start. Its calls are not sent, and wait to learn from the
+	 * upstream's probe (core/state.h) whether they should move to another node. */
+	INSTANCE_AWAITING_PROBE,
 	INSTANCE_STATES
 };
 
@@ -91,7 +95,7 @@ struct instance {
 	int64_t first_used_ms;           /* when its first call finished; kept across restarts */
 	int64_t last_used_ms;            /* when a call last started or finished */
 	uint64_t calls_finished;         /* kept across restarts */
-	struct upstream_backoff backoff; /* for failures after a successful handshake */
+	struct upstream_backoff backoff; /* for failures that are not the upstream's */
 
 	uint64_t sessionless_calls; /* generates client IDs for calls without a session */
 	uint64_t abandoned_client;  /* client whose calls may still run upstream; CLIENT_UNKNOWN if

@@ -891,7 +891,7 @@ static void kill_process(struct pool_process *process, const struct process_repo
 	(void)snprintf(reason, sizeof reason, "killed while using %" PRIu64 " MiB, because %s%s",
 	               process->memory >> 20, limit_text,
 	               activity.ready ? "" : ". The call did not run");
-	/* A failed start would put the upstream in backoff and fail all of its queued calls. */
+	/* The start did not fail by itself, so it needs neither a backoff delay nor a probe. */
 	process->ops->stop(process->arg,
 	                   !activity.ready && activity.has_client ? POOL_STOP_INTERRUPTED
 	                                                          : POOL_STOP_FAILED,
