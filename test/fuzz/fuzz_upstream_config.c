@@ -122,6 +122,7 @@ static json_t *compute_values(struct upstream_config *config, const char *user)
 
 	assert(allowed == (config->user_templates == NULL || inst.user_values != NULL));
 	assert(allowed || strncmp(reason, "access denied", 13) == 0);
+	json_decref(inst.secrets);
 	return inst.user_values;
 }
 

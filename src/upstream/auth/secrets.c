@@ -135,6 +135,13 @@ bool secrets_add(json_t **secrets, const char *name, const char *value, bool sub
 	return ok;
 }
 
+bool secrets_merge(json_t **secrets, json_t *more)
+{
+	if (more != NULL && *secrets == NULL)
+		*secrets = json_object();
+	return more == NULL || json_object_update(*secrets, more) == 0;
+}
+
 /* --- Redacting ------------------------------------------------------------------------------- */
 
 static bool hides_session_id(struct secret_set secrets)
@@ -144,7 +151,7 @@ static bool hides_session_id(struct secret_set secrets)
 
 static bool is_empty(struct secret_set secrets)
 {
-	return secrets.configured == NULL && !hides_session_id(secrets);
+	return secrets.configured == NULL && secrets.personal == NULL && !hides_session_id(secrets);
 }
 
 static bool mark_literal(const char *secret, const char *text, size_t len, uint8_t *mask)
@@ -173,6 +180,8 @@ static bool mark_literal_secrets(struct secret_set secrets, const char *text, si
 		return false;
 	found = hides_session_id(secrets) && mark_literal(secrets.session_id, text, len, mask);
 	json_object_foreach (secrets.configured, secret, unused)
+		found = mark_literal(secret, text, len, mask) || found;
+	json_object_foreach (secrets.personal, secret, unused)
 		found = mark_literal(secret, text, len, mask) || found;
 	return found;
 }

@@ -10,9 +10,10 @@
 
 #include "base/status.h"
 
-/* The strings to redact. Both members are borrowed and may be NULL. */
+/* The strings to redact. All members are borrowed and may be NULL. */
 struct secret_set {
 	json_t *configured; /* from secrets_add() */
+	json_t *personal;   /* likewise, but those of particular users */
 	const char *session_id;
 };
 
@@ -21,6 +22,9 @@ struct secret_set {
  * kept out of the configuration file, which suggests that it is one. Very short values are ignored,
  * since they occur in any text. Returns false if out of memory. */
 CHECKED bool secrets_add(json_t **secrets, const char *name, const char *value, bool substituted);
+
+/* Add the secrets in more, which may be NULL, to *secrets. Returns false if out of memory. */
+CHECKED bool secrets_merge(json_t **secrets, json_t *more);
 
 /* Replace each secret in the NUL-terminated text with "[redacted]". The result is cut off at cap
  * bytes, including the NUL.

@@ -22,6 +22,7 @@ void upstream_config_free(struct upstream_config *config)
 	free(config->name);
 	json_decref(config->entry);
 	json_decref(config->secrets);
+	json_decref(config->personal_secrets);
 	json_decref(config->user_templates);
 	json_decref(config->discovery_values);
 	json_decref(config->sandbox);
@@ -50,6 +51,10 @@ void upstream_config_update(struct upstream_config *config, struct upstream_conf
 		config->secrets = previous.secrets;
 		update->secrets = next.secrets;
 	}
+	if (secrets_merge(&update->personal_secrets, next.personal_secrets)) {
+		config->personal_secrets = update->personal_secrets;
+		update->personal_secrets = next.personal_secrets;
+	}
 }
 
 void upstream_sanitize_prefix(char *text)
@@ -68,7 +73,9 @@ enum status upstream_config_error(char *reason, const char *message, const char 
 
 void upstream_redact(const struct upstream_config *config, char *text, size_t cap)
 {
-	secrets_redact((struct secret_set){.configured = config->secrets}, text, cap);
+	secrets_redact((struct secret_set){.configured = config->secrets,
+	                                   .personal = config->personal_secrets},
+	               text, cap);
 }
 
 void upstream_log(const struct upstream_config *config, enum upstream_log_level level,

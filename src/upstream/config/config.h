@@ -40,6 +40,9 @@ struct upstream_config {
 	/* See config/user_values.h. Both are NULL if the upstream has no per-user values. */
 	json_t *user_templates;
 	json_t *discovery_values;
+	/* The secrets of all users and of "discovery". Only for text that no client sees: a client
+	 * could test guesses by having them echoed. */
+	json_t *personal_secrets;
 
 	/* For stdio. */
 	char *argv[UPSTREAM_ARGS_MAX + 1];
@@ -69,7 +72,8 @@ void upstream_sanitize_prefix(char *text);
 /* Write message followed by detail to reason (UPSTREAM_REASON_MAX bytes), and return ST_INVALID. */
 CHECKED enum status upstream_config_error(char *reason, const char *message, const char *detail);
 
-/* Redact the upstream's configured secrets from text; see secrets_redact(). */
+/* Redact the secrets of the upstream and all of its users from text that only operators see; see
+ * secrets_redact(). */
 void upstream_redact(const struct upstream_config *config, char *text, size_t cap);
 /* Log a printf-style message, redacted and prefixed with the upstream's name. */
 void upstream_log(const struct upstream_config *config, enum upstream_log_level level,

@@ -137,6 +137,7 @@ static bool has_two_authorizations(struct upstream_config *config)
 enum status user_values_finish_config(struct upstream_config *config, char *reason)
 {
 	json_t *discovery = json_object_get(config->entry, "discovery");
+	json_t *common_secrets = config->secrets;
 	enum status st = ST_OK;
 	const char *name;
 	json_t *value;
@@ -158,10 +159,14 @@ enum status user_values_finish_config(struct upstream_config *config, char *reas
 	if (discovery != NULL && !json_is_object(discovery))
 		return upstream_config_error(reason, "\"discovery\" must be an object", "");
 	config->discovery_values = json_object();
+	/* Expansion collects secrets in config->secrets, but no user's instance gets these. */
+	config->secrets = NULL;
 	json_object_foreach (discovery, name, value) {
 		if (st == ST_OK)
 			st = read_discovery_value(config, name, value, reason);
 	}
+	config->personal_secrets = config->secrets;
+	config->secrets = common_secrets;
 	return st == ST_OK && config->discovery_values == NULL ? ST_NOMEM : st;
 }
 
@@ -184,7 +189,7 @@ static void append_file_name(struct buf *b, const char *user)
 
 /* Error details go only to the log, so that clients do not learn where secrets are stored. */
 static bool append_secret(struct upstream_config *config, const char *dir, const char *user,
-                          struct buf *b)
+                          json_t **secrets, struct buf *b)
 {
 	char cause[UPSTREAM_REASON_MAX] = "out of memory";
 	enum status st = ST_NOMEM;
@@ -202,7 +207,8 @@ static bool append_secret(struct upstream_config *config, const char *dir, const
 		               buf_text(&path));
 		st = ST_INVALID;
 	}
-	if (st == ST_OK && !secrets_add(&config->secrets, "secret", buf_text(&secret), true))
+	if (st == ST_OK && (!secrets_add(secrets, "secret", buf_text(&secret), true) ||
+	                    !secrets_merge(&config->personal_secrets, *secrets)))
 		st = ST_NOMEM;
 	if (st == ST_OK)
 		buf_bytes(b, secret.base, secret.len);
@@ -215,7 +221,7 @@ static bool append_secret(struct upstream_config *config, const char *dir, const
 
 /* Return the value of one variable or header as a new JSON string, or NULL. */
 static json_t *compute_value(struct upstream_config *config, const char *name, json_t *parts,
-                             const char *user, char *reason)
+                             const char *user, json_t **secrets, char *reason)
 {
 	json_t *value = NULL;
 	bool found = true;
@@ -228,7 +234,7 @@ static json_t *compute_value(struct upstream_config *config, const char *name, j
 		const char *dir = json_string_value(json_object_get(part, "dir"));
 
 		if (dir != NULL)
-			found = found && append_secret(config, dir, user, &b);
+			found = found && append_secret(config, dir, user, secrets, &b);
 		else
 			buf_printf(&b, "%s", json_is_true(part) ? user : json_string_value(part));
 	}
@@ -251,7 +257,8 @@ static json_t *compute_value(struct upstream_config *config, const char *name, j
 	return value;
 }
 
-json_t *user_values_compute(struct upstream_config *config, const char *user, char *reason)
+json_t *user_values_compute(struct upstream_config *config, const char *user, json_t **secrets,
+                            char *reason)
 {
 	json_t *values = json_object();
 	const char *name;
@@ -259,8 +266,9 @@ json_t *user_values_compute(struct upstream_config *config, const char *user, ch
 
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
 	json_object_foreach (config->user_templates, name, parts) {
-		if (json_object_set_new(values, name,
-		                        compute_value(config, name, parts, user, reason)) != 0) {
+		if (json_object_set_new(
+		        values, name, compute_value(config, name, parts, user, secrets, reason)) !=
+		    0) {
 			json_decref(values);
 			return NULL;
 		}

@@ -28,7 +28,9 @@ CHECKED enum status user_values_add(struct upstream_config *config, const char *
 CHECKED enum status user_values_finish_config(struct upstream_config *config, char *reason);
 
 /* Read the user's files and return a new object with the user's variables or headers, as {NAME:
- * VALUE}. Returns NULL if the call must be denied. */
-json_t *user_values_compute(struct upstream_config *config, const char *user, char *reason);
+ * VALUE}. The files' contents are added to *secrets (see secrets_add()) and to the upstream's
+ * personal_secrets. Returns NULL if the call must be denied. */
+json_t *user_values_compute(struct upstream_config *config, const char *user, json_t **secrets,
+                            char *reason);
 
 #endif

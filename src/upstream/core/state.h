@@ -88,6 +88,7 @@ struct instance_owner {
 	const struct affinity_key *key; /* NULL for a spare or shared instance */
 	const char *principal;
 	json_t *user_values; /* variables or headers to start it with, as {NAME: VALUE} */
+	json_t *secrets; /* the secrets in those values, and in earlier ones; see secrets_add() */
 };
 
 /* Return the monotonic time in milliseconds. */

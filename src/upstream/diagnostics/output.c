@@ -9,6 +9,7 @@
 #include "base/printable.h"
 #include "metrics/upstream_stats.h"
 #include "os/subprocess.h"
+#include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/diagnostics/crash_summary.h"
 #include "upstream/diagnostics/output_log.h"
@@ -68,7 +69,14 @@ static void strip_colors(char *text)
 	*text = '\0';
 }
 
-static void clean_line(const struct upstream *up, const char *line, size_t len,
+/* A crash report shows stderr to the instance's client, so it must not depend on the secrets of
+ * other users. */
+static struct secret_set secrets_of(const struct upstream *up, struct instance_owner owner)
+{
+	return (struct secret_set){.configured = up->config->secrets, .personal = owner.secrets};
+}
+
+static void clean_line(struct secret_set secrets, const char *line, size_t len,
                        char ret[REDACTED_LINE_MAX])
 {
 	const bool truncated = len >= REDACTED_LINE_MAX;
@@ -81,7 +89,7 @@ static void clean_line(const struct upstream *up, const char *line, size_t len,
 	for (char *at = ret; (at += strlen(at)) < ret + len;)
 		*at = ' ';
 	strip_colors(ret);
-	upstream_redact(up->config, ret, REDACTED_LINE_MAX);
+	secrets_redact(secrets, ret, REDACTED_LINE_MAX);
 	/* A truncated line may end in part of a secret. Its end is dropped whatever it contains,
 	 * because a crash report shows the line to a client that may have chosen its text. */
 	len = strlen(ret);
@@ -92,8 +100,8 @@ static void clean_line(const struct upstream *up, const char *line, size_t len,
 		*at = ' ';
 }
 
-void process_output_line(struct process_output *output, struct upstream *up, const char *line,
-                         size_t len)
+void process_output_line(struct process_output *output, struct upstream *up,
+                         struct instance_owner owner, const char *line, size_t len)
 {
 	const bool is_remainder = output->stderr_split;
 	char text[REDACTED_LINE_MAX];
@@ -102,7 +110,7 @@ void process_output_line(struct process_output *output, struct upstream *up, con
 	output->stderr_split = len == SUBPROCESS_LINE_MAX;
 	if (is_remainder)
 		return;
-	clean_line(up, line, len, text);
+	clean_line(secrets_of(up, owner), line, len, text);
 	if (text[strspn(text, " ")] == '\0')
 		return;
 	(void)snprintf(up->output->last_stderr, sizeof up->output->last_stderr, "%.255s", text);
@@ -194,7 +202,7 @@ void process_output_fail(struct process_output *output, struct upstream *up,
 	char summary[SUMMARY_MAX];
 	const size_t cause = crash_summarize(lines, n, summary, sizeof summary);
 
-	upstream_redact(up->config, reason, UPSTREAM_REASON_MAX);
+	secrets_redact(secrets_of(up, owner), reason, UPSTREAM_REASON_MAX);
 	(void)snprintf(report, sizeof report, "%s", reason);
 	append_printable(report, sizeof report, ": ", summary);
 	if (!was_ready && owner.key == NULL && up->config->user_templates != NULL)

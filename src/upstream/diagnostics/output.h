@@ -31,8 +31,8 @@ void process_output_start(struct process_output *output, const struct upstream *
 /* Label the output with the current client of its process. */
 void process_output_identify(struct process_output *output, struct instance_owner owner);
 /* Record one line of stderr. */
-void process_output_line(struct process_output *output, struct upstream *up, const char *line,
-                         size_t len);
+void process_output_line(struct process_output *output, struct upstream *up,
+                         struct instance_owner owner, const char *line, size_t len);
 /* Record that the node stopped the process. Does nothing if there is none, or if its failure was
  * already recorded. */
 void process_output_stop(struct process_output *output);

@@ -37,6 +37,7 @@ void instance_free(struct instance *inst)
 	json_decref(inst->updated_uris);
 	json_decref(inst->lists.overrides);
 	json_decref(inst->user_values);
+	json_decref(inst->secrets);
 	free(inst->principal);
 	free(inst);
 }
@@ -205,7 +206,7 @@ bool instance_update_user_values(struct instance *inst, const char *user, char *
 	}
 	if (inst->user_values != NULL && now_ms - inst->user_values_ms < RECHECK_MS)
 		return true;
-	values = user_values_compute(up->config, user, reason);
+	values = user_values_compute(up->config, user, &inst->secrets, reason);
 	if (json_equal(values, inst->user_values) != 1) {
 		upstream_backoff_reset(&inst->backoff);
 		if (instance_is_running(inst))

@@ -381,7 +381,7 @@ static void on_stderr(void *arg, const char *line, size_t len)
 {
 	struct instance *inst = arg;
 
-	process_output_line(&inst->output, inst->upstream, line, len);
+	process_output_line(&inst->output, inst->upstream, instance_get_owner(inst), line, len);
 }
 
 static uint8_t request_group(void *arg, uint64_t request_id)

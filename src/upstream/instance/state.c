@@ -11,18 +11,23 @@ bool instance_is_released(const struct instance *inst)
 
 struct instance_owner instance_get_owner(const struct instance *inst)
 {
+	const struct upstream_config *config = inst->upstream->config;
 	struct instance_owner owner = {.key = inst->assigned ? &inst->owner : NULL,
 	                               .principal = inst->principal};
 
-	if (inst->upstream->config->user_templates != NULL)
-		owner.user_values =
-		    inst->assigned ? inst->user_values : inst->upstream->config->discovery_values;
+	if (config->user_templates != NULL)
+		owner.user_values = inst->assigned ? inst->user_values : config->discovery_values;
+	/* No client can make an instance without calls echo anything. */
+	if (inst->assigned)
+		owner.secrets = inst->secrets;
+	else if (!config->shared)
+		owner.secrets = config->personal_secrets;
 	return owner;
 }
 
 struct secret_set instance_secrets(const struct instance *inst)
 {
-	return transport_secrets(inst->upstream, inst->transport);
+	return transport_secrets(inst->upstream, instance_get_owner(inst).secrets, inst->transport);
 }
 
 struct upstream_call *instance_find_call(struct instance *inst, uint64_t request_id)

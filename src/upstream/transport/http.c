@@ -19,6 +19,7 @@ struct http_transport {
 	/* reference to the credentials configured for this URL */
 	struct credentials *credentials;
 	json_t *user_headers; /* reference to instance_owner.user_values, or NULL */
+	json_t *user_secrets; /* reference to instance_owner.secrets, or NULL */
 	struct mcp_http *protocol;
 	struct buf headers;          /* buffer for request headers */
 	struct budget_holder memory; /* incomplete responses */
@@ -166,6 +167,7 @@ static void http_transport_free(struct http_transport *http)
 	mcp_http_free(http->protocol);
 	credentials_unref(http->credentials);
 	json_decref(http->user_headers);
+	json_decref(http->user_secrets);
 	buf_close(&http->headers);
 	free(http);
 }
@@ -263,11 +265,12 @@ struct mcp_http *transport_http_state(const struct transport *transport)
 	           : NULL;
 }
 
-struct secret_set transport_secrets(const struct upstream *up, const struct transport *transport)
+struct secret_set transport_secrets(const struct upstream *up, json_t *personal,
+                                    const struct transport *transport)
 {
 	const struct mcp_http *protocol = transport_http_state(transport);
 
-	return (struct secret_set){up->config->secrets,
+	return (struct secret_set){up->config->secrets, personal,
 	                           protocol == NULL ? NULL : mcp_http_get_session(protocol).id};
 }
 
@@ -275,7 +278,8 @@ static void redact(const void *arg, char *text, size_t cap)
 {
 	const struct http_transport *http = arg;
 
-	secrets_redact(transport_secrets(http->upstream, &http->transport), text, cap);
+	secrets_redact(transport_secrets(http->upstream, http->user_secrets, &http->transport),
+	               text, cap);
 }
 
 enum status transport_open_http(const struct upstream *up, struct instance_owner owner,
@@ -310,7 +314,8 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		    .upstream = up,
 		    .memory = {.budget = up->set->ops.buffers, .evict = on_evicted},
 		    .credentials = credentials_ref(up->config->credentials),
-		    .user_headers = json_incref(owner.user_values)};
+		    .user_headers = json_incref(owner.user_values),
+		    .user_secrets = json_incref(owner.secrets)};
 		buf_init(&http->headers, SIZE_MAX);
 		queue_init(&http->user.ready_link);
 		st = mcp_http_new(&config, now_ms(http), &http->protocol);
@@ -322,6 +327,7 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 	if (http != NULL) {
 		credentials_unref(http->credentials);
 		json_decref(http->user_headers);
+		json_decref(http->user_secrets);
 	}
 	free(http);
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(st));

@@ -24,9 +24,10 @@ CHECKED enum status transport_open_http(const struct upstream *up, struct instan
 /* Return the protocol state of an HTTP transport, borrowed, or NULL for a stdio transport or NULL.
  */
 struct mcp_http *transport_http_state(const struct transport *transport);
-/* Return the upstream's secrets, including the session ID of transport, which may be of any type or
- * NULL. They are borrowed. */
-struct secret_set transport_secrets(const struct upstream *up, const struct transport *transport);
+/* Return the upstream's common secrets, personal (instance_owner.secrets) and the session ID of
+ * transport, which may be of any type or NULL. They are borrowed. */
+struct secret_set transport_secrets(const struct upstream *up, json_t *personal,
+                                    const struct transport *transport);
 
 /* Return a new object with the request that deletes the session of an open HTTP transport, or NULL
  * if that is not possible. */
