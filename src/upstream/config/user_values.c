@@ -219,6 +219,25 @@ static bool append_secret(struct upstream_config *config, const char *dir, const
 	return st == ST_OK;
 }
 
+/* Return whether the user's name could make the value refer to another user's path. A process may
+ * use any variable as a path. If the value visibly is a path or URL, the name must not end it
+ * either, as in a list of paths or before a query. */
+static bool name_escapes_path(const struct upstream_config *config, json_t *parts, const char *user)
+{
+	bool has_name = false;
+	bool is_path = false;
+	json_t *part;
+	size_t i;
+
+	json_array_foreach (parts, i, part) {
+		has_name = has_name || json_is_true(part);
+		is_path = is_path ||
+		          (json_is_string(part) && strchr(json_string_value(part), '/') != NULL);
+	}
+	return has_name && (is_path || config->url == NULL) &&
+	       (user[0] == '.' || strpbrk(user, is_path ? "/\\:;,?#%&*\" " : "/") != NULL);
+}
+
 /* Return the value of one variable or header as a new JSON string, or NULL. */
 static json_t *compute_value(struct upstream_config *config, const char *name, json_t *parts,
                              const char *user, json_t **secrets, char *reason)
@@ -229,6 +248,15 @@ static json_t *compute_value(struct upstream_config *config, const char *name, j
 	struct buf b;
 	size_t i;
 
+	if (name_escapes_path(config, parts, user)) {
+		(void)snprintf(
+		    reason, UPSTREAM_REASON_MAX,
+		    "access denied: the name of user \"%s\" is not safe in a path, so it "
+		    "cannot be used in %.128s. The call did not run; ask an operator for a "
+		    "name without a leading dot, slashes or other separators",
+		    user, name);
+		return NULL;
+	}
 	buf_init(&b, VARIABLE_BYTES_MAX);
 	json_array_foreach (parts, i, part) {
 		const char *dir = json_string_value(json_object_get(part, "dir"));
