@@ -46,6 +46,11 @@ struct call_counts call_window_totals(const struct call_window *window, int64_t 
 	return sum_periods(window, now_ms, CALL_WINDOW_BUCKETS);
 }
 
+bool call_window_has_recovered(const struct call_window *window)
+{
+	return (window->history & ((1U << RECOVERY_CALLS) - 1)) == 0;
+}
+
 static bool is_majority(struct call_counts counts)
 {
 	return counts.failures >= FAILURES_MIN && counts.failures * 2 > counts.calls;
@@ -60,7 +65,7 @@ bool call_window_mostly_fails(const struct call_window *window, int64_t now_ms)
 
 	for (uint64_t i = 0; i < latest.calls; i++)
 		latest.failures += window->history >> i & 1;
-	if ((window->history & ((1U << RECOVERY_CALLS) - 1)) == 0 ||
+	if (call_window_has_recovered(window) ||
 	    (window->others_succeeded_ms != 0 && now_ms - window->others_succeeded_ms < SUSPECT_MS))
 		return false;
 	return is_majority(latest) || is_majority(sum_periods(window, now_ms, 2));

@@ -34,6 +34,9 @@ void call_window_add(struct call_window *window, int64_t now_ms, uint64_t client
 /* Return the totals of the window. */
 struct call_counts call_window_totals(const struct call_window *window, int64_t now_ms);
 
+/* Return whether none of the last 5 calls failed. */
+bool call_window_has_recovered(const struct call_window *window);
+
 /* Return whether at least 5 calls in the window failed, as did most of the last 10 calls or of the
  * last 30 to 60 s. It is false after 5 successes in a row, and while only one client's calls fail
  * and those of others succeed. */

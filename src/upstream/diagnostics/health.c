@@ -11,6 +11,7 @@
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/call_window.h"
+#include "upstream/diagnostics/failure_sources.h"
 
 /* See metrics/upstream_stats.h for the meaning of most fields. */
 struct health_tracker {
@@ -18,7 +19,9 @@ struct health_tracker {
 	uint64_t restarts;
 	struct histogram latency;
 	struct upstream_health calls;
+	struct failure_sources streak_sources; /* of calls.streak */
 	struct call_window recent;
+	struct failure_sources recent_sources; /* of its failures since it last recovered */
 	int64_t mostly_failing_since_ms; /* see call_window_mostly_fails(); 0 if it is false */
 	enum upstream_state state;       /* at the last report */
 	int64_t state_since_ms;
@@ -43,6 +46,8 @@ static void extend_streak(struct upstream *up, const struct call *call, const ch
 
 	health->streak++;
 	health->last_ms = upstream_set_now_ms(up->set);
+	failure_sources_add(&up->health->streak_sources, health->last_ms,
+	                    call->context.caller.principal);
 	(void)snprintf(text, sizeof text, "%.64s: %.300s",
 	               listed_tool ? call->entry->name : call->method, reason);
 	upstream_redact(up->config, text, sizeof text);
@@ -56,11 +61,16 @@ static void extend_streak(struct upstream *up, const struct call *call, const ch
 static void count_recent(struct upstream *up, const struct call *call, bool failed)
 {
 	const char *principal = call->context.caller.principal;
+	const int64_t now_ms = upstream_set_now_ms(up->set);
 
-	call_window_add(&up->health->recent, upstream_set_now_ms(up->set),
+	call_window_add(&up->health->recent, now_ms,
 	                principal_group(principal) != 0 ? principal_name_hash(principal)
 	                                                : call->session,
 	                failed);
+	if (failed)
+		failure_sources_add(&up->health->recent_sources, now_ms, principal);
+	else if (call_window_has_recovered(&up->health->recent))
+		up->health->recent_sources = (struct failure_sources){0};
 }
 
 /* The text of a tool error is not kept, because it is the user's data. */
@@ -69,6 +79,7 @@ void upstream_count_result(struct upstream *up, const struct call *call, const j
 	count_recent(up, call, false);
 	if (!mcp_result_is_error(payload_bytes(result))) {
 		up->health->calls.streak = 0;
+		up->health->streak_sources = (struct failure_sources){0};
 		return;
 	}
 	up->health->calls.tool_errors++;
@@ -120,7 +131,8 @@ void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
                            struct upstream_stats *stats)
 {
 	const struct call_counts recent = call_window_totals(&tracker->recent, now_ms);
-	const bool mostly_fails = call_window_mostly_fails(&tracker->recent, now_ms);
+	const bool mostly_fails = call_window_mostly_fails(&tracker->recent, now_ms) &&
+	                          failure_sources_are_several(&tracker->recent_sources, now_ms);
 
 	if (!mostly_fails)
 		tracker->mostly_failing_since_ms = 0;
@@ -138,6 +150,8 @@ void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
 	stats->recent_failures = recent.failures;
 	stats->last_call_error_age_ms = now_ms - tracker->calls.last_ms;
 	stats->mostly_failing_ms = mostly_fails ? now_ms - tracker->mostly_failing_since_ms : 0;
-	stats->failing = mostly_fails || (tracker->calls.streak >= UPSTREAM_FAILING_CALLS &&
-	                                  now_ms - tracker->calls.last_ms < UPSTREAM_FAILING_MS);
+	stats->failing =
+	    mostly_fails || (tracker->calls.streak >= UPSTREAM_FAILING_CALLS &&
+	                     now_ms - tracker->calls.last_ms < UPSTREAM_FAILING_MS &&
+	                     failure_sources_are_several(&tracker->streak_sources, now_ms));
 }

@@ -5,6 +5,7 @@
 #include "testing.h"
 #include "upstream/diagnostics/call_window.h"
 #include "upstream/diagnostics/crash_summary.h"
+#include "upstream/diagnostics/failure_sources.h"
 #include "upstream/diagnostics/output_log.h"
 
 static void assert_summary(const char *stderr_text, const char *expected)
@@ -134,6 +135,26 @@ TEST(window_ignores_one_failing_client_while_others_succeed)
 	assert_true(call_window_mostly_fails(&w, 1000));
 }
 
+TEST(failures_of_one_user_are_not_several)
+{
+	struct failure_sources sources = {0};
+
+	for (int i = 0; i < 100; i++)
+		failure_sources_add(&sources, 1000, "user:bob");
+	failure_sources_add(&sources, 1000, "user:alice");
+	failure_sources_add(&sources, 1000, "user:bob");
+	assert_false(failure_sources_are_several(&sources, 1000));
+	failure_sources_add(&sources, 1000, "oauth:carol");
+	assert_true(failure_sources_are_several(&sources, 1000));
+	failure_sources_add(&sources, 2000, "user:bob");
+	assert_false(failure_sources_are_several(&sources, 1000 + CALL_WINDOW_MS));
+
+	sources = (struct failure_sources){0};
+	failure_sources_add(&sources, 1000, NULL);
+	failure_sources_add(&sources, 1000, NULL);
+	assert_true(failure_sources_are_several(&sources, 1000));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -141,6 +162,7 @@ int main(void)
 	    cmocka_unit_test(floods_and_crash_loops_do_not_displace_another_crash),
 	    cmocka_unit_test(window_detects_an_outage_and_its_end),
 	    cmocka_unit_test(window_ignores_one_failing_client_while_others_succeed),
+	    cmocka_unit_test(failures_of_one_user_are_not_several),
 	};
 
 	return RUN_TESTS(tests);
