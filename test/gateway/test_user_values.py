@@ -22,13 +22,13 @@ def test_environment():
     with tempfile.TemporaryDirectory() as top:
         secrets = pathlib.Path(top, "secrets")
         secrets.mkdir()
-        for name, text in {"alice": "alice-secret\n", "bob": "bad-secret-of-bob", "%2E.%2Fmallory": "${user:name}",
+        for name, text in {"alice": "alice-secret\n", "bob": "bad-secret-of-bob", "mallory%7C..": "${user:name}",
                            "../mallory": "outside"}.items():
             (secrets / name).write_text(text)
         with Gateway(3, env=env_server(secrets, state="user", discovery={"TOKEN": "placeholder"})) as lab:
             lab.settings.update(team.SETTINGS)
             nodes = lab.serve("env").nodes
-            alice, bob, carol, mallory = (team.User(nodes[0], name) for name in ("alice", "bob", "carol", "../mallory"))
+            alice, bob, carol, mallory = (team.User(nodes[0], name) for name in ("alice", "bob", "carol", "mallory|.."))
             for node in nodes:
                 alice.node = bob.node = node
                 failure = bob.call("env")
@@ -36,7 +36,8 @@ def test_environment():
                 assert alice.call("env") == "<alice> alice-secret"
             assert "listed with placeholder" in str(carol.request("tools/list"))
             assert 'there is no secret for user "carol"' in carol.call("env")
-            assert mallory.call("env") == "<../mallory> ${user:name}"
+            assert mallory.call("env") == "<mallory|..> ${user:name}"
+            assert "access denied" in team.User(nodes[0], "../mallory").call("env")
             assert not any(node.log.grep("bad-secret-of-bob") for node in nodes)
 
             (secrets / "bob").write_text("repaired")
