@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 enum { LINE_BYTES = 4096 };
@@ -198,11 +199,42 @@ static void read_cpu_limit(struct host_limits *limits)
 		limits->cpus = (unsigned)smaller(limits->cpus, cgroup_cpu_limit(&group));
 }
 
+static void read_task_limit(struct host_limits *limits)
+{
+	struct cgroup group;
+	struct rlimit limit;
+
+	limits->tasks =
+	    smaller(read_number(limits->root, "proc/sys/kernel/pid_max", "", UINT32_MAX),
+	            read_number(limits->root, "proc/sys/kernel/threads-max", "", UNLIMITED));
+	if (getrlimit(RLIMIT_NPROC, &limit) == 0)
+		limits->tasks = smaller(limits->tasks, limit.rlim_cur);
+	for (bool more = find_cgroup(limits->root, "pids", &group); more;
+	     more = move_to_parent(&group))
+		limits->tasks =
+		    smaller(limits->tasks, read_number(group.dir, "pids.max", "", UNLIMITED));
+}
+
+uint64_t host_task_count(void)
+{
+	FILE *file = open_in("/proc", "loadavg");
+	char line[LINE_BYTES];
+	const char *slash = NULL;
+
+	if (file == NULL)
+		return 0;
+	if (fgets(line, sizeof line, file) != NULL)
+		slash = strchr(line, '/');
+	(void)fclose(file);
+	return slash == NULL ? 0 : strtoull(slash + 1, NULL, 10);
+}
+
 void host_limits_read(const char *root, struct host_limits *ret)
 {
 	*ret = (struct host_limits){.root = root};
 	read_memory_limit(ret);
 	read_cpu_limit(ret);
+	read_task_limit(ret);
 }
 
 uint64_t host_memory_limit(void)

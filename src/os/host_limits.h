@@ -1,6 +1,6 @@
-/* The memory and CPU that this process may use, taking control groups into account (cgroups(7),
- * versions 1 and 2). These functions read a few small files in /proc and /sys, and are safe to call
- * from any thread. */
+/* The memory, CPU and tasks that this process may use, taking control groups into account
+ * (cgroups(7), versions 1 and 2). These functions read a few small files in /proc and /sys, and are
+ * safe to call from any thread. */
 #ifndef OS_HOST_LIMITS_H
 #define OS_HOST_LIMITS_H
 
@@ -14,6 +14,8 @@ struct host_limits {
 	/* The smallest of physical memory and the limits of this process's control group and its
 	 * visible ancestors, in bytes. Never 0. */
 	uint64_t memory;
+	/* Processes and threads: the smallest of pids.max, RLIMIT_NPROC and the kernel's limits. */
+	uint64_t tasks;
 	unsigned cpus;    /* from the affinity mask and the CPU quota, rounded up; at least 1 */
 	const char *root; /* as passed to host_limits_read() */
 	/* Directory of the control group that imposes memory, or empty if none does. */
@@ -32,5 +34,8 @@ uint64_t host_memory_limit(void);
 /* Return how many more bytes can be allocated before the control group or the host runs out of
  * memory. Page cache that the kernel can reclaim counts as free, and swap space does not. */
 uint64_t host_memory_free(const struct host_limits *limits);
+
+/* Return the number of processes and threads on the host, or 0 if it is unknown. */
+uint64_t host_task_count(void);
 
 #endif

@@ -17,13 +17,21 @@ enum {
 	CHECK_INTERVAL_MS = 50, /* for free memory, which is much cheaper to read than a pass */
 	NORMAL_INTERVAL_MS = 1000,
 	FREE_MEMORY_DROP = 16 << 20, /* bytes; a larger drop triggers a pass */
+	TASK_GROWTH_DIVISOR = 8,     /* so does this fraction of the task limit in new tasks */
 	REST_FACTOR = 4,             /* rest this many times the CPU time of a pass */
 	ANCESTORS_MAX = 64,          /* generations that one pass follows */
 	PROC_FILE_MAX = 8192,        /* bytes read of a file */
 };
 
 /* Fields of proc_pid_stat(5). */
-enum { STAT_PPID = 4, STAT_PGRP, STAT_UTIME = 14, STAT_STIME, STAT_STARTTIME = 22 };
+enum {
+	STAT_PPID = 4,
+	STAT_PGRP,
+	STAT_UTIME = 14,
+	STAT_STIME,
+	STAT_THREADS = 20,
+	STAT_STARTTIME = 22
+};
 
 /* A process on the host. Unrelated processes are remembered so that they are read only once. */
 struct entry {
@@ -95,6 +103,7 @@ static bool read_stat(struct entry *e)
 	e->parent = (pid_t)fields[STAT_PPID];
 	e->group = (pid_t)fields[STAT_PGRP];
 	e->cpu_ticks = fields[STAT_UTIME] + fields[STAT_STIME];
+	e->sample.tasks = fields[STAT_THREADS];
 	e->start_time = fields[STAT_STARTTIME];
 	return true;
 }
@@ -194,7 +203,7 @@ static pid_t find_root(const struct table *t, const struct entry *e, pid_t self)
 	for (int i = 0; i < ANCESTORS_MAX && e != NULL; i++) {
 		const struct entry *leader = table_find(t, e->group);
 
-		if (!e->is_new)
+		if (!e->is_new || e->sample.root != 0)
 			return e->sample.root;
 		if (e->parent == self)
 			return e->sample.pid;
@@ -283,17 +292,21 @@ static void *monitor_main(void *arg)
 	struct process_monitor *m = arg;
 	enum process_monitor_rate rate;
 	uint64_t free_at_pass = 0;
+	uint64_t tasks_at_pass = 0;
 	int64_t passed_ms = 0;
 	int64_t delay_ms = 0;
 
 	while ((rate = rest(m, delay_ms)) != PROCESS_MONITOR_OFF) {
 		const int64_t cpu_ms = clock_ms(CLOCK_THREAD_CPUTIME_ID);
 		const uint64_t free_now = host_memory_free(&m->limits);
+		const uint64_t tasks_now = host_task_count();
 		int64_t rest_ms;
 
 		if (rate == PROCESS_MONITOR_FAST || free_now + FREE_MEMORY_DROP < free_at_pass ||
+		    tasks_now > tasks_at_pass + m->limits.tasks / TASK_GROWTH_DIVISOR ||
 		    clock_ms(CLOCK_MONOTONIC) - passed_ms >= NORMAL_INTERVAL_MS) {
 			free_at_pass = free_now;
+			tasks_at_pass = tasks_now;
 			passed_ms = clock_ms(CLOCK_MONOTONIC);
 			publish_report(m);
 		}
@@ -403,6 +416,7 @@ struct process_tree process_report_find(const struct process_report *report, pid
 	tree.samples = report->samples + low;
 	for (; low + tree.n < report->n && tree.samples[tree.n].root == root; tree.n++) {
 		tree.memory += tree.samples[tree.n].memory;
+		tree.tasks += tree.samples[tree.n].tasks;
 		tree.busy = tree.busy || tree.samples[tree.n].busy;
 		tree.blocked = tree.blocked || tree.samples[tree.n].blocked;
 	}

@@ -22,6 +22,7 @@ struct process_sample {
 	pid_t pid;
 	pid_t root;      /* the child of this process that it belongs to; may equal pid */
 	uint64_t memory; /* bytes of anonymous and shared memory, swap and page tables */
+	uint64_t tasks;  /* its threads; 1 for a zombie */
 	bool busy;       /* runnable, waiting for the disk, or has run since the previous report */
 	bool blocked;    /* in one uninterruptible wait, as for a disk, since the previous report */
 };
@@ -39,6 +40,7 @@ struct process_tree {
 	const struct process_sample *samples; /* points into the report */
 	size_t n;                             /* 0 if no such process exists */
 	uint64_t memory;
+	uint64_t tasks;
 	bool busy;    /* any of the processes */
 	bool blocked; /* likewise */
 };
@@ -46,7 +48,7 @@ struct process_tree {
 /* How often a monitor reports. */
 enum process_monitor_rate {
 	PROCESS_MONITOR_OFF,
-	PROCESS_MONITOR_NORMAL, /* every second, and within 50 ms when free memory drops */
+	PROCESS_MONITOR_NORMAL, /* every second, and within 50 ms when memory or tasks are taken */
 	PROCESS_MONITOR_FAST,   /* every 25 ms, unless that would take a fifth of a CPU */
 };
 

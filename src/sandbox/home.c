@@ -8,8 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/resource.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -169,6 +171,28 @@ struct private_dirs home_open(const char *homes, const char *id, const char *see
 	if (seed_id != NULL && access(launcher_format("%s/.npm", dirs.home), F_OK) != 0)
 		dirs.seed = launcher_format("%s/%s/home/" NPM_CACHE, root, seed_id);
 	return dirs;
+}
+
+void home_set_owner(const struct private_dirs *dirs, const char *owner_id)
+{
+	if (owner_id != NULL && symlinkat(owner_id, dirs->lock_fd, SANDBOX_OWNER_LINK) != 0 &&
+	    errno != EEXIST)
+		launcher_fail("cannot record the owner of %s: %s; check upstream_home_dir",
+		              dirs->home, strerror(errno));
+}
+
+/* The limit is above the quota, so that the disk monitor reports a file that reaches it. */
+void home_limit_file_size(const struct private_dirs *dirs)
+{
+	enum { LIMIT_MIN = 16 << 20 };
+	struct statvfs fs;
+	rlim_t limit;
+
+	if (fstatvfs(dirs->lock_fd, &fs) != 0 || fs.f_blocks == 0)
+		return;
+	limit = (rlim_t)fs.f_bavail * fs.f_frsize / 4 * 3;
+	limit = limit < LIMIT_MIN ? LIMIT_MIN : limit;
+	(void)setrlimit(RLIMIT_FSIZE, &(struct rlimit){limit, limit});
 }
 
 /* npm verifies each cached file against its hash, so an incomplete copy does no harm. */

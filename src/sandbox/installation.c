@@ -2,6 +2,7 @@
  * installation and the files on its command line. */
 #include <elf.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -42,6 +43,8 @@ static const char *const system_secrets[] = {"/etc/erlmcp",
                                              "/etc/gshadow-",
                                              "/etc/credstore",
                                              NULL};
+/* These are searched for files that are not public. The other system paths are too large. */
+static const char *const configuration_paths[] = {"/etc", "/usr/local/etc", "/usr/etc", NULL};
 static const char *const devices[] = {"/dev/null",   "/dev/zero",    "/dev/full",
                                       "/dev/random", "/dev/urandom", NULL};
 
@@ -210,6 +213,27 @@ static bool is_script(const char *path)
 	       memcmp(head, ELFMAG, SELFMAG) == 0;
 }
 
+/* An operator may grant one upstream a system file that the others need just as much. */
+static bool is_common_path(const char *real)
+{
+	return fnmatch("/@(usr|bin|sbin|lib|lib32|lib64|nix/store)/*", real, FNM_EXTMATCH) == 0
+	           ? fnmatch("/usr?(/local)/etc/*", real, FNM_EXTMATCH) != 0
+	           : fnmatch(
+	                 "/etc/@(ssl|pki|fonts|alternatives|hosts|resolv.conf|nsswitch.conf|"
+	                 "passwd|group|localtime|ssl/certs?(/*)|pki/@(ca-trust|tls/certs)?(/*))",
+	                 real, FNM_EXTMATCH) == 0;
+}
+
+void installation_hide_foreign(struct ruleset *r, const char *path)
+{
+	char *real = realpath(path, NULL);
+
+	if (real != NULL && is_common_path(real))
+		ruleset_hide_private_files(r, real);
+	else if (fnmatch("/@(proc|sys)/*", path, FNM_EXTMATCH) != 0)
+		ruleset_exclude(&r->hidden, real == NULL ? path : real);
+}
+
 void installation_grant(struct ruleset *r, const char *program, char *const *args,
                         const char *search_path)
 {
@@ -219,6 +243,8 @@ void installation_grant(struct ruleset *r, const char *program, char *const *arg
 
 	for (const char *const *path = system_secrets; *path != NULL; path++)
 		ruleset_exclude(&r->hidden, *path);
+	for (const char *const *path = configuration_paths; *path != NULL; path++)
+		ruleset_hide_private_files(r, launcher_format("%s", *path));
 	for (const char *const *path = system_paths; *path != NULL; path++)
 		(void)ruleset_grant(r, *path, GRANT_SYSTEM);
 	for (const char *const *path = devices; *path != NULL; path++)

@@ -63,6 +63,9 @@ void ruleset_exclude(struct string_list *list, const char *path);
  * that deny, so a directory that contains an excluded path is replaced by its other entries. A path
  * that does not exist is ignored. Returns false if path itself is protected. */
 bool ruleset_grant(struct ruleset *r, const char *path, enum grant_kind kind);
+/* Hide everything at or below the canonical path that is accessible only because of the node's user
+ * or groups. */
+void ruleset_hide_private_files(struct ruleset *r, char *path);
 /* Grant access to a canonical path without regard to exclusions. Ignores a path that does not
  * exist or that involves a symbolic link. */
 void ruleset_grant_private(struct ruleset *r, const char *path, bool writable);
@@ -74,6 +77,9 @@ void ruleset_enforce(struct ruleset *r);
 /* Return the path of the executable that name refers to in the colon-separated list of directories
  * search_path, or NULL. A name with a slash is returned as it is. */
 char *installation_find_program(char *name, const char *search_path);
+/* Hide a path that another upstream can read, unless all programs may need it. Call before
+ * installation_grant(). */
+void installation_hide_foreign(struct ruleset *r, const char *path);
 /* Grant the directories of the operating system, the installations of program and its interpreter,
  * and the files named by the NULL-terminated args. search_path is the command's PATH. */
 void installation_grant(struct ruleset *r, const char *program, char *const *args,
@@ -90,6 +96,10 @@ void filter_load(unsigned abi, pid_t guard);
 /* Create and lock the entry id of the directory homes. The command inherits the lock. seed_id names
  * the entry to take an npm cache from, and may be NULL. */
 struct private_dirs home_open(const char *homes, const char *id, const char *seed_id);
+/* Record whose disk quota the directories count toward. owner_id may be NULL. */
+void home_set_owner(const struct private_dirs *dirs, const char *owner_id);
+/* Keep any one file of this process from filling the file system of the directories. */
+void home_limit_file_size(const struct private_dirs *dirs);
 /* Empty a temporary directory that is not in use, and copy the npm cache. Call after
  * ruleset_enforce(), because earlier processes control the contents of these directories. */
 void home_prepare(const struct private_dirs *dirs);

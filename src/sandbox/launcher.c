@@ -1,5 +1,6 @@
 /* The launcher: reads the policy, confines itself and executes the command. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -105,6 +106,14 @@ static void grant_all(struct ruleset *r, const struct sandbox_policy *policy,
 	}
 }
 
+static void hide_foreign_paths(struct ruleset *r, const struct sandbox_policy *policy)
+{
+	const struct string_list paths = policy_values(policy, SANDBOX_FOREIGN);
+
+	for (size_t i = 0; i < paths.n; i++)
+		installation_hide_foreign(r, paths.items[i]);
+}
+
 /* --- Execution ------------------------------------------------------------------------------- */
 
 static bool uses_relative_path(char *const *argv)
@@ -147,6 +156,38 @@ static void grant_command(struct ruleset *r, const char *program, char *const *a
 	}
 }
 
+/* Many servers report a directory that they cannot read as missing or invalid. */
+static void report_denied_arguments(char *const *args)
+{
+	for (; *args != NULL; args++) {
+		const char *path = (*args)[0] == '-' ? strchr(*args, '=') : NULL;
+		int fd;
+
+		path = path == NULL ? *args : path + 1;
+		if (path[0] != '/' || access(path, R_OK) != 0)
+			continue;
+		fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+		if (fd >= 0)
+			(void)close(fd);
+		else if (errno == EACCES)
+			(void)fprintf(
+			    stderr,
+			    "sandbox: denied access to the argument %s; to allow it, add it to "
+			    "sandbox.read or sandbox.write\n",
+			    path);
+	}
+}
+
+/* A limit on the size of files would also apply in the paths that the upstream can write. */
+static void limit_resources(const struct sandbox_policy *policy, const struct private_dirs *dirs)
+{
+	if (policy->tasks_max > 0)
+		(void)setrlimit(RLIMIT_NPROC,
+		                &(struct rlimit){policy->tasks_max, policy->tasks_max});
+	if (policy_values(policy, SANDBOX_WRITE).n == 0)
+		home_limit_file_size(dirs);
+}
+
 static _Noreturn void execute(const char *program, char *const *argv, char *const *env,
                               rlim_t memory)
 {
@@ -167,6 +208,7 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 	const char *search_path = getenv("PATH");
 	const char *program;
 
+	home_set_owner(&dirs, policy->owner_id);
 	set_default(&env, "HOME", dirs.home);
 	set_default(&env, "TMPDIR", dirs.tmp_alias);
 	ruleset_exclude(&r->secret, policy->homes);
@@ -175,6 +217,7 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 	exclude_all(&r->foreign, policy, SANDBOX_HIDE);
 	if (getenv("HOME") != NULL)
 		ruleset_exclude(&r->hidden, getenv("HOME"));
+	hide_foreign_paths(r, policy);
 	exclude_all(&r->writable, policy, SANDBOX_WRITE);
 	string_list_add(&r->writable, dirs.home);
 	string_list_add(&r->writable, dirs.tmp);
@@ -195,6 +238,8 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 	filter_load(r->abi, policy->guard);
 	ruleset_enforce(r);
 	home_prepare(&dirs);
+	report_denied_arguments(argv + 1);
+	limit_resources(policy, &dirs);
 	execute(program, argv, env.items, policy->memory_max);
 }
 

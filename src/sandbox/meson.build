@@ -1,6 +1,7 @@
 # Confinement of upstream processes with Landlock and seccomp.
 sandbox_src = files('filter.c', 'home.c', 'installation.c', 'launcher.c', 'policy.c',
   'ruleset.c')
+sandbox_src += files('disk_monitor.c')
 sandbox_deps = [base_dep, seccomp_dep]
 sandbox_lib = static_library('erlmcp_sandbox', sandbox_src, dependencies: sandbox_deps,
   kwargs: module_args)

@@ -59,6 +59,7 @@ const char *sandbox_policy_parse(char *const *environment, struct sandbox_policy
 
 	*ret = (struct sandbox_policy){.environment = environment};
 	if (!find_number(ret, SANDBOX_ABI, UINT_MAX, &abi) ||
+	    !find_number(ret, SANDBOX_TASKS, UINT64_MAX, &ret->tasks_max) ||
 	    !find_number(ret, SANDBOX_GUARD, INT_MAX, &guard) ||
 	    !find_number(ret, SANDBOX_MEMORY, UINT64_MAX, &ret->memory_max))
 		return "a number is malformed or repeated";
@@ -68,6 +69,7 @@ const char *sandbox_policy_parse(char *const *environment, struct sandbox_policy
 	    !find_text(ret, SANDBOX_HOMES, &ret->homes))
 		return "a directory is repeated";
 	if (!find_id(ret, SANDBOX_HOME_ID, &ret->home_id) ||
+	    !find_id(ret, SANDBOX_OWNER_ID, &ret->owner_id) ||
 	    !find_id(ret, SANDBOX_SEED_ID, &ret->seed_id))
 		return "the ID of a home directory is malformed or repeated";
 	return ret->abi == 0 || ret->homes == NULL ? "a required item is missing" : NULL;

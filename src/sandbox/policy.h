@@ -13,6 +13,8 @@ struct sandbox_policy {
 	char *const *environment; /* borrowed; read by sandbox_policy_next() */
 	unsigned abi;             /* Landlock ABI version, at least 1 */
 	uint64_t memory_max;      /* bytes */
+	uint64_t tasks_max;       /* processes and threads of the node's user */
+	const char *owner_id;     /* same format as home_id */
 	pid_t guard;              /* process ID of the watchdog */
 	const char *directory;    /* working directory */
 	const char *homes;        /* parent of the home directories; never NULL */

@@ -232,6 +232,35 @@ static bool is_public(const struct stat *st)
 	return (st->st_mode & S_IROTH) != 0 && (st->st_uid == 0 || st->st_uid != geteuid());
 }
 
+void ruleset_hide_private_files(struct ruleset *r, char *path)
+{
+	struct string_list pending = {0};
+
+	string_list_add(&pending, path);
+	while (pending.n > 0) {
+		char *next = pending.items[--pending.n];
+		const struct dirent *entry;
+		struct stat st;
+		DIR *stream;
+
+		if (lstat(next, &st) != 0 || list_has(&r->hidden, next))
+			continue;
+		if (!is_public(&st) || (S_ISDIR(st.st_mode) && (st.st_mode & S_IXOTH) == 0)) {
+			if (access(next, S_ISDIR(st.st_mode) ? X_OK : R_OK) == 0)
+				string_list_add(&r->hidden, next);
+			continue;
+		}
+		stream = S_ISDIR(st.st_mode) ? opendir(next) : NULL;
+		while (stream != NULL && (entry = readdir(stream)) != NULL) {
+			if (entry->d_type != DT_LNK && strcmp(entry->d_name, ".") != 0 &&
+			    strcmp(entry->d_name, "..") != 0)
+				string_list_add(&pending, join(next, entry->d_name));
+		}
+		if (stream != NULL)
+			(void)closedir(stream);
+	}
+}
+
 static bool is_left_out(const struct ruleset *r, const char *path, enum grant_kind kind)
 {
 	struct stat st;

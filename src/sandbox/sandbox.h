@@ -26,13 +26,20 @@ enum {
 /* A home directory is deleted after no process has used it for this many days. */
 enum { SANDBOX_HOME_RETENTION_DAYS = 7 };
 
+/* A symbolic link in each entry of SANDBOX_HOMES, whose target is the SANDBOX_OWNER_ID. */
+#define SANDBOX_OWNER_LINK "owner"
+
 /* The items of a policy. Relative paths start at the node's working directory. */
 enum sandbox_item {
-	SANDBOX_ABI = 'a',       /* Landlock ABI version to use, at least 1 */
-	SANDBOX_READ = 'r',      /* path that can be read and executed; repeatable */
-	SANDBOX_WRITE = 'w',     /* path that can also be modified; repeatable */
-	SANDBOX_PROTECT = 'p',   /* path that no grant includes; repeatable */
-	SANDBOX_HIDE = 'x',      /* path that only an explicit grant includes; repeatable */
+	SANDBOX_ABI = 'a',     /* Landlock ABI version to use, at least 1 */
+	SANDBOX_READ = 'r',    /* path that can be read and executed; repeatable */
+	SANDBOX_WRITE = 'w',   /* path that can also be modified; repeatable */
+	SANDBOX_PROTECT = 'p', /* path that no grant includes; repeatable */
+	SANDBOX_HIDE = 'x',    /* path that only an explicit grant includes; repeatable */
+	SANDBOX_FOREIGN = 'f', /* path that another upstream can read; repeatable */
+	SANDBOX_TASKS = 'T',   /* RLIMIT_NPROC; optional */
+	SANDBOX_OWNER_ID =
+	    'O', /* whose disk quota the private directories count toward; optional */
 	SANDBOX_VARIABLE = 'e',  /* NAME=VALUE for the command; repeatable */
 	SANDBOX_DIRECTORY = 'd', /* working directory; optional */
 	SANDBOX_MEMORY = 'm',    /* RLIMIT_DATA in bytes; optional */

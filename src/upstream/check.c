@@ -7,6 +7,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/file.h"
+#include "upstream/config/grants.h"
 #include "upstream/config/layout.h"
 #include "upstream/core/state.h"
 
@@ -71,6 +72,7 @@ enum status upstream_check_entry(struct upstream_set *set, const char *name, jso
 	st = upstream_config_parse(set->file, name, entry, &config, reason);
 	if (st != ST_OK)
 		return st == ST_REFUSED ? ST_OK : st;
+	grants_check_arguments(config);
 	error = config->credentials == NULL ? NULL
 	                                    : credentials_check_token_file(config->credentials, 1);
 	if (error != NULL) {

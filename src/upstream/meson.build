@@ -10,7 +10,7 @@ upstream_src = files('catalog.c', 'check.c', 'forward_headers.c', 'provider.c', 
   'diagnostics/output.c', 'diagnostics/output_log.c', 'instance/assignment.c', 'instance/calls.c',
   'instance/instance.c', 'instance/isolation.c', 'instance/lists.c', 'instance/remote_session.c',
   'instance/state.c', 'instance/subscriptions.c', 'process/confinement.c', 'process/pool.c',
-  'transport/http.c', 'transport/stdio.c')
+  'config/grants.c', 'process/disk_quota.c', 'transport/http.c', 'transport/stdio.c')
 upstream_deps = [base_dep, identity_dep, os_dep, http_io_dep, metrics_dep, mcp_dep, mcp_client_dep, provider_dep,
   sandbox_dep, crypto_dep]
 upstream_lib = static_library('erlmcp_upstream', upstream_src, dependencies: upstream_deps,

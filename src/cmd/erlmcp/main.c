@@ -11,6 +11,7 @@
 #include "cmd/erlmcp/validate.h"
 #include "node/features.h"
 #include "node/node.h"
+#include "sandbox/disk_monitor.h"
 #include "sandbox/sandbox.h"
 
 enum {
@@ -275,6 +276,8 @@ int main(int argc, char **argv)
 
 	if (argc > 0 && strcmp(argv[0], SANDBOX_LAUNCHER) == 0)
 		sandbox_launcher_main(argv);
+	if (argc == 2 && strcmp(argv[0], DISK_MONITOR_PROGRAM) == 0)
+		disk_monitor_main(argv[1]);
 	node_register_features();
 	return cli_main(&c, commands, N_COMMANDS, argc, argv);
 }

@@ -8,10 +8,12 @@
 #include "base/principal.h"
 #include "mcp/client/client.h"
 #include "mcp/params.h"
+#include "mcp/protocol.h"
 #include "os/subprocess_watchdog.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
+#include "upstream/config/grants.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/health.h"
 #include "upstream/diagnostics/output.h"
@@ -377,11 +379,31 @@ static void log_output(struct upstream *up, const char *prefix, const char *line
 		upstream_log(up->config, UPSTREAM_LOG_INFO, "%s%.*s", prefix, (int)len, line);
 }
 
+/* The kernel does not report what Landlock denies, so the upstream's own errors are the only
+ * evidence. The explanation is recorded like the launcher's messages. */
+static void explain_denial(struct instance *inst, struct bytes_view error)
+{
+	char explanation[256] = "sandbox: ";
+	const size_t start = strlen(explanation);
+	char text[2048];
+
+	if (inst->upstream->config->sandbox == NULL || error.len == 0 || error.len >= sizeof text ||
+	    memmem(error.at, error.len, "ermission denied", strlen("ermission denied")) == NULL)
+		return;
+	(void)snprintf(text, sizeof text, "%.*s", (int)error.len, (const char *)error.at);
+	secrets_redact(instance_secrets(inst), text, sizeof text);
+	if (grants_explain_error(inst->upstream->config, text, explanation + start,
+	                         sizeof explanation - start))
+		process_output_line(&inst->output, inst->upstream, instance_get_owner(inst),
+		                    explanation, strlen(explanation));
+}
+
 static void on_stderr(void *arg, const char *line, size_t len)
 {
 	struct instance *inst = arg;
 
 	process_output_line(&inst->output, inst->upstream, instance_get_owner(inst), line, len);
+	explain_denial(inst, (struct bytes_view){(const uint8_t *)line, len});
 }
 
 static uint8_t request_group(void *arg, uint64_t request_id)
@@ -747,6 +769,10 @@ static void handle_call_event(struct upstream_call *pending, const struct mcp_cl
 	value = event->type == CLIENT_EV_RESULT
 	            ? secrets_redact_result(instance_secrets(pending->instance), event->value)
 	            : secrets_redact_json(instance_secrets(pending->instance), event->value);
+	if (event->type == CLIENT_EV_RESULT &&
+	    pending->instance->upstream->config->sandbox != NULL &&
+	    mcp_result_is_error(payload_bytes(value)))
+		explain_denial(pending->instance, payload_bytes(value));
 	if (value == NULL && event->value != NULL)
 		upstream_call_abort(pending, status_text(ST_NOMEM));
 	else if (event->type == CLIENT_EV_RESULT)

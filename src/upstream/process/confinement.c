@@ -12,6 +12,8 @@
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/sandbox.h"
+#include "upstream/process/disk_quota.h"
+#include "upstream/process/pool.h"
 
 enum {
 	HOME_ID_BYTES = 12, /* of the hash */
@@ -26,6 +28,7 @@ struct confinement {
 	json_t *secret_paths;       /* set of secret files that entries have named; owned */
 	struct subprocess *sweeper; /* deletes expired home directories, or NULL */
 	int64_t next_sweep_ms;
+	struct disk_quota disk_quota;
 };
 
 struct confinement *confinement_new(void)
@@ -144,10 +147,20 @@ static void add_paths(struct buf *policy, const struct upstream *up)
 	QUEUE_EACH (pos, next, &set->upstreams) {
 		const struct upstream *other = CONTAINER_OF(pos, struct upstream, link);
 
-		if (other != up)
-			add_items(policy, SANDBOX_HIDE,
-			          json_object_get(other->config->sandbox, "write"));
+		if (other == up)
+			continue;
+		add_items(policy, SANDBOX_HIDE, json_object_get(other->config->sandbox, "write"));
+		add_items(policy, SANDBOX_FOREIGN, json_object_get(other->config->sandbox, "read"));
 	}
+}
+
+static void add_quotas(struct buf *policy, const struct upstream *up, struct instance_owner owner)
+{
+	char id[DISK_QUOTA_OWNER_SIZE];
+
+	disk_quota_owner(up, owner.principal, id);
+	add_item(policy, SANDBOX_OWNER_ID, id);
+	add_number(policy, SANDBOX_TASKS, process_pool_tasks_max(up->set->processes));
 }
 
 /* Whether NAME=VALUE is the node's own value of a variable that locates private files. */
@@ -209,6 +222,7 @@ enum status confinement_spawn(const struct upstream *up, struct instance_owner o
 		                        (struct bytes_view){(const uint8_t *)"", 0}, ret, errmsg);
 	begin_policy(&policy, up->set);
 	add_home(&policy, up, owner);
+	add_quotas(&policy, up, owner);
 	add_paths(&policy, up);
 	add_number(&policy, SANDBOX_MEMORY, config->memory_max);
 	add_number(&policy, SANDBOX_GUARD, (uint64_t)subprocess_watchdog_pid(config->watchdog));
@@ -258,8 +272,10 @@ void confinement_tick(struct upstream_set *set, int64_t now_ms)
 	char errmsg[SUBPROCESS_ERRMSG_MAX];
 	struct buf policy;
 
-	if (confinement->sweeper != NULL || now_ms < confinement->next_sweep_ms ||
-	    !uses_sandbox(set))
+	if (!uses_sandbox(set))
+		return;
+	disk_quota_tick(&confinement->disk_quota, set, now_ms);
+	if (confinement->sweeper != NULL || now_ms < confinement->next_sweep_ms)
 		return;
 	confinement->next_sweep_ms = now_ms + SWEEP_INTERVAL_MS;
 	begin_policy(&policy, set);
@@ -269,6 +285,7 @@ void confinement_tick(struct upstream_set *set, int64_t now_ms)
 
 void confinement_close(struct confinement *confinement)
 {
+	disk_quota_close(&confinement->disk_quota);
 	if (confinement->sweeper != NULL)
 		subprocess_kill(confinement->sweeper);
 	confinement->sweeper = NULL;

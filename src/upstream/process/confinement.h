@@ -31,10 +31,11 @@ CHECKED enum status confinement_spawn(const struct upstream *up, struct instance
                                       const struct subprocess_ops *ops, struct subprocess **ret,
                                       char errmsg[SUBPROCESS_ERRMSG_MAX]);
 
-/* Once per hour, start a process that deletes expired home directories. now_ms is monotonic. */
+/* Keep the disk monitor running, and once per hour start a process that deletes expired home
+ * directories. now_ms is monotonic. */
 void confinement_tick(struct upstream_set *set, int64_t now_ms);
 
-/* Kill that process if it is running. */
+/* Kill those processes if they are running. */
 void confinement_close(struct confinement *confinement);
 
 #endif

@@ -23,6 +23,8 @@ enum {
 	FULL_AFTER_REJECTION_MS = 1000,
 	FULL_AFTER_BLOCKED_START_MS = 15000, /* keeps an instance from returning at once */
 	EVICTION_LOG_INTERVAL_MS = 10000,
+	TASK_RESERVE_MAX = 256, /* processes and threads that are kept free for the node itself */
+	CAUSE_MAX = 256,        /* bytes */
 };
 
 /* The limit that prevents a start. */
@@ -48,6 +50,7 @@ struct principal {
 	unsigned processes;
 	uint64_t weight;      /* their memory for LIMIT_MEMORY, otherwise their number */
 	uint64_t senior_room; /* weight that may still be spared for its age */
+	uint64_t tasks;       /* scratch space of find_task_hog() */
 	char name[];
 };
 
@@ -70,14 +73,16 @@ struct pool_process {
 	void *arg; /* of ops; NULL once exiting, as is principal */
 	struct principal *principal;
 	bool queued;
-	bool busy;             /* it was using the CPU at the last report, or is too new to know */
-	bool settled;          /* it was measured after its first call, or is a ready spare */
-	pid_t pid;             /* 0 until spawned */
-	int64_t since_ms;      /* when it was queued or admitted */
-	int64_t unblocked_ms;  /* when a report last showed that it was not blocked, or 0 */
-	uint64_t memory;       /* bytes of its process tree at the last report */
-	uint64_t visible_from; /* first report that began after it was queued or spawned */
-	uint64_t settles_from; /* first report after its first call finished, or 0 */
+	bool busy;            /* it was using the CPU at the last report, or is too new to know */
+	bool settled;         /* it was measured after its first call, or is a ready spare */
+	pid_t pid;            /* 0 until spawned */
+	int64_t since_ms;     /* when it was queued or admitted */
+	int64_t unblocked_ms; /* when a report last showed that it was not blocked, or 0 */
+	uint64_t memory;      /* bytes of its process tree at the last report */
+	uint64_t tasks;       /* its processes and threads at the last report */
+	char condemned_for[CAUSE_MAX]; /* see process_pool_condemn(); otherwise empty */
+	uint64_t visible_from;         /* first report that began after it was queued or spawned */
+	uint64_t settles_from;         /* first report after its first call finished, or 0 */
 };
 
 /* The pool's state for one upstream. */
@@ -103,6 +108,7 @@ struct process_pool {
 	struct queue principals;
 	/* The memory budget, lowered if the node or other programs leave less than that. */
 	uint64_t memory_limit;
+	bool has_condemned;       /* a process is waiting for a report to be killed */
 	int64_t within_limit_ms;  /* when a report last showed no shortage */
 	int64_t log_eviction_ms;  /* when the next eviction may be logged */
 	int64_t blocked_until_ms; /* until then, other nodes are preferred for new processes */
@@ -585,7 +591,7 @@ static void update_monitor_rate(const struct process_pool *pool)
 {
 	enum process_monitor_rate rate = PROCESS_MONITOR_FAST;
 
-	if (queue_empty(&pool->lanes))
+	if (queue_empty(&pool->lanes) && !pool->has_condemned)
 		rate = queue_empty(&pool->running) && queue_empty(&pool->exiting)
 		           ? PROCESS_MONITOR_OFF
 		           : PROCESS_MONITOR_NORMAL;
@@ -809,6 +815,7 @@ static void update_running(struct process_pool *pool, const struct process_repor
 		if (report->sequence < process->visible_from)
 			continue;
 		process->memory = tree.memory;
+		process->tasks = tree.tasks;
 		process->busy = tree.busy;
 		if (!tree.blocked || process->unblocked_ms == 0)
 			process->unblocked_ms = upstream_set_now_ms(pool->set);
@@ -879,23 +886,32 @@ static bool may_kill(const struct process_pool *pool, const struct pool_process 
 	       upstream_set_now_ms(pool->set) - pool->within_limit_ms >= SHORTAGE_GRACE_MS;
 }
 
+/* circumstances follows the word "killed" in the message. */
 static void kill_process(struct pool_process *process, const struct process_report *report,
-                         const char *limit_text)
+                         const char *circumstances, const char *limit_text)
 {
 	const struct process_tree tree = process_report_find(report, process->pid);
 	const struct process_activity activity = activity_of(process);
 	char reason[UPSTREAM_REASON_MAX];
 
 	process_tree_kill(&tree);
-	process->upstream->account->memory_kills++;
-	(void)snprintf(reason, sizeof reason, "killed while using %" PRIu64 " MiB, because %s%s",
-	               process->memory >> 20, limit_text,
+	(void)snprintf(reason, sizeof reason, "killed%s because %s%s", circumstances, limit_text,
 	               activity.ready ? "" : ". The call did not run");
 	/* The start did not fail by itself, so it needs neither a backoff delay nor a probe. */
 	process->ops->stop(process->arg,
 	                   !activity.ready && activity.has_client ? POOL_STOP_INTERRUPTED
 	                                                          : POOL_STOP_FAILED,
 	                   reason);
+}
+
+static void kill_for_memory(struct pool_process *process, const struct process_report *report,
+                            const char *limit_text)
+{
+	char usage[64];
+
+	process->upstream->account->memory_kills++;
+	(void)snprintf(usage, sizeof usage, " while using %" PRIu64 " MiB,", process->memory >> 20);
+	kill_process(process, report, usage, limit_text);
 }
 
 /* Stop processes until the rest fit. Each iteration removes one that has been measured. */
@@ -915,7 +931,7 @@ static void enforce_memory_limit(struct process_pool *pool, const struct process
 		if (idle != NULL)
 			evict(pool, idle, limit_text);
 		else if (largest->memory > 0 && may_kill(pool, largest, used))
-			kill_process(largest, report, limit_text);
+			kill_for_memory(largest, report, limit_text);
 		else
 			return;
 	}
@@ -951,6 +967,81 @@ static bool abandon_blocked_start(struct process_pool *pool, const struct proces
 	return false;
 }
 
+/* --- Task and disk quotas -------------------------------------------------------------------- */
+
+uint64_t process_pool_tasks_max(const struct process_pool *pool)
+{
+	return pool->host.tasks - smaller(pool->host.tasks / 4, TASK_RESERVE_MAX);
+}
+
+/* Return the largest process of a user that has more than quota tasks, or NULL. Other principals
+ * stand for many clients, so the quota applies to each of their processes. */
+static struct pool_process *find_task_hog(const struct process_pool *pool, uint64_t quota)
+{
+	struct pool_process *largest = NULL;
+
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next)
+		process_at(pos)->principal->tasks = 0;
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next)
+		process_at(pos)->principal->tasks += process_at(pos)->tasks;
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		struct pool_process *process = process_at(pos);
+		const char *name = process->principal->name;
+		const bool is_user = principal_is_user(name, strlen(name));
+
+		if ((is_user ? process->principal->tasks : process->tasks) > quota &&
+		    (largest == NULL || process->tasks > largest->tasks))
+			largest = process;
+	}
+	return largest;
+}
+
+static struct pool_process *find_condemned(const struct process_pool *pool)
+{
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		if (process_at(pos)->condemned_for[0] != '\0')
+			return process_at(pos);
+	}
+	return NULL;
+}
+
+static void enforce_quotas(struct process_pool *pool, const struct process_report *report)
+{
+	const uint64_t quota = process_pool_tasks_max(pool) / 2;
+	struct pool_process *process;
+	char cause[CAUSE_MAX];
+
+	while ((process = find_task_hog(pool, quota)) != NULL) {
+		(void)snprintf(cause, sizeof cause,
+		               "its user exceeded the task quota of %" PRIu64
+		               " processes and threads, which follows from the node's limit of "
+		               "%" PRIu64 " (TasksMax, pids.max or RLIMIT_NPROC)",
+		               quota, pool->host.tasks);
+		kill_process(process, report, "", cause);
+	}
+	while ((process = find_condemned(pool)) != NULL)
+		kill_process(process, report, "", process->condemned_for);
+	pool->has_condemned = false;
+}
+
+void process_pool_condemn(struct process_pool *pool,
+                          bool (*matches)(const void *arg, const struct upstream *up,
+                                          const char *principal),
+                          const void *arg, const char *cause)
+{
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		struct pool_process *process = process_at(pos);
+
+		if (!matches(arg, process->upstream, process->principal->name))
+			continue;
+		(void)snprintf(process->condemned_for, sizeof process->condemned_for, "%s", cause);
+		pool->has_condemned = true;
+	}
+	update_monitor_rate(pool);
+}
+
+/* --- Reports --------------------------------------------------------------------------------- */
+
 static void on_report(void *arg, const struct process_report *report)
 {
 	struct process_pool *pool = arg;
@@ -964,6 +1055,7 @@ static void on_report(void *arg, const struct process_report *report)
 	obtainable += running_memory(pool, NULL);
 	obtainable -= smaller(obtainable, free_reserve(pool));
 	pool->memory_limit = smaller(pool->limits.memory, obtainable);
+	enforce_quotas(pool, report);
 	enforce_memory_limit(pool, report);
 	while (abandon_blocked_start(pool, report))
 		continue;

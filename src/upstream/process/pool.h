@@ -93,6 +93,17 @@ bool process_pool_transfer(struct pool_process *process, const char *principal_n
 /* Notify the pool that the process completed its handshake or a call, which may make room. */
 void process_pool_notify(struct pool_process *process);
 
+/* Kill the running processes for which matches() returns true, as soon as their descendants are
+ * known. principal is empty for a spare or shared process. cause completes the message "killed
+ * because", and is copied. */
+void process_pool_condemn(struct process_pool *pool,
+                          bool (*matches)(const void *arg, const struct upstream *up,
+                                          const char *principal),
+                          const void *arg, const char *cause);
+/* Return how many processes and threads may exist before upstreams cannot create more. The rest of
+ * the host's limit is reserved for the node. */
+uint64_t process_pool_tasks_max(const struct process_pool *pool);
+
 /* Return whether a new process of up would fit. Failed starts are not considered. */
 enum upstream_capacity process_pool_capacity(const struct upstream *up);
 /* Fill in the fields of stats that concern limits, memory and the queue. */

@@ -1,0 +1,101 @@
+#include "upstream/process/disk_quota.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <openssl/evp.h>
+
+#include "os/subprocess.h"
+#include "sandbox/disk_monitor.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/process/pool.h"
+
+enum { RESTART_DELAY_MS = 1000, REPORT_MAX = 1024 /* bytes */ };
+
+void disk_quota_owner(const struct upstream *up, const char *principal,
+                      char ret[DISK_QUOTA_OWNER_SIZE])
+{
+	const bool has_principal = principal != NULL && principal[0] != '\0';
+	const char *name = has_principal ? principal : up->config->name;
+	unsigned char hash[EVP_MAX_MD_SIZE] = {0};
+
+	(void)EVP_Digest(name, strlen(name), hash, NULL, EVP_sha256(), NULL);
+	hash[0] = has_principal;
+	for (size_t i = 0; i < DISK_QUOTA_OWNER_SIZE / 2; i++)
+		(void)snprintf(ret + 2 * i, DISK_QUOTA_OWNER_SIZE - 2 * i, "%02x", hash[i]);
+}
+
+static bool is_reported(const void *arg, const struct upstream *up, const char *principal)
+{
+	const char *report = arg;
+	char owner[DISK_QUOTA_OWNER_SIZE];
+
+	disk_quota_owner(up, principal, owner);
+	return up->config->sandbox != NULL &&
+	       (strncmp(report, owner, strlen(owner)) == 0 ||
+	        strncmp(report, DISK_MONITOR_EVERYONE, strlen(DISK_MONITOR_EVERYONE)) == 0);
+}
+
+static void on_monitor_report(void *arg, const char *line, size_t len)
+{
+	const struct disk_quota *quota = arg;
+	const char *space = memchr(line, ' ', len);
+
+	if (space != NULL)
+		process_pool_condemn(quota->set->processes, is_reported, line, space + 1);
+}
+
+static void on_monitor_exit(void *arg, const struct subprocess_result *result)
+{
+	struct disk_quota *quota = arg;
+
+	(void)result; /* the next tick starts another */
+	quota->monitor = NULL;
+}
+
+/* Return the entry of the environment that locates the node's libraries, or NULL. */
+static char *find_library_path(void)
+{
+	char *const *variable = environ;
+
+	while (*variable != NULL && strstr(*variable, "LD_LIBRARY_PATH=") != *variable)
+		variable++;
+	return *variable;
+}
+
+void disk_quota_tick(struct disk_quota *quota, struct upstream_set *set, int64_t now_ms)
+{
+	static char program_name[] = DISK_MONITOR_PROGRAM;
+	char homes[PATH_MAX];
+	char *argv[] = {program_name, homes, NULL};
+	char *env[] = {find_library_path(), NULL};
+	const struct subprocess_config config = {.argv = argv,
+	                                         .program = "/proc/self/exe",
+	                                         .env = env,
+	                                         .output_max = REPORT_MAX,
+	                                         .interactive = true,
+	                                         .line_mode = true,
+	                                         .watchdog = set->guard};
+	const struct subprocess_ops ops = {
+	    .arg = quota, .on_stdout = on_monitor_report, .on_exit = on_monitor_exit};
+	char errmsg[SUBPROCESS_ERRMSG_MAX];
+
+	if (quota->monitor != NULL || now_ms < quota->next_start_ms)
+		return;
+	(void)snprintf(homes, sizeof homes, "%s", set->options.sandbox.homes);
+	quota->set = set;
+	quota->next_start_ms = now_ms + RESTART_DELAY_MS;
+	if (subprocess_start(set->loop, &config, &ops, (struct bytes_view){(const uint8_t *)"", 0},
+	                     &quota->monitor, errmsg) != ST_OK)
+		quota->monitor = NULL;
+}
+
+void disk_quota_close(struct disk_quota *quota)
+{
+	if (quota->monitor != NULL)
+		subprocess_kill(quota->monitor);
+	quota->monitor = NULL;
+}

@@ -1,0 +1,32 @@
+/* Runs the disk monitor (sandbox/disk_monitor.h), and kills the processes of the owners that it
+ * reports. HTTP thread only. */
+#ifndef UPSTREAM_PROCESS_DISK_QUOTA_H
+#define UPSTREAM_PROCESS_DISK_QUOTA_H
+
+#include <stdint.h>
+
+struct subprocess;
+struct upstream;
+struct upstream_set;
+
+enum { DISK_QUOTA_OWNER_SIZE = 33 }; /* including the NUL */
+
+/* It starts zeroed, and its fields are private. */
+struct disk_quota {
+	struct upstream_set *set;
+	struct subprocess *monitor; /* NULL if it is not running */
+	int64_t next_start_ms;
+};
+
+/* Write the ID of the owner that a process's files are charged to: its principal, or its upstream
+ * if principal is NULL or empty. */
+void disk_quota_owner(const struct upstream *up, const char *principal,
+                      char ret[DISK_QUOTA_OWNER_SIZE]);
+
+/* Start the monitor if it is not running, at most once per second. now_ms is monotonic. */
+void disk_quota_tick(struct disk_quota *quota, struct upstream_set *set, int64_t now_ms);
+
+/* Kill the monitor if it is running. */
+void disk_quota_close(struct disk_quota *quota);
+
+#endif

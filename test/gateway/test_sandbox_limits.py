@@ -1,0 +1,136 @@
+"""What a sandboxed upstream can read and use up, and how denials are explained. See doc/guides/sandbox.md."""
+
+import json
+import os
+import pathlib
+
+import pytest
+
+import team
+from lab import wait_until
+from test_sandbox import DEBIAN_12_ABI, hostile, sandboxed
+
+FILL = "for i in range(200): open(f'fill{i}', 'wb').write(bytes(1 << 20))"
+HOLD = "os.held = []\nfor i in range(200): os.held.append(f := __import__('tempfile').TemporaryFile()); f.write(bytes(1 << 20))"
+BURY = "for i in range(100): os.mkdir('d' * 200); os.chdir('d' * 200)\n" + FILL
+HIDE = "os.mkdir('locked', 0o300); os.chdir('locked')\n" + FILL
+SCATTER = "for i in range(9000): open(f'empty{i}', 'w')"
+# Neither a directory nor a descriptor shows a file that waits in a socket.
+SMUGGLE = """os.held = socket.socketpair()
+for i in range(200):
+    with __import__('tempfile').TemporaryFile() as f: socket.send_fds(os.held[0], [b'x'], [f.fileno()]); f.write(bytes(1 << 20))"""
+
+
+def with_mounts(script):
+    """Return a command prefix that runs a shell script in a new mount namespace."""
+    return "unshare", "--mount", "sh", "-ec", script + '\nexec "$@"', "sh"
+
+
+def start(lab, under, *upstreams):
+    lab.nodes[0].start(under=under)
+    lab.wait_serving()
+    for name in upstreams:
+        wait_until(lambda name=name: lab.log.grep(f"MCP server {name}: [0-9]+ tool"), 30, f"{name} is up")
+    return lab.nodes[0]
+
+
+def until_killed(node, name, code):
+    """Run code as a new user, keep the call open, and return the response as text."""
+    code = f"try: exec({code!r})\nexcept OSError: pass\n__import__('time').sleep(25)"
+    return json.dumps(team.User(node, name).initialize().request("tools/call", name="a_run", arguments={"code": code}))
+
+
+def test_files_of_other_upstreams():
+    """an upstream reads neither private files below /etc nor the files granted to another"""
+    if not os.path.isdir("/etc/opt"):
+        pytest.skip("/etc/opt does not exist")
+    common = ["/etc/passwd", "/usr/bin/env"]
+
+    def servers(top):
+        (top / "project/data").mkdir(parents=True)
+        (top / "project/data/key").touch()
+        (top / "project/public").touch()
+        return {"crm": hostile(top, sandbox={"read": ["/etc/opt/crm/granted", "project/data", "/usr/lib", *common]}),
+                "a": hostile(top, cwd=str(top / "project"))}
+
+    with sandboxed(servers, DEBIAN_12_ABI) as lab:
+        node = start(lab, with_mounts("mount -t tmpfs -o mode=755 none /etc/opt; cd /etc/opt; umask 22; mkdir crm closed\n"
+                                      "touch crm/granted crm/private crm/public closed/file\n"
+                                      "chmod 640 crm/private; chmod 750 closed"), "crm", "a")
+        alice = team.User(node, "alice").initialize()
+        granted = ["/etc/opt/crm/granted", f"{lab.directory}/project/data/key"]
+        for path in granted:
+            assert alice.call("crm_run", code=f"open('{path}')") == "ok ", path
+        for path in granted + ["/etc/opt/crm/private", "/etc/opt/closed/file"]:
+            assert "Permission denied" in alice.call("a_run", code=f"open('{path}')"), path
+        for path in common + ["/etc/opt/crm/public", "public"]:
+            assert alice.call("a_run", code=f"open('{path}')") == "ok ", path
+
+
+def test_task_quota():
+    """a user with too many processes or threads is stopped, and the node keeps a reserve"""
+    with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
+        # The kernel exempts root from the limit, so other tests' processes do not count.
+        node = start(lab, ("prlimit", "--nproc=100"), "a")
+        alice = team.User(node, "alice").initialize()
+        assert alice.call("a_run", code="result = resource.getrlimit(resource.RLIMIT_NPROC)") == "ok (75, 75)"
+        mine = alice.call("a_run", code="for _ in range(20): subprocess.Popen(['sleep', '60'])\nresult = os.getpid()")
+        threads = "import threading, time\nfor _ in range(50): threading.Thread(target=time.sleep, args=[60]).start()"
+        assert "task quota of 37" in until_killed(node, "bob", threads)
+        half = "for _ in range(25): subprocess.Popen(['sleep', '60'], start_new_session=True)"
+        assert team.User(node, "carol").initialize().call("a_run", code=half) == "ok "
+        team.User(node, "carol").initialize().request("tools/call", name="a_run", arguments={"code": half})
+        wait_until(lambda: len(lab.log.grep("a: killed because its user exceeded the task quota")) == 2, 30,
+                   "a user's instances are counted together")
+        assert alice.call("a_run", code="result = os.getpid()") == mine
+
+
+def test_disk_quota():
+    """a user who fills the disk of the homes is stopped, and the space is freed"""
+    with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
+        homes = pathlib.Path(lab.directory, "homes")
+        homes.mkdir()
+        lab.settings["ERLMCP_UPSTREAM_HOME_DIR"] = str(homes)
+        node = start(lab, with_mounts(f"mount -t tmpfs -o size=64m,nr_inodes=4000 none {homes}"), "a")
+        alice = team.User(node, "alice").initialize()
+
+        def is_freed():
+            usage = os.statvfs(f"/proc/{node.pid()}/root{homes}")
+            return usage.f_bavail > usage.f_blocks * 0.9 and usage.f_ffree > usage.f_files * 0.9
+
+        mine = alice.call("a_run", code="open('mine', 'wb').write(bytes(1 << 20)); result = os.getpid()")
+        for number, code in enumerate([FILL, HOLD, BURY, HIDE, SCATTER]):
+            assert "exceeded the disk quota" in until_killed(node, f"user{number}", code), code
+            wait_until(is_freed, 30, "the space is freed")
+        assert alice.call("a_run", code="open('mine'); result = os.getpid()") == mine
+        assert lab.log.grep("a: killed because its user exceeded the disk quota.* inodes in upstream_home_dir")
+        assert "almost out of space" in until_killed(node, "bob", SMUGGLE)
+        wait_until(is_freed, 30, "the space is freed")
+
+
+def test_missing_grants_are_explained():
+    """validate warns about arguments that are not granted, and the log and status name denied paths"""
+    def servers(top):
+        (top / "docs").mkdir()
+        (top / "docs/file").touch()
+        args = [str(top / "hostile_server.py"), f"{top}/docs", f"--config={top}/docs/file", "/usr/share", "/no/such/path"]
+        return {"a": hostile(top, args=args), "granted": hostile(top, args=args, sandbox={"read": ["docs"]}),
+                "open": hostile(top, args=args, sandbox=False)}
+
+    with sandboxed(servers, DEBIAN_12_ABI) as lab:
+        docs = f"{lab.directory}/docs"
+        done = lab.nodes[0].run("erlmcp", "validate", "--json")
+        assert done.returncode == 0, done
+        warnings = [problem["message"] for problem in json.loads(done.stdout)["problems"] if "sandbox" in problem["message"]]
+        assert warnings == [f'a: the sandbox does not grant {path}, which is in "args"'
+                            for path in (docs, f"{docs}/file")]
+        node = lab.serve("a", "granted").nodes[0]
+        assert lab.log.grep(f"a: .*sandbox: denied access to the argument {docs};.*sandbox.read")
+        assert not lab.log.grep("granted: .*denied")
+        alice = team.User(node, "alice").initialize()
+        alice.call("granted_run", code=f"subprocess.run(['touch', '{docs}/new'])")
+        wait_until(lambda: lab.log.grep(f"granted: .*denied access to {docs}/new; .* sandbox.write"), 30, "the log names it")
+        error = {"isError": True, "content": [{"type": "text", "text": f"EACCES: permission denied, open '{docs}/file'"}]}
+        alice.request("tools/call", name="a_run", arguments={"code": (
+            f"import json, __main__\nprint(json.dumps(dict(jsonrpc='2.0', id=__main__.message['id'], result={error})), flush=True)")})
+        wait_until(lambda: lab.log.grep(f"a: .*denied access to {docs}/file; .* sandbox.read"), 30, "a tool's error is explained")
