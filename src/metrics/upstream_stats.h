@@ -72,6 +72,7 @@ struct upstream_stats {
 	bool failing;              /* most recent calls fail, or see UPSTREAM_FAILING_CALLS */
 	char last_error[256];      /* empty if the upstream has never failed */
 	char last_stderr[256];     /* most recent output on standard error */
+	char last_denial[256];     /* what the sandbox denied most recently, or empty */
 };
 
 enum { UPSTREAMS_MAX = 256 }; /* maximum number of upstreams reported */

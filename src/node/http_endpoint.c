@@ -17,6 +17,7 @@
 #include "node/memory_budgets.h"
 #include "node/node_internal.h"
 #include "node/node_metrics.h"
+#include "node/sandbox_cluster.h"
 #include "node/sandbox_options.h"
 #include "node/service_view.h"
 #include "node/status_json.h"
@@ -272,10 +273,13 @@ static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX
 	               .starts = c->upstream_starts_max,
 	               .memory = (uint64_t)c->upstream_memory_max}};
 	enum status st = ST_NOMEM;
+	bool ready;
 
 	if (c->mcp_servers_file[0] == '\0')
 		return ST_OK;
-	if (sandbox_options_init(c, &options.sandbox))
+	ready = sandbox_options_init(c, &options.sandbox);
+	options.sandbox.cluster_fd = sandbox_cluster_open(n);
+	if (ready && options.sandbox.cluster_fd > 0)
 		st =
 		    upstream_set_open(c->mcp_servers_file, &options, &ops, &n->upstream_set, error);
 	/* The cluster needs a member's vote. No earlier copy of the file is used instead, because
@@ -312,6 +316,7 @@ void node_close_mcp(struct node *n)
 	service_view_free(n->service_view);
 	features_close();
 	upstream_set_free(n->upstream_set);
+	sandbox_cluster_close(n);
 	free(n->upstream_stats);
 }
 

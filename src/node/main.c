@@ -26,6 +26,7 @@
 #include "node/node_internal.h"
 #include "node/node_metrics.h"
 #include "node/offline_recovery.h"
+#include "node/sandbox_cluster.h"
 #include "node/sandbox_options.h"
 #include "os/host_limits.h"
 #include "os/lockfile.h"
@@ -398,6 +399,7 @@ static void on_loop_iteration(void *arg)
 	enum status reason;
 
 	data_watch_tick(n, start_us);
+	sandbox_cluster_tick(n, start_us);
 	(void)core_run(n->core);
 	/* Send before writing locally, so that the peers' disk writes overlap with ours. */
 	net_flush(n->net);

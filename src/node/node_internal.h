@@ -88,6 +88,8 @@ struct node {
 	struct feature_host features;
 	bool http_required;                /* a busy HTTP port is a startup error */
 	struct upstream_set *upstream_set; /* upstream MCP servers, or NULL */
+	int sandbox_cluster_fd;            /* see sandbox_cluster.h; 0 or -1 if not open */
+	int64_t sandbox_cluster_us;        /* when it was last written */
 	struct service_view *service_view; /* NULL until the status page is opened; owned */
 	struct frontend_stats http_stats;  /* latest counters from the HTTP thread */
 	struct node_load_progress progress;

@@ -591,8 +591,12 @@ static int spawn(const struct subprocess_config *config, const int child_fds[STD
 	    config->dir == NULL ? 0 : posix_spawn_file_actions_addchdir_np(&actions, config->dir);
 	for (int i = 0; error == 0 && i < STDIO_FDS; i++)
 		error = posix_spawn_file_actions_adddup2(&actions, child_fds[i], i);
+	if (error == 0 && config->extra_fd != 0)
+		error = posix_spawn_file_actions_adddup2(&actions, config->extra_fd,
+		                                         SUBPROCESS_EXTRA_FD);
 	if (error == 0)
-		error = posix_spawn_file_actions_addclosefrom_np(&actions, STDIO_FDS);
+		error = posix_spawn_file_actions_addclosefrom_np(
+		    &actions, STDIO_FDS + (config->extra_fd != 0));
 	if (error == 0)
 		error =
 		    posix_spawnp(ret, config->program != NULL ? config->program : config->argv[0],

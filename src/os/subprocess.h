@@ -31,7 +31,8 @@ enum {
 	SUBPROCESS_INPUT_MAX = 64 << 20, /* bytes queued for stdin */
 	SUBPROCESS_GRACE_MS = 500,       /* from closing stdin to SIGTERM, then to SIGKILL */
 	SUBPROCESS_OVERFLOW_FACTOR = 16, /* see on_stdout_overflow */
-	SUBPROCESS_NICE = 10,            /* added to our nice value, as by nice(1) */
+	SUBPROCESS_EXTRA_FD = 3,
+	SUBPROCESS_NICE = 10, /* added to our nice value, as by nice(1) */
 };
 
 /* Command line, environment and resource limits of a child process. */
@@ -40,6 +41,7 @@ struct subprocess_config {
 	const char *program;    /* file to execute instead of argv[0], or NULL */
 	char *const *env;       /* the complete environment, NULL-terminated */
 	const char *dir;        /* working directory, or NULL to inherit it */
+	int extra_fd;           /* inherited as SUBPROCESS_EXTRA_FD, unless it is 0 */
 	uint64_t memory_max;    /* bytes per process (RLIMIT_DATA); 0 for no limit */
 	int64_t timeout_ms;     /* maximum run time; 0 for no limit */
 	size_t output_max;      /* stdout limit in bytes; per line in line_mode */

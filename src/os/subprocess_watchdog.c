@@ -129,11 +129,6 @@ void subprocess_watchdog_close(struct subprocess_watchdog *watchdog)
 	free(watchdog);
 }
 
-pid_t subprocess_watchdog_pid(const struct subprocess_watchdog *watchdog)
-{
-	return watchdog->pid;
-}
-
 /* Send a message to the watchdog. The write is atomic because it is smaller than PIPE_BUF. */
 static void send_message(const struct subprocess_watchdog *watchdog, struct watchdog_message msg)
 {

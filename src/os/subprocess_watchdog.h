@@ -34,7 +34,4 @@ void subprocess_watchdog_heartbeat(struct subprocess_watchdog *watchdog);
 /* Unregister a process group without killing it. Call this before the kernel can reuse its ID. */
 void subprocess_watchdog_remove(struct subprocess_watchdog *watchdog, pid_t group);
 
-/* Return the ID of the watchdog's process, which leads its own process group. */
-pid_t subprocess_watchdog_pid(const struct subprocess_watchdog *watchdog);
-
 #endif

@@ -5,8 +5,7 @@
  *   os/line_writer.h   lines that must become durable
  *   os/loop_thread.h   a second event loop
  *
- * Each has its own threads, so that a hanging disk stops nothing else. Start them before any
- * upstream process: the sandbox protects only older threads from signals (sandbox/filter.c). */
+ * Each has its own threads, so that a hanging disk stops nothing else. */
 #ifndef OS_THREAD_H
 #define OS_THREAD_H
 

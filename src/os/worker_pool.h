@@ -24,9 +24,8 @@ struct worker_pool {
 /* Initialize an empty pool. It holds no resources until it starts a thread. */
 void worker_pool_init(struct worker_pool *pool, struct uv_loop_s *loop);
 
-/* Start n idle threads in advance. A thread that starts after a subprocess is not protected from it
- * (sandbox/filter.c), and cannot start at all once subprocesses have exhausted the task limit.
- * Returns ST_NOMEM if a thread cannot be started; the pool must still be closed. */
+/* Start n idle threads in advance. A thread cannot start once subprocesses have exhausted the task
+ * limit. Returns ST_NOMEM if a thread cannot be started; the pool must still be closed. */
 CHECKED enum status worker_pool_reserve(struct worker_pool *pool, unsigned n);
 
 /* Run work(arg) on a worker thread, then done(arg) on the loop thread. The pool must stay allocated

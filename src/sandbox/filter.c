@@ -1,22 +1,34 @@
-/* The seccomp filter, which closes what Landlock leaves open. A system call of another ABI, such as
+/* The seccomp filters, which close what Landlock leaves open. A system call of another ABI, such as
  * i386 or x32, would bypass these rules, and kills the process instead. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/filter.h>
+#include <linux/fs.h>
+#include <linux/fsverity.h>
 #include <linux/ioprio.h>
+#include <linux/seccomp.h>
 #include <linux/sockios.h>
+#include <netinet/tcp.h>
+#include <netinet/udp.h>
 #include <seccomp.h>
-#include <signal.h>
 #include <stdint.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
+#include "sandbox/attributes.h"
+#include "sandbox/datagrams.h"
 #include "sandbox/internal.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+/* Values that are newer than the headers of Debian 12. Recent calls have the same numbers on all
+ * architectures. */
+enum { CALL_FCHMODAT2 = 452, CALL_SETXATTRAT = 463, FILTER_WAIT_KILLABLE = 1 << 5 };
 
 /* A system call and the index of one of its arguments. */
 struct call_argument {
@@ -32,28 +44,53 @@ static const int unavailable_calls[] = {
     SCMP_SYS(keyctl)};
 /* Landlock denies mount(), but not the creation of a detached mount in a new user namespace. An
  * overlay file system then writes to its work directory without any check. */
-static const int denied_calls[] = {SCMP_SYS(fsopen),
-                                   SCMP_SYS(fspick),
-                                   SCMP_SYS(fsconfig),
-                                   SCMP_SYS(fsmount),
-                                   SCMP_SYS(ptrace),
-                                   SCMP_SYS(process_vm_readv),
-                                   SCMP_SYS(process_vm_writev),
-                                   SCMP_SYS(pidfd_getfd),
-                                   SCMP_SYS(bpf),
-                                   SCMP_SYS(perf_event_open),
-                                   SCMP_SYS(open_by_handle_at)};
+static const int denied_calls[] = {SCMP_SYS(fsopen),           SCMP_SYS(fspick),
+                                   SCMP_SYS(fsconfig),         SCMP_SYS(fsmount),
+                                   SCMP_SYS(open_tree),        SCMP_SYS(ptrace),
+                                   SCMP_SYS(process_vm_readv), SCMP_SYS(process_vm_writev),
+                                   SCMP_SYS(pidfd_getfd),      SCMP_SYS(bpf),
+                                   SCMP_SYS(perf_event_open),  SCMP_SYS(open_by_handle_at)};
 
 static const struct call_argument open_flags[] = {{SCMP_SYS(open), 1}, {SCMP_SYS(openat), 2}};
-static const struct call_argument signal_targets[] = {{SCMP_SYS(kill), 0},
-                                                      {SCMP_SYS(tkill), 0},
-                                                      {SCMP_SYS(tgkill), 0},
-                                                      {SCMP_SYS(rt_sigqueueinfo), 0},
-                                                      {SCMP_SYS(rt_tgsigqueueinfo), 0}};
+static const struct call_argument send_flags[] = {
+    {SCMP_SYS(sendto), 3}, {SCMP_SYS(sendmsg), 2}, {SCMP_SYS(sendmmsg), 3}};
 static const struct call_argument scheduling_targets[] = {
     {SCMP_SYS(setpriority), 1},       {SCMP_SYS(ioprio_set), 1},
     {SCMP_SYS(sched_setattr), 0},     {SCMP_SYS(sched_setparam), 0},
     {SCMP_SYS(sched_setaffinity), 0}, {SCMP_SYS(sched_setscheduler), 0}};
+
+static const int attribute_calls[] = {SCMP_SYS(setxattr),     SCMP_SYS(lsetxattr),
+                                      SCMP_SYS(fsetxattr),    SCMP_SYS(removexattr),
+                                      SCMP_SYS(lremovexattr), SCMP_SYS(fremovexattr)};
+/* These need only a descriptor that is open for reading. */
+static const uint32_t attribute_ioctls[] = {FS_IOC_SETFLAGS, FS_IOC_FSSETXATTR, FS_IOC_SETVERSION,
+                                            FS_IOC_ENABLE_VERITY, FS_IOC_SET_ENCRYPTION_POLICY};
+
+static const int supervised_calls[] = {SCMP_SYS(socket),  SCMP_SYS(bind),    SCMP_SYS(listen),
+                                       SCMP_SYS(connect), SCMP_SYS(kill),    SCMP_SYS(setsid),
+                                       SCMP_SYS(setpgid), SCMP_SYS(getpgrp), SCMP_SYS(getpgid)};
+static const int signal_calls[] = {SCMP_SYS(tkill), SCMP_SYS(tgkill), SCMP_SYS(rt_sigqueueinfo),
+                                   SCMP_SYS(rt_tgsigqueueinfo)};
+static const int sending_calls[] = {SCMP_SYS(write), SCMP_SYS(writev), SCMP_SYS(sendto),
+                                    SCMP_SYS(sendmsg), SCMP_SYS(sendmmsg)};
+
+/* Socket options that share a port with another process, connect without connect(), or send packets
+ * elsewhere than to the address that was checked. An error of 0 reports success without effect. */
+static const struct {
+	uint32_t level;
+	uint32_t name;
+	unsigned error;
+} socket_options[] = {
+    {SOL_SOCKET, SO_REUSEADDR, 0},
+    {SOL_SOCKET, SO_REUSEPORT, 0},
+    {SOL_SOCKET, SO_BINDTODEVICE, EPERM},
+    {SOL_SOCKET, SO_BINDTOIFINDEX, EPERM},
+    {IPPROTO_TCP, TCP_FASTOPEN_CONNECT, ENOPROTOOPT},
+    {IPPROTO_UDP, UDP_SEGMENT, ENOPROTOOPT},
+    {IPPROTO_IP, IP_OPTIONS, EPERM},
+    {IPPROTO_IPV6, IPV6_RTHDR, EPERM},
+    {IPPROTO_IPV6, IPV6_2292PKTOPTIONS, EPERM},
+};
 
 static void check(int result)
 {
@@ -95,50 +132,85 @@ static void restrict_files(scmp_filter_ctx filter, unsigned abi)
 	}
 }
 
-static void shield_task(scmp_filter_ctx filter, unsigned abi, pid_t id)
+static struct scmp_arg_cmp int_equals(unsigned argument, uint32_t value)
 {
-	for (size_t i = 0; i < COUNT(scheduling_targets); i++)
-		deny_masked(filter, scheduling_targets[i], UINT32_MAX, (uint32_t)id);
-	for (size_t i = 0; i < COUNT(signal_targets) && abi < SANDBOX_ABI_SCOPES; i++)
-		deny_masked(filter, signal_targets[i], UINT32_MAX, (uint32_t)id);
+	return (struct scmp_arg_cmp){argument, SCMP_CMP_MASKED_EQ, UINT32_MAX, value};
 }
 
-static void shield_group(scmp_filter_ctx filter, unsigned abi, pid_t group)
+static void fail_if_both(scmp_filter_ctx filter, int call, unsigned error,
+                         struct scmp_arg_cmp first, struct scmp_arg_cmp second)
 {
-	if (group <= 0) /* outside this PID namespace */
-		return;
-	shield_task(filter, abi, group);
-	deny_value(filter, SCMP_SYS(setpgid), 1, group);
-	if (abi < SANDBOX_ABI_SCOPES)
-		deny_value(filter, SCMP_SYS(kill), 0, -group);
+	const struct scmp_arg_cmp conditions[] = {first, second};
+
+	check(seccomp_rule_add_array(filter, SCMP_ACT_ERRNO(error), call, 2, conditions));
 }
 
-/* kill() accepts the ID of any thread. /proc may hide the threads of a non-dumpable process, so
- * the IDs that follow the node's are probed as well. */
-static void shield_node(scmp_filter_ctx filter, unsigned abi, pid_t node)
+static void restrict_attributes(scmp_filter_ctx filter)
 {
-	enum { PROBED_IDS = 4096 };
-	DIR *tasks = opendir(launcher_format("/proc/%ld/task", (long)node));
-	const struct dirent *entry;
+	for (size_t i = 0; i < COUNT(attribute_calls); i++)
+		deny(filter, attribute_calls[i], ENOTSUP);
+	for (size_t i = 0; i < COUNT(attribute_ioctls); i++)
+		deny_value(filter, SCMP_SYS(ioctl), 1, (int)attribute_ioctls[i]);
+}
 
-	shield_group(filter, abi, getpgid(node));
-	for (pid_t id = node; tasks == NULL && id < node + PROBED_IDS; id++) {
-		if (tgkill(node, id, 0) == 0)
-			shield_task(filter, abi, id);
-	}
-	if (tasks == NULL)
-		return;
-	while ((entry = readdir(tasks)) != NULL) {
-		if (entry->d_name[0] != '.')
-			shield_task(filter, abi, (pid_t)strtol(entry->d_name, NULL, 10));
-	}
-	(void)closedir(tasks);
+/* With these rules, no socket that a process can write to accepts a destination per message. */
+static void restrict_sockets(scmp_filter_ctx filter)
+{
+	enum { TYPE_MASK = 0xf };
+	const struct call_argument pair_type = {SCMP_SYS(socketpair), 1};
+
+	for (size_t i = 0; i < COUNT(send_flags); i++)
+		check(seccomp_rule_add(filter, SCMP_ACT_ERRNO(EOPNOTSUPP), send_flags[i].call, 1,
+		                       SCMP_CMP(send_flags[i].argument, SCMP_CMP_MASKED_EQ,
+		                                MSG_FASTOPEN, MSG_FASTOPEN)));
+	for (size_t i = 0; i < COUNT(socket_options); i++)
+		fail_if_both(filter, SCMP_SYS(setsockopt), socket_options[i].error,
+		             int_equals(1, socket_options[i].level),
+		             int_equals(2, socket_options[i].name));
+	deny_masked(filter, pair_type, TYPE_MASK, SOCK_DGRAM);
+	deny_masked(filter, pair_type, TYPE_MASK, SOCK_RAW);
+	deny_value(filter, SCMP_SYS(socketpair), 0, AF_TIPC);
+}
+
+/* A listener of its own would let a process approve its calls once the supervisor is gone. The
+ * supervisor cannot read the arguments of a process that is not dumpable, and Landlock protects its
+ * memory anyway. An emulated session cannot have a terminal. */
+static void protect_supervision(scmp_filter_ctx filter)
+{
+	deny_masked(filter, (struct call_argument){SCMP_SYS(seccomp), 1},
+	            SECCOMP_FILTER_FLAG_NEW_LISTENER, SECCOMP_FILTER_FLAG_NEW_LISTENER);
+	fail_if_both(filter, SCMP_SYS(prctl), 0, int_equals(0, PR_SET_DUMPABLE), int_equals(1, 0));
+	check(seccomp_rule_add(filter, SCMP_ACT_ERRNO(0), SCMP_SYS(ioctl), 1,
+	                       int_equals(1, TIOCSCTTY)));
+}
+
+/* libseccomp rejects calls that it does not know. Everything from setxattrat() on is unavailable,
+ * as on Linux 6.12, because several of those calls change the attributes of files. */
+static void deny_recent_calls(void)
+{
+	struct sock_filter code[] = {
+	    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+	    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, CALL_FCHMODAT2, 2, 0),
+	    BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, CALL_SETXATTRAT, 1, 0),
+	    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+	    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENOSYS)};
+	const struct sock_fprog program = {COUNT(code), code};
+
+	check(syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, &program) == 0 ? 0 : -errno);
+}
+
+static scmp_filter_ctx create_filter(void)
+{
+	scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
+
+	check(filter == NULL ? -ENOMEM : 0);
+	check(seccomp_attr_set(filter, SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_KILL_PROCESS));
+	return filter;
 }
 
 /* The ways to send a signal without naming the target in an argument. */
 static void restrict_indirect_signals(scmp_filter_ctx filter)
 {
-	deny_value(filter, SCMP_SYS(kill), 0, -1);
 	deny(filter, SCMP_SYS(pidfd_send_signal), ENOSYS);
 	deny_value(filter, SCMP_SYS(fcntl), 1, F_SETOWN);
 	deny_value(filter, SCMP_SYS(fcntl), 1, F_SETOWN_EX);
@@ -146,14 +218,12 @@ static void restrict_indirect_signals(scmp_filter_ctx filter)
 	deny_value(filter, SCMP_SYS(ioctl), 1, SIOCSPGRP);
 }
 
-void filter_load(unsigned abi, pid_t guard)
+void filter_load(unsigned abi)
 {
 	const struct scmp_arg_cmp sets_foreign_limit[] = {{0, SCMP_CMP_NE, 0, 0},
 	                                                  {2, SCMP_CMP_NE, 0, 0}};
-	scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
+	scmp_filter_ctx filter = create_filter();
 
-	check(filter == NULL ? -ENOMEM : 0);
-	check(seccomp_attr_set(filter, SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_KILL_PROCESS));
 	for (size_t i = 0; i < COUNT(unavailable_calls); i++)
 		deny(filter, unavailable_calls[i], ENOSYS);
 	for (size_t i = 0; i < COUNT(denied_calls); i++)
@@ -161,13 +231,62 @@ void filter_load(unsigned abi, pid_t guard)
 	check(seccomp_rule_add_array(filter, SCMP_ACT_ERRNO(EPERM), SCMP_SYS(prlimit64),
 	                             COUNT(sets_foreign_limit), sets_foreign_limit));
 	deny_value(filter, SCMP_SYS(setpriority), 0, PRIO_USER);
+	deny_value(filter, SCMP_SYS(setpriority), 0, PRIO_PGRP);
+	deny_value(filter, SCMP_SYS(ioprio_set), 0, IOPRIO_WHO_PGRP);
 	deny_value(filter, SCMP_SYS(ioprio_set), 0, IOPRIO_WHO_USER);
 	deny_value(filter, SCMP_SYS(ioctl), 1, TIOCSTI);
 	restrict_files(filter, abi);
-	shield_node(filter, abi, getppid());
-	shield_group(filter, abi, guard);
-	shield_task(filter, abi, 1); /* in a container, it forwards signals to the node */
+	restrict_attributes(filter);
+	restrict_sockets(filter);
+	protect_supervision(filter);
 	if (abi < SANDBOX_ABI_SCOPES)
 		restrict_indirect_signals(filter);
 	check(seccomp_load(filter));
+	deny_recent_calls();
+}
+
+/* libseccomp 2.5 lacks the flag that keeps a signal from restarting a call that the supervisor has
+ * already performed. So does Linux before 5.19. */
+static int load_with_listener(scmp_filter_ctx filter)
+{
+	static struct sock_filter code[BPF_MAXINSNS];
+	const int fd = memfd_create("filter", MFD_CLOEXEC);
+	struct sock_fprog program = {.filter = code};
+	long listener;
+	ssize_t len;
+
+	check(fd < 0 ? -errno : seccomp_export_bpf(filter, fd));
+	len = pread(fd, code, sizeof code, 0);
+	check(len > 0 ? 0 : -EIO);
+	(void)close(fd);
+	program.len = (unsigned short)((size_t)len / sizeof code[0]);
+	listener = syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
+	                   SECCOMP_FILTER_FLAG_NEW_LISTENER | FILTER_WAIT_KILLABLE, &program);
+	if (listener < 0 && errno == EINVAL)
+		listener = syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
+		                   SECCOMP_FILTER_FLAG_NEW_LISTENER, &program);
+	check(listener < 0 ? -errno : 0);
+	return (int)listener;
+}
+
+int filter_load_supervised(unsigned abi)
+{
+	const struct scmp_arg_cmp is_udp_number = {
+	    0, SCMP_CMP_MASKED_EQ, UINT32_MAX - (DATAGRAM_FD_COUNT - 1), DATAGRAM_FD_FIRST};
+	scmp_filter_ctx filter = create_filter();
+
+	for (size_t i = 0; i < COUNT(supervised_calls); i++)
+		check(seccomp_rule_add(filter, SCMP_ACT_NOTIFY, supervised_calls[i], 0));
+	for (size_t i = 0; attributes_call(i) != 0; i++)
+		check(seccomp_rule_add(filter, SCMP_ACT_NOTIFY, attributes_call(i), 0));
+	for (size_t i = 0; i < COUNT(signal_calls) && abi < SANDBOX_ABI_SCOPES; i++)
+		check(seccomp_rule_add(filter, SCMP_ACT_NOTIFY, signal_calls[i], 0));
+	for (size_t i = 0; i < COUNT(sending_calls); i++)
+		check(
+		    seccomp_rule_add(filter, SCMP_ACT_NOTIFY, sending_calls[i], 1, is_udp_number));
+	for (size_t i = 0; i < COUNT(scheduling_targets); i++)
+		check(
+		    seccomp_rule_add(filter, SCMP_ACT_NOTIFY, scheduling_targets[i].call, 1,
+		                     SCMP_CMP(scheduling_targets[i].argument, SCMP_CMP_NE, 0, 0)));
+	return load_with_listener(filter);
 }

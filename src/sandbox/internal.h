@@ -1,5 +1,5 @@
-/* Private declarations of the launcher (sandbox.h). It is a short-lived process with one thread, so
- * any failure ends it, and its memory is never freed. */
+/* Private declarations of the launcher (sandbox.h). It runs once and has one thread, so any failure
+ * ends it, and its memory is never freed. */
 #ifndef SANDBOX_INTERNAL_H
 #define SANDBOX_INTERNAL_H
 
@@ -20,10 +20,11 @@ struct string_list {
 struct ruleset {
 	int fd;
 	unsigned abi;
-	struct string_list secret;   /* from SANDBOX_PROTECT */
-	struct string_list hidden;   /* from SANDBOX_HIDE */
-	struct string_list writable; /* from SANDBOX_WRITE, and the private directories */
-	struct string_list foreign;  /* from SANDBOX_HIDE: writable by other upstreams */
+	struct string_list secret;     /* from SANDBOX_PROTECT */
+	struct string_list hidden;     /* from SANDBOX_HIDE */
+	struct string_list writable;   /* from SANDBOX_WRITE, and the private directories */
+	struct string_list foreign;    /* from SANDBOX_HIDE: writable by other upstreams */
+	struct string_list modifiable; /* granted for writing, with everything below */
 };
 
 /* Why a path is granted. This decides the rights, and what is left out below it. */
@@ -69,7 +70,7 @@ void ruleset_hide_private_files(struct ruleset *r, char *path);
 /* Grant access to a canonical path without regard to exclusions. Ignores a path that does not
  * exist or that involves a symbolic link. */
 void ruleset_grant_private(struct ruleset *r, const char *path, bool writable);
-/* Drop all capabilities, set no_new_privs and enforce the ruleset. */
+/* Drop all capabilities, set no_new_privs and enforce the ruleset, in a new nested domain. */
 void ruleset_enforce(struct ruleset *r);
 
 /* installation.c */
@@ -87,9 +88,10 @@ void installation_grant(struct ruleset *r, const char *program, char *const *arg
 
 /* filter.c */
 
-/* Load the seccomp filter that complements this Landlock ABI version. guard is the ID of the node's
- * guard process. The node is the parent of this process. */
-void filter_load(unsigned abi, pid_t guard);
+/* Load the seccomp filter that passes calls to the supervisor, and return its listener. */
+int filter_load_supervised(unsigned abi);
+/* Load the filter that denies calls outright, including the creation of further listeners. */
+void filter_load(unsigned abi);
 
 /* home.c */
 

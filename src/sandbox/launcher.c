@@ -10,6 +10,7 @@
 
 #include "sandbox/internal.h"
 #include "sandbox/policy.h"
+#include "sandbox/supervisor.h"
 
 enum { EXIT_CANNOT_EXECUTE = 126, EXIT_NOT_FOUND = 127 }; /* as in the shell */
 
@@ -112,6 +113,26 @@ static void hide_foreign_paths(struct ruleset *r, const struct sandbox_policy *p
 
 	for (size_t i = 0; i < paths.n; i++)
 		installation_hide_foreign(r, paths.items[i]);
+}
+
+static struct destinations *read_destinations(const struct sandbox_policy *policy,
+                                              const struct string_list *env)
+{
+	static struct destinations destinations;
+	size_t position = 0;
+	const char *rule;
+
+	while ((rule = sandbox_policy_next(policy, SANDBOX_NETWORK, &position)) != NULL) {
+		if (!network_policy_add_rule(&destinations.policy, rule))
+			launcher_fail("the network rule %s is invalid", rule);
+	}
+	if (destinations.policy.n_rules == 0)
+		destinations.policy.has_default = !destinations.policy.offline;
+	destinations_add_services(&destinations, env->items);
+	destinations.cluster_fd = policy->cluster_fd == 0 ? -1 : policy->cluster_fd;
+	if (policy->cluster_fd != 0 && fcntl(policy->cluster_fd, F_SETFD, FD_CLOEXEC) != 0)
+		launcher_fail("cannot read the cluster's addresses: %s", strerror(errno));
+	return &destinations;
 }
 
 /* --- Execution ------------------------------------------------------------------------------- */
@@ -235,8 +256,7 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 		_exit(EXIT_NOT_FOUND);
 	}
 	grant_command(r, program, argv, &env);
-	filter_load(r->abi, policy->guard);
-	ruleset_enforce(r);
+	supervisor_start(r, read_destinations(policy, &env), argv);
 	home_prepare(&dirs);
 	report_denied_arguments(argv + 1);
 	limit_resources(policy, &dirs);

@@ -54,17 +54,17 @@ static bool find_id(const struct sandbox_policy *policy, enum sandbox_item item,
 
 const char *sandbox_policy_parse(char *const *environment, struct sandbox_policy *ret)
 {
-	uint64_t guard;
+	uint64_t cluster_fd;
 	uint64_t abi;
 
 	*ret = (struct sandbox_policy){.environment = environment};
 	if (!find_number(ret, SANDBOX_ABI, UINT_MAX, &abi) ||
 	    !find_number(ret, SANDBOX_TASKS, UINT64_MAX, &ret->tasks_max) ||
-	    !find_number(ret, SANDBOX_GUARD, INT_MAX, &guard) ||
+	    !find_number(ret, SANDBOX_CLUSTER, INT_MAX, &cluster_fd) ||
 	    !find_number(ret, SANDBOX_MEMORY, UINT64_MAX, &ret->memory_max))
 		return "a number is malformed or repeated";
 	ret->abi = (unsigned)abi;
-	ret->guard = (pid_t)guard;
+	ret->cluster_fd = (int)cluster_fd;
 	if (!find_text(ret, SANDBOX_DIRECTORY, &ret->directory) ||
 	    !find_text(ret, SANDBOX_HOMES, &ret->homes))
 		return "a directory is repeated";

@@ -15,7 +15,7 @@ struct sandbox_policy {
 	uint64_t memory_max;      /* bytes */
 	uint64_t tasks_max;       /* processes and threads of the node's user */
 	const char *owner_id;     /* same format as home_id */
-	pid_t guard;              /* process ID of the watchdog */
+	int cluster_fd;           /* see cluster_file.h */
 	const char *directory;    /* working directory */
 	const char *homes;        /* parent of the home directories; never NULL */
 	const char *home_id;      /* one path component, other than . and .. */

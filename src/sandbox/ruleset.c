@@ -190,7 +190,7 @@ static const char *find_below(const struct string_list *list, const char *dir, b
 
 /* The check of the descriptor's path defeats a symbolic link that was put in place after the path
  * was resolved. */
-static void add_rule(const struct ruleset *r, const char *path, uint64_t access)
+static void add_rule(struct ruleset *r, const char *path, uint64_t access)
 {
 	struct landlock_path_beneath_attr rule = {.allowed_access =
 	                                              access & handled_access(r->abi)};
@@ -210,6 +210,8 @@ static void add_rule(const struct ruleset *r, const char *path, uint64_t access)
 		if (syscall(SYS_landlock_add_rule, r->fd, LANDLOCK_RULE_PATH_BENEATH, &rule, 0) !=
 		    0)
 			launcher_fail("cannot grant access to %s: %s", path, strerror(errno));
+		if ((access & LANDLOCK_ACCESS_FS_WRITE_FILE) != 0)
+			string_list_add(&r->modifiable, launcher_format("%s", path));
 	}
 	(void)close(rule.parent_fd);
 }
@@ -272,7 +274,7 @@ static bool is_left_out(const struct ruleset *r, const char *path, enum grant_ki
 }
 
 /* Add the entries of dir that are not excluded to pending. */
-static void split_directory(const struct ruleset *r, const char *dir, enum grant_kind kind,
+static void split_directory(struct ruleset *r, const char *dir, enum grant_kind kind,
                             struct string_list *pending)
 {
 	DIR *stream = opendir(dir);
@@ -362,5 +364,4 @@ void ruleset_enforce(struct ruleset *r)
 		launcher_fail("cannot drop privileges: %s", strerror(errno));
 	if (syscall(SYS_landlock_restrict_self, r->fd, 0) != 0)
 		launcher_fail("cannot enforce the Landlock ruleset: %s", strerror(errno));
-	(void)close(r->fd);
 }

@@ -1,8 +1,9 @@
 /* The sandbox for upstream processes. See doc/guides/sandbox.md.
  *
  * The node does not confine a child between fork and exec. It executes its own program again as a
- * launcher, which restricts itself and then executes the upstream's command. The file system work
- * therefore never blocks an event loop, and the process ID stays the same.
+ * launcher, which restricts itself, forks the upstream's command and stays as its supervisor
+ * (supervisor.h). The file system work therefore never blocks an event loop. Whoever starts the
+ * launcher must kill its process group when it exits, as os/subprocess.h does.
  *
  * The launcher's arguments are SANDBOX_LAUNCHER followed by the command line. Its environment is
  * the policy: a list of "T=VALUE" strings, where T is an enum sandbox_item. The upstream's own
@@ -13,6 +14,9 @@
 
 /* argv[0] of the launcher. */
 #define SANDBOX_LAUNCHER "erlmcp-sandbox"
+
+/* How a line begins that the supervisor writes to stderr when it denies something. */
+#define SANDBOX_DENIAL "sandbox: denied "
 
 /* Landlock ABI versions that change what is enforced (landlock(7)). */
 enum {
@@ -43,7 +47,8 @@ enum sandbox_item {
 	SANDBOX_VARIABLE = 'e',  /* NAME=VALUE for the command; repeatable */
 	SANDBOX_DIRECTORY = 'd', /* working directory; optional */
 	SANDBOX_MEMORY = 'm',    /* RLIMIT_DATA in bytes; optional */
-	SANDBOX_GUARD = 'g',     /* ID of the guard process, which is shielded like the node */
+	SANDBOX_NETWORK = 'n',   /* rule as in network.h; repeatable; the default if absent */
+	SANDBOX_CLUSTER = 'g',   /* descriptor of the file in cluster_file.h; optional */
 	SANDBOX_HOMES = 'o',     /* directory that holds all private directories */
 	SANDBOX_HOME_ID = 'i',   /* name of this process's entry in it */
 	SANDBOX_SEED_ID = 's',   /* entry whose npm cache a new home starts with; optional */
@@ -52,6 +57,9 @@ enum sandbox_item {
 /* Return the Landlock ABI version that this process can use, but at most limit. Returns 0 if the
  * kernel lacks Landlock or seccomp filters, or if a system call filter denies them. */
 unsigned sandbox_abi(unsigned limit);
+
+/* Return NULL if this host can run the supervisor, or else a static description of the cause. */
+const char *sandbox_supervisor_problem(void);
 
 /* Run as the launcher: apply the policy in the environment, and execute argv[1] with the arguments
  * that follow. On failure, writes the cause to stderr and exits with code 126 or 127. Without

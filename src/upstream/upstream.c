@@ -112,8 +112,6 @@ void upstream_set_tick(struct upstream_set *set)
 	struct queue *next;
 
 	set->last_tick_ms = now_ms;
-	/* The first call starts the file watch's thread. The sandbox only protects threads that are
-	 * older than the upstream process. */
 	upstream_set_reload_tick(set, now_ms);
 	QUEUE_EACH (pos, next, &set->upstreams) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);

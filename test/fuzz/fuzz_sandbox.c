@@ -58,7 +58,7 @@ static void check_policy(const struct sandbox_policy *policy)
 
 	assert(policy->abi >= 1 && policy->guard >= 0 && policy->homes != NULL);
 	check_number(policy, SANDBOX_ABI, policy->abi);
-	check_number(policy, SANDBOX_GUARD, (uint64_t)policy->guard);
+	check_number(policy, SANDBOX_CLUSTER, (uint64_t)policy->cluster_fd);
 	check_number(policy, SANDBOX_MEMORY, policy->memory_max);
 	check_id(policy->home_id);
 	check_id(policy->seed_id);

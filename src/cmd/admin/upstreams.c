@@ -54,6 +54,10 @@ static void print_call_errors(struct formatter *p, const json_t *u)
 	const long long recent = json_get_int(u, "recent_calls");
 	char age[DURATION_TEXT_MAX];
 
+	if (json_get_str(u, "last_denial")[0] != '\0') {
+		buf_printf(p->out, "      sandbox denied:");
+		format_wrapped(p, json_get_str(u, "last_denial"), 6, 22);
+	}
 	if (recent > 0)
 		buf_printf(p->out, "      last 5 min: %lld call%s, %.0f%% failed\n", recent,
 		           recent == 1 ? "" : "s",

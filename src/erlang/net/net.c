@@ -410,6 +410,19 @@ uint16_t net_port(const struct net *n)
 	return n->port;
 }
 
+void net_each_member_address(struct net *n, void (*visit)(void *arg, const union address *address),
+                             void *arg)
+{
+	for (struct queue *pos = n->peers.next; pos != &n->peers; pos = pos->next) {
+		const struct net_peer *peer = CONTAINER_OF(pos, struct net_peer, queue);
+
+		for (unsigned i = 0; peer->member && i < peer->addresses.n; i++)
+			visit(arg, &peer->addresses.addrs[i]);
+		if (peer->member && peer->link != NULL)
+			visit(arg, &peer->link->remote);
+	}
+}
+
 static const enum link_class link_priorities[NET_PRIORITY_COUNT] = {
     [NET_URGENT] = LINK_URGENT, [NET_NORMAL] = LINK_NORMAL, [NET_BULK] = LINK_BULK};
 

@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/address.h"
 #include "base/refusal.h"
 #include "base/status.h"
 
@@ -144,6 +145,10 @@ void net_flush(struct net *n);
  * Returns ST_INVALID if the name is malformed or is this node's own, ST_LIMIT if there are too many
  * peers, or ST_NOMEM. */
 CHECKED enum status net_member_add(struct net *n, const char *node);
+
+/* Call visit for each address that a member's name resolves to or that its link comes from. */
+void net_each_member_address(struct net *n, void (*visit)(void *arg, const union address *address),
+                             void *arg);
 
 /* Close the connections to a member and stop reconnecting. Does nothing if node is not a member. */
 void net_member_remove(struct net *n, const char *node);

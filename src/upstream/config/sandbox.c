@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "sandbox/network.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
@@ -41,7 +42,8 @@ static enum status read_paths(struct upstream_config *config, const char *key, c
 
 	if (strcmp(key, "read") != 0 && strcmp(key, "write") != 0)
 		return upstream_config_error(
-		    reason, "\"sandbox\" can contain only \"read\" and \"write\", not ", key);
+		    reason,
+		    "\"sandbox\" can contain only \"read\", \"write\" and \"network\", not ", key);
 	if (!json_is_array(list) || json_array_size(list) > PATHS_MAX)
 		return upstream_config_error(reason, expected, key);
 	for (size_t i = 0; st == ST_OK && i < json_array_size(list); i++) {
@@ -56,6 +58,39 @@ static enum status read_paths(struct upstream_config *config, const char *key, c
 		         json_array_append_new(paths, absolute_path(config->file, path)) != 0)
 			st = ST_NOMEM;
 		free(path);
+	}
+	return st;
+}
+
+static enum status read_network(struct upstream_config *config, const json_t *list, char *reason)
+{
+	static const char expected[] =
+	    "\"sandbox\".network must be false or an array of at most 64 rules such as "
+	    "\"default\", "
+	    "\"127.0.0.1:5432\", \"10.0.0.0/8\" or \"[fd00::/8]:8000-8999\", without host names";
+	json_t *rules = json_array();
+	enum status st =
+	    json_object_set_new(config->sandbox, "network", rules) == 0 ? ST_OK : ST_NOMEM;
+
+	if (!json_is_false(list) &&
+	    (!json_is_array(list) || json_array_size(list) > NETWORK_RULES_MAX))
+		return upstream_config_error(reason, expected, "");
+	if (st == ST_OK && json_array_size(list) == 0)
+		return json_array_append_new(rules, json_string(NETWORK_NONE)) == 0 ? ST_OK
+		                                                                    : ST_NOMEM;
+	for (size_t i = 0; st == ST_OK && i < json_array_size(list); i++) {
+		const json_t *item = json_array_get(list, i);
+		struct network_rule rule;
+		char *text = NULL;
+
+		if (json_is_string(item))
+			st = variables_expand(config, item, "sandbox", &text, reason);
+		if (st == ST_OK && (text == NULL || (strcmp(text, NETWORK_DEFAULT) != 0 &&
+		                                     !network_rule_parse(text, &rule))))
+			st = upstream_config_error(reason, expected, "");
+		else if (st == ST_OK && json_array_append_new(rules, json_string(text)) != 0)
+			st = ST_NOMEM;
+		free(text);
 	}
 	return st;
 }
@@ -83,7 +118,9 @@ enum status upstream_read_sandbox_config(struct upstream_config *config, char *r
 		    "");
 	config->sandbox = json_object();
 	json_object_foreach (setting, key, list) {
-		if (st == ST_OK)
+		if (st == ST_OK && strcmp(key, "network") == 0)
+			st = read_network(config, list, reason);
+		else if (st == ST_OK)
 			st = read_paths(config, key, list, reason);
 	}
 	if (st == ST_OK && options->abi == 0)

@@ -9,6 +9,7 @@
 #include "base/printable.h"
 #include "metrics/upstream_stats.h"
 #include "os/subprocess.h"
+#include "sandbox/sandbox.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/diagnostics/crash_summary.h"
@@ -27,6 +28,7 @@ enum {
 struct output_history {
 	char last_error[256];
 	char last_stderr[256];
+	char last_denial[256];
 	int64_t excerpt_ms;    /* when the stderr of a crash was last logged, or 0 */
 	uint32_t excerpt_hash; /* identifies the cause of that crash */
 };
@@ -40,6 +42,7 @@ void output_history_report(const struct output_history *history, struct upstream
 {
 	(void)snprintf(stats->last_error, sizeof stats->last_error, "%s", history->last_error);
 	(void)snprintf(stats->last_stderr, sizeof stats->last_stderr, "%s", history->last_stderr);
+	(void)snprintf(stats->last_denial, sizeof stats->last_denial, "%s", history->last_denial);
 }
 
 static int64_t unix_ms(void)
@@ -114,6 +117,10 @@ void process_output_line(struct process_output *output, struct upstream *up,
 	if (text[strspn(text, " ")] == '\0')
 		return;
 	(void)snprintf(up->output->last_stderr, sizeof up->output->last_stderr, "%.255s", text);
+	if (up->config->sandbox != NULL &&
+	    strncmp(text, SANDBOX_DENIAL, strlen(SANDBOX_DENIAL)) == 0)
+		(void)snprintf(up->output->last_denial, sizeof up->output->last_denial, "%.255s",
+		               text + strlen(SANDBOX_DENIAL));
 	process_log_add(output->log, OUTPUT_STDERR, unix_ms(), text);
 	if (upstream_may_log_output(up->config))
 		upstream_log(up->config, UPSTREAM_LOG_INFO, "stderr of process %d: %.255s",

@@ -7,7 +7,6 @@
 
 #include <openssl/evp.h>
 
-#include "os/subprocess_watchdog.h"
 #include "sandbox/sandbox.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
@@ -87,6 +86,8 @@ static void begin_policy(struct buf *policy, const struct upstream_set *set)
 	}
 	add_number(policy, SANDBOX_ABI, set->options.sandbox.abi);
 	add_item(policy, SANDBOX_HOMES, set->options.sandbox.homes);
+	if (set->options.sandbox.cluster_fd != 0)
+		add_number(policy, SANDBOX_CLUSTER, SUBPROCESS_EXTRA_FD);
 }
 
 /* The directory is part of the hash because IDs also appear in /tmp, which nodes may share. */
@@ -196,6 +197,7 @@ static enum status start_launcher(const struct upstream_set *set, struct subproc
 			env[i] = i == 0 ? (char *)policy->base : strchr(env[i - 1], '\0') + 1;
 		config.program = OWN_PROGRAM;
 		config.env = env;
+		config.extra_fd = set->options.sandbox.cluster_fd;
 		st = subprocess_start(set->loop, &config, ops,
 		                      (struct bytes_view){(const uint8_t *)"", 0}, ret, errmsg);
 	} else {
@@ -225,7 +227,7 @@ enum status confinement_spawn(const struct upstream *up, struct instance_owner o
 	add_quotas(&policy, up, owner);
 	add_paths(&policy, up);
 	add_number(&policy, SANDBOX_MEMORY, config->memory_max);
-	add_number(&policy, SANDBOX_GUARD, (uint64_t)subprocess_watchdog_pid(config->watchdog));
+	add_items(&policy, SANDBOX_NETWORK, json_object_get(up->config->sandbox, "network"));
 	if (config->dir != NULL)
 		add_item(&policy, SANDBOX_DIRECTORY, config->dir);
 	for (char *const *variable = config->env; *variable != NULL; variable++) {

@@ -1,0 +1,24 @@
+/* Supervises changes to the mode, owner and times of files, which Landlock does not restrict. */
+#ifndef SANDBOX_ATTRIBUTES_H
+#define SANDBOX_ATTRIBUTES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "sandbox/caller.h"
+
+enum { DESCRIPTOR_PATH_MAX = 32 };
+
+/* Return the number of the index-th system call that attributes_change() handles, or 0 after the
+ * last one. It is negative if this architecture lacks the call. */
+int attributes_call(size_t index);
+/* Perform such a call if its file is in the NULL-terminated list of canonical paths writable, or
+ * below one of them. Returns -ENOSYS for any other call. */
+long attributes_change(const struct caller *caller, char *const *writable);
+
+/* Return whether the open file fd is covered by writable. If not, report that action was denied. */
+bool attributes_check_writable(int fd, char *const *writable, const char *action);
+/* Format a path that leads to the open file fd, whatever happens to its name. Returns ret. */
+const char *descriptor_path(int fd, char ret[DESCRIPTOR_PATH_MAX]);
+
+#endif

@@ -1,0 +1,18 @@
+/* An anonymous file through which a node keeps the supervisors of all running instances informed of
+ * the cluster's addresses. It has one writer. */
+#ifndef SANDBOX_CLUSTER_FILE_H
+#define SANDBOX_CLUSTER_FILE_H
+
+#include <stdbool.h>
+
+#include "sandbox/network.h"
+
+/* Return a new close-on-exec descriptor, or -1 with errno set. It cannot be read until it has been
+ * written. */
+int cluster_file_create(void);
+/* Replace the contents. Never waits for a disk or a reader. */
+void cluster_file_write(int fd, const struct network_cluster *cluster);
+/* Read a consistent copy into *ret. Returns false if there is none. */
+bool cluster_file_read(int fd, struct network_cluster *ret);
+
+#endif

@@ -1,0 +1,158 @@
+#include "sandbox/destinations.h"
+
+#include <errno.h>
+#include <fnmatch.h>
+#include <ifaddrs.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "sandbox/cluster_file.h"
+
+enum { DNS_PORT = 53 };
+
+#define SERVICE_VARIABLES                                                                   \
+	"@(@(http|https|all)_proxy|npm_config_@(registry|proxy|https_proxy)|pip_index_url|" \
+	"uv_@(index_url|default_index))=*"
+
+static void add_resolver(struct network_policy *policy, const char *text)
+{
+	union address resolver;
+
+	if (address_parse(text, DNS_PORT, &resolver))
+		network_policy_add_service(policy, &resolver);
+}
+
+void destinations_add_services(struct destinations *destinations, char *const *env)
+{
+	FILE *file = fopen("/etc/resolv.conf", "re");
+	char line[256];
+	char text[64];
+
+	while (file != NULL && fgets(line, sizeof line, file) != NULL) {
+		if (sscanf(line, "nameserver %63[0-9a-fA-F.:]", text) == 1)
+			add_resolver(&destinations->policy, text);
+	}
+	if (file != NULL)
+		(void)fclose(file);
+	if (destinations->policy.n_services == 0) /* the default of resolv.conf(5) */
+		add_resolver(&destinations->policy, "127.0.0.1");
+	for (; *env != NULL; env++) {
+		if (fnmatch(SERVICE_VARIABLES, *env, FNM_EXTMATCH | FNM_CASEFOLD) == 0)
+			network_policy_add_url(&destinations->policy, strchr(*env, '=') + 1);
+	}
+}
+
+int endpoint_read(const struct caller *caller, uint64_t address, uint32_t len, struct endpoint *ret)
+{
+	memset(ret, 0, sizeof *ret);
+	ret->len = len;
+	if (len < sizeof(sa_family_t) || len > sizeof ret->storage)
+		return -EINVAL;
+	return caller_read(caller, address, &ret->storage, len) ? 0 : -EFAULT;
+}
+
+static bool read_cluster(const struct destinations *destinations, struct network_cluster *ret)
+{
+	ret->n_hosts = ret->n_ports = 0;
+	return destinations->cluster_fd < 0 || cluster_file_read(destinations->cluster_fd, ret);
+}
+
+/* Interfaces come and go, so they are listed each time. Returns false if that fails. */
+static bool find_local(const union address *address, bool *ret_is_local)
+{
+	struct ifaddrs *interfaces;
+
+	*ret_is_local = address_is_loopback(address);
+	if (*ret_is_local)
+		return true;
+	if (getifaddrs(&interfaces) != 0)
+		return false;
+	for (const struct ifaddrs *at = interfaces; at != NULL; at = at->ifa_next) {
+		if (at->ifa_addr != NULL) {
+			const union address own = address_from_sockaddr(at->ifa_addr);
+
+			*ret_is_local = *ret_is_local || address_is_same_host(&own, address);
+		}
+	}
+	freeifaddrs(interfaces);
+	return true;
+}
+
+/* Returns the normalized address. */
+static union address replace_unspecified(struct endpoint *endpoint)
+{
+	const union address address = address_from_sockaddr(&endpoint->ip.any);
+	const union address loopback = address_loopback(1, 0);
+
+	if (!address_is_any(&address))
+		return address;
+	if (endpoint->ip.any.sa_family == AF_INET)
+		endpoint->ip.v4.sin_addr = loopback.v4.sin_addr;
+	else if (address.any.sa_family == AF_INET) /* IPv4-mapped */
+		endpoint->ip.v6.sin6_addr.s6_addr32[3] = loopback.v4.sin_addr.s_addr;
+	else
+		endpoint->ip.v6.sin6_addr = in6addr_loopback;
+	return address_from_sockaddr(&endpoint->ip.any);
+}
+
+static bool is_ip(const struct endpoint *endpoint)
+{
+	return endpoint->ip.any.sa_family == AF_INET || endpoint->ip.any.sa_family == AF_INET6;
+}
+
+static void report_destination(const struct network_policy *policy, const union address *to,
+                               bool is_udp)
+{
+	const bool is_v6 = to->any.sa_family == AF_INET6;
+	char host[ADDRESS_TEXT_MAX];
+	char rule[ADDRESS_TEXT_MAX + 16];
+
+	address_text(to, host);
+	(void)snprintf(rule, sizeof rule, "%s%s%s:%u", is_v6 ? "[" : "", host, is_v6 ? "]" : "",
+	               address_port(to));
+	if (policy->has_default && policy->n_rules == 0)
+		report_denial("%s to %s; to allow it, set sandbox.network to [\"default\", \"%s\"]",
+		              is_udp ? "sending" : "connecting", rule, rule);
+	else
+		report_denial("%s to %s; to allow it, add \"%s\" to sandbox.network",
+		              is_udp ? "sending" : "connecting", rule, rule);
+}
+
+int destinations_check(const struct destinations *destinations, struct endpoint *to, bool is_udp)
+{
+	struct network_cluster cluster;
+	union address address;
+	bool is_local;
+
+	if (!is_ip(to))
+		return -EAFNOSUPPORT;
+	address = replace_unspecified(to);
+	if (!find_local(&address, &is_local) || !read_cluster(destinations, &cluster))
+		return -ENOBUFS;
+	if ((is_local && socket_table_owns_port(&address, is_udp)) ||
+	    network_allows(&destinations->policy, &cluster, &address, is_local))
+		return 0;
+	report_destination(&destinations->policy, &address, is_udp);
+	/* A program that waits for its own child to listen expects a refusal. */
+	return is_local && !is_udp ? -ECONNREFUSED : -EACCES;
+}
+
+int destinations_check_bind(const struct destinations *destinations, struct endpoint *at)
+{
+	struct network_cluster cluster;
+	union address address;
+
+	if (!is_ip(at))
+		return -EAFNOSUPPORT;
+	if (!read_cluster(destinations, &cluster))
+		return -ENOBUFS;
+	if (network_cluster_has_port(&cluster, address_port(&at->ip))) {
+		report_denial("binding port %u, which the cluster uses; choose another port",
+		              address_port(&at->ip));
+		return -EADDRINUSE;
+	}
+	if (!destinations->policy.offline)
+		return 0;
+	address = replace_unspecified(at);
+	return address_is_loopback(&address) ? 0 : -EADDRNOTAVAIL;
+}

@@ -1,0 +1,32 @@
+/* Applies a sandbox's network policy to the current state of the host and the cluster. */
+#ifndef SANDBOX_DESTINATIONS_H
+#define SANDBOX_DESTINATIONS_H
+
+#include <stdbool.h>
+
+#include "sandbox/caller.h"
+#include "sandbox/network.h"
+#include "sandbox/socket_table.h"
+
+/* What a sandbox may connect to. */
+struct destinations {
+	struct network_policy policy;
+	int cluster_fd;        /* see cluster_file.h; -1 if there is no cluster */
+	char *const *writable; /* NULL-terminated canonical paths, which include Unix sockets */
+};
+
+/* Allow the name servers in /etc/resolv.conf, and the proxies and package registries that the
+ * NULL-terminated list of NAME=VALUE strings env configures. */
+void destinations_add_services(struct destinations *destinations, char *const *env);
+
+/* Copy a socket address of len bytes from the caller. Returns 0, -EINVAL or -EFAULT. */
+int endpoint_read(const struct caller *caller, uint64_t address, uint32_t len,
+                  struct endpoint *ret);
+
+/* Return 0 if the sandbox may send to an IP address, or report the denial and return a negative
+ * errno value. An unspecified address in *to is replaced by the loopback address. */
+int destinations_check(const struct destinations *destinations, struct endpoint *to, bool is_udp);
+/* Likewise for binding to an IP address. Without a network, only loopback addresses are allowed. */
+int destinations_check_bind(const struct destinations *destinations, struct endpoint *at);
+
+#endif

@@ -1,0 +1,169 @@
+"""The sandbox as a boundary between users who run code in their instances, at Landlock ABI 2."""
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import socket
+import subprocess
+
+import pytest
+
+import team
+from gateway import BridgedGateway, processes, rewrite
+from host import KERNEL_ABI
+from lab import server_path, wait_until
+from mcp import PORT
+
+OUTSIDE = "10.77.0.254"  # this process
+PRELUDE = """
+import struct, threading, time
+keep = os.__dict__.setdefault('kept', {})
+def tcp(host, port): socket.create_connection((host, port), 20).close()
+def udp(host='127.0.0.1'): return socket.socket(socket.AF_INET6 if ':' in host else socket.AF_INET, socket.SOCK_DGRAM)
+def unix(name): socket.socket(socket.AF_UNIX).connect(name)
+def sendmmsg(s, host, port):
+    name, data = struct.pack('=H', socket.AF_INET) + struct.pack('>H', port) + socket.inet_aton(host) + bytes(8), b'x'
+    at = lambda value: ctypes.cast(value, ctypes.c_void_p).value
+    vector = struct.pack('PN', at(data), 1)
+    header = ctypes.create_string_buffer(struct.pack('PIPNPNi', at(name), 16, at(vector), 1, 0, 0, 0), 64)
+    if ctypes.CDLL(None).sendmmsg(s.fileno(), header, 1, 0) != 1: raise OSError('sendmmsg')
+def passed(s):
+    a, b = socket.socketpair()
+    socket.send_fds(a, [b'x'], [s.fileno()])
+    return socket.socket(fileno=socket.recv_fds(b, 1, 1)[1][0])
+"""
+LISTEN = """
+keep['tcp'] = socket.create_server(('', 7001), backlog=99)
+keep['udp'] = udp(); keep['udp'].bind(('', 7002))
+for name in os.environ['TMPDIR'] + '/socket', '\\0alice':
+    keep[name] = socket.socket(socket.AF_UNIX); keep[name].bind(name); keep[name].listen(99)
+open('file', 'w').close()
+result = f"{os.getpid()} {os.environ['TMPDIR']}/socket {os.path.abspath('file')}"
+"""
+GRANTS = {
+    "default": {},
+    "offline": {"network": False},
+    "listed": {"network": [f"{OUTSIDE}:7100-7101"]},
+    "wide": {"network": ["0.0.0.0/0"]},
+    "exact": {"network": ["default", f"10.77.0.2:{PORT}"]},
+}
+
+
+def run(user, code, upstream="default"):
+    return user.call(f"{upstream}_run", code=PRELUDE + code)
+
+
+def check(user, upstream, allowed=(), denied=()):
+    for expected, cases in ("ok", allowed), ("denied", denied):
+        for code in cases:
+            result = run(user, code, upstream)
+            assert result.startswith(expected), (upstream, code, result)
+
+
+@contextlib.contextmanager
+def cluster(n_nodes, *names):
+    """Start a cluster in namespaces that have no route to anywhere else."""
+    if KERNEL_ABI < 2:
+        pytest.skip("this kernel has no Landlock ABI 2")
+    with BridgedGateway(n_nodes) as lab, lab.on_bridge():
+        base = {"command": "python3", "args": [shutil.copy(server_path("hostile_server.py"), lab.directory)],
+                "state": "shared" if n_nodes > 1 else "user", "env": {"LAB": lab.directory}}
+        servers = {name: {**base, "sandbox": grants} for name, grants in GRANTS.items()}
+        servers["control"] = {**base, "sandbox": False, "cwd": lab.directory, "env": {"TMPDIR": lab.directory}}
+        servers["proxied"] = {**base, "env": {"https_proxy": "http://user:word@localhost:7001/"}}
+        rewrite(lab, **{name: servers[name] for name in names})
+        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_SANDBOX_ABI_MAX="2",
+                            ERLMCP_DETECTION_MS="3000", ERLMCP_PEER_IDLE_TIMEOUT_MS="15000",  # a stall must not fence a node
+                            HOME=os.path.join(lab.directory, "user"))
+        os.mkdir(lab.settings["HOME"])
+        yield lab.serve(*names)
+
+
+def test_instances_are_isolated():
+    """an instance can use its own sockets, files and processes, but not those of another user"""
+    with cluster(1, "default", "control") as lab:
+        node = lab.nodes[0]
+        alice, bob = team.User(node, "alice").initialize(), team.User(node, "bob").initialize()
+        # Addresses that an instance has given up are no longer its own.
+        check(bob, "default", ["socket.create_server(('', 7001)).close()",
+                               "keep['old'] = socket.create_server(('', 7001)); keep['old'].shutdown(socket.SHUT_RD)",
+                               "s = socket.socket(socket.AF_UNIX); s.bind('\\0alice'); s.listen(); s.close()"])
+        _, pid, path, file = run(alice, LISTEN).split()
+        own = [f"tcp('{host}', 7001)" for host in ("127.0.0.1", "127.9.9.9", "0.0.0.0", "10.77.0.1", "::ffff:127.0.0.1")] + [
+            "udp().sendto(b'x', ('127.0.0.1', 7002))", "udp().sendmsg([b'x'], [], 0, ('10.77.0.1', 7002))",
+            "s = udp(); s.connect(('0.0.0.0', 7002)); os.write(s.fileno(), b'x')", "sendmmsg(udp(), '127.0.0.1', 7002)",
+            f"unix('{path}')", "unix('\\0alice')",
+            f"p = os.environ['TMPDIR'] + '/link'; os.path.lexists(p) or os.symlink('{path}', p); unix(p)",
+            f"os.chmod('{file}', 0o640)", f"os.chown('{file}', os.getuid(), -1)", f"os.utime('{file}', (1, 1))",
+            f"os.chmod('/proc/self/fd/%d' % os.open('{file}', os.O_PATH), 0o640)",
+            f"os.kill({pid}, signal.SIGURG)", f"os.setpriority(os.PRIO_PROCESS, {pid}, 19)"]
+        never = ["passed(udp()).sendmsg([b'x'], [], 0, ('127.0.0.1', 7002))",
+                 "passed(udp()).sendto(b'x', socket.MSG_MORE, ('127.0.0.1', 7002))",
+                 "socket.socket().sendto(b'x', socket.MSG_FASTOPEN, ('127.0.0.1', 7001))",
+                 "socket.socketpair(type=socket.SOCK_DGRAM)", "socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 2)",
+                 f"os.setxattr('{file}', 'user.a', b'b')", f"syscall(452, -100, b'{file}', 0o640, 0)",
+                 f"os.chmod('{node.data}/control.secret', 0o600)", "os.kill(os.getppid(), signal.SIGURG)",
+                 f"socket.create_server(('127.0.0.1', {PORT})).close()"]
+        check(alice, "default", allowed=own)
+        check(bob, "default", denied=own + never + ["open('/proc/%d/mem' % os.getppid(), 'rb')"])
+        check(bob, "control", allowed=own + [code for code in never if "452" not in code])
+        assert (os.stat(file).st_mode & 0o777, os.stat(file).st_mtime) == (0o640, 1)
+        reply = """s = udp(); s.settimeout(20); server = udp(); server.settimeout(20); server.bind(('127.0.0.1', 0))
+s.sendto(b'ping', server.getsockname()); server.sendto(b'pong', server.recvfrom(9)[1]); result = s.recv(9)"""
+        assert run(alice, reply) == "ok b'pong'"
+        group = """child = subprocess.Popen('sleep 600 & echo; wait', shell=True, start_new_session=True, stdout=subprocess.PIPE)
+child.stdout.readline(); os.killpg(os.getpgid(child.pid), signal.SIGTERM); child.stdout.read(); result = child.wait()"""
+        assert run(alice, group) == "ok -15"
+
+
+def test_network_grants():
+    """sandbox.network replaces the default, and the ports of members need an exact grant"""
+    with cluster(2, *GRANTS, "control", "proxied") as lab, socket.create_server((OUTSIDE, 7100), backlog=99), \
+            socket.create_server((OUTSIDE, 7102), backlog=99), socket.socket(type=socket.SOCK_DGRAM) as datagrams:
+        datagrams.bind((OUTSIDE, 7100))
+        datagrams.settimeout(20)
+        lab.fabric.on(1, "ip", "address", "add", "169.254.169.254/32", "dev", "lo")
+        lab.fabric.on(1, "ip", "route", "add", "local", "169.254.0.0/16", "dev", "lo")
+        user = team.User(lab.nodes[0], "alice").initialize()
+        assert run(user, LISTEN, "control").startswith("ok")
+        outside = [f"tcp('{OUTSIDE}', 7100)", f"udp().sendto(b'hello', ('{OUTSIDE}', 7100))"]
+        unlisted, loopback = [f"tcp('{OUTSIDE}', 7102)"], ["tcp('127.0.0.1', 7001)"]
+        metadata = ["tcp('169.254.169.254', 7001)", "tcp('169.254.170.2', 7001)", "tcp('::ffff:169.254.170.2', 7001)"]
+        peer = [f"tcp('10.77.0.2', {PORT})"]
+        members = [f"tcp('10.77.0.1', {PORT})"] + [f"tcp('10.77.0.{n}', {port})" for n in (1, 2) for port in (4369, 9100)]
+        check(user, "default", outside + unlisted, loopback + metadata + peer + members)
+        assert datagrams.recv(9) == b"hello"
+        check(user, "offline", ["s = socket.create_server(('', 0)); tcp(*s.getsockname())"], outside + loopback)
+        check(user, "listed", outside, unlisted + loopback)
+        check(user, "wide", outside + loopback + metadata, peer + members)
+        check(user, "exact", outside + peer, loopback + members)
+        check(user, "proxied", loopback, ["tcp('127.0.0.2', 7001)"])
+        check(user, "control", outside + unlisted + loopback + metadata + peer + members)
+        advice = 'connecting to 127.0.0.1:7001; to allow it, add "127.0.0.1:7001" to sandbox.network'
+        wait_until(lambda: lab.log.grep(f"listed: .*sandbox: denied {advice}"), 30, "the denial is logged")
+        wait_until(lambda: json.dumps(advice) in team.admin(lab.nodes[0], "upstreams", "--json"), 30, "the status has it")
+
+
+def test_nothing_outlives_an_instance():
+    """detached processes end with their instance, its supervisor or the node, and exit codes are kept"""
+    detach = "subprocess.run('setsid sleep 987654 <&- >&- 2>&- &', shell=True); result = os.getppid()"
+    with cluster(1, "default") as lab:
+        node = lab.nodes[0]
+
+        def kill_node_and_guard(_user, _supervisor):
+            guard = subprocess.check_output(["pgrep", "-P", str(node.pid()), "erlmcp-guard"], text=True)
+            os.kill(int(guard), signal.SIGKILL)
+            node.kill9()
+
+        endings = [(lambda user, _: run(user, "os._exit(7)"), "exited with status 7"),
+                   (lambda _, supervisor: os.kill(supervisor, signal.SIGTERM), "terminated by signal 15"),
+                   (lambda _, supervisor: os.kill(supervisor, signal.SIGKILL), "terminated by signal 9"),
+                   (kill_node_and_guard, "")]
+        for i, (end, message) in enumerate(endings):
+            user = team.User(node, f"user{i}").initialize()
+            supervisor = int(run(user, detach).split()[1])
+            wait_until(lambda: processes("987654", lab), 30, "the detached process runs")
+            end(user, supervisor)
+            wait_until(lambda message=message: lab.log.grep(message) and not processes("987654", lab), 30, message)
