@@ -56,7 +56,7 @@ static void check_policy(const struct sandbox_policy *policy)
 	static const enum sandbox_item repeatable[] = {SANDBOX_READ, SANDBOX_WRITE, SANDBOX_PROTECT,
 	                                               SANDBOX_HIDE, SANDBOX_VARIABLE};
 
-	assert(policy->abi >= 1 && policy->guard >= 0 && policy->homes != NULL);
+	assert(policy->abi >= 1 && policy->cluster_fd >= 0 && policy->homes != NULL);
 	check_number(policy, SANDBOX_ABI, policy->abi);
 	check_number(policy, SANDBOX_CLUSTER, (uint64_t)policy->cluster_fd);
 	check_number(policy, SANDBOX_MEMORY, policy->memory_max);
