@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import pathlib
 import shutil
 import signal
 import socket
@@ -42,6 +43,22 @@ for name in os.environ['TMPDIR'] + '/socket', '\\0alice':
 open('file', 'w').close()
 result = f"{os.getpid()} {os.environ['TMPDIR']}/socket {os.path.abspath('file')}"
 """
+RESOLVER = r"""
+def serve(s):
+    while True:
+        query, client = s.recvfrom(512)
+        question = query[12:query.index(0, 12) + 5]
+        record = b'\xc0\x0c\0\1\0\1\0\0\0\0\0\4\xc0\0\2\7' * (question[-3] == 1)
+        s.sendto(query[:2] + struct.pack('>5H', 0x8180, 1, bool(record), 0, 0) + question + record, client)
+s = udp(); s.bind(('127.0.0.53', 53)); threading.Thread(target=serve, args=[s], daemon=True).start()
+"""
+# The second connection waits until the first is accepted, which happens only after more supervised calls.
+SLOW_CONNECTION = """
+server = socket.create_server(('127.0.0.1', 0), backlog=0); first = socket.create_connection(server.getsockname())
+second = socket.socket(); thread = threading.Thread(target=second.connect, args=[server.getsockname()]); thread.start()
+while second.getsockname()[1] == 0 and thread.is_alive(): os.utime('.')
+os.utime('.'); server.accept(); thread.join(); second.getpeername()
+"""
 GRANTS = {
     "default": {},
     "offline": {"network": False},
@@ -73,7 +90,11 @@ def cluster(n_nodes, *names):
         servers = {name: {**base, "sandbox": grants} for name, grants in GRANTS.items()}
         servers["control"] = {**base, "sandbox": False, "cwd": lab.directory, "env": {"TMPDIR": lab.directory}}
         servers["proxied"] = {**base, "env": {"https_proxy": "http://user:word@localhost:7001/"}}
-        rewrite(lab, **{name: servers[name] for name in names})
+        lab.servers = {name: servers[name] for name in names}
+        rewrite(lab, **lab.servers)
+        mounted = pathlib.Path("/etc/netns", lab.fabric.namespace(1))  # by `ip netns exec`
+        mounted.mkdir(parents=True, exist_ok=True)
+        (mounted / "resolv.conf").write_text("nameserver 127.0.0.53\n")
         lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_SANDBOX_ABI_MAX="2",
                             ERLMCP_DETECTION_MS="3000", ERLMCP_PEER_IDLE_TIMEOUT_MS="15000",  # a stall must not fence a node
                             HOME=os.path.join(lab.directory, "user"))
@@ -144,6 +165,23 @@ def test_network_grants():
         advice = 'connecting to 127.0.0.1:7001; to allow it, add "127.0.0.1:7001" to sandbox.network'
         wait_until(lambda: lab.log.grep(f"listed: .*sandbox: denied {advice}"), 30, "the denial is logged")
         wait_until(lambda: json.dumps(advice) in team.admin(lab.nodes[0], "upstreams", "--json"), 30, "the status has it")
+
+
+def test_resolver_granted_socket_and_slow_connection():
+    """a loopback resolver and a granted socket are reachable, and a blocking connect() delays no other call"""
+    with cluster(1, "default", "control", "offline") as lab, socket.socket(socket.AF_UNIX) as engine:
+        user = team.User(lab.nodes[0], "alice").initialize()
+        check(user, "control", [RESOLVER])
+        assert run(user, "result = socket.getaddrinfo('service.test', 1)[0][4][0]") == "ok 192.0.2.7"
+        check(user, "offline", denied=["udp().sendto(b'x', ('127.0.0.53', 53))"])
+        check(user, "default", [SLOW_CONNECTION], ["udp().sendto(b'x', ('127.0.0.53', 54))"])
+        path = os.path.join(lab.directory, "engine.sock")
+        engine.bind(path)
+        engine.listen()
+        rewrite(lab, **lab.servers, docker={**lab.servers["default"], "sandbox": {"write": [path]}})
+        wait_until(lambda: lab.log.grep("MCP server docker: 1 tool"), 30, "the upstream is added")
+        check(user, "docker", [f"unix('{path}')"])
+        check(user, "default", denied=[f"unix('{path}')"])
 
 
 def test_nothing_outlives_an_instance():
