@@ -37,11 +37,16 @@ struct call_argument {
 };
 
 /* ENOSYS makes libraries fall back to other calls. io_uring and openat2() take their arguments from
- * memory, where a filter cannot see them. Keyrings are shared by all processes of a user. */
+ * memory, where a filter cannot see them. Keyrings and IPC objects are shared by all processes of a
+ * user. */
 static const int unavailable_calls[] = {
     SCMP_SYS(io_uring_setup), SCMP_SYS(io_uring_enter), SCMP_SYS(io_uring_register),
     SCMP_SYS(openat2),        SCMP_SYS(add_key),        SCMP_SYS(request_key),
-    SCMP_SYS(keyctl)};
+    SCMP_SYS(keyctl),         SCMP_SYS(shmget),         SCMP_SYS(shmat),
+    SCMP_SYS(shmctl),         SCMP_SYS(semget),         SCMP_SYS(semop),
+    SCMP_SYS(semtimedop),     SCMP_SYS(semctl),         SCMP_SYS(msgget),
+    SCMP_SYS(msgsnd),         SCMP_SYS(msgrcv),         SCMP_SYS(msgctl),
+    SCMP_SYS(mq_open),        SCMP_SYS(mq_unlink)};
 /* Landlock denies mount(), but not the creation of a detached mount in a new user namespace. An
  * overlay file system then writes to its work directory without any check. */
 static const int denied_calls[] = {SCMP_SYS(fsopen),           SCMP_SYS(fspick),

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "sandbox/network.h"
 #include "sandbox/policy.h"
 
 enum { VARIABLES_MAX = 256 };
@@ -55,7 +56,15 @@ static void check_policy(const struct sandbox_policy *policy)
 {
 	static const enum sandbox_item repeatable[] = {SANDBOX_READ, SANDBOX_WRITE, SANDBOX_PROTECT,
 	                                               SANDBOX_HIDE, SANDBOX_VARIABLE};
+	static struct network_policy network;
+	size_t position = 0;
+	const char *rule;
 
+	network = (struct network_policy){0};
+	while ((rule = sandbox_policy_next(policy, SANDBOX_NETWORK, &position)) != NULL) {
+		(void)network_policy_add_rule(&network, rule);
+		network_policy_add_url(&network, rule);
+	}
 	assert(policy->abi >= 1 && policy->cluster_fd >= 0 && policy->homes != NULL);
 	check_number(policy, SANDBOX_ABI, policy->abi);
 	check_number(policy, SANDBOX_CLUSTER, (uint64_t)policy->cluster_fd);

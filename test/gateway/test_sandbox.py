@@ -152,12 +152,13 @@ def test_worker_threads_are_shielded():
 
 def test_without_landlock():
     """without Landlock, only an upstream that opts out runs, and malformed settings never count as opting out"""
-    malformed = {"word": "false", "typo": {"reads": []}, "text": {"read": "/srv"}, "empty": {"write": [""]}}
+    malformed = {"word": "false", "typo": {"reads": []}, "text": {"read": "/srv"}, "empty": {"write": [""]},
+                 "host": {"network": ["example.com:443"]}, "ports": {"network": ["10.0.0.0/8:9-1"]}, "on": {"network": True}}
     with sandboxed(lambda top: {"plain": hostile(top), "open": hostile(top, sandbox=False),
                                 **{name: hostile(top, sandbox=value) for name, value in malformed.items()}}, 0) as lab:
         lab.serve("open")
         for name in malformed:
-            assert lab.log.grep(f'{name}: skipping this upstream: ("sandbox" (must|can)|expected an array)'), name
+            assert lab.log.grep(f'{name}: skipping this upstream: ("sandbox"(.network)? (must|can)|expected an array)'), name
         assert lab.log.grep('plain: skipping this upstream: .*Landlock is not available.*"sandbox": false')
         assert "Landlock is not available" in lab.nodes[0].run("erlmcp-admin", "doctor").stdout
 

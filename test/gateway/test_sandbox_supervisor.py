@@ -124,6 +124,7 @@ def test_instances_are_isolated():
                  "passed(udp()).sendto(b'x', socket.MSG_MORE, ('127.0.0.1', 7002))",
                  "socket.socket().sendto(b'x', socket.MSG_FASTOPEN, ('127.0.0.1', 7001))",
                  "socket.socketpair(type=socket.SOCK_DGRAM)", "socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 2)",
+                 "libc = ctypes.CDLL(None); libc.shmctl(libc.shmget(0, 1, 0o600), 0, None) == 0 or open('/absent')",
                  f"os.setxattr('{file}', 'user.a', b'b')", f"syscall(452, -100, b'{file}', 0o640, 0)",
                  f"os.chmod('{node.data}/control.secret', 0o600)", "os.kill(os.getppid(), signal.SIGURG)",
                  f"socket.create_server(('127.0.0.1', {PORT})).close()"]
