@@ -28,6 +28,8 @@ void histogram_add(struct histogram *h, int64_t us)
 	h->counts[i]++;
 	h->n++;
 	h->sum_us += us;
+	if (us > h->max_us)
+		h->max_us = us;
 }
 
 double histogram_mean_s(const struct histogram *h)
@@ -43,13 +45,15 @@ double histogram_quantile_s(const struct histogram *h, double quantile)
 
 	if (h->n == 0)
 		return (double)NAN;
-	for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
+	for (unsigned i = 0; i <= HISTOGRAM_BUCKETS; i++) {
 		const double lower = i == 0 ? 0 : (double)bound[i - 1];
+		const double upper =
+		    (double)(i < HISTOGRAM_BUCKETS && bound[i] < h->max_us ? bound[i] : h->max_us);
 		const double count = (double)h->counts[i];
 
 		if (count > 0 && below + count >= rank)
-			return (lower + ((double)bound[i] - lower) * (rank - below) / count) / 1e6;
+			return (lower + (upper - lower) * (rank - below) / count) / 1e6;
 		below += count;
 	}
-	return (double)bound[HISTOGRAM_BUCKETS - 1] / 1e6;
+	return (double)h->max_us / 1e6;
 }

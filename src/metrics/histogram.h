@@ -22,6 +22,7 @@ struct histogram {
 	uint64_t counts[HISTOGRAM_BUCKETS + 1];
 	uint64_t n;
 	int64_t sum_us;
+	int64_t max_us;
 };
 
 /* Return a static array of the scale's HISTOGRAM_BUCKETS upper bounds, in microseconds and
@@ -32,8 +33,8 @@ const int64_t *histogram_bounds_us(enum histogram_scale scale);
 void histogram_add(struct histogram *h, int64_t us);
 /* Return the mean in seconds, or NaN if the histogram is empty. */
 double histogram_mean_s(const struct histogram *h);
-/* Estimate a quantile (0 to 1) in seconds by linear interpolation within its bucket. Returns the
- * highest finite bound if it falls in the +Inf bucket, or NaN if the histogram is empty. */
+/* Estimate a quantile (0 to 1) in seconds by linear interpolation within its bucket. The highest
+ * bucket in use ends at the longest duration. Returns NaN if the histogram is empty. */
 double histogram_quantile_s(const struct histogram *h, double quantile);
 
 #endif

@@ -73,7 +73,7 @@ void upstream_get_skipped_stats(const struct upstream_set *set, const char *name
 	*stats = (struct upstream_stats){.state = UPSTREAM_FAILED,
 	                                 .state_age_ms =
 	                                     upstream_set_now_ms(set) - set->file->skipped_ms,
-	                                 .latency.scale = SCALE_REQUEST};
+	                                 .latency.scale = SCALE_CALL};
 	(void)snprintf(stats->name, sizeof stats->name, "%s", name);
 	(void)snprintf(stats->last_error, sizeof stats->last_error, "skipped: %s",
 	               skipped_reason(skip));

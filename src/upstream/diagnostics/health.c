@@ -32,7 +32,7 @@ struct health_tracker *health_tracker_new(void)
 	struct health_tracker *tracker = calloc(1, sizeof *tracker);
 
 	if (tracker != NULL)
-		tracker->latency.scale = SCALE_REQUEST;
+		tracker->latency.scale = SCALE_CALL;
 	return tracker;
 }
 

@@ -298,9 +298,21 @@ TEST(runbook_table_shows_which_targets_were_met)
 	buf_close(&b);
 }
 
+static void quantiles_end_at_the_longest_duration(void **state)
+{
+	struct histogram h = {.scale = SCALE_CALL};
+
+	(void)state;
+	histogram_add(&h, 19000000);
+	assert_in_range((uint64_t)(histogram_quantile_s(&h, 0.99) * 1000), 18000, 19000);
+	histogram_add(&h, 1000000000);
+	assert_in_range((uint64_t)histogram_quantile_s(&h, 0.99), 900, 1000);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(quantiles_end_at_the_longest_duration),
 	    cmocka_unit_test(duration_is_counted_in_the_first_matching_bucket),
 	    cmocka_unit_test(runbook_targets_are_bucket_bounds),
 	    cmocka_unit_test(losing_several_members_counts_as_one_partition),
