@@ -133,16 +133,25 @@ void process_output_identify(struct process_output *output, struct instance_owne
 {
 	const char *principal = owner.principal == NULL ? "" : owner.principal;
 	const struct affinity_key *key = owner.key;
+	const char *user = output->user;
 	char session[16] = "";
 
 	/* A session ID is a credential, so only its beginning is shown. */
 	if (key != NULL && !key->is_principal)
 		(void)snprintf(session, sizeof session, "%02x%02x%02x%02x", key->id[0], key->id[1],
 		               key->id[2], key->id[3]);
-	process_log_set_client(
-	    output->log,
-	    principal_is_user(principal, strlen(principal)) ? strchr(principal, ':') + 1 : "",
-	    session);
+	if (output->user[0] == '\0' && principal_is_user(principal, strlen(principal)))
+		user = strchr(principal, ':') + 1;
+	process_log_set_client(output->log, user, session);
+}
+
+void process_output_set_user(struct process_output *output, struct instance_owner owner,
+                             const char *user)
+{
+	if (user == NULL || owner.principal == NULL || output->user[0] != '\0')
+		return;
+	(void)snprintf(output->user, sizeof output->user, "%s", user);
+	process_output_identify(output, owner);
 }
 
 static void open_output(struct process_output *output, const struct upstream *up,

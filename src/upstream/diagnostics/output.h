@@ -18,12 +18,18 @@ struct process_output {
 	struct process_log *log; /* set while the process is running; borrowed */
 	pid_t pid;
 	bool stderr_split; /* the last line was too long, and continues */
+	char user[256];    /* from process_output_set_user(), or empty */
 };
 
 /* Create the state for upstream.output, to be freed with free(). Returns NULL if out of memory. */
 struct output_history *output_history_new(void);
 /* Fill in the upstream's last error and last line of stderr. */
 void output_history_report(const struct output_history *history, struct upstream_stats *stats);
+
+/* Label the current process and later ones with the name of their owner's user, which the principal
+ * of an OAuth user does not contain. Only the first name is used. user may be NULL. */
+void process_output_set_user(struct process_output *output, struct instance_owner owner,
+                             const char *user);
 
 /* Record that a process has started. */
 void process_output_start(struct process_output *output, const struct upstream *up,

@@ -29,7 +29,7 @@ struct process_log {
 	struct entry *gap;      /* stands for the discarded lines, or NULL; among entries */
 	enum output_event last; /* type of the newest entry */
 	pid_t pid;
-	char user[136];
+	char user[256];
 	char session[16];
 	char upstream[];
 };

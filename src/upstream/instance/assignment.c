@@ -251,6 +251,7 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 		return NULL;
 	}
 	instance_set_principal(inst, context->caller.principal);
+	process_output_set_user(&inst->output, instance_get_owner(inst), user);
 	if (!instance_update_user_values(inst, user, ret_reason))
 		return NULL;
 	return instance_start(inst, ret_reason) ? inst : NULL;
