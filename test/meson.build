@@ -61,7 +61,7 @@ parallel = true
 serial = false
 python_tests = [
   ['core', 'area-core', serial, ['gateway', 'mcp_failures']],
-  ['gateway', 'area-gateway', parallel, ['audit', 'calls', 'deadlines', 'drain', 'differential', 'examples',
+  ['gateway', 'area-gateway', parallel, ['audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
     'gateway_config', 'gateway_http', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
     'admin_tools', 'oauth', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'sandbox_limits',

@@ -141,6 +141,8 @@ enum metric_outcome api_outcome(bool ok, const struct term *value)
 static void finish_call(struct api_call *call, bool ok, const struct term *value)
 {
 	record_call_metrics(call, api_outcome(ok, value), !ok || is_error(value));
+	if (call->entry->is_audited || call->entry->is_intervention)
+		call->host->ops->record_change(call->host->arg, call, ok, value);
 	call->done(call->arg, ok && value != NULL, value);
 	arena_close(&call->arena);
 	free(call);
@@ -168,26 +170,35 @@ void api_error(struct api_call *call, const struct term *reason)
 	api_reply(call, term_tuple2(a, term_atom(a, "error"), reason));
 }
 
-void api_reply_with_matches(struct api_call *call,
-                            void (*find)(void *arg, const json_t *filter, struct buf *b))
+json_t *api_parse_filter(struct api_call *call)
 {
 	enum { FILTER_BYTES_MAX = 8192 };
 	struct term_bytes text = {.len = 0};
-	struct arena *a = &call->arena;
 	json_t *filter = NULL;
-	struct buf b;
 
 	if (term_type(call->args[0]) == TERM_BINARY)
 		text = term_binary_bytes(call->args[0]);
 	if (text.len > 0 && text.len <= FILTER_BYTES_MAX)
 		filter = json_loadb((const char *)text.base, text.len, 0, NULL);
+	if (json_is_object(filter))
+		return filter;
+	json_decref(filter);
+	api_badarg(call);
+	return NULL;
+}
+
+void api_reply_with_matches(struct api_call *call,
+                            void (*find)(void *arg, const json_t *filter, struct buf *b))
+{
+	json_t *filter = api_parse_filter(call);
+	struct buf b;
+
+	if (filter == NULL)
+		return;
 	buf_init(&b, API_MEMORY_MAX);
-	if (json_is_object(filter)) {
-		find(call->host->arg, filter, &b);
-		api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
-	} else {
-		api_badarg(call);
-	}
+	find(call->host->arg, filter, &b);
+	api_reply(call, term_tuple2(&call->arena, term_atom(&call->arena, "ok"),
+	                            term_binary(&call->arena, b.base, b.len)));
 	buf_close(&b);
 	json_decref(filter);
 }

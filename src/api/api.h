@@ -52,6 +52,7 @@ struct api_entry {
 	const char *args; /* argument names, for help: "Id, Key, Value" */
 	api_handler handler;
 	bool is_intervention; /* a call during a partition makes its recovery count as manual */
+	bool is_audited;      /* it is an administrative change, as every intervention is too */
 	const char *doc;      /* short description, for help */
 	/* The rest is given in the first entry of a function, and applies to all its arities. */
 	const char *details; /* one or two sentences */
@@ -64,6 +65,7 @@ struct api_entry {
 struct api_caller {
 	char node[NODE_NAME_MAX]; /* empty if the caller is not an Erlang node */
 	uint32_t creation;
+	char origin[NODE_NAME_MAX]; /* the node whose RPC the evaluator has turned into this call */
 };
 
 /* An API call in progress. Allocated by api_call() and freed when the handler replies. */
@@ -82,6 +84,7 @@ struct api_call {
 	const struct term *query_result;
 	uint64_t query_args[2]; /* numeric parameters of the query */
 	void *handler_data;     /* private to the handler, in the arena */
+	const char *subject;    /* for the audit record, which also has the arguments; or NULL */
 	int64_t start_us;       /* monotonic start time */
 };
 
@@ -113,6 +116,10 @@ void api_badarg(struct api_call *call);
 /* Complete an API call with {error, Reason} and free the call. Use this for failures that the
  * caller is expected to handle. */
 void api_error(struct api_call *call, const struct term *reason);
+
+/* Parse the only argument of a call, a binary with a JSON object, and return a new reference. On
+ * failure, raises badarg and returns NULL. */
+json_t *api_parse_filter(struct api_call *call);
 
 /* Complete a call whose only argument is a filter, a binary with a JSON object. Replies with {ok,
  * Text}, which is what find appends to b, or raises badarg. find receives api_host.arg. */

@@ -213,7 +213,7 @@ const struct api_entry api_erlang_functions[] = {
      .doc = "Returns {ok, []} for erlmcp, which is always started on a running node.",
      .details = "Provided for compatibility with scripts written for an Erlang release.",
      .example = "application:ensure_all_started(erlmcp)."},
-    {"init", "stop", 0, "", .handler = api_stop,
+    {"init", "stop", 0, "", .handler = api_stop, .is_audited = true,
      .doc = "Shuts this node down gracefully.",
      .details = "The node transfers leadership, finishes requests in progress and does not restart.",
      .example = "init:stop().",

@@ -296,7 +296,7 @@ static void api_backup(struct api_host *host, struct api_call *call)
 
 /* clang-format off */
 const struct api_entry api_backup_functions[] = {
-    {"erlmcp_backup", "create", 1, "File", .handler = api_backup,
+    {"erlmcp_backup", "create", 1, "File", .handler = api_backup, .is_audited = true,
      .doc = "Writes a consistent backup to a new file on this node without blocking requests. Returns {ok, Text}.",
      .details = "Restore the backup with `erlmcp-admin restore`.",
      .example = "erlmcp_backup:create(\"/var/backups/erlmcp.backup\")."},

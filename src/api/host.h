@@ -17,6 +17,9 @@
 #include "replica/state.h"
 #include "table/request.h"
 
+struct api_call;
+struct term;
+
 /* Callbacks that the node provides to API handlers. Each receives api_host.arg. */
 struct api_host_ops {
 	int64_t (*now_us)(void *arg); /* CLOCK_BOOTTIME */
@@ -32,6 +35,9 @@ struct api_host_ops {
 	void (*upstreams)(void *arg, struct buf *b); /* append upstreams_json() */
 	/* Append the output that matches filter (upstream/diagnostics/output_log.h) to b. */
 	void (*upstream_logs)(void *arg, const json_t *filter, struct buf *b);
+	/* Add a finished call to the audit log. ok and value are those of api_done_cb. */
+	void (*record_change)(void *arg, const struct api_call *call, bool ok,
+	                      const struct term *value);
 };
 
 /* The node components that API handlers use. Must be initialized before the first call. All

@@ -6,6 +6,9 @@
 #include "base/calendar.h"
 #include "base/json_text.h"
 
+/* Bytes after which a list of names is cut off. Logins are rare, and `can-i` reads their lists. */
+enum { CALL_NAMES_BYTES = 512, LOGIN_NAMES_BYTES = 16 << 10 };
+
 static const char *const outcome_names[CALL_OUTCOME_COUNT] = {
     [CALL_OUTCOME_OK] = "ok",
     [CALL_OUTCOME_TOOL_ERROR] = "tool_error",
@@ -61,6 +64,11 @@ static void put_escaped(struct buf *b, struct bytes_view text)
 	buf_close(&valid);
 }
 
+void call_record_put_text(struct buf *b, const char *text)
+{
+	put_escaped(b, (struct bytes_view){(const uint8_t *)text, strlen(text)});
+}
+
 void call_record_put_string(struct buf *b, const char *value)
 {
 	uint8_t shortened[CALL_RECORD_TEXT_MAX + 3];
@@ -93,6 +101,23 @@ void call_record_put_member(struct buf *b, const char *name, const char *value)
 		call_record_put_string(b, value);
 }
 
+static void put_names(struct buf *b, const char *member, const json_t *names, size_t bytes)
+{
+	const size_t end = b->len + bytes;
+	bool full = false;
+
+	put_literal(b, member);
+	for (size_t i = 0; !full && i < json_array_size(names); i++) {
+		const char *name = json_string_value(json_array_get(names, i));
+
+		full = b->len >= end || name == NULL;
+		if (i > 0)
+			buf_u8(b, ',');
+		call_record_put_string(b, full ? "..." : name);
+	}
+	buf_u8(b, ']');
+}
+
 void call_record_begin_json(struct buf *b, const struct call_record *record)
 {
 	char time[TIMESTAMP_SIZE];
@@ -105,6 +130,11 @@ void call_record_begin_json(struct buf *b, const struct call_record *record)
 	call_record_put_member(b, "user", record->user);
 	if (record->key_id != NULL)
 		call_record_put_member(b, "key_id", record->key_id);
+	if (json_array_size(record->groups) > 0)
+		put_names(b, ",\"groups\":[", record->groups,
+		          record->scopes == NULL ? CALL_NAMES_BYTES : LOGIN_NAMES_BYTES);
+	if (record->scopes != NULL)
+		put_names(b, ",\"scopes\":[", record->scopes, LOGIN_NAMES_BYTES);
 	call_record_put_member(b, "address", record->address);
 	call_record_put_member(b, "method", record->method);
 	call_record_put_member(b, "upstream", record->upstream);
@@ -140,7 +170,9 @@ bool call_record_decode(const json_t *json, struct call_record *ret)
 	                            .request_id = text_member(json, "request_id"),
 	                            .user = text_member(json, "user"),
 	                            .key_id = text_member(json, "key_id"),
+	                            .groups = json_object_get(json, "groups"),
 	                            .address = text_member(json, "address"),
+	                            .reason = text_member(json, "reason"),
 	                            .method = text_member(json, "method"),
 	                            .upstream = text_member(json, "upstream"),
 	                            .tool = text_member(json, "tool"),

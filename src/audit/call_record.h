@@ -38,6 +38,10 @@ static inline bool call_outcome_is_denial(enum call_outcome outcome)
 	return outcome >= CALL_OUTCOME_UNAUTHENTICATED;
 }
 
+/* The methods of records that are not about an MCP request. */
+#define RECORD_METHOD_ADMIN "(ADMIN)" /* an administrative change, which `tool` names */
+#define RECORD_METHOD_LOGIN "(LOGIN)" /* the first use of an OAuth access token at a node */
+
 /* A finished call or a denied request. All pointers are borrowed, and NULL if not known. */
 struct call_record {
 	int64_t time_ms;     /* Unix time at which the recording node received the call */
@@ -45,6 +49,8 @@ struct call_record {
 	const char *request_id;
 	const char *user;
 	const char *key_id;   /* public ID of the caller's API key */
+	const json_t *groups; /* of the caller, as an array of strings */
+	const json_t *scopes; /* likewise; only for a login */
 	const char *address;  /* IP address of the client */
 	const char *method;   /* JSON-RPC method; chosen by the client */
 	const char *upstream; /* NULL if no upstream serves the target */
@@ -52,6 +58,9 @@ struct call_record {
 	 * Unless `listed` is set, the client chose it, and it is unfit for a metric label. */
 	const char *tool;
 	const char *node; /* name of the node that executed or denied the call */
+	/* Why it failed or was denied. It may hold secrets, so call_record_begin_json() omits it.
+	 */
+	const char *reason;
 	const char *traceparent;
 	const char *tracestate; /* not part of the JSON form */
 	const json_t *request;  /* the JSON-RPC request with its context; not part of it either */
@@ -65,7 +74,8 @@ struct call_record {
 	bool recovered;
 };
 
-/* Longest string in the JSON form, in bytes before escaping. Longer ones are cut off with "...". */
+/* Longest string in the JSON form, in bytes before escaping. Longer ones are cut off with "...".
+ * So is a list of groups or scopes, whose last element is then "...". */
 enum { CALL_RECORD_TEXT_MAX = 256 };
 
 /* Append the record to b as a single-line JSON object without its closing brace, so that the caller
@@ -73,6 +83,8 @@ enum { CALL_RECORD_TEXT_MAX = 256 };
 void call_record_begin_json(struct buf *b, const struct call_record *record);
 /* Append arbitrary text to b as a JSON string of printable ASCII, cut off as described above. */
 void call_record_put_string(struct buf *b, const char *value);
+/* Like call_record_put_string(), but without a limit on the length. */
+void call_record_put_text(struct buf *b, const char *text);
 /* Append `,"NAME":VALUE` to b, exactly as call_record_begin_json() writes that member. value is
  * arbitrary text, or NULL for null. */
 void call_record_put_member(struct buf *b, const char *name, const char *value);

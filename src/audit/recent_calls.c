@@ -4,14 +4,7 @@
 #include <string.h>
 
 #include "audit/call_record.h"
-#include "base/calendar.h"
-
-static const char *const filter_members[] = {"request_id", "user", "upstream", "tool", "outcome"};
-
-enum {
-	FILTER_MEMBERS = sizeof filter_members / sizeof filter_members[0],
-	TIME_OFFSET = sizeof "{\"time\":\"" - 1,
-};
+#include "audit/line_filter.h"
 
 struct recent_line {
 	struct queue link;
@@ -63,27 +56,14 @@ static void append(struct recent_calls *calls, size_t buffer, struct bytes_view 
 	      buffer < RECORD_CLASSES ? RECENT_CALLS_BYTES_MAX : RECENT_FAILURES_BYTES_MAX);
 }
 
-static enum call_outcome find_outcome(struct bytes_view fields)
-{
-	static const char member[] = ",\"outcome\":\"";
-	const uint8_t *at = memmem(fields.at, fields.len, member, sizeof member - 1);
-	const uint8_t *end = fields.at + fields.len;
-	char name[32] = "";
-
-	if (at == NULL)
-		return CALL_OUTCOME_COUNT;
-	at += sizeof member - 1;
-	for (size_t i = 0; i < sizeof name - 1 && at < end && *at != '"'; i++)
-		name[i] = (char)*at++;
-	return call_outcome_parse(name);
-}
-
 void recent_calls_add(struct recent_calls *calls, enum record_class class, struct bytes_view line)
 {
 	const struct bytes_view fields = audit_line_fields(line);
-	const enum call_outcome outcome = find_outcome(fields);
+	const enum call_outcome outcome = audit_line_outcome(fields);
 
 	append(calls, class, line, "");
+	if (outcome == CALL_OUTCOME_OK || audit_line_has(fields, "method", RECORD_METHOD_ADMIN))
+		return;
 	if (outcome == CALL_OUTCOME_TOOL_ERROR)
 		append(calls, RECENT_TOOL_ERRORS, fields, "}\n");
 	else if (outcome == CALL_OUTCOME_ERROR || outcome == CALL_OUTCOME_UNKNOWN ||
@@ -91,55 +71,14 @@ void recent_calls_add(struct recent_calls *calls, enum record_class class, struc
 		append(calls, RECENT_ERRORS, fields, "}\n");
 }
 
-struct bytes_view audit_line_fields(struct bytes_view line)
-{
-	static const char arguments[] = ",\"arguments\":";
-	const uint8_t *end = memmem(line.at, line.len, arguments, sizeof arguments - 1);
-
-	if (end == NULL)
-		end = memrchr(line.at, '}', line.len);
-	return (struct bytes_view){line.at, end == NULL ? 0 : (size_t)(end - line.at)};
-}
-
-/* Quotes within values are escaped, so the text of a member cannot occur anywhere else among the
- * fields, and lines need not be parsed. members lack their closing quote. */
-static bool matches(const struct recent_line *line, const struct buf members[FILTER_MEMBERS],
-                    const char *since)
-{
-	const struct bytes_view fields =
-	    audit_line_fields((struct bytes_view){line->text, line->len});
-
-	if (fields.len < TIME_OFFSET + TIMESTAMP_SIZE ||
-	    (since != NULL &&
-	     strncmp((const char *)fields.at + TIME_OFFSET, since, TIMESTAMP_SIZE - 1) < 0))
-		return false;
-	for (size_t i = 0; i < FILTER_MEMBERS; i++) {
-		const size_t len = members[i].len;
-		const uint8_t *at =
-		    len == 0 ? NULL : memmem(fields.at, fields.len, members[i].base, len);
-
-		if (len > 0 && (at == NULL || (at[len] != '"' && (i > 0 || at[len] != '.'))))
-			return false;
-	}
-	return true;
-}
-
 void recent_calls_find(const struct recent_calls *calls, const json_t *filter, struct buf *b)
 {
-	const char *since = json_string_value(json_object_get(filter, "since"));
 	const json_t *limit = json_object_get(filter, "limit");
 	const bool failures = json_is_true(json_object_get(filter, "failures"));
 	const size_t end = failures ? RECENT_BUFFERS : RECORD_CLASSES;
-	struct buf members[FILTER_MEMBERS];
+	struct line_filter prepared;
 
-	for (size_t i = 0; i < FILTER_MEMBERS; i++) {
-		const char *value = json_string_value(json_object_get(filter, filter_members[i]));
-
-		buf_init(&members[i], SIZE_MAX);
-		if (value != NULL)
-			call_record_put_member(&members[i], filter_members[i], value);
-		members[i].len -= members[i].len > 0;
-	}
+	line_filter_init(&prepared, filter);
 	for (size_t i = failures ? RECENT_ERRORS : 0; i < end; i++) {
 		const struct queue *lines = &calls->lines[i];
 		json_int_t left =
@@ -149,12 +88,12 @@ void recent_calls_find(const struct recent_calls *calls, const json_t *filter, s
 			const struct recent_line *line =
 			    CONTAINER_OF(pos, struct recent_line, link);
 
-			if (!matches(line, members, since))
+			if (!line_filter_matches(&prepared,
+			                         (struct bytes_view){line->text, line->len}))
 				continue;
 			buf_bytes(b, line->text, line->len);
 			left--;
 		}
 	}
-	for (size_t i = 0; i < FILTER_MEMBERS; i++)
-		buf_close(&members[i]);
+	line_filter_close(&prepared);
 }

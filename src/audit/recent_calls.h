@@ -44,15 +44,9 @@ void recent_calls_close(struct recent_calls *calls);
  * as needed. Does nothing if out of memory. */
 void recent_calls_add(struct recent_calls *calls, enum record_class class, struct bytes_view line);
 
-/* Append the matching lines to b, in no particular order. filter is an object whose optional
- * members "user", "upstream", "tool", "outcome" and "request_id" must equal those of a line. The ID
- * of a batch also matches its messages. "since" is a timestamp (base/calendar.h), and "limit" the
- * number of latest matches to return from each class. If "failures" is true, only the buffers of
- * failed calls are searched. */
+/* Append the matching lines to b, in no particular order. filter is NULL or an object, as in
+ * audit/line_filter.h. Its member "limit" is the number of latest matches to return from each
+ * class. If "failures" is true, only the buffers of failed calls are searched. */
 void recent_calls_find(const struct recent_calls *calls, const json_t *filter, struct buf *b);
-
-/* Return the part of an audit line that precedes its arguments or, if it has none, its closing
- * brace. */
-struct bytes_view audit_line_fields(struct bytes_view line);
 
 #endif

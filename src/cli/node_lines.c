@@ -17,8 +17,10 @@ enum { REQUEST_TIMEOUT_MS = 3000 };
 
 void node_lines_init(struct node_lines *list, const char *module, const char *function)
 {
-	*list = (struct node_lines){
-	    .module = module, .function = function, .unreachable = json_array()};
+	*list = (struct node_lines){.module = module,
+	                            .function = function,
+	                            .timeout_ms = REQUEST_TIMEOUT_MS,
+	                            .unreachable = json_array()};
 	buf_init(&list->text, SIZE_MAX);
 }
 
@@ -54,7 +56,7 @@ void node_lines_query(struct node_lines *list, const struct cli *c, const char *
 	                                 .function = list->function,
 	                                 .args = &argument,
 	                                 .n_args = 1,
-	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
+	                                 .timeout_ms = list->timeout_ms};
 	struct arena arena;
 
 	arena_init(&arena, SIZE_MAX);
@@ -97,7 +99,7 @@ bool node_lines_sort(struct node_lines *list, size_t limit)
 	return true;
 }
 
-json_t *node_lines_parse_since(const char *value)
+json_t *node_lines_parse_time(const char *flag, const char *value)
 {
 	char since[TIMESTAMP_SIZE];
 	int64_t unix_ms;
@@ -107,9 +109,9 @@ json_t *node_lines_parse_since(const char *value)
 		return json_string(since);
 	}
 	(void)fprintf(stderr,
-	              "erlmcp-admin: --since %s: expected a time: 5m, 2h, 1d, 03:10 or "
+	              "erlmcp-admin: %s %s: expected a time: 5m, 2h, 1d, 03:10 or "
 	              "2026-11-22T03:10:00 (UTC)\n",
-	              value);
+	              flag, value);
 	return NULL;
 }
 

@@ -15,6 +15,7 @@ struct cli;
 struct node_lines {
 	const char *module; /* the function that returns a node's lines; borrowed */
 	const char *function;
+	int timeout_ms; /* for each node; may be raised before the first query */
 	struct buf text;
 	struct bytes_view *lines; /* in text, oldest first; set by node_lines_sort(); owned */
 	size_t first;             /* earlier lines exceed the limit */
@@ -40,8 +41,8 @@ void node_lines_query(struct node_lines *list, const struct cli *c, const char *
  * Returns false if out of memory. */
 bool node_lines_sort(struct node_lines *list, size_t limit);
 
-/* Return the value of --since as a new timestamp string, or NULL after printing an error. */
-json_t *node_lines_parse_since(const char *value);
+/* Return the value of an option as a new timestamp string, or NULL after printing an error. */
+json_t *node_lines_parse_time(const char *flag, const char *value);
 /* Return the value of an option as a new integer, or NULL after printing an error. */
 json_t *node_lines_parse_number(const char *flag, const char *value, int min, int max);
 

@@ -101,6 +101,24 @@ void gateway_free(struct gateway *gw)
 
 /* --- Upstream callbacks ---------------------------------------------------------------------- */
 
+static void record_file_change(void *arg, const char *action, const char *detail)
+{
+	struct gateway *gw = arg;
+
+	gateway_record_change(gw, &(struct admin_change){.time_ms = frontend_wall_ms(gw->frontend),
+	                                                 .action = action,
+	                                                 .via = "file",
+	                                                 .detail = detail});
+}
+
+static void record_loaded_rules(struct gateway *gw)
+{
+	char text[CALL_RECORD_TEXT_MAX];
+
+	access_describe_rules(gw, text, sizeof text);
+	record_file_change(gw, "load_rules", text);
+}
+
 static void on_upstream_log(void *arg, enum upstream_log_level level, const char *text)
 {
 	const struct gateway *gw = arg;
@@ -212,6 +230,7 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	struct gateway *gw = arg;
 	const struct upstream_set_ops ops = {.arg = gw,
 	                                     .log = on_upstream_log,
+	                                     .on_config_changed = record_file_change,
 	                                     .on_list_changed = on_upstream_list_changed,
 	                                     .on_notification = on_upstream_notification,
 	                                     .poll_cluster = on_upstream_sync,
@@ -268,8 +287,10 @@ static void gateway_tick(void *arg)
 	placement_tick(gw);
 	catalog_changes_tick(gw);
 	listeners_tick(gw);
-	if (access_tick(gw))
+	if (access_tick(gw)) {
+		record_loaded_rules(gw);
 		catalog_change_notify_all_lists(gw);
+	}
 	access_query_tick(gw);
 	erlang_registry_tick(gw);
 	oauth_server_tick(gw->config.oauth);

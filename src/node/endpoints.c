@@ -7,6 +7,7 @@
 
 #include "api/registry.h"
 #include "metrics/metrics_runbook.h"
+#include "node/changes.h"
 #include "node/explain.h"
 #include "node/node_internal.h"
 #include "node/node_metrics.h"
@@ -115,7 +116,8 @@ static void start_eval(struct node *n, uint64_t id, const struct arg_span spans[
 
 	if (ctx != NULL) {
 		memcpy(ctx->spans, spans, sizeof ctx->spans);
-		st = eval_jobs_start(&n->jobs, text, len, on_eval_done, ctx);
+		st = eval_jobs_start(&n->jobs, (struct bytes_view){(const uint8_t *)text, len}, "",
+		                     on_eval_done, ctx);
 	}
 	if (st == ST_OK)
 		return;
@@ -291,6 +293,7 @@ static void on_stop_command(struct node *n, uint64_t id, const char *const *args
 	(void)args;
 	(void)n_args;
 	reply_text(n, id, 0, "ok\n", "");
+	node_record_change(n, "stop", CHANGE_VIA_CONTROL);
 	node_stop(n, EXIT_STOPPED, "`erlmcp stop`");
 }
 
@@ -298,15 +301,17 @@ static void request_drain(struct node *n, uint64_t id, bool draining)
 {
 	enum status reason;
 
-	if (draining && core_rejects_requests(n->core, &reason))
+	if (draining && core_rejects_requests(n->core, &reason)) {
 		reply_text(
 		    n, id, EVAL_EXIT_FAILED, "",
 		    "cannot drain: this node is not serving, so it can be stopped right away\n");
-	else if (!node_drain(n, draining))
+	} else if (!node_drain(n, draining)) {
 		reply_text(n, id, EVAL_EXIT_FAILED, "",
 		           "cannot start or cancel draining: this node is stopping\n");
-	else
+	} else {
+		node_record_change(n, draining ? "drain" : "cancel_drain", CHANGE_VIA_CONTROL);
 		reply_text(n, id, 0, draining ? "draining\n" : "not draining\n", "");
+	}
 }
 
 static void on_drain_command(struct node *n, uint64_t id, const char *const *args, size_t n_args)
@@ -523,8 +528,7 @@ static void evaluate_rpc(struct node *n, const struct net_call *call, struct rep
 	term_print(&text, call->args);
 	buf_bytes(&text, ").", 2);
 	if (buf_status(&text) == ST_OK && !arena.failed)
-		st = eval_jobs_start(&n->jobs, (const char *)text.base, text.len, on_rpc_eval_done,
-		                     ctx);
+		st = eval_jobs_start(&n->jobs, buf_view(&text), call->from, on_rpc_eval_done, ctx);
 	if (st != ST_OK) {
 		(void)!net_call_fail(n->net, call->id, "error", term_atom(&arena, "system_limit"));
 		free(ctx);

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/json_text.h"
+#include "node/changes.h"
 #include "node/explain.h"
 #include "node/node_internal.h"
 #include "node/status_json.h"
@@ -65,6 +66,7 @@ void node_init_api(struct node *n)
 	    .read_flight_log = on_flight_recorder,
 	    .upstreams = on_upstreams,
 	    .upstream_logs = on_upstream_logs,
+	    .record_change = node_record_api_change,
 	};
 
 	n->api = (struct api_host){

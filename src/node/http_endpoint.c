@@ -315,6 +315,7 @@ void node_close_mcp(struct node *n)
 {
 	service_view_free(n->service_view);
 	features_close();
+	n->features.gateway = NULL; /* an API call that ends later must not be recorded there */
 	upstream_set_free(n->upstream_set);
 	sandbox_cluster_close(n);
 	free(n->upstream_stats);

@@ -18,6 +18,7 @@ struct job {
 	const struct term *const *args;    /* call arguments, owned by eval */
 	uint32_t call_id;                  /* sequence number of the call */
 	char badarg_text[BADARG_TEXT_MAX]; /* details of a badarg error, or empty */
+	struct api_caller caller;
 	eval_job_done_cb done;
 	void *arg;
 };
@@ -126,7 +127,7 @@ static void on_job_run_done(void *arg)
 
 	jobs->n_running--;
 	if (job->result.outcome == EVAL_PENDING && !jobs->closing)
-		api_call(&jobs->node->api, job->entry, job->args, NULL, on_api_result, job);
+		api_call(&jobs->node->api, job->entry, job->args, &job->caller, on_api_result, job);
 	else
 		job_finish(job);
 	start_waiting_jobs(jobs);
@@ -153,7 +154,7 @@ static void job_schedule(struct job *job)
 	}
 }
 
-enum status eval_jobs_start(struct eval_jobs *jobs, const char *text, size_t len,
+enum status eval_jobs_start(struct eval_jobs *jobs, struct bytes_view text, const char *origin,
                             eval_job_done_cb done, void *arg)
 {
 	struct eval_host host = {.call = on_host_call};
@@ -172,9 +173,10 @@ enum status eval_jobs_start(struct eval_jobs *jobs, const char *text, size_t len
 	host.arg = job;
 	queue_init(&job->link);
 	job->jobs = jobs;
+	(void)snprintf(job->caller.origin, sizeof job->caller.origin, "%s", origin);
 	job->done = done;
 	job->arg = arg;
-	st = eval_new(text, len, &host, &eval_limits_default, &job->eval);
+	st = eval_new((const char *)text.at, text.len, &host, &eval_limits_default, &job->eval);
 	if (st != ST_OK) {
 		free(job);
 		return st;

@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "base/cursor.h"
 #include "base/queue.h"
 #include "base/status.h"
 #include "erlang/eval/eval.h"
@@ -38,11 +39,12 @@ typedef void (*eval_job_done_cb)(void *arg, const struct eval_result *result);
 /* Initialize an empty evaluation queue. Borrows node. */
 void eval_jobs_init(struct eval_jobs *jobs, struct node *node);
 
-/* Queue the Erlang expression in text for evaluation on a worker thread. Copies text. On ST_OK,
+/* Queue the Erlang expression in text for evaluation on a worker thread. origin is the Erlang node
+ * that sent it, or "". Copies both. On ST_OK,
  * done is called exactly once, on the loop thread. Returns ST_BUSY if the queue is full, ST_CLOSED
  * during shutdown, or ST_NOMEM. */
-CHECKED enum status eval_jobs_start(struct eval_jobs *jobs, const char *text, size_t len,
-                                    eval_job_done_cb done, void *arg);
+CHECKED enum status eval_jobs_start(struct eval_jobs *jobs, struct bytes_view text,
+                                    const char *origin, eval_job_done_cb done, void *arg);
 
 /* Reject new evaluations and cancel queued ones. All outstanding jobs complete with a NULL result.
  * Returns true if no jobs remain; may be called repeatedly. */

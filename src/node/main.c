@@ -19,6 +19,7 @@
 
 #include "config/settings.h"
 #include "consensus/heap.h"
+#include "node/changes.h"
 #include "node/http_endpoint.h"
 #include "node/identity_file.h"
 #include "node/loading.h"
@@ -49,8 +50,8 @@ enum { COMMIT_CHECKPOINT_BYTES = 16 << 20 };
 #define NODE_THREADS "8"
 
 /* The most work that runs on worker threads at once: evaluations, plus one each for a backup, the
- * certificate reload, the data directory probe and the disk statistics. */
-enum { WORKER_THREADS = EVAL_JOBS_RUNNING_MAX + 4 };
+ * certificate reload, the data directory probe, the disk statistics and an audit search. */
+enum { WORKER_THREADS = EVAL_JOBS_RUNNING_MAX + 5 };
 
 static void ops_send(void *arg, const char *peer, enum traffic_class traffic, const uint8_t *bytes,
                      size_t len)
@@ -422,6 +423,7 @@ static int64_t next_deadline_us(void *arg)
 
 static void on_signal(void *arg, int signum)
 {
+	node_record_change(arg, "stop", signum == SIGTERM ? "SIGTERM" : "SIGINT");
 	node_stop(arg, EXIT_STOPPED, signum == SIGTERM ? "SIGTERM" : "SIGINT");
 }
 
@@ -444,6 +446,7 @@ static bool open_node(struct node *n)
 		         "The flight recorder cannot be opened: incidents of this run "
 		         "will not be recorded");
 	node_init_api(n);
+	node_record_offline_change(n);
 	return loop_start(n->loop) == ST_OK;
 }
 

@@ -3,7 +3,7 @@
  * after an error, it keeps trying. The caller bounds the backlog.
  *
  * A file is created with mode 0600, reopened when it has been moved or deleted, and optionally
- * rotated by size. Only one thread may call these functions. */
+ * rotated by size. Several threads may use a writer at once, except to close it. */
 #ifndef OS_LINE_WRITER_H
 #define OS_LINE_WRITER_H
 

@@ -186,6 +186,12 @@ enum status upstream_set_load(struct upstream_set *set, char reason[UPSTREAM_REA
 
 /* --- Reloading -------------------------------------------------------------------------------- */
 
+static void report_change(const struct upstream *up, const char *action)
+{
+	if (up->set->ops.on_config_changed != NULL)
+		up->set->ops.on_config_changed(up->set->ops.arg, action, up->config->name);
+}
+
 /* Withdraw an upstream's catalog entries and stop its instances. successor is its replacement of
  * the same name, or NULL; it inherits the lists until it has fetched its own. */
 static void retire_upstream(struct upstream *up, struct upstream *successor)
@@ -198,6 +204,7 @@ static void retire_upstream(struct upstream *up, struct upstream *successor)
 		             "\"state\" changed in the configuration file; restarting");
 		upstream_inherit_lists(successor, up);
 	}
+	report_change(up, "remove_upstream");
 	up->removed = true;
 	upstream_rebuild_catalog(up);
 	upstream_retire_instances(up);
@@ -207,6 +214,7 @@ static void retire_upstream(struct upstream *up, struct upstream *successor)
 static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 {
 	upstream_log(old->config, UPSTREAM_LOG_NOTICE, "configuration changed; restarting");
+	report_change(old, old->removed ? "add_upstream" : "change_upstream");
 	upstream_config_update(old->config, up->config);
 	upstream_inherit_lists(old, up);
 	old->removed = false;
@@ -289,6 +297,7 @@ static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
 			queue_push(&set->upstreams, &old->link);
 		}
 		if (old == NULL) {
+			report_change(up, "add_upstream");
 			up->added_later = was_serving;
 			queue_push(&set->upstreams, front);
 			upstream_rebuild_catalog(up);

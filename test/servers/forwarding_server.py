@@ -2,7 +2,8 @@
 
 A call appends its `name` argument to $LAB/events and waits until the file $LAB/GATE exists, if it
 has a `gate`, and reports progress meanwhile if it has `progress`. Its result is the name in upper
-case, repeated to `size` bytes. A cancellation appends "canceled".
+case, repeated to `size` bytes. A cancellation appends "canceled". With `fail`, the result is a
+tool error or, if that is "error", the name is the message of a JSON-RPC error.
 """
 
 import json
@@ -25,15 +26,18 @@ def send(**message):
         print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
 
 
-def call(request_id, token, name, size=0, gate=None, progress=False, **_):
+def call(request_id, token, name, size=0, gate=None, progress=False, fail=None, **_):
     record(name)
+    if fail == "error":
+        return send(id=request_id, error={"code": -32603, "message": name})
     for step in range(6000):
         if gate is None or os.path.exists(os.path.join(LAB, gate)):
             break
         if progress:
             send(method="notifications/progress", params={"progressToken": token, "progress": step})
         time.sleep(0.02)
-    send(id=request_id, result={"content": [{"type": "text", "text": name.upper() * max(1, size // len(name))}]})
+    send(id=request_id, result={"content": [{"type": "text", "text": name.upper() * max(1, size // len(name))}],
+                                **({"isError": True} if fail else {})})
     record(f"{name}-done")
 
 

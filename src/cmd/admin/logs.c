@@ -36,7 +36,7 @@ struct log_reader {
 static json_t *parse_value(const char *flag, const char *value)
 {
 	if (strcmp(flag, "--since") == 0)
-		return node_lines_parse_since(value);
+		return node_lines_parse_time("--since", value);
 	if (strcmp(flag, "--tail") == 0)
 		return node_lines_parse_number(flag, value, 0, TAIL_MAX);
 	if (strcmp(flag, "--pid") == 0)

@@ -15,6 +15,7 @@
 #include "cli/cli.h"
 #include "cli/remote.h"
 #include "erlang/net/blocking_client.h"
+#include "node/changes.h"
 #include "node/identity_file.h"
 #include "node/offline_recovery.h"
 #include "os/lockfile.h"
@@ -192,6 +193,20 @@ static int finish_interrupted(const struct cli *c, bool confirmed)
 	return CLI_OK;
 }
 
+/* The node adds the operation to its audit log when it starts. */
+static void note_change(const struct cli *c, const char *action, const struct recovery_plan *plan)
+{
+	char detail[96];
+
+	(void)snprintf(detail, sizeof detail, "index %" PRIu64 " of cluster %016" PRIx64,
+	               plan->parent_index, plan->parent_id);
+	if (!node_note_offline_change(&c->config.values, action, detail))
+		(void)fprintf(
+		    stderr,
+		    "%s: warning: cannot write to %s, so this will not be in the audit log\n",
+		    c->program, c->config.values.data_dir);
+}
+
 static int bootstrap_recovered(const struct cli *c, const struct recovery_info *r, struct store *s)
 {
 	const char *data_dir = c->config.values.data_dir;
@@ -209,6 +224,7 @@ static int bootstrap_recovered(const struct cli *c, const struct recovery_info *
 
 	if (recovery_bootstrap(data_dir, s, &plan, &id, old_log_dir, error) != ST_OK)
 		return report_failure(c, error);
+	note_change(c, "recover", &plan);
 	(void)printf(
 	    "recovered: cluster %016" PRIx64 " begins at index %" PRIu64 " of cluster %016" PRIx64
 	    ".\n"
@@ -403,6 +419,7 @@ static int bootstrap_restored(const struct cli *c, const struct archive_header *
 
 	if (recovery_bootstrap(v->data_dir, s, &plan, &id, old_log_dir, error) != ST_OK)
 		return report_failure(c, error);
+	note_change(c, "restore", &plan);
 	(void)printf(
 	    "restored: %s now forms cluster %016" PRIx64 ".\n"
 	    "Start this node; it will serve alone. Then add nodes with empty data directories\n"

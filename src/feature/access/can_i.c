@@ -5,8 +5,11 @@
 #include <string.h>
 #include <time.h>
 
+#include "audit/line_filter.h"
 #include "cli/cli.h"
 #include "cli/format.h"
+#include "cli/node_lines.h"
+#include "feature/audit/query.h"
 #include "identity/user.h"
 #include "mcp/catalog.h"
 
@@ -159,6 +162,46 @@ static int ask_with_given_groups(struct cli *c, const struct question *q)
 	return code;
 }
 
+/* Return the audit record of the latest OAuth login of a user on any node, or NULL. */
+static json_t *fetch_latest_login(struct cli *c, const char *user)
+{
+	json_t *filter = json_pack("{s:s, s:s, s:i, s:b}", "user", user, "method",
+	                           RECORD_METHOD_LOGIN, "limit", 1, "files", true);
+	struct node_lines list;
+	json_t *login = NULL;
+
+	node_lines_init(&list, "erlmcp_calls", "recent");
+	query_members(&list, c, filter);
+	for (size_t i = node_lines_sort(&list, SIZE_MAX) ? list.n : 0; login == NULL && i > 0;
+	     i--) {
+		if (audit_line_has(audit_line_fields(list.lines[i - 1]), "method",
+		                   RECORD_METHOD_LOGIN))
+			login = audit_line_parse(list.lines[i - 1]);
+	}
+	node_lines_close(&list);
+	json_decref(filter);
+	return login;
+}
+
+static int ask_for_latest_token(struct cli *c, const struct question *q)
+{
+	json_t *login = fetch_latest_login(c, q->user);
+	const struct user_identity identity = {.user = q->user,
+	                                       .groups = json_object_get(login, "groups"),
+	                                       .scopes = json_object_get(login, "scopes")};
+	const int code = ask(c, q, &identity);
+
+	if (login == NULL)
+		(void)printf("  %s has no valid API key or recorded OAuth login: pass --groups and "
+		             "--scopes\n",
+		             q->user);
+	else
+		(void)printf("  according to the OAuth token of %s, which has %zu group(s)\n",
+		             json_get_str(login, "time"), json_array_size(identity.groups));
+	json_decref(login);
+	return code;
+}
+
 static int ask_for_each_key(struct cli *c, const struct question *q)
 {
 	json_t *keys = fetch_list(c, "list_keys");
@@ -179,12 +222,8 @@ static int ask_for_each_key(struct cli *c, const struct question *q)
 		result = ask(c, q, &identity);
 		code = result == CLI_FAILED ? code : result;
 	}
-	if (keys != NULL && !found) {
-		code = ask_with_given_groups(c, q);
-		(void)printf(
-		    "  %s has no valid API key. For an OAuth user, pass --groups and --scopes\n",
-		    q->user);
-	}
+	if (keys != NULL && !found)
+		code = ask_for_latest_token(c, q);
 	json_decref(keys);
 	return code;
 }
@@ -235,7 +274,8 @@ const struct cli_command can_i_commands[] = {
     {"can-i", "USER [--prompt|--resource] NAME [--groups A,B] [--scopes A,B]",
      "Check whether the local node lets USER use the tool, prompt or resource NAME, and show which "
      "access rule grants it or why none does. Groups and scopes default to those of the user's API "
-     "keys. --anonymous or --token replaces USER. Exits with 0 for yes and 1 for no.",
+     "keys or latest OAuth login. --anonymous or --token replaces USER. Exits with 0 for yes and 1 "
+     "for no.",
      1, 4, can_i_flags, true, can_i_command},
     {0},
 };

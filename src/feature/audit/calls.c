@@ -4,61 +4,16 @@
 #include <string.h>
 
 #include "audit/call_record.h"
-#include "audit/recent_calls.h"
+#include "audit/line_filter.h"
 #include "base/calendar.h"
 #include "base/json_text.h"
-#include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/format.h"
 #include "cli/node_lines.h"
-#include "cli/remote.h"
+#include "feature/audit/query.h"
+#include "feature/audit/usage_command.h"
 
-enum { LIMIT_DEFAULT = 50, COLUMNS = 9 };
-
-/* --- Options --------------------------------------------------------------------------------- */
-
-/* Return the value of an option as the filter needs it, or NULL after saying what is expected. */
-static json_t *parse_value(const char *flag, const char *value)
-{
-	if (strcmp(flag, "--since") == 0)
-		return node_lines_parse_since(value);
-	if (strcmp(flag, "--limit") == 0)
-		return node_lines_parse_number(flag, value, 1, RECENT_CALLS_LIMIT_MAX);
-	if (strcmp(flag, "--outcome") != 0 || call_outcome_parse(value) != CALL_OUTCOME_COUNT)
-		return json_text(value);
-	(void)fprintf(stderr, "erlmcp-admin: --outcome %s: expected one of", value);
-	for (unsigned i = 0; i < CALL_OUTCOME_COUNT; i++)
-		(void)fprintf(stderr, " %s", call_outcome_name((enum call_outcome)i));
-	(void)fprintf(stderr, "\n");
-	return NULL;
-}
-
-/* Fill in a filter for recent_calls_find(). Returns false after printing an error. */
-static bool parse_filter(int argc, char **argv, json_t *filter)
-{
-	for (int i = 0; i < argc; i++) {
-		const char *flag = argv[i];
-		json_t *value;
-
-		if (strcmp(flag, "--json") == 0)
-			continue;
-		if (strncmp(flag, "--", 2) != 0 || ++i == argc) {
-			(void)fprintf(stderr,
-			              "erlmcp-admin: %s: expected an option and its value, such as "
-			              "--user alice\n",
-			              flag);
-			return false;
-		}
-		value = parse_value(flag, argv[i]);
-		if (json_object_set_new(filter,
-		                        strcmp(flag, "--request-id") == 0 ? "request_id" : flag + 2,
-		                        value) != 0)
-			return false;
-	}
-	return true;
-}
-
-/* --- Output ---------------------------------------------------------------------------------- */
+enum { LIMIT_DEFAULT = 50 };
 
 /* Lines are copied, because arguments may hold JSON that Jansson would reject or change. */
 static void format_json(const struct node_lines *list, struct buf *b)
@@ -73,86 +28,116 @@ static void format_json(const struct node_lines *list, struct buf *b)
 	buf_printf(b, "\n]}\n");
 }
 
-static void add_cell(json_t *row, const char *text)
+/* Add what explains a record: how a change arrived, the groups of a login or denial, the reason. */
+static void add_detail(json_t *row, const json_t *json, const struct call_record *record)
 {
-	struct buf b;
+	const bool with_groups =
+	    record->outcome == CALL_OUTCOME_FORBIDDEN || json_object_get(json, "scopes") != NULL;
+	struct buf text;
 
-	buf_init(&b, SIZE_MAX);
-	printable_text(&b, text == NULL || text[0] == '\0' ? "-" : text);
-	(void)json_array_append_new(row, json_text(buf_text(&b) == NULL ? "?" : buf_text(&b)));
-	buf_close(&b);
+	buf_init(&text, SIZE_MAX);
+	if (json_object_get(json, "detail") != NULL)
+		buf_printf(&text, "; %s", json_get_str(json, "detail"));
+	if (json_object_get(json, "via") != NULL)
+		buf_printf(&text, "; via %s", json_get_str(json, "via"));
+	if (record->outcome == CALL_OUTCOME_UNAUTHENTICATED && record->key_id != NULL)
+		buf_printf(&text, "; key %s", record->key_id);
+	for (size_t i = 0; with_groups && i < json_array_size(record->groups); i++) {
+		buf_printf(&text, "%s", i == 0 ? "; groups " : ",");
+		if (json_is_string(json_array_get(record->groups, i)))
+			buf_printf(&text, "\"%s\"",
+			           json_string_value(json_array_get(record->groups, i)));
+	}
+	if (record->reason != NULL)
+		buf_printf(&text, "; %s", record->reason);
+	if (text.len > 2 && buf_text(&text) != NULL)
+		query_add_cell(row, buf_text(&text) + 2);
+	buf_close(&text);
 }
 
-static void add_row(json_t *table, const struct call_record *r)
+static void add_row(json_t *table, const json_t *json, const struct call_record *r)
 {
 	json_t *row = json_array();
 	char time[TIMESTAMP_SIZE];
 	char text[64] = "";
 
 	timestamp_format(r->time_ms, time);
-	add_cell(row, time);
-	add_cell(row, r->request_id);
-	add_cell(row, r->user);
-	add_cell(row, r->address);
-	add_cell(row, r->node);
+	query_add_cell(row, time);
+	query_add_cell(row, r->request_id);
+	query_add_cell(row, r->user);
+	query_add_cell(row, r->address);
+	query_add_cell(row, r->node);
 	if (r->duration_us >= 0)
 		(void)snprintf(text, sizeof text, "%.1f ms", (double)r->duration_us / 1000);
-	add_cell(row, text);
+	query_add_cell(row, text);
 	(void)snprintf(text, sizeof text, "%s%s", call_outcome_name(r->outcome),
 	               r->recovered ? " (recovered)" : "");
-	add_cell(row, text);
-	add_cell(row, r->upstream);
-	add_cell(row, r->tool != NULL ? r->tool : r->method);
+	query_add_cell(row, text);
+	query_add_cell(row, r->upstream);
+	query_add_cell(row, r->tool != NULL ? r->tool : r->method);
+	add_detail(row, json, r);
 	(void)json_array_append_new(table, row);
 }
 
-static void add_line(json_t *table, struct bytes_view line)
-{
-	const struct bytes_view fields = audit_line_fields(line);
-	struct call_record record;
-	struct buf text;
-	json_t *json;
-
-	buf_init(&text, SIZE_MAX);
-	buf_bytes(&text, fields.at, fields.len);
-	buf_u8(&text, '}');
-	json = json_loadb((const char *)text.base, text.len, 0, NULL);
-	if (call_record_decode(json, &record))
-		add_row(table, &record);
-	json_decref(json);
-	buf_close(&text);
-}
-
-/* The tool comes last, because a client can make its name arbitrarily misleading or long. */
+/* The tool and the detail come last, because a client can make them misleading or long. */
 static void format_table(const struct node_lines *list, struct buf *b)
 {
-	json_t *table = json_pack("[[sssssssss]]", "TIME", "REQUEST ID", "USER", "ADDRESS", "NODE",
-	                          "DURATION", "OUTCOME", "UPSTREAM", "TOOL");
-	size_t widths[COLUMNS] = {0};
-	const json_t *row;
-	size_t i;
+	json_t *table = json_pack("[[ssssssssss]]", "TIME", "REQUEST ID", "USER", "ADDRESS", "NODE",
+	                          "DURATION", "OUTCOME", "UPSTREAM", "TOOL", "DETAIL");
 
-	for (i = list->first; i < list->n; i++)
-		add_line(table, list->lines[i]);
-	json_array_foreach (table, i, row) {
-		for (size_t k = 0; k + 1 < COLUMNS; k++) {
-			if (json_string_length(json_array_get(row, k)) > widths[k])
-				widths[k] = json_string_length(json_array_get(row, k));
-		}
+	for (size_t i = list->first; i < list->n; i++) {
+		json_t *json = audit_line_parse(list->lines[i]);
+		struct call_record record;
+
+		if (call_record_decode(json, &record))
+			add_row(table, json, &record);
+		json_decref(json);
 	}
-	json_array_foreach (table, i, row) {
-		for (size_t k = 0; k < json_array_size(row); k++)
-			buf_printf(b, "%-*s%s", (int)widths[k],
-			           json_string_value(json_array_get(row, k)),
-			           k + 1 < COLUMNS ? "  " : "\n");
-	}
+	query_format_table(table, b);
 	json_decref(table);
+}
+
+/* Print a line that reports an incomplete search. Returns false if line is not one. */
+static bool warn_if_incomplete(struct bytes_view line)
+{
+	json_t *json = json_loadb((const char *)line.at, line.len, 0, NULL);
+	const bool incomplete = json_object_get(json, "incomplete") != NULL;
+
+	if (incomplete)
+		(void)fprintf(stderr, "erlmcp-admin: older calls of %s may be missing: %s\n",
+		              json_get_str(json, "node"), json_get_str(json, "incomplete"));
+	json_decref(json);
+	return incomplete;
+}
+
+/* Reduce the sorted lines to the latest distinct matches. A node may return a line from both its
+ * memory and its file, and 0.3.0 ignores part of the filter. Returns false if a search was
+ * incomplete. */
+static bool select_lines(struct node_lines *list, const json_t *filter)
+{
+	const size_t limit = (size_t)json_get_int(filter, "limit");
+	struct line_filter prepared;
+	bool complete = true;
+	size_t n = 0;
+
+	line_filter_init(&prepared, filter);
+	for (size_t i = 0; i < list->n; i++) {
+		const struct bytes_view line = list->lines[i];
+
+		if (!line_filter_matches(&prepared, line))
+			complete = !warn_if_incomplete(line) && complete;
+		else if (n == 0 || line.len != list->lines[n - 1].len ||
+		         memcmp(line.at, list->lines[n - 1].at, line.len) != 0)
+			list->lines[n++] = line;
+	}
+	line_filter_close(&prepared);
+	list->n = n;
+	list->first = n > limit ? n - limit : 0;
+	return complete;
 }
 
 static int print_calls(struct cli *c, const json_t *filter, bool as_json)
 {
-	json_t *status = remote_local_status(c);
-	json_t *nodes = node_lines_members(c, status);
 	struct node_lines list;
 	const json_t *node;
 	struct buf out;
@@ -161,14 +146,11 @@ static int print_calls(struct cli *c, const json_t *filter, bool as_json)
 
 	node_lines_init(&list, "erlmcp_calls", "recent");
 	buf_init(&out, SIZE_MAX);
-	json_array_foreach (nodes, i, node)
-		node_lines_query(&list, c, json_string_value(node), filter);
-	json_decref(nodes);
-	json_decref(status);
+	query_members(&list, c, filter);
 	code = json_array_size(list.unreachable) > 0 ? CLI_FAILED : CLI_OK;
-	if (!node_lines_sort(&list, (size_t)json_get_int(filter, "limit")))
+	if (!node_lines_sort(&list, SIZE_MAX) || !select_lines(&list, filter))
 		code = CLI_FAILED;
-	else if (as_json)
+	if (as_json)
 		format_json(&list, &out);
 	else if (list.n > 0)
 		format_table(&list, &out);
@@ -188,10 +170,10 @@ static int print_calls(struct cli *c, const json_t *filter, bool as_json)
 
 static int calls_show(struct cli *c, int argc, char **argv)
 {
-	json_t *filter = json_pack("{s:i}", "limit", LIMIT_DEFAULT);
+	json_t *filter = json_pack("{s:i, s:b}", "limit", LIMIT_DEFAULT, "files", true);
 	int code = CLI_USAGE;
 
-	if (parse_filter(argc, argv, filter)) {
+	if (query_parse_filter(argc, argv, filter)) {
 		code = cli_load_config(c, CLI_LOAD_CONNECT);
 		if (code == CLI_OK)
 			code = print_calls(c, filter, cli_has_flag(argc, argv, "--json"));
@@ -201,15 +183,23 @@ static int calls_show(struct cli *c, int argc, char **argv)
 	return code;
 }
 
-static const char *const calls_flags[] = {"--json",  "--user",    "--upstream",
-                                          "--tool",  "--outcome", "--request-id",
-                                          "--since", "--limit",   NULL};
+static const char *const calls_flags[] = {"--json",    "--user",       "--upstream", "--tool",
+                                          "--outcome", "--request-id", "--since",    "--until",
+                                          "--admin",   "--limit",      NULL};
+static const char *const usage_flags[] = {"--json",  "--user",  "--upstream", "--tool",
+                                          "--since", "--until", NULL};
 
 const struct cli_command calls_commands[] = {
-    {"calls", "[FILTER...] [--limit N] [--json]",
-     "List the latest calls and denials of all nodes (default: 50). FILTER is --user, --upstream, "
-     "--tool, --outcome, --request-id or --since, followed by a value. Exits with 1 if a node did "
-     "not respond.",
-     0, 14, calls_flags, true, calls_show},
+    {"calls", "[FILTER...] [--admin] [--limit N] [--json]",
+     "List the latest audit records of all nodes (default: 50). FILTER is --user, --upstream, "
+     "--tool, --outcome, --request-id, --since or --until, followed by a value. --admin selects "
+     "administrative changes. Exits with 1 if a node did not respond.",
+     0, 16, calls_flags, true, calls_show},
+    {"usage", "[FILTER...] [--json]",
+     "Count the calls, errors and denials of all nodes by user, upstream and tool. FILTER is "
+     "--since (default: 7d), --until, --user, --upstream or --tool, followed by a value. Exits "
+     "with "
+     "1 if a node did not respond.",
+     0, 10, usage_flags, true, usage_command},
     {0},
 };

@@ -4,7 +4,7 @@
 
 #include "cli/cli.h"
 
-/* A table with that command. */
+/* A table with that command and `erlmcp-admin usage`. */
 extern const struct cli_command calls_commands[];
 
 #endif

@@ -4,6 +4,7 @@
 #include <libgen.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "api/api.h"
@@ -11,6 +12,7 @@
 #include "config/log.h"
 #include "config/units.h"
 #include "feature/audit/calls.h"
+#include "feature/audit/search_queue.h"
 #include "feature/list.h"
 #include "feature/problems.h"
 #include "gateway/audit/audit.h"
@@ -27,6 +29,11 @@ struct audit_settings {
 	int64_t file_bytes;  /* 0 disables rotation */
 	uint32_t files;
 	char trusted_proxies[CONFIG_PATH_MAX]; /* addresses and CIDR ranges, or "" */
+};
+
+struct audit_state {
+	bool has_file; /* records go to a regular file, from which they can be read back */
+	struct search_queue searches;
 };
 
 #define FIELD(name) offsetof(struct audit_settings, name)
@@ -84,6 +91,14 @@ static void validate_audit(json_t *list, const struct node_config *config, const
 	config_problems_add(&file, PROBLEM_UNRESOLVED, 0, message);
 }
 
+static bool is_regular_file(const char *path)
+{
+	struct stat file;
+
+	return strcmp(path, "stdout") != 0 && strcmp(path, "-") != 0 && stat(path, &file) == 0 &&
+	       S_ISREG(file.st_mode);
+}
+
 static enum status start_audit(struct feature_context *self)
 {
 	const struct audit_settings *settings = self->settings;
@@ -92,6 +107,8 @@ static enum status start_audit(struct feature_context *self)
 	                              .files = settings->files,
 	                              .arguments = settings->arguments,
 	                              .reject = settings->on_failure == AUDIT_REJECT};
+	struct audit_state *state = self->state;
+	enum status st = ST_INVALID;
 	char error[512];
 
 	if (!address_ranges_parse(settings->trusted_proxies, &config.trusted_proxies))
@@ -99,8 +116,10 @@ static enum status start_audit(struct feature_context *self)
 		               "http_trusted_proxies must list at most %d IP addresses or ranges, "
 		               "such as 10.0.0.5,192.168.0.0/16",
 		               ADDRESS_RANGES_MAX);
-	else if (gateway_configure_audit(self->host->gateway, &config, error, sizeof error) ==
-	         ST_OK)
+	else
+		st = gateway_configure_audit(self->host->gateway, &config, error, sizeof error);
+	state->has_file = is_regular_file(settings->path);
+	if (st == ST_OK)
 		return ST_OK;
 	log_line(self->host->log, LOG_ERROR, "Cannot set up the audit log: %s", error);
 	return ST_IO;
@@ -132,10 +151,40 @@ static void find_recent_calls(void *arg, const json_t *filter, struct buf *b)
 		gateway_find_recent_calls(gateway, filter, b);
 }
 
+/* Takes ownership of filter. */
+static void start_search(struct api_call *call, search_fn search, json_t *filter)
+{
+	const struct feature_context *self = feature_context(&audit_feature);
+	const struct audit_settings *settings = self->settings;
+	struct audit_state *state = self->state;
+	const struct search_request request = {.gateway = self->host->gateway,
+	                                       .node = self->host->config->node_name,
+	                                       .path = state->has_file ? settings->path : "",
+	                                       .old_files = settings->files};
+
+	search_queue_add(&state->searches, call, search, &request, filter);
+}
+
 static void api_recent_calls(struct api_host *host, struct api_call *call)
 {
+	json_t *filter = api_parse_filter(call);
+
 	(void)host;
-	api_reply_with_matches(call, find_recent_calls);
+	if (json_is_true(json_object_get(filter, "files"))) {
+		start_search(call, search_calls, filter);
+	} else if (filter != NULL) {
+		json_decref(filter);
+		api_reply_with_matches(call, find_recent_calls);
+	}
+}
+
+static void api_usage(struct api_host *host, struct api_call *call)
+{
+	json_t *filter = api_parse_filter(call);
+
+	(void)host;
+	if (filter != NULL)
+		start_search(call, search_usage, filter);
 }
 
 /* clang-format off */
@@ -144,6 +193,10 @@ static const struct api_entry functions[] = {
      .doc = "Returns {ok, Text} with this node's recent audit records in JSON Lines format. Filter is a binary with a JSON object.",
      .details = "Used by `erlmcp-admin calls`.",
      .example = "erlmcp_calls:recent(<<\"{}\">>)."},
+    {"erlmcp_calls", "usage", 1, "Filter", .handler = api_usage,
+     .doc = "Returns {ok, Text} with this node's call counts as JSON.",
+     .details = "Used by `erlmcp-admin usage`.",
+     .example = "erlmcp_calls:usage(<<\"{}\">>)."},
     {0},
 };
 /* clang-format on */
@@ -153,6 +206,7 @@ const struct feature audit_feature = {
     .metrics = metrics,
     .functions = functions,
     .commands = calls_commands,
+    .state_size = sizeof(struct audit_state),
     .validate = validate_audit,
     .start = start_audit,
 };

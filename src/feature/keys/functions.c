@@ -14,8 +14,9 @@ enum { MESSAGE_MAX = 512, LIFETIME_MAX_S = 20 * 366 * 86400 };
 
 /* The replies to a change of a table. Allocated in the call's arena. */
 struct table_change {
-	char reply[MESSAGE_MAX];   /* for success */
-	char missing[MESSAGE_MAX]; /* if the row to delete does not exist */
+	char reply[MESSAGE_MAX];                       /* for success */
+	char missing[MESSAGE_MAX];                     /* if the row to delete does not exist */
+	char subject[sizeof "key " + API_KEY_ID_SIZE]; /* for the audit record */
 };
 
 static const struct term *ok_text(struct arena *a, const void *text, size_t len)
@@ -55,6 +56,14 @@ static struct table_change *change_new(struct api_call *call)
 	if (change == NULL)
 		api_raise(call, NULL);
 	return change;
+}
+
+static void set_subject(struct api_call *call, const char key_id[API_KEY_ID_SIZE])
+{
+	struct table_change *change = call->handler_data;
+
+	(void)snprintf(change->subject, sizeof change->subject, "key %.12s", key_id);
+	call->subject = change->subject;
 }
 
 static void submit_change(struct api_call *call, const struct table_request *request)
@@ -213,6 +222,7 @@ static void api_auth_create_key(struct api_host *host, struct api_call *call)
 		change = change_new(call);
 	if (change != NULL) {
 		memcpy(change->reply, key, sizeof key);
+		set_subject(call, id);
 		put_row(call, &api_keys_table, id, api_key_record_new(key, &identity, now_ms));
 	}
 	json_decref(identity.groups);
@@ -243,6 +253,8 @@ static void api_auth_revoke_key(struct api_host *host, struct api_call *call)
 	(void)snprintf(change->reply, sizeof change->reply, "revoked key %s", id);
 	(void)snprintf(change->missing, sizeof change->missing,
 	               "there is no key %s: it is misspelled or has already been revoked", id);
+	if (text.len != sizeof id - 1) /* the argument is the key itself, which is redacted */
+		set_subject(call, id);
 	delete_row(call, &api_keys_table, id);
 }
 
@@ -343,25 +355,25 @@ static void api_auth_list(struct api_host *host, struct api_call *call)
 
 /* clang-format off */
 const struct api_entry key_functions[] = {
-    {"erlmcp_auth", "create_key", 1, "User", .handler = api_auth_create_key,
+    {"erlmcp_auth", "create_key", 1, "User", .handler = api_auth_create_key, .is_audited = true,
      .doc = "Creates an API key. Returns {ok, Key}.",
      .details = "Only a hash is stored, so the key cannot be shown again.",
      .example = "erlmcp_auth:create_key(alice)."},
-    {"erlmcp_auth", "create_key", 2, "User, Options", .handler = api_auth_create_key,
+    {"erlmcp_auth", "create_key", 2, "User, Options", .handler = api_auth_create_key, .is_audited = true,
      .doc = "Like create_key/1. Options, all text: groups and scopes (comma-separated), expires (such as 90d)."},
     {"erlmcp_auth", "list_keys", 0, "", .handler = api_auth_list,
      .doc = "Returns {ok, Text} with the API keys as JSON.",
      .details = "Equivalent to `erlmcp-admin key list --json`.",
      .example = "erlmcp_auth:list_keys()."},
-    {"erlmcp_auth", "revoke_key", 1, "Key", .handler = api_auth_revoke_key,
+    {"erlmcp_auth", "revoke_key", 1, "Key", .handler = api_auth_revoke_key, .is_audited = true,
      .doc = "Revokes an API key, given the key or its ID. Returns {ok, Text}.",
      .details = "Once this returns, no node serves a request with the key.",
      .example = "erlmcp_auth:revoke_key(<<\"3f9c0a51be72\">>)."},
-    {"erlmcp_auth", "block_user", 1, "User", .handler = api_auth_set_blocked,
+    {"erlmcp_auth", "block_user", 1, "User", .handler = api_auth_set_blocked, .is_audited = true,
      .doc = "Rejects all API keys and OAuth tokens of User. Returns {ok, Text}.",
      .details = "Once this returns, no node serves a request of the user.",
      .example = "erlmcp_auth:block_user(mallory)."},
-    {"erlmcp_auth", "unblock_user", 1, "User", .handler = api_auth_set_blocked,
+    {"erlmcp_auth", "unblock_user", 1, "User", .handler = api_auth_set_blocked, .is_audited = true,
      .doc = "Undoes block_user/1. Returns {ok, Text}.",
      .details = "The user's keys and sessions work again.",
      .example = "erlmcp_auth:unblock_user(mallory)."},

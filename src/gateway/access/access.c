@@ -177,6 +177,14 @@ bool access_tick(struct gateway *gw)
 	return changed;
 }
 
+void access_describe_rules(const struct gateway *gw, char *ret, size_t cap)
+{
+	const uint8_t *digest = access_rules_digest(gw->access->rules);
+
+	(void)snprintf(ret, cap, "%.200s, digest %02x%02x%02x%02x", gw->config.rules_file,
+	               digest[0], digest[1], digest[2], digest[3]);
+}
+
 /* --- Decisions ------------------------------------------------------------------------------- */
 
 bool access_has_rules(const struct gateway *gw)

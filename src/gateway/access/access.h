@@ -33,6 +33,9 @@ void access_free(struct access *access);
 /* Reload the rules if their file has changed, exchange digests with the other nodes and update the
  * alarms. Called on every gateway tick. Returns true once after the rules have changed. */
 bool access_tick(struct gateway *gw);
+
+/* Store the file name and the start of the digest of the rules, which must exist, in ret. */
+void access_describe_rules(const struct gateway *gw, char *ret, size_t cap);
 /* Handle an ACCESS_DIGEST_MESSAGE from a node process. A malformed one is ignored. */
 void access_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view message);
 

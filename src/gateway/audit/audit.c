@@ -37,6 +37,7 @@ struct call_record gateway_describe_call(const struct gateway *gw, const json_t 
 	                            .request_id = context.request_id,
 	                            .user = context.caller.identity.user,
 	                            .key_id = context.caller.identity.key_id,
+	                            .groups = context.caller.identity.groups,
 	                            .address = context.address,
 	                            .method = json_string_value(json_object_get(request, "method")),
 	                            .upstream =

@@ -31,6 +31,9 @@ bool gateway_record_call(struct gateway *gw, const struct call_record *record);
 
 /* --- The audit log (audit/log.c) ------------------------------------------------------------- */
 
+/* Follows the path of the audit log in that of the records that exceed a user's share of it. */
+#define AUDIT_OVERFLOW_SUFFIX ".overflow"
+
 /* Create a gateway's audit log, which has no file until gateway_configure_audit(). Returns NULL if
  * out of memory. */
 struct audit_log *audit_log_new(struct gateway *gw);
@@ -48,6 +51,19 @@ struct audit_config {
  * ST_INVALID or ST_IO with a message in the cap bytes at error. */
 CHECKED enum status gateway_configure_audit(struct gateway *gw, const struct audit_config *config,
                                             char *error, size_t cap);
+
+/* Something that an operator has done. Strings are borrowed. */
+struct admin_change {
+	int64_t time_ms;    /* Unix time */
+	const char *action; /* such as "drain" or "erlmcp_auth:create_key" */
+	const char *via;    /* how it reached the node */
+	const char *detail; /* what it applies to, or NULL; API keys in it are redacted */
+	const char *reason; /* why it failed, or NULL */
+	enum call_outcome outcome;
+};
+
+/* Add a change to the audit log. No allowance applies. May be called from any thread. */
+void gateway_record_change(struct gateway *gw, const struct admin_change *change);
 
 /* Append this node's recent audit lines that match filter (audit/recent_calls.h) to b. May be
  * called from any thread. */
@@ -67,6 +83,10 @@ bool audit_log_record(struct audit_log *log, const struct call_record *record);
 /* Return whether records go to a file or stdout, so that mutating calls need write-ahead records.
  */
 bool audit_log_has_file(const struct audit_log *log);
+/* Return whether records may hold data from the arguments of calls. */
+bool audit_log_has_arguments(const struct audit_log *log);
+/* Return true once per hour for the access token of user that expires at the given Unix time. */
+bool audit_log_is_new_login(struct audit_log *log, const char *user, int64_t expires_ms);
 /* Return the proxies that may report the address of a client. */
 const struct address_ranges *audit_log_trusted_proxies(const struct audit_log *log);
 /* Return whether mutating calls must be rejected because their records could not be written. */

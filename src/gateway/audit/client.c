@@ -21,18 +21,47 @@ void gateway_client_address(const struct gateway *gw, uint64_t connection,
 	}
 }
 
+void gateway_describe_caller(const struct authentication *a, struct call_record *record)
+{
+	const struct user_identity *identity = &a->caller.identity;
+
+	record->user = identity->user;
+	record->groups = identity->groups;
+	record->key_id = a->rejected_key_id[0] != '\0' ? a->rejected_key_id : identity->key_id;
+}
+
+void gateway_record_login(const struct authentication *a, const char *address,
+                          const char *request_id)
+{
+	const struct user_identity *identity = &a->caller.identity;
+	struct gateway *gw = a->gateway;
+	struct call_record record;
+
+	if (identity->user == NULL || identity->key_id != NULL ||
+	    !audit_log_is_new_login(gw->audit, identity->user, identity->expires_ms))
+		return;
+	record = gateway_describe_call(gw, NULL, NULL, frontend_now_us(gw->frontend));
+	gateway_describe_caller(a, &record);
+	record.scopes = identity->scopes;
+	record.request_id = request_id;
+	record.address = address;
+	record.method = RECORD_METHOD_LOGIN;
+	(void)audit_log_record(gw->audit, &record);
+}
+
 void gateway_record_page_denial(const struct authentication *a, const char *address, bool forbidden,
                                 char ret_id[REQUEST_ID_SIZE])
 {
 	struct gateway *gw = a->gateway;
-	const struct user_identity identity = a->caller.identity;
 	struct call_record record =
 	    gateway_describe_call(gw, NULL, NULL, frontend_now_us(gw->frontend));
 
 	gateway_next_request_id(gw, ret_id);
 	record.request_id = ret_id;
-	record.user = identity.user;
-	record.key_id = identity.key_id;
+	gateway_describe_caller(a, &record);
+	record.reason = a->reason;
+	if (record.reason == NULL)
+		record.reason = forbidden ? "the caller is not an operator" : "no valid credential";
 	record.address = address;
 	record.method = "(PAGE)";
 	record.outcome = forbidden ? CALL_OUTCOME_FORBIDDEN : CALL_OUTCOME_UNAUTHENTICATED;

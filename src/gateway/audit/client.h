@@ -9,11 +9,20 @@
 #include "gateway/core/state.h"
 
 struct authentication;
+struct call_record;
 struct http_head;
 
 /* Store the address of a request's client in ret, as far as trusted proxies report it. */
 void gateway_client_address(const struct gateway *gw, uint64_t connection,
                             const struct http_head *head, char ret[ADDRESS_TEXT_MAX]);
+
+/* Set the user, groups and key ID of a record, which then points into a. */
+void gateway_describe_caller(const struct authentication *a, struct call_record *record);
+
+/* Record the groups and scopes of an accepted OAuth access token, unless this node has done so
+ * within the last hour. Does nothing for other credentials. */
+void gateway_record_login(const struct authentication *a, const char *address,
+                          const char *request_id);
 
 /* Record that a request for the status page was denied: as "forbidden" if that is set, otherwise as
  * "unauthenticated". a->gateway must not be NULL. Stores the record's request ID in ret_id. */

@@ -3,6 +3,7 @@
 #include "gateway/audit/log.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +11,7 @@
 #include <unistd.h>
 
 #include "audit/redact.h"
+#include "base/principal.h"
 #include "gateway/audit/audit.h"
 #include "gateway/core/state.h"
 #include "mcp/payload.h"
@@ -25,10 +27,15 @@ enum {
 	/* The log counts as failing before that, which leaves room for the running calls. */
 	WRITABLE_BACKLOG_MAX = 6 << 20,
 	STALLED_TICKS_MAX = 5000 / LOOP_THREAD_TICK_MS,
-	/* Anyone can cause denials. This rate, which applies to each outcome, keeps them from
-	 * filling the disk and from rotating other records away. */
-	ALLOWANCE_PER_TICK = (16 << 10) * LOOP_THREAD_TICK_MS / 1000,
-	ALLOWANCE_MAX = 512 << 10,
+	/* Anyone can cause denials. Each user may log 16 KiB of them per second and outcome. */
+	UNEXECUTED_BYTES = 512 << 10,
+	UNEXECUTED_REFILL_S = 32,
+	ADDRESS_GROUPS = 8, /* callers without a name count as this many users */
+	/* Each day, a user may fill this part of the main file with records of each class. */
+	SHARE_DIVISOR = 10,
+	SHARE_REFILL_S = 86400,
+	LOGIN_REPEAT_S = 3600,
+	REDACTED_TEXT_MAX = 1024,    /* longer than what is logged, so that no secret is split */
 	REFUSAL_ALARM_US = 10000000, /* how long the alarm outlasts a refusal by the store */
 };
 
@@ -36,16 +43,19 @@ enum {
 
 struct audit_log *audit_log_new(struct gateway *gw)
 {
-	struct audit_log *log = malloc(sizeof *log);
+	struct audit_log *log = calloc(1, sizeof *log);
 
 	if (log == NULL)
 		return NULL;
-	*log = (struct audit_log){.gateway = gw, .recent_lock = PTHREAD_MUTEX_INITIALIZER};
+	log->gateway = gw;
+	log->recent_lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
 	buf_init(&log->line, SIZE_MAX);
 	recent_calls_init(&log->recent);
 	write_ahead_init(&log->write_ahead);
-	for (size_t i = 0; i < CALL_OUTCOME_COUNT; i++)
-		log->allowance[i] = ALLOWANCE_MAX;
+	log->unexecuted.capacity = UNEXECUTED_BYTES;
+	log->unexecuted.refill_us = (int64_t)UNEXECUTED_REFILL_S * 1000000;
+	log->logins.capacity = 1;
+	log->logins.refill_us = (int64_t)LOGIN_REPEAT_S * 1000000;
 	return log;
 }
 
@@ -53,7 +63,8 @@ void audit_log_free(struct audit_log *log)
 {
 	if (log == NULL)
 		return;
-	line_writer_close(log->writer);
+	for (size_t i = 0; i < AUDIT_FILES; i++)
+		line_writer_close(log->files[i].writer);
 	write_ahead_close(&log->write_ahead);
 	recent_calls_close(&log->recent);
 	buf_close(&log->line);
@@ -67,6 +78,27 @@ static bool stdout_is_discarded(void)
 
 	return fstat(STDOUT_FILENO, &out) == 0 && S_ISCHR(out.st_mode) &&
 	       stat("/dev/null", &null) == 0 && out.st_rdev == null.st_rdev;
+}
+
+/* Shares matter only where there are users, and where rotation deletes records. The latter is not
+ * so in a directory that is not writable. Returns 0 or an errno value. */
+static int open_overflow(struct audit_log *log, struct line_writer_config destination)
+{
+	const struct gateway_config *config = &log->gateway->config;
+	char path[PATH_MAX];
+	struct stat file;
+	int error;
+
+	if ((!config->api_keys && config->oauth == NULL) || destination.path == NULL ||
+	    destination.rotate_bytes == 0 || lstat(destination.path, &file) != 0 ||
+	    !S_ISREG(file.st_mode))
+		return 0;
+	(void)snprintf(path, sizeof path, "%s" AUDIT_OVERFLOW_SUFFIX, destination.path);
+	destination.path = path;
+	log->shares.capacity = destination.rotate_bytes / SHARE_DIVISOR + 1;
+	log->shares.refill_us = (int64_t)SHARE_REFILL_S * 1000000;
+	error = line_writer_open(&destination, &log->files[AUDIT_OVERFLOW].writer);
+	return (error == EACCES || error == EROFS) && access(path, F_OK) != 0 ? 0 : error;
 }
 
 enum status gateway_configure_audit(struct gateway *gw, const struct audit_config *config,
@@ -87,7 +119,9 @@ enum status gateway_configure_audit(struct gateway *gw, const struct audit_confi
 		               "`erlmcp foreground`");
 		return ST_INVALID;
 	}
-	cause = line_writer_open(&destination, &gw->audit->writer);
+	cause = line_writer_open(&destination, &gw->audit->files[AUDIT_MAIN].writer);
+	if (cause == 0)
+		cause = open_overflow(gw->audit, destination);
 	if (cause == 0)
 		return ST_OK;
 	(void)snprintf(error, cap,
@@ -131,10 +165,33 @@ static void put_arguments(struct audit_log *log, const json_t *request)
 	buf_close(&text);
 }
 
+/* Append the member `name` unless text is NULL. Configured secrets are recognized only if config is
+ * not NULL. */
+static void put_redacted(struct buf *b, const char *name, const char *text,
+                         const struct gateway_config *config)
+{
+	char excerpt[REDACTED_TEXT_MAX];
+	struct buf string;
+
+	if (text == NULL)
+		return;
+	redact_excerpt(config == NULL ? NULL : redact_known_secrets, config, text, strlen(text),
+	               excerpt, sizeof excerpt);
+	buf_init(&string, SIZE_MAX);
+	call_record_put_text(&string, excerpt);
+	buf_printf(b, ",\"%s\":", name);
+	redact_arguments(b, buf_view(&string), NULL, NULL);
+	buf_close(&string);
+}
+
 struct bytes_view audit_log_format(struct audit_log *log, const struct call_record *record)
 {
 	buf_reset(&log->line);
 	call_record_begin_json(&log->line, record);
+	if (record->recovered) /* its reason is a constant, on the path of every mutating call */
+		call_record_put_member(&log->line, "reason", record->reason);
+	else
+		put_redacted(&log->line, "reason", record->reason, &log->gateway->config);
 	if (log->config.arguments)
 		put_arguments(log, record->request);
 	buf_bytes(&log->line, "}\n", 2);
@@ -142,10 +199,13 @@ struct bytes_view audit_log_format(struct audit_log *log, const struct call_reco
 	                                       : (struct bytes_view){NULL, 0};
 }
 
-static uint64_t backlog_bytes(const struct audit_log *log)
+static uint64_t backlog_bytes(struct line_writer *writer)
 {
-	const struct line_writer_status status = line_writer_status(log->writer);
+	struct line_writer_status status;
 
+	if (writer == NULL)
+		return 0;
+	status = line_writer_status(writer);
 	return status.appended - status.durable;
 }
 
@@ -156,25 +216,27 @@ static void remember(struct audit_log *log, enum record_class class, struct byte
 	(void)pthread_mutex_unlock(&log->recent_lock);
 }
 
-bool audit_log_add(struct audit_log *log, enum record_class class, struct bytes_view line)
+bool audit_log_add(struct audit_log *log, enum audit_file_index file, enum record_class class,
+                   struct bytes_view line)
 {
 	static const uint64_t backlog_max[RECORD_CLASSES] = {
 	    [RECORD_MUTATING] = MUTATING_BACKLOG_MAX,
 	    [RECORD_READ] = READ_BACKLOG_MAX,
 	    [RECORD_NOT_EXECUTED] = NOT_EXECUTED_BACKLOG_MAX};
+	struct line_writer *writer = log->files[file].writer;
 
 	if (line.len > 0)
 		remember(log, class, line);
-	if (log->writer == NULL)
+	if (writer == NULL)
 		return true;
-	if (line.len == 0 || backlog_bytes(log) >= backlog_max[class] ||
-	    !line_writer_append(log->writer, line)) {
+	if (line.len == 0 || backlog_bytes(writer) >= backlog_max[class] ||
+	    !line_writer_append(writer, line)) {
 		log->dropped++;
 		return false;
 	}
 	/* The sooner this line is written, the less likely it is that a crash loses the outcome. */
 	if (class == RECORD_MUTATING)
-		line_writer_flush(log->writer);
+		line_writer_flush(writer);
 	return true;
 }
 
@@ -185,31 +247,79 @@ static enum record_class classify(const struct call_record *record)
 	return record->mutating ? RECORD_MUTATING : RECORD_READ;
 }
 
+/* A client that floods the log without a credential affects only a part of the others. */
+static uint64_t unexecuted_key(const struct call_record *record)
+{
+	const uint32_t group = record->user != NULL || record->address == NULL
+	                           ? 0
+	                           : principal_name_hash(record->address) % ADDRESS_GROUPS;
+
+	return allowance_key(record->user, group * CALL_OUTCOME_COUNT + (uint32_t)record->outcome);
+}
+
 bool audit_log_record(struct audit_log *log, const struct call_record *record)
 {
 	const enum record_class class = classify(record);
 	const struct bytes_view line = audit_log_format(log, record);
-	size_t *allowance = &log->allowance[record->outcome];
+	const int64_t now_us = frontend_now_us(log->gateway->frontend);
+	bool overflows;
 
-	if (class == RECORD_NOT_EXECUTED && log->writer != NULL) {
-		if (line.len > *allowance) {
-			remember(log, class, line);
-			log->dropped++;
-			return false;
-		}
-		*allowance -= line.len;
+	if (class == RECORD_NOT_EXECUTED && audit_log_has_file(log) &&
+	    !allowance_take(&log->unexecuted, unexecuted_key(record), line.len, now_us)) {
+		remember(log, class, line);
+		log->dropped++;
+		return false;
 	}
-	return audit_log_add(log, class, line);
+	overflows =
+	    log->files[AUDIT_OVERFLOW].writer != NULL &&
+	    !allowance_take(&log->shares, allowance_key(record->user, class), line.len, now_us);
+	return audit_log_add(log, overflows ? AUDIT_OVERFLOW : AUDIT_MAIN, class, line);
+}
+
+bool audit_log_is_new_login(struct audit_log *log, const char *user, int64_t expires_ms)
+{
+	return allowance_take(&log->logins,
+	                      allowance_key(user, (uint32_t)(expires_ms & UINT32_MAX)), 1,
+	                      frontend_now_us(log->gateway->frontend));
+}
+
+void gateway_record_change(struct gateway *gw, const struct admin_change *change)
+{
+	struct buf line;
+
+	buf_init(&line, SIZE_MAX);
+	call_record_begin_json(&line, &(struct call_record){.time_ms = change->time_ms,
+	                                                    .duration_us = -1,
+	                                                    .method = RECORD_METHOD_ADMIN,
+	                                                    .tool = change->action,
+	                                                    .node = gw->config.node,
+	                                                    .outcome = change->outcome,
+	                                                    .mutating = true});
+	call_record_put_member(&line, "via", change->via);
+	put_redacted(&line, "detail", change->detail, NULL);
+	put_redacted(&line, "reason", change->reason, NULL);
+	buf_bytes(&line, "}\n", 2);
+	(void)audit_log_add(
+	    gw->audit, AUDIT_MAIN, RECORD_MUTATING,
+	    (struct bytes_view){line.base, buf_status(&line) == ST_OK ? line.len : 0});
+	buf_close(&line);
 }
 
 bool audit_log_is_writable(const struct audit_log *log)
 {
-	return !log->failing && backlog_bytes(log) < WRITABLE_BACKLOG_MAX;
+	return !log->failing &&
+	       backlog_bytes(log->files[AUDIT_MAIN].writer) < WRITABLE_BACKLOG_MAX &&
+	       backlog_bytes(log->files[AUDIT_OVERFLOW].writer) < WRITABLE_BACKLOG_MAX;
+}
+
+bool audit_log_has_arguments(const struct audit_log *log)
+{
+	return log->config.arguments;
 }
 
 bool audit_log_rejects_calls(const struct audit_log *log)
 {
-	return log->writer != NULL && log->config.reject && !audit_log_is_writable(log);
+	return audit_log_has_file(log) && log->config.reject && !audit_log_is_writable(log);
 }
 
 const struct address_ranges *audit_log_trusted_proxies(const struct audit_log *log)
@@ -219,7 +329,7 @@ const struct address_ranges *audit_log_trusted_proxies(const struct audit_log *l
 
 bool audit_log_has_file(const struct audit_log *log)
 {
-	return log->writer != NULL;
+	return log->files[AUDIT_MAIN].writer != NULL;
 }
 
 /* --- Monitoring ------------------------------------------------------------------------------ */
@@ -256,26 +366,36 @@ static void update_alarm(const struct audit_log *log, int error)
 	                   problem == NULL ? NULL : detail);
 }
 
-/* Counting ticks rather than time keeps a suspended process from blaming its disk. */
-void audit_log_tick(struct audit_log *log)
+/* Counting ticks rather than time keeps a suspended process from blaming its disk. Returns the
+ * writer's error. */
+static int tick_file(struct audit_file *file)
 {
 	struct line_writer_status status;
 
-	if (log->writer == NULL)
+	line_writer_flush(file->writer);
+	status = line_writer_status(file->writer);
+	if (status.durable == status.appended || status.durable != file->durable)
+		file->stalled_ticks = 0;
+	else if (file->stalled_ticks < STALLED_TICKS_MAX)
+		file->stalled_ticks++;
+	file->durable = status.durable;
+	return status.error;
+}
+
+void audit_log_tick(struct audit_log *log)
+{
+	int error = 0;
+
+	if (!audit_log_has_file(log))
 		return;
-	line_writer_flush(log->writer);
-	status = line_writer_status(log->writer);
-	if (status.durable == status.appended || status.durable != log->durable)
-		log->stalled_ticks = 0;
-	else if (log->stalled_ticks < STALLED_TICKS_MAX)
-		log->stalled_ticks++;
-	log->durable = status.durable;
-	log->failing = status.error != 0 || log->stalled_ticks == STALLED_TICKS_MAX;
-	for (size_t i = 0; i < CALL_OUTCOME_COUNT; i++) {
-		if (log->allowance[i] < ALLOWANCE_MAX)
-			log->allowance[i] += ALLOWANCE_PER_TICK;
+	log->failing = false;
+	for (size_t i = 0; i < AUDIT_FILES && log->files[i].writer != NULL; i++) {
+		const int file_error = tick_file(&log->files[i]);
+
+		error = error != 0 ? error : file_error;
+		log->failing |= error != 0 || log->files[i].stalled_ticks == STALLED_TICKS_MAX;
 	}
-	update_alarm(log, status.error);
+	update_alarm(log, error);
 	write_ahead_tick(log);
 }
 

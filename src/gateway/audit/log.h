@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "audit/allowance.h"
 #include "audit/call_record.h"
 #include "audit/recent_calls.h"
 #include "frontend/frontend.h"
@@ -44,19 +45,29 @@ struct write_ahead {
 	size_t n_suspects;
 };
 
+/* The destinations of records. Those beyond a user's share go to the overflow file. */
+enum audit_file_index { AUDIT_MAIN, AUDIT_OVERFLOW, AUDIT_FILES };
+
+/* One of those destinations. */
+struct audit_file {
+	struct line_writer *writer; /* NULL if it is not used */
+	uint64_t durable;           /* position of the writer on the previous tick */
+	unsigned stalled_ticks;     /* consecutive ticks with a backlog and no progress */
+};
+
 /* The audit log of a node. */
 struct audit_log {
 	struct gateway *gateway;
 	struct audit_config config;
 	struct buf line;                      /* the record that is being formatted */
-	struct line_writer *writer;           /* NULL if records are only kept in memory */
-	uint64_t durable;                     /* position of the writer on the previous tick */
-	unsigned stalled_ticks;               /* consecutive ticks with a backlog and no progress */
-	bool failing;                         /* the writer has an error or is stalled */
-	size_t allowance[CALL_OUTCOME_COUNT]; /* bytes left for records of calls that did not run */
+	struct audit_file files[AUDIT_FILES]; /* other threads may append to the main one */
+	bool failing;                         /* a writer has an error or is stalled */
+	struct allowance unexecuted; /* bytes of records of requests that did not run, by outcome */
+	struct allowance shares;     /* bytes in the main file, by class */
+	struct allowance logins;     /* records, by access token */
 	struct write_ahead write_ahead;
 
-	/* Also read by the replica's thread. */
+	/* Also used by the replica's thread. */
 	pthread_mutex_t recent_lock;
 	struct recent_calls recent;
 	atomic_uint_fast64_t dropped;
@@ -65,9 +76,10 @@ struct audit_log {
 /* Format a record as a line in log->line, with its arguments if they are logged. The view is empty
  * if out of memory. */
 struct bytes_view audit_log_format(struct audit_log *log, const struct call_record *record);
-/* Add a line to the recent calls, and to the file if there is one. Returns false, and counts the
- * line as dropped, if the file's backlog has no room for its class. */
-bool audit_log_add(struct audit_log *log, enum record_class class, struct bytes_view line);
+/* Add a line to the recent calls, and to a file if it is used. Returns false, and counts the line
+ * as dropped, if the file's backlog has no room for its class. May be called from any thread. */
+bool audit_log_add(struct audit_log *log, enum audit_file_index file, enum record_class class,
+                   struct bytes_view line);
 /* Return whether the file can be expected to take further records of mutating calls. */
 bool audit_log_is_writable(const struct audit_log *log);
 

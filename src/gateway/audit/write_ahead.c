@@ -48,8 +48,8 @@ struct audit_entry {
 	unsigned attempts;
 	write_ahead_cb done; /* while STORING; NULL if the call no longer waits */
 	void *arg;
-	bool recovered;    /* the key belongs to another process */
-	uint64_t position; /* while SYNCING: where its line ends */
+	bool recovered;                  /* the key belongs to another process */
+	uint64_t positions[AUDIT_FILES]; /* while SYNCING: its line ends at or before these */
 	char key[KEY_SIZE];
 	struct buf line; /* while STORING */
 };
@@ -210,11 +210,15 @@ void write_ahead_cancel(struct audit_entry *entry)
 		delete_later(entry);
 }
 
-/* Delete the key once everything that has been added to the file so far is durable. */
+/* Delete the key once everything that has been added to the files so far is durable. */
 static void delete_when_durable(struct audit_entry *entry)
 {
 	entry->state = ENTRY_SYNCING;
-	entry->position = line_writer_status(entry->log->writer).appended;
+	for (size_t i = 0; i < AUDIT_FILES; i++) {
+		struct line_writer *writer = entry->log->files[i].writer;
+
+		entry->positions[i] = writer == NULL ? 0 : line_writer_status(writer).appended;
+	}
 	queue_push(&entry->log->write_ahead.syncing, &entry->wait_link);
 }
 
@@ -314,7 +318,7 @@ static void recover_records(struct audit_log *log, struct ipc_session stored)
 		memcpy(name, key.name.at, key.name.len);
 		if (!is_abandoned(&s, wa, strtoull(name + KEY_PROCESS_OFFSET, NULL, 16)) ||
 		    wa->recovering == RECOVERY_BATCH_MAX || !audit_log_is_writable(log) ||
-		    !audit_log_add(log, RECORD_MUTATING, key.value))
+		    !audit_log_add(log, AUDIT_MAIN, RECORD_MUTATING, key.value))
 			continue;
 		e = entry_new(log);
 		memcpy(e->key, name, sizeof e->key);
@@ -371,6 +375,12 @@ static void retry(struct audit_entry *e)
 	}
 }
 
+static bool is_durable(const struct audit_entry *e)
+{
+	return e->positions[AUDIT_MAIN] <= e->log->files[AUDIT_MAIN].durable &&
+	       e->positions[AUDIT_OVERFLOW] <= e->log->files[AUDIT_OVERFLOW].durable;
+}
+
 void write_ahead_tick(struct audit_log *log)
 {
 	struct write_ahead *wa = &log->write_ahead;
@@ -378,7 +388,7 @@ void write_ahead_tick(struct audit_log *log)
 	struct queue *front;
 
 	while ((front = queue_front(&wa->syncing)) != NULL &&
-	       CONTAINER_OF(front, struct audit_entry, wait_link)->position <= log->durable)
+	       is_durable(CONTAINER_OF(front, struct audit_entry, wait_link)))
 		delete_later(CONTAINER_OF(front, struct audit_entry, wait_link));
 	/* Use a temporary queue, because commands that fail again rejoin the retry queue. */
 	queue_init(&due);

@@ -72,10 +72,11 @@ struct authentication {
 	struct queue link;      /* in a queue of waiting requests, or in auth_state.open */
 
 	/* Set by auth_check(). */
-	struct caller caller;              /* holds a reference to caller.encoded */
-	char principal[MCP_PRINCIPAL_MAX]; /* storage for caller.principal */
-	const char *reason;                /* static explanation of a denial, or NULL */
-	char resource[OAUTH_PATH_SIZE];    /* from oauth_resource_of_path(), if OAuth is enabled */
+	struct caller caller;                  /* holds a reference to caller.encoded */
+	char principal[MCP_PRINCIPAL_MAX];     /* storage for caller.principal */
+	const char *reason;                    /* static explanation of a denial, or NULL */
+	char rejected_key_id[API_KEY_ID_SIZE]; /* of a wrong or revoked API key, or empty */
+	char resource[OAUTH_PATH_SIZE]; /* from oauth_resource_of_path(), if OAuth is enabled */
 };
 
 /* The decoded record of an API key. */

@@ -228,7 +228,7 @@ static void on_begin_failed(struct gateway_call *call, enum status st)
 		               status_text(st));
 	call->replication = CALL_LOCAL;
 	if (!queue_empty(&call->subscribers))
-		gateway_call_record(call, CALL_OUTCOME_UNAVAILABLE);
+		gateway_call_record(call, CALL_OUTCOME_UNAVAILABLE, message);
 	release_listeners(call, ABORT_RESEND, message);
 	gateway_call_enter(call, CALL_DONE);
 }

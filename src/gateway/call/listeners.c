@@ -73,8 +73,10 @@ void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason
 {
 	if (call->state == CALL_DONE && call->undispatched && call->forward.target == 0 &&
 	    !queue_empty(&call->subscribers))
-		gateway_call_record(call, reason == ABORT_CANCELED ? CALL_OUTCOME_CANCELED
-		                                                   : CALL_OUTCOME_UNAVAILABLE);
+		gateway_call_record(call,
+		                    reason == ABORT_CANCELED ? CALL_OUTCOME_CANCELED
+		                                             : CALL_OUTCOME_UNAVAILABLE,
+		                    message);
 	gateway_call_abort_queue(call, &call->subscribers, reason, message);
 }
 

@@ -64,10 +64,11 @@ void gateway_call_fail(struct gateway_call *call, int code, const char *message)
 	struct buf quoted;
 
 	if (!call->undispatched || code == RPC_INTERNAL_ERROR)
-		gateway_call_record(call, CALL_OUTCOME_ERROR);
+		gateway_call_record(call, CALL_OUTCOME_ERROR, message);
 	else
-		gateway_call_record(call, code == RPC_REJECTED ? CALL_OUTCOME_UNAVAILABLE
-		                                               : CALL_OUTCOME_INVALID);
+		gateway_call_record(
+		    call, code == RPC_REJECTED ? CALL_OUTCOME_UNAVAILABLE : CALL_OUTCOME_INVALID,
+		    message);
 	buf_init(&quoted, SIZE_MAX);
 	buf_reset(&call->response);
 	rpc_put_error(&call->response, call->id, code,
@@ -81,7 +82,7 @@ void gateway_call_fail_limited(struct gateway_call *call, enum principal_limit l
 	json_t *error = limit_error_new((struct limit_rejection){limit, 0}, NULL,
 	                                call_context_get(call->request).request_id);
 
-	gateway_call_record(call, CALL_OUTCOME_LIMITED);
+	gateway_call_record(call, CALL_OUTCOME_LIMITED, principal_limit_name(limit));
 	buf_reset(&call->response);
 	rpc_put_error_object(&call->response, call->id, error);
 	json_decref(error);
@@ -125,7 +126,7 @@ static void set_tool_error(struct gateway_call *call, const char *message)
 
 void gateway_call_finish_tool_error(struct gateway_call *call, const char *text)
 {
-	gateway_call_record(call, CALL_OUTCOME_UNKNOWN);
+	gateway_call_record(call, CALL_OUTCOME_UNKNOWN, text);
 	set_tool_error(call, text);
 	complete_with_error(call);
 }

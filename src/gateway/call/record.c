@@ -1,9 +1,13 @@
 #include "gateway/call/record.h"
 
+#include "base/json_scan.h"
 #include "gateway/audit/audit.h"
 #include "gateway/audit/write_ahead.h"
 #include "gateway/call/call.h"
 #include "gateway/core/state.h"
+#include "mcp/payload.h"
+
+enum { MESSAGE_BYTES_MAX = 16 << 10 }; /* bounds the work of redacting a reason */
 
 /* The record in the BEGIN event takes precedence: this node may not have the request, or may have
  * received it as a retry with another request ID. The caller releases *ret_stored. */
@@ -25,7 +29,7 @@ static struct call_record describe(const struct gateway_call *call, json_t **ret
 	return stored;
 }
 
-void gateway_call_record(struct gateway_call *call, enum call_outcome outcome)
+void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, const char *reason)
 {
 	struct call_record record;
 	json_t *stored;
@@ -36,6 +40,7 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome)
 	call->audit.recorded = true;
 	record = describe(call, &stored);
 	record.outcome = call->audit.denial != CALL_OUTCOME_OK ? call->audit.denial : outcome;
+	record.reason = reason;
 	record.timed_out = call->invocation.timed_out;
 	record.executed = !call->undispatched;
 	logged = gateway_record_call(call->gateway, &record);
@@ -46,27 +51,71 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome)
 	json_decref(stored);
 }
 
-void gateway_call_record_response(struct gateway_call *call)
+/* Return the message of an error response, or the first text of a result, as a new string or NULL.
+ */
+static json_t *extract_message(struct bytes_view response)
+{
+	struct bytes_view value;
+
+	if (rpc_extract_result(response, &value)) {
+		struct json_scanner scanner;
+
+		if (!payload_find(value, "content", &value) || value.at[0] != '[')
+			return NULL;
+		scanner = json_scanner_of((struct bytes_view){value.at + 1, value.len - 1});
+		if (!json_scan_value(&scanner, &value) || !payload_find(value, "text", &value))
+			return NULL;
+	} else if (!payload_find(response, "error", &value) ||
+	           !payload_find(value, "message", &value)) {
+		return NULL;
+	}
+	if (value.at[0] != '"' || value.len > MESSAGE_BYTES_MAX)
+		return NULL;
+	return json_loadb((const char *)value.at, value.len, JSON_DECODE_ANY, NULL);
+}
+
+static enum call_outcome find_outcome(const struct gateway_call *call)
 {
 	struct bytes_view result;
 
 	if (call->invocation.outcome_unknown)
-		gateway_call_record(call, CALL_OUTCOME_UNKNOWN);
-	else if (call->invocation.limited)
-		gateway_call_record(call, CALL_OUTCOME_LIMITED);
-	else if (call->invocation.failed || !rpc_extract_result(buf_view(&call->response), &result))
-		gateway_call_record(call, CALL_OUTCOME_ERROR);
-	else
-		gateway_call_record(call, mcp_result_is_error(result) ? CALL_OUTCOME_TOOL_ERROR
-		                                                      : CALL_OUTCOME_OK);
+		return CALL_OUTCOME_UNKNOWN;
+	if (call->invocation.limited)
+		return CALL_OUTCOME_LIMITED;
+	if (call->invocation.failed || !rpc_extract_result(buf_view(&call->response), &result))
+		return CALL_OUTCOME_ERROR;
+	return mcp_result_is_error(result) ? CALL_OUTCOME_TOOL_ERROR : CALL_OUTCOME_OK;
+}
+
+void gateway_call_record_response(struct gateway_call *call)
+{
+	const enum call_outcome outcome = find_outcome(call);
+	json_t *message;
+
+	if (outcome == CALL_OUTCOME_OK) {
+		gateway_call_record(call, outcome, NULL);
+	} else if (outcome == CALL_OUTCOME_TOOL_ERROR &&
+	           !audit_log_has_arguments(call->gateway->audit)) {
+		/* A result is as confidential as the arguments. */
+		gateway_call_record(
+		    call, outcome, "the tool reported an error; audit_log_arguments logs its text");
+	} else {
+		message = extract_message(buf_view(&call->response));
+		gateway_call_record(call, outcome,
+		                    message != NULL ? json_string_value(message)
+		                                    : "the error has no text, or a very long one");
+		json_decref(message);
+	}
 }
 
 void gateway_call_record_interruption(struct gateway_call *call, enum call_state next)
 {
 	if (next == CALL_DONE && !call->gateway->closing)
-		gateway_call_record(call, CALL_OUTCOME_CANCELED);
+		gateway_call_record(call, CALL_OUTCOME_CANCELED,
+		                    "the client canceled the call, or its session ended");
 	else if (!call->retryable) /* a read-only call runs again, and is recorded then */
-		gateway_call_record(call, CALL_OUTCOME_UNKNOWN);
+		gateway_call_record(call, CALL_OUTCOME_UNKNOWN,
+		                    "the node stopped or lost its quorum during the call");
 }
 
 struct call_record gateway_call_describe_in_advance(const struct gateway_call *call)

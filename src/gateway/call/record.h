@@ -5,8 +5,9 @@
 #include "gateway/call/call.h"
 
 /* Report the call's outcome to gateway_record_call(). Does nothing if it has been reported already,
- * or while the call is speculative. */
-void gateway_call_record(struct gateway_call *call, enum call_outcome outcome);
+ * or while the call is speculative.
+ * reason explains an outcome other than success. */
+void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, const char *reason);
 
 /* Record the outcome in call->response, which the provider has produced. */
 void gateway_call_record_response(struct gateway_call *call);

@@ -73,6 +73,7 @@ static bool write_ahead(struct gateway_call *call)
 	}
 	record = gateway_call_describe_in_advance(call);
 	record.recovered = true;
+	record.reason = "the node failed";
 	call->audit.entry =
 	    write_ahead_begin(call->gateway->audit, &record, on_written_ahead, call);
 	return true;

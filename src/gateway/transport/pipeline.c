@@ -58,6 +58,8 @@ static bool authenticate(struct mcp_request *request)
 		request->denial = result == AUTH_BLOCKED || result == AUTH_INSUFFICIENT_SCOPE
 		                      ? DENIAL_FORBIDDEN
 		                      : DENIAL_UNAUTHENTICATED;
+	if (allowed)
+		gateway_record_login(&request->auth, request->address, request->id);
 	if (allowed && upstream_config_is_unloaded(request->gateway))
 		return request_reject(request, 503, RPC_REJECTED, UPSTREAMS_UNLOADED_MESSAGE);
 	return allowed &&
@@ -345,12 +347,24 @@ static enum call_outcome outcome_without_call(const struct mcp_request *request)
 	                                                          : CALL_OUTCOME_INVALID;
 }
 
+/* The client of a denied request is not given the real reason. */
+static const char *reason_without_call(const struct mcp_request *request)
+{
+	if (request->denial != DENIAL_NONE && request->auth.reason != NULL)
+		return request->auth.reason;
+	if (request->denial == DENIAL_FORBIDDEN)
+		return REQUEST_DENIED_REASON;
+	return request->failure == NULL && request->http_status == 0 ? "the client disconnected"
+	                                                             : request->failure;
+}
+
 /* Record a denial, or a call that ended before it started. */
 static void record_request(const struct mcp_request *request, int64_t duration_us)
 {
 	struct call_record record = request_describe(request, duration_us);
 
 	record.outcome = outcome_without_call(request);
+	record.reason = reason_without_call(request);
 	(void)gateway_record_call(request->gateway, &record);
 }
 
@@ -394,6 +408,7 @@ static void finalize(struct mcp_request *request)
 	auth_release(&request->auth);
 	limit_release(request);
 	free(request->target);
+	free(request->failure);
 	buf_close(&request->restart.body);
 	free(request);
 }

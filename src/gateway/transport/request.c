@@ -6,6 +6,7 @@
 
 #include "gateway/access/rules.h"
 #include "gateway/audit/audit.h"
+#include "gateway/audit/client.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/telemetry/telemetry.h"
@@ -134,13 +135,15 @@ void request_add_label(const struct mcp_request *request, enum access_label type
 
 /* --- Errors ---------------------------------------------------------------------------------- */
 
-const char *request_quote_id(const struct mcp_request *request, struct buf *b, const char *message)
+const char *request_quote_id(struct mcp_request *request, struct buf *b, const char *message)
 {
+	if (request->failure == NULL)
+		request->failure = strdup(message);
 	buf_init(b, SIZE_MAX);
 	return call_record_quote_id(b, message, request->id);
 }
 
-void request_put_error(const struct mcp_request *request, struct buf *text, const json_t *id,
+void request_put_error(struct mcp_request *request, struct buf *text, const json_t *id,
                        int rpc_code, const char *reason, json_t *data)
 {
 	struct buf quoted;
@@ -187,8 +190,11 @@ void request_send_unavailable(struct mcp_request *request, const json_t *id, enu
 void request_note_limited(struct mcp_request *request, enum principal_limit limit)
 {
 	frontend_count_limited(request->gateway->frontend, limit);
-	if (!request->has_call) /* a call is recorded by the node that rejected it */
-		request->denial = DENIAL_LIMITED;
+	if (request->has_call) /* a call is recorded by the node that rejected it */
+		return;
+	request->denial = DENIAL_LIMITED;
+	if (request->failure == NULL)
+		request->failure = strdup(principal_limit_name(limit));
 }
 
 void request_send_limited(struct mcp_request *request, const json_t *id,
@@ -227,14 +233,12 @@ void request_send_store_error(struct mcp_request *request, const json_t *id,
 /* A request that was denied before it was parsed has no context. */
 struct call_record request_describe(const struct mcp_request *request, int64_t duration_us)
 {
-	const struct user_identity identity = request->caller->identity;
 	struct call_record record = gateway_describe_call(
 	    request->gateway, request->message.method == NULL ? NULL : request->root,
 	    request->entry, frontend_now_us(request->gateway->frontend) - duration_us);
 
 	record.request_id = request->id;
-	record.user = identity.user;
-	record.key_id = identity.key_id;
+	gateway_describe_caller(&request->auth, &record);
 	record.address = request->address;
 	record.traceparent = request->traceparent[0] == '\0' ? NULL : request->traceparent;
 	if (record.method == NULL && request->method != NULL)
@@ -252,5 +256,6 @@ void request_record_denial(const struct mcp_request *request, const char *upstre
 	record.upstream = upstream;
 	record.tool = tool;
 	record.outcome = CALL_OUTCOME_FORBIDDEN;
+	record.reason = REQUEST_DENIED_REASON;
 	(void)gateway_record_call(request->gateway, &record);
 }

@@ -54,6 +54,9 @@ enum request_phase {
 	PHASE_LOG,      /* the finalizer; also reached from any phase by a response or disconnect */
 };
 
+/* The reason in the audit record of a request that the access rules deny. */
+#define REQUEST_DENIED_REASON "no access rule grants it; see `erlmcp-admin can-i`"
+
 /* Why a request was denied. */
 enum request_denial {
 	DENIAL_NONE,
@@ -163,9 +166,11 @@ struct mcp_request {
 	bool running;         /* a phase is executing, so the finalizer must wait */
 	unsigned http_status; /* of the response; 0 until then, and if the client disconnected */
 	enum request_denial denial; /* set by the phase that denies the request */
-	bool overloaded;            /* it did not fit in the node's memory budget */
-	bool has_call;              /* it has started or joined a call, which has its own record */
-	int64_t received_us;        /* when the body was complete */
+	char
+	    *failure; /* the first error that request_quote_id() saw, or the limit reached; owned */
+	bool overloaded;     /* it did not fit in the node's memory budget */
+	bool has_call;       /* it has started or joined a call, which has its own record */
+	int64_t received_us; /* when the body was complete */
 
 	/* Set by PHASE_AUTHENTICATE. */
 	enum http_request_method http_method;
@@ -296,10 +301,10 @@ void request_add_label(const struct mcp_request *request, enum access_label type
 
 /* Return message followed by the request ID. The result is valid until b, which this initializes,
  * is closed. The functions that send errors do this themselves. */
-const char *request_quote_id(const struct mcp_request *request, struct buf *b, const char *message);
+const char *request_quote_id(struct mcp_request *request, struct buf *b, const char *message);
 
 /* Append a JSON-RPC error response to text. Takes ownership of data, which may be NULL. */
-void request_put_error(const struct mcp_request *request, struct buf *text, const json_t *id,
+void request_put_error(struct mcp_request *request, struct buf *text, const json_t *id,
                        int rpc_code, const char *reason, json_t *data);
 
 /* Respond with a JSON-RPC error. */

@@ -18,6 +18,9 @@ enum upstream_log_level { UPSTREAM_LOG_INFO, UPSTREAM_LOG_NOTICE, UPSTREAM_LOG_W
 struct upstream_set_ops {
 	void *arg;
 	void (*log)(void *arg, enum upstream_log_level level, const char *text);
+	/* A reload of the file has changed the upstream `name`. action is "add_upstream",
+	 * "change_upstream" or "remove_upstream". May be NULL. */
+	void (*on_config_changed)(void *arg, const char *action, const char *name);
 	/* A list in the catalog of p changed: "tools", "resources" or "prompts". */
 	void (*on_list_changed)(void *arg, const struct provider *p, const char *list);
 	/* Pass a notification on to the client of an instance, or to all clients if owner is NULL.

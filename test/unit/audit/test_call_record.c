@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "audit/allowance.h"
 #include "audit/call_record.h"
 #include "audit/recent_calls.h"
 #include "audit/redact.h"
@@ -175,6 +176,20 @@ static void only_trusted_proxies_report_the_client(void **state)
 	assert_false(address_ranges_parse("proxy.example", &ranges));
 }
 
+static void allowances_are_separate_and_refill(void **state)
+{
+	static struct allowance allowance = {.capacity = 100, .refill_us = 1000};
+
+	(void)state;
+	assert_true(allowance_take(&allowance, allowance_key("bob", 0), 100, 5000));
+	assert_false(allowance_take(&allowance, allowance_key("bob", 0), 1, 5000));
+	assert_true(allowance_take(&allowance, allowance_key("bob", 1), 100, 5000));
+	assert_true(allowance_take(&allowance, allowance_key("alice", 0), 100, 5000));
+	assert_false(allowance_take(&allowance, allowance_key("bob", 0), 60, 5500));
+	assert_true(allowance_take(&allowance, allowance_key("bob", 0), 50, 5500));
+	assert_false(allowance_take(&allowance, allowance_key("bob", 0), 101, 99000));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -182,6 +197,7 @@ int main(void)
 	    cmocka_unit_test(secrets_are_redacted_by_name_and_form),
 	    cmocka_unit_test(filters_are_exact_and_denials_displace_nothing_else),
 	    cmocka_unit_test(failures_outlast_successful_calls),
+	    cmocka_unit_test(allowances_are_separate_and_refill),
 	    cmocka_unit_test(timestamps_round_trip),
 	    cmocka_unit_test(only_trusted_proxies_report_the_client),
 	};

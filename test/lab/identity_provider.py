@@ -1,0 +1,45 @@
+"""oidc-provider as the identity provider of a lab, and other Node.js scripts."""
+
+import contextlib
+import json
+import os
+import subprocess
+import time
+import unittest
+
+from mcp import CLIENTS, NODE
+
+
+class Script(contextlib.AbstractContextManager):
+    """A Node.js script in test/mcp that answers each JSON line with one."""
+
+    def __init__(self, *arguments):
+        if not os.path.exists(NODE) or not os.path.exists(os.path.join(CLIENTS, "node_modules", "oidc-provider")):
+            raise unittest.SkipTest("oidc-provider is not installed: tools/node-deps.sh")
+        self.process = subprocess.Popen([NODE, *arguments], cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+    def read(self):
+        return json.loads(self.process.stdout.readline())
+
+    def send(self, **command):
+        print(json.dumps(command), file=self.process.stdin, flush=True)
+        return self.read()
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.communicate()
+
+
+class Provider(Script):
+    """oidc-provider as the identity provider of a lab."""
+
+    def __init__(self, lab, resource, *tls):
+        super().__init__("identity_provider.mjs", *tls)
+        self.issuer = self.read()["issuer"]
+        self.resource = resource
+        lab.settings.update(ERLMCP_OAUTH_ISSUER=self.issuer, ERLMCP_OAUTH_RESOURCE=resource, ERLMCP_OAUTH_REQUIRED_SCOPES="mcp",
+                            ERLMCP_OAUTH_GROUPS_CLAIM="realm_access.roles")
+
+    def token(self, kid=None, **claims):
+        return self.send(kid=kid, sign={"sub": "alice", "aud": self.resource, "scope": "mcp", "exp": time.time() + 3600,
+                                       **claims})["token"]
