@@ -197,12 +197,6 @@ void subprocess_watchdog_heartbeat(struct subprocess_watchdog *watchdog)
 		watchdog->heartbeat_us = clock_read(watchdog->node, process_now(watchdog->node));
 }
 
-pid_t subprocess_watchdog_pid(const struct subprocess_watchdog *watchdog)
-{
-	(void)watchdog;
-	return FIRST_PID;
-}
-
 /* --- os/process_monitor.h and os/host_limits.h ----------------------------------------------- */
 
 struct process_monitor {
