@@ -65,7 +65,7 @@ python_tests = [
     'gateway_config', 'gateway_http', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
     'admin_tools', 'oauth', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'sandbox_limits',
-    'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
+    'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'forwarding', 'gateway_nodes', 'mcp', 'quick_start',
     'restart', 'retries', 'stdio', 'tls', 'telemetry']],
   ['load', 'area-load', parallel, ['limits', 'process_limits']],

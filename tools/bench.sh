@@ -3,6 +3,7 @@
 #   tools/bench.sh [options]                    compare with etcd and Redis (bench/compare.py)
 #   tools/bench.sh sessions|nodes [options]     measure scaling (bench/scale.py)
 #   tools/bench.sh mcp [options]                compare with other gateways (bench/compare_gateways.py)
+#   tools/bench.sh users [options]              measure the cost of a new user (bench/users.py)
 #   tools/bench.sh streams [STREAMS [SECONDS]]  measure the cost of event streams (bench/streams.c)
 set -eu
 cd "$(dirname "$0")/.."
@@ -14,6 +15,12 @@ if [ "${1:-}" = streams ]; then
 	tools/build.sh release
 	ninja -C "$build/release" --quiet bench/erlmcp-streams
 	exec "$build/release/bench/erlmcp-streams" "$@"
+fi
+if [ "${1:-}" = users ]; then
+	shift
+	tools/build.sh release
+	tools/node-deps.sh
+	LAB_BUILD=$build/release exec python3 bench/users.py "$@"
 fi
 tools/deps.sh tools/packages-bench.txt
 tools/build.sh release

@@ -91,6 +91,29 @@ static void api_upstream_logs(struct api_host *host, struct api_call *call)
 	api_reply_with_matches(call, host->ops->upstream_logs);
 }
 
+static void api_update_upstream(struct api_host *host, struct api_call *call)
+{
+	struct arena *a = &call->arena;
+	struct term_bytes name = {.len = 0};
+	char text[256];
+	uint64_t ticket;
+
+	if (term_type(call->args[0]) == TERM_BINARY)
+		name = term_binary_bytes(call->args[0]);
+	if (name.len == 0 || name.len >= sizeof text) {
+		api_badarg(call);
+		return;
+	}
+	(void)snprintf(text, sizeof text, "%.*s", (int)name.len, (const char *)name.base);
+	ticket = host->ops->update_upstream(host->arg, text);
+	(void)snprintf(text, sizeof text, "%" PRIu64, ticket);
+	if (ticket == 0)
+		api_error(call, term_atom(a, "unavailable"));
+	else
+		api_reply(call,
+		          term_tuple2(a, term_atom(a, "ok"), term_binary(a, text, strlen(text))));
+}
+
 /* clang-format off */
 const struct api_entry api_diagnostic_functions[] = {
     {"erlmcp_split_brain_detector", "explain", 0, "", .handler = api_explain,
@@ -116,6 +139,10 @@ const struct api_entry api_diagnostic_functions[] = {
      .doc = "Returns {ok, Text} with the recent stderr of an upstream on this node in JSON Lines format. Filter is a binary with a JSON object that names the \"upstream\".",
      .details = "Used by `erlmcp-admin logs`.",
      .example = "erlmcp_upstreams:logs(<<\"{}\">>)."},
+    {"erlmcp_upstreams", "update", 1, "Name", .handler = api_update_upstream,
+     .doc = "Starts to reinstall an upstream's package on this node, and returns {ok, Ticket}.",
+     .details = "Used by `erlmcp-admin upstreams update`.",
+     .example = "erlmcp_upstreams:update(<<\"files\">>)."},
     {0},
 };
 /* clang-format on */

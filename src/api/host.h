@@ -33,6 +33,8 @@ struct api_host_ops {
 	/* Append the flight recorder events since since_ms to b. Returns false on a read error. */
 	bool (*read_flight_log)(void *arg, int64_t since_ms, struct buf *b);
 	void (*upstreams)(void *arg, struct buf *b); /* append upstreams_json() */
+	/* Request an update of an upstream's package. Returns its ticket, or 0 on failure. */
+	uint64_t (*update_upstream)(void *arg, const char *name);
 	/* Append the output that matches filter (upstream/diagnostics/output_log.h) to b. */
 	void (*upstream_logs)(void *arg, const json_t *filter, struct buf *b);
 	/* Add a finished call to the audit log. ok and value are those of api_done_cb. */

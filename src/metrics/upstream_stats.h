@@ -39,6 +39,16 @@ struct upstream_health {
 	char last_error[256]; /* its description; printable, with secrets redacted */
 };
 
+/* The package of an npx or uvx upstream (upstream/package/package.h). */
+struct upstream_package_stats {
+	bool enabled;      /* the node installs it once; otherwise the rest does not apply */
+	bool installing;   /* an installation or update is in progress */
+	uint32_t outdated; /* processes that still run an earlier installation */
+	uint64_t updated;  /* ticket of the latest update that has succeeded or failed */
+	char version[64];  /* that new processes run; empty until it is installed */
+	char error[512];   /* why the latest attempt failed, or empty */
+};
+
 /* Status and statistics of one upstream MCP server. It contains no pointers, so it can be copied
  * between threads. */
 struct upstream_stats {
@@ -63,6 +73,7 @@ struct upstream_stats {
 	uint64_t rejections;         /* starts abandoned because of a limit */
 	uint32_t node_processes_max; /* limit for all upstreams on this node */
 	uint64_t node_memory_max;    /* budget in bytes for all upstreams on this node */
+	struct upstream_package_stats package;
 	struct histogram latency;
 	struct upstream_health health;
 	int64_t last_call_error_age_ms; /* valid if health.last_error is not empty */

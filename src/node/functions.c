@@ -53,6 +53,13 @@ static void on_upstream_logs(void *arg, const json_t *filter, struct buf *b)
 		upstream_set_find_output(n->upstream_set, filter, n->config->node_name, b);
 }
 
+static uint64_t on_update_upstream(void *arg, const char *name)
+{
+	const struct node *n = arg;
+
+	return n->upstream_set == NULL ? 0 : upstream_set_request_update(n->upstream_set, name);
+}
+
 void node_init_api(struct node *n)
 {
 	static const struct api_host_ops ops = {
@@ -65,6 +72,7 @@ void node_init_api(struct node *n)
 	    .explain = on_explain,
 	    .read_flight_log = on_flight_recorder,
 	    .upstreams = on_upstreams,
+	    .update_upstream = on_update_upstream,
 	    .upstream_logs = on_upstream_logs,
 	    .record_change = node_record_api_change,
 	};

@@ -28,6 +28,16 @@ static json_t *pool_json(const struct upstream_stats *u)
 	                 (json_int_t)u->node_memory_max);
 }
 
+static json_t *package_json(const struct upstream_package_stats *package)
+{
+	if (!package->enabled)
+		return json_null();
+	return json_pack("{s:o, s:b, s:I, s:I, s:o}", "version", text_or_null(package->version),
+	                 "installing", package->installing, "outdated_processes",
+	                 (json_int_t)package->outdated, "updated", (json_int_t)package->updated,
+	                 "error", text_or_null(package->error));
+}
+
 static json_t *upstream_json(const struct upstream_stats *u)
 {
 	return json_pack(
@@ -55,7 +65,11 @@ json_t *upstreams_json(const struct upstream_stats *stats, size_t n)
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < n; i++) {
-		if (json_array_append_new(list, upstream_json(&stats[i])) != 0) {
+		json_t *upstream = upstream_json(&stats[i]);
+
+		if (json_array_append_new(list, upstream) != 0 ||
+		    json_object_set_new(upstream, "package", package_json(&stats[i].package)) !=
+		        0) {
 			json_decref(list);
 			return NULL;
 		}

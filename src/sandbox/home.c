@@ -9,7 +9,6 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/resource.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <time.h>
@@ -21,22 +20,13 @@ enum {
 	/* Programs such as Chromium create sockets in TMPDIR, whose paths are limited to 107 bytes.
 	 */
 	TMPDIR_LENGTH_MAX = 56,
-	SEED_BYTES_MAX = 512 << 20,
 	WALK_FDS = 16,
 	LOCK_ATTEMPTS = 3,
 	LOCK_FD_MIN = 100, /* out of the way of shell scripts */
 };
 
 /* Identifies the entries that the sweep may delete. */
-#define MARKER    ".erlmcp-home"
-#define NPM_CACHE ".npm/_cacache"
-
-/* State of the current nftw(), whose callback has no argument. */
-static struct {
-	size_t source_length;
-	const char *destination;
-	off_t bytes;
-} copying;
+#define MARKER ".erlmcp-home"
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *position)
 {
@@ -67,32 +57,6 @@ static void empty_directory(const char *path)
 {
 	(void)nftw(path, make_writable, WALK_FDS, FTW_PHYS | FTW_MOUNT);
 	(void)nftw(path, remove_entry, WALK_FDS, FTW_PHYS | FTW_MOUNT | FTW_DEPTH);
-}
-
-static int copy_entry(const char *path, const struct stat *st, int type, struct FTW *position)
-{
-	char target[PATH_MAX];
-	int from;
-	int to;
-
-	(void)position;
-	(void)snprintf(target, sizeof target, "%s%s", copying.destination,
-	               path + copying.source_length);
-	if (type == FTW_D)
-		return mkdir(target, S_IRWXU);
-	copying.bytes += st->st_size + st->st_blksize;
-	if (copying.bytes > SEED_BYTES_MAX)
-		return -1;
-	from = S_ISREG(st->st_mode) ? open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC) : -1;
-	if (from < 0)
-		return 0;
-	to = open(target, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
-	if (to >= 0 && sendfile(to, from, NULL, (size_t)st->st_size) != st->st_size)
-		(void)unlink(target);
-	if (to >= 0)
-		(void)close(to);
-	(void)close(from);
-	return 0;
 }
 
 static void make_directory(const char *path)
@@ -150,7 +114,7 @@ static void lock_entry(const char *entry, struct private_dirs *dirs)
 	launcher_fail("cannot lock the private directory %s: %s", entry, strerror(errno));
 }
 
-struct private_dirs home_open(const char *homes, const char *id, const char *seed_id)
+struct private_dirs home_open(const char *homes, const char *id)
 {
 	struct private_dirs dirs = {0};
 	const char *root;
@@ -168,8 +132,6 @@ struct private_dirs home_open(const char *homes, const char *id, const char *see
 	make_directory(dirs.home);
 	make_directory(dirs.tmp);
 	dirs.tmp_alias = shorten(dirs.tmp, id);
-	if (seed_id != NULL && access(launcher_format("%s/.npm", dirs.home), F_OK) != 0)
-		dirs.seed = launcher_format("%s/%s/home/" NPM_CACHE, root, seed_id);
 	return dirs;
 }
 
@@ -195,19 +157,25 @@ void home_limit_file_size(const struct private_dirs *dirs)
 	(void)setrlimit(RLIMIT_FSIZE, &(struct rlimit){limit, limit});
 }
 
-/* npm verifies each cached file against its hash, so an incomplete copy does no harm. */
 void home_prepare(const struct private_dirs *dirs)
 {
 	if (!dirs->only_user)
 		return;
 	empty_directory(dirs->tmp);
-	if (dirs->seed != NULL && access(dirs->seed, F_OK) == 0 &&
-	    mkdir(launcher_format("%s/.npm", dirs->home), S_IRWXU) == 0) {
-		copying.source_length = strlen(dirs->seed);
-		copying.destination = launcher_format("%s/" NPM_CACHE, dirs->home);
-		(void)nftw(dirs->seed, copy_entry, WALK_FDS, FTW_PHYS | FTW_MOUNT);
-	}
 	(void)flock(dirs->lock_fd, LOCK_SH);
+}
+
+void sandbox_discard(const char *homes, const char *path)
+{
+	static const struct timespec long_ago[2];
+	char *entry = launcher_format("%s/discarded-XXXXXX", homes);
+	struct stat st;
+
+	if (lstat(path, &st) != 0 || !S_ISDIR(st.st_mode) || mkdtemp(entry) == NULL)
+		return;
+	(void)mkdir(launcher_format("%s/" MARKER, entry), S_IRWXU);
+	(void)rename(path, launcher_format("%s/home", entry));
+	(void)utimensat(AT_FDCWD, entry, long_ago, 0);
 }
 
 /* Return whether the entry has expired. If so, it stays locked until this process exits. */

@@ -40,7 +40,6 @@ struct private_dirs {
 	char *home;
 	char *tmp;
 	char *tmp_alias; /* tmp, or a shorter path that leads to it */
-	char *seed;      /* npm cache to copy into home, or NULL */
 	bool only_user;  /* no other process uses these directories */
 	int lock_fd;
 };
@@ -95,14 +94,13 @@ void filter_load(unsigned abi);
 
 /* home.c */
 
-/* Create and lock the entry id of the directory homes. The command inherits the lock. seed_id names
- * the entry to take an npm cache from, and may be NULL. */
-struct private_dirs home_open(const char *homes, const char *id, const char *seed_id);
+/* Create and lock the entry id of the directory homes. The command inherits the lock. */
+struct private_dirs home_open(const char *homes, const char *id);
 /* Record whose disk quota the directories count toward. owner_id may be NULL. */
 void home_set_owner(const struct private_dirs *dirs, const char *owner_id);
 /* Keep any one file of this process from filling the file system of the directories. */
 void home_limit_file_size(const struct private_dirs *dirs);
-/* Empty a temporary directory that is not in use, and copy the npm cache. Call after
+/* Empty a temporary directory that is not in use. Call after
  * ruleset_enforce(), because earlier processes control the contents of these directories. */
 void home_prepare(const struct private_dirs *dirs);
 /* Enforce r, limited to the directory homes, and delete the expired entries there. */

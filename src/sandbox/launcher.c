@@ -209,6 +209,31 @@ static void limit_resources(const struct sandbox_policy *policy, const struct pr
 		home_limit_file_size(dirs);
 }
 
+static void grant_package(struct ruleset *r, const struct sandbox_policy *policy)
+{
+	if (policy->package == NULL)
+		return;
+	ruleset_grant_private(r, policy->package, policy->package_executable == NULL);
+	if (policy->package_executable == NULL)
+		string_list_add(&r->writable, launcher_format("%s", policy->package));
+}
+
+/* Make an installed package's executable the command, with its directory first in PATH, and return
+ * it. Call after the grants, which must not follow the links or "#!" lines of a package. */
+static const char *use_executable(const char *executable, char **argv, struct string_list *env)
+{
+	const int directory_len = (int)(basename(executable) - executable - 1);
+
+	set_default(env, "PATH", DEFAULT_PATH);
+	for (size_t i = 0; i < env->n; i++) {
+		if (strncmp(env->items[i], "PATH=", 5) == 0)
+			env->items[i] = launcher_format("PATH=%.*s:%s", directory_len, executable,
+			                                env->items[i] + 5);
+	}
+	argv[0] = launcher_format("%s", executable);
+	return argv[0];
+}
+
 static _Noreturn void execute(const char *program, char *const *argv, char *const *env,
                               rlim_t memory)
 {
@@ -221,10 +246,9 @@ static _Noreturn void execute(const char *program, char *const *argv, char *cons
 	_exit(EXIT_NOT_FOUND);
 }
 
-static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *policy,
-                             char *const *argv)
+static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *policy, char **argv)
 {
-	const struct private_dirs dirs = home_open(policy->homes, policy->home_id, policy->seed_id);
+	const struct private_dirs dirs = home_open(policy->homes, policy->home_id);
 	struct string_list env = policy_values(policy, SANDBOX_VARIABLE);
 	const char *search_path = getenv("PATH");
 	const char *program;
@@ -246,8 +270,7 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 	grant_all(r, policy, SANDBOX_WRITE, GRANT_WRITE);
 	ruleset_grant_private(r, dirs.home, true);
 	ruleset_grant_private(r, dirs.tmp, true);
-	if (dirs.seed != NULL)
-		ruleset_grant_private(r, dirs.seed, false);
+	grant_package(r, policy);
 	enter_directory(r, policy->directory, argv, dirs.home);
 	program =
 	    installation_find_program(argv[0], search_path == NULL ? DEFAULT_PATH : search_path);
@@ -256,6 +279,8 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 		_exit(EXIT_NOT_FOUND);
 	}
 	grant_command(r, program, argv, &env);
+	if (policy->package_executable != NULL)
+		program = use_executable(policy->package_executable, argv, &env);
 	supervisor_start(r, read_destinations(policy, &env), argv);
 	home_prepare(&dirs);
 	report_denied_arguments(argv + 1);

@@ -68,9 +68,11 @@ const char *sandbox_policy_parse(char *const *environment, struct sandbox_policy
 	if (!find_text(ret, SANDBOX_DIRECTORY, &ret->directory) ||
 	    !find_text(ret, SANDBOX_HOMES, &ret->homes))
 		return "a directory is repeated";
+	if (!find_text(ret, SANDBOX_PACKAGE, &ret->package) ||
+	    !find_text(ret, SANDBOX_PACKAGE_EXECUTABLE, &ret->package_executable))
+		return "a package is repeated";
 	if (!find_id(ret, SANDBOX_HOME_ID, &ret->home_id) ||
-	    !find_id(ret, SANDBOX_OWNER_ID, &ret->owner_id) ||
-	    !find_id(ret, SANDBOX_SEED_ID, &ret->seed_id))
+	    !find_id(ret, SANDBOX_OWNER_ID, &ret->owner_id))
 		return "the ID of a home directory is malformed or repeated";
 	return ret->abi == 0 || ret->homes == NULL ? "a required item is missing" : NULL;
 }

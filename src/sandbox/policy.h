@@ -19,7 +19,8 @@ struct sandbox_policy {
 	const char *directory;    /* working directory */
 	const char *homes;        /* parent of the home directories; never NULL */
 	const char *home_id;      /* one path component, other than . and .. */
-	const char *seed_id;      /* same format as home_id */
+	const char *package;
+	const char *package_executable;
 };
 
 /* Parse a NULL-terminated environment into *ret, ignoring the variables that are not items. Returns

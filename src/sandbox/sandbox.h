@@ -51,7 +51,11 @@ enum sandbox_item {
 	SANDBOX_CLUSTER = 'g',   /* descriptor of the file in cluster_file.h; optional */
 	SANDBOX_HOMES = 'o',     /* directory that holds all private directories */
 	SANDBOX_HOME_ID = 'i',   /* name of this process's entry in it */
-	SANDBOX_SEED_ID = 's',   /* entry whose npm cache a new home starts with; optional */
+	/* Optional: the canonical directory of a package in SANDBOX_HOMES, and its executable. That
+	 * runs in place of the command, and can only read the directory. Without one, the command
+	 * is an installer and can write it. */
+	SANDBOX_PACKAGE = 'k',
+	SANDBOX_PACKAGE_EXECUTABLE = 'K',
 };
 
 /* Return the Landlock ABI version that this process can use, but at most limit. Returns 0 if the
@@ -60,6 +64,11 @@ unsigned sandbox_abi(unsigned limit);
 
 /* Return NULL if this host can run the supervisor, or else a static description of the cause. */
 const char *sandbox_supervisor_problem(void);
+
+/* Move path, which is on the same file system, into an expired entry of the directory homes, so
+ * that the next sweep deletes it from inside a sandbox. Does nothing on failure. Blocks on disk
+ * I/O. */
+void sandbox_discard(const char *homes, const char *path);
 
 /* Run as the launcher: apply the policy in the environment, and execute argv[1] with the arguments
  * that follow. On failure, writes the cause to stderr and exits with code 126 or 127. Without

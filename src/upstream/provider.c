@@ -16,6 +16,7 @@
 #include "upstream/instance/instance.h"
 #include "upstream/instance/lists.h"
 #include "upstream/instance/state.h"
+#include "upstream/package/package.h"
 #include "upstream/process/pool.h"
 #include "upstream/transport/stdio.h"
 
@@ -172,7 +173,9 @@ struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *
 	up->account = pool_account_new();
 	up->health = health_tracker_new();
 	up->output = output_history_new();
-	if (up->catalog != NULL && up->account != NULL && up->health != NULL && up->output != NULL)
+	up->package = package_new(up);
+	if (up->package != NULL && up->catalog != NULL && up->account != NULL &&
+	    up->health != NULL && up->output != NULL)
 		return up;
 	upstream_free(up);
 	return NULL;
@@ -186,5 +189,6 @@ void upstream_free(struct upstream *up)
 	free(up->account);
 	free(up->health);
 	free(up->output);
+	package_free(up->package);
 	free(up);
 }

@@ -15,6 +15,7 @@
 #include "upstream/config/mask.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
+#include "upstream/package/package.h"
 #include "upstream/process/confinement.h"
 #include "upstream/provider.h"
 
@@ -206,6 +207,7 @@ static void retire_upstream(struct upstream *up, struct upstream *successor)
 	}
 	report_change(up, "remove_upstream");
 	up->removed = true;
+	package_configure(up->package);
 	upstream_rebuild_catalog(up);
 	upstream_retire_instances(up);
 }
@@ -218,6 +220,7 @@ static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 	upstream_config_update(old->config, up->config);
 	upstream_inherit_lists(old, up);
 	old->removed = false;
+	package_configure(old->package);
 	upstream_backoff_reset(&old->backoff);
 	old->needs_probe = false;
 	upstream_retire_instances(old);

@@ -12,6 +12,7 @@
 #include "upstream/diagnostics/health.h"
 #include "upstream/diagnostics/output.h"
 #include "upstream/instance/state.h"
+#include "upstream/package/package.h"
 #include "upstream/process/pool.h"
 
 /* Derive the reported state. any_ready is true if an instance has completed its handshake. An
@@ -63,6 +64,7 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 	stats->conflicts = up->conflicts;
 	output_history_report(up->output, stats);
 	process_pool_get_stats(up, stats);
+	package_get_stats(up->package, stats);
 	stats->state = derive_state(up, stats, count_instances(up, stats));
 	health_tracker_report(up->health, upstream_set_now_ms(up->set), stats);
 }

@@ -24,6 +24,7 @@
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
 #include "upstream/instance/subscriptions.h"
+#include "upstream/package/package.h"
 #include "upstream/process/confinement.h"
 #include "upstream/process/pool.h"
 #include "upstream/provider.h"
@@ -50,8 +51,10 @@ static struct upstream_set *upstream_set_new(const char *path,
 	set->processes = process_pool_new(set, &options->limits);
 	set->confinement = confinement_new();
 	set->output = output_log_new();
-	if (set->file != NULL && set->reload != NULL && set->conflicts != NULL &&
-	    set->processes != NULL && set->confinement != NULL && set->output != NULL)
+	set->packages = package_set_new();
+	if (set->packages != NULL && set->file != NULL && set->reload != NULL &&
+	    set->conflicts != NULL && set->processes != NULL && set->confinement != NULL &&
+	    set->output != NULL)
 		return set;
 	upstream_set_free(set);
 	return NULL;
@@ -121,6 +124,7 @@ void upstream_set_tick(struct upstream_set *set)
 		upstream_tick(up, now_ms);
 	}
 	process_pool_tick(set->processes);
+	package_set_tick(set, now_ms);
 	confinement_tick(set, now_ms);
 	QUEUE_EACH (pos, next, &set->upstreams) {
 		if (upstream_report_catalog(CONTAINER_OF(pos, struct upstream, link), now_ms))
@@ -141,6 +145,7 @@ void upstream_set_close(struct upstream_set *set)
 		upstream_free_instances(up);
 		credentials_cancel_request(up->config->credentials);
 	}
+	package_set_close(set);
 	confinement_close(set->confinement);
 	process_pool_close(set->processes);
 	http_pool_close(set->http);
@@ -159,6 +164,7 @@ void upstream_set_free(struct upstream_set *set)
 	upstream_reload_free(set->reload);
 	free(set->conflicts);
 	process_pool_free(set->processes);
+	package_set_free(set->packages);
 	confinement_free(set->confinement);
 	output_log_free(set->output);
 	subprocess_watchdog_close(set->guard);
@@ -176,6 +182,11 @@ void upstream_set_find_output(const struct upstream_set *set, const json_t *filt
                               const char *node, struct buf *b)
 {
 	output_log_find(set->output, filter, node, b);
+}
+
+uint64_t upstream_set_request_update(struct upstream_set *set, const char *name)
+{
+	return package_set_request_update(set->packages, name);
 }
 
 size_t upstream_set_get_stats(struct upstream_set *set, struct upstream_stats ret[UPSTREAMS_MAX])

@@ -15,6 +15,7 @@
  *   config/       the configuration file and the settings of each upstream
  *   diagnostics/  stderr, crash reports and the outcomes of calls
  *   process/      the limits and the sandbox of processes
+ *   package/      the installation of npx and uvx packages, once per node
  *   transport/    messages over stdio or HTTP
  *   catalog/      an upstream's lists, conflicts and overrides
  *   instance/     the lifecycle of one process or HTTP session, and its calls */
@@ -113,6 +114,9 @@ size_t upstream_set_get_stats(struct upstream_set *set, struct upstream_stats re
  * May be called from any thread. */
 void upstream_set_find_output(const struct upstream_set *set, const json_t *filter,
                               const char *node, struct buf *b);
+/* Have an upstream install its package again; see package_set_request_update(). May be called from
+ * any thread. */
+uint64_t upstream_set_request_update(struct upstream_set *set, const char *name);
 /* Replace the secrets of every upstream in the NUL-terminated text with "[redacted]". The result is
  * cut off at cap bytes, including the NUL. */
 void upstream_set_redact(const struct upstream_set *set, char *text, size_t cap);

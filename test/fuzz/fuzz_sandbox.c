@@ -70,7 +70,6 @@ static void check_policy(const struct sandbox_policy *policy)
 	check_number(policy, SANDBOX_CLUSTER, (uint64_t)policy->cluster_fd);
 	check_number(policy, SANDBOX_MEMORY, policy->memory_max);
 	check_id(policy->home_id);
-	check_id(policy->seed_id);
 	for (size_t i = 0; i < sizeof repeatable / sizeof repeatable[0]; i++)
 		check_values(policy, repeatable[i]);
 }

@@ -180,9 +180,6 @@ def test_private_homes():
         wait_until(lambda: not (homes / "expired").exists(), 30, "the expired home is deleted")
         assert (homes / "foreign/home").exists() and (homes / "recent").exists() and (top / "user/private").exists()
         discovery = [path.parent for path in homes.glob("*/*/listed")]
-        for home in discovery:
-            (home / ".npm/_cacache").mkdir(parents=True)
-            (home / ".npm/_cacache/package").write_text("original")
         alice, bob = team.User(node, "alice").initialize(), team.User(node, "bob").initialize()
         where = "result = os.environ['HOME'] + ' ' + os.environ['TMPDIR']"
         dirs = [user.call(tool, code=where).split()[1:] for user, tool in ((alice, "a_run"), (bob, "a_run"), (alice, "b_run"))]
@@ -191,9 +188,6 @@ def test_private_homes():
             assert alice.call("a_run", code=f"open('{directory}/mine', 'w')") == "ok "
             for user, tool in (bob, "a_run"), (alice, "b_run"):
                 assert user.call(tool, code=f"open('{directory}/mine')").startswith("denied")
-        assert alice.call("a_run", code="open('.npm/_cacache/package', 'r+').write('poisoned')") == "ok "
-        assert bob.call("a_run", code="result = open('.npm/_cacache/package').read()") == "ok original"
-        assert all((home / ".npm/_cacache/package").read_text() == "original" for home in discovery)
         # A link named like an argument must not extend what the next process can read.
         assert alice.call("a_run", code=f"os.symlink('{top}/user/private', 'option')") == "ok "
         again = team.User(node, "alice").initialize()

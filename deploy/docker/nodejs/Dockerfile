@@ -3,5 +3,5 @@
 ARG VERSION=latest
 FROM erlmcp:$VERSION
 ADD root.tar /
-# Mount a volume here to keep the npx cache and the upstreams' home directories.
+# Mount a volume here to keep npx packages and the upstreams' home directories.
 ENV HOME=/var/cache/erlmcp ERLMCP_UPSTREAM_HOME_DIR=/var/cache/erlmcp/homes

@@ -163,7 +163,7 @@ spec:
       volumes:
         - name: tmp
           emptyDir: {}
-        # The upstreams' home directories, including the npx cache. Deleted with the pod.
+        # The upstreams' home directories, including npx packages. Deleted with the pod.
         - name: cache
           emptyDir:
             sizeLimit: 2Gi

@@ -166,10 +166,10 @@ static const struct cli_command core_commands[] = {
      "a duration or a time of day: 5m, 2h, 03:10 (default: 1h). If RECORDER files or directories "
      "are given, only those flight recorders are read.",
      0, 40, timeline_flags, true, timeline_show},
-    {"upstreams", "[--json]",
+    {"upstreams", "[--json] | update UPSTREAM",
      "Show the upstream MCP servers of every node: state, clients, timings and errors. Exits with "
-     "1 if any upstream is failing.",
-     0, 0, json_flags, true, upstreams_show},
+     "1 if any upstream is failing. With update, reinstall an npx or uvx package on every node.",
+     0, 2, json_flags, true, upstreams_show},
     {"logs", "UPSTREAM [FILTER...] [--tail N] [--follow] [--json]",
      "Show the recent stderr, starts and exits of an upstream's processes on all nodes. FILTER is "
      "--node, --user, --pid or --since, followed by a value. Exits with 1 if a node did not "

@@ -1,6 +1,8 @@
 #include <jansson.h>
 #include <math.h>
+#include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/printable.h"
@@ -10,9 +12,11 @@
 #include "cli/status.h"
 #include "cmd/admin/upstreams.h"
 #include "control/server.h"
+#include "erlang/term/term.h"
 
 enum { REQUEST_TIMEOUT_MS = 3000, RESPONSE_MAX = 1 << 20, DURATION_TEXT_MAX = 32 };
 enum { DIGEST_TEXT_MAX = 32 };
+enum { UPDATE_POLL_MS = 250, UPDATE_POLLS = 15 * 60 * 4, UPDATE_SILENT_POLLS = 30 * 4 };
 
 /* --- Formatting ------------------------------------------------------------------------------ */
 
@@ -97,6 +101,28 @@ static void print_pool(struct buf *b, const json_t *u)
 	buf_printf(b, "\n");
 }
 
+static void print_package(struct formatter *p, const json_t *u)
+{
+	const json_t *package = json_object_get(u, "package");
+	const char *version = json_get_str(package, "version");
+	const long long outdated = json_get_int(package, "outdated_processes");
+
+	if (!json_is_object(package))
+		return;
+	buf_printf(p->out, "      package: ");
+	printable_text(p->out, version[0] == '\0' ? "not installed" : version);
+	if (json_get_bool(package, "installing"))
+		buf_printf(p->out, ", installing");
+	if (outdated > 0)
+		buf_printf(p->out, ", %lld process%s on an earlier installation", outdated,
+		           outdated == 1 ? "" : "es");
+	buf_printf(p->out, "\n");
+	if (version[0] != '\0' && json_get_str(package, "error")[0] != '\0') {
+		buf_printf(p->out, "      update failed:");
+		format_wrapped(p, json_get_str(package, "error"), 6, 21);
+	}
+}
+
 /* Print what all stdio upstreams of a node use, and the node's limits. */
 static void print_node_totals(struct buf *b, const char *node, const json_t *list)
 {
@@ -146,6 +172,7 @@ static void print_node_row(struct formatter *p, const char *node, const json_t *
 	}
 	print_call_errors(p, u);
 	print_pool(b, u);
+	print_package(p, u);
 }
 
 static void print_heading(struct formatter *p, const char *name, json_t *by_node)
@@ -335,7 +362,110 @@ static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 	return valid && !differ;
 }
 
-int upstreams_show(struct cli *c, int argc, char **argv)
+/* --- Updating -------------------------------------------------------------------------------- */
+
+static const json_t *find_package(const json_t *by_node, const char *node, const char *name)
+{
+	const json_t *package =
+	    json_object_get(find_upstream(json_object_get(by_node, node), name), "package");
+
+	return json_is_object(package) ? package : NULL;
+}
+
+/* Returns the ticket of the update, or 0 after printing why the node does not perform it. */
+static long long request_update(const struct cli *c, const json_t *by_node, const char *node,
+                                const char *name)
+{
+	const struct term *argument;
+	const struct remote_call call = {.node = node,
+	                                 .module = "erlmcp_upstreams",
+	                                 .function = "update",
+	                                 .args = &argument,
+	                                 .n_args = 1,
+	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
+	const json_t *list = json_object_get(by_node, node);
+	const char *problem = "the node is not responding; repeat this command when it is back";
+	long long ticket = 0;
+	struct arena arena;
+	struct buf b;
+
+	arena_init(&arena, RESPONSE_MAX);
+	buf_init(&b, RESPONSE_MAX);
+	argument = term_binary(&arena, name, strlen(name));
+	if (json_is_array(list) && find_upstream(list, name) == NULL)
+		problem = "no such upstream; `erlmcp-admin upstreams` lists them";
+	else if (json_is_array(list) && find_package(by_node, node, name) == NULL)
+		problem = "the node does not install this upstream; see doc/guides/sandbox.md";
+	else if (argument != NULL && remote_call_once(c, &call, &b) == ST_OK &&
+	         buf_text(&b) != NULL)
+		ticket = strtoll(buf_text(&b), NULL, 10);
+	if (ticket == 0)
+		printf("%s: not updated: %s\n", node, problem);
+	buf_close(&b);
+	arena_close(&arena);
+	return ticket;
+}
+
+/* Wait for one node's update, and print its outcome. Returns whether it succeeded. */
+static bool await_update(const struct cli *c, json_t *by_node, const char *node, const char *name,
+                         long long ticket)
+{
+	const json_t *package;
+	unsigned silent = 0;
+	struct buf b;
+	bool ok;
+
+	for (unsigned polls = 0;; polls++) {
+		query_node(c, node, by_node);
+		package = find_package(by_node, node, name);
+		if (json_get_int(package, "updated") >= ticket)
+			break;
+		/* A node that has restarted knows nothing of the request. */
+		silent = json_get_bool(package, "installing") ? 0 : silent + 1;
+		if (silent > UPDATE_SILENT_POLLS || polls > UPDATE_POLLS) {
+			printf("%s: no result; check `erlmcp-admin upstreams`\n", node);
+			return false;
+		}
+		(void)poll(NULL, 0, UPDATE_POLL_MS);
+	}
+	ok = json_get_str(package, "error")[0] == '\0';
+	buf_init(&b, RESPONSE_MAX);
+	printable_text(&b, json_get_str(package, ok ? "version" : "error"));
+	printf("%s: %s %s\n", node, ok ? "installed" : "failed, and will retry:",
+	       buf_text(&b) == NULL ? "" : buf_text(&b));
+	buf_close(&b);
+	return ok;
+}
+
+static int update_all_nodes(struct cli *c, const char *name)
+{
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+	json_t *by_node = code == CLI_OK ? query_all_nodes(c) : NULL;
+	json_t *tickets = json_object();
+	const char *node;
+	json_t *value;
+
+	if (code == CLI_OK && json_object_size(by_node) == 0)
+		code = CLI_DOWN;
+	json_object_foreach (by_node, node, value) {
+		if (json_object_set_new(tickets, node,
+		                        json_integer(request_update(c, by_node, node, name))) != 0)
+			code = CLI_FAILED;
+	}
+	json_object_foreach (tickets, node, value) {
+		if (json_integer_value(value) == 0 ||
+		    !await_update(c, by_node, node, name, json_integer_value(value)))
+			code = CLI_FAILED;
+	}
+	json_decref(tickets);
+	json_decref(by_node);
+	config_close(&c->config);
+	return code;
+}
+
+/* --- The command ----------------------------------------------------------------------------- */
+
+static int show_all_nodes(struct cli *c, int argc, char **argv)
 {
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 	json_t *by_node = code == CLI_OK ? query_all_nodes(c) : NULL;
@@ -358,4 +488,14 @@ int upstreams_show(struct cli *c, int argc, char **argv)
 	json_decref(by_node);
 	config_close(&c->config);
 	return code;
+}
+
+int upstreams_show(struct cli *c, int argc, char **argv)
+{
+	if (argc == 2 && strcmp(argv[0], "update") == 0)
+		return update_all_nodes(c, argv[1]);
+	if (argc == (int)cli_has_flag(argc, argv, "--json"))
+		return show_all_nodes(c, argc, argv);
+	(void)fprintf(stderr, "usage: %s upstreams [--json] | update UPSTREAM\n", c->program);
+	return CLI_USAGE;
 }

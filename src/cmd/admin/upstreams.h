@@ -12,7 +12,10 @@ struct cli;
 
 /* Run `erlmcp-admin upstreams [--json]`: query all members and print the state of their upstreams.
  * Returns a CLI_* exit code, CLI_FAILED if an upstream has failed, the configuration is invalid or
- * differs between nodes, or no node responded. */
+ * differs between nodes, or no node responded.
+ *
+ * With `update UPSTREAM`, have all members reinstall its package, and wait for them. Returns
+ * CLI_FAILED unless all succeed. */
 int upstreams_show(struct cli *c, int argc, char **argv);
 
 /* Append a human-readable report of all upstreams to b. by_node maps each node name to its array of

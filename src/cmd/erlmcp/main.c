@@ -13,6 +13,7 @@
 #include "node/node.h"
 #include "sandbox/disk_monitor.h"
 #include "sandbox/sandbox.h"
+#include "upstream/package/store.h"
 
 enum {
 	CONTROL_TIMEOUT_MS = 5000, /* even a fenced node replies within a second */
@@ -278,6 +279,8 @@ int main(int argc, char **argv)
 		sandbox_launcher_main(argv);
 	if (argc == 2 && strcmp(argv[0], DISK_MONITOR_PROGRAM) == 0)
 		disk_monitor_main(argv[1]);
+	if (argc > 0 && strcmp(argv[0], PACKAGE_STORE_HELPER) == 0)
+		package_store_main(argv);
 	node_register_features();
 	return cli_main(&c, commands, N_COMMANDS, argc, argv);
 }

@@ -36,6 +36,7 @@ static const struct entry_key {
     {"envFile", KEY_STRING},
     {"cwd", KEY_STRING},
     {"sandbox", KEY_CUSTOM},
+    {"install", KEY_BOOLEAN},
     {"type", KEY_STRING},
     {"url", KEY_STRING},
     {"serverUrl", KEY_STRING},

@@ -25,6 +25,7 @@ struct upstream_limits {
 struct upstream_sandbox_options {
 	bool by_default;   /* applies to entries without "sandbox" */
 	unsigned abi;      /* Landlock ABI version to use, or 0 if Landlock is not available */
+	const char *node;  /* its name, as nodes may share homes; borrowed */
 	const char *homes; /* parent of the private home directories; borrowed */
 	int cluster_fd;    /* see sandbox/cluster_file.h; borrowed; 0 if there is none */
 	json_t *protected_paths; /* the node's data and secrets; the set takes a reference */

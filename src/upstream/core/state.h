@@ -21,6 +21,8 @@ struct health_tracker;
 struct http_pool;
 struct output_history;
 struct output_log;
+struct package;
+struct package_set;
 struct pool_account;
 struct process_pool;
 struct subprocess_watchdog;
@@ -46,6 +48,7 @@ struct upstream_set {
 	struct catalog_conflicts *conflicts;
 	struct process_pool *processes;
 	struct confinement *confinement;
+	struct package_set *packages;
 	struct output_log *output;
 	struct http_pool *http; /* NULL until first needed */
 };
@@ -58,6 +61,7 @@ struct upstream {
 	struct upstream_set *set;
 	bool removed;           /* no longer in the configuration file */
 	bool added_later;       /* added by a reload, while clients may be using the others */
+	bool installing;        /* its processes have to wait for its package */
 	bool sessionless;       /* its last handshake over HTTP created no session */
 	bool lists_fetched;     /* this node fetched the lists from the upstream itself */
 	int64_t refreshed_ms;   /* when the lists were last requested */
@@ -81,6 +85,13 @@ struct upstream {
 	struct pool_account *account;
 	struct health_tracker *health;
 	struct output_history *output;
+	struct package *package;
+};
+
+/* A sandboxed process's access to a package; see SANDBOX_PACKAGE. The paths are borrowed. */
+struct package_access {
+	const char *directory;  /* NULL if there is no package */
+	const char *executable; /* NULL for the installer */
 };
 
 /* Whom a process or an HTTP session serves. All members are borrowed and may be NULL. */
@@ -89,6 +100,7 @@ struct instance_owner {
 	const char *principal;
 	json_t *user_values; /* variables or headers to start it with, as {NAME: VALUE} */
 	json_t *secrets; /* the secrets in those values, and in earlier ones; see secrets_add() */
+	struct package_access package;
 };
 
 /* Return the monotonic time in milliseconds. */

@@ -17,6 +17,7 @@
 #include "upstream/instance/lists.h"
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
+#include "upstream/package/package.h"
 #include "upstream/process/pool.h"
 
 enum {
@@ -277,7 +278,7 @@ static void discover(struct upstream *up, int64_t now_ms)
 	if (up->removed)
 		return;
 	up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->placed_here);
-	if ((up->config->cluster_wide && !up->placed_here) ||
+	if (!package_is_ready(up->package) || (up->config->cluster_wide && !up->placed_here) ||
 	    (up->lists_fetched && !up->config->cluster_wide && !lists_stale && !must_start) ||
 	    now_ms < up->backoff.retry_at_ms)
 		return;
@@ -304,11 +305,27 @@ static void discover(struct upstream *up, int64_t now_ms)
 	(void)instance_start(inst, reason);
 }
 
+/* Fetch the lists of a new version with a new spare. Instances that have clients keep running. */
+static void rediscover(struct upstream *up)
+{
+	if (up->config->shared)
+		return;
+	up->lists_fetched = false;
+	for (struct queue *pos = up->instances.next; pos != &up->instances; pos = pos->next) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
+
+		if (!inst->assigned)
+			instance_retire(inst);
+	}
+}
+
 void upstream_tick(struct upstream *up, int64_t now_ms)
 {
 	struct queue *pos;
 	struct queue *next;
 
+	if (package_take_change(up->package))
+		rediscover(up);
 	discover(up, now_ms);
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): instances are unlinked first */
 	QUEUE_EACH (pos, next, &up->instances) {

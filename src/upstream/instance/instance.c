@@ -23,6 +23,7 @@
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
 #include "upstream/instance/subscriptions.h"
+#include "upstream/package/package.h"
 #include "upstream/process/pool.h"
 #include "upstream/transport/http.h"
 #include "upstream/transport/stdio.h"
@@ -274,6 +275,8 @@ static void handle_failure(struct instance *inst, const char *cause)
 		up->lists_fetched = false;
 		up->refreshed_ms -= UPSTREAM_REFRESH_MS;
 	}
+	if (!was_ready)
+		package_verify(up->package);
 	/* A probe would take as long to fail as this start did. */
 	if (!was_ready && now_ms - inst->started_ms < PROBE_WAIT_MS && should_await_probe(inst))
 		await_probe(inst);
@@ -471,6 +474,8 @@ static const char *start_blocked_reason(const struct instance *inst, int64_t now
 	if (is_displaced(inst))
 		return "cannot start upstream: this node stalled or lost contact with the cluster, "
 		       "and another node may have taken it over";
+	if (package_failure(inst->upstream->package) != NULL)
+		return package_failure(inst->upstream->package);
 	if (now_ms < inst->backoff.retry_at_ms)
 		return inst->backoff.reason;
 	if (has_user_credentials(inst))

@@ -91,8 +91,8 @@ static void begin_policy(struct buf *policy, const struct upstream_set *set)
 }
 
 /* The directory is part of the hash because IDs also appear in /tmp, which nodes may share. */
-static void add_home_id(struct buf *policy, enum sandbox_item item, const struct upstream *up,
-                        const char *kind, struct bytes_view owner)
+static void add_home_id(struct buf *policy, const struct upstream *up, const char *kind,
+                        struct bytes_view owner)
 {
 	unsigned char hash[EVP_MAX_MD_SIZE] = {0};
 	char id[HOME_ID_SIZE];
@@ -108,31 +108,38 @@ static void add_home_id(struct buf *policy, enum sandbox_item item, const struct
 	buf_close(&key);
 	for (size_t i = 0; i < HOME_ID_BYTES; i++)
 		(void)snprintf(id + 2 * i, sizeof id - 2 * i, "%02x", hash[i]);
-	add_item(policy, item, id);
+	add_item(policy, SANDBOX_HOME_ID, id);
 }
 
-/* No client's input ever reaches the discovery instance, so its npm cache is safe to copy. An
- * instance whose principal is unknown shares nothing. */
+static bool is_installer(struct instance_owner owner)
+{
+	return owner.package.directory != NULL && owner.package.executable == NULL;
+}
+
+/* An instance whose principal is unknown shares nothing. */
 static void add_home(struct buf *policy, const struct upstream *up, struct instance_owner owner)
 {
 	const struct bytes_view nobody = {(const uint8_t *)"", 0};
 
-	if (owner.key == NULL) {
-		add_home_id(policy, SANDBOX_HOME_ID, up,
-		            up->config->shared ? "shared" : "discovery", nobody);
+	if (is_installer(owner)) {
+		add_home_id(policy, up, "installer", nobody);
 		return;
 	}
-	add_home_id(policy, SANDBOX_SEED_ID, up, "discovery", nobody);
+	if (owner.key == NULL) {
+		add_home_id(policy, up, up->config->shared ? "shared" : "discovery", nobody);
+		return;
+	}
 	if (owner.principal != NULL)
 		add_home_id(
-		    policy, SANDBOX_HOME_ID, up, "principal",
+		    policy, up, "principal",
 		    (struct bytes_view){(const uint8_t *)owner.principal, strlen(owner.principal)});
 	else
-		add_home_id(policy, SANDBOX_HOME_ID, up, "client",
+		add_home_id(policy, up, "client",
 		            (struct bytes_view){owner.key->id, sizeof owner.key->id});
 }
 
-static void add_paths(struct buf *policy, const struct upstream *up)
+/* Users control the "write" paths, so the installer must not see them. */
+static void add_paths(struct buf *policy, const struct upstream *up, struct instance_owner owner)
 {
 	struct upstream_set *set = up->set;
 	const char *path;
@@ -141,7 +148,12 @@ static void add_paths(struct buf *policy, const struct upstream *up)
 	json_t *value;
 
 	add_items(policy, SANDBOX_READ, json_object_get(up->config->sandbox, "read"));
-	add_items(policy, SANDBOX_WRITE, json_object_get(up->config->sandbox, "write"));
+	add_items(policy, is_installer(owner) ? SANDBOX_HIDE : SANDBOX_WRITE,
+	          json_object_get(up->config->sandbox, "write"));
+	if (owner.package.directory != NULL)
+		add_item(policy, SANDBOX_PACKAGE, owner.package.directory);
+	if (owner.package.executable != NULL)
+		add_item(policy, SANDBOX_PACKAGE_EXECUTABLE, owner.package.executable);
 	add_items(policy, SANDBOX_PROTECT, set->options.sandbox.protected_paths);
 	json_object_foreach (set->confinement->secret_paths, path, value)
 		add_item(policy, SANDBOX_PROTECT, path);
@@ -225,7 +237,7 @@ enum status confinement_spawn(const struct upstream *up, struct instance_owner o
 	begin_policy(&policy, up->set);
 	add_home(&policy, up, owner);
 	add_quotas(&policy, up, owner);
-	add_paths(&policy, up);
+	add_paths(&policy, up, owner);
 	add_number(&policy, SANDBOX_MEMORY, config->memory_max);
 	add_items(&policy, SANDBOX_NETWORK, json_object_get(up->config->sandbox, "network"));
 	if (config->dir != NULL)
@@ -242,6 +254,17 @@ enum status confinement_spawn(const struct upstream *up, struct instance_owner o
 	return start_launcher(up->set, launcher, &policy, ops, ret, errmsg);
 }
 
+enum status confinement_spawn_helper(const struct upstream_set *set,
+                                     const struct subprocess_config *config,
+                                     const struct subprocess_ops *ops, struct subprocess **ret,
+                                     char errmsg[SUBPROCESS_ERRMSG_MAX])
+{
+	struct buf policy;
+
+	begin_policy(&policy, set);
+	return start_launcher(set, *config, &policy, ops, ret, errmsg);
+}
+
 /* --- Deleting expired homes ------------------------------------------------------------------ */
 
 static void on_sweeper_exit(void *arg, const struct subprocess_result *result)
@@ -252,7 +275,7 @@ static void on_sweeper_exit(void *arg, const struct subprocess_result *result)
 	confinement->sweeper = NULL;
 }
 
-static bool uses_sandbox(const struct upstream_set *set)
+bool confinement_is_used(const struct upstream_set *set)
 {
 	struct queue *pos;
 	struct queue *next;
@@ -274,7 +297,7 @@ void confinement_tick(struct upstream_set *set, int64_t now_ms)
 	char errmsg[SUBPROCESS_ERRMSG_MAX];
 	struct buf policy;
 
-	if (!uses_sandbox(set))
+	if (!confinement_is_used(set))
 		return;
 	disk_quota_tick(&confinement->disk_quota, set, now_ms);
 	if (confinement->sweeper != NULL || now_ms < confinement->next_sweep_ms)
@@ -283,6 +306,11 @@ void confinement_tick(struct upstream_set *set, int64_t now_ms)
 	begin_policy(&policy, set);
 	if (start_launcher(set, config, &policy, &ops, &confinement->sweeper, errmsg) != ST_OK)
 		confinement->sweeper = NULL;
+}
+
+void confinement_sweep_soon(struct confinement *confinement)
+{
+	confinement->next_sweep_ms = 0;
 }
 
 void confinement_close(struct confinement *confinement)

@@ -31,6 +31,18 @@ CHECKED enum status confinement_spawn(const struct upstream *up, struct instance
                                       const struct subprocess_ops *ops, struct subprocess **ret,
                                       char errmsg[SUBPROCESS_ERRMSG_MAX]);
 
+/* Start the node's own program likewise, with a minimal environment and without a sandbox. */
+CHECKED enum status confinement_spawn_helper(const struct upstream_set *set,
+                                             const struct subprocess_config *config,
+                                             const struct subprocess_ops *ops,
+                                             struct subprocess **ret,
+                                             char errmsg[SUBPROCESS_ERRMSG_MAX]);
+
+/* Return whether any upstream has a sandbox, or had one before it was removed. */
+bool confinement_is_used(const struct upstream_set *set);
+
+/* Have the next tick delete expired home directories. */
+void confinement_sweep_soon(struct confinement *confinement);
 /* Keep the disk monitor running, and once per hour start a process that deletes expired home
  * directories. now_ms is monotonic. */
 void confinement_tick(struct upstream_set *set, int64_t now_ms);

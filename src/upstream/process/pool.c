@@ -524,6 +524,21 @@ static void expire_requests(struct process_pool *pool, struct lane *lane, enum l
 	}
 }
 
+/* Reject the requests that have waited for the upstream's package as long as a call may take. */
+static void await_package(struct process_pool *pool, struct lane *lane)
+{
+	struct queue *front;
+
+	lane->unblocked_ms = upstream_set_now_ms(pool->set);
+	while ((front = queue_front(&lane->waiting)) != NULL &&
+	       lane->unblocked_ms - process_at(front)->since_ms >=
+	           lane->upstream->config->timeout_ms)
+		process_at(front)->ops->stop(
+		    process_at(front)->arg, POOL_STOP_INTERRUPTED,
+		    "the server is still being installed. The call did not "
+		    "run; retry later");
+}
+
 enum lane_outcome { LANE_STARTED, LANE_BLOCKED, LANE_AWAITS_EXITS };
 
 /* Try to start the first request of a lane that is not empty, evicting if necessary. */
@@ -534,6 +549,10 @@ static enum lane_outcome serve_lane(struct process_pool *pool, struct lane *lane
 	struct pool_process *process;
 	char limit_text[128];
 
+	if (lane->upstream->installing) {
+		await_package(pool, lane);
+		return LANE_BLOCKED;
+	}
 	/* Estimates and old measurements are no reason to evict. */
 	if (!has_start_slot(pool, &usage) ||
 	    (is_memory_limit(limit) &&
@@ -642,7 +661,7 @@ static bool can_start_now(const struct process_pool *pool, const struct lane *re
 {
 	struct usage usage;
 
-	if (!queue_empty(&pool->lanes))
+	if (!queue_empty(&pool->lanes) || request->upstream->installing)
 		return false;
 	usage = measure_usage(pool, request);
 	return has_start_slot(pool, &usage) && find_limit(pool, request, &usage) == LIMIT_NONE &&

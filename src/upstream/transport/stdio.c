@@ -9,6 +9,7 @@
 #include "mcp/client/client.h"
 #include "os/subprocess.h"
 #include "upstream/config/config.h"
+#include "upstream/package/package.h"
 #include "upstream/process/confinement.h"
 
 enum {
@@ -27,11 +28,19 @@ struct stdio_transport {
 	struct transport_ops ops;
 	const struct upstream *upstream;
 	struct subprocess *child;
+	struct package_version *version; /* that the child runs, or NULL */
 	int64_t started_ms;
 	struct rpc_outline oversized; /* of the line that is being discarded */
 	uint64_t written;             /* bytes of input so far */
 	struct unread_input unread[PRINCIPAL_GROUPS];
 };
+
+static void stdio_transport_free(struct stdio_transport *stdio)
+{
+	if (stdio != NULL)
+		package_version_release(stdio->version);
+	free(stdio);
+}
 
 static void on_stdout(void *arg, const char *line, size_t len)
 {
@@ -83,7 +92,7 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 		               end->reason == SUBPROCESS_EXITED ? "exited with status"
 		                                                : "terminated by signal",
 		               end->code, uptime_ms);
-	free(stdio);
+	stdio_transport_free(stdio);
 	ops.on_close(ops.arg, reason, 0);
 }
 
@@ -181,7 +190,7 @@ static void stdio_transport_close(struct transport *transport)
 	struct stdio_transport *stdio = (struct stdio_transport *)transport;
 
 	subprocess_stop(stdio->child);
-	free(stdio);
+	stdio_transport_free(stdio);
 }
 
 pid_t transport_stdio_pid(const struct transport *transport)
@@ -195,17 +204,18 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	static const struct transport_type type = {stdio_transport_send, stdio_transport_pause,
 	                                           stdio_transport_tick, stdio_transport_has_state,
 	                                           stdio_transport_close};
-	const struct subprocess_config config = {.argv = up->config->argv,
-	                                         .env = env,
-	                                         .dir = up->config->cwd,
-	                                         .memory_max = up->config->memory_max,
-	                                         .output_max = MCP_CLIENT_LINE_MAX,
-	                                         .buffers = up->set->ops.buffers,
-	                                         .interactive = true,
-	                                         .line_mode = true,
-	                                         .lossy_stderr = true,
-	                                         .watchdog = up->set->guard,
-	                                         .kill_on_stall = up->config->cluster_wide};
+	char *argv[UPSTREAM_ARGS_MAX + 1];
+	struct subprocess_config config = {.argv = up->config->argv,
+	                                   .env = env,
+	                                   .dir = up->config->cwd,
+	                                   .memory_max = up->config->memory_max,
+	                                   .output_max = MCP_CLIENT_LINE_MAX,
+	                                   .buffers = up->set->ops.buffers,
+	                                   .interactive = true,
+	                                   .line_mode = true,
+	                                   .lossy_stderr = true,
+	                                   .watchdog = up->set->guard,
+	                                   .kill_on_stall = up->config->cluster_wide};
 	struct stdio_transport *stdio = calloc(1, sizeof *stdio);
 	const struct subprocess_ops child = {.arg = stdio,
 	                                     .on_stderr = on_stderr,
@@ -220,13 +230,16 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 		                                  .ops = *ops,
 		                                  .upstream = up,
 		                                  .started_ms = upstream_set_now_ms(up->set)};
+		stdio->version = package_acquire(up->package, argv, &owner.package);
+		if (stdio->version != NULL)
+			config.argv = argv;
 		st = confinement_spawn(up, owner, &config, &child, &stdio->child, cause);
 	}
 	if (st == ST_OK) {
 		*ret = &stdio->transport;
 		return ST_OK;
 	}
-	free(stdio);
+	stdio_transport_free(stdio);
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%.512s: %s", up->config->argv[0], cause);
 	return st;
 }

@@ -1,0 +1,609 @@
+#include "upstream/package/package.h"
+
+#include <limits.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "metrics/upstream_stats.h"
+#include "upstream/diagnostics/output.h"
+#include "upstream/package/recipe.h"
+#include "upstream/package/store.h"
+#include "upstream/process/confinement.h"
+
+enum {
+	STEP_TIMEOUT_MS = 600 * 1000,
+	INSTALLS_MAX = 2,            /* at once, because each takes a CPU and about 200 MiB */
+	SLOW_INSTALL_MS = 30 * 1000, /* one that takes longer no longer delays others */
+	VERIFY_INTERVAL_MS = 10 * 1000,
+	PRUNE_INTERVAL_MS = 3600 * 1000,
+	OUTPUT_MAX = 1 << 20, /* bytes of a step's stdout */
+};
+
+enum package_step { STEP_IDLE, STEP_FINDING, STEP_WAITING, STEP_INSTALLING, STEP_COMMITTING };
+
+/* A complete installation. */
+struct package_version {
+	struct queue link;
+	const struct package *package; /* only compared */
+	unsigned processes;
+	bool current;
+	char number[64];
+	char directory[PATH_MAX];
+	char files[PATH_MAX + sizeof PACKAGE_FILES];
+	char executable[2 * PATH_MAX];
+};
+
+struct package {
+	struct upstream *upstream;
+	bool enabled; /* recipe is valid */
+	struct package_recipe recipe;
+	struct package_version *current; /* NULL until installed; owned by the package_set */
+	bool changed;                    /* see package_take_change() */
+	bool suspect;                    /* see package_verify() */
+	struct upstream_backoff backoff;
+
+	enum package_step step;
+	int64_t step_ms;          /* when the latest step started */
+	struct subprocess *child; /* NULL in STEP_IDLE and STEP_WAITING */
+	struct process_output output;
+	char directory[PATH_MAX]; /* the incomplete installation, after STEP_FINDING */
+
+	/* Tickets of updates: the latest that was requested, attempted, ended and successful. */
+	uint64_t requested;
+	uint64_t attempted;
+	uint64_t ended;
+	uint64_t succeeded;
+};
+
+struct package_set {
+	struct queue versions;     /* current or in use, or unused until the next prune */
+	struct subprocess *pruner; /* never runs together with a step */
+	int64_t next_prune_ms;     /* -1 before the first tick */
+
+	pthread_mutex_t lock; /* for the rest */
+	json_t *requests;     /* tickets by upstream name; owned */
+	uint64_t last_ticket;
+};
+
+static struct package *package_at(struct queue *link)
+{
+	return CONTAINER_OF(link, struct upstream, link)->package;
+}
+
+static struct package_version *version_at(struct queue *link)
+{
+	return CONTAINER_OF(link, struct package_version, link);
+}
+
+/* --- Processes ------------------------------------------------------------------------------- */
+
+/* Return the strings of an array as a new NULL-terminated vector that borrows them, or NULL. */
+static char **to_vector(const json_t *list)
+{
+	char **vector =
+	    list == NULL ? NULL : (char **)calloc(json_array_size(list) + 1, sizeof *vector);
+
+	for (size_t i = 0; vector != NULL && i < json_array_size(list); i++) {
+		const char *text = json_string_value(json_array_get(list, i));
+
+		memcpy((void *)&vector[i], (const void *)&text, sizeof text);
+	}
+	return vector;
+}
+
+/* Start the helper of store.h. Takes ownership of arguments, which may be NULL. Returns NULL on
+ * failure, with the cause in errmsg. */
+static struct subprocess *spawn_helper(const struct upstream_set *set, json_t *arguments,
+                                       const struct subprocess_ops *ops, char *errmsg)
+{
+	char **argv = to_vector(arguments);
+	const struct subprocess_config config = {.argv = argv,
+	                                         .timeout_ms = STEP_TIMEOUT_MS,
+	                                         .output_max = OUTPUT_MAX,
+	                                         .watchdog = set->guard};
+	struct subprocess *child = NULL;
+
+	if (argv != NULL && confinement_spawn_helper(set, &config, ops, &child, errmsg) != ST_OK)
+		child = NULL;
+	free((void *)argv);
+	json_decref(arguments);
+	return child;
+}
+
+static struct subprocess *spawn_installer(const struct package *package,
+                                          const struct subprocess_ops *ops, char *errmsg)
+{
+	const struct upstream *up = package->upstream;
+	char staging[sizeof package->directory + sizeof PACKAGE_STAGING];
+	struct subprocess *child = NULL;
+	json_t *environment;
+	json_t *arguments;
+	char **argv;
+	char **env;
+
+	(void)snprintf(staging, sizeof staging, "%s/" PACKAGE_STAGING, package->directory);
+	arguments = package_recipe_arguments(&package->recipe, up, staging);
+	environment = package_recipe_environment(up, staging);
+	argv = to_vector(arguments);
+	env = to_vector(environment);
+	if (argv != NULL && env != NULL) {
+		const struct subprocess_config config = {.argv = argv,
+		                                         .env = env,
+		                                         .dir = staging,
+		                                         .timeout_ms = STEP_TIMEOUT_MS,
+		                                         .output_max = OUTPUT_MAX,
+		                                         .lossy_stderr = true,
+		                                         .watchdog = up->set->guard};
+		const struct instance_owner nobody = {.package = {.directory = staging}};
+
+		if (confinement_spawn(up, nobody, &config, ops, &child, errmsg) != ST_OK)
+			child = NULL;
+	}
+	free((void *)argv);
+	free((void *)env);
+	json_decref(arguments);
+	json_decref(environment);
+	return child;
+}
+
+/* --- Steps ----------------------------------------------------------------------------------- */
+
+/* Makes the installer's failure read like that of a client's instance, which has no advice about
+ * "discovery". */
+static const struct affinity_key no_session = {.is_principal = true};
+
+static void enter_step(struct package *package, enum package_step step)
+{
+	package->step = step;
+	package->upstream->installing =
+	    !package_is_ready(package) && package_failure(package) == NULL;
+}
+
+static void drop_current(struct package *package)
+{
+	if (package->current != NULL)
+		package->current->current = false;
+	package->current = NULL;
+}
+
+static void stop_step(struct package *package)
+{
+	if (package->child != NULL)
+		subprocess_kill(package->child);
+	package->child = NULL;
+	process_output_stop(&package->output);
+	enter_step(package, STEP_IDLE);
+}
+
+/* Without a version to fall back on, the failure is also that of the upstream. */
+static void fail(struct package *package, const char *cause)
+{
+	struct upstream *up = package->upstream;
+	const int64_t now_ms = upstream_set_now_ms(up->set);
+	char reason[UPSTREAM_REASON_MAX];
+
+	(void)snprintf(reason, sizeof reason, "cannot install %.256s: %s",
+	               package->recipe.command.requirement, cause);
+	process_output_fail(&package->output, up, (struct instance_owner){.key = &no_session},
+	                    false, reason);
+	upstream_backoff_record_failure(&package->backoff, now_ms, reason);
+	if (package->current == NULL)
+		up->backoff = package->backoff;
+	package->ended = package->attempted;
+	stop_step(package);
+}
+
+static const char *member_text(const json_t *report, const char *key)
+{
+	const char *text = json_string_value(json_object_get(report, key));
+
+	return text == NULL ? "" : text;
+}
+
+static bool set_current(struct package *package, const json_t *report)
+{
+	struct upstream *up = package->upstream;
+	struct package_version *version = calloc(1, sizeof *version);
+
+	if (version == NULL)
+		return false;
+	version->package = package;
+	version->current = true;
+	(void)snprintf(version->number, sizeof version->number, "%s",
+	               member_text(report, "version"));
+	(void)snprintf(version->directory, sizeof version->directory, "%s", package->directory);
+	(void)snprintf(version->files, sizeof version->files, "%s/" PACKAGE_FILES,
+	               package->directory);
+	(void)snprintf(version->executable, sizeof version->executable, "%s/" PACKAGE_FILES "/%s",
+	               package->directory, member_text(report, "executable"));
+	queue_push(&up->set->packages->versions, &version->link);
+	up->set->packages->next_prune_ms = 0;
+	upstream_backoff_reset(&up->backoff);
+	package->changed = package->changed || package->current != NULL;
+	drop_current(package);
+	package->current = version;
+	upstream_log(up->config, UPSTREAM_LOG_NOTICE, "%s version %s of %s",
+	             package->step == STEP_FINDING ? "using the installed" : "installed",
+	             version->number, package->recipe.command.requirement);
+	return true;
+}
+
+static void handle_report(struct package *package, const json_t *report)
+{
+	const bool complete = json_object_get(report, "executable") != NULL;
+
+	(void)snprintf(package->directory, sizeof package->directory, "%s",
+	               member_text(report, "directory"));
+	if (package->directory[0] != '/') {
+		fail(package, "the helper's report is invalid");
+	} else if (!complete) {
+		if (package->attempted ==
+		    package->succeeded) /* not an update: the files are gone */
+			drop_current(package);
+		enter_step(package, STEP_WAITING);
+	} else if ((package->current != NULL &&
+	            strcmp(package->current->directory, package->directory) == 0) ||
+	           set_current(package, report)) {
+		package->backoff = (struct upstream_backoff){0};
+		package->ended = package->succeeded = package->attempted;
+		stop_step(package);
+	} else {
+		fail(package, status_text(ST_NOMEM));
+	}
+}
+
+static void on_step_stderr(void *arg, const char *line, size_t len)
+{
+	struct package *package = arg;
+
+	process_output_line(&package->output, package->upstream, (struct instance_owner){0}, line,
+	                    len);
+}
+
+static const char *step_program(const struct package *package)
+{
+	if (package->step != STEP_INSTALLING)
+		return PACKAGE_STORE_HELPER;
+	return package->recipe.command.manager == PACKAGE_NPM ? "npm" : "uv";
+}
+
+static void on_step_exit(void *arg, const struct subprocess_result *result)
+{
+	struct package *package = arg;
+	char cause[128];
+
+	package->child = NULL;
+	if (result->reason == SUBPROCESS_EXITED && result->code == 0) {
+		json_t *report;
+
+		process_output_stop(&package->output);
+		if (package->step == STEP_INSTALLING) {
+			enter_step(package, STEP_COMMITTING);
+			return;
+		}
+		report = json_loadb((const char *)result->output, result->len, 0, NULL);
+		handle_report(package, report);
+		json_decref(report);
+		return;
+	}
+	if (result->reason == SUBPROCESS_EXITED || result->reason == SUBPROCESS_SIGNALED)
+		(void)snprintf(cause, sizeof cause, "%s %s %d", step_program(package),
+		               result->reason == SUBPROCESS_EXITED ? "exited with status"
+		                                                   : "was terminated by signal",
+		               result->code);
+	else
+		(void)snprintf(cause, sizeof cause, "%s %s", step_program(package),
+		               result->reason == SUBPROCESS_TIMED_OUT
+		                   ? "did not finish in 10 minutes"
+		                   : "wrote too much output");
+	fail(package, cause);
+}
+
+static json_t *helper_arguments(const struct package *package)
+{
+	const struct package_command *command = &package->recipe.command;
+
+	if (package->step == STEP_COMMITTING)
+		return json_pack("[s, s, s, s, s]", PACKAGE_STORE_HELPER, "commit",
+		                 package->directory, command->name, command->program);
+	return json_pack("[s, s, s, s]", PACKAGE_STORE_HELPER,
+	                 package->attempted > package->succeeded ? "create" : "find",
+	                 package->upstream->set->options.sandbox.homes, package->recipe.id);
+}
+
+static void run_step(struct package *package, enum package_step step)
+{
+	const struct subprocess_ops ops = {
+	    .arg = package, .on_stderr = on_step_stderr, .on_exit = on_step_exit};
+	struct upstream *up = package->upstream;
+	char errmsg[SUBPROCESS_ERRMSG_MAX] = "out of memory";
+
+	enter_step(package, step);
+	package->step_ms = upstream_set_now_ms(up->set);
+	if (step == STEP_INSTALLING) {
+		upstream_log(up->config, UPSTREAM_LOG_NOTICE, "installing %s",
+		             package->recipe.command.requirement);
+		confinement_sweep_soon(up->set->confinement); /* for abandoned installations */
+		package->child = spawn_installer(package, &ops, errmsg);
+	} else {
+		package->child = spawn_helper(up->set, helper_arguments(package), &ops, errmsg);
+	}
+	if (package->child == NULL)
+		fail(package, errmsg);
+	else
+		process_output_start(&package->output, up, (struct instance_owner){0},
+		                     subprocess_pid(package->child));
+}
+
+static bool has_install_slot(struct upstream_set *set, int64_t now_ms)
+{
+	unsigned n = 0;
+
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next)
+		n += package_at(pos)->step == STEP_INSTALLING &&
+		     now_ms - package_at(pos)->step_ms < SLOW_INSTALL_MS;
+	return n < INSTALLS_MAX;
+}
+
+static bool is_attempt_due(const struct package *package, int64_t now_ms)
+{
+	if (package->requested > package->attempted)
+		return true;
+	if (package->backoff.failures > 0)
+		return now_ms >= package->backoff.retry_at_ms;
+	return package->current == NULL ||
+	       (package->suspect && now_ms - package->step_ms >= VERIFY_INTERVAL_MS);
+}
+
+static void advance(struct package *package, int64_t now_ms)
+{
+	if (!package->enabled || package->child != NULL)
+		return;
+	if (package->step == STEP_COMMITTING) {
+		run_step(package, STEP_COMMITTING);
+	} else if (package->step == STEP_WAITING) {
+		if (has_install_slot(package->upstream->set, now_ms))
+			run_step(package, STEP_INSTALLING);
+	} else if (is_attempt_due(package, now_ms)) {
+		package->attempted = package->requested;
+		package->suspect = false;
+		run_step(package, STEP_FINDING);
+	}
+}
+
+/* --- One upstream ---------------------------------------------------------------------------- */
+
+struct package *package_new(struct upstream *up)
+{
+	struct package *package = calloc(1, sizeof *package);
+
+	if (package != NULL) {
+		package->upstream = up;
+		package_configure(package);
+	}
+	return package;
+}
+
+void package_free(struct package *package)
+{
+	free(package);
+}
+
+void package_configure(struct package *package)
+{
+	struct package_recipe recipe = {0};
+
+	package->enabled =
+	    !package->upstream->removed && package_recipe_read(package->upstream, &recipe);
+	if (!package->enabled || strcmp(recipe.id, package->recipe.id) != 0)
+		drop_current(package);
+	package->recipe = recipe;
+	package->backoff = (struct upstream_backoff){0};
+	package->attempted = package->succeeded; /* repeats an interrupted update */
+	stop_step(package);
+}
+
+bool package_is_ready(const struct package *package)
+{
+	return !package->enabled || package->current != NULL;
+}
+
+const char *package_failure(const struct package *package)
+{
+	return !package_is_ready(package) && package->step == STEP_IDLE &&
+	               package->backoff.failures > 0
+	           ? package->backoff.reason
+	           : NULL;
+}
+
+void package_verify(struct package *package)
+{
+	package->suspect = true;
+}
+
+bool package_take_change(struct package *package)
+{
+	const bool changed = package->changed;
+
+	package->changed = false;
+	return changed;
+}
+
+void package_get_stats(const struct package *package, struct upstream_stats *stats)
+{
+	const struct queue *versions = &package->upstream->set->packages->versions;
+	struct upstream_package_stats *report = &stats->package;
+
+	report->enabled = package->enabled;
+	report->installing = package->step != STEP_IDLE;
+	report->updated = package->ended;
+	(void)snprintf(report->version, sizeof report->version, "%s",
+	               package->current == NULL ? "" : package->current->number);
+	(void)snprintf(report->error, sizeof report->error, "%.511s", package->backoff.reason);
+	for (struct queue *pos = versions->next; pos != versions; pos = pos->next) {
+		if (version_at(pos)->package == package && !version_at(pos)->current)
+			report->outdated += version_at(pos)->processes;
+	}
+}
+
+/* argv[0] stays, because the sandbox derives the interpreter's location from it. */
+struct package_version *package_acquire(struct package *package,
+                                        char *ret_argv[UPSTREAM_ARGS_MAX + 1],
+                                        struct package_access *ret_access)
+{
+	struct package_version *version = package->current;
+	size_t n = 0;
+
+	if (version == NULL)
+		return NULL;
+	ret_argv[n++] = package->upstream->config->argv[0];
+	for (char *const *word = package->recipe.command.args; *word != NULL; word++)
+		ret_argv[n++] = *word;
+	ret_argv[n] = NULL;
+	*ret_access = (struct package_access){version->files, version->executable};
+	version->processes++;
+	return version;
+}
+
+void package_version_release(struct package_version *version)
+{
+	if (version != NULL)
+		version->processes--;
+}
+
+/* --- Pruning --------------------------------------------------------------------------------- */
+
+static void on_pruner_exit(void *arg, const struct subprocess_result *result)
+{
+	struct upstream_set *set = arg;
+
+	(void)result; /* the next prune tries again */
+	set->packages->pruner = NULL;
+	confinement_sweep_soon(set->confinement);
+}
+
+static void forget_unused_versions(struct package_set *packages)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &packages->versions) {
+		if (version_at(pos)->current || version_at(pos)->processes > 0)
+			continue;
+		queue_remove(pos);
+		free(version_at(pos));
+		packages->next_prune_ms = 0;
+	}
+}
+
+static void prune(struct upstream_set *set, int64_t now_ms)
+{
+	struct package_set *packages = set->packages;
+	const struct subprocess_ops ops = {.arg = set, .on_exit = on_pruner_exit};
+	json_t *arguments =
+	    json_pack("[s, s, s]", PACKAGE_STORE_HELPER, "prune", set->options.sandbox.homes);
+	char errmsg[SUBPROCESS_ERRMSG_MAX];
+	struct queue *pos;
+	struct queue *next;
+	bool ok = true;
+
+	packages->next_prune_ms = now_ms + PRUNE_INTERVAL_MS;
+	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): versions are unlinked first */
+	QUEUE_EACH (pos, next, &packages->versions)
+		ok = ok &&
+		     json_array_append_new(arguments, json_string(version_at(pos)->directory)) == 0;
+	if (ok)
+		packages->pruner = spawn_helper(set, arguments, &ops, errmsg);
+	else
+		json_decref(arguments);
+}
+
+/* --- The set --------------------------------------------------------------------------------- */
+
+struct package_set *package_set_new(void)
+{
+	struct package_set *packages = calloc(1, sizeof *packages);
+
+	if (packages == NULL)
+		return NULL;
+	queue_init(&packages->versions);
+	packages->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+	packages->next_prune_ms = -1;
+	return packages;
+}
+
+uint64_t package_set_request_update(struct package_set *packages, const char *name)
+{
+	uint64_t ticket;
+
+	(void)pthread_mutex_lock(&packages->lock);
+	ticket = ++packages->last_ticket;
+	if (packages->requests == NULL)
+		packages->requests = json_object();
+	if (json_object_size(packages->requests) >= UPSTREAMS_MAX ||
+	    json_object_set_new(packages->requests, name, json_integer((json_int_t)ticket)) != 0)
+		ticket = 0;
+	(void)pthread_mutex_unlock(&packages->lock);
+	return ticket;
+}
+
+static void take_requests(struct upstream_set *set)
+{
+	json_t *requests;
+
+	(void)pthread_mutex_lock(&set->packages->lock);
+	requests = set->packages->requests;
+	set->packages->requests = NULL;
+	(void)pthread_mutex_unlock(&set->packages->lock);
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
+		struct package *package = package_at(pos);
+		const json_t *ticket = json_object_get(requests, package->upstream->config->name);
+
+		if (ticket != NULL && package->enabled)
+			package->requested = (uint64_t)json_integer_value(ticket);
+	}
+	json_decref(requests);
+}
+
+void package_set_tick(struct upstream_set *set, int64_t now_ms)
+{
+	struct package_set *packages = set->packages;
+	bool idle = true;
+
+	take_requests(set);
+	if (packages->pruner != NULL)
+		return;
+	if (packages->next_prune_ms < 0)
+		packages->next_prune_ms = now_ms + PRUNE_INTERVAL_MS;
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
+		advance(package_at(pos), now_ms);
+		idle = idle && package_at(pos)->step == STEP_IDLE;
+	}
+	forget_unused_versions(packages);
+	if (idle && now_ms >= packages->next_prune_ms && confinement_is_used(set))
+		prune(set, now_ms);
+}
+
+void package_set_close(struct upstream_set *set)
+{
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next)
+		stop_step(package_at(pos));
+	if (set->packages->pruner != NULL)
+		subprocess_kill(set->packages->pruner);
+	set->packages->pruner = NULL;
+}
+
+void package_set_free(struct package_set *packages)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	if (packages == NULL)
+		return;
+	QUEUE_EACH (pos, next, &packages->versions)
+		free(version_at(pos));
+	json_decref(packages->requests);
+	free(packages);
+}

@@ -1,0 +1,64 @@
+/* Installs the package of a sandboxed npx or uvx upstream once per node, so that its instances
+ * share one read-only copy and need no resident launcher. See doc/guides/sandbox.md.
+ *
+ *   IDLE -> FINDING -> [WAITING -> INSTALLING -> COMMITTING ->] IDLE
+ *
+ * FINDING and COMMITTING run the helper of store.h, and INSTALLING runs the package manager in the
+ * sandbox. After a failure, the sequence is repeated with backoff. An update takes the same steps
+ * while the current version stays in use. Unless noted otherwise, HTTP thread only. */
+#ifndef UPSTREAM_PACKAGE_PACKAGE_H
+#define UPSTREAM_PACKAGE_PACKAGE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+
+struct package;
+struct package_set;
+struct package_version;
+struct upstream_stats;
+
+/* Create the state for upstream_set.packages. Returns NULL if out of memory. */
+struct package_set *package_set_new(void);
+/* Start the steps that are due, and prune unused versions. Call about ten times per second. */
+void package_set_tick(struct upstream_set *set, int64_t now_ms);
+/* Kill the processes of all steps. */
+void package_set_close(struct upstream_set *set);
+/* Free the state, after the upstreams. Accepts NULL. */
+void package_set_free(struct package_set *packages);
+
+/* Have the upstream with this name install its package again. Returns a positive ticket, which
+ * upstream_package_stats.updated reaches when the attempt has ended, or 0 if too many requests are
+ * pending. May be called from any thread. */
+uint64_t package_set_request_update(struct package_set *packages, const char *name);
+
+/* Create the state for up->package. Returns NULL if out of memory. */
+struct package *package_new(struct upstream *up);
+/* Free it. No step may be running. Accepts NULL. */
+void package_free(struct package *package);
+/* Apply the upstream's settings. Call whenever they or up->removed have changed. */
+void package_configure(struct package *package);
+
+/* Return whether a process can start now, which is always so if nothing has to be installed. */
+bool package_is_ready(const struct package *package);
+/* Return why the package is missing until the next attempt, or NULL if there is no such failure. */
+const char *package_failure(const struct package *package);
+/* Check soon that the installation still exists, because a process failed to start. */
+void package_verify(struct package *package);
+/* Return whether a new version has replaced another since the last call. */
+bool package_take_change(struct package *package);
+/* Fill in stats->package. */
+void package_get_stats(const struct package *package, struct upstream_stats *stats);
+
+/* Prepare the start of a process. Returns NULL if the upstream's own command line applies.
+ * Otherwise fills in ret_argv and *ret_access with borrowed strings, and returns the current
+ * version, which stays on disk until package_version_release(). */
+struct package_version *package_acquire(struct package *package,
+                                        char *ret_argv[UPSTREAM_ARGS_MAX + 1],
+                                        struct package_access *ret_access);
+/* Release a version. Accepts NULL. */
+void package_version_release(struct package_version *version);
+
+#endif

@@ -1,0 +1,179 @@
+#include "upstream/package/store.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "sandbox/sandbox.h"
+#include "upstream/package/contents.h"
+
+#define PACKAGES    ".packages" /* the sweep of home directories skips hidden names */
+#define DESCRIPTION "description.json"
+
+static _Noreturn void fail(const char *operation, const char *path)
+{
+	(void)fprintf(stderr, "cannot %s %s: %s; check upstream_home_dir\n", operation, path,
+	              strerror(errno));
+	_exit(1);
+}
+
+static void enter_new_directory(const char *path)
+{
+	if ((mkdir(path, S_IRWXU) != 0 && errno != EEXIST) || chdir(path) != 0)
+		fail("create", path);
+}
+
+/* Report the installation in the working directory, and exit. */
+static _Noreturn void report(json_t *description)
+{
+	char directory[PATH_MAX];
+
+	if (getcwd(directory, sizeof directory) == NULL ||
+	    json_object_set_new(description, "directory", json_string(directory)) != 0 ||
+	    json_dumpfd(description, STDOUT_FILENO, 0) != 0)
+		fail("report", "the installation");
+	_exit(0);
+}
+
+/* Return the description of an installation if it is complete, otherwise NULL. */
+static json_t *load_description(const char *directory)
+{
+	char path[PATH_MAX];
+
+	(void)snprintf(path, sizeof path, "%s/" PACKAGE_FILES, directory);
+	if (access(path, F_OK) != 0)
+		return NULL;
+	/* A crash may have come between the rename and the link. */
+	(void)snprintf(path, sizeof path, "%s/" PACKAGE_STAGING, directory);
+	if (symlink(PACKAGE_FILES, path) != 0 && errno != EEXIST)
+		fail("create", path);
+	(void)snprintf(path, sizeof path, "%s/" DESCRIPTION, directory);
+	return json_load_file(path, 0, NULL);
+}
+
+static bool has_same_owner(const char *name, const char *other)
+{
+	return strncmp(name, other, strcspn(name, "-") + 1) == 0;
+}
+
+static DIR *open_packages(void)
+{
+	DIR *stream = opendir(".");
+
+	if (stream == NULL)
+		fail("read", PACKAGES);
+	return stream;
+}
+
+/* An upstream installs one version at a time, so its incomplete ones have been abandoned. */
+static _Noreturn void find(const char *prefix, bool reuse)
+{
+	DIR *stream = open_packages();
+	unsigned long complete = 0;
+	unsigned long highest = 0;
+	const struct dirent *entry;
+	char name[NAME_MAX + 1];
+
+	while ((entry = readdir(stream)) != NULL) {
+		const char *dash = strrchr(entry->d_name, '-');
+		const unsigned long number = dash == NULL ? 0 : strtoul(dash + 1, NULL, 10);
+		json_t *description;
+
+		if (!has_same_owner(prefix, entry->d_name))
+			continue;
+		description = load_description(entry->d_name);
+		highest = number > highest ? number : highest;
+		if (description == NULL)
+			sandbox_discard("..", entry->d_name);
+		else if (strncmp(entry->d_name, prefix, strlen(prefix)) == 0 && number > complete)
+			complete = number;
+		json_decref(description);
+	}
+	(void)closedir(stream);
+	reuse = reuse && complete > 0;
+	(void)snprintf(name, sizeof name, "%s-%lu", prefix, reuse ? complete : highest + 1);
+	enter_new_directory(name);
+	if (!reuse && mkdir(PACKAGE_STAGING, S_IRWXU) != 0)
+		fail("create", name);
+	report(reuse ? load_description(".") : json_object());
+}
+
+static _Noreturn void commit(const char *directory, const char *name, const char *program)
+{
+	json_t *description;
+	int fd;
+
+	if (chdir(directory) != 0 || chdir(PACKAGE_STAGING) != 0)
+		fail("enter", directory);
+	description = package_contents_describe(name, program);
+	if (description == NULL) {
+		(void)fprintf(stderr, "the package has no executable named %s; name one with %s\n",
+		              program[0] != '\0' ? program : "after it",
+		              name[0] != '\0' ? "--package PACKAGE PROGRAM"
+		                              : "--from PACKAGE PROGRAM");
+		_exit(1);
+	}
+	if (chdir(directory) != 0)
+		fail("enter", directory);
+	sandbox_discard("../..", PACKAGE_STAGING "/" PACKAGE_NPM_CACHE);
+	fd = open(".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0 || json_dump_file(description, DESCRIPTION, 0) != 0 || syncfs(fd) != 0 ||
+	    rename(PACKAGE_STAGING, PACKAGE_FILES) != 0 || fsync(fd) != 0)
+		fail("write", directory);
+	report(load_description("."));
+}
+
+static _Noreturn void prune(char *const *kept)
+{
+	const time_t retention_s = (time_t)SANDBOX_HOME_RETENTION_DAYS * 24 * 3600;
+	DIR *stream = open_packages();
+	const struct dirent *entry;
+
+	while ((entry = readdir(stream)) != NULL) {
+		bool superseded = false;
+		bool in_use = false;
+		struct stat st;
+
+		if (entry->d_name[0] == '.' || lstat(entry->d_name, &st) != 0)
+			continue;
+		for (char *const *directory = kept; *directory != NULL; directory++) {
+			in_use = in_use || strcmp(basename(*directory), entry->d_name) == 0;
+			superseded =
+			    superseded || has_same_owner(basename(*directory), entry->d_name);
+		}
+		if (in_use)
+			(void)utimensat(AT_FDCWD, entry->d_name, NULL, 0);
+		else if (superseded || time(NULL) - st.st_mtime > retention_s)
+			sandbox_discard("..", entry->d_name);
+	}
+	(void)closedir(stream);
+	_exit(0);
+}
+
+void package_store_main(char **argv)
+{
+	size_t argc = 0;
+
+	while (argv[argc] != NULL)
+		argc++;
+	if (argc >= 3 && strcmp(argv[1], "prune") == 0) {
+		if (chdir(argv[2]) != 0 || chdir(PACKAGES) != 0)
+			_exit(0);
+		prune(argv + 3);
+	}
+	if (argc == 5 && strcmp(argv[1], "commit") == 0)
+		commit(argv[2], argv[3], argv[4]);
+	if (argc != 4)
+		_exit(1);
+	enter_new_directory(argv[2]);
+	enter_new_directory(PACKAGES);
+	find(argv[3], strcmp(argv[1], "find") == 0);
+}
