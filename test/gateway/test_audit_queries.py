@@ -27,7 +27,15 @@ class Team(Audited, Gateway):
         os.rename(self.rules + ".new", self.rules)
 
     def usage(self, *options):
-        return json.loads(self.nodes[0].run("erlmcp-admin", "usage", "--json", *options).stdout)
+        return json.loads(output(self.nodes[0], "usage", "--json", *options))
+
+
+def output(node, *arguments):
+    """Return the output of a command that queries all nodes, once they respond in time and it succeeds."""
+    def attempt():
+        done = node.run("erlmcp-admin", *arguments)
+        return done.returncode == 0 and done.stdout
+    return wait_until(attempt, 60, f"{arguments} succeeds")
 
 
 def call(user, tool, **arguments):
@@ -52,8 +60,9 @@ def check_changes(lab, bob):
     assert bob.key.split("_")[2] not in json.dumps(lab.records())
 
     shell = f"shell@{lab.fabric.address(first.host)}"
-    first.run("erl", "-noshell", "-name", shell, "-setcookie", COOKIE, "-eval",
-              f"rpc:call('{second.name}', erlang, apply, [erlmcp_auth, block_user, [dave]]), halt().")
+    block = f"io:format(\"~p\", [rpc:call('{second.name}', erlang, apply, [erlmcp_auth, block_user, [dave]])]), halt()."
+    wait_until(lambda: "blocked user" in first.run("erl", "-noshell", "-name", shell, "-setcookie", COOKIE, "-eval", block).stdout,
+               60, "an Erlang node blocks a user")
     assert first.run("erlmcp-admin", "user", "unblock", "erin").returncode == 1
     assert lab.wait_record(tool="erlmcp_auth:unblock_user", outcome="error")["reason"] == "user erin is not blocked"
     lab.wait_record(tool="erlmcp_auth:block_user", detail="dave", node=second.name, via=f"Erlang node {shell}")
@@ -79,15 +88,14 @@ def test_questions(relaxed_timeouts):
         token = provider.token(sub="carol", realm_access={"roles": ["dev", "sre"]})
         carol = team.User(third, "carol", key=token)
         wait_until(lambda: carol.post("tools/list").status == 200, 60, "the provider's keys are loaded")
-        answer = first.run("erlmcp-admin", "can-i", "carol", "write")
-        assert answer.returncode == 0 and "in groups dev,sre with scopes mcp" in answer.stdout, answer
+        assert "in groups dev,sre with scopes mcp" in output(first, "can-i", "carol", "write")
         assert first.run("erlmcp-admin", "can-i", "dave", "write").returncode == 1
 
         ids = [call(alice, "write"), call(alice, "read"), call(carol, "write"), call(bob, "read"), call(bob, "write")]
         records = [lab.wait_record(request_id=request_id) for request_id in ids]
         assert records[2]["groups"] == ["dev", "sre"] and "reason" not in records[2], records
         assert "no access rule grants it" in records[4]["reason"], records
-        assert "user=carol" in team.admin(first, "logs", "work", "--user", "carol")
+        assert "user=carol" in output(first, "logs", "work", "--user", "carol")
         assert lab.wait_record(request_id=call(alice, "missing"), outcome="invalid")["reason"] == "Unknown tool"
         for fail, outcome, reason in ("error", "error", "no route, token=[redacted]"), ("tool", "tool_error", "NO ROUTE"):
             record = lab.wait_record(request_id=call(alice, "write", name="no route, token=hunter2", fail=fail))
@@ -102,7 +110,8 @@ def test_questions(relaxed_timeouts):
 
         executor = next(node for node in lab.nodes if node.name == records[2]["node"])
         executor.kill9()
-        text = lab.others(executor)[0].run("erlmcp-admin", "usage")
+        survivor = lab.others(executor)[0]
+        text = wait_until(lambda: (done := survivor.run("erlmcp-admin", "usage")).stdout and done, 60, "a partial report")
         assert text.returncode == 1 and f"{executor.name} did not respond" in text.stderr, text
         assert "USER " in text.stdout and "records read back to" in text.stdout, text
         executor.start()
