@@ -45,6 +45,13 @@ def cluster(n_nodes):
     return lab
 
 
+def serve(lab):
+    """Start the cluster, and return its first node once that has installed and listed the upstream."""
+    node = lab.serve().nodes[0]
+    wait_until(lambda: lab.log.grep("MCP server a: 1 tool"), 120, "the upstream is up")
+    return node
+
+
 def installations(lab):
     return list(lab.top.glob("homes/.packages/*"))
 
@@ -70,7 +77,7 @@ def test_one_installation_for_all_users(registry):
         rewrite(lab, a=registry.entry("@lab/server", "--flag", state="user", discovery={"TOKEN": "hush-discovery"},
                                       env={"TOKEN": f"${{user:file:{lab.top}/users}}", "NOTES": str(lab.top / "notes")},
                                       sandbox={"write": ["notes"]}))
-        node = lab.serve("a").nodes[0]
+        node = serve(lab)
         alice, bob = team.User(node, "alice"), team.User(node, "bob")
         where = alice.call("a_run", code=WHERE)
         assert "/.packages/" in where and bob.call("a_run", code=WHERE) == where
@@ -127,7 +134,7 @@ def test_update(registry):
     """one command updates every node, while running instances keep their version until they stop"""
     with cluster(2) as lab:
         rewrite(lab, a=registry.entry("@lab/server"))
-        node = lab.serve("a").nodes[0]
+        node = serve(lab)
         wait_until(lambda: report(node).count("package: 1.0.0\n") == 2, 60, "both nodes have the package")
         alice = team.User(node, "alice").initialize()
         pid = alice.call("a_run", code="result = os.getpid()")
@@ -137,7 +144,7 @@ def test_update(registry):
         assert read_beside(team.User(node, "bob").initialize(), "version") == "ok 1.1.0"
         wait_until(lambda: len(installations(lab)) == 3, 30, "only the version in use is kept")
         assert read_beside(alice, "version") == "ok 1.0.0" and alice.call("a_run", code="result = os.getpid()") == pid
-        assert "package: 1.1.0, 1 process on an earlier installation" in report(node)
+        wait_until(lambda: "package: 1.1.0, 1 process on an earlier installation" in report(node), 30, "it is shown")
         alice.send("DELETE").read()
         wait_until(lambda: len(installations(lab)) == 2, 30, "the old version is deleted")
         registry.available = False
@@ -152,7 +159,7 @@ def test_server_that_writes_beside_its_code(registry):
     """with "install": false, npx gives each user a writable copy"""
     with cluster(1) as lab:
         rewrite(lab, a=registry.entry("@lab/server", state="user", install=False))
-        node = lab.serve("a").nodes[0]
+        node = serve(lab)
         assert team.User(node, "alice").call("a_run", code=f"open(os.path.realpath({CODE}) + '.data', 'w')") == "ok "
         assert not installations(lab) and "does not install" in update(node, "a").stdout
 
@@ -168,7 +175,7 @@ def test_uvx():
         write_wheel(wheels, "lab-server", "1.0", source)
         rewrite(lab, a={"command": shutil.which("uvx"), "args": ["lab-server"], "state": "user", "sandbox": {"read": ["wheels"]},
                         "env": {"UV_OFFLINE": "1", "UV_FIND_LINKS": str(wheels), "UV_PYTHON": sys.executable}})
-        node = lab.serve("a").nodes[0]
+        node = serve(lab)
         version = "import importlib.metadata; result = importlib.metadata.version('lab-server')"
         alice = team.User(node, "alice")
         assert alice.call("a_run", code=version) == "ok 1.0"
