@@ -1,7 +1,8 @@
 """Measure what a new user's first call to server-filesystem costs: users.py [--users N]
 
-One node runs the server as an npx entry and, as a control, from a preinstalled copy. CPU time and
-anonymous memory are those of the node and all its descendants, divided by the number of users.
+One node runs the server as an npx entry and, as a control, from a preinstalled copy. Their users
+alternate, because idle processes shrink and the host's load varies. CPU time and anonymous memory
+are those of each user's process tree at the end.
 Exits with 1 if the npx entry exceeds its targets.
 """
 
@@ -42,6 +43,10 @@ def publish_with_dependencies(registry, modules):
             pending += [path for path in candidates if path.exists()][:1]
 
 
+def children(pid):
+    return [child for path in pathlib.Path("/proc", str(pid)).glob("task/*/children") for child in path.read_text().split()]
+
+
 def tree_usage(pid):
     """Return the CPU seconds and the MiB of anonymous memory of a process and its descendants."""
     proc = pathlib.Path("/proc", str(pid))
@@ -49,28 +54,38 @@ def tree_usage(pid):
         cpu = sum(map(int, (proc / "stat").read_text().rsplit(")", 1)[1].split()[11:15])) / os.sysconf("SC_CLK_TCK")
         memory = sum(int(line.split()[1]) for line in (proc / "status").read_text().splitlines()
                      if line.startswith(("RssAnon", "RssShmem"))) / 1024
-        children = [tree_usage(child) for path in proc.glob("task/*/children") for child in path.read_text().split()]
+        below = [tree_usage(child) for child in children(pid)]
     except OSError:
         return 0, 0
-    return cpu + sum(usage[0] for usage in children), memory + sum(usage[1] for usage in children)
+    return cpu + sum(usage[0] for usage in below), memory + sum(usage[1] for usage in below)
 
 
 def disk_mib(path):
     return int(subprocess.run(["du", "-sk", path], capture_output=True, text=True, check=False).stdout.split()[0]) / 1024
 
 
-def measure(node, upstream, count, homes):
-    """Return the costs per user of the first calls of `count` new users."""
-    users = [team.User(node, f"{upstream}{number}") for number in range(count)]
-    before, disk, started = tree_usage(node.pid()), disk_mib(homes), time.monotonic()
-    for user in users:
-        text = user.call(f"{upstream}_list_allowed_directories")
-        assert "Allowed directories" in text, text
-    seconds, after = time.monotonic() - started, tree_usage(node.pid())
-    running = next(entry["clients"] for entry in node.status()["upstreams"] if entry["name"] == upstream)
-    assert running >= count * 0.9, f"only {running} processes fit on this host"
-    return {"cpu": (after[0] - before[0]) / count, "memory": (after[1] - before[1]) / count,
-            "disk": (disk_mib(homes) - disk) / count, "seconds": seconds / count}
+def first_call(node, upstream, name):
+    """Make a new user's first call. Return the PIDs that it started, and its duration."""
+    user = team.User(node, name)
+    before, started = set(children(node.pid())), time.monotonic()
+    text = user.call(f"{upstream}_list_allowed_directories")
+    assert "Allowed directories" in text, text
+    return set(children(node.pid())) - before, time.monotonic() - started
+
+
+def measure(node, counts):
+    """Return the average costs of a first call by upstream, with each one's users spread over the run."""
+    calls = {upstream: [] for upstream in counts}
+    for _, upstream, number in sorted((number / count, upstream, number)
+                                      for upstream, count in counts.items() for number in range(count)):
+        calls[upstream].append(first_call(node, upstream, f"{upstream}{number}"))
+    results = {}
+    for upstream, count in counts.items():
+        usage = [tree_usage(pid) for pids, _ in calls[upstream] for pid in pids]
+        assert sum(memory > 0 for _, memory in usage) >= count, "the processes do not all fit on this host"
+        results[upstream] = {"cpu": sum(cpu for cpu, _ in usage) / count, "memory": sum(memory for _, memory in usage) / count,
+                             "seconds": sum(seconds for _, seconds in calls[upstream]) / count}
+    return results
 
 
 def main():
@@ -92,13 +107,12 @@ def main():
         wait_until(lambda: not list(pathlib.Path(homes).glob("discarded-*")), 60, "npm's cache is deleted")
         print(f"Installed once: {disk_mib(os.path.join(homes, '.packages')):.0f} MiB")
         counts = {"preinstalled": options.control, "npx": options.users}
-        for name in counts:  # the first user replaces the process that listed the tools
-            team.User(node, "first").call(f"{name}_list_allowed_directories")
-        results = {name: measure(node, name, count, homes) for name, count in counts.items()}
-    print("\n| Entry | Users | CPU per user | Memory per user | Disk per user | First call |\n|---|---|---|---|---|---|")
+        disk = disk_mib(homes)
+        results = measure(node, counts)
+        print(f"Disk per user: {(disk_mib(homes) - disk) * 1024 / sum(counts.values()):.0f} KiB")
+    print("\n| Entry | Users | CPU per user | Memory per user | First call |\n|---|---|---|---|---|")
     for name, cost in results.items():
-        print(f"| {name} | {counts[name]} | {cost['cpu']:.2f} s | {cost['memory']:.1f} MiB | {cost['disk'] * 1024:.0f} KiB "
-              f"| {cost['seconds']:.2f} s |")
+        print(f"| {name} | {counts[name]} | {cost['cpu']:.2f} s | {cost['memory']:.1f} MiB | {cost['seconds']:.2f} s |")
     ratios = {key: results["npx"][key] / results["preinstalled"][key] for key in TARGETS}
     for key, ratio in ratios.items():
         print(f"{key}: {ratio:.2f} times the preinstalled server (target: at most {TARGETS[key]})")
