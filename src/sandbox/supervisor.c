@@ -7,6 +7,7 @@
 #include <seccomp.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
@@ -212,6 +213,21 @@ static void set_inherited_limits(void)
 	(void)setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
 }
 
+/* The kernel counts the descriptors that wait in sockets for the whole user, and refuses a sender
+ * whose own RLIMIT_NOFILE is below that count. Keep half of it for send_listener(). */
+static void reserve_descriptors(void)
+{
+	const rlim_t needed = DATAGRAM_FD_FIRST + DATAGRAM_FD_COUNT;
+	struct rlimit files;
+
+	if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_max <= needed)
+		return;
+	files.rlim_max = MAX(files.rlim_max / 2, needed);
+	files.rlim_cur = MIN(files.rlim_cur, files.rlim_max);
+	if (setrlimit(RLIMIT_NOFILE, &files) != 0)
+		launcher_fail("cannot limit open files: %s", strerror(errno));
+}
+
 /* Only the command may keep the node's pipes open, and look like the command in a process list. */
 static void detach_from_command(char *const *command)
 {
@@ -261,6 +277,7 @@ void supervisor_start(struct ruleset *ruleset, struct destinations *destinations
 	if (child == 0) {
 		ruleset_enforce(ruleset);
 		send_listener(channel[1], filter_load_supervised(ruleset->abi));
+		reserve_descriptors();
 		filter_load(ruleset->abi);
 		(void)sigprocmask(SIG_SETMASK, &previous, NULL);
 		return;

@@ -85,6 +85,17 @@ def test_task_quota():
         assert alice.call("a_run", code="result = os.getpid()") == mine
 
 
+def test_descriptors_in_flight():
+    """descriptors that one user leaves in a socket do not keep the processes of others from starting"""
+    hoard = """resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
+os.held = socket.socketpair()
+for _ in range(40): socket.send_fds(os.held[0], [b'x'], [2] * 250)"""
+    with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
+        node = start(lab, ("prlimit", "--nofile=4096"), "a")
+        assert "Too many references" in team.User(node, "bob").initialize().call("a_run", code=hoard)
+        assert team.User(node, "alice").initialize().call("a_run", code="pass") == "ok "
+
+
 def test_disk_quota():
     """a user who fills the disk of the homes is stopped, and the space is freed"""
     with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
