@@ -3,11 +3,15 @@
 import json
 import os
 import pathlib
+import shutil
 
 import pytest
 
+import fabric
 import team
-from lab import wait_until
+from gateway import BridgedGateway, rewrite
+from host import KERNEL_ABI
+from lab import server_path, wait_until
 from test_sandbox import DEBIAN_12_ABI, hostile, sandboxed
 
 FILL = "for i in range(200): open(f'fill{i}', 'wb').write(bytes(1 << 20))"
@@ -65,6 +69,36 @@ def test_files_of_other_upstreams():
             assert "Permission denied" in alice.call("a_run", code=f"open('{path}')"), path
         for path in common + ["/etc/opt/crm/public", "public"]:
             assert alice.call("a_run", code=f"open('{path}')") == "ok ", path
+
+
+class DualStackGateway(BridgedGateway):
+    def make_fabric(self, n_nodes, mode, seed):
+        return fabric.Bridge(n_nodes, (4, 6))
+
+
+def test_addresses_of_a_new_member():
+    """both addresses of a member that joins are denied, although its link uses only one"""
+    if KERNEL_ABI < DEBIAN_12_ABI or fabric.why_no_namespaces():
+        pytest.skip("needs Landlock ABI 2 and network namespaces")
+    with DualStackGateway(2) as lab, lab.on_bridge():
+        node, newcomer = lab.nodes
+        script = shutil.copy(server_path("hostile_server.py"), lab.directory)
+        rewrite(lab, a={"command": "python3", "args": [script], "state": "shared"})
+        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_SEED_NODES=node.name, ERLMCP_QUORUM_SIZE="1",
+                            ERLMCP_HTTP_INTERFACE="::", ERLMCP_DIST_INTERFACE="::",
+                            ERLMCP_DETECTION_MS="3000", ERLMCP_PEER_IDLE_TIMEOUT_MS="15000")
+        node.start()
+        wait_until(lambda: node.serving() and lab.log.grep("MCP server a: 1 tool"), 60, "a is up")
+        alice = team.User(node, "alice").initialize()
+
+        def results():
+            return {alice.call("a_run", code=f"socket.create_connection(('{address}', 8080), 20)").split()[0]
+                    for address, _ in lab.fabric.addresses(newcomer.host)}
+
+        newcomer.start()
+        wait_until(lambda: "ok" in results(), 60, "a host that is not a member is reachable")
+        join = "erlmcp-admin", "cluster", "join", newcomer.name, "--standby"  # repeated, since a stall can reject it
+        wait_until(lambda: node.run(*join) and results() == {"denied"}, 60, "both addresses are denied")
 
 
 def test_task_quota():

@@ -239,6 +239,8 @@ static void establish_link(struct net_conn *c)
 	c->since_ms = net_now(n);
 	c->last_read_ms = c->since_ms;
 	p->link = c;
+	if (p->member && !c->outgoing)
+		peer_refresh_addresses(p);
 	p->n_connects++;
 	net_wake_at(n, c->since_ms);
 	net_trace(n, "link to %s (epoch %llu, %s) is up", p->name, (unsigned long long)c->epoch,

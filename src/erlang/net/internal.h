@@ -214,6 +214,9 @@ CHECKED enum status peer_find_or_create(struct net *n, const char *name, struct 
 
 /* Cancel the peer's connection attempt and DNS lookup, remove it from the peer list and free it. */
 void peer_free(struct net_peer *p);
+/* Look up p's host without connecting. An incoming link reveals only one of its addresses, and
+ * net_each_member_address() must list them all. */
+void peer_refresh_addresses(struct net_peer *p);
 /* Cancel the outgoing connection attempt to p, if there is one. */
 void peer_attempt_cancel(struct net_peer *p);
 /* End a failed connection attempt and schedule a retry with backoff. If the peer has no link, its

@@ -274,6 +274,18 @@ static void on_host_resolved(void *arg, const struct address_list *found)
 		peer_attempt_failed(p, NET_REASON_HOST_NOT_FOUND);
 }
 
+void peer_refresh_addresses(struct net_peer *p)
+{
+	const char *host = dist_name_host(p->name);
+	union address literal;
+
+	if (address_parse(host, 0, &literal))
+		p->addresses = (struct address_list){.addrs = {literal}, .n = 1};
+	else if (p->resolving == NULL &&
+	         net_resolve_start(p->net->loop, host, on_host_resolved, p, &p->resolving) != ST_OK)
+		net_trace(p->net, "cannot look up %s", host);
+}
+
 static void attempt_start(struct net_peer *p)
 {
 	const char *host = dist_name_host(p->name);
