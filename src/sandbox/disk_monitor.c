@@ -161,7 +161,7 @@ static void measure_home(struct monitor *monitor, struct home *home)
 		    file->fts_info == FTS_ERR)
 			continue;
 		if (file->fts_pathlen > PATH_LENGTH_MAX) { /* it could hide any amount */
-			home->used[BYTES] += monitor->baseline[BYTES];
+			home->used[BYTES] += monitor->baseline[BYTES] + monitor->reserve[BYTES];
 			break;
 		}
 		if (file->fts_info == FTS_D)
@@ -248,6 +248,15 @@ static struct home *find_home_of(const struct monitor *monitor, const char *path
 	return NULL;
 }
 
+/* Any process can open any file with O_PATH. The link of such a descriptor has no permissions. */
+static bool is_open_for_io(int descriptors, const char *number)
+{
+	struct stat st;
+
+	return fstatat(descriptors, number, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+	       (st.st_mode & S_IRWXU) != 0;
+}
+
 /* Charge the deleted files that a process has open to the homes that they were in. */
 static void measure_deleted_files(const struct monitor *monitor, const char *pid)
 {
@@ -264,8 +273,8 @@ static void measure_deleted_files(const struct monitor *monitor, const char *pid
 
 		path[len > 0 ? len : 0] = '\0';
 		home = find_home_of(monitor, path);
-		if (home != NULL && fstatat(dirfd(stream), item->d_name, &st, 0) == 0 &&
-		    st.st_nlink == 0)
+		if (home != NULL && is_open_for_io(dirfd(stream), item->d_name) &&
+		    fstatat(dirfd(stream), item->d_name, &st, 0) == 0 && st.st_nlink == 0)
 			charge(home, &st);
 	}
 	if (stream != NULL)
@@ -322,6 +331,7 @@ static bool enforce_quota(struct monitor *monitor, enum resource resource)
 {
 	const unsigned shift = resource == BYTES ? 20 : 0;
 	const uint64_t left = monitor->free[resource];
+	uint64_t previous = left;
 	uint64_t total;
 	const struct home *home = find_largest(monitor, resource, &total);
 
@@ -336,12 +346,16 @@ static bool enforce_quota(struct monitor *monitor, enum resource resource)
 	              left >> shift);
 	/* Until the node has killed them, the owner's processes can create more files. */
 	for (int polls = 0; polls < RELEASE_POLLS; polls++) {
+		uint64_t emptied;
+
 		for (int i = 0; i < FLATTEN_ROUNDS_MAX && empty_home(monitor, home); i++)
 			continue;
-		sleep_or_exit();
 		read_free_space(monitor);
-		if (monitor->free[resource] >= left + home->used[resource] / 2)
+		emptied = monitor->free[resource];
+		if (polls > 0 && emptied <= previous && emptied >= left + home->used[resource] / 2)
 			break;
+		previous = emptied;
+		sleep_or_exit();
 	}
 	return true;
 }

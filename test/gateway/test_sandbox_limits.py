@@ -144,6 +144,10 @@ def test_disk_quota():
             return usage.f_bavail > usage.f_blocks * 0.9 and usage.f_ffree > usage.f_files * 0.9
 
         mine = alice.call("a_run", code="open('mine', 'wb').write(bytes(1 << 20)); result = os.getpid()")
+        # Descriptors that another user holds for Alice's deleted file do not count against her.
+        gone = alice.call("a_run", code="open('gone', 'wb').write(bytes(1 << 20)); result = os.path.abspath('gone')")[3:]
+        assert team.User(node, "eve").initialize().call("a_run", code=f"[os.open('{gone}', os.O_PATH) for _ in range(200)]") == "ok "
+        alice.call("a_run", code="os.remove('gone')")
         for number, code in enumerate([FILL, HOLD, BURY, HIDE, SCATTER]):
             assert "exceeded the disk quota" in until_killed(node, f"user{number}", code), code
             wait_until(is_freed, 30, "the space is freed")
