@@ -61,7 +61,7 @@ bool attributes_check_writable(int fd, char *const *writable, const char *action
 	if (fstat(fd, &st) != 0 || S_ISCHR(st.st_mode) || S_ISBLK(st.st_mode) ||
 	    readlink(descriptor_path(fd, link), path, sizeof path - 1) < 0)
 		return false;
-	if (S_ISREG(st.st_mode) && st.st_nlink == 0)
+	if (S_ISREG(st.st_mode) && st.st_nlink == 0 && strncmp(path, "/memfd:", 7) == 0)
 		return true;
 	for (; *writable != NULL; writable++) {
 		const size_t len = strlen(*writable);

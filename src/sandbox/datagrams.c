@@ -84,7 +84,7 @@ static long send_datagram(struct held_socket *held, const struct destinations *d
 			return -EDESTADDRREQ;
 	}
 	result = destinations_check(destinations, &datagram->to, true);
-	if (result != 0)
+	if (result < 0)
 		return result;
 	to = address_from_sockaddr(&datagram->to.ip.any);
 	result = prepare_sender(held, &to);

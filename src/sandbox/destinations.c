@@ -129,9 +129,10 @@ int destinations_check(const struct destinations *destinations, struct endpoint 
 	address = replace_unspecified(to);
 	if (!find_local(&address, &is_local) || !read_cluster(destinations, &cluster))
 		return -ENOBUFS;
-	if ((is_local && socket_table_owns_port(&address, is_udp)) ||
-	    network_allows(&destinations->policy, &cluster, &address, is_local))
+	if (network_allows(&destinations->policy, &cluster, &address, is_local))
 		return 0;
+	if (is_local && socket_table_owns_port(&address, is_udp))
+		return DESTINATION_OWN;
 	report_destination(&destinations->policy, &address, is_udp);
 	/* A program that waits for its own child to listen expects a refusal. */
 	return is_local && !is_udp ? -ECONNREFUSED : -EACCES;

@@ -23,8 +23,11 @@ void destinations_add_services(struct destinations *destinations, char *const *e
 int endpoint_read(const struct caller *caller, uint64_t address, uint32_t len,
                   struct endpoint *ret);
 
-/* Return 0 if the sandbox may send to an IP address, or report the denial and return a negative
- * errno value. An unspecified address in *to is replaced by the loopback address. */
+enum { DESTINATION_OWN = 1 }; /* allowed only while the sandbox itself has the port */
+
+/* Return 0 or DESTINATION_OWN if the sandbox may send to an IP address, or report the denial and
+ * return a negative errno value. An unspecified address in *to is replaced by the loopback address.
+ */
 int destinations_check(const struct destinations *destinations, struct endpoint *to, bool is_udp);
 /* Likewise for binding to an IP address. Without a network, only loopback addresses are allowed. */
 int destinations_check_bind(const struct destinations *destinations, struct endpoint *at);

@@ -158,6 +158,21 @@ static void restrict_attributes(scmp_filter_ctx filter)
 		deny_value(filter, SCMP_SYS(ioctl), 1, (int)attribute_ioctls[i]);
 }
 
+/* Both need only a descriptor that is open for reading. A lease blocks everyone else who opens the
+ * file. The requests of Btrfs and bcachefs put snapshots in a directory without asking Landlock. */
+static void protect_readable_files(scmp_filter_ctx filter)
+{
+	enum { SET_DELEGATION = 1040, IOCTL_TYPE_MASK = 0xff00 };
+	static const uint32_t ioctl_types[] = {0x9400, 0xbc00};
+
+	deny_value(filter, SCMP_SYS(fcntl), 1, F_SETLEASE);
+	deny_value(filter, SCMP_SYS(fcntl), 1, SET_DELEGATION);
+	for (size_t i = 0; i < COUNT(ioctl_types); i++)
+		check(seccomp_rule_add(
+		    filter, SCMP_ACT_ERRNO(EOPNOTSUPP), SCMP_SYS(ioctl), 1,
+		    SCMP_CMP(1, SCMP_CMP_MASKED_EQ, IOCTL_TYPE_MASK, ioctl_types[i])));
+}
+
 /* With these rules, no socket that a process can write to accepts a destination per message. */
 static void restrict_sockets(scmp_filter_ctx filter)
 {
@@ -242,6 +257,7 @@ void filter_load(unsigned abi)
 	deny_value(filter, SCMP_SYS(ioctl), 1, TIOCSTI);
 	restrict_files(filter, abi);
 	restrict_attributes(filter);
+	protect_readable_files(filter);
 	restrict_sockets(filter);
 	protect_supervision(filter);
 	if (abi < SANDBOX_ABI_SCOPES)

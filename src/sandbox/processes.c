@@ -5,6 +5,7 @@
 #include <seccomp.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 enum { LEADERS_MAX = 256, ANCESTORS_MAX = 64 };
@@ -15,10 +16,14 @@ static pid_t leaders[LEADERS_MAX]; /* of emulated groups; 0 if unused */
 static int check_member(pid_t pid)
 {
 	const pid_t group = pid <= 0 ? -1 : getpgid(pid);
+	long process;
 
 	if (group < 0)
 		return -ESRCH;
-	return group == getpid() && process_status(pid, "Tgid") != getpid() ? 0 : -EPERM;
+	process = group == getpid() ? process_status(pid, "Tgid") : getpid();
+	if (process < 0)
+		return -ESRCH;
+	return process == getpid() ? -EPERM : 0;
 }
 
 static bool is_leader(pid_t pid)
@@ -68,6 +73,24 @@ static long signal_group(pid_t group, int signal_number)
 	return result;
 }
 
+/* A caller could delay a continued call until the target's ID belongs to another process. */
+static long send_signal(const struct caller *caller, pid_t target)
+{
+	long result;
+
+	if (target == caller->thread || target == process_status(caller->thread, "Tgid"))
+		return CALL_CONTINUE;
+	if (caller->call == SCMP_SYS(kill))
+		result = kill(target, caller_int(caller, 1));
+	else if (caller->call == SCMP_SYS(tkill))
+		result = syscall(SYS_tkill, target, caller_int(caller, 1));
+	else if (caller->call == SCMP_SYS(tgkill))
+		result = tgkill(target, caller_int(caller, 1), caller_int(caller, 2));
+	else
+		return -EPERM;
+	return result == 0 ? 0 : -errno;
+}
+
 long processes_signal(const struct caller *caller)
 {
 	const pid_t target = caller_int(caller, 0);
@@ -77,7 +100,7 @@ long processes_signal(const struct caller *caller)
 		report_denial("a signal to process %d, which is outside the sandbox; only "
 		              "\"sandbox\": false allows it",
 		              target);
-	return error == 0 ? CALL_CONTINUE : error;
+	return error == 0 ? send_signal(caller, target) : error;
 }
 
 long processes_kill(const struct caller *caller)

@@ -17,6 +17,7 @@ struct listener {
 	int watch;
 	struct endpoint endpoint;
 	bool dual_stack;
+	int type;
 };
 
 static struct {
@@ -146,6 +147,15 @@ static bool is_dual_stack(int fd)
 	return getsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &only_v6, &len) == 0 && only_v6 == 0;
 }
 
+static int socket_type(int fd)
+{
+	int type = -1;
+	socklen_t len = sizeof type;
+
+	(void)getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &len);
+	return type;
+}
+
 /* shutdown() gives up the address without closing the socket, which epoll reports as a hangup. */
 static bool is_listening(const struct listener *listener)
 {
@@ -166,7 +176,8 @@ void socket_table_add_listener(struct held_socket *held)
 {
 	const struct listener listener = {.watch = epoll_create1(EPOLL_CLOEXEC),
 	                                  .endpoint = socket_local_endpoint(held->fd),
-	                                  .dual_stack = is_dual_stack(held->fd)};
+	                                  .dual_stack = is_dual_stack(held->fd),
+	                                  .type = socket_type(held->fd)};
 	struct epoll_event event = {.events = EPOLLHUP};
 
 	for (size_t i = table.n_listeners; i-- > 0;) {
@@ -214,14 +225,14 @@ bool socket_table_owns_port(const union address *to, bool is_udp)
 	return false;
 }
 
-bool socket_table_owns_name(const struct endpoint *name)
+bool socket_table_owns_name(const struct endpoint *name, int client)
 {
 	for (size_t i = 0; i < table.n_listeners; i++) {
 		const struct listener *listener = &table.listeners[i];
 
 		if (listener->endpoint.len == name->len &&
 		    memcmp(&listener->endpoint.local, &name->local, name->len) == 0 &&
-		    is_listening(listener))
+		    listener->type == socket_type(client) && is_listening(listener))
 			return true;
 	}
 	return false;

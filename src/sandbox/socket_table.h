@@ -60,8 +60,9 @@ bool socket_table_sweep(void);
 void socket_table_add_listener(struct held_socket *held);
 /* Return whether the sandbox itself receives what is sent to a normalized address of this host. */
 bool socket_table_owns_port(const union address *to, bool is_udp);
-/* Return whether the sandbox listens on an abstract Unix address. */
-bool socket_table_owns_name(const struct endpoint *name);
+/* Return whether the sandbox listens on an abstract Unix address, as the socket client would
+ * resolve it. Each type of socket has its own names. */
+bool socket_table_owns_name(const struct endpoint *name, int client);
 
 /* Return the address that a socket is bound to. IP addresses are not normalized. */
 struct endpoint socket_local_endpoint(int fd);

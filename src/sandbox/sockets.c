@@ -3,17 +3,21 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/netlink.h>
+#include <poll.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/time.h>
 #include <unistd.h>
 
 #include "sandbox/attributes.h"
 #include "sandbox/datagrams.h"
 
 enum { TYPE_FLAGS = SOCK_NONBLOCK | SOCK_CLOEXEC, THREADS_MAX = 128, STACK_BYTES = 256 << 10 };
+enum { OWN_CONNECT_MS = 400 }; /* twice this is less than TCP's first retransmission timeout */
 
 /* One connect(). It owns its descriptors. */
 struct attempt {
@@ -50,7 +54,7 @@ static int choose_type(int family, int type, int protocol)
 	if (family == AF_UNIX)
 		return type == SOCK_STREAM ? SOCK_STREAM : SOCK_SEQPACKET;
 	if (family == AF_NETLINK)
-		return protocol == NETLINK_ROUTE ? type : -EPROTONOSUPPORT;
+		return protocol == NETLINK_ROUTE && type >= 0 ? type : -EPROTONOSUPPORT;
 	if (family != AF_INET && family != AF_INET6)
 		return -EAFNOSUPPORT;
 	if ((type == SOCK_STREAM && (protocol == 0 || protocol == IPPROTO_TCP)) ||
@@ -158,6 +162,9 @@ long sockets_listen(const struct caller *caller, const struct destinations *dest
 
 	if (held == NULL)
 		return result_without_socket(caller, 0);
+	/* It may report a port that it has lost, and the kernel would then bind it unchecked. */
+	if (held->connecting && held->family != AF_UNIX)
+		return -EINVAL;
 	at = socket_local_endpoint(held->fd);
 	if ((held->family == AF_INET || held->family == AF_INET6) && address_port(&at.ip) == 0)
 		result = bind_ip(held, destinations, &at);
@@ -179,7 +186,7 @@ static int check_unix(const struct destinations *destinations, struct attempt *a
 	if (to->local.sun_family != AF_UNIX || to->len > sizeof to->local)
 		return -EINVAL;
 	if (path[0] == '\0') {
-		if (socket_table_owns_name(to))
+		if (socket_table_owns_name(to, attempt->fd))
 			return 0;
 		report_denial("connecting to the abstract socket @%.107s; only \"sandbox\": false "
 		              "allows it",
@@ -238,6 +245,45 @@ static bool start_thread(struct attempt *attempt)
 	return started;
 }
 
+static void on_alarm(int signal_number)
+{
+	(void)signal_number;
+}
+
+/* The caller shares the socket's flags and timeouts, so only a signal reliably ends the wait. */
+static long connect_briefly(int fd, const struct endpoint *to)
+{
+	const struct timeval interval = {.tv_usec = OWN_CONNECT_MS * 1000L};
+	sigset_t alarm_only;
+	long result;
+
+	(void)sigemptyset(&alarm_only);
+	(void)sigaddset(&alarm_only, SIGALRM);
+	(void)sigaction(SIGALRM, &(struct sigaction){.sa_handler = on_alarm}, NULL);
+	(void)pthread_sigmask(SIG_UNBLOCK, &alarm_only, NULL);
+	(void)setitimer(ITIMER_REAL, &(struct itimerval){interval, interval}, NULL);
+	result = result_of(connect(fd, &to->ip.any, to->len));
+	(void)setitimer(ITIMER_REAL, &(struct itimerval){{0, 0}, {0, 0}}, NULL);
+	(void)pthread_sigmask(SIG_BLOCK, &alarm_only, NULL);
+	return result;
+}
+
+/* An attempt that stayed pending would reach whichever process listens on the port next. */
+static long connect_to_own_port(int fd, const struct endpoint *to)
+{
+	const long result = connect_briefly(fd, to);
+	struct endpoint peer = {.len = sizeof peer.storage};
+
+	if (result != -EINPROGRESS && result != -EINTR)
+		return result;
+	if (result == -EINPROGRESS)
+		(void)poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, OWN_CONNECT_MS);
+	if (getpeername(fd, &peer.ip.any, &peer.len) == 0)
+		return result == -EINTR ? 0 : result;
+	(void)connect(fd, &(struct sockaddr){.sa_family = AF_UNSPEC}, sizeof(struct sockaddr));
+	return -ECONNREFUSED;
+}
+
 /* A caller that clears O_NONBLOCK at the wrong moment delays only its own sandbox. */
 static long connect_stream(const struct caller *caller, const struct destinations *destinations,
                            struct held_socket *held, const struct endpoint *to)
@@ -254,11 +300,15 @@ static long connect_stream(const struct caller *caller, const struct destination
 		error = check_unix(destinations, attempt);
 	else
 		error = destinations_check(destinations, &attempt->to, false);
+	if (error >= 0)
+		socket_table_watch(held);
 	if (error != 0) {
+		const long result =
+		    error == DESTINATION_OWN ? connect_to_own_port(held->fd, &attempt->to) : error;
+
 		free_attempt(attempt);
-		return error;
+		return result;
 	}
-	socket_table_watch(held);
 	if ((fcntl(held->fd, F_GETFL) & O_NONBLOCK) != 0) {
 		run_attempt(attempt);
 	} else if (!start_thread(attempt)) {

@@ -54,10 +54,18 @@ s = udp(); s.bind(('127.0.0.53', 53)); threading.Thread(target=serve, args=[s], 
 """
 # The second connection waits until the first is accepted, which happens only after more supervised calls.
 SLOW_CONNECTION = """
-server = socket.create_server(('127.0.0.1', 0), backlog=0); first = socket.create_connection(server.getsockname())
-second = socket.socket(); thread = threading.Thread(target=second.connect, args=[server.getsockname()]); thread.start()
-while second.getsockname()[1] == 0 and thread.is_alive(): os.utime('.')
+server, first, second = (socket.socket(socket.AF_UNIX) for _ in range(3))
+server.bind('slow'); server.listen(0); first.connect('slow')
+thread = threading.Thread(target=second.connect, args=['slow']); thread.start()
+while len(os.listdir('/proc/%d/task' % os.getppid())) == 1 and thread.is_alive(): os.utime('.')
 os.utime('.'); server.accept(); thread.join(); second.getpeername()
+"""
+# The kernel repeats a SYN that a full queue has dropped, and by then another process may listen on the port.
+PENDING_CONNECTION = """
+server = socket.create_server(('127.0.0.1', 0), backlog=0); first = socket.create_connection(server.getsockname())
+__import__('select').select([server], [], [], 20)
+second = socket.socket(); second.setblocking(False); second.connect_ex(server.getsockname()); server.close()
+if second.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] != 2: raise OSError('not in SYN_SENT')
 """
 GRANTS = {
     "default": {},
@@ -127,7 +135,10 @@ def test_instances_are_isolated():
                  "libc = ctypes.CDLL(None); libc.shmctl(libc.shmget(0, 1, 0o600), 0, None) == 0 or open('/absent')",
                  f"os.setxattr('{file}', 'user.a', b'b')", f"syscall(452, -100, b'{file}', 0o640, 0)",
                  f"os.chmod('{node.data}/control.secret', 0o600)", "os.kill(os.getppid(), signal.SIGURG)",
-                 f"socket.create_server(('127.0.0.1', {PORT})).close()"]
+                 f"socket.create_server(('127.0.0.1', {PORT})).close()", PENDING_CONNECTION,
+                 "with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as s: s.bind('\\0alice'); s.listen(); unix('\\0alice')",
+                 "open('leased', 'w').close(); fcntl.fcntl(open('leased'), fcntl.F_SETLEASE, fcntl.F_WRLCK)",
+                 "try: fcntl.ioctl(0, 0x50009401)\nexcept OSError as e: e.errno == 25 or open('/absent')"]  # a Btrfs snapshot
         check(alice, "default", allowed=own)
         check(bob, "default", denied=own + never + ["open('/proc/%d/mem' % os.getppid(), 'rb')"])
         check(bob, "control", allowed=own + [code for code in never if "452" not in code])
