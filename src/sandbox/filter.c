@@ -238,6 +238,18 @@ static void restrict_indirect_signals(scmp_filter_ctx filter)
 	deny_value(filter, SCMP_SYS(ioctl), 1, SIOCSPGRP);
 }
 
+/* One call could take a whole file system before the disk monitor looks. posix_fallocate() falls
+ * back to writing. */
+static void deny_preallocation(scmp_filter_ctx filter)
+{
+	/* FS_IOC_RESVSP, FS_IOC_RESVSP64 and FS_IOC_ZERO_RANGE, which no public header defines. */
+	static const int requests[] = {0x40305828, 0x4030582a, 0x40305839};
+
+	deny(filter, SCMP_SYS(fallocate), EOPNOTSUPP);
+	for (size_t i = 0; i < COUNT(requests); i++)
+		deny_value(filter, SCMP_SYS(ioctl), 1, requests[i]);
+}
+
 void filter_load(unsigned abi)
 {
 	const struct scmp_arg_cmp sets_foreign_limit[] = {{0, SCMP_CMP_NE, 0, 0},
@@ -256,6 +268,7 @@ void filter_load(unsigned abi)
 	deny_value(filter, SCMP_SYS(ioprio_set), 0, IOPRIO_WHO_USER);
 	deny_value(filter, SCMP_SYS(ioctl), 1, TIOCSTI);
 	restrict_files(filter, abi);
+	deny_preallocation(filter);
 	restrict_attributes(filter);
 	protect_readable_files(filter);
 	restrict_sockets(filter);

@@ -148,6 +148,8 @@ def test_disk_quota():
         gone = alice.call("a_run", code="open('gone', 'wb').write(bytes(1 << 20)); result = os.path.abspath('gone')")[3:]
         assert team.User(node, "eve").initialize().call("a_run", code=f"[os.open('{gone}', os.O_PATH) for _ in range(200)]") == "ok "
         alice.call("a_run", code="os.remove('gone')")
+        allocate = "file = open('big', 'w'); result = ctypes.CDLL(None).fallocate(file.fileno(), 0, *map(ctypes.c_long, (0, 1)))"
+        assert alice.call("a_run", code=allocate) == "ok -1"
         for number, code in enumerate([FILL, HOLD, BURY, HIDE, SCATTER]):
             assert "exceeded the disk quota" in until_killed(node, f"user{number}", code), code
             wait_until(is_freed, 30, "the space is freed")
@@ -179,6 +181,8 @@ def test_missing_grants_are_explained():
         alice = team.User(node, "alice").initialize()
         alice.call("granted_run", code=f"subprocess.run(['touch', '{docs}/new'])")
         wait_until(lambda: lab.log.grep(f"granted: .*denied access to {docs}/new; .* sandbox.write"), 30, "the log names it")
+        wait_until(lambda: f'"last_denial": "access to {docs}/new' in team.admin(node, "upstreams", "--json"), 30,
+                   "the status names it")
         error = {"isError": True, "content": [{"type": "text", "text": f"EACCES: permission denied, open '{docs}/file'"}]}
         alice.request("tools/call", name="a_run", arguments={"code": (
             f"import json, __main__\nprint(json.dumps(dict(jsonrpc='2.0', id=__main__.message['id'], result={error})), flush=True)")})
