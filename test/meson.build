@@ -64,7 +64,7 @@ python_tests = [
   ['gateway', 'area-gateway', parallel, ['audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
     'gateway_config', 'gateway_http', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
     'admin_tools', 'oauth', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
-    'user_faults', 'sandbox_limits',
+    'user_faults', 'sandbox_host', 'sandbox_limits',
     'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'forwarding', 'gateway_nodes', 'mcp', 'quick_start',
     'restart', 'retries', 'stdio', 'tls', 'telemetry']],

@@ -65,6 +65,7 @@ struct upstream_stats {
 	uint32_t calls;     /* calls in flight */
 	uint64_t restarts;  /* restarts after unexpected termination */
 	bool stdio;         /* it runs as processes, to which the following fields apply */
+	bool sandboxed;
 	uint32_t processes_max;      /* limit for this upstream on this node */
 	uint32_t queued;             /* instances waiting to start */
 	uint64_t memory;             /* bytes used by its process trees */

@@ -63,5 +63,6 @@ bool sandbox_options_init(const struct node_config *config, struct upstream_sand
 	                                      .node = config->node_name,
 	                                      .homes = config->upstream_home_dir,
 	                                      .protected_paths = paths};
+	ret->problem = sandbox_host_problem(ret->abi);
 	return ok;
 }

@@ -62,8 +62,9 @@ enum sandbox_item {
  * kernel lacks Landlock or seccomp filters, or if a system call filter denies them. */
 unsigned sandbox_abi(unsigned limit);
 
-/* Return NULL if this host can run the supervisor, or else a static description of the cause. */
-const char *sandbox_supervisor_problem(void);
+/* Return NULL if this host can enforce the sandbox, or else a static text with the cause and its
+ * fix. abi is the result of sandbox_abi(). */
+const char *sandbox_host_problem(unsigned abi);
 
 /* Move path, which is on the same file system, into an expired entry of the directory homes, so
  * that the next sweep deletes it from inside a sandbox. Does nothing on failure. Blocks on disk

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/seccomp.h>
 #include <poll.h>
 #include <seccomp.h>
 #include <signal.h>
@@ -12,7 +11,6 @@
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/syscall.h>
-#include <sys/uio.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -30,26 +28,6 @@ union descriptor_message {
 	struct cmsghdr header;
 	char bytes[CMSG_SPACE(sizeof(int))];
 };
-
-const char *sandbox_supervisor_problem(void)
-{
-	const uint32_t action = SECCOMP_RET_USER_NOTIF;
-	char scope = '0';
-	char copy;
-	const struct iovec from = {&scope, 1};
-	const struct iovec to = {&copy, 1};
-	const int fd = open("/proc/sys/kernel/yama/ptrace_scope", O_RDONLY | O_CLOEXEC);
-
-	if (fd >= 0) {
-		(void)!read(fd, &scope, 1);
-		(void)close(fd);
-	}
-	if (syscall(SYS_seccomp, SECCOMP_GET_ACTION_AVAIL, 0, &action) != 0)
-		return "seccomp user notification is not available";
-	if (process_vm_readv(getpid(), &to, 1, &from, 1, 0) != 1)
-		return "the process_vm_readv system call is not available";
-	return scope > '1' ? "kernel.yama.ptrace_scope is greater than 1" : NULL;
-}
 
 /* --- Supervising ----------------------------------------------------------------------------- */
 

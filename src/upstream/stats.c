@@ -62,6 +62,7 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 	                              catalog_count(entries, CATALOG_TEMPLATE));
 	stats->prompts = (uint32_t)catalog_count(entries, CATALOG_PROMPT);
 	stats->conflicts = up->conflicts;
+	stats->sandboxed = up->config->sandbox != NULL;
 	output_history_report(up->output, stats);
 	process_pool_get_stats(up, stats);
 	package_get_stats(up->package, stats);

@@ -116,6 +116,11 @@ def test_calls(boxes):
         assert boxes.inspect(name)["HostConfig"]["ReadonlyRootfs"]
 
 
+def test_doctor(boxes):
+    """the sandbox withstands doctor's attacks in the container"""
+    boxes.expect("docker exec mcp1 erlmcp-admin doctor --json || true", "a test process in the sandbox failed to read a file")
+
+
 def test_owner_failure(boxes):
     """a client fails over when the owner of its upstream process is killed"""
     client = Client(boxes)

@@ -159,11 +159,15 @@ cat >/etc/erlmcp/mcp.json <<'END'
 {"mcpServers": {"probe": {"command": "sh", "args": ["-c",
   "cat /etc/erlmcp/erlmcp.env /var/lib/erlmcp/written; kill -URG $PPID; touch ~/file && echo at $HOME >&2; sleep 600"]}}}
 END
+cat >/etc/systemd/system/erlmcp.service.d/doctor.conf <<'END'
+[Service]
+ExecStartPre=-/bin/sh -c 'for _ in 1 2 3; do /opt/erlmcp/bin/erlmcp-admin doctor --json | grep -o "in the sandbox [^}]*" && break; done'
+END
 chmod 644 /etc/erlmcp/mcp.json /var/lib/erlmcp/written
 systemctl daemon-reload
 systemctl enable --now erlmcp
 await "journalctl -q -u erlmcp -o cat | grep 'probe: .*: at '"
-journalctl -q -u erlmcp -o cat | grep 'MCP server probe'
+journalctl -q -u erlmcp -o cat | grep -E 'MCP server probe|^in the sandbox'
 dpkg --no-triggers -P erlmcp
 report purged
 test ! -e /etc/systemd/system/multi-user.target.wants/erlmcp.service && echo not enabled
@@ -173,6 +177,7 @@ EXPECTED = ("started: active 0", "environment ERLANG_COOKIE", "{ok",
             "etc/erlmcp/written: Read-only file system", "after the watchdog: 1",
             "after a kill: 1", "erlmcp stop: inactive 0",
             "systemctl stop: inactive 0", "misconfigured: failed 78",
+            "in the sandbox failed to read a file",
             "erlmcp.env: Permission denied", "written: Permission denied", "kill: Operation not permitted",
             ": at /var/cache/erlmcp/homes/", "purged: inactive", "not enabled")
 

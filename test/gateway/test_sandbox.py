@@ -117,7 +117,7 @@ def check_confinement(abi):
         for code in cases:
             assert alice.call("control_run", code=code) == "ok ", code
         wait_until(lambda: lab.log.grep("greedy: .*data1/raft is protected"), 30, "the grant is refused")
-        assert f"Landlock ABI {abi or KERNEL_ABI}" in node.run("erlmcp-admin", "doctor").stdout
+        wait_until(lambda: f"with Landlock ABI {abi or KERNEL_ABI}" in node.run("erlmcp-admin", "doctor").stdout, 60, "doctor passes")
 
 
 def test_confinement_on_debian_12():
@@ -160,7 +160,7 @@ def test_without_landlock():
         for name in malformed:
             assert lab.log.grep(f'{name}: skipping this upstream: ("sandbox"(.network)? (must|can)|expected an array)'), name
         assert lab.log.grep('plain: skipping this upstream: .*Landlock is not available.*"sandbox": false')
-        assert "Landlock is not available" in lab.nodes[0].run("erlmcp-admin", "doctor").stdout
+        assert "Landlock is not available" in lab.nodes[0].run("erlmcp-admin", "doctor", "--json").stdout
 
 
 def test_private_homes():

@@ -23,6 +23,8 @@
 #include "cmd/admin/upstreams.h"
 #include "feature/feature.h"
 #include "node/features.h"
+#include "sandbox/probe.h"
+#include "sandbox/sandbox.h"
 
 enum {
 	COMMANDS_MAX = 64,
@@ -245,6 +247,10 @@ int main(int argc, char **argv)
 	struct cli c = {.program = "erlmcp-admin", .help = &pages};
 	const struct feature *feature;
 
+	if (argc > 0 && strcmp(argv[0], SANDBOX_LAUNCHER) == 0)
+		sandbox_launcher_main(argv);
+	if (argc == 2 && strcmp(argv[1], SANDBOX_PROBE_OPTION) == 0)
+		sandbox_probe_main();
 	node_register_features();
 	add_commands(core_commands, core_subcommands);
 	for (size_t i = 0; (feature = feature_at(i)) != NULL; i++)

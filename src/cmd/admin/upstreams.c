@@ -172,6 +172,8 @@ static void print_node_row(struct formatter *p, const char *node, const json_t *
 	}
 	print_call_errors(p, u);
 	print_pool(b, u);
+	if (json_is_false(json_object_get(u, "sandboxed")))
+		buf_printf(b, "      sandbox: off, so it has full access to this node\n");
 	print_package(p, u);
 }
 

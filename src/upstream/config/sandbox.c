@@ -123,15 +123,14 @@ enum status upstream_read_sandbox_config(struct upstream_config *config, char *r
 		else if (st == ST_OK)
 			st = read_paths(config, key, list, reason);
 	}
-	if (st == ST_OK && options->abi == 0)
-		return upstream_config_error(reason,
-		                             "cannot sandbox this upstream: Landlock is not "
-		                             "available. It needs Linux 5.13 or "
-		                             "later with Landlock enabled, and the landlock_* and "
-		                             "seccomp system calls. To run "
-		                             "the upstream with full access to this node, set "
-		                             "\"sandbox\": false in its entry",
-		                             "");
+	if (st == ST_OK && options->problem != NULL) {
+		(void)snprintf(
+		    reason, UPSTREAM_REASON_MAX,
+		    "cannot sandbox this upstream: %s. Otherwise, set \"sandbox\": false "
+		    "in its entry to run it with full access to this node",
+		    options->problem);
+		return ST_INVALID;
+	}
 	return config->sandbox == NULL ? ST_NOMEM : st;
 }
 

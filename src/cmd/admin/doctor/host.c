@@ -10,10 +10,12 @@
 #include <unistd.h>
 
 #include "cli/format.h"
+#include "cli/remote.h"
 #include "cmd/admin/doctor/internal.h"
 #include "node/config_check.h"
 #include "node/sandbox_options.h"
 #include "os/lockfile.h"
+#include "sandbox/probe.h"
 #include "sandbox/sandbox.h"
 
 enum {
@@ -396,17 +398,30 @@ void doctor_check_limits(struct doctor *d)
 
 /* --- Sandbox --------------------------------------------------------------------------------- */
 
-static void report_enforcement(struct doctor *d, unsigned abi)
+static void report_enforcement(struct doctor *d, unsigned abi, bool has_upstreams)
 {
-	doctor_report(
-	    d, DOCTOR_OK, NULL,
-	    "Landlock ABI %u and seccomp protect the node's files, secrets, memory, resource "
-	    "limits and control socket from upstreams",
-	    abi);
-	doctor_report(d, DOCTOR_OK, NULL, "not restricted: the network, file modes and times%s%s",
-	              abi < SANDBOX_ABI_SOCKETS ? ", other programs' Unix sockets" : "",
-	              abi < SANDBOX_ABI_SCOPES ? ", signals (the node is shielded only in part)"
-	                                       : "");
+	char text[SANDBOX_PROBE_TEXT_MAX];
+	const enum sandbox_probe_result result = sandbox_probe_run(abi, text);
+	const int level = has_upstreams ? DOCTOR_FAILURE : DOCTOR_WARNING;
+
+	if (result == SANDBOX_PROBE_BLOCKED)
+		doctor_report(
+		    d, DOCTOR_OK, NULL,
+		    "with Landlock ABI %u and seccomp, a test process in the sandbox failed "
+		    "to %s outside it",
+		    abi, text);
+	else if (result == SANDBOX_PROBE_OPEN)
+		doctor_report(d, level, "run no untrusted upstreams on this host, and report this",
+		              "a test process in the sandbox was able to %s outside it", text);
+	else if (result == SANDBOX_PROBE_BROKEN)
+		doctor_report(d, level,
+		              "meet the requirements in doc/guides/sandbox.md, or set \"sandbox\": "
+		              "false for each stdio upstream",
+		              "cannot run a test process in the sandbox: %s", text);
+	else
+		doctor_report(d, DOCTOR_WARNING,
+		              "run doctor where /tmp and the loopback interface work",
+		              "the sandbox was not tested: %s", text);
 	if (abi < SANDBOX_ABI_RENAME)
 		doctor_report(d, DOCTOR_WARNING, "upgrade to Linux 5.19 or later",
 		              "sandboxed upstreams cannot move files between directories");
@@ -421,20 +436,38 @@ static bool node_runs_as_root(const struct node_config *v)
 	return (stat(path, &st) == 0 ? st.st_uid : geteuid()) == 0;
 }
 
+/* The running node is the authority, as its settings may differ from this shell's. */
+static void report_opt_outs(struct doctor *d, int level)
+{
+	json_t *status = remote_local_status(d->cli);
+	const json_t *upstream;
+	size_t i;
+
+	json_array_foreach (json_object_get(status, "upstreams"), i, upstream) {
+		if (json_is_false(json_object_get(upstream, "sandboxed")))
+			doctor_report(
+			    d, level,
+			    level == DOCTOR_OK ? NULL
+			                       : "unless you trust it and all its users, set "
+			                         "\"sandbox\": true in its entry",
+			    "upstream %s runs without the sandbox, with full access to this node",
+			    json_get_str(upstream, "name"));
+	}
+	json_decref(status);
+}
+
 void doctor_check_sandbox(struct doctor *d)
 {
 	const struct node_config *v = &d->cli->config.values;
 	const unsigned abi = sandbox_abi(v->upstream_sandbox_abi_max);
 	const bool has_upstreams = v->mcp_servers_file[0] != '\0';
+	const char *problem = sandbox_host_problem(abi);
 
-	if (abi == 0)
-		doctor_report(d, has_upstreams ? DOCTOR_WARNING : DOCTOR_OK,
-		              has_upstreams
-		                  ? "use Linux 5.13 or later with Landlock enabled, and allow "
-		                    "the landlock_* and seccomp system calls"
-		                  : NULL,
-		              "Landlock is not available: stdio upstreams can run only without the "
-		              "sandbox (\"sandbox\": false)");
+	if (problem != NULL)
+		doctor_report(
+		    d, has_upstreams ? DOCTOR_WARNING : DOCTOR_OK,
+		    has_upstreams ? "until then, a stdio upstream needs \"sandbox\": false" : NULL,
+		    "this host cannot sandbox upstreams: %s", problem);
 	else if (!sandbox_is_default(v))
 		doctor_report(
 		    d, DOCTOR_OK, NULL,
@@ -442,11 +475,12 @@ void doctor_check_sandbox(struct doctor *d)
 		    "a \"sandbox\" key",
 		    abi);
 	else
-		report_enforcement(d, abi);
-	if (abi > 0 && has_upstreams && sandbox_is_default(v) && node_runs_as_root(v))
-		doctor_report(
-		    d, DOCTOR_WARNING, "run the node as an unprivileged user",
-		    "the node runs as root: upstreams have no capabilities, but can change the "
-		    "modes of root's files%s",
-		    abi < SANDBOX_ABI_SOCKETS ? " and use the sockets of systemd or Docker" : "");
+		report_enforcement(d, abi, has_upstreams);
+	if (has_upstreams && d->node_up)
+		report_opt_outs(d, sandbox_is_default(v) ? DOCTOR_WARNING : DOCTOR_OK);
+	if (problem == NULL && has_upstreams && sandbox_is_default(v) && node_runs_as_root(v))
+		doctor_report(d, DOCTOR_WARNING, "run the node as an unprivileged user",
+		              "the node runs as root: upstreams have no capabilities, but they own "
+		              "root's files, and the "
+		              "kernel does not limit their number of processes");
 }

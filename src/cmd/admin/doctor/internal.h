@@ -75,7 +75,7 @@ void doctor_check_alarms(struct doctor *d);
  * results to d->findings. */
 void doctor_check_limits(struct doctor *d);
 
-/* Report what the kernel enforces in the sandbox of upstream processes. Adds the results to
+/* Test the sandbox of upstream processes by attacking it from the inside. Adds the results to
  * d->findings. */
 void doctor_check_sandbox(struct doctor *d);
 
