@@ -10,16 +10,21 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "sandbox/held_files.h"
 #include "sandbox/sandbox.h"
 
 enum {
 	POLL_INTERVAL_MS = 50,
 	RELEASE_POLLS = 40,     /* to wait for the kernel to free an offender's files */
+	EXIT_POLLS = 200,       /* to wait for the node to kill a suspect */
+	SETTLE_POLLS = 10,      /* to wait for space after that */
+	VAIN_STOPS_MAX = 2,     /* before missing space is written off */
 	MEASURE_GRACE_S = 2,    /* how long a measurement may take while the reserve is in use */
 	MEASURE_BATCH = 1024,   /* files between two checks of the reserve */
 	DROP_DIVISOR = 8,       /* measure when this fraction of the free space has been used */
@@ -38,14 +43,21 @@ struct home {
 	char id[NAME_MAX + 1];
 	char owner[OWNER_SIZE];
 	uint64_t used[RESOURCES];
+	bool is_too_deep; /* it could hide any amount */
+	struct held_files held;
+	pid_t suspect; /* a process that may hide files, or 0 */
 };
 
 struct monitor {
 	char root[PATH_MAX]; /* canonical */
 	uint64_t free[RESOURCES];
-	uint64_t reserve[RESOURCES];    /* 0 if the file system does not limit the resource */
-	uint64_t baseline[RESOURCES];   /* the most that was free since the last measurement */
-	bool reserve_intact[RESOURCES]; /* it has been free since all instances were last stopped */
+	uint64_t reserve[RESOURCES];   /* 0 if the file system does not limit the resource */
+	uint64_t baseline[RESOURCES];  /* the most that was free since the last measurement */
+	uint64_t recovered[RESOURCES]; /* likewise since all instances were last stopped */
+	uint64_t capacity[RESOURCES];  /* the most that was either free or found in homes */
+	uint64_t left[RESOURCES];      /* free at the last measurement */
+	uint64_t missing[RESOURCES];   /* the part of capacity that was then neither */
+	unsigned vain_stops;           /* consecutive stops of suspects that freed too little */
 	time_t measuring_since_s;
 	struct home *homes;
 	size_t n_homes;
@@ -82,8 +94,8 @@ static void read_free_space(struct monitor *monitor)
 			monitor->reserve[i] = reserve_max[i];
 		if (monitor->free[i] > monitor->baseline[i])
 			monitor->baseline[i] = monitor->free[i];
-		if (monitor->free[i] > 2 * monitor->reserve[i])
-			monitor->reserve_intact[i] = true;
+		monitor->recovered[i] = MAX(monitor->recovered[i], monitor->free[i]);
+		monitor->capacity[i] = MAX(monitor->capacity[i], monitor->free[i]);
 	}
 }
 
@@ -99,14 +111,23 @@ static bool needs_measurement(const struct monitor *monitor)
 	return false;
 }
 
-/* A process can hold space that no measurement finds, such as a deleted file that it has mapped or
- * sent over a socket. Only its exit frees that. */
+/* If stopping all instances did not free twice the reserve, half of what it left is defended. On a
+ * disk that is full anyway, stopping them again would not help. */
+static bool is_reserve_in_use(const struct monitor *monitor, enum resource resource)
+{
+	const uint64_t recovered = monitor->recovered[resource];
+
+	return recovered > monitor->reserve[resource] / DROP_DIVISOR &&
+	       monitor->free[resource] < MIN(monitor->reserve[resource], recovered / 2);
+}
+
+/* The last resort against space that cannot be traced to any process. */
 static void defend_reserve(struct monitor *monitor)
 {
 	for (int i = 0; i < RESOURCES; i++) {
-		if (!monitor->reserve_intact[i] || monitor->free[i] >= monitor->reserve[i])
+		if (!is_reserve_in_use(monitor, (enum resource)i))
 			continue;
-		monitor->reserve_intact[i] = false;
+		monitor->recovered[i] = monitor->free[i];
 		(void)dprintf(STDOUT_FILENO,
 		              DISK_MONITOR_EVERYONE
 		              " the disk of upstream_home_dir is almost out of %s\n",
@@ -160,8 +181,8 @@ static void measure_home(struct monitor *monitor, struct home *home)
 		if (file->fts_info == FTS_DP || file->fts_info == FTS_NS ||
 		    file->fts_info == FTS_ERR)
 			continue;
-		if (file->fts_pathlen > PATH_LENGTH_MAX) { /* it could hide any amount */
-			home->used[BYTES] += monitor->baseline[BYTES] + monitor->reserve[BYTES];
+		if (file->fts_pathlen > PATH_LENGTH_MAX) {
+			home->is_too_deep = true;
 			break;
 		}
 		if (file->fts_info == FTS_D)
@@ -211,6 +232,8 @@ static void list_homes(struct monitor *monitor)
 	DIR *stream = opendir(monitor->root);
 	const struct dirent *item;
 
+	for (size_t i = 0; i < monitor->n_homes; i++)
+		held_files_close(&monitor->homes[i].held);
 	monitor->n_homes = 0;
 	while (stream != NULL && (item = readdir(stream)) != NULL) {
 		struct home home = {0};
@@ -232,71 +255,71 @@ static void list_homes(struct monitor *monitor)
 		(void)closedir(stream);
 }
 
-static struct home *find_home_of(const struct monitor *monitor, const char *path)
+/* Return the home of the next sandboxed process in a listing of /proc, or NULL at its end. */
+static struct home *next_process(const struct monitor *monitor, DIR *processes, pid_t *ret_pid)
 {
-	const size_t len = strlen(monitor->root);
+	const struct dirent *item;
+	char id[NAME_MAX + 1];
 
-	if (strncmp(path, monitor->root, len) != 0 || path[len] != '/')
-		return NULL;
-	for (size_t i = 0; i < monitor->n_homes; i++) {
-		const char *id = monitor->homes[i].id;
-
-		if (strncmp(path + len + 1, id, strlen(id)) == 0 &&
-		    path[len + 1 + strlen(id)] == '/')
-			return &monitor->homes[i];
+	while (processes != NULL && (item = readdir(processes)) != NULL) {
+		*ret_pid = (pid_t)strtol(item->d_name, NULL, 10);
+		if (*ret_pid <= 0 || !held_files_find_home(monitor->root, *ret_pid, id))
+			continue;
+		for (size_t i = 0; i < monitor->n_homes; i++) {
+			if (strcmp(monitor->homes[i].id, id) == 0)
+				return &monitor->homes[i];
+		}
 	}
 	return NULL;
 }
 
-/* Any process can open any file with O_PATH. The link of such a descriptor has no permissions. */
-static bool is_open_for_io(int descriptors, const char *number)
+/* The free space changes during a measurement. Each result takes the value from before or after it
+ * that accuses nobody falsely. */
+static void balance_measurement(struct monitor *monitor, enum resource resource,
+                                uint64_t free_before)
 {
-	struct stat st;
+	uint64_t measured = 0;
+	uint64_t accounted;
 
-	return fstatat(descriptors, number, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
-	       (st.st_mode & S_IRWXU) != 0;
-}
-
-/* Charge the deleted files that a process has open to the homes that they were in. */
-static void measure_deleted_files(const struct monitor *monitor, const char *pid)
-{
-	char path[PATH_MAX];
-	const struct dirent *item;
-	DIR *stream;
-
-	(void)snprintf(path, sizeof path, "/proc/%s/fd", pid);
-	stream = opendir(path);
-	while (stream != NULL && (item = readdir(stream)) != NULL) {
-		const ssize_t len = readlinkat(dirfd(stream), item->d_name, path, sizeof path - 1);
-		struct home *home;
-		struct stat st;
-
-		path[len > 0 ? len : 0] = '\0';
-		home = find_home_of(monitor, path);
-		if (home != NULL && is_open_for_io(dirfd(stream), item->d_name) &&
-		    fstatat(dirfd(stream), item->d_name, &st, 0) == 0 && st.st_nlink == 0)
-			charge(home, &st);
-	}
-	if (stream != NULL)
-		(void)closedir(stream);
+	for (size_t i = 0; i < monitor->n_homes; i++)
+		measured += monitor->homes[i].used[resource];
+	monitor->left[resource] = MAX(free_before, monitor->free[resource]);
+	accounted = measured + monitor->left[resource];
+	monitor->missing[resource] = MAX(monitor->capacity[resource], accounted) - accounted;
+	monitor->capacity[resource] =
+	    MAX(monitor->capacity[resource], measured + MIN(free_before, monitor->free[resource]));
 }
 
 static void measure(struct monitor *monitor)
 {
-	DIR *processes = opendir("/proc");
-	const struct dirent *item;
+	uint64_t free_before[RESOURCES];
+	struct home *home;
+	DIR *processes;
+	pid_t pid;
 
 	monitor->measuring_since_s = now_s();
+	memcpy(free_before, monitor->free, sizeof free_before);
 	memcpy(monitor->baseline, monitor->free, sizeof monitor->baseline);
 	list_homes(monitor);
 	for (size_t i = 0; i < monitor->n_homes; i++)
 		measure_home(monitor, &monitor->homes[i]);
-	while (processes != NULL && (item = readdir(processes)) != NULL) {
-		if (item->d_name[0] >= '1' && item->d_name[0] <= '9')
-			measure_deleted_files(monitor, item->d_name);
-	}
+	processes = opendir("/proc");
+	while ((home = next_process(monitor, processes, &pid)) != NULL)
+		held_files_add(&home->held, monitor->root, pid);
 	if (processes != NULL)
 		(void)closedir(processes);
+	for (size_t i = 0; i < monitor->n_homes; i++) {
+		monitor->homes[i].used[BYTES] += monitor->homes[i].held.bytes;
+		monitor->homes[i].used[INODES] += monitor->homes[i].held.count;
+	}
+	read_free_space(monitor);
+	for (int i = 0; i < RESOURCES; i++)
+		balance_measurement(monitor, (enum resource)i, free_before[i]);
+	for (size_t i = 0; i < monitor->n_homes; i++) {
+		if (monitor->homes[i].is_too_deep)
+			monitor->homes[i].used[BYTES] +=
+			    monitor->baseline[BYTES] + monitor->reserve[BYTES];
+	}
 }
 
 /* --- Enforcement ----------------------------------------------------------------------------- */
@@ -325,18 +348,94 @@ static const struct home *find_largest(const struct monitor *monitor, enum resou
 	return largest;
 }
 
-/* Returns true if an owner was over its quota. One that holds less than the reserve is not the
- * cause of a shortage. */
+/* An owner that holds less than the reserve is not the cause of a shortage. */
+static bool is_over_quota(const struct monitor *monitor, enum resource resource, uint64_t total)
+{
+	return monitor->reserve[resource] != 0 && total > monitor->left[resource] &&
+	       total >= monitor->reserve[resource];
+}
+
+/* Report the owners of the processes that may hide files. Returns true if there are any. */
+static bool report_suspects(struct monitor *monitor)
+{
+	const time_t deadline_s = now_s() + MEASURE_GRACE_S;
+	DIR *processes = opendir("/proc");
+	bool found = false;
+	struct home *home;
+	pid_t pid;
+
+	while (now_s() <= deadline_s && (home = next_process(monitor, processes, &pid)) != NULL) {
+		if (home->suspect != 0 || !held_files_may_hide(&home->held, monitor->root, pid))
+			continue;
+		home->suspect = pid;
+		found = true;
+		(void)dprintf(STDOUT_FILENO,
+		              "%s the disk of upstream_home_dir is filling up, and its user holds "
+		              "deleted files that the disk quota cannot measure\n",
+		              home->owner);
+	}
+	if (processes != NULL)
+		(void)closedir(processes);
+	return found;
+}
+
+static bool is_suspect_running(const struct monitor *monitor)
+{
+	char id[NAME_MAX + 1];
+
+	for (size_t i = 0; i < monitor->n_homes; i++) {
+		if (monitor->homes[i].suspect != 0 &&
+		    held_files_find_home(monitor->root, monitor->homes[i].suspect, id))
+			return true;
+	}
+	return false;
+}
+
+/* Returns false if less than expected is free after the suspects have exited. */
+static bool wait_for_space(struct monitor *monitor, enum resource resource, uint64_t expected)
+{
+	for (int polls = 0, settled = 0; polls < EXIT_POLLS && settled < SETTLE_POLLS; polls++) {
+		sleep_or_exit();
+		read_free_space(monitor);
+		if (monitor->free[resource] >= expected)
+			return true;
+		settled += !is_suspect_running(monitor);
+	}
+	return false;
+}
+
+/* If more is missing than any owner holds, stop those who may be hiding it before another owner or
+ * everyone is blamed. Returns true if there were any. */
+static bool stop_suspects(struct monitor *monitor, enum resource resource)
+{
+	const uint64_t missing = monitor->missing[resource];
+	const uint64_t expected = monitor->free[resource] + missing / 2;
+	uint64_t total;
+
+	(void)find_largest(monitor, resource, &total);
+	if (missing <= total ||
+	    (!is_over_quota(monitor, resource, total) && !is_reserve_in_use(monitor, resource)) ||
+	    !report_suspects(monitor))
+		return false;
+	if (wait_for_space(monitor, resource, expected)) {
+		monitor->vain_stops = 0;
+	} else if (++monitor->vain_stops == VAIN_STOPS_MAX) { /* something else has the space */
+		monitor->vain_stops = 0;
+		monitor->capacity[resource] = 0;
+	}
+	return true;
+}
+
+/* Returns true if an owner was over its quota. */
 static bool enforce_quota(struct monitor *monitor, enum resource resource)
 {
 	const unsigned shift = resource == BYTES ? 20 : 0;
-	const uint64_t left = monitor->free[resource];
+	const uint64_t left = monitor->left[resource];
 	uint64_t previous = left;
 	uint64_t total;
 	const struct home *home = find_largest(monitor, resource, &total);
 
-	if (home == NULL || monitor->reserve[resource] == 0 || total <= left ||
-	    total < monitor->reserve[resource])
+	if (home == NULL || !is_over_quota(monitor, resource, total))
 		return false;
 	(void)dprintf(STDOUT_FILENO,
 	              "%s its user exceeded the disk quota, which is half of the available %s in "
@@ -368,16 +467,19 @@ void disk_monitor_main(const char *homes)
 	while (realpath(homes, monitor.root) == NULL)
 		sleep_or_exit();
 	for (;;) {
+		bool is_short;
+
 		read_free_space(&monitor);
-		if (found_offender || needs_measurement(&monitor)) {
+		is_short =
+		    is_reserve_in_use(&monitor, BYTES) || is_reserve_in_use(&monitor, INODES);
+		if (found_offender || is_short || needs_measurement(&monitor)) {
 			measure(&monitor);
-			read_free_space(&monitor);
 			found_offender =
+			    stop_suspects(&monitor, BYTES) || stop_suspects(&monitor, INODES) ||
 			    enforce_quota(&monitor, BYTES) || enforce_quota(&monitor, INODES);
 		}
-		/* What was written during a measurement has yet to be attributed. */
-		if (!found_offender && (!needs_measurement(&monitor) ||
-		                        now_s() - monitor.measuring_since_s >= MEASURE_GRACE_S))
+		/* A shortage that began during the measurement has yet to be attributed. */
+		if (!found_offender && is_short)
 			defend_reserve(&monitor);
 		sleep_or_exit();
 	}

@@ -2,7 +2,8 @@
  *
  * No owner of home directories may hold more blocks or inodes than remain free, so an owner gets at
  * most half of what it finds. The monitor polls the free space, and measures the directories only
- * after that has dropped. It reports an offender to the node and empties its largest home. Being a
+ * after that has dropped. It reports an offender to the node and empties its largest home. If space
+ * is missing that it cannot find, it first reports the owners that may be hiding it. Being a
  * process, it can be abandoned if the file system hangs.
  *
  * It writes lines of the form "OWNER DESCRIPTION" to stdout. OWNER is a SANDBOX_OWNER_ID whose

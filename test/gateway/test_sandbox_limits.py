@@ -23,6 +23,17 @@ SCATTER = "for i in range(9000): open(f'empty{i}', 'w')"
 SMUGGLE = """os.held = socket.socketpair()
 for i in range(200):
     with __import__('tempfile').TemporaryFile() as f: socket.send_fds(os.held[0], [b'x'], [f.fileno()]); f.write(bytes(1 << 20))"""
+PIN = "for i in range(200): open('f', 'wb').write(bytes(1 << 20)); os.open('f', os.O_PATH); os.remove('f')"
+MAP = """import ctypes, tempfile
+for i in range(200):
+    with tempfile.TemporaryFile() as f:
+        ctypes.CDLL(None).mmap(None, ctypes.c_size_t(4096), 1, 1, f.fileno(), ctypes.c_long(0)); f.write(bytes(1 << 20))"""
+CLONE_FILES = 0x400
+UNSHARE = f"""def hold():
+    __import__('ctypes').CDLL(None).unshare({CLONE_FILES})
+    try: exec({HOLD!r})
+    finally: __import__('time').sleep(25)
+__import__('threading').Thread(target=hold).start()"""
 
 
 def with_mounts(script):
@@ -150,13 +161,25 @@ def test_disk_quota():
         alice.call("a_run", code="os.remove('gone')")
         allocate = "file = open('big', 'w'); result = ctypes.CDLL(None).fallocate(file.fileno(), 0, *map(ctypes.c_long, (0, 1)))"
         assert alice.call("a_run", code=allocate) == "ok -1"
-        for number, code in enumerate([FILL, HOLD, BURY, HIDE, SCATTER]):
+        for number, code in enumerate([FILL, HOLD, BURY, HIDE, SCATTER, PIN]):
             assert "exceeded the disk quota" in until_killed(node, f"user{number}", code), code
             wait_until(is_freed, 30, "the space is freed")
-        assert alice.call("a_run", code="open('mine'); result = os.getpid()") == mine
+        # Alice now holds more than the reserve, and soon more than is free.
+        alice.call("a_run", code="open('more', 'wb').write(bytes(7 << 19))")
+        for number, code in enumerate([SMUGGLE, MAP, UNSHARE]):
+            assert "disk quota cannot measure" in until_killed(node, f"hider{number}", code), code
+            wait_until(is_freed, 30, "the space is freed")
+        assert alice.call("a_run", code="open('mine'); os.remove('more'); result = os.getpid()") == mine
         assert lab.log.grep("a: killed because its user exceeded the disk quota.* inodes in upstream_home_dir")
-        assert "almost out of space" in until_killed(node, "bob", SMUGGLE)
-        wait_until(is_freed, 30, "the space is freed")
+
+        # What cannot be traced stops everyone, and does so again although the reserve of 4 MiB was not restored.
+        for kept in 3 << 20, 1 << 20:
+            pid = int(team.User(node, f"bystander{kept}").initialize().call("a_run", code="result = os.getppid()")[3:])
+            with open(f"/proc/{node.pid()}/root{homes}/foreign{kept}", "wb") as foreign:
+                usage = os.fstatvfs(foreign.fileno())
+                os.posix_fallocate(foreign.fileno(), 0, usage.f_bavail * usage.f_frsize - kept)
+            wait_until(lambda: not os.path.exists(f"/proc/{pid}"), 30, "a bystander is stopped")
+        assert lab.log.grep("a: killed because .* almost out of space")
 
 
 def test_missing_grants_are_explained():
