@@ -154,6 +154,24 @@ def test_floods():
         assert [r["outcome"] for r in lab.calls("--request-id", last)["calls"]] == ["ok"]
 
 
+def test_revoked_key_during_flood():
+    """a flood with a forged key from the same address does not displace the records of a revoked key"""
+    with Team(1, ERLMCP_AUDIT_LOG_FILE_BYTES="64K").serve() as lab:
+        node = lab.nodes[0]
+        path = node.settings["ERLMCP_AUDIT_LOG"]
+        bob = team.User(node, "bob")
+        team.admin(node, "key", "revoke", bob.key)
+        forged = team.User(node, "mallory", key=bob.key[:-64] + "0" * 64)
+
+        def flood_overflows():
+            last = [call(forged, "read") for _ in range(30)][-1]
+            lab.wait_record(request_id=last)
+            return f'"{last}"' not in Log(path).text()
+        wait_until(flood_overflows, 60, "the flood has used up its share")
+        request_id = lab.wait_record(request_id=call(bob, "read"))["request_id"]
+        assert f'"{request_id}"' in Log(path).text()
+
+
 def test_restore():
     """a backup, a stop and a restore are recorded"""
     with Team(1).serve() as lab:

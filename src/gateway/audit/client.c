@@ -28,6 +28,7 @@ void gateway_describe_caller(const struct authentication *a, struct call_record 
 	record->user = identity->user;
 	record->groups = identity->groups;
 	record->key_id = a->rejected_key_id[0] != '\0' ? a->rejected_key_id : identity->key_id;
+	record->key_revoked = a->key_revoked;
 }
 
 void gateway_record_login(const struct authentication *a, const char *address,

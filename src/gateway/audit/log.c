@@ -247,14 +247,22 @@ static enum record_class classify(const struct call_record *record)
 	return record->mutating ? RECORD_MUTATING : RECORD_READ;
 }
 
+/* Return whose allowances a record uses, or NULL for those that all strangers share. Anyone can
+ * make up key IDs, so only that of a revoked key counts. */
+static const char *charged_name(const struct call_record *record)
+{
+	return record->key_revoked ? record->key_id : record->user;
+}
+
 /* A client that floods the log without a credential affects only a part of the others. */
 static uint64_t unexecuted_key(const struct call_record *record)
 {
-	const uint32_t group = record->user != NULL || record->address == NULL
+	const char *name = charged_name(record);
+	const uint32_t group = name != NULL || record->address == NULL
 	                           ? 0
 	                           : principal_name_hash(record->address) % ADDRESS_GROUPS;
 
-	return allowance_key(record->user, group * CALL_OUTCOME_COUNT + (uint32_t)record->outcome);
+	return allowance_key(name, group * CALL_OUTCOME_COUNT + (uint32_t)record->outcome);
 }
 
 bool audit_log_record(struct audit_log *log, const struct call_record *record)
@@ -270,9 +278,9 @@ bool audit_log_record(struct audit_log *log, const struct call_record *record)
 		log->dropped++;
 		return false;
 	}
-	overflows =
-	    log->files[AUDIT_OVERFLOW].writer != NULL &&
-	    !allowance_take(&log->shares, allowance_key(record->user, class), line.len, now_us);
+	overflows = log->files[AUDIT_OVERFLOW].writer != NULL &&
+	            !allowance_take(&log->shares, allowance_key(charged_name(record), class),
+	                            line.len, now_us);
 	return audit_log_add(log, overflows ? AUDIT_OVERFLOW : AUDIT_MAIN, class, line);
 }
 

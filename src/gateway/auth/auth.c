@@ -212,6 +212,7 @@ static enum auth_result verify_api_key(struct authentication *a, struct http_tex
 		return auth_wait_for_table(a);
 	if (entry == NULL || !api_key_matches(key.at, key.len, entry->hash)) {
 		memcpy(a->rejected_key_id, id, sizeof a->rejected_key_id);
+		a->key_revoked = auth_was_issued(a->gateway, key, id);
 		a->reason = "the API key is wrong or has been revoked";
 		return AUTH_BAD_TOKEN;
 	}

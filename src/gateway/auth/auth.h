@@ -76,6 +76,7 @@ struct authentication {
 	char principal[MCP_PRINCIPAL_MAX];     /* storage for caller.principal */
 	const char *reason;                    /* static explanation of a denial, or NULL */
 	char rejected_key_id[API_KEY_ID_SIZE]; /* of a wrong or revoked API key, or empty */
+	bool key_revoked;                      /* that key is known to have been valid */
 	char resource[OAUTH_PATH_SIZE]; /* from oauth_resource_of_path(), if OAuth is enabled */
 };
 
@@ -140,6 +141,9 @@ void auth_monitor(struct authentication *a);
 /* Look up the API key with this public ID. *ret is NULL if this node does not know it, and is valid
  * until the next reply from the replica. Returns ST_NOMEM if the mirror is lost. */
 CHECKED enum status auth_find_key(struct gateway *gw, const char *id, const struct known_key **ret);
+
+/* Return whether key, whose public ID is id, has been valid since this node started. */
+bool auth_was_issued(const struct gateway *gw, struct http_text key, const char *id);
 
 /* Set gw->auth and start mirroring the keys and blocks. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status auth_state_open(struct gateway *gw);

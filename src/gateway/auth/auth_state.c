@@ -12,15 +12,17 @@ enum {
 	RECHECK_INTERVAL_MS = 1000,
 	/* How long streams stay open on a node that has no quorum. Outlasts an election. */
 	UNVERIFIABLE_AFTER_US = 3000000,
+	REVOKED_KEYS_MAX = 10000, /* that are remembered */
 };
 
 struct auth_state {
 	struct gateway *gateway;
 	struct table_mirror keys;
 	struct table_mirror blocks;
-	struct queue open;           /* authenticated requests that have an identity */
-	int64_t recheck_ms;          /* Unix time at which one of them may have lapsed */
-	int64_t serving_us;          /* when the node last accepted requests */
+	json_t *issued;     /* the records of all keys that `keys` has held, as strings by ID */
+	struct queue open;  /* authenticated requests that have an identity */
+	int64_t recheck_ms; /* Unix time at which one of them may have lapsed */
+	int64_t serving_us; /* when the node last accepted requests */
 	struct replica_request read; /* confirms the tables for the requests in `confirming` */
 	struct queue confirming;
 	struct queue next_read; /* requests that arrived after that read began */
@@ -231,9 +233,46 @@ enum status auth_find_key(struct gateway *gw, const char *id, const struct known
 	return ST_OK;
 }
 
+bool auth_was_issued(const struct gateway *gw, struct http_text key, const char *id)
+{
+	const json_t *record = json_object_get(gw->auth->issued, id);
+	char hash[API_KEY_HASH_SIZE];
+	json_t *identity;
+
+	if (record == NULL)
+		return false;
+	identity =
+	    api_key_record_parse((struct bytes_view){(const uint8_t *)json_string_value(record),
+	                                             json_string_length(record)},
+	                         hash);
+	if (identity == NULL)
+		return false;
+	json_decref(identity);
+	return api_key_matches(key.at, key.len, hash);
+}
+
+/* Without memory, a key is not remembered, and then counts as wrong once it is revoked. */
+static void remember_keys(struct auth_state *s)
+{
+	if (json_object_size(s->issued) > s->keys.n_rows + REVOKED_KEYS_MAX)
+		(void)json_object_clear(s->issued);
+	for (size_t i = 0; i < s->keys.n_rows; i++) {
+		const struct table_row *row = &s->keys.rows[i];
+		const char *id = (const char *)row->key.at;
+
+		if (json_object_getn(s->issued, id, row->key.len) == NULL)
+			(void)json_object_setn_new(
+			    s->issued, id, row->key.len,
+			    json_stringn((const char *)row->value.at, row->value.len));
+	}
+}
+
 static void on_keys_changed(struct table_mirror *keys)
 {
-	recheck_open_requests(CONTAINER_OF(keys, struct auth_state, keys)->gateway);
+	struct auth_state *s = CONTAINER_OF(keys, struct auth_state, keys);
+
+	remember_keys(s);
+	recheck_open_requests(s->gateway);
 }
 
 static void on_blocks_changed(struct table_mirror *blocks)
@@ -249,6 +288,7 @@ enum status auth_state_open(struct gateway *gw)
 		return ST_NOMEM;
 	gw->auth = s;
 	s->gateway = gw;
+	s->issued = json_object();
 	queue_init(&s->open);
 	queue_init(&s->confirming);
 	queue_init(&s->next_read);
@@ -271,6 +311,7 @@ void auth_state_free(struct auth_state *s)
 		return;
 	table_mirror_close(&s->keys);
 	table_mirror_close(&s->blocks);
+	json_decref(s->issued);
 	free(s);
 }
 
