@@ -198,11 +198,13 @@ function rate({ counts, seconds }) {
 }
 
 /* Format the upper bound of the bucket that contains the quantile. */
-function quantile(counts, part) {
-	const bounds = view.loads[0].load.bounds_us;
+function quantile(kind, counts, part) {
+	const { load } = view.loads[0];
+	const bounds = load[`${kind}_bounds_us`] ?? load.bounds_us;
+	const format = (us) => (us < 1e6 ? `${us / 1e3} ms` : `${us / 1e6} s`);
 	let left = sum(counts) * part;
 	const bucket = counts.findIndex((n) => n > 0 && (left -= n) <= 0);
-	return bucket >= 0 && bucket < bounds.length ? `≤ ${bounds[bucket] / 1000} ms` : `> ${bounds[bounds.length - 1] / 1000} ms`;
+	return bucket >= 0 && bucket < bounds.length ? `≤ ${format(bounds[bucket])}` : `> ${format(bounds[bounds.length - 1])}`;
 }
 
 function spark(kind) {
@@ -222,7 +224,7 @@ function stat(what, value, ...more) {
 
 function loadStat([kind, what]) {
 	const last = histogramDelta(kind, WINDOW);
-	const latencies = [0.5, 0.99].map((part) => `p${part * 100} ${quantile(last.counts, part)}`);
+	const latencies = [0.5, 0.99].map((part) => `p${part * 100} ${quantile(kind, last.counts, part)}`);
 	return stat(what, rate(last), element("small", {}, "per second"), spark(kind),
 		(sum(last.counts) > 0 ? latencies : ["idle"]).map((one) => element("small", { class: "latency" }, bindUnits(one))));
 }

@@ -340,7 +340,7 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
 	if (f == NULL)
 		return ST_NOMEM;
 	f->ops = *ops;
-	f->latency.scale = SCALE_REQUEST;
+	f->latency.scale = SCALE_CALL;
 	f->config = *config;
 	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
 		queue_init(&f->requests[i]);

@@ -149,7 +149,7 @@ struct frontend_stats {
 	struct budget_stats upstream_buffers;
 	uint64_t limited[FRONTEND_LIMITS_MAX]; /* see frontend_count_limited() */
 	/* Histogram buckets of MCP request latency, from the last byte of the request to the end of
-	 * the response. */
+	 * the response, on SCALE_CALL. */
 	uint64_t latency_buckets[HISTOGRAM_BUCKETS + 1];
 };
 /* Types of the one-way notifications from the HTTP thread to the replica's event loop, passed as

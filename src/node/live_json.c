@@ -23,9 +23,9 @@ static json_t *encode_histogram(const uint64_t counts[HISTOGRAM_BUCKETS + 1])
 	return list;
 }
 
-static json_t *encode_bucket_bounds(void)
+static json_t *encode_bucket_bounds(enum histogram_scale scale)
 {
-	const int64_t *us = histogram_bounds_us(SCALE_REQUEST);
+	const int64_t *us = histogram_bounds_us(scale);
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++)
@@ -53,11 +53,12 @@ static json_t *encode_load(const struct node *n)
 {
 	const struct histogram total = merge_operation_histograms(&n->metrics);
 
-	return json_pack("{s:o, s:o, s:o, s:o, s:I}", "bounds_us", encode_bucket_bounds(), "mcp",
-	                 encode_histogram(n->http_stats.latency_buckets), "operations",
-	                 encode_histogram(total.counts), "disk",
-	                 encode_histogram(n->metrics.disk_write.counts), "connections",
-	                 (json_int_t)n->http_stats.http.connections);
+	return json_pack(
+	    "{s:o, s:o, s:o, s:o, s:o, s:I}", "bounds_us", encode_bucket_bounds(SCALE_REQUEST),
+	    "mcp_bounds_us", encode_bucket_bounds(SCALE_CALL), "mcp",
+	    encode_histogram(n->http_stats.latency_buckets), "operations",
+	    encode_histogram(total.counts), "disk", encode_histogram(n->metrics.disk_write.counts),
+	    "connections", (json_int_t)n->http_stats.http.connections);
 }
 
 static json_t *encode_service(struct node *n, const struct cluster_status *cluster)

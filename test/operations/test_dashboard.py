@@ -76,6 +76,8 @@ def test_live():
         headline(browser, "All 3 nodes are serving")
         browser.await_text("5 tools", "#catalog")
         assert node.name in browser.text("#identity") and browser.text("#connectivity").count("✓") == 6
+        browser.await_text("MCP requests", "#load")
+        assert browser.run("return quantile('mcp', [...Array(15).fill(0), 1, 0], 0.99)") == "≤ 300 s"
         check(browser, "light")
 
         shown = []
