@@ -11,6 +11,8 @@
 #include <unistd.h>
 #include <utime.h>
 
+#include "sandbox/sandbox.h"
+
 enum change { MODE, OWNER, TIMES_S, TIMES_US, TIMES_NS };
 enum { NONE = -1 };
 
@@ -50,9 +52,20 @@ const char *descriptor_path(int fd, char ret[DESCRIPTOR_PATH_MAX])
 	return ret;
 }
 
+static bool is_covered(const char *path, char *const *list)
+{
+	for (; *list != NULL; list++) {
+		const size_t len = strlen(*list);
+
+		if (strncmp(path, *list, len) == 0 && (path[len] == '\0' || path[len] == '/'))
+			return true;
+	}
+	return false;
+}
+
 /* Landlock keeps the sandbox from linking or moving other files into a writable directory, so the
  * name of an open file tells whose it is. */
-bool attributes_check_writable(int fd, char *const *writable, const char *action)
+bool attributes_check_writable(int fd, const struct file_access *files, const char *action)
 {
 	char link[DESCRIPTOR_PATH_MAX];
 	char path[PATH_MAX] = "";
@@ -63,13 +76,12 @@ bool attributes_check_writable(int fd, char *const *writable, const char *action
 		return false;
 	if (S_ISREG(st.st_mode) && st.st_nlink == 0 && strncmp(path, "/memfd:", 7) == 0)
 		return true;
-	for (; *writable != NULL; writable++) {
-		const size_t len = strlen(*writable);
-
-		if (strncmp(path, *writable, len) == 0 && (path[len] == '\0' || path[len] == '/'))
-			return true;
-	}
-	report_denial("%s %.160s; to allow it, add the path to sandbox.write", action, path);
+	if (is_covered(path, files->writable))
+		return true;
+	report_denial("%s %.160s; %s", action, path,
+	              is_covered(path, files->secret)
+	                  ? SANDBOX_PROTECTED_ADVICE
+	                  : "to allow it, add the path to sandbox.write");
 	return false;
 }
 
@@ -134,7 +146,7 @@ static int apply_change(const struct caller *caller, const struct signature *sig
 	return result == 0 ? 0 : -errno;
 }
 
-long attributes_change(const struct caller *caller, char *const *writable)
+long attributes_change(const struct caller *caller, const struct file_access *files)
 {
 	size_t index = 0;
 	int result = -EPERM;
@@ -147,7 +159,7 @@ long attributes_change(const struct caller *caller, char *const *writable)
 	fd = open_target(caller, &signatures[index]);
 	if (fd < 0)
 		return fd;
-	if (attributes_check_writable(fd, writable, "changing the attributes of"))
+	if (attributes_check_writable(fd, files, "changing the attributes of"))
 		result = apply_change(caller, &signatures[index], fd);
 	(void)close(fd);
 	return result;

@@ -9,15 +9,20 @@
 
 enum { DESCRIPTOR_PATH_MAX = 32 };
 
+/* NULL-terminated lists of canonical paths. Each path includes everything below it. */
+struct file_access {
+	char *const *writable;
+	char *const *secret; /* cannot be granted */
+};
+
 /* Return the number of the index-th system call that attributes_change() handles, or 0 after the
  * last one. It is negative if this architecture lacks the call. */
 int attributes_call(size_t index);
-/* Perform such a call if its file is in the NULL-terminated list of canonical paths writable, or
- * below one of them. Returns -ENOSYS for any other call. */
-long attributes_change(const struct caller *caller, char *const *writable);
+/* Perform such a call if its file is writable. Returns -ENOSYS for any other call. */
+long attributes_change(const struct caller *caller, const struct file_access *files);
 
-/* Return whether the open file fd is covered by writable. If not, report that action was denied. */
-bool attributes_check_writable(int fd, char *const *writable, const char *action);
+/* Return whether the open file fd is writable. If not, report that action was denied. */
+bool attributes_check_writable(int fd, const struct file_access *files, const char *action);
 /* Format a path that leads to the open file fd, whatever happens to its name. Returns ret. */
 const char *descriptor_path(int fd, char ret[DESCRIPTOR_PATH_MAX]);
 

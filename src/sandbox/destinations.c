@@ -110,9 +110,10 @@ static void report_destination(const struct network_policy *policy, const union 
 	address_text(to, host);
 	(void)snprintf(rule, sizeof rule, "%s%s%s:%u", is_v6 ? "[" : "", host, is_v6 ? "]" : "",
 	               address_port(to));
-	if (policy->has_default && policy->n_rules == 0)
-		report_denial("%s to %s; to allow it, set sandbox.network to [\"default\", \"%s\"]",
-		              is_udp ? "sending" : "connecting", rule, rule);
+	if (policy->n_rules == 0)
+		report_denial("%s to %s; to allow it, set sandbox.network to [%s\"%s\"]",
+		              is_udp ? "sending" : "connecting", rule,
+		              policy->has_default ? "\"default\", " : "", rule);
 	else
 		report_denial("%s to %s; to allow it, add \"%s\" to sandbox.network",
 		              is_udp ? "sending" : "connecting", rule, rule);
@@ -138,6 +139,31 @@ int destinations_check(const struct destinations *destinations, struct endpoint 
 	return is_local && !is_udp ? -ECONNREFUSED : -EACCES;
 }
 
+static bool may_be_local(const union address *address)
+{
+	bool is_local;
+
+	return !find_local(address, &is_local) || is_local;
+}
+
+/* While a service on this host is stopped, one user could otherwise pose as it to the others. */
+static bool is_service_port(const struct network_policy *policy, uint16_t port)
+{
+	for (size_t i = 0; i < policy->n_services; i++) {
+		if (address_port(&policy->services[i]) == port &&
+		    may_be_local(&policy->services[i]))
+			return true;
+	}
+	for (size_t i = 0; i < policy->n_rules; i++) {
+		const struct network_rule *rule = &policy->rules[i];
+
+		if (rule->first_port == port && rule->last_port == port &&
+		    may_be_local(&rule->base))
+			return true;
+	}
+	return false;
+}
+
 int destinations_check_bind(const struct destinations *destinations, struct endpoint *at)
 {
 	struct network_cluster cluster;
@@ -149,6 +175,13 @@ int destinations_check_bind(const struct destinations *destinations, struct endp
 		return -ENOBUFS;
 	if (network_cluster_has_port(&cluster, address_port(&at->ip))) {
 		report_denial("binding port %u, which the cluster uses; choose another port",
+		              address_port(&at->ip));
+		return -EADDRINUSE;
+	}
+	if (address_port(&at->ip) != 0 &&
+	    is_service_port(&destinations->policy, address_port(&at->ip))) {
+		report_denial("binding port %u, which belongs to a name server, proxy, registry or "
+		              "sandbox.network rule; choose another port",
 		              address_port(&at->ip));
 		return -EADDRINUSE;
 	}

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+#include "sandbox/attributes.h"
 #include "sandbox/caller.h"
 #include "sandbox/network.h"
 #include "sandbox/socket_table.h"
@@ -11,8 +12,8 @@
 /* What a sandbox may connect to. */
 struct destinations {
 	struct network_policy policy;
-	int cluster_fd;        /* see cluster_file.h; -1 if there is no cluster */
-	char *const *writable; /* NULL-terminated canonical paths, which include Unix sockets */
+	int cluster_fd;           /* see cluster_file.h; -1 if there is no cluster */
+	struct file_access files; /* a Unix socket must be writable */
 };
 
 /* Allow the name servers in /etc/resolv.conf, and the proxies and package registries that the

@@ -10,6 +10,7 @@
 #include <linux/sockios.h>
 #include <netinet/tcp.h>
 #include <netinet/udp.h>
+#include <sched.h>
 #include <seccomp.h>
 #include <stdint.h>
 #include <string.h>
@@ -204,6 +205,18 @@ static void protect_supervision(scmp_filter_ctx filter)
 	                       int_equals(1, TIOCSCTTY)));
 }
 
+/* In a new user namespace, a process has the capabilities to reach much more of the kernel.
+ * clone3() takes its flags from memory, and the C library falls back to clone(). */
+static void deny_user_namespaces(scmp_filter_ctx filter)
+{
+	deny_masked(filter, (struct call_argument){SCMP_SYS(unshare), 0}, CLONE_NEWUSER,
+	            CLONE_NEWUSER);
+	deny_masked(filter, (struct call_argument){SCMP_SYS(clone), 0}, CLONE_NEWUSER,
+	            CLONE_NEWUSER);
+	deny(filter, SCMP_SYS(clone3), ENOSYS);
+	deny(filter, SCMP_SYS(setns), EPERM);
+}
+
 /* libseccomp rejects calls that it does not know. Everything from setxattrat() on is unavailable,
  * as on Linux 6.12, because several of those calls change the attributes of files. */
 static void deny_recent_calls(void)
@@ -273,6 +286,7 @@ void filter_load(unsigned abi)
 	protect_readable_files(filter);
 	restrict_sockets(filter);
 	protect_supervision(filter);
+	deny_user_namespaces(filter);
 	if (abi < SANDBOX_ABI_SCOPES)
 		restrict_indirect_signals(filter);
 	check(seccomp_load(filter));

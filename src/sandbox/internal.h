@@ -59,6 +59,8 @@ void string_list_add(struct string_list *list, char *item);
 void ruleset_open(struct ruleset *r, unsigned abi);
 /* Add path, which need not exist, and the symbolic links that lead to it to list. */
 void ruleset_exclude(struct string_list *list, const char *path);
+/* Return whether path exists and no grant can include it. */
+bool ruleset_protects(const struct ruleset *r, const char *path);
 /* Grant access to path and everything below it, except for excluded paths. Landlock has no rules
  * that deny, so a directory that contains an excluded path is replaced by its other entries. A path
  * that does not exist is ignored. Returns false if path itself is protected. */

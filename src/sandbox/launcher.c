@@ -178,7 +178,7 @@ static void grant_command(struct ruleset *r, const char *program, char *const *a
 }
 
 /* Many servers report a directory that they cannot read as missing or invalid. */
-static void report_denied_arguments(char *const *args)
+static void report_denied_arguments(const struct ruleset *r, char *const *args)
 {
 	for (; *args != NULL; args++) {
 		const char *path = (*args)[0] == '-' ? strchr(*args, '=') : NULL;
@@ -191,11 +191,11 @@ static void report_denied_arguments(char *const *args)
 		if (fd >= 0)
 			(void)close(fd);
 		else if (errno == EACCES)
-			(void)fprintf(
-			    stderr,
-			    "sandbox: denied access to the argument %s; to allow it, add it to "
-			    "sandbox.read or sandbox.write\n",
-			    path);
+			(void)fprintf(stderr, SANDBOX_DENIAL "access to the argument %s; %s\n",
+			              path,
+			              ruleset_protects(r, path)
+			                  ? SANDBOX_PROTECTED_ADVICE
+			                  : "to allow it, add it to sandbox.read or sandbox.write");
 	}
 }
 
@@ -283,7 +283,7 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 		program = use_executable(policy->package_executable, argv, &env);
 	supervisor_start(r, read_destinations(policy, &env), argv);
 	home_prepare(&dirs);
-	report_denied_arguments(argv + 1);
+	report_denied_arguments(r, argv + 1);
 	limit_resources(policy, &dirs);
 	execute(program, argv, env.items, policy->memory_max);
 }

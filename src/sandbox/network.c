@@ -12,8 +12,8 @@ static const char *const restricted_ranges[] = {
     "0.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "255.255.255.255", "::/96", "fe80::/10",
     "ff00::/8",
     /* Metadata services that are not link-local: Alibaba, Azure, Oracle, AWS, Google and NAT64. */
-    "100.100.100.200", "168.63.129.16", "192.0.0.192", "fd00:c1::a9fe:a9fe", "fd00:ec2::/32",
-    "fd20:ce::254", "64:ff9b::a9fe:0/112"};
+    "100.100.100.200", "168.63.129.16", "192.0.0.192", "[fd00:c1::a9fe:a9fe]", "fd00:ec2::/32",
+    "[fd20:ce::254]", "64:ff9b::a9fe:0/112"};
 
 /* --- Parsing --------------------------------------------------------------------------------- */
 
@@ -67,9 +67,24 @@ static unsigned address_bits(const union address *address)
 	return address->any.sa_family == AF_INET ? 32 : 128;
 }
 
+/* The length of an IPv4-mapped prefix includes the 96 bits that normalization has removed. */
+static bool parse_prefix_length(const char *text, bool is_v6_text, struct network_rule *rule)
+{
+	const unsigned max = is_v6_text ? 128 : 32;
+	const unsigned removed = max - address_bits(&rule->base);
+	unsigned bits = 0;
+
+	if (!parse_number(text, max, &bits) || bits < removed)
+		return false;
+	rule->bits = bits - removed;
+	return true;
+}
+
 bool network_rule_parse(const char *text, struct network_rule *ret)
 {
 	char copy[TEXT_MAX];
+	const char *host;
+	bool is_v6_text;
 	char *ports;
 	char *rest;
 
@@ -77,11 +92,16 @@ bool network_rule_parse(const char *text, struct network_rule *ret)
 	if (snprintf(copy, sizeof copy, "%s", text) >= (int)sizeof copy)
 		return false;
 	rest = split_port(copy, &ports);
-	if (rest == NULL || !address_parse(strsep(&rest, "/"), 0, &ret->base))
+	host = strsep(&rest, "/");
+	if (host == NULL || !address_parse(host, 0, &ret->base) ||
+	    (ports != NULL && !parse_ports(ports, ret)))
 		return false;
+	is_v6_text = strchr(host, ':') != NULL;
+	if (rest != NULL)
+		return parse_prefix_length(rest, is_v6_text, ret);
 	ret->bits = address_bits(&ret->base);
-	return (rest == NULL || parse_number(rest, ret->bits, &ret->bits)) &&
-	       (ports == NULL || parse_ports(ports, ret));
+	/* "::1:80" is an address but looks like one with a port. "0.0.0.0" would match nothing. */
+	return (!is_v6_text || text[0] == '[') && !address_is_any(&ret->base);
 }
 
 bool network_policy_add_rule(struct network_policy *policy, const char *text)

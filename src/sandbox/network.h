@@ -42,8 +42,8 @@ struct network_cluster {
 	uint16_t ports[NETWORK_CLUSTER_MAX];
 };
 
-/* Parse ADDRESS[/BITS][:PORT[-PORT]]. An IPv6 range needs brackets if it has ports, as in
- * "[fd00::/8]:443". Returns false if text is invalid. */
+/* Parse ADDRESS[/BITS][:PORT[-PORT]]. IPv6 needs brackets, as in "[::1]" and "[fd00::/8]:443",
+ * except for a range without ports. Returns false if text is invalid. */
 bool network_rule_parse(const char *text, struct network_rule *ret);
 
 /* Add a rule, NETWORK_DEFAULT or NETWORK_NONE. Returns false if it is invalid or does not fit. */

@@ -307,6 +307,13 @@ static const char *find_writable_link(const struct string_list *writable,
 	return link;
 }
 
+bool ruleset_protects(const struct ruleset *r, const char *path)
+{
+	char canonical[PATH_MAX];
+
+	return realpath(path, canonical) != NULL && is_secret(r, canonical);
+}
+
 bool ruleset_grant(struct ruleset *r, const char *path, enum grant_kind kind)
 {
 	struct string_list pending = {0};

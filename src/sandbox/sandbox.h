@@ -17,6 +17,8 @@
 
 /* How a line begins that the supervisor writes to stderr when it denies something. */
 #define SANDBOX_DENIAL "sandbox: denied "
+/* How such a line ends if no setting would allow the access. */
+#define SANDBOX_PROTECTED_ADVICE "the path is protected and cannot be granted"
 
 /* Landlock ABI versions that change what is enforced (landlock(7)). */
 enum {

@@ -2,7 +2,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/filter.h>
 #include <linux/netlink.h>
+#include <net/if_arp.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -74,7 +76,29 @@ static int add_udp_descriptor(const struct caller *caller, int fd, bool close_on
 	return -EMFILE;
 }
 
-long sockets_create(const struct caller *caller)
+/* Checking bind() is not enough: connect(), and even a send that fails, bind a UDP socket to all
+ * addresses. */
+static bool receive_only_from_loopback(int fd)
+{
+	struct sock_filter code[] = {
+	    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_HATYPE)),
+	    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ARPHRD_LOOPBACK, 0, 1),
+	    BPF_STMT(BPF_RET | BPF_K, UINT32_MAX), BPF_STMT(BPF_RET | BPF_K, 0)};
+	const struct sock_fprog program = {sizeof code / sizeof code[0], code};
+	const int locked = 1;
+
+	return setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof program) == 0 &&
+	       setsockopt(fd, SOL_SOCKET, SO_LOCK_FILTER, &locked, sizeof locked) == 0;
+}
+
+static bool restrict_udp(int fd, const struct network_policy *policy)
+{
+	if (policy->offline && !receive_only_from_loopback(fd))
+		return false;
+	return shutdown(fd, SHUT_WR) == 0 || errno == ENOTCONN; /* which still takes effect */
+}
+
+long sockets_create(const struct caller *caller, const struct destinations *destinations)
 {
 	const int family = caller_int(caller, 0);
 	const int flags = caller_int(caller, 1) & TYPE_FLAGS;
@@ -93,7 +117,7 @@ long sockets_create(const struct caller *caller)
 		return -errno;
 	if (!is_udp)
 		number = caller_add_descriptor(caller, fd, -1, (flags & SOCK_CLOEXEC) != 0);
-	else if (shutdown(fd, SHUT_WR) == 0 || errno == ENOTCONN) /* which still takes effect */
+	else if (restrict_udp(fd, &destinations->policy))
 		number = add_udp_descriptor(caller, fd, (flags & SOCK_CLOEXEC) != 0);
 	else
 		number = -EACCES;
@@ -154,10 +178,20 @@ long sockets_bind(const struct caller *caller, const struct destinations *destin
 	return bind_ip(held, destinations, &at);
 }
 
+/* The port that the kernel chooses, now or in an earlier bind(), has not been checked. */
+static long prepare_ip_listener(const struct held_socket *held,
+                                const struct destinations *destinations)
+{
+	struct endpoint at = socket_local_endpoint(held->fd);
+	const long result = address_port(&at.ip) == 0 ? bind_ip(held, destinations, &at) : 0;
+
+	at = socket_local_endpoint(held->fd);
+	return result != 0 ? result : destinations_check_bind(destinations, &at);
+}
+
 long sockets_listen(const struct caller *caller, const struct destinations *destinations)
 {
 	struct held_socket *held = socket_table_find(caller);
-	struct endpoint at;
 	long result = 0;
 
 	if (held == NULL)
@@ -165,9 +199,8 @@ long sockets_listen(const struct caller *caller, const struct destinations *dest
 	/* It may report a port that it has lost, and the kernel would then bind it unchecked. */
 	if (held->connecting && held->family != AF_UNIX)
 		return -EINVAL;
-	at = socket_local_endpoint(held->fd);
-	if ((held->family == AF_INET || held->family == AF_INET6) && address_port(&at.ip) == 0)
-		result = bind_ip(held, destinations, &at);
+	if (held->family == AF_INET || held->family == AF_INET6)
+		result = prepare_ip_listener(held, destinations);
 	if (result == 0)
 		result = result_of(listen(held->fd, caller_int(caller, 1)));
 	if (result == 0)
@@ -196,7 +229,7 @@ static int check_unix(const struct destinations *destinations, struct attempt *a
 	attempt->target = caller_open(&attempt->caller, AT_FDCWD, path, 0);
 	if (attempt->target < 0)
 		return attempt->target;
-	if (!attributes_check_writable(attempt->target, destinations->writable, "connecting to"))
+	if (!attributes_check_writable(attempt->target, &destinations->files, "connecting to"))
 		return -EACCES;
 	(void)descriptor_path(attempt->target, to->local.sun_path);
 	to->len = sizeof to->local;

@@ -8,7 +8,7 @@
 
 /* Handle socket(). Only TCP, UDP, connection-oriented Unix sockets and the netlink routing protocol
  * are available. */
-long sockets_create(const struct caller *caller);
+long sockets_create(const struct caller *caller, const struct destinations *destinations);
 /* Handle bind(). */
 long sockets_bind(const struct caller *caller, const struct destinations *destinations);
 /* Handle listen(). */

@@ -35,7 +35,7 @@ static long handle_call(const struct caller *caller, const struct destinations *
 {
 	switch (caller->call) {
 	case SCMP_SYS(socket):
-		return sockets_create(caller);
+		return sockets_create(caller, destinations);
 	case SCMP_SYS(bind):
 		return sockets_bind(caller, destinations);
 	case SCMP_SYS(listen):
@@ -70,7 +70,7 @@ static long handle_call(const struct caller *caller, const struct destinations *
 	case SCMP_SYS(getpgid):
 		return processes_get_group(caller);
 	default:
-		return attributes_change(caller, destinations->writable);
+		return attributes_change(caller, &destinations->files);
 	}
 }
 
@@ -236,7 +236,8 @@ void supervisor_start(struct ruleset *ruleset, struct destinations *destinations
 
 	for (size_t i = 0; i < POLL_COUNT; i++)
 		fds[i] = (struct pollfd){.events = POLLIN};
-	destinations->writable = ruleset->modifiable.items;
+	destinations->files =
+	    (struct file_access){ruleset->modifiable.items, ruleset->secret.items};
 	set_inherited_limits();
 	ruleset_enforce(ruleset);
 	(void)sigfillset(&all);

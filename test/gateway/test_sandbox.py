@@ -153,7 +153,9 @@ def test_worker_threads_are_shielded():
 def test_without_landlock():
     """without Landlock, only an upstream that opts out runs, and malformed settings never count as opting out"""
     malformed = {"word": "false", "typo": {"reads": []}, "text": {"read": "/srv"}, "empty": {"write": [""]},
-                 "host": {"network": ["example.com:443"]}, "ports": {"network": ["10.0.0.0/8:9-1"]}, "on": {"network": True}}
+                 "host": {"network": ["example.com:443"]}, "ports": {"network": ["10.0.0.0/8:9-1"]}, "on": {"network": True},
+                 "ambiguous": {"network": ["::1:80"]}, "any": {"network": ["0.0.0.0:443"]},
+                 "mapped": {"network": ["::ffff:10.0.0.0/8"]}}
     with sandboxed(lambda top: {"plain": hostile(top), "open": hostile(top, sandbox=False),
                                 **{name: hostile(top, sandbox=value) for name, value in malformed.items()}}, 0) as lab:
         lab.serve("open")

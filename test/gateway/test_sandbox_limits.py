@@ -206,6 +206,8 @@ def test_missing_grants_are_explained():
         wait_until(lambda: lab.log.grep(f"granted: .*denied access to {docs}/new; .* sandbox.write"), 30, "the log names it")
         wait_until(lambda: f'"last_denial": "access to {docs}/new' in team.admin(node, "upstreams", "--json"), 30,
                    "the status names it")
+        alice.call("granted_run", code=f"subprocess.run(['cat', '{node.data}/control.secret'])")
+        wait_until(lambda: lab.log.grep("granted: .*control.secret; the path is protected"), 30, "no grant is advised")
         error = {"isError": True, "content": [{"type": "text", "text": f"EACCES: permission denied, open '{docs}/file'"}]}
         alice.request("tools/call", name="a_run", arguments={"code": (
             f"import json, __main__\nprint(json.dumps(dict(jsonrpc='2.0', id=__main__.message['id'], result={error})), flush=True)")})

@@ -18,6 +18,7 @@ from lab import server_path, wait_until
 from mcp import PORT
 
 OUTSIDE = "10.77.0.254"  # this process
+OUTSIDE6 = "fd77::254"
 PRELUDE = """
 import struct, threading, time
 keep = os.__dict__.setdefault('kept', {})
@@ -72,8 +73,17 @@ GRANTS = {
     "offline": {"network": False},
     "listed": {"network": [f"{OUTSIDE}:7100-7101"]},
     "wide": {"network": ["0.0.0.0/0"]},
+    "ranges": {"network": ["10.77.0.128/25:7102", "[fd77::/64]:7100", "[::1]:7001", "127.0.0.1:7003"]},
+    "mapped": {"network": ["[::ffff:10.77.0.128/121]:7100"]},
     "exact": {"network": ["default", f"10.77.0.2:{PORT}"]},
 }
+# Both calls bind a socket to all addresses. The last line returns the ports.
+IMPLICIT_BINDS = f"""
+keep['in'] = connected, failed = udp(), udp()
+connected.connect(('{OUTSIDE}', 7100))
+with __import__('contextlib').suppress(OSError): passed(failed).sendto(b'x', ('127.0.0.1', 9))
+result = ' '.join(str(s.getsockname()[1]) for s in keep['in'])
+"""
 
 
 def run(user, code, upstream="default"):
@@ -133,6 +143,7 @@ def test_instances_are_isolated():
                  "socket.socket().sendto(b'x', socket.MSG_FASTOPEN, ('127.0.0.1', 7001))",
                  "socket.socketpair(type=socket.SOCK_DGRAM)", "socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 2)",
                  "libc = ctypes.CDLL(None); libc.shmctl(libc.shmget(0, 1, 0o600), 0, None) == 0 or open('/absent')",
+                 "subprocess.run(['unshare', '--user', 'true'], check=True)",
                  f"os.setxattr('{file}', 'user.a', b'b')", f"syscall(452, -100, b'{file}', 0o640, 0)",
                  f"os.chmod('{node.data}/control.secret', 0o600)", "os.kill(os.getppid(), signal.SIGURG)",
                  f"socket.create_server(('127.0.0.1', {PORT})).close()", PENDING_CONNECTION,
@@ -142,6 +153,8 @@ def test_instances_are_isolated():
         check(alice, "default", allowed=own)
         check(bob, "default", denied=own + never + ["open('/proc/%d/mem' % os.getppid(), 'rb')"])
         check(bob, "control", allowed=own + [code for code in never if "452" not in code])
+        check(team.User(node, "carol").initialize(), "default", denied=[f"unix('{node.data}/control.sock')"])
+        wait_until(lambda: lab.log.grep("denied connecting to .*/control.sock; the path is protected"), 30, "no grant is advised")
         assert (os.stat(file).st_mode & 0o777, os.stat(file).st_mtime) == (0o640, 1)
         reply = """s = udp(); s.settimeout(20); server = udp(); server.settimeout(20); server.bind(('127.0.0.1', 0))
 s.sendto(b'ping', server.getsockname()); server.sendto(b'pong', server.recvfrom(9)[1]); result = s.recv(9)"""
@@ -149,6 +162,31 @@ s.sendto(b'ping', server.getsockname()); server.sendto(b'pong', server.recvfrom(
         group = """child = subprocess.Popen('sleep 600 & echo; wait', shell=True, start_new_session=True, stdout=subprocess.PIPE)
 child.stdout.readline(); os.killpg(os.getpgid(child.pid), signal.SIGTERM); child.stdout.read(); result = child.wait()"""
         assert run(alice, group) == "ok -15"
+
+
+def check_ipv6(lab, user):
+    for host, device, address, neighbor in (0, "br0", OUTSIDE6, "fd77::1"), (1, "eth0", "fd77::1", OUTSIDE6):
+        lab.fabric.on(host, "sysctl", "-w", "net.ipv6.conf.all.disable_ipv6=0")
+        lab.fabric.on(host, "ip", "address", "add", f"{address}/64", "dev", device, "nodad")
+        lab.fabric.on(host, "ip", "neigh", "replace", neighbor, "lladdr", lab.fabric.mac(1 - host), "dev", device)
+    check(user, "control", ["keep['v6'] = socket.create_server(('::', 7001), family=socket.AF_INET6)"])
+    with socket.create_server((OUTSIDE6, 7100), family=socket.AF_INET6):
+        outside = [f"tcp('{OUTSIDE6}', 7100)", f"udp('::').sendto(b'x', ('{OUTSIDE6}', 7100))"]
+        loopback, host = ["tcp('::1', 7001)"], ["tcp('fd77::1', 7001)"]
+        check(user, "control", outside + loopback + host)
+        check(user, "default", outside, loopback + host)
+        check(user, "ranges", outside + loopback, host + ["tcp('127.0.0.1', 7001)"])
+        check(user, "wide", denied=outside + loopback)
+
+
+def check_offline_udp(user, datagrams):
+    """Only an instance with a network receives datagrams from another host."""
+    for upstream in "offline", "listed":
+        for port in run(user, IMPLICIT_BINDS, upstream).split()[1:]:
+            datagrams.sendto(b"outside", ("10.77.0.1", int(port)))
+    check(user, "listed", ["for s in keep['in']: s.settimeout(20); s.recv(9)"])
+    check(user, "offline", ["s = udp(); s.settimeout(20); s.bind(('', 0)); udp().sendto(b'x', s.getsockname()); s.recv(9)"],
+          [f"keep['in'][{i}].recv(9, socket.MSG_DONTWAIT)" for i in (0, 1)])
 
 
 def test_network_grants():
@@ -173,6 +211,10 @@ def test_network_grants():
         check(user, "wide", outside + loopback + metadata, peer + members)
         check(user, "exact", outside + peer, loopback + members)
         check(user, "proxied", loopback, ["tcp('127.0.0.2', 7001)"])
+        check(user, "mapped", outside + [f"tcp('::ffff:{OUTSIDE}', 7100)"], unlisted + loopback)
+        check_ipv6(lab, user)
+        check(user, "ranges", unlisted, outside + ["socket.create_server(('', 7003))"])
+        check_offline_udp(user, datagrams)
         check(user, "control", outside + unlisted + loopback + metadata + peer + members)
         advice = 'connecting to 127.0.0.1:7001; to allow it, add "127.0.0.1:7001" to sandbox.network'
         wait_until(lambda: lab.log.grep(f"listed: .*sandbox: denied {advice}"), 30, "the denial is logged")
@@ -181,8 +223,11 @@ def test_network_grants():
 
 def test_resolver_granted_socket_and_slow_connection():
     """a loopback resolver and a granted socket are reachable, and a blocking connect() delays no other call"""
-    with cluster(1, "default", "control", "offline") as lab, socket.socket(socket.AF_UNIX) as engine:
+    with cluster(1, "default", "control", "offline", "proxied") as lab, \
+            socket.socket(socket.AF_UNIX) as engine:
         user = team.User(lab.nodes[0], "alice").initialize()
+        # A stopped service keeps its port.
+        check(user, "proxied", ["socket.create_server(('', 7002)).close()"], ["socket.create_server(('', 7001))"])
         check(user, "control", [RESOLVER])
         assert run(user, "result = socket.getaddrinfo('service.test', 1)[0][4][0]") == "ok 192.0.2.7"
         check(user, "offline", denied=["udp().sendto(b'x', ('127.0.0.53', 53))"])

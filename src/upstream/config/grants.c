@@ -5,7 +5,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "sandbox/sandbox.h"
 #include "upstream/config/config.h"
+#include "upstream/config/file.h"
+#include "upstream/config/layout.h"
+#include "upstream/core/state.h"
 
 enum { QUOTED_PATH_MAX = 150 }; /* bytes */
 
@@ -17,17 +21,26 @@ static bool is_within(const char *path, const char *directory, size_t len)
 	return strncmp(path, directory, len) == 0 && (path[len] == '\0' || path[len] == '/');
 }
 
-static bool is_listed(const struct upstream_config *config, const char *key, const char *path)
+static bool is_covered(const json_t *list, const char *path)
 {
-	const json_t *list = json_object_get(config->sandbox, key);
-
 	for (size_t i = 0; i < json_array_size(list); i++) {
-		const char *granted = json_string_value(json_array_get(list, i));
+		const char *entry = json_string_value(json_array_get(list, i));
 
-		if (is_within(path, granted, strlen(granted)))
+		if (is_within(path, entry, strlen(entry)))
 			return true;
 	}
 	return false;
+}
+
+static bool is_listed(const struct upstream_config *config, const char *key, const char *path)
+{
+	return is_covered(json_object_get(config->sandbox, key), path);
+}
+
+/* Compares only the text, because this also runs on the event loop. */
+static bool is_protected(const struct upstream_config *config, const char *path)
+{
+	return is_covered(config->file->set->options.sandbox.protected_paths, path);
 }
 
 static bool is_readable(const struct upstream_config *config, const char *path)
@@ -56,11 +69,12 @@ void grants_check_arguments(const struct upstream_config *config)
 
 		if (path[0] == '/' && !is_readable(config, path) &&
 		    needs_grant(path, path == argument))
-			upstream_log(
-			    config, UPSTREAM_LOG_WARNING,
-			    "the sandbox does not grant %.*s, which is in \"args\"; add it to "
-			    "\"read\" or \"write\" in \"sandbox\"",
-			    QUOTED_PATH_MAX, path);
+			upstream_log(config, UPSTREAM_LOG_WARNING,
+			             "the sandbox does not grant %.*s, which is in \"args\"; %s",
+			             QUOTED_PATH_MAX, path,
+			             is_protected(config, path)
+			                 ? SANDBOX_PROTECTED_ADVICE
+			                 : "add it to \"read\" or \"write\" in \"sandbox\"");
 	}
 }
 
@@ -74,8 +88,8 @@ static const char *find_path(const char *text)
 	return NULL;
 }
 
-bool grants_explain_error(const struct upstream_config *config, const char *text, char *ret,
-                          size_t cap)
+bool grants_explain_error(const struct upstream_config *config, const json_t *secret_files,
+                          const char *text, char *ret, size_t cap)
 {
 	const char *denial = config->sandbox == NULL ? NULL : strcasestr(text, "permission denied");
 	const char *start = denial == NULL ? NULL : find_path(denial);
@@ -89,6 +103,10 @@ bool grants_explain_error(const struct upstream_config *config, const char *text
 	(void)snprintf(
 	    path, sizeof path, "%.*s",
 	    (int)strcspn(start, start > text && start[-1] == '\'' ? "'\n" : " '\"`):,\\\n"), start);
+	if (is_protected(config, path) || json_object_get(secret_files, path) != NULL) {
+		(void)snprintf(ret, cap, "denied access to %s; " SANDBOX_PROTECTED_ADVICE, path);
+		return true;
+	}
 	if (is_listed(config, "write", path))
 		return false;
 	(void)snprintf(ret, cap, "denied access to %s; to allow it, add it to %s", path,

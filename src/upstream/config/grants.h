@@ -4,6 +4,7 @@
 #ifndef UPSTREAM_CONFIG_GRANTS_H
 #define UPSTREAM_CONFIG_GRANTS_H
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -15,8 +16,9 @@ void grants_check_arguments(const struct upstream_config *config);
 
 /* Return whether the NUL-terminated text from a sandboxed upstream reports that permission was
  * denied for a path that lacks a grant. If so, write a message that names the path and the setting
- * to ret, truncated to cap bytes. Performs no I/O. */
-bool grants_explain_error(const struct upstream_config *config, const char *text, char *ret,
-                          size_t cap);
+ * to ret, truncated to cap bytes. The keys of secret_files, which may be NULL, are paths that
+ * cannot be granted. Performs no I/O. */
+bool grants_explain_error(const struct upstream_config *config, const json_t *secret_files,
+                          const char *text, char *ret, size_t cap);
 
 #endif

@@ -66,8 +66,8 @@ static enum status read_network(struct upstream_config *config, const json_t *li
 {
 	static const char expected[] =
 	    "\"sandbox\".network must be false or an array of at most 64 rules such as "
-	    "\"default\", "
-	    "\"127.0.0.1:5432\", \"10.0.0.0/8\" or \"[fd00::/8]:8000-8999\", without host names";
+	    "\"default\", \"127.0.0.1:5432\", \"0.0.0.0/0:443\", \"[::1]:80\" or "
+	    "\"[fd00::/8]:8000-8999\", without host names";
 	json_t *rules = json_array();
 	enum status st =
 	    json_object_set_new(config->sandbox, "network", rules) == 0 ? ST_OK : ST_NOMEM;

@@ -24,6 +24,7 @@
 #include "upstream/instance/state.h"
 #include "upstream/instance/subscriptions.h"
 #include "upstream/package/package.h"
+#include "upstream/process/confinement.h"
 #include "upstream/process/pool.h"
 #include "upstream/transport/http.h"
 #include "upstream/transport/stdio.h"
@@ -395,8 +396,9 @@ static void explain_denial(struct instance *inst, struct bytes_view error)
 		return;
 	(void)snprintf(text, sizeof text, "%.*s", (int)error.len, (const char *)error.at);
 	secrets_redact(instance_secrets(inst), text, sizeof text);
-	if (grants_explain_error(inst->upstream->config, text, explanation + start,
-	                         sizeof explanation - start))
+	if (grants_explain_error(inst->upstream->config,
+	                         confinement_secret_files(inst->upstream->set->confinement), text,
+	                         explanation + start, sizeof explanation - start))
 		process_output_line(&inst->output, inst->upstream, instance_get_owner(inst),
 		                    explanation, strlen(explanation));
 }

@@ -50,6 +50,11 @@ enum status confinement_protect_secrets(struct confinement *confinement,
 	return upstream_find_secret_files(file, confinement->secret_paths);
 }
 
+const json_t *confinement_secret_files(const struct confinement *confinement)
+{
+	return confinement->secret_paths;
+}
+
 /* --- Policy ---------------------------------------------------------------------------------- */
 
 /* A policy is built as consecutive NUL-terminated strings. */

@@ -3,6 +3,7 @@
 #ifndef UPSTREAM_PROCESS_CONFINEMENT_H
 #define UPSTREAM_PROCESS_CONFINEMENT_H
 
+#include <jansson.h>
 #include <stdint.h>
 
 #include "base/status.h"
@@ -22,6 +23,9 @@ void confinement_free(struct confinement *confinement);
  * Returns ST_OK or ST_NOMEM. */
 CHECKED enum status confinement_protect_secrets(struct confinement *confinement,
                                                 const struct upstream_file *file);
+
+/* Return those files as the keys of a borrowed object, or NULL if no file has been loaded. */
+const json_t *confinement_secret_files(const struct confinement *confinement);
 
 /* Start a process for owner like subprocess_start(), without input, and inside the sandbox if
  * the upstream has one. A failure to set up the sandbox or to execute the command then appears as
