@@ -66,13 +66,40 @@ static struct iovec remote_bytes(uint64_t address, size_t len)
 	return (struct iovec){(void *)(uintptr_t)address, len};
 }
 
+/* The default seccomp profile of containerd 1.6 denies process_vm_readv() and process_vm_writev().
+ * This is the slower equivalent, with the same permission checks. */
+static ssize_t copy_through_proc(const struct caller *caller, uint64_t address, void *bytes,
+                                 size_t len, int mode)
+{
+	char path[64];
+	ssize_t copied = -1;
+	int fd;
+
+	(void)snprintf(path, sizeof path, "/proc/%d/mem", caller->thread);
+	fd = open(path, mode | O_CLOEXEC);
+	if (fd < 0)
+		return -1;
+	if (is_waiting(caller))
+		copied = mode == O_RDONLY ? pread(fd, bytes, len, (off_t)address)
+		                          : pwrite(fd, bytes, len, (off_t)address);
+	(void)close(fd);
+	return copied;
+}
+
+static bool is_filtered(ssize_t result)
+{
+	return result < 0 && (errno == EPERM || errno == ENOSYS);
+}
+
 bool caller_read(const struct caller *caller, uint64_t address, void *ret, size_t len)
 {
 	const struct iovec local = {ret, len};
 	const struct iovec remote = remote_bytes(address, len);
+	ssize_t copied = process_vm_readv(caller->thread, &local, 1, &remote, 1, 0);
 
-	return process_vm_readv(caller->thread, &local, 1, &remote, 1, 0) == (ssize_t)len &&
-	       is_waiting(caller);
+	if (is_filtered(copied))
+		copied = copy_through_proc(caller, address, ret, len, O_RDONLY);
+	return copied == (ssize_t)len && is_waiting(caller);
 }
 
 /* The page after the end of the string may not be mapped. */
@@ -95,9 +122,14 @@ bool caller_write(const struct caller *caller, uint64_t address, void *bytes, si
 {
 	const struct iovec local = {bytes, len};
 	const struct iovec remote = remote_bytes(address, len);
+	ssize_t copied;
 
-	return is_waiting(caller) &&
-	       process_vm_writev(caller->thread, &local, 1, &remote, 1, 0) == (ssize_t)len;
+	if (!is_waiting(caller))
+		return false;
+	copied = process_vm_writev(caller->thread, &local, 1, &remote, 1, 0);
+	if (is_filtered(copied))
+		copied = copy_through_proc(caller, address, bytes, len, O_WRONLY);
+	return copied == (ssize_t)len;
 }
 
 static int open_directory(const struct caller *caller, int dir)

@@ -19,6 +19,7 @@ struct string_list {
 /* A Landlock ruleset under construction. All paths in it are canonical. */
 struct ruleset {
 	int fd;
+	int supervisor_fd; /* a second ruleset with the same rules */
 	unsigned abi;
 	struct string_list secret;     /* from SANDBOX_PROTECT */
 	struct string_list hidden;     /* from SANDBOX_HIDE */
@@ -73,6 +74,9 @@ void ruleset_hide_private_files(struct ruleset *r, char *path);
 void ruleset_grant_private(struct ruleset *r, const char *path, bool writable);
 /* Drop all capabilities, set no_new_privs and enforce the ruleset, in a new nested domain. */
 void ruleset_enforce(struct ruleset *r);
+/* Likewise, but also allow writing to files in /proc, for the memory of processes in nested
+ * domains. */
+void ruleset_enforce_for_supervisor(struct ruleset *r);
 
 /* installation.c */
 

@@ -6,7 +6,6 @@
 #include <stdbool.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "sandbox/sandbox.h"
@@ -43,9 +42,6 @@ static bool has_user_notification(void)
 const char *sandbox_host_problem(unsigned abi)
 {
 	char scope = '0';
-	char copy;
-	const struct iovec from = {&scope, 1};
-	const struct iovec to = {&copy, 1};
 	const int fd = open("/proc/sys/kernel/yama/ptrace_scope", O_RDONLY | O_CLOEXEC);
 
 	if (fd >= 0) {
@@ -58,8 +54,5 @@ const char *sandbox_host_problem(unsigned abi)
 	if (!has_user_notification())
 		return "seccomp user notification is not available; use a kernel and a container "
 		       "runtime that support it";
-	if (process_vm_readv(getpid(), &to, 1, &from, 1, 0) != 1)
-		return "the process_vm_readv system call is not available; allow it in the unit or "
-		       "the container's seccomp profile";
 	return scope > '1' ? "kernel.yama.ptrace_scope is greater than 1; set it to 1" : NULL;
 }

@@ -67,7 +67,9 @@ void ruleset_open(struct ruleset *r, unsigned abi)
 
 	*r = (struct ruleset){.abi = abi};
 	r->fd = (int)syscall(SYS_landlock_create_ruleset, &attributes, sizeof attributes, 0);
-	if (r->fd < 0)
+	r->supervisor_fd =
+	    (int)syscall(SYS_landlock_create_ruleset, &attributes, sizeof attributes, 0);
+	if (r->fd < 0 || r->supervisor_fd < 0)
 		launcher_fail("cannot create a Landlock ruleset: %s", strerror(errno));
 }
 
@@ -188,6 +190,12 @@ static const char *find_below(const struct string_list *list, const char *dir, b
 
 /* --- Grants ---------------------------------------------------------------------------------- */
 
+static void add_to(int ruleset_fd, const struct landlock_path_beneath_attr *rule, const char *path)
+{
+	if (syscall(SYS_landlock_add_rule, ruleset_fd, LANDLOCK_RULE_PATH_BENEATH, rule, 0) != 0)
+		launcher_fail("cannot grant access to %s: %s", path, strerror(errno));
+}
+
 /* The check of the descriptor's path defeats a symbolic link that was put in place after the path
  * was resolved. */
 static void add_rule(struct ruleset *r, const char *path, uint64_t access)
@@ -207,9 +215,8 @@ static void add_rule(struct ruleset *r, const char *path, uint64_t access)
 	    memcmp(opened, path, strlen(path)) == 0) {
 		if (!S_ISDIR(st.st_mode))
 			rule.allowed_access &= ACCESS_FILE;
-		if (syscall(SYS_landlock_add_rule, r->fd, LANDLOCK_RULE_PATH_BENEATH, &rule, 0) !=
-		    0)
-			launcher_fail("cannot grant access to %s: %s", path, strerror(errno));
+		add_to(r->fd, &rule, path);
+		add_to(r->supervisor_fd, &rule, path);
 		if ((access & LANDLOCK_ACCESS_FS_WRITE_FILE) != 0)
 			string_list_add(&r->modifiable, launcher_format("%s", path));
 	}
@@ -365,10 +372,26 @@ static bool drop_capabilities(void)
 	return syscall(SYS_capset, &header, sets) == 0;
 }
 
-void ruleset_enforce(struct ruleset *r)
+static void enforce(int ruleset_fd)
 {
 	if (prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0 || !drop_capabilities())
 		launcher_fail("cannot drop privileges: %s", strerror(errno));
-	if (syscall(SYS_landlock_restrict_self, r->fd, 0) != 0)
+	if (syscall(SYS_landlock_restrict_self, ruleset_fd, 0) != 0)
 		launcher_fail("cannot enforce the Landlock ruleset: %s", strerror(errno));
+}
+
+void ruleset_enforce(struct ruleset *r)
+{
+	enforce(r->fd);
+}
+
+void ruleset_enforce_for_supervisor(struct ruleset *r)
+{
+	const struct landlock_path_beneath_attr rule = {
+	    .allowed_access = LANDLOCK_ACCESS_FS_WRITE_FILE,
+	    .parent_fd = open("/proc", O_PATH | O_CLOEXEC)};
+
+	add_to(r->supervisor_fd, &rule, "/proc");
+	(void)close(rule.parent_fd);
+	enforce(r->supervisor_fd);
 }

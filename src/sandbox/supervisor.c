@@ -222,9 +222,10 @@ static void detach_from_command(char *const *command)
 	}
 }
 
-/* The supervisor has the command's file system rights, so it cannot be tricked into exceeding them.
- * The command enforces them again: Landlock lets a process inspect only those in nested domains. As
- * a subreaper, the supervisor stays the ancestor of every process, which Yama requires. */
+/* The supervisor has the command's file system rights outside /proc, so it cannot be tricked into
+ * exceeding them. The command enforces them again: Landlock lets a process inspect only those in
+ * nested domains. As a subreaper, the supervisor stays the ancestor of every process, which Yama
+ * requires. */
 void supervisor_start(struct ruleset *ruleset, struct destinations *destinations,
                       char *const *command)
 {
@@ -239,7 +240,7 @@ void supervisor_start(struct ruleset *ruleset, struct destinations *destinations
 	destinations->files =
 	    (struct file_access){ruleset->modifiable.items, ruleset->secret.items};
 	set_inherited_limits();
-	ruleset_enforce(ruleset);
+	ruleset_enforce_for_supervisor(ruleset);
 	(void)sigfillset(&all);
 	(void)sigprocmask(SIG_SETMASK, &all, &previous);
 	fds[POLL_NODE].fd = (int)syscall(SYS_pidfd_open, getppid(), 0);

@@ -8,9 +8,11 @@ import sys
 
 import pytest
 
+import team
 from lab import TOP, wait_until
 from test_sandbox import DEBIAN_12_ABI, hostile, sandboxed
 from test_sandbox_limits import start, with_mounts
+from test_sandbox_supervisor import check
 
 FILE_ATTACKS = ["read a file", "write a file", "read a process's environment"]
 SUPERVISED_ATTACKS = ["change a file's mode", "signal a process", "connect to a Unix socket",
@@ -71,10 +73,19 @@ def test_doctor_attacks_the_sandbox():
         assert level == "failure" and "cannot enforce the Landlock ruleset" in text, text
 
 
+def test_without_process_vm_calls():
+    """the supervisor works under a filter like the default one of containerd 1.6"""
+    under = (*intercepting("process_vm_readv", errno.EPERM), *intercepting("process_vm_writev", errno.EPERM))
+    with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
+        user = team.User(start(lab, under, "a"), "alice").initialize()
+        check(user, "a", ["s = socket.create_server(('127.0.0.1', 0)); tcp(*s.getsockname())", "os.chmod('.', 0o700)",
+                          "s = udp(); s.bind(('127.0.0.1', 0)); sendmmsg(udp(), *s.getsockname())"],
+              ["open('/proc/self/mem', 'wb')", "open('/proc/self/oom_score_adj', 'w')"])
+
+
 YAMA = "mount -t tmpfs none /proc/sys/kernel; mkdir /proc/sys/kernel/yama; echo 2 >/proc/sys/kernel/yama/ptrace_scope"
 HOSTS = {"landlock": (intercepting("landlock_create_ruleset", errno.ENOSYS), "Landlock is not available; use Linux"),
          "notification": (intercepting("seccomp", errno.EBUSY, LOADS_A_FILTER), "user notification is not available; use"),
-         "memory": (intercepting("process_vm_readv", errno.EPERM), "process_vm_readv system call is not available; allow"),
          "yama": (with_mounts(YAMA), "ptrace_scope is greater than 1; set it to 1")}
 
 

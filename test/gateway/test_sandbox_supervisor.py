@@ -30,7 +30,7 @@ def sendmmsg(s, host, port):
     at = lambda value: ctypes.cast(value, ctypes.c_void_p).value
     vector = struct.pack('PN', at(data), 1)
     header = ctypes.create_string_buffer(struct.pack('PIPNPNi', at(name), 16, at(vector), 1, 0, 0, 0), 64)
-    if ctypes.CDLL(None).sendmmsg(s.fileno(), header, 1, 0) != 1: raise OSError('sendmmsg')
+    if ctypes.CDLL(None).sendmmsg(s.fileno(), header, 1, 0) != 1 or header.raw[56] != 1: raise OSError('sendmmsg')
 def passed(s):
     a, b = socket.socketpair()
     socket.send_fds(a, [b'x'], [s.fileno()])
