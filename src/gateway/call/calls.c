@@ -50,11 +50,13 @@ bool gateway_call_start(struct gateway *gw, struct subscriber *s, const struct c
 }
 
 void gateway_call_resume(struct gateway *gw, struct subscriber *s,
-                         const struct mcp_session *session)
+                         const struct mcp_session *session, json_t *resent_id)
 {
 	struct gateway_call *call = gateway_call_open(gw, session, s->stream, s->principal);
 
 	gateway_call_ref(call);
+	if (call->id == NULL)
+		call->id = json_incref(resent_id);
 	gateway_call_subscribe(call, s);
 	if (gateway_call_authorize(s))
 		gateway_call_replay(call, s);

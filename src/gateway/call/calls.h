@@ -68,9 +68,10 @@ CHECKED bool gateway_call_start(struct gateway *gw, struct subscriber *s,
                                 const struct call_params *params);
 
 /* Attach s to the call whose journal is in s->stream of the session, and deliver what follows
- * s->event and s->progress. */
+ * s->event and s->progress. If the client has resent a mutating call, resent_id is its JSON-RPC ID,
+ * so that it gets a response even if the journal is evicted first. Otherwise it is NULL. */
 void gateway_call_resume(struct gateway *gw, struct subscriber *s,
-                         const struct mcp_session *session);
+                         const struct mcp_session *session, json_t *resent_id);
 
 /* Send s the status of the task whose journal is in s->stream of the session, once that has been
  * read up to s->event. */

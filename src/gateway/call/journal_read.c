@@ -31,6 +31,7 @@ static void load_request(struct gateway_call *call, const struct journal_event *
 	const char *reason;
 
 	if (request == NULL) {
+		json_decref(call->id);
 		call->id = rpc_load(e->id.at, e->id.len);
 		return;
 	}
@@ -343,22 +344,35 @@ static void on_owner_lost(struct gateway_call *call, uint64_t process)
 	}
 }
 
-/* The journal was evicted, which happens only after the call has an outcome. */
+/* Return whether this node has committed an outcome that it may deliver without reading it back.
+ * Any result of a read-only call will do. Otherwise, no unread event may precede it. */
+static bool has_committed_outcome(const struct gateway_call *call)
+{
+	return call->state == CALL_COMPLETING && call->appended_outcome != 0 &&
+	       (call->retryable || call->appended_outcome == call->cursor.after + 1);
+}
+
+/* The journal was evicted, which happens only after the call has an outcome. This node may not have
+ * read any of it. */
 static void on_journal_deleted(struct gateway_call *call)
 {
 	call->journal_deleted = true;
+	if (call->state == CALL_FORWARDED && call->forward.relay != 0) {
+		/* The log has overtaken FORWARD_STARTED. */
+		gateway_call_mark_journaled(call);
+		gateway_call_enter(call, CALL_FOLLOWING);
+	}
 	if (call->state == CALL_FOLLOWING && call->forward.relay != 0)
 		return; /* the response may be in transit */
 	if (call->state == CALL_COMPLETING && call->pending_writes > 0)
 		return;
-	/* This node's outcome has won if no unread event precedes it. */
-	if (call->state == CALL_COMPLETING && call->appended_outcome == call->cursor.after + 1)
+	if (has_committed_outcome(call))
 		gateway_call_respond(call, call->appended_outcome, buf_view(&call->response));
 	else if (call->id != NULL && !call->retryable)
 		gateway_call_respond_tool_error(call, CALL_DUPLICATE_MESSAGE);
 	gateway_call_enter(call, CALL_DONE);
 	gateway_call_abort_subscribers(
-	    call, ABORT_UNAVAILABLE,
+	    call, call->id != NULL ? ABORT_RESEND : ABORT_UNAVAILABLE,
 	    "the result of this call is no longer stored: send the request again");
 	fail_status_queries(call, ABORT_TASK_GONE, "task no longer exists");
 }
@@ -470,6 +484,7 @@ void gateway_call_follow_journal(struct gateway_call *call)
 	if (call->journal_deleted) { /* only monitor the owner: no stream has ID 0 */
 		cursor.stream = 0;
 		cursor.after = 0;
+		cursor.require_stream = false;
 	}
 	if (call->follow.id != 0 && call->follow.cursor.owner == cursor.owner &&
 	    call->follow.cursor.owner_grace_us == cursor.owner_grace_us)

@@ -480,6 +480,12 @@ static void on_outcome_appended(struct gateway_call *call, uint64_t event)
 	call->appended_outcome = event;
 	if (!call->is_task) /* tasks instead expire once they are no longer polled */
 		journal_schedule_deletion(call);
+	/* A replica that lags can apply the whole journal and its eviction at once. A reader that
+	 * waits for the first event would not notice. */
+	if (call->cursor.after == 0) {
+		gateway_call_expect_journal(call);
+		gateway_call_follow_journal(call);
+	}
 }
 
 /* Retry on the next tick a claim that the store has no room for. After the partition grace, end the

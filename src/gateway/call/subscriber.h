@@ -30,8 +30,8 @@ enum abort_reason {
 	ABORT_TASK_GONE,
 	ABORT_UNAVAILABLE, /* the client should resume the call, or else send the request again */
 	ABORT_NODE_UNAVAILABLE, /* likewise, but at another node */
-	/* The call has no journal to resume from, and this node cannot create one: */
-	ABORT_RESEND,       /* the client should send the request to another node */
+	/* The call has no journal to resume from, and will not get one: */
+	ABORT_RESEND,       /* the client should send the request again, preferably elsewhere */
 	ABORT_NOT_EXECUTED, /* the call will never run */
 };
 

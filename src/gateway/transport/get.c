@@ -100,7 +100,7 @@ static void start_stream(struct mcp_request *request)
 
 	if (response != NULL && last.stream != 0) {
 		response_start_sse(response);
-		response_resume_call(response, &session, &last);
+		response_resume_call(response, &session, &last, NULL);
 	} else if (response != NULL) {
 		open_session_stream(response);
 	}

@@ -322,7 +322,8 @@ static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *
 	else /* replay the input request, unless the client has responded to it */
 		response_resume_call(response, &pending->session,
 		                     &(struct sse_event_id){(uint32_t)pending->token.stream,
-		                                            pending->token.event - 1, -1});
+		                                            pending->token.event - 1, -1},
+		                     NULL);
 	free(pending);
 }
 

@@ -122,7 +122,8 @@ static bool prepare_call(struct mcp_request *request, struct response *response,
 	    journal_select_stream(*request->stored,
 	                          gateway_json_digest(request->gateway, request->root), has_key,
 	                          &position.stream)) {
-		response_resume_call(response, &request->session, &position);
+		response_resume_call(response, &request->session, &position,
+		                     json_object_get(request->root, "id"));
 		return false;
 	}
 	*ret_stream = position.stream;

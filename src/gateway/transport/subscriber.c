@@ -358,13 +358,13 @@ void response_start_call(struct response *response, const struct call_params *pa
 }
 
 void response_resume_call(struct response *response, const struct mcp_session *session,
-                          const struct sse_event_id *at)
+                          const struct sse_event_id *at, json_t *resent_id)
 {
 	struct subscriber *s = subscriber_at(response, at);
 
 	if (mcp_supports_priming(response->version))
 		prime(response);
-	gateway_call_resume(response->gateway, s, session);
+	gateway_call_resume(response->gateway, s, session, resent_id);
 }
 
 void response_query_task(struct response *response, const struct mcp_session *session,

@@ -21,9 +21,9 @@ struct subscriber *response_subscriber(struct response *response);
 void response_start_call(struct response *response, const struct call_params *params);
 
 /* Attach the response to the journaled call that the SSE event ID `at` refers to, and deliver the
- * events that follow that ID. */
+ * events that follow that ID. See gateway_call_resume() for resent_id. */
 void response_resume_call(struct response *response, const struct mcp_session *session,
-                          const struct sse_event_id *at);
+                          const struct sse_event_id *at, json_t *resent_id);
 
 /* Perform response->task on the task whose journal `at` refers to, once that has been read up to
  * there. */
