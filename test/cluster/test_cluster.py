@@ -11,6 +11,7 @@ import time
 
 import pytest
 
+import sanitizers
 from flight import Flight, earliest
 from lab import TOP, WAIT_TIMEOUT_S, NoResponse, boottime, wait_until
 from stalls import premise
@@ -323,12 +324,13 @@ def test_runbook_commands(cluster):
 
 
 def test_memory_is_released(cluster):
-    """memory used by large evaluations is released"""
+    """memory used by large evaluations is released, except for what the allocator keeps for reuse"""
     node = cluster.nodes[0]
     before = node.rss_kib()
     for _ in range(8):
         assert node.eval("length(lists:duplicate(1000000, 1)).") == "1000000"
         assert len(node.eval("lists:duplicate(200000, abcdefgh).")) > 200000
-    # Sanitizer builds keep freed memory in quarantine.
-    if before < 20480:
-        wait_until(lambda: node.rss_kib() < before + 10240, WAIT_TIMEOUT_S, "the memory is released")
+    # Sanitizers keep freed memory. AddressSanitizer reports leaks when the node exits instead.
+    if not sanitizers.replaces_allocator(cluster.program("erlmcp")):
+        # The evaluations use over 200 MiB in total. Free heap blocks level off at about 30 MiB (see node/main.c).
+        wait_until(lambda: node.rss_kib() < before + 64 * 1024, WAIT_TIMEOUT_S, "the memory is released")

@@ -32,6 +32,11 @@ def checks_leaks(program):
     return b"__asan_init" in pathlib.Path(program).read_bytes()
 
 
+def replaces_allocator(program):
+    """Whether a program was built with a sanitizer that makes its resident memory meaningless."""
+    return checks_leaks(program) or b"__tsan_init" in pathlib.Path(program).read_bytes()
+
+
 @contextlib.contextmanager
 def checked():
     """Raise SanitizerError if a process started in the block reports, however the block ends."""
