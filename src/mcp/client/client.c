@@ -11,11 +11,9 @@
 #include "base/queue.h"
 #include "mcp/client/internal.h"
 #include "mcp/client/lists.h"
+#include "mcp/client/malformed.h"
 #include "mcp/jsonrpc.h"
-#include "mcp/outline.h"
 #include "mcp/protocol.h"
-
-enum { QUOTED_LINE_MAX = 100 }; /* bytes of an invalid line that are quoted in a reason */
 
 /* A message waiting to be sent. It owns everything that `message` points to. */
 struct queued_message {
@@ -32,11 +30,6 @@ struct queued_event {
 	struct mcp_client_event event; /* event.value is owned */
 };
 
-/* Mark the client as permanently failed and emit CLIENT_EV_FAILED with `prefix` followed by
- * `reason`. Does nothing if it has already failed. */
-static void client_fail(struct mcp_client *c, const char *prefix, const char *reason);
-/* Return the pending request with this handle, or NULL. */
-static struct request *client_find_request(struct mcp_client *c, uint64_t handle);
 /* Request the first page of each list that is due. */
 static void client_fetch_lists(struct mcp_client *c, int64_t now_ms);
 /* Handle one page of a list, then request the next or emit CLIENT_EV_LISTS. `result` is NULL if the
@@ -70,7 +63,7 @@ static void event_free(struct queued_event *e)
 	free(e);
 }
 
-static void client_fail(struct mcp_client *c, const char *prefix, const char *reason)
+void client_fail(struct mcp_client *c, const char *prefix, const char *reason)
 {
 	char excerpt[MCP_CLIENT_REASON_MAX];
 
@@ -263,7 +256,7 @@ void client_notify(struct mcp_client *c, const char *method, json_t *params)
 	json_decref(params);
 }
 
-static struct request *client_find_request(struct mcp_client *c, uint64_t handle)
+struct request *client_find_request(struct mcp_client *c, uint64_t handle)
 {
 	struct queue *pos;
 	struct queue *next;
@@ -277,8 +270,7 @@ static struct request *client_find_request(struct mcp_client *c, uint64_t handle
 	return NULL;
 }
 
-/* Find a pending request by its JSON-RPC ID, which may differ from its handle. */
-static struct request *find_request_by_id(struct mcp_client *c, uint64_t id)
+struct request *client_find_request_by_id(struct mcp_client *c, uint64_t id)
 {
 	struct queue *pos;
 	struct queue *next;
@@ -290,6 +282,18 @@ static struct request *find_request_by_id(struct mcp_client *c, uint64_t id)
 			return r;
 	}
 	return NULL;
+}
+
+bool client_has_pending_call(const struct mcp_client *c)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &c->requests) {
+		if (CONTAINER_OF(pos, struct request, link)->kind == REQUEST_CALL)
+			return true;
+	}
+	return false;
 }
 
 uint64_t mcp_client_call(struct mcp_client *c, const struct mcp_client_call *call)
@@ -490,7 +494,7 @@ uint64_t client_read_own_id(const json_t *id)
 	return number >= 1 && number < 1e15 && number == floor(number) ? (uint64_t)number : 0;
 }
 
-static void reject_response(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason)
+void client_reject_response(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason)
 {
 	char message[MCP_CLIENT_REASON_MAX];
 
@@ -501,7 +505,7 @@ static void reject_response(struct mcp_client *c, int64_t now_ms, uint64_t id, c
 /* Complete the matching request. Unsolicited and duplicate responses are ignored. */
 static void handle_response(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)
 {
-	struct request *r = find_request_by_id(c, client_read_own_id(m->id));
+	struct request *r = client_find_request_by_id(c, client_read_own_id(m->id));
 	json_t *result;
 
 	if (r == NULL)
@@ -511,7 +515,7 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 	if (r->id == c->test.ping_id)
 		c->test.verdict_ms = now_ms + MCP_CLIENT_REJECTION_DELAY_MS;
 	if (m->result != NULL && !payload_is_object(m->result)) {
-		reject_response(c, now_ms, r->id, "result must be an object");
+		client_reject_response(c, now_ms, r->id, "result must be an object");
 		return;
 	}
 	if (r->kind == REQUEST_CALL) {
@@ -520,8 +524,9 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 	}
 	result = payload_expand(m->result, PAYLOAD_DEPTH_MAX);
 	if (m->result != NULL && !json_is_object(result))
-		reject_response(c, now_ms, r->id,
-		                result == NULL ? RPC_TOO_COMPLEX : "result has a duplicate key");
+		client_reject_response(c, now_ms, r->id,
+		                       result == NULL ? RPC_TOO_COMPLEX
+		                                      : "result has a duplicate key");
 	else
 		complete_request(c, now_ms, r, result, m->error);
 	json_decref(result);
@@ -530,7 +535,7 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason,
                              bool not_executed)
 {
-	struct request *r = find_request_by_id(c, id);
+	struct request *r = client_find_request_by_id(c, id);
 	struct mcp_client_event *e;
 
 	if (r == NULL || c->state == CLIENT_FAILED)
@@ -552,7 +557,7 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 
 /* --- Server-to-client requests --------------------------------------------------------------- */
 
-static void send_error(struct mcp_client *c, const json_t *id, int code, const char *message)
+void client_send_error(struct mcp_client *c, const json_t *id, int code, const char *message)
 {
 	struct buf text;
 
@@ -590,13 +595,13 @@ static void handle_request(struct mcp_client *c, const struct rpc_message *m)
 		return;
 	}
 	if (!is_forwarded_to_client(c, m->method)) {
-		send_error(c, m->id, RPC_METHOD_NOT_FOUND, "Method not found");
+		client_send_error(c, m->id, RPC_METHOD_NOT_FOUND, "Method not found");
 		return;
 	}
 	while (q < c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX && q->handle != 0)
 		q++;
 	if (q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX) {
-		send_error(c, m->id, RPC_REJECTED, "too many pending input requests");
+		client_send_error(c, m->id, RPC_REJECTED, "too many pending input requests");
 		return;
 	}
 	*q = (struct client_input_request){.handle = ++c->last_id, .id = json_incref(m->id)};
@@ -700,229 +705,6 @@ static void handle_notification(struct mcp_client *c, int64_t now_ms, const stru
 		    json_pack("{s:s, s:O*}", "method", m->method, "params", m->params));
 }
 
-/* Many servers print a banner or debug output to stdout. Only a flood of it before the handshake
- * shows that the program is not an MCP server. */
-static void handle_invalid_line(struct mcp_client *c, const char *line, size_t len)
-{
-	if (c->state == CLIENT_INITIALIZING && ++c->invalid_lines > MCP_CLIENT_INVALID_LINES_MAX)
-		client_fail(c, "server output is not valid JSON-RPC", "");
-	else if (len > 0)
-		redact_excerpt(c->config.redact, c->config.redact_arg, line, len,
-		               client_emit_event(c, CLIENT_EV_INVALID_LINE, NULL)->reason,
-		               QUOTED_LINE_MAX + 1);
-}
-
-/* Output that only resembles a response to r may be a debug copy of the real one. */
-static void reject_response_later(struct request *r, int64_t now_ms, const char *reason)
-{
-	if (r == NULL || r->rejection != NULL)
-		return;
-	r->rejection = strdup(reason);
-	r->reject_at_ms = now_ms + MCP_CLIENT_REJECTION_DELAY_MS;
-}
-
-/* A response without a readable ID answers one of the pending requests. It is the one that remains
- * when the others have been answered, unless the transport knows which. Requests with an ID above
- * last_id were sent after it. */
-static void reject_unattributed_response(struct mcp_client *c, int64_t now_ms, uint64_t last_id,
-                                         const char *reason)
-{
-	struct queue *pos;
-	struct queue *next;
-
-	if (c->origin != 0) {
-		reject_response_later(client_find_request(c, c->origin), now_ms, reason);
-		return;
-	}
-	c->unattributed_responses++;
-	QUEUE_EACH (pos, next, &c->requests) {
-		struct request *r = CONTAINER_OF(pos, struct request, link);
-
-		if (r->kind == REQUEST_LISTEN || r->rejection != NULL || r->id > last_id ||
-		    (r->kind == REQUEST_CALL && c->state == CLIENT_INITIALIZING))
-			continue;
-		reject_response_later(r, now_ms, reason);
-		r->is_candidate = true;
-	}
-}
-
-/* Fail the requests whose malformed response was not followed by a valid one. */
-static void expire_rejections(struct mcp_client *c, int64_t now_ms)
-{
-	size_t candidates = 0;
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &c->requests)
-		candidates += CONTAINER_OF(pos, struct request, link)->is_candidate;
-	if (c->unattributed_responses > candidates)
-		c->unattributed_responses = candidates;
-	QUEUE_EACH (pos, next, &c->requests) {
-		const struct request *r = CONTAINER_OF(pos, struct request, link);
-
-		if (r->rejection != NULL && now_ms >= r->reject_at_ms &&
-		    (!r->is_candidate || candidates == c->unattributed_responses))
-			reject_response(c, now_ms, r->id, r->rejection);
-	}
-}
-
-/* Fail the request that an unusable message belongs to. */
-static void reject_message(struct mcp_client *c, int64_t now_ms, struct rpc_outline *outline,
-                           const char *reason)
-{
-	json_t *id = rpc_outline_finish(outline);
-	const bool is_message = outline->has_version && !outline->has_prefix;
-
-	if (outline->has_method) {
-		if (is_message && id != NULL && !json_is_null(id))
-			send_error(c, id, RPC_INVALID_REQUEST, reason);
-	} else if (is_message && (id == NULL || json_is_null(id)) && outline->has_outcome) {
-		reject_unattributed_response(c, now_ms, c->last_id, reason);
-	} else if (is_message) {
-		reject_response(c, now_ms, client_read_own_id(id), reason);
-	} else if (outline->has_outcome) {
-		reject_response_later(find_request_by_id(c, client_read_own_id(id)), now_ms,
-		                      reason);
-	}
-	json_decref(id);
-}
-
-static bool has_pending_call(const struct mcp_client *c)
-{
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &c->requests) {
-		if (CONTAINER_OF(pos, struct request, link)->kind == REQUEST_CALL)
-			return true;
-	}
-	return false;
-}
-
-static void start_notification_test(struct mcp_client *c, int64_t now_ms, const char *reason)
-{
-	client_notify(c, c->last_notification, json_incref(c->last_notification_params));
-	c->test = (struct notification_test){
-	    .ping_id = client_start_request(c, REQUEST_PING, c->modern ? "server/discover" : "ping",
-	                                    json_object(), now_ms + c->config.timeout_ms)};
-	(void)snprintf(c->test.reason, sizeof c->test.reason, "%s", reason);
-}
-
-static void finish_notification_test(struct mcp_client *c, int64_t now_ms)
-{
-	if (c->test.verdict_ms == 0 || now_ms < c->test.verdict_ms)
-		return;
-	reject_unattributed_response(c, now_ms, c->test.ping_id, c->test.reason);
-	c->test = (struct notification_test){0};
-}
-
-/* Return true if a response without an ID may be the answer to a notification. If a call could fail
- * with `reason` instead, start a test to find out. */
-static bool may_answer_notification(struct mcp_client *c, int64_t now_ms, const char *reason)
-{
-	const size_t recent = c->recent_notifications;
-
-	c->recent_notifications -= recent > 0;
-	if (c->test.ping_id != 0) {
-		c->answers_notifications = true;
-		c->test = (struct notification_test){0};
-		return true;
-	}
-	if (recent == 1 && !c->answers_notifications && has_pending_call(c))
-		start_notification_test(c, now_ms, reason);
-	return recent > 0;
-}
-
-/* Handle a complete response whose ID is null or missing. The reason omits the error's message,
- * which may be meant for another client of a shared upstream. */
-static void reject_response_without_id(struct mcp_client *c, int64_t now_ms, const json_t *error)
-{
-	const json_int_t code = json_integer_value(json_object_get(error, "code"));
-	char reason[RPC_REASON_MAX] = "the response has no request ID";
-
-	if (code == RPC_PARSE_ERROR)
-		(void)snprintf(reason, sizeof reason,
-		               "the upstream reported a parse error without a request ID");
-	else if (code != 0)
-		(void)snprintf(reason, sizeof reason,
-		               "error %" JSON_INTEGER_FORMAT " has no request ID", code);
-	if (c->origin != 0 || code == RPC_PARSE_ERROR ||
-	    !may_answer_notification(c, now_ms, reason))
-		reject_unattributed_response(c, now_ms, c->last_id, reason);
-}
-
-/* Follow a JSON object that spans several lines, and fail the request if it is a response. */
-static void track_multiline(struct mcp_client *c, int64_t now_ms, struct bytes_view line)
-{
-	struct rpc_outline *o = &c->multiline;
-	const bool begins = line.len > 0 && line.at[0] == '{';
-	json_t *id;
-
-	if (!begins && !c->in_multiline)
-		return;
-	if (begins)
-		*o = (struct rpc_outline){0};
-	rpc_outline_feed(o, line);
-	c->in_multiline = !o->closed;
-	if (begins || !o->closed)
-		return;
-	id = rpc_outline_finish(o);
-	if (o->has_version && o->has_outcome && !o->has_method) {
-		if (id == NULL || json_is_null(id))
-			reject_response_without_id(c, now_ms, NULL);
-		else
-			reject_response_later(
-			    find_request_by_id(c, client_read_own_id(id)), now_ms,
-			    "it spans several lines; write each message on one line");
-	}
-	json_decref(id);
-}
-
-/* Quote the text before the first brace. It ends at the first non-ASCII byte, so that it remains
- * valid UTF-8. */
-static void describe_prefix(const struct mcp_client *c, struct bytes_view line,
-                            char ret[MCP_CLIENT_REASON_MAX])
-{
-	static const char intro[] = "other output precedes it on the same line: ";
-	size_t len = sizeof intro - 1;
-	char excerpt[QUOTED_LINE_MAX + 1];
-
-	redact_excerpt(c->config.redact, c->config.redact_arg, (const char *)line.at, line.len,
-	               excerpt, sizeof excerpt);
-	memcpy(ret, intro, len);
-	for (const char *at = excerpt; *at != '\0' && *at != '{' && (uint8_t)*at < 0x7f; at++)
-		ret[len++] = (char)(*at < ' ' ? '?' : *at);
-	ret[len] = '\0';
-}
-
-/* `root` is the parsed line, or NULL if it is not JSON. */
-static void reject_line(struct mcp_client *c, int64_t now_ms, struct bytes_view line,
-                        const json_t *root, const char *reason)
-{
-	const json_t *id = json_object_get(root, "id");
-	const json_t *error = json_object_get(root, "error");
-	char prefix_reason[MCP_CLIENT_REASON_MAX];
-	struct rpc_outline outline = {0};
-
-	rpc_outline_feed(&outline, line);
-	if (root == NULL && outline.has_prefix) {
-		describe_prefix(c, line, prefix_reason);
-		reason = prefix_reason;
-	}
-	if (!json_is_object(root) || (id != NULL && !json_is_null(id)))
-		reject_message(c, now_ms, &outline, reason);
-	else if (json_object_get(root, "jsonrpc") != NULL &&
-	         json_object_get(root, "method") == NULL &&
-	         (error != NULL || json_object_get(root, "result") != NULL))
-		reject_response_without_id(c, now_ms, error);
-	track_multiline(c, now_ms, line);
-	/* reject_message() has dealt with a response that is recognizable from its first line. */
-	if (outline.has_version && outline.has_outcome)
-		c->in_multiline = false;
-	if (c->state != CLIENT_FAILED)
-		handle_invalid_line(c, (const char *)line.at, line.len);
-}
-
 /* Returns false, with a static reason, if value is not a JSON-RPC message. */
 static bool handle_message(struct mcp_client *c, int64_t now_ms, json_t *value,
                            const char **ret_error)
@@ -963,8 +745,8 @@ static void handle_line(struct mcp_client *c, int64_t now_ms, const char *line, 
 		valid = handle_message(c, now_ms, root, &error);
 	}
 	if (!valid)
-		reject_line(c, now_ms, (struct bytes_view){(const uint8_t *)line, len}, root,
-		            error);
+		client_malformed_reject_line(
+		    c, now_ms, (struct bytes_view){(const uint8_t *)line, len}, root, error);
 	json_decref(root);
 }
 
@@ -977,13 +759,13 @@ void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,
                              const struct mcp_incoming *message)
 {
 	const uint64_t id = message->origin_id;
-	const struct request *r = id == 0 ? NULL : find_request_by_id(c, id);
+	const struct request *r = id == 0 ? NULL : client_find_request_by_id(c, id);
 
 	/* Handles are not reused, so the ID of a finished request matches no other call. */
 	c->origin = r == NULL ? id : r->handle;
 	if (message->oversized != NULL)
-		reject_message(c, now_ms, message->oversized,
-		               "message exceeds the limit of 12 MiB");
+		client_malformed_reject_message(c, now_ms, message->oversized,
+		                                "message exceeds the limit of 12 MiB");
 	else
 		handle_line(c, now_ms, (const char *)message->text.at, message->text.len,
 		            message->value);
@@ -1012,7 +794,7 @@ static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct
 			client_fail(c, "server is unresponsive: ping timed out", "");
 	} else if (r->kind == REQUEST_LIST) {
 		complete_request(c, now_ms, r, NULL, NULL);
-		if (!has_pending_call(c))
+		if (!client_has_pending_call(c))
 			send_ping(c, now_ms);
 	} else {
 		client_fail(c, "timed out waiting for a response to the MCP handshake", "");
@@ -1024,8 +806,7 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 	struct queue *pos;
 	struct queue *next;
 
-	finish_notification_test(c, now_ms);
-	expire_rejections(c, now_ms);
+	client_malformed_tick(c, now_ms);
 	QUEUE_EACH (pos, next, &c->requests) {
 		struct request *r = CONTAINER_OF(pos, struct request, link);
 

@@ -1,5 +1,5 @@
-/* State of the MCP client, shared by its core (client.c) and its support for MCP 2026-07-28
- * (modern.c). */
+/* State of the MCP client, shared by its core (client.c), its support for MCP 2026-07-28
+ * (modern.c) and its handling of invalid output (malformed.c). */
 #ifndef MCP_CLIENT_INTERNAL_H
 #define MCP_CLIENT_INTERNAL_H
 
@@ -108,6 +108,20 @@ struct mcp_client {
  * NULL: if allocation fails, the event is dropped and a dummy is returned. */
 struct mcp_client_event *client_emit_event(struct mcp_client *c, enum mcp_client_event_type type,
                                            json_t *value);
+
+/* Mark the client as permanently failed and emit CLIENT_EV_FAILED with `prefix` followed by
+ * `reason`. Does nothing if it has already failed. */
+void client_fail(struct mcp_client *c, const char *prefix, const char *reason);
+/* Return the pending request with this handle, or NULL. */
+struct request *client_find_request(struct mcp_client *c, uint64_t handle);
+/* Return the pending request with this JSON-RPC ID, which may differ from its handle, or NULL. */
+struct request *client_find_request_by_id(struct mcp_client *c, uint64_t id);
+/* Return true if a request from mcp_client_call() is pending. */
+bool client_has_pending_call(const struct mcp_client *c);
+/* Fail the request with this JSON-RPC ID, if it is pending, because its response is unusable. */
+void client_reject_response(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason);
+/* Respond with an error to the server's request `id`, which is borrowed. */
+void client_send_error(struct mcp_client *c, const json_t *id, int code, const char *message);
 
 /* Return the number in an ID or progress token that this client issued, or 0. Some servers echo 7
  * as 7.0 or "7", which the official clients accept. */
