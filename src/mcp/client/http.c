@@ -13,6 +13,7 @@
 #include "base/queue.h"
 #include "mcp/client/client.h"
 #include "mcp/client/http_errors.h"
+#include "mcp/client/http_message.h"
 #include "mcp/headers.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/protocol.h"
@@ -20,63 +21,17 @@
 #include "mcp/sse_parser.h"
 
 enum {
-	HEADER_VALUE_SIZE = 256,     /* buffer for a session ID or protocol version */
-	REDIRECTS_MAX = 5,           /* limit on consecutive redirects */
-	SSE_RETRY_DEFAULT_MS = 1000, /* reconnect delay if the stream has no SSE retry field */
-	SSE_RETRY_MIN_MS = 50,       /* lower bound on the server's SSE retry value */
-	BACKOFF_INITIAL_MS = 100,    /* first delay before resending a request; doubles each time */
-	BACKOFF_MAX_MS = 60000,      /* upper bound on the exponential backoff */
-	STREAM_STABLE_MS = 10000,    /* a stream that lasts this long resets the backoff */
-	BATCH_MAX = 1024,            /* messages per JSON-RPC batch; each is copied and queued */
+	HEADER_VALUE_SIZE = 256,  /* buffer for a session ID or protocol version */
+	REDIRECTS_MAX = 5,        /* limit on consecutive redirects */
+	BACKOFF_INITIAL_MS = 100, /* first delay before resending a request; doubles each time */
+	STREAM_STABLE_MS = 10000, /* a stream that lasts this long resets the backoff */
+	BATCH_MAX = 1024,         /* messages per JSON-RPC batch; each is copied and queued */
 
 	/* A cluster has other nodes to try, so it is retried sooner. */
 	CLUSTER_BACKOFF_INITIAL_MS = 50,
 	CLUSTER_BACKOFF_MAX_MS = 2000,
 	CLUSTER_STREAM_STABLE_MS = 2000,
 	CLUSTER_RECONNECTED_MS = 1000, /* a stream still open after this long was accepted */
-};
-
-/* An outgoing JSON-RPC message and its delivery state. Also represents the standalone GET stream
- * that carries server-initiated messages. */
-struct http_message {
-	struct queue link;
-	struct buf text;
-	struct buf headers;  /* headers specific to this message */
-	uint64_t request_id; /* see struct mcp_outgoing */
-	json_t *id;          /* JSON-RPC ID, or NULL if the message is not a request; owned */
-	uint64_t seq;        /* position among all requests */
-	int64_t created_ms;
-	bool is_server_stream; /* this is the standalone GET stream */
-	bool is_initialize;    /* initialize request; blocks later messages */
-	bool ends_handshake;   /* notifications/initialized; blocks later messages */
-	bool is_mutating;      /* a mutating tool call */
-	bool is_tools_list;
-	bool is_listen; /* subscriptions/listen, which never completes */
-	bool modern;    /* MCP 2026-07-28: sessionless, and ends with its HTTP request */
-
-	/* State of the current attempt. */
-	uint64_t http_id; /* ID of the HTTP request in flight, or 0 */
-	int64_t sent_ms;
-	uint64_t session; /* current_session() if it was sent in a session, otherwise 0 */
-	struct sse_parser sse;
-	struct buf response_body; /* used if the response is not an SSE stream */
-	int64_t done_ms;          /* when `done` was set */
-	unsigned status_code;     /* 0 until the response headers arrive */
-	bool is_sse;
-	bool redirected;          /* the request must be repeated at the new URL */
-	bool done;                /* the response arrived or the request was canceled */
-	bool repeat_cancellation; /* `text` now holds the cancellation; see cancel_request() */
-
-	/* Retry state. */
-	int64_t first_failure_ms;
-	int64_t due_ms;    /* earliest time of the next attempt */
-	int64_t served_ms; /* when a cluster node last served this message */
-	unsigned failed_attempts;
-	unsigned redirects; /* consecutive redirects */
-	bool auth_retried;  /* already retried after a 401 */
-	bool maybe_started; /* an attempt failed after a cluster node may have dispatched it */
-	bool journal_lost;  /* the cluster no longer has the call's journal */
-	bool missed_events; /* a cluster stream was interrupted */
 };
 
 /* An action waiting to be returned by mcp_http_next_action(). It owns the action's message. */
@@ -127,36 +82,6 @@ static uint64_t current_session(const struct mcp_http *h)
 	return h->session_id[0] == '\0' ? 0 : h->sessions;
 }
 
-static bool http_message_has_event_id(const struct http_message *m)
-{
-	return m->sse.last_id[0] != '\0';
-}
-
-/* Whether an earlier attempt may have been executed. An event ID proves that it was received. */
-static bool may_have_started(const struct http_message *m)
-{
-	return m->maybe_started || http_message_has_event_id(m);
-}
-
-/* Whether the next attempt is a GET with Last-Event-ID. Otherwise it would repeat the POST. */
-static bool http_message_is_resumable(const struct http_message *m)
-{
-	return http_message_has_event_id(m) && !m->modern && !m->is_initialize &&
-	       mcp_header_value_is_safe(m->sse.last_id);
-}
-
-/* Whether the body of the current response carries the ID of `m`, which may then have run. */
-static bool response_has_id(const struct http_message *m)
-{
-	return http_error_has_id(buf_view(&m->response_body), m->id);
-}
-
-/* Whether someone is waiting for `m` to finish. */
-static bool http_message_is_awaited(const struct http_message *m)
-{
-	return !m->is_server_stream && !m->is_listen && (!m->done || m->repeat_cancellation);
-}
-
 /* Whether a cluster will recognize another attempt of `m` as the same call. See
  * doc/internals/protocol/call-journal.md. */
 static bool cluster_deduplicates(const struct mcp_http *h, const struct http_message *m)
@@ -172,7 +97,7 @@ static bool cluster_deduplicates(const struct mcp_http *h, const struct http_mes
 /* Whether another attempt could execute a mutating call twice. Checked before every attempt. */
 static bool retry_is_unsafe(const struct mcp_http *h, const struct http_message *m)
 {
-	return m->is_mutating && may_have_started(m) &&
+	return m->is_mutating && http_message_may_have_run(m) &&
 	       !(h->cluster ? cluster_deduplicates(h, m) : http_message_is_resumable(m));
 }
 
@@ -206,9 +131,9 @@ static void queued_action_free(struct queued_action *n)
  * not accept, or NULL. Does nothing if the transport is already closed. */
 static void mcp_http_fail(struct mcp_http *h, const struct http_message *m, const char *reason)
 {
-	struct mcp_http_action a = {.type = MCP_HTTP_CLOSED,
-	                            .request_id =
-	                                m == NULL || may_have_started(m) ? 0 : m->request_id};
+	struct mcp_http_action a = {
+	    .type = MCP_HTTP_CLOSED,
+	    .request_id = m == NULL || http_message_may_have_run(m) ? 0 : m->request_id};
 
 	if (h->closed)
 		return;
@@ -221,40 +146,27 @@ static void mcp_http_fail(struct mcp_http *h, const struct http_message *m, cons
 
 /* Queue a message with a copy of `text`. The transport owns the result. If allocation fails, fails
  * the transport and returns NULL. */
-static struct http_message *http_message_new(struct mcp_http *h, const void *text, size_t len)
+static struct http_message *queue_message(struct mcp_http *h, const void *text, size_t len)
 {
-	struct http_message *m = calloc(1, sizeof *m);
+	struct http_message *m = http_message_create(h->now_ms, text, len, h->message_max);
 
 	if (m == NULL) {
 		mcp_http_fail(h, NULL, status_text(ST_NOMEM));
 		return NULL;
 	}
-	m->created_ms = m->due_ms = m->served_ms = h->now_ms;
-	buf_init(&m->text, SIZE_MAX);
-	buf_init(&m->headers, SIZE_MAX);
-	buf_init(&m->response_body, h->message_max);
-	sse_parser_init(&m->sse, h->message_max);
-	buf_bytes(&m->text, text, len);
 	queue_push(&h->messages, &m->link);
-	if (buf_status(&m->text) != ST_OK)
-		mcp_http_fail(h, NULL, status_text(ST_NOMEM));
 	return m;
 }
 
 /* Dequeue and free `m`, aborting its HTTP request if one is in flight. */
-static void http_message_free(struct mcp_http *h, struct http_message *m)
+static void drop_message(struct mcp_http *h, struct http_message *m)
 {
 	if (m->http_id != 0)
 		mcp_http_queue_action(h, &(struct mcp_http_action){.type = MCP_HTTP_ABORT_REQUEST,
 		                                                   .http_id = m->http_id});
 	h->initialized = h->initialized || m->ends_handshake;
 	queue_remove(&m->link);
-	json_decref(m->id);
-	buf_close(&m->text);
-	buf_close(&m->headers);
-	buf_close(&m->response_body);
-	sse_parser_close(&m->sse);
-	free(m);
+	http_message_destroy(m);
 }
 
 /* Queue the GET request for server-initiated messages, replacing that of an earlier session. */
@@ -267,42 +179,42 @@ static void mcp_http_open_server_stream(struct mcp_http *h)
 	QUEUE_EACH (pos, next, &h->messages) {
 		m = CONTAINER_OF(pos, struct http_message, link);
 		if (m->is_server_stream)
-			http_message_free(h, m);
+			drop_message(h, m);
 	}
-	m = http_message_new(h, NULL, 0);
+	m = queue_message(h, NULL, 0);
 	if (m != NULL)
 		m->is_server_stream = true;
 }
 
 /* Report that `m` will get no response, and free it. `rejected` means that the server did not
  * execute this attempt. An upstream's transport fails with its initialize request. */
-static void http_message_fail(struct mcp_http *h, struct http_message *m, const char *reason,
-                              bool rejected)
+static void fail_message(struct mcp_http *h, struct http_message *m, const char *reason,
+                         bool rejected)
 {
 	struct mcp_http_action a = {.type = MCP_HTTP_REQUEST_FAILED,
 	                            .request_id = m->request_id,
 	                            .status_code = m->status_code / 100 == 2 ? 0 : m->status_code,
-	                            .not_executed = rejected && !may_have_started(m)};
+	                            .not_executed = rejected && !http_message_may_have_run(m)};
 
 	(void)snprintf(a.reason, sizeof a.reason, "%s", reason);
 	if (m->is_initialize && !h->cluster)
 		mcp_http_fail(h, m, reason);
 	else if (m->request_id != 0 || h->cluster)
 		mcp_http_queue_action(h, &a);
-	http_message_free(h, m);
+	drop_message(h, m);
 }
 
 /* Stop retrying `m`, report it as failed and free it. */
-static void http_message_give_up(struct mcp_http *h, struct http_message *m)
+static void give_up_message(struct mcp_http *h, struct http_message *m)
 {
-	const bool started = may_have_started(m) || m->http_id != 0;
+	const bool started = http_message_may_have_run(m) || m->http_id != 0;
 
 	m->status_code = 0;
-	http_message_fail(h, m,
-	                  !started ? "no cluster node is available; the request was not executed"
-	                  : m->is_mutating ? "the node handling this call did not respond"
-	                                   : "no cluster node returned a response",
-	                  !started);
+	fail_message(h, m,
+	             !started         ? "no cluster node is available; the request was not executed"
+	             : m->is_mutating ? "the node handling this call did not respond"
+	                              : "no cluster node returned a response",
+	             !started);
 }
 
 static struct http_message *find_pending_request(const struct mcp_http *h, const json_t *id)
@@ -329,8 +241,8 @@ static bool cancel_request(struct mcp_http *h, const json_t *id, struct bytes_vi
 
 	if (m == NULL)
 		return true; /* with legacy SSE, a request outlives its POST */
-	if (m->modern || (m->http_id == 0 && !may_have_started(m))) {
-		http_message_free(h, m);
+	if (m->modern || (m->http_id == 0 && !http_message_may_have_run(m))) {
+		drop_message(h, m);
 		return false;
 	}
 	m->done = true;
@@ -389,7 +301,7 @@ void mcp_http_send(struct mcp_http *h, int64_t now_ms, const struct mcp_outgoing
 	    (rpc->kind == RPC_NOTIFICATION && strcmp(rpc->method, "notifications/cancelled") == 0 &&
 	     !cancel_request(h, json_object_get(rpc->params, "requestId"), text)))
 		return;
-	m = http_message_new(h, text.at, text.len);
+	m = queue_message(h, text.at, text.len);
 	if (m != NULL && rpc->kind != RPC_RESPONSE)
 		classify_message(h, m, message);
 }
@@ -471,7 +383,7 @@ bool mcp_http_next_action(struct mcp_http *h, struct mcp_http_action *ret)
 	h->current_action = NULL;
 	m = h->closed || !queue_empty(&h->actions) ? NULL : next_due_message(h);
 	if (m != NULL && retry_is_unsafe(h, m)) {
-		http_message_give_up(h, m);
+		give_up_message(h, m);
 	} else if (m != NULL) {
 		start_request(h, m, ret);
 		if (ret->headers != NULL)
@@ -535,7 +447,7 @@ static void cluster_tick(struct mcp_http *h, struct http_message *m)
 	if (m->http_id == 0) {
 		if (http_message_is_awaited(m) && !replaces_session &&
 		    h->now_ms - m->served_ms >= MCP_HTTP_CLUSTER_TIMEOUT_MS)
-			http_message_give_up(h, m);
+			give_up_message(h, m);
 	} else if (m->missed_events && m->is_sse &&
 	           h->now_ms - m->sent_ms >= CLUSTER_RECONNECTED_MS) {
 		m->missed_events = false;
@@ -557,7 +469,7 @@ void mcp_http_tick(struct mcp_http *h, int64_t now_ms)
 			cluster_tick(h, m);
 		else if (m->done && !m->repeat_cancellation &&
 		         now_ms - m->done_ms >= MCP_HTTP_LINGER_MS)
-			http_message_free(h, m);
+			drop_message(h, m);
 	}
 }
 
@@ -571,9 +483,9 @@ void mcp_http_shut_down(struct mcp_http *h)
 		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
 
 		if (http_message_is_awaited(m) && !m->done)
-			http_message_give_up(h, m);
+			give_up_message(h, m);
 		else
-			http_message_free(h, m);
+			drop_message(h, m);
 	}
 }
 
@@ -653,7 +565,7 @@ void mcp_http_free(struct mcp_http *h)
 	if (h == NULL)
 		return;
 	while ((front = queue_front(&h->messages)) != NULL)
-		http_message_free(h, CONTAINER_OF(front, struct http_message, link));
+		drop_message(h, CONTAINER_OF(front, struct http_message, link));
 	while ((front = queue_front(&h->actions)) != NULL) {
 		queue_remove(front);
 		queued_action_free(CONTAINER_OF(front, struct queued_action, link));
@@ -778,40 +690,11 @@ static void handle_sse_data(struct mcp_http *h, struct http_message *m, const vo
 
 /* --- Retries --------------------------------------------------------------------------------- */
 
-/* Schedule the next attempt with exponential backoff. Jitter keeps clients from all reconnecting to
- * a recovered server at once. */
-static void schedule_retry(struct mcp_http *h, struct http_message *m, int64_t initial_ms)
-{
-	const int64_t max_ms = initial_ms > BACKOFF_MAX_MS ? initial_ms : BACKOFF_MAX_MS;
-	int64_t delay_ms = initial_ms << (m->failed_attempts < 10 ? m->failed_attempts : 10);
-
-	if (delay_ms > max_ms)
-		delay_ms = max_ms;
-	if (m->failed_attempts++ == 0)
-		m->first_failure_ms = h->now_ms;
-	m->due_ms = h->now_ms + prng_range(&h->random, delay_ms - delay_ms / 4, delay_ms);
-}
-
 static bool retries_exhausted(const struct mcp_http *h, const struct http_message *m,
                               int64_t timeout_ms)
 {
 	return m->is_initialize ||
 	       (m->failed_attempts > 0 && h->now_ms - m->first_failure_ms >= timeout_ms);
-}
-
-static int64_t sse_retry_ms(const struct http_message *m)
-{
-	const int64_t server_ms = m->sse.retry_ms;
-
-	return server_ms < 0                  ? SSE_RETRY_DEFAULT_MS
-	       : server_ms < SSE_RETRY_MIN_MS ? SSE_RETRY_MIN_MS
-	                                      : server_ms;
-}
-
-/* Whether another attempt would send a mutating call again, as opposed to resuming its stream. */
-static bool retry_repeats_mutation(const struct http_message *m)
-{
-	return m->is_mutating && !http_message_is_resumable(m);
 }
 
 /* Handle a missing or incomplete response: resume the stream, retry an unsent request, or fail. */
@@ -823,11 +706,11 @@ static void handle_interruption(struct mcp_http *h, struct http_message *m, cons
 	(void)snprintf(reason, sizeof reason, "%s%s", sent ? "response interrupted: " : "",
 	               failure);
 	if (http_message_is_resumable(m) && !retries_exhausted(h, m, MCP_HTTP_RESUME_TIMEOUT_MS)) {
-		schedule_retry(h, m, sse_retry_ms(m));
+		http_message_back_off(m, &h->random, h->now_ms, http_message_sse_retry_ms(m));
 	} else if (sent || m->is_initialize) {
-		http_message_fail(h, m, reason, !sent);
+		fail_message(h, m, reason, !sent);
 	} else if (!retries_exhausted(h, m, MCP_HTTP_RETRY_TIMEOUT_MS)) {
-		schedule_retry(h, m, BACKOFF_INITIAL_MS);
+		http_message_back_off(m, &h->random, h->now_ms, BACKOFF_INITIAL_MS);
 	} else {
 		mcp_http_fail(h, m, reason);
 	}
@@ -852,7 +735,7 @@ static void cluster_retry(struct mcp_http *h, struct http_message *m)
 		                        (int64_t)CLUSTER_BACKOFF_INITIAL_MS << m->failed_attempts);
 	m->failed_attempts++;
 	if (retry_is_unsafe(h, m))
-		http_message_give_up(h, m);
+		give_up_message(h, m);
 }
 
 /* Handle a 404 for the session of `m`. Only requests are repeated in the next session. */
@@ -869,7 +752,7 @@ static void cluster_handle_unknown_session(struct mcp_http *h, struct http_messa
 	if (m->id != NULL)
 		cluster_retry(h, m);
 	else
-		http_message_free(h, m);
+		drop_message(h, m);
 }
 
 /* Handle a complete response whose status another attempt could change. Returns false, leaving `m`
@@ -925,7 +808,7 @@ static void deliver_rpc_error(struct mcp_http *h, struct http_message *m, const 
 	rpc_put_error_object(&text, m->id, error);
 	handle_payload(h, m, buf_view(&text));
 	buf_close(&text);
-	http_message_free(h, m);
+	drop_message(h, m);
 }
 
 /* Fail `m`, or complete it with the JSON-RPC error in `body`, after a final HTTP error. */
@@ -934,9 +817,11 @@ static void report_http_error(struct mcp_http *h, struct http_message *m, const 
 	const json_t *error = json_object_get(body, "error");
 	const char *message = json_string_value(json_object_get(error, "message"));
 	const bool unknown =
-	    m->is_mutating && http_error_leaves_outcome_unknown(
-	                          m->status_code, body, response_has_id(m), may_have_started(m));
-	const bool has_message = message != NULL && (m->status_code != 401 || response_has_id(m));
+	    m->is_mutating &&
+	    http_error_leaves_outcome_unknown(m->status_code, body, http_message_response_has_id(m),
+	                                      http_message_may_have_run(m));
+	const bool has_message =
+	    message != NULL && (m->status_code != 401 || http_message_response_has_id(m));
 	char reason[MCP_HTTP_REASON_MAX];
 
 	if (!unknown && has_message && m->id != NULL) {
@@ -949,8 +834,7 @@ static void report_http_error(struct mcp_http *h, struct http_message *m, const 
 		(void)snprintf(reason, sizeof reason, "HTTP %u", m->status_code);
 	else
 		http_error_describe(m->status_code, reason);
-	http_message_fail(h, m, reason,
-	                  !unknown && (m->status_code < 500 || m->status_code == 503));
+	fail_message(h, m, reason, !unknown && (m->status_code < 500 || m->status_code == 503));
 }
 
 static void handle_error_response(struct mcp_http *h, struct http_message *m)
@@ -961,7 +845,7 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 
 	if (is_session_expired(h, m, message)) {
 		const bool rejected = http_error_is_unknown_session(m->status_code, message) &&
-		                      !(m->is_mutating && response_has_id(m));
+		                      !(m->is_mutating && http_message_response_has_id(m));
 
 		fail_expired(h, rejected ? m : NULL);
 	} else if (m->is_initialize && h->kind == MCP_HTTP_AUTO &&
@@ -972,9 +856,10 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 		                 h->initialize_error);
 		h->kind = MCP_HTTP_LEGACY_SSE;
 		mcp_http_open_server_stream(h);
-	} else if ((m->status_code == 429 || m->status_code == 503) && !retry_repeats_mutation(m) &&
+	} else if ((m->status_code == 429 || m->status_code == 503) &&
+	           !http_message_repeats_mutation(m) &&
 	           !retries_exhausted(h, m, MCP_HTTP_RETRY_TIMEOUT_MS)) {
-		schedule_retry(h, m, BACKOFF_INITIAL_MS);
+		http_message_back_off(m, &h->random, h->now_ms, BACKOFF_INITIAL_MS);
 	} else {
 		report_http_error(h, m, root);
 	}
@@ -993,11 +878,11 @@ static void handle_success_response(struct mcp_http *h, struct http_message *m)
 	if (h->kind != MCP_HTTP_LEGACY_SSE && m->request_id != 0) {
 		handle_payload(h, m, buf_view(&m->response_body));
 		if (!m->done) {
-			http_message_fail(h, m, "invalid JSON-RPC response", false);
+			fail_message(h, m, "invalid JSON-RPC response", false);
 			return;
 		}
 	}
-	http_message_free(h, m);
+	drop_message(h, m);
 }
 
 /* Handle the end of the standalone GET stream. With legacy SSE, this ends the session. Otherwise
@@ -1023,14 +908,14 @@ static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
 	} else if (m->status_code ==
 	           409) { /* a former client of the session still has the stream */
 		m->failed_attempts = m->failed_attempts > 0;
-		schedule_retry(h, m, SSE_RETRY_DEFAULT_MS);
+		http_message_back_off(m, &h->random, h->now_ms, SSE_RETRY_DEFAULT_MS);
 	} else if (rejected) {
-		http_message_free(h, m);
+		drop_message(h, m);
 	} else {
 		if (m->status_code == 200 &&
 		    (m->sse.retry_ms >= 0 || h->now_ms - m->sent_ms >= STREAM_STABLE_MS))
 			m->failed_attempts = 0;
-		schedule_retry(h, m, sse_retry_ms(m));
+		http_message_back_off(m, &h->random, h->now_ms, http_message_sse_retry_ms(m));
 	}
 }
 
@@ -1064,7 +949,7 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 	            strncasecmp(headers->content_type, events, sizeof events - 1) == 0;
 	m->redirected =
 	    !h->cluster && m->status_code / 100 == 3 && m->redirects < REDIRECTS_MAX &&
-	    (http_error_redirects_request(m->status_code) || !retry_repeats_mutation(m)) &&
+	    (http_error_redirects_request(m->status_code) || !http_message_repeats_mutation(m)) &&
 	    url_resolve_same_origin(h->url, headers->location, h->url);
 	h->had_server_stream = h->had_server_stream || (m->is_server_stream && m->is_sse);
 	if (m->status_code == 200 && !h->cluster) {
@@ -1082,8 +967,8 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 		h->session_expired = h->session_expired && m->status_code != 200;
 	}
 	if (m->repeat_cancellation) {
-		(void)http_message_new(h, m->text.base, m->text.len);
-		http_message_free(h, m);
+		(void)queue_message(h, m->text.base, m->text.len);
+		drop_message(h, m);
 	}
 }
 
@@ -1102,16 +987,11 @@ void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, cons
 	if (buf_status(&m->response_body) == ST_OK && sse_parser_status(&m->sse) == ST_OK)
 		return;
 	if (h->cluster)
-		http_message_fail(h, m, "the node's response exceeds 64 MiB", false);
+		fail_message(h, m, "the node's response exceeds 64 MiB", false);
 	else if (m->is_server_stream)
 		mcp_http_fail(h, NULL, "upstream message exceeds 12 MiB");
 	else
-		http_message_fail(h, m, "upstream response exceeds 12 MiB", false);
-}
-
-static size_t http_message_buffered(const struct http_message *m)
-{
-	return m->response_body.len + m->sse.line.len + m->sse.data.len;
+		fail_message(h, m, "upstream response exceeds 12 MiB", false);
 }
 
 size_t mcp_http_buffered(const struct mcp_http *h)
@@ -1139,7 +1019,7 @@ void mcp_http_shed(struct mcp_http *h, const char *reason)
 			left -= http_message_buffered(m);
 			if (m->is_server_stream)
 				mcp_http_fail(h, NULL, reason);
-			http_message_fail(h, m, reason, false);
+			fail_message(h, m, reason, false);
 		}
 	}
 }
@@ -1153,7 +1033,7 @@ static void cluster_on_complete(struct mcp_http *h, struct http_message *m, bool
 	} else if (m->status_code / 100 == 2) {
 		handle_success_response(h, m);
 	} else if (m->is_server_stream && m->status_code == 405) {
-		http_message_free(h, m); /* the server offers no GET stream */
+		drop_message(h, m); /* the server offers no GET stream */
 	} else if (!cluster_handle_status(h, m)) {
 		handle_error_response(h, m);
 	}
@@ -1173,15 +1053,15 @@ bool mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, 
 	interrupted = failure != NULL || m->is_sse;
 	unavailable = !m->done && (interrupted || m->status_code == 429 || m->status_code == 503);
 	if (m->done) {
-		http_message_free(h, m);
+		drop_message(h, m);
 	} else if (h->cluster) {
 		cluster_on_complete(h, m, interrupted, sent);
-	} else if (m->redirected && !(m->is_mutating && response_has_id(m))) {
+	} else if (m->redirected && !(m->is_mutating && http_message_response_has_id(m))) {
 		m->redirects++;
 	} else if (failure == NULL && m->status_code == 401 && h->renews_token &&
 	           !m->auth_retried) {
 		m->auth_retried = true;
-		if (response_has_id(m))
+		if (http_message_response_has_id(m))
 			handle_error_response(h, m); /* only later requests use the new token */
 		mcp_http_queue_action(h, &(struct mcp_http_action){.type = MCP_HTTP_UNAUTHORIZED});
 	} else if (m->is_server_stream) {

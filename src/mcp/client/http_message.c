@@ -1,0 +1,97 @@
+#include "mcp/client/http_message.h"
+
+#include <stdlib.h>
+
+#include "mcp/client/http_errors.h"
+#include "mcp/headers.h"
+
+enum {
+	BACKOFF_MAX_MS = 60000, /* upper bound on the exponential backoff */
+};
+
+struct http_message *http_message_create(int64_t now_ms, const void *text, size_t len,
+                                         size_t response_max)
+{
+	struct http_message *m = calloc(1, sizeof *m);
+
+	if (m == NULL)
+		return NULL;
+	m->created_ms = m->due_ms = m->served_ms = now_ms;
+	buf_init(&m->text, SIZE_MAX);
+	buf_init(&m->headers, SIZE_MAX);
+	buf_init(&m->response_body, response_max);
+	sse_parser_init(&m->sse, response_max);
+	buf_bytes(&m->text, text, len);
+	if (buf_status(&m->text) == ST_OK)
+		return m;
+	http_message_destroy(m);
+	return NULL;
+}
+
+void http_message_destroy(struct http_message *m)
+{
+	json_decref(m->id);
+	buf_close(&m->text);
+	buf_close(&m->headers);
+	buf_close(&m->response_body);
+	sse_parser_close(&m->sse);
+	free(m);
+}
+
+bool http_message_has_event_id(const struct http_message *m)
+{
+	return m->sse.last_id[0] != '\0';
+}
+
+bool http_message_may_have_run(const struct http_message *m)
+{
+	return m->maybe_started || http_message_has_event_id(m);
+}
+
+bool http_message_is_resumable(const struct http_message *m)
+{
+	return http_message_has_event_id(m) && !m->modern && !m->is_initialize &&
+	       mcp_header_value_is_safe(m->sse.last_id);
+}
+
+bool http_message_response_has_id(const struct http_message *m)
+{
+	return http_error_has_id(buf_view(&m->response_body), m->id);
+}
+
+bool http_message_is_awaited(const struct http_message *m)
+{
+	return !m->is_server_stream && !m->is_listen && (!m->done || m->repeat_cancellation);
+}
+
+bool http_message_repeats_mutation(const struct http_message *m)
+{
+	return m->is_mutating && !http_message_is_resumable(m);
+}
+
+size_t http_message_buffered(const struct http_message *m)
+{
+	return m->response_body.len + m->sse.line.len + m->sse.data.len;
+}
+
+int64_t http_message_sse_retry_ms(const struct http_message *m)
+{
+	const int64_t server_ms = m->sse.retry_ms;
+
+	return server_ms < 0                  ? SSE_RETRY_DEFAULT_MS
+	       : server_ms < SSE_RETRY_MIN_MS ? SSE_RETRY_MIN_MS
+	                                      : server_ms;
+}
+
+void http_message_back_off(struct http_message *m, struct prng *random, int64_t now_ms,
+                           int64_t initial_ms)
+{
+	const int64_t max_ms = initial_ms > BACKOFF_MAX_MS ? initial_ms : BACKOFF_MAX_MS;
+	int64_t delay_ms = initial_ms << (m->failed_attempts < 10 ? m->failed_attempts : 10);
+
+	if (delay_ms > max_ms)
+		delay_ms = max_ms;
+	if (m->failed_attempts++ == 0)
+		m->first_failure_ms = now_ms;
+	m->due_ms = now_ms + prng_range(random, delay_ms - delay_ms / 4, delay_ms);
+}

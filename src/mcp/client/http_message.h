@@ -1,0 +1,101 @@
+/* One message of the MCP client's HTTP transport: its text, the response to its current attempt,
+ * and what its earlier attempts imply for the next. mcp/client/http.c queues and sends it. */
+#ifndef MCP_CLIENT_HTTP_MESSAGE_H
+#define MCP_CLIENT_HTTP_MESSAGE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "base/buf.h"
+#include "base/prng.h"
+#include "base/queue.h"
+#include "mcp/sse_parser.h"
+
+enum {
+	SSE_RETRY_DEFAULT_MS = 1000, /* reconnect delay if the stream has no SSE retry field */
+	SSE_RETRY_MIN_MS = 50,       /* lower bound on the server's SSE retry value */
+};
+
+/* An outgoing JSON-RPC message and its delivery state. Also represents the standalone GET stream
+ * that carries server-initiated messages. */
+struct http_message {
+	struct queue link;
+	struct buf text;
+	struct buf headers;  /* headers specific to this message */
+	uint64_t request_id; /* see struct mcp_outgoing */
+	json_t *id;          /* JSON-RPC ID, or NULL if the message is not a request; owned */
+	uint64_t seq;        /* position among all requests */
+	int64_t created_ms;
+	bool is_server_stream; /* this is the standalone GET stream */
+	bool is_initialize;    /* initialize request; blocks later messages */
+	bool ends_handshake;   /* notifications/initialized; blocks later messages */
+	bool is_mutating;      /* a mutating tool call */
+	bool is_tools_list;
+	bool is_listen; /* subscriptions/listen, which never completes */
+	bool modern;    /* MCP 2026-07-28: sessionless, and ends with its HTTP request */
+
+	/* State of the current attempt. */
+	uint64_t http_id; /* ID of the HTTP request in flight, or 0 */
+	int64_t sent_ms;
+	uint64_t session; /* number of the session in which it was sent, or 0 */
+	struct sse_parser sse;
+	struct buf response_body; /* used if the response is not an SSE stream */
+	int64_t done_ms;          /* when `done` was set */
+	unsigned status_code;     /* 0 until the response headers arrive */
+	bool is_sse;
+	bool redirected;          /* the request must be repeated at the new URL */
+	bool done;                /* the response arrived or the request was canceled */
+	bool repeat_cancellation; /* `text` now holds the cancellation, to be sent again */
+
+	/* Retry state. */
+	int64_t first_failure_ms;
+	int64_t due_ms;    /* earliest time of the next attempt */
+	int64_t served_ms; /* when a cluster node last served this message */
+	unsigned failed_attempts;
+	unsigned redirects; /* consecutive redirects */
+	bool auth_retried;  /* already retried after a 401 */
+	bool maybe_started; /* an attempt failed after a cluster node may have dispatched it */
+	bool journal_lost;  /* the cluster no longer has the call's journal */
+	bool missed_events; /* a cluster stream was interrupted */
+};
+
+/* Create a message from a copy of `text`, due at now_ms. Its response, or each of its events, may
+ * have response_max bytes. Returns NULL if out of memory. */
+struct http_message *http_message_create(int64_t now_ms, const void *text, size_t len,
+                                         size_t response_max);
+
+/* Free a message that is in no queue. */
+void http_message_destroy(struct http_message *m);
+
+/* Whether the stream of `m` has carried an SSE event ID. */
+bool http_message_has_event_id(const struct http_message *m);
+
+/* Whether an earlier attempt may have been executed. An event ID proves that it was received. */
+bool http_message_may_have_run(const struct http_message *m);
+
+/* Whether the next attempt is a GET with Last-Event-ID. Otherwise it would repeat the POST. */
+bool http_message_is_resumable(const struct http_message *m);
+
+/* Whether the body of the current response carries the ID of `m`, which may then have run. */
+bool http_message_response_has_id(const struct http_message *m);
+
+/* Whether someone is waiting for `m` to finish. */
+bool http_message_is_awaited(const struct http_message *m);
+
+/* Whether another attempt would send a mutating call again, as opposed to resuming its stream. */
+bool http_message_repeats_mutation(const struct http_message *m);
+
+/* Return the bytes buffered for the incomplete response or event of `m`. */
+size_t http_message_buffered(const struct http_message *m);
+
+/* Return the delay before the stream of `m` is first reopened. */
+int64_t http_message_sse_retry_ms(const struct http_message *m);
+
+/* Schedule the next attempt with exponential backoff from initial_ms. Jitter keeps clients from all
+ * reconnecting to a recovered server at once. */
+void http_message_back_off(struct http_message *m, struct prng *random, int64_t now_ms,
+                           int64_t initial_ms);
+
+#endif
