@@ -73,7 +73,7 @@ void gateway_call_query_status(struct gateway *gw, struct subscriber *s,
 	s->call = call;
 	queue_push(&call->status_waiters, &s->link);
 	(void)gateway_call_authorize(s);
-	gateway_call_start_timer(call); /* keeps the call alive briefly */
+	gateway_call_keep_following(call);
 	gateway_call_answer_status_queries(call);
 	gateway_call_follow_journal(call);
 	gateway_call_unref(call);

@@ -210,7 +210,7 @@ static void follow_abandoned_call(const struct eviction *eviction, uint32_t stre
 	    gateway_call_open(gw, &eviction->session, stream, eviction->principal);
 
 	gateway_call_ref(call);
-	gateway_call_start_timer(call);
+	gateway_call_keep_following(call);
 	gateway_call_follow_journal(call);
 	gateway_call_unref(call);
 }

@@ -360,6 +360,14 @@ void gateway_call_start_timer(struct gateway_call *call)
 	timer_queue_add(call->gateway->calls->timers, &call->timer);
 }
 
+void gateway_call_keep_following(struct gateway_call *call)
+{
+	if (call->state != CALL_FOLLOWING)
+		return;
+	call->timer.on_expire = on_slow_call;
+	timer_queue_add(call->gateway->calls->late_timers, &call->timer);
+}
+
 /* Only a journal counts attempts, so the second one gets it early. A node that runs 0.3.0 would
  * reject a restart ID. */
 void gateway_call_plan_journal(struct gateway_call *call, const struct subscriber *s)

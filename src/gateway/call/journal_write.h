@@ -35,8 +35,11 @@ void gateway_call_journal_response(struct gateway_call *call);
 void gateway_call_journal_task(struct gateway_call *call);
 
 /* Start or restart the call's timer. After JOURNAL_DELAY_MS, a running call gets a journal or
- * is reported as slow, and a forwarded one starts to monitor its owner. Until then, a follower is
- * not freed. */
+ * is reported as slow, and a forwarded one starts to monitor its owner. */
 void gateway_call_start_timer(struct gateway_call *call);
+
+/* Keep a follower without subscribers for LATE_JOURNAL_DELAY_MS, which gives even a busy node the
+ * time to read the journal and to notice a failed owner. Does nothing in other states. */
+void gateway_call_keep_following(struct gateway_call *call);
 
 #endif
