@@ -14,6 +14,7 @@
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/calls.h"
 #include "upstream/instance/instance.h"
+#include "upstream/instance/isolation.h"
 #include "upstream/instance/lists.h"
 #include "upstream/instance/state.h"
 #include "upstream/package/package.h"
@@ -75,7 +76,8 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 	}
 	/* Without capacity, the call itself reports the error. A record knows what was lost. */
 	if (inst != NULL && inst->remote.record == NULL)
-		inst->state_lost = state_lost && (up->config->url == NULL || !up->sessionless);
+		inst->state_lost = state_lost && (up->config->url == NULL || !up->sessionless) &&
+		                   !instance_must_skip_initialize(inst);
 }
 
 static void upstream_start_call(struct provider *provider, struct call *call)

@@ -222,7 +222,7 @@ static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 	old->removed = false;
 	package_configure(old->package);
 	upstream_backoff_reset(&old->backoff);
-	old->needs_probe = false;
+	old->needs_probe = old->discover_is_fatal = false;
 	upstream_retire_instances(old);
 	upstream_rebuild_catalog(old);
 	upstream_free(up);

@@ -105,12 +105,13 @@ def without(messages, method_prefix):
     return [message for message in messages if not dict(message[0]).get("method", "").startswith(method_prefix)]
 
 
-def compare(urls, version, name):
+def compare(urls, version, name, *mode):
     may_request_input = name != "shared"
-    may_reject = name != "modern"  # 2026-07-28 has no error response to an input request
+    may_reject = name != "modern" and version != SESSIONLESS  # 2026-07-28 has no error response to an input request
     seed = f"{SEED} {version} {name}"
-    with Direct(SERVER) as direct, RoundRobin(urls, version) as proxied:
-        assert_same(tools(direct, ""), tools(proxied, name + "_"))
+    with Direct([*SERVER, *mode]) as direct, RoundRobin(urls, version) as proxied:
+        if not mode:  # see check_generation()
+            assert_same(tools(direct, ""), tools(proxied, name + "_"))
         expected = converse(direct, seed, "", may_request_input, may_reject)
         actual = converse(proxied, seed, name + "_", may_request_input, may_reject)
     for step, messages in expected.items():
@@ -165,6 +166,34 @@ def test_generated_conversations_without_sessions():
         compare(urls, SESSIONLESS, "modern")
         compare(urls, "2025-11-25", "modern")
         check_task(urls)
+
+
+def check_generation(urls, version, name):
+    """The client sees the lists of its generation, and its calls arrive in that generation."""
+    with Direct([*SERVER, "dual"], version) as direct, RoundRobin(urls, version) as proxied:
+        expected = tools(direct, "")
+        own = "new" if version == SESSIONLESS else "old"
+        assert sorted(expected) == sorted([own, "read", "write"])
+        for _ in urls:
+            wait_until(lambda: tools(proxied, name + "_") == expected, 30, f"{name} has the tools of {version}")
+        meta = {META + "protocolVersion": version, META + "clientCapabilities": {}} if version == SESSIONLESS else {}
+        for _ in urls:
+            response = proxied.request("tools/call", name=f"{name}_{own}", arguments={"echo": 1}, _meta=meta)
+            received = loads(response["result"]["content"][0]["text"])["params"]["_meta"]
+            assert received.get(META + "protocolVersion") == meta.get(META + "protocolVersion"), (name, received)
+        other = f"{name}_{({'new', 'old'} - {own}).pop()}"
+        assert "Unknown tool" in str(proxied.request("tools/call", name=other, arguments={"echo": 1}, _meta=meta))
+
+
+def test_dual_version_upstreams():
+    """each client of an upstream that serves both generations gets the lists and the calls of its own"""
+    servers = {"http": {"url": "/dual"}, "shared": stdio("dual", state="shared"), "single": stdio("dual", state="cluster"),
+               "remote": {"url": "/dual", "state": "cluster"}}
+    with cluster(3, **servers) as urls:
+        for version in ("2025-11-25", SESSIONLESS):
+            for name in servers:
+                check_generation(urls, version, name)
+            compare(urls, version, "http", "dual")
 
 
 def raw(client, tool, *lines, **arguments):

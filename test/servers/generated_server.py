@@ -56,12 +56,12 @@ def digest(text):
     return hashlib.sha256(str(payloads(text)).encode()).hexdigest()
 
 
-def definitions():
+def definitions(*extra):
     rng = random.Random(0)
     schema = ('{"type":"object","properties":{"n":{"maximum":18446744073709551615,"minimum":1e-400,"multipleOf":0.010,'
               '"description":"\\u0000 \\ud83d"}},"examples":[%s]}' % ",".join(generate(rng, [""]) for _ in range(30)))
     return ",".join('{"name":"%s","description":"cut \\ud83d\\u0000","inputSchema":%s,"annotations":{"readOnlyHint":%s}}'
-                    % (name, schema, read_only) for name, read_only in (("read", "true"), ("write", "false")))
+                    % (name, schema, read_only) for name, read_only in (("read", "true"), ("write", "false"), *extra))
 
 
 def notifications(rng, params):
@@ -96,11 +96,13 @@ def call(line, params, ask):
            % (received, text, payload(rng), payload(rng), payload(rng), payload(rng)))
 
 
-def respond(line, sessionless, ask):
-    """Yield the messages that answer a request."""
+def respond(line, mode, ask):
+    """Yield the messages that answer a request. The mode "dual" serves both generations, each with a tool of its own."""
     request = loads(line)
     method, params = request["method"], request.get("params", {})
     arguments = params.get("arguments", {})
+    has_version = META + "protocolVersion" in params.get("_meta", {})
+    sessionless = mode == "sessionless" or (mode == "dual" and has_version)
     capabilities = '"capabilities":{"tools":{},"logging":{}}'
     if "raw" in arguments:  # sent as it is, with the ID filled in
         yield from (text.replace("ID", json.dumps(request["id"])).replace("PAD", "x" * arguments.get("pad", 0))
@@ -115,10 +117,10 @@ def respond(line, sessionless, ask):
     elif method == "server/discover" and sessionless:
         parts = ['"result":{"resultType":"complete","supportedVersions":["%s"],%s}' % (SESSIONLESS, capabilities)]
     elif method == "tools/list":
-        parts = ['"result":{"tools":[%s]}' % definitions()]
+        parts = ['"result":{"tools":[%s]}' % definitions(*[("new" if sessionless else "old", "true")] * (mode == "dual"))]
     else:
         parts = ['"error":{"code":-32601,"message":"Method not found"}']
-    assert sessionless or META + "protocolVersion" not in params.get("_meta", {})
+    assert sessionless or not has_version or method == "server/discover"
     for part in parts:
         yield part if part.startswith("{") else '{%s,"jsonrpc":"2.0","id":%s}' % (part, json.dumps(request["id"]))
 
@@ -128,7 +130,7 @@ def encode(text):
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """Serves 2026-07-28 at /sessionless and sessions elsewhere. Calls that send one message get plain JSON."""
+    """The path is the mode of respond(). Calls that send one message get plain JSON."""
 
     input_responses = queue.Queue()
 
@@ -151,7 +153,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if "method" not in message or "id" not in message:
             self.begin(202, "application/json")
             return
-        messages = respond(line, self.path == "/sessionless", self.ask)
+        assert not (self.headers["MCP-Protocol-Version"] == SESSIONLESS and self.headers["Mcp-Session-Id"])
+        messages = respond(line, self.path[1:], self.ask)
         first = next(messages)
         try:
             if not first.startswith('{"jsonrpc":"2.0","method"') and '"id":"q"' not in first[:30]:
@@ -169,7 +172,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
-def serve_stdio(sessionless):
+def serve_stdio(mode):
     def ask(request):
         yield '{"jsonrpc":"2.0","id":"q",%s}' % request
         while "method" in loads(line := sys.stdin.buffer.readline().decode()):
@@ -179,10 +182,10 @@ def serve_stdio(sessionless):
     deferred = []
     while line := deferred.pop(0) if deferred else sys.stdin.buffer.readline().decode():
         if {"id", "method"} <= loads(line).keys():
-            for text in respond(line, sessionless, ask):
+            for text in respond(line, mode, ask):
                 sys.stdout.buffer.write(encode(text) + b"\n")
                 sys.stdout.buffer.flush()
 
 
 if __name__ == "__main__":
-    serve_stdio(sys.argv[1:] == ["sessionless"])
+    serve_stdio("".join(sys.argv[1:]))

@@ -8,6 +8,7 @@
 #include "gateway/access/rules.h"
 #include "gateway/core/state.h"
 #include "mcp/params.h"
+#include "mcp/protocol.h"
 #include "replica/ipc.h"
 #include "upstream/catalog.h"
 
@@ -40,6 +41,8 @@ struct catalog_view catalog_open_view(const struct gateway *gw, const struct cat
 	struct catalog_view view =
 	    upstream_set_view(gw->config.upstreams, gw->config.catalog, client->endpoint);
 
+	if (client->modern)
+		upstream_view_select_modern(&view);
 	apply_overrides(&view, client->session);
 	apply_overrides(&view, client->user);
 	return view;
@@ -319,6 +322,13 @@ struct resolution catalog_resolve_for(const struct gateway *gw, const struct cat
 	return result;
 }
 
+static bool is_modern(const json_t *root)
+{
+	const json_t *meta = json_object_get(json_object_get(root, "params"), "_meta");
+
+	return json_object_get(meta, MCP_META("protocolVersion")) != NULL;
+}
+
 /* The entry node may have used a client's overrides, or lists that have not reached this node. Its
  * decision stands, subject to this node's filters and access rules. */
 static const struct catalog_entry *follow_route(const struct gateway *gw, const json_t *root,
@@ -327,10 +337,11 @@ static const struct catalog_entry *follow_route(const struct gateway *gw, const 
 	const struct target target = target_of(json_string_value(json_object_get(root, "method")),
 	                                       json_object_get(root, "params"));
 	const enum catalog_kind kind = target.kind == CATALOG_SKILL ? CATALOG_METHOD : target.kind;
-	const struct catalog_view view =
-	    upstream_set_view(gw->config.upstreams, NULL, route->upstream);
+	struct catalog_view view = upstream_set_view(gw->config.upstreams, NULL, route->upstream);
 	const struct catalog_entry *entry = NULL;
 
+	if (is_modern(root))
+		upstream_view_select_modern(&view);
 	if (view.n == 1 && kind != CATALOG_METHOD)
 		entry = catalog_find(view.sources[0].catalog, kind, route->target);
 	if (view.n == 1 && (entry == NULL || entry->read_only != route->read_only))

@@ -26,6 +26,7 @@ struct catalog_client {
 	const struct ipc_session *session; /* the client's session */
 	const struct ipc_session *user;    /* its principal's internal session */
 	const struct caller *caller;       /* NULL only if no access rule is applied */
+	bool modern;                       /* it uses 2026-07-28 */
 };
 
 /* The target of a request. */

@@ -28,7 +28,8 @@ static json_t *relayed_capabilities(const json_t *declared, enum mcp_version v)
 /* Until the upstream's handshake is known, the gateway describes itself. */
 static json_t *describe_upstream(const struct provider *upstream, enum mcp_version v)
 {
-	const json_t *handshake = upstream == NULL ? NULL : upstream_handshake(upstream);
+	const json_t *handshake =
+	    upstream == NULL ? NULL : upstream_handshake_for(upstream, v > MCP_2025_11_25);
 	const json_t *capabilities = json_object_get(handshake, "capabilities");
 	json_t *info = json_object_get(handshake, "serverInfo");
 	json_t *result = mcp_handshake_result(v, NULL, false);

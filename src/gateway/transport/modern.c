@@ -398,8 +398,8 @@ static void start_listening(struct response *response, json_t *filter, const jso
 {
 	const struct mcp_request *request = response->request;
 	const struct mcp_session session = mcp_session_from_meta(&request->message);
-	const struct catalog_client client = {.endpoint = request->endpoint,
-	                                      .caller = request->caller};
+	const struct catalog_client client = {
+	    .endpoint = request->endpoint, .caller = request->caller, .modern = true};
 	const struct subscription_request subscription = {&session, response->principal, NULL,
 	                                                  true};
 	struct change_listener *listener = change_listener_open(response, filter);

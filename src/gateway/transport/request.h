@@ -245,7 +245,8 @@ static inline struct catalog_client request_catalog_client(const struct mcp_requ
 {
 	return (struct catalog_client){request->endpoint, request->stored,
 	                               request->user_state == USER_READ ? &request->user : NULL,
-	                               request->caller};
+	                               request->caller,
+	                               request->protocol->versions == METHOD_SESSIONLESS};
 }
 
 /* Send a JSON-RPC error in response to the request. Returns false, for the convenience of checks.

@@ -193,10 +193,11 @@ void client_free_request(struct mcp_client *c, struct request *r)
 
 static void send_first_attempt(struct mcp_client *c, struct request *r)
 {
-	if (c->modern)
+	r->modern = r->kind == REQUEST_PROBE || client_modern_applies(c, r->generation);
+	if (r->modern)
 		client_modern_add_meta(c, r->params);
 	client_write_request(c, r, r->params);
-	if (c->modern)
+	if (r->modern)
 		return; /* keep params, as the request may be resent with input responses */
 	json_decref(r->params);
 	r->params = NULL;
@@ -219,12 +220,13 @@ static uint64_t start_request(struct mcp_client *c, enum request_kind kind,
 	r->headers = call->headers == NULL ? NULL : strdup(call->headers);
 	r->read_only = call->read_only;
 	r->session_based = call->session_based;
+	r->generation = call->generation;
 	queue_push(&c->requests, &r->link);
 	if (r->method == NULL || (call->headers != NULL && r->headers == NULL)) {
 		client_free_request(c, r);
 		return 0;
 	}
-	if (c->state == CLIENT_INITIALIZING && kind != REQUEST_HANDSHAKE && kind != REQUEST_PROBE)
+	if (c->state == CLIENT_INITIALIZING && kind == REQUEST_CALL)
 		return r->handle; /* sent once the handshake completes */
 	send_first_attempt(c, r);
 	return r->handle;
@@ -234,7 +236,10 @@ uint64_t client_start_request(struct mcp_client *c, enum request_kind kind, cons
                               json_t *params, int64_t deadline_ms)
 {
 	const struct mcp_client_call call = {
-	    .method = method, .params = params, .deadline_ms = deadline_ms};
+	    .method = method,
+	    .params = params,
+	    .deadline_ms = deadline_ms,
+	    .generation = kind == REQUEST_LISTEN ? MCP_GENERATION_MODERN : MCP_GENERATION_SESSION};
 
 	return start_request(c, kind, &call);
 }
@@ -342,7 +347,7 @@ void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool sub
 		(void)json_object_set_new(c->subscriptions, uri, json_true());
 	else
 		(void)json_object_del(c->subscriptions, uri);
-	if (!c->modern) {
+	if (!client_modern_applies(c, MCP_GENERATION_ANY)) {
 		/* Ignore the response: a server without subscriptions simply sends no updates. */
 		(void)mcp_client_request(
 		    c, subscribe ? "resources/subscribe" : "resources/unsubscribe",
@@ -358,7 +363,7 @@ void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool sub
 void mcp_client_refresh_lists(struct mcp_client *c)
 {
 	for (size_t i = 0; i < MCP_LISTS; i++)
-		c->lists[i].stale = true;
+		c->lists[i].stale = c->modern_lists[i].stale = true;
 }
 
 void mcp_client_roots_changed(struct mcp_client *c)
@@ -372,6 +377,17 @@ void mcp_client_roots_changed(struct mcp_client *c)
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
+/* `handshake` is the result of initialize or server/discover. */
+static void start_lists(struct mcp_client *c, const json_t *handshake, bool modern)
+{
+	struct mcp_list *lists = modern ? c->modern_lists : c->lists;
+	json_t *undeclared = mcp_lists_init(lists, json_object_get(handshake, "capabilities"));
+
+	for (size_t i = 0; i < MCP_LISTS; i++)
+		lists[i].modern = modern;
+	client_emit_event(c, CLIENT_EV_LISTS, undeclared)->modern = modern;
+}
+
 void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *result)
 {
 	const json_t *meta = json_object_get(result, "_meta");
@@ -381,14 +397,22 @@ void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *resul
 	if (c->modern) /* 2026-07-28 puts serverInfo in _meta */
 		(void)json_object_set(result, "serverInfo",
 		                      json_object_get(meta, MCP_META("serverInfo")));
+	if (c->config.skips_initialize)
+		c->discovery = json_incref(result);
 	c->state = CLIENT_READY;
 	if (!c->modern && c->initialize_result == NULL)
 		client_notify(c, "notifications/initialized", NULL);
-	QUEUE_EACH (pos, next, &c->requests)
-		send_first_attempt(c, CONTAINER_OF(pos, struct request, link));
+	QUEUE_EACH (pos, next, &c->requests) {
+		struct request *r = CONTAINER_OF(pos, struct request, link);
+
+		if (r->kind == REQUEST_CALL)
+			send_first_attempt(c, r);
+	}
 	(void)client_emit_event(c, CLIENT_EV_READY, json_incref(result));
-	(void)client_emit_event(c, CLIENT_EV_LISTS,
-	                        mcp_lists_init(c->lists, json_object_get(result, "capabilities")));
+	if (!c->config.skips_initialize)
+		start_lists(c, result, false);
+	if (json_is_object(c->discovery))
+		start_lists(c, c->discovery, true);
 	client_fetch_lists(c, now_ms);
 }
 
@@ -400,11 +424,12 @@ static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json
 	const enum mcp_version v =
 	    version == NULL ? MCP_VERSION_NONE : mcp_version_parse(version, strlen(version));
 
-	if (c->config.resume_after_id != 0)
+	if (c->config.resume_after_id != 0 && !client_modern_probe(c, now_ms, NULL))
 		client_finish_handshake(c, now_ms, c->initialize_result);
-	else if (result == NULL && client_modern_try_discover(c, now_ms, error))
+	if (c->config.resume_after_id != 0 ||
+	    (result == NULL && client_modern_try_discover(c, now_ms, error)))
 		return;
-	else if (result == NULL)
+	if (result == NULL)
 		client_fail(c, "server rejected the MCP handshake: ",
 		            message == NULL ? "no error message provided" : message);
 	else if (c->modern ? !client_modern_is_supported(result)
@@ -450,13 +475,13 @@ static void complete_call(struct mcp_client *c, struct request *r, json_t *resul
 {
 	struct mcp_client_event *event;
 
-	if (c->modern && client_modern_handle_input_required(c, r, result))
+	if (r->modern && client_modern_handle_input_required(c, r, result))
 		return;
 	if (result == NULL)
 		event = client_emit_event(c, CLIENT_EV_ERROR, normalize_error(error));
 	else
 		event = client_emit_event(c, CLIENT_EV_RESULT,
-		                          c->modern ? adapt_modern_result(r, result)
+		                          r->modern ? adapt_modern_result(r, result)
 		                                    : json_incref(result));
 	event->request = r->handle;
 	client_free_request(c, r);
@@ -476,7 +501,7 @@ static void complete_request(struct mcp_client *c, int64_t now_ms, struct reques
 	else if (kind == REQUEST_LIST)
 		client_handle_list_page(c, now_ms, list, result, error);
 	else if (kind == REQUEST_PROBE)
-		client_modern_finish_probe(c, now_ms, result);
+		client_modern_finish_probe(c, now_ms, result, error);
 	else if (kind == REQUEST_LISTEN)
 		client_modern_handle_listen_end(c, now_ms, error);
 	else if (kind == REQUEST_PING)
@@ -510,6 +535,7 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 
 	if (r == NULL)
 		return;
+	client_modern_note_response(c, now_ms, r->id);
 	if (r->id > c->last_id_before_notification)
 		c->recent_notifications = 0;
 	if (r->id == c->test.ping_id)
@@ -692,6 +718,8 @@ static void handle_progress(struct mcp_client *c, int64_t now_ms, const struct r
 static void handle_notification(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)
 {
 	const char *uri = json_string_value(json_object_get(m->params, "uri"));
+	/* A dual server need not announce a change in both generations. */
+	const bool modern_list = mcp_lists_on_notification(c->modern_lists, m->method, now_ms);
 
 	if (strcmp(m->method, "notifications/progress") == 0)
 		handle_progress(c, now_ms, m);
@@ -699,7 +727,7 @@ static void handle_notification(struct mcp_client *c, int64_t now_ms, const stru
 		(void)client_emit_event(c, CLIENT_EV_LOG, json_incref(m->params));
 	else if (strcmp(m->method, "notifications/resources/updated") == 0 && uri != NULL)
 		(void)client_emit_event(c, CLIENT_EV_RESOURCE_UPDATED, json_string(uri));
-	else if (!mcp_lists_on_notification(c->lists, m->method, now_ms))
+	else if (!mcp_lists_on_notification(c->lists, m->method, now_ms) && !modern_list)
 		(void)client_emit_event(
 		    c, CLIENT_EV_NOTIFICATION,
 		    json_pack("{s:s, s:O*}", "method", m->method, "params", m->params));
@@ -787,6 +815,9 @@ static void send_ping(struct mcp_client *c, int64_t now_ms)
 static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct request *r)
 {
 	if (r->kind == REQUEST_PROBE) {
+		if (c->probe != MCP_PROBE_STDIO) /* closes its HTTP request */
+			client_notify(c, "notifications/cancelled",
+			              json_pack("{s:I}", "requestId", (json_int_t)r->id));
 		complete_request(c, now_ms, r, NULL, NULL);
 	} else if (r->kind == REQUEST_PING) {
 		client_free_request(c, r);
@@ -821,7 +852,7 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 		send_ping(c, now_ms);
 	}
 	client_fetch_lists(c, now_ms);
-	if (c->modern)
+	if (client_modern_applies(c, MCP_GENERATION_MODERN))
 		client_modern_tick(c, now_ms);
 }
 
@@ -845,6 +876,19 @@ json_t *mcp_client_capabilities(const struct mcp_client_config *config)
 	return capabilities;
 }
 
+static uint64_t start_handshake(struct mcp_client *c, int64_t deadline_ms)
+{
+	if (c->modern)
+		return client_start_request(c, REQUEST_HANDSHAKE, "server/discover", json_object(),
+		                            deadline_ms);
+	return client_start_request(c, REQUEST_HANDSHAKE, "initialize",
+	                            json_pack("{s:s, s:o, s:{s:s, s:s}}", "protocolVersion",
+	                                      mcp_version_name(MCP_2025_11_25), "capabilities",
+	                                      mcp_client_capabilities(&c->config), "clientInfo",
+	                                      "name", "erlmcp", "version", ERLMCP_VERSION),
+	                            deadline_ms);
+}
+
 enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_ms,
                            struct mcp_client **ret)
 {
@@ -859,13 +903,8 @@ enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_m
 	c->subscriptions = json_object();
 	json_incref(config->capabilities);
 	c->last_id = config->resume_after_id;
-	if (config->resume_after_id == 0 &&
-	    client_start_request(c, REQUEST_HANDSHAKE, "initialize",
-	                         json_pack("{s:s, s:o, s:{s:s, s:s}}", "protocolVersion",
-	                                   mcp_version_name(MCP_2025_11_25), "capabilities",
-	                                   mcp_client_capabilities(config), "clientInfo", "name",
-	                                   "erlmcp", "version", ERLMCP_VERSION),
-	                         now_ms + config->timeout_ms) == 0) {
+	c->modern = config->skips_initialize;
+	if (config->resume_after_id == 0 && start_handshake(c, now_ms + config->timeout_ms) == 0) {
 		mcp_client_free(c);
 		return ST_NOMEM;
 	}
@@ -906,7 +945,9 @@ void mcp_client_free(struct mcp_client *c)
 	json_decref(c->initialize_result);
 	json_decref(c->last_notification_params);
 	json_decref(c->subscriptions);
+	json_decref(c->discovery);
 	mcp_lists_close(c->lists);
+	mcp_lists_close(c->modern_lists);
 	while ((front = queue_front(&c->outgoing)) != NULL) {
 		queue_remove(front);
 		queued_message_free(CONTAINER_OF(front, struct queued_message, link));
@@ -920,9 +961,12 @@ void mcp_client_free(struct mcp_client *c)
 static void request_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *list,
                          json_t *cursor)
 {
-	const uint64_t handle = client_start_request(c, REQUEST_LIST, list->method,
-	                                             json_pack("{s:O*}", "cursor", cursor),
-	                                             now_ms + c->config.timeout_ms);
+	const struct mcp_client_call call = {.method = list->method,
+	                                     .params = json_pack("{s:O*}", "cursor", cursor),
+	                                     .deadline_ms = now_ms + c->config.timeout_ms,
+	                                     .generation = list->modern ? MCP_GENERATION_MODERN
+	                                                                : MCP_GENERATION_SESSION};
+	const uint64_t handle = start_request(c, REQUEST_LIST, &call);
 
 	if (handle == 0)
 		client_fail(c, "", status_text(ST_NOMEM));
@@ -935,12 +979,16 @@ static void client_fetch_lists(struct mcp_client *c, int64_t now_ms)
 	for (size_t i = 0; i < MCP_LISTS && c->state == CLIENT_READY; i++) {
 		if (mcp_list_begin(&c->lists[i], now_ms))
 			request_page(c, now_ms, &c->lists[i], NULL);
+		if (mcp_list_begin(&c->modern_lists[i], now_ms))
+			request_page(c, now_ms, &c->modern_lists[i], NULL);
 	}
 }
 
 bool mcp_client_expedite_lists(struct mcp_client *c, int64_t now_ms)
 {
-	if (!mcp_lists_expedite(c->lists, now_ms))
+	const bool modern = mcp_lists_expedite(c->modern_lists, now_ms);
+
+	if (!mcp_lists_expedite(c->lists, now_ms) && !modern)
 		return false;
 	client_fetch_lists(c, now_ms);
 	return true;
@@ -961,6 +1009,7 @@ static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct
 		return;
 	}
 	e = client_emit_event(c, CLIENT_EV_LISTS, mcp_list_finish(list, failed, now_ms));
+	e->modern = list->modern;
 	if (list->problem != NULL)
 		(void)snprintf(e->reason, sizeof e->reason, "%s %s", list->method, list->problem);
 }

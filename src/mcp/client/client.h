@@ -7,7 +7,11 @@
  *   initializing --response to initialize or server/discover--> ready
  *        \--error or timeout--> failed (also from ready, e.g. when a ping times out)
  *
- * Requests made during the handshake are queued until the client is ready. */
+ * Requests made during the handshake are queued until the client is ready.
+ *
+ * MCP has two generations: the versions with an initialize handshake, and 2026-07-28 ("modern"). A
+ * dual server accepts both on one transport. The client then fetches its lists in both, and each
+ * call chooses one. With any other server, every call uses the generation that it has. */
 #ifndef MCP_CLIENT_CLIENT_H
 #define MCP_CLIENT_CLIENT_H
 
@@ -31,6 +35,8 @@ enum {
 	MCP_CLIENT_REJECTION_DELAY_MS = 500, /* see mcp_client_feed_line() */
 	MCP_CLIENT_INPUT_REQUESTS_MAX = 16,  /* pending at one time */
 	MCP_CLIENT_PING_TIMEOUT_MS = 10000,  /* for the ping sent after a call times out */
+	MCP_CLIENT_PROBE_TIMEOUT_MS = 5000,  /* see enum mcp_probe */
+	MCP_CLIENT_PROBE_GRACE_MS = 250,
 	MCP_CLIENT_REASON_MAX = 512,
 };
 
@@ -65,6 +71,25 @@ struct mcp_client_event {
 	const struct mcp_outgoing *message; /* its request_id is the JSON-RPC ID */
 	char reason[MCP_CLIENT_REASON_MAX];
 	bool not_executed; /* the server is known not to have started the request */
+	bool modern;       /* the lists are those for 2026-07-28 clients of a dual server */
+};
+
+/* How a client learns whether a server that has accepted initialize is dual. It sends
+ * server/discover, and becomes ready on the response or after MCP_CLIENT_PROBE_TIMEOUT_MS. */
+enum mcp_probe {
+	MCP_PROBE_NEVER,
+	MCP_PROBE_HTTP, /* the request is independent of the session, so it cannot harm that */
+	/* The request may hang the server, so a ping follows it. The client waits only
+	 * MCP_CLIENT_PROBE_GRACE_MS after the response to that, and fails if there is none. */
+	MCP_PROBE_STDIO,
+};
+
+/* The generation that a call uses if the server is dual. */
+enum mcp_generation {
+	/* 2026-07-28 if the server keeps no session, because only that can then request input */
+	MCP_GENERATION_ANY,
+	MCP_GENERATION_SESSION,
+	MCP_GENERATION_MODERN,
 };
 
 /* Capabilities that an MCP client declares to its server, and its timeout. */
@@ -78,6 +103,8 @@ struct mcp_client_config {
 	/* Nonzero to continue an initialized session in which IDs and progress tokens up to this
 	 * one may have been used. The client then sends nothing until mcp_client_resume(). */
 	uint64_t resume_after_id;
+	/* Begin with server/discover instead of initialize, and use only 2026-07-28. */
+	bool skips_initialize;
 	/* Removes secrets from the server's text before it is quoted in a reason; or NULL. */
 	redact_cb redact;
 	const void *redact_arg; /* borrowed for the lifetime of the client */
@@ -138,6 +165,7 @@ struct mcp_client_call {
 	/* The result is for a client older than 2026-07-28, which requires structuredContent to be
 	 * an object. Any other value from a 2026-07-28 server is removed. */
 	bool session_based;
+	enum mcp_generation generation;
 	const char *headers; /* see struct mcp_outgoing; copied */
 };
 
@@ -180,6 +208,13 @@ bool mcp_client_expedite_lists(struct mcp_client *c, int64_t now_ms);
  * client may then probe for MCP 2026-07-28, which supports input requests without a session. Call
  * before feeding the first line. */
 void mcp_client_set_sessionless(struct mcp_client *c);
+/* Choose how to probe the server. Call before feeding the response to initialize. */
+void mcp_client_set_probe(struct mcp_client *c, enum mcp_probe probe);
+/* Return whether the client has sent a probe, and the server has responded to nothing later. */
+bool mcp_client_is_probing(const struct mcp_client *c);
+/* Return what a ready client knows about the server, borrowed: the result of server/discover if it
+ * is dual, NULL if the response was lost, and otherwise JSON false. */
+json_t *mcp_client_discovery(const struct mcp_client *c);
 /* Send notifications/roots/list_changed to the server. Does nothing unless the handshake is
  * complete, the protocol version has sessions and the roots capability was declared. */
 void mcp_client_roots_changed(struct mcp_client *c);

@@ -788,7 +788,7 @@ static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 static bool is_session_expired(const struct mcp_http *h, const struct http_message *m,
                                const char *message)
 {
-	return !h->cluster && h->session_id[0] != '\0' &&
+	return !h->cluster && !m->modern && h->session_id[0] != '\0' &&
 	       (http_error_suggests_expiry(m->status_code, message) ||
 	        (h->unconfirmed && !m->is_mutating && !http_error_is_outage(m->status_code)));
 }

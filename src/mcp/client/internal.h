@@ -36,7 +36,9 @@ struct request {
 	json_t *params;    /* owned; NULL after sending, unless it may be resent */
 	char *headers;     /* additional HTTP headers, or NULL; owned */
 	bool read_only;
-	bool session_based; /* see struct mcp_client_call */
+	enum mcp_generation generation; /* as requested */
+	bool modern;                    /* sent in MCP 2026-07-28 */
+	bool session_based;             /* see struct mcp_client_call */
 
 	/* An MCP 2026-07-28 server can respond with input requests. The request is then resent with
 	 * the input responses. */
@@ -65,9 +67,13 @@ struct notification_test {
 /* Protocol state of a client of one MCP server, independent of the transport. */
 struct mcp_client {
 	enum client_state state;
-	bool modern;               /* using MCP 2026-07-28, in which requests are self-contained */
+	bool modern;               /* using only MCP 2026-07-28 */
 	bool sessionless;          /* the transport has no session with the server */
 	json_t *initialize_result; /* saved while probing or resuming; owned */
+	enum mcp_probe probe;
+	uint64_t probe_handle; /* the probe, or 0; its ping has the next handle */
+	bool survived_probe;   /* a later request has been answered */
+	json_t *discovery;     /* see mcp_client_discovery(); owned */
 	struct mcp_client_config config;
 	/* most recently assigned request handle, input handle or JSON-RPC ID */
 	uint64_t last_id;
@@ -98,6 +104,7 @@ struct mcp_client {
 	struct rpc_outline multiline; /* that object */
 
 	struct mcp_list lists[MCP_LISTS];
+	struct mcp_list modern_lists[MCP_LISTS]; /* of a dual server; otherwise zero */
 
 	uint64_t listen_handle;  /* the active subscriptions/listen request, or 0 */
 	int64_t listen_due_ms;   /* earliest time to send subscriptions/listen */
@@ -147,14 +154,18 @@ void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *resul
 /* If the error response to initialize indicates an MCP 2026-07-28 server, switch to that version
  * and send server/discover. Returns true if the request was sent. */
 bool client_modern_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error);
-/* Send server/discover to check whether a server that accepted initialize without creating a
- * session also supports MCP 2026-07-28. Keeps a reference to initialize_result as the fallback.
+/* Send server/discover to check whether a server that accepted initialize is dual.
+ * Keeps a reference to initialize_result as the fallback.
  * Returns false if no probe was sent. */
 bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result);
 
-/* Complete the handshake after a server/discover probe. Uses MCP 2026-07-28 if `result` lists it,
- * and otherwise the version negotiated by initialize. `result` may be NULL. */
-void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result);
+/* Record that the server has responded to the request with this JSON-RPC ID. */
+void client_modern_note_response(struct mcp_client *c, int64_t now_ms, uint64_t id);
+/* Complete the handshake with the outcome of the probe. `result` and `error` may be NULL. */
+void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result,
+                                const json_t *error);
+/* Return true if a request that asks for this generation is sent in MCP 2026-07-28. */
+bool client_modern_applies(const struct mcp_client *c, enum mcp_generation generation);
 /* Return true if a server/discover result lists MCP 2026-07-28 as a supported version. */
 bool client_modern_is_supported(const json_t *result);
 /* Add the per-request fields of MCP 2026-07-28 to params._meta: protocol version, client info,

@@ -45,24 +45,77 @@ void mcp_client_set_sessionless(struct mcp_client *c)
 	c->sessionless = true;
 }
 
-bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result)
+void mcp_client_set_probe(struct mcp_client *c, enum mcp_probe probe)
 {
-	json_t *params;
-
-	if (!c->sessionless || c->modern)
-		return false;
-	params = json_object();
-	client_modern_add_meta(c, params);
-	c->initialize_result = json_incref(initialize_result);
-	client_notify(c, "notifications/initialized", NULL);
-	return client_start_request(c, REQUEST_PROBE, "server/discover", params,
-	                            now_ms + c->config.timeout_ms) != 0;
+	c->probe = probe;
 }
 
-void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result)
+bool mcp_client_is_probing(const struct mcp_client *c)
 {
-	c->modern = client_modern_is_supported(result);
-	client_finish_handshake(c, now_ms, c->modern ? result : c->initialize_result);
+	return c->probe_handle != 0 && !c->survived_probe;
+}
+
+json_t *mcp_client_discovery(const struct mcp_client *c)
+{
+	return c->discovery;
+}
+
+bool client_modern_applies(const struct mcp_client *c, enum mcp_generation generation)
+{
+	return c->modern || (json_is_object(c->discovery) &&
+	                     (generation == MCP_GENERATION_MODERN ||
+	                      (generation == MCP_GENERATION_ANY && c->sessionless)));
+}
+
+bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result)
+{
+	const int64_t timeout_ms =
+	    c->sessionless ? c->config.timeout_ms : MCP_CLIENT_PROBE_TIMEOUT_MS;
+
+	if (c->modern || (!c->sessionless && c->probe == MCP_PROBE_NEVER)) {
+		c->discovery = json_false();
+		return false;
+	}
+	if (c->initialize_result == NULL) { /* otherwise the session was resumed */
+		c->initialize_result = json_incref(initialize_result);
+		client_notify(c, "notifications/initialized", NULL);
+	}
+	c->probe_handle = client_start_request(c, REQUEST_PROBE, "server/discover", json_object(),
+	                                       now_ms + timeout_ms);
+	if (c->probe_handle != 0 && c->probe == MCP_PROBE_STDIO)
+		(void)client_start_request(c, REQUEST_PING, "ping", json_object(), INT64_MAX);
+	return c->probe_handle != 0;
+}
+
+void client_modern_note_response(struct mcp_client *c, int64_t now_ms, uint64_t id)
+{
+	struct request *probe;
+
+	if (!mcp_client_is_probing(c) || id <= c->probe_handle)
+		return;
+	c->survived_probe = true;
+	probe = client_find_request(c, c->probe_handle);
+	if (probe != NULL) /* the server probably ignores the method */
+		probe->deadline_ms = now_ms + MCP_CLIENT_PROBE_GRACE_MS;
+}
+
+void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result,
+                                const json_t *error)
+{
+	const bool answered = result != NULL || error != NULL;
+	struct request *ping = client_find_request(c, c->probe_handle + 1);
+
+	if (ping != NULL && ping->kind == REQUEST_PING)
+		client_free_request(c, ping);
+	if (!answered && c->probe == MCP_PROBE_STDIO && !c->survived_probe) {
+		client_fail(c, "server stopped responding after server/discover", "");
+		return;
+	}
+	if (client_modern_is_supported(result))
+		c->discovery = json_incref(result);
+	else if (answered || c->probe == MCP_PROBE_STDIO)
+		c->discovery = json_false();
+	client_finish_handshake(c, now_ms, c->initialize_result);
 }
 
 void client_modern_add_meta(const struct mcp_client *c, json_t *params)
@@ -225,8 +278,10 @@ void client_modern_tick(struct mcp_client *c, int64_t now_ms)
 	    now_ms < c->listen_due_ms)
 		return;
 	uris = json_array();
-	json_object_foreach (c->subscriptions, uri, value)
-		(void)json_array_append_new(uris, json_string(uri));
+	json_object_foreach (c->subscriptions, uri, value) {
+		if (client_modern_applies(c, MCP_GENERATION_ANY)) /* or else the session has it */
+			(void)json_array_append_new(uris, json_string(uri));
+	}
 	c->listen_handle = client_start_request(
 	    c, REQUEST_LISTEN, "subscriptions/listen",
 	    json_pack("{s:{s:b, s:b, s:b, s:o}}", "notifications", "toolsListChanged", true,

@@ -20,6 +20,8 @@ enum {
 struct upstream_catalog {
 	json_t *lists;                           /* see upstream_lists(); owned */
 	struct catalog *entries;                 /* filtered and repaired, without prefix; owned */
+	struct catalog *modern_entries;          /* the same for upstream_modern_lists(); owned */
+	bool generations_differ;                 /* a list is known to depend on the generation */
 	struct buf uri_prefix;                   /* of its qualified URIs; NUL-terminated */
 	const struct catalog_entry *unlisted;    /* from upstream_unlisted_entry(); owned */
 	struct cached_overrides *override_cache; /* owned */
@@ -43,7 +45,8 @@ struct upstream_catalog *upstream_catalog_new(const char *name)
 		buf_printf(prefix, isalnum(*at) || strchr("-._~", *at) != NULL ? "%c" : "%%%02X",
 		           *at);
 	buf_u8(prefix, '/');
-	if (buf_text(prefix) != NULL && catalog_new(&catalog->entries) == ST_OK)
+	if (buf_text(prefix) != NULL && catalog_new(&catalog->entries) == ST_OK &&
+	    catalog_new(&catalog->modern_entries) == ST_OK)
 		return catalog;
 	upstream_catalog_free(catalog);
 	return NULL;
@@ -57,6 +60,7 @@ void upstream_catalog_free(struct upstream_catalog *catalog)
 	override_cache_clear(&catalog->override_cache);
 	catalog_entry_unref(catalog->unlisted);
 	catalog_free(catalog->entries);
+	catalog_free(catalog->modern_entries);
 	buf_close(&catalog->uri_prefix);
 	free(catalog);
 }
@@ -81,41 +85,52 @@ static void warn_long_tool_name(const struct upstream *up)
 		    up->config->prefix, longest, strlen(up->config->prefix) + strlen(longest));
 }
 
-static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t *list)
+static void notify_change(struct upstream *up, enum catalog_kind kind)
 {
 	const struct upstream_set_ops *ops = &up->set->ops;
-	const size_t before = catalog_count(up->catalog->entries, kind);
+
+	ops->on_list_changed(ops->arg, &up->provider,
+	                     catalog_kind_name(kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE : kind));
+}
+
+static json_t *list_of(const json_t *lists, enum catalog_kind kind)
+{
+	return json_object_get(lists, catalog_kind_name(kind));
+}
+
+/* Warnings about a list that both generations share are logged only once. */
+static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t *list, bool modern)
+{
+	struct catalog *entries = modern ? up->catalog->modern_entries : up->catalog->entries;
+	const bool quiet = modern && json_equal(list, list_of(up->catalog->lists, kind)) == 1;
+	const size_t before = catalog_count(entries, kind);
 	unsigned warnings = 0;
 	json_t *item;
 	size_t i;
 
-	catalog_remove(up->catalog->entries, kind, &up->provider);
+	catalog_remove(entries, kind, &up->provider);
 	json_array_foreach (list, i, item)
-		upstream_add_entry(up, up->catalog->entries, kind, item, &warnings);
+		upstream_add_entry(up, entries, kind, item, quiet ? NULL : &warnings);
 	if (warnings > UPSTREAM_WARNINGS_MAX)
 		upstream_log(up->config, UPSTREAM_LOG_WARNING,
 		             "%u more %s entries repaired or omitted",
 		             warnings - UPSTREAM_WARNINGS_MAX, catalog_kind_name(kind));
-	if (kind == CATALOG_TOOL) {
+	if (kind == CATALOG_TOOL && !modern) {
 		warn_long_tool_name(up);
 		upstream_warn_unmatched_filters(up->config, list);
 	}
-	if (before + catalog_count(up->catalog->entries, kind) > 0)
-		ops->on_list_changed(
-		    ops->arg, &up->provider,
-		    catalog_kind_name(kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE : kind));
+	if (before + catalog_count(entries, kind) > 0)
+		notify_change(up, kind);
 }
 
 /* --- Updates --------------------------------------------------------------------------------- */
 
-static unsigned unknown_kinds(const struct upstream *up)
+static unsigned unknown_kinds(const json_t *lists)
 {
 	unsigned kinds = 0;
 
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
-		kinds |= json_object_get(up->catalog->lists, catalog_kind_name(kind)) == NULL
-		             ? 1U << kind
-		             : 0;
+		kinds |= list_of(lists, kind) == NULL ? 1U << kind : 0;
 	return kinds;
 }
 
@@ -145,60 +160,151 @@ static void schedule_report(struct upstream *up)
 	up->catalog->report_pending = true;
 }
 
-/* Merge the members of update into the lists. A null list keeps its previous contents. Returns true
- * if anything changed, and sets *ret_entries_changed if a list did. */
-static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_changed)
+/* Merge the members of update into the lists of one generation. A null list keeps its previous
+ * contents, and true stands for the list of the other generation. Returns true if anything changed,
+ * and sets *ret_entries_changed if a list did. */
+static bool merge_generation(struct upstream *up, json_t *update, bool modern,
+                             bool *ret_entries_changed)
 {
+	json_t *lists = modern ? upstream_modern_lists(up) : up->catalog->lists;
 	bool changed = false;
 	const char *key;
 	json_t *value;
 
-	warn_version_mismatch(up, handshake_version(update));
-	if (up->catalog->lists == NULL)
-		up->catalog->lists = json_object();
 	json_object_foreach (update, key, value) {
-		const json_t *previous = json_object_get(up->catalog->lists, key);
+		const json_t *previous = json_object_get(lists, key);
 
-		if (previous != NULL && (json_is_null(value) || json_equal(previous, value) == 1))
+		if (modern && json_is_true(value))
+			value = json_object_get(up->catalog->lists, key);
+		if (value == NULL || strcmp(key, "modern") == 0 ||
+		    (previous != NULL && (json_is_null(value) || json_equal(previous, value) == 1)))
 			continue;
 		changed = true;
-		(void)json_object_set(up->catalog->lists, key, value);
+		(void)json_object_set(lists, key, value);
 		for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 			if (strcmp(key, catalog_kind_name(kind)) != 0)
 				continue;
-			replace_entries(up, kind, value);
-			schedule_report(up);
+			replace_entries(up, kind, value, modern);
+			if (!modern)
+				schedule_report(up);
 			*ret_entries_changed = true;
 		}
 	}
 	return changed;
 }
 
-bool upstream_update_lists(struct upstream *up, json_t *update)
+/* Merge the member "modern" of an update, which is false if the upstream is not dual. */
+static bool merge_modern(struct upstream *up, json_t *update, bool *ret_entries_changed)
 {
-	const struct upstream_set_ops *ops = &up->set->ops;
+	const bool was_dual = upstream_modern_lists(up) != NULL;
+
+	if (json_is_object(update)) {
+		if (!was_dual)
+			(void)json_object_set_new(up->catalog->lists, "modern", json_object());
+		return merge_generation(up, update, true, ret_entries_changed) || !was_dual;
+	}
+	if (!was_dual || !json_is_false(update))
+		return false;
+	(void)json_object_set(up->catalog->lists, "modern", update);
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
+		replace_entries(up, kind, NULL, true);
+	return true;
+}
+
+static void compare_generations(struct upstream *up)
+{
+	up->catalog->generations_differ = false;
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		const json_t *list = list_of(up->catalog->lists, kind);
+
+		if (upstream_modern_lists(up) != NULL && json_is_array(list) &&
+		    json_equal(list, list_of(upstream_modern_lists(up), kind)) != 1)
+			up->catalog->generations_differ = true;
+	}
+}
+
+/* Merge an update in the form of upstream_lists(). Returns like merge_generation(). */
+static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_changed)
+{
+	bool changed;
+
+	warn_version_mismatch(up, handshake_version(update));
+	if (up->catalog->lists == NULL)
+		up->catalog->lists = json_object();
+	changed = merge_generation(up, update, false, ret_entries_changed);
+	changed =
+	    merge_modern(up, json_object_get(update, "modern"), ret_entries_changed) || changed;
+	if (changed)
+		compare_generations(up);
+	return changed;
+}
+
+/* A list that both generations share is sent once, because a publication is limited in size. */
+static void publish_lists(struct upstream *up)
+{
+	json_t *lists = json_copy(up->catalog->lists);
+	json_t *modern = json_copy(upstream_modern_lists(up));
+
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		if (json_equal(list_of(lists, kind), list_of(modern, kind)) == 1)
+			(void)json_object_set_new(modern, catalog_kind_name(kind), json_true());
+	}
+	if (modern != NULL)
+		(void)json_object_set_new(lists, "modern", modern);
+	if (lists != NULL)
+		up->set->ops.publish_lists(up->set->ops.arg, &up->provider, lists);
+	json_decref(lists);
+}
+
+bool upstream_update_lists(struct upstream *up, json_t *update, bool modern)
+{
+	json_t *whole = modern ? json_pack("{s:O}", "modern", update) : json_incref(update);
 	bool entries_changed = false;
 
-	if (!up->removed && merge_lists(up, update, &entries_changed))
-		ops->publish_lists(ops->arg, &up->provider, up->catalog->lists);
+	if (!up->removed && merge_lists(up, whole, &entries_changed))
+		publish_lists(up);
+	json_decref(whole);
 	return entries_changed;
+}
+
+/* Return a new object with the members of a handshake's result that clients receive. */
+static json_t *summarize_handshake(const json_t *result)
+{
+	json_t *instructions = json_object_get(result, "instructions");
+
+	if (json_string_length(instructions) > INSTRUCTIONS_MAX ||
+	    json_string_length(instructions) == 0 || json_string_value(instructions)[0] == '\0')
+		instructions = NULL;
+	return json_pack("{s:O*, s:O*, s:O*}", "capabilities",
+	                 json_object_get(result, "capabilities"), "serverInfo",
+	                 json_object_get(result, "serverInfo"), "instructions", instructions);
+}
+
+/* A client's own instance may describe itself in terms of that client. */
+void upstream_record_discovery(struct upstream *up, const json_t *discovery, bool has_client)
+{
+	json_t *update;
+
+	if (json_is_object(discovery))
+		update = json_pack("{s:{s:o*}}", "modern", "handshake",
+		                   has_client ? NULL : summarize_handshake(discovery));
+	else if (discovery != NULL && !has_client && upstream_modern_lists(up) != NULL)
+		update = json_pack("{s:b}", "modern", false);
+	else
+		return;
+	(void)upstream_update_lists(up, update, false);
+	json_decref(update);
 }
 
 void upstream_record_handshake(struct upstream *up, const json_t *result, bool has_client)
 {
-	json_t *instructions = json_object_get(result, "instructions");
-	json_t *update;
+	json_t *update = json_pack("{s:b, s:o}", "sessionless", up->sessionless, "handshake",
+	                           summarize_handshake(result));
 
-	if (json_string_length(instructions) > INSTRUCTIONS_MAX && !has_client)
+	if (json_string_length(json_object_get(result, "instructions")) > INSTRUCTIONS_MAX &&
+	    !has_client)
 		upstream_log(up->config, UPSTREAM_LOG_NOTICE,
 		             "ignoring the upstream's instructions: longer than 16 KiB");
-	if (json_string_length(instructions) > INSTRUCTIONS_MAX ||
-	    json_string_length(instructions) == 0 || json_string_value(instructions)[0] == '\0')
-		instructions = NULL;
-	update =
-	    json_pack("{s:b, s:{s:O*, s:O*, s:O*}}", "sessionless", up->sessionless, "handshake",
-	              "capabilities", json_object_get(result, "capabilities"), "serverInfo",
-	              json_object_get(result, "serverInfo"), "instructions", instructions);
 	/* A client's own instance may describe itself in terms of that client. If it is another
 	 * version, the catalog is out of date. */
 	if (has_client) {
@@ -211,8 +317,13 @@ void upstream_record_handshake(struct upstream *up, const json_t *result, bool h
 		warn_version_mismatch(up, version);
 		(void)json_object_del(update, "handshake");
 	}
-	(void)upstream_update_lists(up, update);
+	(void)upstream_update_lists(up, update, false);
 	json_decref(update);
+}
+
+static size_t count_members(const json_t *lists)
+{
+	return json_object_size(lists) + json_object_size(json_object_get(lists, "modern"));
 }
 
 bool upstream_sync_lists(struct upstream *up, json_t *lists)
@@ -233,8 +344,8 @@ bool upstream_sync_lists(struct upstream *up, json_t *lists)
 		up->sessionless = json_is_true(json_object_get(lists, "sessionless"));
 	(void)merge_lists(up, lists, &entries_changed);
 	/* Only the latest publication is kept, and its sender is still waiting for some lists. */
-	if (up->lists_fetched && json_object_size(lists) < json_object_size(up->catalog->lists))
-		up->set->ops.publish_lists(up->set->ops.arg, &up->provider, up->catalog->lists);
+	if (up->lists_fetched && count_members(lists) < count_members(up->catalog->lists))
+		publish_lists(up);
 	return entries_changed;
 }
 
@@ -250,12 +361,19 @@ void upstream_rebuild_catalog(struct upstream *up)
 {
 	up->lists_fetched = false;
 	override_cache_clear(&up->catalog->override_cache);
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
-		replace_entries(up, kind,
-		                up->removed
-		                    ? NULL
-		                    : json_object_get(up->catalog->lists, catalog_kind_name(kind)));
-	if (!up->removed && unknown_kinds(up) != ALL_LISTS)
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		json_t *list = list_of(up->catalog->lists, kind);
+
+		/* A removed upstream keeps a publication as it was received. */
+		if (json_is_true(list_of(upstream_modern_lists(up), kind)))
+			(void)json_object_set(upstream_modern_lists(up), catalog_kind_name(kind),
+			                      list);
+		replace_entries(up, kind, up->removed ? NULL : list, false);
+		replace_entries(
+		    up, kind, up->removed ? NULL : list_of(upstream_modern_lists(up), kind), true);
+	}
+	compare_generations(up);
+	if (!up->removed && unknown_kinds(up->catalog->lists) != ALL_LISTS)
 		schedule_report(up);
 }
 
@@ -288,7 +406,7 @@ static struct catalog_source source_of(struct upstream *up, bool merged)
 {
 	const json_t *capabilities =
 	    json_object_get(json_object_get(up->catalog->lists, "handshake"), "capabilities");
-	const unsigned unknown = unknown_kinds(up);
+	const unsigned unknown = unknown_kinds(up->catalog->lists);
 
 	return (struct catalog_source){.name = up->config->name,
 	                               .prefix = merged ? up->config->prefix : "",
@@ -330,6 +448,48 @@ struct catalog_view upstream_set_view(const struct upstream_set *set, const stru
 	return view;
 }
 
+/* Return whether a list that the upstream has sent after initialize has failed in 2026-07-28 or,
+ * unless `awaited`, has yet to arrive in it. Its clients then get the lists that work. */
+static bool lacks_modern_list(const struct upstream *up, bool awaited)
+{
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		const json_t *modern = list_of(upstream_modern_lists(up), kind);
+
+		if (json_is_array(list_of(up->catalog->lists, kind)) &&
+		    (modern == NULL ? !awaited : !json_is_array(modern)))
+			return true;
+	}
+	return false;
+}
+
+void upstream_view_select_modern(struct catalog_view *view)
+{
+	for (struct catalog_source *source = view->sources; source < view->sources + view->n;
+	     source++) {
+		const struct upstream *up = (const struct upstream *)source->provider;
+		const json_t *lists = up == NULL ? NULL : upstream_modern_lists(up);
+
+		if (lists == NULL || lacks_modern_list(up, upstream_is_starting(up)))
+			continue;
+		source->modern = true;
+		source->catalog = up->catalog->modern_entries;
+		source->unknown_kinds = unknown_kinds(lists);
+		source->starting = source->unknown_kinds != 0 && upstream_is_starting(up);
+		source->serves_unlisted |=
+		    json_object_get(
+		        json_object_get(json_object_get(lists, "handshake"), "capabilities"),
+		        "resources") != NULL;
+	}
+}
+
+enum mcp_generation upstream_call_generation(const struct upstream *up, bool has_session)
+{
+	if (has_session)
+		return up->catalog->generations_differ ? MCP_GENERATION_SESSION
+		                                       : MCP_GENERATION_ANY;
+	return lacks_modern_list(up, true) ? MCP_GENERATION_SESSION : MCP_GENERATION_MODERN;
+}
+
 void upstream_apply_overrides(struct catalog_source *source, struct bytes_view text)
 {
 	override_cache_apply(&((struct upstream *)source->provider)->catalog->override_cache,
@@ -346,6 +506,13 @@ json_t *upstream_lists(const struct upstream *up)
 	return up->catalog->lists;
 }
 
+json_t *upstream_modern_lists(const struct upstream *up)
+{
+	json_t *lists = json_object_get(up->catalog->lists, "modern");
+
+	return json_is_object(lists) ? lists : NULL;
+}
+
 bool upstream_lists_are_synced(const struct upstream *up)
 {
 	return up->catalog->synced;
@@ -359,6 +526,14 @@ const char *upstream_uri_prefix(const struct upstream *up)
 const json_t *upstream_handshake(const struct provider *provider)
 {
 	return json_object_get(((const struct upstream *)provider)->catalog->lists, "handshake");
+}
+
+const json_t *upstream_handshake_for(const struct provider *provider, bool modern)
+{
+	const json_t *discovery =
+	    json_object_get(upstream_modern_lists((const struct upstream *)provider), "handshake");
+
+	return modern && discovery != NULL ? discovery : upstream_handshake(provider);
 }
 
 const struct catalog_entry *upstream_unlisted_entry(struct provider *provider,
@@ -390,7 +565,7 @@ static void log_entry_counts(const struct upstream *up)
 
 bool upstream_report_catalog(struct upstream *up, int64_t now_ms)
 {
-	const unsigned unknown = unknown_kinds(up);
+	const unsigned unknown = unknown_kinds(up->catalog->lists);
 
 	if (!up->catalog->report_pending || (unknown & 1U << CATALOG_TOOL) != 0 ||
 	    (unknown != 0 && now_ms - up->catalog->changed_ms < REPORT_DELAY_MS))

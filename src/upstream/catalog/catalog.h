@@ -11,6 +11,7 @@
 #include "base/cursor.h"
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
+#include "mcp/client/client.h"
 
 struct catalog;
 struct provider;
@@ -28,15 +29,18 @@ void upstream_catalog_free(struct upstream_catalog *catalog);
 /* --- Updates ---------------------------------------------------------------------------------- */
 
 /* Merge the members of the borrowed object update into the upstream's lists, and publish any change
- * to the other nodes. A null list keeps its previous contents. Returns true if a list has changed.
+ * to the other nodes. A null list keeps its previous contents. modern selects the lists of
+ * upstream_modern_lists(). Returns true if a list has changed.
  */
-bool upstream_update_lists(struct upstream *up, json_t *update);
+bool upstream_update_lists(struct upstream *up, json_t *update, bool modern);
 /* Merge the borrowed lists that another node has published, which are NULL if none has. Returns
  * true if a list has changed. */
 bool upstream_sync_lists(struct upstream *up, json_t *lists);
 /* Record the result of an instance's handshake in the replicated lists. has_client is true if it is
  * a client's own instance. */
 void upstream_record_handshake(struct upstream *up, const json_t *result, bool has_client);
+/* Record whether the upstream is dual. discovery is borrowed from mcp_client_discovery(). */
+void upstream_record_discovery(struct upstream *up, const json_t *discovery, bool has_client);
 /* Replace the lists with a copy of another upstream's, if it has any. Rebuild the catalog next. */
 void upstream_inherit_lists(struct upstream *up, const struct upstream *from);
 /* Rebuild the catalog from the known lists after a configuration change, and refetch them. */
@@ -50,6 +54,12 @@ bool upstream_report_catalog(struct upstream *up, int64_t now_ms);
 /* Return the unfiltered lists by their result key, each absent until it has arrived, with
  * "handshake" and "sessionless". The object is borrowed, and NULL until any is known. */
 json_t *upstream_lists(const struct upstream *up);
+/* Return what a dual upstream (mcp/client/client.h) lists in 2026-07-28, in the same form, or NULL
+ * for any other upstream. The object is borrowed. It is the member "modern" of upstream_lists(),
+ * which nodes of release 0.3.0 ignore. */
+json_t *upstream_modern_lists(const struct upstream *up);
+/* Return the generation for a call of a client with or without a session. */
+enum mcp_generation upstream_call_generation(const struct upstream *up, bool has_session);
 /* Return whether the lookup of the lists that other nodes know has finished. */
 bool upstream_lists_are_synced(const struct upstream *up);
 /* Return whether requests should still wait for the upstream's unknown lists ("startupWait"). */
@@ -63,12 +73,18 @@ const char *upstream_uri_prefix(const struct upstream *up);
  * and "instructions", each optional. The result is borrowed, and NULL until it is known. */
 const json_t *upstream_handshake(const struct provider *provider);
 
+/* Like upstream_handshake(), as a client of the given generation would receive it. */
+const json_t *upstream_handshake_for(const struct provider *provider, bool modern);
+
 /* Return the sources of an endpoint, without overrides. For /mcp, they are the node's own catalog
  * and then all upstreams. The view is empty if the endpoint does not exist or memory ran out. It is
  * valid until control returns to the event loop, and the caller frees its sources with free().
  * set may be NULL. */
 struct catalog_view upstream_set_view(const struct upstream_set *set, const struct catalog *own,
                                       const char *endpoint);
+
+/* Turn a view from upstream_set_view() into that of a 2026-07-28 client. Apply overrides next. */
+void upstream_view_select_modern(struct catalog_view *view);
 
 /* Apply a client's serialized overrides to an upstream's source in a view. Recently used overrides
  * are cached in parsed form. Invalid text is ignored. */

@@ -122,6 +122,8 @@ json_t *upstream_qualify_links(const struct upstream *up, const json_t *override
 	if (strcmp(key, "contents") != 0)
 		rewriter.requested = NULL;
 	rewriter.view = upstream_set_view(up->set, up->set->catalog, NULL);
+	if (call->session == 0)
+		upstream_view_select_modern(&rewriter.view);
 	for (size_t i = 0; i < rewriter.view.n; i++)
 		rewriter.source = rewriter.view.sources[i].provider == &up->provider
 		                      ? &rewriter.view.sources[i]

@@ -86,6 +86,7 @@ struct cached_overrides {
 	struct cached_overrides *next; /* less recently used */
 	json_t *parsed;                /* owned */
 	struct catalog *entries;       /* owned */
+	bool modern;                   /* of the source that they were parsed for */
 	size_t len;
 	uint8_t text[];
 };
@@ -102,15 +103,20 @@ void override_cache_clear(struct cached_overrides **cache)
 	}
 }
 
-static struct cached_overrides *parse_overrides(struct upstream *up, struct bytes_view text)
+static struct cached_overrides *parse_overrides(struct upstream *up, struct bytes_view text,
+                                                bool modern)
 {
 	struct cached_overrides *cached = calloc(1, sizeof *cached + text.len);
+	json_t *all;
 
 	if (cached == NULL)
 		return NULL;
 	cached->len = text.len;
 	memcpy(cached->text, text.at, text.len);
-	cached->parsed = rpc_load(text.at, text.len);
+	cached->modern = modern;
+	all = rpc_load(text.at, text.len);
+	cached->parsed = json_incref(modern ? json_object_get(all, "modern") : all);
+	json_decref(all);
 	if (cached->parsed == NULL || catalog_new(&cached->entries) != ST_OK) {
 		override_cache_clear(&cached);
 		return NULL;
@@ -138,7 +144,8 @@ void override_cache_apply(struct cached_overrides **cache, struct catalog_source
 	if (text.len == 0)
 		return;
 	while ((cached = *link) != NULL &&
-	       (cached->len != text.len || memcmp(cached->text, text.at, text.len) != 0)) {
+	       (cached->modern != source->modern || cached->len != text.len ||
+	        memcmp(cached->text, text.at, text.len) != 0)) {
 		bytes += cached->len + OVERHEAD;
 		if (bytes > CACHE_BYTES_MAX)
 			override_cache_clear(link);
@@ -148,7 +155,7 @@ void override_cache_apply(struct cached_overrides **cache, struct catalog_source
 	if (cached != NULL)
 		*link = cached->next;
 	else
-		cached = parse_overrides(up, text);
+		cached = parse_overrides(up, text, source->modern);
 	if (cached == NULL)
 		return;
 	cached->next = *cache;

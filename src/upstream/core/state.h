@@ -63,6 +63,7 @@ struct upstream {
 	bool added_later;       /* added by a reload, while clients may be using the others */
 	bool installing;        /* its processes have to wait for its package */
 	bool sessionless;       /* its last handshake over HTTP created no session */
+	bool discover_is_fatal; /* its process exited or hung when sent server/discover */
 	bool lists_fetched;     /* this node fetched the lists from the upstream itself */
 	int64_t refreshed_ms;   /* when the lists were last requested */
 	uint32_t conflicts;     /* catalog entries that another source takes precedence over */

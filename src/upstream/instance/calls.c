@@ -10,6 +10,7 @@
 #include "mcp/client/client.h"
 #include "mcp/params.h"
 #include "provider/result.h"
+#include "upstream/catalog/catalog.h"
 #include "upstream/catalog/links.h"
 #include "upstream/config/config.h"
 #include "upstream/config/forward_headers.h"
@@ -275,6 +276,7 @@ bool upstream_call_send(struct upstream_call *pending)
 	    .deadline_ms = upstream_set_now_ms(up->set) + up->config->timeout_ms,
 	    .read_only = call->entry->read_only,
 	    .session_based = call->session != 0,
+	    .generation = upstream_call_generation(up, call->session != 0),
 	};
 	struct buf headers;
 

@@ -102,7 +102,7 @@ void instance_stop(struct instance *inst)
 	inst->transport = NULL;
 	inst->client = NULL;
 	inst->abandoned_until_ms = 0;
-	inst->lists.received = 0;
+	inst->lists.received = inst->lists.modern_received = 0;
 	if (inst->has_state && !keeps_state) {
 		inst->state_lost = inst->state_lost || !inst->upstream->config->shared;
 		inst->has_state = false;
@@ -256,6 +256,23 @@ static void stop_with_calls(struct instance *inst, bool restart, const char *rea
 	}
 }
 
+/* Some servers exit or hang on a method that they do not know. That is no failure of the upstream,
+ * so start it again without asking. No call has been sent to it. */
+static void restart_without_discover(struct instance *inst, const char *cause)
+{
+	char ignored[UPSTREAM_REASON_MAX];
+
+	inst->upstream->discover_is_fatal = true;
+	upstream_log(inst->upstream->config, UPSTREAM_LOG_INFO,
+	             "the upstream exited or hung after server/discover; restarting it without");
+	if (!inst->assigned)
+		upstream_record_discovery(inst->upstream, json_false(), false);
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next)
+		CONTAINER_OF(pos, struct upstream_call, link)->retried = false;
+	stop_with_calls(inst, true, cause);
+	(void)instance_start(inst, ignored);
+}
+
 /* Handle an instance that exited or became unusable: stop it, then retry or fail its calls. */
 static void handle_failure(struct instance *inst, const char *cause)
 {
@@ -265,6 +282,11 @@ static void handle_failure(struct instance *inst, const char *cause)
 	char reason[UPSTREAM_REASON_MAX];
 
 	(void)snprintf(reason, sizeof reason, "%s", cause);
+	if (up->config->url == NULL && inst->client != NULL &&
+	    mcp_client_is_probing(inst->client)) {
+		restart_without_discover(inst, reason);
+		return;
+	}
 	process_output_fail(&inst->output, up, instance_get_owner(inst), instance_is_ready(inst),
 	                    reason);
 	upstream_count_restart(up);
@@ -371,6 +393,8 @@ static void on_message(void *arg, const struct mcp_incoming *message)
 	inst->output_bytes += inst->message_cost;
 	if (!instance_is_ready(inst) && !transport_has_state(inst->transport))
 		mcp_client_set_sessionless(inst->client);
+	if (!instance_is_ready(inst))
+		mcp_client_set_probe(inst->client, instance_choose_probe(inst));
 	mcp_client_feed_message(inst->client, upstream_set_now_ms(inst->upstream->set), message);
 	instance_process_events(inst);
 	inst->message_cost = 0;
@@ -523,6 +547,7 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	struct mcp_client_config client = client_config(up, owner.key);
 	enum status st;
 
+	client.skips_initialize = inst->modern_only = instance_must_skip_initialize(inst);
 	client.redact = redact;
 	client.redact_arg = inst;
 	client.resume_after_id = remote_session_start(inst);
@@ -748,8 +773,13 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
 	if (inst->process != NULL)
 		process_pool_notify(inst->process);
-	inst->upstream->sessionless = !transport_has_state(inst->transport);
-	if (remote_session_on_ready(inst, init_result)) {
+	if (!inst->modern_only)
+		inst->upstream->sessionless = !transport_has_state(inst->transport);
+	/* First, so that no node learns of the handshake and concludes that sessions are required.
+	 */
+	upstream_record_discovery(inst->upstream, mcp_client_discovery(inst->client),
+	                          inst->assigned);
+	if (remote_session_on_ready(inst, init_result) && !inst->modern_only) {
 		upstream_record_version(inst->upstream, version);
 		upstream_record_handshake(inst->upstream, init_result, inst->assigned);
 	}
@@ -793,7 +823,7 @@ static void handle_lists(struct instance *inst, const struct mcp_client_event *e
 {
 	if (event->reason[0] != '\0' && !inst->assigned)
 		upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING, "%s", event->reason);
-	instance_handle_lists(inst, event->value);
+	instance_handle_lists(inst, event->value, event->modern);
 	instance_flush_held_results(inst, upstream_set_now_ms(inst->upstream->set));
 }
 

@@ -1,8 +1,10 @@
 #include "upstream/instance/isolation.h"
 
+#include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/state.h"
+#include "upstream/transport/http.h"
 #include "upstream/transport/transport.h"
 
 static bool has_session_state(const struct upstream *up)
@@ -12,7 +14,33 @@ static bool has_session_state(const struct upstream *up)
 
 bool upstream_requires_session(const struct upstream *up)
 {
-	return has_session_state(up) && (up->config->url == NULL || !up->sessionless);
+	return has_session_state(up) &&
+	       (up->config->url == NULL || (!up->sessionless && upstream_modern_lists(up) == NULL));
+}
+
+bool instance_must_skip_initialize(const struct instance *inst)
+{
+	const struct upstream *up = inst->upstream;
+
+	return has_session_state(up) && inst->assigned && inst->owner.is_principal &&
+	       up->config->url != NULL && !up->sessionless && upstream_modern_lists(up) != NULL;
+}
+
+/* An instance without a client finds out for the others, which ask only if it can succeed. */
+enum mcp_probe instance_choose_probe(const struct instance *inst)
+{
+	const struct upstream *up = inst->upstream;
+	const struct mcp_http *http = transport_http_state(inst->transport);
+
+	if (has_session_state(up) && (inst->assigned || http == NULL))
+		return MCP_PROBE_NEVER;
+	if (inst->assigned && upstream_modern_lists(up) == NULL &&
+	    upstream_handshake(&up->provider) != NULL)
+		return MCP_PROBE_NEVER;
+	if (http == NULL)
+		return up->discover_is_fatal ? MCP_PROBE_NEVER : MCP_PROBE_STDIO;
+	/* HTTP+SSE has no session ID, and no requests outside its session. */
+	return mcp_http_get_session(http).id != NULL ? MCP_PROBE_HTTP : MCP_PROBE_NEVER;
 }
 
 bool instance_would_share_session(const struct instance *inst)

@@ -7,6 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "mcp/client/client.h"
+
 struct call;
 struct instance;
 struct upstream;
@@ -24,6 +26,12 @@ enum {
 
 /* Return whether the upstream can serve only clients that have a session. */
 bool upstream_requires_session(const struct upstream *up);
+/* Return whether the instance serves the sessionless clients of a dual HTTP upstream with state
+ * "session". They must not share a session, so it uses only 2026-07-28. */
+bool instance_must_skip_initialize(const struct instance *inst);
+/* Return how a starting instance checks whether its upstream is dual, once initialize has been
+ * answered. An instance that no sessionless client can use does not check. */
+enum mcp_probe instance_choose_probe(const struct instance *inst);
 /* Return whether using this instance could leak state between clients: the upstream is configured
  * for per-session state and the running instance may hold some, but it serves all sessionless
  * clients of a principal. Nothing may be sent to such an instance. */

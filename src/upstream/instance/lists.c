@@ -15,24 +15,49 @@ enum {
 	STORE_RETRY_BUSY_MS = 50, /* with calls in flight; less than a tick */
 };
 
-static void update_overrides(struct instance *inst, enum catalog_kind kind, json_t *list)
+static const json_t *catalog_lists(const struct upstream *up, bool modern)
+{
+	return modern ? upstream_modern_lists(up) : upstream_lists(up);
+}
+
+static void update_overrides(struct instance *inst, enum catalog_kind kind, json_t *list,
+                             bool modern)
 {
 	struct instance_lists *state = &inst->lists;
 	const char *key = catalog_kind_name(kind);
-	json_t *diff = overrides_diff(inst->upstream, kind,
-	                              json_object_get(upstream_lists(inst->upstream), key), list);
-	const json_t *previous = json_object_get(state->overrides, key);
+	json_t *diff =
+	    overrides_diff(inst->upstream, kind,
+	                   json_object_get(catalog_lists(inst->upstream, modern), key), list);
+	const json_t *previous;
+	json_t *overrides;
 
 	if (state->overrides == NULL)
 		state->overrides = json_object();
+	if (modern && json_object_get(state->overrides, "modern") == NULL)
+		(void)json_object_set_new(state->overrides, "modern", json_object());
+	overrides = modern ? json_object_get(state->overrides, "modern") : state->overrides;
+	previous = json_object_get(overrides, key);
 	if (json_object_size(previous) + json_object_size(diff) > 0 &&
 	    json_equal(previous, diff) != 1)
 		state->unsaved = true;
 	if (json_object_size(diff) > 0)
-		(void)json_object_set(state->overrides, key, diff);
+		(void)json_object_set(overrides, key, diff);
 	else
-		(void)json_object_del(state->overrides, key);
+		(void)json_object_del(overrides, key);
+	if (modern && json_object_size(overrides) == 0)
+		(void)json_object_del(state->overrides, "modern");
 	json_decref(diff);
+}
+
+/* Return a bit for each list that has arrived in all the generations that the instance fetches. */
+static unsigned received_lists(const struct instance *inst)
+{
+	const struct instance_lists *state = &inst->lists;
+
+	if (inst->client == NULL || !json_is_object(mcp_client_discovery(inst->client)))
+		return state->received;
+	return inst->modern_only ? state->modern_received
+	                         : state->received & state->modern_received;
 }
 
 /* Until the tools have arrived, storing would briefly remove the overrides of an earlier process.
@@ -40,7 +65,7 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 static bool has_unsaved_overrides(const struct instance *inst)
 {
 	return inst->lists.unsaved && inst->disposal != INSTANCE_DISCARD &&
-	       (inst->lists.received & 1U << CATALOG_TOOL) != 0;
+	       (received_lists(inst) & 1U << CATALOG_TOOL) != 0;
 }
 
 /* The results of calls are held until the overrides are stored, so a long delay would make clients
@@ -74,20 +99,21 @@ void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms
 
 /* A sessionless upstream has the same lists for all clients, so a difference means that the catalog
  * is out of date. */
-static void check_catalog(struct upstream *up, enum catalog_kind kind, json_t *list, bool first)
+static void check_catalog(struct upstream *up, enum catalog_kind kind, json_t *list, bool modern)
 {
-	if (!first &&
-	    json_equal(json_object_get(upstream_lists(up), catalog_kind_name(kind)), list) != 1)
+	if (json_equal(json_object_get(catalog_lists(up, modern), catalog_kind_name(kind)), list) !=
+	    1)
 		up->refreshed_ms = upstream_set_now_ms(up->set) - UPSTREAM_REFRESH_MS;
 }
 
 bool instance_has_all_lists(const struct instance *inst)
 {
-	return inst->lists.received == (1U << UPSTREAM_LIST_KINDS) - 1;
+	return received_lists(inst) == (1U << UPSTREAM_LIST_KINDS) - 1;
 }
 
-void instance_handle_lists(struct instance *inst, json_t *lists)
+void instance_handle_lists(struct instance *inst, json_t *lists, bool modern)
 {
+	unsigned *received = modern ? &inst->lists.modern_received : &inst->lists.received;
 	struct upstream *up = inst->upstream;
 	/* With per-user credentials, even a sessionless upstream has different lists for each user.
 	 */
@@ -98,14 +124,14 @@ void instance_handle_lists(struct instance *inst, json_t *lists)
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_t *list = json_object_get(lists, catalog_kind_name(kind));
 
-		if (inst->assigned && json_is_array(list) && stateless)
-			check_catalog(up, kind, list, (inst->lists.received & 1U << kind) == 0);
-		else if (inst->assigned && json_is_array(list))
-			update_overrides(inst, kind, list);
-		inst->lists.received |= list == NULL ? 0 : 1U << kind;
+		if (inst->assigned && json_is_array(list) && !stateless)
+			update_overrides(inst, kind, list, modern);
+		else if (inst->assigned && json_is_array(list) && (*received & 1U << kind) != 0)
+			check_catalog(up, kind, list, modern);
+		*received |= list == NULL ? 0 : 1U << kind;
 	}
 	if (!inst->assigned) {
-		if (upstream_update_lists(up, lists))
+		if (upstream_update_lists(up, lists, modern))
 			upstream_recompute_overrides(up);
 		if (instance_has_all_lists(inst))
 			up->lists_fetched = true;
@@ -131,7 +157,7 @@ bool instance_redefines_tools(const struct instance *inst)
 		    catalog_find(upstream_entries(inst->upstream), CATALOG_TOOL, name) != NULL)
 			return true;
 	}
-	return false;
+	return json_object_get(json_object_get(inst->lists.overrides, "modern"), "tools") != NULL;
 }
 
 void upstream_recompute_overrides(struct upstream *up)

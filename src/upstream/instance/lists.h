@@ -11,9 +11,10 @@
 struct instance;
 struct upstream;
 
-/* Handle the borrowed value of CLIENT_EV_LISTS. The lists of an instance without a client update
- * the catalog. Those of any other instance may be private, and become its client's overrides. */
-void instance_handle_lists(struct instance *inst, json_t *lists);
+/* Handle the borrowed value and the flag of CLIENT_EV_LISTS. The lists of an instance without a
+ * client update the catalog. Those of any other instance may be private, and become its client's
+ * overrides. */
+void instance_handle_lists(struct instance *inst, json_t *lists, bool modern);
 /* Start storing the instance's overrides, if they have changed and an attempt is due. */
 void instance_store_overrides(struct instance *inst, int64_t now_ms);
 /* Record the outcome of that attempt. If retry is true, they are stored again later. */

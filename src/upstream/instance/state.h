@@ -53,9 +53,10 @@ enum instance_disposal {
 /* The lists of one instance. */
 struct instance_lists {
 	unsigned received; /* bit (1 << kind) for each list that this process has sent or failed */
-	json_t *overrides; /* see upstream/catalog.h; owned; NULL if there are none */
-	bool unsaved;      /* the stored overrides may differ from these */
-	bool storing;      /* store_overrides() is in progress */
+	unsigned modern_received; /* the same for the 2026-07-28 lists of a dual upstream */
+	json_t *overrides;        /* see upstream/catalog.h; owned; NULL if there are none */
+	bool unsaved;             /* the stored overrides may differ from these */
+	bool storing;             /* store_overrides() is in progress */
 	int64_t failed_ms; /* when the last attempt to store them failed; 0 if it succeeded */
 };
 
@@ -77,10 +78,11 @@ struct instance {
 	struct process_output output;
 	struct mcp_client *client;
 	struct remote_session remote;
-	bool processing; /* reentrancy guard for instance_process_events() */
-	bool has_state;  /* may hold state from calls since it started */
-	bool state_lost; /* state was lost, and the client has not been notified */
-	bool throttled;  /* reading is paused because output_bytes exceeds output_budget */
+	bool modern_only; /* it was opened with server/discover, and has no session */
+	bool processing;  /* reentrancy guard for instance_process_events() */
+	bool has_state;   /* may hold state from calls since it started */
+	bool state_lost;  /* state was lost, and the client has not been notified */
+	bool throttled;   /* reading is paused because output_bytes exceeds output_budget */
 	struct queue calls;
 	size_t message_cost; /* share of output_bytes charged for the current message */
 
