@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "mcp/protocol.h"
+
 static bool set_string(json_t *object, const char *key, const char *value)
 {
 	return value == NULL || json_object_set_new_nocheck(object, key, json_string(value)) == 0;
@@ -65,6 +67,20 @@ json_t *call_context_identity(json_t *request)
 		return copy;
 	json_decref(copy);
 	return NULL;
+}
+
+bool call_context_set_capabilities(json_t *request, json_t *capabilities)
+{
+	return json_object_set_new_nocheck(json_object_get(request, GATEWAY_CONTEXT_KEY),
+	                                   "capabilities", capabilities) == 0;
+}
+
+json_t *call_context_capabilities(const json_t *request, bool sessionless)
+{
+	if (sessionless)
+		return json_object_get(json_object_get(json_object_get(request, "params"), "_meta"),
+		                       MCP_META("clientCapabilities"));
+	return json_object_get(json_object_get(request, GATEWAY_CONTEXT_KEY), "capabilities");
 }
 
 bool call_route_set(json_t *request, const struct call_route *route)

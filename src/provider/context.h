@@ -48,6 +48,15 @@ CHECKED bool call_context_set_trace(json_t *request, const char *traceparent, js
  * memory. */
 json_t *call_context_identity(json_t *request);
 
+/* Store the capabilities of a session's client in the context of its request. They are not part of
+ * the digest. Takes ownership of capabilities. Returns false if that is NULL, if the request has no
+ * context, or if memory runs out. */
+CHECKED bool call_context_set_capabilities(json_t *request, json_t *capabilities);
+
+/* Return the capabilities that the request's client declared, borrowed: those in its _meta if it
+ * is sessionless, and otherwise those in its context. Returns NULL if there are none. */
+json_t *call_context_capabilities(const json_t *request, bool sessionless);
+
 /* The entry node's decision on which upstream serves a call. It is part of the context, but not of
  * the digest. Strings are borrowed and UTF-8. */
 struct call_route {

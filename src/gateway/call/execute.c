@@ -129,6 +129,8 @@ void gateway_call_dispatch(struct gateway_call *call)
 	    .affinity_key = gateway_affinity_key(entry->provider, &call->session, call->principal),
 	    .params = params,
 	    .context = call_context_get(call->request),
+	    .client_capabilities =
+	        call_context_capabilities(call->request, call->client.sessionless),
 	    .ops = &call_ops};
 	if (!call->client.sessionless)
 		memcpy(&call->invocation.session, call->session.id.bytes,

@@ -6,6 +6,7 @@
 
 #include "frontend/frontend.h"
 #include "gateway/core/state.h"
+#include "mcp/capabilities.h"
 
 unsigned mcp_log_level_parse(const char *name)
 {
@@ -28,6 +29,8 @@ unsigned client_capabilities_parse(const json_t *declared)
 		mask |= CLIENT_CAP_ELICITATION;
 	if (json_object_get(declared, "roots") != NULL)
 		mask |= CLIENT_CAP_ROOTS;
+	if (capabilities_has_apps(declared))
+		mask |= CLIENT_CAP_APPS;
 	return mask;
 }
 

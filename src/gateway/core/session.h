@@ -55,11 +55,12 @@ enum {
  * upstream's name follows it. */
 #define MCP_KEY_PLACEMENT "mcp/place/"
 
-/* Bit flags for the server-to-client requests that an MCP client declares support for. */
+/* Bit flags for the server-to-client requests and extensions that an MCP client declares. */
 enum client_capability {
 	CLIENT_CAP_SAMPLING = 1,
 	CLIENT_CAP_ELICITATION = 2,
-	CLIENT_CAP_ROOTS = 4
+	CLIENT_CAP_ROOTS = 4,
+	CLIENT_CAP_APPS = 8
 };
 
 /* The attributes of a client's session that are needed to process its requests. */

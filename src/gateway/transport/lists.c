@@ -11,6 +11,7 @@
 #include "gateway/transport/response.h"
 #include "gateway/transport/result.h"
 #include "identity/caller.h"
+#include "mcp/capabilities.h"
 #include "upstream/catalog/catalog.h"
 
 /* Return whether the upstream of /mcp/NAME is known to lack the capability for a list. */
@@ -45,6 +46,10 @@ static bool is_listed(const void *arg, const struct catalog_source *source,
 	const struct access_target target = listed_target(source, entry);
 	const struct mcp_request *request = arg;
 
+	/* The catalog was listed for a host of MCP Apps. */
+	if ((request->session.capabilities & CLIENT_CAP_APPS) == 0 && entry->kind == CATALOG_TOOL &&
+	    capabilities_tool_is_app_only(entry->definition))
+		return false;
 	return access_allows(request->gateway, request->caller, &target);
 }
 

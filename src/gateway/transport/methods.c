@@ -24,6 +24,7 @@
 #include "gateway/transport/session_write.h"
 #include "gateway/transport/subscriber.h"
 #include "gateway/transport/tasks.h"
+#include "upstream/provider.h"
 
 /* Create the response for a JSON-RPC request. If out of memory, send 503 and return NULL. */
 static struct response *open_response(struct mcp_request *request)
@@ -279,6 +280,11 @@ static void dispatch_call(struct mcp_request *request, struct response *response
 	if (!gateway_validate_arguments(response, request->root, request->entry) ||
 	    !request->protocol->prepare_call(request, response, &params.stream))
 		return;
+	/* The owner may not read the session. A call that lacks these is sent fewer requests. */
+	if (request->stored != NULL && request->session.version != MCP_2026_07_28 &&
+	    provider_is_upstream(request->entry->provider))
+		(void)!call_context_set_capabilities(request->root,
+		                                     mcp_session_capabilities(*request->stored));
 	if (request->stored != NULL)
 		params.owner = placement_stored_owner(*request->stored, request->entry->provider);
 	response_start_call(response, &params);

@@ -9,6 +9,7 @@
 
 #include "base/buf.h"
 #include "base/queue.h"
+#include "mcp/capabilities.h"
 #include "mcp/client/internal.h"
 #include "mcp/client/lists.h"
 #include "mcp/client/malformed.h"
@@ -188,12 +189,16 @@ void client_free_request(struct mcp_client *c, struct request *r)
 	json_decref(r->params);
 	json_decref(r->input_responses);
 	json_decref(r->state);
+	json_decref(r->capabilities);
 	free(r);
 }
 
 static void send_first_attempt(struct mcp_client *c, struct request *r)
 {
 	r->modern = r->kind == REQUEST_PROBE || client_modern_applies(c, r->generation);
+	if (r->capabilities != NULL && (r->modern || c->config.has_several_clients))
+		(void)json_object_set(json_object_get(r->params, "_meta"),
+		                      MCP_META("clientCapabilities"), r->capabilities);
 	if (r->modern)
 		client_modern_add_meta(c, r->params);
 	client_write_request(c, r, r->params);
@@ -221,6 +226,8 @@ static uint64_t start_request(struct mcp_client *c, enum request_kind kind,
 	r->read_only = call->read_only;
 	r->session_based = call->session_based;
 	r->generation = call->generation;
+	if (call->capabilities != NULL)
+		r->capabilities = mcp_client_capabilities(&c->config, call->capabilities);
 	queue_push(&c->requests, &r->link);
 	if (r->method == NULL || (call->headers != NULL && r->headers == NULL)) {
 		client_free_request(c, r);
@@ -682,6 +689,24 @@ void mcp_client_provide_input(struct mcp_client *c, uint64_t input_request, json
 	answer_input_request(c, input_request, result, NULL);
 }
 
+void mcp_client_refuse_input(struct mcp_client *c, uint64_t input_request, const char *capability)
+{
+	char reason[MCP_CLIENT_REASON_MAX];
+	json_t *error;
+
+	(void)snprintf(reason, sizeof reason,
+	               "the client of this call did not declare the capability \"%s\"", capability);
+	for (size_t i = 0; i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++) {
+		const struct client_input_request *q = &c->input_requests[i];
+
+		if (q->handle == input_request && q->request != NULL)
+			client_modern_fail_request(c, q->request, reason);
+	}
+	error = rpc_error_new(RPC_METHOD_NOT_FOUND, reason, NULL);
+	answer_input_request(c, input_request, NULL, error);
+	json_decref(error);
+}
+
 void mcp_client_reject_input(struct mcp_client *c, uint64_t input_request, const json_t *error)
 {
 	answer_input_request(c, input_request, NULL, error);
@@ -858,16 +883,17 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
-json_t *mcp_client_capabilities(const struct mcp_client_config *config)
+json_t *mcp_client_capabilities(const struct mcp_client_config *config, const json_t *declared)
 {
+	const enum capability_scope scope = !config->accepts_input_requests ? CAPABILITIES_PASSIVE
+	                                    : config->has_several_clients   ? CAPABILITIES_ALL
+	                                                                    : CAPABILITIES_TYPICAL;
 	json_t *capabilities;
 
-	if (!config->accepts_input_requests)
-		return json_object();
-	capabilities = json_is_object(config->capabilities)
-	                   ? json_deep_copy(config->capabilities)
-	                   : json_pack("{s:{}, s:{}, s:{s:b}}", "sampling", "elicitation", "roots",
-	                               "listChanged", true);
+	if (!json_is_object(declared))
+		declared = config->capabilities;
+	capabilities =
+	    json_is_object(declared) ? json_deep_copy(declared) : capabilities_default(scope);
 	if (!config->roots)
 		(void)json_object_del(capabilities, "roots");
 	/* Tasks are not relayed. */
@@ -884,8 +910,9 @@ static uint64_t start_handshake(struct mcp_client *c, int64_t deadline_ms)
 	return client_start_request(c, REQUEST_HANDSHAKE, "initialize",
 	                            json_pack("{s:s, s:o, s:{s:s, s:s}}", "protocolVersion",
 	                                      mcp_version_name(MCP_2025_11_25), "capabilities",
-	                                      mcp_client_capabilities(&c->config), "clientInfo",
-	                                      "name", "erlmcp", "version", ERLMCP_VERSION),
+	                                      mcp_client_capabilities(&c->config, NULL),
+	                                      "clientInfo", "name", "erlmcp", "version",
+	                                      ERLMCP_VERSION),
 	                            deadline_ms);
 }
 

@@ -94,8 +94,13 @@ enum mcp_generation {
 
 /* Capabilities that an MCP client declares to its server, and its timeout. */
 struct mcp_client_config {
-	bool accepts_input_requests; /* accept the server's elicitation and sampling requests */
-	bool roots; /* with accepts_input_requests: also declare roots and forward roots/list */
+	/* Accept elicitation and sampling requests in a session. Those of MCP 2026-07-28 name their
+	 * call, and are always accepted. */
+	bool accepts_input_requests;
+	bool roots; /* where those are accepted: also declare roots and forward roots/list */
+	/* Different clients share the session. Declare every capability that can be relayed, and
+	 * put those of each call's client in its _meta, as MCP 2026-07-28 does. */
+	bool has_several_clients;
 	int64_t timeout_ms; /* for the handshake and for each page of a list */
 	/* The capabilities of the one downstream client, to declare instead of the defaults; or
 	 * NULL. The MCP client takes its own reference. */
@@ -110,8 +115,9 @@ struct mcp_client_config {
 	const void *redact_arg; /* borrowed for the lifetime of the client */
 };
 
-/* Return a new object with the capabilities that a client with this configuration declares. */
-json_t *mcp_client_capabilities(const struct mcp_client_config *config);
+/* Return a new object with the capabilities that a client with this configuration declares. If
+ * `declared` is an object, they are the part of it that can be relayed. */
+json_t *mcp_client_capabilities(const struct mcp_client_config *config, const json_t *declared);
 
 /* Create an MCP client and queue its initialize request, which mcp_client_next_event() returns for
  * sending. config is copied. Returns ST_OK or ST_NOMEM. */
@@ -167,6 +173,8 @@ struct mcp_client_call {
 	bool session_based;
 	enum mcp_generation generation;
 	const char *headers; /* see struct mcp_outgoing; copied */
+	/* Those of the call's downstream client, or NULL for the configured ones; copied. */
+	const json_t *capabilities;
 };
 
 /* Queue a request to the server and return its handle, or 0 if out of memory. Steals the reference
@@ -195,6 +203,9 @@ void mcp_client_provide_input(struct mcp_client *c, uint64_t input_request, json
 /* Respond to an input request with the downstream client's JSON-RPC error, which is borrowed. MCP
  * 2026-07-28 has no such response, so there the request that needs the input fails instead. */
 void mcp_client_reject_input(struct mcp_client *c, uint64_t input_request, const json_t *error);
+/* Reject an input request because the downstream client lacks the named capability. With MCP
+ * 2026-07-28, the request that needs the input fails with that reason instead. */
+void mcp_client_refuse_input(struct mcp_client *c, uint64_t input_request, const char *capability);
 /* Return true if the server is still waiting for a response to the given input request
  * (elicitation, sampling or roots). */
 bool mcp_client_input_pending(const struct mcp_client *c, uint64_t input_request);

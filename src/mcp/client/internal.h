@@ -31,10 +31,11 @@ struct request {
 	 * this time with `rejection` (owned), unless a valid response follows. */
 	int64_t reject_at_ms;
 	char *rejection;
-	bool is_candidate; /* that output had no ID, so it may belong to another request */
-	char *method;      /* owned */
-	json_t *params;    /* owned; NULL after sending, unless it may be resent */
-	char *headers;     /* additional HTTP headers, or NULL; owned */
+	bool is_candidate;    /* that output had no ID, so it may belong to another request */
+	char *method;         /* owned */
+	json_t *params;       /* owned; NULL after sending, unless it may be resent */
+	char *headers;        /* additional HTTP headers, or NULL; owned */
+	json_t *capabilities; /* of the downstream client, or NULL; owned */
 	bool read_only;
 	enum mcp_generation generation; /* as requested */
 	bool modern;                    /* sent in MCP 2026-07-28 */
@@ -169,12 +170,14 @@ bool client_modern_applies(const struct mcp_client *c, enum mcp_generation gener
 /* Return true if a server/discover result lists MCP 2026-07-28 as a supported version. */
 bool client_modern_is_supported(const json_t *result);
 /* Add the per-request fields of MCP 2026-07-28 to params._meta: protocol version, client info,
- * capabilities and log level. */
+ * log level and, unless it has them, capabilities. */
 void client_modern_add_meta(const struct mcp_client *c, json_t *params);
 /* If `result` has type input_required, emit its input requests and return true. If they cannot be
  * forwarded, this also fails and frees `r`. Returns false for a final result. */
 bool client_modern_handle_input_required(struct mcp_client *c, struct request *r,
                                          const json_t *result);
+/* Fail the call `r` with an internal error that has this reason, and free it. */
+void client_modern_fail_request(struct mcp_client *c, struct request *r, const char *reason);
 /* Record the response to input request `q` and release its slot. The original request is resent
  * once all its inputs have arrived. A NULL `result` means that no client can respond, and fails
  * that request. */

@@ -121,8 +121,14 @@ void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *re
 void client_modern_add_meta(const struct mcp_client *c, json_t *params)
 {
 	json_t *meta = json_object_get(params, "_meta");
-	json_t *capabilities = mcp_client_capabilities(&c->config);
+	json_t *capabilities = json_incref(json_object_get(meta, MCP_META("clientCapabilities")));
 
+	if (capabilities == NULL) {
+		struct mcp_client_config config = c->config;
+
+		config.accepts_input_requests = true;
+		capabilities = mcp_client_capabilities(&config, NULL);
+	}
 	/* This version has no such notification. */
 	(void)json_object_del(json_object_get(capabilities, "roots"), "listChanged");
 	if (meta == NULL) {
@@ -142,7 +148,7 @@ void client_modern_add_meta(const struct mcp_client *c, json_t *params)
 
 /* --- Input requests -------------------------------------------------------------------------- */
 
-static void fail_request(struct mcp_client *c, struct request *r, const char *reason)
+void client_modern_fail_request(struct mcp_client *c, struct request *r, const char *reason)
 {
 	client_emit_event(c, CLIENT_EV_ERROR,
 	                  json_pack("{s:i, s:s}", "code", RPC_INTERNAL_ERROR, "message", reason))
@@ -164,8 +170,8 @@ static void resend_with_inputs(struct mcp_client *c, struct request *r)
 	json_decref(params);
 }
 
-/* Register an input request and emit its event. Returns false if input requests are disabled, no
- * slot is free, or the request has no method. */
+/* Register an input request and emit its event. Returns false if no slot is free or the
+ * request has no method. */
 static bool add_input_request(struct mcp_client *c, struct request *r, const char *name,
                               json_t *input)
 {
@@ -174,8 +180,7 @@ static bool add_input_request(struct mcp_client *c, struct request *r, const cha
 
 	while (q < c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX && q->handle != 0)
 		q++;
-	if (!c->config.accepts_input_requests ||
-	    q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX ||
+	if (q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX ||
 	    !json_is_string(json_object_get(input, "method")))
 		return false;
 	*q = (struct client_input_request){
@@ -201,7 +206,8 @@ static void request_inputs(struct mcp_client *c, struct request *r, const json_t
 	r->input_responses = json_object();
 	r->state = payload_member(result, "requestState");
 	if (++r->input_rounds > INPUT_ROUNDS_MAX) {
-		fail_request(c, r, "the upstream requested input too many times in one call");
+		client_modern_fail_request(
+		    c, r, "the upstream requested input too many times in one call");
 		return;
 	}
 	json_object_foreach (inputs, name, input) {
@@ -212,14 +218,15 @@ static void request_inputs(struct mcp_client *c, struct request *r, const json_t
 		if (!denied && add_input_request(c, r, name, input))
 			continue;
 		if (denied)
-			fail_request(
+			client_modern_fail_request(
 			    c, r,
 			    "the upstream requested the client's roots, but \"forwardRoots\" is "
 			    "off");
 		else
-			fail_request(c, r,
-			             "the upstream sent an input request that cannot be forwarded "
-			             "to a client");
+			client_modern_fail_request(
+			    c, r,
+			    "the upstream sent an input request that cannot be forwarded "
+			    "to a client");
 		return;
 	}
 	if (r->pending_inputs == 0)
@@ -239,8 +246,8 @@ bool client_modern_handle_input_required(struct mcp_client *c, struct request *r
 	opaque = payload_member(result, "inputRequests");
 	inputs = payload_expand(opaque, 2); /* the params of each request stay opaque */
 	if (payload_type(opaque) != JSON_NULL && !json_is_object(inputs))
-		fail_request(c, r,
-		             "the upstream's inputRequests is not an object with unique keys");
+		client_modern_fail_request(
+		    c, r, "the upstream's inputRequests is not an object with unique keys");
 	else
 		request_inputs(c, r, result, inputs);
 	json_decref(inputs);
@@ -256,8 +263,8 @@ void client_modern_provide_input(struct mcp_client *c, struct client_input_reque
 
 	*q = (struct client_input_request){0};
 	if (result == NULL || name == NULL) {
-		fail_request(c, r,
-		             "the upstream requested input, but no client is available to respond");
+		client_modern_fail_request(
+		    c, r, "the upstream requested input, but no client is available to respond");
 	} else {
 		(void)json_object_set(r->input_responses, name, result);
 		if (--r->pending_inputs == 0)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mcp/capabilities.h"
 #include "mcp/catalog.h"
 #include "mcp/client/client.h"
 #include "mcp/params.h"
@@ -154,17 +155,32 @@ static bool must_hold_result(const struct upstream_call *pending)
 	       instance_lists_are_changing(pending->instance);
 }
 
+/* Return a new reference to the result. An instance with several clients takes each of them for a
+ * host of MCP Apps, and may leave the output to the app. */
+static json_t *with_text_content(const struct upstream_call *pending, json_t *result)
+{
+	const struct call *call = pending->call;
+
+	if (pending->client == CLIENT_OWNER || call->entry->kind != CATALOG_TOOL ||
+	    !capabilities_tool_has_app(call->entry->definition) ||
+	    capabilities_has_apps(call->client_capabilities))
+		return json_incref(result);
+	return capabilities_add_text_content(result);
+}
+
 void upstream_call_handle_result(struct upstream_call *pending, json_t *result)
 {
 	struct instance *inst = pending->instance;
+	json_t *readable = with_text_content(pending, result);
 	json_t *qualified =
-	    upstream_qualify_links(inst->upstream, inst->lists.overrides, pending->call, result);
+	    upstream_qualify_links(inst->upstream, inst->lists.overrides, pending->call, readable);
 
 	inst->has_state = transport_has_state(inst->transport);
 	inst->backoff.failures = 0;
 	upstream_count_result(inst->upstream, pending->call, result);
 	pending->result = with_restart_notice(inst, pending->call, qualified);
 	json_decref(qualified);
+	json_decref(readable);
 	pending->held_since_ms = upstream_set_now_ms(inst->upstream->set);
 	if (pending->result == NULL || !must_hold_result(pending))
 		upstream_call_finish(pending);
@@ -182,6 +198,17 @@ void instance_flush_held_results(struct instance *inst, int64_t now_ms)
 		    (now_ms - pending->held_since_ms >= HOLD_MS || !must_hold_result(pending)))
 			upstream_call_finish(pending);
 	}
+}
+
+/* Return whether the upstream may send error -32042 to this client. MCP 2026-07-28 lacks it. An
+ * upstream that knows its only client decides for itself. */
+static bool accepts_url_error(const struct upstream_call *pending)
+{
+	const struct call *call = pending->call;
+	const json_t *modes = json_object_get(call->client_capabilities, "elicitation");
+
+	return pending->client == CLIENT_OWNER ||
+	       (call->session != 0 && json_is_object(json_object_get(modes, "url")));
 }
 
 void upstream_call_handle_error(struct upstream_call *pending, json_t *error)
@@ -205,8 +232,10 @@ void upstream_call_handle_error(struct upstream_call *pending, json_t *error)
 		return;
 	}
 	upstream_count_error(pending->instance->upstream, call, error);
+	error =
+	    accepts_url_error(pending) ? json_incref(error) : capabilities_spell_out_links(error);
 	upstream_call_free(pending);
-	call_relay_error(call, json_incref(error));
+	call_relay_error(call, error);
 }
 
 /* --- Call dispatch --------------------------------------------------------------------------- */
@@ -277,6 +306,7 @@ bool upstream_call_send(struct upstream_call *pending)
 	    .read_only = call->entry->read_only,
 	    .session_based = call->session != 0,
 	    .generation = upstream_call_generation(up, call->session != 0),
+	    .capabilities = call->client_capabilities,
 	};
 	struct buf headers;
 
@@ -428,6 +458,23 @@ static struct upstream_call *find_relay_call(struct instance *inst, uint64_t cli
 	return found;
 }
 
+/* Reject an input request, and return true, if the call's client has not declared what it needs.
+ * An upstream that knows its only client decides for itself. */
+static bool reject_unsupported_input(const struct upstream_call *pending, uint64_t input_id,
+                                     const json_t *request)
+{
+	json_t *declared = pending->call->client_capabilities != NULL
+	                       ? json_incref(pending->call->client_capabilities)
+	                       : capabilities_default(CAPABILITIES_TYPICAL);
+	const char *missing = capabilities_missing(declared, request);
+
+	json_decref(declared);
+	if (pending->client == CLIENT_OWNER || missing == NULL)
+		return false;
+	mcp_client_refuse_input(pending->instance->client, input_id, missing);
+	return true;
+}
+
 /* Deliver or reject a queued input request. Returns false if it has to wait: all calls of its
  * client carry other input requests, or it is a roots/list for a session with no call in flight. */
 static bool dispatch_input_request(struct instance *inst, size_t index)
@@ -449,13 +496,15 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 	(void)json_array_remove(inst->input_requests, index);
 	if (pending == NULL) {
 		send_input_response(inst, input_id, roots, NULL);
-	} else {
+	} else if (!reject_unsupported_input(pending, input_id, request)) {
 		pending->input_id = input_id;
 		json_decref(pending->input_request);
 		pending->input_request = json_incref(queued);
 		pending->input_is_roots = roots;
 		(void)snprintf(name, sizeof name, "question%u", ++pending->input_count);
-		call_request_input(pending->call, json_pack("{s:O}", name, request),
+		request = pending->call->session != 0 ? capabilities_add_elicitation_id(request)
+		                                      : json_incref(request);
+		call_request_input(pending->call, json_pack("{s:o}", name, request),
 		                   on_input_response);
 	}
 	json_decref(queued);

@@ -518,6 +518,7 @@ static struct mcp_client_config client_config(struct upstream *up, const struct 
 	return (struct mcp_client_config){
 	    .accepts_input_requests = !up->config->shared,
 	    .roots = up->config->forward_roots,
+	    .has_several_clients = up->config->per_user,
 	    .timeout_ms = up->config->timeout_ms,
 	    .capabilities = owner == NULL || owner->is_principal
 	                        ? NULL
@@ -528,7 +529,7 @@ json_t *instance_capabilities(struct upstream *up, const struct affinity_key *ow
 {
 	const struct mcp_client_config config = client_config(up, owner);
 
-	return mcp_client_capabilities(&config);
+	return mcp_client_capabilities(&config, NULL);
 }
 
 /* Enter INSTANCE_STARTING or, if that fails, INSTANCE_AWAITING_PROBE. If this returns false, it did
@@ -727,7 +728,7 @@ static void forward_log_message(struct instance *inst, const struct mcp_client_e
 /* The recipient is fixed on arrival, because the calls in flight may change while it is queued. */
 static void queue_input_request(struct instance *inst, const struct mcp_client_event *event)
 {
-	const uint64_t client = instance_find_recipient(inst, event->origin);
+	const uint64_t client = instance_find_respondent(inst, event->origin);
 	const char *method = json_string_value(json_object_get(event->value, "method"));
 
 	if (client == CLIENT_UNKNOWN && !queue_empty(&inst->calls))

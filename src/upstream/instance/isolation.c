@@ -105,3 +105,11 @@ uint64_t instance_find_recipient(struct instance *inst, uint64_t origin)
 	 * among the clients of one user, but not among unrelated sessionless clients. */
 	return inst->upstream->config->per_user ? find_only_active_client(inst) : CLIENT_UNKNOWN;
 }
+
+uint64_t instance_find_respondent(struct instance *inst, uint64_t origin)
+{
+	const struct upstream_call *pending =
+	    inst->upstream->config->shared && origin != 0 ? instance_find_call(inst, origin) : NULL;
+
+	return pending != NULL ? pending->client : instance_find_recipient(inst, origin);
+}

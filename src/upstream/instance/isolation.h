@@ -46,5 +46,8 @@ void upstream_call_mark_abandoned(const struct upstream_call *pending);
  * log message from the upstream, or CLIENT_UNKNOWN if that cannot be determined. origin is the
  * request that caused the message, or 0 if the transport cannot tell. */
 uint64_t instance_find_recipient(struct instance *inst, uint64_t origin);
+/* The same for an input request. A shared instance accepts only those that are part of a call's
+ * result (MCP 2026-07-28), so they have a client too. */
+uint64_t instance_find_respondent(struct instance *inst, uint64_t origin);
 
 #endif

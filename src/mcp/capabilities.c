@@ -1,0 +1,192 @@
+#include "mcp/capabilities.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include <openssl/sha.h>
+
+#include "base/buf.h"
+#include "mcp/jsonrpc.h"
+#include "mcp/payload.h"
+#include "mcp/protocol.h"
+
+enum {
+	URL_ELICITATION_REQUIRED = -32042, /* MCP 2025-11-25, "URL Elicitation Required Error" */
+	LINKS_MAX = 16,                    /* appended to one error message */
+};
+
+json_t *capabilities_default(enum capability_scope scope)
+{
+	json_t *all = scope == CAPABILITIES_PASSIVE ? json_object()
+	              : scope == CAPABILITIES_TYPICAL
+	                  ? json_pack("{s:{}, s:{}}", "sampling", "elicitation")
+	                  : json_pack("{s:{s:{}, s:{}}, s:{s:{}, s:{}}}", "sampling", "context",
+	                              "tools", "elicitation", "form", "url");
+
+	if (scope != CAPABILITIES_PASSIVE)
+		(void)json_object_set_new(all, "roots", json_pack("{s:b}", "listChanged", true));
+	(void)json_object_set_new(all, "extensions",
+	                          json_pack("{s:{s:[s]}, s:{}}", MCP_META("ui"), "mimeTypes",
+	                                    "text/html;profile=mcp-app", MCP_META("skills")));
+	return all;
+}
+
+static bool is_text(const json_t *value, const char *text)
+{
+	return json_string_length(value) == strlen(text) &&
+	       strcmp(json_string_value(value), text) == 0;
+}
+
+static bool declares(const json_t *object, const char *key)
+{
+	return payload_type(json_object_get(object, key)) != JSON_NULL &&
+	       !json_is_false(json_object_get(object, key));
+}
+
+bool capabilities_has_apps(const json_t *declared)
+{
+	return declares(json_object_get(declared, "extensions"), MCP_META("ui"));
+}
+
+/* --- Input requests -------------------------------------------------------------------------- */
+
+static bool has_member(const json_t *object, const char *key)
+{
+	json_t *value = payload_member(object, key);
+	const bool found = payload_type(value) != JSON_NULL;
+
+	json_decref(value);
+	return found;
+}
+
+static bool is_url_mode(const json_t *params)
+{
+	json_t *mode = payload_member(params, "mode");
+	const bool is_url = is_text(mode, "url");
+
+	json_decref(mode);
+	return is_url;
+}
+
+const char *capabilities_missing(const json_t *declared, const json_t *request)
+{
+	const json_t *method = json_object_get(request, "method");
+	const json_t *params = json_object_get(request, "params");
+	const json_t *modes = json_object_get(declared, "elicitation");
+
+	if (is_text(method, "sampling/createMessage")) {
+		if (!declares(declared, "sampling"))
+			return "sampling";
+		if (!declares(json_object_get(declared, "sampling"), "tools") &&
+		    (has_member(params, "tools") || has_member(params, "toolChoice")))
+			return "sampling.tools";
+	} else if (is_text(method, "elicitation/create")) {
+		if (is_url_mode(params))
+			return declares(modes, "url") ? NULL : "elicitation.url";
+		if (!declares(declared, "elicitation"))
+			return "elicitation";
+		/* A client that names no mode supports forms. */
+		if (declares(modes, "url") && !declares(modes, "form"))
+			return "elicitation.form";
+	}
+	return NULL;
+}
+
+json_t *capabilities_add_elicitation_id(json_t *request)
+{
+	const json_t *params = json_object_get(request, "params");
+	const struct bytes_view text = payload_bytes(params);
+	uint8_t digest[SHA256_DIGEST_LENGTH];
+	json_t *patch;
+	uint64_t id;
+
+	if (!is_text(json_object_get(request, "method"), "elicitation/create") || text.len == 0 ||
+	    !is_url_mode(params) || has_member(params, "elicitationId"))
+		return json_incref(request);
+	/* A call that runs again after a failover must repeat its request exactly. */
+	(void)SHA256(text.at, text.len, digest);
+	memcpy(&id, digest, sizeof id);
+	patch = json_pack("{s:o}", "elicitationId", json_sprintf("%016" PRIx64, id));
+	return json_pack("{s:s, s:o}", "method", "elicitation/create", "params",
+	                 payload_patched(params, patch));
+}
+
+static void put_member(struct buf *b, const char *separator, const json_t *object, const char *key)
+{
+	json_t *value = payload_member(object, key);
+
+	if (json_is_string(value))
+		buf_printf(b, "%s%s", separator, json_string_value(value));
+	json_decref(value);
+}
+
+json_t *capabilities_spell_out_links(json_t *error)
+{
+	json_t *opaque;
+	json_t *links;
+	json_t *copy;
+	struct buf text;
+	double code;
+
+	if (!payload_number(json_object_get(error, "code"), &code) ||
+	    code != URL_ELICITATION_REQUIRED)
+		return json_incref(error);
+	opaque = payload_member(json_object_get(error, "data"), "elicitations");
+	links = payload_expand(opaque, 1);
+	buf_init(&text, SIZE_MAX);
+	put_member(&text, "", error, "message");
+	for (size_t i = 0; i < json_array_size(links) && i < LINKS_MAX; i++) {
+		put_member(&text, "\n", json_array_get(links, i), "message");
+		put_member(&text, "\nOpen this link, then retry: ", json_array_get(links, i),
+		           "url");
+	}
+	copy = json_copy(error);
+	(void)json_object_set_new(copy, "code", json_integer(RPC_REJECTED));
+	if (text.len > 0 && buf_status(&text) == ST_OK)
+		(void)json_object_set_new(copy, "message", json_string(buf_text(&text)));
+	buf_close(&text);
+	json_decref(links);
+	json_decref(opaque);
+	return copy;
+}
+
+/* --- MCP Apps -------------------------------------------------------------------------------- */
+
+bool capabilities_tool_has_app(const json_t *tool)
+{
+	const json_t *meta = json_object_get(tool, "_meta");
+
+	return declares(meta, "ui") || declares(meta, "ui/resourceUri");
+}
+
+bool capabilities_tool_is_app_only(const json_t *tool)
+{
+	const json_t *visibility =
+	    json_object_get(json_object_get(json_object_get(tool, "_meta"), "ui"), "visibility");
+	const json_t *audience;
+	size_t i;
+
+	json_array_foreach (visibility, i, audience) {
+		if (is_text(audience, "model"))
+			return false;
+	}
+	return json_is_array(visibility);
+}
+
+json_t *capabilities_add_text_content(json_t *result)
+{
+	json_t *opaque = payload_member(result, "content");
+	json_t *content = payload_expand(opaque, 1);
+	const bool is_empty = json_array_size(content) == 0 &&
+	                      (json_is_array(content) || payload_type(opaque) == JSON_NULL);
+	struct bytes_view structured;
+	json_t *patch;
+
+	json_decref(content);
+	json_decref(opaque);
+	if (!is_empty || !payload_find(payload_bytes(result), "structuredContent", &structured))
+		return json_incref(result);
+	patch = json_pack("{s:[{s:s, s:s%}]}", "content", "type", "text", "text",
+	                  (const char *)structured.at, structured.len);
+	return patch == NULL ? NULL : payload_patched(result, patch);
+}

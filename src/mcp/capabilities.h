@@ -1,0 +1,47 @@
+/* The capabilities that MCP clients declare, and what a server may send to a client that has them.
+ * See doc/internals/decisions/0025-client-capabilities.md. Performs no I/O. */
+#ifndef MCP_CAPABILITIES_H
+#define MCP_CAPABILITIES_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+/* The clients for which the gateway declares capabilities before it knows any of them. */
+enum capability_scope {
+	CAPABILITIES_PASSIVE, /* those that cannot be sent requests: only Apps and skills */
+	CAPABILITIES_TYPICAL, /* also sampling, form elicitation and roots */
+	CAPABILITIES_ALL,     /* also URL elicitation, and sampling with tools or context */
+};
+
+/* Return a new "capabilities" object for the scope, or NULL if out of memory. */
+json_t *capabilities_default(enum capability_scope scope);
+
+/* Return whether a client declares the MCP Apps extension. Accepts NULL. */
+bool capabilities_has_apps(const json_t *declared);
+
+/* Return the static name of the capability that an input request, {"method", "params"}, needs and
+ * that the client has not declared, such as "elicitation.url". Returns NULL if there is none. */
+const char *capabilities_missing(const json_t *declared, const json_t *request);
+
+/* Return a new reference to an input request for a client of MCP 2025-11-25, which requires an
+ * elicitationId in URL mode. A missing one is derived from the params. */
+json_t *capabilities_add_elicitation_id(json_t *request);
+
+/* Return a new reference to a JSON-RPC error for a client that cannot act on error -32042, "URL
+ * elicitation required". That error gets another code, and its links are appended to its message.
+ * Other errors are unchanged. */
+json_t *capabilities_spell_out_links(json_t *error);
+
+/* Return whether a tool's definition refers to an app. */
+bool capabilities_tool_has_app(const json_t *tool);
+
+/* Return whether a tool's _meta.ui.visibility hides it from the model. Only a host of MCP Apps
+ * would honor that. */
+bool capabilities_tool_is_app_only(const json_t *tool);
+
+/* Return a new reference to an opaque tool result for a client that displays no apps. If it has
+ * structuredContent but no content, it gets the former as text. Returns NULL if out of memory. */
+json_t *capabilities_add_text_content(json_t *result);
+
+#endif
