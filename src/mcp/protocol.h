@@ -22,6 +22,14 @@ enum mcp_version {
 	MCP_VERSIONS
 };
 
+/* The versions that a call uses if its server has both sessions and 2026-07-28. */
+enum mcp_generation {
+	/* 2026-07-28 if the server keeps no session, because only that can then request input */
+	MCP_GENERATION_ANY,
+	MCP_GENERATION_SESSION,
+	MCP_GENERATION_MODERN,
+};
+
 /* Return the protocolVersion string of v, such as "2025-11-25". The string is static. */
 const char *mcp_version_name(enum mcp_version v);
 /* Parse a protocolVersion string of len bytes. Returns MCP_VERSION_NONE if it is not a supported

@@ -74,10 +74,10 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 		up->placed_here = true;
 		up->placed_at_ms = upstream_set_now_ms(up->set);
 	}
+	state_lost = state_lost && inst != NULL && !instance_must_skip_initialize(inst);
 	/* Without capacity, the call itself reports the error. A record knows what was lost. */
 	if (inst != NULL && inst->remote.record == NULL)
-		inst->state_lost = state_lost && (up->config->url == NULL || !up->sessionless) &&
-		                   !instance_must_skip_initialize(inst);
+		inst->state_lost = state_lost && (up->config->url == NULL || !up->sessionless);
 }
 
 static void upstream_start_call(struct provider *provider, struct call *call)

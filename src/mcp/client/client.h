@@ -24,6 +24,7 @@
 #include "base/cursor.h"
 #include "base/status.h"
 #include "mcp/client/message.h"
+#include "mcp/protocol.h"
 
 struct mcp_client;
 
@@ -82,14 +83,6 @@ enum mcp_probe {
 	/* The request may hang the server, so a ping follows it. The client waits only
 	 * MCP_CLIENT_PROBE_GRACE_MS after the response to that, and fails if there is none. */
 	MCP_PROBE_STDIO,
-};
-
-/* The generation that a call uses if the server is dual. */
-enum mcp_generation {
-	/* 2026-07-28 if the server keeps no session, because only that can then request input */
-	MCP_GENERATION_ANY,
-	MCP_GENERATION_SESSION,
-	MCP_GENERATION_MODERN,
 };
 
 /* Capabilities that an MCP client declares to its server, and its timeout. */

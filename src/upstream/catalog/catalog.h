@@ -11,7 +11,7 @@
 #include "base/cursor.h"
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
-#include "mcp/client/client.h"
+#include "mcp/protocol.h"
 
 struct catalog;
 struct provider;
