@@ -139,9 +139,11 @@ static void on_metadata(struct key_refresh *r, const json_t *metadata)
 		               "oauth_issuer must equal the issuer in the metadata, \"%.100s\"",
 		               issuer);
 		finish(r, problem);
-	} else if (!oauth_url_is_secure(url) ||
-	           (strncasecmp(issuer, "https:", 6) == 0 && strncasecmp(url, "https:", 6) != 0)) {
-		finish(r, "the jwks_uri in the metadata is not an https:// URL");
+	} else if (!oauth_key_url_is_allowed(r->settings, url) ||
+	           (!r->settings->allow_http_jwks && strncasecmp(issuer, "https:", 6) == 0 &&
+	            strncasecmp(url, "https:", 6) != 0)) {
+		finish(r, "the jwks_uri in the metadata is not an https:// URL (http:// needs "
+		          "oauth_allow_http_jwks)");
 	} else {
 		set_jwks_url(r, url);
 	}

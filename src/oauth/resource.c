@@ -84,7 +84,7 @@ bool oauth_audience_matches(const struct oauth_settings *s, const struct oauth_t
 		    memcmp(audience + base, resource.at, resource.len) == 0)
 			return true;
 	}
-	return false;
+	return token->has_allowed_client;
 }
 
 static bool array_contains(const json_t *array, const char *item, size_t len)
@@ -110,6 +110,23 @@ bool oauth_has_required_scopes(const struct oauth_settings *s, const struct oaut
 	return true;
 }
 
+/* Return whether a list has the scope URI/name or URI/.default. Microsoft Entra ID then grants the
+ * len bytes at name as a scope, but rejects a login that requests the name alone. */
+static bool has_full_scope(const char *list, const char *name, size_t len)
+{
+	for (size_t n; (n = oauth_list_next(&list)) > 0; list += n) {
+		const char *slash = memrchr(list, '/', n);
+		const size_t rest = slash == NULL ? 0 : (size_t)(list + n - slash - 1);
+
+		if (rest > 0 && memmem(list, n - rest - 1, "://", 3) != NULL &&
+		    ((rest == len && memcmp(slash + 1, name, len) == 0) ||
+		     (memchr(name, '/', len) == NULL &&
+		      oauth_list_contains(".default", slash + 1, rest))))
+			return true;
+	}
+	return false;
+}
+
 /* Append the union of the configured scopes and extra between open and close, unless it is empty.
  */
 static void append_scopes(struct buf *b, const struct oauth_settings *s, const char *extra,
@@ -122,7 +139,8 @@ static void append_scopes(struct buf *b, const struct oauth_settings *s, const c
 		const char *at = lists[i];
 
 		for (size_t n; (n = oauth_list_next(&at)) > 0; at += n) {
-			if ((i > 0 && oauth_list_contains(lists[0], at, n)) ||
+			if ((i == 0 && has_full_scope(s->scopes, at, n)) ||
+			    (i > 0 && oauth_list_contains(lists[0], at, n)) ||
 			    (i > 1 && oauth_list_contains(lists[1], at, n)))
 				continue;
 			buf_printf(b, "%s%.*s", before, (int)n, at);

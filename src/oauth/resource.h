@@ -26,7 +26,8 @@ struct bytes_view oauth_resource_of_path(struct bytes_view path);
 bool oauth_resource_of_metadata_path(const struct oauth_settings *s, struct bytes_view path,
                                      struct bytes_view *ret);
 
-/* Return whether one of the token's audiences is valid for the resource with the given path. */
+/* Return whether one of the token's audiences is valid for the resource with the given path, or
+ * the settings accept the token without one. */
 bool oauth_audience_matches(const struct oauth_settings *s, const struct oauth_token *token,
                             struct bytes_view resource);
 

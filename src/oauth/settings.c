@@ -1,5 +1,6 @@
 #include "oauth/settings.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -47,13 +48,22 @@ static bool is_loopback_authority(const char *authority)
 	       (address_parse(host, 0, &address) && address_is_loopback(&address));
 }
 
-bool oauth_url_is_secure(const char *url)
+static bool is_well_formed_url(const char *url)
 {
 	const size_t origin = url_origin_length(url);
 
-	if (origin == 0 || memchr(url, '@', origin) != NULL || strpbrk(url, "#\"\\") != NULL)
-		return false;
-	return strncasecmp(url, "https://", 8) == 0 || is_loopback_authority(url + 7);
+	return origin != 0 && memchr(url, '@', origin) == NULL && strpbrk(url, "#\"\\") == NULL;
+}
+
+bool oauth_url_is_secure(const char *url)
+{
+	return is_well_formed_url(url) &&
+	       (strncasecmp(url, "https://", 8) == 0 || is_loopback_authority(url + 7));
+}
+
+bool oauth_key_url_is_allowed(const struct oauth_settings *s, const char *url)
+{
+	return s->allow_http_jwks ? is_well_formed_url(url) : oauth_url_is_secure(url);
 }
 
 static bool is_identifier(const char *url)
@@ -82,6 +92,13 @@ static bool are_algorithms(const char *list)
 	return any;
 }
 
+static bool are_separators(const char *text)
+{
+	while (isascii(*text) && (ispunct((unsigned char)*text) || *text == ' '))
+		text++;
+	return *text == '\0';
+}
+
 const char *oauth_settings_check(const struct oauth_settings *s)
 {
 	if (s->issuer[0] == '\0')
@@ -102,16 +119,19 @@ const char *oauth_settings_check(const struct oauth_settings *s)
 		return "oauth_resource must be the https:// URL that clients connect to, ending in "
 		       "/mcp (http:// is allowed only on loopback): for example, "
 		       "https://mcp.example.com/mcp";
-	if (s->jwks_uri[0] != '\0' && !oauth_url_is_secure(s->jwks_uri))
+	if (s->jwks_uri[0] != '\0' && !oauth_key_url_is_allowed(s, s->jwks_uri))
 		return "oauth_jwks_uri must be an https:// URL without credentials or fragment "
-		       "(http:// is allowed only on loopback): correct it, or remove it to use "
-		       "discovery";
+		       "(http:// is allowed only on loopback, or with oauth_allow_http_jwks): "
+		       "correct it, or remove it to use discovery";
 	if (!are_algorithms(s->algorithms))
 		return "oauth_algorithms is empty or has an unsupported algorithm: choose from "
 		       "RS256, "
 		       "RS384, RS512, PS256, PS384, PS512, ES256, ES384 and ES512";
 	if (s->user_claim[0] == '\0')
 		return "oauth_user_claim is empty: set it to a claim such as sub";
+	if (!are_separators(s->groups_separator))
+		return "oauth_groups_separator may contain only ASCII punctuation and spaces: for "
+		       "example, a comma";
 	if (!oauth_scopes_are_valid(s->required_scopes) || !oauth_scopes_are_valid(s->scopes))
 		return "oauth_scopes or oauth_required_scopes has an invalid scope: use printable "
 		       "ASCII without quotes and backslashes";

@@ -20,11 +20,14 @@ struct oauth_settings {
 	char ca_file[OAUTH_SETTING_MAX];    /* trusted for the provider; "" for the default store */
 	char algorithms[OAUTH_SETTING_MAX]; /* list of JWS "alg" values */
 	char user_claim[OAUTH_SETTING_MAX]; /* claim name, or a path with dots */
-	char groups_claim[OAUTH_SETTING_MAX];    /* likewise */
-	char required_scopes[OAUTH_SETTING_MAX]; /* list; a token must have all of them */
-	char scopes[OAUTH_SETTING_MAX];          /* list of further scopes that clients request */
-	int64_t clock_skew_ms;                   /* tolerance for "exp" and "nbf" */
+	char groups_claim[OAUTH_SETTING_MAX];     /* likewise */
+	char groups_separator[OAUTH_SETTING_MAX]; /* characters that split a string of groups */
+	char required_scopes[OAUTH_SETTING_MAX];  /* list; a token must have all of them */
+	char scopes[OAUTH_SETTING_MAX];           /* list of further scopes that clients request */
+	int64_t clock_skew_ms;                    /* tolerance for "exp" and "nbf" */
 	int64_t jwks_refresh_interval_ms;
+	bool allow_missing_audience; /* without "aud", accept a client that is in audience */
+	bool allow_http_jwks;        /* keys may be fetched over plain HTTP from any host */
 };
 
 /* Check the settings. Returns NULL if they are valid, or a static message that names the setting
@@ -34,6 +37,10 @@ const char *oauth_settings_check(const struct oauth_settings *s);
 /* Return whether url uses HTTPS, or HTTP with a loopback host. URLs with credentials, a fragment or
  * characters that would need quoting in a header are rejected. */
 bool oauth_url_is_secure(const char *url);
+
+/* Return whether keys may be fetched from url: it is secure, or allow_http_jwks is set and plain
+ * HTTP is its only fault. */
+bool oauth_key_url_is_allowed(const struct oauth_settings *s, const char *url);
 
 /* Advance *list to its next item and return the item's length, or 0 at the end of the list. Add the
  * length to *list before the next call. */

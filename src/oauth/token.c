@@ -149,8 +149,15 @@ static json_t *find_claim(json_t *object, const char *path)
 	return json_object_get(object, rest);
 }
 
+static bool append_item(json_t *items, const char *text, size_t len)
+{
+	return json_array_size(items) < OAUTH_CLAIM_ITEMS_MAX &&
+	       json_array_append_new(items, json_stringn(text, len)) == 0;
+}
+
 /* Convert a claim that is absent, a string or an array of strings to a new array. A string is split
- * at the separators. Returns NULL for any other value, too many items, or if out of memory. */
+ * at the separators, if there are any, and spaces around the items are removed. Returns NULL for
+ * any other value, too many items, or if out of memory. */
 static json_t *to_string_array(json_t *claim, const char *separators)
 {
 	const char *text = json_string_value(claim);
@@ -167,16 +174,73 @@ static json_t *to_string_array(json_t *claim, const char *separators)
 		return NULL;
 	items = json_array();
 	while (text != NULL && *(text += strspn(text, separators)) != '\0') {
-		const size_t len = strcspn(text, separators);
+		const char *start = separators[0] == '\0' ? text : text + strspn(text, " ");
+		size_t len = strcspn(start, separators);
 
-		if (json_array_size(items) == OAUTH_CLAIM_ITEMS_MAX ||
-		    json_array_append_new(items, json_stringn(text, len)) != 0) {
+		text = start + len;
+		while (separators[0] != '\0' && len > 0 && start[len - 1] == ' ')
+			len--;
+		if (len > 0 && !append_item(items, start, len)) {
 			json_decref(items);
 			return NULL;
 		}
-		text += len;
 	}
 	return items;
+}
+
+/* Return whether the len bytes at uri name this gateway's API at the provider. */
+static bool is_own_identifier(const struct oauth_settings *s, const char *uri, size_t len)
+{
+	static const char scheme[] = "api://";
+	const size_t skip = sizeof scheme - 1;
+
+	return oauth_list_contains(s->resource, uri, len) ||
+	       oauth_list_contains(s->audience, uri, len) ||
+	       (len > skip && memcmp(uri, scheme, skip) == 0 &&
+	        oauth_list_contains(s->audience, uri + skip, len - skip));
+}
+
+/* Clients of Microsoft Entra ID request the scope IDENTIFIER/NAME, and "scp" then has only NAME.
+ * Add the full form of each scope in list that was granted that way. */
+static bool add_full_scopes(const struct oauth_settings *s, const char *list, const char *granted,
+                            json_t *scopes)
+{
+	for (size_t n; (n = oauth_list_next(&list)) > 0; list += n) {
+		const char *slash = memrchr(list, '/', n);
+
+		if (slash != NULL && is_own_identifier(s, list, (size_t)(slash - list)) &&
+		    oauth_list_contains(granted, slash + 1, (size_t)(list + n - slash - 1)) &&
+		    !append_item(scopes, list, n))
+			return false;
+	}
+	return true;
+}
+
+/* Return the token's scopes as a new array, or NULL like to_string_array(). */
+static json_t *read_scopes(const struct oauth_settings *s, json_t *claims)
+{
+	json_t *scope = json_object_get(claims, "scope");
+	json_t *scopes =
+	    to_string_array(scope != NULL ? scope : json_object_get(claims, "scp"), " ");
+	const char *granted = get_text(claims, "scp");
+
+	/* A comma is part of a scope in a token, but would separate the items of a list. */
+	if (scopes == NULL || scope != NULL || strchr(granted, ',') != NULL ||
+	    (add_full_scopes(s, s->required_scopes, granted, scopes) &&
+	     add_full_scopes(s, s->scopes, granted, scopes)))
+		return scopes;
+	json_decref(scopes);
+	return NULL;
+}
+
+/* Amazon Cognito omits "aud" unless the client binds the token to a resource. */
+static bool has_allowed_client(const struct oauth_settings *s, const json_t *claims)
+{
+	const char *client =
+	    get_text(claims, json_object_get(claims, "client_id") != NULL ? "client_id" : "azp");
+
+	return s->allow_missing_audience && json_object_get(claims, "aud") == NULL &&
+	       oauth_list_contains(s->audience, client, strlen(client));
 }
 
 static const char *check_user(const struct oauth_settings *s, const json_t *claims,
@@ -201,16 +265,17 @@ static const char *check_user(const struct oauth_settings *s, const json_t *clai
 static const char *read_identity(const struct oauth_settings *s, json_t *claims,
                                  struct oauth_token *token)
 {
-	json_t *scope = json_object_get(claims, "scope");
 	const struct user_identity identity = {
 	    .user = json_string_value(find_claim(claims, s->user_claim)),
 	    .groups = to_string_array(
-	        s->groups_claim[0] == '\0' ? NULL : find_claim(claims, s->groups_claim), ""),
-	    .scopes = to_string_array(scope != NULL ? scope : json_object_get(claims, "scp"), " "),
+	        s->groups_claim[0] == '\0' ? NULL : find_claim(claims, s->groups_claim),
+	        s->groups_separator),
+	    .scopes = read_scopes(s, claims),
 	    .expires_ms = token->expires_ms};
 	const char *reason = check_user(s, claims, identity.user);
 
 	token->audiences = to_string_array(json_object_get(claims, "aud"), "");
+	token->has_allowed_client = has_allowed_client(s, claims);
 	if (reason == NULL &&
 	    (identity.groups == NULL || identity.scopes == NULL || token->audiences == NULL))
 		reason = "the groups, scopes and audiences of a token must each be a string or an "

@@ -15,7 +15,8 @@ enum {
 struct oauth_token {
 	char principal[OAUTH_PRINCIPAL_SIZE]; /* derived from the issuer and the subject */
 	json_t *identity;                     /* see identity/user.h; owned */
-	json_t *audiences;                    /* array of strings; owned */
+	json_t *audiences;                    /* array of strings, empty without "aud"; owned */
+	bool has_allowed_client; /* it has no "aud", and the settings accept its client instead */
 	/* Unix times between which the token is accepted, including the allowed clock skew. */
 	int64_t not_before_ms;
 	int64_t expires_ms;

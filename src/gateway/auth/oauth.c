@@ -344,8 +344,11 @@ enum auth_result oauth_verify(struct authentication *a, struct http_text token)
 		return st == ST_NOMEM ? AUTH_UNAVAILABLE : AUTH_BAD_TOKEN;
 	if (!oauth_audience_matches(s->settings, valid, resource_of(a))) {
 		a->reason =
-		    "the token is meant for another resource: its aud claim matches neither "
-		    "oauth_resource nor oauth_audience";
+		    json_array_size(valid->audiences) == 0
+		        ? "the token has no audience: without an aud claim, it needs "
+		          "oauth_allow_missing_audience and its client ID in oauth_audience"
+		        : "the token is meant for another resource: its aud claim matches neither "
+		          "oauth_resource nor oauth_audience";
 		return AUTH_BAD_TOKEN;
 	}
 	auth_set_user(a, valid->principal, valid->identity);

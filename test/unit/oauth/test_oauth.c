@@ -324,6 +324,81 @@ static void test_audiences_and_scopes(void **state)
 	assert_false(oauth_has_required_scopes(&settings, &token));
 }
 
+static void test_missing_audience(void **state)
+{
+	static const char cognito[] = "{'aud':null,'client_id':'one','token_use':'access'}";
+
+	(void)state;
+	strcpy(settings.audience, "one");
+	assert_false(audience_matches(cognito, "/mcp"));
+	settings.allow_missing_audience = true;
+	assert_true(audience_matches(cognito, "/mcp/git"));
+	assert_true(audience_matches("{'aud':null,'azp':'one'}", "/mcp"));
+	assert_false(audience_matches("{'aud':null}", "/mcp"));
+	assert_false(audience_matches("{'aud':null,'client_id':'two','azp':'one'}", "/mcp"));
+	assert_false(audience_matches("{'aud':null,'client_id':'https://gw.example/mcp'}", "/mcp"));
+	assert_false(audience_matches("{'aud':'other','client_id':'one'}", "/mcp"));
+	assert_false(audience_matches("{'aud':[],'client_id':'one'}", "/mcp"));
+	(void)validate(sign(ec, "{'typ':null}", "{'aud':'one','token_use':'id'}"),
+	               "not an access token");
+}
+
+static bool has_scope(const char *required, const char *claims)
+{
+	(void)snprintf(settings.required_scopes, sizeof settings.required_scopes, "%s", required);
+	(void)validate(sign(ec, "{}", claims), NULL);
+	return oauth_has_required_scopes(&settings, &token);
+}
+
+static void test_full_scope_names(void **state)
+{
+	static const char entra[] = "{'scope':null,'scp':'read use'}";
+	static const char *const advertised[][3] = {
+	    {"use,b", "api://id/use", "[\"b\",\"api://id/use\"]"},
+	    {"use", "api://id/.default", "[\"api://id/.default\"]"},
+	    {"use", "mcp/use,api://use", "[\"use\",\"mcp/use\",\"api://use\"]"}};
+	struct buf b;
+
+	(void)state;
+	strcpy(settings.audience, "id,https://app.example");
+	assert_true(has_scope("https://gw.example/mcp/use,api://id/read,read", entra));
+	assert_true(has_scope("https://app.example/use", entra));
+	assert_false(has_scope("api://id/write", entra));
+	assert_false(has_scope("api://other/use", entra));
+	assert_false(has_scope("api://id/use", "{'scope':'use'}"));
+	assert_false(has_scope("api://id/use", "{'scope':null,'scp':'x,use'}"));
+	strcpy(settings.scopes, "api://id/read,api://id/write");
+	assert_true(has_scope("", entra));
+	assert_json(user_identity_decode(token.identity).scopes, "['read','use','api://id/read']");
+	for (size_t i = 0; i < sizeof advertised / sizeof advertised[0]; i++) {
+		(void)snprintf(settings.required_scopes, OAUTH_SETTING_MAX, "%s", advertised[i][0]);
+		(void)snprintf(settings.scopes, OAUTH_SETTING_MAX, "%s", advertised[i][1]);
+		buf_init(&b, SIZE_MAX);
+		oauth_append_metadata(&b, &settings, view("/mcp"));
+		assert_non_null(strstr(buf_text(&b), advertised[i][2]));
+		buf_close(&b);
+	}
+}
+
+static void test_group_separator(void **state)
+{
+	static const char *const cases[][3] = {
+	    {"", "{'groups':' dev,sre'}", "[' dev,sre']"},
+	    {",", "{'groups':'dev, Site Admins ,, ,sre, '}", "['dev','Site Admins','sre']"},
+	    {"[] ", "{'groups':'[dev sre]'}", "['dev','sre']"},
+	    {",", "{'groups':['cn=dev,ou=x']}", "['cn=dev,ou=x']"}};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		(void)snprintf(settings.groups_separator, OAUTH_SETTING_MAX, "%s", cases[i][0]);
+		assert_null(oauth_settings_check(&settings));
+		(void)validate(sign(ec, "{}", cases[i][1]), NULL);
+		assert_json(user_identity_decode(token.identity).groups, cases[i][2]);
+	}
+	strcpy(settings.groups_separator, "comma");
+	assert_non_null(strstr(oauth_settings_check(&settings), "oauth_groups_separator"));
+}
+
 static enum status validate_cached(struct token_cache *cache, const struct jwks *set,
                                    const char *text, int64_t wall_ms)
 {
@@ -449,6 +524,34 @@ static void test_discovery(void **state)
 	key_refresh_close(&r);
 }
 
+static void test_plain_http_keys(void **state)
+{
+	static const char url[] =
+	    "https://idp.example/.well-known/oauth-authorization-server/realm";
+	static const char metadata[] =
+	    "{\"issuer\":\"https://idp.example/realm\",\"jwks_uri\":\"http://idp.svc/k\"}";
+	struct key_refresh r;
+
+	(void)state;
+	key_refresh_init(&r, &settings);
+	respond(&r, 0, url, 200, metadata);
+	assert_non_null(strstr(r.error, "oauth_allow_http_jwks"));
+	settings.allow_http_jwks = true;
+	respond(&r, 10 * SECOND_US, url, 200, metadata);
+	respond(&r, 10 * SECOND_US, "http://idp.svc/k", 500, "");
+	key_refresh_close(&r);
+
+	strcpy(settings.jwks_uri, "http://idp.svc/k");
+	assert_null(oauth_settings_check(&settings));
+	assert_false(oauth_key_url_is_allowed(&settings, "http://user@idp.svc/k"));
+	assert_false(oauth_key_url_is_allowed(&settings, "file:///k"));
+	settings.allow_http_jwks = false;
+	assert_non_null(strstr(oauth_settings_check(&settings), "oauth_allow_http_jwks"));
+	settings.allow_http_jwks = true;
+	strcpy(settings.issuer, "http://idp.svc");
+	assert_non_null(strstr(oauth_settings_check(&settings), "oauth_issuer"));
+}
+
 static void test_refresh(void **state)
 {
 	json_t *document = json_pack("{s:[o]}", "keys", public_key(ec, "{}"));
@@ -497,6 +600,10 @@ int main(void)
 	    cmocka_unit_test_setup(test_unsuitable_keys, reset),
 	    cmocka_unit_test_setup(test_identity, reset),
 	    cmocka_unit_test_setup(test_audiences_and_scopes, reset),
+	    cmocka_unit_test_setup(test_missing_audience, reset),
+	    cmocka_unit_test_setup(test_full_scope_names, reset),
+	    cmocka_unit_test_setup(test_group_separator, reset),
+	    cmocka_unit_test_setup(test_plain_http_keys, reset),
 	    cmocka_unit_test_setup(test_cache, reset),
 	    cmocka_unit_test_setup(test_metadata_and_challenge, reset),
 	    cmocka_unit_test_setup(test_settings, reset),
