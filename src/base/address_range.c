@@ -86,9 +86,12 @@ static bool contains(const struct address_ranges *ranges, const union address *a
 	return false;
 }
 
-/* Some proxies add the client's port, as in "192.0.2.7:4711" and "[2001:db8::1]:4711". */
-static bool parse_forwarded(char *text, union address *ret)
+bool address_parse_forwarded(const char *element, size_t len, union address *ret)
 {
+	char text[ELEMENT_MAX];
+
+	if (!copy_element(element, len, text))
+		return false;
 	if (text[0] == '[') {
 		text[strcspn(text, "]")] = '\0';
 		return parse_normalized(text + 1, ret);
@@ -101,7 +104,6 @@ static bool parse_forwarded(char *text, union address *ret)
 bool address_follow_forwarded(const struct address_ranges *trusted, const char *header, size_t len,
                               char client[ADDRESS_TEXT_MAX])
 {
-	char element[ELEMENT_MAX];
 	union address current;
 
 	if (!parse_normalized(client, &current))
@@ -110,8 +112,7 @@ bool address_follow_forwarded(const struct address_ranges *trusted, const char *
 		const char *comma = memrchr(header, ',', len);
 		const char *last = comma == NULL ? header : comma + 1;
 
-		if (!copy_element(last, (size_t)(header + len - last), element) ||
-		    !parse_forwarded(element, &current))
+		if (!address_parse_forwarded(last, (size_t)(header + len - last), &current))
 			return false;
 		address_text(&current, client);
 		if (comma == NULL)

@@ -21,6 +21,10 @@ struct address_ranges {
  * element is invalid or there are more than ADDRESS_RANGES_MAX. */
 bool address_ranges_parse(const char *text, struct address_ranges *ret);
 
+/* Parse the len bytes of one address in a forwarding header. Blanks around it are ignored, and so
+ * is a port, as in "192.0.2.7:4711" and "[2001:db8::1]:4711". Returns false if it is invalid. */
+bool address_parse_forwarded(const char *element, size_t len, union address *ret);
+
 /* Apply the len bytes of one X-Forwarded-For header to `client`, which starts out as the address of
  * the connection: as long as it is a trusted proxy, replace it with the last unused element. Pass
  * the headers of a request from last to first. Returns false if an invalid element was reached, so

@@ -3,6 +3,7 @@
 #include <stdint.h>
 
 #include "http/conn.h"
+#include "http/forwarding.h"
 
 enum { BODY_MAX = 1 << 16 };
 
@@ -15,6 +16,7 @@ static void check_request(const struct http_request *q)
 	assert(q->head.n_headers <= HTTP_HEADERS_MAX);
 	assert(q->body_len <= BODY_MAX);
 	assert(q->head.chunked || q->body_len == q->head.content_length);
+	(void)http_is_forwarded_from_remote(&q->head);
 }
 
 static void drain_output(struct http_conn *c, int64_t now_us)

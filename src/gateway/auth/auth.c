@@ -17,6 +17,7 @@
 #include "gateway/core/config.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "http/forwarding.h"
 
 enum { BASIC_CREDENTIALS_MAX = 1024 }; /* bytes of decoded "user:password" */
 
@@ -296,7 +297,9 @@ enum auth_result auth_check(struct authentication *a, const struct http_head *he
 
 	a->reason = NULL;
 	memcpy(a->principal, MCP_PRINCIPAL_ANONYMOUS, sizeof MCP_PRINCIPAL_ANONYMOUS);
-	if (!local && !gw->config.allow_anonymous && !credentials_required(gw))
+	/* The clients of a reverse proxy on this host arrive over loopback too. */
+	if (!gw->config.allow_anonymous && !credentials_required(gw) &&
+	    (!local || http_is_forwarded_from_remote(head)))
 		return AUTH_REMOTE_DENIED;
 	if ((origin != NULL ? !is_allowed_origin(gw, origin) : is_cross_site(head, a->is_page)) ||
 	    !check_host(gw, host, local))
@@ -310,8 +313,9 @@ enum auth_result auth_check(struct authentication *a, const struct http_head *he
 const char *auth_explain_forbidden(enum auth_result result, const struct http_head *head)
 {
 	if (result == AUTH_REMOTE_DENIED)
-		return "remote access denied: only localhost clients are accepted unless "
-		       "mcp_token is set, or mcp_api_keys or mcp_allow_anonymous is true";
+		return "remote access denied: only localhost clients are accepted, also through a "
+		       "proxy, unless mcp_token is set, or mcp_api_keys or mcp_allow_anonymous is "
+		       "true";
 	if (http_header(head, "origin") == NULL && is_cross_site(head, false))
 		return "cross-site browser request without an Origin header: send it "
 		       "with fetch() in CORS mode from an allowed origin";

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "http/forwarding.h"
 #include "http/head.h"
 
 /* Parse a request line and headers, and summarize the result in ret: "METHOD PATH|QUERY CONNECTION
@@ -198,6 +199,42 @@ static void content_type_ignores_only_case_and_parameters(void **state)
 	assert_false(http_content_type_is(&h, "application/json"));
 }
 
+static void only_forwarded_addresses_off_loopback_are_remote(void **state)
+{
+	static const char *const local[][2] = {
+	    {"X-Forwarded-For", "127.0.0.1, 127.8.9.1:4711,::1, [::1]:80, ::ffff:127.0.0.1"},
+	    {"X-Forwarded-For", ""},
+	    {"X-Real-IP", "localhost"},
+	    {"X-Forwarded-Host", "192.0.2.7"},
+	    {"Forwarded", "by=192.0.2.7;for=\"[::1]:80\";host=example.com, For=127.0.0.1"},
+	    {"Forwarded", "proto=https"}};
+	static const char *const remote[][2] = {
+	    {"x-forwarded-for", "127.0.0.1, 192.0.2.7"},
+	    {"X-Forwarded-For", "10.0.0.1,127.0.0.1"},
+	    {"X_Forwarded_For", "127.0.0.1:80 2001:db8::1"},
+	    {"X-Forwarded-For", "unknown"},
+	    {"X-Forwarded-For", "127.0.0.1.example"},
+	    {"X-Real-IP", "::ffff:192.0.2.7"},
+	    {"CF-Connecting-IP", "192.0.2.7"},
+	    {"True-Client-IP", "192.0.2.7"},
+	    {"X-Envoy-External-Address", "192.0.2.7"},
+	    {"Forwarded", "proto=http;FOR=\"[2001:db8::1]:80\""},
+	    {"Forwarded", "for=127.0.0.1;x=\", for=192.0.2.7"},
+	    {"Forwarded", "for=_hidden"}};
+	struct http_head head;
+
+	(void)state;
+	for (size_t i = 0; i < sizeof local / sizeof local[0]; i++) {
+		head = head_with(local[i][0], local[i][1]);
+		assert_false(http_is_forwarded_from_remote(&head));
+	}
+	for (size_t i = 0; i < sizeof remote / sizeof remote[0]; i++) {
+		head = head_with("X-Forwarded-For", "127.0.0.1");
+		head.headers[head.n_headers++] = head_with(remote[i][0], remote[i][1]).headers[0];
+		assert_true(http_is_forwarded_from_remote(&head));
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -207,6 +244,7 @@ int main(void)
 	    cmocka_unit_test(header_names_and_list_tokens_match_case_insensitively),
 	    cmocka_unit_test(accept_uses_the_most_specific_range),
 	    cmocka_unit_test(content_type_ignores_only_case_and_parameters),
+	    cmocka_unit_test(only_forwarded_addresses_off_loopback_are_remote),
 	};
 
 	return RUN_TESTS(tests);
