@@ -93,7 +93,7 @@ def check_legacy_sse(node, key):
     bob = team.User(node, "bob", key)
     with bob.send("GET", path="/sse") as stream:
         first_event = next(line for line in stream if line.startswith(b"id: "))[4:].strip().decode()
-        path = next(line for line in stream if line.startswith(b"data: /sse/"))[6:].strip().decode()
+        path = "/" + next(line for line in stream if line.startswith(b"data: sse/"))[6:].strip().decode()
 
         def request(method, **params):
             assert bob.send("POST", bob.message(method, **params), path).status == 202
@@ -281,7 +281,7 @@ def test_legacy_replay_follows_the_rules():
         original = []
         with bob.send("GET", path="/sse") as stream:
             first_event = next(line for line in stream if line.startswith(b"id: "))[4:].strip().decode()
-            path = next(line for line in stream if line.startswith(b"data: /sse/"))[6:].strip().decode()
+            path = "/" + next(line for line in stream if line.startswith(b"data: sse/"))[6:].strip().decode()
             for request in requests:
                 assert bob.send("POST", request, path).status == 202
                 original.append(next(message for message in messages(stream) if "id" in message))

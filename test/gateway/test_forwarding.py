@@ -153,7 +153,7 @@ def test_stop_during_legacy_sse_call(lab):
     """a node that stops without waiting for an HTTP+SSE call exits cleanly, and leaks nothing in a sanitizer build"""
     lab.client()
     with lab.send(ENTRY, "GET", None, HEADERS, "/sse") as stream:
-        path = next(line for line in stream if line.startswith(b"data: /sse/"))[6:].strip().decode()
+        path = "/" + next(line for line in stream if line.startswith(b"data: sse/"))[6:].strip().decode()
 
         def post(number, method, **params):
             message = {"jsonrpc": "2.0", "id": number, "method": method, "params": params}

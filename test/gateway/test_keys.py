@@ -47,7 +47,7 @@ def open_streams(user):
                sessionless.post("subscriptions/listen", notifications={"toolsListChanged": True})]
     for stream in streams:
         assert stream.status == 200, stream.read()
-    return streams, read_until(streams[1], b"data: /sse/")[6:].decode().strip()
+    return streams, "/" + read_until(streams[1], b"data: sse/")[6:].decode().strip()
 
 
 def every_request(user, legacy_path):

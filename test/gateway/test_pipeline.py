@@ -3,19 +3,33 @@ forwarded headers. See "MCP call path" in doc/internals/architecture.md."""
 
 import http.client
 import json
+import os
 import re
 import select
+import shutil
 import socket
+import urllib.parse
+import urllib.request
 
 import pytest
 
 from gateway import Gateway, rewrite
-from http_upstream import HttpUpstream
+from http_upstream import HttpUpstream, free_port, running
 from lab import Lab, wait_until
-from mcp import PORT
+from mcp import PORT, Client
+from token_cluster import next_event
 
 TRACEPARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 INITIALIZE = {"protocolVersion": "2025-03-26", "capabilities": {}}
+NGINX = """daemon off; master_process off; pid nginx.pid; error_log stderr; events {{}}
+http {{
+  access_log off; client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
+  server {{
+    listen 127.0.0.1:{port};
+    location /tools/ {{ proxy_pass {node}/; proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; }}
+  }}
+}}
+"""
 
 
 def message(method, **params):
@@ -92,6 +106,32 @@ def test_browser_checks_without_a_token():
         link = "Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: navigate"
         assert get_status(node, "/", *link) == 200
         assert get_status(node, "/sse", *link) == get_status(node, "/", link[0]) == 403
+
+
+def test_reverse_proxy_with_a_path_prefix():
+    """official clients and the status page work under nginx's prefix, but not for its remote clients"""
+    with HttpUpstream() as web, Gateway(web={"url": web.url, "prefix": ""}) as lab:
+        node, port = lab.serve("web").nodes[0], free_port()
+        base = f"http://127.0.0.1:{port}/tools/"
+        with open(os.path.join(lab.directory, "nginx.conf"), "w", encoding="utf-8") as file:
+            file.write(NGINX.format(port=port, node=lab.url.removesuffix("/mcp")))
+
+        def get(path, **headers):
+            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+            return opener.open(urllib.request.Request(base + path, headers=headers), timeout=60)
+
+        with running([shutil.which("nginx") or "/usr/sbin/nginx", "-p", lab.directory, "-c", "nginx.conf"], port):
+            client = Client("sse", base)
+            assert client.text(client.call("remember", word="a")) == "a"
+            client.close()
+            with get("sse/") as stream:
+                assert re.fullmatch(base + "sse/[^/]+", urllib.parse.urljoin(stream.url, next_event(stream)))
+            files = re.findall(r'(?:href|src)="((?!data:|#)[^"]+)', get("").read().decode())
+            assert files and all(not path.startswith("/") and get(path).status == 200 for path in files)
+            for path in "", "page/events", "sse", "mcp", "mcp/web":
+                with pytest.raises(urllib.request.HTTPError, match="403"):
+                    get(path, **{"X-Forwarded-For": "192.0.2.7"})
+        assert post(node, message("initialize", **INITIALIZE), {"Forwarded": "for=192.0.2.7"}).status == 403
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

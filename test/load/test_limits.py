@@ -157,7 +157,7 @@ def test_sse_has_the_same_limits(cluster):
     cluster.serve()
     params = {"protocolVersion": "2024-11-05", "capabilities": {"x": "x" * 5000}}
     stream = cluster.send("GET", "/sse")
-    path = next_event(stream)
+    path = "/" + next_event(stream)
     cluster.post("initialize", params, path)
     assert "limit of 4096 bytes" in next_event(stream)
     assert b"limit of 4096 bytes" in cluster.post("initialize", params).read()

@@ -110,7 +110,7 @@ def full_store(node):
     def store_result(size):
         with contextlib.closing(send(node, "GET", "/sse")) as connection:
             stream = connection.getresponse()
-            finish(post(node, None, "tools/call", {"name": "shared_read", "arguments": {"bytes": size}}, next_event(stream)))
+            finish(post(node, None, "tools/call", {"name": "shared_read", "arguments": {"bytes": size}}, "/" + next_event(stream)))
             return next_event(stream)[:300]
     for size in 8 * MB, MB:
         assert any("too much data in all sessions" in store_result(size) for _ in range(30))

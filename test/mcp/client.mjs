@@ -26,7 +26,7 @@ async function transport() {
     const { StdioClientTransport } = await import(old ? `${packages[version]}/stdio.js` : "@modelcontextprotocol/client/stdio");
     return new StdioClientTransport({ command, args, env: process.env });
   }
-  if (version === "sse") return new (await import(`${packages.sse}/sse.js`)).SSEClientTransport(new URL("/sse", command));
+  if (version === "sse") return new (await import(`${packages.sse}/sse.js`)).SSEClientTransport(new URL("sse", command));
   const { StreamableHTTPClientTransport } = await import(old ? `${packages[version]}/streamableHttp.js`
     : "@modelcontextprotocol/client");
   return new StreamableHTTPClientTransport(new URL(command));

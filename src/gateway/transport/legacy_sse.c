@@ -329,7 +329,8 @@ void legacy_sse_send_endpoint(struct response *response, const struct sse_event_
 
 	session_id_format(&response->request->session.id, session);
 	sse_event_id_format(position, session, id);
-	(void)snprintf(endpoint, sizeof endpoint, "%s%s", endpoint_prefix, session);
+	(void)snprintf(endpoint, sizeof endpoint, "%s%s", response->request->legacy_endpoint,
+	               session);
 	buf_init(&event, 512);
 	buf_printf(&event, "event: endpoint\n");
 	sse_append_event(&event, id, RETRY_MS,
@@ -414,6 +415,9 @@ void handle_legacy_get(struct mcp_request *request)
 	const struct http_text *last = http_header(request->head, "last-event-id");
 	const char *session = last == NULL ? NULL : memchr(last->at, '_', last->len);
 
+	/* A relative reference (RFC 3986, 4.2) keeps a path prefix that a proxy has removed. */
+	request->legacy_endpoint =
+	    http_text_equals(&request->head->path, LEGACY_SSE_PATH) ? "sse/" : "./";
 	if (session != NULL && sse_event_id_parse(last->at, last->len, &request->last_event) &&
 	    session_id_parse(session + 1, (size_t)(last->at + last->len - session - 1),
 	                     &request->session.id) == ST_OK)

@@ -188,6 +188,9 @@ struct mcp_request {
 	const struct http_head *head;
 	const struct http_request *http; /* with the body */
 
+	/* For GET /sse, the static text that precedes the session ID in the endpoint event. */
+	const char *legacy_endpoint;
+
 	/* Set by PHASE_PARSE. The JSON values are owned until PHASE_RESPOND. */
 	const struct protocol_ops *protocol;
 	const struct mcp_method *method; /* never NULL after PHASE_PARSE */
