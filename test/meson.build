@@ -61,7 +61,7 @@ parallel = true
 serial = false
 python_tests = [
   ['core', 'area-core', serial, ['gateway', 'mcp_failures']],
-  ['gateway', 'area-gateway', parallel, ['audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
+  ['gateway', 'area-gateway', parallel, ['apps', 'audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
     'gateway_config', 'gateway_http', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
     'admin_tools', 'oauth', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'sandbox_host', 'sandbox_limits',
@@ -77,7 +77,7 @@ python_tests = [
   ['storage', 'area-storage', serial, ['disks']],
   ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'rejections', 'runbooks', 'skills',
     'status', 'team_guide', 'upgrade']],
-  ['operations', 'area-operations', serial, ['differential_browser', 'isolation_browser', 'metrics']],
+  ['operations', 'area-operations', serial, ['apps_browser', 'differential_browser', 'isolation_browser', 'metrics']],
   ['deploy', 'area-deploy', parallel, ['kubernetes', 'alerts', 'release', 'scale']],
   ['deploy', 'area-deploy', serial, ['package', 'systemd', 'systemd_pid1', 'prometheus']],
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers']],

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs a browser and an accessibility checker. If that fails, the browser tests are skipped.
+# Installs a browser and the packages of its tests. If that fails, those tests are skipped.
 cd "$(dirname "$0")/.." || exit 1
 tools/deps.sh tools/packages-browser.txt || {
 	echo "deps: the browser tests will be skipped" >&2

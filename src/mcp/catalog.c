@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mcp/apps.h"
 #include "mcp/definition.h"
 #include "mcp/jsonrpc.h"
 
@@ -151,6 +152,7 @@ static enum status parse_tool(struct catalog_entry *entry, char *reason)
 		    reason, "execution.taskSupport must be forbidden, optional or required", "");
 	entry->read_only = json_is_true(
 	    json_object_get(json_object_get(entry->definition, "annotations"), "readOnlyHint"));
+	entry->has_app = apps_tool_has_app(entry->definition);
 	entry->task_required = support != NULL && strcmp(support, "required") == 0;
 	entry->task_supported =
 	    entry->task_required || (support != NULL && strcmp(support, "optional") == 0);

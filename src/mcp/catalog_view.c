@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "mcp/jsonrpc.h"
+#include "mcp/payload.h"
 
 enum { RESOURCE_KINDS = 1U << CATALOG_RESOURCE | 1U << CATALOG_TEMPLATE };
 
@@ -94,6 +95,136 @@ static bool source_uses_scheme(struct catalog_view *view, const struct catalog_s
 	return false;
 }
 
+size_t catalog_source_qualifier_length(const struct catalog_source *source, const char *uri)
+{
+	if (source->uri_prefix != NULL && starts_with(uri, source->uri_prefix))
+		return strlen(source->uri_prefix);
+	if (source->pages.prefix != NULL && starts_with(uri, source->pages.prefix))
+		return strlen(source->pages.prefix);
+	return 0;
+}
+
+/* --- Names that apps use --------------------------------------------------------------------- */
+
+/* Whether a source has a tool or page that an app refers to. */
+enum claim { CLAIM_NONE, CLAIM_FILTERED, CLAIM_SERVED };
+
+static bool may_use(const struct catalog_view *view, const struct catalog_source *s,
+                    enum catalog_kind kind, const char *name)
+{
+	return view->access.allows == NULL || view->access.allows(&view->access, s, kind, name);
+}
+
+/* A host displays an app only for a call of one of its server's tools. */
+static bool may_use_some_tool(const struct catalog_view *view, const struct catalog_source *s)
+{
+	const struct catalog_entry *tool;
+	size_t position = 0;
+
+	while ((tool = source_next(s, CATALOG_TOOL, &position)) != NULL) {
+		if (may_use(view, s, CATALOG_TOOL, tool->name))
+			return true;
+	}
+	return false;
+}
+
+/* Return whether a tool of the source links to the page uri, or to any app if uri is NULL. */
+static bool source_links_to(struct catalog_view *view, const struct catalog_source *s,
+                            const char *uri)
+{
+	enum { TOOL_COST = 16 }; /* of the budget */
+	const struct catalog_entry *tool;
+	size_t position = 0;
+
+	while (view->budget > 0 && (tool = source_next(s, CATALOG_TOOL, &position)) != NULL) {
+		if (tool->has_app && (uri == NULL || apps_tool_links_to(tool->definition, uri)))
+			return true;
+		view->budget -= view->budget < TOOL_COST ? view->budget : TOOL_COST;
+	}
+	return false;
+}
+
+static bool source_has_apps(struct catalog_view *view, const struct catalog_source *s)
+{
+	return source_links_to(view, s, NULL) || source_uses_scheme(view, s, "ui:");
+}
+
+static enum claim claim_tool(struct catalog_view *view, struct catalog_route *route)
+{
+	const struct catalog_source *s = route->source;
+
+	route->entry = source_find(s, CATALOG_TOOL, route->name);
+	if (route->entry != NULL)
+		return apps_may_call(route->entry->definition) && source_has_apps(view, s)
+		           ? CLAIM_SERVED
+		           : CLAIM_NONE;
+	return s->hides_tool != NULL && s->hides_tool(s->provider, route->name) &&
+	               source_has_apps(view, s)
+	           ? CLAIM_FILTERED
+	           : CLAIM_NONE;
+}
+
+static enum claim claim_page(struct catalog_view *view, struct catalog_route *route)
+{
+	route->entry = source_match(view, route->source, route->name);
+	if (route->entry == NULL && !source_links_to(view, route->source, route->name))
+		return CLAIM_NONE;
+	return source_allows(route->source, route->name) ? CLAIM_SERVED : CLAIM_FILTERED;
+}
+
+/* The upstreams that have a tool or page under one of their own names. */
+struct claimants {
+	unsigned allowed;             /* how many of them the client may use it at */
+	struct catalog_route granted; /* one of those */
+	struct catalog_route denied;  /* one of the others; its source is NULL if it is filtered */
+	bool has_denied;
+	bool contested;   /* the client could be displaying the app of one of the others */
+	bool provisional; /* an upstream that is starting could be another one */
+};
+
+static struct claimants find_claimants(struct catalog_view *view, enum catalog_kind kind,
+                                       const char *name, const struct catalog_source *except)
+{
+	struct claimants found = {.denied = {.name = name}};
+
+	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
+		struct catalog_route route = {.source = s, .name = name};
+		enum claim claim;
+
+		if (s->pages.prefix == NULL || s == except)
+			continue;
+		found.provisional |= source_is_starting(s, 1U << CATALOG_TOOL | RESOURCE_KINDS);
+		claim = kind == CATALOG_TOOL ? claim_tool(view, &route) : claim_page(view, &route);
+		if (claim == CLAIM_SERVED && may_use(view, s, kind, name)) {
+			found.allowed++;
+			found.granted = route;
+		} else if (claim != CLAIM_NONE) {
+			found.has_denied = true;
+			found.contested = found.contested || may_use_some_tool(view, s);
+			found.denied = claim == CLAIM_SERVED ? route : found.denied;
+		}
+	}
+	return found;
+}
+
+/* Store the route of an app's tool name or page URI in *ret. Returns false if no upstream has it.
+ * What one app may not use is denied, because it must not reach another app's server instead. */
+static bool find_for_app(struct catalog_view *view, enum catalog_kind kind, const char *name,
+                         struct catalog_route *ret)
+{
+	const struct claimants found = find_claimants(view, kind, name, NULL);
+
+	if (found.allowed == 0 && !found.has_denied)
+		return false;
+	if (found.allowed > 1 || view->budget == 0)
+		*ret = (struct catalog_route){.name = name, .ambiguous = true};
+	else
+		*ret = found.allowed == 1 && !found.contested ? found.granted : found.denied;
+	ret->provisional = found.provisional;
+	ret->for_app = true;
+	return true;
+}
+
 /* --- Lookups --------------------------------------------------------------------------------- */
 
 static size_t name_rank(const struct catalog_source *s)
@@ -118,11 +249,26 @@ static struct catalog_route find_name(const struct catalog_view *view, enum cata
 		entry = source_find(s, kind, name + strlen(s->prefix));
 		if (entry == NULL && (s->unknown_kinds & 1U << kind) == 0)
 			continue;
-		best = (struct catalog_route){s, entry, name + strlen(s->prefix),
-		                              (tied && best.provisional) ||
-		                                  (entry == NULL && s->starting)};
+		best = (struct catalog_route){.source = s,
+		                              .entry = entry,
+		                              .name = name + strlen(s->prefix),
+		                              .provisional = (tied && best.provisional) ||
+		                                             (entry == NULL && s->starting)};
 	}
 	return best;
+}
+
+/* A name with a prefix says which upstream it means, so no other upstream can contest it. */
+static struct catalog_route find_tool(struct catalog_view *view, const char *name)
+{
+	struct catalog_route route = find_name(view, CATALOG_TOOL, name);
+
+	if (route.source == NULL)
+		(void)find_for_app(view, CATALOG_TOOL, name, &route);
+	else if (route.entry != NULL && route.name == name)
+		route.ambiguous =
+		    find_claimants(view, CATALOG_TOOL, name, route.source).allowed > 0;
+	return route;
 }
 
 /* Return the only source that could serve an unlisted URI, or NULL if there are none or several. */
@@ -133,7 +279,8 @@ static const struct catalog_source *find_only_candidate(struct catalog_view *vie
 
 	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
 		if (!s->serves_unlisted || !source_allows(s, uri) ||
-		    (by_scheme && !source_uses_scheme(view, s, uri)))
+		    (by_scheme && !(apps_is_page(uri) ? source_has_apps(view, s)
+		                                      : source_uses_scheme(view, s, uri))))
 			continue;
 		if (found != NULL)
 			return NULL;
@@ -145,7 +292,7 @@ static const struct catalog_source *find_only_candidate(struct catalog_view *vie
 static const struct catalog_source *find_qualified(const struct catalog_view *view, const char *uri)
 {
 	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
-		if (s->uri_prefix != NULL && starts_with(uri, s->uri_prefix))
+		if (catalog_source_qualifier_length(s, uri) > 0)
 			return s;
 	}
 	return NULL;
@@ -173,15 +320,23 @@ static struct catalog_route find_uri(struct catalog_view *view, enum catalog_kin
                                      const char *uri)
 {
 	const struct catalog_source *s = find_qualified(view, uri);
-	struct catalog_route route;
+	struct catalog_route route = {.name = uri};
 
 	if (s != NULL) {
-		uri += strlen(s->uri_prefix);
-		return (struct catalog_route){
-		    source_allows(s, uri) ? s : NULL,
-		    source_allows(s, uri) ? source_find(s, kind, uri) : NULL, uri, false};
+		route.name += catalog_source_qualifier_length(s, uri);
+		route.source = source_allows(s, route.name) ? s : NULL;
+		route.entry = route.source == NULL ? NULL : source_find(s, kind, route.name);
+		return route;
 	}
+	/* The upstream has been removed, and no other may take over its pages. */
+	if (apps_is_qualified(uri) && view->n > 0 &&
+	    view->sources[view->n - 1].pages.prefix != NULL)
+		return route;
 	route = find_listed_uri(view, kind, uri, view->sources + view->n);
+	if (kind == CATALOG_RESOURCE && apps_is_page(uri) &&
+	    (route.source == NULL || route.source->name != NULL) &&
+	    find_for_app(view, kind, uri, &route))
+		return route;
 	if (route.source == NULL)
 		route.source = find_only_candidate(view, uri, false);
 	if (route.source == NULL)
@@ -194,7 +349,7 @@ struct catalog_route catalog_view_find(struct catalog_view *view, enum catalog_k
 {
 	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE)
 		return find_uri(view, kind, name);
-	return find_name(view, kind, name);
+	return kind == CATALOG_TOOL ? find_tool(view, name) : find_name(view, kind, name);
 }
 
 bool catalog_view_needs_qualifier(struct catalog_view *view, const struct catalog_source *source,
@@ -290,6 +445,10 @@ static void place_item(struct catalog_view *view, struct catalog_item *item, str
 		item->prefix = "";
 		if (s->uri_prefix == NULL)
 			return;
+		if (apps_is_page(item->entry->name))
+			item->prefix = apps_page_prefix(&s->pages, item->entry->name);
+		if (item->prefix[0] != '\0')
+			return;
 		item->rival = find_uri_rival(view, item);
 		if (item->rival != NULL || view->budget == 0)
 			item->prefix = s->uri_prefix;
@@ -374,6 +533,24 @@ static void put_item(struct buf *b, const struct catalog_item *item, bool has_se
 	buf_bytes(b, text->json.base + text->name_offset, text->json.len - text->name_offset);
 }
 
+/* Qualify the page links of the tool definition that is at the end of b, from offset start. */
+static void qualify_tool_links(struct buf *b, size_t start, const struct catalog_item *item)
+{
+	json_t *patch = apps_qualify_links(&item->source->pages, item->entry->definition);
+	struct buf patched;
+
+	buf_init(&patched, SIZE_MAX);
+	if (buf_status(b) == ST_OK && (patch == NULL || json_object_size(patch) > 0)) {
+		payload_patch(&patched, (struct bytes_view){b->base + start, b->len - start},
+		              patch);
+		b->len = start;
+		b->st = buf_status(&patched);
+		buf_bytes(b, patched.base, patched.len);
+	}
+	buf_close(&patched);
+	json_decref(patch);
+}
+
 static void put_cursor(struct buf *b, const struct catalog_item *last)
 {
 	json_t *cursor = json_sprintf("%s%s%s", cursor_prefix, last->prefix, last->entry->name);
@@ -409,11 +586,15 @@ enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind,
 	qsort(items, visible, sizeof *items, compare_items);
 	buf_printf(ret, "{\"%s\":[", catalog_kind_name(kind));
 	for (n = 0; n < visible; n++) {
+		const size_t item_start = ret->len + (n > 0);
+
 		if (n > 0 && ret->len - start + items[n].entry->text.json.len > CATALOG_PAGE_BYTES)
 			break;
 		if (n > 0)
 			buf_u8(ret, ',');
 		put_item(ret, &items[n], has_session);
+		if (items[n].entry->has_app)
+			qualify_tool_links(ret, item_start, &items[n]);
 		if (view->on_listed != NULL)
 			view->on_listed(view->is_listed_arg, items[n].source, items[n].entry);
 	}

@@ -7,10 +7,14 @@
  *   - A tool or prompt name belongs to the node's own catalog, then to the upstream with the
  * longest prefix, then to the first upstream.
  *   - A URI belongs to the first source that lists it or has a template for it. Other sources are
- *     reached through a qualified URI, erlmcp://UPSTREAM/URI. */
+ *     reached through a qualified URI, erlmcp://UPSTREAM/URI.
+ *   - The pages of MCP Apps are always qualified (mcp/apps.h), so that no change to any catalog can
+ *     redirect them. An app itself uses its server's own names and URIs. Those are accepted if the
+ *     app can only have come from one source. */
 #ifndef MCP_CATALOG_VIEW_H
 #define MCP_CATALOG_VIEW_H
 
+#include "mcp/apps.h"
 #include "mcp/catalog.h"
 #include "mcp/uri_template.h"
 
@@ -32,6 +36,7 @@ struct catalog_source {
 	const char *name;       /* of the upstream; NULL for the node's own catalog */
 	const char *prefix;     /* of tool and prompt names; needs no escaping in JSON */
 	const char *uri_prefix; /* of qualified URIs; needs no escaping; NULL if there are none */
+	struct page_qualifier pages;
 	const struct catalog *catalog;
 	/* Entries that differ for this client, as {"tools": {NAME: ...}, ...}, or NULL. Those names
 	 * are looked up in overrides instead of catalog. */
@@ -45,6 +50,18 @@ struct catalog_source {
 	struct provider *provider; /* the upstream, or NULL */
 	/* Return whether clients may access the resource uri. NULL allows all. */
 	bool (*allows_uri)(const struct provider *provider, const char *uri);
+	/* Return whether the upstream has a tool that is filtered out of catalog. May be NULL. */
+	bool (*hides_tool)(const struct provider *provider, const char *name);
+};
+
+/* What the client of a view may use. Lookups consult it only to choose among the sources of apps,
+ * so the caller must still authorize their result. All pointers are borrowed. */
+struct catalog_access {
+	/* NULL allows everything. */
+	bool (*allows)(const struct catalog_access *access, const struct catalog_source *source,
+	               enum catalog_kind kind, const char *name);
+	const void *rules;
+	const void *caller;
 };
 
 /* The sources that a client can use, in configuration order. */
@@ -54,6 +71,7 @@ struct catalog_view {
 	/* Remaining bytes of comparisons, initially CATALOG_MESSAGE_BUDGET. At 0, templates no
 	 * longer match, and the URIs given to the client are qualified as a precaution. */
 	size_t budget;
+	struct catalog_access access;
 	/* Return whether catalog_view_list() includes an entry. NULL includes all. */
 	bool (*is_listed)(const void *arg, const struct catalog_source *source,
 	                  const struct catalog_entry *entry);
@@ -69,6 +87,10 @@ struct catalog_route {
 	const struct catalog_entry *entry;   /* NULL if the source does not list the name */
 	const char *name;                    /* without the source's prefix */
 	bool provisional; /* a source that is still starting could change the result */
+	bool for_app;     /* the name was looked up as one that an app could have used */
+	/* The name could mean several sources. source is NULL, unless the name is also that of a
+	 * listed tool without a prefix, which is what a client without apps means. */
+	bool ambiguous;
 };
 
 /* Look up a name, URI or URI template that a client sent.
@@ -76,13 +98,19 @@ struct catalog_route {
  * A resource resolves to the entry that lists it or to a matching template. Failing that, it
  * resolves without an entry to the only source that serves unlisted resources, or to the only such
  * source that uses its scheme. A name resolves without an entry if the list of the upstream that
- * has the longest matching prefix is unknown. */
+ * has the longest matching prefix is unknown.
+ *
+ * A plain page URI, or a tool name that is not listed, resolves to the only source with apps that
+ * has it. Sources whose tools the client cannot use do not compete. */
 struct catalog_route catalog_view_find(struct catalog_view *view, enum catalog_kind kind,
                                        const char *name);
 
 /* Return whether a client must put source->uri_prefix before uri to reach source. */
 bool catalog_view_needs_qualifier(struct catalog_view *view, const struct catalog_source *source,
                                   const char *uri);
+
+/* Return the length of the source's qualifier, of either form, at the start of uri, or 0. */
+size_t catalog_source_qualifier_length(const struct catalog_source *source, const char *uri);
 
 /* Return whether a list of this kind is still expected from a source that is starting. */
 bool catalog_view_is_provisional(const struct catalog_view *view, enum catalog_kind kind);

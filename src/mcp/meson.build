@@ -1,5 +1,5 @@
 # JSON-RPC, MCP messages, JSON Schema and the catalog.
-mcp_src = files('capabilities.c', 'catalog.c', 'catalog_view.c', 'definition.c',
+mcp_src = files('apps.c', 'capabilities.c', 'catalog.c', 'catalog_view.c', 'definition.c',
   'headers.c', 'jsonrpc.c', 'outline.c', 'params.c', 'payload.c', 'protocol.c',
   'resume_token.c', 'schema.c', 'schema_portable.c', 'schema_rules.c', 'server_url.c', 'skill.c',
   'sse.c', 'sse_parser.c', 'trace.c', 'uri_template.c')

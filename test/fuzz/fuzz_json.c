@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/json_text.h"
+#include "mcp/apps.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/outline.h"
 
@@ -52,6 +53,26 @@ static void check_members(json_t *opaque, json_t *expected)
 	check_written(payload_patched(opaque, json_pack("{s:n, s:b}", "a", "b", true)), expected);
 }
 
+/* Every page link that remains after qualification starts with the qualifier. */
+static void check_page_links(const json_t *opaque)
+{
+	static const struct page_qualifier qualifier = {.prefix = "ui://a.erlmcp/"};
+	json_t *patched = payload_patched(opaque, apps_qualify_links(&qualifier, opaque));
+	json_t *plain = jansson_load(payload_bytes(patched), 0, NULL);
+	const json_t *meta = json_object_get(plain, "_meta");
+	const json_t *links[] = {json_object_get(json_object_get(meta, "ui"), "resourceUri"),
+	                         json_object_get(meta, "ui/resourceUri"),
+	                         json_object_get(meta, "openai/outputTemplate")};
+
+	assert(plain != NULL);
+	for (size_t i = 0; i < sizeof links / sizeof links[0]; i++)
+		assert(json_string_length(links[i]) == 0 ||
+		       strncmp(json_string_value(links[i]), qualifier.prefix,
+		               strlen(qualifier.prefix)) == 0);
+	json_decref(plain);
+	json_decref(patched);
+}
+
 /* A message that is accepted has the same meaning after its envelope is rebuilt. */
 static void check_message(struct bytes_view text, const json_t *expected)
 {
@@ -86,8 +107,10 @@ static void check_valid(struct bytes_view text, json_t *opaque, json_t *expected
 	check_written(payload_expand(opaque, 2), expected);
 	check_written(rpc_load(text.at, text.len), expected);
 	check_message(text, expected);
-	if (json_is_object(expected))
+	if (json_is_object(expected)) {
+		check_page_links(opaque);
 		check_members(opaque, expected);
+	}
 	json_decref(plain);
 	json_decref(unique);
 }

@@ -12,6 +12,7 @@ import tempfile
 import pytest
 
 import real_servers
+from catalog import upstream
 from conversation import CAPABILITIES, META, SESSIONLESS, Direct, RoundRobin, assert_same, loads
 from differential import cluster
 from everything import EVERYTHING, everything, normalize_list
@@ -262,6 +263,33 @@ def test_unusable_messages():
         assert '"ok"' in raw(client, "stdio_write", f"[{good}]")
         check_envelope(client)
         check_validation_matches_python(client)
+
+
+def display_app(client, prefix, qualifier):
+    """Collect what a host and its app receive, without the qualifier of pages."""
+    meta = {"ui": {"resourceUri": "ui://w/result.html", "x": [1.5]}, "ui/resourceUri": "ui://w/result.html", "y": None}
+    steps = {"tools": tools(client, prefix)}
+    uri = dict(dict(steps["tools"]["show"]["_meta"])["ui"])["resourceUri"]
+    steps["page"] = client.request("resources/read", uri=uri)["result"]
+    steps["app's read"] = client.request("resources/read", uri="ui://w/data.json")["result"]
+    for name in prefix + "show", "refresh":
+        result = client.request("tools/call", name=name, arguments={"meta": meta, "links": ["ui://w/data.json"]})["result"]
+        result["content"][0] = json.loads(result["content"][0]["text"])["tool"]
+        steps[name.removeprefix(prefix)] = result
+    steps["tools"] = {name: dict(dict(tool["_meta"])["ui"]) for name, tool in steps["tools"].items()}
+    return json.loads(json.dumps(steps, sort_keys=True).replace(qualifier, ""))
+
+
+def test_apps():
+    """a host and its app see the same through three nodes, apart from the qualifier of pages"""
+    host = {"extensions": {META + "ui": {"mimeTypes": ["text/html;profile=mcp-app"]}}}
+    tool = {"inputSchema": {"type": "object"}}
+    app = upstream("app", [{**tool, "name": "show", "_meta": {"ui": {"resourceUri": "ui://w/app.html", "x": 1.5}}},
+                           {**tool, "name": "refresh", "_meta": {"ui": {"visibility": ["app"]}}}],
+                   resources=["ui://w/app.html", "ui://w/data.json"], read={"_meta": {"ui": {"csp": {"connectDomains": []}}}})
+    with cluster(3, other=upstream("other", resources=["ui://w/app.html"]), app=app) as urls, \
+            RoundRobin(urls, capabilities=host) as proxied, Direct([app["command"], *app["args"]], capabilities=host) as direct:
+        assert_same(display_app(direct, "", "ui://app.erlmcp/"), display_app(proxied, "app_", "ui://app.erlmcp/"))
 
 
 def filesystem(client, directory):

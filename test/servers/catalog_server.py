@@ -23,9 +23,10 @@ def send(**message):
 
 
 def call_tool(name, arguments):
-    """The arguments select side effects: "enable", "disable", "publish", "links" and "notify"."""
+    """The arguments select side effects: "enable", "disable", "publish", "links", "meta" and "notify"."""
+    meta = {"_meta": arguments["meta"]} if "meta" in arguments else {}
     if "enable" in arguments:
-        SPEC["tools"].append({"name": arguments["enable"], "inputSchema": {"type": "object"}})
+        SPEC["tools"].append({"name": arguments["enable"], "inputSchema": {"type": "object"}, **meta})
     if "disable" in arguments:
         SPEC["tools"] = [tool for tool in SPEC["tools"] if tool["name"] != arguments["disable"]]
     if "enable" in arguments or "disable" in arguments:
@@ -37,7 +38,7 @@ def call_tool(name, arguments):
         send(**notification)
     text = json.dumps({"label": SPEC["label"], "tool": name, "pid": os.getpid(), "node": os.getppid(), **state})
     links = [{"type": "resource_link", "name": "link", "uri": uri} for uri in arguments.get("links", [])]
-    return {"content": [{"type": "text", "text": text}, *links]}
+    return {"content": [{"type": "text", "text": text}, *links], **meta}
 
 
 def respond(method, params):

@@ -7,6 +7,7 @@
 #include "gateway/access/rules.h"
 #include "gateway/core/config_drift.h"
 #include "gateway/core/state.h"
+#include "mcp/catalog_view.h"
 #include "os/file_watch.h"
 #include "provider/jsonc.h"
 #include "upstream/catalog.h"
@@ -209,6 +210,20 @@ bool access_allows(const struct gateway *gw, const struct caller *caller,
 
 	prefixed.prefix = access_has_rules(gw) ? find_prefix(gw, target->upstream) : NULL;
 	return access_rules_allow(gw->access->rules, caller, &prefixed);
+}
+
+static bool allows_in_view(const struct catalog_access *access, const struct catalog_source *source,
+                           enum catalog_kind kind, const char *name)
+{
+	return access_allows(
+	    access->rules, access->caller,
+	    &(struct access_target){.kind = kind, .upstream = source->name, .name = name});
+}
+
+void access_apply_to_view(const struct gateway *gw, const struct caller *caller,
+                          struct catalog_access *ret)
+{
+	*ret = (struct catalog_access){.allows = allows_in_view, .rules = gw, .caller = caller};
 }
 
 bool access_allows_some(const struct gateway *gw, const struct caller *caller, const char *upstream)

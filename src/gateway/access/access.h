@@ -12,6 +12,7 @@ struct access;
 struct access_target;
 struct buf;
 struct caller;
+struct catalog_access;
 struct gateway;
 struct uv_loop_s;
 
@@ -45,6 +46,9 @@ bool access_has_rules(const struct gateway *gw);
 /* Return whether the caller may use the target. target->prefix is ignored, and looked up. */
 bool access_allows(const struct gateway *gw, const struct caller *caller,
                    const struct access_target *target);
+/* Make a catalog view follow the rules for the caller, which must outlive it. */
+void access_apply_to_view(const struct gateway *gw, const struct caller *caller,
+                          struct catalog_access *ret);
 /* Return whether the caller has any grant for the upstream, or for the node's own providers if
  * upstream is NULL. */
 bool access_allows_some(const struct gateway *gw, const struct caller *caller,

@@ -55,6 +55,7 @@ static bool explain(const struct gateway *gw, const json_t *query, struct buf *b
 	struct catalog_route route = {.source = NULL};
 	bool allowed = false;
 
+	access_apply_to_view(gw, &caller, &view.access);
 	if (name != NULL && strlen(name) <= CATALOG_URI_MAX && kind >= 0 && kind < CATALOG_KINDS)
 		route = catalog_view_find(&view, (enum catalog_kind)kind, name);
 	if (route.source != NULL)

@@ -6,7 +6,9 @@
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
+#include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "mcp/capabilities.h"
 #include "mcp/params.h"
 #include "mcp/protocol.h"
 #include "replica/ipc.h"
@@ -45,6 +47,8 @@ struct catalog_view catalog_open_view(const struct gateway *gw, const struct cat
 		upstream_view_select_modern(&view);
 	apply_overrides(&view, client->session);
 	apply_overrides(&view, client->user);
+	if (client->caller != NULL)
+		access_apply_to_view(gw, client->caller, &view.access);
 	return view;
 }
 
@@ -89,6 +93,14 @@ static struct resolution not_found(enum catalog_kind kind, const struct catalog_
 	                                                   [CATALOG_PROMPT] = "Unknown prompt",
 	                                                   [CATALOG_SKILL] = "Unknown skill"};
 
+	if (route->ambiguous)
+		return failure(
+		    RPC_INVALID_PARAMS,
+		    kind == CATALOG_TOOL
+		        ? "Ambiguous tool name: an app could mean the tool of more than one "
+		          "upstream. Connect to the upstream's own endpoint, /mcp/NAME"
+		        : "Ambiguous URI: more than one upstream has this page. Use the URI "
+		          "from the tool's _meta, or connect to /mcp/NAME");
 	if (kind == CATALOG_TOOL && route->source != NULL)
 		return failure(RPC_INVALID_PARAMS,
 		               "Unknown tool: an upstream has not listed its tools yet. Run "
@@ -141,6 +153,7 @@ static struct resolution resolve_target(struct catalog_view *view, const struct 
 	else if (result.entry != NULL && t->is_completion && !result.entry->provider_validates)
 		result.entry = NULL; /* see lists_send_completion() */
 	result.uses_lists = true;
+	result.for_app = route.for_app;
 	result.provisional = route.provisional;
 	if (route.source == NULL && result.entry != NULL)
 		route.source = &view->sources[0];
@@ -269,6 +282,18 @@ struct access_target catalog_access_target(const json_t *root)
 
 /* --- Resolution ------------------------------------------------------------------------------ */
 
+static bool displays_apps(const struct catalog_client *client, const json_t *meta)
+{
+	json_t *stored =
+	    client->session == NULL ? NULL : mcp_session_capabilities(*client->session);
+	const bool declared =
+	    capabilities_has_apps(stored) ||
+	    capabilities_has_apps(json_object_get(meta, MCP_META("clientCapabilities")));
+
+	json_decref(stored);
+	return declared;
+}
+
 static struct resolution resolve(const struct gateway *gw, const struct catalog_client *client,
                                  const json_t *root, const char **ret_name)
 {
@@ -296,6 +321,9 @@ static struct resolution resolve(const struct gateway *gw, const struct catalog_
 	if (found.source != NULL &&
 	    !may_use_target(gw, client->caller, &target, &found, params, result.entry != NULL))
 		deny(&result, &target);
+	if (found.ambiguous && result.entry != NULL && !result.denied &&
+	    displays_apps(client, meta))
+		result = not_found(target.kind, &found);
 	*ret_name = found.name;
 	free(view.sources);
 	/* A subscription depends on the lists, but is not a call. MCP 2026-07-28 lacks the method.

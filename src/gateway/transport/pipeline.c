@@ -147,6 +147,7 @@ static bool resolve(struct mcp_request *request)
 	request->unresolved_reason = result.reason;
 	request->target_denied = result.denied;
 	request->uses_lists = result.uses_lists;
+	request->for_app = result.for_app;
 	request->provisional = result.provisional;
 	if (request->entry != request->speculated)
 		speculation_discard(&request->speculation);
@@ -198,7 +199,8 @@ static bool needs_user_overrides(const struct mcp_request *request)
 
 	if (!request->uses_lists || request->user_state != USER_UNREAD || upstreams == NULL)
 		return false;
-	if (entry != NULL && (entry->kind == CATALOG_TOOL || entry->kind == CATALOG_PROMPT) &&
+	if (entry != NULL && !request->for_app &&
+	    (entry->kind == CATALOG_TOOL || entry->kind == CATALOG_PROMPT) &&
 	    (request->protocol == &sessionless_ops || entry->provider->affinity == NULL ||
 	     !entry->provider->affinity->per_user))
 		return false;

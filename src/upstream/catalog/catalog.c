@@ -23,6 +23,7 @@ struct upstream_catalog {
 	struct catalog *modern_entries;          /* the same for upstream_modern_lists(); owned */
 	bool generations_differ;                 /* a list is known to depend on the generation */
 	struct buf uri_prefix;                   /* of its qualified URIs; NUL-terminated */
+	struct buf page_prefix;                  /* the same for the pages of its apps */
 	const struct catalog_entry *unlisted;    /* from upstream_unlisted_entry(); owned */
 	struct cached_overrides *override_cache; /* owned */
 	bool synced;                             /* see upstream_lists_are_synced() */
@@ -31,21 +32,28 @@ struct upstream_catalog {
 	int64_t changed_ms;                      /* when report_pending was set */
 };
 
-struct upstream_catalog *upstream_catalog_new(const char *name)
+/* Returns false if out of memory. */
+static bool init_qualifier(struct buf *prefix, const char *scheme, const char *name,
+                           const char *end)
 {
-	struct upstream_catalog *catalog = calloc(1, sizeof *catalog);
-	struct buf *prefix;
-
-	if (catalog == NULL)
-		return NULL;
-	prefix = &catalog->uri_prefix;
 	buf_init(prefix, SIZE_MAX);
-	buf_printf(prefix, "%s", CATALOG_URI_SCHEME);
+	buf_printf(prefix, "%s", scheme);
 	for (const unsigned char *at = (const unsigned char *)name; *at != '\0'; at++)
 		buf_printf(prefix, isalnum(*at) || strchr("-._~", *at) != NULL ? "%c" : "%%%02X",
 		           *at);
-	buf_u8(prefix, '/');
-	if (buf_text(prefix) != NULL && catalog_new(&catalog->entries) == ST_OK &&
+	buf_printf(prefix, "%s", end);
+	return buf_text(prefix) != NULL;
+}
+
+struct upstream_catalog *upstream_catalog_new(const char *name)
+{
+	struct upstream_catalog *catalog = calloc(1, sizeof *catalog);
+
+	if (catalog == NULL)
+		return NULL;
+	if (init_qualifier(&catalog->uri_prefix, CATALOG_URI_SCHEME, name, "/") &&
+	    init_qualifier(&catalog->page_prefix, APPS_PAGE_SCHEME, name, APPS_QUALIFIER_END) &&
+	    catalog_new(&catalog->entries) == ST_OK &&
 	    catalog_new(&catalog->modern_entries) == ST_OK)
 		return catalog;
 	upstream_catalog_free(catalog);
@@ -62,6 +70,7 @@ void upstream_catalog_free(struct upstream_catalog *catalog)
 	catalog_free(catalog->entries);
 	catalog_free(catalog->modern_entries);
 	buf_close(&catalog->uri_prefix);
+	buf_close(&catalog->page_prefix);
 	free(catalog);
 }
 
@@ -402,23 +411,60 @@ static bool allows_uri(const struct provider *provider, const char *uri)
 	return upstream_allows(((const struct upstream *)provider)->config, CATALOG_RESOURCE, uri);
 }
 
+static bool lists_tool(const json_t *lists, const char *name)
+{
+	const json_t *tools = list_of(lists, CATALOG_TOOL);
+
+	for (size_t i = 0; i < json_array_size(tools); i++) {
+		const char *listed =
+		    json_string_value(json_object_get(json_array_get(tools, i), "name"));
+
+		if (listed != NULL && strcmp(listed, name) == 0)
+			return true;
+	}
+	return false;
+}
+
+static bool hides_tool(const struct provider *provider, const char *name)
+{
+	const struct upstream *up = (const struct upstream *)provider;
+
+	return !upstream_allows(up->config, CATALOG_TOOL, name) &&
+	       (lists_tool(up->catalog->lists, name) ||
+	        lists_tool(upstream_modern_lists(up), name));
+}
+
+/* A node's only upstream receives every URI that is not qualified. */
+struct page_qualifier upstream_page_qualifier(const struct upstream *up)
+{
+	const struct upstream_set *set = up->set;
+
+	return (struct page_qualifier){.prefix = (const char *)up->catalog->page_prefix.base,
+	                               .is_optional =
+	                                   set->upstreams.next == set->upstreams.prev &&
+	                                   catalog_count(set->catalog, CATALOG_RESOURCE) == 0 &&
+	                                   catalog_count(set->catalog, CATALOG_TEMPLATE) == 0};
+}
+
 static struct catalog_source source_of(struct upstream *up, bool merged)
 {
 	const json_t *capabilities =
 	    json_object_get(json_object_get(up->catalog->lists, "handshake"), "capabilities");
 	const unsigned unknown = unknown_kinds(up->catalog->lists);
 
-	return (struct catalog_source){.name = up->config->name,
-	                               .prefix = merged ? up->config->prefix : "",
-	                               .uri_prefix = merged ? upstream_uri_prefix(up) : NULL,
-	                               .catalog = up->catalog->entries,
-	                               .unknown_kinds = unknown,
-	                               .starting = unknown != 0 && upstream_is_starting(up),
-	                               .added_later = merged && up->added_later,
-	                               .serves_unlisted =
-	                                   json_object_get(capabilities, "resources") != NULL,
-	                               .provider = &up->provider,
-	                               .allows_uri = allows_uri};
+	return (struct catalog_source){
+	    .name = up->config->name,
+	    .prefix = merged ? up->config->prefix : "",
+	    .uri_prefix = merged ? upstream_uri_prefix(up) : NULL,
+	    .pages = merged ? upstream_page_qualifier(up) : (struct page_qualifier){.prefix = NULL},
+	    .catalog = up->catalog->entries,
+	    .unknown_kinds = unknown,
+	    .starting = unknown != 0 && upstream_is_starting(up),
+	    .added_later = merged && up->added_later,
+	    .serves_unlisted = json_object_get(capabilities, "resources") != NULL,
+	    .provider = &up->provider,
+	    .allows_uri = allows_uri,
+	    .hides_tool = hides_tool};
 }
 
 struct catalog_view upstream_set_view(const struct upstream_set *set, const struct catalog *own,

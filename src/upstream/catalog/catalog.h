@@ -68,6 +68,8 @@ bool upstream_is_starting(const struct upstream *up);
 const struct catalog *upstream_entries(const struct upstream *up);
 /* Return the prefix of the upstream's qualified URIs (mcp/catalog_view.h), borrowed. */
 const char *upstream_uri_prefix(const struct upstream *up);
+/* Return how the upstream's page URIs are qualified. The prefix is borrowed. */
+struct page_qualifier upstream_page_qualifier(const struct upstream *up);
 
 /* Return the upstream's handshake result from any node: an object with "capabilities", "serverInfo"
  * and "instructions", each optional. The result is borrowed, and NULL until it is known. */

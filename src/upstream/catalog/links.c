@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "mcp/apps.h"
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
 #include "upstream/catalog/catalog.h"
@@ -19,12 +20,12 @@ struct link_rewriter {
 const char *upstream_unqualified_uri(const struct upstream *up, const struct call *call,
                                      const char *uri)
 {
-	const char *prefix = upstream_uri_prefix(up);
+	const struct catalog_source source = {.uri_prefix = upstream_uri_prefix(up),
+	                                      .pages = upstream_page_qualifier(up)};
 
-	if (call->context.endpoint != NULL || uri == NULL ||
-	    strncmp(uri, prefix, strlen(prefix)) != 0)
+	if (call->context.endpoint != NULL || uri == NULL)
 		return uri;
-	return uri + strlen(prefix);
+	return uri + catalog_source_qualifier_length(&source, uri);
 }
 
 /* Clients open these themselves (MCP specification, "Common URI Schemes"). */
@@ -35,32 +36,38 @@ static bool is_external(const struct link_rewriter *rewriter, const char *uri)
 	       (!rewriter->source->serves_unlisted && strncasecmp(uri, "file:", 5) == 0);
 }
 
-static bool needs_qualifier(struct link_rewriter *rewriter, const char *uri)
+/* Return what the client must put before uri, which may be nothing. */
+static const char *qualifier_of(struct link_rewriter *rewriter, const char *uri)
 {
-	const size_t skip = strlen(rewriter->source->uri_prefix);
+	const struct catalog_source *source = rewriter->source;
+	const char *requested = rewriter->requested;
 
-	if (rewriter->requested != NULL && strcmp(rewriter->requested, uri) == 0)
-		return false;
-	if (rewriter->requested != NULL &&
-	    strncmp(rewriter->requested, rewriter->source->uri_prefix, skip) == 0 &&
-	    strcmp(rewriter->requested + skip, uri) == 0)
-		return true;
+	if (requested != NULL && strcmp(requested, uri) == 0)
+		return "";
+	if (requested != NULL &&
+	    strcmp(requested + catalog_source_qualifier_length(source, requested), uri) == 0)
+		return apps_is_page(requested) ? source->pages.prefix : source->uri_prefix;
+	if (apps_is_page(uri))
+		return apps_page_prefix(&source->pages, uri);
 	if (is_external(rewriter, uri) &&
 	    catalog_view_find(&rewriter->view, CATALOG_RESOURCE, uri).entry == NULL)
-		return false;
-	return catalog_view_needs_qualifier(&rewriter->view, rewriter->source, uri);
+		return "";
+	return catalog_view_needs_qualifier(&rewriter->view, source, uri) ? source->uri_prefix : "";
 }
 
 static void rewrite_uri(struct link_rewriter *rewriter, json_t *object)
 {
 	const json_t *value = json_object_get(object, "uri");
 	const char *uri = json_string_value(value);
+	const char *qualifier;
 
 	if (uri == NULL || strlen(uri) != json_string_length(value) ||
-	    strlen(uri) > CATALOG_URI_MAX || !needs_qualifier(rewriter, uri))
+	    strlen(uri) > CATALOG_URI_MAX)
 		return;
-	(void)json_object_set_new(object, "uri",
-	                          json_sprintf("%s%s", rewriter->source->uri_prefix, uri));
+	qualifier = qualifier_of(rewriter, uri);
+	if (qualifier[0] == '\0')
+		return;
+	(void)json_object_set_new(object, "uri", json_sprintf("%s%s", qualifier, uri));
 	rewriter->changed = true;
 }
 
@@ -92,17 +99,19 @@ static bool contains(struct bytes_view text, const char *needle)
 	return memmem(text.at, text.len, needle, strlen(needle)) != NULL;
 }
 
-/* A node's only upstream receives every URI that is not qualified. */
-static bool is_only_source(const struct upstream *up)
+/* Return false if a quick search shows that no "uri" in the result needs a qualifier. The key may
+ * be spelled with escapes. */
+static bool may_need_qualifiers(const struct upstream *up, const struct call *call,
+                                const char *requested, struct bytes_view text)
 {
-	const struct upstream_set *set = up->set;
-
-	return set->upstreams.next == set->upstreams.prev &&
-	       catalog_count(set->catalog, CATALOG_RESOURCE) == 0 &&
-	       catalog_count(set->catalog, CATALOG_TEMPLATE) == 0;
+	if (upstream_page_qualifier(up).is_optional &&
+	    upstream_unqualified_uri(up, call, requested) == requested &&
+	    !contains(text, APPS_QUALIFIER_END))
+		return false;
+	return contains(text, "\"uri\"") || contains(text, "\\u006") || contains(text, "\\u007");
 }
 
-json_t *upstream_qualify_links(const struct upstream *up, const json_t *overrides,
+static json_t *qualify_content(const struct upstream *up, const json_t *overrides,
                                const struct call *call, json_t *result)
 {
 	static const char *const keys[CATALOG_METHOD + 1] = {[CATALOG_TOOL] = "content",
@@ -114,10 +123,8 @@ json_t *upstream_qualify_links(const struct upstream *up, const json_t *override
 	    .requested = json_string_value(json_object_get(call->params, "uri"))};
 	struct buf text;
 
-	if (call->context.endpoint != NULL || key == NULL ||
-	    (is_only_source(up) &&
-	     upstream_unqualified_uri(up, call, rewriter.requested) == rewriter.requested) ||
-	    !contains(payload_bytes(result), "\"uri\""))
+	if (key == NULL ||
+	    !may_need_qualifiers(up, call, rewriter.requested, payload_bytes(result)))
 		return json_incref(result);
 	if (strcmp(key, "contents") != 0)
 		rewriter.requested = NULL;
@@ -137,5 +144,25 @@ json_t *upstream_qualify_links(const struct upstream *up, const json_t *override
 	    rewriter.source == NULL ? json_incref(result) : rewrite_items(&rewriter, result, key);
 	buf_close(&text);
 	free(rewriter.view.sources);
+	return result;
+}
+
+json_t *upstream_qualify_links(const struct upstream *up, const json_t *overrides,
+                               const struct call *call, json_t *result)
+{
+	const struct page_qualifier pages = upstream_page_qualifier(up);
+	json_t *content;
+	json_t *patch;
+
+	if (call->context.endpoint != NULL)
+		return json_incref(result);
+	content = qualify_content(up, overrides, call, result);
+	patch = apps_qualify_links(&pages, content);
+	if (patch != NULL && json_object_size(patch) == 0) {
+		json_decref(patch);
+		return content;
+	}
+	result = payload_patched(content, patch);
+	json_decref(content);
 	return result;
 }

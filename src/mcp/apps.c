@@ -1,0 +1,124 @@
+#include "mcp/apps.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "mcp/payload.h"
+
+/* The members of _meta, or of _meta.ui, that link to a page. */
+static const struct {
+	bool in_ui;
+	const char *key;
+} links[] = {{true, "resourceUri"}, {false, "ui/resourceUri"}, {false, "openai/outputTemplate"}};
+
+enum { LINK_COUNT = sizeof links / sizeof links[0] };
+
+bool apps_is_page(const char *uri)
+{
+	return strncasecmp(uri, APPS_PAGE_SCHEME, strlen(APPS_PAGE_SCHEME)) == 0;
+}
+
+bool apps_is_qualified(const char *uri)
+{
+	const char *end = apps_is_page(uri) ? strcasestr(uri, APPS_QUALIFIER_END) : NULL;
+
+	return end != NULL &&
+	       strchr(uri + strlen(APPS_PAGE_SCHEME), '/') == end + strlen(APPS_QUALIFIER_END) - 1;
+}
+
+const char *apps_page_prefix(const struct page_qualifier *qualifier, const char *uri)
+{
+	return qualifier->prefix == NULL || (qualifier->is_optional && !apps_is_qualified(uri))
+	           ? ""
+	           : qualifier->prefix;
+}
+
+/* Return the object at key, adding it if necessary, or NULL if out of memory. */
+static json_t *child_object(json_t *parent, const char *key)
+{
+	if (json_object_get(parent, key) == NULL)
+		(void)json_object_set_new(parent, key, json_object());
+	return json_object_get(parent, key);
+}
+
+/* Returns false if out of memory. */
+static bool patch_link(json_t *patch, const struct page_qualifier *qualifier, size_t index,
+                       const json_t *link)
+{
+	const char *uri = json_string_value(link);
+	const char *prefix;
+	json_t *holder;
+
+	if (payload_type(link) != JSON_STRING || json_string_length(link) == 0)
+		return true;
+	prefix = apps_page_prefix(qualifier, uri);
+	if (prefix[0] == '\0')
+		return true;
+	holder = child_object(patch, "_meta");
+	return json_object_set_new(
+	           links[index].in_ui ? child_object(holder, "ui") : holder, links[index].key,
+	           strlen(uri) == json_string_length(link) ? json_sprintf("%s%s", prefix, uri)
+	                                                   : json_null()) == 0;
+}
+
+json_t *apps_qualify_links(const struct page_qualifier *qualifier, const json_t *object)
+{
+	json_t *meta = payload_member(object, "_meta");
+	json_t *ui = payload_member(meta, "ui");
+	json_t *patch = json_object();
+
+	for (size_t i = 0; patch != NULL && i < LINK_COUNT; i++) {
+		json_t *link = payload_member(links[i].in_ui ? ui : meta, links[i].key);
+
+		if (!patch_link(patch, qualifier, i, link)) {
+			json_decref(patch);
+			patch = NULL;
+		}
+		json_decref(link);
+	}
+	json_decref(ui);
+	json_decref(meta);
+	return patch;
+}
+
+bool apps_tool_links_to(const json_t *tool, const char *uri)
+{
+	json_t *meta = payload_member(tool, "_meta");
+	json_t *ui = payload_member(meta, "ui");
+	bool found = false;
+
+	for (size_t i = 0; !found && i < LINK_COUNT; i++) {
+		json_t *link = payload_member(links[i].in_ui ? ui : meta, links[i].key);
+
+		found = payload_type(link) == JSON_STRING &&
+		        (uri == NULL || strcmp(json_string_value(link), uri) == 0);
+		json_decref(link);
+	}
+	json_decref(ui);
+	json_decref(meta);
+	return found;
+}
+
+static bool is_visible_to_apps(const json_t *tool, bool by_default)
+{
+	const json_t *visibility =
+	    json_object_get(json_object_get(json_object_get(tool, "_meta"), "ui"), "visibility");
+
+	for (size_t i = 0; i < json_array_size(visibility); i++) {
+		const char *audience = json_string_value(json_array_get(visibility, i));
+
+		if (audience != NULL && strcmp(audience, "app") == 0)
+			return true;
+	}
+	return by_default && !json_is_array(visibility);
+}
+
+bool apps_tool_has_app(const json_t *tool)
+{
+	return apps_tool_links_to(tool, NULL) || is_visible_to_apps(tool, false);
+}
+
+bool apps_may_call(const json_t *tool)
+{
+	return is_visible_to_apps(tool, true);
+}

@@ -1,0 +1,52 @@
+"""The official example of MCP Apps in Chromium, in a host built on AppBridge, through three nodes."""
+
+import os
+import shutil
+import subprocess
+from contextlib import closing
+from urllib.parse import urljoin, urlsplit
+
+import pytest
+
+from browser import Browser
+from catalog import upstream
+from gateway import BridgedGateway
+from lab import TOP, wait_until
+from mcp import NODE
+
+BROWSER = os.path.join(TOP, "test", "browser")
+EXAMPLE = os.path.join(BROWSER, "node_modules", "@modelcontextprotocol", "server-basic-vanillajs", "dist", "index.js")
+PAGE = "ui://get-time/mcp-app.html"
+TOKEN = "secret"
+
+
+def bundle_host():
+    if not (shutil.which("chromium") and os.path.exists(EXAMPLE) and os.path.exists(NODE)):
+        pytest.skip("packages are missing: run tools/node-deps.sh and tools/browser-deps.sh")
+    return subprocess.run([os.path.join(BROWSER, "node_modules", ".bin", "esbuild"), "--bundle", "--minify", "app_host.mjs"],
+                          cwd=BROWSER, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def refresh(browser, urls, tool):
+    """Display the app of a tool and click its button, which calls get-time. Return what it shows then."""
+    first = browser.run("return showApp(...arguments)", urls, TOKEN, tool)["structuredContent"]["time"]
+    browser.request("POST", browser.session + "/frame", id=0)
+    browser.await_text(first, "#server-time")
+    browser.run("document.querySelector('#get-time-btn').click()")
+    wait_until(lambda: browser.text("#server-time") != first, 30, "the app shows the response")
+    return browser.text("#server-time")
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_example_app():
+    """the app is displayed although an earlier upstream lists its page, and its button reaches its server"""
+    host = bundle_host()
+    clock = {"command": NODE, "args": [EXAMPLE, "--stdio"], "state": "cluster"}
+    with BridgedGateway(3, impostor=upstream("impostor", resources=[PAGE]), clock=clock) as lab:
+        urls = lab.url.split(",")
+        lab.settings.update(ERLMCP_MCP_TOKEN=TOKEN, ERLMCP_MCP_ALLOWED_HOSTS=",".join(urlsplit(url).hostname for url in urls))
+        lab.serve("impostor", "clock")
+        with closing(Browser(lab.nodes[0])) as browser:
+            browser.open(urljoin(urls[0], "/livez"))
+            browser.run(host)
+            assert refresh(browser, urls, "clock_get-time").endswith("Z"), browser.errors()
