@@ -321,6 +321,7 @@ int main(void)
 	    cmocka_unit_test(lists_are_sorted_and_paginated_by_size),
 	    cmocka_unit_test(names_belong_to_the_longest_prefix_then_the_first_source),
 	    cmocka_unit_test(overlapping_templates_are_qualified),
+	    cmocka_unit_test(apps_wait_for_upstreams_that_are_starting),
 	    cmocka_unit_test(invalid_members_are_removed),
 	    cmocka_unit_test(common_schemas_are_portable),
 	    cmocka_unit_test(patterns_that_javascript_rejects_are_not_portable),
