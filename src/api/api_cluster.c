@@ -200,11 +200,14 @@ static const struct term *is_split(struct api_call *call, const json_t *status)
 
 static const struct term *get_upstream_config(struct api_call *call, const json_t *status)
 {
-	char text[4096]; /* its error is at most 400 bytes before escaping */
-	const size_t len =
-	    json_dumpb(json_object_get(status, "upstream_config"), text, sizeof text, JSON_COMPACT);
+	const json_t *config = json_object_get(status, "upstream_config");
+	const size_t len = json_dumpb(config, NULL, 0, JSON_COMPACT);
+	char *text = arena_alloc(&call->arena, len + 1);
 
-	return len > sizeof text ? NULL : ok_tuple(call, term_binary(&call->arena, text, len));
+	if (text == NULL)
+		return NULL;
+	(void)json_dumpb(config, text, len, JSON_COMPACT);
+	return ok_tuple(call, term_binary(&call->arena, text, len));
 }
 
 static const struct {

@@ -20,6 +20,20 @@ static bool glob_matches(const char *pattern, const char *name)
 	return strcmp(pattern, "*") == 0 || fnmatch(pattern, name, 0) == 0;
 }
 
+bool pattern_is_complete(const char *pattern)
+{
+	pattern += pattern[0] == '!';
+	if (pattern[0] == '\0' || pattern[0] == '!')
+		return false;
+	for (; *pattern != '\0'; pattern++) {
+		if (*pattern == '[' && strchr(pattern, ']') == NULL)
+			return false;
+		if (*pattern == '\\' && *++pattern == '\0')
+			return false;
+	}
+	return true;
+}
+
 bool patterns_match(const json_t *patterns, const char *name)
 {
 	bool has_positive = false;

@@ -8,6 +8,10 @@
 
 #include <jansson.h>
 
+/* Return whether a pattern is well-formed. fnmatch() takes an unclosed bracket literally and lets a
+ * final backslash match nothing, which would silently disable an exclusion. */
+bool pattern_is_complete(const char *pattern);
+
 /* Match name against a list of patterns. A pattern that starts with "!" excludes names, and a list
  * of only such patterns matches all other names. An empty or NULL list matches nothing. */
 bool patterns_match(const json_t *patterns, const char *name);

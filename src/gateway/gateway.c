@@ -87,7 +87,7 @@ void gateway_free(struct gateway *gw)
 	free(gw->admin_tools);
 	auth_state_free(gw->auth);
 	digest_key_free(gw->digest_key_loader);
-	free(gw->upstream_config);
+	upstream_config_free_watch(gw->upstream_config);
 	erlang_registry_free(gw);
 	free(gw->transport);
 	free(gw->listeners);
@@ -109,6 +109,12 @@ static void record_file_change(void *arg, const char *action, const char *detail
 	                                                 .action = action,
 	                                                 .via = "file",
 	                                                 .detail = detail});
+}
+
+static void on_tool_set_changed(void *arg, const char *action, const char *name)
+{
+	record_file_change(arg, action, name);
+	catalog_change_notify_all_lists(arg, name);
 }
 
 static void record_loaded_rules(struct gateway *gw)
@@ -231,6 +237,7 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	const struct upstream_set_ops ops = {.arg = gw,
 	                                     .log = on_upstream_log,
 	                                     .on_config_changed = record_file_change,
+	                                     .on_tool_set_changed = on_tool_set_changed,
 	                                     .on_list_changed = on_upstream_list_changed,
 	                                     .on_notification = on_upstream_notification,
 	                                     .poll_cluster = on_upstream_sync,
@@ -289,7 +296,7 @@ static void gateway_tick(void *arg)
 	listeners_tick(gw);
 	if (access_tick(gw)) {
 		record_loaded_rules(gw);
-		catalog_change_notify_all_lists(gw);
+		catalog_change_notify_all_lists(gw, NULL);
 	}
 	access_query_tick(gw);
 	erlang_registry_tick(gw);

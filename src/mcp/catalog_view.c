@@ -3,8 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/patterns.h"
+#include "mcp/definition.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/payload.h"
+#include "mcp/selection.h"
 
 enum { RESOURCE_KINDS = 1U << CATALOG_RESOURCE | 1U << CATALOG_TEMPLATE };
 
@@ -21,9 +24,17 @@ static bool is_overridden(const struct catalog_source *s, enum catalog_kind kind
 	       NULL;
 }
 
+static bool hides_name(const struct catalog_source *s, enum catalog_kind kind, const char *name)
+{
+	return (kind == CATALOG_TOOL || kind == CATALOG_PROMPT) &&
+	       !selection_includes(s->selection, kind, s->prefix, name);
+}
+
 static const struct catalog_entry *source_find(const struct catalog_source *s,
                                                enum catalog_kind kind, const char *name)
 {
+	if (hides_name(s, kind, name))
+		return NULL;
 	return catalog_find(is_overridden(s, kind, name) ? s->overrides : s->catalog, kind, name);
 }
 
@@ -32,14 +43,39 @@ static const struct catalog_entry *source_next(const struct catalog_source *s,
                                                enum catalog_kind kind, size_t *position)
 {
 	const size_t n = catalog_count(s->catalog, kind);
+	const struct catalog_entry *entry;
 
 	while (*position < n) {
-		const struct catalog_entry *entry = catalog_at(s->catalog, kind, (*position)++);
-
-		if (!is_overridden(s, kind, entry->name))
+		entry = catalog_at(s->catalog, kind, (*position)++);
+		if (!is_overridden(s, kind, entry->name) && !hides_name(s, kind, entry->name))
 			return entry;
 	}
-	return s->overrides == NULL ? NULL : catalog_at(s->overrides, kind, (*position)++ - n);
+	do
+		entry =
+		    s->overrides == NULL ? NULL : catalog_at(s->overrides, kind, (*position)++ - n);
+	while (entry != NULL && hides_name(s, kind, entry->name));
+	return entry;
+}
+
+static bool is_page_of_selected_tool(const struct catalog_source *s, const char *uri)
+{
+	const struct catalog_entry *tool;
+	size_t position = 0;
+
+	while ((tool = source_next(s, CATALOG_TOOL, &position)) != NULL) {
+		if (tool->has_app && apps_tool_links_to(tool->definition, uri))
+			return true;
+	}
+	return false;
+}
+
+bool catalog_source_selects(const struct catalog_source *source, enum catalog_kind kind,
+                            const char *name)
+{
+	return selection_includes(source->selection, kind, source->prefix, name) ||
+	       (kind == CATALOG_RESOURCE && apps_is_page(name) &&
+	        is_page_of_selected_tool(source, name) &&
+	        patterns_find_exclusion(selection_patterns(source->selection, kind), name) == NULL);
 }
 
 static bool source_allows(const struct catalog_source *s, const char *uri)
@@ -152,16 +188,17 @@ static bool source_has_apps(struct catalog_view *view, const struct catalog_sour
 static enum claim claim_tool(struct catalog_view *view, struct catalog_route *route)
 {
 	const struct catalog_source *s = route->source;
+	bool filtered;
 
 	route->entry = source_find(s, CATALOG_TOOL, route->name);
 	if (route->entry != NULL)
 		return apps_may_call(route->entry->definition) && source_has_apps(view, s)
 		           ? CLAIM_SERVED
 		           : CLAIM_NONE;
-	return s->hides_tool != NULL && s->hides_tool(s->provider, route->name) &&
-	               source_has_apps(view, s)
-	           ? CLAIM_FILTERED
-	           : CLAIM_NONE;
+	filtered = catalog_find(s->catalog, CATALOG_TOOL, route->name) != NULL
+	               ? hides_name(s, CATALOG_TOOL, route->name)
+	               : s->hides_tool != NULL && s->hides_tool(s->provider, route->name);
+	return filtered && source_has_apps(view, s) ? CLAIM_FILTERED : CLAIM_NONE;
 }
 
 static enum claim claim_page(struct catalog_view *view, struct catalog_route *route)
@@ -232,19 +269,41 @@ static size_t name_rank(const struct catalog_source *s)
 	return s->name == NULL ? SIZE_MAX : strlen(s->prefix);
 }
 
+static struct catalog_route find_renamed(const struct catalog_view *view, enum catalog_kind kind,
+                                         const char *name)
+{
+	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
+		const char *original = selection_original_name(s->selection, kind, name);
+		const struct catalog_entry *entry =
+		    original == NULL ? NULL : source_find(s, kind, original);
+
+		if (entry != NULL || (original != NULL && (s->unknown_kinds & 1U << kind) != 0))
+			return (struct catalog_route){.source = s,
+			                              .entry = entry,
+			                              .name = original,
+			                              .provisional = entry == NULL && s->starting};
+	}
+	return (struct catalog_route){.name = name};
+}
+
 /* An upstream whose list is unknown reserves the names with its prefix. Otherwise an upstream with
  * a shorter prefix would receive its calls while it is starting or down. */
 static struct catalog_route find_name(const struct catalog_view *view, enum catalog_kind kind,
                                       const char *name)
 {
-	struct catalog_route best = {.name = name};
+	struct catalog_route best = find_renamed(view, kind, name);
 
+	if (best.source != NULL)
+		return best;
 	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
 		const bool tied = best.source != NULL && name_rank(s) == name_rank(best.source);
 		const struct catalog_entry *entry;
 
 		if (!starts_with(name, s->prefix) || (tied && best.entry != NULL) ||
 		    (best.source != NULL && name_rank(s) < name_rank(best.source)))
+			continue;
+		if (hides_name(s, kind, name + strlen(s->prefix)) ||
+		    selection_new_name(s->selection, kind, name + strlen(s->prefix)) != NULL)
 			continue;
 		entry = source_find(s, kind, name + strlen(s->prefix));
 		if (entry == NULL && (s->unknown_kinds & 1U << kind) == 0)
@@ -268,6 +327,12 @@ static struct catalog_route find_tool(struct catalog_view *view, const char *nam
 	else if (route.entry != NULL && route.name == name)
 		route.ambiguous =
 		    find_claimants(view, CATALOG_TOOL, name, route.source).allowed > 0;
+	else if (route.entry != NULL &&
+	         selection_new_name(route.source->selection, CATALOG_TOOL, route.name) != NULL)
+		route.ambiguous =
+		    find_claimants(view, CATALOG_TOOL, name,
+		                   strcmp(route.name, name) == 0 ? route.source : NULL)
+		        .allowed > 0;
 	return route;
 }
 
@@ -344,12 +409,27 @@ static struct catalog_route find_uri(struct catalog_view *view, enum catalog_kin
 	return route;
 }
 
+/* The values that complete a template could name excluded resources. */
+static bool is_selected_route(const struct catalog_route *route, enum catalog_kind kind)
+{
+	return catalog_source_selects(route->source, kind, route->name) &&
+	       (kind != CATALOG_TEMPLATE ||
+	        patterns_find_exclusion(selection_patterns(route->source->selection, kind), NULL) ==
+	            NULL);
+}
+
 struct catalog_route catalog_view_find(struct catalog_view *view, enum catalog_kind kind,
                                        const char *name)
 {
+	struct catalog_route route;
+
 	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE)
-		return find_uri(view, kind, name);
-	return kind == CATALOG_TOOL ? find_tool(view, name) : find_name(view, kind, name);
+		route = find_uri(view, kind, name);
+	else
+		route = kind == CATALOG_TOOL ? find_tool(view, name) : find_name(view, kind, name);
+	if (route.source == NULL || is_selected_route(&route, kind))
+		return route;
+	return (struct catalog_route){.name = name, .provisional = route.provisional};
 }
 
 bool catalog_view_needs_qualifier(struct catalog_view *view, const struct catalog_source *source,
@@ -439,8 +519,16 @@ static void place_item(struct catalog_view *view, struct catalog_item *item, str
 {
 	const enum catalog_kind kind = item->entry->kind;
 	const struct catalog_source *s = item->source;
-	const struct catalog_source *owner;
+	const char *renamed = selection_new_name(s->selection, kind, item->entry->name);
+	struct catalog_route owner;
 
+	item->name = renamed == NULL ? item->entry->name : renamed;
+	if (!catalog_source_selects(s, kind, item->entry->name))
+		return;
+	if (renamed != NULL) { /* the configuration has no two equal names */
+		item->prefix = "";
+		return;
+	}
 	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE) {
 		item->prefix = "";
 		if (s->uri_prefix == NULL)
@@ -456,9 +544,14 @@ static void place_item(struct catalog_view *view, struct catalog_item *item, str
 	}
 	buf_reset(scratch);
 	buf_printf(scratch, "%s%s", s->prefix, item->entry->name);
-	owner = buf_text(scratch) == NULL ? s : find_name(view, kind, buf_text(scratch)).source;
-	item->prefix = owner == s ? s->prefix : NULL;
-	item->rival = owner == s ? NULL : owner;
+	item->prefix = s->prefix;
+	if (buf_text(scratch) == NULL)
+		return;
+	owner = find_name(view, kind, buf_text(scratch));
+	if (owner.entry != item->entry) {
+		item->prefix = NULL;
+		item->rival = owner.source;
+	}
 }
 
 enum status catalog_view_items(struct catalog_view *view, enum catalog_kind kind,
@@ -519,7 +612,23 @@ static int compare_items(const void *left, const void *right)
 	const struct catalog_item *a = left;
 	const struct catalog_item *b = right;
 
-	return compare_joined(a->prefix, a->entry->name, b->prefix, b->entry->name);
+	return compare_joined(a->prefix, a->name, b->prefix, b->name);
+}
+
+static void put_overridden_tool(struct buf *b, const struct catalog_item *item, json_t *override,
+                                bool has_session)
+{
+	json_t *original = has_session ? definition_for_session_clients(item->entry->definition)
+	                               : json_incref(item->entry->definition);
+	json_t *tool = json_copy(original);
+
+	if (json_object_update(tool, override) == 0 &&
+	    json_object_set_new(tool, "name", json_sprintf("%s%s", item->prefix, item->name)) == 0)
+		rpc_put_value(b, tool);
+	else
+		b->st = ST_NOMEM;
+	json_decref(tool);
+	json_decref(original);
 }
 
 static void put_item(struct buf *b, const struct catalog_item *item, bool has_session)
@@ -527,7 +636,13 @@ static void put_item(struct buf *b, const struct catalog_item *item, bool has_se
 	const struct catalog_text *text = has_session && item->entry->session_text.json.len > 0
 	                                      ? &item->entry->session_text
 	                                      : &item->entry->text;
+	json_t *override =
+	    selection_override(item->source->selection, item->entry->kind, item->entry->name);
 
+	if (override != NULL) {
+		put_overridden_tool(b, item, override, has_session);
+		return;
+	}
 	buf_bytes(b, text->json.base, text->name_offset);
 	buf_bytes(b, item->prefix, strlen(item->prefix));
 	buf_bytes(b, text->json.base + text->name_offset, text->json.len - text->name_offset);
@@ -553,7 +668,7 @@ static void qualify_tool_links(struct buf *b, size_t start, const struct catalog
 
 static void put_cursor(struct buf *b, const struct catalog_item *last)
 {
-	json_t *cursor = json_sprintf("%s%s%s", cursor_prefix, last->prefix, last->entry->name);
+	json_t *cursor = json_sprintf("%s%s%s", cursor_prefix, last->prefix, last->name);
 
 	buf_printf(b, ",\"nextCursor\":");
 	if (cursor == NULL)
@@ -578,7 +693,7 @@ enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind,
 	cursor = cursor == NULL ? "" : cursor + strlen(cursor_prefix);
 	for (size_t i = 0; i < n; i++) {
 		if (items[i].prefix != NULL &&
-		    compare_joined(items[i].prefix, items[i].entry->name, cursor, "") > 0 &&
+		    compare_joined(items[i].prefix, items[i].name, cursor, "") > 0 &&
 		    (view->is_listed == NULL ||
 		     view->is_listed(view->is_listed_arg, items[i].source, items[i].entry)))
 			items[visible++] = items[i];

@@ -10,7 +10,10 @@
  *     reached through a qualified URI, erlmcp://UPSTREAM/URI.
  *   - The pages of MCP Apps are always qualified (mcp/apps.h), so that no change to any catalog can
  *     redirect them. An app itself uses its server's own names and URIs. Those are accepted if the
- *     app can only have come from one source. */
+ *     app can only have come from one source.
+ *   - In a tool set, only selected tools and prompts have a name, and a renamed tool takes
+ *     precedence. A URI has the same source whether or not it is selected, so that a link never
+ *     leads to another upstream. */
 #ifndef MCP_CATALOG_VIEW_H
 #define MCP_CATALOG_VIEW_H
 
@@ -48,6 +51,7 @@ struct catalog_source {
 	bool added_later;          /* lists do not wait for it; clients get list_changed instead */
 	bool serves_unlisted;      /* it may serve resources that are not in its lists */
 	struct provider *provider; /* the upstream, or NULL */
+	const json_t *selection;   /* NULL unless the view is a tool set's; see mcp/selection.h */
 	/* Return whether clients may access the resource uri. NULL allows all. */
 	bool (*allows_uri)(const struct provider *provider, const char *uri);
 	/* Return whether the upstream has a tool that is filtered out of catalog. May be NULL. */
@@ -105,6 +109,11 @@ struct catalog_route {
 struct catalog_route catalog_view_find(struct catalog_view *view, enum catalog_kind kind,
                                        const char *name);
 
+/* Return whether the source's selection includes its entry with this name or URI. The page of a
+ * selected tool (MCP Apps) is selected unless a pattern excludes it. */
+bool catalog_source_selects(const struct catalog_source *source, enum catalog_kind kind,
+                            const char *name);
+
 /* Return whether a client must put source->uri_prefix before uri to reach source. */
 bool catalog_view_needs_qualifier(struct catalog_view *view, const struct catalog_source *source,
                                   const char *uri);
@@ -119,7 +128,8 @@ bool catalog_view_is_provisional(const struct catalog_view *view, enum catalog_k
 struct catalog_item {
 	const struct catalog_source *source;
 	const struct catalog_entry *entry;
-	const char *prefix; /* clients see this before entry->name; NULL if they cannot see it */
+	const char *prefix; /* clients see this before name; NULL if they cannot see the entry */
+	const char *name;   /* entry->name, unless a tool set renames it */
 	/* The source that takes precedence for this name or URI, or NULL if there is no conflict.
 	 */
 	const struct catalog_source *rival;

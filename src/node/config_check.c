@@ -142,6 +142,32 @@ static void check_upstream_entries(struct upstream_check *u)
 	json_decref(section);
 }
 
+static void check_tool_sets(const struct upstream_check *u)
+{
+	struct config_problems problems = u->problems;
+	char message[CONFIG_MESSAGE_MAX + CONFIG_LABEL_MAX];
+	char reason[UPSTREAM_REASON_MAX];
+	json_t *definition;
+	const char *name;
+
+	problems.suggestion = "see doc/guides/tool-sets.md";
+	json_object_foreach (upstream_check_tool_sets(u->set), name, definition) {
+		json_t *path;
+
+		if (upstream_check_tool_set(u->set, name, definition, reason) == ST_OK)
+			continue;
+		path = json_pack("[s, s]", "toolSets", name);
+		(void)snprintf(message, sizeof message, "tool set %.64s: %s", name, reason);
+		config_problems_add(&problems, PROBLEM_ERROR,
+		                    config_problems_locate(
+		                        &problems,
+		                        &(struct config_entry){.path = path, .value = definition},
+		                        reason),
+		                    message);
+		json_decref(path);
+	}
+}
+
 static bool has_error(const json_t *list, size_t from)
 {
 	while (from < json_array_size(list) && !config_problem_is_error(json_array_get(list, from)))
@@ -167,6 +193,8 @@ static void check_upstreams(json_t *list, const struct node_config *c)
 		check_upstream_entries(&u);
 	if (u.set == NULL || upstream_check_file(u.set, !has_error(list, before), message) != ST_OK)
 		config_problems_add_for_file(&u.problems, message);
+	if (u.set != NULL)
+		check_tool_sets(&u);
 	upstream_set_free(u.set);
 	json_decref(options.sandbox.protected_paths);
 	json_decref(u.logged);

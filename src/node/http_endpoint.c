@@ -156,6 +156,16 @@ static void on_drain_status(struct node *n, const uint8_t *bytes, size_t len)
 	node_on_drain_status(n, &status);
 }
 
+static void on_upstream_config(struct node *n, uint32_t page, const uint8_t *bytes, size_t len)
+{
+	if (page == FRONTEND_PAGE_TOOL_SETS) {
+		json_decref(n->tool_sets);
+		n->tool_sets = json_loadb((const char *)bytes, len, 0, NULL);
+	} else if (len == sizeof n->upstream_config) {
+		memcpy(&n->upstream_config, bytes, len);
+	}
+}
+
 static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
                                 struct buf *ret)
 {
@@ -164,8 +174,8 @@ static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, 
 
 	if (features_notify(page, (struct bytes_view){bytes, len}))
 		return 200;
-	if (page == FRONTEND_PAGE_UPSTREAM_CONFIG && len == sizeof n->upstream_config) {
-		memcpy(&n->upstream_config, bytes, len);
+	if (page == FRONTEND_PAGE_UPSTREAM_CONFIG || page == FRONTEND_PAGE_TOOL_SETS) {
+		on_upstream_config(n, page, bytes, len);
 		return 200;
 	}
 	if (page == FRONTEND_PAGE_LOG) {

@@ -102,6 +102,7 @@ struct node {
 	struct http_watch http_watch;
 	struct tls_watch tls;
 	struct upstream_config_report upstream_config; /* latest copy from the HTTP thread */
+	json_t *tool_sets;                             /* likewise; owned; may be NULL */
 	struct {
 		struct cluster_status cluster;
 		struct raft_view raft;

@@ -72,6 +72,7 @@ void node_status_json(struct node *n, struct buf *b)
 	    .upstreams = n->upstream_stats,
 	    .n_upstreams = n->n_upstreams,
 	    .upstream_config = &n->upstream_config,
+	    .tool_sets = n->tool_sets,
 	    .drain = n->drain.phase == DRAIN_OFF ? NULL : &n->drain.status,
 	    .drain_deadline_us = n->drain.deadline_us,
 	    .stopping = n->stopping,

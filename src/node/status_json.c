@@ -340,11 +340,12 @@ static json_t *drain_json(const struct status_extra *x)
 	                 uint_json(d->instances));
 }
 
-static json_t *upstream_config_json(const struct upstream_config_report *r)
+static json_t *upstream_config_json(const struct upstream_config_report *r, json_t *tool_sets)
 {
-	return json_pack("{s:b, s:s?, s:o}", "loaded", !r->unloaded, "digest",
+	return json_pack("{s:b, s:s?, s:o, s:o}", "loaded", !r->unloaded, "digest",
 	                 r->digest[0] == '\0' ? NULL : r->digest, "error",
-	                 r->error[0] == '\0' ? json_null() : json_text(r->error));
+	                 r->error[0] == '\0' ? json_null() : json_text(r->error), "tool_sets",
+	                 tool_sets == NULL ? json_object() : json_incref(tool_sets));
 }
 
 void status_json(const struct status_extra *x, const struct cluster_status *c,
@@ -376,6 +377,6 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 	(void)json_object_set_new(root, "upstreams", upstreams_json(x->upstreams, x->n_upstreams));
 	if (x->upstream_config != NULL)
 		(void)json_object_set_new(root, "upstream_config",
-		                          upstream_config_json(x->upstream_config));
+		                          upstream_config_json(x->upstream_config, x->tool_sets));
 	json_write_line(b, root);
 }

@@ -8,6 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <jansson.h>
+
 #include "base/buf.h"
 #include "cluster/cluster.h"
 
@@ -54,6 +56,7 @@ struct status_extra {
 	const struct upstream_stats *upstreams; /* per-upstream statistics */
 	size_t n_upstreams;
 	const struct upstream_config_report *upstream_config; /* may be NULL */
+	json_t *tool_sets; /* see tool_sets_inspect(); may be NULL */
 	/* Latest report from each member, or NULL, in the same order as in the cluster status. */
 	const struct core_report *reports[MEMBERS_MAX];
 };

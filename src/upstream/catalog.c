@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "upstream/config/config.h"
+#include "upstream/config/file.h"
 #include "upstream/config/keys.h"
+#include "upstream/config/tool_sets.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/calls.h"
@@ -42,6 +44,11 @@ bool upstream_has_filter(const struct provider *provider, enum catalog_kind kind
 	return upstream_config_has_filter(((const struct upstream *)provider)->config, kind);
 }
 
+json_t *upstream_set_find_tool_set(const struct upstream_set *set, const char *name)
+{
+	return set == NULL ? NULL : tool_set_selections(set->file, name);
+}
+
 static bool any_upstream(const struct upstream_set *set, const char *endpoint,
                          bool (*predicate)(const struct upstream *up))
 {
@@ -51,8 +58,7 @@ static bool any_upstream(const struct upstream_set *set, const char *endpoint,
 	QUEUE_EACH (pos, next, &set->upstreams) {
 		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (!up->removed && (endpoint == NULL || strcmp(up->config->name, endpoint) == 0) &&
-		    predicate(up))
+		if (upstream_serves_endpoint(up, endpoint) && predicate(up))
 			return true;
 	}
 	return false;
@@ -88,27 +94,36 @@ bool upstream_set_catalog_ready(const struct upstream_set *set)
 	return !upstream_set_is_unloaded(set) && !any_upstream(set, NULL, awaits_cluster);
 }
 
-void upstream_set_append_instructions(const struct upstream_set *set,
+void upstream_set_append_instructions(const struct upstream_set *set, const char *endpoint,
                                       bool (*is_visible)(const void *arg, const char *name),
                                       const void *arg, struct buf *b)
 {
+	const json_t *tool_set =
+	    endpoint == NULL ? NULL : json_object_get(set->file->tool_sets, endpoint);
+	const char *replacement = json_string_value(json_object_get(tool_set, "instructions"));
 	struct queue *pos;
 	struct queue *next;
 	unsigned n = b->len > 0;
 
 	QUEUE_EACH (pos, next, &set->upstreams)
-		n += !CONTAINER_OF(pos, struct upstream, link)->removed;
+		n += upstream_serves_endpoint(CONTAINER_OF(pos, struct upstream, link), endpoint);
 	QUEUE_EACH (pos, next, &set->upstreams) {
 		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 		const char *text = json_string_value(
 		    json_object_get(upstream_handshake(&up->provider), "instructions"));
+		const char *prefix = upstream_endpoint_prefix(up, endpoint);
 
-		if (text == NULL || up->removed || !is_visible(arg, up->config->name))
+		if ((text == NULL && replacement == NULL) ||
+		    !upstream_serves_endpoint(up, endpoint) || !is_visible(arg, up->config->name))
 			continue;
+		if (replacement != NULL) {
+			buf_printf(b, "%s", replacement);
+			return;
+		}
 		buf_printf(b, "%s", b->len > 0 ? "\n\n" : "");
-		if (n > 1 && up->config->prefix[0] != '\0')
+		if (n > 1 && prefix[0] != '\0')
 			buf_printf(b, "About \"%s\", whose tools begin with \"%s\":\n",
-			           up->config->name, up->config->prefix);
+			           up->config->name, prefix);
 		else if (n > 1)
 			buf_printf(b, "About \"%s\":\n", up->config->name);
 		buf_printf(b, "%s", text);

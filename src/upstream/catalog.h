@@ -6,8 +6,8 @@
  * stores them in the client's session. Those of a dual upstream's 2026-07-28 lists are under
  * "modern".
  *
- * An endpoint is the NAME of /mcp/NAME, or NULL for /mcp. Except for upstream_set_view(), set must
- * not be NULL, and a provider must be an upstream. */
+ * An endpoint is the NAME of /mcp/NAME, an upstream or a tool set, or NULL for /mcp. Except for
+ * upstream_set_view(), set must not be NULL, and a provider must be an upstream. */
 #ifndef UPSTREAM_CATALOG_H
 #define UPSTREAM_CATALOG_H
 
@@ -40,16 +40,21 @@ const char *upstream_prefix(const struct provider *provider);
 /* Return whether the upstream's configuration restricts the entries of this kind. */
 bool upstream_has_filter(const struct provider *provider, enum catalog_kind kind);
 
+/* Return the selections by upstream (mcp/selection.h) of the tool set with this name, or NULL if
+ * there is none. They are borrowed until the configuration is reloaded. set may be NULL. */
+json_t *upstream_set_find_tool_set(const struct upstream_set *set, const char *name);
+
 /* Return whether an upstream of the endpoint is still starting and its handshake is not known. */
 bool upstream_set_awaits_handshake(const struct upstream_set *set, const char *endpoint);
 
 /* Return whether an upstream of the endpoint has one instance per user. */
 bool upstream_set_has_user_state(const struct upstream_set *set, const char *endpoint);
 
-/* Append the upstreams' MCP "instructions" to b, for the initialize result of /mcp. If there are
- * several sources, each text gets a heading that names its upstream. Only the upstreams whose
- * name is accepted by is_visible are included. */
-void upstream_set_append_instructions(const struct upstream_set *set,
+/* Append the upstreams' MCP "instructions" to b, for the initialize result of /mcp or a tool set.
+ * If there are several sources, each text gets a heading that names its upstream. Only the
+ * upstreams whose name is accepted by is_visible are included. A tool set's own text replaces
+ * theirs, if one of them is visible. */
+void upstream_set_append_instructions(const struct upstream_set *set, const char *endpoint,
                                       bool (*is_visible)(const void *arg, const char *name),
                                       const void *arg, struct buf *b);
 

@@ -9,6 +9,7 @@
 #include "upstream/config/file.h"
 #include "upstream/config/grants.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/tool_sets.h"
 #include "upstream/core/state.h"
 
 struct upstream_set *upstream_check_open(const char *path,
@@ -81,4 +82,15 @@ enum status upstream_check_entry(struct upstream_set *set, const char *name, jso
 	}
 	upstream_config_free(config);
 	return st;
+}
+
+json_t *upstream_check_tool_sets(const struct upstream_set *set)
+{
+	return json_object_get(set->file->json, TOOL_SETS_KEY);
+}
+
+enum status upstream_check_tool_set(const struct upstream_set *set, const char *name,
+                                    json_t *definition, char reason[UPSTREAM_REASON_MAX])
+{
+	return tool_set_check(set->file, name, definition, reason);
 }

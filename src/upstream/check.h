@@ -34,5 +34,10 @@ CHECKED enum status upstream_check_file(struct upstream_set *set, bool require_u
  * file that is missing, or ST_NOMEM, with a message in reason. */
 CHECKED enum status upstream_check_entry(struct upstream_set *set, const char *name, json_t *entry,
                                          char reason[UPSTREAM_REASON_MAX]);
+/* Return the file's tool sets by name, borrowed from set, or NULL. */
+json_t *upstream_check_tool_sets(const struct upstream_set *set);
+/* Check a borrowed definition of a tool set; see tool_set_check(). */
+CHECKED enum status upstream_check_tool_set(const struct upstream_set *set, const char *name,
+                                            json_t *definition, char reason[UPSTREAM_REASON_MAX]);
 
 #endif

@@ -13,6 +13,7 @@
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/mask.h"
+#include "upstream/config/tool_sets.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/package/package.h"
@@ -128,12 +129,22 @@ static void record_definitions(struct upstream_reload *reload, const struct upst
 			(void)snprintf(reload->entry_error, sizeof reload->entry_error,
 			               "%.256s: %.64s: %.512s", parsed->path, name,
 			               skipped_reason(skip));
+		if (strcmp(name, UPSTREAM_RESERVED_NAME) == 0)
+			continue;
 		if (st == ST_INVALID) /* the previous entry, if any, stays in force */
 			(void)json_object_set(definitions, name,
 			                      json_object_get(reload->definitions, name));
 		else if (st == ST_OK && !upstream_config_is_disabled(entry))
 			(void)json_object_set_new(definitions, name, upstream_mask_entry(entry));
 	}
+	json_object_foreach (parsed->invalid_tool_sets, name, entry) {
+		if (reload->entry_error[0] == '\0')
+			(void)snprintf(reload->entry_error, sizeof reload->entry_error,
+			               "%.256s: tool set %.64s is not served: %.512s", parsed->path,
+			               name, json_string_value(entry));
+	}
+	if (json_object_size(parsed->tool_sets) > 0) /* no upstream has this name */
+		(void)json_object_set(definitions, UPSTREAM_RESERVED_NAME, parsed->tool_sets);
 	json_decref(reload->definitions);
 	reload->definitions = definitions;
 	serialize_definitions(reload);
@@ -182,6 +193,7 @@ enum status upstream_set_load(struct upstream_set *set, char reason[UPSTREAM_REA
 		return st;
 	upstream_file_log_skipped(set->file);
 	record_definitions(set->reload, set->file);
+	catalog_conflicts_invalidate(set->conflicts);
 	return create_upstreams(set, set->file, &set->upstreams);
 }
 
@@ -313,6 +325,27 @@ static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
 	}
 }
 
+static void report_tool_set_changes(const struct upstream_set *set, json_t *previous)
+{
+	const struct upstream_set_ops *ops = &set->ops;
+	const char *name;
+	json_t *definition;
+
+	if (ops->on_tool_set_changed == NULL)
+		return;
+	json_object_foreach (previous, name, definition) {
+		if (json_object_get(set->file->tool_sets, name) == NULL)
+			ops->on_tool_set_changed(ops->arg, "remove_tool_set", name);
+	}
+	json_object_foreach (set->file->tool_sets, name, definition) {
+		const json_t *before = json_object_get(previous, name);
+
+		if (json_equal(before, definition) != 1)
+			ops->on_tool_set_changed(
+			    ops->arg, before == NULL ? "add_tool_set" : "change_tool_set", name);
+	}
+}
+
 static enum status apply_file(struct upstream_set *set, struct upstream_file *parsed,
                               char reason[UPSTREAM_REASON_MAX])
 {
@@ -339,6 +372,9 @@ static enum status apply_file(struct upstream_set *set, struct upstream_file *pa
 	catalog_conflicts_invalidate(set->conflicts);
 	SWAP(file->json, parsed->json);
 	SWAP(file->skipped, parsed->skipped);
+	SWAP(file->tool_sets, parsed->tool_sets);
+	SWAP(file->invalid_tool_sets, parsed->invalid_tool_sets);
+	report_tool_set_changes(set, parsed->tool_sets);
 	file->skipped_ms = upstream_set_now_ms(set);
 	upstream_file_log_skipped(file);
 	if (!serving && reload->entry_error[0] == '\0') /* every entry is excluded */

@@ -162,7 +162,7 @@ void upstream_set_free(struct upstream_set *set)
 		upstream_free(CONTAINER_OF(front, struct upstream, link));
 	upstream_file_free(set->file);
 	upstream_reload_free(set->reload);
-	free(set->conflicts);
+	catalog_conflicts_free(set->conflicts);
 	process_pool_free(set->processes);
 	package_set_free(set->packages);
 	confinement_free(set->confinement);

@@ -1,5 +1,5 @@
 /* Fuzz the entries of the upstream configuration file, and the per-user values that they yield. The
- * input is a user name, a newline and one entry. */
+ * input is a user name, a newline and one entry, which is also parsed as a tool set. */
 #include <assert.h>
 #include <limits.h>
 #include <stdio.h>
@@ -102,11 +102,13 @@ static struct upstream_config *parse_entry(json_t *entry)
 
 	set.file = file;
 	file->workspace = strdup(workspace);
-	file->json = json_pack("{s:{s:O}}", "mcpServers", "u", entry);
+	file->json =
+	    json_pack("{s:{s:O}, s:{s:O}}", "mcpServers", "u", entry, "toolSets", "s", entry);
 	if (upstream_find_secret_files(file, secret_paths) != ST_OK ||
 	    upstream_file_parse(file, reason) != ST_OK)
 		abort();
 	json_decref(secret_paths);
+	assert(json_object_size(file->tool_sets) + json_object_size(file->invalid_tool_sets) == 1);
 	if (!queue_empty(&file->configs))
 		return CONTAINER_OF(queue_front(&file->configs), struct upstream_config, link);
 	assert(skipped_reason(json_object_get(file->skipped, "u"))[0] != '\0');

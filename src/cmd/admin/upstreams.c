@@ -177,9 +177,20 @@ static void print_node_row(struct formatter *p, const char *node, const json_t *
 	print_package(p, u);
 }
 
-static void print_heading(struct formatter *p, const char *name, json_t *by_node)
+static void print_entry_counts(struct buf *b, const json_t *counts)
 {
 	static const char *const kinds[] = {"tools", "resources", "prompts"};
+
+	for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+		const long long n = json_get_int(counts, kinds[i]);
+
+		buf_printf(b, "%s %lld %.*s", i == 0 ? "" : ",", n,
+		           (int)strlen(kinds[i]) - (n == 1), kinds[i]);
+	}
+}
+
+static void print_heading(struct formatter *p, const char *name, json_t *by_node)
+{
 	const char *first = NULL;
 	bool versions_differ = false;
 	const json_t *u = NULL;
@@ -198,12 +209,7 @@ static void print_heading(struct formatter *p, const char *name, json_t *by_node
 		first = version;
 	}
 	buf_printf(p->out, "%s%s%s:", name, first == NULL ? "" : " ", first == NULL ? "" : first);
-	for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-		const long long n = json_get_int(u, kinds[i]);
-
-		buf_printf(p->out, "%s %lld %.*s", i == 0 ? "" : ",", n,
-		           (int)strlen(kinds[i]) - (n == 1), kinds[i]);
-	}
+	print_entry_counts(p->out, u);
 	buf_printf(p->out, "\n");
 	if (json_get_int(u, "conflicts") > 0)
 		buf_printf(p->out,
@@ -322,6 +328,35 @@ static json_t *query_config(struct cli *c, const char *node)
 	return config;
 }
 
+static void print_tool_set(struct buf *b, const char *name, const json_t *status)
+{
+	const json_t *warnings = json_object_get(status, "warnings");
+
+	buf_printf(b, "  tool set ");
+	printable_text(b, name);
+	if (warnings == NULL) {
+		buf_printf(b, " is not served: ");
+		printable_text(b, json_get_str(status, "error"));
+	} else {
+		buf_printf(b, ":");
+		print_entry_counts(b, status);
+	}
+	for (size_t i = 0; i < json_array_size(warnings); i++) {
+		buf_printf(b, "\n    ");
+		printable_text(b, json_string_value(json_array_get(warnings, i)));
+	}
+	buf_printf(b, "\n");
+}
+
+static void print_tool_sets(struct buf *b, json_t *tool_sets)
+{
+	const char *name;
+	json_t *status;
+
+	json_object_foreach (tool_sets, name, status)
+		print_tool_set(b, name, status);
+}
+
 /* Append the digest and any load error of each node's configuration to b, and add them to its
  * upstreams in by_node. Returns false if there is an error or a difference. */
 static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
@@ -351,6 +386,7 @@ static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 			buf_printf(b, "\n");
 			valid = false;
 		}
+		print_tool_sets(b, json_object_get(config, "tool_sets"));
 		if (first[0] == '\0')
 			(void)snprintf(first, sizeof first, "%s", digest);
 		differ = differ || (digest[0] != '\0' && strcmp(first, digest) != 0);

@@ -21,6 +21,7 @@ struct question {
 	const char *principal; /* instead of user: "anonymous" or "token" */
 	const char *groups;    /* comma-separated */
 	const char *scopes;
+	const char *tool_set;
 	const char *name;
 	enum catalog_kind kind;
 };
@@ -37,6 +38,10 @@ static bool parse_arguments(int argc, char **argv, struct question *q)
 			if (++i == argc)
 				return false;
 			*(groups ? &q->groups : &q->scopes) = argv[i];
+		} else if (strcmp(argv[i], "--tool-set") == 0) {
+			if (++i == argc)
+				return false;
+			q->tool_set = argv[i];
 		} else if (strcmp(argv[i], "--prompt") == 0) {
 			q->kind = CATALOG_PROMPT;
 		} else if (strcmp(argv[i], "--resource") == 0) {
@@ -96,10 +101,10 @@ static void print_answer(const struct question *q, const struct user_identity *i
 /* Ask the node about one credential and print its answer. Returns an exit code. */
 static int ask(struct cli *c, const struct question *q, const struct user_identity *identity)
 {
-	json_t *query = json_pack("{s:s, s:o*, s:i, s:s}", "principal",
+	json_t *query = json_pack("{s:s, s:o*, s:i, s:s, s:s*}", "principal",
 	                          q->principal == NULL ? "user" : q->principal, "identity",
 	                          q->user == NULL ? NULL : user_identity_encode(identity), "kind",
-	                          (int)q->kind, "name", q->name);
+	                          (int)q->kind, "name", q->name, "tool_set", q->tool_set);
 	char *text = json_dumps(query, JSON_COMPACT);
 	const struct control_request request = {c->config.values.data_dir, "can-i",
 	                                        (const char *const[]){text}, 1, REQUEST_TIMEOUT_MS};
@@ -255,7 +260,7 @@ static int can_i_command(struct cli *c, int argc, char **argv)
 	if (!parse_arguments(argc, argv, &q)) {
 		(void)fprintf(stderr,
 		              "usage: %s can-i USER [--prompt|--resource] NAME [--groups A,B] "
-		              "[--scopes A,B]\n"
+		              "[--scopes A,B] [--tool-set SET]\n"
 		              "       %s can-i --anonymous|--token [--prompt|--resource] NAME\n",
 		              c->program, c->program);
 		return CLI_USAGE;
@@ -267,15 +272,16 @@ static int can_i_command(struct cli *c, int argc, char **argv)
 	return code;
 }
 
-static const char *const can_i_flags[] = {"--groups",    "--scopes", "--prompt", "--resource",
-                                          "--anonymous", "--token",  NULL};
+static const char *const can_i_flags[] = {"--groups",    "--scopes", "--prompt",   "--resource",
+                                          "--anonymous", "--token",  "--tool-set", NULL};
 
 const struct cli_command can_i_commands[] = {
-    {"can-i", "USER [--prompt|--resource] NAME [--groups A,B] [--scopes A,B]",
+    {"can-i", "USER [--prompt|--resource] NAME [--groups A,B] [--scopes A,B] [--tool-set SET]",
      "Check whether the local node lets USER use the tool, prompt or resource NAME, and show which "
      "access rule grants it or why none does. Groups and scopes default to those of the user's API "
-     "keys or latest OAuth login. --anonymous or --token replaces USER. Exits with 0 for yes and 1 "
+     "keys or latest OAuth login. --anonymous or --token replaces USER. With --tool-set, NAME is "
+     "looked up on /mcp/SET. Exits with 0 for yes and 1 "
      "for no.",
-     1, 4, can_i_flags, true, can_i_command},
+     1, 5, can_i_flags, true, can_i_command},
     {0},
 };

@@ -8,7 +8,7 @@
 #include "gateway/access/rules.h"
 #include "gateway/core/state.h"
 #include "identity/caller.h"
-#include "upstream/catalog/catalog.h"
+#include "upstream/catalog.h"
 
 struct query {
 	struct mailbox_message link; /* must be the first member */
@@ -32,8 +32,9 @@ enum status access_query_submit(struct gateway *gw, uint64_t id, const char *tex
 static bool explain_route(const struct gateway *gw, const struct caller *caller,
                           enum catalog_kind kind, const struct catalog_route *route, struct buf *b)
 {
-	const struct access_target target = {kind, route->source->name, route->name,
-	                                     route->source->prefix};
+	const struct access_target target = {
+	    kind, route->source->name, route->name,
+	    route->source->provider == NULL ? "" : upstream_prefix(route->source->provider)};
 
 	if (target.upstream == NULL)
 		buf_printf(b, "  it is served by the node itself (\"" ACCESS_OWN_PROVIDERS "\")\n");
@@ -50,16 +51,27 @@ static bool explain(const struct gateway *gw, const json_t *query, struct buf *b
 	              json_object_get(query, "identity"));
 	const json_int_t kind = json_integer_value(json_object_get(query, "kind"));
 	const char *name = json_string_value(json_object_get(query, "name"));
-	struct catalog_view view =
-	    upstream_set_view(gw->config.upstreams, gw->config.catalog, NULL);
+	const char *tool_set = json_string_value(json_object_get(query, "tool_set"));
+	struct catalog_view view;
 	struct catalog_route route = {.source = NULL};
 	bool allowed = false;
 
+	if (tool_set != NULL &&
+	    upstream_set_find_tool_set(gw->config.upstreams, tool_set) == NULL) {
+		buf_printf(b,
+		           "  this node serves no such tool set; see `erlmcp-admin upstreams`\n");
+		return false;
+	}
+	view = upstream_set_view(gw->config.upstreams, gw->config.catalog, tool_set);
 	access_apply_to_view(gw, &caller, &view.access);
 	if (name != NULL && strlen(name) <= CATALOG_URI_MAX && kind >= 0 && kind < CATALOG_KINDS)
 		route = catalog_view_find(&view, (enum catalog_kind)kind, name);
 	if (route.source != NULL)
 		allowed = explain_route(gw, &caller, (enum catalog_kind)kind, &route, b);
+	else if (tool_set != NULL)
+		buf_printf(
+		    b, "  it is not in this tool set. Give the name as clients of /mcp/%s see it\n",
+		    tool_set);
 	else
 		buf_printf(
 		    b,

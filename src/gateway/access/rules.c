@@ -80,22 +80,6 @@ static bool is_text(const json_t *value)
 	return len > 0 && len <= ACCESS_PATTERN_MAX && strlen(json_string_value(value)) == len;
 }
 
-/* fnmatch() takes an unclosed bracket literally and lets a final backslash match nothing, which
- * would silently disable an exclusion. */
-static bool is_complete_pattern(const char *pattern)
-{
-	pattern += pattern[0] == '!';
-	if (pattern[0] == '\0' || pattern[0] == '!')
-		return false;
-	for (; *pattern != '\0'; pattern++) {
-		if (*pattern == '[' && strchr(pattern, ']') == NULL)
-			return false;
-		if (*pattern == '\\' && *++pattern == '\0')
-			return false;
-	}
-	return true;
-}
-
 static bool check_list(enum rule_key key, const json_t *list, char error[ACCESS_ERROR_MAX])
 {
 	const json_t *item;
@@ -119,7 +103,7 @@ static bool check_list(enum rule_key key, const json_t *list, char error[ACCESS_
 			    "\"%s\" takes exact names, not the pattern \"%.64s\". To match "
 			    "every user, write \"users\": [\"*\"]",
 			    key_name(key), text);
-		if (rule_keys[key].type == TYPE_PATTERNS && !is_complete_pattern(text))
+		if (rule_keys[key].type == TYPE_PATTERNS && !pattern_is_complete(text))
 			return invalid(
 			    error,
 			    "\"%.64s\" in \"%s\" is not a complete pattern: escape a literal "

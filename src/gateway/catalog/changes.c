@@ -129,12 +129,15 @@ void catalog_change_notify_local(struct gateway *gw, const json_t *change)
 	gw->changes->observer->flush(gw);
 }
 
-void catalog_change_notify_all_lists(struct gateway *gw)
+void catalog_change_notify_all_lists(struct gateway *gw, const char *tool_set)
 {
 	static const char *const lists[] = {"tools", "prompts", "resources"};
 
 	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-		json_t *change = json_pack("{s:s, s:b}", "list", lists[i], "all", true);
+		json_t *change =
+		    tool_set == NULL
+		        ? json_pack("{s:s, s:b}", "list", lists[i], "all", true)
+		        : json_pack("{s:s, s:s}", "list", lists[i], "tool_set", tool_set);
 
 		catalog_change_notify_local(gw, change);
 		json_decref(change);
@@ -150,7 +153,7 @@ static void on_changes_lost(struct gateway *gw)
 
 	catalog_change_notify_local(gw, change);
 	json_decref(change);
-	catalog_change_notify_all_lists(gw);
+	catalog_change_notify_all_lists(gw, NULL);
 	erlang_registry_reload(gw);
 }
 

@@ -53,7 +53,8 @@ void catalog_change_publish(struct gateway *gw, const struct provider *upstream,
  * change is {"list": NAME} or {"uri": RESOURCE_URI}. */
 void catalog_change_notify_local(struct gateway *gw, const json_t *change);
 
-/* Tell all of this node's listeners that every list has changed. */
-void catalog_change_notify_all_lists(struct gateway *gw);
+/* Tell all of this node's listeners that every list has changed. If tool_set is not NULL, notify
+ * only its clients. */
+void catalog_change_notify_all_lists(struct gateway *gw, const char *tool_set);
 
 #endif

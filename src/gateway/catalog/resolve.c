@@ -38,10 +38,15 @@ static void apply_overrides(struct catalog_view *view, const struct ipc_session 
 	}
 }
 
+static const char *endpoint_name(const struct catalog_client *client)
+{
+	return client->tool_set != NULL ? client->tool_set : client->endpoint;
+}
+
 struct catalog_view catalog_open_view(const struct gateway *gw, const struct catalog_client *client)
 {
 	struct catalog_view view =
-	    upstream_set_view(gw->config.upstreams, gw->config.catalog, client->endpoint);
+	    upstream_set_view(gw->config.upstreams, gw->config.catalog, endpoint_name(client));
 
 	if (client->modern)
 		upstream_view_select_modern(&view);
@@ -205,10 +210,10 @@ static enum catalog_kind listed_kind(const char *method)
 
 /* Resolve a request that names no catalog entry. */
 static struct resolution resolve_method(const struct gateway *gw, const struct catalog_view *view,
-                                        const char *endpoint, const char *method)
+                                        const struct catalog_client *client, const char *method)
 {
 	struct provider *upstream =
-	    endpoint != NULL && view->n == 1 ? view->sources[0].provider : NULL;
+	    client->endpoint != NULL && view->n == 1 ? view->sources[0].provider : NULL;
 	struct resolution result = {.entry = NULL};
 	const enum catalog_kind kind = listed_kind(method);
 
@@ -216,8 +221,9 @@ static struct resolution resolve_method(const struct gateway *gw, const struct c
 		result.uses_lists = true;
 		result.provisional = catalog_view_is_provisional(view, kind);
 	} else if (strcmp(method, "initialize") == 0 || strcmp(method, "server/discover") == 0) {
-		result.provisional = gw->config.upstreams != NULL &&
-		                     upstream_set_awaits_handshake(gw->config.upstreams, endpoint);
+		result.provisional =
+		    gw->config.upstreams != NULL &&
+		    upstream_set_awaits_handshake(gw->config.upstreams, endpoint_name(client));
 	} else if (strcmp(method, "subscriptions/listen") == 0) {
 		result.provisional = catalog_view_is_provisional(view, CATALOG_RESOURCE);
 	} else if (upstream != NULL && may_pass_through(upstream, method)) {
@@ -313,7 +319,7 @@ static struct resolution resolve(const struct gateway *gw, const struct catalog_
 	if (target.kind == CATALOG_SKILL && client->endpoint != NULL)
 		target.kind = CATALOG_METHOD;
 	if (target.kind == CATALOG_METHOD) {
-		result = resolve_method(gw, &view, client->endpoint, method);
+		result = resolve_method(gw, &view, client, method);
 		found.source = result.entry == NULL ? NULL : &view.sources[0];
 	} else {
 		result = resolve_target(&view, &target, &found);
@@ -441,7 +447,7 @@ const struct catalog_entry *catalog_find_own_completion(const struct gateway *gw
 	const struct target t = target_of("completion/complete", params);
 	const struct access_target target = {.kind = t.kind, .name = json_string_value(t.name)};
 
-	if (client->endpoint != NULL || target.name == NULL ||
+	if (endpoint_name(client) != NULL || target.name == NULL ||
 	    !access_allows(gw, client->caller, &target))
 		return NULL;
 	return catalog_find(gw->config.catalog, t.kind, target.name);

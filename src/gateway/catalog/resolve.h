@@ -22,11 +22,12 @@ struct ipc_session;
 
 /* What determines a client's view of the catalog. All pointers are borrowed and may be NULL. */
 struct catalog_client {
-	const char *endpoint;              /* NAME of /mcp/NAME, or NULL for /mcp */
+	const char *endpoint;              /* the upstream of /mcp/NAME, or NULL */
 	const struct ipc_session *session; /* the client's session */
 	const struct ipc_session *user;    /* its principal's internal session */
 	const struct caller *caller;       /* NULL only if no access rule is applied */
 	bool modern;                       /* it uses 2026-07-28 */
+	const char *tool_set;              /* the tool set of /mcp/NAME, or NULL */
 };
 
 /* The target of a request. */

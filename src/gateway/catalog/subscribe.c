@@ -150,12 +150,11 @@ json_t *catalog_listen(struct gateway *gw, const struct catalog_client *client,
 }
 
 /* Every subscription costs a template lookup and a request to its upstream. */
-bool catalog_subscriptions_within_limits(const struct gateway *gw, const char *endpoint,
-                                         const json_t *uris)
+bool catalog_subscriptions_within_limits(const struct gateway *gw,
+                                         const struct catalog_client *client, const json_t *uris)
 {
 	enum { SUBSCRIPTIONS_MAX = 1024 };
-	struct catalog_view view =
-	    catalog_open_view(gw, &(struct catalog_client){.endpoint = endpoint});
+	struct catalog_view view = catalog_open_view(gw, client);
 	bool fits = json_array_size(uris) <= SUBSCRIPTIONS_MAX;
 
 	for (size_t i = 0; fits && i < json_array_size(uris); i++) {

@@ -33,7 +33,7 @@ json_t *catalog_listen(struct gateway *gw, const struct catalog_client *client,
                        json_t *denied);
 
 /* Return whether the array of URIs of one subscriptions/listen request is small enough to route. */
-bool catalog_subscriptions_within_limits(const struct gateway *gw, const char *endpoint,
-                                         const json_t *uris);
+bool catalog_subscriptions_within_limits(const struct gateway *gw,
+                                         const struct catalog_client *client, const json_t *uris);
 
 #endif

@@ -9,6 +9,8 @@
 #include "gateway/auth/digest_key.h"
 #include "gateway/core/config_drift.h"
 #include "gateway/core/state.h"
+#include "mcp/jsonrpc.h"
+#include "upstream/catalog.h"
 #include "upstream/reload.h"
 
 enum {
@@ -21,6 +23,7 @@ enum {
 struct upstream_config_watch {
 	struct config_drift drift;
 	struct upstream_config_report report; /* as last sent to the node */
+	json_t *tool_sets;                    /* likewise; owned */
 	int64_t checked_us;
 };
 
@@ -32,6 +35,13 @@ enum status upstream_config_open(struct gateway *gw)
 	gw->upstream_config->drift.message_type = UPSTREAM_DIGEST_MESSAGE;
 	gw->upstream_config->drift.grace_us = DIFFERENCE_GRACE_US;
 	return ST_OK;
+}
+
+void upstream_config_free_watch(struct upstream_config_watch *watch)
+{
+	if (watch != NULL)
+		json_decref(watch->tool_sets);
+	free(watch);
 }
 
 bool upstream_config_is_unloaded(const struct gateway *gw)
@@ -70,8 +80,9 @@ static void update_invalid_alarm(struct gateway *gw, const struct upstream_confi
 	char text[ALARM_TEXT_MAX];
 
 	(void)snprintf(text, sizeof text, "%.320s. %s Run `erlmcp validate`", report->error,
-	               report->unloaded ? "This node votes, but serves no MCP requests."
-	                                : "The previous definitions, if any, stay in force.");
+	               report->unloaded
+	                   ? "This node votes, but serves no MCP requests."
+	                   : "The previous definitions of upstreams, if any, stay in force.");
 	frontend_set_alarm(gw->frontend, ALARM_UPSTREAMS_INVALID, NULL); /* to replace its text */
 	frontend_set_alarm(gw->frontend, ALARM_UPSTREAMS_INVALID,
 	                   report->error[0] == '\0' ? NULL : text);
@@ -98,6 +109,24 @@ static void update_report(struct gateway *gw)
 	*previous = report;
 }
 
+static void report_tool_sets(struct gateway *gw)
+{
+	json_t *status = gw->config.upstreams == NULL
+	                     ? NULL
+	                     : upstream_set_tool_set_status(gw->config.upstreams);
+	struct buf text;
+
+	if (status == NULL || status == gw->upstream_config->tool_sets)
+		return;
+	json_decref(gw->upstream_config->tool_sets);
+	gw->upstream_config->tool_sets = json_incref(status);
+	buf_init(&text, SIZE_MAX);
+	rpc_put_value(&text, status);
+	if (buf_status(&text) == ST_OK)
+		frontend_notify_node(gw->frontend, FRONTEND_PAGE_TOOL_SETS, text.base, text.len);
+	buf_close(&text);
+}
+
 void upstream_config_tick(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
@@ -107,6 +136,7 @@ void upstream_config_tick(struct gateway *gw)
 		return;
 	w->checked_us = now_us;
 	update_report(gw);
+	report_tool_sets(gw);
 	config_drift_announce(&w->drift, gw->frontend);
 	frontend_set_alarm(gw->frontend, ALARM_UPSTREAMS_DIFFER,
 	                   config_drift_is_overdue(&w->drift, now_us)

@@ -10,10 +10,12 @@
 #include "base/cursor.h"
 
 struct gateway;
+struct upstream_config_watch;
 
 enum {
 	UPSTREAM_DIGEST_MESSAGE = 'V',         /* first byte of the peer message with the digest */
 	FRONTEND_PAGE_UPSTREAM_CONFIG = 0x180, /* notification with an upstream_config_report */
+	FRONTEND_PAGE_TOOL_SETS, /* notification with the JSON of upstream_set_tool_set_status() */
 };
 
 /* Error message for the MCP clients of a node that has not been able to load its upstreams. */
@@ -28,8 +30,10 @@ struct upstream_config_report {
 	char error[400]; /* why the file or a part of it could not be loaded, or "" */
 };
 
-/* Set gw->upstream_config, which must be passed to free(). Returns ST_OK or ST_NOMEM. */
+/* Set gw->upstream_config. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status upstream_config_open(struct gateway *gw);
+/* Free the result of upstream_config_open(). Accepts NULL. */
+void upstream_config_free_watch(struct upstream_config_watch *watch);
 /* Update the report and the alarms, and exchange digests with the other nodes. Call on every
  * gateway tick. */
 void upstream_config_tick(struct gateway *gw);

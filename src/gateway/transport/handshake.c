@@ -62,7 +62,9 @@ json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
 {
 	const struct gateway *gw = request->gateway;
 	const char *endpoint = request->endpoint;
-	const bool skills = catalog_count(gw->config.catalog, CATALOG_SKILL) > 0;
+	const char *tool_set = request_tool_set(request);
+	const bool skills =
+	    tool_set == NULL && catalog_count(gw->config.catalog, CATALOG_SKILL) > 0;
 	struct buf text;
 	json_t *result;
 
@@ -70,11 +72,11 @@ json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
 		return describe_upstream(
 		    upstream_set_find(gw->config.upstreams, endpoint, strlen(endpoint)), v);
 	buf_init(&text, SIZE_MAX);
-	if (gw->instructions != NULL && admit_instructions(request, NULL))
+	if (tool_set == NULL && gw->instructions != NULL && admit_instructions(request, NULL))
 		buf_printf(&text, "%s", gw->instructions);
 	if (gw->config.upstreams != NULL)
-		upstream_set_append_instructions(gw->config.upstreams, admit_instructions, request,
-		                                 &text);
+		upstream_set_append_instructions(gw->config.upstreams, tool_set, admit_instructions,
+		                                 request, &text);
 	result = mcp_handshake_result(v, text.len == 0 ? NULL : buf_text(&text), skills);
 	buf_close(&text);
 	return result;

@@ -7,10 +7,13 @@
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/catalog/changes.h"
+#include "gateway/catalog/endpoint.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "mcp/selection.h"
+#include "upstream/catalog.h"
 
 enum {
 	SESSION_REFRESH_US = 300000000, /* how often an open stream renews its session's TTL */
@@ -44,13 +47,16 @@ static void send_notification(struct change_listener *listener, const char *meth
 }
 
 /* Return whether the client may use an entry of an upstream, which is NULL for the node's own
- * providers. The rules may have changed since it subscribed. */
+ * providers. The rules or its tool set may have changed since it subscribed. */
 static bool may_use(const struct change_listener *listener, const char *upstream,
                     enum catalog_kind kind, const char *name)
 {
 	const struct access_target target = {.kind = kind, .upstream = upstream, .name = name};
+	const char *tool_set = request_tool_set(listener->response->request);
 
-	return access_allows(listener->gateway, listener->response->request->caller, &target);
+	return access_allows(listener->gateway, listener->response->request->caller, &target) &&
+	       (tool_set == NULL || kind != CATALOG_RESOURCE ||
+	        endpoint_selects_resource(listener->gateway, tool_set, upstream, name));
 }
 
 /* The key in listener.changed_uris that matches every target. Other keys contain a NUL. */
@@ -161,14 +167,40 @@ static void collect_changed_uri(struct change_listener *listener, const char *up
 	buf_close(&target);
 }
 
+/* Return whether a change of an upstream, which may be NULL, can be visible in the tool set. */
+static bool affects_tool_set(const struct gateway *gw, const char *tool_set, const char *upstream,
+                             const char *list)
+{
+	const json_t *selection =
+	    upstream == NULL
+	        ? NULL
+	        : json_object_get(upstream_set_find_tool_set(gw->config.upstreams, tool_set),
+	                          upstream);
+
+	for (enum catalog_kind kind = 0; selection != NULL && list != NULL && kind < CATALOG_KINDS;
+	     kind++) {
+		if (strcmp(list, catalog_kind_name(kind)) == 0)
+			return selection_includes(selection, kind, "", NULL);
+	}
+	return selection != NULL;
+}
+
 static bool is_recipient(const struct change_listener *listener, const json_t *change)
 {
 	const char *upstream = json_string_value(json_object_get(change, "upstream"));
 	const json_t *session = json_object_get(change, "session");
 	const json_t *principal = json_object_get(change, "principal");
+	const char *changed_set = json_string_value(json_object_get(change, "tool_set"));
+	const char *tool_set = request_tool_set(listener->response->request);
 
 	if (json_object_get(change, "all") != NULL)
 		return true;
+	if (changed_set != NULL)
+		return tool_set != NULL && strcmp(tool_set, changed_set) == 0;
+	if (tool_set != NULL &&
+	    !affects_tool_set(listener->gateway, tool_set, upstream,
+	                      json_string_value(json_object_get(change, "list"))))
+		return false;
 	if (listener->response->request->endpoint != NULL &&
 	    (upstream == NULL || strcmp(upstream, listener->response->request->endpoint) != 0))
 		return false;

@@ -51,15 +51,16 @@ bool is_modern_request(const struct http_head *head, const struct rpc_message *m
 
 /* Hash the request's method, target, arguments and principal. The digest binds a requestState token
  * to this request. */
-static uint64_t request_binding(struct gateway *m, const json_t *root, const char *principal)
+static uint64_t request_binding(const struct mcp_request *request)
 {
+	const json_t *root = request->root;
 	const json_t *params = json_object_get(root, "params");
 	json_t *identity = json_pack(
 	    "{s:O*, s:O*, s:O*, s:O*, s:s, s:s*}", "method", json_object_get(root, "method"),
 	    "name", json_object_get(params, "name"), "uri", json_object_get(params, "uri"),
-	    "arguments", json_object_get(params, "arguments"), "principal", principal, "endpoint",
-	    call_context_get(root).endpoint);
-	const uint64_t digest = gateway_json_digest(m, identity);
+	    "arguments", json_object_get(params, "arguments"), "principal",
+	    request->caller->principal, "endpoint", request_endpoint_name(request));
+	const uint64_t digest = gateway_json_digest(request->gateway, identity);
 
 	json_decref(identity);
 	return digest;
@@ -398,8 +399,7 @@ static void start_listening(struct response *response, json_t *filter, const jso
 {
 	const struct mcp_request *request = response->request;
 	const struct mcp_session session = mcp_session_from_meta(&request->message);
-	const struct catalog_client client = {
-	    .endpoint = request->endpoint, .caller = request->caller, .modern = true};
+	const struct catalog_client client = request_catalog_client(request);
 	const struct subscription_request subscription = {&session, response->principal, NULL,
 	                                                  true};
 	struct change_listener *listener = change_listener_open(response, filter);
@@ -417,14 +417,14 @@ void modern_listen(struct response *response, const struct rpc_message *message)
 {
 	json_t *filter = json_object_get(message->params, "notifications");
 	const json_t *uris = json_object_get(filter, "resourceSubscriptions");
+	const struct catalog_client client = request_catalog_client(response->request);
 
 	if (!json_is_object(filter)) {
 		response_send_error(response, 200, response->id, RPC_INVALID_PARAMS,
 		                    "params.notifications must be an object");
 		return;
 	}
-	if (!catalog_subscriptions_within_limits(response->gateway, response->request->endpoint,
-	                                         uris)) {
+	if (!catalog_subscriptions_within_limits(response->gateway, &client, uris)) {
 		response_send_error(
 		    response, 200, response->id, RPC_INVALID_PARAMS,
 		    "resourceSubscriptions is too large: send fewer or shorter URIs "
@@ -468,8 +468,7 @@ static bool check_envelope(struct mcp_request *request, const struct http_head *
 	if (!validate_request(request, head))
 		return false;
 	request->session = mcp_session_from_meta(&request->message);
-	request->binding =
-	    request_binding(request->gateway, request->root, request->caller->principal);
+	request->binding = request_binding(request);
 	request->param_headers = copy_param_headers(head);
 	return derive_session_id(request, head) ||
 	       request_reject(request, 400, RPC_HEADER_MISMATCH,

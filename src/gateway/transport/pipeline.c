@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "frontend/internal.h"
-#include "gateway/access/access.h"
 #include "gateway/audit/audit.h"
 #include "gateway/audit/client.h"
 #include "gateway/auth/auth.h"
@@ -62,9 +61,9 @@ static bool authenticate(struct mcp_request *request)
 		gateway_record_login(&request->auth, request->address, request->id);
 	if (allowed && upstream_config_is_unloaded(request->gateway))
 		return request_reject(request, 503, RPC_REJECTED, UPSTREAMS_UNLOADED_MESSAGE);
-	return allowed &&
-	       (endpoint_from_path(request->gateway, &request->head->path, &request->endpoint) ||
-	        request_reject(request, 404, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE));
+	return allowed && (endpoint_from_path(request->gateway, &request->head->path,
+	                                      &request->endpoint, request->tool_set) ||
+	                   request_reject(request, 404, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE));
 }
 
 static void record_lapse(struct mcp_request *request, enum auth_lapse lapse)
@@ -164,8 +163,8 @@ static bool apply_access_rules(struct mcp_request *request)
 		set_entry(request, NULL);
 		speculation_discard(&request->speculation);
 	}
-	if (request->endpoint == NULL || request->has_session_id ||
-	    access_allows_some(request->gateway, request->caller, request->endpoint))
+	if (request_endpoint_name(request) == NULL || request->has_session_id ||
+	    endpoint_is_granted(request->gateway, request->caller, request_endpoint_name(request)))
 		return true;
 	request->denial = DENIAL_FORBIDDEN;
 	request_send_error(request, 404, NULL, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE);
@@ -204,7 +203,7 @@ static bool needs_user_overrides(const struct mcp_request *request)
 	    (request->protocol == &sessionless_ops || entry->provider->affinity == NULL ||
 	     !entry->provider->affinity->per_user))
 		return false;
-	return upstream_set_has_user_state(upstreams, request->endpoint);
+	return upstream_set_has_user_state(upstreams, request_endpoint_name(request));
 }
 
 static void read_user_overrides(struct mcp_request *request)
@@ -649,6 +648,7 @@ void request_start_subrequest(const struct mcp_request *parent, struct response_
 	request->root = json_incref(message);
 	request->limit.account = quota_ref(parent->limit.account);
 	request->endpoint = parent->endpoint;
+	memcpy(request->tool_set, parent->tool_set, sizeof request->tool_set);
 	request->legacy_sse = parent->legacy_sse;
 	request->has_session_id = true;
 	request->session = parent->session;

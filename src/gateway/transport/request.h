@@ -26,6 +26,7 @@
 #include "mcp/jsonrpc.h"
 #include "mcp/sse.h"
 #include "mcp/trace.h"
+#include "upstream/core/options.h"
 
 struct access_target;
 struct caller;
@@ -178,7 +179,8 @@ struct mcp_request {
 	enum auth_lapse lapse;          /* of the credential, while the body was arriving */
 	const struct caller *caller;    /* in auth; also set for most denials */
 	char address[ADDRESS_TEXT_MAX]; /* of the client, as far as trusted proxies report it */
-	const char *endpoint;           /* NAME of /mcp/NAME, or NULL; borrowed from the upstream */
+	const char *endpoint;           /* the upstream of /mcp/NAME, or NULL; borrowed from it */
+	char tool_set[TOOL_SET_NAME_MAX + 1]; /* the tool set of /mcp/NAME, or "" */
 	char id[REQUEST_ID_SIZE];
 	char traceparent[TRACEPARENT_SIZE]; /* empty if the client sent no valid one */
 	/* Set by PHASE_PARSE if tracing is on, which also makes traceparent refer to this span. */
@@ -244,13 +246,27 @@ struct mcp_request {
 	char *target; /* name of entry, kept only if requests are logged; owned */
 };
 
+/* Return the name of the request's tool set, or NULL. */
+static inline const char *request_tool_set(const struct mcp_request *request)
+{
+	return request->tool_set[0] == '\0' ? NULL : request->tool_set;
+}
+
+/* Return the NAME of /mcp/NAME, which is an upstream or a tool set, or NULL for /mcp. */
+static inline const char *request_endpoint_name(const struct mcp_request *request)
+{
+	return request->endpoint != NULL ? request->endpoint : request_tool_set(request);
+}
+
 /* Return what determines the client's view of the catalog. Valid until the request waits. */
 static inline struct catalog_client request_catalog_client(const struct mcp_request *request)
 {
-	return (struct catalog_client){request->endpoint, request->stored,
+	return (struct catalog_client){request->endpoint,
+	                               request->stored,
 	                               request->user_state == USER_READ ? &request->user : NULL,
 	                               request->caller,
-	                               request->protocol->versions == METHOD_SESSIONLESS};
+	                               request->protocol->versions == METHOD_SESSIONLESS,
+	                               request_tool_set(request)};
 }
 
 /* Send a JSON-RPC error in response to the request. Returns false, for the convenience of checks.

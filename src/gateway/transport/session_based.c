@@ -69,8 +69,8 @@ static bool check_envelope(struct mcp_request *request, const struct http_head *
 	          ? legacy_sse_parse_session(head, &request->session.id)
 	          : session_id_parse(id->at, id->len, &request->session.id) == ST_OK))
 		return reject_unknown_session(request);
-	request->session.id =
-	    endpoint_map_session_id(request->gateway, request->endpoint, &request->session.id);
+	request->session.id = endpoint_map_session_id(
+	    request->gateway, request_endpoint_name(request), &request->session.id);
 	if (post && request->has_session_id && !attach_idempotency_key(head, request->root))
 		return request_reject(request, 400, RPC_REJECTED,
 		                      "Bad Request: Idempotency-Key must be UTF-8");

@@ -48,8 +48,8 @@ static void send_success(struct session_write *w)
 		return;
 	}
 	if (w->is_create) {
-		const struct session_id visible =
-		    endpoint_map_session_id(w->gateway, w->request->endpoint, &w->call.id);
+		const struct session_id visible = endpoint_map_session_id(
+		    w->gateway, request_endpoint_name(w->request), &w->call.id);
 
 		session_id_format(&visible, session);
 	}

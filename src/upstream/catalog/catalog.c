@@ -8,6 +8,7 @@
 #include "upstream/catalog/overrides.h"
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
+#include "upstream/config/tool_sets.h"
 #include "upstream/core/state.h"
 
 enum {
@@ -388,9 +389,22 @@ void upstream_rebuild_catalog(struct upstream *up)
 
 /* --- Views ----------------------------------------------------------------------------------- */
 
-static bool serves_endpoint(const struct upstream *up, const char *endpoint)
+static const json_t *selection_of(const struct upstream *up, const char *endpoint)
 {
-	return !up->removed && (endpoint == NULL || strcmp(up->config->name, endpoint) == 0);
+	return json_object_get(tool_set_selections(up->set->file, endpoint), up->config->name);
+}
+
+bool upstream_serves_endpoint(const struct upstream *up, const char *endpoint)
+{
+	return !up->removed && (endpoint == NULL || strcmp(up->config->name, endpoint) == 0 ||
+	                        selection_of(up, endpoint) != NULL);
+}
+
+const char *upstream_endpoint_prefix(const struct upstream *up, const char *endpoint)
+{
+	const json_t *prefix = json_object_get(selection_of(up, endpoint), "prefix");
+
+	return prefix == NULL ? up->config->prefix : json_string_value(prefix);
 }
 
 /* The wait starts once the cluster can be asked, because a cluster-wide instance cannot start any
@@ -473,21 +487,28 @@ struct catalog_view upstream_set_view(const struct upstream_set *set, const stru
 	struct catalog_view view = {.budget = CATALOG_MESSAGE_BUDGET};
 	const struct queue *head = set == NULL ? NULL : &set->upstreams;
 	struct queue *first = set == NULL ? NULL : head->next;
+	const bool is_tool_set = set != NULL && tool_set_selections(set->file, endpoint) != NULL;
+	const bool merged = endpoint == NULL || is_tool_set;
 	size_t n = 0;
 
 	for (struct queue *pos = first; pos != head; pos = pos->next)
-		n += serves_endpoint(CONTAINER_OF(pos, struct upstream, link), endpoint);
+		n += upstream_serves_endpoint(CONTAINER_OF(pos, struct upstream, link), endpoint);
 	view.sources = malloc((n + 1) * sizeof *view.sources);
 	if (view.sources == NULL)
 		return view;
-	if (endpoint == NULL)
-		view.sources[view.n++] = (struct catalog_source){.prefix = "", .catalog = own};
+	if (merged)
+		view.sources[view.n++] = (struct catalog_source){
+		    .prefix = "", .catalog = own, .selection = is_tool_set ? json_null() : NULL};
 	for (struct queue *pos = first; pos != head; pos = pos->next) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (!serves_endpoint(up, endpoint))
+		if (!upstream_serves_endpoint(up, endpoint))
 			continue;
-		view.sources[view.n] = source_of(up, endpoint == NULL);
+		view.sources[view.n] = source_of(up, merged);
+		if (is_tool_set) {
+			view.sources[view.n].selection = selection_of(up, endpoint);
+			view.sources[view.n].prefix = upstream_endpoint_prefix(up, endpoint);
+		}
 		/* Some servers serve resources without declaring the capability. */
 		view.sources[view.n++].serves_unlisted |= n == 1;
 	}

@@ -78,8 +78,14 @@ const json_t *upstream_handshake(const struct provider *provider);
 /* Like upstream_handshake(), as a client of the given generation would receive it. */
 const json_t *upstream_handshake_for(const struct provider *provider, bool modern);
 
+/* Return whether the endpoint is /mcp (NULL), the upstream's own, or a tool set that names it. */
+bool upstream_serves_endpoint(const struct upstream *up, const char *endpoint);
+/* Return the upstream's prefix on /mcp (NULL) or in a tool set, borrowed until the next reload. */
+const char *upstream_endpoint_prefix(const struct upstream *up, const char *endpoint);
+
 /* Return the sources of an endpoint, without overrides. For /mcp, they are the node's own catalog
- * and then all upstreams. The view is empty if the endpoint does not exist or memory ran out. It is
+ * and then all upstreams. A tool set has the same form, with only its upstreams and with
+ * selections. The view is empty if the endpoint does not exist or memory ran out. It is
  * valid until control returns to the event loop, and the caller frees its sources with free().
  * set may be NULL. */
 struct catalog_view upstream_set_view(const struct upstream_set *set, const struct catalog *own,

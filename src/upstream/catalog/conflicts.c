@@ -7,6 +7,7 @@
 #include "mcp/catalog_view.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/entries.h"
+#include "upstream/catalog/tool_set_status.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 
@@ -16,6 +17,7 @@ struct catalog_conflicts {
 	bool stale; /* a catalog has changed since the last check */
 	int64_t checked_ms;
 	char example[UPSTREAM_REASON_MAX]; /* see upstream_set_name_conflict() */
+	json_t *tool_sets;                 /* see tool_sets_inspect(); owned */
 };
 
 /* The conflicts of one source of a view. */
@@ -27,6 +29,13 @@ struct conflict_count {
 struct catalog_conflicts *catalog_conflicts_new(void)
 {
 	return calloc(1, sizeof(struct catalog_conflicts));
+}
+
+void catalog_conflicts_free(struct catalog_conflicts *conflicts)
+{
+	if (conflicts != NULL)
+		json_decref(conflicts->tool_sets);
+	free(conflicts);
 }
 
 void catalog_conflicts_invalidate(struct catalog_conflicts *conflicts)
@@ -121,6 +130,29 @@ static void report_conflicts(struct upstream_set *set)
 	free(view.sources);
 }
 
+static void report_tool_sets(const struct upstream_set *set)
+{
+	struct catalog_conflicts *conflicts = set->conflicts;
+	json_t *all = tool_sets_inspect(set, conflicts->tool_sets);
+	const char *name;
+	json_t *status;
+
+	json_decref(conflicts->tool_sets);
+	conflicts->tool_sets = all;
+	json_object_foreach (all, name, status) {
+		if (json_integer_value(json_object_get(status, "conflicts")) > 0)
+			(void)snprintf(conflicts->example, sizeof conflicts->example,
+			               "an entry is omitted from tool set %.64s. `erlmcp-admin "
+			               "upstreams` names it",
+			               name);
+	}
+}
+
+json_t *upstream_set_tool_set_status(const struct upstream_set *set)
+{
+	return set->conflicts->tool_sets;
+}
+
 void catalog_conflicts_tick(struct upstream_set *set, int64_t now_ms)
 {
 	struct catalog_conflicts *conflicts = set->conflicts;
@@ -130,4 +162,5 @@ void catalog_conflicts_tick(struct upstream_set *set, int64_t now_ms)
 	conflicts->stale = false;
 	conflicts->checked_ms = now_ms;
 	report_conflicts(set);
+	report_tool_sets(set);
 }

@@ -199,6 +199,20 @@ static enum status read_prefix(struct upstream_config *config, char *reason)
 	return ST_OK;
 }
 
+char *upstream_config_prefix(const struct upstream_file *file, const char *name)
+{
+	struct upstream_config config = {
+	    .file = file,
+	    .name = strdup(name),
+	    .entry = json_object_get(upstream_config_entries(file->json), name)};
+	char reason[UPSTREAM_REASON_MAX];
+
+	if (config.name != NULL)
+		(void)read_prefix(&config, reason);
+	free(config.name);
+	return config.prefix;
+}
+
 static enum status read_state(struct upstream_config *config, char *reason)
 {
 	const struct upstream_set_options *options = &config->file->set->options;
@@ -282,6 +296,10 @@ static enum status read_entry(struct upstream_config *config, char *reason)
 		return upstream_config_error(reason, "entry must be a JSON object", "");
 	if (strlen(config->name) > UPSTREAM_NAME_MAX)
 		return upstream_config_error(reason, "upstream name must be at most 128 bytes", "");
+	if (strcmp(config->name, UPSTREAM_RESERVED_NAME) == 0)
+		return upstream_config_error(reason, UPSTREAM_RESERVED_MESSAGE,
+		                             "; rename the upstream, and set its prefix to "
+		                             "server-card_ to keep the names of its tools");
 	normalize_entry(config->entry);
 	st = upstream_check_keys(config, reason);
 	return st == ST_OK ? read_settings(config, reason) : st;

@@ -12,6 +12,15 @@
 struct upstream_config;
 struct upstream_file;
 
+/* The name that neither an upstream nor a tool set can have, and the reason (SEP-2127). */
+#define UPSTREAM_RESERVED_NAME "server-card"
+#define UPSTREAM_RESERVED_MESSAGE \
+	"the name is reserved, because clients look for an MCP server card at /mcp/server-card"
+
+/* Return the prefix on /mcp of the entry of file with this name, which the caller frees. Returns
+ * NULL if it is invalid or memory runs out. */
+char *upstream_config_prefix(const struct upstream_file *file, const char *name);
+
 /* Return whether the entry is switched off, in the notation of any client. */
 bool upstream_config_is_disabled(const json_t *entry);
 

@@ -10,6 +10,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/tool_sets.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/state.h"
 
@@ -22,8 +23,11 @@ struct upstream_file *upstream_file_new(const struct upstream_set *set, const ch
 	file->set = set;
 	file->path = strdup(path);
 	file->skipped = json_object();
+	file->tool_sets = json_object();
+	file->invalid_tool_sets = json_object();
 	queue_init(&file->configs);
-	if (file->path != NULL && file->skipped != NULL)
+	if (file->path != NULL && file->skipped != NULL && file->tool_sets != NULL &&
+	    file->invalid_tool_sets != NULL)
 		return file;
 	upstream_file_free(file);
 	return NULL;
@@ -39,6 +43,8 @@ void upstream_file_free(struct upstream_file *file)
 		upstream_config_free(CONTAINER_OF(front, struct upstream_config, link));
 	json_decref(file->json);
 	json_decref(file->skipped);
+	json_decref(file->tool_sets);
+	json_decref(file->invalid_tool_sets);
 	free(file->workspace);
 	free(file->path);
 	free(file);
@@ -81,13 +87,12 @@ enum status upstream_file_parse(struct upstream_file *file, char reason[UPSTREAM
 
 	if (upstream_config_check_top_level(file->path, file->json, reason) != ST_OK)
 		return ST_INVALID;
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
 	json_object_foreach (entries, name, entry) {
-		if (!upstream_config_is_disabled(entry) && !add_entry(file, name, entry)) {
-			(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
+		if (!upstream_config_is_disabled(entry) && !add_entry(file, name, entry))
 			return ST_NOMEM;
-		}
 	}
-	return ST_OK;
+	return tool_sets_parse(file);
 }
 
 enum status upstream_file_require_usable(const struct upstream_file *file,
@@ -119,5 +124,10 @@ void upstream_file_log_skipped(const struct upstream_file *file)
 		                   skipped_status(skip) == ST_REFUSED ? UPSTREAM_LOG_NOTICE
 		                                                      : UPSTREAM_LOG_WARNING,
 		                   text);
+	}
+	json_object_foreach (file->invalid_tool_sets, name, skip) {
+		(void)snprintf(text, sizeof text, "tool set %.64s is not served: %s", name,
+		               json_string_value(skip));
+		file->set->ops.log(file->set->ops.arg, UPSTREAM_LOG_WARNING, text);
 	}
 }

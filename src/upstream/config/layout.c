@@ -5,6 +5,7 @@
 
 #include "base/spelling.h"
 #include "upstream/config/keys.h"
+#include "upstream/config/tool_sets.h"
 
 /* The top-level objects that may hold the server entries. */
 static const struct {
@@ -76,6 +77,7 @@ enum status upstream_config_check_top_level(const char *path, json_t *file,
                                             char reason[UPSTREAM_REASON_MAX])
 {
 	const char *filter = upstream_config_find_global_filter(file);
+	const json_t *tool_sets = json_object_get(file, TOOL_SETS_KEY);
 	const size_t first = next_used_layout(file, 0);
 	const size_t second = next_used_layout(file, first + 1);
 
@@ -87,6 +89,13 @@ enum status upstream_config_check_top_level(const char *path, json_t *file,
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
 		               "%s: both %s and %s list servers; move all entries into one of them",
 		               path, layouts[first].label, layouts[second].label);
+		return ST_INVALID;
+	}
+	if (tool_sets != NULL && !json_is_object(tool_sets)) {
+		(void)snprintf(reason, UPSTREAM_REASON_MAX,
+		               "%s: \"" TOOL_SETS_KEY "\" must be an object of tool sets by name; "
+		               "see doc/guides/tool-sets.md",
+		               path);
 		return ST_INVALID;
 	}
 	if (filter != NULL) {

@@ -21,6 +21,9 @@ struct upstream_set_ops {
 	/* A reload of the file has changed the upstream `name`. action is "add_upstream",
 	 * "change_upstream" or "remove_upstream". May be NULL. */
 	void (*on_config_changed)(void *arg, const char *action, const char *name);
+	/* The same for the tool set `name`, with "add_tool_set", "change_tool_set" or
+	 * "remove_tool_set". May be NULL. */
+	void (*on_tool_set_changed)(void *arg, const char *action, const char *name);
 	/* A list in the catalog of p changed: "tools", "resources" or "prompts". */
 	void (*on_list_changed)(void *arg, const struct provider *p, const char *list);
 	/* Pass a notification on to the client of an instance, or to all clients if owner is NULL.

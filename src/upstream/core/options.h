@@ -10,6 +10,9 @@
 /* Buffer size for an error message about an upstream, including the NUL. */
 enum { UPSTREAM_REASON_MAX = 1024 };
 
+/* Bytes in the name of a tool set. */
+enum { TOOL_SET_NAME_MAX = 64 };
+
 /* Subscribed URIs of one user on one instance. Beyond that, the user's oldest is dropped. */
 enum { UPSTREAM_USER_SUBSCRIPTIONS_MAX = 4096 };
 

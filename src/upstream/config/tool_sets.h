@@ -1,0 +1,30 @@
+/* The tool sets of the configuration file (doc/guides/tool-sets.md). The definition of a set is
+ * {"instructions": TEXT, "upstreams": {UPSTREAM: SELECTION}}; see mcp/selection.h. */
+#ifndef UPSTREAM_CONFIG_TOOL_SETS_H
+#define UPSTREAM_CONFIG_TOOL_SETS_H
+
+#include <jansson.h>
+
+#include "base/status.h"
+#include "upstream/core/options.h"
+
+/* The top-level key that holds the definitions by name. */
+#define TOOL_SETS_KEY "toolSets"
+
+struct upstream_file;
+
+/* Validate a borrowed definition against the entries of the loaded file. Returns ST_OK, or
+ * ST_INVALID or ST_NOMEM with a message in reason. Every unknown key is an error, because it may be
+ * meant as a restriction. */
+CHECKED enum status tool_set_check(const struct upstream_file *file, const char *name,
+                                   json_t *definition, char reason[UPSTREAM_REASON_MAX]);
+
+/* Sort the definitions of the loaded file into file->tool_sets and file->invalid_tool_sets. Returns
+ * ST_OK or ST_NOMEM. */
+CHECKED enum status tool_sets_parse(struct upstream_file *file);
+
+/* Return the selections by upstream of the valid set with this name, or NULL if there is none or
+ * name is NULL. The result is borrowed until the configuration is reloaded. */
+json_t *tool_set_selections(const struct upstream_file *file, const char *name);
+
+#endif
