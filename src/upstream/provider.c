@@ -13,8 +13,8 @@
 #include "upstream/diagnostics/output.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/calls.h"
+#include "upstream/instance/companion.h"
 #include "upstream/instance/instance.h"
-#include "upstream/instance/isolation.h"
 #include "upstream/instance/lists.h"
 #include "upstream/instance/state.h"
 #include "upstream/package/package.h"
@@ -74,7 +74,6 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 		up->placed_here = true;
 		up->placed_at_ms = upstream_set_now_ms(up->set);
 	}
-	state_lost = state_lost && inst != NULL && !instance_must_skip_initialize(inst);
 	/* Without capacity, the call itself reports the error. A record knows what was lost. */
 	if (inst != NULL && inst->remote.record == NULL)
 		inst->state_lost = state_lost && (up->config->url == NULL || !up->sessionless);
@@ -86,7 +85,9 @@ static void upstream_start_call(struct provider *provider, struct call *call)
 	char reason[UPSTREAM_REASON_MAX];
 	char text[UPSTREAM_REASON_MAX];
 	struct instance *inst =
-	    upstream_start_instance(up, &call->affinity_key, &call->context, reason);
+	    call->session == 0 && companion_serves_calls(up)
+	        ? upstream_start_companion(up, reason)
+	        : upstream_start_instance(up, &call->affinity_key, &call->context, reason);
 
 	if (inst != NULL) {
 		instance_start_call(inst, call);

@@ -235,6 +235,8 @@ static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 	package_configure(old->package);
 	upstream_backoff_reset(&old->backoff);
 	old->needs_probe = old->discover_is_fatal = false;
+	old->companion = COMPANION_UNDECIDED;
+	old->modern_wanted_ms = 0;
 	upstream_retire_instances(old);
 	upstream_rebuild_catalog(old);
 	upstream_free(up);

@@ -11,6 +11,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <jansson.h>
 
@@ -261,11 +262,16 @@ static inline const char *request_endpoint_name(const struct mcp_request *reques
 /* Return what determines the client's view of the catalog. Valid until the request waits. */
 static inline struct catalog_client request_catalog_client(const struct mcp_request *request)
 {
+	/* Most clients that send server/discover go on to open a session. */
+	const bool modern = request->protocol->versions == METHOD_SESSIONLESS &&
+	                    (request->message.method == NULL ||
+	                     strcmp(request->message.method, "server/discover") != 0);
+
 	return (struct catalog_client){request->endpoint,
 	                               request->stored,
 	                               request->user_state == USER_READ ? &request->user : NULL,
 	                               request->caller,
-	                               request->protocol->versions == METHOD_SESSIONLESS,
+	                               modern,
 	                               request_tool_set(request)};
 }
 

@@ -1,9 +1,11 @@
 #include "gateway/transport/result.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "gateway/access/access.h"
 #include "gateway/core/state.h"
+#include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 
 json_t *modern_mark_cacheable(json_t *result, const char *scope)
@@ -65,10 +67,22 @@ static void put_cacheable_result(struct buf *out, const struct gateway *gw,
 	buf_close(&patched);
 }
 
+/* MCP 2026-07-28 requires status 400 for this error. */
+static bool reports_missing_capability(struct bytes_view text)
+{
+	char code[16];
+	const int len = snprintf(code, sizeof code, "%d", RPC_MISSING_CAPABILITY);
+	struct bytes_view part;
+
+	return payload_find(text, "error", &part) && payload_find(part, "code", &part) &&
+	       part.len == (size_t)len && memcmp(part.at, code, part.len) == 0;
+}
+
 void modern_send_response(struct response *response, struct bytes_view text)
 {
 	struct bytes_view part;
 	struct buf out;
+	bool rejected = false;
 
 	buf_init(&out, SIZE_MAX);
 	if (rpc_extract_result(text, &part)) {
@@ -83,8 +97,11 @@ void modern_send_response(struct response *response, struct bytes_view text)
 
 		payload_patch(&out, text, patch);
 		json_decref(patch);
+		rejected = !response->streaming && reports_missing_capability(text);
 	}
-	if (buf_status(&out) == ST_OK)
+	if (buf_status(&out) == ST_OK && rejected)
+		request_send_json(response_detach(response), 400, NULL, buf_view(&out));
+	else if (buf_status(&out) == ST_OK)
 		response_send_final(response, NULL, buf_view(&out));
 	else
 		response_send_error(response, 200, response->id, RPC_INTERNAL_ERROR,

@@ -217,7 +217,8 @@ void mcp_client_set_probe(struct mcp_client *c, enum mcp_probe probe);
 /* Return whether the client has sent a probe, and the server has responded to nothing later. */
 bool mcp_client_is_probing(const struct mcp_client *c);
 /* Return what a ready client knows about the server, borrowed: the result of server/discover if it
- * is dual, NULL if the response was lost, and otherwise JSON false. */
+ * is dual, NULL if the response was lost, JSON null if the server ignored the request, and
+ * otherwise JSON false. */
 json_t *mcp_client_discovery(const struct mcp_client *c);
 /* Send notifications/roots/list_changed to the server. Does nothing unless the handshake is
  * complete, the protocol version has sessions and the roots capability was declared. */

@@ -114,7 +114,7 @@ void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *re
 	if (client_modern_is_supported(result))
 		c->discovery = json_incref(result);
 	else if (answered || c->probe == MCP_PROBE_STDIO)
-		c->discovery = json_false();
+		c->discovery = answered ? json_false() : json_null();
 	client_finish_handshake(c, now_ms, c->initialize_result);
 }
 

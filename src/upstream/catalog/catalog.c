@@ -15,6 +15,7 @@ enum {
 	ALL_LISTS = (1U << UPSTREAM_LIST_KINDS) - 1,
 	INSTRUCTIONS_MAX = 16 << 10, /* bytes; sent to every client */
 	STARTUP_WAIT_MS = 10000,     /* default of "startupWait" */
+	COMPANION_WAIT_MS = 10000,   /* longest wait for the lists of a possible companion */
 	REPORT_DELAY_MS = 1000,      /* wait this long for the remaining lists before logging */
 };
 
@@ -529,19 +530,46 @@ static bool lacks_modern_list(const struct upstream *up, bool awaited)
 	return false;
 }
 
+bool upstream_allows_companion(const struct upstream *up)
+{
+	return up->config->shared && !up->config->cluster_wide && up->config->url == NULL;
+}
+
+/* Return whether requests should wait for the lists of a companion that may yet start. */
+static bool awaits_companion(const struct upstream *up)
+{
+	const json_t *seconds = json_object_get(up->config->entry, "startupWait");
+
+	if (!upstream_allows_companion(up) || up->companion == COMPANION_NONE ||
+	    (seconds != NULL && json_number_value(seconds) == 0))
+		return false;
+	if (up->companion == COMPANION_UNDECIDED)
+		return upstream_is_starting(up);
+	return upstream_set_now_ms(up->set) - up->modern_wanted_ms < COMPANION_WAIT_MS;
+}
+
 void upstream_view_select_modern(struct catalog_view *view)
 {
 	for (struct catalog_source *source = view->sources; source < view->sources + view->n;
 	     source++) {
-		const struct upstream *up = (const struct upstream *)source->provider;
-		const json_t *lists = up == NULL ? NULL : upstream_modern_lists(up);
+		struct upstream *up = (struct upstream *)source->provider;
+		const json_t *lists;
+		bool awaited;
 
-		if (lists == NULL || lacks_modern_list(up, upstream_is_starting(up)))
+		if (up == NULL)
+			continue;
+		if (up->modern_wanted_ms == 0)
+			up->modern_wanted_ms = upstream_set_now_ms(up->set);
+		lists = upstream_modern_lists(up);
+		awaited = !source->added_later &&
+		          (awaits_companion(up) || (lists != NULL && upstream_is_starting(up)));
+		if ((lists == NULL && !awaited) || lacks_modern_list(up, awaited))
 			continue;
 		source->modern = true;
 		source->catalog = up->catalog->modern_entries;
 		source->unknown_kinds = unknown_kinds(lists);
-		source->starting = source->unknown_kinds != 0 && upstream_is_starting(up);
+		source->starting =
+		    source->unknown_kinds != 0 && (awaited || upstream_is_starting(up));
 		source->serves_unlisted |=
 		    json_object_get(
 		        json_object_get(json_object_get(lists, "handshake"), "capabilities"),

@@ -58,6 +58,8 @@ json_t *upstream_lists(const struct upstream *up);
  * for any other upstream. The object is borrowed. It is the member "modern" of upstream_lists(),
  * which nodes of release 0.3.0 ignore. */
 json_t *upstream_modern_lists(const struct upstream *up);
+/* Return whether the upstream's settings allow a companion (upstream/instance/companion.h). */
+bool upstream_allows_companion(const struct upstream *up);
 /* Return the generation for a call of a client with or without a session. */
 enum mcp_generation upstream_call_generation(const struct upstream *up, bool has_session);
 /* Return whether the lookup of the lists that other nodes know has finished. */
@@ -91,7 +93,8 @@ const char *upstream_endpoint_prefix(const struct upstream *up, const char *endp
 struct catalog_view upstream_set_view(const struct upstream_set *set, const struct catalog *own,
                                       const char *endpoint);
 
-/* Turn a view from upstream_set_view() into that of a 2026-07-28 client. Apply overrides next. */
+/* Turn a view from upstream_set_view() into that of a 2026-07-28 client. Apply overrides next. This
+ * also asks for the upstreams' companions. */
 void upstream_view_select_modern(struct catalog_view *view);
 
 /* Apply a client's serialized overrides to an upstream's source in a view. Recently used overrides

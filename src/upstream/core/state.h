@@ -53,6 +53,14 @@ struct upstream_set {
 	struct http_pool *http; /* NULL until first needed */
 };
 
+/* Whether a "shared" stdio upstream needs a companion (upstream/instance/companion.h). */
+enum companion_state {
+	COMPANION_UNDECIDED, /* its first process has not completed the handshake */
+	COMPANION_POSSIBLE,  /* that process has rejected server/discover */
+	COMPANION_FOUND,     /* the companion has completed its handshake */
+	COMPANION_NONE,
+};
+
 /* One MCP server behind the gateway. */
 struct upstream {
 	struct provider provider; /* must be first */
@@ -75,6 +83,10 @@ struct upstream {
 	struct upstream_backoff backoff; /* for failed starts of instances without a client */
 	bool needs_probe;                /* a client's start has failed since the last probe */
 	int64_t probed_ms;               /* when a probe that was needed last ended */
+
+	enum companion_state companion;
+	int64_t
+	    modern_wanted_ms; /* when a 2026-07-28 client first used the catalog; 0 if none has */
 
 	bool placed_here;     /* this node owns the cluster-wide instance */
 	int64_t placed_at_ms; /* if placed_here: when it became the owner */

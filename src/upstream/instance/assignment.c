@@ -12,6 +12,7 @@
 #include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/output.h"
+#include "upstream/instance/companion.h"
 #include "upstream/instance/instance.h"
 #include "upstream/instance/isolation.h"
 #include "upstream/instance/lists.h"
@@ -70,7 +71,7 @@ struct instance *upstream_find_instance(struct upstream *up, const struct affini
 	QUEUE_EACH (pos, next, &up->instances) {
 		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		if (inst->disposal == INSTANCE_DISCARD)
+		if (inst->disposal == INSTANCE_DISCARD || inst->is_companion)
 			continue;
 		if (up->config->shared ||
 		    (inst->assigned && memcmp(&inst->owner, key, sizeof *key) == 0))
@@ -258,6 +259,24 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
 
+struct instance *upstream_start_companion(struct upstream *up, char ret_reason[UPSTREAM_REASON_MAX])
+{
+	struct instance *inst = NULL;
+
+	for (struct queue *pos = up->instances.next; pos != &up->instances; pos = pos->next) {
+		if (CONTAINER_OF(pos, struct instance, link)->is_companion)
+			inst = CONTAINER_OF(pos, struct instance, link);
+	}
+	if (inst == NULL)
+		inst = instance_new(up);
+	if (inst == NULL) {
+		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
+		return NULL;
+	}
+	inst->is_companion = true;
+	return instance_start(inst, ret_reason) ? inst : NULL;
+}
+
 /* Start an instance to fetch the upstream's lists if necessary, and keep it as a spare for the
  * first client. A cluster-wide upstream is always kept running on its owner. The lists of an HTTP
  * upstream are refreshed periodically, because it can be redeployed without notice. An upstream
@@ -284,7 +303,7 @@ static void discover(struct upstream *up, int64_t now_ms)
 		return;
 	QUEUE_EACH (pos, next, &up->instances) {
 		inst = CONTAINER_OF(pos, struct instance, link);
-		if (inst->assigned || inst->state == INSTANCE_STOPPED)
+		if (inst->assigned || inst->is_companion || inst->state == INSTANCE_STOPPED)
 			continue;
 		if (probing && instance_is_idle(inst) && instance_has_all_lists(inst)) {
 			instance_stop(inst);
@@ -321,12 +340,15 @@ static void rediscover(struct upstream *up)
 
 void upstream_tick(struct upstream *up, int64_t now_ms)
 {
+	char ignored[UPSTREAM_REASON_MAX];
 	struct queue *pos;
 	struct queue *next;
 
 	if (package_take_change(up->package))
 		rediscover(up);
 	discover(up, now_ms);
+	if (!up->removed && companion_is_due(up))
+		(void)upstream_start_companion(up, ignored);
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): instances are unlinked first */
 	QUEUE_EACH (pos, next, &up->instances) {
 		struct instance *inst = CONTAINER_OF(pos, struct instance, link);

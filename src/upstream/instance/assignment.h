@@ -24,6 +24,9 @@ struct instance *upstream_assign_instance(struct upstream *up, const struct affi
 struct instance *upstream_start_instance(struct upstream *up, const struct affinity_key *key,
                                          const struct call_context *context,
                                          char ret_reason[UPSTREAM_REASON_MAX]);
+/* Like upstream_start_instance(), for the upstream's companion (companion.h). */
+struct instance *upstream_start_companion(struct upstream *up,
+                                          char ret_reason[UPSTREAM_REASON_MAX]);
 
 /* Charge a client's instance to principal, which is copied, unless it has one. */
 void instance_set_principal(struct instance *inst, const char *principal);

@@ -18,6 +18,7 @@
 #include "upstream/diagnostics/health.h"
 #include "upstream/diagnostics/output.h"
 #include "upstream/instance/calls.h"
+#include "upstream/instance/companion.h"
 #include "upstream/instance/isolation.h"
 #include "upstream/instance/lists.h"
 #include "upstream/instance/remote_session.h"
@@ -162,7 +163,8 @@ static void record_failed_start(struct instance *inst, const char *reason)
 {
 	struct upstream *up = inst->upstream;
 
-	upstream_backoff_record_failure(inst->assigned ? &inst->backoff : &up->backoff,
+	upstream_backoff_record_failure(inst->assigned || inst->is_companion ? &inst->backoff
+	                                                                     : &up->backoff,
 	                                upstream_set_now_ms(up->set), reason);
 	if (inst->assigned)
 		up->needs_probe = true;
@@ -282,6 +284,11 @@ static void handle_failure(struct instance *inst, const char *cause)
 	char reason[UPSTREAM_REASON_MAX];
 
 	(void)snprintf(reason, sizeof reason, "%s", cause);
+	if (inst->is_companion && !was_ready && up->companion != COMPANION_FOUND) {
+		companion_on_failed_start(up);
+		stop_with_calls(inst, false, reason);
+		return;
+	}
 	if (up->config->url == NULL && inst->client != NULL &&
 	    mcp_client_is_probing(inst->client)) {
 		restart_without_discover(inst, reason);
@@ -548,7 +555,8 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	struct mcp_client_config client = client_config(up, owner.key);
 	enum status st;
 
-	client.skips_initialize = inst->modern_only = instance_must_skip_initialize(inst);
+	client.skips_initialize = inst->modern_only =
+	    inst->is_companion || instance_must_skip_initialize(inst);
 	client.redact = redact;
 	client.redact_arg = inst;
 	client.resume_after_id = remote_session_start(inst);
@@ -774,17 +782,18 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
 	if (inst->process != NULL)
 		process_pool_notify(inst->process);
-	if (!inst->modern_only)
+	if (inst->modern_only) /* an earlier instance had no session to lose */
+		inst->state_lost = false;
+	else
 		inst->upstream->sessionless = !transport_has_state(inst->transport);
 	/* First, so that no node learns of the handshake and concludes that sessions are required.
 	 */
-	upstream_record_discovery(inst->upstream, mcp_client_discovery(inst->client),
-	                          inst->assigned);
+	companion_on_ready(inst, init_result);
 	if (remote_session_on_ready(inst, init_result) && !inst->modern_only) {
 		upstream_record_version(inst->upstream, version);
 		upstream_record_handshake(inst->upstream, init_result, inst->assigned);
 	}
-	if (!has_user_credentials(inst))
+	if (!has_user_credentials(inst) && !inst->is_companion)
 		inst->upstream->backoff.failures = 0;
 	if (!inst->assigned)
 		end_probe(inst->upstream);

@@ -133,7 +133,7 @@ void instance_handle_lists(struct instance *inst, json_t *lists, bool modern)
 	if (!inst->assigned) {
 		if (upstream_update_lists(up, lists, modern))
 			upstream_recompute_overrides(up);
-		if (instance_has_all_lists(inst))
+		if (instance_has_all_lists(inst) && !inst->is_companion)
 			up->lists_fetched = true;
 	}
 	instance_store_overrides(inst, now_ms);

@@ -78,11 +78,12 @@ struct instance {
 	struct process_output output;
 	struct mcp_client *client;
 	struct remote_session remote;
-	bool modern_only; /* it was opened with server/discover, and has no session */
-	bool processing;  /* reentrancy guard for instance_process_events() */
-	bool has_state;   /* may hold state from calls since it started */
-	bool state_lost;  /* state was lost, and the client has not been notified */
-	bool throttled;   /* reading is paused because output_bytes exceeds output_budget */
+	bool is_companion; /* see companion.h */
+	bool modern_only;  /* it was opened with server/discover, and has no session */
+	bool processing;   /* reentrancy guard for instance_process_events() */
+	bool has_state;    /* may hold state from calls since it started */
+	bool state_lost;   /* state was lost, and the client has not been notified */
+	bool throttled;    /* reading is paused because output_bytes exceeds output_budget */
 	struct queue calls;
 	size_t message_cost; /* share of output_bytes charged for the current message */
 

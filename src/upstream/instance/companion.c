@@ -1,0 +1,63 @@
+#include "upstream/instance/companion.h"
+
+#include <string.h>
+
+#include "mcp/client/client.h"
+#include "upstream/catalog/catalog.h"
+#include "upstream/core/state.h"
+#include "upstream/instance/state.h"
+
+static bool is_recorded(const struct upstream *up)
+{
+	return json_is_true(json_object_get(upstream_lists(up), "companion"));
+}
+
+static void record(struct upstream *up, enum companion_state state)
+{
+	json_t *update = json_pack("{s:b}", "companion", state == COMPANION_FOUND);
+
+	up->companion = state;
+	if (is_recorded(up) != (state == COMPANION_FOUND))
+		(void)upstream_update_lists(up, update, false);
+	json_decref(update);
+}
+
+/* Every SDK that has 2026-07-28 also has the version before it, and rejects unknown methods. */
+static bool may_be_dual(const struct instance *inst, const json_t *result)
+{
+	const char *version = json_string_value(json_object_get(result, "protocolVersion"));
+
+	return upstream_allows_companion(inst->upstream) && !inst->upstream->discover_is_fatal &&
+	       json_is_false(mcp_client_discovery(inst->client)) && version != NULL &&
+	       strcmp(version, mcp_version_name(MCP_2025_11_25)) == 0;
+}
+
+void companion_on_ready(struct instance *inst, const json_t *result)
+{
+	struct upstream *up = inst->upstream;
+
+	if (!inst->is_companion && may_be_dual(inst, result)) {
+		if (up->companion == COMPANION_UNDECIDED)
+			up->companion = COMPANION_POSSIBLE;
+		return;
+	}
+	record(up, inst->is_companion ? COMPANION_FOUND : COMPANION_NONE);
+	upstream_record_discovery(up, mcp_client_discovery(inst->client), inst->assigned);
+}
+
+void companion_on_failed_start(struct upstream *up)
+{
+	record(up, COMPANION_NONE);
+	upstream_record_discovery(up, json_false(), false);
+}
+
+bool companion_is_due(const struct upstream *up)
+{
+	return up->companion == COMPANION_POSSIBLE && up->modern_wanted_ms != 0;
+}
+
+bool companion_serves_calls(const struct upstream *up)
+{
+	return upstream_allows_companion(up) && is_recorded(up) &&
+	       upstream_call_generation(up, false) == MCP_GENERATION_MODERN;
+}
