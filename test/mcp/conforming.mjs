@@ -1,13 +1,15 @@
 // Official SDK server that provides the fixtures of the 2025-11-25 conformance suite. Usage:
 // conforming.mjs stdio, or conforming.mjs PORT for Streamable HTTP with a session for each client.
+// It also serves 2026-07-28, with other tools. On stdio, the first request selects the generation.
 import { randomUUID } from "node:crypto";
 import { createServer } from "node:http";
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Server } from "@modelcontextprotocol/sdk/server/index.js";
-import { StdioServerTransport } from "@modelcontextprotocol/sdk/server/stdio.js";
 import { StreamableHTTPServerTransport } from "@modelcontextprotocol/sdk/server/streamableHttp.js";
 import * as types from "@modelcontextprotocol/sdk/types.js";
+import { McpServer, acceptedContent, createMcpHandler, inputRequired } from "@modelcontextprotocol/server";
+import { serveStdio } from "@modelcontextprotocol/server/stdio";
 
 const fixtures = JSON.parse(readFileSync(new URL("fixtures.json", import.meta.url)));
 const PNG = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAIAAACQd1PeAAAADElEQVR4nGP4z8AAAAMBAQDJ/pLvAAAAAElFTkSuQmCC";
@@ -119,11 +121,42 @@ function make() {
   return server;
 }
 
+// Each of these tools requests the inputs that it names, in one round.
+const elicitName = inputRequired.elicit({ message: "Who are you?", requestedSchema: object({ name: { type: "string" } }, ["name"]) });
+const sample = inputRequired.createMessage({ messages: [{ role: "user", content: text("Greet me.") }], maxTokens: 50 });
+const modernTools = {
+  test_input_required_result_elicitation: { user_name: elicitName },
+  test_input_required_result_multiple_inputs: { user_name: elicitName, greeting: sample, client_roots: inputRequired.listRoots() },
+};
+
+function makeModern() {
+  const server = new McpServer({ name: "conforming", version: "1" });
+  server.registerTool("test_simple_text", { description: "Returns text." }, () => ({ content: tools.test_simple_text() }));
+  for (const [name, inputRequests] of Object.entries(modernTools)) {
+    server.registerTool(name, { description: "Requests input." }, ({ mcpReq: { inputResponses } }) =>
+      Object.keys(inputRequests).every((key) => inputResponses?.[key])
+        ? { content: [text(`Hello, ${acceptedContent(inputResponses, "user_name")?.name}`)] }
+        : inputRequired({ inputRequests, requestState: "asked" }));
+  }
+  return server;
+}
+
+async function serveModern(handler, request, response) {
+  const { method, headers, url } = request;
+  const body = Buffer.concat(await Array.fromAsync(request));
+  const result = await handler.fetch(new Request(`http://localhost${url}`, { method, headers, body }));
+  response.writeHead(result.status, Object.fromEntries(result.headers));
+  for await (const part of result.body ?? []) response.write(part);
+  response.end();
+}
+
 if (process.argv[2] === "stdio") {
-  await make().connect(new StdioServerTransport());
+  serveStdio(({ era }) => era === "modern" ? makeModern() : make());
 } else {
   const sessions = new Map();
+  const modern = createMcpHandler(makeModern, { legacy: "reject" });
   createServer(async (request, response) => {
+    if (request.headers["mcp-protocol-version"] === "2026-07-28") return serveModern(modern, request, response);
     let transport = sessions.get(request.headers["mcp-session-id"]);
     if (!transport) {
       transport = new StreamableHTTPServerTransport({ sessionIdGenerator: randomUUID,

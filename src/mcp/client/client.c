@@ -844,6 +844,8 @@ static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct
 			client_notify(c, "notifications/cancelled",
 			              json_pack("{s:I}", "requestId", (json_int_t)r->id));
 		complete_request(c, now_ms, r, NULL, NULL);
+	} else if (r->kind == REQUEST_PROBE_PING) {
+		client_free_request(c, r);
 	} else if (r->kind == REQUEST_PING) {
 		client_free_request(c, r);
 		if (c->ping_pending)

@@ -199,6 +199,9 @@ void mcp_client_reject_input(struct mcp_client *c, uint64_t input_request, const
 /* Reject an input request because the downstream client lacks the named capability. With MCP
  * 2026-07-28, the request that needs the input fails with that reason instead. */
 void mcp_client_refuse_input(struct mcp_client *c, uint64_t input_request, const char *capability);
+/* Return a new object with the handles of all pending input requests that arrived in one MCP
+ * 2026-07-28 result with the given one, by their key in it. Returns NULL for any other request. */
+json_t *mcp_client_input_round(const struct mcp_client *c, uint64_t input_request);
 /* Return true if the server is still waiting for a response to the given input request
  * (elicitation, sampling or roots). */
 bool mcp_client_input_pending(const struct mcp_client *c, uint64_t input_request);

@@ -13,9 +13,10 @@ enum request_kind {
 	REQUEST_CALL,
 	REQUEST_HANDSHAKE,
 	REQUEST_LIST,
-	REQUEST_LISTEN, /* long-lived subscriptions/listen request */
-	REQUEST_PROBE,  /* checks whether the server also supports MCP 2026-07-28 */
-	REQUEST_PING,   /* liveness check; any message from the server satisfies it */
+	REQUEST_LISTEN,     /* long-lived subscriptions/listen request */
+	REQUEST_PROBE,      /* checks whether the server also supports MCP 2026-07-28 */
+	REQUEST_PROBE_PING, /* shows that the probe has not hung the server */
+	REQUEST_PING,       /* liveness check; any message from the server satisfies it */
 };
 
 /* A pending JSON-RPC request to an MCP server. */
@@ -72,7 +73,7 @@ struct mcp_client {
 	bool sessionless;          /* the transport has no session with the server */
 	json_t *initialize_result; /* saved while probing or resuming; owned */
 	enum mcp_probe probe;
-	uint64_t probe_handle; /* the probe, or 0; its ping has the next handle */
+	uint64_t probe_handle; /* the probe, or 0 */
 	bool survived_probe;   /* a later request has been answered */
 	json_t *discovery;     /* see mcp_client_discovery(); owned */
 	struct mcp_client_config config;

@@ -83,7 +83,8 @@ bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initializ
 	c->probe_handle = client_start_request(c, REQUEST_PROBE, "server/discover", json_object(),
 	                                       now_ms + timeout_ms);
 	if (c->probe_handle != 0 && c->probe == MCP_PROBE_STDIO)
-		(void)client_start_request(c, REQUEST_PING, "ping", json_object(), INT64_MAX);
+		(void)client_start_request(c, REQUEST_PROBE_PING, "ping", json_object(),
+		                           now_ms + timeout_ms);
 	return c->probe_handle != 0;
 }
 
@@ -103,10 +104,7 @@ void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *re
                                 const json_t *error)
 {
 	const bool answered = result != NULL || error != NULL;
-	struct request *ping = client_find_request(c, c->probe_handle + 1);
 
-	if (ping != NULL && ping->kind == REQUEST_PING)
-		client_free_request(c, ping);
 	if (!answered && c->probe == MCP_PROBE_STDIO && !c->survived_probe) {
 		client_fail(c, "server stopped responding after server/discover", "");
 		return;
@@ -253,6 +251,23 @@ bool client_modern_handle_input_required(struct mcp_client *c, struct request *r
 	json_decref(inputs);
 	json_decref(opaque);
 	return true;
+}
+
+json_t *mcp_client_input_round(const struct mcp_client *c, uint64_t input_request)
+{
+	const struct client_input_request *all = c->input_requests;
+	const struct request *r = NULL;
+	json_t *round;
+
+	for (size_t i = 0; i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++)
+		r = all[i].handle == input_request ? all[i].request : r;
+	round = r == NULL ? NULL : json_object();
+	for (size_t i = 0; round != NULL && i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++) {
+		if (all[i].request == r)
+			(void)json_object_set_new_nocheck(round, all[i].name,
+			                                  json_integer((json_int_t)all[i].handle));
+	}
+	return round;
 }
 
 void client_modern_provide_input(struct mcp_client *c, struct client_input_request *q,

@@ -44,8 +44,8 @@ static void release_input_request(struct upstream_call *pending)
 
 	if (pending->input_id == 0 || inst->client == NULL)
 		return;
-	if (!pending->input_is_roots && !queue_empty(&inst->calls) &&
-	    mcp_client_input_pending(inst->client, pending->input_id))
+	if (!pending->input_is_roots && pending->input_round == NULL &&
+	    !queue_empty(&inst->calls) && mcp_client_input_pending(inst->client, pending->input_id))
 		(void)json_array_insert(inst->input_requests, 0, pending->input_request);
 	else
 		mcp_client_provide_input(inst->client, pending->input_id, NULL);
@@ -59,6 +59,7 @@ static void upstream_call_free(struct upstream_call *pending)
 	release_input_request(pending);
 	instance_call_finished(pending->instance);
 	json_decref(pending->input_request);
+	json_decref(pending->input_round);
 	json_decref(pending->result);
 	free(pending);
 }
@@ -475,6 +476,72 @@ static bool reject_unsupported_input(const struct upstream_call *pending, uint64
 	return true;
 }
 
+static void on_round_response(struct call *call, json_t *responses)
+{
+	struct upstream_call *pending = call->provider_data;
+	const char *name;
+	json_t *handle;
+
+	pending->input_id = 0;
+	json_object_foreach (pending->input_round, name, handle)
+		send_input_response(pending->instance, (uint64_t)json_integer_value(handle), false,
+		                    json_object_get(responses, name));
+	instance_process_events(pending->instance);
+}
+
+/* Remove the input request with this handle from the queue. Returns a new reference to it. */
+static json_t *take_queued_request(struct instance *inst, const json_t *handle)
+{
+	json_t *queued;
+	size_t i;
+
+	json_array_foreach (inst->input_requests, i, queued) {
+		if (json_equal(json_object_get(queued, "number"), handle) == 1) {
+			json_t *request = json_incref(json_object_get(queued, "asked"));
+
+			(void)json_array_remove(inst->input_requests, i);
+			return request;
+		}
+	}
+	return NULL;
+}
+
+/* Between two parties that use 2026-07-28, relay the input requests of a result together and under
+ * their own keys. Returns false if they must be relayed singly. Responses that came with the call
+ * are matched by key, and must not also answer a later round. */
+static bool relay_input_round(struct upstream_call *pending, uint64_t input_id)
+{
+	struct instance *inst = pending->instance;
+	const char *name;
+	json_t *requests;
+	json_t *handle;
+
+	if (pending->call->session != 0 ||
+	    (pending->input_count > 0 &&
+	     json_object_get(pending->call->params, "inputResponses") != NULL))
+		return false;
+	json_decref(pending->input_round);
+	pending->input_round = mcp_client_input_round(inst->client, input_id);
+	if (json_object_size(pending->input_round) == 0)
+		return false;
+	requests = json_object();
+	json_object_foreach (pending->input_round, name, handle) {
+		json_t *request = take_queued_request(inst, handle);
+
+		(void)json_object_set_new_nocheck(requests, name, request);
+		if (reject_unsupported_input(pending, (uint64_t)json_integer_value(handle),
+		                             json_object_get(requests, name))) {
+			json_decref(requests);
+			return true;
+		}
+	}
+	pending->input_id = input_id;
+	pending->input_is_roots = false;
+	pending->input_count++;
+	call_request_input(pending->call, requests, on_round_response);
+	return true;
+}
+
 /* Deliver or reject a queued input request. Returns false if it has to wait: all calls of its
  * client carry other input requests, or it is a roots/list for a session with no call in flight. */
 static bool dispatch_input_request(struct instance *inst, size_t index)
@@ -492,6 +559,10 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 	if (pending == NULL && (active || (roots && client == CLIENT_OWNER))) {
 		json_decref(queued);
 		return false;
+	}
+	if (pending != NULL && relay_input_round(pending, input_id)) {
+		json_decref(queued);
+		return true;
 	}
 	(void)json_array_remove(inst->input_requests, index);
 	if (pending == NULL) {

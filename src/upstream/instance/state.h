@@ -116,6 +116,7 @@ struct upstream_call {
 	uint64_t request_id;   /* handle in the instance's MCP client, or 0 if it is not sent */
 	uint64_t input_id;     /* input request awaiting the client's response, or 0 */
 	json_t *input_request; /* that request's queue entry; owned */
+	json_t *input_round;   /* from mcp_client_input_round(), if relayed as a whole; owned */
 	bool lost_input;       /* the instance stopped while an input request was pending */
 	bool input_is_roots;   /* that request is roots/list */
 	unsigned input_count;  /* input requests relayed so far */

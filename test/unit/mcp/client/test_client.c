@@ -598,6 +598,27 @@ TEST(server_without_session_is_probed_for_modern_protocol)
 	}
 }
 
+TEST(probe_on_stdio_fails_only_a_server_that_hangs)
+{
+	for (int responsive = 0; responsive <= 1; responsive++) {
+		struct fixture s;
+
+		fixture_open(&s, true);
+		(void)drain_trace(&s);
+		mcp_client_set_probe(s.c, MCP_PROBE_STDIO);
+		assert_non_null(strstr(server_sends(&s, INIT_RESULT("2025-11-25", "")),
+		                       "\"id\":3,\"method\":\"ping\""));
+		if (responsive)
+			(void)server_sends(&s, RESULT("3", ""));
+		mcp_client_tick(s.c, s.now_ms + (responsive ? MCP_CLIENT_PROBE_GRACE_MS
+		                                            : MCP_CLIENT_PROBE_TIMEOUT_MS));
+		assert_int_equal(strstr(drain_trace(&s), "stopped responding") == NULL, responsive);
+		assert_int_equal(json_is_null(mcp_client_discovery(s.c)), responsive);
+		assert_int_equal(mcp_client_is_probing(s.c), !responsive);
+		fixture_close(&s);
+	}
+}
+
 TEST(modern_server_reports_changes_on_a_subscription)
 {
 	struct fixture s;
