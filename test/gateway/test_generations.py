@@ -52,7 +52,7 @@ def test_official_sdk_lists(lab):
             assert "test_sampling" not in tool_names(new, name)
             assert "test_sampling" in tool_names(old, name) and MODERN_TOOL not in tool_names(old, name)
         assert tool_names(new, "single") == tool_names(old, "single")
-        for client in (old, new):
+        for client in (new, old):  # the first must not be given the spare instance's session
             for name in ("web", "shared", "single"):
                 assert "simple text" in str(send(client, "tools/call", name=f"{name}_test_simple_text", arguments={}))
         asked = send(new, "tools/call", name="shared_test_input_required_result_elicitation", arguments={})["result"]

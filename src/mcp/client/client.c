@@ -201,6 +201,8 @@ static void send_first_attempt(struct mcp_client *c, struct request *r)
 		                      MCP_META("clientCapabilities"), r->capabilities);
 	if (r->modern)
 		client_modern_add_meta(c, r->params);
+	if (r->modern && r->input_responses != NULL)
+		(void)json_object_set(r->params, "inputResponses", r->input_responses);
 	client_write_request(c, r, r->params);
 	if (r->modern)
 		return; /* keep params, as the request may be resent with input responses */
@@ -226,6 +228,7 @@ static uint64_t start_request(struct mcp_client *c, enum request_kind kind,
 	r->read_only = call->read_only;
 	r->session_based = call->session_based;
 	r->generation = call->generation;
+	r->input_responses = json_incref(call->input_responses);
 	if (call->capabilities != NULL)
 		r->capabilities = mcp_client_capabilities(&c->config, call->capabilities);
 	queue_push(&c->requests, &r->link);

@@ -165,7 +165,9 @@ struct mcp_client_call {
 	 * an object. Any other value from a 2026-07-28 server is removed. */
 	bool session_based;
 	enum mcp_generation generation;
-	const char *headers; /* see struct mcp_outgoing; copied */
+	json_t
+	    *input_responses; /* that came with the call, or NULL; borrowed; only for 2026-07-28 */
+	const char *headers;  /* see struct mcp_outgoing; copied */
 	/* Those of the call's downstream client, or NULL for the configured ones; copied. */
 	const json_t *capabilities;
 };

@@ -159,6 +159,7 @@ static void resend_with_inputs(struct mcp_client *c, struct request *r)
 {
 	json_t *params = json_copy(r->params);
 
+	(void)json_object_del(params, "inputResponses");
 	if (json_object_size(r->input_responses) > 0)
 		(void)json_object_set(params, "inputResponses", r->input_responses);
 	if (r->state != NULL)

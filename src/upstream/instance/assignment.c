@@ -155,7 +155,8 @@ static bool claim_spare(struct instance *spare, const struct affinity_key *key)
 	declared = instance_capabilities(up, NULL);
 	wanted = instance_capabilities(up, key);
 	suits = up->config->user_templates == NULL && up->config->sandbox == NULL &&
-	        json_equal(declared, wanted) == 1 && !remote_session_exists(up, key);
+	        json_equal(declared, wanted) == 1 && !remote_session_exists(up, key) &&
+	        !instance_would_share_session(spare, key);
 	json_decref(declared);
 	json_decref(wanted);
 	if (!suits)
@@ -237,7 +238,7 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 		return NULL;
 	}
 	inst = upstream_assign_instance(up, key);
-	if (inst != NULL && instance_would_share_session(inst))
+	if (inst != NULL && instance_would_share_session(inst, &inst->owner))
 		up->sessionless = false;
 	/* The entry node checked this, but its view of the upstream may be out of date. */
 	if (key->is_principal && upstream_requires_session(up)) {

@@ -306,6 +306,8 @@ bool upstream_call_send(struct upstream_call *pending)
 	    .deadline_ms = upstream_set_now_ms(up->set) + up->config->timeout_ms,
 	    .read_only = call->entry->read_only,
 	    .session_based = call->session != 0,
+	    .input_responses =
+	        call->session != 0 ? NULL : json_object_get(call->params, "inputResponses"),
 	    .generation = upstream_call_generation(up, call->session != 0),
 	    .capabilities = call->client_capabilities,
 	};
@@ -507,8 +509,8 @@ static json_t *take_queued_request(struct instance *inst, const json_t *handle)
 }
 
 /* Between two parties that use 2026-07-28, relay the input requests of a result together and under
- * their own keys. Returns false if they must be relayed singly. Responses that came with the call
- * are matched by key, and must not also answer a later round. */
+ * their own keys. Returns false if they must be relayed singly. The upstream has already seen the
+ * responses that came with the call, and the gateway would use them again for the same keys. */
 static bool relay_input_round(struct upstream_call *pending, uint64_t input_id)
 {
 	struct instance *inst = pending->instance;
@@ -516,14 +518,16 @@ static bool relay_input_round(struct upstream_call *pending, uint64_t input_id)
 	json_t *requests;
 	json_t *handle;
 
-	if (pending->call->session != 0 ||
-	    (pending->input_count > 0 &&
-	     json_object_get(pending->call->params, "inputResponses") != NULL))
-		return false;
 	json_decref(pending->input_round);
-	pending->input_round = mcp_client_input_round(inst->client, input_id);
+	pending->input_round =
+	    pending->call->session != 0 ? NULL : mcp_client_input_round(inst->client, input_id);
 	if (json_object_size(pending->input_round) == 0)
 		return false;
+	json_object_foreach (pending->input_round, name, handle) {
+		if (json_object_get(json_object_get(pending->call->params, "inputResponses"),
+		                    name) != NULL)
+			return false;
+	}
 	requests = json_object();
 	json_object_foreach (pending->input_round, name, handle) {
 		json_t *request = take_queued_request(inst, handle);
@@ -537,7 +541,6 @@ static bool relay_input_round(struct upstream_call *pending, uint64_t input_id)
 	}
 	pending->input_id = input_id;
 	pending->input_is_roots = false;
-	pending->input_count++;
 	call_request_input(pending->call, requests, on_round_response);
 	return true;
 }

@@ -391,7 +391,7 @@ static void on_message(void *arg, const struct mcp_incoming *message)
 
 	/* A sessionless upstream was replaced by one with sessions. Stop before the handshake
 	 * completes and releases the queued calls. */
-	if (instance_would_share_session(inst)) {
+	if (instance_would_share_session(inst, &inst->owner)) {
 		inst->upstream->sessionless = false;
 		mcp_client_fail(inst->client, UPSTREAM_SESSION_REQUIRED);
 	}

@@ -43,9 +43,9 @@ enum mcp_probe instance_choose_probe(const struct instance *inst)
 	return mcp_http_get_session(http).id != NULL ? MCP_PROBE_HTTP : MCP_PROBE_NEVER;
 }
 
-bool instance_would_share_session(const struct instance *inst)
+bool instance_would_share_session(const struct instance *inst, const struct affinity_key *owner)
 {
-	return has_session_state(inst->upstream) && inst->owner.is_principal &&
+	return has_session_state(inst->upstream) && owner->is_principal &&
 	       instance_is_running(inst) && transport_has_state(inst->transport);
 }
 

@@ -9,6 +9,7 @@
 
 #include "mcp/client/client.h"
 
+struct affinity_key;
 struct call;
 struct instance;
 struct upstream;
@@ -33,9 +34,9 @@ bool instance_must_skip_initialize(const struct instance *inst);
  * answered. An instance that no sessionless client can use does not check. */
 enum mcp_probe instance_choose_probe(const struct instance *inst);
 /* Return whether using this instance could leak state between clients: the upstream is configured
- * for per-session state and the running instance may hold some, but it serves all sessionless
- * clients of a principal. Nothing may be sent to such an instance. */
-bool instance_would_share_session(const struct instance *inst);
+ * for per-session state and the running instance may hold some, but owner stands for all
+ * sessionless clients of a principal. Nothing may be sent to such an instance. */
+bool instance_would_share_session(const struct instance *inst, const struct affinity_key *owner);
 /* Return an ID for the client that made the call, used to route the upstream's requests and log
  * messages. Two calls on inst get the same ID only if they are known to come from the same client,
  * so each sessionless call gets a new one. */
