@@ -64,8 +64,13 @@ static bool explain(const struct gateway *gw, const json_t *query, struct buf *b
 	}
 	view = upstream_set_view(gw->config.upstreams, gw->config.catalog, tool_set);
 	access_apply_to_view(gw, &caller, &view.access);
-	if (name != NULL && strlen(name) <= CATALOG_URI_MAX && kind >= 0 && kind < CATALOG_KINDS)
+	if (name != NULL && strlen(name) <= CATALOG_URI_MAX && kind >= 0 && kind < CATALOG_KINDS) {
 		route = catalog_view_find(&view, (enum catalog_kind)kind, name);
+		if (route.source == NULL) {
+			upstream_view_select_modern(&view, false);
+			route = catalog_view_find(&view, (enum catalog_kind)kind, name);
+		}
+	}
 	if (route.source != NULL)
 		allowed = explain_route(gw, &caller, (enum catalog_kind)kind, &route, b);
 	else if (tool_set != NULL)

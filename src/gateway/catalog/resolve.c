@@ -49,7 +49,7 @@ struct catalog_view catalog_open_view(const struct gateway *gw, const struct cat
 	    upstream_set_view(gw->config.upstreams, gw->config.catalog, endpoint_name(client));
 
 	if (client->modern)
-		upstream_view_select_modern(&view);
+		upstream_view_select_modern(&view, true);
 	apply_overrides(&view, client->session);
 	apply_overrides(&view, client->user);
 	if (client->caller != NULL)
@@ -375,7 +375,7 @@ static const struct catalog_entry *follow_route(const struct gateway *gw, const 
 	const struct catalog_entry *entry = NULL;
 
 	if (is_modern(root))
-		upstream_view_select_modern(&view);
+		upstream_view_select_modern(&view, false);
 	if (view.n == 1 && kind != CATALOG_METHOD)
 		entry = catalog_find(view.sources[0].catalog, kind, route->target);
 	if (view.n == 1 && (entry == NULL || entry->read_only != route->read_only))

@@ -540,15 +540,15 @@ static bool awaits_companion(const struct upstream *up)
 {
 	const json_t *seconds = json_object_get(up->config->entry, "startupWait");
 
-	if (!upstream_allows_companion(up) || up->companion == COMPANION_NONE ||
-	    (seconds != NULL && json_number_value(seconds) == 0))
+	if (!upstream_allows_companion(up) || up->modern_wanted_ms == 0 ||
+	    up->companion == COMPANION_NONE || (seconds != NULL && json_number_value(seconds) == 0))
 		return false;
 	if (up->companion == COMPANION_UNDECIDED)
 		return upstream_is_starting(up);
 	return upstream_set_now_ms(up->set) - up->modern_wanted_ms < COMPANION_WAIT_MS;
 }
 
-void upstream_view_select_modern(struct catalog_view *view)
+void upstream_view_select_modern(struct catalog_view *view, bool for_client)
 {
 	for (struct catalog_source *source = view->sources; source < view->sources + view->n;
 	     source++) {
@@ -558,7 +558,7 @@ void upstream_view_select_modern(struct catalog_view *view)
 
 		if (up == NULL)
 			continue;
-		if (up->modern_wanted_ms == 0)
+		if (for_client && up->modern_wanted_ms == 0)
 			up->modern_wanted_ms = upstream_set_now_ms(up->set);
 		lists = upstream_modern_lists(up);
 		awaited = !source->added_later &&

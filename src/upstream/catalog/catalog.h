@@ -94,8 +94,8 @@ struct catalog_view upstream_set_view(const struct upstream_set *set, const stru
                                       const char *endpoint);
 
 /* Turn a view from upstream_set_view() into that of a 2026-07-28 client. Apply overrides next. This
- * also asks for the upstreams' companions. */
-void upstream_view_select_modern(struct catalog_view *view);
+ * asks for the upstreams' companions if for_client is set. */
+void upstream_view_select_modern(struct catalog_view *view, bool for_client);
 
 /* Apply a client's serialized overrides to an upstream's source in a view. Recently used overrides
  * are cached in parsed form. Invalid text is ignored. */

@@ -130,7 +130,7 @@ static json_t *qualify_content(const struct upstream *up, const json_t *override
 		rewriter.requested = NULL;
 	rewriter.view = upstream_set_view(up->set, up->set->catalog, NULL);
 	if (call->session == 0)
-		upstream_view_select_modern(&rewriter.view);
+		upstream_view_select_modern(&rewriter.view, false);
 	for (size_t i = 0; i < rewriter.view.n; i++)
 		rewriter.source = rewriter.view.sources[i].provider == &up->provider
 		                      ? &rewriter.view.sources[i]

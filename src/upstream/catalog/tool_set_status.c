@@ -127,7 +127,7 @@ static json_t *inspect_tool_set(const struct upstream_set *set, const char *name
 
 	for (enum catalog_kind kind = 0; kind <= CATALOG_PROMPT; kind++)
 		counts[kind] = count_entries(&view, kind, warnings, &conflicts);
-	upstream_view_select_modern(&modern);
+	upstream_view_select_modern(&modern, false);
 	for (size_t i = 1; i < view.n && i < modern.n; i++) /* the first is the node's own */
 		find_unmatched(&view.sources[i], &modern.sources[i], warnings);
 	free(modern.sources);

@@ -666,6 +666,7 @@ int main(void)
 	    cmocka_unit_test(unsupported_version_or_non_mcp_output_fails),
 	    cmocka_unit_test(modern_server_requests_input_through_results),
 	    cmocka_unit_test(server_without_session_is_probed_for_modern_protocol),
+	    cmocka_unit_test(probe_on_stdio_fails_only_a_server_that_hangs),
 	    cmocka_unit_test(modern_server_reports_changes_on_a_subscription),
 	};
 
