@@ -73,6 +73,9 @@ static bool explain(const struct gateway *gw, const json_t *query, struct buf *b
 	}
 	if (route.source != NULL)
 		allowed = explain_route(gw, &caller, (enum catalog_kind)kind, &route, b);
+	else if (route.ambiguous)
+		buf_printf(
+		    b, "  the apps of several upstreams could mean it. Give it as it is listed\n");
 	else if (tool_set != NULL)
 		buf_printf(
 		    b, "  it is not in this tool set. Give the name as clients of /mcp/%s see it\n",
