@@ -10,6 +10,7 @@ import team
 from audit import Audited
 from catalog import upstream
 from gateway import Gateway
+from lab import wait_until
 
 PAGE = "ui://widget/app.html"
 HOST = {"extensions": {"io.modelcontextprotocol/ui": {"mimeTypes": ["text/html;profile=mcp-app"]}}}
@@ -51,7 +52,10 @@ def start_cluster():
         lab.settings.update(team.SETTINGS, ERLMCP_MCP_RULES_FILE=os.path.join(lab.directory, "rules.json"))
         with open(lab.settings["ERLMCP_MCP_RULES_FILE"], "w", encoding="utf-8") as file:
             json.dump({"rules": RULES}, file)
-        yield lab.serve(*upstreams)
+        lab.serve()
+        wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tool") for node in lab.nodes for name in upstreams),
+                   90, "all upstreams are listed")
+        yield lab
 
 
 def read(user, uri):

@@ -1,6 +1,8 @@
 """The official example of MCP Apps in Chromium, in a host built on AppBridge, through three nodes."""
 
+import json
 import os
+import pathlib
 import shutil
 import subprocess
 from contextlib import closing
@@ -18,6 +20,7 @@ BROWSER = os.path.join(TOP, "test", "browser")
 EXAMPLE = os.path.join(BROWSER, "node_modules", "@modelcontextprotocol", "server-basic-vanillajs", "dist", "index.js")
 PAGE = "ui://get-time/mcp-app.html"
 TOKEN = "secret"
+TOOL_SETS = {"desk": {"upstreams": {"impostor": {}, "clock": {"tools": ["get-time"], "overrides": {"get-time": {"name": "now"}}}}}}
 
 
 def bundle_host():
@@ -29,6 +32,7 @@ def bundle_host():
 
 def refresh(browser, urls, tool):
     """Display the app of a tool and click its button, which calls get-time. Return what it shows then."""
+    browser.request("POST", browser.session + "/frame", id=None)
     first = browser.run("return showApp(...arguments)", urls, TOKEN, tool)["structuredContent"]["time"]
     browser.request("POST", browser.session + "/frame", id=0)
     browser.await_text(first, "#server-time")
@@ -39,14 +43,18 @@ def refresh(browser, urls, tool):
 
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_example_app():
-    """the app is displayed although an earlier upstream lists its page, and its button reaches its server"""
+    """on /mcp and in a tool set, the app is displayed although another upstream lists its page, and reaches its server"""
     host = bundle_host()
     clock = {"command": NODE, "args": [EXAMPLE, "--stdio"], "state": "cluster"}
     with BridgedGateway(3, impostor=upstream("impostor", resources=[PAGE]), clock=clock) as lab:
+        servers = pathlib.Path(lab.file)
+        servers.write_text(json.dumps({**json.loads(servers.read_bytes()), "toolSets": TOOL_SETS}), encoding="utf-8")
         urls = lab.url.split(",")
         lab.settings.update(ERLMCP_MCP_TOKEN=TOKEN, ERLMCP_MCP_ALLOWED_HOSTS=",".join(urlsplit(url).hostname for url in urls))
         lab.serve("impostor", "clock")
         with closing(Browser(lab.nodes[0])) as browser:
             browser.open(urljoin(urls[0], "/livez"))
+            browser.request("POST", browser.session + "/timeouts", script=55000)
             browser.run(host)
             assert refresh(browser, urls, "clock_get-time").endswith("Z"), browser.errors()
+            assert refresh(browser, [url + "/desk" for url in urls], "now").endswith("Z"), browser.errors()
