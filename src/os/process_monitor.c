@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 #include <uv.h>
@@ -21,6 +22,8 @@ enum {
 	REST_FACTOR = 4,             /* rest this many times the CPU time of a pass */
 	ANCESTORS_MAX = 64,          /* generations that one pass follows */
 	PROC_FILE_MAX = 8192,        /* bytes read of a file */
+	DESCRIPTORS_MAX = 16384,     /* examined in one pass, so that no process can delay it */
+	MEMORY_FILES_MAX = 64, /* per process; duplicate descriptors of further ones count again */
 };
 
 /* Fields of proc_pid_stat(5). */
@@ -41,6 +44,8 @@ struct entry {
 	uint64_t start_time; /* distinguishes processes with the same PID */
 	uint64_t cpu_ticks;
 	uint64_t waits;       /* voluntary context switches */
+	uint64_t file_memory; /* bytes in the memory files that it has open */
+	bool files_current;   /* it has not run since file_memory was measured */
 	bool uninterruptible; /* state D */
 	bool is_new;          /* first seen in this pass */
 };
@@ -115,12 +120,63 @@ static uint64_t status_field(const char *text, const char *key)
 	return at == NULL ? 0 : strtoull(at + strlen(key), NULL, 10);
 }
 
+/* The link is read first, because stat() of any other file could wait for a disk. */
+static bool stat_memory_file(DIR *descriptors, const char *number, struct stat *ret)
+{
+	char target[16] = "";
+
+	return readlinkat(dirfd(descriptors), number, target, sizeof target - 1) > 0 &&
+	       (strncmp(target, "/memfd:", 7) == 0 || strncmp(target, "/dev/shm/", 9) == 0) &&
+	       fstatat(dirfd(descriptors), number, ret, 0) == 0;
+}
+
+/* Measure the open memfd_create(2) and shm_open(3) files, whose pages are in no resident set unless
+ * they are mapped. *budget is the number of descriptors that this pass may still examine. */
+static void read_memory_files(struct entry *e, size_t *budget)
+{
+	struct {
+		dev_t device;
+		ino_t inode;
+	} seen[MEMORY_FILES_MAX];
+	const struct dirent *item;
+	size_t n_seen = 0;
+	uint64_t bytes = 0;
+	DIR *descriptors;
+	char path[64];
+
+	(void)snprintf(path, sizeof path, "/proc/%ld/fd", (long)e->sample.pid);
+	descriptors = *budget == 0 ? NULL : opendir(path);
+	for (; descriptors != NULL && *budget > 0 && (item = readdir(descriptors)) != NULL;
+	     --*budget) {
+		struct stat st;
+		size_t i = 0;
+
+		if (!stat_memory_file(descriptors, item->d_name, &st))
+			continue;
+		while (i < n_seen && (seen[i].device != st.st_dev || seen[i].inode != st.st_ino))
+			i++;
+		if (i < n_seen)
+			continue;
+		bytes += (uint64_t)st.st_blocks * S_BLKSIZE;
+		if (n_seen < MEMORY_FILES_MAX) {
+			seen[n_seen].device = st.st_dev;
+			seen[n_seen++].inode = st.st_ino;
+		}
+	}
+	if (descriptors != NULL)
+		(void)closedir(descriptors);
+	e->files_current = *budget > 0;
+	if (e->files_current || bytes > e->file_memory)
+		e->file_memory = bytes;
+}
+
 /* File-backed pages are left out: instances of one program share them, and the kernel can reclaim
  * them. The proportional set size would be more exact, but reading it walks the page tables. */
-static void read_status(struct entry *e, const struct entry *old)
+static void read_status(struct entry *e, const struct entry *old, size_t *descriptor_budget)
 {
-	static const char *const keys[] = {"\nRssAnon:", "\nRssShmem:", "\nVmSwap:", "\nVmPTE:"};
+	static const char *const keys[] = {"\nRssAnon:", "\nVmSwap:", "\nVmPTE:"};
 	char text[PROC_FILE_MAX];
+	uint64_t mapped;
 
 	if (!read_proc_file(e->sample.pid, "status", text))
 		return;
@@ -128,6 +184,14 @@ static void read_status(struct entry *e, const struct entry *old)
 		e->sample.memory += status_field(text, keys[i]) << 10;
 	e->waits = status_field(text, "\nvoluntary_ctxt_switches:");
 	e->sample.blocked = e->uninterruptible && !e->is_new && e->waits == old->waits;
+	e->file_memory = e->is_new ? 0 : old->file_memory;
+	e->files_current =
+	    !e->is_new && !e->sample.busy && old->files_current && e->waits == old->waits;
+	if (!e->files_current)
+		read_memory_files(e, descriptor_budget);
+	/* The files are usually what is mapped, so a sum would count them twice. */
+	mapped = status_field(text, "\nRssShmem:") << 10;
+	e->sample.memory += mapped > e->file_memory ? mapped : e->file_memory;
 }
 
 /* --- One pass -------------------------------------------------------------------------------- */
@@ -218,6 +282,7 @@ static pid_t find_root(const struct table *t, const struct entry *e, pid_t self)
 static bool run_pass(struct process_monitor *m, struct process_report *ret)
 {
 	const pid_t self = getpid();
+	size_t descriptor_budget = DESCRIPTORS_MAX;
 	struct table t = {0};
 
 	if (list_processes(&m->known, &t))
@@ -232,7 +297,7 @@ static bool run_pass(struct process_monitor *m, struct process_report *ret)
 		sample->root = find_root(&t, &t.entries[i], self);
 		if (sample->root == 0)
 			continue;
-		read_status(&t.entries[i], table_find(&m->known, sample->pid));
+		read_status(&t.entries[i], table_find(&m->known, sample->pid), &descriptor_budget);
 		ret->samples[ret->n++] = *sample;
 	}
 	qsort(ret->samples, ret->n, sizeof *ret->samples, compare_roots);

@@ -130,6 +130,18 @@ def test_task_quota():
         assert alice.call("a_run", code="result = os.getpid()") == mine
 
 
+def test_memory_files():
+    """unmapped memfd memory counts against its holder, once per file"""
+    fill = "f = os.memfd_create('x'); os.posix_fallocate(f, 0, {} << 20)\n"
+    with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
+        lab.settings["ERLMCP_UPSTREAM_MEMORY_MAX"] = str(400 << 20)
+        node = start(lab, (), "a")
+        alice = team.User(node, "alice").initialize()
+        code = fill.format(16) + "for _ in range(50): os.dup(f)\n__import__('time').sleep(1.5)"
+        assert alice.call("a_run", code=code) == "ok "
+        assert "memory" in until_killed(node, "bob", fill.format(420))
+
+
 def test_descriptors_in_flight():
     """descriptors that one user leaves in a socket do not keep the processes of others from starting"""
     hoard = """resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
