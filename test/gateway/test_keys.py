@@ -120,9 +120,9 @@ def test_keys_and_blocks():
                            "Content-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n".encode())
             assert b" 100 " in upload.recv(100)
             admin(node, "key", "revoke", key_id)
+            assert b"result" not in waiting.read()  # ends once the node has applied the revocation
             upload.sendall(b"{}")
             assert b" 401 " in upload.recv(100)
-        assert b"result" not in waiting.read()
         assert {send().status for send in requests.values()} == {401}
         assert "already been revoked" in refused(node, "key", "revoke", alice.key)
 
