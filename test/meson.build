@@ -64,6 +64,7 @@ python_tests = [
   ['gateway', 'area-gateway', parallel, ['apps', 'audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
     'gateway_config', 'gateway_http', 'generations', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
     'tool_sets',
+    'capabilities',
     'admin_tools', 'oauth', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'sandbox_host', 'sandbox_limits',
     'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],

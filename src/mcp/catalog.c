@@ -320,6 +320,11 @@ const char *catalog_kind_name(enum catalog_kind kind)
 	return kinds[kind].list;
 }
 
+enum catalog_kind catalog_notified_kind(enum catalog_kind kind)
+{
+	return kind == CATALOG_TEMPLATE || kind == CATALOG_SKILL ? CATALOG_RESOURCE : kind;
+}
+
 const char *catalog_name_key(enum catalog_kind kind)
 {
 	return kinds[kind].name;

@@ -123,6 +123,9 @@ size_t catalog_count(const struct catalog *c, enum catalog_kind kind);
  * "resourceTemplates". The string is static. */
 const char *catalog_kind_name(enum catalog_kind kind);
 
+/* Return the kind whose list_changed notification covers entries of this kind. */
+enum catalog_kind catalog_notified_kind(enum catalog_kind kind);
+
 /* Return the JSON key that identifies an entry of this kind: "name", "uri" or "uriTemplate". The
  * string is static. */
 const char *catalog_name_key(enum catalog_kind kind);

@@ -1,5 +1,6 @@
 #include "mcp/catalog_view.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,8 +9,9 @@
 #include "mcp/jsonrpc.h"
 #include "mcp/payload.h"
 #include "mcp/selection.h"
+#include "mcp/skill.h"
 
-enum { RESOURCE_KINDS = 1U << CATALOG_RESOURCE | 1U << CATALOG_TEMPLATE };
+enum { RESOURCE_KINDS = 1U << CATALOG_RESOURCE | 1U << CATALOG_TEMPLATE | 1U << CATALOG_SKILL };
 
 static bool starts_with(const char *text, const char *prefix)
 {
@@ -88,8 +90,26 @@ static bool source_is_starting(const struct catalog_source *s, unsigned kinds)
 	return s->starting && (s->unknown_kinds & kinds) != 0;
 }
 
-/* Return the resource or template of the source that covers uri, or NULL. Each source has its own
- * budget, so that one with expensive templates does not prevent lookups in the others. */
+/* Return a skill whose directory contains uri, or NULL. Its files need not be listed as resources.
+ */
+static const struct catalog_entry *source_find_skill_of(const struct catalog_source *s,
+                                                        const char *uri)
+{
+	char name[CATALOG_NAME_MAX + sizeof SKILL_URI_SUFFIX];
+	const struct catalog_entry *skill = NULL;
+
+	for (size_t len = 0;
+	     s->has_skills && skill == NULL && len < CATALOG_NAME_MAX && uri[len] != '\0'; len++) {
+		if (uri[len] != '/')
+			continue;
+		(void)snprintf(name, sizeof name, "%.*s" SKILL_URI_SUFFIX, (int)len, uri);
+		skill = source_find(s, CATALOG_SKILL, name);
+	}
+	return skill;
+}
+
+/* Return the resource, template or skill of the source that covers uri, or NULL. Each source has
+ * its own budget, so that one with expensive templates does not prevent lookups in the others. */
 static const struct catalog_entry *source_match(struct catalog_view *view,
                                                 const struct catalog_source *s, const char *uri)
 {
@@ -109,6 +129,8 @@ static const struct catalog_entry *source_match(struct catalog_view *view,
 			entry = candidate;
 	}
 	view->budget -= granted - budget;
+	if (entry == NULL)
+		entry = source_find_skill_of(s, uri);
 	return entry != NULL && source_allows(s, uri) ? entry : NULL;
 }
 
@@ -117,6 +139,8 @@ static bool source_uses_scheme(struct catalog_view *view, const struct catalog_s
 {
 	const size_t len = strcspn(uri, ":") + 1;
 
+	if (s->has_skills && starts_with(uri, "skill:"))
+		return true;
 	for (enum catalog_kind kind = CATALOG_RESOURCE; kind <= CATALOG_TEMPLATE; kind++) {
 		const struct catalog_entry *entry;
 		size_t position = 0;
@@ -398,6 +422,8 @@ static struct catalog_route find_uri(struct catalog_view *view, enum catalog_kin
 	    view->sources[view->n - 1].pages.prefix != NULL)
 		return route;
 	route = find_listed_uri(view, kind, uri, view->sources + view->n);
+	if (route.entry != NULL && route.entry->kind == CATALOG_SKILL)
+		route.entry = NULL;
 	if (kind == CATALOG_RESOURCE && apps_is_page(uri) &&
 	    (route.source == NULL || route.source->name != NULL) &&
 	    find_for_app(view, kind, uri, &route))
@@ -418,6 +444,19 @@ static bool is_selected_route(const struct catalog_route *route, enum catalog_ki
 	            NULL);
 }
 
+/* A skill belongs to the source that serves its SKILL.md. */
+static struct catalog_route find_skill(struct catalog_view *view, const char *uri)
+{
+	struct catalog_route route = find_uri(view, CATALOG_RESOURCE, uri);
+
+	if (route.source == NULL)
+		return route;
+	route.entry = source_find(route.source, CATALOG_SKILL, route.name);
+	if (route.entry == NULL && !route.source->has_skills)
+		route.source = NULL;
+	return route;
+}
+
 struct catalog_route catalog_view_find(struct catalog_view *view, enum catalog_kind kind,
                                        const char *name)
 {
@@ -425,6 +464,8 @@ struct catalog_route catalog_view_find(struct catalog_view *view, enum catalog_k
 
 	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE)
 		route = find_uri(view, kind, name);
+	else if (kind == CATALOG_SKILL)
+		route = find_skill(view, name);
 	else
 		route = kind == CATALOG_TOOL ? find_tool(view, name) : find_name(view, kind, name);
 	if (route.source == NULL || is_selected_route(&route, kind))
@@ -496,6 +537,23 @@ static bool covers_entry_of(struct catalog_view *view, const char *pattern,
 	return false;
 }
 
+/* If one file of a skill belongs to another source, the whole skill is qualified. */
+static const struct catalog_source *find_skill_rival(struct catalog_view *view,
+                                                     const struct catalog_item *item)
+{
+	const json_t *files = json_object_get(item->entry->definition, "resources");
+	const struct catalog_source *rival =
+	    find_listed_uri(view, CATALOG_RESOURCE, item->entry->name, item->source).source;
+
+	for (size_t i = 0; rival == NULL && view->budget > 0 && i < json_array_size(files); i++) {
+		const char *uri =
+		    json_string_value(json_object_get(json_array_get(files, i), "uri"));
+
+		rival = find_listed_uri(view, CATALOG_RESOURCE, uri, item->source).source;
+	}
+	return rival;
+}
+
 static const struct catalog_source *find_uri_rival(struct catalog_view *view,
                                                    const struct catalog_item *item)
 {
@@ -507,6 +565,8 @@ static const struct catalog_source *find_uri_rival(struct catalog_view *view,
 		return rival;
 	if (item->entry->kind == CATALOG_RESOURCE)
 		return find_listed_uri(view, CATALOG_RESOURCE, uri, item->source).source;
+	if (item->entry->kind == CATALOG_SKILL)
+		return find_skill_rival(view, item);
 	expand_sample(uri, sample);
 	rival = find_listed_uri(view, CATALOG_RESOURCE, sample, item->source).source;
 	for (const struct catalog_source *s = view->sources; rival == NULL && s < item->source; s++)
@@ -529,7 +589,7 @@ static void place_item(struct catalog_view *view, struct catalog_item *item, str
 		item->prefix = "";
 		return;
 	}
-	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE) {
+	if ((RESOURCE_KINDS & 1U << kind) != 0) {
 		item->prefix = "";
 		if (s->uri_prefix == NULL)
 			return;
@@ -631,6 +691,17 @@ static void put_overridden_tool(struct buf *b, const struct catalog_item *item, 
 	json_decref(original);
 }
 
+static void put_qualified_skill(struct buf *b, const struct catalog_item *item)
+{
+	json_t *skill = json_copy(item->entry->definition);
+
+	if (json_object_update_new(skill, skill_prefixed_uris(skill, item->prefix)) == 0)
+		rpc_put_value(b, skill);
+	else
+		b->st = ST_NOMEM;
+	json_decref(skill);
+}
+
 static void put_item(struct buf *b, const struct catalog_item *item, bool has_session)
 {
 	const struct catalog_text *text = has_session && item->entry->session_text.json.len > 0
@@ -641,6 +712,10 @@ static void put_item(struct buf *b, const struct catalog_item *item, bool has_se
 
 	if (override != NULL) {
 		put_overridden_tool(b, item, override, has_session);
+		return;
+	}
+	if (item->entry->kind == CATALOG_SKILL && item->prefix[0] != '\0') {
+		put_qualified_skill(b, item);
 		return;
 	}
 	buf_bytes(b, text->json.base, text->name_offset);

@@ -6,8 +6,8 @@
  *
  *   - A tool or prompt name belongs to the node's own catalog, then to the upstream with the
  * longest prefix, then to the first upstream.
- *   - A URI belongs to the first source that lists it or has a template for it. Other sources are
- *     reached through a qualified URI, erlmcp://UPSTREAM/URI.
+ *   - A URI belongs to the first source that lists it, or has a template or a skill that covers
+ *     it. Other sources are reached through a qualified URI, erlmcp://UPSTREAM/URI.
  *   - The pages of MCP Apps are always qualified (mcp/apps.h), so that no change to any catalog can
  *     redirect them. An app itself uses its server's own names and URIs. Those are accepted if the
  *     app can only have come from one source.
@@ -50,6 +50,7 @@ struct catalog_source {
 	bool starting;             /* the unknown lists are expected soon */
 	bool added_later;          /* lists do not wait for it; clients get list_changed instead */
 	bool serves_unlisted;      /* it may serve resources that are not in its lists */
+	bool has_skills;           /* an upstream that declares the skills extension */
 	struct provider *provider; /* the upstream, or NULL */
 	const json_t *selection;   /* NULL unless the view is a tool set's; see mcp/selection.h */
 	/* Return whether clients may access the resource uri. NULL allows all. */

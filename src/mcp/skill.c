@@ -10,6 +10,9 @@
 
 #include <yaml.h>
 
+#include "mcp/apps.h"
+#include "mcp/protocol.h"
+
 /* State for converting one YAML document to JSON. */
 struct reader {
 	yaml_document_t document;
@@ -238,4 +241,69 @@ json_t *skill_parse_frontmatter(struct bytes_view file, char reason[SKILL_REASON
 		return frontmatter;
 	json_decref(frontmatter);
 	return report_error(reason, error, "");
+}
+
+/* --- Entries of upstreams -------------------------------------------------------------------- */
+
+/* The first directory_len bytes of skill_uri are its directory, with the final slash. */
+static bool is_valid_file(const json_t *file, const char *skill_uri, size_t directory_len)
+{
+	enum { DIGEST_DIGITS = 64 };
+	const char *uri = json_string_value(json_object_get(file, "uri"));
+	const char *digest = json_string_value(json_object_get(file, "digest"));
+	const json_t *size = json_object_get(file, "size");
+
+	return uri != NULL && strncmp(uri, skill_uri, directory_len) == 0 && digest != NULL &&
+	       strncmp(digest, "sha256:", 7) == 0 && strlen(digest + 7) == DIGEST_DIGITS &&
+	       strspn(digest + 7, "0123456789abcdef") == DIGEST_DIGITS && json_is_integer(size) &&
+	       json_integer_value(size) >= 0;
+}
+
+const char *skill_check_entry(const json_t *entry)
+{
+	const char *uri = json_string_value(json_object_get(entry, "uri"));
+	const char *slash = uri == NULL ? NULL : strrchr(uri, '/');
+	const json_t *files = json_object_get(entry, "resources");
+	bool complete = json_is_string(files) && strcmp(json_string_value(files), "dynamic") == 0;
+	const json_t *file;
+	size_t i;
+
+	if (slash == NULL || slash == uri || slash[-1] == '/' ||
+	    strcmp(slash, SKILL_URI_SUFFIX) != 0)
+		return "uri must end in " SKILL_URI_SUFFIX " inside a named directory";
+	if (apps_is_page(uri))
+		return "the scheme ui: is reserved for the pages of MCP Apps";
+	json_array_foreach (files, i, file) {
+		if (!is_valid_file(file, uri, (size_t)(slash + 1 - uri)))
+			return "each resource needs a uri in the skill's directory, a digest and a "
+			       "size";
+		complete =
+		    complete || strcmp(json_string_value(json_object_get(file, "uri")), uri) == 0;
+	}
+	return complete ? validate_frontmatter(json_object_get(entry, "frontmatter"))
+	                : "resources must include SKILL.md, or be \"dynamic\"";
+}
+
+static json_t *prefixed_uri(const json_t *object, const char *prefix)
+{
+	const char *uri = json_string_value(json_object_get(object, "uri"));
+
+	return json_sprintf("%s%s", prefix, uri == NULL ? "" : uri);
+}
+
+json_t *skill_prefixed_uris(const json_t *entry, const char *prefix)
+{
+	json_t *files = json_deep_copy(json_object_get(entry, "resources"));
+	json_t *file;
+	size_t i;
+
+	json_array_foreach (files, i, file)
+		(void)json_object_set_new(file, "uri", prefixed_uri(file, prefix));
+	return json_pack("{s:o, s:o*}", "uri", prefixed_uri(entry, prefix), "resources", files);
+}
+
+bool skill_extension_is_declared(const json_t *capabilities)
+{
+	return json_is_object(
+	    json_object_get(json_object_get(capabilities, "extensions"), MCP_META("skills")));
 }

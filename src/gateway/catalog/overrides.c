@@ -66,7 +66,7 @@ static unsigned find_changes(const json_t *overrides, struct bytes_view stored_t
 		const json_t *after = json_object_get(overrides, catalog_kind_name(kind));
 
 		if (before != after && json_equal(before, after) != 1)
-			changed |= 1U << (kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE : kind);
+			changed |= 1U << catalog_notified_kind(kind);
 	}
 	json_decref(stored);
 	return changed;

@@ -125,7 +125,7 @@ static const struct catalog_entry *entry_of(const struct catalog_view *view,
 
 	if (route->entry != NULL)
 		return route->entry;
-	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE)
+	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE || kind == CATALOG_SKILL)
 		return route->source == NULL ? NULL
 		                             : upstream_unlisted_entry(route->source->provider,
 		                                                       kind, route->name, true);
@@ -273,6 +273,13 @@ static void deny(struct resolution *result, const struct target *t)
 	result->reason = unknown.reason;
 }
 
+/* Return the kind of the target that a route names. A skills/get may be passed on as a method. */
+static enum catalog_kind routed_kind(const struct target *t, const struct call_route *route)
+{
+	return t->kind == CATALOG_SKILL && strcmp(route->target, "skills/get") == 0 ? CATALOG_METHOD
+	                                                                            : t->kind;
+}
+
 struct access_target catalog_access_target(const json_t *root)
 {
 	const struct call_route route = call_route_get(root);
@@ -281,9 +288,8 @@ struct access_target catalog_access_target(const json_t *root)
 
 	if (route.upstream == NULL)
 		return (struct access_target){.kind = t.kind, .name = json_string_value(t.name)};
-	return (struct access_target){.kind = t.kind == CATALOG_SKILL ? CATALOG_METHOD : t.kind,
-	                              .upstream = route.upstream,
-	                              .name = route.target};
+	return (struct access_target){
+	    .kind = routed_kind(&t, &route), .upstream = route.upstream, .name = route.target};
 }
 
 /* --- Resolution ------------------------------------------------------------------------------ */
@@ -298,6 +304,19 @@ static bool displays_apps(const struct catalog_client *client, const json_t *met
 
 	json_decref(stored);
 	return declared;
+}
+
+/* Return whether a request for skills is resolved with the catalog. No notification announces that
+ * skills have changed, so /mcp/NAME passes it on unless a filter or a rule would be bypassed. */
+static bool uses_listed_skills(const struct gateway *gw, const struct catalog_client *client,
+                               const struct catalog_view *view, const char *method)
+{
+	const struct catalog_source *only = view->n == 1 ? view->sources : NULL;
+
+	return client->endpoint == NULL ||
+	       (only != NULL && only->has_skills &&
+	        !(may_pass_through(only->provider, method) &&
+	          may_use(gw, client->caller, only, CATALOG_METHOD, method)));
 }
 
 static struct resolution resolve(const struct gateway *gw, const struct catalog_client *client,
@@ -316,9 +335,13 @@ static struct resolution resolve(const struct gateway *gw, const struct catalog_
 	if (meta != NULL && !json_is_object(meta) && !json_is_null(meta))
 		return failure(RPC_INVALID_PARAMS, "Invalid params: _meta must be an object");
 	view = catalog_open_view(gw, client);
-	if (target.kind == CATALOG_SKILL && client->endpoint != NULL)
+	if (target.kind == CATALOG_SKILL && !uses_listed_skills(gw, client, &view, method))
 		target.kind = CATALOG_METHOD;
-	if (target.kind == CATALOG_METHOD) {
+	if (strcmp(method, "skills/list") == 0 && uses_listed_skills(gw, client, &view, method)) {
+		result = (struct resolution){.uses_lists = true,
+		                             .provisional =
+		                                 catalog_view_is_provisional(&view, CATALOG_SKILL)};
+	} else if (target.kind == CATALOG_METHOD) {
 		result = resolve_method(gw, &view, client, method);
 		found.source = result.entry == NULL ? NULL : &view.sources[0];
 	} else {
@@ -370,7 +393,7 @@ static const struct catalog_entry *follow_route(const struct gateway *gw, const 
 {
 	const struct target target = target_of(json_string_value(json_object_get(root, "method")),
 	                                       json_object_get(root, "params"));
-	const enum catalog_kind kind = target.kind == CATALOG_SKILL ? CATALOG_METHOD : target.kind;
+	const enum catalog_kind kind = routed_kind(&target, route);
 	struct catalog_view view = upstream_set_view(gw->config.upstreams, NULL, route->upstream);
 	const struct catalog_entry *entry = NULL;
 

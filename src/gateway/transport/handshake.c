@@ -1,9 +1,11 @@
 #include "gateway/transport/handshake.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
+#include "gateway/catalog/resolve.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
 #include "upstream/catalog.h"
@@ -58,13 +60,28 @@ static bool admit_instructions(const void *arg, const char *upstream)
 	return true;
 }
 
+/* Return whether the node, or an upstream that the caller may use, has skills. */
+static bool has_skills(const struct mcp_request *request, enum mcp_version v)
+{
+	const struct gateway *gw = request->gateway;
+	const char *tool_set = request_tool_set(request);
+	const struct catalog_view view = catalog_open_view(
+	    gw, &(struct catalog_client){.tool_set = tool_set, .modern = v > MCP_2025_11_25});
+	bool found = tool_set == NULL && catalog_count(gw->config.catalog, CATALOG_SKILL) > 0;
+
+	for (size_t i = 0; i < view.n && !found; i++)
+		found = view.sources[i].has_skills &&
+		        access_allows_some(gw, request->caller, view.sources[i].name);
+	free(view.sources);
+	return found;
+}
+
 json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
 {
 	const struct gateway *gw = request->gateway;
 	const char *endpoint = request->endpoint;
 	const char *tool_set = request_tool_set(request);
-	const bool skills =
-	    tool_set == NULL && catalog_count(gw->config.catalog, CATALOG_SKILL) > 0;
+	const bool skills = has_skills(request, v);
 	struct buf text;
 	json_t *result;
 

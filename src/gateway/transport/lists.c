@@ -24,10 +24,11 @@ static bool lacks_capability(const struct catalog_view *view, enum catalog_kind 
 	              "capabilities")
 	        : NULL;
 
+	if (capabilities != NULL && kind == CATALOG_SKILL)
+		return !view->sources[0].has_skills;
 	return capabilities != NULL &&
-	       json_object_get(
-	           capabilities,
-	           catalog_kind_name(kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE : kind)) == NULL;
+	       json_object_get(capabilities, catalog_kind_name(catalog_notified_kind(kind))) ==
+	           NULL;
 }
 
 /* A template is listed if its text matches the resource patterns. */

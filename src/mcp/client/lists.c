@@ -5,6 +5,7 @@
 
 #include "mcp/catalog.h"
 #include "mcp/jsonrpc.h"
+#include "mcp/skill.h"
 
 json_t *mcp_lists_init(struct mcp_list lists[MCP_LISTS], const json_t *capabilities)
 {
@@ -15,12 +16,16 @@ json_t *mcp_lists_init(struct mcp_list lists[MCP_LISTS], const json_t *capabilit
 	     .key = "resourceTemplates",
 	     .group = "resources"},
 	    {.method = "prompts/list", .key = "prompts", .group = "prompts"},
+	    /* Skills have no notification of their own, but their files are resources. */
+	    {.method = "skills/list", .key = "skills", .group = "resources"},
 	};
 	json_t *undeclared = json_object();
 
 	for (size_t i = 0; i < MCP_LISTS; i++) {
 		lists[i] = all[i];
-		lists[i].declared = json_object_get(capabilities, all[i].group) != NULL;
+		lists[i].declared = strcmp(all[i].key, "skills") == 0
+		                        ? skill_extension_is_declared(capabilities)
+		                        : json_object_get(capabilities, all[i].group) != NULL;
 		lists[i].stale = true;
 		if (!lists[i].declared)
 			(void)json_object_set_new(undeclared, all[i].key, json_array());

@@ -10,7 +10,7 @@
 
 /* Limits on list retrieval. A list that reaches a size limit is truncated. */
 enum {
-	MCP_LISTS = 4,                  /* tools, resources, resource templates and prompts */
+	MCP_LISTS = 5,                  /* tools, resources, resource templates, prompts, skills */
 	MCP_LIST_PAGES_MAX = 2000,      /* pages per list */
 	MCP_LIST_BYTES_MAX = 10 << 20,  /* serialized items and cursors per list */
 	MCP_LIST_VALUES_MAX = 400000,   /* JSON values per list; bounds its decoded size */

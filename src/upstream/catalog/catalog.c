@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mcp/skill.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/catalog/overrides.h"
 #include "upstream/config/config.h"
@@ -101,7 +102,7 @@ static void notify_change(struct upstream *up, enum catalog_kind kind)
 	const struct upstream_set_ops *ops = &up->set->ops;
 
 	ops->on_list_changed(ops->arg, &up->provider,
-	                     catalog_kind_name(kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE : kind));
+	                     catalog_kind_name(catalog_notified_kind(kind)));
 }
 
 static json_t *list_of(const json_t *lists, enum catalog_kind kind)
@@ -136,12 +137,20 @@ static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 
 /* --- Updates --------------------------------------------------------------------------------- */
 
+static const json_t *capabilities_of(const json_t *lists)
+{
+	return json_object_get(json_object_get(lists, "handshake"), "capabilities");
+}
+
 static unsigned unknown_kinds(const json_t *lists)
 {
 	unsigned kinds = 0;
 
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
 		kinds |= list_of(lists, kind) == NULL ? 1U << kind : 0;
+	/* Release 0.3.0 publishes no list of skills. */
+	if (capabilities_of(lists) != NULL && !skill_extension_is_declared(capabilities_of(lists)))
+		kinds &= ~(1U << CATALOG_SKILL);
 	return kinds;
 }
 
@@ -384,7 +393,7 @@ void upstream_rebuild_catalog(struct upstream *up)
 		    up, kind, up->removed ? NULL : list_of(upstream_modern_lists(up), kind), true);
 	}
 	compare_generations(up);
-	if (!up->removed && unknown_kinds(up->catalog->lists) != ALL_LISTS)
+	if (!up->removed && (unknown_kinds(up->catalog->lists) | 1U << CATALOG_SKILL) != ALL_LISTS)
 		schedule_report(up);
 }
 
@@ -463,8 +472,7 @@ struct page_qualifier upstream_page_qualifier(const struct upstream *up)
 
 static struct catalog_source source_of(struct upstream *up, bool merged)
 {
-	const json_t *capabilities =
-	    json_object_get(json_object_get(up->catalog->lists, "handshake"), "capabilities");
+	const json_t *capabilities = capabilities_of(up->catalog->lists);
 	const unsigned unknown = unknown_kinds(up->catalog->lists);
 
 	return (struct catalog_source){
@@ -477,6 +485,7 @@ static struct catalog_source source_of(struct upstream *up, bool merged)
 	    .starting = unknown != 0 && upstream_is_starting(up),
 	    .added_later = merged && up->added_later,
 	    .serves_unlisted = json_object_get(capabilities, "resources") != NULL,
+	    .has_skills = skill_extension_is_declared(capabilities),
 	    .provider = &up->provider,
 	    .allows_uri = allows_uri,
 	    .hides_tool = hides_tool};
@@ -571,9 +580,8 @@ void upstream_view_select_modern(struct catalog_view *view, bool for_client)
 		source->starting =
 		    source->unknown_kinds != 0 && (awaited || upstream_is_starting(up));
 		source->serves_unlisted |=
-		    json_object_get(
-		        json_object_get(json_object_get(lists, "handshake"), "capabilities"),
-		        "resources") != NULL;
+		    json_object_get(capabilities_of(lists), "resources") != NULL;
+		source->has_skills = skill_extension_is_declared(capabilities_of(lists));
 	}
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/patterns.h"
 #include "mcp/definition.h"
+#include "mcp/skill.h"
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
 #include "upstream/core/state.h"
@@ -26,6 +27,8 @@ static const char *adapt_definition(const struct upstream *up, enum catalog_kind
 	const char *defect;
 	const char *schema_defect = NULL;
 
+	if (kind == CATALOG_SKILL) /* clients verify it, so it cannot be repaired */
+		return NULL;
 	/* "execution" belongs to the experimental tasks of MCP 2025-11-25, which are not
 	 * supported. */
 	(void)json_object_del(definition, "execution");
@@ -69,6 +72,8 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		return;
 	if (name == NULL) {
 		(void)snprintf(reason, sizeof reason, "it has no %s", catalog_name_key(kind));
+	} else if (kind == CATALOG_SKILL && skill_check_entry(item) != NULL) {
+		(void)snprintf(reason, sizeof reason, "%s", skill_check_entry(item));
 	} else if (!requires_tasks(item)) {
 		spec.definition = json_deep_copy(item);
 		defect =

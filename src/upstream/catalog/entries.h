@@ -10,7 +10,7 @@ struct catalog;
 struct upstream;
 
 /* Upstreams list the kinds of entries before this one. */
-#define UPSTREAM_LIST_KINDS CATALOG_SKILL
+#define UPSTREAM_LIST_KINDS CATALOG_KINDS
 
 enum { UPSTREAM_WARNINGS_MAX = 5 /* logged for one list, or for one upstream's conflicts */ };
 

@@ -7,6 +7,7 @@
 #include "mcp/apps.h"
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
+#include "mcp/skill.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/core/state.h"
 
@@ -94,6 +95,21 @@ static json_t *rewrite_items(struct link_rewriter *rewriter, json_t *result, con
 	return json_incref(result);
 }
 
+/* Return a new reference to the result of skills/get, with the URIs of its skill qualified. */
+static json_t *qualify_skill(const struct upstream *up, json_t *result)
+{
+	json_t *opaque = payload_member(result, "skill");
+	json_t *skill = payload_expand(opaque, 3);
+	json_t *patch =
+	    json_is_object(skill)
+	        ? json_pack("{s:o}", "skill", skill_prefixed_uris(skill, upstream_uri_prefix(up)))
+	        : NULL;
+
+	json_decref(skill);
+	json_decref(opaque);
+	return patch == NULL ? json_incref(result) : payload_patched(result, patch);
+}
+
 static bool contains(struct bytes_view text, const char *needle)
 {
 	return memmem(text.at, text.len, needle, strlen(needle)) != NULL;
@@ -123,6 +139,9 @@ static json_t *qualify_content(const struct upstream *up, const json_t *override
 	    .requested = json_string_value(json_object_get(call->params, "uri"))};
 	struct buf text;
 
+	if (call->entry->kind == CATALOG_SKILL &&
+	    upstream_unqualified_uri(up, call, rewriter.requested) != rewriter.requested)
+		return qualify_skill(up, result);
 	if (key == NULL ||
 	    !may_need_qualifiers(up, call, rewriter.requested, payload_bytes(result)))
 		return json_incref(result);

@@ -8,6 +8,8 @@
 
 #include "mcp/client/client.h"
 #include "mcp/headers.h"
+#include "mcp/protocol.h"
+#include "mcp/skill.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/state.h"
@@ -236,6 +238,9 @@ bool remote_session_on_ready(struct instance *inst, const json_t *result)
 		if (json_object_get(json_object_get(result, "capabilities"), lists[i]) != NULL)
 			(void)json_object_set_new(remote->capabilities, lists[i], json_object());
 	}
+	if (skill_extension_is_declared(json_object_get(result, "capabilities")))
+		(void)json_object_set_new(remote->capabilities, "extensions",
+		                          json_pack("{s:{}}", MCP_META("skills")));
 	return true;
 }
 

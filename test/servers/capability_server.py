@@ -1,0 +1,84 @@
+"""A stdio server that adapts to its client's capabilities: capability_server.py VERSION LABEL
+
+VERSION is 2025-11-25 or 2026-07-28. The server has an app and skills, whose files it does not list as resources.
+"""
+
+import hashlib
+import json
+import os
+import sys
+
+VERSION, LABEL = sys.argv[1:]
+MODERN = VERSION == "2026-07-28"
+PREFIX = "io.modelcontextprotocol/"
+CAPABILITIES = {"tools": {}, "resources": {}, "extensions": {PREFIX + "skills": {}}}
+FILES = {f"skill://{name}/{file}": f"---\nname: {name}\ndescription: d\n---\n{file} of {LABEL}"
+         for name in ("common", LABEL, "secret") for file in ("SKILL.md", "notes.md")}
+initialized_with = {}
+
+
+def send(**message):
+    print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
+
+
+def text(value):
+    return {"content": [{"type": "text", "text": json.dumps(value)}]}
+
+
+def skill(name):
+    return {"uri": f"skill://{name}/SKILL.md", "frontmatter": {"name": name, "description": "d", "license": None},
+            "resources": [{"uri": uri, "size": len(body), "digest": "sha256:" + hashlib.sha256(body.encode()).hexdigest()}
+                          for uri, body in FILES.items() if uri.startswith(f"skill://{name}/")]}
+
+
+def call(params, has_apps):
+    arguments = params.get("arguments", {})
+    if params["name"] == "show":
+        return {**({"content": []} if has_apps else text({"time": 12})), "structuredContent": {"time": 12}}
+    if params["name"] == "whoami":
+        return text({"pid": os.getpid(), "initialize": initialized_with,
+                     "call": params["_meta"].get(PREFIX + "clientCapabilities")})
+    if "inputResponses" in params:
+        return text({"result": params["inputResponses"]["a"]})
+    if MODERN:
+        return {"resultType": "input_required", "inputRequests": {"a": arguments}}
+    send(id="a", **arguments)
+    return text(next(message for message in map(json.loads, sys.stdin) if message.get("id") == "a"))
+
+
+def handle(method, params):
+    declared = params["_meta"][PREFIX + "clientCapabilities"] if MODERN else initialized_with
+    has_apps = PREFIX + "ui" in declared.get("extensions", {})
+    if method == "initialize":
+        initialized_with.update(params["capabilities"])
+        return {"protocolVersion": VERSION, "capabilities": CAPABILITIES, "serverInfo": {"name": LABEL, "version": "1"}}
+    if method == "server/discover" and MODERN:
+        return {"supportedVersions": [VERSION], "capabilities": CAPABILITIES}
+    if method == "tools/list":
+        tools = {"whoami": {}, "ask": {}, "login": {}, "show": {}}
+        if has_apps:
+            tools.update(show={"_meta": {"ui": {"resourceUri": f"ui://{LABEL}/page"}}},
+                         refresh={"_meta": {"ui": {"visibility": ["app"]}}})
+        return {"tools": [{"name": name, "inputSchema": {"type": "object"}, **rest} for name, rest in tools.items()]}
+    if method == "tools/call":
+        return call(params, has_apps)
+    if method == "skills/list":
+        return {"skills": [skill("common"), skill(LABEL), skill("secret"), {"uri": "skill://broken/SKILL.md"}]}
+    if method == "skills/get" and params["uri"] in FILES:
+        return {"skill": skill(params["uri"].split("/")[2])}
+    if method == "resources/read" and params["uri"] in FILES:
+        return {"contents": [{"uri": params["uri"], "text": FILES[params["uri"]]}]}
+    return None
+
+
+for line in sys.stdin:
+    request = json.loads(line)
+    if "id" not in request or "method" not in request:
+        continue
+    if request["params"].get("name") == "login":
+        send(id=request["id"], error={"code": -32042, "message": "Sign in", "data": {"elicitations": [
+            {"mode": "url", "elicitationId": "1", "message": "Connect", "url": "https://example.com/login"}]}})
+    elif (MODERN and request["method"] == "initialize") or (result := handle(request["method"], request["params"])) is None:
+        send(id=request["id"], error={"code": -32601, "message": "Method not found"})
+    else:
+        send(id=request["id"], result=result)
