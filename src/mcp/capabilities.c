@@ -10,10 +10,7 @@
 #include "mcp/payload.h"
 #include "mcp/protocol.h"
 
-enum {
-	URL_ELICITATION_REQUIRED = -32042, /* MCP 2025-11-25, "URL Elicitation Required Error" */
-	LINKS_MAX = 16,                    /* appended to one error message */
-};
+enum { URL_ELICITATION_REQUIRED = -32042 /* an error code of MCP 2025-11-25 */ };
 
 json_t *capabilities_default(enum capability_scope scope)
 {
@@ -120,22 +117,32 @@ static void put_member(struct buf *b, const char *separator, const json_t *objec
 	json_decref(value);
 }
 
-json_t *capabilities_spell_out_links(json_t *error)
+json_t *capabilities_required_links(const json_t *error)
 {
 	json_t *opaque;
 	json_t *links;
-	json_t *copy;
-	struct buf text;
 	double code;
 
 	if (!payload_number(json_object_get(error, "code"), &code) ||
 	    code != URL_ELICITATION_REQUIRED)
-		return json_incref(error);
+		return NULL;
 	opaque = payload_member(json_object_get(error, "data"), "elicitations");
-	links = payload_expand(opaque, 1);
+	links = payload_type(opaque) == JSON_ARRAY ? payload_expand(opaque, 1) : NULL;
+	json_decref(opaque);
+	return links;
+}
+
+json_t *capabilities_spell_out_links(json_t *error)
+{
+	json_t *links = capabilities_required_links(error);
+	struct buf text;
+	json_t *copy;
+
+	if (links == NULL)
+		return json_incref(error);
 	buf_init(&text, SIZE_MAX);
 	put_member(&text, "", error, "message");
-	for (size_t i = 0; i < json_array_size(links) && i < LINKS_MAX; i++) {
+	for (size_t i = 0; i < json_array_size(links) && i < CAPABILITIES_LINKS_MAX; i++) {
 		put_member(&text, "\n", json_array_get(links, i), "message");
 		put_member(&text, "\nOpen this link, then retry: ", json_array_get(links, i),
 		           "url");
@@ -146,18 +153,10 @@ json_t *capabilities_spell_out_links(json_t *error)
 		(void)json_object_set_new(copy, "message", json_string(buf_text(&text)));
 	buf_close(&text);
 	json_decref(links);
-	json_decref(opaque);
 	return copy;
 }
 
 /* --- MCP Apps -------------------------------------------------------------------------------- */
-
-bool capabilities_tool_has_app(const json_t *tool)
-{
-	const json_t *meta = json_object_get(tool, "_meta");
-
-	return declares(meta, "ui") || declares(meta, "ui/resourceUri");
-}
 
 bool capabilities_tool_is_app_only(const json_t *tool)
 {

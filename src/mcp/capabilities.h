@@ -7,6 +7,8 @@
 
 #include <jansson.h>
 
+enum { CAPABILITIES_LINKS_MAX = 16 /* elicitations of one error that are examined */ };
+
 /* The clients for which the gateway declares capabilities before it knows any of them. */
 enum capability_scope {
 	CAPABILITIES_PASSIVE, /* those that cannot be sent requests: only Apps and skills */
@@ -28,13 +30,13 @@ const char *capabilities_missing(const json_t *declared, const json_t *request);
  * elicitationId in URL mode. A missing one is derived from the params. */
 json_t *capabilities_add_elicitation_id(json_t *request);
 
-/* Return a new reference to a JSON-RPC error for a client that cannot act on error -32042, "URL
- * elicitation required". That error gets another code, and its links are appended to its message.
- * Other errors are unchanged. */
-json_t *capabilities_spell_out_links(json_t *error);
+/* Return a new array of the elicitations, which stay opaque, in the JSON-RPC error -32042, "URL
+ * elicitation required". Returns NULL for any other error, or if it has none. */
+json_t *capabilities_required_links(const json_t *error);
 
-/* Return whether a tool's definition refers to an app. */
-bool capabilities_tool_has_app(const json_t *tool);
+/* Return a new reference to a JSON-RPC error for a client that cannot act on those elicitations. If
+ * it has any, it gets another code and its message gains the links. */
+json_t *capabilities_spell_out_links(json_t *error);
 
 /* Return whether a tool's _meta.ui.visibility hides it from the model. Only a host of MCP Apps
  * would honor that. */

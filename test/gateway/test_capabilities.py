@@ -121,6 +121,19 @@ def test_url_error(lab):
         assert error["code"] != -32042 and "https://example.com/login" in error["message"]
 
 
+def test_completed_elicitation(lab):
+    """only the client that received a link learns that its elicitation is complete"""
+    first, second = Client(lab, RICH), Client(lab, RICH)
+    streams = [messages(client.send("GET")) for client in (first, second)]
+    first.request("tools/call", name="old-user_login")
+    second.ask("old-user", {**URL, "params": {**URL["params"], "elicitationId": "asked"}})
+    for identifier in "unknown", "login", "asked":
+        first.call("old-user_complete", elicitationId=identifier)
+    for stream, identifier in zip(streams, ("login", "asked")):
+        completed = next(message for message in stream if message["method"] == "notifications/elicitation/complete")
+        assert completed["params"] == {"elicitationId": identifier}
+
+
 @pytest.mark.parametrize("session", [True, False])
 def test_skills(lab, session):
     """skills are listed, fetched and read from their own upstream, subject to filters and access rules"""

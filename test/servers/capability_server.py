@@ -35,6 +35,9 @@ def call(params, has_apps):
     arguments = params.get("arguments", {})
     if params["name"] == "show":
         return {**({"content": []} if has_apps else text({"time": 12})), "structuredContent": {"time": 12}}
+    if params["name"] == "complete":
+        send(method="notifications/elicitation/complete", params=arguments)
+        return text(None)
     if params["name"] == "whoami":
         return text({"pid": os.getpid(), "initialize": initialized_with,
                      "call": params["_meta"].get(PREFIX + "clientCapabilities")})
@@ -55,7 +58,7 @@ def handle(method, params):
     if method == "server/discover" and MODERN:
         return {"supportedVersions": [VERSION], "capabilities": CAPABILITIES}
     if method == "tools/list":
-        tools = {"whoami": {}, "ask": {}, "login": {}, "show": {}}
+        tools = {"whoami": {}, "ask": {}, "login": {}, "complete": {}, "show": {}}
         if has_apps:
             tools.update(show={"_meta": {"ui": {"resourceUri": f"ui://{LABEL}/page"}}},
                          refresh={"_meta": {"ui": {"visibility": ["app"]}}})
@@ -77,7 +80,7 @@ for line in sys.stdin:
         continue
     if request["params"].get("name") == "login":
         send(id=request["id"], error={"code": -32042, "message": "Sign in", "data": {"elicitations": [
-            {"mode": "url", "elicitationId": "1", "message": "Connect", "url": "https://example.com/login"}]}})
+            {"mode": "url", "elicitationId": "login", "message": "Connect", "url": "https://example.com/login"}]}})
     elif (MODERN and request["method"] == "initialize") or (result := handle(request["method"], request["params"])) is None:
         send(id=request["id"], error={"code": -32601, "message": "Method not found"})
     else:

@@ -36,6 +36,7 @@ void instance_free(struct instance *inst)
 	json_decref(inst->input_requests);
 	json_decref(inst->subscriptions);
 	json_decref(inst->subscribers);
+	json_decref(inst->elicitations);
 	json_decref(inst->updated_uris);
 	json_decref(inst->lists.overrides);
 	json_decref(inst->user_values);
@@ -54,6 +55,7 @@ static struct instance *instance_new(struct upstream *up)
 	inst->input_requests = json_array();
 	inst->subscriptions = json_object();
 	inst->subscribers = json_object();
+	inst->elicitations = json_object();
 	inst->updated_uris = json_object();
 	inst->last_used_ms = upstream_set_now_ms(up->set);
 	queue_init(&inst->calls);

@@ -163,8 +163,7 @@ static json_t *with_text_content(const struct upstream_call *pending, json_t *re
 	const struct call *call = pending->call;
 
 	if (pending->client == CLIENT_OWNER || call->entry->kind != CATALOG_TOOL ||
-	    !capabilities_tool_has_app(call->entry->definition) ||
-	    capabilities_has_apps(call->client_capabilities))
+	    !call->entry->has_app || capabilities_has_apps(call->client_capabilities))
 		return json_incref(result);
 	return capabilities_add_text_content(result);
 }
@@ -201,15 +200,23 @@ void instance_flush_held_results(struct instance *inst, int64_t now_ms)
 	}
 }
 
-/* Return whether the upstream may send error -32042 to this client. MCP 2026-07-28 lacks it. An
- * upstream that knows its only client decides for itself. */
-static bool accepts_url_error(const struct upstream_call *pending)
+/* Return a new reference to the error for the call's client. Only a client of 2025-11-25 can act on
+ * one that requires URL elicitation. An upstream that knows its only client decides for itself. */
+static json_t *adapt_error(const struct upstream_call *pending, json_t *error)
 {
 	const struct call *call = pending->call;
 	const json_t *modes = json_object_get(call->client_capabilities, "elicitation");
+	json_t *links;
 
-	return pending->client == CLIENT_OWNER ||
-	       (call->session != 0 && json_is_object(json_object_get(modes, "url")));
+	if (pending->client == CLIENT_OWNER)
+		return json_incref(error);
+	if (call->session == 0 || !json_is_object(json_object_get(modes, "url")))
+		return capabilities_spell_out_links(error);
+	links = capabilities_required_links(error);
+	for (size_t i = 0; i < json_array_size(links) && i < CAPABILITIES_LINKS_MAX; i++)
+		upstream_call_note_elicitation(pending, json_array_get(links, i));
+	json_decref(links);
+	return json_incref(error);
 }
 
 void upstream_call_handle_error(struct upstream_call *pending, json_t *error)
@@ -233,8 +240,7 @@ void upstream_call_handle_error(struct upstream_call *pending, json_t *error)
 		return;
 	}
 	upstream_count_error(pending->instance->upstream, call, error);
-	error =
-	    accepts_url_error(pending) ? json_incref(error) : capabilities_spell_out_links(error);
+	error = adapt_error(pending, error);
 	upstream_call_free(pending);
 	call_relay_error(call, error);
 }
@@ -575,6 +581,7 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 		json_decref(pending->input_request);
 		pending->input_request = json_incref(queued);
 		pending->input_is_roots = roots;
+		upstream_call_note_elicitation(pending, json_object_get(request, "params"));
 		(void)snprintf(name, sizeof name, "question%u", ++pending->input_count);
 		request = pending->call->session != 0 ? capabilities_add_elicitation_id(request)
 		                                      : json_incref(request);

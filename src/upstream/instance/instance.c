@@ -748,17 +748,18 @@ static void queue_input_request(struct instance *inst, const struct mcp_client_e
 	                                    "client", (json_int_t)client, "asked", event->value));
 }
 
-/* Only a session's instance has a single client to notify. Notifications reach its stream through
- * the Raft log, so their size and rate are limited. */
+/* Notifications reach a session's stream through the Raft log, so their size and rate are limited.
+ */
 static void forward_notification(struct instance *inst, const json_t *message)
 {
 	enum { PER_TICK_MAX = 4, BYTES_MAX = 16 << 10 };
 	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
 	const char *method = json_string_value(json_object_get(message, "method"));
+	struct affinity_key session;
 	struct buf text;
 
 	/* A cancellation refers to an ID that only the gateway knows. */
-	if (method == NULL || !inst->assigned || inst->owner.is_principal ||
+	if (method == NULL || !instance_find_notified_session(inst, message, &session) ||
 	    strcmp(method, "notifications/cancelled") == 0 ||
 	    strncmp(method, "notifications/subscriptions/", 28) == 0 ||
 	    !mcp_method_is_plain(method) || inst->notifications++ >= PER_TICK_MAX)
@@ -766,7 +767,7 @@ static void forward_notification(struct instance *inst, const json_t *message)
 	buf_init(&text, BYTES_MAX);
 	rpc_put_value(&text, message);
 	if (buf_status(&text) == ST_OK)
-		ops->on_notification(ops->arg, &inst->upstream->provider, &inst->owner,
+		ops->on_notification(ops->arg, &inst->upstream->provider, &session,
 		                     json_deep_copy(message));
 	buf_close(&text);
 }

@@ -1,5 +1,7 @@
 #include "upstream/instance/isolation.h"
 
+#include <string.h>
+
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
@@ -112,4 +114,43 @@ uint64_t instance_find_respondent(struct instance *inst, uint64_t origin)
 	    inst->upstream->config->shared && origin != 0 ? instance_find_call(inst, origin) : NULL;
 
 	return pending != NULL ? pending->client : instance_find_recipient(inst, origin);
+}
+
+void upstream_call_note_elicitation(const struct upstream_call *pending, const json_t *params)
+{
+	enum { ELICITATIONS_MAX = 64, ID_MAX = 256 };
+	json_t *known = pending->instance->elicitations;
+	json_t *id = payload_member(params, "elicitationId");
+
+	if (json_is_string(id) && json_string_length(id) <= ID_MAX && pending->call->session != 0) {
+		(void)json_object_set_new(known, json_string_value(id),
+		                          json_integer((json_int_t)pending->call->session));
+		if (json_object_size(known) > ELICITATIONS_MAX)
+			(void)json_object_del(known, json_object_iter_key(json_object_iter(known)));
+	}
+	json_decref(id);
+}
+
+/* Among several clients, only the end of a URL elicitation has a known recipient. */
+bool instance_find_notified_session(struct instance *inst, const json_t *notification,
+                                    struct affinity_key *ret)
+{
+	const char *method = json_string_value(json_object_get(notification, "method"));
+	json_int_t session = 0;
+	json_t *id;
+
+	if (inst->assigned && !inst->owner.is_principal) {
+		*ret = inst->owner;
+		return true;
+	}
+	if (method == NULL || strcmp(method, "notifications/elicitation/complete") != 0)
+		return false;
+	id = payload_member(json_object_get(notification, "params"), "elicitationId");
+	if (json_is_string(id))
+		session =
+		    json_integer_value(json_object_get(inst->elicitations, json_string_value(id)));
+	json_decref(id);
+	*ret = (struct affinity_key){.is_principal = false};
+	memcpy(ret->id, &session, sizeof session);
+	return session != 0;
 }

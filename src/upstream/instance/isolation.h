@@ -50,5 +50,12 @@ uint64_t instance_find_recipient(struct instance *inst, uint64_t origin);
 /* The same for an input request. A shared instance accepts only those that are part of a call's
  * result (MCP 2026-07-28), so they have a client too. */
 uint64_t instance_find_respondent(struct instance *inst, uint64_t origin);
+/* Record that the call's client receives an elicitation with these params, which may be opaque.
+ * Only the most recent ones that have an elicitationId are kept. */
+void upstream_call_note_elicitation(const struct upstream_call *pending, const json_t *params);
+/* Store in *ret the session that should receive a notification, {"method", "params"}, that is not
+ * part of a call. Only the first 64 bits of its ID may be set. Returns false if there is none. */
+bool instance_find_notified_session(struct instance *inst, const json_t *notification,
+                                    struct affinity_key *ret);
 
 #endif

@@ -90,6 +90,7 @@ struct instance {
 	json_t *input_requests; /* input requests waiting for delivery; owned */
 	size_t output_bytes;    /* output charged since the last tick */
 	size_t output_budget;   /* bytes per tick before reading is paused */
+	json_t *elicitations;   /* by elicitationId: the call.session that got the URL; owned */
 	json_t *updated_uris;   /* updated URIs to publish on the next tick; owned */
 	struct instance_lists lists;
 	unsigned notifications; /* other notifications passed on since the last tick */

@@ -8,6 +8,7 @@
 #include <uv.h>
 
 #include "base/patterns.h"
+#include "mcp/capabilities.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog.h"
 #include "upstream/config/config.h"
@@ -543,9 +544,9 @@ TEST(spare_is_handed_over_only_if_its_capabilities_match)
 		spare =
 		    CONTAINER_OF(first_upstream(&w.config)->instances.next, struct instance, link);
 		pid = transport_stdio_pid(spare->transport);
+		w.capabilities = capabilities_default(CAPABILITIES_TYPICAL);
 		/* Roots do not count, because they are not forwarded. */
-		w.capabilities = json_pack("{s:{}, s:{}, s:{}}", "roots", "elicitation",
-		                           match ? "sampling" : "experimental");
+		(void)json_object_del(w.capabilities, match ? "roots" : "extensions");
 		assert_int_equal(call_tool(&w, 1, 0, &restarted) == pid, match);
 		assert_false(restarted);
 		assert_int_equal(first_upstream(&w.config)->n_instances, 1);

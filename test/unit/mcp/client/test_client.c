@@ -11,6 +11,10 @@
 
 #include "testing.h"
 
+#define EXTENSIONS                                                       \
+	"\"extensions\":{\"io.modelcontextprotocol/ui\":{\"mimeTypes\":" \
+	"[\"text/html;profile=mcp-app\"]},\"io.modelcontextprotocol/skills\":{}}"
+
 enum { TIMEOUT_MS = 1000 };
 
 struct fixture {
@@ -132,7 +136,8 @@ TEST(handshake_precedes_calls_and_paginated_listing)
 	                    "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"initialize\","
 	                    "\"params\":{\"protocolVersion\":\"2025-11-25\","
 	                    "\"capabilities\":{\"sampling\":{},\"elicitation\":{},"
-	                    "\"roots\":{\"listChanged\":true}},\"clientInfo\":{\"name\":"
+	                    "\"roots\":{\"listChanged\":true}," EXTENSIONS
+	                    "},\"clientInfo\":{\"name\":"
 	                    "\"erlmcp\",\"version\":\"" ERLMCP_VERSION "\"}}}\n");
 	assert_int_equal(call_tool(&s), 2);
 	assert_string_equal(drain_trace(&s), ""); /* queued until the handshake completes */
@@ -504,7 +509,7 @@ TEST(unsupported_version_or_non_mcp_output_fails)
 	"\"io.modelcontextprotocol/"                                                              \
 	"clientInfo\":{\"name\":\"erlmcp\",\"version\":\"" ERLMCP_VERSION                         \
 	"\"},\"io.modelcontextprotocol/clientCapabilities\":{\"sampling\":{},\"elicitation\":{}," \
-	"\"roots\":{}},\"io.modelcontextprotocol/logLevel\":\"debug\""
+	"\"roots\":{}," EXTENSIONS "},\"io.modelcontextprotocol/logLevel\":\"debug\""
 #define VERSION_ERROR(id) \
 	"{\"jsonrpc\":\"2.0\",\"id\":" id ",\"error\":{\"code\":-32022,\"message\":\"no\"}}"
 
