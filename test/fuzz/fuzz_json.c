@@ -4,8 +4,10 @@
 
 #include "base/json_text.h"
 #include "mcp/apps.h"
+#include "mcp/capabilities.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/outline.h"
+#include "mcp/skill.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -54,6 +56,22 @@ static void check_members(json_t *opaque, json_t *expected)
 }
 
 /* Every page link that remains after qualification starts with the qualifier. */
+/* Treat the value as each of the things that depend on a client's capabilities, and as a skill. */
+static void adapt_for_client(json_t *opaque, const json_t *decoded)
+{
+	json_t *request = json_pack("{s:s, s:O}", "method", "elicitation/create", "params", opaque);
+	json_t *error = json_pack("{s:i, s:O}", "code", -32042, "data", opaque);
+
+	(void)capabilities_missing(decoded, request);
+	json_decref(capabilities_add_elicitation_id(request));
+	json_decref(capabilities_spell_out_links(error));
+	json_decref(capabilities_add_text_content(opaque));
+	(void)skill_check_entry(decoded);
+	json_decref(skill_prefixed_uris(decoded, "erlmcp://a/"));
+	json_decref(request);
+	json_decref(error);
+}
+
 static void check_page_links(const json_t *opaque)
 {
 	static const struct page_qualifier qualifier = {.prefix = "ui://a.erlmcp/"};
@@ -109,6 +127,7 @@ static void check_valid(struct bytes_view text, json_t *opaque, json_t *expected
 	check_message(text, expected);
 	if (json_is_object(expected)) {
 		check_page_links(opaque);
+		adapt_for_client(opaque, expected);
 		check_members(opaque, expected);
 	}
 	json_decref(plain);
