@@ -55,7 +55,6 @@ static void check_members(json_t *opaque, json_t *expected)
 	check_written(payload_patched(opaque, json_pack("{s:n, s:b}", "a", "b", true)), expected);
 }
 
-/* Every page link that remains after qualification starts with the qualifier. */
 /* Treat the value as each of the things that depend on a client's capabilities, and as a skill. */
 static void adapt_for_client(json_t *opaque, const json_t *decoded)
 {
@@ -72,6 +71,7 @@ static void adapt_for_client(json_t *opaque, const json_t *decoded)
 	json_decref(error);
 }
 
+/* Every page link that remains after qualification starts with the qualifier. */
 static void check_page_links(const json_t *opaque)
 {
 	static const struct page_qualifier qualifier = {.prefix = "ui://a.erlmcp/"};

@@ -71,6 +71,7 @@ static bool has_skills(const struct mcp_request *request, enum mcp_version v)
 
 	for (size_t i = 0; i < view.n && !found; i++)
 		found = view.sources[i].has_skills &&
+		        catalog_source_selects(&view.sources[i], CATALOG_SKILL, NULL) &&
 		        access_allows_some(gw, request->caller, view.sources[i].name);
 	free(view.sources);
 	return found;

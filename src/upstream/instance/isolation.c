@@ -145,7 +145,8 @@ bool instance_find_notified_session(struct instance *inst, const json_t *notific
 	}
 	if (method == NULL || strcmp(method, "notifications/elicitation/complete") != 0)
 		return false;
-	id = payload_member(json_object_get(notification, "params"), "elicitationId");
+	id = payload_expand(
+	    json_object_get(json_object_get(notification, "params"), "elicitationId"), 0);
 	if (json_is_string(id))
 		session =
 		    json_integer_value(json_object_get(inst->elicitations, json_string_value(id)));

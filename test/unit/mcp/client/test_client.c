@@ -142,12 +142,12 @@ TEST(handshake_precedes_calls_and_paginated_listing)
 	assert_int_equal(call_tool(&s), 2);
 	assert_string_equal(drain_trace(&s), ""); /* queued until the handshake completes */
 	assert_string_equal(
-	    server_sends(&s, INIT_RESULT("2024-11-05", "\"tools\":{},\"prompts\":{}")),
-	    INITIALIZED "{\"jsonrpc\":\"2.0\",\"id\":2,\"method\":\"tools/call\",\"params\":"
-	                "{\"name\":\"t\",\"_meta\":{\"progressToken\":2}}}\n"
-	                "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"tools/list\",\"params\":{}}\n"
-	                "{\"jsonrpc\":\"2.0\",\"id\":4,\"method\":\"prompts/list\",\"params\":{}}\n"
-	                "< ready\n< lists {\"resources\":[],\"resourceTemplates\":[]}\n");
+	    server_sends(&s, INIT_RESULT("2024-11-05", "\"tools\":{},\"prompts\":{}")), INITIALIZED
+	    "{\"jsonrpc\":\"2.0\",\"id\":2,\"method\":\"tools/call\",\"params\":"
+	    "{\"name\":\"t\",\"_meta\":{\"progressToken\":2}}}\n"
+	    "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"tools/list\",\"params\":{}}\n"
+	    "{\"jsonrpc\":\"2.0\",\"id\":4,\"method\":\"prompts/list\",\"params\":{}}\n"
+	    "< ready\n< lists {\"resources\":[],\"resourceTemplates\":[],\"skills\":[]}\n");
 	assert_string_equal(
 	    server_sends(&s, RESULT("3", "\"tools\":[{\"name\":\"a\"}],\"nextCursor\":\"n\"")),
 	    "{\"jsonrpc\":\"2.0\",\"id\":5,\"method\":\"tools/list\",\"params\":"
@@ -159,7 +159,7 @@ TEST(handshake_precedes_calls_and_paginated_listing)
 	/* "Method not found" means an empty list, despite the declared capability. */
 	assert_string_equal(
 	    server_sends(&s, "{\"jsonrpc\":\"2.0\",\"id\":4,\"error\":{\"code\":-32601}}"),
-	    "< lists {\"prompts\":[]}\n");
+	    "< lists {\"prompts\":[],\"skills\":[]}\n");
 	assert_string_equal(server_sends(&s, RESULT("2", "\"content\":[]")),
 	                    "< answers 2 {\"content\":[]}\n");
 	fixture_close(&s);
@@ -528,7 +528,7 @@ static void fixture_open_modern(struct fixture *s)
 	                    "{\"jsonrpc\":\"2.0\",\"id\":2,\"method\":\"tools/call\",\"params\":"
 	                    "{\"name\":\"t\",\"_meta\":{\"progressToken\":2," META "}}}\n"
 	                    "< ready\n< lists {\"tools\":[],\"resources\":[],"
-	                    "\"resourceTemplates\":[],\"prompts\":[]}\n");
+	                    "\"resourceTemplates\":[],\"prompts\":[],\"skills\":[]}\n");
 }
 
 TEST(modern_server_requests_input_through_results)
