@@ -608,7 +608,7 @@ static void place_item(struct catalog_view *view, struct catalog_item *item, str
 	if (buf_text(scratch) == NULL)
 		return;
 	owner = find_name(view, kind, buf_text(scratch));
-	if (owner.entry != item->entry) {
+	if (owner.source != s || owner.entry != item->entry) {
 		item->prefix = NULL;
 		item->rival = owner.source;
 	}

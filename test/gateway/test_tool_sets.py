@@ -209,6 +209,7 @@ def check_mistakes_are_reported(lab):
     for name, (_, text) in cases.items():
         assert re.search(f"tool set {name}: .*{text}", output), (name, output)
     assert re.search("(?<!set )server-card: the name is reserved", output) and "rename the upstream" in output
+    assert "toolSets" not in output
 
 
 def check_reloading(lab):
