@@ -159,7 +159,7 @@ TEST(handshake_precedes_calls_and_paginated_listing)
 	/* "Method not found" means an empty list, despite the declared capability. */
 	assert_string_equal(
 	    server_sends(&s, "{\"jsonrpc\":\"2.0\",\"id\":4,\"error\":{\"code\":-32601}}"),
-	    "< lists {\"prompts\":[],\"skills\":[]}\n");
+	    "< lists {\"prompts\":[]}\n");
 	assert_string_equal(server_sends(&s, RESULT("2", "\"content\":[]")),
 	                    "< answers 2 {\"content\":[]}\n");
 	fixture_close(&s);
