@@ -61,6 +61,7 @@ bool sandbox_options_init(const struct node_config *config, struct upstream_sand
 	    (struct upstream_sandbox_options){.by_default = sandbox_is_default(config),
 	                                      .abi = sandbox_abi(config->upstream_sandbox_abi_max),
 	                                      .node = config->node_name,
+	                                      .data_dir = config->data_dir,
 	                                      .homes = config->upstream_home_dir,
 	                                      .protected_paths = paths};
 	ret->problem = sandbox_host_problem(ret->abi);

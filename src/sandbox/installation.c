@@ -1,8 +1,10 @@
 /* Paths that a command can read without an explicit grant: the operating system, its own
- * installation and the files on its command line. */
+ * installation, the files on its command line and CA certificates. */
+#include <dirent.h>
 #include <elf.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -13,6 +15,7 @@
 enum {
 	PROJECT_DEPTH_MAX = 3, /* levels between a script and the manifest of its project */
 	SHEBANG_MAX = 256,     /* bytes, as in the kernel */
+	BUNDLE_MAX = 4 << 20,  /* bytes in a file of certificates */
 };
 
 /* Landlock keeps a process out of the sensitive files of other processes in /proc. */
@@ -267,4 +270,63 @@ void installation_grant(struct ruleset *r, const char *program, char *const *arg
 		else if (is_file(*args))
 			(void)ruleset_grant(r, *args, GRANT_IMPLICIT);
 	}
+}
+
+/* --- CA certificates ------------------------------------------------------------------------- */
+
+static bool holds_only_certificates(const char *path)
+{
+	char *text = malloc(BUNDLE_MAX);
+	const int fd = open(path, O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
+	const ssize_t len = fd < 0 || text == NULL ? -1 : read(fd, text, BUNDLE_MAX);
+	const bool found =
+	    len > 0 && len < BUNDLE_MAX &&
+	    memmem(text, (size_t)len, "CERTIFICATE-----", strlen("CERTIFICATE-----")) != NULL &&
+	    memmem(text, (size_t)len, "PRIVATE KEY", strlen("PRIVATE KEY")) == NULL;
+
+	if (fd >= 0)
+		(void)close(fd);
+	free(text);
+	return found;
+}
+
+/* real is canonical, or NULL if it cannot be granted. Returns whether the file was granted. */
+static bool grant_certificate_file(struct ruleset *r, const char *real, bool check_contents)
+{
+	if (real == NULL || !is_file(real) ||
+	    ((check_contents || ruleset_hides(r, real)) && !holds_only_certificates(real)))
+		return false;
+	ruleset_grant_private(r, real, false);
+	return true;
+}
+
+void installation_grant_certificates(struct ruleset *r, const char *path)
+{
+	const char *real = ruleset_resolve_grantable(r, path);
+	DIR *stream = real == NULL ? NULL : opendir(real);
+	const struct dirent *entry;
+	bool is_mixed;
+
+	if (stream == NULL) {
+		if (!grant_certificate_file(r, real, false) && is_file(path))
+			(void)fprintf(stderr,
+			              "sandbox: cannot grant access to %s: it is protected or "
+			              "private; copy the CA certificates to a file of their own\n",
+			              path);
+		return;
+	}
+	is_mixed = is_general_directory(real) || ruleset_hides(r, real);
+	if (!is_mixed)
+		(void)ruleset_grant(r, real, GRANT_IMPLICIT);
+	else if (!is_general_directory(real))
+		ruleset_grant_listing(r, real);
+	/* openssl-rehash(1) and update-ca-certificates(8) create links to other directories. */
+	while ((entry = readdir(stream)) != NULL) {
+		const char *file = launcher_format("%s/%s", real, entry->d_name);
+
+		if (is_mixed || entry->d_type != DT_REG)
+			(void)grant_certificate_file(r, ruleset_resolve_grantable(r, file),
+			                             is_mixed);
+	}
+	(void)closedir(stream);
 }

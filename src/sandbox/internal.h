@@ -62,6 +62,13 @@ void ruleset_open(struct ruleset *r, unsigned abi);
 void ruleset_exclude(struct string_list *list, const char *path);
 /* Return whether path exists and no grant can include it. */
 bool ruleset_protects(const struct ruleset *r, const char *path);
+/* Return the canonical form of path, or NULL if it is protected or leads through a symbolic link
+ * that an upstream can change. */
+char *ruleset_resolve_grantable(const struct ruleset *r, const char *path);
+/* Return whether a canonical path is at or below a hidden one. */
+bool ruleset_hides(const struct ruleset *r, const char *path);
+/* Allow listing a canonical directory, unless a protected directory is below it. */
+void ruleset_grant_listing(struct ruleset *r, const char *dir);
 /* Grant access to path and everything below it, except for excluded paths. Landlock has no rules
  * that deny, so a directory that contains an excluded path is replaced by its other entries. A path
  * that does not exist is ignored. Returns false if path itself is protected. */
@@ -90,6 +97,10 @@ void installation_hide_foreign(struct ruleset *r, const char *path);
  * and the files named by the NULL-terminated args. search_path is the command's PATH. */
 void installation_grant(struct ruleset *r, const char *program, char *const *args,
                         const char *search_path);
+/* Grant a file or directory of CA certificates, and the files that links in the directory lead to.
+ * In hidden paths and general directories, only files that hold certificates and no private key are
+ * granted. Call after installation_grant(). */
+void installation_grant_certificates(struct ruleset *r, const char *path);
 
 /* filter.c */
 

@@ -161,20 +161,18 @@ static void enter_directory(struct ruleset *r, const char *dir, char *const *arg
 		              strerror(errno));
 }
 
-static void grant_command(struct ruleset *r, const char *program, char *const *argv,
-                          const struct string_list *env)
+static void grant_command(struct ruleset *r, const struct sandbox_policy *policy,
+                          const char *program, char *const *argv, const struct string_list *env)
 {
-	static const char *const path_variables[] = {"SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS",
-	                                             "PLAYWRIGHT_BROWSERS_PATH"};
+	const struct string_list implicit = policy_values(policy, SANDBOX_IMPLICIT);
+	const struct string_list trusted = policy_values(policy, SANDBOX_TRUST);
 	const char *search_path = find_variable(env, "PATH");
 
 	installation_grant(r, program, argv + 1, search_path == NULL ? DEFAULT_PATH : search_path);
-	for (size_t i = 0; i < sizeof path_variables / sizeof path_variables[0]; i++) {
-		const char *path = find_variable(env, path_variables[i]);
-
-		if (path != NULL && path[0] == '/')
-			(void)ruleset_grant(r, path, GRANT_IMPLICIT);
-	}
+	for (size_t i = 0; i < implicit.n; i++)
+		(void)ruleset_grant(r, implicit.items[i], GRANT_IMPLICIT);
+	for (size_t i = 0; i < trusted.n; i++)
+		installation_grant_certificates(r, trusted.items[i]);
 }
 
 /* Many servers report a directory that they cannot read as missing or invalid. */
@@ -278,7 +276,7 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 		(void)fprintf(stderr, "%s: no such program in this node's PATH\n", argv[0]);
 		_exit(EXIT_NOT_FOUND);
 	}
-	grant_command(r, program, argv, &env);
+	grant_command(r, policy, program, argv, &env);
 	if (policy->package_executable != NULL)
 		program = use_executable(policy->package_executable, argv, &env);
 	supervisor_start(r, read_destinations(policy, &env), argv);

@@ -287,9 +287,7 @@ static void split_directory(struct ruleset *r, const char *dir, enum grant_kind 
 	DIR *stream = opendir(dir);
 	const struct dirent *entry;
 
-	/* Rights are inherited, so this one would reveal the names in a protected directory. */
-	if (find_below(&r->secret, dir, true) == NULL)
-		add_rule(r, dir, LANDLOCK_ACCESS_FS_READ_DIR);
+	ruleset_grant_listing(r, dir);
 	if (stream == NULL)
 		return;
 	while ((entry = readdir(stream)) != NULL) {
@@ -319,6 +317,33 @@ bool ruleset_protects(const struct ruleset *r, const char *path)
 	char canonical[PATH_MAX];
 
 	return realpath(path, canonical) != NULL && is_secret(r, canonical);
+}
+
+char *ruleset_resolve_grantable(const struct ruleset *r, const char *path)
+{
+	struct string_list links = {0};
+	char *canonical = resolve(path, &links);
+
+	return is_secret(r, canonical) || find_writable_link(&r->writable, &links) != NULL ||
+	               find_writable_link(&r->foreign, &links) != NULL
+	           ? NULL
+	           : canonical;
+}
+
+bool ruleset_hides(const struct ruleset *r, const char *path)
+{
+	for (size_t i = 0; i < r->hidden.n; i++) {
+		if (is_within(path, r->hidden.items[i]))
+			return true;
+	}
+	return false;
+}
+
+/* Rights are inherited, so this one would reveal the names in a protected directory. */
+void ruleset_grant_listing(struct ruleset *r, const char *dir)
+{
+	if (find_below(&r->secret, dir, true) == NULL)
+		add_rule(r, dir, LANDLOCK_ACCESS_FS_READ_DIR);
 }
 
 bool ruleset_grant(struct ruleset *r, const char *path, enum grant_kind kind)

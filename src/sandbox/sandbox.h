@@ -43,7 +43,10 @@ enum sandbox_item {
 	SANDBOX_PROTECT = 'p', /* path that no grant includes; repeatable */
 	SANDBOX_HIDE = 'x',    /* path that only an explicit grant includes; repeatable */
 	SANDBOX_FOREIGN = 'f', /* path that another upstream can read; repeatable */
-	SANDBOX_TASKS = 'T',   /* RLIMIT_NPROC; optional */
+	SANDBOX_TRUST = 'c',   /* file or directory of CA certificates; repeatable */
+	SANDBOX_IMPLICIT =
+	    'b',             /* path that is granted like the command's installation; repeatable */
+	SANDBOX_TASKS = 'T', /* RLIMIT_NPROC; optional */
 	SANDBOX_OWNER_ID =
 	    'O', /* whose disk quota the private directories count toward; optional */
 	SANDBOX_VARIABLE = 'e',  /* NAME=VALUE for the command; repeatable */

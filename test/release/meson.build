@@ -25,6 +25,7 @@ long_runs = {
   'kills at system calls': [pytest, '-s', files('../storage/test_files.py')],
   '200 large sessions in 1 GiB': [pytest, '-s', files('../load/test_process_limits.py')],
   'failing upstream raises an alarm': [pytest, '-s', files('../gateway/test_upstream_logs.py')],
+  'containers of stopped and restarted nodes': [pytest, '-s', files('../containers/test_container_upstreams.py')],
   'hostile load in 1 GiB': [pytest, '-s', files('../load/test_memory.py')],
   '32 parallel calls in one session': [pytest, '-s', files('../gateway/test_busy.py'), '-k', 'sustained_load'],
   'one user floods another': [files('../drills/fairness.py')],

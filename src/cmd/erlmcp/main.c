@@ -14,6 +14,7 @@
 #include "sandbox/disk_monitor.h"
 #include "sandbox/sandbox.h"
 #include "upstream/package/store.h"
+#include "upstream/process/container.h"
 
 enum {
 	CONTROL_TIMEOUT_MS = 5000, /* even a fenced node replies within a second */
@@ -281,6 +282,8 @@ int main(int argc, char **argv)
 		disk_monitor_main(argv[1]);
 	if (argc > 0 && strcmp(argv[0], PACKAGE_STORE_HELPER) == 0)
 		package_store_main(argv);
+	if (argc > 5 && strcmp(argv[0], CONTAINER_REAPER) == 0)
+		container_reaper_main(argv);
 	node_register_features();
 	return cli_main(&c, commands, N_COMMANDS, argc, argv);
 }

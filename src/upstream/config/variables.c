@@ -17,28 +17,26 @@ enum {
 	REAL_DIGITS_MAX = 17, /* enough to identify any double */
 };
 
-const char *const upstream_inherited_variables[] = {"PATH",
-                                                    "HOME",
-                                                    "USER",
-                                                    "LOGNAME",
-                                                    "SHELL",
-                                                    "TERM",
-                                                    "LANG",
-                                                    "LC_ALL",
-                                                    "TZ",
-                                                    "TMPDIR",
-                                                    "HTTP_PROXY",
-                                                    "http_proxy",
-                                                    "HTTPS_PROXY",
-                                                    "https_proxy",
-                                                    "NO_PROXY",
-                                                    "no_proxy",
-                                                    "ALL_PROXY",
-                                                    "all_proxy",
-                                                    "SSL_CERT_FILE",
-                                                    "NODE_EXTRA_CA_CERTS",
-                                                    "XDG_CACHE_HOME",
-                                                    NULL};
+/* OpenSSL, Go and uv read the first two. The last four select the system's trust store. */
+#define CERTIFICATE_VARIABLES                                                                  \
+	"SSL_CERT_FILE", "SSL_CERT_DIR", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE",               \
+	    "HTTPLIB2_CA_CERTS", "WEBSOCKET_CLIENT_CA_BUNDLE", "PIP_CERT", "CONDA_SSL_VERIFY", \
+	    "NODE_EXTRA_CA_CERTS", "npm_config_cafile", "NPM_CONFIG_CAFILE",                   \
+	    "YARN_HTTPS_CA_FILE_PATH", "DENO_CERT", "GIT_SSL_CAINFO", "GIT_SSL_CAPATH",        \
+	    "GIT_PROXY_SSL_CAINFO", "AWS_CA_BUNDLE", "CLOUDSDK_CORE_CUSTOM_CA_CERTS_FILE",     \
+	    "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", "CARGO_HTTP_CAINFO", "BUNDLE_SSL_CA_CERT",     \
+	    "NIX_SSL_CERT_FILE", "PGSSLROOTCERT", "UV_NATIVE_TLS", "UV_SYSTEM_CERTS",          \
+	    "NODE_USE_SYSTEM_CA", "DENO_TLS_CA_STORE"
+
+const char *const upstream_certificate_variables[] = {CERTIFICATE_VARIABLES, NULL};
+
+const char *const upstream_inherited_variables[] = {
+    "PATH",        "HOME",        "USER",           "LOGNAME",
+    "SHELL",       "TERM",        "LANG",           "LC_ALL",
+    "TZ",          "TMPDIR",      "HTTP_PROXY",     "http_proxy",
+    "HTTPS_PROXY", "https_proxy", "NO_PROXY",       "no_proxy",
+    "ALL_PROXY",   "all_proxy",   "XDG_CACHE_HOME", CERTIFICATE_VARIABLES,
+    NULL};
 
 static bool is_one_of(const char *text, const char *const *list)
 {

@@ -22,6 +22,8 @@ enum { VARIABLE_BYTES_MAX = 128 * 1024 };
 /* Variables that every upstream process inherits from the node, terminated by NULL. They locate
  * programs, proxies and certificates. */
 extern const char *const upstream_inherited_variables[];
+/* Those among them that locate CA certificates, terminated by NULL. */
+extern const char *const upstream_certificate_variables[];
 
 /* Return the absolute directory that ${workspaceFolder} stands for in the file at path, which the
  * caller frees, or NULL with errno set. *ret_is_project is set if the file belongs to an editor's

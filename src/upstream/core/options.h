@@ -26,12 +26,13 @@ struct upstream_limits {
 
 /* Node-wide settings of the sandbox for stdio upstreams (doc/guides/sandbox.md). */
 struct upstream_sandbox_options {
-	bool by_default;     /* applies to entries without "sandbox" */
-	unsigned abi;        /* Landlock ABI version to use, or 0 if Landlock is not available */
-	const char *problem; /* result of sandbox_host_problem() */
-	const char *node;    /* its name, as nodes may share homes; borrowed */
-	const char *homes;   /* parent of the private home directories; borrowed */
-	int cluster_fd;      /* see sandbox/cluster_file.h; borrowed; 0 if there is none */
+	bool by_default;      /* applies to entries without "sandbox" */
+	unsigned abi;         /* Landlock ABI version to use, or 0 if Landlock is not available */
+	const char *problem;  /* result of sandbox_host_problem() */
+	const char *node;     /* its name, as nodes may share homes; borrowed */
+	const char *homes;    /* parent of the private home directories; borrowed */
+	const char *data_dir; /* which no other running node uses; borrowed; may be NULL */
+	int cluster_fd;       /* see sandbox/cluster_file.h; borrowed; 0 if there is none */
 	json_t *protected_paths; /* the node's data and secrets; the set takes a reference */
 };
 

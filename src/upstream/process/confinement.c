@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include <openssl/evp.h>
 
@@ -11,6 +12,8 @@
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/sandbox.h"
+#include "upstream/config/variables.h"
+#include "upstream/process/container.h"
 #include "upstream/process/disk_quota.h"
 #include "upstream/process/pool.h"
 
@@ -172,6 +175,35 @@ static void add_paths(struct buf *policy, const struct upstream *up, struct inst
 	}
 }
 
+/* Add the absolute path, or for SSL_CERT_DIR the list of them, if variable is NAME=PATH. npm reads
+ * its variables in any case. */
+static void add_variable_path(struct buf *policy, enum sandbox_item item, const char *name,
+                              const char *variable)
+{
+	const char *separators = strcmp(name, "SSL_CERT_DIR") == 0 ? ":" : "";
+	const size_t len = strlen(name);
+
+	if (strncasecmp(variable, name, len) != 0 || variable[len] != '=')
+		return;
+	for (const char *at = variable + len; *at++ != '\0'; at += strcspn(at, separators)) {
+		if (at[0] != '/')
+			continue;
+		buf_printf(policy, "%c=%.*s", (char)item, (int)strcspn(at, separators), at);
+		buf_u8(policy, 0);
+	}
+}
+
+/* config->env has no per-user values, so a user cannot choose what is granted. */
+static void add_variable_paths(struct buf *policy, const struct upstream_config *config)
+{
+	for (char *const *variable = config->env; *variable != NULL; variable++) {
+		add_variable_path(policy, SANDBOX_IMPLICIT, "PLAYWRIGHT_BROWSERS_PATH", *variable);
+		for (const char *const *name = upstream_certificate_variables; *name != NULL;
+		     name++)
+			add_variable_path(policy, SANDBOX_TRUST, *name, *variable);
+	}
+}
+
 static void add_quotas(struct buf *policy, const struct upstream *up, struct instance_owner owner)
 {
 	char id[DISK_QUOTA_OWNER_SIZE];
@@ -227,12 +259,13 @@ static enum status start_launcher(const struct upstream_set *set, struct subproc
 
 static char launcher_name[] = SANDBOX_LAUNCHER;
 
-enum status confinement_spawn(const struct upstream *up, struct instance_owner owner,
-                              const struct subprocess_config *config,
-                              const struct subprocess_ops *ops, struct subprocess **ret,
-                              char errmsg[SUBPROCESS_ERRMSG_MAX])
+/* If config->program is set, it is the node's own program. It then keeps its arguments, and gets
+ * the policy so that it can start the launcher itself. */
+static enum status spawn(const struct upstream *up, struct instance_owner owner,
+                         const struct subprocess_config *config, const struct subprocess_ops *ops,
+                         struct subprocess **ret, char *errmsg)
 {
-	char *argv[UPSTREAM_ARGS_MAX + 2] = {launcher_name};
+	char *argv[CONTAINER_ARGV_SIZE + 1] = {launcher_name};
 	struct subprocess_config launcher = *config;
 	struct buf policy;
 
@@ -243,6 +276,7 @@ enum status confinement_spawn(const struct upstream *up, struct instance_owner o
 	add_home(&policy, up, owner);
 	add_quotas(&policy, up, owner);
 	add_paths(&policy, up, owner);
+	add_variable_paths(&policy, up->config);
 	add_number(&policy, SANDBOX_MEMORY, config->memory_max);
 	add_items(&policy, SANDBOX_NETWORK, json_object_get(up->config->sandbox, "network"));
 	if (config->dir != NULL)
@@ -253,10 +287,56 @@ enum status confinement_spawn(const struct upstream *up, struct instance_owner o
 	}
 	for (size_t i = 0; config->argv[i] != NULL; i++)
 		argv[i + 1] = config->argv[i];
-	launcher.argv = argv;
+	launcher.argv = config->program == NULL ? argv : config->argv;
 	launcher.dir = NULL;
 	launcher.memory_max = 0;
 	return start_launcher(up->set, launcher, &policy, ops, ret, errmsg);
+}
+
+static void on_reaper_stderr(void *arg, const char *line, size_t len)
+{
+	const struct upstream_set *set = arg;
+
+	(void)len;
+	set->ops.log(set->ops.arg, UPSTREAM_LOG_WARNING, line);
+}
+
+static void on_reaper_exit(void *arg, const struct subprocess_result *result)
+{
+	(void)arg;
+	(void)result;
+}
+
+/* The reaper has no watchdog, because it must outlive the node. */
+enum status confinement_spawn(const struct upstream *up, struct instance_owner owner,
+                              const struct subprocess_config *config,
+                              const struct subprocess_ops *ops, struct subprocess **ret,
+                              char errmsg[SUBPROCESS_ERRMSG_MAX])
+{
+	const struct subprocess_ops reaper_ops = {
+	    .arg = up->set, .on_stderr = on_reaper_stderr, .on_exit = on_reaper_exit};
+	struct container_run run;
+	const struct subprocess_config reaper = {.program = OWN_PROGRAM,
+	                                         .argv = run.reaper_argv,
+	                                         .env = config->env,
+	                                         .dir = config->dir,
+	                                         .output_max = 1};
+	struct subprocess_config client = *config;
+	struct subprocess *started;
+	enum status st;
+
+	if (!container_run_prepare(&run, config->argv, up->set->options.sandbox.data_dir,
+	                           up->config->sandbox != NULL))
+		return spawn(up, owner, config, ops, ret, errmsg);
+	client.argv = run.argv;
+	st = spawn(up, owner, &client, ops, ret, errmsg);
+	if (st != ST_OK)
+		return st;
+	(void)snprintf(run.client_pid, sizeof run.client_pid, "%ld", (long)subprocess_pid(*ret));
+	st = spawn(up, owner, &reaper, &reaper_ops, &started, errmsg);
+	if (st != ST_OK)
+		subprocess_kill(*ret);
+	return st;
 }
 
 enum status confinement_spawn_helper(const struct upstream_set *set,

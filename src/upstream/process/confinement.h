@@ -29,7 +29,8 @@ const json_t *confinement_secret_files(const struct confinement *confinement);
 
 /* Start a process for owner like subprocess_start(), without input, and inside the sandbox if
  * the upstream has one. A failure to set up the sandbox or to execute the command then appears as
- * an exit with the cause on stderr. */
+ * an exit with the cause on stderr. A container that the command runs is removed after the process
+ * exits (container.h). config->program must be NULL. */
 CHECKED enum status confinement_spawn(const struct upstream *up, struct instance_owner owner,
                                       const struct subprocess_config *config,
                                       const struct subprocess_ops *ops, struct subprocess **ret,
