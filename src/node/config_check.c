@@ -115,7 +115,7 @@ static void on_upstream_log(void *arg, enum upstream_log_level level, const char
 	if (json_object_get(u->logged, text) != NULL)
 		return;
 	(void)json_object_set_new_nocheck(u->logged, text, json_true());
-	p.suggestion = "remove it, or start its name with \"_\"";
+	p.suggestion = "remove it, unless an MCP client that shares the file needs it";
 	config_problems_add(&p, PROBLEM_WARNING, config_problems_locate(&p, &u->entry, text), text);
 }
 
@@ -186,11 +186,16 @@ static void check_upstreams(json_t *list, const struct node_config *c)
 	const struct upstream_set_ops ops = {.arg = &u, .log = on_upstream_log};
 	char message[CONFIG_MESSAGE_MAX] = "out of memory";
 	const size_t before = json_array_size(list);
+	char unused[CONFIG_MESSAGE_MAX];
+	json_t *top = json_array();
 
 	if (sandbox_options_init(c, &options.sandbox))
 		u.set = upstream_check_open(c->mcp_servers_file, &options, &ops, message);
 	if (u.set != NULL)
 		check_upstream_entries(&u);
+	/* Further warnings concern the top level. */
+	u.entry.path = top;
+	u.entry.value = jsonc_load_file(c->mcp_servers_file, unused, sizeof unused);
 	if (u.set == NULL || upstream_check_file(u.set, !has_error(list, before), message) != ST_OK)
 		config_problems_add_for_file(&u.problems, message);
 	if (u.set != NULL)
@@ -198,6 +203,8 @@ static void check_upstreams(json_t *list, const struct node_config *c)
 	upstream_set_free(u.set);
 	json_decref(options.sandbox.protected_paths);
 	json_decref(u.logged);
+	json_decref(u.entry.value);
+	json_decref(top);
 }
 
 /* --- Other files ----------------------------------------------------------------------------- */

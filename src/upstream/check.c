@@ -57,6 +57,8 @@ enum status upstream_check_file(struct upstream_set *set, bool require_usable,
 	                                : upstream_config_check_top_level(set->file->path,
 	                                                                  set->file->json, reason);
 
+	if (st == ST_OK && !require_usable)
+		upstream_config_log_ignored(set->file->json, &set->ops);
 	return st == ST_OK ? upstream_file_require_usable(set->file, reason) : st;
 }
 
@@ -78,6 +80,10 @@ enum status upstream_check_entry(struct upstream_set *set, const char *name, jso
 	                                    : credentials_check_token_file(config->credentials, 1);
 	if (error != NULL) {
 		(void)snprintf(reason, UPSTREAM_REASON_MAX, "\"tokenFile\": %.512s", error);
+		st = ST_NOT_FOUND;
+	} else if (config->credentials != NULL &&
+	           (error = credentials_check_certificate(config->credentials, 1)) != NULL) {
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", error);
 		st = ST_NOT_FOUND;
 	}
 	upstream_config_free(config);

@@ -103,8 +103,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.respond(200, {"jsonrpc": "2.0", "id": message["id"], "result": result}, **headers)
 
     def issue_token(self, form):
-        if form["grant_type"] != "client_credentials" or form["client_secret"] != self.server.secret:
-            self.respond(401, {"error": "invalid_client", "error_description": f"not {form['client_secret']}"})
+        if form["grant_type"] != "client_credentials" or form.get("client_secret") != self.server.secret:
+            self.respond(401, {"error": "invalid_client", "error_description": f"not {form.get('client_secret')}"})
             return
         token = uuid.uuid4().hex
         self.server.tokens.add(token)

@@ -1,5 +1,6 @@
 #include "cmd/erlmcp/validate.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
 
 #include "base/json_text.h"
@@ -36,6 +37,21 @@ static void format_problems(const json_t *problems, struct buf *b)
 	           warnings == 1 ? "" : "s");
 }
 
+/* The parts of sys.config and vm.args that are meant for Erlang have no effect, and need no fix. */
+static void format_ignored_settings(const struct config *config, struct buf *b)
+{
+	for (size_t i = 0; i < config->n_diagnostics; i++) {
+		const struct config_diagnostic *diagnostic = &config->diagnostics[i];
+
+		if (diagnostic->severity != DIAGNOSTIC_NOTE ||
+		    fnmatch("*single-node cluster*", diagnostic->text, 0) == 0)
+			continue;
+		buf_printf(b, "note: ");
+		printable_text(b, diagnostic->text);
+		buf_printf(b, "\n");
+	}
+}
+
 int run_validate(struct cli *c, int argc, char **argv)
 {
 	const bool loaded = cli_load_config(c, CLI_LOAD_OFFLINE) == CLI_OK || c->config.bad_options;
@@ -48,6 +64,7 @@ int run_validate(struct cli *c, int argc, char **argv)
 		json_write_line(&b, json_pack("{s:i, s:b, s:O?}", "version", 1, "valid",
 		                              code == CLI_OK, "problems", problems));
 	} else {
+		format_ignored_settings(&c->config, &b);
 		format_problems(problems, &b);
 		if (code == CLI_OK && c->config.values.mcp_servers_file[0] == '\0')
 			buf_printf(&b, "No upstream file was checked. If the node has one, name it "

@@ -48,6 +48,9 @@ struct http_transfer {
 	char error[CURL_ERROR_SIZE];
 	char *ca_file; /* owned; NULL unless the request uses TLS with a configured CA file */
 	char ca_error[TLS_ERROR_MAX]; /* why ca_file cannot be used, or empty */
+	bool has_certificate;         /* a TLS client certificate is configured */
+	/* What this transfer has seen of the server's client authentication. */
+	enum { CERT_NOT_REQUESTED, CERT_REQUESTED, CERT_TOLERATED, CERT_REFUSED } certificate;
 };
 
 /* A socket that the loop polls on behalf of libcurl. */
@@ -121,6 +124,26 @@ static void deliver_headers(const struct http_client_ops *ops, const struct http
 	ops->on_headers(t->arg, t->id, &head);
 }
 
+/* In TLS 1.3, the client's handshake ends before the server checks the certificate. A connection
+ * reset then often overtakes the alert, and libcurl reports only a failed read or write. */
+static const char *certificate_failure_text(const struct http_transfer *t)
+{
+	if (t->certificate == CERT_REFUSED)
+		return t->has_certificate ? "the server rejected the TLS client certificate"
+		                          : "TLS client certificate required; for an upstream, set "
+		                            "\"clientCertFile\"";
+	if (t->certificate != CERT_REQUESTED || t->headers_received ||
+	    (t->result != CURLE_SEND_ERROR && t->result != CURLE_RECV_ERROR &&
+	     t->result != CURLE_SSL_CONNECT_ERROR && t->result != CURLE_GOT_NOTHING &&
+	     t->result != CURLE_HTTP2))
+		return NULL;
+	return t->has_certificate
+	           ? "the server closed the connection, probably because it rejected the TLS "
+	             "client certificate"
+	           : "the server requested a certificate and closed the connection: TLS client "
+	             "certificate required; for an upstream, set \"clientCertFile\"";
+}
+
 /* NULL if the transfer succeeded. */
 static const char *failure_text(const struct http_transfer *t)
 {
@@ -128,6 +151,8 @@ static const char *failure_text(const struct http_transfer *t)
 		return NULL;
 	if (t->ca_error[0] != '\0')
 		return t->ca_error;
+	if (certificate_failure_text(t) != NULL)
+		return certificate_failure_text(t);
 	/* A reused connection was lost, and on_upload_seek() kept libcurl from resending the
 	 * request. */
 	if (t->result == CURLE_SEND_FAIL_REWIND)
@@ -196,10 +221,48 @@ static size_t on_header(char *bytes, size_t size, size_t len, void *arg)
 	return size * len;
 }
 
+static bool has_text(const char *bytes, size_t len, const char *text)
+{
+	return memmem(bytes, len, text, strlen(text)) != NULL;
+}
+
+/* libcurl exposes the messages of a TLS handshake only in its trace. */
+static int on_trace(CURL *easy, curl_infotype type, char *text, size_t len, void *arg)
+{
+	struct http_transfer *t = arg;
+
+	(void)easy;
+	if (type != CURLINFO_TEXT)
+		return 0;
+	if (has_text(text, len, "(IN), TLS handshake, Request CERT"))
+		t->certificate = CERT_REQUESTED;
+	if (t->certificate != CERT_REQUESTED || t->headers_received)
+		return 0;
+	if (has_text(text, len, "(IN), TLS handshake, Newsession Ticket") ||
+	    has_text(text, len, "TLSv1.2 (IN), TLS handshake, Finished"))
+		t->certificate = CERT_TOLERATED;
+	else if (has_text(text, len, "(IN), TLS alert") && !has_text(text, len, "close notify"))
+		t->certificate = CERT_REFUSED;
+	return 0;
+}
+
+/* nginx completes the handshake, and reports a missing or invalid certificate in an error page. */
+static bool is_certificate_error_page(const struct http_transfer *t, const char *bytes, size_t len)
+{
+	return t->received == 0 && get_info_long(t, CURLINFO_RESPONSE_CODE) >= 400 &&
+	       (has_text(bytes, len, "<title>400 No required SSL certificate") ||
+	        has_text(bytes, len, "<title>400 The SSL certificate error"));
+}
+
 static size_t on_body(char *bytes, size_t size, size_t len, void *arg)
 {
 	struct http_transfer *t = arg;
 
+	if (is_certificate_error_page(t, bytes, size * len)) {
+		t->certificate = CERT_REFUSED;
+		t->headers_received = t->headers_delivered;
+		return 0;
+	}
 	if ((t->client->paused || t->pause_requested) &&
 	    t->received >= HTTP_CLIENT_PAUSE_THRESHOLD) {
 		t->paused = true;
@@ -394,6 +457,24 @@ static bool set_ca_options(struct http_transfer *t, const struct http_client_req
 	return t->ca_file != NULL;
 }
 
+/* libcurl reuses a connection or TLS session only for the same blob. With a path instead, a
+ * replaced certificate would stay in use. */
+static void set_certificate_options(struct http_transfer *t, const struct http_client_request *q)
+{
+	struct curl_blob pem = {.flags = CURL_BLOB_COPY};
+
+	(void)curl_easy_setopt(t->easy, CURLOPT_DEBUGFUNCTION, on_trace);
+	(void)curl_easy_setopt(t->easy, CURLOPT_DEBUGDATA, t);
+	(void)curl_easy_setopt(t->easy, CURLOPT_VERBOSE, 1L);
+	if (q->client_pem == NULL)
+		return;
+	t->has_certificate = true;
+	memcpy((void *)&pem.data, (const void *)&q->client_pem, sizeof pem.data); /* drops const */
+	pem.len = strlen(q->client_pem);
+	(void)curl_easy_setopt(t->easy, CURLOPT_SSLCERT_BLOB, &pem);
+	(void)curl_easy_setopt(t->easy, CURLOPT_SSLKEY_BLOB, &pem);
+}
+
 static void set_connection_options(struct http_transfer *t, const struct http_client_request *q)
 {
 	const struct http_client_config *config = &t->client->config;
@@ -410,6 +491,8 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 	                       q->at_most_once && !config->multiplex ? 1L : 0L);
 	(void)curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, (long)config->connect_timeout_ms);
 	(void)curl_easy_setopt(e, CURLOPT_TCP_KEEPALIVE, 1L);
+	if (uses_tls(q))
+		set_certificate_options(t, q);
 	if (is_loopback_url(q->url))
 		(void)curl_easy_setopt(e, CURLOPT_PROXY, "");
 }

@@ -60,8 +60,9 @@ struct http_client_request {
 	const char *url;
 	const char *headers; /* one "Name: value\n" line per header */
 	struct bytes_view body;
-	int64_t timeout_ms;  /* for the whole request; 0 means no limit */
-	const char *ca_file; /* overrides http_client_config.ca_file, unless NULL */
+	int64_t timeout_ms;     /* for the whole request; 0 means no limit */
+	const char *ca_file;    /* overrides http_client_config.ca_file, unless NULL */
+	const char *client_pem; /* TLS client certificate chain and its key in PEM, or NULL */
 	/* never resend the request, even if a reused connection turns out to be closed */
 	bool at_most_once;
 };

@@ -45,17 +45,36 @@ static void split_command_line(json_t *entry)
 	(void)json_object_set_new(entry, "command", json_stringn(line, len));
 }
 
+/* Set key to the value that was written under the name alias, unless it has a value already. */
+static void set_alias(const struct upstream_config *config, const char *alias, const char *key,
+                      json_t *value)
+{
+	const json_t *existing = json_object_get(config->entry, key);
+
+	if (existing == NULL)
+		(void)json_object_set(config->entry, key, value);
+	else if (json_equal(existing, value) != 1)
+		upstream_log(config, UPSTREAM_LOG_NOTICE,
+		             "ignoring \"%.64s\", because the entry itself sets \"%.64s\"; remove "
+		             "one of them",
+		             alias, key);
+}
+
 /* Rewrite the other forms in which clients write the same settings. */
-static void normalize_entry(json_t *entry)
+static void normalize_entry(const struct upstream_config *config)
 {
 	static const char *const type_keys[] = {"transportType", "transport"};
+	json_t *entry = config->entry;
 	json_t *command = json_incref(json_object_get(entry, "command"));
+	const char *key;
+	json_t *value;
 
 	/* Zed: {"command": {"path": ..., "args": ..., "env": ...}} */
 	if (json_is_string(json_object_get(command, "path"))) {
 		(void)json_object_set(entry, "command", json_object_get(command, "path"));
 		(void)json_object_del(command, "path");
-		(void)json_object_update_missing(entry, command);
+		json_object_foreach (command, key, value)
+			set_alias(config, key, key, value);
 	}
 	json_decref(command);
 	for (size_t i = 0; i < sizeof type_keys / sizeof type_keys[0]; i++) {
@@ -63,8 +82,7 @@ static void normalize_entry(json_t *entry)
 
 		if (!json_is_string(type))
 			continue;
-		if (json_object_get(entry, "type") == NULL)
-			(void)json_object_set(entry, "type", type);
+		set_alias(config, type_keys[i], "type", type);
 		(void)json_object_del(entry, type_keys[i]);
 	}
 	split_command_line(entry);
@@ -300,8 +318,9 @@ static enum status read_entry(struct upstream_config *config, char *reason)
 		return upstream_config_error(reason, UPSTREAM_RESERVED_MESSAGE,
 		                             "; rename the upstream, and set its prefix to "
 		                             "server-card_ to keep the names of its tools");
-	normalize_entry(config->entry);
-	st = upstream_check_keys(config, reason);
+	normalize_entry(config);
+	upstream_remove_null_keys(config->entry);
+	st = upstream_check_keys(config, upstream_config_url(config->entry), reason);
 	return st == ST_OK ? read_settings(config, reason) : st;
 }
 

@@ -88,6 +88,7 @@ enum status upstream_file_parse(struct upstream_file *file, char reason[UPSTREAM
 	if (upstream_config_check_top_level(file->path, file->json, reason) != ST_OK)
 		return ST_INVALID;
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
+	upstream_config_log_ignored(file->json, &file->set->ops);
 	json_object_foreach (entries, name, entry) {
 		if (!upstream_config_is_disabled(entry) && !add_entry(file, name, entry))
 			return ST_NOMEM;

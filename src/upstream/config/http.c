@@ -2,12 +2,14 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "mcp/headers.h"
 #include "mcp/server_url.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
+#include "upstream/config/sandbox.h"
 #include "upstream/config/user_values.h"
 #include "upstream/config/variables.h"
 
@@ -93,20 +95,82 @@ static enum status read_headers(struct upstream_config *config, json_t *headers,
 	return st != ST_OK ? st : *ret == NULL ? ST_NOMEM : ST_OK;
 }
 
-/* Read the OAuth client credentials. Desktop clients also use "oauth" for browser login, so an
- * object without tokenUrl is ignored with a warning. */
-static enum status read_oauth(struct upstream_config *config, const json_t *oauth, char *reason)
+/* Add a parameter of the token request. An array is joined with spaces, as scopes are. */
+static enum status read_parameter(struct upstream_config *config, const char *name,
+                                  const json_t *value, char *reason)
+{
+	json_t *parameters = credentials_config(config->credentials)->parameters;
+	const size_t n = json_is_array(value) ? json_array_size(value) : 1;
+	enum status st = ST_OK;
+	struct buf joined;
+
+	if (json_object_get(parameters, name) != NULL || strcmp(name, "grant_type") == 0 ||
+	    strcmp(name, "client_id") == 0 || strcmp(name, "client_secret") == 0)
+		return upstream_config_error(reason, "\"oauth\" already sets the parameter ", name);
+	if (n == 0 || json_is_null(value))
+		return ST_OK;
+	buf_init(&joined, SIZE_MAX);
+	for (size_t i = 0; i < n && st == ST_OK; i++) {
+		char *text = NULL;
+
+		st = variables_expand(config,
+		                      json_is_array(value) ? json_array_get(value, i) : value, name,
+		                      &text, reason);
+		if (st == ST_OK)
+			buf_printf(&joined, "%s%s", i == 0 ? "" : " ", text);
+		free(text);
+	}
+	if (st == ST_OK &&
+	    (json_object_set_new(parameters, name, json_string_nocheck(buf_text(&joined))) != 0 ||
+	     !secrets_add(&config->secrets, name, buf_text(&joined), false)))
+		st = ST_NOMEM;
+	buf_close(&joined);
+	return st;
+}
+
+static enum status read_oauth_member(struct upstream_config *config, const char *key, json_t *value,
+                                     char *reason)
 {
 	struct credentials_config *auth = credentials_config(config->credentials);
-	const struct {
-		const char *name;
-		char **ret;
-	} fields[] = {
-	    {"tokenUrl", &auth->token_url},         {"clientId", &auth->client_id},
-	    {"clientSecret", &auth->client_secret}, {"scope", &auth->scope},
-	    {"resource", &auth->resource},
-	};
 	enum status st = ST_OK;
+	const char *name;
+	json_t *member;
+
+	if (strcmp(key, "tokenUrl") == 0)
+		return variables_expand(config, value, key, &auth->token_url, reason);
+	if (strcmp(key, "clientId") == 0)
+		return variables_expand(config, value, key, &auth->client_id, reason);
+	if (strcmp(key, "clientSecret") == 0)
+		return variables_expand(config, value, key, &auth->client_secret, reason);
+	if (strcmp(key, "scope") == 0 || strcmp(key, "scopes") == 0)
+		return read_parameter(config, "scope", value, reason);
+	if (strcmp(key, "resource") == 0 || strcmp(key, "audience") == 0)
+		return read_parameter(config, key, value, reason);
+	if (strcmp(key, "params") != 0) {
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "ignoring unknown key \"%.64s\" in \"oauth\"; to send it to the token "
+		             "endpoint, move it to \"params\"",
+		             key);
+		return ST_OK;
+	}
+	if (!json_is_object(value))
+		return upstream_config_error(reason, "\"params\" in \"oauth\" must be an object",
+		                             "");
+	json_object_foreach (value, name, member) {
+		if (st == ST_OK)
+			st = read_parameter(config, name, member, reason);
+	}
+	return st;
+}
+
+/* Read the OAuth client credentials. Desktop clients also use "oauth" for browser login, so an
+ * object without tokenUrl is ignored with a warning. */
+static enum status read_oauth(struct upstream_config *config, json_t *oauth, char *reason)
+{
+	struct credentials_config *auth = credentials_config(config->credentials);
+	enum status st = ST_OK;
+	const char *key;
+	json_t *value;
 
 	if (oauth == NULL)
 		return ST_OK;
@@ -116,16 +180,56 @@ static enum status read_oauth(struct upstream_config *config, const json_t *oaut
 		             "credentials grant requires tokenUrl, clientId and clientSecret");
 		return ST_OK;
 	}
-	for (size_t i = 0; i < sizeof fields / sizeof fields[0] && st == ST_OK; i++)
-		st = read_string(config, oauth, fields[i].name, fields[i].ret, reason);
+	auth->parameters = json_object();
+	json_object_foreach (oauth, key, value) {
+		if (st == ST_OK)
+			st = read_oauth_member(config, key, value, reason);
+	}
 	if (st == ST_OK && auth->client_secret != NULL &&
 	    !secrets_add(&config->secrets, "clientSecret", auth->client_secret, false))
 		return ST_NOMEM;
-	if (st == ST_OK && (auth->client_id == NULL || auth->client_secret == NULL ||
-	                    url_origin_length(auth->token_url) == 0))
+	if (st == ST_OK &&
+	    (auth->client_id == NULL || (auth->client_secret == NULL && auth->cert_file == NULL) ||
+	     url_origin_length(auth->token_url) == 0))
 		return upstream_config_error(
 		    reason, "\"oauth\" requires a valid tokenUrl, clientId and clientSecret", "");
 	return st;
+}
+
+/* Read an optional path. A relative one starts at the workspace. The caller frees *ret. */
+static enum status read_path(struct upstream_config *config, const char *key, char **ret,
+                             char *reason)
+{
+	char *path = NULL;
+	const enum status st = read_string(config, config->entry, key, &path, reason);
+	json_t *absolute;
+
+	if (path == NULL)
+		return st;
+	absolute = upstream_absolute_path(config->file, path);
+	*ret = absolute == NULL ? NULL : strdup(json_string_value(absolute));
+	json_decref(absolute);
+	free(path);
+	return *ret == NULL ? ST_NOMEM : ST_OK;
+}
+
+static enum status read_client_certificate(struct upstream_config *config, char *reason)
+{
+	struct credentials_config *auth = credentials_config(config->credentials);
+	enum status st = read_path(config, "clientCertFile", &auth->cert_file, reason);
+
+	if (st == ST_OK)
+		st = read_path(config, upstream_client_key_setting(config->entry), &auth->key_file,
+		               reason);
+	if (st == ST_OK && auth->cert_file == NULL && auth->key_file != NULL)
+		return upstream_config_error(reason,
+		                             "\"clientKeyFile\" requires \"clientCertFile\"", "");
+	return st;
+}
+
+static bool is_https(const char *url)
+{
+	return url != NULL && strncasecmp(url, "https:", strlen("https:")) == 0;
 }
 
 enum status upstream_read_http_config(struct upstream_config *config, char *reason)
@@ -149,7 +253,13 @@ enum status upstream_read_http_config(struct upstream_config *config, char *reas
 	if (st == ST_OK)
 		st = read_string(config, entry, "tokenFile", &auth->token_file, reason);
 	if (st == ST_OK)
+		st = read_client_certificate(config, reason);
+	if (st == ST_OK)
 		st = read_oauth(config, json_object_get(entry, "oauth"), reason);
+	if (st == ST_OK && auth->cert_file != NULL && !is_https(config->url) &&
+	    !is_https(auth->token_url))
+		return upstream_config_error(reason, "\"clientCertFile\" requires an https:// URL",
+		                             "");
 	if (st == ST_OK && auth->token_file != NULL && auth->token_url != NULL)
 		return upstream_config_error(
 		    reason, "\"tokenFile\" and \"oauth\" are mutually exclusive", "");

@@ -44,6 +44,8 @@ static const struct entry_key {
     {"headers", KEY_CUSTOM},
     {"tokenFile", KEY_STRING},
     {"oauth", KEY_CUSTOM},
+    {"clientCertFile", KEY_STRING},
+    {"clientKeyFile", KEY_STRING},
     {"disabled", KEY_BOOLEAN},
     {"enabled", KEY_BOOLEAN},
     {"isActive", KEY_BOOLEAN},
@@ -186,7 +188,7 @@ static enum status check_unknown_key(const struct upstream_config *config, const
 
 /* Serializers write null for an unset field. For an allow list or a switch, null could also mean
  * "none" or "off", so it remains an error there. */
-static void remove_null_keys(json_t *entry)
+void upstream_remove_null_keys(json_t *entry)
 {
 	for (size_t i = 0; i < COUNT(entry_keys); i++) {
 		const struct entry_key *key = &entry_keys[i];
@@ -197,12 +199,30 @@ static void remove_null_keys(json_t *entry)
 	}
 }
 
-enum status upstream_check_keys(const struct upstream_config *config, char *reason)
+/* Log a known key that has no effect with the entry's transport. Clients write empty ones. */
+static void log_if_unused(const struct upstream_config *config, const char *name,
+                          const json_t *value, const json_t *url)
+{
+	const char *unused =
+	    url == NULL ? "@(url|serverUrl|httpUrl|headers|tokenFile|oauth|client@(Cert|Key)File)"
+	                : "@(serverUrl|httpUrl|args|env|envFile|cwd|install|memory)";
+
+	if (value == url || fnmatch(unused, name, FNM_EXTMATCH) != 0 ||
+	    (url == NULL && json_object_get(config->entry, "command") == NULL) ||
+	    (json_object_size(value) + json_array_size(value) + json_string_length(value) == 0 &&
+	     !json_is_number(value) && !json_is_boolean(value)))
+		return;
+	upstream_log(config, UPSTREAM_LOG_NOTICE,
+	             "ignoring \"%s\", which has no effect in an entry with a %s; remove it", name,
+	             url == NULL ? "command" : "URL");
+}
+
+enum status upstream_check_keys(const struct upstream_config *config, const json_t *url,
+                                char *reason)
 {
 	const char *name;
 	json_t *value;
 
-	remove_null_keys(config->entry);
 	json_object_foreach (config->entry, name, value) {
 		const struct entry_key *key = find_entry_key(name);
 		const enum status st = key != NULL ? check_value(key, value, reason)
@@ -210,6 +230,7 @@ enum status upstream_check_keys(const struct upstream_config *config, char *reas
 
 		if (st != ST_OK)
 			return st;
+		log_if_unused(config, name, value, url);
 	}
 	return ST_OK;
 }
@@ -320,6 +341,19 @@ const char *upstream_config_find_excluder(json_t *file, const char *server)
 		}
 	}
 	return NULL;
+}
+
+bool upstream_config_is_server_list(const char *name, const char *member)
+{
+	for (size_t i = 0; i < COUNT(client_filters); i++) {
+		const struct client_filter *filter = &client_filters[i];
+
+		if (filter->names_servers && is_same_key(name, filter->key) &&
+		    (filter->member == NULL ||
+		     (member != NULL && strcmp(filter->member, member) == 0)))
+			return true;
+	}
+	return false;
 }
 
 const char *upstream_config_find_global_filter(json_t *file)

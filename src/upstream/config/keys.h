@@ -15,10 +15,17 @@
 
 struct upstream_config;
 
-/* Validate the keys of config->entry and log those that are ignored. Returns ST_INVALID, with the
+/* Remove the known keys whose value is null, unless that could mean "none" or "off". */
+void upstream_remove_null_keys(json_t *entry);
+/* Validate the keys of config->entry and log those that are ignored. url is the entry's
+ * upstream_config_url(). Returns ST_INVALID, with the
  * fix in reason (UPSTREAM_REASON_MAX bytes), for a wrong type, a likely typo or an unsupported
  * restriction. */
-CHECKED enum status upstream_check_keys(const struct upstream_config *config, char *reason);
+CHECKED enum status upstream_check_keys(const struct upstream_config *config, const json_t *url,
+                                        char *reason);
+/* Return whether a top-level key, or its member unless that is NULL, is a list of server names that
+ * is enforced. */
+bool upstream_config_is_server_list(const char *name, const char *member);
 /* Return the top-level key whose list of server names excludes this server, borrowed from file, or
  * NULL. upstream_config_find_global_filter() must have returned NULL. */
 const char *upstream_config_find_excluder(json_t *file, const char *server);

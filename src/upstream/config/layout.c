@@ -1,5 +1,6 @@
 #include "upstream/config/layout.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -107,4 +108,65 @@ enum status upstream_config_check_top_level(const char *path, json_t *file,
 		return ST_INVALID;
 	}
 	return ST_OK;
+}
+
+/* --- Ignored keys ---------------------------------------------------------------------------- */
+
+static void log_ignored(const struct upstream_set_ops *ops, const char *parent, const char *key)
+{
+	char text[256];
+
+	if (parent == NULL)
+		(void)snprintf(text, sizeof text, "ignoring unknown top-level key \"%.64s\"", key);
+	else
+		(void)snprintf(text, sizeof text, "ignoring unknown key \"%.64s\" in \"%s\"", key,
+		               parent);
+	ops->log(ops->arg, UPSTREAM_LOG_NOTICE, text);
+}
+
+/* An editor prompts for an input with the members other than "id" and "default". */
+static void log_ignored_in_inputs(const struct upstream_set_ops *ops, const json_t *inputs)
+{
+	const char *key;
+	json_t *value;
+
+	for (size_t i = 0; i < json_array_size(inputs); i++) {
+		json_object_foreach (json_array_get(inputs, i), key, value) {
+			if (fnmatch("@(id|default|type|description|password|options)", key,
+			            FNM_EXTMATCH) != 0)
+				log_ignored(ops, "inputs", key);
+		}
+	}
+}
+
+static bool holds_entries(const json_t *file, const json_t *value)
+{
+	for (size_t i = 0; i < LAYOUT_COUNT; i++) {
+		if (value == layout_value(file, i) && json_is_object(value))
+			return true;
+	}
+	return false;
+}
+
+void upstream_config_log_ignored(json_t *file, const struct upstream_set_ops *ops)
+{
+	json_t *settings = json_object_get(file, "mcp");
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (file, key, value) {
+		if (strcmp(key, "inputs") == 0 && json_is_array(value))
+			log_ignored_in_inputs(ops, value);
+		else if (!holds_entries(file, value) &&
+		         !upstream_config_is_server_list(key, NULL) &&
+		         !(value == settings && json_is_object(value)) &&
+		         strcmp(key, "$schema") != 0 && strcmp(key, TOOL_SETS_KEY) != 0)
+			log_ignored(ops, NULL, key);
+	}
+	json_object_foreach (settings, key, value) {
+		if (strcmp(key, "inputs") == 0 && json_object_get(file, key) == NULL)
+			log_ignored_in_inputs(ops, value);
+		else if (!holds_entries(file, value) && !upstream_config_is_server_list("mcp", key))
+			log_ignored(ops, "mcp", key);
+	}
 }

@@ -6,6 +6,7 @@
 #include <jansson.h>
 
 #include "base/status.h"
+#include "upstream/core/ops.h"
 #include "upstream/core/options.h"
 
 /* Return the object that holds the server entries of a configuration file, or NULL. */
@@ -15,5 +16,7 @@ json_t *upstream_config_entries(const json_t *file);
  * message in reason. */
 CHECKED enum status upstream_config_check_top_level(const char *path, json_t *file,
                                                     char reason[UPSTREAM_REASON_MAX]);
+/* Log each key outside the entries that has no effect. Calls only ops->log. */
+void upstream_config_log_ignored(json_t *file, const struct upstream_set_ops *ops);
 
 #endif

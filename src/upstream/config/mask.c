@@ -55,6 +55,8 @@ json_t *upstream_mask_entry(json_t *entry)
 	static const char *const texts[] = {"command", "url", "serverUrl", "httpUrl"};
 	const json_t *args = json_object_get(entry, "args");
 	json_t *masked = json_deep_copy(entry);
+	json_t *parameters =
+	    json_incref(json_object_get(json_object_get(masked, "oauth"), "params"));
 	const char *option = NULL;
 	const char *name;
 	json_t *value;
@@ -65,6 +67,10 @@ json_t *upstream_mask_entry(json_t *entry)
 			(void)json_object_set_new(json_object_get(masked, maps[i]), name,
 			                          mask_value(name, value));
 	}
+	json_object_foreach (json_object_get(json_object_get(entry, "oauth"), "params"), name,
+	                     value)
+		(void)json_object_set_new(parameters, name, mask_value(name, value));
+	(void)json_object_set_new(json_object_get(masked, "oauth"), "params", parameters);
 	for (i = 0; i < sizeof texts / sizeof texts[0]; i++) {
 		value = json_object_get(entry, texts[i]);
 		if (value != NULL)

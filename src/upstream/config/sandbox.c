@@ -14,8 +14,7 @@
 
 enum { PATHS_MAX = 256 /* in "read", and in "write" */ };
 
-/* Return path as a new JSON string. A relative one starts at the workspace, as in "envFile". */
-static json_t *absolute_path(const struct upstream_file *file, const char *path)
+json_t *upstream_absolute_path(const struct upstream_file *file, const char *path)
 {
 	const bool in_home = strncmp(path, "~/", 2) == 0 && getenv("HOME") != NULL;
 	json_t *value;
@@ -54,8 +53,8 @@ static enum status read_paths(struct upstream_config *config, const char *key, c
 			st = variables_expand(config, item, "sandbox", &path, reason);
 		if (st == ST_OK && (path == NULL || path[0] == '\0'))
 			st = upstream_config_error(reason, expected, key);
-		else if (st == ST_OK &&
-		         json_array_append_new(paths, absolute_path(config->file, path)) != 0)
+		else if (st == ST_OK && json_array_append_new(
+		                            paths, upstream_absolute_path(config->file, path)) != 0)
 			st = ST_NOMEM;
 		free(path);
 	}
@@ -136,9 +135,15 @@ enum status upstream_read_sandbox_config(struct upstream_config *config, char *r
 
 /* --- Secret files ----------------------------------------------------------------------------- */
 
+const char *upstream_client_key_setting(const json_t *entry)
+{
+	return json_is_string(json_object_get(entry, "clientKeyFile")) ? "clientKeyFile"
+	                                                               : "clientCertFile";
+}
+
 static bool add_secret_path(json_t *paths, const struct upstream_file *file, const char *path)
 {
-	json_t *absolute = absolute_path(file, path);
+	json_t *absolute = upstream_absolute_path(file, path);
 	const bool ok =
 	    json_object_set_new_nocheck(paths, json_string_value(absolute), json_true()) == 0;
 
@@ -193,6 +198,9 @@ static bool protect_entry(json_t *paths, struct upstream_config *scratch)
 	json_t *pending = json_pack("[O]", scratch->entry);
 	bool ok = pending != NULL &&
 	          protect_path(paths, scratch, json_object_get(scratch->entry, "envFile")) &&
+	          protect_path(paths, scratch,
+	                       json_object_get(scratch->entry,
+	                                       upstream_client_key_setting(scratch->entry))) &&
 	          protect_path(paths, scratch, json_object_get(scratch->entry, "tokenFile"));
 
 	for (size_t i = 0; ok && i < json_array_size(pending); i++) {

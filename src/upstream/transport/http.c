@@ -84,6 +84,7 @@ static void send_request(struct http_transport *http, const struct mcp_http_acti
 	    .url = action->url,
 	    .body = action->text,
 	    .at_most_once = action->no_retry,
+	    .client_pem = credentials_client_pem(http->credentials),
 	};
 
 	buf_printf(&http->headers, "%s", action->headers);
@@ -228,8 +229,9 @@ static json_t *build_delete_request(struct http_transport *http)
 
 	if (buf_text(&http->headers) == NULL || !mcp_http_delete_session(http->protocol, &action))
 		return NULL;
-	return json_pack("{s:I, s:s, s:s+}", "id", (json_int_t)action.http_id, "url", action.url,
-	                 "headers", buf_text(&http->headers), action.headers);
+	return json_pack("{s:I, s:s, s:s+, s:o?}", "id", (json_int_t)action.http_id, "url",
+	                 action.url, "headers", buf_text(&http->headers), action.headers, "pem",
+	                 json_string_nocheck(credentials_client_pem(http->credentials)));
 }
 
 void transport_http_send_delete(struct upstream_set *set, const json_t *request)
@@ -239,6 +241,7 @@ void transport_http_send_delete(struct upstream_set *set, const json_t *request)
 	    .method = "DELETE",
 	    .url = json_string_value(json_object_get(request, "url")),
 	    .headers = json_string_value(json_object_get(request, "headers")),
+	    .client_pem = json_string_value(json_object_get(request, "pem")),
 	    .timeout_ms = SESSION_DELETE_TIMEOUT_MS,
 	};
 

@@ -99,7 +99,8 @@ TEST(desktop_client_config_is_accepted_unmodified)
 	                    "X-Key: secret\n");
 	assert_ptr_equal(web->link.next, &r.upstreams->upstreams);
 	assert_string_equal(
-	    r.log, "1 my files: ignoring unknown key \"autoApprove\"\n"
+	    r.log, "1 ignoring unknown top-level key \"theme\"\n"
+	           "1 my files: ignoring unknown key \"autoApprove\"\n"
 	           "2 web: ignoring \"oauth\": browser login is not supported, and the client "
 	           "credentials grant requires tokenUrl, clientId and clientSecret\n");
 	upstream_set_free(r.upstreams);
