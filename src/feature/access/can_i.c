@@ -280,9 +280,7 @@ const struct cli_command can_i_commands[] = {
      "Check whether the local node lets USER use the tool, prompt or resource NAME, and show which "
      "access rule grants it or why none does. Groups and scopes default to those of the user's API "
      "keys or latest OAuth login. --anonymous or --token replaces USER. With --tool-set SET, NAME "
-     "is "
-     "looked up on /mcp/SET. Exits with 0 for yes and 1 "
-     "for no.",
+     "is looked up on /mcp/SET. Exits with 0 for yes and 1 for no.",
      1, 5, can_i_flags, true, can_i_command},
     {0},
 };
