@@ -4,7 +4,9 @@ import json
 import re
 import subprocess
 
-CAPABILITIES = {"sampling": {}, "elicitation": {}, "roots": {"listChanged": True}}
+# Those of a spare instance, which can therefore be given to this client.
+CAPABILITIES = {"sampling": {}, "elicitation": {}, "roots": {"listChanged": True}, "extensions": {
+    "io.modelcontextprotocol/ui": {"mimeTypes": ["text/html;profile=mcp-app"]}, "io.modelcontextprotocol/skills": {}}}
 
 
 def without_request_id(text):

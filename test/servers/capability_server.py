@@ -12,7 +12,7 @@ VERSION, LABEL = sys.argv[1:]
 MODERN = VERSION == "2026-07-28"
 PREFIX = "io.modelcontextprotocol/"
 CAPABILITIES = {"tools": {}, "resources": {}, "extensions": {PREFIX + "skills": {}}}
-FILES = {f"skill://{name}/{file}": f"---\nname: {name}\ndescription: d\n---\n{file} of {LABEL}"
+FILES = {f"skill://{name}/{file}": f"---\nname: {name}\ndescription: d\nlicense:\n---\n{file} of {LABEL}"
          for name in ("common", LABEL, "secret") for file in ("SKILL.md", "notes.md")}
 initialized_with = {}
 
