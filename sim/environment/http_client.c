@@ -58,9 +58,13 @@ static void deliver_headers(void *arg, const char *session)
 {
 	const struct upstream_request *request = arg;
 	const struct http_client *client = request->client;
-	const struct http_client_head head = {
-	    request->status_code, request->is_stream ? "text/event-stream" : "application/json",
-	    session, "", ""};
+	const struct http_client_head head = {request->status_code,
+	                                      request->is_stream ? "text/event-stream"
+	                                                         : "application/json",
+	                                      session,
+	                                      "",
+	                                      "",
+	                                      ""};
 
 	if (client == NULL)
 		return;

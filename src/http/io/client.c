@@ -21,6 +21,7 @@ struct http_client {
 	uv_timer_t timer; /* drives libcurl's timeouts */
 	struct queue transfers;
 	struct queue pending; /* transfers with callbacks to run */
+	size_t decoded;       /* bytes decompressed since callbacks last ran */
 	bool paused;
 	bool draining; /* close after the last transfer finishes */
 };
@@ -38,10 +39,14 @@ struct http_transfer {
 	size_t sent;        /* request body bytes passed to libcurl */
 	bool headers_received;
 	bool headers_delivered;
-	size_t received;      /* response body bytes so far */
-	struct buf body;      /* response data not yet passed to on_body */
-	bool pause_requested; /* set by http_client_pause() */
-	bool paused;          /* libcurl has paused the transfer */
+	size_t received;        /* response body bytes so far */
+	struct buf body;        /* response data not yet passed to on_body */
+	bool pause_requested;   /* set by http_client_pause() */
+	bool paused;            /* libcurl has paused the transfer */
+	bool compressed;        /* the response has a Content-Encoding */
+	json_t *cookies;        /* reference to the request's jar, or NULL */
+	json_t *loaded_cookies; /* from cookie_jar_load(); owned */
+	enum cookie_access cookie_access;
 	bool has_timeout;
 	bool finished;
 	CURLcode result;
@@ -71,6 +76,8 @@ static void transfer_free(struct http_transfer *t)
 	queue_remove(&t->pending_link);
 	buf_close(&t->request);
 	buf_close(&t->body);
+	json_decref(t->cookies);
+	json_decref(t->loaded_cookies);
 	free(t->ca_file);
 	free(t);
 }
@@ -119,6 +126,7 @@ static void deliver_headers(const struct http_client_ops *ops, const struct http
 	    .session = get_response_header(t, "Mcp-Session-Id"),
 	    .location = get_response_header(t, "Location"),
 	    .retry_after = get_response_header(t, "Retry-After"),
+	    .challenge = get_response_header(t, "WWW-Authenticate"),
 	};
 
 	ops->on_headers(t->arg, t->id, &head);
@@ -153,11 +161,19 @@ static const char *failure_text(const struct http_transfer *t)
 		return t->ca_error;
 	if (certificate_failure_text(t) != NULL)
 		return certificate_failure_text(t);
+	if (t->result == CURLE_WRITE_ERROR && t->compressed)
+		return "the compressed response expands to more than 24 MiB at once";
 	/* A reused connection was lost, and on_upload_seek() kept libcurl from resending the
 	 * request. */
 	if (t->result == CURLE_SEND_FAIL_REWIND)
 		return "the connection was closed before a response arrived";
 	return t->error[0] != '\0' ? t->error : curl_easy_strerror(t->result);
+}
+
+static bool should_pause(const struct http_transfer *t)
+{
+	return (t->client->paused || t->pause_requested) &&
+	       t->received >= HTTP_CLIENT_PAUSE_THRESHOLD;
 }
 
 /* Run the transfer's pending callbacks, and free it if it has finished. */
@@ -176,8 +192,14 @@ static void run_transfer_callbacks(struct http_transfer *t)
 	if (t->finished && t->arg != NULL)
 		ops.on_complete(t->arg, t->id, failure_text(t),
 		                get_info_long(t, CURLINFO_REQUEST_SIZE) > 0);
-	if (t->finished)
+	if (t->finished) {
 		transfer_free(t);
+	} else if (t->compressed && should_pause(t)) {
+		/* If on_body() paused it, libcurl would buffer all that the rest of a read expands
+		 * to. */
+		t->paused = true;
+		(void)curl_easy_pause(t->easy, CURLPAUSE_RECV);
+	}
 }
 
 /* Collect finished transfers from libcurl and run all pending callbacks. Relies on the per-request
@@ -202,6 +224,7 @@ static void run_pending_callbacks(struct http_client *c)
 		queue_remove(front);
 		run_transfer_callbacks(CONTAINER_OF(front, struct http_transfer, pending_link));
 	}
+	c->decoded = 0;
 	if (c->draining && queue_empty(&c->transfers))
 		http_client_close(c);
 	else if (c->ops.on_batch_end != NULL)
@@ -216,6 +239,9 @@ static size_t on_header(char *bytes, size_t size, size_t len, void *arg)
 	if (size * len <= 2 && (bytes[0] == '\r' || bytes[0] == '\n') &&
 	    get_info_long(t, CURLINFO_RESPONSE_CODE) >= 200) {
 		t->headers_received = true;
+		t->compressed = get_response_header(t, "Content-Encoding")[0] != '\0';
+		if (t->cookies != NULL && get_response_header(t, "Set-Cookie")[0] != '\0')
+			cookie_jar_update(t->cookies, t->loaded_cookies, t->easy, t->cookie_access);
 		mark_pending(t);
 	}
 	return size * len;
@@ -263,8 +289,11 @@ static size_t on_body(char *bytes, size_t size, size_t len, void *arg)
 		t->headers_received = t->headers_delivered;
 		return 0;
 	}
-	if ((t->client->paused || t->pause_requested) &&
-	    t->received >= HTTP_CLIENT_PAUSE_THRESHOLD) {
+	if (t->compressed) {
+		t->client->decoded += size * len;
+		if (t->client->decoded > HTTP_CLIENT_DECODED_MAX)
+			return 0;
+	} else if (should_pause(t)) {
 		t->paused = true;
 		return CURL_WRITEFUNC_PAUSE;
 	}
@@ -367,17 +396,24 @@ static int on_timer_update(CURLM *multi, long wait_ms, void *arg)
 
 /* --- Requests -------------------------------------------------------------------------------- */
 
-/* Convert newline-separated headers to a libcurl list. Returns NULL if out of memory. */
-static struct curl_slist *build_header_list(const char *headers)
+/* Convert newline-separated headers to a libcurl list, except that the values of Cookie headers are
+ * joined in `cookies`. Returns NULL if out of memory. */
+static struct curl_slist *build_header_list(const char *headers, struct buf *cookies)
 {
+	static const char cookie[] = "Cookie: ";
 	/* Disable "Expect: 100-continue", which would delay large bodies. */
 	struct curl_slist *list = curl_slist_append(NULL, "Expect:");
 
 	while (list != NULL && *headers != '\0') {
 		const size_t len = strcspn(headers, "\n");
 		char *line = strndup(headers, len);
-		struct curl_slist *appended = line == NULL ? NULL : curl_slist_append(list, line);
+		struct curl_slist *appended = line == NULL ? NULL : list;
 
+		if (line != NULL && strncasecmp(line, cookie, strlen(cookie)) == 0)
+			buf_printf(cookies, "%s%s", cookies->len > 0 ? "; " : "",
+			           line + strlen(cookie));
+		else if (line != NULL)
+			appended = curl_slist_append(list, line);
 		if (appended == NULL)
 			curl_slist_free_all(list);
 		list = appended;
@@ -497,6 +533,28 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 		(void)curl_easy_setopt(e, CURLOPT_PROXY, "");
 }
 
+/* A request may have only one Cookie header, so libcurl must merge the caller's with the jar.
+ * Returns false if out of memory. */
+static bool set_header_options(struct http_transfer *t, const struct http_client_request *q)
+{
+	struct buf cookies;
+	bool ok;
+
+	buf_init(&cookies, SIZE_MAX);
+	t->headers = build_header_list(q->headers, &cookies);
+	(void)curl_easy_setopt(t->easy, CURLOPT_HTTPHEADER, t->headers);
+	if (cookies.len > 0)
+		(void)curl_easy_setopt(t->easy, CURLOPT_COOKIE, buf_text(&cookies));
+	ok = t->headers != NULL && buf_status(&cookies) == ST_OK;
+	buf_close(&cookies);
+	if (q->cookies == NULL)
+		return ok;
+	t->cookies = json_incref(q->cookies);
+	t->cookie_access = q->cookie_access;
+	t->loaded_cookies = cookie_jar_load(q->cookies, t->easy);
+	return ok && t->loaded_cookies != NULL;
+}
+
 static void set_request_options(struct http_transfer *t, const struct http_client_request *q)
 {
 	CURL *e = t->easy;
@@ -505,7 +563,7 @@ static void set_request_options(struct http_transfer *t, const struct http_clien
 	(void)curl_easy_setopt(e, CURLOPT_PRIVATE, t);
 	(void)curl_easy_setopt(e, CURLOPT_ERRORBUFFER, t->error);
 	(void)curl_easy_setopt(e, CURLOPT_URL, q->url);
-	(void)curl_easy_setopt(e, CURLOPT_HTTPHEADER, t->headers);
+	(void)curl_easy_setopt(e, CURLOPT_ACCEPT_ENCODING, "identity");
 	(void)curl_easy_setopt(e, CURLOPT_HEADERFUNCTION, on_header);
 	(void)curl_easy_setopt(e, CURLOPT_HEADERDATA, t);
 	(void)curl_easy_setopt(e, CURLOPT_WRITEFUNCTION, on_body);
@@ -533,13 +591,12 @@ enum status http_client_send(struct http_client *c, const struct http_client_req
 	t->arg = request->arg;
 	t->id = request->id;
 	t->has_timeout = request->timeout_ms > 0;
-	t->headers = build_header_list(request->headers);
 	t->easy = curl_easy_init();
 	buf_init(&t->request, SIZE_MAX);
 	buf_init(&t->body, SIZE_MAX);
 	queue_init(&t->pending_link);
 	queue_push(&c->transfers, &t->link);
-	if (t->headers != NULL && t->easy != NULL) {
+	if (t->easy != NULL && set_header_options(t, request)) {
 		set_request_options(t, request);
 		if (set_ca_options(t, request) && buf_status(&t->request) == ST_OK &&
 		    curl_multi_add_handle(c->multi, t->easy) == CURLM_OK)

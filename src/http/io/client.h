@@ -1,5 +1,8 @@
 /* Asynchronous HTTP client: concurrent libcurl requests on a libuv loop, with connection reuse.
  *
+ * Requests ask for uncompressed responses, since compression delays SSE events. A response that is
+ * compressed nevertheless is decoded.
+ *
  * Callbacks run only from the event loop, never from within a call to this API. */
 #ifndef HTTP_IO_CLIENT_H
 #define HTTP_IO_CLIENT_H
@@ -10,6 +13,7 @@
 
 #include "base/cursor.h"
 #include "base/status.h"
+#include "http/io/cookies.h"
 
 struct http_client;
 struct uv_loop_s;
@@ -17,6 +21,8 @@ struct uv_loop_s;
 enum {
 	/* body bytes received before a response can be paused */
 	HTTP_CLIENT_PAUSE_THRESHOLD = 64 << 10,
+	/* bytes that one read from the network may decompress to; the request fails beyond that */
+	HTTP_CLIENT_DECODED_MAX = 24 << 20,
 };
 
 /* Status and selected headers of an HTTP response. Absent headers are empty strings. */
@@ -26,6 +32,7 @@ struct http_client_head {
 	const char *session;     /* Mcp-Session-Id */
 	const char *location;    /* Location */
 	const char *retry_after; /* Retry-After */
+	const char *challenge;   /* WWW-Authenticate */
 };
 
 /* HTTP client callbacks. on_headers, on_body and on_complete receive the request's arg and ID, and
@@ -65,6 +72,8 @@ struct http_client_request {
 	const char *client_pem; /* TLS client certificate chain and its key in PEM, or NULL */
 	/* never resend the request, even if a reused connection turns out to be closed */
 	bool at_most_once;
+	json_t *cookies; /* jar (http/io/cookies.h), shared by reference; NULL disables cookies */
+	enum cookie_access cookie_access;
 };
 
 /* Create an HTTP client on loop, copying config and ops. Returns ST_OK or ST_NOMEM. Release it with
