@@ -81,10 +81,13 @@ struct upstream_stats {
 	uint64_t recent_calls; /* in the last 5 minutes, with a result or one of recent_failures */
 	uint64_t recent_failures;  /* errors, timeouts and lost calls that the upstream caused */
 	int64_t mostly_failing_ms; /* for how long most recent calls have been failing, or 0 */
-	bool failing;              /* most recent calls fail, or see UPSTREAM_FAILING_CALLS */
-	char last_error[256];      /* empty if the upstream has never failed */
-	char last_stderr[256];     /* most recent output on standard error */
-	char last_denial[256];     /* what the sandbox denied most recently, or empty */
+	bool failing; /* most recent calls or a vital list fail, or see UPSTREAM_FAILING_CALLS */
+	char list_error[256];    /* why the latest attempt to fetch a list failed, or empty */
+	int64_t list_failing_ms; /* for how long a vital list has been failing, or 0. That is the
+	                            tools, or any list if there are no tools. */
+	char last_error[256];    /* empty if the upstream has never failed */
+	char last_stderr[256];   /* most recent output on standard error */
+	char last_denial[256];   /* what the sandbox denied most recently, or empty */
 };
 
 enum { UPSTREAMS_MAX = 256 }; /* maximum number of upstreams reported */

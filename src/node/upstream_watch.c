@@ -12,15 +12,17 @@ enum { ALARM_DELAY_MS = 10000 }; /* allows recovery from a crash or a slow netwo
 static void describe(enum alarm alarm, const struct upstream_stats *u, char ret[ALARM_TEXT_MAX])
 {
 	char counts[80] = "";
+	const char *error = alarm == ALARM_UPSTREAM ? u->last_error : u->list_error;
 
-	if (alarm == ALARM_UPSTREAM_FAILING)
+	if (alarm == ALARM_UPSTREAM_FAILING && u->mostly_failing_ms >= ALARM_DELAY_MS) {
+		error = u->health.last_error;
 		(void)snprintf(counts, sizeof counts, "%llu of %llu recent calls failed, last: ",
 		               (unsigned long long)u->recent_failures,
 		               (unsigned long long)u->recent_calls);
+	}
 	(void)snprintf(ret, ALARM_TEXT_MAX,
 	               "%s: %.64s: %s%.200s. Run `erlmcp-admin logs %.64s` and see RB-011",
-	               alarm_title(alarm), u->name, counts,
-	               alarm == ALARM_UPSTREAM ? u->last_error : u->health.last_error, u->name);
+	               alarm_title(alarm), u->name, counts, error, u->name);
 }
 
 /* Make the alarm name upstream u, or clear it if u is NULL. *subject is the one it names now. */
@@ -55,7 +57,8 @@ void upstream_watch_update(struct node *n)
 
 		if (u->state == UPSTREAM_FAILED && u->state_age_ms >= ALARM_DELAY_MS)
 			down = u;
-		else if (u->mostly_failing_ms >= ALARM_DELAY_MS)
+		else if (u->mostly_failing_ms >= ALARM_DELAY_MS ||
+		         (u->state != UPSTREAM_FAILED && u->list_failing_ms >= ALARM_DELAY_MS))
 			failing = u;
 	}
 	set_alarm(n, ALARM_UPSTREAM, down, &n->upstream_down);

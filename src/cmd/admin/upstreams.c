@@ -170,6 +170,10 @@ static void print_node_row(struct formatter *p, const char *node, const json_t *
 		buf_printf(b, "      last exit:");
 		format_wrapped(p, json_get_str(u, "why"), 6, 17);
 	}
+	if (!has_failed(u) && json_get_str(u, "list_error")[0] != '\0') {
+		buf_printf(b, "      ");
+		format_wrapped(p, json_get_str(u, "list_error"), 6, 6);
+	}
 	print_call_errors(p, u);
 	print_pool(b, u);
 	if (json_is_false(json_object_get(u, "sandboxed")))

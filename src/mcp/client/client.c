@@ -578,6 +578,11 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 		return;
 	if (r->kind == REQUEST_HANDSHAKE) {
 		client_fail(c, "", reason);
+	} else if (r->kind == REQUEST_LIST) {
+		json_t *error = json_pack("{s:o}", "message", json_string_nocheck(reason));
+
+		complete_request(c, now_ms, r, NULL, error);
+		json_decref(error);
 	} else if (r->kind != REQUEST_CALL) {
 		c->listen_unsupported =
 		    c->listen_unsupported || (not_executed && r->kind == REQUEST_LISTEN);
@@ -1033,6 +1038,7 @@ static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct
 {
 	const bool failed = result == NULL && json_integer_value(json_object_get(error, "code")) !=
 	                                          RPC_METHOD_NOT_FOUND;
+	const char *message = json_string_value(json_object_get(error, "message"));
 	json_t *cursor = mcp_list_add_page(list, result);
 	struct mcp_client_event *e;
 
@@ -1042,6 +1048,13 @@ static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct
 	}
 	e = client_emit_event(c, CLIENT_EV_LISTS, mcp_list_finish(list, failed, now_ms));
 	e->modern = list->modern;
-	if (list->problem != NULL)
+	if (failed && message != NULL) {
+		char excerpt[220];
+
+		redact_excerpt(c->config.redact, c->config.redact_arg, message, strlen(message),
+		               excerpt, sizeof excerpt);
+		(void)snprintf(e->reason, sizeof e->reason, "%s failed: %s", list->method, excerpt);
+	} else if (list->problem != NULL) {
 		(void)snprintf(e->reason, sizeof e->reason, "%s %s", list->method, list->problem);
+	}
 }

@@ -13,6 +13,11 @@
 #include "upstream/diagnostics/call_window.h"
 #include "upstream/diagnostics/failure_sources.h"
 
+struct list_failure {
+	char error[256]; /* empty if the latest fetch succeeded */
+	int64_t since_ms;
+};
+
 /* See metrics/upstream_stats.h for the meaning of most fields. */
 struct health_tracker {
 	char version[64];
@@ -25,6 +30,7 @@ struct health_tracker {
 	int64_t mostly_failing_since_ms; /* see call_window_mostly_fails(); 0 if it is false */
 	enum upstream_state state;       /* at the last report */
 	int64_t state_since_ms;
+	struct list_failure lists[CATALOG_KINDS][2]; /* by kind, then by `modern` */
 };
 
 struct health_tracker *health_tracker_new(void)
@@ -127,6 +133,68 @@ void upstream_record_version(struct upstream *up, const char *version)
 	               version == NULL ? "" : version);
 }
 
+void upstream_record_lists(struct upstream *up, const json_t *lists, bool modern,
+                           const char *reason)
+{
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	printable_text(&text, reason);
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS && buf_text(&text) != NULL; kind++) {
+		struct list_failure *failure = &up->health->lists[kind][modern];
+		const json_t *list = json_object_get(lists, catalog_kind_name(kind));
+
+		if (failure->error[0] == '\0')
+			failure->since_ms = upstream_set_now_ms(up->set);
+		if (list != NULL)
+			(void)snprintf(failure->error, sizeof failure->error, "%s",
+			               json_is_null(list) ? buf_text(&text) : "");
+	}
+	buf_close(&text);
+}
+
+void upstream_forget_modern_list_failures(struct upstream *up)
+{
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
+		up->health->lists[kind][true].error[0] = '\0';
+}
+
+/* Return the first list that has failed, or NULL. Tools come first. */
+static const struct list_failure *find_failed_list(const struct health_tracker *tracker)
+{
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		for (size_t modern = 0; modern < 2; modern++) {
+			if (tracker->lists[kind][modern].error[0] != '\0')
+				return &tracker->lists[kind][modern];
+		}
+	}
+	return NULL;
+}
+
+bool upstream_has_failed_list(const struct upstream *up)
+{
+	return find_failed_list(up->health) != NULL;
+}
+
+/* Many servers with working tools declare other lists that they cannot produce. An upstream that is
+ * left with no entries at all is as good as down. */
+static void report_lists(const struct health_tracker *tracker, int64_t now_ms,
+                         struct upstream_stats *stats)
+{
+	const struct list_failure *list = find_failed_list(tracker);
+
+	if (list == NULL || (stats->state != UPSTREAM_UP && stats->state != UPSTREAM_IDLE))
+		return;
+	(void)snprintf(stats->list_error, sizeof stats->list_error, "%s", list->error);
+	if (list == &tracker->lists[CATALOG_TOOL][false] ||
+	    list == &tracker->lists[CATALOG_TOOL][true] || stats->tools == 0)
+		stats->list_failing_ms = now_ms - list->since_ms + 1;
+	if (stats->tools + stats->resources + stats->prompts == 0) {
+		stats->state = UPSTREAM_FAILED;
+		(void)snprintf(stats->last_error, sizeof stats->last_error, "%s", list->error);
+	}
+}
+
 void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
                            struct upstream_stats *stats)
 {
@@ -134,6 +202,7 @@ void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
 	const bool mostly_fails = call_window_mostly_fails(&tracker->recent, now_ms) &&
 	                          failure_sources_are_several(&tracker->recent_sources, now_ms);
 
+	report_lists(tracker, now_ms, stats);
 	if (!mostly_fails)
 		tracker->mostly_failing_since_ms = 0;
 	else if (tracker->mostly_failing_since_ms == 0)
@@ -150,8 +219,8 @@ void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
 	stats->recent_failures = recent.failures;
 	stats->last_call_error_age_ms = now_ms - tracker->calls.last_ms;
 	stats->mostly_failing_ms = mostly_fails ? now_ms - tracker->mostly_failing_since_ms : 0;
-	stats->failing =
-	    mostly_fails || (tracker->calls.streak >= UPSTREAM_FAILING_CALLS &&
-	                     now_ms - tracker->calls.last_ms < UPSTREAM_FAILING_MS &&
-	                     failure_sources_are_several(&tracker->streak_sources, now_ms));
+	stats->failing = mostly_fails || stats->list_failing_ms > 0 ||
+	                 (tracker->calls.streak >= UPSTREAM_FAILING_CALLS &&
+	                  now_ms - tracker->calls.last_ms < UPSTREAM_FAILING_MS &&
+	                  failure_sources_are_several(&tracker->streak_sources, now_ms));
 }

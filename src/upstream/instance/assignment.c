@@ -11,6 +11,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
+#include "upstream/diagnostics/health.h"
 #include "upstream/diagnostics/output.h"
 #include "upstream/instance/companion.h"
 #include "upstream/instance/instance.h"
@@ -280,16 +281,20 @@ struct instance *upstream_start_companion(struct upstream *up, char ret_reason[U
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
 
+enum { FAILED_LIST_REFRESH_MS = 30000 };
+
 /* Start an instance to fetch the upstream's lists if necessary, and keep it as a spare for the
  * first client. A cluster-wide upstream is always kept running on its owner. The lists of an HTTP
- * upstream are refreshed periodically, because it can be redeployed without notice. An upstream
- * that failed to start is retried, because no client is placed here until a start succeeds. A
- * probe needs a new start, because a spare that is ready may be older than the fault. */
+ * upstream are refreshed periodically, because it can be redeployed without notice, and so are
+ * lists that have failed. An upstream that failed to start is retried, because no client is placed
+ * here until a start succeeds. A probe needs a new start, because a spare that is ready may be
+ * older than the fault. */
 static void discover(struct upstream *up, int64_t now_ms)
 {
 	static const struct affinity_key no_client;
-	const bool lists_stale =
-	    up->config->url != NULL && now_ms - up->refreshed_ms >= UPSTREAM_REFRESH_MS;
+	const int64_t age_ms = now_ms - up->refreshed_ms;
+	const bool lists_stale = (up->config->url != NULL && age_ms >= UPSTREAM_REFRESH_MS) ||
+	                         (age_ms >= FAILED_LIST_REFRESH_MS && upstream_has_failed_list(up));
 	const bool probing = up->needs_probe && now_ms - up->probed_ms >= PROBE_INTERVAL_MS;
 	const bool must_start = probing || up->backoff.failures > 0;
 	char reason[UPSTREAM_REASON_MAX];
