@@ -62,7 +62,7 @@ serial = false
 python_tests = [
   ['core', 'area-core', serial, ['gateway', 'mcp_failures']],
   ['gateway', 'area-gateway', parallel, ['apps', 'audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
-    'gateway_config', 'gateway_http', 'generations', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
+    'gateway_config', 'gateway_http', 'generations', 'http_recovery', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
     'tool_sets',
     'capabilities',
     'admin_tools', 'oauth', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',

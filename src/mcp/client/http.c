@@ -12,11 +12,12 @@
 #include "base/prng.h"
 #include "base/queue.h"
 #include "mcp/client/client.h"
+#include "mcp/client/http_actions.h"
 #include "mcp/client/http_errors.h"
 #include "mcp/client/http_message.h"
+#include "mcp/client/session_check.h"
 #include "mcp/headers.h"
 #include "mcp/jsonrpc.h"
-#include "mcp/protocol.h"
 #include "mcp/server_url.h"
 #include "mcp/sse_parser.h"
 
@@ -34,18 +35,12 @@ enum {
 	CLUSTER_RECONNECTED_MS = 1000, /* a stream still open after this long was accepted */
 };
 
-/* An action waiting to be returned by mcp_http_next_action(). It owns the action's message. */
-struct queued_action {
-	struct queue link;
-	struct mcp_http_action action;
-	struct buf text;
-};
-
 /* State of the HTTP transport to one MCP server. */
 struct mcp_http {
 	enum mcp_http_kind kind;
 	bool cluster;      /* see struct mcp_http_config */
 	bool renews_token; /* see struct mcp_http_config */
+	bool anonymous;    /* see struct mcp_http_config */
 	struct http_error_redactor redactor;
 	size_t message_max;   /* bytes per message from the server */
 	uint64_t key_prefix;  /* of idempotency keys */
@@ -64,10 +59,12 @@ struct mcp_http {
 	int64_t now_ms;
 	struct queue messages;
 	json_t *header_tools; /* tools with x-mcp-header arguments (2026-07-28), by name; owned */
-	struct queue actions;
-	struct queued_action *current_action; /* action last returned to the caller; owned */
-	struct buf headers;                   /* headers of the most recent request */
-	bool had_server_stream;               /* the server has accepted a standalone GET stream */
+	struct http_actions actions;
+	struct buf headers;         /* headers of the most recent request */
+	struct http_message *check; /* in `messages`: the request of a session check, or NULL */
+	char check_session_id[HEADER_VALUE_SIZE]; /* of the session that the check created */
+	bool lists_tools;                         /* tools/list has succeeded */
+	bool had_server_stream; /* the server has accepted a standalone GET stream */
 	char initialize_error[MCP_HTTP_REASON_MAX]; /* why initialize failed before the SSE fallback
 	                                             */
 	bool paused;                                /* do not start new HTTP requests */
@@ -101,31 +98,7 @@ static bool retry_is_unsafe(const struct mcp_http *h, const struct http_message 
 	       !(h->cluster ? cluster_deduplicates(h, m) : http_message_is_resumable(m));
 }
 
-/* --- Action queue ---------------------------------------------------------------------------- */
-
-/* If allocation fails, the action is dropped and the MCP client's own timeout applies. */
-static void mcp_http_queue_action(struct mcp_http *h, const struct mcp_http_action *a)
-{
-	struct queued_action *n = calloc(1, sizeof *n);
-
-	if (n == NULL)
-		return;
-	n->action = *a;
-	buf_init(&n->text, SIZE_MAX);
-	buf_bytes(&n->text, a->message.text.at, a->message.text.len);
-	n->action.message.text = buf_view(&n->text);
-	json_incref(a->message.value);
-	queue_push(&h->actions, &n->link);
-}
-
-static void queued_action_free(struct queued_action *n)
-{
-	if (n == NULL)
-		return;
-	buf_close(&n->text);
-	json_decref(n->action.message.value);
-	free(n);
-}
+/* --- Failure --------------------------------------------------------------------------------- */
 
 /* Fail the transport permanently and queue MCP_HTTP_CLOSED. `m` is the message that the server did
  * not accept, or NULL. Does nothing if the transport is already closed. */
@@ -139,7 +112,7 @@ static void mcp_http_fail(struct mcp_http *h, const struct http_message *m, cons
 		return;
 	h->closed = true;
 	(void)snprintf(a.reason, sizeof a.reason, "%s", reason);
-	mcp_http_queue_action(h, &a);
+	http_actions_push(&h->actions, &a);
 }
 
 /* --- Outgoing messages ----------------------------------------------------------------------- */
@@ -162,9 +135,12 @@ static struct http_message *queue_message(struct mcp_http *h, const void *text, 
 static void drop_message(struct mcp_http *h, struct http_message *m)
 {
 	if (m->http_id != 0)
-		mcp_http_queue_action(h, &(struct mcp_http_action){.type = MCP_HTTP_ABORT_REQUEST,
-		                                                   .http_id = m->http_id});
+		http_actions_push(&h->actions,
+		                  &(struct mcp_http_action){.type = MCP_HTTP_ABORT_REQUEST,
+		                                            .http_id = m->http_id});
 	h->initialized = h->initialized || m->ends_handshake;
+	if (m == h->check)
+		h->check = NULL;
 	queue_remove(&m->link);
 	http_message_destroy(m);
 }
@@ -200,7 +176,7 @@ static void fail_message(struct mcp_http *h, struct http_message *m, const char 
 	if (m->is_initialize && !h->cluster)
 		mcp_http_fail(h, m, reason);
 	else if (m->request_id != 0 || h->cluster)
-		mcp_http_queue_action(h, &a);
+		http_actions_push(&h->actions, &a);
 	drop_message(h, m);
 }
 
@@ -260,18 +236,11 @@ static void classify_message(struct mcp_http *h, struct http_message *m,
                              const struct mcp_outgoing *message)
 {
 	const struct rpc_message *rpc = &message->rpc;
-	const json_t *meta = json_object_get(rpc->params, "_meta");
 
-	m->request_id = message->request_id;
-	m->id = json_incref(rpc->id);
+	http_message_classify(m, message);
 	m->seq = m->id == NULL ? 0 : ++h->last_seq;
-	m->modern = json_object_get(meta, MCP_META("protocolVersion")) != NULL;
-	m->is_initialize = m->id != NULL && !m->modern && strcmp(rpc->method, "initialize") == 0;
 	/* A cluster accepts requests as soon as it has responded to initialize. */
 	m->ends_handshake = !h->cluster && strcmp(rpc->method, "notifications/initialized") == 0;
-	m->is_tools_list = strcmp(rpc->method, "tools/list") == 0;
-	m->is_listen = m->modern && strcmp(rpc->method, "subscriptions/listen") == 0;
-	m->is_mutating = strcmp(rpc->method, "tools/call") == 0 && !message->read_only;
 	if (m->modern)
 		mcp_header_append_metadata(&m->headers, rpc, h->header_tools);
 	if (message->headers != NULL)
@@ -316,7 +285,7 @@ static void build_headers(struct mcp_http *h, const struct http_message *m, bool
 	           is_post ? "Content-Type: application/json\n" : "");
 	if (m != NULL)
 		buf_bytes(&h->headers, m->headers.base, m->headers.len);
-	if (m != NULL && (m->modern || m->is_initialize))
+	if (m != NULL && (m->modern || m->is_initialize || http_message_is_foreign(m)))
 		return;
 	if (h->session_id[0] != '\0')
 		mcp_header_append(&h->headers, "Mcp-Session-Id", h->session_id);
@@ -333,7 +302,8 @@ static void start_request(struct mcp_http *h, struct http_message *m, struct mcp
 	if (m->session != 0 && m->session != current_session(h))
 		m->sse.last_id[0] = '\0'; /* the event ID belongs to an earlier session */
 	m->session = m->modern || m->is_initialize ? 0 : current_session(h);
-	is_post = !m->is_server_stream && !http_message_is_resumable(m);
+	is_post = !m->is_server_stream && m->check != SESSION_CHECK_DELETE &&
+	          !http_message_is_resumable(m);
 	m->http_id = ++h->last_http_id;
 	m->sent_ms = h->now_ms;
 	m->status_code = 0;
@@ -345,10 +315,14 @@ static void start_request(struct mcp_http *h, struct http_message *m, struct mcp
 	    .type = MCP_HTTP_START_REQUEST,
 	    .request_id = m->request_id,
 	    .http_id = m->http_id,
-	    .method = is_post ? "POST" : "GET",
+	    .method = is_post                            ? "POST"
+	              : m->check == SESSION_CHECK_DELETE ? "DELETE"
+	                                                 : "GET",
 	    .url = h->kind == MCP_HTTP_LEGACY_SSE && is_post ? h->endpoint : h->url,
 	    .headers = buf_text(&h->headers),
 	    .no_retry = is_post && m->is_mutating,
+	    .is_handshake = http_message_is_handshake(m),
+	    .is_foreign = http_message_is_foreign(m),
 	};
 	if (is_post)
 		ret->text = buf_view(&m->text);
@@ -365,8 +339,8 @@ static struct http_message *next_due_message(const struct mcp_http *h)
 	QUEUE_EACH (pos, next, &h->messages) {
 		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
 
-		if (!h->paused && m->http_id == 0 && !m->done && m->due_ms <= h->now_ms &&
-		    !(m->is_server_stream && h->muted) &&
+		if (!h->paused && m->http_id == 0 && !m->done && !m->held &&
+		    m->due_ms <= h->now_ms && !(m->is_server_stream && h->muted) &&
 		    (!wait || (m->is_server_stream && h->kind == MCP_HTTP_LEGACY_SSE)))
 			return m;
 		wait = wait || (m->is_initialize && !m->done) || m->ends_handshake;
@@ -377,11 +351,9 @@ static struct http_message *next_due_message(const struct mcp_http *h)
 bool mcp_http_next_action(struct mcp_http *h, struct mcp_http_action *ret)
 {
 	struct http_message *m;
-	struct queue *front;
 
-	queued_action_free(h->current_action);
-	h->current_action = NULL;
-	m = h->closed || !queue_empty(&h->actions) ? NULL : next_due_message(h);
+	http_actions_release(&h->actions);
+	m = h->closed || !queue_empty(&h->actions.waiting) ? NULL : next_due_message(h);
 	if (m != NULL && retry_is_unsafe(h, m)) {
 		give_up_message(h, m);
 	} else if (m != NULL) {
@@ -390,13 +362,7 @@ bool mcp_http_next_action(struct mcp_http *h, struct mcp_http_action *ret)
 			return true;
 		mcp_http_fail(h, NULL, status_text(ST_NOMEM));
 	}
-	front = queue_front(&h->actions);
-	if (front == NULL)
-		return false;
-	queue_remove(front);
-	h->current_action = CONTAINER_OF(front, struct queued_action, link);
-	*ret = h->current_action->action;
-	return true;
+	return http_actions_pop(&h->actions, ret);
 }
 
 void mcp_http_set_paused(struct mcp_http *h, bool paused)
@@ -451,25 +417,9 @@ static void cluster_tick(struct mcp_http *h, struct http_message *m)
 	} else if (m->missed_events && m->is_sse &&
 	           h->now_ms - m->sent_ms >= CLUSTER_RECONNECTED_MS) {
 		m->missed_events = false;
-		mcp_http_queue_action(h, &(struct mcp_http_action){.type = MCP_HTTP_RECONNECTED,
-		                                                   .request_id = m->request_id});
-	}
-}
-
-void mcp_http_tick(struct mcp_http *h, int64_t now_ms)
-{
-	struct queue *pos;
-	struct queue *next;
-
-	h->now_ms = now_ms;
-	QUEUE_EACH (pos, next, &h->messages) {
-		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
-
-		if (!m->done && h->cluster)
-			cluster_tick(h, m);
-		else if (m->done && !m->repeat_cancellation &&
-		         now_ms - m->done_ms >= MCP_HTTP_LINGER_MS)
-			drop_message(h, m);
+		http_actions_push(&h->actions,
+		                  &(struct mcp_http_action){.type = MCP_HTTP_RECONNECTED,
+		                                            .request_id = m->request_id});
 	}
 }
 
@@ -497,8 +447,9 @@ bool mcp_http_has_session(const struct mcp_http *h)
 struct mcp_http_session mcp_http_get_session(const struct mcp_http *h)
 {
 	if (h->session_id[0] == '\0' || h->version[0] == '\0' || h->kind == MCP_HTTP_LEGACY_SSE)
-		return (struct mcp_http_session){NULL, NULL};
-	return (struct mcp_http_session){h->session_id, h->initialized ? h->version : NULL};
+		return (struct mcp_http_session){.id = NULL};
+	return (struct mcp_http_session){.id = h->session_id,
+	                                 .version = h->initialized ? h->version : NULL};
 }
 
 void mcp_http_forget_session(struct mcp_http *h)
@@ -537,6 +488,7 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 	h->last_http_id = config->http_id_base;
 	h->cluster = config->cluster;
 	h->renews_token = config->renews_token;
+	h->anonymous = config->anonymous;
 	h->redactor = (struct http_error_redactor){config->redact, config->redact_arg};
 	h->message_max = config->cluster ? SSE_DATA_MAX : MCP_CLIENT_LINE_MAX;
 	h->random.state = config->http_id_base ^ config->seed;
@@ -544,7 +496,7 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 	h->now_ms = now_ms;
 	h->header_tools = json_object();
 	queue_init(&h->messages);
-	queue_init(&h->actions);
+	queue_init(&h->actions.waiting);
 	buf_init(&h->headers, SIZE_MAX);
 	if (config->session.id != NULL) {
 		(void)snprintf(h->session_id, sizeof h->session_id, "%s", config->session.id);
@@ -566,14 +518,38 @@ void mcp_http_free(struct mcp_http *h)
 		return;
 	while ((front = queue_front(&h->messages)) != NULL)
 		drop_message(h, CONTAINER_OF(front, struct http_message, link));
-	while ((front = queue_front(&h->actions)) != NULL) {
-		queue_remove(front);
-		queued_action_free(CONTAINER_OF(front, struct queued_action, link));
-	}
-	queued_action_free(h->current_action);
+	http_actions_close(&h->actions);
 	buf_close(&h->headers);
 	json_decref(h->header_tools);
 	free(h);
+}
+
+/* Send the request of a session check. Its response is not delivered to the MCP client. */
+static void start_check(struct mcp_http *h, enum session_check_step step)
+{
+	json_t *request =
+	    session_check_request(step, prng_next(&h->random), h->version, h->lists_tools);
+	struct http_message *m = queue_message(h, NULL, 0);
+
+	h->check = m;
+	if (m != NULL) {
+		m->check = step;
+		m->id = json_incref(json_object_get(request, "id"));
+		if (request != NULL)
+			rpc_put_value(&m->text, request);
+		if (step == SESSION_CHECK_DELETE)
+			mcp_header_append(&m->headers, "Mcp-Session-Id", h->check_session_id);
+		if (buf_status(&m->text) != ST_OK || buf_status(&m->headers) != ST_OK ||
+		    (request == NULL && step != SESSION_CHECK_DELETE))
+			mcp_http_fail(h, NULL, status_text(ST_NOMEM));
+	}
+	json_decref(request);
+}
+
+/* Whether `m` was sent in an established session with an upstream. */
+static bool can_check_session(const struct mcp_http *h, const struct http_message *m)
+{
+	return !h->cluster && !m->modern && h->initialized && mcp_http_has_session(h);
 }
 
 /* --- Server messages ------------------------------------------------------------------------- */
@@ -604,6 +580,7 @@ static bool match_response(struct mcp_http *h, struct http_message *m, json_t *v
 		save_protocol_version(h, rpc.result);
 	if (m->is_initialize && h->cluster && rpc.result != NULL && current_session(h) != 0)
 		mcp_http_open_server_stream(h);
+	h->lists_tools = h->lists_tools || (m->is_tools_list && !m->modern && rpc.result != NULL);
 	if (m->is_tools_list && (m->modern || h->cluster))
 		mcp_header_index_tools(h->header_tools, rpc.result);
 	return true;
@@ -621,7 +598,14 @@ static void deliver_message(struct mcp_http *h, struct http_message *m, struct b
 	    .message = {.text = text, .value = value, .origin_id = m->request_id},
 	    .is_response = match_response(h, m, envelope)};
 
-	mcp_http_queue_action(h, &a);
+	if (m->check != 0 && a.is_response)
+		buf_bytes(&m->response_body, text.at, text.len);
+	else if (!http_message_is_foreign(m))
+		http_actions_push(&h->actions, &a);
+	/* An error in a stream has been delivered by now, so only later requests benefit. */
+	if (a.is_response && m->is_sse && h->check == NULL && can_check_session(h, m) &&
+	    session_check_is_needed(m->status_code, text))
+		start_check(h, SESSION_CHECK_PING);
 	json_decref(envelope);
 }
 
@@ -744,8 +728,8 @@ static void cluster_handle_unknown_session(struct mcp_http *h, struct http_messa
 	if (m->session == current_session(h)) {
 		h->session_id[0] = '\0';
 		h->session_expired = true;
-		mcp_http_queue_action(h,
-		                      &(struct mcp_http_action){.type = MCP_HTTP_SESSION_EXPIRED});
+		http_actions_push(&h->actions,
+		                  &(struct mcp_http_action){.type = MCP_HTTP_SESSION_EXPIRED});
 	}
 	/* A proxy may have delivered an earlier attempt before the session ended. */
 	m->maybe_started = true;
@@ -793,6 +777,15 @@ static bool is_session_expired(const struct mcp_http *h, const struct http_messa
 	        (h->unconfirmed && !m->is_mutating && !http_error_is_outage(m->status_code)));
 }
 
+static void describe_response(const struct mcp_http *h, const struct http_message *m,
+                              char ret[MCP_HTTP_REASON_MAX])
+{
+	const struct http_error error = {m->status_code, buf_view(&m->response_body), h->anonymous,
+	                                 m->names_login};
+
+	http_error_describe(&h->redactor, &error, ret);
+}
+
 static void fail_expired(struct mcp_http *h, const struct http_message *rejected)
 {
 	mcp_http_forget_session(h);
@@ -833,7 +826,7 @@ static void report_http_error(struct mcp_http *h, struct http_message *m, const 
 	else if (h->cluster) /* the bridge adds its own hints */
 		(void)snprintf(reason, sizeof reason, "HTTP %u", m->status_code);
 	else
-		http_error_describe(m->status_code, reason);
+		describe_response(h, m, reason);
 	fail_message(h, m, reason, !unknown && (m->status_code < 500 || m->status_code == 503));
 }
 
@@ -894,7 +887,7 @@ static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
 	                      m->status_code != 429;
 	char reason[MCP_HTTP_REASON_MAX];
 
-	http_error_describe(m->status_code, reason);
+	describe_response(h, m, reason);
 	if (h->kind == MCP_HTTP_LEGACY_SSE) {
 		mcp_http_fail(h, NULL,
 		              h->initialize_error[0] != '\0' && !h->had_server_stream
@@ -917,6 +910,89 @@ static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
 			m->failed_attempts = 0;
 		http_message_back_off(m, &h->random, h->now_ms, http_message_sse_retry_ms(m));
 	}
+}
+
+/* --- Session checks -------------------------------------------------------------------------- */
+
+/* Handle the end of an attempt that is not repeated for a redirect or a new token. */
+static void finish_attempt(struct mcp_http *h, struct http_message *m, const char *failure,
+                           bool sent)
+{
+	if (m->is_server_stream)
+		handle_server_stream_end(h, m, failure);
+	else if (failure != NULL || m->is_sse)
+		handle_interruption(h, m, failure != NULL ? failure : "the stream ended", sent);
+	else if (m->status_code / 100 == 2)
+		handle_success_response(h, m);
+	else
+		handle_error_response(h, m);
+}
+
+/* Whether the complete response to `m` leaves it open whether the session still exists. */
+static bool needs_check(const struct mcp_http *h, const struct http_message *m)
+{
+	json_t *root;
+	bool expired;
+
+	if (m->is_sse || !can_check_session(h, m) ||
+	    (m->is_server_stream && (!h->had_server_stream || m->status_code == 409)) ||
+	    !session_check_is_needed(m->status_code, buf_view(&m->response_body)))
+		return false;
+	root = m->is_server_stream ? NULL : parse_body(h, buf_view(&m->response_body));
+	expired = is_session_expired(
+	    h, m, json_string_value(json_object_get(json_object_get(root, "error"), "message")));
+	json_decref(root);
+	return !expired;
+}
+
+static void finish_or_hold(struct mcp_http *h, struct http_message *m, const char *failure,
+                           bool sent)
+{
+	m->held = failure == NULL && needs_check(h, m);
+	if (!m->held)
+		finish_attempt(h, m, failure, sent);
+	else if (h->check == NULL)
+		start_check(h, SESSION_CHECK_PING);
+}
+
+static void release_held_messages(struct mcp_http *h)
+{
+	struct queue *pos = h->messages.next;
+
+	while (pos != &h->messages && !h->closed) {
+		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
+
+		pos = pos->next;
+		if (m->held && !m->done) {
+			m->held = false;
+			finish_attempt(h, m, NULL, true);
+			pos = h->messages.next; /* that may have freed other messages */
+		}
+	}
+}
+
+/* Handle the response to h->check, whose status is `code`, or 0 if it failed. The loss of a session
+ * does not show when it was lost, so the held calls may have run. */
+static void advance_check(struct mcp_http *h, unsigned code)
+{
+	const struct bytes_view body = buf_view(&h->check->response_body);
+	enum session_check_step next =
+	    session_check_next(h->check->check, code, body, h->kind == MCP_HTTP_LEGACY_SSE);
+	char reason[MCP_HTTP_REASON_MAX];
+
+	if (next == SESSION_CHECK_LOST) {
+		http_error_describe_expiry(&h->redactor, code, body, reason);
+		mcp_http_forget_session(h);
+		mcp_http_fail(h, NULL, reason);
+	}
+	drop_message(h, h->check);
+	if (next == SESSION_CHECK_DELETE &&
+	    (h->check_session_id[0] == '\0' || strcmp(h->check_session_id, h->session_id) == 0))
+		next = SESSION_CHECK_CONFIRM;
+	if (next == SESSION_CHECK_KEEP)
+		release_held_messages(h);
+	else if (next != SESSION_CHECK_LOST)
+		start_check(h, next);
 }
 
 /* --- HTTP events ----------------------------------------------------------------------------- */
@@ -945,6 +1021,7 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 	if (m == NULL || h->closed)
 		return;
 	m->status_code = headers->status_code;
+	m->names_login = headers->names_login;
 	m->is_sse = m->status_code == 200 &&
 	            strncasecmp(headers->content_type, events, sizeof events - 1) == 0;
 	m->redirected =
@@ -966,6 +1043,10 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 		h->sessions++;
 		h->session_expired = h->session_expired && m->status_code != 200;
 	}
+	if (m->check == SESSION_CHECK_INITIALIZE)
+		(void)snprintf(h->check_session_id, sizeof h->check_session_id, "%s",
+		               mcp_header_value_is_safe(headers->session_id) ? headers->session_id
+		                                                             : "");
 	if (m->repeat_cancellation) {
 		(void)queue_message(h, m->text.base, m->text.len);
 		drop_message(h, m);
@@ -984,6 +1065,10 @@ void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, cons
 		handle_sse_data(h, m, bytes, len);
 	else
 		buf_bytes(&m->response_body, bytes, len);
+	if (m == h->check && m->done) {
+		advance_check(h, m->status_code);
+		return;
+	}
 	if (buf_status(&m->response_body) == ST_OK && sse_parser_status(&m->sse) == ST_OK)
 		return;
 	if (h->cluster)
@@ -1058,20 +1143,39 @@ bool mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, 
 		cluster_on_complete(h, m, interrupted, sent);
 	} else if (m->redirected && !(m->is_mutating && http_message_response_has_id(m))) {
 		m->redirects++;
+	} else if (m == h->check) {
+		advance_check(h, interrupted ? 0 : m->status_code);
 	} else if (failure == NULL && m->status_code == 401 && h->renews_token &&
 	           !m->auth_retried) {
 		m->auth_retried = true;
 		if (http_message_response_has_id(m))
-			handle_error_response(h, m); /* only later requests use the new token */
-		mcp_http_queue_action(h, &(struct mcp_http_action){.type = MCP_HTTP_UNAUTHORIZED});
-	} else if (m->is_server_stream) {
-		handle_server_stream_end(h, m, failure);
-	} else if (interrupted) {
-		handle_interruption(h, m, failure != NULL ? failure : "the stream ended", sent);
-	} else if (m->status_code / 100 == 2) {
-		handle_success_response(h, m);
+			finish_or_hold(h, m, NULL,
+			               sent); /* only later requests use the new token */
+		http_actions_push(&h->actions,
+		                  &(struct mcp_http_action){.type = MCP_HTTP_UNAUTHORIZED});
 	} else {
-		handle_error_response(h, m);
+		finish_or_hold(h, m, failure, sent);
 	}
 	return unavailable;
+}
+
+void mcp_http_tick(struct mcp_http *h, int64_t now_ms)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	h->now_ms = now_ms;
+	QUEUE_EACH (pos, next, &h->messages) {
+		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
+
+		if (!m->done && h->cluster)
+			cluster_tick(h, m);
+		else if (m->done && !m->repeat_cancellation &&
+		         now_ms - m->done_ms >= MCP_HTTP_LINGER_MS)
+			drop_message(h, m);
+	}
+	if (h->check != NULL && now_ms - h->check->created_ms >= SESSION_CHECK_TIMEOUT_MS)
+		advance_check(h, 0);
+	else if (h->check == NULL) /* it may have been dropped for the size of its response */
+		release_held_messages(h);
 }

@@ -8,6 +8,9 @@
  * A mutating call is sent again only if the server is known not to have started it, or if the
  * server is an erlmcp cluster that is certain to deduplicate it.
  *
+ * An error that may mean that an upstream has lost the session is reported only after a check
+ * (mcp/client/session_check.h). If it has, the transport closes.
+ *
  * This state machine performs no I/O. The caller supplies events and monotonic time, executes the
  * actions returned by mcp_http_next_action(), and adds credentials to each request. */
 #ifndef MCP_CLIENT_HTTP_H
@@ -54,6 +57,7 @@ enum mcp_http_kind {
 struct mcp_http_session {
 	const char *id;      /* Mcp-Session-Id; NULL if there is no session */
 	const char *version; /* negotiated protocol version */
+	json_t *cookies;     /* its jar (http/io/cookies.h) or NULL; only the caller uses it */
 };
 
 /* Settings for an HTTP transport to one MCP server. */
@@ -70,6 +74,7 @@ struct mcp_http_config {
 	 * followed. */
 	bool cluster;
 	bool renews_token; /* the caller can obtain another token after MCP_HTTP_UNAUTHORIZED */
+	bool anonymous;    /* the caller adds no credentials; this only affects error messages */
 	uint64_t seed;     /* for a cluster, a random number that makes idempotency keys unique */
 	/* Removes secrets from the server's text before it is quoted in a reason; or NULL. */
 	redact_cb redact;
@@ -118,6 +123,9 @@ struct mcp_http_action {
 	const char *url;
 	const char *headers; /* one "Name: value\n" line per header */
 	bool no_retry;       /* the HTTP client must not resend the request automatically */
+	bool is_handshake;   /* the request sets up the connection, on behalf of no client */
+	bool
+	    is_foreign; /* the request belongs to another session, as do the cookies that it gets */
 };
 
 /* Create an HTTP transport from a copy of `config`. Release it with mcp_http_free(). Returns ST_OK,
@@ -137,6 +145,7 @@ struct mcp_http_headers {
 	const char *content_type;
 	const char *session_id;
 	const char *location;
+	bool names_login; /* WWW-Authenticate has resource_metadata (RFC 9728, 5.1) */
 };
 
 /* Process the response status and headers of the HTTP request http_id. Unknown IDs are ignored. */

@@ -4,18 +4,67 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/printable.h"
 #include "mcp/client/internal.h"
 #include "mcp/jsonrpc.h"
 
-void http_error_describe(unsigned code, char ret[MCP_HTTP_REASON_MAX])
-{
-	const char *hint = code == 401   ? ": the upstream rejected the configured credentials"
-	                   : code == 403 ? ": the configured credentials do not permit this request"
-	                   : code == 404 ? ": there is no MCP server at this URL"
-	                   : code / 100 == 3 ? ": redirect not followed; configure the final URL"
-	                                     : "";
+#define WHITESPACE      " \t\r\n"
+#define CREDENTIAL_KEYS "\"headers\", \"tokenFile\" or \"oauth\""
 
-	(void)snprintf(ret, MCP_HTTP_REASON_MAX, "HTTP %u%s", code, hint);
+static const char *likely_cause(const struct http_error *error)
+{
+	if (error->code == 401 && error->anonymous)
+		return error->names_login
+		           ? ": the upstream needs an OAuth login, which erlmcp cannot do in a "
+		             "browser; configure a token or client credentials "
+		             "with " CREDENTIAL_KEYS
+		           : ": the upstream needs credentials; configure " CREDENTIAL_KEYS;
+	if (error->code == 401)
+		return error->names_login ? ": the upstream rejected the configured credentials; "
+		                            "it expects an OAuth access token"
+		                          : ": the upstream rejected the configured credentials";
+	if (error->code == 403)
+		return error->anonymous ? ": access is denied, and no credentials are configured"
+		                        : ": the configured credentials do not permit this request";
+	if (error->code == 404)
+		return ": there is no MCP server at this URL";
+	return error->code / 100 == 3 ? ": redirect not followed; configure the final URL" : "";
+}
+
+static void describe(const struct http_error_redactor *redactor, const struct http_error *error,
+                     const char *cause, char ret[MCP_HTTP_REASON_MAX])
+{
+	char excerpt[200 + 1];
+	const char *start;
+	size_t len;
+	struct buf text;
+
+	redact_excerpt(redactor->redact, redactor->arg, (const char *)error->body.at,
+	               error->body.len, excerpt, sizeof excerpt);
+	for (len = strlen(excerpt); len > 0 && strchr(WHITESPACE, excerpt[len - 1]) != NULL; len--)
+		excerpt[len - 1] = '\0';
+	start = excerpt + strspn(excerpt, WHITESPACE);
+	buf_init(&text, SIZE_MAX);
+	if (*start != '\0' && *start != '<') {
+		buf_printf(&text, "%s", cause[0] == '\0' ? ": " : ". Response: ");
+		printable_text(&text, start);
+	}
+	(void)snprintf(ret, MCP_HTTP_REASON_MAX, "HTTP %u%s%s", error->code, cause,
+	               buf_text(&text) == NULL ? "" : buf_text(&text));
+	buf_close(&text);
+}
+
+void http_error_describe(const struct http_error_redactor *redactor, const struct http_error *error,
+                         char ret[MCP_HTTP_REASON_MAX])
+{
+	describe(redactor, error, likely_cause(error), ret);
+}
+
+void http_error_describe_expiry(const struct http_error_redactor *redactor, unsigned code,
+                                struct bytes_view body, char ret[MCP_HTTP_REASON_MAX])
+{
+	describe(redactor, &(struct http_error){.code = code, .body = body},
+	         ": the upstream session has expired", ret);
 }
 
 void http_error_quote(const struct http_error_redactor *redactor, unsigned code,
@@ -56,11 +105,15 @@ bool http_error_is_unknown_session(unsigned code, const char *message)
 	       strcasecmp(message, "Server not initialized") == 0;
 }
 
+bool http_error_names_session(const char *text)
+{
+	return text != NULL &&
+	       (strcasestr(text, "session") != NULL || strcasestr(text, "initialized") != NULL);
+}
+
 bool http_error_suggests_expiry(unsigned code, const char *message)
 {
-	return code == 404 || (code == 400 && message != NULL &&
-	                       (strcasestr(message, "session") != NULL ||
-	                        strcasestr(message, "initialized") != NULL));
+	return code == 404 || (code == 400 && http_error_names_session(message));
 }
 
 bool http_error_is_outage(unsigned code)

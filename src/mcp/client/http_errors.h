@@ -9,14 +9,28 @@
 #include "base/cursor.h"
 #include "mcp/client/http.h"
 
-/* Describe an upstream's HTTP status, with its likely cause if there is one. */
-void http_error_describe(unsigned code, char ret[MCP_HTTP_REASON_MAX]);
-
 /* The function of struct mcp_http_config that removes secrets, and its argument. */
 struct http_error_redactor {
 	redact_cb redact;
 	const void *arg;
 };
+
+/* An upstream's error response, and what is known about the request's credentials. */
+struct http_error {
+	unsigned code;
+	struct bytes_view body;
+	bool anonymous;   /* no credentials are configured */
+	bool names_login; /* see struct mcp_http_headers */
+};
+
+/* Describe an upstream's HTTP status, with its likely cause if there is one, and a redacted excerpt
+ * of the body unless that is markup. */
+void http_error_describe(const struct http_error_redactor *redactor, const struct http_error *error,
+                         char ret[MCP_HTTP_REASON_MAX]);
+
+/* Like http_error_describe(), for the response that showed a session to be lost. */
+void http_error_describe_expiry(const struct http_error_redactor *redactor, unsigned code,
+                                struct bytes_view body, char ret[MCP_HTTP_REASON_MAX]);
 
 /* Describe an HTTP status with a redacted excerpt of the server's message. */
 void http_error_quote(const struct http_error_redactor *redactor, unsigned code,
@@ -30,6 +44,9 @@ bool http_error_has_id(struct bytes_view body, const json_t *id);
  * that rejects an unknown session before dispatching the request. Only the 404 of the specification
  * and the exact wording of the SDKs show that. */
 bool http_error_is_unknown_session(unsigned code, const char *message);
+
+/* Whether an error text, which may be NULL, is about a session or its initialization. */
+bool http_error_names_session(const char *text);
 
 /* Whether the status and the JSON-RPC error message, which may be NULL, suggest that the request's
  * session has expired. Many servers return 400 instead of the specified 404. */

@@ -1,9 +1,11 @@
 #include "mcp/client/http_message.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "mcp/client/http_errors.h"
 #include "mcp/headers.h"
+#include "mcp/protocol.h"
 
 enum {
 	BACKOFF_MAX_MS = 60000, /* upper bound on the exponential backoff */
@@ -36,6 +38,31 @@ void http_message_destroy(struct http_message *m)
 	buf_close(&m->response_body);
 	sse_parser_close(&m->sse);
 	free(m);
+}
+
+void http_message_classify(struct http_message *m, const struct mcp_outgoing *message)
+{
+	const struct rpc_message *rpc = &message->rpc;
+	const json_t *meta = json_object_get(rpc->params, "_meta");
+
+	m->request_id = message->request_id;
+	m->id = json_incref(rpc->id);
+	m->modern = json_object_get(meta, MCP_META("protocolVersion")) != NULL;
+	m->is_initialize = m->id != NULL && !m->modern && strcmp(rpc->method, "initialize") == 0;
+	m->is_tools_list = strcmp(rpc->method, "tools/list") == 0;
+	m->is_discover = strcmp(rpc->method, "server/discover") == 0;
+	m->is_listen = m->modern && strcmp(rpc->method, "subscriptions/listen") == 0;
+	m->is_mutating = strcmp(rpc->method, "tools/call") == 0 && !message->read_only;
+}
+
+bool http_message_is_handshake(const struct http_message *m)
+{
+	return m->is_initialize || m->ends_handshake || m->is_discover || m->is_server_stream;
+}
+
+bool http_message_is_foreign(const struct http_message *m)
+{
+	return m->check == SESSION_CHECK_INITIALIZE || m->check == SESSION_CHECK_DELETE;
 }
 
 bool http_message_has_event_id(const struct http_message *m)

@@ -11,6 +11,8 @@
 #include "base/buf.h"
 #include "base/prng.h"
 #include "base/queue.h"
+#include "mcp/client/message.h"
+#include "mcp/client/session_check.h"
 #include "mcp/sse_parser.h"
 
 enum {
@@ -33,8 +35,10 @@ struct http_message {
 	bool ends_handshake;   /* notifications/initialized; blocks later messages */
 	bool is_mutating;      /* a mutating tool call */
 	bool is_tools_list;
-	bool is_listen; /* subscriptions/listen, which never completes */
-	bool modern;    /* MCP 2026-07-28: sessionless, and ends with its HTTP request */
+	bool is_discover;              /* server/discover */
+	enum session_check_step check; /* the step that this request is, or 0 */
+	bool is_listen;                /* subscriptions/listen, which never completes */
+	bool modern; /* MCP 2026-07-28: sessionless, and ends with its HTTP request */
 
 	/* State of the current attempt. */
 	uint64_t http_id; /* ID of the HTTP request in flight, or 0 */
@@ -45,6 +49,8 @@ struct http_message {
 	int64_t done_ms;          /* when `done` was set */
 	unsigned status_code;     /* 0 until the response headers arrive */
 	bool is_sse;
+	bool names_login;         /* see struct mcp_http_headers */
+	bool held;                /* its error response waits for the result of a session check */
 	bool redirected;          /* the request must be repeated at the new URL */
 	bool done;                /* the response arrived or the request was canceled */
 	bool repeat_cancellation; /* `text` now holds the cancellation, to be sent again */
@@ -68,6 +74,15 @@ struct http_message *http_message_create(int64_t now_ms, const void *text, size_
 
 /* Free a message that is in no queue. */
 void http_message_destroy(struct http_message *m);
+
+/* Set the IDs of a request or notification, and the flags that follow from its method. */
+void http_message_classify(struct http_message *m, const struct mcp_outgoing *message);
+
+/* Whether `m` sets up the connection. The GET stream does, since HTTP+SSE starts with it. */
+bool http_message_is_handshake(const struct http_message *m);
+
+/* Whether `m` belongs to the temporary session of a session check. */
+bool http_message_is_foreign(const struct http_message *m);
 
 /* Whether the stream of `m` has carried an SSE event ID. */
 bool http_message_has_event_id(const struct http_message *m);

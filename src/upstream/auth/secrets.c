@@ -151,7 +151,8 @@ static bool hides_session_id(struct secret_set secrets)
 
 static bool is_empty(struct secret_set secrets)
 {
-	return secrets.configured == NULL && secrets.personal == NULL && !hides_session_id(secrets);
+	return secrets.configured == NULL && secrets.personal == NULL &&
+	       secrets.transient == NULL && !hides_session_id(secrets);
 }
 
 static bool mark_literal(const char *secret, const char *text, size_t len, uint8_t *mask)
@@ -180,6 +181,8 @@ static bool mark_literal_secrets(struct secret_set secrets, const char *text, si
 		return false;
 	found = hides_session_id(secrets) && mark_literal(secrets.session_id, text, len, mask);
 	json_object_foreach (secrets.configured, secret, unused)
+		found = mark_literal(secret, text, len, mask) || found;
+	json_object_foreach (secrets.transient, secret, unused)
 		found = mark_literal(secret, text, len, mask) || found;
 	json_object_foreach (secrets.personal, secret, unused)
 		found = mark_literal(secret, text, len, mask) || found;

@@ -15,6 +15,7 @@ struct secret_set {
 	json_t *configured; /* from secrets_add() */
 	json_t *personal;   /* likewise, but those of particular users */
 	const char *session_id;
+	json_t *transient; /* from secrets_add(): the tokens and cookies of an HTTP transport */
 };
 
 /* Add value, which belongs to the variable or header called name, to *secrets if it may be a

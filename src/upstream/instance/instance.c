@@ -36,7 +36,8 @@ enum {
 	LINE_COST = 4096,      /* per-line processing overhead, charged in bytes */
 	/* Log and progress output that may accompany each response without counting as a flood. */
 	RESPONSE_ALLOWANCE = 16 * LINE_COST,
-	PROBE_WAIT_MS = 15000, /* longest stay in INSTANCE_AWAITING_PROBE */
+	SESSION_STABLE_MS = 10000, /* an HTTP session that lasts this long resets the backoff */
+	PROBE_WAIT_MS = 15000,     /* longest stay in INSTANCE_AWAITING_PROBE */
 };
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
@@ -297,6 +298,8 @@ static void handle_failure(struct instance *inst, const char *cause)
 	process_output_fail(&inst->output, up, instance_get_owner(inst), instance_is_ready(inst),
 	                    reason);
 	upstream_count_restart(up);
+	if (was_ready && up->config->url != NULL && now_ms - inst->started_ms >= SESSION_STABLE_MS)
+		upstream_backoff_reset(&inst->backoff);
 	if (was_ready)
 		upstream_backoff_record_failure(&inst->backoff, now_ms, reason);
 	else
@@ -453,6 +456,17 @@ static uint8_t request_group(void *arg, uint64_t request_id)
 	                                       : inst->principal);
 }
 
+/* Anonymous clients have one principal, and so do the holders of mcp_token. */
+static bool is_shared(void *arg)
+{
+	const struct instance *inst = arg;
+	const struct upstream_config *config = inst->upstream->config;
+
+	return config->shared || (inst->assigned && inst->owner.is_principal && !config->per_user &&
+	                          (inst->principal == NULL ||
+	                           !principal_is_user(inst->principal, strlen(inst->principal))));
+}
+
 static void redact(const void *arg, char *text, size_t cap)
 {
 	secrets_redact(instance_secrets(arg), text, cap);
@@ -549,6 +563,7 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	                                  .on_message = on_message,
 	                                  .on_stderr = on_stderr,
 	                                  .request_group = request_group,
+	                                  .is_shared = is_shared,
 	                                  .on_request_failed = on_request_failed,
 	                                  .on_close = on_close};
 	const struct instance_owner owner = instance_get_owner(inst);
@@ -796,8 +811,10 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 	}
 	if (!has_user_credentials(inst) && !inst->is_companion)
 		inst->upstream->backoff.failures = 0;
-	if (!inst->assigned)
+	if (!inst->assigned) {
 		end_probe(inst->upstream);
+		upstream_forget_modern_list_failures(inst->upstream);
+	}
 	upstream_log(inst->upstream->config, UPSTREAM_LOG_INFO, "ready after %" PRId64 " ms",
 	             upstream_set_now_ms(inst->upstream->set) - inst->started_ms);
 }
@@ -834,6 +851,8 @@ static void handle_lists(struct instance *inst, const struct mcp_client_event *e
 {
 	if (event->reason[0] != '\0' && !inst->assigned)
 		upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING, "%s", event->reason);
+	if (!inst->assigned)
+		upstream_record_lists(inst->upstream, event->value, event->modern, event->reason);
 	instance_handle_lists(inst, event->value, event->modern);
 	instance_flush_held_results(inst, upstream_set_now_ms(inst->upstream->set));
 }

@@ -196,7 +196,8 @@ bool remote_session_on_stored(struct instance *inst, const json_t *record, enum 
 struct mcp_http_session remote_session_get(const struct instance *inst)
 {
 	return (struct mcp_http_session){.id = member_text(inst->remote.session, "id"),
-	                                 .version = member_text(inst->remote.session, "version")};
+	                                 .version = member_text(inst->remote.session, "version"),
+	                                 .cookies = inst->remote.cookies};
 }
 
 uint64_t remote_session_start(struct instance *inst)
@@ -208,6 +209,9 @@ uint64_t remote_session_start(struct instance *inst)
 		remote_session_load(inst);
 	compute_identity(inst, remote->identity);
 	remote->serving_ms = upstream_set_now_ms(inst->upstream->set);
+	if (remote->cookies == NULL || remote->session == NULL ||
+	    !has_identity(remote->session, remote->identity))
+		replace(&remote->cookies, json_object());
 	if (remote->session == NULL)
 		return 0;
 	if (!has_identity(remote->session, remote->identity)) {
@@ -288,6 +292,8 @@ bool remote_session_stop(struct instance *inst)
 
 	remote->phase = REMOTE_SESSION_NONE;
 	remote->keep = remote->continued = false;
+	if (!lives_on)
+		replace(&remote->cookies, NULL);
 	if (lives_on && http_of(inst) != NULL)
 		mcp_http_forget_session(http_of(inst));
 	if (instance_is_released(inst)) {
@@ -327,6 +333,7 @@ void remote_session_free(struct remote_session *remote)
 	json_decref(remote->record);
 	json_decref(remote->session);
 	json_decref(remote->capabilities);
+	json_decref(remote->cookies);
 	json_decref(remote->delete_request);
 	*remote = (struct remote_session){.phase = REMOTE_SESSION_NONE};
 }

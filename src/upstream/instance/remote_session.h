@@ -8,6 +8,9 @@
  *   "lastId"   the highest request ID that any owner so far may use in that session
  *   "lost"     true if the next owner must tell the client that state was lost
  *
+ * Cookies stay on this node. Without them, a load balancer may send the next owner to another
+ * replica, which rejects the session as if it had expired.
+ *
  * Calls wait while the record is not committed. A recorded session is deleted only when its client
  * is gone, or after a record without it has been committed. */
 #ifndef UPSTREAM_INSTANCE_REMOTE_SESSION_H
@@ -46,6 +49,7 @@ struct remote_session {
 	json_t *session;        /* "session" of the next record, or NULL */
 	uint64_t last_id;       /* "lastId" of the next record */
 	json_t *capabilities;   /* from the latest handshake: the lists that the upstream has */
+	json_t *cookies;        /* jar of the session (http/io/cookies.h); not part of the record */
 	json_t *delete_request; /* to send once a record without its session is committed */
 	char identity[REMOTE_SESSION_IDENTITY_SIZE]; /* of the settings at the last start */
 	bool unsaved;                                /* record is not known to be committed */

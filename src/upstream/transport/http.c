@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/budget.h"
 #include "http/io/client.h"
@@ -11,6 +12,8 @@
 
 enum { SESSION_DELETE_TIMEOUT_MS = 1000 /* short, because an undeleted session expires anyway */ };
 
+enum { TRANSIENT_SECRETS_MAX = 2 * COOKIE_JAR_MAX };
+
 struct http_transport {
 	struct transport transport; /* must be first */
 	struct http_pool_user user;
@@ -18,8 +21,10 @@ struct http_transport {
 	const struct upstream *upstream;
 	/* reference to the credentials configured for this URL */
 	struct credentials *credentials;
-	json_t *user_headers; /* reference to instance_owner.user_values, or NULL */
-	json_t *user_secrets; /* reference to instance_owner.secrets, or NULL */
+	json_t *user_headers;      /* reference to instance_owner.user_values, or NULL */
+	json_t *user_secrets;      /* reference to instance_owner.secrets, or NULL */
+	json_t *cookies;           /* reference to mcp_http_session.cookies, or NULL */
+	json_t *transient_secrets; /* see struct secret_set; owned */
 	struct mcp_http *protocol;
 	struct buf headers;          /* buffer for request headers */
 	struct budget_holder memory; /* incomplete responses */
@@ -32,17 +37,47 @@ static int64_t now_ms(const struct http_transport *http)
 	return upstream_set_now_ms(http->upstream->set);
 }
 
+/* Record the bearer token and the cookies, which an upstream may echo in an error. Earlier values
+ * are kept for a while, because requests in flight may have used them. */
+static void remember_secrets(struct http_transport *http)
+{
+	static const char bearer[] = "Authorization: Bearer ";
+	const char *headers = buf_text(&http->headers);
+	const char *token = headers == NULL ? NULL : strstr(headers, bearer);
+	char *copy = token == NULL
+	                 ? NULL
+	                 : strndup(token + strlen(bearer), strcspn(token, "\n") - strlen(bearer));
+	const char *key;
+	json_t *cookie;
+
+	if (json_object_size(http->transient_secrets) > TRANSIENT_SECRETS_MAX)
+		(void)json_object_clear(http->transient_secrets);
+	if (copy != NULL)
+		(void)!secrets_add(&http->transient_secrets, "token", copy, true);
+	free(copy);
+	json_object_foreach (http->cookies, key, cookie) {
+		const char *separator = strrchr(json_string_value(cookie), '\t');
+
+		if (separator != NULL)
+			(void)!secrets_add(&http->transient_secrets, "value", separator + 1, true);
+	}
+}
+
 /* --- HTTP pool callbacks --------------------------------------------------------------------- */
 
 static void on_headers(struct http_pool_user *user, uint64_t request_id,
                        const struct http_client_head *head)
 {
-	const struct http_transport *http = CONTAINER_OF(user, struct http_transport, user);
-	const struct mcp_http_headers headers = {.status_code = head->code,
-	                                         .content_type = head->type,
-	                                         .session_id = head->session,
-	                                         .location = head->location};
+	struct http_transport *http = CONTAINER_OF(user, struct http_transport, user);
+	const struct mcp_http_headers headers = {
+	    .status_code = head->code,
+	    .content_type = head->type,
+	    .session_id = head->session,
+	    .location = head->location,
+	    .names_login = strstr(head->challenge, "resource_metadata") != NULL};
 
+	if (head->code >= 300 || json_object_size(http->cookies) > 0)
+		remember_secrets(http);
 	mcp_http_on_headers(http->protocol, now_ms(http), request_id, &headers);
 }
 
@@ -73,7 +108,24 @@ static void on_complete(struct http_pool_user *user, uint64_t request_id, const 
 
 /* --- State machine actions ------------------------------------------------------------------- */
 
-/* Send a request. ht->headers already holds the credentials, and the request's own headers are
+/* If several users share the transport, the response to one's call must not leave a cookie for the
+ * others. It may renew those of a shared session, unless the upstream can tell the users apart. */
+static enum cookie_access cookie_access(const struct http_transport *http,
+                                        const struct mcp_http_action *action)
+{
+	const struct upstream_config *config = http->upstream->config;
+	const bool has_session = mcp_http_has_session(http->protocol);
+
+	if (action->is_foreign)
+		return COOKIES_READ;
+	if (action->is_handshake || !http->ops.is_shared(http->ops.arg))
+		return COOKIES_ADD;
+	return has_session && json_object_get(config->entry, "forwardHeaders") == NULL
+	           ? COOKIES_REPLACE
+	           : COOKIES_READ;
+}
+
+/* Send a request. http->headers already holds the credentials, and the request's own headers are
  * appended temporarily. */
 static void send_request(struct http_transport *http, const struct mcp_http_action *action)
 {
@@ -85,6 +137,8 @@ static void send_request(struct http_transport *http, const struct mcp_http_acti
 	    .body = action->text,
 	    .at_most_once = action->no_retry,
 	    .client_pem = credentials_client_pem(http->credentials),
+	    .cookies = http->cookies,
+	    .cookie_access = cookie_access(http, action),
 	};
 
 	buf_printf(&http->headers, "%s", action->headers);
@@ -169,6 +223,8 @@ static void http_transport_free(struct http_transport *http)
 	credentials_unref(http->credentials);
 	json_decref(http->user_headers);
 	json_decref(http->user_secrets);
+	json_decref(http->cookies);
+	json_decref(http->transient_secrets);
 	buf_close(&http->headers);
 	free(http);
 }
@@ -229,8 +285,9 @@ static json_t *build_delete_request(struct http_transport *http)
 
 	if (buf_text(&http->headers) == NULL || !mcp_http_delete_session(http->protocol, &action))
 		return NULL;
-	return json_pack("{s:I, s:s, s:s+, s:o?}", "id", (json_int_t)action.http_id, "url",
-	                 action.url, "headers", buf_text(&http->headers), action.headers, "pem",
+	return json_pack("{s:O*, s:I, s:s, s:s+, s:o?}", "cookies", http->cookies, "id",
+	                 (json_int_t)action.http_id, "url", action.url, "headers",
+	                 buf_text(&http->headers), action.headers, "pem",
 	                 json_string_nocheck(credentials_client_pem(http->credentials)));
 }
 
@@ -243,6 +300,7 @@ void transport_http_send_delete(struct upstream_set *set, const json_t *request)
 	    .headers = json_string_value(json_object_get(request, "headers")),
 	    .client_pem = json_string_value(json_object_get(request, "pem")),
 	    .timeout_ms = SESSION_DELETE_TIMEOUT_MS,
+	    .cookies = json_object_get(request, "cookies"),
 	};
 
 	if (request != NULL)
@@ -273,8 +331,11 @@ struct secret_set transport_secrets(const struct upstream *up, json_t *personal,
 {
 	const struct mcp_http *protocol = transport_http_state(transport);
 
-	return (struct secret_set){up->config->secrets, personal,
-	                           protocol == NULL ? NULL : mcp_http_get_session(protocol).id};
+	return (struct secret_set){
+	    up->config->secrets, personal,
+	    protocol == NULL ? NULL : mcp_http_get_session(protocol).id,
+	    protocol == NULL ? NULL
+	                     : ((const struct http_transport *)transport)->transient_secrets};
 }
 
 static void redact(const void *arg, char *text, size_t cap)
@@ -283,6 +344,13 @@ static void redact(const void *arg, char *text, size_t cap)
 
 	secrets_redact(transport_secrets(http->upstream, http->user_secrets, &http->transport),
 	               text, cap);
+}
+
+static bool is_anonymous(const struct credentials_config *auth, struct instance_owner owner)
+{
+	return auth->token_file == NULL && auth->token_url == NULL && auth->cert_file == NULL &&
+	       (auth->headers == NULL || auth->headers[0] == '\0') &&
+	       json_object_size(owner.user_values) == 0;
 }
 
 enum status transport_open_http(const struct upstream *up, struct instance_owner owner,
@@ -307,6 +375,7 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		    .session = session,
 		    .redact = redact,
 		    .redact_arg = http,
+		    .anonymous = is_anonymous(auth, owner),
 		    .renews_token = auth->token_file != NULL || auth->token_url != NULL,
 		    .http_id_base = http_pool_attach(up->set->http, &http->user, &user)};
 
@@ -324,6 +393,7 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		st = mcp_http_new(&config, now_ms(http), &http->protocol);
 	}
 	if (st == ST_OK) {
+		http->cookies = json_incref(session.cookies);
 		*ret = &http->transport;
 		return ST_OK;
 	}

@@ -31,6 +31,8 @@ struct transport_ops {
 	/* Return the principal_group() of a request's caller or, if request is 0, of the principal
 	 * that has the instance to itself. Must not close the transport. */
 	uint8_t (*request_group)(void *arg, uint64_t request);
+	/* HTTP only: return whether calls of different users may be sent on this transport. */
+	bool (*is_shared)(void *arg);
 };
 
 /* Methods of an upstream transport implementation (stdio or HTTP), called through the transport_*()

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "mcp/client/session_check.h"
 
 #include "testing.h"
 
@@ -122,6 +123,13 @@ static const char *respond(struct fixture *s, uint64_t request_id, unsigned code
 	feed_body(s, request_id, text);
 	mcp_http_on_complete(s->h, s->now_ms, request_id, NULL, true);
 	return drain_trace(s);
+}
+
+/* Like respond(), for an error after which the session must be checked and turns out to exist. */
+static const char *respond_and_pass_check(struct fixture *s, unsigned code, const char *text)
+{
+	assert_non_null(strstr(respond(s, s->last_request_id, code, text), "\"method\":\"ping\""));
+	return respond(s, s->last_request_id, 200, "{}");
 }
 
 static const char *fail_request(struct fixture *s, uint64_t request_id, bool sent)
@@ -292,7 +300,7 @@ TEST(interrupted_response_is_resumed)
 	feed_body(&s, 6, "id: c\ndata:\n\n");
 	(void)fail_request(&s, 6, true);
 	(void)advance_ms(&s, 1000);
-	assert_string_equal(respond(&s, 7, 405, ""), "< loses 3 HTTP 405\n");
+	assert_string_equal(respond_and_pass_check(&s, 405, ""), "< loses 3 HTTP 405\n");
 	fixture_close(&s);
 }
 
@@ -392,6 +400,76 @@ TEST(all_forms_of_session_loss_close_the_transport)
 	}
 }
 
+TEST(server_stream_reveals_a_lost_session)
+{
+	struct fixture s;
+
+	fixture_open_with(&s, MCP_HTTP_STREAMABLE, false);
+	run_handshake(&s);
+	feed_headers(&s, 3, 200, AS_SSE, "");
+	(void)fail_request(&s, 3, true);
+	assert_non_null(strstr(advance_ms(&s, 1000), "4: GET"));
+	assert_non_null(strstr(respond(&s, 4, 401, ""), SESSION "{"));
+	assert_non_null(strstr(respond(&s, 5, 401, ""), "6: POST http://a/mcp\n{"));
+	feed_headers(&s, 6, 200, 0, "temporary");
+	mcp_http_on_complete(s.h, s.now_ms, 6, NULL, true);
+	assert_string_equal(drain_trace(&s), "7: DELETE http://a/mcp\nMcp-Session-Id: temporary\n");
+	assert_non_null(strstr(respond(&s, 7, 200, ""), SESSION "{"));
+	assert_string_equal(
+	    respond(&s, 8, 401, " who?\x1b\n"),
+	    "< ends HTTP 401: the upstream session has expired. Response: who?\\x1b\n");
+	fixture_close(&s);
+}
+
+TEST(unanswered_session_check_keeps_the_session)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)client_sends(&s, CALL("2") "\n" CALL("3") "\n");
+	assert_non_null(strstr(respond(&s, 4, 500, "<html>"), "6: POST"));
+	assert_string_equal(respond(&s, 5, 500, ""), "");
+	assert_string_equal(advance_ms(&s, SESSION_CHECK_TIMEOUT_MS),
+	                    "< drops 6\n< loses 2 HTTP 500\n< loses 3 HTTP 500\n");
+	assert_true(mcp_http_has_session(s.h));
+	fixture_close(&s);
+}
+
+TEST(legacy_session_is_lost_if_its_endpoint_rejects_a_ping)
+{
+	struct fixture s;
+
+	fixture_open(&s, MCP_HTTP_LEGACY_SSE);
+	(void)client_sends(&s, INITIALIZED "\n" CALL("2") "\n");
+	feed_headers(&s, 1, 200, AS_SSE, "");
+	feed_body(&s, 1, "data: /messages\n\n");
+	(void)drain_trace(&s);
+	(void)respond(&s, 2, 202, "");
+	assert_string_equal(respond_and_pass_check(&s, 413, ""),
+	                    "< loses 2 not_executed HTTP 413\n");
+	(void)client_sends(&s, CALL("3") "\n");
+	(void)respond(&s, 5, 404, "");
+	assert_string_equal(respond(&s, 6, 404, ""),
+	                    "< ends HTTP 404: the upstream session has expired\n");
+	fixture_close(&s);
+}
+
+TEST(missing_login_is_named)
+{
+	const struct mcp_http_config config = {.url = "http://a/mcp", .anonymous = true};
+	const struct mcp_http_headers challenge = {401, "", "", "", true};
+	struct fixture s;
+
+	fixture_open(&s, MCP_HTTP_AUTO);
+	mcp_http_free(s.h);
+	assert_int_equal(mcp_http_new(&config, s.now_ms, &s.h), ST_OK);
+	(void)client_sends(&s, INITIALIZE "\n");
+	mcp_http_on_headers(s.h, s.now_ms, 1, &challenge);
+	mcp_http_on_complete(s.h, s.now_ms, 1, NULL, true);
+	assert_non_null(strstr(drain_trace(&s), "HTTP 401: the upstream needs an OAuth login"));
+	fixture_close(&s);
+}
+
 TEST(http_errors_are_reported_with_a_reason)
 {
 	static const char error[] = "{\"jsonrpc\":\"2.0\",\"id\":null,\"error\":{\"code\":-32602,"
@@ -400,21 +478,21 @@ TEST(http_errors_are_reported_with_a_reason)
 
 	fixture_open_ready(&s);
 	(void)client_sends(&s, CALL("2") "\n");
-	assert_string_equal(respond(&s, 4, 400, error),
+	assert_string_equal(respond_and_pass_check(&s, 400, error),
 	                    "< says {\"jsonrpc\":\"2.0\",\"id\":2,\"error\":{\"code\":-32602,"
 	                    "\"message\":\"no such tool\"}}\n");
 	(void)client_sends(&s, CALL("3") "\n");
-	assert_string_equal(respond(&s, 5, 500, "oh"), "< loses 3 HTTP 500\n");
+	assert_string_equal(respond_and_pass_check(&s, 500, "oh"), "< loses 3 HTTP 500: oh\n");
 	(void)client_sends(&s, CALL("4") "\n");
-	assert_string_equal(respond(&s, 6, 403, ""),
+	assert_string_equal(respond_and_pass_check(&s, 403, ""),
 	                    "< loses 4 not_executed HTTP 403: the configured credentials do not "
 	                    "permit this request\n");
 	/* The credentials may have expired, so a 401 is retried once. */
 	(void)client_sends(&s, LIST("5") "\n");
-	assert_string_equal(respond(&s, 7, 401, ""),
-	                    "< denied\n8: POST http://a/mcp\n" SESSION LIST("5") "\n");
+	assert_string_equal(respond(&s, 10, 401, ""),
+	                    "< denied\n11: POST http://a/mcp\n" SESSION LIST("5") "\n");
 	assert_string_equal(
-	    respond(&s, 8, 401, ""),
+	    respond_and_pass_check(&s, 401, ""),
 	    "< loses 5 not_executed HTTP 401: the upstream rejected the configured credentials\n");
 	fixture_close(&s);
 }
@@ -431,20 +509,21 @@ TEST(response_with_the_id_of_a_call_is_never_followed_by_a_resend)
 
 	fixture_open_ready(&s);
 	(void)client_sends(&s, CALL("2") "\n");
-	assert_string_equal(respond(&s, 4, 401, TOOL_ERROR("2")),
-	                    "< says " TOOL_ERROR("2") "\n< denied\n");
+	assert_string_equal(respond_and_pass_check(&s, 401, TOOL_ERROR("2")),
+	                    "< says " TOOL_ERROR("2") "\n");
 	(void)client_sends(&s, CALL("3") "\n");
-	assert_string_equal(respond(&s, 5, 401, TOOL_ERROR("\"3\"")),
-	                    "< says " TOOL_ERROR("3") "\n< denied\n");
+	assert_non_null(strstr(respond(&s, 6, 401, TOOL_ERROR("\"3\"")), "< denied\n7: POST"));
+	assert_string_equal(respond(&s, 7, 200, "{}"), "< says " TOOL_ERROR("3") "\n");
 	(void)client_sends(&s, CALL("4") "\n");
-	assert_string_equal(respond(&s, 6, 400, RESULT("4")), "< loses 4 HTTP 400\n");
+	assert_string_equal(respond_and_pass_check(&s, 400, RESULT("4")),
+	                    "< loses 4 HTTP 400: " RESULT("4") "\n");
 	(void)client_sends(&s, CALL("5") "\n");
-	mcp_http_on_headers(s.h, s.now_ms, 7, &redirect);
-	feed_body(&s, 7, TOOL_ERROR("5"));
-	mcp_http_on_complete(s.h, s.now_ms, 7, NULL, true);
+	mcp_http_on_headers(s.h, s.now_ms, 10, &redirect);
+	feed_body(&s, 10, TOOL_ERROR("5"));
+	mcp_http_on_complete(s.h, s.now_ms, 10, NULL, true);
 	assert_string_equal(drain_trace(&s), "< says " TOOL_ERROR("5") "\n");
 	(void)client_sends(&s, CALL("6") "\n");
-	assert_string_equal(respond(&s, 8, 404, TOOL_ERROR("6.0")),
+	assert_string_equal(respond(&s, 11, 404, TOOL_ERROR("6.0")),
 	                    "< ends the upstream session has expired\n");
 	fixture_close(&s);
 }
@@ -457,10 +536,11 @@ TEST(status_401_is_final_with_static_credentials)
 	run_handshake(&s);
 	(void)client_sends(&s, CALL("2") "\n");
 	assert_string_equal(
-	    respond(&s, 4, 401, ""),
+	    respond_and_pass_check(&s, 401, ""),
 	    "< loses 2 not_executed HTTP 401: the upstream rejected the configured credentials\n");
 	(void)client_sends(&s, CALL("3") "\n");
-	assert_string_equal(respond(&s, 5, 401, TOOL_ERROR("3")), "< says " TOOL_ERROR("3") "\n");
+	assert_string_equal(respond_and_pass_check(&s, 401, TOOL_ERROR("3")),
+	                    "< says " TOOL_ERROR("3") "\n");
 	fixture_close(&s);
 }
 
@@ -637,6 +717,10 @@ int main(void)
 	    cmocka_unit_test(status_503_retries_the_resumption_of_a_mutating_call_but_not_the_call),
 	    cmocka_unit_test(headers_and_read_only_flag_apply_to_every_attempt_of_one_call),
 	    cmocka_unit_test(all_forms_of_session_loss_close_the_transport),
+	    cmocka_unit_test(server_stream_reveals_a_lost_session),
+	    cmocka_unit_test(unanswered_session_check_keeps_the_session),
+	    cmocka_unit_test(legacy_session_is_lost_if_its_endpoint_rejects_a_ping),
+	    cmocka_unit_test(missing_login_is_named),
 	    cmocka_unit_test(http_errors_are_reported_with_a_reason),
 	    cmocka_unit_test(response_with_the_id_of_a_call_is_never_followed_by_a_resend),
 	    cmocka_unit_test(status_401_is_final_with_static_credentials),

@@ -1,0 +1,60 @@
+#include "mcp/client/http_actions.h"
+
+#include <stdlib.h>
+
+#include "base/buf.h"
+
+struct queued_action {
+	struct queue link;
+	struct mcp_http_action action;
+	struct buf text;
+};
+
+void http_actions_push(struct http_actions *actions, const struct mcp_http_action *action)
+{
+	struct queued_action *queued = calloc(1, sizeof *queued);
+
+	if (queued == NULL)
+		return;
+	queued->action = *action;
+	buf_init(&queued->text, SIZE_MAX);
+	buf_bytes(&queued->text, action->message.text.at, action->message.text.len);
+	queued->action.message.text = buf_view(&queued->text);
+	json_incref(action->message.value);
+	queue_push(&actions->waiting, &queued->link);
+}
+
+bool http_actions_pop(struct http_actions *actions, struct mcp_http_action *ret)
+{
+	struct queue *front = queue_front(&actions->waiting);
+
+	http_actions_release(actions);
+	if (front == NULL)
+		return false;
+	queue_remove(front);
+	actions->current = CONTAINER_OF(front, struct queued_action, link);
+	*ret = actions->current->action;
+	return true;
+}
+
+void http_actions_release(struct http_actions *actions)
+{
+	if (actions->current == NULL)
+		return;
+	buf_close(&actions->current->text);
+	json_decref(actions->current->action.message.value);
+	free(actions->current);
+	actions->current = NULL;
+}
+
+void http_actions_close(struct http_actions *actions)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	http_actions_release(actions);
+	QUEUE_EACH (pos, next, &actions->waiting) {
+		actions->current = CONTAINER_OF(pos, struct queued_action, link);
+		http_actions_release(actions);
+	}
+}
