@@ -292,8 +292,6 @@ bool remote_session_stop(struct instance *inst)
 
 	remote->phase = REMOTE_SESSION_NONE;
 	remote->keep = remote->continued = false;
-	if (!lives_on)
-		replace(&remote->cookies, NULL);
 	if (lives_on && http_of(inst) != NULL)
 		mcp_http_forget_session(http_of(inst));
 	if (instance_is_released(inst)) {
@@ -304,6 +302,8 @@ bool remote_session_stop(struct instance *inst)
 		    inst->state_lost || (inst->has_state && !inst->upstream->config->shared);
 		update_record(inst);
 	}
+	if (!lives_on)
+		replace(&remote->cookies, NULL);
 	return lives_on;
 }
 
