@@ -69,7 +69,7 @@ python_tests = [
     'user_faults', 'company_credentials', 'sandbox_host', 'sandbox_limits',
     'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'forwarding', 'gateway_nodes', 'mcp', 'quick_start',
-    'restart', 'retries', 'stdio', 'tls', 'telemetry']],
+    'restart', 'retries', 'stdio', 'tasks', 'tls', 'telemetry']],
   ['load', 'area-load', parallel, ['limits', 'process_limits']],
   ['load', 'area-load', serial, ['balancers', 'events', 'latency', 'memory', 'connection_floods', 'kills']],
   ['cluster', 'area-cluster', parallel, ['addresses', 'members', 'state']],

@@ -324,7 +324,7 @@ static void complete_step(struct world *w, struct tool_run *run)
 
 	run->done++;
 	if (entry->tool->promotes_to_task && run->done == 1)
-		call_promote_to_task(run->arg);
+		call_promote_to_task(run->arg, NULL);
 	if (run->steps > 1 && entry->tool->behavior != TOOL_SILENT) {
 		/* Later progress no longer extends the timeout. */
 		if (w->now_us - run->started_us <

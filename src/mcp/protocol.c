@@ -60,6 +60,12 @@ static json_t *build_extensions(enum mcp_version v, bool has_skills)
 	return caps;
 }
 
+bool mcp_declares_tasks_extension(const json_t *capabilities)
+{
+	return json_object_get(json_object_get(capabilities, "extensions"), MCP_META("tasks")) !=
+	       NULL;
+}
+
 static json_t *build_capabilities(enum mcp_version v, bool has_skills)
 {
 	json_t *caps = json_pack("{s:{s:b}, s:{s:b, s:b}, s:{s:b}, s:{}}", "tools", "listChanged",

@@ -73,4 +73,8 @@ json_t *mcp_session_version_error_data(const char *requested);
 /* Return whether the JSON text of a call's result has "isError": true. */
 bool mcp_result_is_error(struct bytes_view result);
 
+/* Return whether the capabilities of a client or server, which may be NULL, include the tasks
+ * extension (SEP-2663). */
+bool mcp_declares_tasks_extension(const json_t *capabilities);
+
 #endif

@@ -119,7 +119,7 @@ static void handle_control_message(struct exec_call *r, json_t *msg)
 	else if (json_object_get(msg, "ask") != NULL)
 		request_input(r, msg);
 	else if (json_object_get(msg, "later") != NULL)
-		call_promote_to_task(r->call);
+		call_promote_to_task(r->call, NULL);
 	else
 		call_log(r->call, level == NULL ? "info" : level,
 		         json_incref(json_object_get(msg, "log")));

@@ -88,7 +88,7 @@ struct call_ops {
 	void (*log)(struct call *c, json_t *params);
 	void (*request_input)(struct call *c, json_t *requests, call_input_cb on_response);
 	void (*notify_changed)(struct call *c, const char *list, const char *uri);
-	void (*promote_to_task)(struct call *c);
+	void (*promote_to_task)(struct call *c, json_t *message);
 	bool (*reroute)(struct call *c, enum reroute_cause cause); /* may be NULL */
 };
 
@@ -191,10 +191,11 @@ static inline bool call_reroute(struct call *c, enum reroute_cause cause)
 }
 
 /* Mark the call as long-running. A client that supports MCP tasks receives a task to poll instead
- * of waiting for the result. */
-static inline void call_promote_to_task(struct call *c)
+ * of waiting for the result. message is a borrowed string that describes the task's status, or
+ * NULL. Call this again when it changes. */
+static inline void call_promote_to_task(struct call *c, json_t *message)
 {
-	c->ops->promote_to_task(c);
+	c->ops->promote_to_task(c, message);
 }
 
 /* Notify clients on all nodes that a list ("tools", "prompts" or "resources") has changed or, if

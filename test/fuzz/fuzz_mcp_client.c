@@ -47,8 +47,23 @@ static void drain_events(struct fuzz_state *fs)
 	}
 }
 
-/* Apply one input line. Its first letter selects a call ('c'), a cancellation ('x') or a clock tick
- * ('t'). Any other line is output from the upstream. */
+/* The bits of variant select the kind of downstream client. */
+static uint64_t call_with_task(struct fuzz_state *fs, size_t variant)
+{
+	const struct mcp_client_call call = {.method = "tools/call",
+	                                     .params = json_object(),
+	                                     .deadline_ms = fs->now_ms + TIMEOUT_MS,
+	                                     .task_options = json_object(),
+	                                     .accepts_task = (variant & 1) != 0,
+	                                     .session_based = (variant & 2) != 0};
+	const uint64_t request = mcp_client_call(fs->c, &call);
+
+	json_decref(call.task_options);
+	return request;
+}
+
+/* Apply one input line. Its first letter selects a call ('c'), a call that may become a task ('k'),
+ * a cancellation ('x') or a clock tick ('t'). Any other line is output from the upstream. */
 static void apply_line(struct fuzz_state *fs, const char *line, size_t len)
 {
 	switch (line[0]) {
@@ -56,6 +71,10 @@ static void apply_line(struct fuzz_state *fs, const char *line, size_t len)
 		if (fs->n < REQUESTS_MAX)
 			fs->pending[fs->n++] = mcp_client_request(
 			    fs->c, "tools/call", json_object(), fs->now_ms + TIMEOUT_MS);
+		break;
+	case 'k':
+		if (fs->n < REQUESTS_MAX)
+			fs->pending[fs->n++] = call_with_task(fs, len);
 		break;
 	case 'x':
 		if (fs->n > 0)

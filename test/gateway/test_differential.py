@@ -197,6 +197,42 @@ def test_dual_version_upstreams():
             compare(urls, version, "http", "dual")
 
 
+def run_task(client, tool, outcome):
+    """Run a task in the client's form. Return its final status and its outcome, without IDs and times."""
+    sessionless = client.version == SESSIONLESS
+    meta = {META + "protocolVersion": SESSIONLESS, META + "clientCapabilities": {"extensions": {META + "tasks": {}}}}
+
+    def send(method, **params):
+        params.update({"_meta": meta} if sessionless else {})
+        return client.transcript(json.dumps({"jsonrpc": "2.0", "id": next(client.ids), "method": method, "params": params}))[-1]
+    created = loads(send("tools/call", name=tool, arguments={"outcome": outcome}, task={}))["result"]
+    task = created.get("task", created)["taskId"]
+    status = wait_until(lambda: (s := loads(send("tasks/get", taskId=task))["result"]["status"]) != "working" and s,
+                        30, "the task ends")
+    line = send("tasks/get" if sessionless else "tasks/result", taskId=task)
+    holder = dict(dict(exact(line))["result"] if sessionless else exact(line))
+    return status, [pair for pair in holder.get("result", holder.get("error")) if pair[0] not in ("_meta", "resultType")], \
+        payloads(line)
+
+
+def test_tasks():
+    """the outcome of an upstream's task is the same in each form, whichever form the upstream has"""
+    rng = random.Random(SEED)
+    outcomes = [shape % payload(rng) for shape in ('"result":{"content":[],"structuredContent":{"v":%s}}',
+                                                   '"result":{"content":[],"isError":true,"x":%s}',
+                                                   '"error":{"code":-1,"message":"no","data":%s}')]
+    forms = {"session": "2025-11-25", "extension": SESSIONLESS}
+    servers = {form: [sys.executable, "-B", server_path("task_server.py"), form] for form in forms}
+    with cluster(3, **{form: {"command": server[0], "args": server[1:], "state": "cluster"}
+                       for form, server in servers.items()}) as urls:
+        for form, version in forms.items():
+            with Direct(servers[form], version) as direct:
+                expected = {outcome: run_task(direct, "job", outcome) for outcome in outcomes}
+            for path, tool in ("/session", "job"), ("", "extension_job"):
+                with RoundRobin([url + path for url in urls], version) as proxied:
+                    assert_same(expected, {outcome: run_task(proxied, tool, outcome) for outcome in outcomes})
+
+
 def raw(client, tool, *lines, **arguments):
     """Make the upstream answer with the given lines. Return the response as text."""
     return json.dumps(client.request("tools/call", name=tool, arguments={"raw": lines, **arguments}))

@@ -14,10 +14,9 @@ EVERYTHING = os.path.join(CLIENTS, "node_modules", "@modelcontextprotocol", "ser
 
 
 def normalize_list(answer):
-    """Sort a list result and remove the 2025-11-25 task features, which the gateway does not relay."""
+    """Sort a list result."""
     (_, entries), = answer["result"].items()
-    return sorted((json.dumps({key: value for key, value in entry.items() if key != "execution"}, sort_keys=True)
-                   for entry in entries if entry.get("execution", {}).get("taskSupport") != "required"))
+    return sorted(json.dumps(entry, sort_keys=True) for entry in entries)
 
 
 def everything(conversation):

@@ -51,16 +51,17 @@ bool gateway_call_authorize(struct subscriber *s)
 	return false;
 }
 
+/* A denial can start other status queries, which can end any of the remaining subscribers. */
 static void authorize_queue(struct queue *subscribers)
 {
-	struct queue *pos;
-	struct queue *after;
+	struct queue *pos = subscribers->next;
 
-	QUEUE_EACH (pos, after, subscribers) {
+	while (pos != subscribers) {
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
 
-		if (s->unauthorized)
-			(void)gateway_call_authorize(s);
+		pos = pos->next;
+		if (s->unauthorized && !gateway_call_authorize(s))
+			pos = subscribers->next;
 	}
 }
 

@@ -219,6 +219,7 @@ static void gateway_call_free(struct gateway_call *call)
 	buf_close(&call->response);
 	buf_close(&call->audit.begin_record);
 	buf_close(&call->notifications);
+	json_decref(call->status_message);
 	release_request(call);
 	catalog_entry_unref(call->invocation.entry);
 	free(call);

@@ -98,6 +98,7 @@ struct call_waits {
 	int64_t owner_us;    /* for a node to accept it, in total */
 	int64_t commit_us;   /* for the commit of a journal event, since its last change of state */
 	int64_t executor_us; /* for its owner, which has declined to relay it */
+	int64_t fetch_us;    /* for the client of a task to fetch an input request */
 	int64_t input_us;    /* for input, before its last attempt */
 };
 
@@ -129,10 +130,13 @@ struct gateway_call {
 	json_t *id;               /* borrowed from request, or owned if request is NULL */
 	struct retained retained; /* the memory of `request` */
 	int64_t received_us;
-	bool retryable;   /* has no side effects, so it may be executed again */
-	bool may_be_task; /* the client supports tasks */
-	bool is_task;     /* runs as a task, even with no client waiting */
-	bool speculative; /* dispatched before its session was validated */
+	bool retryable;          /* has no side effects, so it may be executed again */
+	bool may_be_task;        /* the client supports tasks */
+	bool is_task;            /* runs as a task, even with no client waiting */
+	json_t *status_message;  /* of the task, from its provider; owned; may be NULL */
+	unsigned status_updates; /* that this object has journaled */
+	int64_t progress_us;     /* when progress was last sent to the session's stream */
+	bool speculative;        /* dispatched before its session was validated */
 	/* Read-only, and its client needs no journal yet: it can restart the call, or has no event
 	 * ID to resume from. */
 	bool late_journal;

@@ -38,7 +38,7 @@ bool gateway_call_start(struct gateway *gw, struct subscriber *s, const struct c
 	call->principal = s->principal;
 	call->retryable = params->entry->read_only;
 	call->may_be_task = s->accepts_task;
-	call->is_task = call->may_be_task && !params->entry->task_deferred;
+	call->is_task = s->starts_task;
 	call->undispatched = true;
 	call->owner = params->owner;
 	gateway_call_plan_journal(call, s);
@@ -58,8 +58,12 @@ void gateway_call_resume(struct gateway *gw, struct subscriber *s,
 	if (call->id == NULL)
 		call->id = json_incref(resent_id);
 	gateway_call_subscribe(call, s);
-	if (gateway_call_authorize(s))
-		gateway_call_replay(call, s);
+	if (gateway_call_authorize(s)) {
+		if (call->journal.task && !s->awaits_result)
+			gateway_call_send_task(call);
+		else
+			gateway_call_replay(call, s);
+	}
 	gateway_call_continue(call);
 	gateway_call_unref(call);
 }

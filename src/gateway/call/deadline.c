@@ -2,6 +2,7 @@
 
 #include "frontend/internal.h"
 #include "gateway/call/call.h"
+#include "gateway/call/input.h"
 #include "gateway/call/journal_read.h"
 #include "gateway/call/journal_write.h"
 #include "gateway/call/route.h"
@@ -12,6 +13,7 @@ enum {
 	/* A longer interval between ticks means that this process was paused, which says nothing
 	 * about what a call is waiting for. */
 	TICK_MAX_US = 500000,
+	INPUT_FETCH_US = 2000000, /* four polling intervals */
 };
 
 /* The call is held by a drain, or declined by each node that it is sent to. In that case it is
@@ -55,6 +57,16 @@ static void wait_as_follower(struct gateway_call *call, int64_t elapsed_us)
 		wait_for_executor(call, elapsed_us);
 }
 
+/* A client should call tasks/result when its task needs input, but some only keep polling. */
+static void wait_for_fetch(struct gateway_call *call, int64_t elapsed_us)
+{
+	if (call->waits.fetch_us >= INPUT_FETCH_US || gateway_call_has_listeners(call))
+		return;
+	call->waits.fetch_us += elapsed_us;
+	if (call->waits.fetch_us >= INPUT_FETCH_US)
+		gateway_call_push_input(call);
+}
+
 static void check_call(struct gateway_call *call, void *arg)
 {
 	const int64_t elapsed_us = *(const int64_t *)arg;
@@ -71,6 +83,8 @@ static void check_call(struct gateway_call *call, void *arg)
 		wait_for_commit(call, elapsed_us);
 	else if (call->state == CALL_FOLLOWING)
 		wait_as_follower(call, elapsed_us);
+	else if (call->is_task && call->on_input != NULL && !call->client.sessionless)
+		wait_for_fetch(call, elapsed_us);
 }
 
 void gateway_call_check_deadlines(struct gateway *gw, int64_t elapsed_us)

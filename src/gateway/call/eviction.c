@@ -234,7 +234,7 @@ static bool examine_stream(const struct eviction *eviction, const struct ipc_str
 		return true;
 	if (last.type == JOURNAL_END || last.type == JOURNAL_COMPLETED) {
 		ret->awaited = last.wall_ms > now_ms - JOURNAL_RETENTION_US / 1000;
-		return !ret->awaited || first.retryable;
+		return !ret->awaited || (first.retryable && !first.task);
 	}
 	if (first.type == JOURNAL_BEGIN &&
 	    !frontend_process_is_available(eviction->gateway->frontend, first.owner))

@@ -67,18 +67,20 @@ static void on_changed(struct call *c, const char *list, const char *uri)
 	catalog_change_broadcast(gateway_call_of(c)->gateway, list, uri);
 }
 
-static void on_promote_to_task(struct call *c)
+static void on_promote_to_task(struct call *c, json_t *message)
 {
 	struct gateway_call *call = gateway_call_of(c);
 
-	if (!call->may_be_task || call->is_task)
+	if (call->is_task ? message == NULL && call->status_message == NULL : !call->may_be_task)
 		return;
 	gateway_call_ref(call);
 	call->is_task = true;
-	if (call->replication == CALL_JOURNALED)
+	json_decref(call->status_message);
+	call->status_message = json_incref(message);
+	if (call->journal.started)
 		gateway_call_journal_task(call);
 	else
-		gateway_call_start_journal(call);
+		gateway_call_start_journal(call); /* the rest is written once BEGIN has been read */
 	gateway_call_unref(call);
 }
 

@@ -12,6 +12,7 @@
 #include "gateway/call/listeners.h"
 #include "gateway/call/outcome.h"
 #include "gateway/call/subscriber.h"
+#include "gateway/call/task.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "mcp/sse.h"
@@ -282,10 +283,18 @@ static bool resolve_input(struct subscriber *s, const struct journal_entry *entr
 	return true;
 }
 
+static bool is_open_request(const struct gateway_call *call, const struct journal_entry *entry)
+{
+	return entry->type == JOURNAL_INPUT_REQUEST && !call->journal.ended &&
+	       gateway_call_find_event(call, JOURNAL_INPUT_RESPONSE, entry->input_number) == NULL;
+}
+
 /* Send an input request to a subscriber that has not received it yet. Returns false if this
  * ended s. */
 static bool send_input_request(struct subscriber *s, const struct journal_entry *t)
 {
+	if (s->awaits_result && !is_open_request(s->call, t))
+		return true;
 	if (t->event <= s->event)
 		return true;
 	s->event = t->event;
@@ -315,8 +324,45 @@ void gateway_call_send_input_request(struct gateway_call *call)
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &call->subscribers)
-		(void)send_input_request(CONTAINER_OF(pos, struct subscriber, link), entry);
+	QUEUE_EACH (pos, after, &call->subscribers) {
+		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
+
+		if (!s->awaits_result)
+			(void)send_input_request(s, entry);
+	}
+}
+
+void gateway_call_send_open_inputs(struct gateway_call *call)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &call->subscribers) {
+		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
+
+		if (s->awaits_result)
+			gateway_call_replay(call, s);
+	}
+}
+
+void gateway_call_push_input(const struct gateway_call *call)
+{
+	const struct journal_position journal = gateway_call_position(call, 0);
+	json_t *patch = json_pack("{s:o}", "params", task_relation(call->gateway, &journal));
+
+	for (struct queue *pos = call->entries.next; pos != &call->entries; pos = pos->next) {
+		const struct journal_entry *entry = CONTAINER_OF(pos, struct journal_entry, link);
+		struct buf text;
+
+		if (!is_open_request(call, entry))
+			continue;
+		buf_init(&text, SIZE_MAX);
+		payload_patch(&text, (struct bytes_view){entry->text, entry->len}, patch);
+		if (buf_status(&text) == ST_OK)
+			task_send(call, buf_view(&text));
+		buf_close(&text);
+	}
+	json_decref(patch);
 }
 
 /* --- Task status ----------------------------------------------------------------------------- */
@@ -343,20 +389,60 @@ static json_t *pending_inputs(const struct gateway_call *call)
 	return pending;
 }
 
+/* Return the task's latest status message as a new reference, or NULL. */
+static json_t *status_message(const struct gateway_call *call)
+{
+	for (struct queue *pos = call->entries.prev; pos != &call->entries; pos = pos->prev) {
+		const struct journal_entry *entry = CONTAINER_OF(pos, struct journal_entry, link);
+
+		if (entry->type == JOURNAL_TASK)
+			return entry->len == 0 ? NULL : rpc_load(entry->text, entry->len);
+	}
+	return NULL;
+}
+
+/* Release the result with status_close(). */
+static struct task_status status_of(const struct gateway_call *call)
+{
+	const uint32_t inputs = call->journal.input_requests;
+	const struct journal_entry *end = gateway_call_find_event(call, JOURNAL_END, inputs);
+	struct task_status status = {.journal = gateway_call_position(call, 0),
+	                             .started_ms = call->journal.started_ms,
+	                             .updated_ms = call->journal.updated_ms,
+	                             .ended = call->journal.ended,
+	                             .response = end == NULL ? NULL : load_members(end),
+	                             .message = status_message(call),
+	                             .input_number = inputs};
+
+	if (call->client.sessionless)
+		status.pending_inputs = pending_inputs(call);
+	for (uint32_t number = 1; !call->client.sessionless && number <= inputs; number++)
+		status.awaits_input =
+		    status.awaits_input ||
+		    gateway_call_find_event(call, JOURNAL_INPUT_RESPONSE, number) == NULL;
+	return status;
+}
+
+static void status_close(const struct task_status *status)
+{
+	json_decref(status->response);
+	json_decref(status->message);
+	json_decref(status->pending_inputs);
+}
+
+void gateway_call_notify_status(const struct gateway_call *call)
+{
+	const struct task_status status = status_of(call);
+
+	task_notify(call, "notifications/tasks/status", task_describe(call->gateway, &status));
+	status_close(&status);
+}
+
 void gateway_call_send_status(struct gateway_call *call, struct subscriber *s)
 {
-	const struct journal_entry *end =
-	    gateway_call_find_event(call, JOURNAL_END, call->journal.input_requests);
-	const struct task_status status = {.journal = gateway_call_position(call, 0),
-	                                   .started_ms = call->journal.started_ms,
-	                                   .updated_ms = call->journal.updated_ms,
-	                                   .ended = call->journal.ended,
-	                                   .response = end == NULL ? NULL : load_members(end),
-	                                   .pending_inputs = pending_inputs(call),
-	                                   .input_number = call->journal.input_requests};
+	const struct task_status status = status_of(call);
 
 	gateway_call_unsubscribe(s);
 	s->ops->send_status(s, &status);
-	json_decref(status.response);
-	json_decref(status.pending_inputs);
+	status_close(&status);
 }

@@ -29,4 +29,14 @@ void gateway_call_request_input(struct call *c, json_t *requests, call_input_cb 
 /* Send the newest cached journal entry, an input request, to the subscribers. */
 void gateway_call_send_input_request(struct gateway_call *call);
 
+/* Send the input requests that have no response yet to the subscribers with awaits_result. Call it
+ * after a batch of events, which may include a request together with its response. */
+void gateway_call_send_open_inputs(struct gateway_call *call);
+
+/* Send the open input requests of a task that this node executes to its session's stream. */
+void gateway_call_push_input(const struct gateway_call *call);
+
+/* Send notifications/tasks/status to the session of a task that this node executes. */
+void gateway_call_notify_status(const struct gateway_call *call);
+
 #endif

@@ -25,7 +25,8 @@
  *   a input_response  u32 number, JSON-RPC response; if sessionless, responses keyed by name
  *   e end             JSON-RPC response
  *   d completed       u64 owner
- *   l task, x cancel and t delivered have no payload. */
+ *   l task            the task's status message as a JSON string, or nothing
+ *   x cancel and t delivered have no payload. */
 #ifndef GATEWAY_CALL_JOURNAL_H
 #define GATEWAY_CALL_JOURNAL_H
 

@@ -86,6 +86,11 @@ static void apply_begin_event(struct gateway_call *call, const struct journal_ev
 		buf_bytes(&call->audit.begin_record, e->payload.at, e->payload.len);
 	gateway_call_authorize_waiting(call);
 	gateway_call_mark_journaled(call);
+	if (e->task)
+		gateway_call_send_task(call);
+	/* The provider may have promoted the call while this event was being written. */
+	if (owns_journal(call) && call->is_task && (!e->task || call->status_message != NULL))
+		gateway_call_journal_task(call);
 	/* A load balancer may have sent the request to two nodes. The first BEGIN wins. */
 	if (!owns_journal(call) && call->state != CALL_CLAIMING)
 		gateway_call_enter(call, CALL_FOLLOWING);
@@ -106,7 +111,7 @@ static void apply_event(struct gateway_call *call, const struct journal_event *e
 			gateway_call_enter(call, CALL_FOLLOWING);
 		break;
 	case JOURNAL_INPUT_REQUEST:
-		call->waits.input_us = 0;
+		call->waits.input_us = call->waits.fetch_us = 0;
 		gateway_call_send_input_request(call);
 		break;
 	case JOURNAL_INPUT_RESPONSE:
@@ -145,6 +150,8 @@ static void apply_events(struct gateway_call *call, const struct ipc_reply *repl
 			apply_begin_event(call, &e, reply->request_id_floor);
 		} else {
 			gateway_call_cache_event(call, &e, call->cursor.after);
+			if (call->is_task && !call->client.sessionless && owns_journal(call))
+				gateway_call_notify_status(call);
 			apply_event(call, &e, call->cursor.after);
 		}
 	}
@@ -301,17 +308,19 @@ struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_sess
 
 /* --- Task status queries --------------------------------------------------------------------- */
 
+/* An answer can start other queries, which can end any of the remaining waiters. */
 void gateway_call_answer_status_queries(struct gateway_call *call)
 {
-	struct queue *pos;
-	struct queue *after;
+	struct queue *pos = call->status_waiters.next;
 
-	QUEUE_EACH (pos, after, &call->status_waiters) {
+	while (call->journal.started && pos != &call->status_waiters) {
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
 
-		if (call->journal.started &&
-		    (call->cursor.after >= s->event || call->journal.ended))
-			gateway_call_send_status(call, s);
+		pos = pos->next;
+		if (call->cursor.after < s->event && !call->journal.ended)
+			continue;
+		gateway_call_send_status(call, s);
+		pos = call->status_waiters.next;
 	}
 }
 
@@ -496,6 +505,7 @@ void gateway_call_follow_journal(struct gateway_call *call)
 
 void gateway_call_continue(struct gateway_call *call)
 {
+	gateway_call_send_open_inputs(call);
 	if (call->journal_deleted && call->journal.ended && !call->journal.completed)
 		reconcile(call);
 	if (call->journal_deleted && call->state != CALL_DONE)

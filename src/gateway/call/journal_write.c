@@ -31,7 +31,9 @@ enum {
 	BEGIN_ATTEMPTS_MAX = 50, /* 100 ms apart, enough to outlast an election */
 	/* A call is not dispatched if its BEGIN event was in doubt for this long. */
 	BEGIN_STALL_MAX_US = 60000000,
-	SMALL_EVENT_MAX = 1024, /* bytes; every error that the gateway generates is smaller */
+	STATUS_UPDATES_MAX = 200,  /* per attempt of a task; a stream holds EVENTS_MAX events */
+	STATUS_MESSAGE_MAX = 1024, /* bytes of JSON; a longer message is omitted */
+	SMALL_EVENT_MAX = 1024,    /* bytes; every error that the gateway generates is smaller */
 };
 
 /* An in-flight append of one event to a call's journal. */
@@ -460,7 +462,18 @@ void gateway_call_journal_response(struct gateway_call *call)
 
 void gateway_call_journal_task(struct gateway_call *call)
 {
-	gateway_call_append(call, &(struct journal_event){.type = JOURNAL_TASK});
+	struct journal_event e = {.type = JOURNAL_TASK};
+	struct buf text;
+
+	if (call->status_updates++ > STATUS_UPDATES_MAX)
+		return;
+	buf_init(&text, STATUS_MESSAGE_MAX);
+	rpc_put_value(&text, call->status_message);
+	/* The last update removes the message, which would become outdated. */
+	if (buf_status(&text) == ST_OK && call->status_updates <= STATUS_UPDATES_MAX)
+		e.payload = buf_view(&text);
+	gateway_call_append(call, &e);
+	buf_close(&text);
 }
 
 /* --- Results of appends ---------------------------------------------------------------------- */

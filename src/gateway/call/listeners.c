@@ -53,10 +53,17 @@ void gateway_call_report_slow(struct gateway_call *call, uint64_t owner)
 void gateway_call_send_task(struct gateway_call *call)
 {
 	const struct journal_position journal = gateway_call_position(call, 0);
-	struct subscriber *s;
+	struct queue *pos;
+	struct queue *after;
 
-	while ((s = gateway_call_take_subscriber(&call->subscribers)) != NULL)
-		s->ops->send_task(s, &journal);
+	QUEUE_EACH (pos, after, &call->subscribers) {
+		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
+
+		if (s->awaits_result)
+			continue;
+		gateway_call_unsubscribe(s);
+		s->ops->send_task(s, call->id, &journal);
+	}
 }
 
 void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribers,

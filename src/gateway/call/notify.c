@@ -6,6 +6,7 @@
 #include "gateway/call/forwarded.h"
 #include "gateway/call/relay.h"
 #include "gateway/call/subscriber.h"
+#include "gateway/call/task.h"
 #include "gateway/core/session.h"
 
 /* Send a notification to all subscribers, except those that have already seen at least this much
@@ -132,6 +133,21 @@ static bool emit_message(struct gateway_call *call, double progress, const char 
 	return needs_journal;
 }
 
+/* The progress token of a task stays valid while its client polls. These notifications pass through
+ * the Raft log, so their rate is limited. Takes ownership of params. */
+static void notify_task_progress(struct gateway_call *call, json_t *params)
+{
+	enum { INTERVAL_US = 100000 };
+	const int64_t now_us = frontend_now_us(call->gateway->frontend);
+
+	if (now_us - call->progress_us < INTERVAL_US) {
+		json_decref(params);
+		return;
+	}
+	call->progress_us = now_us;
+	task_notify(call, "notifications/progress", params);
+}
+
 bool gateway_call_progress(struct gateway_call *call, json_t *params)
 {
 	json_t *token = progress_token(call);
@@ -144,6 +160,10 @@ bool gateway_call_progress(struct gateway_call *call, json_t *params)
 	}
 	call->progress = done;
 	(void)json_object_set(params, "progressToken", token);
+	if (call->is_task && !call->client.sessionless && !gateway_call_has_listeners(call)) {
+		notify_task_progress(call, params);
+		return false;
+	}
 	return emit_message(call, done, "notifications/progress", params);
 }
 

@@ -19,9 +19,11 @@ void gateway_call_respond(struct gateway_call *call, uint64_t event, struct byte
 	const struct journal_position outcome = gateway_call_position(call, event);
 	struct subscriber *s;
 
-	/* A read-only call needs this event only so that its journal is evicted first. */
+	/* A read-only call needs this event only so that its journal is evicted first. The
+	 * result of a task can be fetched many times. */
 	if (event != 0 && (!call->retryable || !call->client.sessionless) &&
-	    !call->journal_deleted && !queue_empty(&call->subscribers))
+	    (!call->is_task || call->cursor.after <= event) && !call->journal_deleted &&
+	    !queue_empty(&call->subscribers))
 		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_DELIVERED});
 	relay_send(call, FORWARD_RESPONSE, event, text);
 	while ((s = gateway_call_take_subscriber(&call->subscribers)) != NULL)

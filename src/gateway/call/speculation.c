@@ -38,7 +38,8 @@ struct speculation speculation_begin(struct gateway *gw, const struct session_id
 	const char *reason;
 	int code;
 
-	if (rpc_decode(root, &message, &reason) != ST_OK || message.kind != RPC_REQUEST)
+	if (rpc_decode(root, &message, &reason) != ST_OK || message.kind != RPC_REQUEST ||
+	    json_object_get(message.params, "task") != NULL)
 		return s;
 	entry = catalog_resolve(gw, root, &code, &reason);
 	if (!can_speculate(entry))

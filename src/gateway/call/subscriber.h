@@ -42,6 +42,8 @@ struct task_status {
 	int64_t updated_ms;     /* Unix time */
 	bool ended;             /* it has a response, or was canceled */
 	json_t *response;       /* JSON-RPC response, or NULL */
+	json_t *message;        /* the provider's description of the status, or NULL */
+	bool awaits_input;      /* with a session: an input request has no response */
 	json_t *pending_inputs; /* input requests without a response, by name */
 	uint32_t input_number;  /* the number that responses to them must have */
 };
@@ -71,7 +73,8 @@ struct subscriber_ops {
 	void (*require_input)(struct subscriber *s, const struct journal_position *at,
 	                      uint32_t input_number, struct bytes_view requests);
 	/* The call continues as a task, which the client must poll. */
-	void (*send_task)(struct subscriber *s, const struct journal_position *journal);
+	void (*send_task)(struct subscriber *s, const json_t *id,
+	                  const struct journal_position *journal);
 	/* Answer gateway_call_query_status(). */
 	void (*send_status)(struct subscriber *s, const struct task_status *status);
 	/* is_allowed() has returned false. is_tool is whether the call is known to be of a tool. */
@@ -86,6 +89,9 @@ struct subscriber {
 	const struct subscriber_ops *ops;
 	uint64_t principal;  /* gateway_principal_digest() of the caller */
 	bool accepts_task;   /* the client supports tasks */
+	bool starts_task;    /* the call is a task even before its provider promotes it */
+	bool awaits_result;  /* it has the task already, and waits for its input requests and
+	                        response */
 	bool can_restart;    /* it can repeat a read-only call whose response is interrupted */
 	bool second_attempt; /* it is doing so, and the owner of the first attempt has failed */
 	/* Responses that a sessionless client sent for an input request; borrowed; may be NULL. */

@@ -114,6 +114,18 @@ void catalog_change_publish(struct gateway *gw, const struct provider *upstream,
 	publish_next(gw);
 }
 
+void catalog_change_send_task_message(struct gateway *gw, const struct session_id *session,
+                                      const struct catalog_entry *tool, struct bytes_view message)
+{
+	struct affinity_key owner = {.is_principal = false};
+
+	memcpy(owner.id, session->bytes, sizeof owner.id);
+	catalog_change_publish(gw, provider_is_upstream(tool->provider) ? tool->provider : NULL,
+	                       &owner,
+	                       json_pack("{s:s%, s:s}", "task", (const char *)message.at,
+	                                 message.len, "tool", tool->name));
+}
+
 void catalog_change_broadcast(struct gateway *gw, const char *list, const char *uri)
 {
 	catalog_change_publish(gw, NULL, NULL,

@@ -16,11 +16,15 @@
 
 #include <jansson.h>
 
+#include "base/cursor.h"
+
 #include "base/status.h"
 
 struct affinity_key;
 struct catalog_changes;
+struct catalog_entry;
 struct gateway;
+struct session_id;
 struct provider;
 
 /* The receiver of the changes that concern this node's clients. */
@@ -56,5 +60,10 @@ void catalog_change_notify_local(struct gateway *gw, const json_t *change);
 /* Tell all of this node's listeners that every list has changed. If tool_set is not NULL, notify
  * only its clients. */
 void catalog_change_notify_all_lists(struct gateway *gw, const char *tool_set);
+
+/* Send a JSON-RPC message of a task of this tool to the standalone stream of a session, if the
+ * access rules still allow the tool there. Copies message. */
+void catalog_change_send_task_message(struct gateway *gw, const struct session_id *session,
+                                      const struct catalog_entry *tool, struct bytes_view message);
 
 #endif

@@ -7,6 +7,8 @@
 #include "gateway/access/rules.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/state.h"
+#include "gateway/placement/placement.h"
+#include "gateway/placement/policy.h"
 #include "gateway/transport/request.h"
 #include "upstream/catalog.h"
 
@@ -27,8 +29,27 @@ static json_t *relayed_capabilities(const json_t *declared, enum mcp_version v)
 	return capabilities;
 }
 
+/* Declare tasks in the form of the client's version. A node that runs 0.3.0 has only the extension.
+ */
+static json_t *with_tasks(const struct gateway *gw, json_t *result, enum mcp_version v)
+{
+	json_t *capabilities = json_object_get(result, "capabilities");
+
+	if (v > MCP_2025_11_25 && !json_is_object(json_object_get(capabilities, "extensions")))
+		(void)json_object_set_new(capabilities, "extensions", json_object());
+	if (v > MCP_2025_11_25)
+		(void)json_object_set_new(json_object_get(capabilities, "extensions"),
+		                          MCP_META("tasks"), json_object());
+	else if (v == MCP_2025_11_25 && placement_policy_peers_upgraded(placement_policy_of(gw)))
+		(void)json_object_set_new(capabilities, "tasks",
+		                          json_pack("{s:{}, s:{}, s:{s:{s:{}}}}", "list", "cancel",
+		                                    "requests", "tools", "call"));
+	return result;
+}
+
 /* Until the upstream's handshake is known, the gateway describes itself. */
-static json_t *describe_upstream(const struct provider *upstream, enum mcp_version v)
+static json_t *describe_upstream(const struct gateway *gw, const struct provider *upstream,
+                                 enum mcp_version v)
 {
 	const json_t *handshake =
 	    upstream == NULL ? NULL : upstream_handshake_for(upstream, v > MCP_2025_11_25);
@@ -45,7 +66,10 @@ static json_t *describe_upstream(const struct provider *upstream, enum mcp_versi
 	if (json_object_get(handshake, "instructions") != NULL)
 		(void)json_object_set(result, "instructions",
 		                      json_object_get(handshake, "instructions"));
-	return result;
+	if (json_is_object(capabilities) && json_object_get(capabilities, "tasks") == NULL &&
+	    !mcp_declares_tasks_extension(capabilities))
+		return result;
+	return with_tasks(gw, result, v);
 }
 
 /* Return whether to include the instructions of an upstream, and label the response if so. */
@@ -88,7 +112,7 @@ json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
 
 	if (endpoint != NULL)
 		return describe_upstream(
-		    upstream_set_find(gw->config.upstreams, endpoint, strlen(endpoint)), v);
+		    gw, upstream_set_find(gw->config.upstreams, endpoint, strlen(endpoint)), v);
 	buf_init(&text, SIZE_MAX);
 	if (tool_set == NULL && gw->instructions != NULL && admit_instructions(request, NULL))
 		buf_printf(&text, "%s", gw->instructions);
@@ -97,5 +121,5 @@ json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
 		                                 request, &text);
 	result = mcp_handshake_result(v, text.len == 0 ? NULL : buf_text(&text), skills);
 	buf_close(&text);
-	return result;
+	return with_tasks(gw, result, v);
 }

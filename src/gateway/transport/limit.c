@@ -60,8 +60,9 @@ static bool is_control_message(const struct mcp_request *request, const struct r
 		return true;
 	if (m->kind == RPC_NOTIFICATION)
 		return strcmp(m->method, "notifications/roots/list_changed") != 0;
-	return request->protocol == &sessionless_ops &&
-	       (json_is_string(json_object_get(m->params, "requestState"))
+	if (request->protocol != &sessionless_ops)
+		return strcmp(m->method, "tasks/cancel") == 0;
+	return (json_is_string(json_object_get(m->params, "requestState"))
 	            ? request->entry != NULL
 	            : strcmp(m->method, "tasks/cancel") == 0 ||
 	                  strcmp(m->method, "tasks/update") == 0);

@@ -224,6 +224,21 @@ static bool may_receive_unknown(const struct change_listener *listener, const js
 	               CATALOG_METHOD, NULL);
 }
 
+/* See catalog_change_send_task_message(). */
+static void send_task_message(struct change_listener *listener, const json_t *change)
+{
+	const json_t *text = json_object_get(change, "task");
+
+	if (listener->filter == NULL &&
+	    json_integer_value(json_object_get(change, "session")) ==
+	        catalog_change_recipient(listener->cursor.session.bytes) &&
+	    may_use(listener, json_string_value(json_object_get(change, "upstream")), CATALOG_TOOL,
+	            json_string_value(json_object_get(change, "tool"))))
+		response_send_event(listener->response, NULL, -1,
+		                    (struct bytes_view){(const uint8_t *)json_string_value(text),
+		                                        json_string_length(text)});
+}
+
 static void notify_client(struct change_listener *listener, const json_t *change)
 {
 	static const struct {
@@ -239,6 +254,10 @@ static void notify_client(struct change_listener *listener, const json_t *change
 	const char *method = json_string_value(json_object_get(change, "method"));
 	const char *uri = json_string_value(json_object_get(change, "uri"));
 
+	if (json_is_string(json_object_get(change, "task"))) {
+		send_task_message(listener, change);
+		return;
+	}
 	if (!is_recipient(listener, change))
 		return;
 	/* On /mcp, the client could not tell which upstream an unknown notification is from. */

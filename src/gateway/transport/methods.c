@@ -21,6 +21,7 @@
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/result.h"
+#include "gateway/transport/session_tasks.h"
 #include "gateway/transport/session_write.h"
 #include "gateway/transport/subscriber.h"
 #include "gateway/transport/tasks.h"
@@ -98,6 +99,20 @@ static void handle_task(struct mcp_request *request)
 	if (response != NULL)
 		tasks_handle_request(response, &request->message,
 		                     (enum tasks_request)request->method->variant);
+}
+
+static void handle_session_task(struct mcp_request *request)
+{
+	struct response *response;
+
+	if (request->session.version != MCP_2025_11_25 || request->sink != NULL) {
+		handle_unknown(request);
+		return;
+	}
+	response = open_response(request);
+	if (response != NULL)
+		session_tasks_handle_request(response,
+		                             (enum tasks_request)request->method->variant);
 }
 
 /* --- Notifications and responses ------------------------------------------------------------- */
@@ -229,6 +244,10 @@ static const struct mcp_method methods[] = {
 	{"tasks/get",                RPC_REQUEST,      METHOD_SESSIONLESS,   METHOD_TIMED,         handle_task,           TASKS_GET},
 	{"tasks/update",             RPC_REQUEST,      METHOD_SESSIONLESS,   METHOD_TIMED,         handle_task,           TASKS_UPDATE},
 	{"tasks/cancel",             RPC_REQUEST,      METHOD_SESSIONLESS,   METHOD_TIMED,         handle_task,           TASKS_CANCEL},
+	{"tasks/get",                RPC_REQUEST,      METHOD_SESSION_BASED, METHOD_TIMED,         handle_session_task,   TASKS_GET},
+	{"tasks/result",             RPC_REQUEST,      METHOD_SESSION_BASED, 0,                    handle_session_task,   TASKS_RESULT},
+	{"tasks/list",               RPC_REQUEST,      METHOD_SESSION_BASED, METHOD_TIMED,         handle_session_task,   TASKS_LIST},
+	{"tasks/cancel",             RPC_REQUEST,      METHOD_SESSION_BASED, METHOD_TIMED,         handle_session_task,   TASKS_CANCEL},
 	{"(unknown)",                RPC_REQUEST,      METHOD_ALL_VERSIONS,  CALL,                 handle_unknown,        0},
 	{"notifications/cancelled",  RPC_NOTIFICATION, METHOD_SESSION_BASED, 0,                    handle_cancellation,   0},
 	{"notifications/roots/list_changed", RPC_NOTIFICATION, METHOD_SESSION_BASED, 0,            handle_roots_changed,  0},
@@ -296,6 +315,8 @@ void method_dispatch(struct mcp_request *request)
 
 	/* A client may present a restart ID many times, and the tool may have changed. */
 	if (request->restart.active &&
+	    !(request->method->handle == handle_session_task &&
+	      request->method->variant == TASKS_RESULT) &&
 	    (request->entry == NULL ? request->unresolved_code == 0 : !request->entry->read_only)) {
 		(void)request_reject(request, 200, RPC_INVALID_REQUEST,
 		                     "cannot restart this request, because it is not a read-only "

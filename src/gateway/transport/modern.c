@@ -278,7 +278,8 @@ static json_t *missing_capabilities(const struct catalog_entry *entry,
 		if (json_object_get(capabilities, name) == NULL)
 			(void)json_object_set(required, name, value);
 	}
-	if (entry->task_required && !tasks_supported(entry, message))
+	if (entry->task_required && !provider_is_upstream(entry->provider) &&
+	    !tasks_supported(entry, message))
 		(void)json_object_set_new(required, "extensions",
 		                          json_pack("{s:{}}", MCP_META("tasks")));
 	if (json_object_size(required) > 0)

@@ -24,6 +24,9 @@ struct mcp_request *response_detach(struct response *response)
 	json_decref(response->id);
 	json_decref(response->progress_token);
 	json_decref(response->input_responses);
+	json_decref(response->task_request_id);
+	json_decref(response->listed_tasks);
+	json_decref(response->unlisted_tasks);
 	free(response);
 	return request;
 }
@@ -128,7 +131,8 @@ static void send_error(struct response *response, unsigned http_status, const js
 	buf_init(&text, SIZE_MAX);
 	request_put_error(response->request, &text, id, rpc_code, reason, data);
 	if (response->streaming)
-		response_send_final(response, NULL, buf_view(&text));
+		response_send_final(response, response->has_restart_id ? &final_event_id : NULL,
+		                    buf_view(&text));
 	else
 		request_send_json(response_detach(response), http_status, NULL, buf_view(&text));
 	buf_close(&text);

@@ -30,8 +30,16 @@ enum {
 	CACHE_TTL_MS = 5000,
 };
 
-/* The operation of the MCP tasks extension that a request performs (transport/tasks.c). */
-enum tasks_request { TASKS_NONE, TASKS_CREATE, TASKS_GET, TASKS_UPDATE, TASKS_CANCEL };
+/* The operation on a task that a request performs (tasks.h, session_tasks.h). */
+enum tasks_request {
+	TASKS_NONE,
+	TASKS_CREATE,
+	TASKS_GET,
+	TASKS_UPDATE,
+	TASKS_CANCEL,
+	TASKS_RESULT,
+	TASKS_LIST
+};
 
 /* A pending response to an MCP client: a single JSON body or an SSE stream. It is freed when it
  * completes or the client disconnects. */
@@ -60,7 +68,12 @@ struct response {
 	json_t *progress_token;  /* owned; NULL if progress was not requested */
 	json_t *input_responses; /* sent with the request; owned; may be NULL */
 	uint32_t input_number;   /* the journaled input request that they respond to */
+
 	enum tasks_request task; /* requested task operation */
+	/* For the task methods of a session; owned, and otherwise NULL: */
+	json_t *task_request_id; /* JSON-RPC ID, which differs from that of the task's call */
+	json_t *listed_tasks;    /* TASKS_LIST: the tasks described so far */
+	json_t *unlisted_tasks;  /* TASKS_LIST: [stream, last event] of the others */
 };
 
 /* Create the response to a request. It is freed when it completes or the request ends. If out of

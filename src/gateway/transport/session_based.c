@@ -11,6 +11,7 @@
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "gateway/transport/session_tasks.h"
 #include "gateway/transport/subscriber.h"
 
 static bool reject_unknown_session(struct mcp_request *request)
@@ -114,6 +115,7 @@ static bool prepare_call(struct mcp_request *request, struct response *response,
 	const bool has_key = json_object_get(request->root, MCP_IDEMPOTENCY_KEY) != NULL;
 	struct sse_event_id position = {.progress = -1};
 
+	response->task = session_tasks_requested(request) ? TASKS_CREATE : TASKS_NONE;
 	journal_evict(request->gateway, &request->session, response->principal, request->stored);
 	if (speculation_confirm(&request->speculation, response_subscriber(response),
 	                        &request->session, request->stored))

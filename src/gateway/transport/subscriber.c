@@ -14,8 +14,10 @@
 #include "gateway/transport/response.h"
 #include "gateway/transport/restart.h"
 #include "gateway/transport/result.h"
+#include "gateway/transport/session_tasks.h"
 #include "gateway/transport/tasks.h"
 #include "provider/context.h"
+#include "upstream/catalog.h"
 
 #define RESUME_DENIED_MESSAGE                                                                    \
 	"Access denied: the access rules no longer allow this call, so its result is withheld. " \
@@ -33,11 +35,12 @@ static struct sse_event_id event_id_of(const struct subscriber *s)
 
 /* --- Messages -------------------------------------------------------------------------------- */
 
-/* The responses to a batch share one stream, which no position in a single journal describes. */
+/* The responses to a batch share one stream, which no position in a single journal describes.
+ * A resumed response would have the ID of the call, so tasks/result is restarted instead. */
 static bool is_resumable(const struct response *response)
 {
 	return mcp_supports_resumption(response->version) && response->subscriber.stream != 0 &&
-	       response->request->sink == NULL;
+	       response->request->sink == NULL && response->task != TASKS_RESULT;
 }
 
 /* The response becomes an SSE stream. The event has an ID if the client can resume from it. */
@@ -92,6 +95,8 @@ static void on_journaled(struct subscriber *s)
 {
 	struct response *response = response_of(s);
 
+	if (response->task == TASKS_RESULT)
+		return;
 	response->has_restart_id = false;
 	if (mcp_supports_priming(response->version) || response->streaming)
 		prime(response);
@@ -126,12 +131,28 @@ static void send_progress_with_token(struct response *response, struct bytes_vie
 	json_decref(message);
 }
 
+static void send_task_message(struct response *response, struct bytes_view message, bool is_final)
+{
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	session_tasks_put_message(&text, response, message);
+	if (is_final)
+		response_send_final(response, response->has_restart_id ? &final_event_id : NULL,
+		                    buf_view(&text));
+	else
+		send_event(response, buf_view(&text));
+	buf_close(&text);
+}
+
 static void send_message(struct subscriber *s, struct bytes_view message, bool is_progress)
 {
 	struct response *response = response_of(s);
 
 	if (is_progress && response->id != NULL)
 		send_progress_with_token(response, message);
+	else if (response->task == TASKS_RESULT)
+		send_task_message(response, message, false);
 	else
 		send_event(response, message);
 }
@@ -166,10 +187,12 @@ static void respond(struct subscriber *s, const json_t *id, const struct journal
 	const struct sse_event_id position = {outcome->stream, outcome->event, -1};
 	struct response *response = response_of(s);
 
-	if (respond_limited(response, id, text))
+	if (response->task != TASKS_RESULT && respond_limited(response, id, text))
 		return;
 	if (response->id != NULL)
 		modern_send_response(response, text);
+	else if (response->task == TASKS_RESULT)
+		send_task_message(response, text, true);
 	else if (outcome->event != 0 && mcp_supports_resumption(response->version))
 		response_send_final(response, &position, text);
 	else
@@ -184,14 +207,21 @@ static void require_input(struct subscriber *s, const struct journal_position *a
 	                           input_number, requests);
 }
 
-static void send_task(struct subscriber *s, const struct journal_position *journal)
+static void send_task(struct subscriber *s, const json_t *id,
+                      const struct journal_position *journal)
 {
-	tasks_send_created(response_of(s), journal);
+	if (response_of(s)->id != NULL)
+		tasks_send_created(response_of(s), journal);
+	else
+		session_tasks_send_created(response_of(s), id, journal);
 }
 
 static void send_status(struct subscriber *s, const struct task_status *status)
 {
-	tasks_send_status(response_of(s), status);
+	if (response_of(s)->id != NULL)
+		tasks_send_status(response_of(s), status);
+	else
+		session_tasks_send_status(response_of(s), status);
 }
 
 /* The delay is random, so that the clients of a node do not all reconnect at once. */
@@ -204,6 +234,23 @@ static void send_reconnection_delay(struct response *response)
 	    (int)(random % (uint64_t)(UNAVAILABLE_RETRY_MAX_MS - UNAVAILABLE_RETRY_MIN_MS));
 
 	response_send_event(response, &position, retry_ms, (struct bytes_view){NULL, 0});
+}
+
+/* End a task method of a session. Unless the task is gone, tasks/result is repeated elsewhere. */
+static void abort_task_request(struct response *response, enum abort_reason reason,
+                               const char *message)
+{
+	const bool is_gone = reason == ABORT_TASK_GONE || reason == ABORT_SESSION_GONE;
+
+	if (response->has_restart_id && !is_gone && reason != ABORT_CANCELED) {
+		response_close(response);
+		return;
+	}
+	if (is_gone)
+		session_tasks_send_status(response, NULL);
+	else
+		response_send_error(response, reason == ABORT_CANCELED ? 200 : 503,
+		                    response->task_request_id, RPC_REJECTED, message);
 }
 
 static void abort_response(struct subscriber *s, const json_t *id, enum abort_reason reason,
@@ -224,6 +271,10 @@ static void abort_response(struct subscriber *s, const json_t *id, enum abort_re
 	};
 	struct response *response = response_of(s);
 
+	if (response->task_request_id != NULL) {
+		abort_task_request(response, reason, message);
+		return;
+	}
 	if (response->has_restart_id && reason == ABORT_CANCELED)
 		response_send_event(response, &final_event_id, -1, (struct bytes_view){NULL, 0});
 	else if (response->streaming && !response->has_restart_id &&
@@ -277,7 +328,12 @@ static void deny(struct subscriber *s, const json_t *id, bool is_tool)
 	struct response *response = response_of(s);
 	struct buf text;
 
-	response->request->denial = DENIAL_FORBIDDEN;
+	if (response->task != TASKS_LIST)
+		response->request->denial = DENIAL_FORBIDDEN;
+	if (response->task_request_id != NULL) {
+		session_tasks_send_status(response, NULL);
+		return;
+	}
 	if (response->id != NULL) {
 		response_send_error(response, 200, response->id, RPC_INVALID_PARAMS,
 		                    response->task != TASKS_NONE ? "task not found"
@@ -322,15 +378,16 @@ struct subscriber *response_subscriber(struct response *response)
 	                                          .abort = abort_response};
 
 	response->request->has_call = true;
-	response->subscriber =
-	    (struct subscriber){.ops = &ops,
-	                        .principal = response->principal,
-	                        .accepts_task = response->task == TASKS_CREATE,
-	                        .can_restart = can_restart(response->request),
-	                        .second_attempt = has_lost_owner(response->request),
-	                        .input_responses = response->input_responses,
-	                        .input_number = response->input_number,
-	                        .progress = -1};
+	response->subscriber = (struct subscriber){
+	    .ops = &ops,
+	    .principal = response->principal,
+	    .accepts_task = response->task == TASKS_CREATE,
+	    .awaits_result = response->task == TASKS_RESULT,
+	    .can_restart = response->task != TASKS_RESULT && can_restart(response->request),
+	    .second_attempt = has_lost_owner(response->request),
+	    .input_responses = response->input_responses,
+	    .input_number = response->input_number,
+	    .progress = -1};
 	response->upgrade_timer.on_expire = on_upgrade_timer;
 	if (!mcp_supports_priming(response->version) &&
 	    (response->task == TASKS_NONE || response->task == TASKS_CREATE))
@@ -350,7 +407,13 @@ static struct subscriber *subscriber_at(struct response *response, const struct 
 
 void response_start_call(struct response *response, const struct call_params *params)
 {
-	if (gateway_call_start(response->gateway, response_subscriber(response), params))
+	struct subscriber *s = response_subscriber(response);
+
+	/* With a session, the client has asked for a task. */
+	s->starts_task = s->accepts_task &&
+	                 (response->id == NULL || !(params->entry->task_deferred ||
+	                                            provider_is_upstream(params->entry->provider)));
+	if (gateway_call_start(response->gateway, s, params))
 		return;
 	response->request->has_call = false;
 	response_send_error(response, 503, json_object_get(params->request, "id"), RPC_REJECTED,
@@ -365,6 +428,17 @@ void response_resume_call(struct response *response, const struct mcp_session *s
 	if (mcp_supports_priming(response->version))
 		prime(response);
 	gateway_call_resume(response->gateway, s, session, resent_id);
+}
+
+void response_await_task(struct response *response, uint32_t stream)
+{
+	const struct mcp_session session = response->request->session;
+	struct subscriber *s = subscriber_at(response, &(struct sse_event_id){stream, 0, -1});
+
+	if (response->request->body_len <= RESTART_BODY_MAX)
+		on_slow(s, response->request->root, response->gateway->process);
+	response_start_sse(response);
+	gateway_call_resume(response->gateway, s, &session, NULL);
 }
 
 void response_query_task(struct response *response, const struct mcp_session *session,

@@ -3,6 +3,7 @@
 #define GATEWAY_TRANSPORT_SUBSCRIBER_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include <jansson.h>
 
@@ -29,6 +30,10 @@ void response_resume_call(struct response *response, const struct mcp_session *s
  * there. */
 void response_query_task(struct response *response, const struct mcp_session *session,
                          const struct sse_event_id *at);
+
+/* Deliver the open input requests and the response of the task whose journal is in this stream of
+ * the request's session. */
+void response_await_task(struct response *response, uint32_t stream);
 
 /* Append the response to JSON-RPC request id which says that the access rules withhold its result.
  * It quotes the ID of the request that the response answers. */

@@ -5,43 +5,31 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "gateway/call/journal.h"
 #include "gateway/call/subscriber.h"
+#include "gateway/call/task.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/modern.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/result.h"
 #include "gateway/transport/session_write.h"
-
-enum { POLL_INTERVAL_MS = 500 }; /* minimum polling interval advertised to clients */
+#include "upstream/catalog.h"
 
 static bool client_supports_tasks(const struct rpc_message *message)
 {
 	const json_t *meta = json_object_get(message->params, "_meta");
-	const json_t *capabilities = json_object_get(meta, MCP_META("clientCapabilities"));
 
-	return json_object_get(json_object_get(capabilities, "extensions"), MCP_META("tasks")) !=
-	       NULL;
+	return mcp_declares_tasks_extension(json_object_get(meta, MCP_META("clientCapabilities")));
 }
 
+/* An upstream decides for each call whether it is a task. */
 bool tasks_supported(const struct catalog_entry *entry, const struct rpc_message *message)
 {
-	return entry->task_supported && client_supports_tasks(message);
-}
-
-/* Format Unix time in milliseconds as an RFC 3339 timestamp in UTC. */
-static json_t *timestamp_to_json(int64_t wall_ms)
-{
-	const time_t seconds = (time_t)(wall_ms / 1000);
-	char text[40];
-	struct tm tm;
-
-	(void)gmtime_r(&seconds, &tm);
-	(void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm);
-	return json_sprintf("%s.%03dZ", text, (int)(wall_ms % 1000));
+	return (entry->task_supported ||
+	        (entry->kind == CATALOG_TOOL && provider_is_upstream(entry->provider))) &&
+	       client_supports_tasks(message);
 }
 
 static json_t *task_to_json(const struct response *response, const struct journal_position *journal,
@@ -53,9 +41,9 @@ static json_t *task_to_json(const struct response *response, const struct journa
 	memcpy(token.session, journal->session.bytes, sizeof token.session);
 	resume_token_format(&token, response->principal, response->gateway->digest_key, id);
 	return json_pack("{s:s, s:s, s:o, s:o, s:i, s:i}", "taskId", id, "status", status,
-	                 "createdAt", timestamp_to_json(created_ms), "lastUpdatedAt",
-	                 timestamp_to_json(updated_ms), "ttlMs", INTERNAL_SESSION_TTL_MS,
-	                 "pollIntervalMs", POLL_INTERVAL_MS);
+	                 "createdAt", task_timestamp(created_ms), "lastUpdatedAt",
+	                 task_timestamp(updated_ms), "ttlMs", INTERNAL_SESSION_TTL_MS,
+	                 "pollIntervalMs", TASK_POLL_INTERVAL_MS);
 }
 
 void tasks_send_created(struct response *response, const struct journal_position *journal)
@@ -83,8 +71,12 @@ static void handle_task_get(struct response *response, const struct task_status 
 		name = "input_required";
 	task =
 	    task_to_json(response, &status->journal, name, status->started_ms, status->updated_ms);
+	if (!status->ended && status->message != NULL)
+		(void)json_object_set(task, "statusMessage", status->message);
 	if (result != NULL)
-		(void)json_object_set(task, "result", result);
+		(void)json_object_set_new(
+		    task, "result",
+		    payload_patched(result, json_pack("{s:s}", "resultType", "complete")));
 	else if (status->response != NULL)
 		(void)json_object_set(task, "error", json_object_get(status->response, "error"));
 	else if (!status->ended && json_object_size(status->pending_inputs) > 0)

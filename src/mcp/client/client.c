@@ -183,6 +183,7 @@ void client_free_request(struct mcp_client *c, struct request *r)
 		*q = (struct client_input_request){0};
 	}
 	queue_remove(&r->link);
+	client_task_close(c, r);
 	free(r->method);
 	free(r->rejection);
 	free(r->headers);
@@ -203,6 +204,7 @@ static void send_first_attempt(struct mcp_client *c, struct request *r)
 		client_modern_add_meta(c, r->params);
 	if (r->modern && r->input_responses != NULL)
 		(void)json_object_set(r->params, "inputResponses", r->input_responses);
+	client_task_prepare(r);
 	client_write_request(c, r, r->params);
 	if (r->modern)
 		return; /* keep params, as the request may be resent with input responses */
@@ -210,8 +212,8 @@ static void send_first_attempt(struct mcp_client *c, struct request *r)
 	r->params = NULL;
 }
 
-static uint64_t start_request(struct mcp_client *c, enum request_kind kind,
-                              const struct mcp_client_call *call)
+uint64_t client_start_call(struct mcp_client *c, enum request_kind kind,
+                           const struct mcp_client_call *call)
 {
 	struct request *r = calloc(1, sizeof *r);
 
@@ -227,6 +229,8 @@ static uint64_t start_request(struct mcp_client *c, enum request_kind kind,
 	r->headers = call->headers == NULL ? NULL : strdup(call->headers);
 	r->read_only = call->read_only;
 	r->session_based = call->session_based;
+	r->task.options = json_incref(call->task_options);
+	r->task.accepted = call->accepts_task;
 	r->generation = call->generation;
 	r->input_responses = json_incref(call->input_responses);
 	if (call->capabilities != NULL)
@@ -251,7 +255,7 @@ uint64_t client_start_request(struct mcp_client *c, enum request_kind kind, cons
 	    .deadline_ms = deadline_ms,
 	    .generation = kind == REQUEST_LISTEN ? MCP_GENERATION_MODERN : MCP_GENERATION_SESSION};
 
-	return start_request(c, kind, &call);
+	return client_start_call(c, kind, &call);
 }
 
 void client_notify(struct mcp_client *c, const char *method, json_t *params)
@@ -322,7 +326,7 @@ uint64_t mcp_client_call(struct mcp_client *c, const struct mcp_client_call *cal
 	}
 	/* Use the handle that the request is about to be assigned as its progress token. */
 	(void)json_object_set_new(meta, "progressToken", json_integer((json_int_t)c->last_id + 1));
-	return start_request(c, REQUEST_CALL, call);
+	return client_start_call(c, REQUEST_CALL, call);
 }
 
 uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *params,
@@ -336,7 +340,7 @@ uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *pa
 
 static void cancel_request(struct mcp_client *c, struct request *r)
 {
-	if (c->state == CLIENT_READY)
+	if (c->state == CLIENT_READY && client_task_is_in_flight(r))
 		client_notify(c, "notifications/cancelled",
 		              json_pack("{s:I}", "requestId", (json_int_t)r->id));
 	client_free_request(c, r);
@@ -346,7 +350,7 @@ void mcp_client_cancel(struct mcp_client *c, uint64_t request)
 {
 	struct request *r = client_find_request(c, request);
 
-	if (r != NULL)
+	if (r != NULL && !client_task_defer_cancellation(c, r))
 		cancel_request(c, r);
 }
 
@@ -480,20 +484,21 @@ static json_t *adapt_modern_result(const struct request *r, const json_t *result
 	return payload_patched(result, patch);
 }
 
-/* Complete a call of the client's user. Its result stays opaque. */
-static void complete_call(struct mcp_client *c, struct request *r, json_t *result, json_t *error)
+/* The result stays opaque. */
+void client_finish_call(struct mcp_client *c, struct request *r, json_t *result, json_t *error)
 {
+	json_t *own =
+	    r->task.id == NULL ? json_incref(result) : client_task_unwrap(c, result, NULL);
 	struct mcp_client_event *event;
 
-	if (r->modern && client_modern_handle_input_required(c, r, result))
-		return;
 	if (result == NULL)
 		event = client_emit_event(c, CLIENT_EV_ERROR, normalize_error(error));
 	else
-		event = client_emit_event(c, CLIENT_EV_RESULT,
-		                          r->modern ? adapt_modern_result(r, result)
-		                                    : json_incref(result));
+		event =
+		    client_emit_event(c, CLIENT_EV_RESULT,
+		                      r->modern ? adapt_modern_result(r, own) : json_incref(own));
 	event->request = r->handle;
+	json_decref(own);
 	client_free_request(c, r);
 }
 
@@ -554,8 +559,10 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 		client_reject_response(c, now_ms, r->id, "result must be an object");
 		return;
 	}
-	if (r->kind == REQUEST_CALL) {
-		complete_call(c, r, m->result, m->error);
+	if (r->kind == REQUEST_CALL || r->kind == REQUEST_TASK) {
+		if (!client_task_handle_response(c, now_ms, r, m) &&
+		    !(r->modern && client_modern_handle_input_required(c, r, m->result)))
+			client_finish_call(c, r, m->result, m->error);
 		return;
 	}
 	result = payload_expand(m->result, PAYLOAD_DEPTH_MAX);
@@ -574,7 +581,7 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 	struct request *r = client_find_request_by_id(c, id);
 	struct mcp_client_event *e;
 
-	if (r == NULL || c->state == CLIENT_FAILED)
+	if (r == NULL || c->state == CLIENT_FAILED || client_task_handle_loss(c, r))
 		return;
 	if (r->kind == REQUEST_HANDSHAKE) {
 		client_fail(c, "", reason);
@@ -590,7 +597,7 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 	} else {
 		e = client_emit_event(c, CLIENT_EV_REQUEST_LOST, NULL);
 		e->request = r->handle;
-		e->not_executed = not_executed;
+		e->not_executed = not_executed && r->task.id == NULL;
 		(void)snprintf(e->reason, sizeof e->reason, "%s", reason);
 		client_free_request(c, r);
 	}
@@ -760,7 +767,8 @@ static void handle_notification(struct mcp_client *c, int64_t now_ms, const stru
 		(void)client_emit_event(c, CLIENT_EV_LOG, json_incref(m->params));
 	else if (strcmp(m->method, "notifications/resources/updated") == 0 && uri != NULL)
 		(void)client_emit_event(c, CLIENT_EV_RESOURCE_UPDATED, json_string(uri));
-	else if (!mcp_lists_on_notification(c->lists, m->method, now_ms) && !modern_list)
+	else if (!client_task_handle_notification(c, m) &&
+	         !mcp_lists_on_notification(c->lists, m->method, now_ms) && !modern_list)
 		(void)client_emit_event(
 		    c, CLIENT_EV_NOTIFICATION,
 		    json_pack("{s:s, s:O*}", "method", m->method, "params", m->params));
@@ -770,6 +778,7 @@ static void handle_notification(struct mcp_client *c, int64_t now_ms, const stru
 static bool handle_message(struct mcp_client *c, int64_t now_ms, json_t *value,
                            const char **ret_error)
 {
+	const uint64_t origin = c->origin;
 	struct rpc_message m;
 
 	if (rpc_decode(value, &m, ret_error) != ST_OK)
@@ -777,12 +786,15 @@ static bool handle_message(struct mcp_client *c, int64_t now_ms, json_t *value,
 	c->invalid_lines = 0;
 	c->in_multiline = false;
 	c->ping_pending = false;
+	m.params = client_task_unwrap(c, m.params, &c->origin);
 	if (m.kind == RPC_RESPONSE)
 		handle_response(c, now_ms, &m);
 	else if (m.kind == RPC_REQUEST)
 		handle_request(c, &m);
 	else
 		handle_notification(c, now_ms, &m);
+	json_decref(m.params);
+	c->origin = origin;
 	return true;
 }
 
@@ -854,6 +866,8 @@ static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct
 		complete_request(c, now_ms, r, NULL, NULL);
 	} else if (r->kind == REQUEST_PROBE_PING) {
 		client_free_request(c, r);
+	} else if (r->kind == REQUEST_TASK) {
+		cancel_request(c, r);
 	} else if (r->kind == REQUEST_PING) {
 		client_free_request(c, r);
 		if (c->ping_pending)
@@ -886,6 +900,7 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 		cancel_request(c, r);
 		send_ping(c, now_ms);
 	}
+	client_task_tick(c, now_ms);
 	client_fetch_lists(c, now_ms);
 	if (client_modern_applies(c, MCP_GENERATION_MODERN))
 		client_modern_tick(c, now_ms);
@@ -906,7 +921,7 @@ json_t *mcp_client_capabilities(const struct mcp_client_config *config, const js
 	    json_is_object(declared) ? json_deep_copy(declared) : capabilities_default(scope);
 	if (!config->roots)
 		(void)json_object_del(capabilities, "roots");
-	/* Tasks are not relayed. */
+	/* The server cannot ask for tasks of its own, and each call declares the extension. */
 	(void)json_object_del(capabilities, "tasks");
 	(void)json_object_del(json_object_get(capabilities, "extensions"), MCP_META("tasks"));
 	return capabilities;
@@ -969,6 +984,7 @@ void mcp_client_free(struct mcp_client *c)
 
 	if (c == NULL)
 		return;
+	c->state = CLIENT_FAILED; /* nothing more is sent */
 	while ((front = queue_front(&c->requests)) != NULL)
 		client_free_request(c, CONTAINER_OF(front, struct request, link));
 	while ((front = queue_front(&c->events)) != NULL) {
@@ -1003,7 +1019,7 @@ static void request_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *
 	                                     .deadline_ms = now_ms + c->config.timeout_ms,
 	                                     .generation = list->modern ? MCP_GENERATION_MODERN
 	                                                                : MCP_GENERATION_SESSION};
-	const uint64_t handle = start_request(c, REQUEST_LIST, &call);
+	const uint64_t handle = client_start_call(c, REQUEST_LIST, &call);
 
 	if (handle == 0)
 		client_fail(c, "", status_text(ST_NOMEM));

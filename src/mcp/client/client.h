@@ -52,9 +52,10 @@ enum mcp_client_event_type {
 	CLIENT_EV_RESULT, /* request succeeded; value is its result, an opaque object */
 	/* request failed; value is the JSON-RPC error, or NULL on timeout */
 	CLIENT_EV_ERROR,
-	CLIENT_EV_REQUEST_LOST,     /* request will get no response; see reason and not_executed */
-	CLIENT_EV_PROGRESS,         /* value is the params of a progress notification for request */
-	CLIENT_EV_LOG,              /* value is the params of a log notification */
+	CLIENT_EV_REQUEST_LOST, /* request will get no response; see reason and not_executed */
+	CLIENT_EV_PROGRESS,     /* value is the params of a progress notification for request */
+	CLIENT_EV_TASK, /* request runs as a task; value is its new status message, or NULL */
+	CLIENT_EV_LOG,  /* value is the params of a log notification */
 	CLIENT_EV_INPUT_REQUEST,    /* request is its handle; value has "method" and "params" */
 	CLIENT_EV_RESOURCE_UPDATED, /* value is the URI of the resource */
 	CLIENT_EV_NOTIFICATION,     /* any other notification; value has "method" and "params" */
@@ -170,6 +171,10 @@ struct mcp_client_call {
 	const char *headers;  /* see struct mcp_outgoing; copied */
 	/* Those of the call's downstream client, or NULL for the configured ones; copied. */
 	const json_t *capabilities;
+	/* If the server runs the call as a task, the client polls that, and each poll that is
+	 * answered restarts the timeout. A call that ends early cancels its task. */
+	json_t *task_options; /* MCP 2025-11-25: the `task` parameter, or NULL; borrowed */
+	bool accepts_task;    /* MCP 2026-07-28: declare the tasks extension */
 };
 
 /* Queue a request to the server and return its handle, or 0 if out of memory. Steals the reference

@@ -6,6 +6,7 @@
 #include "base/queue.h"
 #include "mcp/client/client.h"
 #include "mcp/client/lists.h"
+#include "mcp/client/tasks.h"
 #include "mcp/outline.h"
 
 enum client_state { CLIENT_INITIALIZING, CLIENT_READY, CLIENT_FAILED };
@@ -17,6 +18,7 @@ enum request_kind {
 	REQUEST_PROBE,      /* checks whether the server also supports MCP 2026-07-28 */
 	REQUEST_PROBE_PING, /* shows that the probe has not hung the server */
 	REQUEST_PING,       /* liveness check; any message from the server satisfies it */
+	REQUEST_TASK,       /* polls, updates or cancels the task of a call (tasks.h) */
 };
 
 /* A pending JSON-RPC request to an MCP server. */
@@ -48,6 +50,8 @@ struct request {
 	json_t *state;           /* requestState to echo back, or NULL; owned */
 	unsigned pending_inputs; /* input requests still awaiting a response */
 	unsigned input_rounds;
+
+	struct client_task task;
 };
 
 /* A pending server-to-client request: elicitation, sampling or roots. */
@@ -81,6 +85,7 @@ struct mcp_client {
 	uint64_t last_id;
 	/* handle of the request that caused the current line, or 0 if unknown */
 	uint64_t origin;
+	int64_t tick_ms; /* time of the last tick */
 	struct queue requests;
 	struct client_input_request input_requests[MCP_CLIENT_INPUT_REQUESTS_MAX];
 	unsigned invalid_lines;        /* consecutive lines that were not valid JSON-RPC */
@@ -140,6 +145,11 @@ uint64_t client_read_own_id(const json_t *id);
  * the request's handle, or 0 if allocation fails. */
 uint64_t client_start_request(struct mcp_client *c, enum request_kind kind, const char *method,
                               json_t *params, int64_t deadline_ms);
+/* Like client_start_request(), with all the fields of `call`. */
+uint64_t client_start_call(struct mcp_client *c, enum request_kind kind,
+                           const struct mcp_client_call *call);
+/* Emit the borrowed result of call `r` or, if that is NULL, its error. Frees `r`. */
+void client_finish_call(struct mcp_client *c, struct request *r, json_t *result, json_t *error);
 /* Send a notification to the server. `method` must be static. Takes ownership of `params`, which
  * may be NULL. */
 void client_notify(struct mcp_client *c, const char *method, json_t *params);
@@ -179,6 +189,9 @@ bool client_modern_handle_input_required(struct mcp_client *c, struct request *r
                                          const json_t *result);
 /* Fail the call `r` with an internal error that has this reason, and free it. */
 void client_modern_fail_request(struct mcp_client *c, struct request *r, const char *reason);
+/* Emit one input request of `r`. If it cannot be forwarded, fail and free `r` and return false. */
+bool client_modern_request_input(struct mcp_client *c, struct request *r, const char *name,
+                                 json_t *input);
 /* Record the response to input request `q` and release its slot. The original request is resent
  * once all its inputs have arrived. A NULL `result` means that no client can respond, and fails
  * that request. */

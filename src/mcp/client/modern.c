@@ -193,6 +193,23 @@ static bool add_input_request(struct mcp_client *c, struct request *r, const cha
 	return true;
 }
 
+bool client_modern_request_input(struct mcp_client *c, struct request *r, const char *name,
+                                 json_t *input)
+{
+	const char *method = json_string_value(json_object_get(input, "method"));
+
+	if (!c->config.roots && method != NULL && strcmp(method, "roots/list") == 0)
+		client_modern_fail_request(
+		    c, r, "the upstream requested the client's roots, but \"forwardRoots\" is off");
+	else if (!add_input_request(c, r, name, input))
+		client_modern_fail_request(
+		    c, r,
+		    "the upstream sent an input request that cannot be forwarded to a client");
+	else
+		return true;
+	return false;
+}
+
 /* `inputs` is the decoded inputRequests of an input_required result. */
 static void request_inputs(struct mcp_client *c, struct request *r, const json_t *result,
                            json_t *inputs)
@@ -210,23 +227,8 @@ static void request_inputs(struct mcp_client *c, struct request *r, const json_t
 		return;
 	}
 	json_object_foreach (inputs, name, input) {
-		const char *method = json_string_value(json_object_get(input, "method"));
-		const bool denied =
-		    !c->config.roots && method != NULL && strcmp(method, "roots/list") == 0;
-
-		if (!denied && add_input_request(c, r, name, input))
-			continue;
-		if (denied)
-			client_modern_fail_request(
-			    c, r,
-			    "the upstream requested the client's roots, but \"forwardRoots\" is "
-			    "off");
-		else
-			client_modern_fail_request(
-			    c, r,
-			    "the upstream sent an input request that cannot be forwarded "
-			    "to a client");
-		return;
+		if (!client_modern_request_input(c, r, name, input))
+			return;
 	}
 	if (r->pending_inputs == 0)
 		resend_with_inputs(c, r);
@@ -281,6 +283,8 @@ void client_modern_provide_input(struct mcp_client *c, struct client_input_reque
 	if (result == NULL || name == NULL) {
 		client_modern_fail_request(
 		    c, r, "the upstream requested input, but no client is available to respond");
+	} else if (r->task.id != NULL) {
+		client_task_provide_input(r, name, result);
 	} else {
 		(void)json_object_set(r->input_responses, name, result);
 		if (--r->pending_inputs == 0)

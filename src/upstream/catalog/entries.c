@@ -1,7 +1,6 @@
 #include "upstream/catalog/entries.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "base/patterns.h"
 #include "mcp/definition.h"
@@ -29,9 +28,6 @@ static const char *adapt_definition(const struct upstream *up, enum catalog_kind
 
 	if (kind == CATALOG_SKILL) /* clients verify it, so it cannot be repaired */
 		return NULL;
-	/* "execution" belongs to the experimental tasks of MCP 2025-11-25, which are not
-	 * supported. */
-	(void)json_object_del(definition, "execution");
 	defect = definition_repair(definition);
 	if (json_object_get(definition, "name") == NULL) {
 		(void)json_object_set(definition, "name", key);
@@ -46,15 +42,6 @@ static const char *adapt_definition(const struct upstream *up, enum catalog_kind
 	return defect != NULL ? defect : schema_defect;
 }
 
-/* Return whether a tool requires the unsupported experimental tasks of MCP 2025-11-25. */
-static bool requires_tasks(const json_t *item)
-{
-	const char *support =
-	    json_string_value(json_object_get(json_object_get(item, "execution"), "taskSupport"));
-
-	return support != NULL && strcmp(support, "required") == 0;
-}
-
 void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
                         json_t *item, unsigned *warnings)
 {
@@ -63,8 +50,7 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 	                                  .provider = &up->provider,
 	                                  .target = json_object_get(item, catalog_name_key(kind))};
 	const char *name = json_string_value(spec.target);
-	char reason[SCHEMA_REASON_MAX] =
-	    "it requires MCP 2025-11-25 tasks, which are not supported";
+	char reason[SCHEMA_REASON_MAX] = "";
 	const char *defect = NULL;
 	enum status st = ST_INVALID;
 
@@ -74,7 +60,7 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		(void)snprintf(reason, sizeof reason, "it has no %s", catalog_name_key(kind));
 	} else if (kind == CATALOG_SKILL && skill_check_entry(item) != NULL) {
 		(void)snprintf(reason, sizeof reason, "%s", skill_check_entry(item));
-	} else if (!requires_tasks(item)) {
+	} else {
 		spec.definition = json_deep_copy(item);
 		defect =
 		    spec.definition == NULL ? NULL : adapt_definition(up, kind, spec.definition);

@@ -10,6 +10,7 @@
 #include "mcp/catalog.h"
 #include "mcp/client/client.h"
 #include "mcp/params.h"
+#include "mcp/protocol.h"
 #include "provider/result.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/links.h"
@@ -226,7 +227,11 @@ void upstream_call_handle_error(struct upstream_call *pending, json_t *error)
 	char reason[128];
 
 	if (error == NULL) {
-		if (pending->made_progress)
+		if (pending->is_task)
+			(void)snprintf(reason, sizeof reason,
+			               "no status or result of its task within %" PRId64 " s",
+			               timeout_s);
+		else if (pending->made_progress)
 			(void)snprintf(reason, sizeof reason,
 			               "no response within %" PRId64
 			               " s of the last progress, or %" PRId64 " s in total",
@@ -303,6 +308,32 @@ static void write_call_headers(struct buf *b, const struct upstream *up, const s
 		buf_printf(b, "tracestate: %s\n", call->context.tracestate);
 }
 
+/* Let the upstream create a task if the client has asked for one or the tool requires it. A tool
+ * that only this instance lists has no definition in its entry. The caller releases
+ * request->task_options. */
+static void set_task_mode(struct mcp_client_call *request, const struct upstream_call *pending)
+{
+	const struct call *call = pending->call;
+	const json_t *meta = json_object_get(call->params, "_meta");
+	const json_t *own = json_object_get(
+	    json_object_get(pending->instance->lists.overrides, "tools"), call->entry->name);
+	const char *support = json_string_value(json_object_get(
+	    json_object_get(own != NULL ? own : call->entry->definition, "execution"),
+	    "taskSupport"));
+	json_t *options = json_object_get(call->params, "task");
+
+	if (call->entry->kind != CATALOG_TOOL)
+		return;
+	if (call->session == 0 || !payload_is_object(options))
+		options = NULL;
+	request->accepts_task = call->session != 0 ? options != NULL
+	                                           : mcp_declares_tasks_extension(json_object_get(
+	                                                 meta, MCP_META("clientCapabilities")));
+	if (support != NULL && (strcmp(support, "required") == 0 ||
+	                        (strcmp(support, "optional") == 0 && request->accepts_task)))
+		request->task_options = options != NULL ? json_incref(options) : json_object();
+}
+
 bool upstream_call_send(struct upstream_call *pending)
 {
 	const struct call *call = pending->call;
@@ -320,6 +351,7 @@ bool upstream_call_send(struct upstream_call *pending)
 	struct buf headers;
 
 	pending->request_id = 0;
+	pending->is_task = false;
 	pending->not_executed =
 	    !instance_is_running(pending->instance) || remote_session_holds_call(pending->instance);
 	if (pending->not_executed)
@@ -330,7 +362,9 @@ bool upstream_call_send(struct upstream_call *pending)
 		request.headers = headers.len == 0 ? NULL : buf_text(&headers);
 		request.params = build_upstream_params(up, call);
 		set_trace_meta(request.params, call);
+		set_task_mode(&request, pending);
 		pending->request_id = mcp_client_call(pending->instance->client, &request);
+		json_decref(request.task_options);
 	}
 	buf_close(&headers);
 	return pending->request_id != 0;
@@ -446,9 +480,11 @@ static void on_input_response(struct call *call, json_t *responses)
 }
 
 /* Return the client's newest call that can carry an input request, or NULL. Older calls are more
- * likely to have lost their connection. *ret_active is set if the client has any call in flight. */
+ * likely to have lost their connection, and the client of a task is not waiting. The input of a
+ * task goes only to that task, which `origin` names. *ret_active is set if the client has any call
+ * in flight. */
 static struct upstream_call *find_relay_call(struct instance *inst, uint64_t client,
-                                             bool *ret_active)
+                                             uint64_t origin, bool *ret_active)
 {
 	struct upstream_call *found = NULL;
 	struct queue *pos;
@@ -461,7 +497,10 @@ static struct upstream_call *find_relay_call(struct instance *inst, uint64_t cli
 		if (pending->client != client)
 			continue;
 		*ret_active = true;
-		if (pending->input_id == 0 && pending->result == NULL)
+		if (pending->is_task && pending->request_id == origin)
+			return pending->input_id == 0 && pending->result == NULL ? pending : NULL;
+		if (pending->input_id == 0 && pending->result == NULL &&
+		    (found == NULL || found->is_task || !pending->is_task))
 			found = pending;
 	}
 	return found;
@@ -558,7 +597,8 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 	json_t *queued = json_incref(json_array_get(inst->input_requests, index));
 	const uint64_t client = (uint64_t)json_integer_value(json_object_get(queued, "client"));
 	bool active;
-	struct upstream_call *pending = find_relay_call(inst, client, &active);
+	struct upstream_call *pending = find_relay_call(
+	    inst, client, (uint64_t)json_integer_value(json_object_get(queued, "origin")), &active);
 	const uint64_t input_id = (uint64_t)json_integer_value(json_object_get(queued, "number"));
 	json_t *request = json_object_get(queued, "asked");
 	const char *method = json_string_value(json_object_get(request, "method"));

@@ -758,9 +758,11 @@ static void queue_input_request(struct instance *inst, const struct mcp_client_e
 		log_output(inst->upstream,
 		           "rejected a request that cannot be attributed to one client: ", method,
 		           strnlen(method, LOGGED_LINE_MAX));
-	(void)json_array_append_new(
-	    inst->input_requests, json_pack("{s:I, s:I, s:O}", "number", (json_int_t)event->request,
-	                                    "client", (json_int_t)client, "asked", event->value));
+	(void)json_array_append_new(inst->input_requests,
+	                            json_pack("{s:I, s:I, s:I, s:O}", "number",
+	                                      (json_int_t)event->request, "origin",
+	                                      (json_int_t)event->origin, "client",
+	                                      (json_int_t)client, "asked", event->value));
 }
 
 /* Notifications reach a session's stream through the Raft log, so their size and rate are limited.
@@ -834,6 +836,12 @@ static void handle_call_event(struct upstream_call *pending, const struct mcp_cl
 	value = event->type == CLIENT_EV_RESULT
 	            ? secrets_redact_result(instance_secrets(pending->instance), event->value)
 	            : secrets_redact_json(instance_secrets(pending->instance), event->value);
+	if (event->type == CLIENT_EV_TASK) {
+		pending->is_task = true;
+		call_promote_to_task(pending->call, value);
+		json_decref(value);
+		return;
+	}
 	if (event->type == CLIENT_EV_RESULT &&
 	    pending->instance->upstream->config->sandbox != NULL &&
 	    mcp_result_is_error(payload_bytes(value)))
@@ -895,6 +903,7 @@ static void handle_event(struct instance *inst, const struct mcp_client_event *e
 		handle_call_event(instance_find_call(inst, event->request), event);
 		break;
 	case CLIENT_EV_PROGRESS:
+	case CLIENT_EV_TASK:
 		handle_call_event(instance_find_call(inst, event->request), event);
 		break;
 	case CLIENT_EV_REQUEST_LOST:

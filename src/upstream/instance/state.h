@@ -122,6 +122,7 @@ struct upstream_call {
 	bool input_is_roots;   /* that request is roots/list */
 	unsigned input_count;  /* input requests relayed so far */
 	bool made_progress;    /* the upstream reported progress, which extends the timeout */
+	bool is_task;          /* the upstream runs it as a task */
 	bool retried;          /* the call has already been resent once */
 	bool not_executed;     /* the upstream is known not to have started the call */
 	json_t *result;        /* held; see upstream_call_handle_result(); owned */

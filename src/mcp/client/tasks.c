@@ -1,0 +1,424 @@
+#include "mcp/client/tasks.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "mcp/client/internal.h"
+#include "mcp/protocol.h"
+
+enum {
+	POLL_DEFAULT_MS = 1000, /* if the server suggests no interval */
+	POLL_MIN_MS = 100,
+	POLL_MAX_MS = 30000,
+	ABANDONED_WAIT_MS = 5000, /* for the task of a call that has been canceled */
+};
+
+/* The JSON-RPC ID of a call that only waits for its task. No response matches it. */
+static const uint64_t no_request_id = UINT64_MAX;
+
+static bool is_text(const json_t *value)
+{
+	return json_is_string(value) && !payload_is_opaque(value);
+}
+
+static bool member_equals(const json_t *object, const char *key, const char *text)
+{
+	json_t *value = payload_member(object, key);
+	const bool equal = is_text(value) && strcmp(json_string_value(value), text) == 0;
+
+	json_decref(value);
+	return equal;
+}
+
+/* Return the call whose task has this ID, or whose latest poll has this handle; or NULL. */
+static struct request *find_call(struct mcp_client *c, const json_t *id, uint64_t poll)
+{
+	for (struct queue *pos = c->requests.next; pos != &c->requests; pos = pos->next) {
+		struct request *r = CONTAINER_OF(pos, struct request, link);
+
+		if (r->task.id != NULL &&
+		    (json_equal(r->task.id, id) || (poll != 0 && r->task.poll == poll)))
+			return r;
+	}
+	return NULL;
+}
+
+bool client_task_is_in_flight(const struct request *r)
+{
+	return r->id != no_request_id;
+}
+
+/* --- Requests -------------------------------------------------------------------------------- */
+
+void client_task_prepare(struct request *r)
+{
+	json_t *meta = json_object_get(r->params, "_meta");
+	json_t *capabilities;
+
+	if (!r->modern && r->task.options != NULL)
+		(void)json_object_set(r->params, "task", r->task.options);
+	if (!r->modern || !r->task.accepted)
+		return;
+	capabilities = json_deep_copy(json_object_get(meta, MCP_META("clientCapabilities")));
+	if (!json_is_object(json_object_get(capabilities, "extensions")))
+		(void)json_object_set_new(capabilities, "extensions", json_object());
+	(void)json_object_set_new(json_object_get(capabilities, "extensions"), MCP_META("tasks"),
+	                          json_object());
+	(void)json_object_set_new(meta, MCP_META("clientCapabilities"), capabilities);
+}
+
+/* Send a request about r's task, with the call's headers, which may identify its user. All of these
+ * requests are idempotent. Takes ownership of `responses`, which may be NULL. */
+static uint64_t send_task_request(struct mcp_client *c, const struct request *r, const char *method,
+                                  json_t *responses, int64_t deadline_ms)
+{
+	const struct mcp_client_call call = {
+	    .method = method,
+	    .params = json_pack("{s:O, s:o*}", "taskId", r->task.id, "inputResponses", responses),
+	    .deadline_ms = deadline_ms,
+	    .read_only = true,
+	    .accepts_task = true,
+	    .generation = r->modern ? MCP_GENERATION_MODERN : MCP_GENERATION_SESSION,
+	    .capabilities = r->capabilities,
+	    .headers = r->headers};
+
+	return client_start_call(c, REQUEST_TASK, &call);
+}
+
+/* In MCP 2025-11-25, the response to tasks/result is that of the call, and carries its input
+ * requests. It is requested no earlier than needed, because it blocks a serial server. */
+static void request_result(struct mcp_client *c, struct request *r)
+{
+	json_t *params = json_pack("{s:O}", "taskId", r->task.id);
+	char *method = strdup("tasks/result");
+
+	if (method != NULL) {
+		free(r->method);
+		r->method = method;
+		r->id = ++c->last_id;
+		r->read_only = true;
+		client_write_request(c, r, params);
+	}
+	json_decref(params);
+}
+
+void client_task_provide_input(struct request *r, const char *key, json_t *response)
+{
+	(void)json_object_set(r->task.responses, key, response);
+	r->task.poll_ms = 0;
+}
+
+static void poll_task(struct mcp_client *c, int64_t now_ms, struct request *r)
+{
+	const bool updates = json_object_size(r->task.responses) > 0;
+
+	r->task.poll_ms = now_ms + r->task.interval_ms;
+	r->task.poll = send_task_request(c, r, updates ? "tasks/update" : "tasks/get",
+	                                 updates ? json_copy(r->task.responses) : NULL,
+	                                 now_ms + c->config.timeout_ms / 2);
+}
+
+void client_task_tick(struct mcp_client *c, int64_t now_ms)
+{
+	for (struct queue *pos = c->requests.next; pos != &c->requests; pos = pos->next) {
+		struct request *r = CONTAINER_OF(pos, struct request, link);
+
+		if (r->task.abandoned && r->deadline_ms > now_ms + ABANDONED_WAIT_MS)
+			r->deadline_ms = now_ms + ABANDONED_WAIT_MS;
+		if (r->task.id != NULL && c->state == CLIENT_READY && now_ms >= r->task.poll_ms &&
+		    !(r->task.ended && client_task_is_in_flight(r)) &&
+		    client_find_request(c, r->task.poll) == NULL)
+			poll_task(c, now_ms, r);
+	}
+	c->tick_ms = now_ms;
+}
+
+/* --- Cancellation ---------------------------------------------------------------------------- */
+
+/* A sessionless client cannot have the task before the server has created it. */
+bool client_task_defer_cancellation(const struct mcp_client *c, struct request *r)
+{
+	if (c->state != CLIENT_READY || r->task.id != NULL || r->pending_inputs > 0 ||
+	    !(r->modern ? r->task.accepted && r->session_based : r->task.options != NULL))
+		return false;
+	r->kind = REQUEST_TASK;
+	r->task.abandoned = true;
+	return true;
+}
+
+void client_task_close(struct mcp_client *c, struct request *r)
+{
+	if (r->task.id != NULL && !r->task.ended && c->state == CLIENT_READY)
+		(void)send_task_request(c, r, "tasks/cancel", NULL,
+		                        c->tick_ms + c->config.timeout_ms);
+	json_decref(r->task.options);
+	json_decref(r->task.id);
+	json_decref(r->task.status_message);
+	json_decref(r->task.inputs);
+	json_decref(r->task.responses);
+}
+
+/* --- Status ---------------------------------------------------------------------------------- */
+
+static void fail_call(struct mcp_client *c, struct request *r, const char *reason,
+                      const json_t *task)
+{
+	json_t *detail = payload_member(task, "statusMessage");
+	json_t *message = is_text(detail)
+	                      ? json_sprintf("%s: %s", reason, json_string_value(detail))
+	                      : json_string(reason);
+	json_t *error = json_pack("{s:i, s:o}", "code", RPC_INTERNAL_ERROR, "message", message);
+
+	client_finish_call(c, r, NULL, error);
+	json_decref(error);
+	json_decref(detail);
+}
+
+/* In the extension, a final status includes the outcome. */
+static void finish_with_outcome(struct mcp_client *c, struct request *r, const json_t *task)
+{
+	const bool completed = member_equals(task, "status", "completed");
+	json_t *outcome = payload_member(task, completed ? "result" : "error");
+	json_t *error = completed ? NULL : payload_expand(outcome, 1);
+
+	if (!payload_is_object(outcome))
+		fail_call(c, r, "the upstream's task ended without a result", task);
+	else
+		client_finish_call(c, r, completed ? outcome : NULL, error);
+	json_decref(error);
+	json_decref(outcome);
+}
+
+/* Every poll repeats the input requests that are still open. Emit those that are new. */
+static void request_inputs(struct mcp_client *c, struct request *r, const json_t *task)
+{
+	json_t *opaque = payload_member(task, "inputRequests");
+	json_t *inputs = payload_expand(opaque, 2); /* the params of each request stay opaque */
+	json_t *earlier = r->task.inputs;
+	const char *key;
+	json_t *input;
+
+	r->task.inputs = json_deep_copy(inputs);
+	json_object_foreach (inputs, key, input) {
+		if (!json_equal(input, json_object_get(earlier, key)) &&
+		    !client_modern_request_input(c, r, key, input))
+			break; /* r has been freed */
+	}
+	json_decref(earlier);
+	json_decref(inputs);
+	json_decref(opaque);
+}
+
+/* Poll at least twice per timeout, because only a poll extends the deadline. */
+static void set_interval(const struct mcp_client *c, struct request *r, const json_t *task)
+{
+	json_t *suggested = payload_member(task, r->modern ? "pollIntervalMs" : "pollInterval");
+	const int64_t third_ms = c->config.timeout_ms / 3;
+	const double max_ms = third_ms < POLL_MAX_MS ? (double)third_ms : POLL_MAX_MS;
+	double ms = POLL_DEFAULT_MS;
+
+	(void)payload_number(suggested, &ms);
+	ms = ms < max_ms ? ms : max_ms;
+	r->task.interval_ms = ms > POLL_MIN_MS ? (int64_t)ms : POLL_MIN_MS;
+	json_decref(suggested);
+}
+
+static void report_status(struct mcp_client *c, struct request *r, const json_t *task, bool created)
+{
+	json_t *message = payload_member(task, "statusMessage");
+
+	if (!is_text(message)) {
+		json_decref(message);
+		message = NULL;
+	}
+	if (created ||
+	    (message != r->task.status_message && !json_equal(message, r->task.status_message)))
+		client_emit_event(c, CLIENT_EV_TASK, json_incref(message))->request = r->handle;
+	json_decref(r->task.status_message);
+	r->task.status_message = message;
+}
+
+/* Act on a description of r's task. This may free r. */
+static void handle_status(struct mcp_client *c, int64_t now_ms, struct request *r,
+                          const json_t *task, bool created)
+{
+	const bool canceled = member_equals(task, "status", "cancelled");
+	const bool needs_input = member_equals(task, "status", "input_required");
+	const bool ended = canceled || member_equals(task, "status", "completed") ||
+	                   member_equals(task, "status", "failed");
+
+	if (!ended && !needs_input && !member_equals(task, "status", "working")) {
+		fail_call(c, r, "the upstream reported an invalid task status", NULL);
+		return;
+	}
+	if (!r->task.ended)
+		r->deadline_ms = now_ms + c->config.timeout_ms;
+	r->task.ended = ended;
+	set_interval(c, r, task);
+	if (created)
+		r->task.poll_ms = ended || needs_input ? 0 : now_ms + POLL_MIN_MS;
+	if (created || !ended)
+		report_status(c, r, task, created);
+	if (canceled)
+		fail_call(c, r, "the upstream canceled the task", task);
+	else if (!r->modern && (ended || needs_input) && !client_task_is_in_flight(r))
+		request_result(c, r);
+	else if (r->modern && !created && ended)
+		finish_with_outcome(c, r, task);
+	else if (r->modern && !created)
+		request_inputs(c, r, task);
+}
+
+/* --- Responses ------------------------------------------------------------------------------- */
+
+/* Returns false if the result of r does not announce a task. */
+static bool adopt_task(struct mcp_client *c, int64_t now_ms, struct request *r, json_t *result)
+{
+	json_t *task = NULL;
+	json_t *id;
+
+	if (r->modern && r->task.accepted && member_equals(result, "resultType", "task"))
+		task = json_incref(result);
+	else if (!r->modern && r->task.options != NULL)
+		task = payload_member(result, "task");
+	id = payload_member(task, "taskId");
+	if (!is_text(id)) {
+		json_decref(id);
+		json_decref(task);
+		return false;
+	}
+	r->task.id = id;
+	r->task.responses = json_object();
+	r->id = no_request_id;
+	free(r->rejection);
+	r->rejection = NULL;
+	r->is_candidate = false;
+	if (r->task.abandoned)
+		client_free_request(c, r);
+	else
+		handle_status(c, now_ms, r, task, true);
+	json_decref(task);
+	return true;
+}
+
+/* Errors other than these may be temporary, so polling continues until the deadline. */
+static bool is_permanent(const json_t *error)
+{
+	const json_int_t code = json_integer_value(json_object_get(error, "code"));
+
+	return code == RPC_INVALID_PARAMS || code == RPC_METHOD_NOT_FOUND;
+}
+
+static void handle_poll(struct mcp_client *c, int64_t now_ms, struct request *poll,
+                        const struct rpc_message *m)
+{
+	struct request *r = find_call(c, NULL, poll->handle);
+	json_t *sent = json_incref(json_object_get(poll->params, "inputResponses"));
+	const char *key;
+	json_t *response;
+
+	client_free_request(c, poll);
+	if (r != NULL && m->result == NULL) {
+		/* A server may forget a task as soon as it has answered tasks/result. */
+		if (is_permanent(m->error) && !client_task_is_in_flight(r))
+			client_finish_call(c, r, NULL, m->error);
+	} else if (r != NULL && sent != NULL) {
+		json_object_foreach (sent, key, response)
+			(void)json_object_del(r->task.responses, key);
+		r->task.poll_ms = 0;
+	} else if (r != NULL) {
+		handle_status(c, now_ms, r, m->result, false);
+	}
+	json_decref(sent);
+}
+
+/* A client with a session cannot declare the extension. The server has not run the call if it
+ * requires that, so the call is sent again as a task. */
+static bool resend_as_task(struct mcp_client *c, struct request *r, const json_t *error)
+{
+	json_t *required;
+
+	if (!r->modern || !r->session_based || r->task.accepted ||
+	    json_integer_value(json_object_get(error, "code")) != RPC_MISSING_CAPABILITY)
+		return false;
+	required = payload_decode(json_object_get(error, "data"), NULL);
+	r->task.accepted =
+	    json_object_get(
+	        json_object_get(json_object_get(required, "requiredCapabilities"), "extensions"),
+	        MCP_META("tasks")) != NULL &&
+	    r->input_rounds == 0;
+	json_decref(required);
+	if (!r->task.accepted)
+		return false;
+	client_task_prepare(r);
+	r->id = ++c->last_id;
+	client_write_request(c, r, r->params);
+	return true;
+}
+
+bool client_task_handle_response(struct mcp_client *c, int64_t now_ms, struct request *r,
+                                 const struct rpc_message *m)
+{
+	if (r->task.id != NULL) {
+		r->task.ended = r->task.ended || m->result != NULL;
+		return false;
+	}
+	if ((r->kind == REQUEST_CALL || r->task.abandoned) && adopt_task(c, now_ms, r, m->result))
+		return true;
+	if (r->kind == REQUEST_CALL)
+		return resend_as_task(c, r, m->error);
+	handle_poll(c, now_ms, r, m);
+	return true;
+}
+
+/* The call has run, whatever happened to a later request. The next poll repeats that request. */
+bool client_task_handle_loss(struct mcp_client *c, struct request *r)
+{
+	if (r->kind == REQUEST_TASK)
+		client_free_request(c, r);
+	else if (r->task.id != NULL && r->rejection == NULL)
+		r->id = no_request_id;
+	else
+		return false;
+	return true;
+}
+
+bool client_task_handle_notification(struct mcp_client *c, const struct rpc_message *m)
+{
+	struct request *r;
+
+	if (strcmp(m->method, "notifications/tasks/status") != 0 &&
+	    strcmp(m->method, "notifications/tasks") != 0)
+		return false;
+	r = find_call(c, json_object_get(m->params, "taskId"), 0);
+	if (r != NULL)
+		r->task.poll_ms = 0;
+	return true;
+}
+
+json_t *client_task_unwrap(struct mcp_client *c, json_t *object, uint64_t *ret_handle)
+{
+	json_t *opaque = payload_member(object, "_meta");
+	json_t *related = payload_member(opaque, MCP_META("related-task"));
+	json_t *id = payload_member(related, "taskId");
+	const struct request *r = find_call(c, id, 0);
+	json_t *meta = related == NULL ? NULL : payload_expand(opaque, 1);
+	json_t *ret;
+
+	if (r != NULL && ret_handle != NULL)
+		*ret_handle = r->handle;
+	if (related == NULL || !payload_is_opaque(object))
+		ret = json_incref(object);
+	else if (json_object_size(meta) == 1)
+		ret = payload_patched(object, json_pack("{s:n}", "_meta"));
+	else
+		ret = payload_patched(object,
+		                      json_pack("{s:{s:n}}", "_meta", MCP_META("related-task")));
+	if (related != NULL && !payload_is_opaque(object))
+		(void)json_object_del(opaque, MCP_META("related-task"));
+	json_decref(meta);
+	json_decref(id);
+	json_decref(related);
+	json_decref(opaque);
+	return ret;
+}
