@@ -74,6 +74,12 @@ static bool is_theme(const json_t *value)
 	return string_equals(value, "light") || string_equals(value, "dark");
 }
 
+static bool is_task_support(const json_t *value)
+{
+	return string_equals(value, "forbidden") || string_equals(value, "optional") ||
+	       string_equals(value, "required");
+}
+
 static bool is_priority(const json_t *value)
 {
 	double number;
@@ -150,6 +156,12 @@ static const struct member_rule annotation_rules[] = {
     {.name = NULL},
 };
 
+static const struct member_rule execution_rules[] = {
+    {"taskSupport", is_task_support,
+     .error = "execution.taskSupport must be forbidden, optional or required"},
+    {.name = NULL},
+};
+
 static const struct member_rule icon_rules[] = {
     {"mimeType", is_string, .error = "the mimeType of an icon must be a string"},
     {"sizes", is_string_array, .error = "the sizes of an icon must be a list of strings"},
@@ -171,7 +183,7 @@ static const struct member_rule definition_rules[] = {
     {"mimeType", is_string, .error = "mimeType must be a string"},
     {"size", is_number, .error = "size must be a number"},
     {"outputSchema", is_object, .error = "outputSchema must be an object"},
-    {"execution", is_object, .error = "execution must be an object"},
+    {"execution", is_object, "execution must be an object", .members = execution_rules},
     {"_meta", is_object, .error = "_meta must be an object"},
     {"annotations", is_object, "annotations must be an object", .members = annotation_rules},
     {"icons", is_array, "icons must be a list", icon_rules, "src",

@@ -321,7 +321,10 @@ static void handle_poll(struct mcp_client *c, int64_t now_ms, struct request *po
 	if (r != NULL && m->result == NULL) {
 		/* A server may forget a task as soon as it has answered tasks/result. */
 		if (is_permanent(m->error) && !client_task_is_in_flight(r))
-			client_finish_call(c, r, NULL, m->error);
+			fail_call(
+			    c, r,
+			    "the upstream no longer knows its task, which may have taken effect",
+			    NULL);
 	} else if (r != NULL && sent != NULL) {
 		json_object_foreach (sent, key, response)
 			(void)json_object_del(r->task.responses, key);
