@@ -164,6 +164,13 @@ def test_client_without_tasks_gets_the_result(lab):
     assert sessionless.request("tools/call", name="new_job", _meta=plain)["error"]["code"] == -32021  # as it would directly
 
 
+def test_unusable_result_fails_its_task(lab):
+    client = Client(lab, "alice", "session")
+    for tool in "old_job", "new_job":
+        task = client.start(tool, outcome='"result":{"a":NaN}')
+        assert "response rejected" in client.wait(task, "failed")["statusMessage"]
+
+
 def test_task_outlives_the_timeout_and_uses_the_stream_of_its_session(lab):
     client = Client(lab, "alice", "session")
     client.nodes = itertools.repeat(lab.nodes[1])

@@ -539,7 +539,7 @@ void client_reject_response(struct mcp_client *c, int64_t now_ms, uint64_t id, c
 	char message[MCP_CLIENT_REASON_MAX];
 
 	(void)snprintf(message, sizeof message, "upstream response rejected: %.256s", reason);
-	mcp_client_fail_request(c, now_ms, id, message, false);
+	mcp_client_fail_request(c, now_ms, client_task_reject(c, id), message, false);
 }
 
 /* Complete the matching request. Unsolicited and duplicate responses are ignored. */

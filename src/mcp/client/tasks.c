@@ -374,12 +374,28 @@ bool client_task_handle_response(struct mcp_client *c, int64_t now_ms, struct re
 	return true;
 }
 
+uint64_t client_task_reject(struct mcp_client *c, uint64_t id)
+{
+	struct request *r = client_find_request_by_id(c, id);
+	struct request *call =
+	    r != NULL && r->kind == REQUEST_TASK ? find_call(c, NULL, r->handle) : r;
+
+	if (call == NULL)
+		return id;
+	if (call != r) {
+		client_free_request(c, r);
+		call->id = ++c->last_id;
+	}
+	call->task.unusable = true;
+	return call->id;
+}
+
 /* The call has run, whatever happened to a later request. The next poll repeats that request. */
 bool client_task_handle_loss(struct mcp_client *c, struct request *r)
 {
 	if (r->kind == REQUEST_TASK)
 		client_free_request(c, r);
-	else if (r->task.id != NULL && r->rejection == NULL)
+	else if (r->task.id != NULL && !r->task.unusable)
 		r->id = no_request_id;
 	else
 		return false;

@@ -23,6 +23,7 @@ struct client_task {
 	json_t *id;      /* the server's task ID; owned; NULL until it has created the task */
 	bool ended;      /* the server has reported a final status */
 	bool abandoned;  /* the call was canceled before the server created its task */
+	bool unusable;   /* its status or result cannot be decoded */
 	uint64_t poll;   /* handle of the latest REQUEST_TASK, which may have finished */
 	int64_t poll_ms; /* when the next one is due; 0 for at once */
 	int64_t interval_ms;
@@ -38,8 +39,11 @@ void client_task_prepare(struct request *r);
  * call r, which the caller must then complete. Otherwise r may have been freed. */
 bool client_task_handle_response(struct mcp_client *c, int64_t now_ms, struct request *r,
                                  const struct rpc_message *m);
-/* Handle the loss of the response to r. Returns false if r is a call without a task. */
+/* Handle the loss of the response to r. Returns false if the caller must fail r. */
 bool client_task_handle_loss(struct mcp_client *c, struct request *r);
+/* The response to the request with this JSON-RPC ID is unusable. Return the ID of the request to
+ * fail, which for a poll is that of its call, because the next poll would fare no better. */
+uint64_t client_task_reject(struct mcp_client *c, uint64_t id);
 /* Handle a notification about the status of a task. Returns false for any other notification. */
 bool client_task_handle_notification(struct mcp_client *c, const struct rpc_message *m);
 /* Queue the borrowed response to the input request of r's task that has this key. */
