@@ -1,5 +1,7 @@
 #include "http/io/client.h"
 
+#include <fnmatch.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -43,7 +45,7 @@ struct http_transfer {
 	struct buf body;        /* response data not yet passed to on_body */
 	bool pause_requested;   /* set by http_client_pause() */
 	bool paused;            /* libcurl has paused the transfer */
-	bool compressed;        /* the response has a Content-Encoding */
+	bool compressed;        /* libcurl decodes the response */
 	json_t *cookies;        /* reference to the request's jar, or NULL */
 	json_t *loaded_cookies; /* from cookie_jar_load(); owned */
 	enum cookie_access cookie_access;
@@ -231,6 +233,28 @@ static void run_pending_callbacks(struct http_client *c)
 		c->ops.on_batch_end(c->ops.batch_arg);
 }
 
+/* Whether a Content-Encoding names a compression, and nothing that is unknown. Misconfigured
+ * servers send values such as "utf-8", which the Fetch Standard ("handle content codings") ignores.
+ */
+static bool is_compression(const char *codings)
+{
+	bool found = false;
+
+	while (*(codings += strspn(codings, ", \t")) != '\0') {
+		const size_t len = strcspn(codings, ", \t");
+		char name[16];
+
+		(void)snprintf(name, sizeof name, "%.*s", (int)len, codings);
+		if (fnmatch("@(gzip|x-gzip|deflate|br|zstd)", name, FNM_EXTMATCH | FNM_CASEFOLD) ==
+		    0)
+			found = true;
+		else if (strcasecmp(name, "identity") != 0)
+			return false;
+		codings += len;
+	}
+	return found;
+}
+
 static size_t on_header(char *bytes, size_t size, size_t len, void *arg)
 {
 	struct http_transfer *t = arg;
@@ -239,7 +263,9 @@ static size_t on_header(char *bytes, size_t size, size_t len, void *arg)
 	if (size * len <= 2 && (bytes[0] == '\r' || bytes[0] == '\n') &&
 	    get_info_long(t, CURLINFO_RESPONSE_CODE) >= 200) {
 		t->headers_received = true;
-		t->compressed = get_response_header(t, "Content-Encoding")[0] != '\0';
+		t->compressed = is_compression(get_response_header(t, "Content-Encoding"));
+		if (!t->compressed)
+			(void)curl_easy_setopt(t->easy, CURLOPT_HTTP_CONTENT_DECODING, 0L);
 		if (t->cookies != NULL && get_response_header(t, "Set-Cookie")[0] != '\0')
 			cookie_jar_update(t->cookies, t->loaded_cookies, t->easy, t->cookie_access);
 		mark_pending(t);
