@@ -33,6 +33,10 @@ class Forgetful(Handler):
     def respond(self, code, value=None, **headers):
         if code == 401:
             value = f"bad token {self.headers['Authorization']}".encode()
+        if code == 404 and not self.server.rejection and str(self.server.unknown[0]).startswith("event"):  # the stream stays open
+            error = {**self.server.unknown[1], "id": self.request_id if self.server.unknown[0] == "event" else None}
+            self.wfile.write(f"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\ndata: {json.dumps(error)}\n\n".encode())
+            return
         super().respond(*self.server.rejection or (self.server.unknown if code == 404 else (code, value)), **headers)
 
     def answer(self, message, result, **headers):
@@ -61,6 +65,9 @@ class Compressing(Handler):
         word = message["params"].get("arguments", {}).get("word")
         if word == "bomb":
             Handler.respond(self, 200, gzip.compress(gzip.compress(b" " * (40 << 20), 1)), Content_Encoding="gzip, gzip")
+        elif word in ("utf-8", "none", "identity, binary"):
+            result = {"content": [{"type": "text", "text": word}]}
+            Handler.respond(self, 200, {"jsonrpc": "2.0", "id": message["id"], "result": result}, Content_Encoding=word)
         elif word == "stream":  # it stays open, and exceeds the output budget
             self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nContent-Encoding: deflate\r\n\r\n")
             stream = zlib.compressobj()
@@ -136,7 +143,8 @@ def test_lost_sessions(lab, client):
     for name in "own", "all":
         web = lab.web[name]
         for web.unknown in ((401, b"Unauthorized: Session not found"), (400, b"Invalid session ID\n"), (403, None),
-                            (410, b"<h1>Gone</h1>"), (500, {"detail": "KeyError"}), (200, error)):
+                            (410, b"<h1>Gone</h1>"), (500, {"detail": "KeyError"}), (200, error),
+                            ("event", error), ("event without ID", error)):
             assert client.call(f"{name}_read", word="a").startswith("a")
             web.sessions.clear()
             assert client.call(f"{name}_read", word="b").startswith("b"), web.unknown
@@ -171,6 +179,8 @@ def test_compression(client):
     """compressed tokens, JSON and event streams are decoded, within the size limit"""
     assert client.call("zip_remember", word="a") == "a"
     assert client.call("zip_remember", word="stream") == "streamed"
+    for label in "utf-8", "none", "identity, binary":
+        assert client.call("zip_remember", word=label) == label, "an unknown encoding is not ignored"
     assert "exceeds 12 MiB" in client.call("zip_remember", word="bomb")
     assert client.call("zip_remember", word="b") == "a b"
 

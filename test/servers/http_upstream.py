@@ -82,6 +82,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.issue_token(dict(urllib.parse.parse_qsl(body.decode())))
             return
         message = json.loads(body)
+        self.request_id = message.get("id")
         self.server.received.append((message.get("method"), dict(self.headers)))
         if self.server.secret and self.headers["Authorization"] not in {f"Bearer {token}" for token in self.server.tokens}:
             self.respond(401)

@@ -134,10 +134,7 @@ static struct http_message *queue_message(struct mcp_http *h, const void *text, 
 /* Dequeue and free `m`, aborting its HTTP request if one is in flight. */
 static void drop_message(struct mcp_http *h, struct http_message *m)
 {
-	if (m->http_id != 0)
-		http_actions_push(&h->actions,
-		                  &(struct mcp_http_action){.type = MCP_HTTP_ABORT_REQUEST,
-		                                            .http_id = m->http_id});
+	http_actions_abort(&h->actions, m->http_id);
 	h->initialized = h->initialized || m->ends_handshake;
 	if (m == h->check)
 		h->check = NULL;
@@ -602,10 +599,6 @@ static void deliver_message(struct mcp_http *h, struct http_message *m, struct b
 		buf_bytes(&m->response_body, text.at, text.len);
 	else if (!http_message_is_foreign(m))
 		http_actions_push(&h->actions, &a);
-	/* An error in a stream has been delivered by now, so only later requests benefit. */
-	if (a.is_response && m->is_sse && h->check == NULL && can_check_session(h, m) &&
-	    session_check_is_needed(m->status_code, text))
-		start_check(h, SESSION_CHECK_PING);
 	json_decref(envelope);
 }
 
@@ -654,21 +647,27 @@ static void handle_endpoint_event(struct mcp_http *h, struct bytes_view text)
 		              "SSE endpoint event is invalid or points to a different origin");
 }
 
+/* An error that calls for a session check becomes the response body of `m`, and clears is_sse. */
 static void handle_sse_data(struct mcp_http *h, struct http_message *m, const void *bytes,
                             size_t len)
 {
 	struct cursor from = cursor_of(bytes, len);
 	struct bytes_view data;
 
-	while (!h->closed && sse_parser_next(&m->sse, &from, &data)) {
+	while (!h->closed && m->is_sse && sse_parser_next(&m->sse, &from, &data)) {
 		if (h->cluster) {
 			m->failed_attempts = 0;
 			m->served_ms = h->now_ms;
 		}
-		if (h->kind == MCP_HTTP_LEGACY_SSE && h->endpoint[0] == '\0')
+		if (h->kind == MCP_HTTP_LEGACY_SSE && h->endpoint[0] == '\0') {
 			handle_endpoint_event(h, data);
-		else
+		} else if (m->id != NULL && !m->done && can_check_session(h, m) &&
+		           session_check_is_needed(m->status_code, data)) {
+			buf_bytes(&m->response_body, data.at, data.len);
+			m->is_sse = false;
+		} else {
 			handle_payload(h, m, data);
+		}
 	}
 }
 
@@ -1061,10 +1060,16 @@ void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, cons
 	h->now_ms = now_ms;
 	if (m == NULL || h->closed)
 		return;
-	if (m->is_sse)
+	if (m->is_sse) {
 		handle_sse_data(h, m, bytes, len);
-	else
+		if (!m->is_sse) { /* the server need not close the stream */
+			http_actions_abort(&h->actions, http_id);
+			(void)mcp_http_on_complete(h, now_ms, http_id, NULL, true);
+			return;
+		}
+	} else {
 		buf_bytes(&m->response_body, bytes, len);
+	}
 	if (m == h->check && m->done) {
 		advance_check(h, m->status_code);
 		return;

@@ -24,6 +24,13 @@ void http_actions_push(struct http_actions *actions, const struct mcp_http_actio
 	queue_push(&actions->waiting, &queued->link);
 }
 
+void http_actions_abort(struct http_actions *actions, uint64_t http_id)
+{
+	if (http_id != 0)
+		http_actions_push(actions, &(struct mcp_http_action){.type = MCP_HTTP_ABORT_REQUEST,
+		                                                     .http_id = http_id});
+}
+
 bool http_actions_pop(struct http_actions *actions, struct mcp_http_action *ret)
 {
 	struct queue *front = queue_front(&actions->waiting);

@@ -17,6 +17,9 @@ struct http_actions {
  * timeout applies. */
 void http_actions_push(struct http_actions *actions, const struct mcp_http_action *action);
 
+/* Append MCP_HTTP_ABORT_REQUEST for an HTTP request, unless http_id is 0. */
+void http_actions_abort(struct http_actions *actions, uint64_t http_id);
+
 /* Remove the oldest action and store it in *ret, whose pointers are valid until the next call or
  * http_actions_release(). Returns false if there is none. */
 bool http_actions_pop(struct http_actions *actions, struct mcp_http_action *ret);
