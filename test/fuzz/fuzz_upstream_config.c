@@ -14,6 +14,7 @@
 #include "upstream/config/sandbox.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/state.h"
+#include "upstream/process/container.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -165,9 +166,29 @@ static void check_sandbox(const struct upstream_config *config)
 
 	assert((config->sandbox == NULL) == (opted_out || config->url != NULL));
 	assert(json_object_size(config->sandbox) ==
-	       (size_t)(read != NULL) + (size_t)(write != NULL));
+	       (size_t)(read != NULL) + (size_t)(write != NULL) +
+	           (size_t)(json_object_get(config->sandbox, "network") != NULL));
 	check_paths(read);
 	check_paths(write);
+}
+
+/* A container's command keeps its words in their order, and gains only the labels. */
+static void check_container(const struct upstream_config *config)
+{
+	struct container_run run;
+	size_t kept = 0;
+	size_t n = 0;
+
+	if (!container_run_prepare(&run, config->argv, NULL, config->sandbox != NULL))
+		return;
+	for (; run.argv[n] != NULL; n++) {
+		if (run.argv[n] == run.label_options[0])
+			assert(n > 1 && strcmp(run.argv[n - 1], "run") == 0);
+		if (run.argv[n] == config->argv[kept])
+			kept++;
+	}
+	assert(config->argv[kept] == NULL);
+	assert(n == kept + sizeof run.label_options / sizeof run.label_options[0]);
 }
 
 static void fuzz_entry(json_t *entry, const char *user)
@@ -181,6 +202,8 @@ static void fuzz_entry(json_t *entry, const char *user)
 		if (config->url != NULL) {
 			check_headers(values);
 			check_headers(config->discovery_values);
+		} else {
+			check_container(config);
 		}
 		check_sandbox(config);
 		json_decref(values);
