@@ -39,25 +39,31 @@ def start_engine():
 
 
 def test_containers_do_not_leak(engine):
-    """a container is removed with its session or node, even after kill -9, and others are spared"""
+    """a container stops with its session or node, even after kill -9, and only --rm removes it"""
     podman = ["podman", "--url", engine.url]
 
-    def containers():
-        return set(subprocess.check_output([*podman, "ps", "-aq"], text=True).split())
+    def containers(option="-aq"):
+        return set(subprocess.check_output([*podman, "ps", option], text=True).split())
+
+    def entry(*options):
+        return {"command": "podman", "args": [*podman[1:], RUN[0], *options, *RUN[1:]], "expand": False,
+                "sandbox": {"write": [engine.url.removeprefix("unix://")]}}
 
     other = subprocess.check_output([*podman, RUN[0], "-d", "--stop-timeout=0", "--label=erlmcp.node=other", *RUN[1:]], text=True)[:12]
     with Gateway() as lab:
         node = lab.nodes[0]
-        rewrite(lab, box={"command": "podman", "args": [*podman[1:], *RUN], "expand": False,
-                          "sandbox": {"write": [engine.url.removeprefix("unix://")]}})
-        one, two = lab.serve("box").stdio_client(), lab.stdio_client()
+        rewrite(lab, box=entry("--rm"), kept=entry())
+        one, two = lab.serve("box", "kept").stdio_client(), lab.stdio_client()
         first, second = one.call("box_name"), two.call("box_name")
         assert {first, second} <= containers()
+        kept = one.call("kept_name")
         one.close()
         wait_until(lambda: first not in containers(), 60, "the session's container is removed")
+        wait_until(lambda: kept not in containers("-q"), 60, "the container without --rm stops")
         assert two.call("box_name") == second
         node.kill9()
-        wait_until(lambda: containers() == {other}, 60, "the killed node's containers are removed")
+        wait_until(lambda: containers("-q") == {other} and second not in containers(), 60, "the killed node's containers end")
+        assert kept in containers()
         two.close()
         if not os.environ.get("LAB_THOROUGH"):
             return
@@ -79,5 +85,5 @@ def test_containers_do_not_leak(engine):
         wait_until(lambda: orphan not in containers(), 60, "the restarted node removes what it left")
         assert last in containers()
         node.stop()
-        wait_until(lambda: containers() == {other}, 60, "the stopped node's containers are removed")
+        wait_until(lambda: containers("-q") == {other} and last not in containers(), 60, "the stopped node's containers end")
         client.close()

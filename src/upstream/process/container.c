@@ -177,15 +177,14 @@ static bool run_engine(char *const *engine, const char *command, const char *suf
 	return status == 0;
 }
 
-/* Write the IDs of the containers that got a label option to ret_ids, one per line. */
+/* Write the IDs of the running containers that got a label option to ret_ids, one per line. */
 static bool list_containers(char *const *engine, const char *label_option, char *ret_ids)
 {
-	return run_engine(engine, "ps -aq --filter=", label_option + strlen("--"), ret_ids);
+	return run_engine(engine, "ps -q --filter=", label_option + strlen("--"), ret_ids);
 }
 
-/* Kill the containers in ids, which this modifies, except those in spared. `podman rm -f` alone
- * would wait for SIGTERM to take effect. */
-static void kill_containers(char *const *engine, char *ids, const char *spared, bool and_remove)
+/* Kill the containers in ids, which this modifies, except those in spared. */
+static void kill_containers(char *const *engine, char *ids, const char *spared)
 {
 	while (ids != NULL) {
 		const char *id = strsep(&ids, "\n");
@@ -194,13 +193,10 @@ static void kill_containers(char *const *engine, char *ids, const char *spared, 
 		    strstr(spared, id) != NULL)
 			continue;
 		(void)run_engine(engine, "kill ", id, NULL);
-		if (and_remove)
-			(void)run_engine(engine, "rm -f ", id, NULL);
 	}
 }
 
-/* The first pass only kills, so that --rm can delete the container with its volumes. There is
- * always a second pass, because the engine may still have been creating the container. */
+/* There is always a second pass, because the engine may still have been starting the container. */
 void container_reaper_main(char **argv)
 {
 	static char ids[OUTPUT_MAX];
@@ -216,7 +212,7 @@ void container_reaper_main(char **argv)
 	if (list_containers(engine, argv[REAPER_NODE], ids) && ids[0] != '\0' &&
 	    poll(&(struct pollfd){.fd = STDOUT_FILENO}, 1, 0) == 0 &&
 	    list_containers(engine, argv[REAPER_PROCESS], current))
-		kill_containers(engine, ids, current, true);
+		kill_containers(engine, ids, current);
 	wait_for_exit(client, -1);
 	for (int pass = 0; pass < PASSES_MAX; pass++) {
 		if (pass > 0)
@@ -225,11 +221,11 @@ void container_reaper_main(char **argv)
 			continue;
 		if (ids[0] == '\0' && pass > 0)
 			_exit(0);
-		kill_containers(engine, ids, "", pass > 0);
+		kill_containers(engine, ids, "");
 	}
 	(void)fprintf(stderr,
-	              "cannot check that an upstream's container was removed, because the engine's "
-	              "commands fail; look for it with `docker ps -a --filter=%s`\n",
+	              "cannot check that an upstream's container has stopped, because the engine's "
+	              "commands fail; look for it with `docker ps --filter=%s`\n",
 	              argv[REAPER_INSTANCE] + strlen("--"));
 	_exit(1);
 }

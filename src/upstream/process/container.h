@@ -1,12 +1,14 @@
-/* Removes the container of a `docker run` or `podman run` upstream.
+/* Stops the container of a `docker run` or `podman run` upstream.
  *
  * A container belongs to the engine, so killing the command does not stop it. Each command
  * therefore gets a unique label and a reaper: a process that waits for the command to exit, for any
- * reason, and then removes the containers with that label. The reaper outlives the node, and runs
+ * reason, and then kills the containers with that label. The reaper outlives the node, and runs
  * the engine's client with the command's own options, environment and sandbox.
  *
  * A service manager may kill the reapers together with the node. Two more labels therefore name the
- * node and its process, and a reaper first removes what the node's earlier processes left. */
+ * node and its process, and a reaper first kills what the node's earlier processes left.
+ *
+ * Nothing is removed here: the engine does that if the command has --rm. */
 #ifndef UPSTREAM_PROCESS_CONTAINER_H
 #define UPSTREAM_PROCESS_CONTAINER_H
 
