@@ -303,6 +303,9 @@ static void gateway_tick(void *arg)
 	oauth_server_tick(gw->config.oauth);
 	telemetry_tick(gw);
 	if (gw->config.upstreams != NULL) {
+		upstream_set_prefer_plain_pages(
+		    gw->config.upstreams,
+		    !placement_policy_peers_upgraded(placement_policy_of(gw)));
 		upstream_set_tick(gw->config.upstreams);
 		report_upstream_stats(gw);
 		frontend_set_alarm(gw->frontend, ALARM_NAME_CONFLICT,

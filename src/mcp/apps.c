@@ -9,9 +9,8 @@
 static const struct {
 	bool in_ui;
 	const char *key;
-} links[] = {{true, "resourceUri"}, {false, "ui/resourceUri"}, {false, "openai/outputTemplate"}};
-
-enum { LINK_COUNT = sizeof links / sizeof links[0] };
+} links[APPS_LINK_COUNT] = {
+    {true, "resourceUri"}, {false, "ui/resourceUri"}, {false, "openai/outputTemplate"}};
 
 bool apps_is_page(const char *uri)
 {
@@ -61,14 +60,22 @@ static bool patch_link(json_t *patch, const struct page_qualifier *qualifier, si
 	                                                   : json_null()) == 0;
 }
 
+json_t *apps_link(const json_t *meta, size_t index)
+{
+	json_t *ui = links[index].in_ui ? payload_member(meta, "ui") : NULL;
+	json_t *link = payload_member(links[index].in_ui ? ui : meta, links[index].key);
+
+	json_decref(ui);
+	return link;
+}
+
 json_t *apps_qualify_links(const struct page_qualifier *qualifier, const json_t *object)
 {
 	json_t *meta = payload_member(object, "_meta");
-	json_t *ui = payload_member(meta, "ui");
 	json_t *patch = json_object();
 
-	for (size_t i = 0; patch != NULL && i < LINK_COUNT; i++) {
-		json_t *link = payload_member(links[i].in_ui ? ui : meta, links[i].key);
+	for (size_t i = 0; patch != NULL && i < APPS_LINK_COUNT; i++) {
+		json_t *link = apps_link(meta, i);
 
 		if (!patch_link(patch, qualifier, i, link)) {
 			json_decref(patch);
@@ -76,7 +83,6 @@ json_t *apps_qualify_links(const struct page_qualifier *qualifier, const json_t 
 		}
 		json_decref(link);
 	}
-	json_decref(ui);
 	json_decref(meta);
 	return patch;
 }
@@ -84,17 +90,15 @@ json_t *apps_qualify_links(const struct page_qualifier *qualifier, const json_t 
 bool apps_tool_links_to(const json_t *tool, const char *uri)
 {
 	json_t *meta = payload_member(tool, "_meta");
-	json_t *ui = payload_member(meta, "ui");
 	bool found = false;
 
-	for (size_t i = 0; !found && i < LINK_COUNT; i++) {
-		json_t *link = payload_member(links[i].in_ui ? ui : meta, links[i].key);
+	for (size_t i = 0; !found && i < APPS_LINK_COUNT; i++) {
+		json_t *link = apps_link(meta, i);
 
 		found = payload_type(link) == JSON_STRING &&
 		        (uri == NULL || strcmp(json_string_value(link), uri) == 0);
 		json_decref(link);
 	}
-	json_decref(ui);
 	json_decref(meta);
 	return found;
 }

@@ -20,12 +20,19 @@ struct page_qualifier {
 	bool is_optional;   /* a plain URI cannot lead anywhere else */
 };
 
+/* The number of members of _meta that can link to a page. */
+enum { APPS_LINK_COUNT = 3 };
+
 /* Return whether uri has the scheme of pages. */
 bool apps_is_page(const char *uri);
 /* Return whether uri has the form of a qualified page URI, whether or not its upstream exists. */
 bool apps_is_qualified(const char *uri);
 /* Return what clients must put before the URI of a page. It is borrowed, and may be empty. */
 const char *apps_page_prefix(const struct page_qualifier *qualifier, const char *uri);
+
+/* Return a new reference to a page link in a _meta object, which may be opaque, or NULL if it is
+ * absent. index is less than APPS_LINK_COUNT. The value can have any type. */
+json_t *apps_link(const json_t *meta, size_t index);
 
 /* Return a new merge patch (payload_patch()) that qualifies the page links of a tool or result,
  * which may be opaque. It covers _meta.ui.resourceUri and the earlier "ui/resourceUri" and

@@ -458,6 +458,11 @@ static bool hides_tool(const struct provider *provider, const char *name)
 	        lists_tool(upstream_modern_lists(up), name));
 }
 
+void upstream_set_prefer_plain_pages(struct upstream_set *set, bool prefer)
+{
+	set->prefers_plain_pages = prefer;
+}
+
 /* A node's only upstream receives every URI that is not qualified. */
 struct page_qualifier upstream_page_qualifier(const struct upstream *up)
 {
@@ -501,6 +506,7 @@ struct catalog_view upstream_set_view(const struct upstream_set *set, const stru
 	const bool merged = endpoint == NULL || is_tool_set;
 	size_t n = 0;
 
+	view.prefers_plain_pages = set != NULL && endpoint == NULL && set->prefers_plain_pages;
 	for (struct queue *pos = first; pos != head; pos = pos->next)
 		n += upstream_serves_endpoint(CONTAINER_OF(pos, struct upstream, link), endpoint);
 	view.sources = malloc((n + 1) * sizeof *view.sources);

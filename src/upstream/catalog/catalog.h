@@ -70,6 +70,9 @@ bool upstream_is_starting(const struct upstream *up);
 const struct catalog *upstream_entries(const struct upstream *up);
 /* Return the prefix of the upstream's qualified URIs (mcp/catalog_view.h), borrowed. */
 const char *upstream_uri_prefix(const struct upstream *up);
+/* Set whether the pages of /mcp are qualified only where they would be ambiguous. Release 0.3.0
+ * cannot serve qualified pages, so this is needed while a member may run it. */
+void upstream_set_prefer_plain_pages(struct upstream_set *set, bool prefer);
 /* Return how the upstream's page URIs are qualified. The prefix is borrowed. */
 struct page_qualifier upstream_page_qualifier(const struct upstream *up);
 

@@ -49,7 +49,7 @@ static const char *qualifier_of(struct link_rewriter *rewriter, const char *uri)
 	    strcmp(requested + catalog_source_qualifier_length(source, requested), uri) == 0)
 		return apps_is_page(requested) ? source->pages.prefix : source->uri_prefix;
 	if (apps_is_page(uri))
-		return apps_page_prefix(&source->pages, uri);
+		return catalog_view_page_prefix(&rewriter->view, source, uri);
 	if (is_external(rewriter, uri) &&
 	    catalog_view_find(&rewriter->view, CATALOG_RESOURCE, uri).entry == NULL)
 		return "";
@@ -127,6 +127,29 @@ static bool may_need_qualifiers(const struct upstream *up, const struct call *ca
 	return contains(text, "\"uri\"") || contains(text, "\\u006") || contains(text, "\\u007");
 }
 
+/* Open the view of the call's client on /mcp. Returns false if up is not in it. In either case, the
+ * caller frees rewriter->view.sources. */
+static bool open_view(struct link_rewriter *rewriter, const struct upstream *up,
+                      const json_t *overrides, const struct call *call)
+{
+	struct buf text;
+
+	rewriter->view = upstream_set_view(up->set, up->set->catalog, NULL);
+	if (call->session == 0)
+		upstream_view_select_modern(&rewriter->view, false);
+	for (size_t i = 0; i < rewriter->view.n; i++) {
+		if (rewriter->view.sources[i].provider == &up->provider)
+			rewriter->source = &rewriter->view.sources[i];
+	}
+	if (rewriter->source != NULL && json_object_size(overrides) > 0) {
+		buf_init(&text, SIZE_MAX);
+		rpc_put_value(&text, overrides);
+		upstream_apply_overrides(rewriter->source, buf_view(&text));
+		buf_close(&text);
+	}
+	return rewriter->source != NULL;
+}
+
 static json_t *qualify_content(const struct upstream *up, const json_t *overrides,
                                const struct call *call, json_t *result)
 {
@@ -137,7 +160,6 @@ static json_t *qualify_content(const struct upstream *up, const json_t *override
 	const char *key = keys[call->entry->kind];
 	struct link_rewriter rewriter = {
 	    .requested = json_string_value(json_object_get(call->params, "uri"))};
-	struct buf text;
 
 	if (call->entry->kind == CATALOG_SKILL &&
 	    upstream_unqualified_uri(up, call, rewriter.requested) != rewriter.requested)
@@ -147,21 +169,8 @@ static json_t *qualify_content(const struct upstream *up, const json_t *override
 		return json_incref(result);
 	if (strcmp(key, "contents") != 0)
 		rewriter.requested = NULL;
-	rewriter.view = upstream_set_view(up->set, up->set->catalog, NULL);
-	if (call->session == 0)
-		upstream_view_select_modern(&rewriter.view, false);
-	for (size_t i = 0; i < rewriter.view.n; i++)
-		rewriter.source = rewriter.view.sources[i].provider == &up->provider
-		                      ? &rewriter.view.sources[i]
-		                      : rewriter.source;
-	buf_init(&text, SIZE_MAX);
-	if (rewriter.source != NULL && json_object_size(overrides) > 0) {
-		rpc_put_value(&text, overrides);
-		upstream_apply_overrides(rewriter.source, buf_view(&text));
-	}
-	result =
-	    rewriter.source == NULL ? json_incref(result) : rewrite_items(&rewriter, result, key);
-	buf_close(&text);
+	result = open_view(&rewriter, up, overrides, call) ? rewrite_items(&rewriter, result, key)
+	                                                   : json_incref(result);
 	free(rewriter.view.sources);
 	return result;
 }
@@ -170,13 +179,18 @@ json_t *upstream_qualify_links(const struct upstream *up, const json_t *override
                                const struct call *call, json_t *result)
 {
 	const struct page_qualifier pages = upstream_page_qualifier(up);
+	struct link_rewriter rewriter = {.source = NULL};
 	json_t *content;
 	json_t *patch;
 
 	if (call->context.endpoint != NULL)
 		return json_incref(result);
 	content = qualify_content(up, overrides, call, result);
-	patch = apps_qualify_links(&pages, content);
+	if (up->set->prefers_plain_pages && open_view(&rewriter, up, overrides, call))
+		patch = catalog_view_qualify_links(&rewriter.view, rewriter.source, content);
+	else
+		patch = apps_qualify_links(&pages, content);
+	free(rewriter.view.sources);
 	if (patch != NULL && json_object_size(patch) == 0) {
 		json_decref(patch);
 		return content;

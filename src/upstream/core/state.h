@@ -39,8 +39,9 @@ struct upstream_set {
 	struct uv_loop_s *loop;
 	struct subprocess_watchdog *guard;
 	const struct catalog *catalog; /* the node's own */
-	struct queue upstreams; /* includes removed upstreams, which may still be referenced */
-	int64_t last_tick_ms;   /* used to detect event loop stalls */
+	struct queue upstreams;   /* includes removed upstreams, which may still be referenced */
+	int64_t last_tick_ms;     /* used to detect event loop stalls */
+	bool prefers_plain_pages; /* see upstream_set_prefer_plain_pages() */
 
 	/* The parts; owned. */
 	struct upstream_file *file;
