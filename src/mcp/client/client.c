@@ -729,7 +729,8 @@ void mcp_client_reject_input(struct mcp_client *c, uint64_t input_request, const
 
 /* --- Notifications, input and timeouts ------------------------------------------------------- */
 
-/* Progress restarts the timeout of a call, up to a maximum (MCP 2025-11-25, "Timeouts"). */
+/* Progress restarts the timeout of a call, up to a maximum (MCP 2025-11-25, "Timeouts"). The
+ * status of a task can move the deadline beyond that maximum. */
 static void extend_deadline(const struct mcp_client *c, struct request *r, int64_t now_ms)
 {
 	const int64_t wanted_ms = now_ms + c->config.timeout_ms;
@@ -739,7 +740,8 @@ static void extend_deadline(const struct mcp_client *c, struct request *r, int64
 	if (r->deadline_max_ms == 0)
 		r->deadline_max_ms =
 		    r->deadline_ms + (MCP_CLIENT_TIMEOUT_FACTOR_MAX - 1) * c->config.timeout_ms;
-	r->deadline_ms = wanted_ms < r->deadline_max_ms ? wanted_ms : r->deadline_max_ms;
+	if (r->deadline_ms < r->deadline_max_ms)
+		r->deadline_ms = wanted_ms < r->deadline_max_ms ? wanted_ms : r->deadline_max_ms;
 }
 
 static void handle_progress(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)

@@ -283,9 +283,14 @@ static bool adopt_task(struct mcp_client *c, int64_t now_ms, struct request *r, 
 		task = payload_member(result, "task");
 	id = payload_member(task, "taskId");
 	if (!is_text(id)) {
+		const bool announced = r->modern ? task != NULL : id != NULL;
+
 		json_decref(id);
 		json_decref(task);
-		return false;
+		if (announced)
+			client_reject_response(c, now_ms, r->id,
+			                       "taskId must be a string of valid text");
+		return announced;
 	}
 	r->task.id = id;
 	r->task.responses = json_object();

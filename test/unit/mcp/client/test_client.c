@@ -32,6 +32,7 @@ static void trace_event(struct buf *b, const struct mcp_client_event *e)
 	    [CLIENT_EV_INPUT_REQUEST] = "asks", [CLIENT_EV_RESOURCE_UPDATED] = "updates",
 	    [CLIENT_EV_INVALID_LINE] = "noise", [CLIENT_EV_FAILED] = "failed",
 	    [CLIENT_EV_REQUEST_LOST] = "lost",  [CLIENT_EV_NOTIFICATION] = "notifies",
+	    [CLIENT_EV_TASK] = "task",
 	};
 
 	if (e->type == CLIENT_EV_SEND) {
@@ -260,6 +261,51 @@ TEST(progress_extends_the_deadline_up_to_a_maximum)
 		(void)server_sends(&s, progress);
 	}
 	assert_non_null(strstr(advance(&s, TIMEOUT_MS / 2), "< refuses 2\n"));
+	fixture_close(&s);
+}
+
+static void call_tool_as_task(struct fixture *s)
+{
+	json_t *options = json_object();
+	const struct mcp_client_call call = {.method = "tools/call",
+	                                     .params = json_pack("{s:s}", "name", "t"),
+	                                     .deadline_ms = s->now_ms + TIMEOUT_MS,
+	                                     .task_options = options};
+
+	assert_int_equal(mcp_client_call(s->c, &call), 2);
+	json_decref(options);
+	(void)drain_trace(s);
+}
+
+TEST(progress_does_not_limit_the_duration_of_a_task)
+{
+	static const char progress[] = "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/progress\","
+	                               "\"params\":{\"progressToken\":2,\"progress\":1}}";
+	char line[128];
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	call_tool_as_task(&s);
+	(void)server_sends(&s, RESULT("2", "\"task\":{\"taskId\":\"a\",\"status\":\"working\"}"));
+	for (int id = 3; id < 4 * MCP_CLIENT_TIMEOUT_FACTOR_MAX; id++) {
+		s.now_ms += TIMEOUT_MS / 2;
+		(void)server_sends(&s, progress);
+		assert_non_null(strstr(advance(&s, 0), "tasks/get"));
+		(void)snprintf(line, sizeof line, RESULT("%d", "\"status\":\"working\""), id);
+		assert_string_equal(server_sends(&s, line), "");
+	}
+	fixture_close(&s);
+}
+
+TEST(task_without_a_usable_id_fails_its_call)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	call_tool_as_task(&s);
+	assert_non_null(
+	    strstr(server_sends(&s, RESULT("2", "\"task\":{\"taskId\":7,\"status\":\"working\"}")),
+	           "< lost 2 upstream response rejected: taskId must be"));
 	fixture_close(&s);
 }
 
@@ -658,6 +704,8 @@ int main(void)
 	    cmocka_unit_test(unexpected_responses_are_ignored),
 	    cmocka_unit_test(progress_requires_a_pending_call),
 	    cmocka_unit_test(progress_extends_the_deadline_up_to_a_maximum),
+	    cmocka_unit_test(progress_does_not_limit_the_duration_of_a_task),
+	    cmocka_unit_test(task_without_a_usable_id_fails_its_call),
 	    cmocka_unit_test(debug_copy_of_a_response_does_not_fail_its_call),
 	    cmocka_unit_test(response_without_a_readable_id_fails_the_call_that_remains),
 	    cmocka_unit_test(null_ids_and_multiline_responses_fail_the_call_but_log_lines_do_not),
