@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/spelling.h"
 #include "mcp/headers.h"
 #include "mcp/server_url.h"
 #include "upstream/auth/credentials.h"
@@ -128,6 +129,25 @@ static enum status read_parameter(struct upstream_config *config, const char *na
 	return st;
 }
 
+static void log_unknown_oauth_key(const struct upstream_config *config, const char *key)
+{
+	static const char *const known[] = {"tokenUrl", "clientId", "clientSecret", "scope",
+	                                    "resource", "audience", "params"};
+
+	for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
+		if (spelling_distance(key, known[i]) > 1)
+			continue;
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "ignoring unknown key \"%.64s\" in \"oauth\"; did you mean \"%s\"?",
+		             key, known[i]);
+		return;
+	}
+	upstream_log(config, UPSTREAM_LOG_WARNING,
+	             "ignoring unknown key \"%.64s\" in \"oauth\"; to send it to the token "
+	             "endpoint, move it to \"params\"",
+	             key);
+}
+
 static enum status read_oauth_member(struct upstream_config *config, const char *key, json_t *value,
                                      char *reason)
 {
@@ -147,10 +167,7 @@ static enum status read_oauth_member(struct upstream_config *config, const char 
 	if (strcmp(key, "resource") == 0 || strcmp(key, "audience") == 0)
 		return read_parameter(config, key, value, reason);
 	if (strcmp(key, "params") != 0) {
-		upstream_log(config, UPSTREAM_LOG_WARNING,
-		             "ignoring unknown key \"%.64s\" in \"oauth\"; to send it to the token "
-		             "endpoint, move it to \"params\"",
-		             key);
+		log_unknown_oauth_key(config, key);
 		return ST_OK;
 	}
 	if (!json_is_object(value))

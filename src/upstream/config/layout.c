@@ -117,7 +117,10 @@ static void log_ignored(const struct upstream_set_ops *ops, const char *parent, 
 	char text[256];
 
 	if (parent == NULL)
-		(void)snprintf(text, sizeof text, "ignoring unknown top-level key \"%.64s\"", key);
+		(void)snprintf(text, sizeof text, "ignoring unknown top-level key \"%.64s\"%s", key,
+		               spelling_distance(key, TOOL_SETS_KEY) <= 1
+		                   ? "; did you mean \"" TOOL_SETS_KEY "\"?"
+		                   : "");
 	else
 		(void)snprintf(text, sizeof text, "ignoring unknown key \"%.64s\" in \"%s\"", key,
 		               parent);

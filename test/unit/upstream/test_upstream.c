@@ -106,6 +106,22 @@ TEST(desktop_client_config_is_accepted_unmodified)
 	upstream_set_free(r.upstreams);
 }
 
+TEST(misspelled_keys_get_a_suggestion)
+{
+	struct loaded_config r;
+
+	assert_int_equal(
+	    load_config(
+	        &r,
+	        "{\"toolsets\": {}, \"servers\": {\"web\": {\"url\": \"http://a/\", \"oauth\": {"
+	        "\"tokenUrl\": \"http://a/t\", \"clientId\": \"x\", "
+	        "\"clientSecret\": \"y\", \"client_id\": \"x\"}}}}"),
+	    ST_OK);
+	assert_non_null(strstr(r.log, "\"toolsets\"; did you mean \"toolSets\"?"));
+	assert_non_null(strstr(r.log, "\"client_id\" in \"oauth\"; did you mean \"clientId\"?"));
+	upstream_set_free(r.upstreams);
+}
+
 TEST(editor_config_may_contain_comments)
 {
 	struct loaded_config r;
@@ -604,6 +620,7 @@ int main(void)
 	    cmocka_unit_test(lists_that_arrive_while_an_upstream_is_removed_are_kept),
 	    cmocka_unit_test(spare_is_handed_over_only_if_its_capabilities_match),
 	    cmocka_unit_test(desktop_client_config_is_accepted_unmodified),
+	    cmocka_unit_test(misspelled_keys_get_a_suggestion),
 	    cmocka_unit_test(editor_config_may_contain_comments),
 	    cmocka_unit_test(upstream_with_unset_variable_is_skipped),
 	    cmocka_unit_test(invalid_config_reports_specific_error),
