@@ -128,7 +128,8 @@ def test_keys_and_challenges():
             lab.settings.update(team.SETTINGS)
             node = lab.serve().nodes[0]
             token = provider.token()
-            assert "certificate" in wait_until(lambda: get_alarm(node), WAIT_TIMEOUT_S, "the certificate is rejected")
+            alarm = wait_until(lambda: get_alarm(node), WAIT_TIMEOUT_S, "the certificate is rejected")
+            assert "certificate" in alarm and "private CA" in alarm, alarm
             node.settings.update(ERLMCP_OAUTH_CA_FILE=certificate, ERLMCP_OAUTH_JWKS_REFRESH_INTERVAL="2s")
             node.restart()
             lab.wait_serving()

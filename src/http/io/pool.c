@@ -1,6 +1,8 @@
 #include "http/io/pool.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { CONNECT_TIMEOUT_MS = 10000 /* in line with browsers and other clients */ };
 
@@ -35,7 +37,14 @@ static void on_body(void *arg, uint64_t request_id, const void *bytes, size_t le
 static void on_complete(void *arg, uint64_t request_id, const char *failure, bool sent)
 {
 	struct http_pool_user *user = arg;
+	char text[256];
 
+	if (failure != NULL && (strstr(failure, "self-signed certificate") != NULL ||
+	                        strstr(failure, "unable to get local issuer") != NULL)) {
+		(void)snprintf(text, sizeof text,
+		               "%.160s; for a private CA, set SSL_CERT_FILE on the node", failure);
+		failure = text;
+	}
 	mark_ready(user);
 	user->ops->on_complete(user, request_id, failure, sent);
 }
