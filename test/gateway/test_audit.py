@@ -46,14 +46,14 @@ def call(client, tool, node=0, **arguments):
 
 def test_records():
     """calls and denials get one line each, which clients cannot forge, without secrets, across rotation"""
-    with OneNode(ERLMCP_HTTP_TRUSTED_PROXIES="127.0.0.0/8, 10.1.0.0/16", ERLMCP_AUDIT_LOG_FILE_BYTES="64K",
+    with OneNode(ERLMCP_HTTP_TRUSTED_PROXIES="127.0.0.0/16, 127.1.0.0/16", ERLMCP_AUDIT_LOG_FILE_BYTES="64K",
                  ERLMCP_AUDIT_LOG_FILES="100").serve("upstream") as lab:
         client = RoamingClient(lab)
-        client.headers["X-Forwarded-For"] = "1.1.1.1, 192.0.2.7, 10.1.2.3"
+        client.headers["X-Forwarded-For"] = "127.3.0.1, 127.2.0.7, 127.1.2.3"  # others would need a credential
         written, _ = call(client, "write", name="one", password="hunter2", note=f"use {SECRET} here")
         record = lab.wait_record(request_id=written)
         assert record.pop("duration_ms") >= 0 and record.pop("time").endswith("Z")
-        assert record == {"request_id": written, "user": None, "address": "192.0.2.7", "method": "tools/call",
+        assert record == {"request_id": written, "user": None, "address": "127.2.0.7", "method": "tools/call",
                           "upstream": "upstream", "tool": "write", "mutating": True, "node": lab.nodes[0].name,
                           "outcome": "ok",
                           "arguments": {"name": "one", "password": "[redacted]", "note": "use [redacted] here"}}, record
