@@ -221,7 +221,8 @@ TEST(handshake_is_ordered_and_sets_the_session_header)
 /* Open the fixture with a session that another client has initialized, and send a ping in it. */
 static void fixture_open_continued(struct fixture *s)
 {
-	const struct mcp_http_config config = {.url = "http://a/mcp", .session = {"s", "v"}};
+	const struct mcp_http_config config = {.url = "http://a/mcp",
+	                                       .session = {.id = "s", .version = "v"}};
 
 	*s = (struct fixture){.now_ms = 100000};
 	buf_init(&s->trace, SIZE_MAX);
