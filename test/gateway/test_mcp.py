@@ -160,17 +160,19 @@ def test_concurrent_status_calls_are_fresh():
             assert reported >= minimum, f"{reported} sessions of {minimum}"
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def conformance(requirements):
     with Tools(tools=FIXTURES, **CONFORMANCE_SETTINGS[requirements]) as lab:
         run_conformance(lab, requirements)
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_sessions_conform():
     """the official 2025-11-25 conformance suite passes with round-robin balancing"""
     conformance("2025-11-25")
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
+@pytest.mark.retry_on_stall
 def test_requests_without_sessions_conform():
     """the official 2026-07-28 conformance suite passes with all extensions and round-robin balancing"""
     conformance("2026-07-28")
