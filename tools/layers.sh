@@ -50,7 +50,7 @@ BEGIN {
 	for (name in rank)
 		if (!((name, name) in allowed))
 			report_diagram(name " is not a module")
-	sans_io = "^(base|erlang/(term|eval|dist)|cluster|store|replica|table|metrics|http|mcp|mcp/client|" \
+	sans_io = "^(base|erlang/(term|eval|dist)|cluster|store|replica|table|metrics|http|web|mcp|mcp/client|" \
 		"identity|audit|oauth|sim|sim/lin)$"
 	uses_libuv = "^(os|net|http/io|control|channel|erlang/(epmd|net))$"
 	io_header = "^<(sys/(socket|epoll|timerfd|time|un|stat|file|wait)|netinet/.*|arpa/.*|unistd|" \

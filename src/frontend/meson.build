@@ -1,7 +1,7 @@
 # The HTTP thread: routing, health probes and the replica client.
-frontend_src = files('drain.c', 'frontend.c', 'peers.c', 'probes.c', 'replica_client.c', 'router.c',
+frontend_src = files('browser.c', 'drain.c', 'frontend.c', 'peers.c', 'probes.c', 'replica_client.c', 'router.c',
   'tables.c')
-frontend_deps = [base_dep, os_dep, http_io_dep, replica_dep, table_dep, metrics_dep]
+frontend_deps = [base_dep, web_dep, os_dep, http_io_dep, replica_dep, table_dep, metrics_dep]
 frontend_lib = static_library('erlmcp_frontend', frontend_src, dependencies: frontend_deps,
   kwargs: module_args)
 frontend_dep = declare_dependency(link_with: frontend_lib, dependencies: frontend_deps,
