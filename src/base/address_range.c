@@ -69,7 +69,7 @@ static const uint8_t *address_bytes(const union address *a)
 	                                   : a->v6.sin6_addr.s6_addr;
 }
 
-static bool contains(const struct address_ranges *ranges, const union address *a)
+bool address_ranges_contain(const struct address_ranges *ranges, const union address *a)
 {
 	const uint8_t *bytes = address_bytes(a);
 
@@ -84,6 +84,30 @@ static bool contains(const struct address_ranges *ranges, const union address *a
 			return true;
 	}
 	return false;
+}
+
+/* The IANA special-purpose registries (RFC 6890), and Azure's host service. Of IPv6, only 2000::/3
+ * is public, without the tunnels that can lead to any IPv4 address. */
+static const char internal_ranges[] =
+    "0.0.0.0/8,10.0.0.0/8,100.64.0.0/10,127.0.0.0/8,168.63.129.16,169.254.0.0/16,172.16.0.0/12,"
+    "192.0.0.0/24,192.0.2.0/24,192.88.99.0/24,192.168.0.0/16,198.18.0.0/15,198.51.100.0/24,"
+    "203.0.113.0/24,224.0.0.0/3,::/3,4000::/2,8000::/1,2001::/23,2001:db8::/32,2002::/16,3fff::/20";
+
+bool address_is_public(const union address *a)
+{
+	static const uint8_t nat64[12] = {0, 0x64, 0xff, 0x9b}; /* RFC 6052, 2.1 */
+	union address target = address_from_sockaddr(&a->any);
+	struct address_ranges internal;
+
+	if (target.any.sa_family == AF_INET6 &&
+	    memcmp(address_bytes(a), nat64, sizeof nat64) == 0) {
+		target = (union address){.v4 = {.sin_family = AF_INET}};
+		memcpy(&target.v4.sin_addr, address_bytes(a) + sizeof nat64,
+		       sizeof target.v4.sin_addr);
+	}
+	return target.any.sa_family != AF_UNSPEC &&
+	       address_ranges_parse(internal_ranges, &internal) &&
+	       !address_ranges_contain(&internal, &target);
 }
 
 bool address_parse_forwarded(const char *element, size_t len, union address *ret)
@@ -108,7 +132,7 @@ bool address_follow_forwarded(const struct address_ranges *trusted, const char *
 
 	if (!parse_normalized(client, &current))
 		return false;
-	while (contains(trusted, &current)) {
+	while (address_ranges_contain(trusted, &current)) {
 		const char *comma = memrchr(header, ',', len);
 		const char *last = comma == NULL ? header : comma + 1;
 

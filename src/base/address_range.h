@@ -21,6 +21,13 @@ struct address_ranges {
  * element is invalid or there are more than ADDRESS_RANGES_MAX. */
 bool address_ranges_parse(const char *text, struct address_ranges *ret);
 
+/* Return whether one of the ranges contains a. */
+bool address_ranges_contain(const struct address_ranges *ranges, const union address *a);
+
+/* Return whether a is a unicast address on the public internet, as opposed to a loopback, private,
+ * link-local or reserved one. An IPv4-mapped or NAT64 address counts as the IPv4 address in it. */
+bool address_is_public(const union address *a);
+
 /* Parse the len bytes of one address in a forwarding header. Blanks around it are ignored, and so
  * is a port, as in "192.0.2.7:4711" and "[2001:db8::1]:4711". Returns false if it is invalid. */
 bool address_parse_forwarded(const char *element, size_t len, union address *ret);

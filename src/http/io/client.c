@@ -49,6 +49,9 @@ struct http_transfer {
 	json_t *cookies;        /* reference to the request's jar, or NULL */
 	json_t *loaded_cookies; /* from cookie_jar_load(); owned */
 	enum cookie_access cookie_access;
+	const struct http_guard *guard;
+	bool address_refused; /* the guard has refused an address */
+	bool socket_opened;   /* the guard has allowed one */
 	bool has_timeout;
 	bool finished;
 	CURLcode result;
@@ -159,6 +162,9 @@ static const char *failure_text(const struct http_transfer *t)
 {
 	if (t->result == CURLE_OK)
 		return NULL;
+	if (t->address_refused && !t->socket_opened)
+		return "the host has an internal address; to allow it, add it to "
+		       "fetch_allowed_networks";
 	if (t->ca_error[0] != '\0')
 		return t->ca_error;
 	if (certificate_failure_text(t) != NULL)
@@ -559,6 +565,40 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 		(void)curl_easy_setopt(e, CURLOPT_PROXY, "");
 }
 
+static curl_socket_t open_guarded_socket(void *arg, curlsocktype purpose,
+                                         struct curl_sockaddr *peer)
+{
+	struct http_transfer *t = arg;
+	const union address address = address_from_sockaddr(&peer->addr);
+
+	(void)purpose;
+	if (!address_is_public(&address) && !address_ranges_contain(&t->guard->allowed, &address)) {
+		t->address_refused = true;
+		return CURL_SOCKET_BAD;
+	}
+	t->socket_opened = true;
+	return socket(peer->family, peer->socktype | SOCK_CLOEXEC, peer->protocol);
+}
+
+/* Returns false if the guard is not in effect, for lack of memory. */
+static bool set_guard_options(struct http_transfer *t, const struct http_client_request *q)
+{
+	CURL *e = t->easy;
+
+	if (q->guard == NULL)
+		return true;
+	t->guard = q->guard;
+	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, 0L);
+	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT, 1L);
+	(void)curl_easy_setopt(e, CURLOPT_FORBID_REUSE, 1L);
+	if (q->guard->proxy != NULL && !is_loopback_url(q->url))
+		return curl_easy_setopt(e, CURLOPT_PROXY, q->guard->proxy) == CURLE_OK &&
+		       curl_easy_setopt(e, CURLOPT_NOPROXY, "") == CURLE_OK;
+	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETFUNCTION, open_guarded_socket);
+	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETDATA, t);
+	return curl_easy_setopt(e, CURLOPT_PROXY, "") == CURLE_OK;
+}
+
 /* A request may have only one Cookie header, so libcurl must merge the caller's with the jar.
  * Returns false if out of memory. */
 static bool set_header_options(struct http_transfer *t, const struct http_client_request *q)
@@ -624,7 +664,8 @@ enum status http_client_send(struct http_client *c, const struct http_client_req
 	queue_push(&c->transfers, &t->link);
 	if (t->easy != NULL && set_header_options(t, request)) {
 		set_request_options(t, request);
-		if (set_ca_options(t, request) && buf_status(&t->request) == ST_OK &&
+		if (set_ca_options(t, request) && set_guard_options(t, request) &&
+		    buf_status(&t->request) == ST_OK &&
 		    curl_multi_add_handle(c->multi, t->easy) == CURLM_OK)
 			return ST_OK;
 	}

@@ -11,6 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/address_range.h"
 #include "base/cursor.h"
 #include "base/status.h"
 #include "http/io/cookies.h"
@@ -59,6 +60,17 @@ struct http_client_config {
 	const char *ca_file; /* CA certificate file; NULL uses the system trust store */
 };
 
+/* Keeps a request whose URL is untrusted away from internal services. Each address is checked just
+ * before connecting to it, so neither the spelling of the host nor a changing DNS answer matters.
+ * The request gets a connection of its own, and ignores the proxies in the environment, which would
+ * resolve the name again. A zeroed guard allows only public addresses (address_is_public()). */
+struct http_guard {
+	struct address_ranges allowed; /* internal addresses that may be reached nevertheless */
+	/* URL of a proxy that is trusted to check the addresses instead, or NULL. It is not used
+	 * for loopback URLs. */
+	const char *proxy;
+};
+
 /* An outgoing HTTP request, passed to http_client_send(). */
 struct http_client_request {
 	uint64_t id; /* chosen by the caller; unique and nonzero */
@@ -74,6 +86,7 @@ struct http_client_request {
 	bool at_most_once;
 	json_t *cookies; /* jar (http/io/cookies.h), shared by reference; NULL disables cookies */
 	enum cookie_access cookie_access;
+	const struct http_guard *guard; /* NULL for a trusted URL; must outlive the request */
 };
 
 /* Create an HTTP client on loop, copying config and ops. Returns ST_OK or ST_NOMEM. Release it with
