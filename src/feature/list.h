@@ -8,6 +8,7 @@
  * mcp creates the gateway, so a feature that configures the gateway precedes it, and one that uses
  * the gateway at startup follows it. */
 #define FEATURE_LIST(X) \
+	X(fetch)        \
 	X(keys)         \
 	X(oauth)        \
 	X(access)       \

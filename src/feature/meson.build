@@ -9,6 +9,7 @@ feature_src = files(
   'audit/search_queue.c',
   'audit/usage_command.c',
   'feature.c',
+  'fetch/guard.c',
   'keys/commands.c',
   'keys/feature.c',
   'keys/functions.c',
