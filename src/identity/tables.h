@@ -13,4 +13,13 @@ extern const struct table api_keys_table;
 /* Maps the name of a blocked user to a JSON object with "created_ms". */
 extern const struct table blocked_users_table;
 
+/* Maps the name of a user to the record of their browser sessions (identity/browser_session.h).
+ * Deleting the row signs the user out everywhere. */
+extern const struct table browser_sessions_table;
+
+/* Maps the name of a user who has signed in through the OpenID Connect provider to a JSON object
+ * with the "principal" that owns the name, and the "groups" and "signed_in_ms" of the latest
+ * sign-in. Deleting the row frees the name for another account. */
+extern const struct table provider_users_table;
+
 #endif

@@ -21,6 +21,7 @@ struct gateway_config {
 	struct upstream_set *upstreams; /* upstream MCP servers, or NULL */
 	const char *rules_file;         /* path of the access rules; NULL or "" for none */
 	struct oauth_server *oauth;     /* verifies OAuth access tokens, or NULL */
+	const char *account_url;        /* external base URL if sign-in is on, or NULL */
 	bool admin_tools;               /* expose this node's status as MCP tools */
 	bool allow_anonymous;           /* accept remote clients even if no token is configured */
 	bool prefer_sessions; /* decline server/discover, so that clients negotiate a session */
