@@ -9,6 +9,7 @@
  * the gateway at startup follows it. */
 #define FEATURE_LIST(X) \
 	X(fetch)        \
+	X(secrets)      \
 	X(keys)         \
 	X(oauth)        \
 	X(access)       \

@@ -18,9 +18,10 @@ feature_src = files(
   'mcp/operator_tools.c',
   'oauth/feature.c',
   'problems.c',
+  'secrets/key_file.c',
   'telemetry/feature.c',
 )
-feature_deps = [base_dep, control_dep, metrics_dep, config_dep, identity_dep, frontend_dep, gateway_dep, api_dep,
+feature_deps = [base_dep, vault_dep, control_dep, metrics_dep, config_dep, identity_dep, frontend_dep, gateway_dep, api_dep,
   cli_dep]
 feature_lib = static_library('erlmcp_feature', feature_src, dependencies: feature_deps,
   kwargs: module_args)

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "gateway/limits/quota.h"
+#include "upstream/core/user_credential.h"
 
 struct catalog;
 struct exec_provider;
@@ -44,6 +45,8 @@ struct gateway_config {
 	size_t upstream_buffer_bytes_max;
 	struct quota_config quotas; /* per-principal limits */
 	uint64_t session_ttl_ms;    /* session idle timeout; 0 disables expiry */
+	/* By kind; NULL if its feature is off. */
+	const struct user_credential_source *user_credentials[USER_CREDENTIAL_KINDS];
 };
 
 enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */

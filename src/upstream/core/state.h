@@ -72,6 +72,7 @@ struct upstream {
 	bool added_later;       /* added by a reload, while clients may be using the others */
 	bool installing;        /* its processes have to wait for its package */
 	bool sessionless;       /* its last handshake over HTTP created no session */
+	bool needs_login;       /* each call needs its user's USER_CREDENTIAL_TOKEN */
 	bool discover_is_fatal; /* its process exited or hung when sent server/discover */
 	bool lists_fetched;     /* this node fetched the lists from the upstream itself */
 	int64_t refreshed_ms;   /* when the lists were last requested */

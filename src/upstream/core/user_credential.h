@@ -1,0 +1,42 @@
+/* How an upstream obtains the credential that a user has stored for it. HTTP thread only.
+ *
+ * Before each call, the instance's owner asks the source of that kind of credential, and the call
+ * waits for the answer. A source is registered in gateway_config.user_credentials. */
+#ifndef UPSTREAM_CORE_USER_CREDENTIAL_H
+#define UPSTREAM_CORE_USER_CREDENTIAL_H
+
+#include "base/status.h"
+
+struct call;
+
+enum user_credential_kind {
+	/* The value of ${user:secret}. A change restarts the user's instance. */
+	USER_CREDENTIAL_SECRET,
+	/* An OAuth access token, for an upstream whose needs_login is set. It is sent as
+	 * "Authorization: Bearer", and a change keeps the upstream's session. */
+	USER_CREDENTIAL_TOKEN,
+	USER_CREDENTIAL_KINDS
+};
+
+/* A request for a credential. It and its strings stay valid until it is done or canceled. */
+struct user_credential_request {
+	const char *user;
+	const char *upstream;    /* its name */
+	const char *destination; /* its URL, or its command and arguments */
+	struct call *call;       /* the call that waits */
+	/* The source calls this once, possibly before get() returns. text is borrowed:
+	 *
+	 *   ST_OK      text is the credential.
+	 *   ST_CLOSED  the source finishes the call itself, right afterward. text is NULL.
+	 *   others     the call fails without running. text says why and what to do. */
+	void (*done)(struct user_credential_request *request, enum status st, const char *text);
+	void *source_data; /* for the source */
+};
+
+struct user_credential_source {
+	void (*get)(struct user_credential_request *request);
+	/* The call was canceled: do not call done, and do not use request any more. */
+	void (*cancel)(struct user_credential_request *request);
+};
+
+#endif
