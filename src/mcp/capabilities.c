@@ -117,6 +117,14 @@ static void put_member(struct buf *b, const char *separator, const json_t *objec
 	json_decref(value);
 }
 
+json_t *capabilities_require_link(const char *message, const char *id, json_t *prompt,
+                                  const char *url)
+{
+	return rpc_error_new(URL_ELICITATION_REQUIRED, message,
+	                     json_pack("{s:[{s:s, s:s?, s:o, s:s}]}", "elicitations", "mode", "url",
+	                               "elicitationId", id, "message", prompt, "url", url));
+}
+
 json_t *capabilities_required_links(const json_t *error)
 {
 	json_t *opaque;

@@ -30,6 +30,11 @@ const char *capabilities_missing(const json_t *declared, const json_t *request);
  * elicitationId in URL mode. A missing one is derived from the params. */
 json_t *capabilities_add_elicitation_id(json_t *request);
 
+/* Return a new JSON-RPC error -32042 with one URL elicitation. Takes ownership of prompt, the
+ * string that the user sees. Returns NULL if out of memory. */
+json_t *capabilities_require_link(const char *message, const char *id, json_t *prompt,
+                                  const char *url);
+
 /* Return a new array of the elicitations, which stay opaque, in the JSON-RPC error -32042, "URL
  * elicitation required". Returns NULL for any other error, or if it has none. */
 json_t *capabilities_required_links(const json_t *error);

@@ -11,6 +11,7 @@
 #include "upstream/instance/calls.h"
 #include "upstream/instance/instance.h"
 #include "upstream/instance/lists.h"
+#include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
 #include "upstream/reload.h"
 
@@ -134,6 +135,7 @@ void upstream_import_lists(struct provider *provider, json_t *lists)
 {
 	struct upstream *up = (struct upstream *)provider;
 
+	login_import(up, lists);
 	if (upstream_sync_lists(up, lists))
 		upstream_recompute_overrides(up);
 }

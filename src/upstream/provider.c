@@ -16,6 +16,7 @@
 #include "upstream/instance/companion.h"
 #include "upstream/instance/instance.h"
 #include "upstream/instance/lists.h"
+#include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
 #include "upstream/package/package.h"
 #include "upstream/process/pool.h"
@@ -84,11 +85,16 @@ static void upstream_start_call(struct provider *provider, struct call *call)
 	struct upstream *up = (struct upstream *)provider;
 	char reason[UPSTREAM_REASON_MAX];
 	char text[UPSTREAM_REASON_MAX];
-	struct instance *inst =
-	    call->session == 0 && companion_serves_calls(up)
-	        ? upstream_start_companion(up, reason)
-	        : upstream_start_instance(up, &call->affinity_key, &call->context, reason);
+	struct instance *inst;
 
+	upstream_start_lister(up, call->context.caller.identity.user);
+	if (login_is_connect_call(up, call)) {
+		login_send_link(up, call, NULL);
+		return;
+	}
+	inst = call->session == 0 && companion_serves_calls(up)
+	           ? upstream_start_companion(up, reason)
+	           : upstream_start_instance(up, &call->affinity_key, &call->context, reason);
 	if (inst != NULL) {
 		instance_start_call(inst, call);
 		return;

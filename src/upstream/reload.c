@@ -205,8 +205,17 @@ static void report_change(const struct upstream *up, const char *action)
 		up->set->ops.on_config_changed(up->set->ops.arg, action, up->config->name);
 }
 
-/* Withdraw an upstream's catalog entries and stop its instances. successor is its replacement of
- * the same name, or NULL; it inherits the lists until it has fetched its own. */
+/* Withdraw an upstream's catalog entries and stop its instances. */
+static void withdraw_upstream(struct upstream *up)
+{
+	up->removed = true;
+	package_configure(up->package);
+	upstream_rebuild_catalog(up);
+	upstream_retire_instances(up);
+}
+
+/* Remove an upstream. successor is its replacement of the same name, or NULL; it inherits the lists
+ * until it has fetched its own. */
 static void retire_upstream(struct upstream *up, struct upstream *successor)
 {
 	if (successor == NULL) {
@@ -218,17 +227,12 @@ static void retire_upstream(struct upstream *up, struct upstream *successor)
 		upstream_inherit_lists(successor, up);
 	}
 	report_change(up, "remove_upstream");
-	up->removed = true;
-	package_configure(up->package);
-	upstream_rebuild_catalog(up);
-	upstream_retire_instances(up);
+	withdraw_upstream(up);
 }
 
 /* Apply the newly parsed settings in `up` to the existing upstream `old`, and free `up`. */
 static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 {
-	upstream_log(old->config, UPSTREAM_LOG_NOTICE, "configuration changed; restarting");
-	report_change(old, old->removed ? "add_upstream" : "change_upstream");
 	upstream_config_update(old->config, up->config);
 	upstream_inherit_lists(old, up);
 	old->removed = false;
@@ -320,10 +324,57 @@ static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
 			upstream_rebuild_catalog(up);
 		} else if (old->removed || json_equal(old->config->entry, up->config->entry) != 1 ||
 		           strcmp(old->config->prefix, up->config->prefix) != 0) {
+			upstream_log(old->config, UPSTREAM_LOG_NOTICE,
+			             "configuration changed; restarting");
+			report_change(old, old->removed ? "add_upstream" : "change_upstream");
 			reconfigure_upstream(old, up);
 		} else {
 			upstream_free(up);
 		}
+	}
+}
+
+static void apply_login(struct upstream *up)
+{
+	struct upstream_set *set = up->set;
+	char reason[UPSTREAM_REASON_MAX];
+	struct upstream_config *config;
+	struct upstream *next = NULL;
+	struct upstream *old;
+
+	if (upstream_config_parse(set->file, up->config->name, up->config->entry, &config,
+	                          reason) == ST_OK)
+		next = upstream_new(set, config);
+	if (next == NULL) {
+		up->config->allows_login = false; /* the next challenge is reported as a failure */
+		up->lists_fetched = false;
+		return;
+	}
+	upstream_log(up->config, UPSTREAM_LOG_NOTICE, "%s",
+	             config->needs_login ? "each user must connect an account"
+	                                 : "no longer asks for a login");
+	old = find_by_name_and_scope(&set->upstreams, next);
+	upstream_inherit_lists(next, up);
+	if (old != up)
+		withdraw_upstream(up);
+	if (old != NULL) {
+		reconfigure_upstream(old, next);
+		return;
+	}
+	next->added_later = up->added_later;
+	queue_push(&up->link, &next->link); /* takes its place in the order of the file */
+	upstream_rebuild_catalog(next);
+}
+
+void upstream_set_apply_logins(struct upstream_set *set)
+{
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
+		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
+
+		if (!up->removed && up->config->allows_login &&
+		    up->config->needs_login !=
+		        json_is_string(json_object_get(set->logins, up->config->name)))
+			apply_login(up);
 	}
 }
 

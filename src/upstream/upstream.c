@@ -52,9 +52,10 @@ static struct upstream_set *upstream_set_new(const char *path,
 	set->confinement = confinement_new();
 	set->output = output_log_new();
 	set->packages = package_set_new();
-	if (set->packages != NULL && set->file != NULL && set->reload != NULL &&
-	    set->conflicts != NULL && set->processes != NULL && set->confinement != NULL &&
-	    set->output != NULL)
+	set->logins = json_object();
+	if (set->logins != NULL && set->packages != NULL && set->file != NULL &&
+	    set->reload != NULL && set->conflicts != NULL && set->processes != NULL &&
+	    set->confinement != NULL && set->output != NULL)
 		return set;
 	upstream_set_free(set);
 	return NULL;
@@ -116,6 +117,7 @@ void upstream_set_tick(struct upstream_set *set)
 
 	set->last_tick_ms = now_ms;
 	upstream_set_reload_tick(set, now_ms);
+	upstream_set_apply_logins(set);
 	QUEUE_EACH (pos, next, &set->upstreams) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
@@ -168,6 +170,7 @@ void upstream_set_free(struct upstream_set *set)
 	confinement_free(set->confinement);
 	output_log_free(set->output);
 	subprocess_watchdog_close(set->guard);
+	json_decref(set->logins);
 	json_decref(set->options.sandbox.protected_paths);
 	free(set);
 }

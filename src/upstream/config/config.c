@@ -26,6 +26,7 @@ void upstream_config_free(struct upstream_config *config)
 	json_decref(config->user_templates);
 	json_decref(config->discovery_values);
 	json_decref(config->sandbox);
+	json_decref(config->login);
 	free(config->cwd);
 	free(config->url);
 	credentials_unref(config->credentials);

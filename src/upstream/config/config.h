@@ -56,6 +56,11 @@ struct upstream_config {
 	char *url; /* NULL for a stdio upstream */
 	enum mcp_http_kind kind;
 	struct credentials *credentials;
+	bool allows_login; /* nothing in the entry rules out a login by each user */
+	/* Each instance with a client uses its user's grant. Implies that user_templates is set,
+	 * and that shared is not. See instance/login.h. */
+	bool needs_login;
+	json_t *login; /* "issuer", "clientId", "clientSecret" and "scope" of "oauth", or NULL */
 
 	unsigned log_lines;    /* output lines in the current rate limit window */
 	int64_t log_window_ms; /* start of that window */

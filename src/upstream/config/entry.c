@@ -248,6 +248,30 @@ static enum status read_state(struct upstream_config *config, char *reason)
 	return ST_OK;
 }
 
+/* An upstream that has asked for a login gets instances per user, unless its entry has a "state".
+ */
+static enum status apply_login(struct upstream_config *config)
+{
+	const bool has_state = json_object_get(config->entry, "state") != NULL;
+
+	config->allows_login = config->allows_login && !(has_state && config->shared);
+	if (config->login != NULL && !config->allows_login)
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "ignoring \"oauth\": each user's login cannot be combined with other "
+		             "credentials or a shared \"state\"");
+	config->needs_login =
+	    config->allows_login &&
+	    json_is_string(json_object_get(config->file->set->logins, config->name));
+	if (!config->needs_login)
+		return ST_OK;
+	if (!has_state) {
+		config->per_user = true;
+		config->shared = config->cluster_wide = false;
+	}
+	config->user_templates = json_object();
+	return config->user_templates != NULL ? ST_OK : ST_NOMEM;
+}
+
 /* Servers such as server-filesystem replace their configured directories with the client's roots.
  * That is safe by default only if the client is the user who started the node. */
 static enum status read_forward_roots(struct upstream_config *config, char *reason)
@@ -275,6 +299,8 @@ static enum status read_settings(struct upstream_config *config, char *reason)
 		st = read_prefix(config, reason);
 	if (st == ST_OK)
 		st = read_state(config, reason);
+	if (st == ST_OK)
+		st = apply_login(config);
 	if (st == ST_OK)
 		st = user_values_finish_config(config, reason);
 	if (st == ST_OK)

@@ -180,8 +180,44 @@ static enum status read_oauth_member(struct upstream_config *config, const char 
 	return st;
 }
 
-/* Read the OAuth client credentials. Desktop clients also use "oauth" for browser login, so an
- * object without tokenUrl is ignored with a warning. */
+/* Read the settings for each user's login. A client without an issuer, as desktop clients write it,
+ * is ignored: the upstream could name any server as the recipient of its secret. */
+static enum status read_login(struct upstream_config *config, json_t *oauth, char *reason)
+{
+	static const char *const keys[] = {"issuer", "clientId", "clientSecret"};
+	struct credentials_config *auth = credentials_config(config->credentials);
+	const json_t *scope = json_object_get(oauth, "scope");
+	enum status st = ST_OK;
+
+	if (!json_is_object(oauth) || (json_object_get(oauth, "clientId") != NULL &&
+	                               json_object_get(oauth, "issuer") == NULL)) {
+		upstream_log(
+		    config, UPSTREAM_LOG_WARNING,
+		    "ignoring \"oauth\": clientId requires issuer for each user's login, or "
+		    "tokenUrl for the client credentials grant");
+		return ST_OK;
+	}
+	auth->parameters = json_object();
+	config->login = json_incref(auth->parameters);
+	if (scope == NULL)
+		scope = json_object_get(oauth, "scopes");
+	if (scope != NULL)
+		st = read_parameter(config, "scope", scope, reason);
+	for (size_t i = 0; i < sizeof keys / sizeof keys[0] && st == ST_OK; i++) {
+		char *text = NULL;
+
+		st = read_string(config, oauth, keys[i], &text, reason);
+		if (text != NULL &&
+		    (json_object_set_new(config->login, keys[i], json_string(text)) != 0 ||
+		     (strcmp(keys[i], "clientSecret") == 0 &&
+		      !secrets_add(&config->secrets, keys[i], text, false))))
+			st = ST_NOMEM;
+		free(text);
+	}
+	return st;
+}
+
+/* Read "oauth", which has client credentials if it has a tokenUrl. */
 static enum status read_oauth(struct upstream_config *config, json_t *oauth, char *reason)
 {
 	struct credentials_config *auth = credentials_config(config->credentials);
@@ -191,12 +227,8 @@ static enum status read_oauth(struct upstream_config *config, json_t *oauth, cha
 
 	if (oauth == NULL)
 		return ST_OK;
-	if (json_object_get(oauth, "tokenUrl") == NULL) {
-		upstream_log(config, UPSTREAM_LOG_WARNING,
-		             "ignoring \"oauth\": browser login is not supported, and the client "
-		             "credentials grant requires tokenUrl, clientId and clientSecret");
-		return ST_OK;
-	}
+	if (json_object_get(oauth, "tokenUrl") == NULL)
+		return read_login(config, oauth, reason);
 	auth->parameters = json_object();
 	json_object_foreach (oauth, key, value) {
 		if (st == ST_OK)
@@ -249,6 +281,20 @@ static bool is_https(const char *url)
 	return url != NULL && strncasecmp(url, "https:", strlen("https:")) == 0;
 }
 
+static bool has_authorization(const struct upstream_config *config)
+{
+	const struct credentials_config *auth = credentials_config(config->credentials);
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (json_object_get(config->entry, "headers"), name, value) {
+		if (strcasecmp(name, "Authorization") == 0 && !json_is_null(value))
+			return true;
+	}
+	return auth->token_file != NULL || auth->token_url != NULL ||
+	       config->user_templates != NULL;
+}
+
 enum status upstream_read_http_config(struct upstream_config *config, char *reason)
 {
 	const json_t *entry = config->entry;
@@ -280,5 +326,6 @@ enum status upstream_read_http_config(struct upstream_config *config, char *reas
 	if (st == ST_OK && auth->token_file != NULL && auth->token_url != NULL)
 		return upstream_config_error(
 		    reason, "\"tokenFile\" and \"oauth\" are mutually exclusive", "");
+	config->allows_login = !has_authorization(config);
 	return st;
 }

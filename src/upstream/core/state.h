@@ -43,6 +43,12 @@ struct upstream_set {
 	int64_t last_tick_ms;     /* used to detect event loop stalls */
 	bool prefers_plain_pages; /* see upstream_set_prefer_plain_pages() */
 
+	/* See instance/login.h. By upstream name, logins has the challenge of one that needs a
+	 * login, or false if it no longer does. It is owned. */
+	json_t *logins;
+	upstream_link_cb write_link; /* NULL unless users can connect accounts */
+	void *link_arg;
+
 	/* The parts; owned. */
 	struct upstream_file *file;
 	struct upstream_reload *reload;
@@ -85,6 +91,8 @@ struct upstream {
 	struct upstream_backoff backoff; /* for failed starts of instances without a client */
 	bool needs_probe;                /* a client's start has failed since the last probe */
 	int64_t probed_ms;               /* when a probe that was needed last ended */
+
+	int64_t lister_ms; /* when a lister (instance/login.h) last started, or 0 */
 
 	enum companion_state companion;
 	int64_t

@@ -221,7 +221,7 @@ void process_output_fail(struct process_output *output, struct upstream *up,
 	secrets_redact(secrets_of(up, owner), reason, UPSTREAM_REASON_MAX);
 	(void)snprintf(report, sizeof report, "%s", reason);
 	append_printable(report, sizeof report, ": ", summary);
-	if (!was_ready && owner.key == NULL && up->config->user_templates != NULL)
+	if (!was_ready && owner.key == NULL && json_object_size(up->config->user_templates) > 0)
 		append_printable(report, sizeof report, " ",
 		                 "(while listing its tools without a user's credentials; set them "
 		                 "in \"discovery\")");

@@ -17,6 +17,7 @@
 #include "upstream/instance/instance.h"
 #include "upstream/instance/isolation.h"
 #include "upstream/instance/lists.h"
+#include "upstream/instance/login.h"
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
 #include "upstream/package/package.h"
@@ -42,6 +43,7 @@ void instance_free(struct instance *inst)
 	json_decref(inst->lists.overrides);
 	json_decref(inst->user_values);
 	json_decref(inst->secrets);
+	json_decref(inst->challenge);
 	free(inst->principal);
 	free(inst);
 }
@@ -74,7 +76,7 @@ struct instance *upstream_find_instance(struct upstream *up, const struct affini
 	QUEUE_EACH (pos, next, &up->instances) {
 		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		if (inst->disposal == INSTANCE_DISCARD || inst->is_companion)
+		if (inst->disposal == INSTANCE_DISCARD || inst->is_companion || inst->is_lister)
 			continue;
 		if (up->config->shared ||
 		    (inst->assigned && memcmp(&inst->owner, key, sizeof *key) == 0))
@@ -281,6 +283,22 @@ struct instance *upstream_start_companion(struct upstream *up, char ret_reason[U
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
 
+void upstream_start_lister(struct upstream *up, const char *user)
+{
+	char reason[UPSTREAM_REASON_MAX];
+	struct instance *inst;
+
+	if (user == NULL || !login_wants_lister(up) || !ensure_instance_slot(up))
+		return;
+	inst = instance_new(up);
+	if (inst == NULL)
+		return;
+	up->lister_ms = upstream_set_now_ms(up->set);
+	inst->is_lister = true;
+	if (!instance_start(inst, reason))
+		inst->disposal = INSTANCE_DISCARD;
+}
+
 enum { FAILED_LIST_REFRESH_MS = 30000 };
 
 /* Start an instance to fetch the upstream's lists if necessary, and keep it as a spare for the
@@ -311,7 +329,8 @@ static void discover(struct upstream *up, int64_t now_ms)
 		return;
 	QUEUE_EACH (pos, next, &up->instances) {
 		inst = CONTAINER_OF(pos, struct instance, link);
-		if (inst->assigned || inst->is_companion || inst->state == INSTANCE_STOPPED)
+		if (inst->assigned || inst->is_companion || inst->is_lister ||
+		    inst->state == INSTANCE_STOPPED)
 			continue;
 		if (probing && instance_is_idle(inst) && instance_has_all_lists(inst)) {
 			instance_stop(inst);
@@ -355,6 +374,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 	if (package_take_change(up->package))
 		rediscover(up);
 	discover(up, now_ms);
+	login_tick(up);
 	if (!up->removed && companion_is_due(up))
 		(void)upstream_start_companion(up, ignored);
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): instances are unlinked first */

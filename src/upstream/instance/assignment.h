@@ -45,4 +45,8 @@ void upstream_retire_instances(struct upstream *up);
 /* Stop and free all instances, which must be idle. */
 void upstream_free_instances(struct upstream *up);
 
+/* Fetch the upstream's tools with the user's grant, if they are needed (login.h). user may be NULL.
+ */
+void upstream_start_lister(struct upstream *up, const char *user);
+
 #endif

@@ -21,6 +21,7 @@
 #include "upstream/instance/instance.h"
 #include "upstream/instance/isolation.h"
 #include "upstream/instance/lists.h"
+#include "upstream/instance/login.h"
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
 #include "upstream/transport/transport.h"
@@ -103,6 +104,18 @@ static void abort_call(struct upstream_call *pending, const char *reason, enum r
 
 void upstream_call_abort(struct upstream_call *pending, const char *reason)
 {
+	struct instance *inst = pending->instance;
+	struct call *call = pending->call;
+	json_t *challenge = inst->challenge;
+
+	if (challenge != NULL && inst->assigned && inst->upstream->config->needs_login &&
+	    pending->not_executed) {
+		inst->challenge = NULL;
+		upstream_call_free(pending);
+		login_send_link(inst->upstream, call, json_string_value(challenge));
+		json_decref(challenge);
+		return;
+	}
 	abort_call(pending, reason, REROUTE_CANNOT_START);
 }
 

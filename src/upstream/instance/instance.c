@@ -21,6 +21,7 @@
 #include "upstream/instance/companion.h"
 #include "upstream/instance/isolation.h"
 #include "upstream/instance/lists.h"
+#include "upstream/instance/login.h"
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
 #include "upstream/instance/subscriptions.h"
@@ -290,6 +291,10 @@ static void handle_failure(struct instance *inst, const char *cause)
 		stop_with_calls(inst, false, reason);
 		return;
 	}
+	if (login_explains_failure(inst, reason)) {
+		stop_with_calls(inst, false, reason);
+		return;
+	}
 	if (up->config->url == NULL && inst->client != NULL &&
 	    mcp_client_is_probing(inst->client)) {
 		restart_without_discover(inst, reason);
@@ -467,6 +472,11 @@ static bool is_shared(void *arg)
 	                           !principal_is_user(inst->principal, strlen(inst->principal))));
 }
 
+static void on_challenge(void *arg, unsigned http_status, const char *challenge)
+{
+	login_on_challenge(arg, http_status, challenge);
+}
+
 static void redact(const void *arg, char *text, size_t cap)
 {
 	secrets_redact(instance_secrets(arg), text, cap);
@@ -564,6 +574,7 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	                                  .on_stderr = on_stderr,
 	                                  .request_group = request_group,
 	                                  .is_shared = is_shared,
+	                                  .on_challenge = on_challenge,
 	                                  .on_request_failed = on_request_failed,
 	                                  .on_close = on_close};
 	const struct instance_owner owner = instance_get_owner(inst);
@@ -857,11 +868,19 @@ static void handle_call_event(struct upstream_call *pending, const struct mcp_cl
 
 static void handle_lists(struct instance *inst, const struct mcp_client_event *event)
 {
-	if (event->reason[0] != '\0' && !inst->assigned)
+	json_t *lists = inst->assigned ? json_incref(event->value)
+	                               : login_filter_lists(inst, event->value, event->reason);
+
+	if (lists == NULL)
+		return;
+	if (event->reason[0] != '\0' && !inst->assigned && lists == event->value)
 		upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING, "%s", event->reason);
 	if (!inst->assigned)
-		upstream_record_lists(inst->upstream, event->value, event->modern, event->reason);
-	instance_handle_lists(inst, event->value, event->modern);
+		upstream_record_lists(inst->upstream, lists, event->modern, event->reason);
+	instance_handle_lists(inst, lists, event->modern);
+	json_decref(lists);
+	if (inst->is_lister && instance_has_all_lists(inst))
+		inst->disposal = INSTANCE_DISCARD;
 	instance_flush_held_results(inst, upstream_set_now_ms(inst->upstream->set));
 }
 

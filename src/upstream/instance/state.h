@@ -79,6 +79,8 @@ struct instance {
 	struct mcp_client *client;
 	struct remote_session remote;
 	bool is_companion; /* see companion.h */
+	bool is_lister;    /* see login.h */
+	json_t *challenge; /* from login_on_challenge(); owned; may be NULL */
 	bool modern_only;  /* it was opened with server/discover, and has no session */
 	bool processing;   /* reentrancy guard for instance_process_events() */
 	bool has_state;    /* may hold state from calls since it started */

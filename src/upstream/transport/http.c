@@ -78,6 +78,8 @@ static void on_headers(struct http_pool_user *user, uint64_t request_id,
 
 	if (head->code >= 300 || json_object_size(http->cookies) > 0)
 		remember_secrets(http);
+	if (head->code == 401 || head->code == 403)
+		http->ops.on_challenge(http->ops.arg, head->code, head->challenge);
 	mcp_http_on_headers(http->protocol, now_ms(http), request_id, &headers);
 }
 

@@ -33,6 +33,9 @@ struct transport_ops {
 	uint8_t (*request_group)(void *arg, uint64_t request);
 	/* HTTP only: return whether calls of different users may be sent on this transport. */
 	bool (*is_shared)(void *arg);
+	/* HTTP only: a response has the status 401 or 403, and this WWW-Authenticate header or "".
+	 * Must not use the transport. */
+	void (*on_challenge)(void *arg, unsigned http_status, const char *challenge);
 };
 
 /* Methods of an upstream transport implementation (stdio or HTTP), called through the transport_*()

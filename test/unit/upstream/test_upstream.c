@@ -101,8 +101,8 @@ TEST(desktop_client_config_is_accepted_unmodified)
 	assert_string_equal(
 	    r.log, "1 ignoring unknown top-level key \"theme\"\n"
 	           "1 my files: ignoring unknown key \"autoApprove\"\n"
-	           "2 web: ignoring \"oauth\": browser login is not supported, and the client "
-	           "credentials grant requires tokenUrl, clientId and clientSecret\n");
+	           "2 web: ignoring \"oauth\": clientId requires issuer for each user's login, "
+	           "or tokenUrl for the client credentials grant\n");
 	upstream_set_free(r.upstreams);
 }
 

@@ -1,0 +1,201 @@
+#include "upstream/instance/login.h"
+
+#include <string.h>
+
+#include "mcp/capabilities.h"
+#include "mcp/catalog.h"
+#include "provider/result.h"
+#include "upstream/catalog/catalog.h"
+#include "upstream/catalog/entries.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/instance/state.h"
+
+#define CONNECT_TOOL "connect"
+
+enum {
+	CHALLENGE_MAX = 2048, /* bytes */
+	RELIST_MS = 24 * 3600 * 1000,
+	LISTER_INTERVAL_MS = 1000, /* least time between listers, which any user can cause */
+};
+
+static json_t *known_challenge(const struct upstream *up)
+{
+	return json_object_get(up->set->logins, up->config->name);
+}
+
+static bool may_ask_for_login(const struct upstream *up)
+{
+	return up->set->write_link != NULL && up->config->allows_login && !up->removed;
+}
+
+static void publish(struct upstream *up, json_t *update)
+{
+	if (update != NULL)
+		(void)upstream_update_lists(up, update, false);
+	json_decref(update);
+}
+
+/* --- The catalog ------------------------------------------------------------------------------ */
+
+static bool lists_only_connect(const struct upstream *up)
+{
+	const json_t *tools = json_object_get(upstream_lists(up), "tools");
+
+	return json_object_get(json_object_get(json_array_get(tools, 0), "_meta"),
+	                       "erlmcp/connect") != NULL;
+}
+
+static json_t *placeholder_lists(const struct upstream *up)
+{
+	json_t *lists = json_pack("{s:{s:{s:{}, s:{}, s:{}}}}", "handshake", "capabilities",
+	                          "tools", "resources", "prompts");
+
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
+		(void)json_object_set_new(lists, catalog_kind_name(kind), json_array());
+	(void)json_array_append_new(
+	    json_object_get(lists, "tools"),
+	    json_pack("{s:s, s:o, s:{s:s}, s:{s:b}, s:{s:b}}", "name", CONNECT_TOOL, "description",
+	              json_sprintf("Get the link at which the user connects their account at %s. "
+	                           "Its tools appear afterward.",
+	                           up->config->name),
+	              "inputSchema", "type", "object", "annotations", "readOnlyHint", true, "_meta",
+	              "erlmcp/connect", true));
+	return lists;
+}
+
+void login_tick(struct upstream *up)
+{
+	if (!may_ask_for_login(up))
+		return;
+	if (up->config->login != NULL && !json_is_string(known_challenge(up)))
+		(void)json_object_set_new(up->set->logins, up->config->name, json_string(""));
+	if (!up->config->needs_login || !upstream_lists_are_synced(up))
+		return;
+	if (!json_is_array(json_object_get(upstream_lists(up), "tools")))
+		publish(up, placeholder_lists(up));
+	if (json_is_string(known_challenge(up)) &&
+	    !json_is_string(json_object_get(upstream_lists(up), "login")))
+		publish(up, json_pack("{s:O}", "login", known_challenge(up)));
+}
+
+void login_import(struct upstream *up, const json_t *lists)
+{
+	json_t *challenge = json_object_get(lists, "login");
+
+	if (may_ask_for_login(up) && json_is_string(challenge) && known_challenge(up) == NULL)
+		(void)json_object_set(up->set->logins, up->config->name, challenge);
+}
+
+bool login_wants_lister(const struct upstream *up)
+{
+	const int64_t age_ms = upstream_set_now_ms(up->set) - up->lister_ms;
+
+	if (!up->config->needs_login || up->removed)
+		return false;
+	if (lists_only_connect(up))
+		return up->lister_ms == 0 || age_ms >= LISTER_INTERVAL_MS;
+	/* Without a challenge, the upstream lists its tools to anyone. */
+	return json_string_length(known_challenge(up)) > 0 &&
+	       (up->lister_ms == 0 || age_ms >= RELIST_MS);
+}
+
+/* --- Instances without a client --------------------------------------------------------------- */
+
+void login_on_challenge(struct instance *inst, unsigned http_status, const char *challenge)
+{
+	const bool is_relevant = inst->assigned
+	                             ? http_status == 403 && strstr(challenge, "insufficient_scope")
+	                             : http_status == 401 && strcasestr(challenge, "Bearer");
+
+	json_decref(inst->challenge);
+	inst->challenge =
+	    is_relevant && may_ask_for_login(inst->upstream) && strlen(challenge) < CHALLENGE_MAX
+	        ? json_string(challenge)
+	        : NULL;
+}
+
+bool login_explains_failure(struct instance *inst, const char *reason)
+{
+	struct upstream *up = inst->upstream;
+
+	if (inst->is_lister) {
+		upstream_log(up->config, UPSTREAM_LOG_INFO,
+		             "cannot list the tools with a user's login: %s", reason);
+		inst->disposal = INSTANCE_DISCARD;
+		return true;
+	}
+	if (inst->assigned || inst->challenge == NULL)
+		return false;
+	(void)json_object_set_new(up->set->logins, up->config->name, inst->challenge);
+	inst->challenge = NULL;
+	inst->disposal = INSTANCE_DISCARD;
+	upstream_backoff_reset(&up->backoff);
+	up->lists_fetched = true;
+	up->needs_probe = false;
+	return true;
+}
+
+json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *reason)
+{
+	struct upstream *up = inst->upstream;
+	json_t *tools = json_object_get(lists, "tools");
+	json_t *shared;
+
+	if (json_is_null(tools) && login_explains_failure(inst, reason))
+		return NULL;
+	if (inst->disposal == INSTANCE_DISCARD && up->config->allows_login)
+		return NULL;
+	if (!inst->is_lister && json_is_array(tools) && up->config->needs_login &&
+	    up->config->login == NULL) {
+		(void)json_object_set_new(up->set->logins, up->config->name, json_false());
+		publish(up, json_pack("{s:b}", "login", false));
+	}
+	if (!inst->is_lister && (inst->challenge == NULL || !up->config->needs_login))
+		return json_incref(lists);
+	shared = json_copy(lists);
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		if (kind != CATALOG_TOOL && json_object_get(lists, catalog_kind_name(kind)) != NULL)
+			(void)json_object_set_new(shared, catalog_kind_name(kind), json_array());
+	}
+	return shared;
+}
+
+/* --- Calls ------------------------------------------------------------------------------------ */
+
+bool login_is_connect_call(const struct upstream *up, const struct call *call)
+{
+	return up->config->needs_login && call->entry->kind == CATALOG_TOOL &&
+	       call->context.caller.identity.user != NULL &&
+	       strcmp(call->entry->name, CONNECT_TOOL) == 0 && lists_only_connect(up);
+}
+
+void login_send_link(struct upstream *up, struct call *call, const char *challenge)
+{
+	const json_t *modes = json_object_get(call->client_capabilities, "elicitation");
+	const char *name = up->config->name;
+	struct buf link;
+	json_t *text;
+
+	buf_init(&link, SIZE_MAX);
+	up->set->write_link(up->set->link_arg, name, call->context.caller.identity.user, challenge,
+	                    &link);
+	text =
+	    link.len == 0 || buf_text(&link) == NULL
+	        ? NULL
+	        : json_sprintf("%s: %s. The call did not run. Open this link, then retry: %s", name,
+	                       challenge != NULL ? "this call needs further permissions"
+	                                         : "your account is not connected",
+	                       buf_text(&link));
+	if (text == NULL)
+		call_fail(call, RPC_INTERNAL_ERROR, "cannot create the link to connect an account");
+	else if (call->session != 0 && json_is_object(json_object_get(modes, "url")))
+		call_relay_error(call, capabilities_require_link(
+		                           json_string_value(text), call->context.request_id,
+		                           json_sprintf("Connect your account at %s.", name),
+		                           buf_text(&link)));
+	else
+		provider_result_send(call, (struct bytes_view){NULL, 0}, json_string_value(text));
+	json_decref(text);
+	buf_close(&link);
+}

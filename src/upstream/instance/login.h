@@ -1,0 +1,45 @@
+/* Finds out that an upstream needs each user's OAuth login, and asks callers for it.
+ *
+ * The instance without a client sends no token. If it receives a Bearer challenge, that is recorded
+ * in upstream_set.logins instead of a failure, and the entry is read again with needs_login. The
+ * periodic refresh of the lists repeats the test, so the conclusion can be reversed.
+ *
+ * Such an upstream lists one tool, "connect", until a lister has fetched its tools. That is an
+ * instance with one user's token, which takes no calls and ends when it has the lists. Resources,
+ * prompts and skills may be that user's data, so they reach clients only as overrides. */
+#ifndef UPSTREAM_INSTANCE_LOGIN_H
+#define UPSTREAM_INSTANCE_LOGIN_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+struct call;
+struct instance;
+struct upstream;
+
+/* Publish the challenge and, if no tools are known, the "connect" tool. Call it on every tick. */
+void login_tick(struct upstream *up);
+/* Adopt the challenge in lists from another node, unless this node knows better. Accepts NULL. */
+void login_import(struct upstream *up, const json_t *lists);
+
+/* Record the WWW-Authenticate header of a response with status 401 or 403. */
+void login_on_challenge(struct instance *inst, unsigned http_status, const char *challenge);
+/* Return whether a failed start or list of tools says nothing about the upstream's health, because
+ * the instance is a lister or lacks a login. The caller must then stop it. */
+bool login_explains_failure(struct instance *inst, const char *reason);
+/* Return a new reference to the part of the lists of an instance without a client that all users
+ * may see, or NULL if the lists must be ignored. */
+json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *reason);
+
+/* Return whether the upstream needs a login, and its tools are unknown or a day old. */
+bool login_wants_lister(const struct upstream *up);
+/* Return whether the call is one of the "connect" tool. */
+bool login_is_connect_call(const struct upstream *up, const struct call *call);
+
+/* Finish a call that has not run with the link at which its user connects the upstream: by URL
+ * elicitation if the client supports error -32042, and otherwise as text. challenge is the response
+ * that asked for further scopes, or NULL. The upstream must have needs_login. */
+void login_send_link(struct upstream *up, struct call *call, const char *challenge);
+
+#endif

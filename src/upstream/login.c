@@ -1,0 +1,59 @@
+#include "upstream/login.h"
+
+#include <string.h>
+
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/instance/assignment.h"
+
+void upstream_set_enable_logins(struct upstream_set *set, upstream_link_cb write_link, void *arg)
+{
+	set->write_link = write_link;
+	set->link_arg = arg;
+}
+
+static struct upstream_login describe(struct upstream *up)
+{
+	const struct upstream_config *config = up->config;
+	const char *challenge = json_string_value(json_object_get(up->set->logins, config->name));
+
+	return (struct upstream_login){
+	    .provider = &up->provider,
+	    .name = config->name,
+	    .url = config->url,
+	    .challenge = challenge != NULL ? challenge : "",
+	    .issuer = json_string_value(json_object_get(config->login, "issuer")),
+	    .client_id = json_string_value(json_object_get(config->login, "clientId")),
+	    .client_secret = json_string_value(json_object_get(config->login, "clientSecret")),
+	    .scope = json_string_value(json_object_get(config->login, "scope"))};
+}
+
+bool upstream_set_login_at(const struct upstream_set *set, size_t i, struct upstream_login *ret)
+{
+	if (set == NULL)
+		return false;
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
+		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
+
+		if (!up->removed && up->config->needs_login && i-- == 0) {
+			*ret = describe(up);
+			return true;
+		}
+	}
+	return false;
+}
+
+bool upstream_set_find_login(const struct upstream_set *set, const char *name,
+                             struct upstream_login *ret)
+{
+	for (size_t i = 0; upstream_set_login_at(set, i, ret); i++) {
+		if (strcmp(ret->name, name) == 0)
+			return true;
+	}
+	return false;
+}
+
+void upstream_on_connected(struct provider *provider, const char *user)
+{
+	upstream_start_lister((struct upstream *)provider, user);
+}
