@@ -14,6 +14,7 @@ feature_src = files(
   'keys/feature.c',
   'keys/functions.c',
   'limits/feature.c',
+  'logins/logins.c',
   'mcp/feature.c',
   'mcp/operator_tools.c',
   'oauth/feature.c',

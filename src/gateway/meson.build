@@ -82,7 +82,7 @@ gateway_src = files(
   'transport/subscriber.c',
   'transport/tasks.c',
 )
-gateway_deps = [base_dep, os_dep, store_dep, replica_dep, mcp_dep, oauth_dep, provider_dep, upstream_dep,
+gateway_deps = [base_dep, os_dep, store_dep, replica_dep, mcp_dep, oauth_dep, oauth_server_dep, provider_dep, upstream_dep,
   frontend_dep, metrics_dep, trace_dep, crypto_dep]
 gateway_lib = static_library('erlmcp_gateway', gateway_src, dependencies: gateway_deps,
   kwargs: module_args)

@@ -17,9 +17,10 @@ json_t *user_identity_encode(const struct user_identity *identity)
 {
 	if (identity->user == NULL || !user_name_is_valid(identity->user))
 		return NULL;
-	return json_pack("{s:s, s:O*, s:O*, s:s*, s:I}", "user", identity->user, "groups",
+	return json_pack("{s:s, s:O*, s:O*, s:s*, s:s*, s:I}", "user", identity->user, "groups",
 	                 identity->groups, "scopes", identity->scopes, "key_id", identity->key_id,
-	                 "expires_ms", (json_int_t)identity->expires_ms);
+	                 "login_id", identity->login_id, "expires_ms",
+	                 (json_int_t)identity->expires_ms);
 }
 
 struct user_identity user_identity_decode(const json_t *json)
@@ -29,6 +30,7 @@ struct user_identity user_identity_decode(const json_t *json)
 	    .groups = json_object_get(json, "groups"),
 	    .scopes = json_object_get(json, "scopes"),
 	    .key_id = json_string_value(json_object_get(json, "key_id")),
+	    .login_id = json_string_value(json_object_get(json, "login_id")),
 	    .expires_ms = json_integer_value(json_object_get(json, "expires_ms")),
 	};
 }

@@ -18,6 +18,8 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "http/forwarding.h"
+#include "oauth_server/login.h"
+#include "table/mirror.h"
 
 enum { BASIC_CREDENTIALS_MAX = 1024 }; /* bytes of decoded "user:password" */
 
@@ -223,6 +225,37 @@ static enum auth_result verify_api_key(struct authentication *a, struct http_tex
 	return AUTH_VALID_USER;
 }
 
+/* A token that this node does not know may have just been issued by another node. */
+static enum auth_result verify_login_token(struct authentication *a,
+                                           const struct login_token *token)
+{
+	const struct table_mirror *logins = auth_logins(a->gateway);
+	const struct table_row *row =
+	    table_mirror_find(logins, token->id, frontend_wall_ms(a->gateway->frontend));
+	enum status st = logins->lost ? ST_NOMEM : ST_REFUSED;
+	struct login login;
+	json_t *identity;
+	bool is_audience;
+
+	if (row != NULL && login_decode(row->value, &login))
+		st = login_identify(&login, token, &identity);
+	if (st == ST_REFUSED && !a->confirmed)
+		return auth_wait_for_table(a);
+	if (st != ST_OK) {
+		a->reason = st == ST_REFUSED ? "the access token is wrong, expired or revoked"
+		                             : status_text(st);
+		return st == ST_REFUSED ? AUTH_BAD_TOKEN : AUTH_UNAVAILABLE;
+	}
+	is_audience = !a->is_page && (strcmp(login.resource, OAUTH_RESOURCE_PATH) == 0 ||
+	                              strcmp(login.resource, a->resource) == 0);
+	if (is_audience)
+		auth_set_user(a, login.principal, identity);
+	else
+		a->reason = "the access token is meant for another resource";
+	json_decref(identity);
+	return is_audience ? AUTH_VALID_USER : AUTH_BAD_TOKEN;
+}
+
 /* Pass a nonempty credential to the verifier for its kind. A verifier that returns AUTH_VALID_USER
  * calls auth_set_user(), one that denies sets a->reason, and one that needs to wait
  * returns auth_wait(). */
@@ -230,6 +263,7 @@ static enum auth_result verify_credential(struct authentication *a, struct http_
 {
 	const struct gateway_config *config = &a->gateway->config;
 	char id[API_KEY_ID_SIZE];
+	struct login_token token;
 
 	if (constant_time_equal(config->token, credential.at, credential.len)) {
 		(void)snprintf(a->principal, sizeof a->principal, "token");
@@ -237,6 +271,8 @@ static enum auth_result verify_credential(struct authentication *a, struct http_
 	}
 	if (config->api_keys && api_key_parse(credential.at, credential.len, id))
 		return verify_api_key(a, credential, id);
+	if (config->account_url != NULL && login_token_parse(credential.at, credential.len, &token))
+		return verify_login_token(a, &token);
 	if (config->oauth != NULL)
 		return oauth_verify(a, credential);
 	a->reason = "the credential is not recognized";
@@ -278,7 +314,7 @@ static enum auth_result check_credential(struct authentication *a, const struct 
 	unsigned char plain[BASIC_CREDENTIALS_MAX];
 	enum auth_result result;
 
-	if (a->gateway->config.oauth != NULL)
+	if (a->gateway->config.oauth != NULL || a->gateway->config.account_url != NULL)
 		oauth_select_resource(a, &head->path);
 	if (credential.len == 0 && a->is_page)
 		credential = get_password(head, plain);

@@ -1,7 +1,7 @@
 /* Authentication of requests to the MCP endpoints and the status page. HTTP thread only.
  *
- * Headers are checked against this thread's mirrors of the API keys and blocked users, which may be
- * stale. Three rules make revocation effective nevertheless (doc/internals/safety.md):
+ * Headers are checked against this thread's mirrors of the API keys, logins and blocked users,
+ * which may be stale. Three rules make revocation effective nevertheless (doc/internals/safety.md):
  *
  *   1. The replica sends each change of a table before any reply that reflects later state.
  *   2. When a table changes, every open request whose credential it no longer allows is ended.
@@ -28,6 +28,7 @@ struct auth_state;
 struct authentication;
 struct gateway;
 struct http_head;
+struct table_mirror;
 
 /* Result of the access check for a protected HTTP endpoint. The values after AUTH_PENDING are
  * denials. */
@@ -145,7 +146,10 @@ CHECKED enum status auth_find_key(struct gateway *gw, const char *id, const stru
 /* Return whether key, whose public ID is id, has been valid since this node started. */
 bool auth_was_issued(const struct gateway *gw, struct http_text key, const char *id);
 
-/* Set gw->auth and start mirroring the keys and blocks. Returns ST_OK or ST_NOMEM. */
+/* Return the mirror of logins_table (oauth_server/login.h), which is empty if sign-in is off. */
+const struct table_mirror *auth_logins(const struct gateway *gw);
+
+/* Set gw->auth and start mirroring the keys, blocks and logins. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status auth_state_open(struct gateway *gw);
 
 /* Free gw->auth after the HTTP thread has ended. Accepts NULL. */

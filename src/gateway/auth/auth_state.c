@@ -7,6 +7,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "identity/tables.h"
+#include "oauth_server/login.h"
 
 enum {
 	RECHECK_INTERVAL_MS = 1000,
@@ -19,6 +20,7 @@ struct auth_state {
 	struct gateway *gateway;
 	struct table_mirror keys;
 	struct table_mirror blocks;
+	struct table_mirror logins;
 	json_t *issued;     /* the records of all keys that `keys` has held, as strings by ID */
 	struct queue open;  /* authenticated requests that have an identity */
 	int64_t recheck_ms; /* Unix time at which one of them may have lapsed */
@@ -134,7 +136,7 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 	const struct user_identity caller = a->caller.identity;
 	const int64_t now_ms = frontend_wall_ms(a->gateway->frontend);
 
-	if (s->keys.lost || s->blocks.lost) {
+	if (s->keys.lost || s->blocks.lost || (caller.login_id != NULL && s->logins.lost)) {
 		a->reason = status_text(ST_NOMEM);
 		return LAPSE_UNVERIFIABLE;
 	}
@@ -142,13 +144,19 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 		a->reason = "the API key has been revoked";
 		return LAPSE_REVOKED;
 	}
+	if (caller.login_id != NULL &&
+	    table_mirror_find(&s->logins, caller.login_id, now_ms) == NULL) {
+		a->reason = "the login has been revoked or has ended";
+		return LAPSE_REVOKED;
+	}
 	if (table_mirror_find(&s->blocks, caller.user, now_ms) != NULL) {
 		a->reason = "this user has been blocked by an operator";
 		return LAPSE_BLOCKED;
 	}
 	if (caller.expires_ms != 0 && caller.expires_ms <= now_ms) {
-		a->reason =
-		    caller.key_id != NULL ? "the API key has expired" : "the token has expired";
+		a->reason = caller.key_id != NULL && caller.login_id == NULL
+		                ? "the API key has expired"
+		                : "the token has expired";
 		return LAPSE_EXPIRED;
 	}
 	return LAPSE_NONE;
@@ -280,6 +288,16 @@ static void on_blocks_changed(struct table_mirror *blocks)
 	recheck_open_requests(CONTAINER_OF(blocks, struct auth_state, blocks)->gateway);
 }
 
+static void on_logins_changed(struct table_mirror *logins)
+{
+	recheck_open_requests(CONTAINER_OF(logins, struct auth_state, logins)->gateway);
+}
+
+const struct table_mirror *auth_logins(const struct gateway *gw)
+{
+	return &gw->auth->logins;
+}
+
 enum status auth_state_open(struct gateway *gw)
 {
 	struct auth_state *s = calloc(1, sizeof *s);
@@ -302,6 +320,9 @@ enum status auth_state_open(struct gateway *gw)
 	    (struct table_mirror){.table = &blocked_users_table, .on_change = on_blocks_changed};
 	frontend_mirror_table(gw->frontend, &s->keys);
 	frontend_mirror_table(gw->frontend, &s->blocks);
+	s->logins = (struct table_mirror){.table = &logins_table, .on_change = on_logins_changed};
+	if (gw->config.account_url != NULL)
+		frontend_mirror_table(gw->frontend, &s->logins);
 	return ST_OK;
 }
 
@@ -311,6 +332,7 @@ void auth_state_free(struct auth_state *s)
 		return;
 	table_mirror_close(&s->keys);
 	table_mirror_close(&s->blocks);
+	table_mirror_close(&s->logins);
 	json_decref(s->issued);
 	free(s);
 }
