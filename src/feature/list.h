@@ -10,6 +10,7 @@
 #define FEATURE_LIST(X) \
 	X(fetch)        \
 	X(secrets)      \
+	X(grants)       \
 	X(keys)         \
 	X(oauth)        \
 	X(access)       \

@@ -10,6 +10,7 @@ feature_src = files(
   'audit/usage_command.c',
   'feature.c',
   'fetch/guard.c',
+  'grants/grants.c',
   'keys/commands.c',
   'keys/feature.c',
   'keys/functions.c',
@@ -22,7 +23,7 @@ feature_src = files(
   'secrets/key_file.c',
   'telemetry/feature.c',
 )
-feature_deps = [base_dep, vault_dep, control_dep, metrics_dep, config_dep, identity_dep, frontend_dep, gateway_dep, api_dep,
+feature_deps = [base_dep, oauth_client_dep, vault_dep, control_dep, metrics_dep, config_dep, identity_dep, frontend_dep, gateway_dep, api_dep,
   cli_dep]
 feature_lib = static_library('erlmcp_feature', feature_src, dependencies: feature_deps,
   kwargs: module_args)

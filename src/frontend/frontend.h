@@ -88,7 +88,7 @@ struct frontend_service {
 };
 
 /* Maximum number of services that the HTTP thread can host. */
-enum { FRONTEND_SERVICES_MAX = 8 };
+enum { FRONTEND_SERVICES_MAX = 16 };
 
 /* Configuration of the HTTP thread, copied by frontend_open(). */
 struct frontend_config {

@@ -11,10 +11,13 @@
 #include "base/buf.h"
 #include "table/table.h"
 
+struct keyring;
+
 enum {
 	GRANT_RESPONSE_MAX = 48 << 10, /* bytes in a token response */
 	GRANT_TOKEN_MAX = 16 << 10,    /* bytes in one token */
 	GRANT_KEY_SIZE = 200,          /* of a row's key, including the NUL */
+	GRANT_DIGEST_SIZE = 65,        /* including the NUL */
 };
 
 /* Maps grant_key() to an encoded struct grant_row. */
@@ -31,21 +34,24 @@ struct grant_origin {
 	bool secret_in_body;       /* client_secret_post rather than client_secret_basic */
 };
 
-/* The value of a row. The views are borrowed. */
+/* The value of a row. The strings are borrowed. */
 struct grant_row {
-	uint64_t claim;      /* random ID of the claim to refresh it, or 0 */
-	uint64_t generation; /* random ID of these tokens; not 0 */
-	int64_t renew_ms;    /* Unix time from which to refresh; INT64_MAX for never */
-	int64_t expires_ms;  /* Unix time at which the access token expires, or INT64_MAX */
-	int64_t created_ms;  /* Unix time at which the user connected */
-	struct bytes_view url_digest; /* of the upstream's URL, which may contain a secret */
-	struct bytes_view issuer;
-	struct bytes_view sealed; /* the JSON of grant_new(), bound to user, URL and issuer */
+	uint64_t claim;         /* random ID of the claim to refresh it, or 0 */
+	uint64_t generation;    /* random ID of these tokens; not 0 */
+	int64_t renew_ms;       /* Unix time from which to refresh; INT64_MAX for never */
+	int64_t expires_ms;     /* Unix time at which the access token expires, or INT64_MAX */
+	int64_t created_ms;     /* Unix time at which the user connected */
+	const char *url_digest; /* of the upstream's URL, which may contain a secret */
+	const char *issuer;
+	const char *sealed; /* the JSON of grant_new(), bound to user, URL and issuer */
 };
 
 /* Store the key of a user's grant for an upstream in ret. With the upstream "", it is the prefix of
  * all of the user's keys, which the upstream's name follows. Returns false if it is too long. */
 bool grant_key(const char *user, const char *upstream, char ret[GRANT_KEY_SIZE]);
+
+/* Store the SHA-256 digest of text in ret, in hexadecimal. */
+void grant_digest(const char *text, char ret[GRANT_DIGEST_SIZE]);
 
 /* Append the value of a row to out. */
 void grant_row_encode(struct buf *out, const struct grant_row *row);
@@ -54,10 +60,18 @@ bool grant_row_decode(struct bytes_view value, struct grant_row *ret);
 
 /* Return the secret part of a grant without tokens, as a new object, or NULL if out of memory. */
 json_t *grant_new(const struct grant_origin *origin);
-/* Return the origin of such an object, without its issuer. The result points into it. */
-struct grant_origin grant_get_origin(const json_t *grant);
-/* Return its access token, borrowed, or NULL. */
+/* Return the access token of such an object, borrowed, or NULL. */
 const char *grant_access_token(const json_t *grant);
+/* Return whether it has a refresh token. */
+bool grant_is_refreshable(const json_t *grant);
+
+/* Encrypt such an object for the row with this key, and append it to out. Returns as
+ * keyring_seal(). */
+CHECKED enum status grant_seal(const struct keyring *keyring, const char *key,
+                               const struct grant_row *row, const json_t *grant, struct buf *out);
+/* Return a new object from row->sealed, or NULL if keyring cannot decrypt it, or if it was sealed
+ * for another user, upstream, URL or issuer. */
+json_t *grant_unseal(const struct keyring *keyring, const char *key, const struct grant_row *row);
 
 /* What a token endpoint's response means for a grant. */
 enum grant_outcome {

@@ -23,7 +23,8 @@ struct user_credential_request {
 	const char *user;
 	const char *upstream;    /* its name */
 	const char *destination; /* its URL, or its command and arguments */
-	struct call *call;       /* the call that waits */
+	struct call *call;       /* the call that waits; NULL if a transport renews its token */
+	const char *rejected;    /* a token that the upstream has answered with 401, or NULL */
 	/* The source calls this once, possibly before get() returns. text is borrowed:
 	 *
 	 *   ST_OK      text is the credential.
