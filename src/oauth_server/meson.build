@@ -1,6 +1,9 @@
 # The authorization server for MCP clients, without I/O.
 oauth_server_src = files(
+  'authorize.c',
+  'client.c',
   'login.c',
+  'redirect.c',
   'token.c',
 )
 oauth_server_deps = [base_dep, web_dep, vault_dep, identity_dep, oauth_dep, jansson_dep, crypto_dep]

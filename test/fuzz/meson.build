@@ -2,6 +2,7 @@
 # libFuzzer drives it in the fuzz build. In other builds, replay.c runs its corpus as a test.
 fuzz_names = {
   'audit': audit_dep,
+  'authorize': oauth_server_dep,
   'bridge': bridge_dep,
   'client': channel_dep,
   'cluster': cluster_dep,
