@@ -87,6 +87,7 @@ static enum status start_oauth(struct feature_context *self)
 
 	if (settings->issuer[0] == '\0')
 		return ST_OK;
+	host->gateway_config.protected_resource = settings;
 	st = oauth_server_new(settings, host->config->data_dir, &host->gateway_config.oauth);
 	if (st == ST_INVALID)
 		log_line(host->log, LOG_ERROR,

@@ -361,7 +361,7 @@ enum auth_result oauth_verify(struct authentication *a, struct http_text token)
 void oauth_put_challenge(const struct authentication *a, struct buf *b, const char *error,
                          const char *description)
 {
-	oauth_append_challenge(b, a->gateway->config.oauth->settings,
+	oauth_append_challenge(b, a->gateway->config.protected_resource,
 	                       &(struct oauth_challenge){resource_of(a), error, description, NULL});
 }
 
@@ -374,22 +374,24 @@ void oauth_serve_metadata(struct frontend *f, uint64_t connection, const struct 
 	    {NULL, NULL},
 	};
 	const struct gateway *gw = gateway_of(f);
-	const struct oauth_server *s = gw == NULL ? NULL : gw->config.oauth;
+	const struct oauth_settings *s = gw == NULL ? NULL : gw->config.protected_resource;
 	const struct bytes_view path = {(const uint8_t *)req->head.path.at, req->head.path.len};
 	struct http_response response = {.code = 204, .headers = fields};
 	struct bytes_view resource;
 	struct buf body;
 
 	buf_init(&body, SIZE_MAX);
-	if (s == NULL || !oauth_resource_of_metadata_path(s->settings, path, &resource)) {
+	if (s == NULL || !oauth_resource_of_metadata_path(s, path, &resource)) {
 		response.code = 404;
 		response.content_type = "text/plain; charset=utf-8";
-		buf_printf(&body, "Not found: %s.\n",
-		           s == NULL ? "OAuth is disabled, because oauth_issuer is not set"
-		                     : "the protected resources are /mcp, /mcp/NAME and /sse");
+		buf_printf(
+		    &body, "Not found: %s.\n",
+		    s == NULL
+		        ? "OAuth is disabled, because oauth_issuer is not set, nor is account_url"
+		        : "the protected resources are /mcp, /mcp/NAME and /sse");
 	} else if (req->head.method != HTTP_METHOD_OPTIONS) {
 		response.content_type = "application/json";
-		oauth_append_metadata(&body, s->settings, resource);
+		oauth_append_metadata(&body, s, resource);
 		response.code = buf_status(&body) == ST_OK ? 200 : 503;
 	}
 	response.body = body.base;

@@ -12,6 +12,7 @@
 struct catalog;
 struct exec_provider;
 struct oauth_server;
+struct oauth_settings;
 struct trace_config;
 struct upstream_set;
 
@@ -45,6 +46,9 @@ struct gateway_config {
 	size_t upstream_buffer_bytes_max;
 	struct quota_config quotas; /* per-principal limits */
 	uint64_t session_ttl_ms;    /* session idle timeout; 0 disables expiry */
+	/* What the metadata and challenges of the endpoints say: the external authorization server
+	 * or the built-in one. NULL if there is neither. */
+	const struct oauth_settings *protected_resource;
 	/* By kind; NULL if its feature is off. */
 	const struct user_credential_source *user_credentials[USER_CREDENTIAL_KINDS];
 };

@@ -73,7 +73,7 @@ static void send_oauth_challenge(struct mcp_request *request, unsigned http_stat
 static void reject_token(struct mcp_request *request, unsigned http_status, const char *error,
                          const char *reason)
 {
-	if (request->gateway->config.oauth != NULL)
+	if (request->gateway->config.protected_resource != NULL)
 		send_oauth_challenge(request, http_status, error, reason);
 	else
 		send_bearer_challenge(request, http_status, error, reason);
