@@ -63,7 +63,7 @@ python_tests = [
   ['core', 'area-core', serial, ['gateway', 'mcp_failures']],
   ['gateway', 'area-gateway', parallel, ['apps', 'audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
     'gateway_config', 'gateway_http', 'generations', 'http_recovery', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
-    'tool_sets',
+    'tool_sets', 'offboarding',
     'capabilities',
     'admin_tools', 'oauth', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'company_credentials', 'sandbox_host', 'sandbox_limits',

@@ -14,6 +14,7 @@ feature_src = files(
   'keys/commands.c',
   'keys/feature.c',
   'keys/functions.c',
+  'keys/offboarding.c',
   'limits/feature.c',
   'logins/logins.c',
   'mcp/feature.c',

@@ -281,6 +281,11 @@ static void update_accepting(struct gateway *gw)
 	placement_policy_update_accepting(placement_policy_of(gw), gateway_catalog_ready(gw));
 }
 
+static bool is_user_removed(void *arg, const char *user)
+{
+	return auth_user_is_removed(arg, user);
+}
+
 static void gateway_tick(void *arg)
 {
 	struct gateway *gw = arg;
@@ -306,6 +311,7 @@ static void gateway_tick(void *arg)
 		upstream_set_prefer_plain_pages(
 		    gw->config.upstreams,
 		    !placement_policy_peers_upgraded(placement_policy_of(gw)));
+		upstream_set_stop_users(gw->config.upstreams, is_user_removed, gw);
 		upstream_set_tick(gw->config.upstreams);
 		report_upstream_stats(gw);
 		frontend_set_alarm(gw->frontend, ALARM_NAME_CONFLICT,

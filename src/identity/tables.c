@@ -1,5 +1,7 @@
 #include "identity/tables.h"
 
+#include <jansson.h>
+
 const struct table api_keys_table = {.name = "api_keys", .rows_max = 10000, .bytes_max = 16 << 20};
 
 const struct table blocked_users_table = {
@@ -10,3 +12,13 @@ const struct table browser_sessions_table = {
 
 const struct table provider_users_table = {
     .name = "provider_users", .rows_max = 10000, .bytes_max = 8 << 20};
+
+bool block_is_removal(const struct table_row *row)
+{
+	json_t *record =
+	    row == NULL ? NULL : json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
+	const bool removed = json_is_true(json_object_get(record, "removed"));
+
+	json_decref(record);
+	return removed;
+}

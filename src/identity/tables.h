@@ -10,8 +10,11 @@ enum { IDENTITY_RECORD_MAX = 1024 }; /* bytes in the value of a row */
  * until the key is revoked, so that its holder learns why it is rejected. */
 extern const struct table api_keys_table;
 
-/* Maps the name of a blocked user to a JSON object with "created_ms". */
+/* Maps the name of a blocked user to a JSON object with "created_ms" and perhaps "removed". */
 extern const struct table blocked_users_table;
+
+/* Return whether a row of that table, which may be NULL, comes from `erlmcp-admin user remove`. */
+bool block_is_removal(const struct table_row *row);
 
 /* Maps the name of a user to the record of their browser sessions (identity/browser_session.h).
  * Deleting the row signs the user out everywhere. */

@@ -135,6 +135,24 @@ void upstream_set_tick(struct upstream_set *set)
 	catalog_conflicts_tick(set, now_ms);
 }
 
+void upstream_set_stop_users(struct upstream_set *set,
+                             bool (*is_removed)(void *arg, const char *user), void *arg)
+{
+	for (struct queue *i = set->upstreams.next; i != &set->upstreams; i = i->next) {
+		struct upstream *up = CONTAINER_OF(i, struct upstream, link);
+
+		for (struct queue *k = up->instances.next; k != &up->instances; k = k->next) {
+			struct instance *inst = CONTAINER_OF(k, struct instance, link);
+
+			if (inst->state == INSTANCE_STOPPED || inst->output.user[0] == '\0' ||
+			    !is_removed(arg, inst->output.user))
+				continue;
+			instance_interrupt(inst, "an operator has removed this user");
+			break; /* ending its calls can reorder or free instances */
+		}
+	}
+}
+
 void upstream_set_close(struct upstream_set *set)
 {
 	struct queue *pos;

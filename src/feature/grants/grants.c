@@ -11,6 +11,8 @@
 #include "gateway/audit/audit.h"
 #include "gateway/core/state.h"
 #include "http/io/fetch.h"
+#include "identity/tables.h"
+#include "identity/user.h"
 #include "oauth_client/grant_refresh.h"
 #include "upstream/core/ops.h"
 #include "upstream/core/user_credential.h"
@@ -30,6 +32,7 @@ struct grants {
 	struct http_pool *pool; /* NULL once the service has closed */
 	uint64_t revocations;   /* sent so far */
 	struct table_mirror mirror;
+	struct table_mirror blocks;
 	struct queue refreshers;
 	struct queue lookups;
 	struct queue changes;
@@ -438,19 +441,53 @@ void grants_set_login_callback(void (*on_login_needed)(struct user_credential_re
 
 /* --- Storing, deleting and listing ----------------------------------------------------------- */
 
+static void revoke_at_provider(const char *key, const struct table_row *stored)
+{
+	struct grant_row row;
+
+	if (grant_row_decode(stored->value, &row)) {
+		json_t *grant = grant_unseal(secrets_keyring(), key, &row);
+
+		(void)post(grant, GRANT_REVOKE, NULL, NULL);
+		json_decref(grant);
+	}
+}
+
+/* `user remove` deletes a user's grants after it has blocked them, so the mirror still has them.
+ * Every node sends the revocations, which are idempotent. */
+static void on_blocks_changed(struct table_mirror *blocks)
+{
+	const struct table_mirror *grants = &state()->mirror;
+
+	for (size_t i = 0; i < blocks->n_rows; i++) {
+		const struct bytes_view name = blocks->rows[i].key;
+		char user[USER_NAME_MAX];
+		char key[GRANT_KEY_SIZE];
+		size_t prefix_len;
+
+		(void)snprintf(user, sizeof user, "%.*s", (int)name.len, name.at);
+		if (!block_is_removal(&blocks->rows[i]) || !grant_key(user, "", key))
+			continue;
+		prefix_len = strlen(key);
+		for (size_t k = 0; k < grants->n_rows; k++) {
+			const struct bytes_view other = grants->rows[k].key;
+
+			if (other.len <= prefix_len || memcmp(other.at, key, prefix_len) != 0)
+				continue;
+			(void)snprintf(key, sizeof key, "%.*s", (int)other.len, other.at);
+			revoke_at_provider(key, &grants->rows[k]);
+		}
+	}
+}
+
 static void on_changed(struct replica_request *write, const struct ipc_reply *reply)
 {
 	struct change *change = CONTAINER_OF(write, struct change, write);
 	struct table_row stored;
 	const enum status st = frontend_table_result(reply, &stored);
-	struct grant_row row;
 
-	if (st == ST_OK && change->is_delete && grant_row_decode(stored.value, &row)) {
-		json_t *grant = grant_unseal(secrets_keyring(), change->key, &row);
-
-		(void)post(grant, GRANT_REVOKE, NULL, NULL);
-		json_decref(grant);
-	}
+	if (st == ST_OK && change->is_delete)
+		revoke_at_provider(change->key, &stored);
 	if (st != ST_NOT_FOUND)
 		audit(change->is_delete ? "disconnect_account" : "connect_account", "http",
 		      change->subject, st == ST_OK ? NULL : status_text(st));
@@ -577,6 +614,7 @@ static enum status open_grants(void *arg, struct frontend *f, struct uv_loop_s *
 
 	grants->frontend = f;
 	frontend_mirror_table(f, &grants->mirror);
+	frontend_mirror_table(f, &grants->blocks);
 	return http_pool_open(loop, &grants->pool);
 }
 
@@ -645,6 +683,8 @@ static enum status start_grants(struct feature_context *self)
 
 	grants->mirror =
 	    (struct table_mirror){.table = &grants_table, .on_change = on_grants_changed};
+	grants->blocks =
+	    (struct table_mirror){.table = &blocked_users_table, .on_change = on_blocks_changed};
 	queue_init(&grants->refreshers);
 	queue_init(&grants->lookups);
 	queue_init(&grants->changes);
@@ -658,6 +698,7 @@ static enum status start_grants(struct feature_context *self)
 static void stop_grants(struct feature_context *self)
 {
 	table_mirror_close(&((struct grants *)self->state)->mirror);
+	table_mirror_close(&((struct grants *)self->state)->blocks);
 }
 
 const struct feature grants_feature = {

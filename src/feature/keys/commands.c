@@ -63,11 +63,11 @@ static int key_create_command(struct cli *c, int argc, char **argv)
 
 static int access_change_command(struct cli *c, int argc, char **argv)
 {
-	const char *args[] = {strcmp(argv[0], "revoke") == 0  ? "revoke_key"
-	                      : strcmp(argv[0], "block") == 0 ? "block_user"
-	                                                      : "unblock_user",
-	                      argv[1]};
+	char function[32];
+	const char *args[] = {function, argv[1]};
 
+	(void)snprintf(function, sizeof function, "%s_%s", argv[0],
+	               strcmp(argv[0], "revoke") == 0 ? "key" : "user");
 	if (argc == 2)
 		return call_node(c, args, 2, NULL);
 	(void)fprintf(stderr, "erlmcp-admin: %s takes one argument and no flags\n", argv[0]);
@@ -112,6 +112,13 @@ static void format_cell(const json_t *row, const char *field, char ret[CELL_MAX]
 		if (len < CELL_MAX && json_is_string(item))
 			len += (size_t)snprintf(ret + len, CELL_MAX - len, "%s%s", i > 0 ? "," : "",
 			                        json_string_value(item));
+	}
+	/* A client chooses its own name, which must not control the operator's terminal. */
+	for (unsigned char *at = (unsigned char *)ret; *at != '\0'; at++) {
+		if (at[0] == 0xc2 && at[1] >= 0x80 && at[1] < 0xa0)
+			at[0] = at[1] = '?';
+		if (*at < ' ' || *at == 0x7f)
+			*at = '?';
 	}
 }
 
@@ -183,6 +190,44 @@ static int user_list_command(struct cli *c, int argc, char **argv)
 	return print_listing(c, argc, argv, "list_users", columns);
 }
 
+static void print_section(const char *title, const struct column *columns, const json_t *rows)
+{
+	(void)printf("\n%s:%s\n", title, json_array_size(rows) == 0 ? " none" : "");
+	if (json_array_size(rows) > 0)
+		print_table(columns, rows);
+}
+
+static int user_show_command(struct cli *c, int argc, char **argv)
+{
+	static const struct column summary[COLUMNS + 1] = {
+	    {"USER", "user"}, {"STATUS", "blocked"}, {"GROUPS", "groups"}};
+	static const struct column keys[COLUMNS + 1] = {{"ID", "id"},
+	                                                {"GROUPS", "groups"},
+	                                                {"CREATED", "created_ms"},
+	                                                {"EXPIRES", "expires_ms"}};
+	static const struct column clients[COLUMNS + 1] = {{"RESOURCE", "resource"},
+	                                                   {"CREATED", "created_ms"},
+	                                                   {"REFRESHED", "refreshed_ms"},
+	                                                   {"NAME", "client"}};
+	static const struct column upstreams[COLUMNS + 1] = {{"UPSTREAM", "upstream"},
+	                                                     {"CREATED", "created_ms"}};
+	const bool json = cli_has_flag(argc, argv, "--json");
+	const char *args[] = {"show_user", argv[strcmp(argv[1], "--json") == 0 ? argc - 1 : 1]};
+	json_t *user = NULL;
+	const int code = call_node(c, args, 2, json ? NULL : &user);
+	json_t *rows = json_pack("[o]", user);
+
+	if (rows != NULL) {
+		print_table(summary, rows);
+		print_section("API keys", keys, json_object_get(user, "keys"));
+		print_section("Clients", clients, json_object_get(user, "clients"));
+		print_section("Connections", upstreams, json_object_get(user, "connections"));
+		print_section("Personal tokens", upstreams, json_object_get(user, "secrets"));
+	}
+	json_decref(rows);
+	return code;
+}
+
 /* --- Commands -------------------------------------------------------------------------------- */
 
 static const char *const key_flags[] = {"--user", "--groups", "--scopes", "--expires",
@@ -192,7 +237,7 @@ static const char *const user_flags[] = {"--json", "--help", NULL};
 const struct cli_command key_commands[] = {
     {"key", "COMMAND", "Create, list and revoke the API keys of MCP clients.", 0, 5, key_flags,
      true, cli_run_subcommand},
-    {"user", "COMMAND", "Block, unblock and list users.", 0, 2, user_flags, true,
+    {"user", "COMMAND", "List, inspect, block and remove users.", 0, 2, user_flags, true,
      cli_run_subcommand},
     {0},
 };
@@ -214,5 +259,10 @@ const struct cli_subcommand key_subcommands[] = {
      access_change_command},
     {"user", "list", "[--json]", "List the users that have API keys or are blocked.", 0, 0,
      user_list_command},
+    {"user", "show", "NAME [--json]", "List a user's groups, keys, clients and connections.", 1, 1,
+     user_show_command},
+    {"user", "remove", "NAME",
+     "Block a user, delete their keys, clients, connections and secrets, and stop their processes.",
+     1, 1, access_change_command},
     {0},
 };

@@ -7,6 +7,7 @@
 #include "api/api_state.h"
 #include "api/host.h"
 #include "base/json_text.h"
+#include "feature/keys/offboarding.h"
 #include "identity/api_key.h"
 #include "identity/tables.h"
 
@@ -277,6 +278,15 @@ static void api_auth_set_blocked(struct api_host *host, struct api_call *call)
 		delete_row(call, &blocked_users_table, user);
 }
 
+static void api_auth_remove_user(struct api_host *host, struct api_call *call)
+{
+	const char *user = parse_user(call, USER_NAME_MAX);
+
+	(void)host;
+	if (user != NULL)
+		offboarding_remove(call, user);
+}
+
 /* --- Listing --------------------------------------------------------------------------------- */
 
 struct listing {
@@ -322,14 +332,26 @@ static void list_key(void *arg, const struct table_row *row)
 	json_decref(record);
 }
 
+/* Takes ownership of value. Returns NULL if out of memory. */
+static const struct term *ok_json(struct api_call *call, json_t *value)
+{
+	const struct term *result = NULL;
+	struct buf text;
+
+	buf_init(&text, API_MEMORY_MAX);
+	json_write(&text, value);
+	if (buf_status(&text) == ST_OK)
+		result = ok_text(&call->arena, text.base, text.len);
+	buf_close(&text);
+	return result;
+}
+
 static const struct term *query_listing(struct api_call *call, const struct store *store)
 {
 	const int64_t now_ms = call->host->ops->wall_ms(call->host->arg);
 	struct listing l = {json_array(), json_object()};
-	const struct term *result = NULL;
 	const char *name;
 	json_t *user;
-	struct buf text;
 
 	table_foreach(store, &blocked_users_table, now_ms, list_block, &l);
 	table_foreach(store, &api_keys_table, now_ms, list_key, &l);
@@ -338,13 +360,30 @@ static const struct term *query_listing(struct api_call *call, const struct stor
 		json_object_foreach (l.users, name, user)
 			(void)json_array_append(l.keys, user);
 	}
-	buf_init(&text, API_MEMORY_MAX);
-	json_write(&text, l.keys);
-	if (buf_status(&text) == ST_OK)
-		result = ok_text(&call->arena, text.base, text.len);
-	buf_close(&text);
 	json_decref(l.users);
-	return result;
+	return ok_json(call, l.keys);
+}
+
+static const struct term *query_user(struct api_call *call, const struct store *store)
+{
+	return ok_json(call, offboarding_describe(store, call->handler_data,
+	                                          call->host->ops->wall_ms(call->host->arg)));
+}
+
+static void api_auth_show_user(struct api_host *host, struct api_call *call)
+{
+	const char *user = parse_user(call, USER_NAME_MAX);
+
+	(void)host;
+	if (user == NULL)
+		return;
+	call->handler_data = arena_alloc(&call->arena, USER_NAME_MAX);
+	if (call->handler_data == NULL) {
+		api_raise(call, NULL);
+		return;
+	}
+	memcpy(call->handler_data, user, strlen(user) + 1);
+	api_query_store(call, query_user);
 }
 
 static void api_auth_list(struct api_host *host, struct api_call *call)
@@ -381,6 +420,14 @@ const struct api_entry key_functions[] = {
      .doc = "Returns {ok, Text} with the users that have keys or are blocked, as JSON.",
      .details = "Equivalent to `erlmcp-admin user list --json`.",
      .example = "erlmcp_auth:list_users()."},
+    {"erlmcp_auth", "show_user", 1, "User", .handler = api_auth_show_user, .is_audited = true,
+     .doc = "Returns {ok, Text} with the groups, keys, clients and connections of User, as JSON.",
+     .details = "Equivalent to `erlmcp-admin user show --json`.",
+     .example = "erlmcp_auth:show_user(alice)."},
+    {"erlmcp_auth", "remove_user", 1, "User", .handler = api_auth_remove_user, .is_audited = true,
+     .doc = "Blocks User, deletes their credentials and stops their processes. Returns {ok, Text}.",
+     .details = "If it fails, repeat it.",
+     .example = "erlmcp_auth:remove_user(mallory)."},
     {0},
 };
 /* clang-format on */

@@ -149,6 +149,9 @@ bool auth_was_issued(const struct gateway *gw, struct http_text key, const char 
 /* Return the mirror of logins_table (oauth_server/login.h), which is empty if sign-in is off. */
 const struct table_mirror *auth_logins(const struct gateway *gw);
 
+/* Return whether this node knows of a block that `erlmcp-admin user remove` has set. */
+bool auth_user_is_removed(const struct gateway *gw, const char *user);
+
 /* Set gw->auth and start mirroring the keys, blocks and logins. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status auth_state_open(struct gateway *gw);
 

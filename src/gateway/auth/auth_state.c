@@ -283,6 +283,12 @@ static void on_keys_changed(struct table_mirror *keys)
 	recheck_open_requests(s->gateway);
 }
 
+bool auth_user_is_removed(const struct gateway *gw, const char *user)
+{
+	return block_is_removal(
+	    table_mirror_find(&gw->auth->blocks, user, frontend_wall_ms(gw->frontend)));
+}
+
 static void on_blocks_changed(struct table_mirror *blocks)
 {
 	recheck_open_requests(CONTAINER_OF(blocks, struct auth_state, blocks)->gateway);
