@@ -74,6 +74,8 @@
 	X(TLS_RELOAD, "certificate_reload_failed", "certificate reload failed")       \
 	/* The identity provider's signing keys cannot be fetched. */                 \
 	X(OAUTH_KEYS, "oauth_keys", "cannot refresh OAuth signing keys")              \
+	/* secrets_key_file is unusable, or lacks a key that the cluster needs. */    \
+	X(SECRETS_KEY, "secrets_key", "missing or wrong secrets key")                 \
 	/* The HTTP thread has stopped processing events. */                          \
 	X(HTTP_STALLED, "http_stalled", "HTTP thread stalled")                        \
 	/* The members' replicated states have diverged. */                           \

@@ -21,7 +21,9 @@ feature_src = files(
   'mcp/operator_tools.c',
   'oauth/feature.c',
   'problems.c',
+  'secrets/feature.c',
   'secrets/key_file.c',
+  'secrets/personal.c',
   'telemetry/feature.c',
 )
 feature_deps = [base_dep, oauth_client_dep, vault_dep, control_dep, metrics_dep, config_dep, identity_dep, frontend_dep, gateway_dep, api_dep,

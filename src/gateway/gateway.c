@@ -234,24 +234,26 @@ static bool is_loading_catalog(const struct gateway *gw)
 static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s *loop)
 {
 	struct gateway *gw = arg;
-	const struct upstream_set_ops ops = {.arg = gw,
-	                                     .log = on_upstream_log,
-	                                     .on_config_changed = record_file_change,
-	                                     .on_tool_set_changed = on_tool_set_changed,
-	                                     .on_list_changed = on_upstream_list_changed,
-	                                     .on_notification = on_upstream_notification,
-	                                     .poll_cluster = on_upstream_sync,
-	                                     .has_better_node = has_better_node,
-	                                     .has_other_node = has_other_node,
-	                                     .publish_lists = on_upstream_catalog,
-	                                     .store_overrides = on_upstream_overrides,
-	                                     .client_capabilities = get_client_capabilities,
-	                                     .load_record = instance_record_load,
-	                                     .store_record = instance_record_store,
-	                                     .is_serving = gateway_is_serving,
-	                                     .now_us = gateway_now_us,
-	                                     .buffers = &gw->upstream_buffers};
+	struct upstream_set_ops ops = {.arg = gw,
+	                               .log = on_upstream_log,
+	                               .on_config_changed = record_file_change,
+	                               .on_tool_set_changed = on_tool_set_changed,
+	                               .on_list_changed = on_upstream_list_changed,
+	                               .on_notification = on_upstream_notification,
+	                               .poll_cluster = on_upstream_sync,
+	                               .has_better_node = has_better_node,
+	                               .has_other_node = has_other_node,
+	                               .publish_lists = on_upstream_catalog,
+	                               .store_overrides = on_upstream_overrides,
+	                               .client_capabilities = get_client_capabilities,
+	                               .load_record = instance_record_load,
+	                               .store_record = instance_record_store,
+	                               .is_serving = gateway_is_serving,
+	                               .now_us = gateway_now_us,
+	                               .keyring = gw->config.keyring,
+	                               .buffers = &gw->upstream_buffers};
 
+	memcpy(ops.user_credentials, gw->config.user_credentials, sizeof ops.user_credentials);
 	gw->frontend = f;
 	if (auth_state_open(gw) != ST_OK || digest_key_open(gw) != ST_OK ||
 	    upstream_config_open(gw) != ST_OK || access_open(gw, loop) != ST_OK)

@@ -1,11 +1,13 @@
 #include "upstream/catalog.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/keys.h"
 #include "upstream/config/tool_sets.h"
+#include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/calls.h"
@@ -28,6 +30,26 @@ struct provider *upstream_set_find(const struct upstream_set *set, const char *n
 			return &up->provider;
 	}
 	return NULL;
+}
+
+json_t *upstream_set_secret_destinations(const struct upstream_set *set)
+{
+	json_t *destinations = json_object();
+
+	if (set == NULL)
+		return destinations;
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
+		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
+		char *text = !up->removed && up->config->needs_secret
+		                 ? user_values_destination(up->config)
+		                 : NULL;
+
+		if (text != NULL)
+			(void)json_object_set_new(destinations, up->config->name,
+			                          json_string_nocheck(text));
+		free(text);
+	}
+	return destinations;
 }
 
 const char *upstream_name(const struct provider *provider)

@@ -30,6 +30,10 @@ struct upstream_set;
 /* Return the configured upstream whose name is the len bytes at name, or NULL. */
 struct provider *upstream_set_find(const struct upstream_set *set, const char *name, size_t len);
 
+/* Return a new object with the destination (core/user_credential.h) of each upstream that uses
+ * ${user:secret}, by name, or NULL if out of memory. set may be NULL. */
+json_t *upstream_set_secret_destinations(const struct upstream_set *set);
+
 /* Return the upstream's name, which stays valid as long as its set. */
 const char *upstream_name(const struct provider *provider);
 

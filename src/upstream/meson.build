@@ -8,7 +8,7 @@ upstream_src = files('catalog.c', 'check.c', 'forward_headers.c', 'provider.c', 
   'diagnostics/call_window.c', 'diagnostics/crash_summary.c',
   'diagnostics/failure_sources.c', 'diagnostics/health.c',
   'diagnostics/output.c', 'diagnostics/output_log.c', 'instance/assignment.c', 'instance/calls.c', 'instance/companion.c',
-  'instance/instance.c', 'instance/isolation.c', 'instance/lists.c', 'instance/remote_session.c',
+  'instance/credential.c', 'instance/instance.c', 'instance/isolation.c', 'instance/lists.c', 'instance/remote_session.c',
   'instance/state.c', 'instance/subscriptions.c', 'process/confinement.c', 'process/pool.c',
   'package/command.c', 'package/contents.c', 'package/package.c', 'package/recipe.c',
   'package/store.c', 'catalog/tool_set_status.c', 'config/tool_sets.c',
@@ -16,7 +16,7 @@ upstream_src = files('catalog.c', 'check.c', 'forward_headers.c', 'provider.c', 
   'auth/client_certificate.c', 'process/container.c',
   'config/grants.c', 'process/disk_quota.c', 'transport/http.c', 'transport/stdio.c')
 upstream_deps = [base_dep, identity_dep, os_dep, http_io_dep, metrics_dep, mcp_dep, mcp_client_dep, provider_dep,
-  sandbox_dep, crypto_dep]
+  sandbox_dep, vault_dep, crypto_dep]
 upstream_lib = static_library('erlmcp_upstream', upstream_src, dependencies: upstream_deps,
   kwargs: module_args)
 upstream_dep = declare_dependency(link_with: upstream_lib, dependencies: upstream_deps,

@@ -14,6 +14,7 @@
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/calls.h"
 #include "upstream/instance/companion.h"
+#include "upstream/instance/credential.h"
 #include "upstream/instance/instance.h"
 #include "upstream/instance/lists.h"
 #include "upstream/instance/login.h"
@@ -56,11 +57,12 @@ static void upstream_detach(struct provider *provider, const struct affinity_key
 
 	if (up->config->cluster_wide)
 		detach_cluster_wide(up);
-	if (inst == NULL || !inst->assigned)
-		return;
-	instance_detach(inst);
-	if (instance_is_idle(inst))
-		instance_free(inst);
+	if (inst != NULL && inst->assigned) {
+		instance_detach(inst);
+		if (instance_is_idle(inst))
+			instance_free(inst);
+	}
+	credential_relocate(up, key);
 }
 
 /* Called when this node becomes the owner for key. An instance of an earlier placement has been
@@ -80,21 +82,21 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 		inst->state_lost = state_lost && (up->config->url == NULL || !up->sessionless);
 }
 
-static void upstream_start_call(struct provider *provider, struct call *call)
+static void start_with_credential(struct upstream *up, struct call *call, const char *credential)
 {
-	struct upstream *up = (struct upstream *)provider;
 	char reason[UPSTREAM_REASON_MAX];
 	char text[UPSTREAM_REASON_MAX];
 	struct instance *inst;
 
-	upstream_start_lister(up, call->context.caller.identity.user);
+	upstream_start_lister(up, credential);
 	if (login_is_connect_call(up, call)) {
 		login_send_link(up, call, NULL);
 		return;
 	}
 	inst = call->session == 0 && companion_serves_calls(up)
 	           ? upstream_start_companion(up, reason)
-	           : upstream_start_instance(up, &call->affinity_key, &call->context, reason);
+	           : upstream_start_instance(up, &call->affinity_key, &call->context, credential,
+	                                     reason);
 	if (inst != NULL) {
 		instance_start_call(inst, call);
 		return;
@@ -105,10 +107,15 @@ static void upstream_start_call(struct provider *provider, struct call *call)
 	provider_result_send(call, (struct bytes_view){NULL, 0}, text);
 }
 
+static void upstream_start_call(struct provider *provider, struct call *call)
+{
+	credential_await((struct upstream *)provider, call, start_with_credential);
+}
+
 static void upstream_cancel_call(struct provider *provider, struct call *call)
 {
-	(void)provider;
-	instance_cancel_call(call);
+	if (!credential_cancel((struct upstream *)provider, call))
+		instance_cancel_call(call);
 }
 
 static int64_t upstream_timeout_ms(const struct catalog_entry *entry)
@@ -119,13 +126,14 @@ static int64_t upstream_timeout_ms(const struct catalog_entry *entry)
 /* An instance with a pending restart notice is not warm: the notice is sent only once, so that
  * response must not be lost. Nor is one whose tools may not be read-only as the catalog says. Nor
  * is one that is still starting: if that fails, a speculative call could not follow it elsewhere.
- */
+ * Nor is one that the user's stored credential may restart. */
 static bool is_warm(struct provider *provider, const struct affinity_key *key)
 {
 	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
 
 	return inst != NULL && inst->assigned && instance_is_ready(inst) && !inst->state_lost &&
-	       !instance_redefines_tools(inst);
+	       !instance_redefines_tools(inst) && !inst->upstream->config->needs_secret &&
+	       !inst->upstream->config->needs_login;
 }
 
 static bool is_pristine(struct provider *provider, const struct affinity_key *key)
@@ -141,7 +149,7 @@ static bool is_active(struct provider *provider, const struct affinity_key *key)
 	struct upstream *up = (struct upstream *)provider;
 	const struct instance *inst = upstream_find_instance(up, key);
 
-	return inst != NULL && (!queue_empty(&inst->calls) ||
+	return inst != NULL && (!queue_empty(&inst->calls) || credential_is_awaited(up, key) ||
 	                        (up->config->cluster_wide && instance_is_running(inst)));
 }
 
@@ -162,6 +170,7 @@ struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *
 	config->file = set->file;
 	queue_init(&up->link);
 	queue_init(&up->instances);
+	queue_init(&up->credential_waits);
 	up->set = set;
 	up->config = config;
 	up->affinity = (struct provider_affinity){.name = config->name,

@@ -279,7 +279,7 @@ void upstream_subscribe(struct provider *provider, const struct affinity_key *ke
 	 * recorded. */
 	if (up->config->user_templates == NULL)
 		inst = upstream_start_instance(
-		    up, key, &(struct call_context){.caller.principal = NULL}, reason);
+		    up, key, &(struct call_context){.caller.principal = NULL}, NULL, reason);
 	/* Never unsubscribe a shared instance, since other clients may still be subscribed. */
 	if (inst == NULL || (!subscribe && (up->config->shared || key->is_principal)))
 		return;

@@ -63,6 +63,7 @@ static bool parse_key(struct bytes_view line, struct keyring_key *ret)
 
 enum status keyring_parse(struct bytes_view text, struct keyring *ret, const char **ret_cause)
 {
+	static const char lost[] = "lost ";
 	struct keyring keyring = {0};
 	const char *cause = NULL;
 
@@ -76,8 +77,12 @@ enum status keyring_parse(struct bytes_view text, struct keyring *ret, const cha
 			line.len--;
 		if (line.len == 0 || line.at[0] == '#')
 			continue;
-		if (keyring.n_keys == KEYRING_KEYS_MAX)
+		if (keyring.n_keys + keyring.n_lost == KEYRING_KEYS_MAX)
 			cause = "it has more than 16 keys";
+		else if (line.len == strlen(lost) + KEYRING_ID_LEN &&
+		         memcmp(line.at, lost, strlen(lost)) == 0)
+			memcpy(keyring.lost[keyring.n_lost++], line.at + strlen(lost),
+			       KEYRING_ID_LEN);
 		else if (!parse_key(line, &keyring.keys[keyring.n_keys++]))
 			cause = "a line is not a key of 43 base64url characters";
 	}
@@ -112,6 +117,15 @@ int keyring_find(const struct keyring *keyring, struct bytes_view text)
 			return (int)i;
 	}
 	return -1;
+}
+
+bool keyring_is_lost(const struct keyring *keyring, struct bytes_view text)
+{
+	for (size_t i = 0; text.len >= KEYRING_ID_LEN && i < keyring->n_lost; i++) {
+		if (memcmp(keyring->lost[i], text.at, KEYRING_ID_LEN) == 0)
+			return true;
+	}
+	return false;
 }
 
 /* Encrypt or decrypt box in place. It holds the salt, the text and the tag. */

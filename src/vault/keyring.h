@@ -36,11 +36,13 @@ struct keyring {
 	struct keyring_key keys[KEYRING_KEYS_MAX]; /* oldest first */
 	size_t n_keys;
 	size_t sealing; /* index of the key that seals; keyring_parse() selects the last */
+	char lost[KEYRING_KEYS_MAX][KEYRING_ID_LEN];
+	size_t n_lost;
 };
 
-/* Parse a key file: a line per key with 43 base64url characters, oldest first. Empty lines and
- * those that start with "#" are ignored. Returns ST_OK, or ST_MALFORMED with a static description
- * in *ret_cause. */
+/* Parse a key file: a line per key with 43 base64url characters, oldest first. The line
+ * "lost ID" declares that a key is gone for good. Empty lines and those that start with "#" are
+ * ignored. Returns ST_OK, or ST_MALFORMED with a static description in *ret_cause. */
 CHECKED enum status keyring_parse(struct bytes_view text, struct keyring *ret,
                                   const char **ret_cause);
 
@@ -49,6 +51,9 @@ CHECKED enum status keyring_generate(struct buf *out);
 
 /* Return the index of the key whose ID starts text, such as a sealed value, or -1. */
 int keyring_find(const struct keyring *keyring, struct bytes_view text);
+
+/* Return whether text starts with the ID of a key that the file declares lost. */
+bool keyring_is_lost(const struct keyring *keyring, struct bytes_view text);
 
 /* Encrypt plain and append the sealed value to out. Returns ST_OK, ST_UNSUPPORTED if keyring is
  * NULL, ST_LIMIT if plain is too long, ST_NOMEM or the error of out. */

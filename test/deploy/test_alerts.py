@@ -99,6 +99,8 @@ CASES = {
                                {"instance": "a:8080", "alarm": "upstreams_invalid"}),
     "ErlmcpUpstreamsDiffer": ({f'erlmcp_alarm_active{{{A}, alarm="upstreams_differ"}}': "0 1x40"}, "5m", "6m",
                               {"instance": "a:8080", "alarm": "upstreams_differ"}),
+    "ErlmcpSecretsKeyUnusable": ({f'erlmcp_alarm_active{{{A}, alarm="secrets_key"}}': "0 1x40"}, "1m", "2m",
+                                 {"instance": "a:8080", "alarm": "secrets_key"}),
     "ErlmcpCertificateExpiring": ({f'erlmcp_alarm_active{{{A}, alarm="certificate_expiring"}}': "0 1x40"}, "5m", "6m",
                                   {"instance": "a:8080", "alarm": "certificate_expiring"}),
     "ErlmcpCertificateReloadFailed": ({f'erlmcp_alarm_active{{{A}, alarm="certificate_reload_failed"}}': "0 1x40"}, "5m", "6m",

@@ -121,11 +121,12 @@ static json_t *compute_values(struct upstream_config *config, const char *user)
 {
 	struct instance inst = {.upstream = &(struct upstream){.set = &set, .config = config}};
 	char reason[UPSTREAM_REASON_MAX] = "";
-	const bool allowed = instance_update_user_values(&inst, user, reason);
+	const bool allowed = instance_update_user_values(&inst, user, "pasted", reason) != NULL;
 
 	assert(allowed == (config->user_templates == NULL || inst.user_values != NULL));
 	assert(allowed || strncmp(reason, "access denied", 13) == 0);
 	json_decref(inst.secrets);
+	json_decref(inst.token);
 	return inst.user_values;
 }
 

@@ -206,6 +206,16 @@ spec:
             description: "Tools and filters on {{ $labels.instance }} differ from another node's. `erlmcp-admin upstreams` shows each node's digest."
             runbook: doc/operations/validating.md
             escalation: network engineer, 1 hour
+        - alert: ErlmcpSecretsKeyUnusable
+          expr: erlmcp_alarm_active{alarm="secrets_key"} == 1
+          for: 1m
+          labels:
+            severity: warning
+          annotations:
+            summary: "The secrets key is missing or wrong"
+            description: "{{ $labels.instance }} cannot decrypt personal secrets or logins. Copy secrets_key_file from another node."
+            runbook: doc/guides/sign-in.md
+            escalation: network engineer, 1 hour
         - alert: ErlmcpCertificateExpiring
           expr: erlmcp_alarm_active{alarm="certificate_expiring"} == 1
           for: 5m

@@ -5,8 +5,12 @@
 #include <jansson.h>
 
 #include "frontend/frontend.h"
+#include "table/table.h"
+#include "upstream/core/user_credential.h"
+#include "vault/personal_secret.h"
 
-enum { PERSONAL_SECRET_MAX = 4096 }; /* bytes */
+/* vault/personal_secret.h describes its rows. */
+extern const struct table personal_secrets_table;
 
 /* Return a new array with an object for each upstream that asks for a secret or for which the user
  * has stored one, or NULL if out of memory. It is current after a confirmed read. The caller hides
@@ -33,5 +37,18 @@ CHECKED enum status personal_secret_put(struct frontend *f, struct replica_reque
 /* Delete a user's secret. write->on_reply receives the outcome, as with frontend_table_submit(). */
 void personal_secret_delete(struct frontend *f, struct replica_request *write, const char *user,
                             const char *upstream);
+
+/* --- For this feature ------------------------------------------------------------------------ */
+
+/* Reads the secret for each call, with a confirmed read. */
+extern const struct user_credential_source personal_secret_source;
+
+/* Start mirroring the table, from a service's open callback. */
+void personal_secrets_open(struct frontend *f);
+/* Encrypt one secret that has an older key with the key that seals. Returns the ID of a key that a
+ * secret needs and the key file lacks, valid until the next call, or NULL. */
+const char *personal_secrets_tick(bool keys_changed);
+/* Free the mirror, after the HTTP thread has ended. */
+void personal_secrets_close(void);
 
 #endif

@@ -11,6 +11,7 @@
 
 struct catalog;
 struct exec_provider;
+struct keyring;
 struct oauth_server;
 struct oauth_settings;
 struct trace_config;
@@ -49,6 +50,7 @@ struct gateway_config {
 	/* What the metadata and challenges of the endpoints say: the external authorization server
 	 * or the built-in one. NULL if there is neither. */
 	const struct oauth_settings *protected_resource;
+	const struct keyring *(*keyring)(void); /* secrets_keyring(), or NULL without a key file */
 	/* By kind; NULL if its feature is off. */
 	const struct user_credential_source *user_credentials[USER_CREDENTIAL_KINDS];
 };

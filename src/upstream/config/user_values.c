@@ -1,6 +1,7 @@
 /* A recorded value is an array of parts. A string is literal text, true stands for the user name,
- * and {"dir": DIR} for the user's file. Parts are concatenated and never expanded again, so neither
- * a name nor a secret can introduce a reference. */
+ * false for the secret that the user has stored, and {"dir": DIR} for the user's file. Parts are
+ * concatenated and never expanded again, so neither a name nor a secret can introduce a reference.
+ */
 #include "upstream/config/user_values.h"
 
 #include <ctype.h>
@@ -16,7 +17,10 @@
 #include "upstream/config/variables.h"
 #include "upstream/core/options.h"
 
+enum { PERSONAL_SECRETS_MAX = 4096 };
+
 static const char name_reference[] = "${user:name}";
+static const char secret_reference[] = "${user:secret}";
 static const char file_reference[] = "${user:file:";
 
 /* --- Configuration --------------------------------------------------------------------------- */
@@ -56,10 +60,16 @@ static enum status parse_reference(struct upstream_config *config, const char *t
 		*ret = json_true();
 		return ST_OK;
 	}
+	if (len == sizeof secret_reference - 1 && memcmp(text, secret_reference, len) == 0) {
+		config->needs_secret = true;
+		*ret = json_false();
+		return ST_OK;
+	}
 	if (len <= prefix + 1 || memcmp(text, file_reference, prefix) != 0)
-		return upstream_config_error(
-		    reason, "a per-user variable must be ${user:name} or ${user:file:DIRECTORY}",
-		    "");
+		return upstream_config_error(reason,
+		                             "a per-user variable must be ${user:name}, "
+		                             "${user:secret} or ${user:file:DIRECTORY}",
+		                             "");
 	st = expand_part(config, text + prefix, len - prefix - 1, &dir, reason);
 	if (st == ST_OK && (*ret = json_pack("{s:o}", "dir", dir)) == NULL)
 		st = ST_NOMEM;
@@ -240,7 +250,7 @@ static bool name_escapes_path(const struct upstream_config *config, json_t *part
 
 /* Return the value of one variable or header as a new JSON string, or NULL. */
 static json_t *compute_value(struct upstream_config *config, const char *name, json_t *parts,
-                             const char *user, json_t **secrets, char *reason)
+                             const char *user, const char *secret, json_t **secrets, char *reason)
 {
 	json_t *value = NULL;
 	bool found = true;
@@ -263,6 +273,8 @@ static json_t *compute_value(struct upstream_config *config, const char *name, j
 
 		if (dir != NULL)
 			found = found && append_secret(config, dir, user, secrets, &b);
+		else if (json_is_false(part))
+			buf_printf(&b, "%s", secret);
 		else
 			buf_printf(&b, "%s", json_is_true(part) ? user : json_string_value(part));
 	}
@@ -285,18 +297,46 @@ static json_t *compute_value(struct upstream_config *config, const char *name, j
 	return value;
 }
 
-json_t *user_values_compute(struct upstream_config *config, const char *user, json_t **secrets,
-                            char *reason)
+/* Users can store any number of secrets in turn. An instance's output is redacted with its own
+ * secrets as well, so those that do not fit here still stay out of the log. */
+static bool remember_secret(struct upstream_config *config, const char *secret, json_t **secrets)
+{
+	return secret != NULL && secrets_add(secrets, "secret", secret, true) &&
+	       (json_object_size(config->personal_secrets) >= PERSONAL_SECRETS_MAX ||
+	        secrets_merge(&config->personal_secrets, *secrets));
+}
+
+char *user_values_destination(const struct upstream_config *config)
+{
+	json_t *command;
+	char *text;
+
+	if (config->url != NULL)
+		return strdup(config->url);
+	/* As written, because variables such as ${workspaceFolder} differ between nodes. */
+	command = json_pack("[O, O?]", json_object_get(config->entry, "command"),
+	                    json_object_get(config->entry, "args"));
+	text = json_dumps(command, JSON_COMPACT);
+	json_decref(command);
+	return text;
+}
+
+json_t *user_values_compute(struct upstream_config *config, const char *user, const char *secret,
+                            json_t **secrets, char *reason)
 {
 	json_t *values = json_object();
 	const char *name;
 	json_t *parts;
 
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
+	if (config->needs_secret && !remember_secret(config, secret, secrets)) {
+		json_decref(values);
+		return NULL;
+	}
 	json_object_foreach (config->user_templates, name, parts) {
 		if (json_object_set_new(
-		        values, name, compute_value(config, name, parts, user, secrets, reason)) !=
-		    0) {
+		        values, name,
+		        compute_value(config, name, parts, user, secret, secrets, reason)) != 0) {
 			json_decref(values);
 			return NULL;
 		}

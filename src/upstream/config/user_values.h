@@ -1,6 +1,7 @@
 /* Per-user values in an upstream's "env" or "headers", so that each person uses their own upstream
- * account. ${user:name} is the caller's user name, and ${user:file:DIR} is the content of the
- * caller's file in DIR. See doc/guides/per-user-credentials.md.
+ * account. ${user:name} is the caller's user name, ${user:secret} is the secret that the caller
+ * has stored, and ${user:file:DIR} is the content of the caller's file in DIR. See
+ * doc/guides/per-user-credentials.md.
  *
  * On failure, these functions write a message to reason (UPSTREAM_REASON_MAX bytes). It never
  * contains a secret. */
@@ -29,8 +30,13 @@ CHECKED enum status user_values_finish_config(struct upstream_config *config, ch
 
 /* Read the user's files and return a new object with the user's variables or headers, as {NAME:
  * VALUE}. The files' contents are added to *secrets (see secrets_add()) and to the upstream's
- * personal_secrets. Returns NULL if the call must be denied. */
-json_t *user_values_compute(struct upstream_config *config, const char *user, json_t **secrets,
-                            char *reason);
+ * personal_secrets, as is secret, the value of ${user:secret}. Returns NULL if the call must be
+ * denied. */
+json_t *user_values_compute(struct upstream_config *config, const char *user, const char *secret,
+                            json_t **secrets, char *reason);
+
+/* Return what a user's stored credential is bound to: the upstream's URL, or its command and
+ * arguments. The caller frees the result, which is NULL if out of memory. */
+char *user_values_destination(const struct upstream_config *config);
 
 #endif

@@ -7,9 +7,12 @@
 
 #include <jansson.h>
 
+#include "upstream/core/user_credential.h"
+
 struct affinity_key;
 struct budget;
 struct buf;
+struct keyring;
 struct provider;
 
 /* Severity of a log message about an upstream. */
@@ -69,6 +72,9 @@ struct upstream_set_ops {
 	bool (*is_serving)(void *arg); /* false while this node has no quorum */
 	int64_t (*now_us)(void *arg);  /* a monotonic clock */
 	struct budget *buffers;        /* for transports; must outlive the loop, or be NULL */
+	/* Return the keys that encrypt cookies, or NULL. Optional. */
+	const struct keyring *(*keyring)(void);
+	const struct user_credential_source *user_credentials[USER_CREDENTIAL_KINDS]; /* or NULL */
 };
 
 #endif

@@ -78,13 +78,13 @@ struct upstream {
 	bool added_later;       /* added by a reload, while clients may be using the others */
 	bool installing;        /* its processes have to wait for its package */
 	bool sessionless;       /* its last handshake over HTTP created no session */
-	bool needs_login;       /* each call needs its user's USER_CREDENTIAL_TOKEN */
 	bool discover_is_fatal; /* its process exited or hung when sent server/discover */
 	bool lists_fetched;     /* this node fetched the lists from the upstream itself */
 	int64_t refreshed_ms;   /* when the lists were last requested */
 	uint32_t conflicts;     /* catalog entries that another source takes precedence over */
 	struct queue instances; /* least recently used first */
 	unsigned n_instances;
+	struct queue credential_waits; /* see instance/credential.h */
 
 	/* A client can make its own instance fail, so that says nothing about the upstream. It only
 	 * asks for a probe: the start of an instance that belongs to no client. */
@@ -123,6 +123,7 @@ struct instance_owner {
 	const char *principal;
 	json_t *user_values; /* variables or headers to start it with, as {NAME: VALUE} */
 	json_t *secrets; /* the secrets in those values, and in earlier ones; see secrets_add() */
+	json_t *token;   /* {"Authorization": VALUE} for needs_login; changes in place */
 	struct package_access package;
 };
 

@@ -26,6 +26,7 @@
 enum {
 	RECHECK_MS = 1000, /* how long a user's values are used without reading the files again */
 	PROBE_INTERVAL_MS = 1000, /* least time between probes, which any client can cause */
+	SECRETS_MAX = 256, /* of an instance, counting each encoding and its user's former ones */
 };
 
 void instance_free(struct instance *inst)
@@ -43,6 +44,7 @@ void instance_free(struct instance *inst)
 	json_decref(inst->lists.overrides);
 	json_decref(inst->user_values);
 	json_decref(inst->secrets);
+	json_decref(inst->token);
 	json_decref(inst->challenge);
 	free(inst->principal);
 	free(inst);
@@ -197,37 +199,105 @@ void instance_set_principal(struct instance *inst, const char *principal)
 		instance_stop(inst);
 }
 
-bool instance_update_user_values(struct instance *inst, const char *user, char *reason)
+void instance_drop_user_values(struct instance *inst)
+{
+	json_decref(inst->user_values);
+	inst->user_values = NULL;
+	instance_retire(inst);
+}
+
+/* Send the user's access token in all further requests. Returns false if out of memory. */
+static bool set_token(struct instance *inst, const char *token)
+{
+	json_t *header = token == NULL ? NULL : json_sprintf("Bearer %s", token);
+
+	if (json_equal(header, json_object_get(inst->token, "Authorization")) == 1) {
+		json_decref(header);
+		return true;
+	}
+	if (inst->token == NULL)
+		inst->token = json_object();
+	upstream_backoff_reset(&inst->backoff);
+	return json_object_set_new(inst->token, "Authorization", header) == 0 &&
+	       secrets_add(&inst->secrets, "token", token, true);
+}
+
+static void swap(json_t **a, json_t **b)
+{
+	json_t *first = *a;
+
+	*a = *b;
+	*b = first;
+}
+
+/* Leave a busy instance to its calls, and return a new one for its client, or NULL. */
+static struct instance *replace_instance(struct instance *old)
+{
+	struct instance *inst;
+
+	old->disposal = INSTANCE_DISCARD;
+	inst = upstream_assign_instance(old->upstream, &old->owner);
+	if (inst == NULL) {
+		old->disposal = INSTANCE_RESTART;
+		return NULL;
+	}
+	instance_set_principal(inst, old->principal);
+	inst->state_lost = old->state_lost || old->has_state;
+	swap(&inst->subscriptions, &old->subscriptions);
+	swap(&inst->subscribers, &old->subscribers);
+	instance_detach(old);
+	return secrets_merge(&inst->secrets, old->secrets) ? inst : NULL;
+}
+
+struct instance *instance_update_user_values(struct instance *inst, const char *user,
+                                             const char *credential, char *reason)
 {
 	struct upstream *up = inst->upstream;
 	const int64_t now_ms = upstream_set_now_ms(up->set);
 	json_t *values;
 
 	if (up->config->user_templates == NULL)
-		return true;
+		return inst;
 	if (user == NULL) {
 		(void)snprintf(
 		    reason, UPSTREAM_REASON_MAX,
 		    "access denied: this upstream uses per-user credentials. The call did "
 		    "not run; connect with a personal API key or an OAuth token");
-		return false;
+		return NULL;
 	}
-	if (inst->user_values != NULL && now_ms - inst->user_values_ms < RECHECK_MS)
-		return true;
-	values = user_values_compute(up->config, user, &inst->secrets, reason);
+	if (credential != NULL && json_object_size(inst->secrets) > SECRETS_MAX &&
+	    instance_is_idle(inst)) {
+		(void)json_object_clear(inst->secrets);
+		(void)json_object_clear(inst->token);
+	}
+	if (up->config->needs_login && !set_token(inst, credential)) {
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
+		return NULL;
+	}
+	if (inst->user_values != NULL && !up->config->needs_secret &&
+	    now_ms - inst->user_values_ms < RECHECK_MS)
+		return inst;
+	values = user_values_compute(up->config, user, credential, &inst->secrets, reason);
 	if (json_equal(values, inst->user_values) != 1) {
 		upstream_backoff_reset(&inst->backoff);
 		if (instance_is_running(inst))
 			instance_retire(inst);
+		/* A call that follows the change of a stored secret must not use the old one. */
+		if (up->config->needs_secret && instance_is_running(inst) && values != NULL)
+			inst = replace_instance(inst);
+	}
+	if (inst == NULL) {
+		json_decref(values);
+		return NULL;
 	}
 	json_decref(inst->user_values);
 	inst->user_values = values;
 	inst->user_values_ms = now_ms;
-	return values != NULL;
+	return values != NULL ? inst : NULL;
 }
 
 struct instance *upstream_start_instance(struct upstream *up, const struct affinity_key *key,
-                                         const struct call_context *context,
+                                         const struct call_context *context, const char *credential,
                                          char ret_reason[UPSTREAM_REASON_MAX])
 {
 	const char *user = context->caller.identity.user;
@@ -259,9 +329,10 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 		return NULL;
 	}
 	instance_set_principal(inst, context->caller.principal);
-	process_output_set_user(&inst->output, instance_get_owner(inst), user);
-	if (!instance_update_user_values(inst, user, ret_reason))
+	inst = instance_update_user_values(inst, user, credential, ret_reason);
+	if (inst == NULL)
 		return NULL;
+	process_output_set_user(&inst->output, instance_get_owner(inst), user);
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
 
@@ -283,19 +354,19 @@ struct instance *upstream_start_companion(struct upstream *up, char ret_reason[U
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
 
-void upstream_start_lister(struct upstream *up, const char *user)
+void upstream_start_lister(struct upstream *up, const char *token)
 {
 	char reason[UPSTREAM_REASON_MAX];
 	struct instance *inst;
 
-	if (user == NULL || !login_wants_lister(up) || !ensure_instance_slot(up))
+	if (token == NULL || !login_wants_lister(up) || !ensure_instance_slot(up))
 		return;
 	inst = instance_new(up);
 	if (inst == NULL)
 		return;
 	up->lister_ms = upstream_set_now_ms(up->set);
 	inst->is_lister = true;
-	if (!instance_start(inst, reason))
+	if (!set_token(inst, token) || !instance_start(inst, reason))
 		inst->disposal = INSTANCE_DISCARD;
 }
 
@@ -397,9 +468,9 @@ void upstream_retire_instances(struct upstream *up)
 
 		upstream_backoff_reset(&inst->backoff);
 		/* They may be for another program or URL. */
-		json_decref(inst->user_values);
-		inst->user_values = NULL;
-		instance_retire(inst);
+		json_decref(inst->token);
+		inst->token = NULL;
+		instance_drop_user_values(inst);
 	}
 }
 

@@ -5,7 +5,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/status.h"
 #include "upstream/core/options.h"
 
 struct affinity_key;
@@ -20,9 +19,9 @@ struct instance *upstream_find_instance(struct upstream *up, const struct affini
  */
 struct instance *upstream_assign_instance(struct upstream *up, const struct affinity_key *key);
 /* Return the instance for key, ready to take calls, or NULL with a message in ret_reason. context
- * identifies the caller, and is zero if there is none. */
+ * identifies the caller, and is zero if there is none. credential is as in credential_ready_cb. */
 struct instance *upstream_start_instance(struct upstream *up, const struct affinity_key *key,
-                                         const struct call_context *context,
+                                         const struct call_context *context, const char *credential,
                                          char ret_reason[UPSTREAM_REASON_MAX]);
 /* Like upstream_start_instance(), for the upstream's companion (companion.h). */
 struct instance *upstream_start_companion(struct upstream *up,
@@ -31,10 +30,14 @@ struct instance *upstream_start_companion(struct upstream *up,
 /* Charge a client's instance to principal, which is copied, unless it has one. */
 void instance_set_principal(struct instance *inst, const char *principal);
 /* Compute the values for user (config/user_values.h), which is NULL if the caller has no identity,
- * and keep them in the client's instance. Files are read at most once per second. If the values
- * have changed, the instance is retired. Returns false, with a message in reason
- * (UPSTREAM_REASON_MAX bytes), if the call must be denied. */
-CHECKED bool instance_update_user_values(struct instance *inst, const char *user, char *reason);
+ * and keep them in the client's instance. Without a stored secret, files are read at most once per
+ * second. If the values have changed, the instance is retired, or replaced if it is busy with an
+ * old stored secret. Returns the instance to use, or NULL with a message in reason
+ * (UPSTREAM_REASON_MAX bytes). */
+struct instance *instance_update_user_values(struct instance *inst, const char *user,
+                                             const char *credential, char *reason);
+/* Retire the instance, which cannot start again until a call has supplied its user's values. */
+void instance_drop_user_values(struct instance *inst);
 /* Stop and free an idle instance. */
 void instance_free(struct instance *inst);
 
@@ -45,8 +48,8 @@ void upstream_retire_instances(struct upstream *up);
 /* Stop and free all instances, which must be idle. */
 void upstream_free_instances(struct upstream *up);
 
-/* Fetch the upstream's tools with the user's grant, if they are needed (login.h). user may be NULL.
+/* Fetch the upstream's tools with a user's token, which may be NULL, if they are needed (login.h).
  */
-void upstream_start_lister(struct upstream *up, const char *user);
+void upstream_start_lister(struct upstream *up, const char *token);
 
 #endif

@@ -15,12 +15,16 @@
 #include "upstream/instance/state.h"
 #include "upstream/transport/http.h"
 #include "upstream/transport/transport.h"
+#include "vault/keyring.h"
 
 enum {
 	RETRY_MS = 1000,    /* delay before a failed write is repeated */
 	RETRY_BUSY_MS = 50, /* with calls in flight; less than a tick */
 	/* Without a quorum for this long, the instance may have a new owner. */
 	STREAM_RELEASE_MS = 2000,
+	/* Calls wait for each write, and some load balancers change a cookie in every response. */
+	COOKIE_INTERVAL_MS = 500,
+	COOKIE_BYTES_MAX = 16384, /* a larger jar is not recorded */
 };
 
 /* Below the limit of client_read_own_id(), and thus of 2^53. */
@@ -49,6 +53,24 @@ static void replace(json_t **slot, json_t *value)
 	*slot = value;
 }
 
+static const struct keyring *keyring_of(const struct instance *inst)
+{
+	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
+
+	return ops->keyring == NULL ? NULL : ops->keyring();
+}
+
+/* With an unkeyed digest of a stored secret, a backup could be used to test guesses of it. The
+ * oldest key is the one that a rotation does not change. */
+static bool digest_settings(const struct instance *inst, const char *text, unsigned char *ret)
+{
+	if (!inst->upstream->config->needs_secret)
+		return EVP_Digest(text, strlen(text), ret, NULL, EVP_sha256(), NULL) == 1;
+	return keyring_of(inst) != NULL &&
+	       keyring_derive(keyring_of(inst), 0, KEYRING_BINDING("upstream session", text),
+	                      ret) == ST_OK;
+}
+
 /* Any change of the entry ends its sessions, as it does in a reload. The result is empty on
  * failure. */
 static void compute_identity(const struct instance *inst, char ret[REMOTE_SESSION_IDENTITY_SIZE])
@@ -62,7 +84,7 @@ static void compute_identity(const struct instance *inst, char ret[REMOTE_SESSIO
 	unsigned char hash[EVP_MAX_MD_SIZE];
 
 	ret[0] = '\0';
-	if (text != NULL && EVP_Digest(text, strlen(text), hash, NULL, EVP_sha256(), NULL) == 1) {
+	if (text != NULL && digest_settings(inst, text, hash)) {
 		for (size_t i = 0; i < REMOTE_SESSION_IDENTITY_SIZE / 2; i++)
 			(void)snprintf(ret + 2 * i, 3, "%02x", hash[i]);
 	}
@@ -73,6 +95,67 @@ static void compute_identity(const struct instance *inst, char ret[REMOTE_SESSIO
 static bool has_identity(const json_t *session, const char *identity)
 {
 	return identity[0] != '\0' && strcmp(member_text(session, "identity"), identity) == 0;
+}
+
+/* --- Cookies --------------------------------------------------------------------------------- */
+
+#define COOKIE_BINDING(session) \
+	KEYRING_BINDING("cookies", member_text(session, "identity"), member_text(session, "id"))
+
+/* Return a new jar with the cookies in a record that has a valid session. It is empty if there are
+ * none, or if this node lacks the key. */
+static json_t *unseal_cookies(const struct instance *inst, const json_t *record)
+{
+	const json_t *sealed = json_object_get(record, "cookies");
+	json_t *jar = NULL;
+	struct buf text;
+
+	buf_init(&text, COOKIE_BYTES_MAX);
+	if (keyring_unseal(keyring_of(inst), COOKIE_BINDING(json_object_get(record, "session")),
+	                   (struct bytes_view){(const uint8_t *)json_string_value(sealed),
+	                                       json_string_length(sealed)},
+	                   &text) == ST_OK)
+		jar = json_loadb((const char *)text.base, text.len, 0, NULL);
+	buf_close(&text);
+	return jar != NULL ? jar : json_object();
+}
+
+static bool cookies_are_due(const struct instance *inst)
+{
+	const struct remote_session *remote = &inst->remote;
+
+	return remote->session != NULL && !remote->unsaved && keyring_of(inst) != NULL &&
+	       json_object_size(remote->cookies) + json_object_size(remote->saved_cookies) > 0 &&
+	       upstream_set_now_ms(inst->upstream->set) - remote->sealed_ms >= COOKIE_INTERVAL_MS &&
+	       json_equal(remote->cookies, remote->saved_cookies) != 1;
+}
+
+/* Return "cookies" for the next record as a new reference, or NULL. */
+static json_t *seal_cookies(struct instance *inst)
+{
+	struct remote_session *remote = &inst->remote;
+	json_t *result = NULL;
+	struct buf sealed;
+	char *text;
+
+	if (remote->session == NULL)
+		return NULL;
+	if (keyring_of(inst) == NULL &&
+	    remote->session == json_object_get(remote->record, "session"))
+		return json_incref(json_object_get(remote->record, "cookies"));
+	replace(&remote->saved_cookies, json_copy(remote->cookies));
+	if (json_object_size(remote->cookies) == 0)
+		return NULL;
+	remote->sealed_ms = upstream_set_now_ms(inst->upstream->set);
+	text = json_dumps(remote->cookies, JSON_COMPACT);
+	buf_init(&sealed, KEYRING_SEALED_LEN(COOKIE_BYTES_MAX));
+	if (text != NULL && keyring_seal(keyring_of(inst), COOKIE_BINDING(remote->session),
+	                                 (struct bytes_view){(const uint8_t *)text, strlen(text)},
+	                                 &sealed) == ST_OK)
+		result = json_string(buf_text(&sealed));
+	buf_close(&sealed);
+	free(text);
+	return result;
 }
 
 /* --- The record ------------------------------------------------------------------------------ */
@@ -113,6 +196,7 @@ void remote_session_load(struct instance *inst)
 	session = json_object_get(remote->record, "session");
 	if (has_valid_session(remote->record)) {
 		remote->session = json_incref(session);
+		replace(&remote->cookies, unseal_cookies(inst, remote->record));
 		remote->last_id =
 		    (uint64_t)json_integer_value(json_object_get(remote->record, "lastId"));
 		inst->has_state = true;
@@ -161,10 +245,12 @@ static void update_record(struct instance *inst)
 	if (remote->session == NULL && remote->record == NULL)
 		return;
 	if (remote->session == json_object_get(remote->record, "session") && lost == was_lost &&
-	    last_id == json_integer_value(json_object_get(remote->record, "lastId")))
+	    last_id == json_integer_value(json_object_get(remote->record, "lastId")) &&
+	    !cookies_are_due(inst))
 		return;
-	replace(&remote->record, json_pack("{s:O*, s:I, s:b}", "session", remote->session, "lastId",
-	                                   last_id, "lost", lost));
+	replace(&remote->record,
+	        json_pack("{s:O*, s:I, s:b, s:o*}", "session", remote->session, "lastId", last_id,
+	                  "lost", lost, "cookies", seal_cookies(inst)));
 	submit_record(inst);
 }
 
@@ -324,8 +410,10 @@ void remote_session_end_recorded(struct upstream *up, const json_t *record)
 	if (!has_valid_session(record))
 		return;
 	stopped.remote.session = json_incref(json_object_get(record, "session"));
+	stopped.remote.cookies = unseal_cookies(&stopped, record);
 	abandon_session(&stopped);
 	send_delete_request(&stopped);
+	json_decref(stopped.remote.cookies);
 }
 
 void remote_session_free(struct remote_session *remote)
@@ -334,6 +422,7 @@ void remote_session_free(struct remote_session *remote)
 	json_decref(remote->session);
 	json_decref(remote->capabilities);
 	json_decref(remote->cookies);
+	json_decref(remote->saved_cookies);
 	json_decref(remote->delete_request);
 	*remote = (struct remote_session){.phase = REMOTE_SESSION_NONE};
 }

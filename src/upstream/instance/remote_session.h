@@ -7,8 +7,9 @@
  *              settings that it was created with
  *   "lastId"   the highest request ID that any owner so far may use in that session
  *   "lost"     true if the next owner must tell the client that state was lost
+ *   "cookies"  the session's cookies, sealed (vault/keyring.h) for that session and its settings
  *
- * Cookies stay on this node. Without them, a load balancer may send the next owner to another
+ * Without a key, cookies stay on this node. A load balancer may then send the next owner to another
  * replica, which rejects the session as if it had expired.
  *
  * Calls wait while the record is not committed. A recorded session is deleted only when its client
@@ -49,7 +50,9 @@ struct remote_session {
 	json_t *session;        /* "session" of the next record, or NULL */
 	uint64_t last_id;       /* "lastId" of the next record */
 	json_t *capabilities;   /* from the latest handshake: the lists that the upstream has */
-	json_t *cookies;        /* jar of the session (http/io/cookies.h); not part of the record */
+	json_t *cookies;        /* jar of the session (http/io/cookies.h) */
+	json_t *saved_cookies;  /* copy of the jar when it was last sealed, or NULL */
+	int64_t sealed_ms;      /* when that was */
 	json_t *delete_request; /* to send once a record without its session is committed */
 	char identity[REMOTE_SESSION_IDENTITY_SIZE]; /* of the settings at the last start */
 	bool unsaved;                                /* record is not known to be committed */

@@ -13,12 +13,13 @@ struct instance_owner instance_get_owner(const struct instance *inst)
 {
 	const struct upstream_config *config = inst->upstream->config;
 	struct instance_owner owner = {.key = inst->assigned ? &inst->owner : NULL,
-	                               .principal = inst->principal};
+	                               .principal = inst->principal,
+	                               .token = inst->token};
 
 	if (config->user_templates != NULL)
 		owner.user_values = inst->assigned ? inst->user_values : config->discovery_values;
 	/* No client can make an instance without calls echo anything. */
-	if (inst->assigned)
+	if (inst->assigned || inst->token != NULL)
 		owner.secrets = inst->secrets;
 	else if (!config->shared)
 		owner.secrets = config->personal_secrets;

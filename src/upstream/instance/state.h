@@ -72,6 +72,7 @@ struct instance {
 	char *principal;     /* of the client it is assigned to; owned; NULL until its first use */
 	json_t *user_values; /* from user_values_compute(); owned; may be NULL */
 	json_t *secrets;     /* of its user, including former ones; owned; may be NULL */
+	json_t *token;       /* see instance_owner; owned; may be NULL */
 	int64_t user_values_ms;       /* when user_values was computed */
 	struct pool_process *process; /* stdio only: set while queued or running */
 	struct transport *transport;  /* NULL while stopped or queued */

@@ -22,6 +22,7 @@ struct http_transport {
 	/* reference to the credentials configured for this URL */
 	struct credentials *credentials;
 	json_t *user_headers;      /* reference to instance_owner.user_values, or NULL */
+	json_t *user_token;        /* reference to instance_owner.token, or NULL */
 	json_t *user_secrets;      /* reference to instance_owner.secrets, or NULL */
 	json_t *cookies;           /* reference to mcp_http_session.cookies, or NULL */
 	json_t *transient_secrets; /* see struct secret_set; owned */
@@ -173,6 +174,8 @@ static enum status build_credentials(struct http_transport *http,
 	buf_reset(&http->headers);
 	json_object_foreach (http->user_headers, name, value)
 		buf_printf(&http->headers, "%s: %s\n", name, json_string_value(value));
+	json_object_foreach (http->user_token, name, value)
+		buf_printf(&http->headers, "%s: %s\n", name, json_string_value(value));
 	return credentials_append_headers(http->credentials, http->user.pool, now_ms(http),
 	                                  &http->headers, reason);
 }
@@ -225,6 +228,7 @@ static void http_transport_free(struct http_transport *http)
 	credentials_unref(http->credentials);
 	json_decref(http->user_headers);
 	json_decref(http->user_secrets);
+	json_decref(http->user_token);
 	json_decref(http->cookies);
 	json_decref(http->transient_secrets);
 	buf_close(&http->headers);
@@ -352,7 +356,7 @@ static bool is_anonymous(const struct credentials_config *auth, struct instance_
 {
 	return auth->token_file == NULL && auth->token_url == NULL && auth->cert_file == NULL &&
 	       (auth->headers == NULL || auth->headers[0] == '\0') &&
-	       json_object_size(owner.user_values) == 0;
+	       json_object_size(owner.user_values) == 0 && owner.token == NULL;
 }
 
 enum status transport_open_http(const struct upstream *up, struct instance_owner owner,
@@ -389,6 +393,7 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		    .memory = {.budget = up->set->ops.buffers, .evict = on_evicted},
 		    .credentials = credentials_ref(up->config->credentials),
 		    .user_headers = json_incref(owner.user_values),
+		    .user_token = json_incref(owner.token),
 		    .user_secrets = json_incref(owner.secrets)};
 		buf_init(&http->headers, SIZE_MAX);
 		queue_init(&http->user.ready_link);
@@ -403,6 +408,7 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		credentials_unref(http->credentials);
 		json_decref(http->user_headers);
 		json_decref(http->user_secrets);
+		json_decref(http->user_token);
 	}
 	free(http);
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
