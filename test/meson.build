@@ -38,6 +38,7 @@ subdir('unit/store')
 subdir('unit/table')
 subdir('unit/trace')
 subdir('unit/upstream')
+subdir('unit/vault')
 
 subdir('sim')
 subdir('fuzz')
@@ -66,7 +67,7 @@ python_tests = [
     'tool_sets', 'offboarding',
     'capabilities',
     'admin_tools', 'oauth', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
-    'user_faults', 'company_credentials', 'sandbox_host', 'sandbox_limits',
+    'user_faults', 'secrets', 'company_credentials', 'sandbox_host', 'sandbox_limits',
     'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'forwarding', 'gateway_nodes', 'mcp', 'quick_start',
     'restart', 'retries', 'stdio', 'tasks', 'tls', 'telemetry']],

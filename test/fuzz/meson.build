@@ -33,6 +33,7 @@ fuzz_names = {
   'term': term_dep,
   'trace': trace_dep,
   'upstream_config': upstream_dep,
+  'vault': vault_dep,
   'vmargs': feature_dep,
 }
 
