@@ -53,16 +53,17 @@ static bool is_exiting(struct provider *provider)
 static void upstream_detach(struct provider *provider, const struct affinity_key *key)
 {
 	struct upstream *up = (struct upstream *)provider;
-	struct instance *inst = upstream_find_instance(up, key);
+	struct instance *inst;
 
+	credential_relocate(up, key);
+	inst = upstream_find_instance(up, key);
 	if (up->config->cluster_wide)
 		detach_cluster_wide(up);
-	if (inst != NULL && inst->assigned) {
-		instance_detach(inst);
-		if (instance_is_idle(inst))
-			instance_free(inst);
-	}
-	credential_relocate(up, key);
+	if (inst == NULL || !inst->assigned)
+		return;
+	instance_detach(inst);
+	if (instance_is_idle(inst))
+		instance_free(inst);
 }
 
 /* Called when this node becomes the owner for key. An instance of an earlier placement has been
