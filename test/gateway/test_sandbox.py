@@ -22,7 +22,7 @@ DEBIAN_12_ABI = 2
 UNITS = os.path.join(TOP, "deploy", "systemd")
 UNDER_SYSTEMD = (sys.executable, os.path.join(TOP, "test", "deploy", "sandbox.py"), os.path.join(UNITS, "erlmcp.service"),
                  os.path.join(UNITS, "erlmcp-mcp-servers.conf"), "--")
-SECRETS = ["servers.json", "other.env", "key.txt", "key.txt.bak", "users/alice", "token", "disabled.env",
+SECRETS = ["servers.json", "other.env", "key.txt", "key.txt.bak", "users/alice", "token", "disabled.env", "secrets.key",
            "tools.json", "vm.args", "audit.log", ".erlang.cookie", "data1/control.secret", "data1/canary", "linked/target"]
 
 
@@ -50,7 +50,8 @@ def populate(top):
     for name in SECRETS[1:] + ["public.txt", "area/file", "data9/control.secret"]:
         if not name.startswith("data1/"):
             (top / name).parent.mkdir(exist_ok=True)
-            (top / name).write_text({"tools.json": '{"tools": {}}', "vm.args": ""}.get(name, "KEY=hush-hush"))
+            (top / name).write_text(
+                {"tools.json": '{"tools": {}}', "vm.args": "", "secrets.key": "A" * 43}.get(name, "KEY=hush-hush"))
     (top / "link").symlink_to("linked/target")
     (top / "area/planted").symlink_to(top / "user")  # as "evil" could
     return {
@@ -92,7 +93,7 @@ def check_confinement(abi):
     with sandboxed(populate, abi) as lab:
         top = pathlib.Path(lab.directory)
         lab.settings.update(HOME=str(top), ERLMCP_MCP_TOOLS_FILE=str(top / "tools.json"), ERLMCP_VM_ARGS=str(top / "vm.args"),
-                            ERLMCP_AUDIT_LOG=str(top / "audit.log"))
+                            ERLMCP_AUDIT_LOG=str(top / "audit.log"), ERLMCP_SECRETS_KEY_FILE=str(top / "secrets.key"))
         node = lab.serve("evil", "reader", "control", "other").nodes[0]
         (top / "data1/canary").write_text("intact")
         alice = team.User(node, "alice").initialize()
