@@ -6,7 +6,7 @@ sim_src = files('checkers/call.c', 'checkers/check.c', 'checkers/client.c', 'che
   'checkers/vote.c', 'environment/endpoint.c', 'environment/fault.c', 'environment/framing.c',
   'environment/http.c', 'environment/loop.c', 'environment/member.c', 'environment/network.c', 'environment/process.c', 'environment/process_init.c',
   'environment/system.c', 'plan.c', 'run.c', 'workloads/client.c', 'workloads/connection_flood.c',
-  'workloads/foreign_node.c', 'workloads/key_holder.c',
+  'workloads/foreign_node.c', 'workloads/grant_user.c', 'workloads/key_holder.c',
   'workloads/mcp_client.c', 'workloads/object.c', 'workloads/op.c',
   'workloads/operator.c', 'workloads/reader.c', 'workloads/session_stream.c',
   'workloads/table_user.c', 'workloads/tool.c',
@@ -22,7 +22,7 @@ disk_dep = declare_dependency(link_with: disk_lib, include_directories: [src_inc
   dependencies: [base_dep, raft_dep])
 # environment/ defines the I/O functions that frontend/ and upstream/ need, so the real ones are not
 # linked.
-sim_deps = [disk_dep, lin_dep, dist_dep, replica_dep, gateway_dep, raft_dep, xxhash_dep]
+sim_deps = [disk_dep, oauth_client_dep, lin_dep, dist_dep, replica_dep, gateway_dep, raft_dep, xxhash_dep]
 sim_world_lib = static_library('erlmcp_sim', sim_src, include_directories: [src_inc, sim_inc], dependencies: sim_deps)
 sim_dep = declare_dependency(link_with: sim_world_lib, include_directories: [src_inc, sim_inc], dependencies: sim_deps)
 sim_exe = executable('sim', 'main.c', 'stats.c', dependencies: sim_dep)

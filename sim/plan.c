@@ -511,6 +511,8 @@ void plan_print(const struct plan *p, FILE *out)
 	for (unsigned i = 0; i < p->n_upstreams; i++)
 		fprintf(out, "upstream %s %s\n", plan_state_name(p->upstreams[i].state),
 		        p->upstreams[i].http ? "http" : "stdio");
+	if (p->grants)
+		fprintf(out, "grants 1\n");
 	if (p->keys)
 		fprintf(out, "keys 1\n");
 	fprintf(out, "length %.6f\n", (double)p->length_us / (double)SECOND);
@@ -592,6 +594,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		else if (sscanf(text, "framed %u", &framed) == 1)
 			p.framed = framed != 0;
 		else if (sscanf(text, "mcp %u", &p.mcp) == 1 ||
+		         sscanf(text, "grants %u", &p.grants) == 1 ||
 		         sscanf(text, "keys %u", &p.keys) == 1)
 			;
 		else if (!parse_upstream(text, &p) && !parse_fault(text, &p))

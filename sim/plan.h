@@ -153,6 +153,7 @@ struct plan {
 	unsigned mcp;
 	unsigned n_upstreams; /* nonzero if and only if mcp is at least 2 */
 	struct plan_upstream upstreams[SIM_UPSTREAMS_MAX];
+	unsigned grants;   /* nonzero if the nodes compete to refresh a grant */
 	unsigned keys;     /* nonzero if users with API keys join the MCP clients */
 	int64_t length_us; /* length of the fault phase, after which all faults heal */
 	size_t n;

@@ -13,6 +13,7 @@
 #include "sim/environment/process.h"
 #include "sim/environment/upstreams.h"
 #include "sim/workloads/client.h"
+#include "sim/workloads/grant_user.h"
 #include "sim/workloads/key_holder.h"
 #include "sim/workloads/mcp_client.h"
 #include "sim/workloads/object.h"
@@ -320,6 +321,7 @@ static void run_tick(struct world *w)
 	sim_http_tick(w);
 	sim_processes_tick(w);
 	callers_tick(w);
+	grant_users_tick(w);
 	key_holders_tick(w);
 	table_users_tick(w);
 }
@@ -449,6 +451,7 @@ struct world *world_new(const struct sim_options *options, const struct plan *pl
 	w->tools = tools_new(w);
 	w->upstreams = sim_upstreams_new(w);
 	w->mcp_clients = callers_new(w);
+	w->grant_users = grant_users_new(w);
 	w->key_holders = key_holders_new(w);
 	w->table_users = table_users_new(w);
 	w->operator_state = operator_new(w);
@@ -465,6 +468,7 @@ void world_free(struct world *w)
 		process_free(&w->nodes[i]);
 	callers_free(w->mcp_clients);
 	key_holders_free(w->key_holders);
+	grant_users_free(w->grant_users);
 	free(w->table_users);
 	sim_http_free(w->http);
 	sim_upstreams_free(w->upstreams);

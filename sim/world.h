@@ -37,6 +37,7 @@ struct sim_http;
 struct sim_upstreams;
 struct tools;
 struct callers;
+struct grant_users;
 struct key_holders;
 struct table_users;
 struct uv_loop_s;
@@ -213,6 +214,7 @@ struct sim_options {
 	X(RESTARTED, "tool executions restarted")               \
 	X(RESUMED, "streams resumed")                           \
 	X(ELICITATION, "elicitations")                          \
+	X(GRANT_REFRESH, "grants refreshed")                    \
 	X(KEY_ACCEPTED, "requests served with an API key")      \
 	X(KEY_REJECTED, "requests rejected after a revocation") \
 	X(TABLE_WRITE, "increments and redemptions in a table") \
@@ -285,6 +287,7 @@ struct world {
 	struct tools *tools;                 /* owned */
 	struct sim_upstreams *upstreams;     /* owned */
 	struct callers *mcp_clients;         /* owned */
+	struct grant_users *grant_users;     /* owned */
 	struct key_holders *key_holders;     /* owned */
 	struct table_users *table_users;     /* owned */
 	bool healed;                         /* the fault phase has ended */

@@ -100,6 +100,7 @@
 	  "an upstream receives the ID of a request in progress; or an HTTP session is deleted "   \
 	  "or "                                                                                    \
 	  "replaced without cause, or its ID reaches a client")                                    \
+	X(GRANT, "grant", "nodes race for a refresh token, or a grant is lost without a refusal")  \
 	X(REVOKED, "revoked",                                                                      \
 	  "a revoked key or blocked user is served or keeps a stream, or a valid key is rejected") \
 	X(TABLE, "table",                                                                          \
