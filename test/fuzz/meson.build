@@ -11,6 +11,7 @@ fuzz_names = {
   'control': control_dep,
   'epmd': dist_dep,
   'eval': eval_dep,
+  'grant': oauth_client_dep,
   'handshake': dist_dep,
   'http': http_dep,
   'json': mcp_dep,
