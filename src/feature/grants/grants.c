@@ -16,6 +16,7 @@
 #include "oauth_client/grant_refresh.h"
 #include "upstream/core/ops.h"
 #include "upstream/core/user_credential.h"
+#include "vault/keyring.h"
 
 enum {
 	WAIT_MS = 30000, /* a call outwaits one lost claim and the request that follows it */
@@ -36,7 +37,11 @@ struct grants {
 	struct queue refreshers;
 	struct queue lookups;
 	struct queue changes;
-	void (*on_login_needed)(struct user_credential_request *request);
+
+	/* Key rotation. */
+	struct replica_request reseal;
+	char sealing_id[KEYRING_ID_LEN + 1]; /* of the last scan; emptied to repeat it */
+	bool has_old_rows;
 };
 
 /* Runs the state machine of a grant that is claimed, or that this node has tried to refresh. */
@@ -97,12 +102,19 @@ static void audit(const char *action, const char *via, const char *subject, cons
 	                                                                       : CALL_OUTCOME_OK});
 }
 
-static bool is_for_url(const struct grant_row *row, const char *url)
+static struct bytes_view sealed_of(const struct grant_row *row)
+{
+	return (struct bytes_view){(const uint8_t *)row->sealed, strlen(row->sealed)};
+}
+
+/* A grant whose key is merely missing still counts, because the key may return. */
+static bool is_usable(const struct grant_row *row, const char *url)
 {
 	char digest[GRANT_DIGEST_SIZE];
 
 	grant_digest(url, digest);
-	return strcmp(digest, row->url_digest) == 0;
+	return strcmp(digest, row->url_digest) == 0 &&
+	       (secrets_keyring() == NULL || !keyring_is_lost(secrets_keyring(), sealed_of(row)));
 }
 
 /* Send a request for a grant, which may be NULL. Without a fetch, the response is ignored. */
@@ -283,6 +295,7 @@ static void refresher_free(struct refresher *refresher)
 /* Start timing each claim at once, so that no call waits for one that was abandoned long ago. */
 static void on_grants_changed(struct table_mirror *mirror)
 {
+	state()->sealing_id[0] = '\0';
 	for (size_t i = 0; i < mirror->n_rows && state()->pool != NULL; i++) {
 		struct refresher *refresher = NULL;
 		struct grant_row row;
@@ -327,10 +340,7 @@ static void complete_lookup(struct lookup *lookup, enum status st, const char *t
 	struct user_credential_request *request = lookup->request;
 
 	cancel_lookup(request);
-	if (st == ST_NOT_FOUND && request->call != NULL && state()->on_login_needed != NULL)
-		state()->on_login_needed(request);
-	else
-		request->done(request, st, text);
+	request->done(request, st, text);
 }
 
 static void fail_lookup(struct lookup *lookup, enum status st)
@@ -398,7 +408,7 @@ static void on_grant_read(struct replica_request *read, const struct ipc_reply *
 	json_t *grant;
 
 	if (st == ST_OK && (!grant_row_decode(stored.value, &row) ||
-	                    !is_for_url(&row, lookup->request->destination)))
+	                    !is_usable(&row, lookup->request->destination)))
 		st = ST_NOT_FOUND;
 	if (st != ST_OK) {
 		fail_lookup(lookup, st);
@@ -432,11 +442,6 @@ static void start_lookup(struct user_credential_request *request)
 		fail_lookup(lookup, ST_INVALID);
 	else
 		read_grant(lookup);
-}
-
-void grants_set_login_callback(void (*on_login_needed)(struct user_credential_request *request))
-{
-	state()->on_login_needed = on_login_needed;
 }
 
 /* --- Storing, deleting and listing ----------------------------------------------------------- */
@@ -581,7 +586,7 @@ bool grants_exists(struct gateway *gw, const struct grant_name *name)
 
 	(void)gw;
 	return grant_key(name->user, name->upstream, key) && find_row(key, &row) &&
-	       is_for_url(&row, name->url);
+	       is_usable(&row, name->url);
 }
 
 json_t *grants_list(struct gateway *gw, const char *user)
@@ -604,6 +609,71 @@ json_t *grants_list(struct gateway *gw, const char *user)
 			                    "created_ms", (json_int_t)row.created_ms));
 	}
 	return list;
+}
+
+/* --- Key rotation ---------------------------------------------------------------------------- */
+
+static void on_resealed(struct replica_request *reseal, const struct ipc_reply *reply)
+{
+	(void)reseal;
+	(void)reply;
+	state()->sealing_id[0] = '\0';
+}
+
+/* Any claim stays in the row, so that its holder can still commit its result. */
+static void reseal_row(const struct keyring *keyring, const struct table_row *stored,
+                       struct grant_row row)
+{
+	char key[GRANT_KEY_SIZE];
+	struct buf sealed;
+	struct buf value;
+	json_t *grant;
+
+	(void)snprintf(key, sizeof key, "%.*s", (int)stored->key.len, (const char *)stored->key.at);
+	grant = grant_unseal(keyring, key, &row);
+	buf_init(&sealed, SIZE_MAX);
+	buf_init(&value, SIZE_MAX);
+	if (grant != NULL && grant_seal(keyring, key, &row, grant, &sealed) == ST_OK) {
+		row.sealed = buf_text(&sealed);
+		grant_row_encode(&value, &row);
+	}
+	if (value.len > 0 && buf_status(&value) == ST_OK)
+		frontend_table_submit(state()->frontend, &state()->reseal,
+		                      &(struct table_request){.table = &grants_table,
+		                                              .action = TABLE_PUT,
+		                                              .key = key,
+		                                              .value = buf_view(&value),
+		                                              .conditional = true,
+		                                              .revision = stored->revision});
+	buf_close(&sealed);
+	buf_close(&value);
+	json_decref(grant);
+}
+
+/* Seal one of the grants that have an older key again. */
+static void advance_rotation(struct grants *grants, const struct keyring *keyring)
+{
+	const bool had_old_rows = grants->has_old_rows;
+
+	if (keyring == NULL || grants->reseal.id != 0 || !frontend_is_serving(grants->frontend) ||
+	    strcmp(grants->sealing_id, keyring->keys[keyring->sealing].id) == 0)
+		return;
+	memcpy(grants->sealing_id, keyring->keys[keyring->sealing].id, sizeof grants->sealing_id);
+	grants->has_old_rows = false;
+	for (size_t i = 0; i < grants->mirror.n_rows && grants->reseal.id == 0; i++) {
+		struct grant_row row;
+		const int key = grant_row_decode(grants->mirror.rows[i].value, &row)
+		                    ? keyring_find(keyring, sealed_of(&row))
+		                    : -1;
+
+		if (key >= 0 && (size_t)key < keyring->sealing) {
+			grants->has_old_rows = true;
+			reseal_row(keyring, &grants->mirror.rows[i], row);
+		}
+	}
+	if (had_old_rows && !grants->has_old_rows)
+		frontend_log(grants->frontend, '0' + UPSTREAM_LOG_NOTICE,
+		             "secrets_key_file: all connected accounts use the new key");
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
@@ -632,6 +702,7 @@ static void tick_grants(void *arg)
 		else
 			perform(refresher, grant_refresh_tick(&refresher->machine));
 	}
+	advance_rotation(grants, secrets_keyring());
 	/* The oldest is first. Failing it may cancel others. */
 	while ((pos = queue_front(&grants->lookups)) != NULL &&
 	       CONTAINER_OF(pos, struct lookup, link)->deadline_ms <= monotonic_ms())
@@ -685,6 +756,7 @@ static enum status start_grants(struct feature_context *self)
 	    (struct table_mirror){.table = &grants_table, .on_change = on_grants_changed};
 	grants->blocks =
 	    (struct table_mirror){.table = &blocked_users_table, .on_change = on_blocks_changed};
+	grants->reseal.on_reply = on_resealed;
 	queue_init(&grants->refreshers);
 	queue_init(&grants->lookups);
 	queue_init(&grants->changes);

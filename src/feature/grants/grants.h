@@ -1,7 +1,10 @@
 /* The users' grants for upstreams that need a login (oauth_client/grant.h). HTTP thread only.
  *
  * A user is named by user_identity.user, and an upstream by its name and its configured URL. A
- * grant for another URL is treated as absent. */
+ * grant for another URL is treated as absent.
+ *
+ * This feature is also the source of USER_CREDENTIAL_TOKEN (upstream/core/user_credential.h), with
+ * ST_NOT_FOUND if the user must connect the upstream. */
 #ifndef FEATURE_GRANTS_GRANTS_H
 #define FEATURE_GRANTS_GRANTS_H
 
@@ -12,7 +15,6 @@
 #include "oauth_client/grant.h"
 
 struct gateway;
-struct user_credential_request;
 
 /* Whose grant, and for what. The strings are borrowed. */
 struct grant_name {
@@ -36,11 +38,6 @@ void grants_store(struct gateway *gw, const struct grant_name *name,
  * waiting for its answer. done may be NULL, and receives a status of table_done_cb. */
 void grants_delete(struct gateway *gw, const char *user, const char *upstream, grants_done_cb done,
                    void *arg);
-
-/* This feature is the source of USER_CREDENTIAL_TOKEN (upstream/core/user_credential.h). Set, from
- * a start hook, the function that completes the request of a call whose user must connect the
- * upstream. The user may still have a grant, which the upstream rejects. */
-void grants_set_login_callback(void (*on_login_needed)(struct user_credential_request *request));
 
 /* The next two functions read this node's mirror, which is current after any confirmed read. */
 

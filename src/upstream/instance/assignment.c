@@ -46,6 +46,8 @@ void instance_free(struct instance *inst)
 	json_decref(inst->secrets);
 	json_decref(inst->token);
 	json_decref(inst->challenge);
+	json_decref(inst->renewal.failure);
+	free(inst->renewal.user);
 	free(inst->principal);
 	free(inst);
 }
@@ -206,22 +208,6 @@ void instance_drop_user_values(struct instance *inst)
 	instance_retire(inst);
 }
 
-/* Send the user's access token in all further requests. Returns false if out of memory. */
-static bool set_token(struct instance *inst, const char *token)
-{
-	json_t *header = token == NULL ? NULL : json_sprintf("Bearer %s", token);
-
-	if (json_equal(header, json_object_get(inst->token, "Authorization")) == 1) {
-		json_decref(header);
-		return true;
-	}
-	if (inst->token == NULL)
-		inst->token = json_object();
-	upstream_backoff_reset(&inst->backoff);
-	return json_object_set_new(inst->token, "Authorization", header) == 0 &&
-	       secrets_add(&inst->secrets, "token", token, true);
-}
-
 static void swap(json_t **a, json_t **b)
 {
 	json_t *first = *a;
@@ -270,7 +256,7 @@ struct instance *instance_update_user_values(struct instance *inst, const char *
 		(void)json_object_clear(inst->secrets);
 		(void)json_object_clear(inst->token);
 	}
-	if (up->config->needs_login && !set_token(inst, credential)) {
+	if (up->config->needs_login && !instance_set_token(inst, user, credential)) {
 		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
 		return NULL;
 	}
@@ -366,7 +352,7 @@ void upstream_start_lister(struct upstream *up, const char *token)
 		return;
 	up->lister_ms = upstream_set_now_ms(up->set);
 	inst->is_lister = true;
-	if (!set_token(inst, token) || !instance_start(inst, reason))
+	if (!instance_set_token(inst, NULL, token) || !instance_start(inst, reason))
 		inst->disposal = INSTANCE_DISCARD;
 }
 

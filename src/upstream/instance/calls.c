@@ -108,14 +108,16 @@ void upstream_call_abort(struct upstream_call *pending, const char *reason)
 	struct call *call = pending->call;
 	json_t *challenge = inst->challenge;
 
-	if (challenge != NULL && inst->assigned && inst->upstream->config->needs_login &&
-	    pending->not_executed) {
+	if ((challenge != NULL || inst->renewal.needs_login) && inst->assigned &&
+	    inst->upstream->config->needs_login && pending->not_executed) {
 		inst->challenge = NULL;
 		upstream_call_free(pending);
 		login_send_link(inst->upstream, call, json_string_value(challenge));
 		json_decref(challenge);
 		return;
 	}
+	if (inst->renewal.failure != NULL && pending->not_executed)
+		reason = json_string_value(inst->renewal.failure);
 	abort_call(pending, reason, REROUTE_CANNOT_START);
 }
 

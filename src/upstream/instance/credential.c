@@ -64,9 +64,8 @@ static void on_done(struct user_credential_request *request, enum status st, con
 	struct call *call = request->call;
 	struct instance *inst = upstream_find_instance(up, &call->affinity_key);
 
-	/* A process must not keep a secret that its user has deleted. */
-	if (st == ST_NOT_FOUND && wait->kind == USER_CREDENTIAL_SECRET && inst != NULL &&
-	    inst->assigned)
+	/* An instance must not keep a credential that its user has deleted. */
+	if (st == ST_NOT_FOUND && inst != NULL && inst->assigned)
 		instance_drop_user_values(inst);
 	wait_free(wait);
 	if (st == ST_OK && current)

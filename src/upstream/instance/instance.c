@@ -96,6 +96,7 @@ void instance_stop(struct instance *inst)
 {
 	const bool keeps_state = remote_session_stop(inst);
 
+	instance_cancel_renewal(inst);
 	if (inst->transport != NULL)
 		transport_close(inst->transport);
 	process_output_stop(&inst->output);
@@ -472,6 +473,11 @@ static bool is_shared(void *arg)
 	                           !principal_is_user(inst->principal, strlen(inst->principal))));
 }
 
+static void on_token_rejected(void *arg)
+{
+	instance_renew_token(arg);
+}
+
 static void on_challenge(void *arg, unsigned http_status, const char *challenge)
 {
 	login_on_challenge(arg, http_status, challenge);
@@ -575,6 +581,7 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	                                  .request_group = request_group,
 	                                  .is_shared = is_shared,
 	                                  .on_challenge = on_challenge,
+	                                  .on_token_rejected = on_token_rejected,
 	                                  .on_request_failed = on_request_failed,
 	                                  .on_close = on_close};
 	const struct instance_owner owner = instance_get_owner(inst);

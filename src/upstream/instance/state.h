@@ -16,6 +16,7 @@
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/output.h"
 #include "upstream/instance/remote_session.h"
+#include "upstream/instance/token.h"
 
 struct mcp_client;
 struct pool_process;
@@ -79,6 +80,7 @@ struct instance {
 	struct process_output output;
 	struct mcp_client *client;
 	struct remote_session remote;
+	struct token_renewal renewal;
 	bool is_companion; /* see companion.h */
 	bool is_lister;    /* see login.h */
 	json_t *challenge; /* from login_on_challenge(); owned; may be NULL */

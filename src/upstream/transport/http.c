@@ -29,6 +29,11 @@ struct http_transport {
 	struct mcp_http *protocol;
 	struct buf headers;          /* buffer for request headers */
 	struct budget_holder memory; /* incomplete responses */
+	json_t *sent_token;     /* reference to the value of user_token in `headers`, or NULL */
+	uint64_t last_id;       /* of the latest HTTP request */
+	uint64_t last_stale_id; /* of the latest one with an earlier value */
+	bool token_rejected;    /* a later one has received 401 */
+	bool awaits_token;      /* see transport_ops.on_token_rejected */
 	bool processing;
 	bool closed; /* no more callbacks may run */
 };
@@ -79,6 +84,8 @@ static void on_headers(struct http_pool_user *user, uint64_t request_id,
 
 	if (head->code >= 300 || json_object_size(http->cookies) > 0)
 		remember_secrets(http);
+	if (head->code == 401 && request_id > http->last_stale_id)
+		http->token_rejected = true;
 	if (head->code == 401 || head->code == 403)
 		http->ops.on_challenge(http->ops.arg, head->code, head->challenge);
 	mcp_http_on_headers(http->protocol, now_ms(http), request_id, &headers);
@@ -144,6 +151,7 @@ static void send_request(struct http_transport *http, const struct mcp_http_acti
 	    .cookie_access = cookie_access(http, action),
 	};
 
+	http->last_id = action->http_id;
 	buf_printf(&http->headers, "%s", action->headers);
 	req.headers = buf_text(&http->headers);
 	if (req.headers != NULL)
@@ -174,8 +182,15 @@ static enum status build_credentials(struct http_transport *http,
 	buf_reset(&http->headers);
 	json_object_foreach (http->user_headers, name, value)
 		buf_printf(&http->headers, "%s: %s\n", name, json_string_value(value));
-	json_object_foreach (http->user_token, name, value)
+	json_object_foreach (http->user_token, name, value) {
 		buf_printf(&http->headers, "%s: %s\n", name, json_string_value(value));
+		if (value != http->sent_token) {
+			json_decref(http->sent_token);
+			http->sent_token = json_incref(value);
+			http->last_stale_id = http->last_id;
+			http->token_rejected = false;
+		}
+	}
 	return credentials_append_headers(http->credentials, http->user.pool, now_ms(http),
 	                                  &http->headers, reason);
 }
@@ -186,9 +201,20 @@ static void refresh_credentials(struct http_transport *http)
 	char reason[CREDENTIALS_REASON_MAX];
 	const enum status st = build_credentials(http, reason);
 
-	mcp_http_set_paused(http->protocol, st != ST_OK);
+	mcp_http_set_paused(http->protocol, st != ST_OK || http->awaits_token);
 	if (st != ST_OK && st != ST_AGAIN)
 		fail_transport(http, st == ST_REFUSED ? reason : status_text(st), 0);
+}
+
+/* Requests that were sent with an earlier token are only repeated, so that concurrent rejections
+ * cause one refresh. */
+static void renew_user_token(struct http_transport *http)
+{
+	if (http->user_token == NULL || !http->token_rejected || http->awaits_token)
+		return;
+	http->token_rejected = false;
+	http->awaits_token = true;
+	http->ops.on_token_rejected(http->ops.arg);
 }
 
 static void run_action(struct http_transport *http, const struct mcp_http_action *action)
@@ -209,6 +235,7 @@ static void run_action(struct http_transport *http, const struct mcp_http_action
 		break;
 	case MCP_HTTP_UNAUTHORIZED:
 		credentials_invalidate(http->credentials, now_ms(http));
+		renew_user_token(http);
 		refresh_credentials(http);
 		break;
 	case MCP_HTTP_CLOSED:
@@ -229,6 +256,7 @@ static void http_transport_free(struct http_transport *http)
 	json_decref(http->user_headers);
 	json_decref(http->user_secrets);
 	json_decref(http->user_token);
+	json_decref(http->sent_token);
 	json_decref(http->cookies);
 	json_decref(http->transient_secrets);
 	buf_close(&http->headers);
@@ -332,6 +360,12 @@ struct mcp_http *transport_http_state(const struct transport *transport)
 	           : NULL;
 }
 
+void transport_http_resume(struct transport *transport)
+{
+	if (transport != NULL)
+		((struct http_transport *)transport)->awaits_token = false;
+}
+
 struct secret_set transport_secrets(const struct upstream *up, json_t *personal,
                                     const struct transport *transport)
 {
@@ -382,7 +416,8 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		    .redact = redact,
 		    .redact_arg = http,
 		    .anonymous = is_anonymous(auth, owner),
-		    .renews_token = auth->token_file != NULL || auth->token_url != NULL,
+		    .renews_token =
+		        auth->token_file != NULL || auth->token_url != NULL || owner.token != NULL,
 		    .http_id_base = http_pool_attach(up->set->http, &http->user, &user)};
 
 		*http = (struct http_transport){

@@ -24,6 +24,9 @@ CHECKED enum status transport_open_http(const struct upstream *up, struct instan
 /* Return the protocol state of an HTTP transport, borrowed, or NULL for a stdio transport or NULL.
  */
 struct mcp_http *transport_http_state(const struct transport *transport);
+/* Let requests start again after transport_ops.on_token_rejected, by the next tick. transport may
+ * be NULL. */
+void transport_http_resume(struct transport *transport);
 /* Return the upstream's common secrets, personal (instance_owner.secrets) and the session ID of
  * transport, which may be of any type or NULL. They are borrowed. */
 struct secret_set transport_secrets(const struct upstream *up, json_t *personal,

@@ -36,6 +36,9 @@ struct transport_ops {
 	/* HTTP only: a response has the status 401 or 403, and this WWW-Authenticate header or "".
 	 * Must not use the transport. */
 	void (*on_challenge)(void *arg, unsigned http_status, const char *challenge);
+	/* HTTP only: the upstream has answered the current instance_owner.token with 401. No
+	 * request starts until transport_http_resume(). Must not close the transport. */
+	void (*on_token_rejected)(void *arg);
 };
 
 /* Methods of an upstream transport implementation (stdio or HTTP), called through the transport_*()

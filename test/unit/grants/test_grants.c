@@ -245,7 +245,8 @@ int main(void)
 	    cmocka_unit_test_teardown(result_is_written_until_it_is_committed, reset),
 	    cmocka_unit_test_teardown(result_does_not_undo_a_disconnect, reset),
 	    cmocka_unit_test_teardown(refusal_does_not_delete_another_nodes_row, reset),
-	    cmocka_unit_test_teardown(failure_releases_the_claim_and_delays_the_next_request, reset),
+	    cmocka_unit_test_teardown(failure_releases_the_claim_and_delays_the_next_request,
+	                              reset),
 	    cmocka_unit_test_teardown(uncertain_request_keeps_its_claim, reset),
 	};
 

@@ -1,0 +1,82 @@
+#include "upstream/instance/token.h"
+
+#include <string.h>
+
+#include "upstream/config/config.h"
+#include "upstream/instance/state.h"
+#include "upstream/transport/http.h"
+
+#define BEARER "Bearer "
+
+static const struct user_credential_source *source_of(const struct instance *inst)
+{
+	return inst->upstream->set->ops.user_credentials[USER_CREDENTIAL_TOKEN];
+}
+
+static void set_failure(struct token_renewal *renewal, enum status st, const char *text)
+{
+	json_decref(renewal->failure);
+	renewal->failure = st == ST_OK ? NULL : json_string(text);
+	renewal->needs_login = st == ST_NOT_FOUND;
+}
+
+bool instance_set_token(struct instance *inst, const char *user, const char *token)
+{
+	json_t *header = token == NULL ? NULL : json_sprintf(BEARER "%s", token);
+
+	if (inst->renewal.user == NULL && user != NULL)
+		inst->renewal.user = strdup(user);
+	if (json_equal(header, json_object_get(inst->token, "Authorization")) == 1) {
+		json_decref(header);
+		return true;
+	}
+	if (inst->token == NULL)
+		inst->token = json_object();
+	set_failure(&inst->renewal, ST_OK, NULL);
+	upstream_backoff_reset(&inst->backoff);
+	return json_object_set_new(inst->token, "Authorization", header) == 0 &&
+	       secrets_add(&inst->secrets, "token", token, true);
+}
+
+static void on_renewed(struct user_credential_request *request, enum status st, const char *text)
+{
+	struct instance *inst = CONTAINER_OF(request, struct instance, renewal.request);
+
+	json_decref(inst->renewal.strings);
+	inst->renewal.strings = NULL;
+	if (st == ST_OK && inst->token != NULL) /* a reload drops it, as the URL may have changed */
+		(void)instance_set_token(inst, NULL, text);
+	set_failure(&inst->renewal, st, text);
+	transport_http_resume(inst->transport);
+}
+
+void instance_renew_token(struct instance *inst)
+{
+	const struct upstream_config *config = inst->upstream->config;
+	const char *header = json_string_value(json_object_get(inst->token, "Authorization"));
+	struct token_renewal *renewal = &inst->renewal;
+
+	if (renewal->user != NULL && header != NULL)
+		renewal->strings =
+		    json_pack("[s, s, s]", config->name, config->url, header + strlen(BEARER));
+	if (renewal->strings == NULL) {
+		transport_http_resume(inst->transport);
+		return;
+	}
+	renewal->request = (struct user_credential_request){
+	    .user = renewal->user,
+	    .upstream = json_string_value(json_array_get(renewal->strings, 0)),
+	    .destination = json_string_value(json_array_get(renewal->strings, 1)),
+	    .rejected = json_string_value(json_array_get(renewal->strings, 2)),
+	    .done = on_renewed};
+	source_of(inst)->get(&renewal->request);
+}
+
+void instance_cancel_renewal(struct instance *inst)
+{
+	if (inst->renewal.strings == NULL)
+		return;
+	source_of(inst)->cancel(&inst->renewal.request);
+	json_decref(inst->renewal.strings);
+	inst->renewal.strings = NULL;
+}

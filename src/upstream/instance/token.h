@@ -1,0 +1,37 @@
+/* The user's access token in an instance of an upstream that needs a login.
+ *
+ * Each call supplies a current token (credential.h). If the upstream rejects that one, the
+ * transport holds its requests while the token's source obtains another. The session is kept
+ * throughout. */
+#ifndef UPSTREAM_INSTANCE_TOKEN_H
+#define UPSTREAM_INSTANCE_TOKEN_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "upstream/core/user_credential.h"
+
+struct instance;
+
+/* The replacement of a rejected token. Zero it. */
+struct token_renewal {
+	char *user; /* owned; NULL in a lister, which does not renew its token */
+	struct user_credential_request request;
+	json_t *strings;  /* those of request, while it is pending; owned */
+	json_t *failure;  /* why the current token was not replaced, or NULL; owned */
+	bool needs_login; /* that is because the user must connect again */
+};
+
+/* Send token in all further requests. Both strings are copied, and user may be NULL. Returns false
+ * if token is NULL or memory runs out. */
+bool instance_set_token(struct instance *inst, const char *user, const char *token);
+
+/* Ask for a replacement of the current token, and call transport_http_resume() when that has
+ * succeeded or failed, possibly before returning. */
+void instance_renew_token(struct instance *inst);
+
+/* Cancel that request, if it is pending. */
+void instance_cancel_renewal(struct instance *inst);
+
+#endif
