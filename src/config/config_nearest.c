@@ -131,7 +131,7 @@ enum config_severity config_unknown_severity(const char *word)
 	    "mcp_token",      "mcp_allowed_hosts", "mcp_hosts",   "http_interface",
 	    "dist_interface", "client_interface",  "mcp_api_keys"};
 
-	if (strncasecmp(word, "oauth_", 6) == 0)
+	if (strncasecmp(word, "oauth_", 6) == 0 || strncasecmp(word, "oidc_", 5) == 0)
 		return DIAGNOSTIC_ERROR;
 	for (size_t i = 0; i < sizeof access_keys / sizeof access_keys[0]; i++) {
 		/* The prefix test catches variants such as mcp_token_file. */

@@ -8,7 +8,7 @@ enum {
 	CONFIG_ADDRESS_MAX = 64,       /* fits an IPv6 address with a zone ID */
 	CONFIG_LOCATION_MAX = 160,     /* source location, e.g. "long/path/vm.args:12:9" */
 	CONFIG_KEYS_MAX = 192,         /* settings, including the registered ones */
-	CONFIG_SECTION_BYTES = 32768,  /* values of all registered settings */
+	CONFIG_SECTION_BYTES = 49152,  /* values of all registered settings */
 	CONFIG_DIAGNOSTICS_MAX = 64,   /* diagnostics kept; users read only the first few */
 	CONFIG_FILE_MAX = 1024 * 1024, /* size of vm.args or sys.config, in bytes */
 	CONFIG_TEXT_MAX = 8192,        /* text of one value; fits 16 long node names */

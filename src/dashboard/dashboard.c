@@ -1,15 +1,18 @@
 /* Web dashboard. GET / shows this node's view of the cluster, updated through server-sent events.
  *
  * One status query serves all connected viewers, so a hundred open pages put no more load on the
- * node than one. Viewers are authenticated as for /mcp, and need the operator role. */
+ * node than one. Viewers are authenticated as for /mcp or by a browser session, and need the
+ * operator role. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/json_text.h"
 #include "dashboard/web.h"
 #include "feature/list.h"
+#include "feature/sign_in/sign_in.h"
 #include "frontend/probes.h"
 #include "gateway/access/access.h"
 #include "gateway/audit/client.h"
@@ -79,6 +82,7 @@ struct page_request {
 	char address[ADDRESS_TEXT_MAX]; /* of the client */
 	bool lapsed;              /* the credential has lapsed since the headers were checked */
 	char id[REQUEST_ID_SIZE]; /* of the audit record, if the request is denied */
+	char session_id[BROWSER_SESSION_ID_SIZE]; /* of the browser session; empty without one */
 };
 
 /* Record a denial, and send text with the ID of the record. This frees p. */
@@ -163,6 +167,33 @@ static void on_page_lapse(struct authentication *a, enum auth_lapse lapse)
 	close_page_request(CONTAINER_OF(a, struct page_request, auth));
 }
 
+/* The cookie reaches only the host of account_url. At a node's own address, which operators need
+ * when there is no quorum, the browser still prompts for a password. */
+static bool is_at_account_url(const struct http_head *head)
+{
+	const struct http_text *host = http_header(head, "host");
+	const char *authority = strstr(sign_in_base_url(), "://") + 3;
+
+	return host != NULL && host->len == strcspn(authority, "/") &&
+	       strncasecmp(host->at, authority, host->len) == 0;
+}
+
+/* Admit a request without credentials by its browser session, or respond. */
+static bool admit_browser(struct page_request *p, struct frontend *f, const struct http_head *head)
+{
+	const enum auth_result result = browser_session_check(&p->auth, head, p->session_id);
+
+	if (result <= AUTH_PENDING)
+		return result != AUTH_PENDING;
+	if (result != AUTH_BAD_TOKEN || !is_at_account_url(head))
+		send_denial(p, f, result);
+	else if (http_text_equals(&head->path, "/"))
+		sign_in_and_return(f, p->auth.connection, head);
+	else
+		send_recorded_error(p, false, 403, "You are not signed in: reload the page.\n");
+	return false;
+}
+
 static bool dashboard_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
 	struct gateway *gateway = gateway_of(f);
@@ -184,14 +215,19 @@ static bool dashboard_admit(struct frontend *f, uint64_t connection, const struc
 		frontend_attach(f, &p->observer, connection);
 	}
 	result = gateway == NULL ? AUTH_REMOTE_DENIED : auth_check(&p->auth, head);
+	if (result == AUTH_BAD_TOKEN && sign_in_base_url() != NULL &&
+	    http_header(head, "authorization") == NULL)
+		return admit_browser(p, f, head);
 	if (result <= AUTH_PENDING)
 		return result != AUTH_PENDING;
 	send_denial(p, f, result);
 	return false;
 }
 
-static bool is_operator(const struct page_request *p)
+static bool is_operator(struct page_request *p)
 {
+	if (p->session_id[0] != '\0' && !browser_session_is_live(&p->auth, p->session_id))
+		return false;
 	return access_is_operator(p->auth.gateway, &p->auth.caller);
 }
 
@@ -369,7 +405,8 @@ static enum status dashboard_open(void *arg, struct frontend *f, struct uv_loop_
 	return ST_OK;
 }
 
-/* Close the streams of viewers that have lost the operator role in a change of the rules. */
+/* Close the streams of viewers that have lost the operator role in a change of the rules, or whose
+ * browser session has ended. */
 static void close_former_operators(struct dashboard *d)
 {
 	struct queue *tmp;

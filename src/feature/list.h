@@ -12,6 +12,7 @@
 	X(secrets)      \
 	X(grants)       \
 	X(keys)         \
+	X(sign_in)      \
 	X(oauth)        \
 	X(access)       \
 	X(limits)       \

@@ -24,10 +24,17 @@ feature_src = files(
   'secrets/feature.c',
   'secrets/key_file.c',
   'secrets/personal.c',
+  'sign_in/completion.c',
+  'sign_in/config.c',
+  'sign_in/feature.c',
+  'sign_in/provider.c',
+  'sign_in/recheck.c',
+  'sign_in/session.c',
+  'sign_in/sign_in.c',
   'telemetry/feature.c',
 )
 feature_deps = [base_dep, oauth_client_dep, vault_dep, control_dep, metrics_dep, config_dep, identity_dep, frontend_dep, gateway_dep, api_dep,
-  cli_dep]
+  cli_dep, oidc_dep]
 feature_lib = static_library('erlmcp_feature', feature_src, dependencies: feature_deps,
   kwargs: module_args)
 feature_dep = declare_dependency(link_with: feature_lib, dependencies: feature_deps,

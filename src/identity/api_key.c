@@ -45,7 +45,7 @@ static void fetch_sha256(void)
 	sha256 = EVP_MD_fetch(NULL, "SHA256", NULL);
 }
 
-static bool hash_key(const char *text, size_t len, char ret[API_KEY_HASH_SIZE])
+bool api_key_hash(const char *text, size_t len, char ret[API_KEY_HASH_SIZE])
 {
 	static const char digits[] = "0123456789abcdef";
 	static CRYPTO_ONCE once = CRYPTO_ONCE_STATIC_INIT;
@@ -68,7 +68,7 @@ json_t *api_key_record_new(const char *key, const struct user_identity *identity
 	json_t *record = user_identity_encode(identity);
 	char hash[API_KEY_HASH_SIZE];
 
-	if (record != NULL && hash_key(key, strlen(key), hash) &&
+	if (record != NULL && api_key_hash(key, strlen(key), hash) &&
 	    json_object_set_new(record, "created_ms", json_integer(created_ms)) == 0 &&
 	    json_object_set_new(record, "sha256", json_string(hash)) == 0)
 		return record;
@@ -96,5 +96,5 @@ bool api_key_matches(const char *text, size_t len, const char hash[API_KEY_HASH_
 {
 	char actual[API_KEY_HASH_SIZE];
 
-	return hash_key(text, len, actual) && CRYPTO_memcmp(actual, hash, sizeof actual) == 0;
+	return api_key_hash(text, len, actual) && CRYPTO_memcmp(actual, hash, sizeof actual) == 0;
 }

@@ -36,6 +36,9 @@ json_t *api_key_record_new(const char *key, const struct user_identity *identity
  * Returns NULL if the record is malformed or memory runs out. */
 json_t *api_key_record_parse(struct bytes_view record, char ret_hash[API_KEY_HASH_SIZE]);
 
+/* Store the hash of a key, or of a similar secret, in ret. Returns false if out of memory. */
+bool api_key_hash(const char *text, size_t len, char ret[API_KEY_HASH_SIZE]);
+
 /* Return whether text is the key with the given hash. Takes constant time for a given length. */
 bool api_key_matches(const char *text, size_t len, const char hash[API_KEY_HASH_SIZE]);
 

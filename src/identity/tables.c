@@ -2,6 +2,8 @@
 
 #include <jansson.h>
 
+#include <jansson.h>
+
 const struct table api_keys_table = {.name = "api_keys", .rows_max = 10000, .bytes_max = 16 << 20};
 
 const struct table blocked_users_table = {
@@ -21,4 +23,14 @@ bool block_is_removal(const struct table_row *row)
 
 	json_decref(record);
 	return removed;
+}
+
+void *identity_row_decode(const struct table_row *row)
+{
+	return json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
+}
+
+void identity_row_free(void *decoded)
+{
+	json_decref(decoded);
 }

@@ -21,8 +21,12 @@ bool block_is_removal(const struct table_row *row);
 extern const struct table browser_sessions_table;
 
 /* Maps the name of a user who has signed in through the OpenID Connect provider to a JSON object
- * with the "principal" that owns the name, and the "groups" and "signed_in_ms" of the latest
- * sign-in. Deleting the row frees the name for another account. */
+ * with the "principal" that owns the name, and the verified "email", "groups" and "signed_in_ms" of
+ * the latest sign-in. Deleting the row frees the name for another account. */
 extern const struct table provider_users_table;
+
+/* The decode and free_decoded callbacks of a mirror whose rows are JSON. */
+void *identity_row_decode(const struct table_row *row);
+void identity_row_free(void *decoded);
 
 #endif

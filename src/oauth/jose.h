@@ -16,6 +16,9 @@ enum {
 	JWS_BYTES_MAX = 16384, /* length of a compact JWS */
 };
 
+/* The list of all supported algorithms. */
+#define JOSE_ALGORITHMS "RS256,RS384,RS512,PS256,PS384,PS512,ES256,ES384,ES512"
+
 /* An asymmetric signature algorithm (RFC 7518, 3.1). */
 struct jose_algorithm {
 	const char *name;

@@ -17,6 +17,7 @@ void key_refresh_close(struct key_refresh *r)
 {
 	jwks_free(r->keys);
 	json_decref(r->document);
+	json_decref(r->metadata);
 }
 
 void key_refresh_demand(struct key_refresh *r)
@@ -31,10 +32,11 @@ static void set_metadata_url(struct key_refresh *r)
 	const char *issuer = r->settings->issuer;
 	const size_t origin = url_origin_length(issuer);
 	const size_t len = strlen(issuer) - (issuer[strlen(issuer) - 1] == '/');
-	const size_t split = r->location == 2 ? len : origin;
+	const unsigned location = r->is_openid ? 2 : r->location;
+	const size_t split = location == 2 ? len : origin;
 
 	(void)snprintf(r->url, sizeof r->url, "%.*s/.well-known/%s%.*s", (int)split, issuer,
-	               r->location == 0 ? "oauth-authorization-server" : "openid-configuration",
+	               location == 0 ? "oauth-authorization-server" : "openid-configuration",
 	               (int)(len - split), issuer + split);
 	r->state = REFRESH_DISCOVERING;
 }
@@ -101,7 +103,8 @@ static bool replace_keys(struct key_refresh *r, json_t *document)
 		return true;
 	if (jwks_import(document, &keys) != ST_OK)
 		return false;
-	key_refresh_close(r);
+	jwks_free(r->keys);
+	json_decref(r->document);
 	r->keys = keys;
 	r->document = json_incref(document);
 	r->version++;
@@ -120,13 +123,15 @@ static void on_key_set(struct key_refresh *r, json_t *document)
 		finish(r, NULL);
 }
 
-static void on_metadata(struct key_refresh *r, const json_t *metadata)
+static void on_metadata(struct key_refresh *r, json_t *metadata)
 {
 	const char *issuer = json_string_value(json_object_get(metadata, "issuer"));
 	const char *url = json_string_value(json_object_get(metadata, "jwks_uri"));
 	char problem[KEY_REFRESH_ERROR_MAX];
 
-	if (issuer == NULL || url == NULL) {
+	if (r->is_openid && (issuer == NULL || url == NULL)) {
+		finish(r, "no metadata with a jwks_uri; correct oidc_issuer");
+	} else if (issuer == NULL || url == NULL) {
 		r->location = (r->location + 1) % METADATA_LOCATIONS;
 		if (++r->locations_tried < METADATA_LOCATIONS)
 			set_metadata_url(r);
@@ -136,8 +141,8 @@ static void on_metadata(struct key_refresh *r, const json_t *metadata)
 			       "correct oauth_issuer or set oauth_jwks_uri");
 	} else if (strcmp(issuer, r->settings->issuer) != 0) { /* RFC 8414, 3.3 */
 		(void)snprintf(problem, sizeof problem,
-		               "oauth_issuer must equal the issuer in the metadata, \"%.100s\"",
-		               issuer);
+		               "%s must equal the issuer in the metadata, \"%.100s\"",
+		               r->is_openid ? "oidc_issuer" : "oauth_issuer", issuer);
 		finish(r, problem);
 	} else if (!oauth_key_url_is_allowed(r->settings, url) ||
 	           (!r->settings->allow_http_jwks && strncasecmp(issuer, "https:", 6) == 0 &&
@@ -145,6 +150,8 @@ static void on_metadata(struct key_refresh *r, const json_t *metadata)
 		finish(r, "the jwks_uri in the metadata is not an https:// URL (http:// needs "
 		          "oauth_allow_http_jwks)");
 	} else {
+		json_decref(r->metadata);
+		r->metadata = json_incref(metadata);
 		set_jwks_url(r, url);
 	}
 }

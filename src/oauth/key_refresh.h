@@ -22,6 +22,9 @@ enum {
 /* State of the refresh. The owner may read the fields, but not write them. */
 struct key_refresh {
 	const struct oauth_settings *settings;
+	/* Use only OpenID Connect Discovery. The owner may set this after key_refresh_init(). */
+	bool is_openid;
+	json_t *metadata;  /* the provider's, or NULL until it has been discovered */
 	struct jwks *keys; /* NULL until the first key set has arrived */
 	json_t *document;  /* the JWK Set that keys was imported from */
 	uint64_t version;  /* incremented whenever keys is replaced */

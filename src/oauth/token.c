@@ -122,9 +122,7 @@ static const char *check_claims(const struct oauth_settings *s, const struct jws
 	return NULL;
 }
 
-/* Find a claim by a path such as realm_access.roles. Names can contain dots themselves, as URLs do,
- * so the longest name that exists is used at each level. */
-static json_t *find_claim(json_t *object, const char *path)
+json_t *oauth_find_claim(json_t *object, const char *path)
 {
 	char copy[OAUTH_SETTING_MAX];
 	char *rest = copy;
@@ -155,10 +153,7 @@ static bool append_item(json_t *items, const char *text, size_t len)
 	       json_array_append_new(items, json_stringn(text, len)) == 0;
 }
 
-/* Convert a claim that is absent, a string or an array of strings to a new array. A string is split
- * at the separators, if there are any, and spaces around the items are removed. Returns NULL for
- * any other value, too many items, or if out of memory. */
-static json_t *to_string_array(json_t *claim, const char *separators)
+json_t *oauth_claim_strings(json_t *claim, const char *separators)
 {
 	const char *text = json_string_value(claim);
 	json_t *items;
@@ -216,12 +211,12 @@ static bool add_full_scopes(const struct oauth_settings *s, const char *list, co
 	return true;
 }
 
-/* Return the token's scopes as a new array, or NULL like to_string_array(). */
+/* Return the token's scopes as a new array, or NULL like oauth_claim_strings(). */
 static json_t *read_scopes(const struct oauth_settings *s, json_t *claims)
 {
 	json_t *scope = json_object_get(claims, "scope");
 	json_t *scopes =
-	    to_string_array(scope != NULL ? scope : json_object_get(claims, "scp"), " ");
+	    oauth_claim_strings(scope != NULL ? scope : json_object_get(claims, "scp"), " ");
 	const char *granted = get_text(claims, "scp");
 
 	/* A comma is part of a scope in a token, but would separate the items of a list. */
@@ -266,15 +261,15 @@ static const char *read_identity(const struct oauth_settings *s, json_t *claims,
                                  struct oauth_token *token)
 {
 	const struct user_identity identity = {
-	    .user = json_string_value(find_claim(claims, s->user_claim)),
-	    .groups = to_string_array(
-	        s->groups_claim[0] == '\0' ? NULL : find_claim(claims, s->groups_claim),
+	    .user = json_string_value(oauth_find_claim(claims, s->user_claim)),
+	    .groups = oauth_claim_strings(
+	        s->groups_claim[0] == '\0' ? NULL : oauth_find_claim(claims, s->groups_claim),
 	        s->groups_separator),
 	    .scopes = read_scopes(s, claims),
 	    .expires_ms = token->expires_ms};
 	const char *reason = check_user(s, claims, identity.user);
 
-	token->audiences = to_string_array(json_object_get(claims, "aud"), "");
+	token->audiences = oauth_claim_strings(json_object_get(claims, "aud"), "");
 	token->has_allowed_client = has_allowed_client(s, claims);
 	if (reason == NULL &&
 	    (identity.groups == NULL || identity.scopes == NULL || token->audiences == NULL))
@@ -290,21 +285,34 @@ static const char *read_identity(const struct oauth_settings *s, json_t *claims,
 }
 
 /* A subject is unique only within its issuer, and together they may not fit in a principal. */
-static const char *read_principal(const json_t *claims, struct oauth_token *token)
+bool oauth_principal_of(const char *issuer, const char *subject, char ret[OAUTH_PRINCIPAL_SIZE])
 {
 	uint8_t digest[EVP_MAX_MD_SIZE];
 	struct buf text;
-	size_t len = (size_t)snprintf(token->principal, OAUTH_PRINCIPAL_SIZE, "oauth:");
+	size_t len = (size_t)snprintf(ret, OAUTH_PRINCIPAL_SIZE, "oauth:");
 	bool hashed;
 
 	buf_init(&text, SIZE_MAX);
-	buf_printf(&text, "%s %s", get_text(claims, "iss"), get_text(claims, "sub"));
+	buf_printf(&text, "%s %s", issuer, subject);
 	hashed = buf_status(&text) == ST_OK &&
 	         EVP_Digest(text.base, text.len, digest, NULL, EVP_sha256(), NULL) == 1;
 	buf_close(&text);
 	for (size_t i = 0; hashed && len + 2 < OAUTH_PRINCIPAL_SIZE; i++, len += 2)
-		(void)snprintf(token->principal + len, 3, "%02x", digest[i]);
-	return hashed ? NULL : out_of_memory;
+		(void)snprintf(ret + len, 3, "%02x", digest[i]);
+	return hashed;
+}
+
+static enum status check_signature(const struct jws *jws, const struct jose_algorithm *algorithm,
+                                   const struct jwks *keys, const char **ret_reason)
+{
+	const enum jws_verdict verdict = jws_verify(jws, algorithm, keys);
+
+	if (verdict == JWS_VALID)
+		return ST_OK;
+	*ret_reason = verdict == JWS_UNKNOWN_KEY
+	                  ? "the token is not signed with a key that the provider publishes"
+	                  : "the signature of the token is invalid";
+	return verdict == JWS_UNKNOWN_KEY ? ST_NOT_FOUND : ST_INVALID;
 }
 
 /* The signature comes last, so that a token that would be rejected anyway costs neither a
@@ -315,7 +323,6 @@ static enum status validate_decoded(const struct oauth_settings *s, const struct
 {
 	const struct jose_algorithm *algorithm;
 	const char *reason = check_header(s, jws->header, &algorithm);
-	enum jws_verdict verdict;
 
 	if (reason == NULL)
 		reason = check_claims(s, jws);
@@ -323,18 +330,35 @@ static enum status validate_decoded(const struct oauth_settings *s, const struct
 		reason = read_lifetime(s, jws->claims, wall_ms, ret);
 	if (reason == NULL)
 		reason = read_identity(s, jws->claims, ret);
-	if (reason == NULL)
-		reason = read_principal(jws->claims, ret);
+	if (reason == NULL &&
+	    !oauth_principal_of(s->issuer, get_text(jws->claims, "sub"), ret->principal))
+		reason = out_of_memory;
 	*ret_reason = reason;
 	if (reason != NULL)
 		return reason == out_of_memory ? ST_NOMEM : ST_INVALID;
-	verdict = jws_verify(jws, algorithm, keys);
-	if (verdict == JWS_VALID)
-		return ST_OK;
-	*ret_reason = verdict == JWS_UNKNOWN_KEY
-	                  ? "the token is not signed with a key that the provider publishes"
-	                  : "the signature of the token is invalid";
-	return verdict == JWS_UNKNOWN_KEY ? ST_NOT_FOUND : ST_INVALID;
+	return check_signature(jws, algorithm, keys, ret_reason);
+}
+
+enum status oauth_id_token_verify(const struct oauth_settings *s, const struct jwks *keys,
+                                  struct bytes_view text, int64_t wall_ms, json_t **ret_claims,
+                                  const char **ret_reason)
+{
+	struct oauth_token lifetime = {.identity = NULL};
+	const struct jose_algorithm *algorithm = NULL;
+	enum status st = ST_INVALID;
+	struct jws jws;
+
+	if (!jws_decode(text, &jws) || check_header(s, jws.header, &algorithm) != NULL ||
+	    has_type(jws.header, "at+jwt"))
+		*ret_reason = "the provider sent no ID token with an RSA or ECDSA signature";
+	else
+		*ret_reason = read_lifetime(s, jws.claims, wall_ms, &lifetime);
+	if (*ret_reason == NULL)
+		st = check_signature(&jws, algorithm, keys, ret_reason);
+	if (st == ST_OK)
+		*ret_claims = json_incref(jws.claims);
+	jws_close(&jws);
+	return st;
 }
 
 enum status oauth_token_validate(const struct oauth_settings *s, const struct jwks *keys,

@@ -35,4 +35,22 @@ CHECKED enum status oauth_token_validate(const struct oauth_settings *s, const s
 /* Release the JSON values of a token. */
 void oauth_token_close(struct oauth_token *token);
 
+/* Verify the signature and lifetime of an ID token, and store a reference to its claims, which the
+ * caller must still check. Returns ST_OK, or else as oauth_token_validate() does. */
+CHECKED enum status oauth_id_token_verify(const struct oauth_settings *s, const struct jwks *keys,
+                                          struct bytes_view text, int64_t wall_ms,
+                                          json_t **ret_claims, const char **ret_reason);
+
+/* Store the principal of an issuer's subject in ret. Returns false if out of memory. */
+bool oauth_principal_of(const char *issuer, const char *subject, char ret[OAUTH_PRINCIPAL_SIZE]);
+
+/* Find a claim by a path such as realm_access.roles, or return NULL. Names can contain dots
+ * themselves, as URLs do, so the longest name that exists is used at each level. */
+json_t *oauth_find_claim(json_t *object, const char *path);
+
+/* Convert a claim that is absent, a string or an array of strings to a new array. A string is split
+ * at the separators, if there are any, and spaces around the items are removed. Returns NULL for
+ * any other value, too many items, or if out of memory. */
+json_t *oauth_claim_strings(json_t *claim, const char *separators);
+
 #endif

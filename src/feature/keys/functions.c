@@ -18,6 +18,7 @@ struct table_change {
 	char reply[MESSAGE_MAX];                       /* for success */
 	char missing[MESSAGE_MAX];                     /* if the row to delete does not exist */
 	char subject[sizeof "key " + API_KEY_ID_SIZE]; /* for the audit record */
+	char user[USER_NAME_MAX];                      /* whose block is lifted */
 };
 
 static const struct term *ok_text(struct arena *a, const void *text, size_t len)
@@ -259,6 +260,18 @@ static void api_auth_revoke_key(struct api_host *host, struct api_call *call)
 	delete_row(call, &api_keys_table, id);
 }
 
+/* Browser sessions are rejected during a block, and deleted first so that they do not resume. */
+static void unblock_after_sessions(void *arg, enum status st, const struct table_row *row)
+{
+	struct api_call *call = arg;
+	const struct table_change *change = call->handler_data;
+
+	if (st == ST_OK || st == ST_NOT_FOUND || st == ST_INVALID)
+		delete_row(call, &blocked_users_table, change->user);
+	else
+		on_changed(call, st, row);
+}
+
 static void api_auth_set_blocked(struct api_host *host, struct api_call *call)
 {
 	const bool block = strcmp(call->entry->function, "block_user") == 0;
@@ -270,12 +283,17 @@ static void api_auth_set_blocked(struct api_host *host, struct api_call *call)
 	(void)snprintf(change->reply, sizeof change->reply, "%s user %s",
 	               block ? "blocked" : "unblocked", user);
 	(void)snprintf(change->missing, sizeof change->missing, "user %s is not blocked", user);
+	(void)snprintf(change->user, sizeof change->user, "%s", user);
 	if (block)
 		put_row(
 		    call, &blocked_users_table, user,
 		    json_pack("{s:I}", "created_ms", (json_int_t)host->ops->wall_ms(host->arg)));
 	else
-		delete_row(call, &blocked_users_table, user);
+		table_submit(host->tables,
+		             &(struct table_request){.table = &browser_sessions_table,
+		                                     .action = TABLE_DELETE,
+		                                     .key = user},
+		             host->ops->wall_ms(host->arg), unblock_after_sessions, call);
 }
 
 static void api_auth_remove_user(struct api_host *host, struct api_call *call)

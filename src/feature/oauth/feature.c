@@ -40,7 +40,7 @@ static const struct config_key keys[] = {
 	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OAUTH_SCOPES",
 	  .help = "Comma-separated scopes that clients are told to request at login in addition to oauth_required_scopes, such as those that access rules refer to. Default: none." },
 	{ .name = "oauth_algorithms", .type = CONFIG_STRING, .offset = FIELD(algorithms),
-	  .max = OAUTH_SETTING_MAX, .default_value = "RS256,RS384,RS512,PS256,PS384,PS512,ES256,ES384,ES512", .env = "ERLMCP_OAUTH_ALGORITHMS",
+	  .max = OAUTH_SETTING_MAX, .default_value = JOSE_ALGORITHMS, .env = "ERLMCP_OAUTH_ALGORITHMS",
 	  .help = "Comma-separated signature algorithms that access tokens may use. Only those in the default list are supported." },
 	{ .name = "oauth_jwks_uri", .type = CONFIG_STRING, .offset = FIELD(jwks_uri),
 	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OAUTH_JWKS_URI",
@@ -73,7 +73,7 @@ static void validate_oauth(json_t *list, const struct node_config *config, const
 	                                  "use the identity provider's CA certificates"};
 
 	(void)config;
-	if (!oauth_ca_file_is_usable(oauth))
+	if (!oauth_ca_file_is_usable(oauth->ca_file))
 		config_problems_add(
 		    &p, PROBLEM_ERROR, 0,
 		    "oauth_ca_file is not a regular file with readable PEM certificates");

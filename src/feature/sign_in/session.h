@@ -7,11 +7,13 @@
 #ifndef FEATURE_SIGN_IN_SESSION_H
 #define FEATURE_SIGN_IN_SESSION_H
 
+#include "audit/call_record.h"
 #include "frontend/frontend.h"
+#include "gateway/auth/auth.h"
 #include "identity/browser_session.h"
 #include "identity/caller.h"
 
-struct authentication;
+#define SESSION_COOKIE "erlmcp-session"
 
 /* The session of a request. */
 struct browser_session {
@@ -30,5 +32,31 @@ bool browser_session_admit(struct frontend *f, uint64_t connection, const struct
  * or that has ended since. The result is valid until the response is complete or the client
  * disconnects. */
 const struct browser_session *browser_session_of(struct frontend *f, uint64_t connection);
+
+/* Authenticate a request by its cookie, from the admit callback of a page with an observer of its
+ * own. Returns AUTH_VALID_USER with the session's ID in ret_id, AUTH_BAD_TOKEN, AUTH_UNAVAILABLE or
+ * AUTH_PENDING. It does not call auth_monitor(). */
+enum auth_result browser_session_check(struct authentication *a, const struct http_head *head,
+                                       char ret_id[BROWSER_SESSION_ID_SIZE]);
+
+/* Return whether a session that browser_session_check() has accepted still exists. */
+bool browser_session_is_live(struct authentication *a, const char *id);
+
+/* Something that a browser has done, or was denied. Strings are borrowed. */
+struct browser_event {
+	const char *action;
+	struct user_identity identity; /* as far as it is known */
+	enum call_outcome outcome;
+	const char *reason; /* why it failed, or NULL */
+};
+
+/* Add an event to the audit log, before the response to its request. */
+void browser_record(struct frontend *f, uint64_t connection, const struct browser_event *event);
+
+/* Start mirroring the sessions, from a service's open callback. */
+void browser_sessions_open(struct frontend *f);
+
+/* Free the mirror, after the HTTP thread has ended. */
+void browser_sessions_free(void);
 
 #endif

@@ -244,6 +244,11 @@ bool access_explain(const struct gateway *gw, const struct caller *caller,
 	       access_rules_explain(a->rules, caller, target, ret);
 }
 
+json_t *access_list_groups(const struct gateway *gw, const struct user_identity *identity)
+{
+	return access_rules_list_groups(gw->access->rules, identity);
+}
+
 bool access_is_operator(const struct gateway *gw, const struct caller *caller)
 {
 	return access_rules_is_operator(gw->access->rules, caller);

@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include <jansson.h>
+
 #include "base/cursor.h"
 
 struct access;
@@ -14,6 +16,7 @@ struct buf;
 struct caller;
 struct catalog_access;
 struct gateway;
+struct user_identity;
 struct uv_loop_s;
 
 /* First byte of the peer message that carries the digest of a node's rules. */
@@ -56,6 +59,8 @@ bool access_allows_some(const struct gateway *gw, const struct caller *caller,
 /* Like access_rules_explain(), for the rules in force. Also reports a failed load. */
 bool access_explain(const struct gateway *gw, const struct caller *caller,
                     const struct access_target *target, struct buf *ret);
+/* Like access_rules_list_groups(), for the rules in force. */
+json_t *access_list_groups(const struct gateway *gw, const struct user_identity *identity);
 /* Return whether the caller has the operator role. */
 bool access_is_operator(const struct gateway *gw, const struct caller *caller);
 

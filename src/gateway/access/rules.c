@@ -45,6 +45,7 @@ static const struct {
 
 struct rule {
 	const json_t *values[RULE_KEYS]; /* borrowed from the file; NULL if absent or false */
+	const json_t *local_groups;      /* the file's top-level "groups", or NULL */
 };
 
 struct access_rules {
@@ -175,6 +176,22 @@ static bool parse_rule(struct rule *rule, json_t *object, char error[ACCESS_ERRO
 	return true;
 }
 
+static bool check_groups(json_t *groups, char error[ACCESS_ERROR_MAX])
+{
+	char problem[ACCESS_ERROR_MAX];
+	const char *name;
+	json_t *members;
+
+	if (groups != NULL && !json_is_object(groups))
+		return invalid(
+		    error, "\"groups\" must be an object of the form {\"GROUP\": [\"USER\", ...]}");
+	json_object_foreach (groups, name, members) {
+		if (!check_list(KEY_USERS, members, problem))
+			return invalid(error, "group \"%.64s\": %s", name, problem);
+	}
+	return true;
+}
+
 static bool check_top_level(json_t *file, char error[ACCESS_ERROR_MAX])
 {
 	const json_t *list = json_object_get(file, "rules");
@@ -182,9 +199,11 @@ static bool check_top_level(json_t *file, char error[ACCESS_ERROR_MAX])
 	json_t *value;
 
 	json_object_foreach (file, name, value) {
-		if (strcmp(name, "rules") != 0)
-			return invalid(error, "unknown top-level key \"%.64s\": expected \"rules\"",
-			               name);
+		if (strcmp(name, "rules") != 0 && strcmp(name, "groups") != 0)
+			return invalid(
+			    error,
+			    "unknown top-level key \"%.64s\": expected \"rules\" or \"groups\"",
+			    name);
 	}
 	if (!json_is_array(list))
 		return invalid(error, "expected an object of the form {\"rules\": [...]}");
@@ -212,7 +231,7 @@ enum status access_rules_parse(json_t *file, struct access_rules **ret,
 	char problem[ACCESS_ERROR_MAX];
 	struct access_rules *rules;
 
-	if (!check_top_level(file, error))
+	if (!check_top_level(file, error) || !check_groups(json_object_get(file, "groups"), error))
 		return ST_INVALID;
 	(void)invalid(error, "out of memory");
 	rules = calloc(1, sizeof *rules + json_array_size(list) * sizeof rules->rules[0]);
@@ -220,6 +239,7 @@ enum status access_rules_parse(json_t *file, struct access_rules **ret,
 		return ST_NOMEM;
 	rules->file = json_incref(file);
 	for (; rules->n < json_array_size(list); rules->n++) {
+		rules->rules[rules->n].local_groups = json_object_get(file, "groups");
 		if (parse_rule(&rules->rules[rules->n], json_array_get(list, rules->n), problem))
 			continue;
 		(void)invalid(error, "rule %zu: %s", rules->n + 1, problem);
@@ -278,6 +298,38 @@ static bool has_inclusion(const json_t *patterns)
 	return false;
 }
 
+static bool is_in_groups(const struct rule *rule, const struct user_identity *identity)
+{
+	const json_t *groups = rule->values[KEY_GROUPS];
+
+	for (size_t i = 0; rule->local_groups != NULL && i < json_array_size(groups); i++) {
+		const char *name = json_string_value(json_array_get(groups, i));
+
+		if (patterns_match(json_object_get(rule->local_groups, name), identity->user))
+			return true;
+	}
+	return count_held(groups, identity->groups) > 0;
+}
+
+json_t *access_rules_list_groups(const struct access_rules *rules,
+                                 const struct user_identity *identity)
+{
+	json_t *groups = identity->groups == NULL ? json_array() : json_copy(identity->groups);
+	json_t *local = rules == NULL ? NULL : json_object_get(rules->file, "groups");
+	const char *name;
+	json_t *members;
+
+	json_object_foreach (local, name, members) {
+		json_t *one =
+		    patterns_match(members, identity->user) ? json_pack("[s]", name) : NULL;
+
+		if (one != NULL && count_held(one, identity->groups) == 0)
+			(void)json_array_extend(groups, one);
+		json_decref(one);
+	}
+	return groups;
+}
+
 static enum verdict match_caller(const struct rule *rule, const struct caller *caller)
 {
 	const json_t *users = rule->values[KEY_USERS];
@@ -293,7 +345,7 @@ static enum verdict match_caller(const struct rule *rule, const struct caller *c
 		    (rule->values[KEY_TOKEN] != NULL && strcmp(caller->principal, "token") == 0);
 	else if (!has_any(rule, KEY_USERS, KEY_GROUPS))
 		named = scopes != NULL;
-	else if (count_held(rule->values[KEY_GROUPS], caller->identity.groups) > 0)
+	else if (is_in_groups(rule, &caller->identity))
 		named = patterns_find_exclusion(users, caller->identity.user) == NULL;
 	else /* with groups, exclusions alone narrow them instead of adding everyone else */
 		named = users != NULL && patterns_match(users, caller->identity.user) &&

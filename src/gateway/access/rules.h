@@ -14,6 +14,7 @@
 struct access_rules;
 struct buf;
 struct caller;
+struct user_identity;
 
 /* Limits on a set of rules, and buffer sizes. */
 enum {
@@ -59,6 +60,11 @@ bool access_rules_allow(const struct access_rules *rules, const struct caller *c
  * providers. */
 bool access_rules_allow_some(const struct access_rules *rules, const struct caller *caller,
                              const char *upstream);
+
+/* Return a new array with a user's own groups, followed by the others that the file's top-level
+ * "groups" puts the user in. Returns NULL if out of memory. */
+json_t *access_rules_list_groups(const struct access_rules *rules,
+                                 const struct user_identity *identity);
 
 /* Return whether the caller has the operator role. */
 bool access_rules_is_operator(const struct access_rules *rules, const struct caller *caller);

@@ -51,7 +51,7 @@ static bool is_allowed_host(const struct gateway *gw, const struct http_text *ho
 	const struct http_text hosts = {gw->config.allowed_hosts, strlen(gw->config.allowed_hosts)};
 	char name_str[256] = "";
 
-	if (is_loopback(&name) || oauth_is_own_host(gw->config.oauth, &name))
+	if (is_loopback(&name) || oauth_is_own_host(&gw->config, &name))
 		return true;
 	for (size_t i = 0; i < sizeof local_names / sizeof local_names[0]; i++) {
 		if (http_text_iequals(&name, local_names[i]))
@@ -91,7 +91,8 @@ static bool is_private_host(const struct http_text *host)
 
 static bool credentials_required(const struct gateway *gw)
 {
-	return gw->config.token[0] != '\0' || gw->config.api_keys || gw->config.oauth != NULL;
+	return gw->config.token[0] != '\0' || gw->config.api_keys || gw->config.oauth != NULL ||
+	       gw->config.account_url != NULL;
 }
 
 /* A browser sends no Origin with a same-origin GET, so only Host reveals DNS rebinding. A token
@@ -201,8 +202,7 @@ static struct http_text get_password(const struct http_head *head,
 }
 
 /* A key that this node does not know may have just been created on another node. */
-static enum auth_result verify_api_key(struct authentication *a, struct http_text key,
-                                       const char *id)
+enum auth_result auth_verify_api_key(struct authentication *a, struct http_text key, const char *id)
 {
 	const struct known_key *entry;
 	char principal[MCP_PRINCIPAL_MAX];
@@ -270,7 +270,7 @@ static enum auth_result verify_credential(struct authentication *a, struct http_
 		return AUTH_VALID_TOKEN;
 	}
 	if (config->api_keys && api_key_parse(credential.at, credential.len, id))
-		return verify_api_key(a, credential, id);
+		return auth_verify_api_key(a, credential, id);
 	if (config->account_url != NULL && login_token_parse(credential.at, credential.len, &token))
 		return verify_login_token(a, &token);
 	if (config->oauth != NULL)

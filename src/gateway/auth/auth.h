@@ -94,6 +94,11 @@ struct known_key {
  * page may be served at once; an MCP request must first make a confirmed read. */
 enum auth_result auth_check(struct authentication *a, const struct http_head *head);
 
+/* Verify an API key whose public ID is id, and make its user the caller. Unlike auth_check(), this
+ * does not look for a lapse. It waits only if a->confirmed is not set. */
+enum auth_result auth_verify_api_key(struct authentication *a, struct http_text key,
+                                     const char *id);
+
 /* Return the message for AUTH_REMOTE_DENIED or AUTH_BAD_HOST_OR_ORIGIN. It is static. */
 const char *auth_explain_forbidden(enum auth_result result, const struct http_head *head);
 
@@ -132,6 +137,13 @@ void auth_resume_all(struct queue *queue);
  * check finds a->confirmed set. If the read failed, calling this again returns AUTH_UNAVAILABLE. */
 enum auth_result auth_wait_for_table(struct authentication *a);
 
+/* Return the row of provider_users_table for a user, or NULL. It is valid until the next reply from
+ * the replica. */
+const json_t *auth_find_provider_user(const struct gateway *gw, const char *user);
+
+/* Why an account is rejected if that row names another principal. */
+#define AUTH_NAME_TAKEN "this name belongs to another account, until an operator removes that user"
+
 /* Return whether a->caller is still accepted according to this node's table. If not, set
  * a->reason. */
 enum auth_lapse auth_find_lapse(struct authentication *a);
@@ -142,6 +154,9 @@ void auth_monitor(struct authentication *a);
 /* Look up the API key with this public ID. *ret is NULL if this node does not know it, and is valid
  * until the next reply from the replica. Returns ST_NOMEM if the mirror is lost. */
 CHECKED enum status auth_find_key(struct gateway *gw, const char *id, const struct known_key **ret);
+
+/* Return a new array with the encoded identities of a user's API keys, including expired ones. */
+json_t *auth_list_keys(struct gateway *gw, const char *user);
 
 /* Return whether key, whose public ID is id, has been valid since this node started. */
 bool auth_was_issued(const struct gateway *gw, struct http_text key, const char *id);

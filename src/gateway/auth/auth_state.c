@@ -1,6 +1,7 @@
 /* Requests that wait to be authenticated, and revocation of open requests. See auth.h. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "frontend/tables.h"
 #include "gateway/auth/auth.h"
@@ -21,6 +22,7 @@ struct auth_state {
 	struct table_mirror keys;
 	struct table_mirror blocks;
 	struct table_mirror logins;
+	struct table_mirror provider_users;
 	json_t *issued;     /* the records of all keys that `keys` has held, as strings by ID */
 	struct queue open;  /* authenticated requests that have an identity */
 	int64_t recheck_ms; /* Unix time at which one of them may have lapsed */
@@ -130,13 +132,38 @@ enum auth_result auth_wait_for_table(struct authentication *a)
 
 /* --- Revocation ------------------------------------------------------------------------------ */
 
+const json_t *auth_find_provider_user(const struct gateway *gw, const char *user)
+{
+	struct table_mirror *users = &gw->auth->provider_users;
+
+	return table_mirror_decoded(users,
+	                            table_mirror_find(users, user, frontend_wall_ms(gw->frontend)));
+}
+
+/* Stored secrets go by name, so a token from another issuer or for another subject must not carry
+ * the name of a user who has signed in. An API key may: an operator has chosen its name. */
+static bool is_name_taken(const struct authentication *a)
+{
+	const struct gateway *gw = a->gateway;
+	const char *user = a->caller.identity.user;
+	const char *owner;
+
+	if (a->caller.identity.key_id != NULL || gw->config.oauth_shares_names ||
+	    table_mirror_find(&gw->auth->provider_users, user, frontend_wall_ms(gw->frontend)) ==
+	        NULL)
+		return false;
+	owner = json_string_value(json_object_get(auth_find_provider_user(gw, user), "principal"));
+	return owner == NULL || strcmp(owner, a->caller.principal) != 0;
+}
+
 enum auth_lapse auth_find_lapse(struct authentication *a)
 {
 	const struct auth_state *s = a->gateway->auth;
 	const struct user_identity caller = a->caller.identity;
 	const int64_t now_ms = frontend_wall_ms(a->gateway->frontend);
 
-	if (s->keys.lost || s->blocks.lost || (caller.login_id != NULL && s->logins.lost)) {
+	if (s->keys.lost || s->blocks.lost || s->provider_users.lost ||
+	    (caller.login_id != NULL && s->logins.lost)) {
 		a->reason = status_text(ST_NOMEM);
 		return LAPSE_UNVERIFIABLE;
 	}
@@ -147,6 +174,10 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 	if (caller.login_id != NULL &&
 	    table_mirror_find(&s->logins, caller.login_id, now_ms) == NULL) {
 		a->reason = "the login has been revoked or has ended";
+		return LAPSE_REVOKED;
+	}
+	if (is_name_taken(a)) {
+		a->reason = AUTH_NAME_TAKEN;
 		return LAPSE_REVOKED;
 	}
 	if (table_mirror_find(&s->blocks, caller.user, now_ms) != NULL) {
@@ -241,6 +272,20 @@ enum status auth_find_key(struct gateway *gw, const char *id, const struct known
 	return ST_OK;
 }
 
+json_t *auth_list_keys(struct gateway *gw, const char *user)
+{
+	struct table_mirror *keys = &gw->auth->keys;
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < keys->n_rows; i++) {
+		const struct known_key *key = table_mirror_decoded(keys, &keys->rows[i]);
+
+		if (key != NULL && strcmp(user_identity_decode(key->identity).user, user) == 0)
+			(void)json_array_append(list, key->identity);
+	}
+	return list;
+}
+
 bool auth_was_issued(const struct gateway *gw, struct http_text key, const char *id)
 {
 	const json_t *record = json_object_get(gw->auth->issued, id);
@@ -304,6 +349,11 @@ const struct table_mirror *auth_logins(const struct gateway *gw)
 	return &gw->auth->logins;
 }
 
+static void on_provider_users_changed(struct table_mirror *users)
+{
+	recheck_open_requests(CONTAINER_OF(users, struct auth_state, provider_users)->gateway);
+}
+
 enum status auth_state_open(struct gateway *gw)
 {
 	struct auth_state *s = calloc(1, sizeof *s);
@@ -327,8 +377,14 @@ enum status auth_state_open(struct gateway *gw)
 	frontend_mirror_table(gw->frontend, &s->keys);
 	frontend_mirror_table(gw->frontend, &s->blocks);
 	s->logins = (struct table_mirror){.table = &logins_table, .on_change = on_logins_changed};
-	if (gw->config.account_url != NULL)
+	s->provider_users = (struct table_mirror){.table = &provider_users_table,
+	                                          .on_change = on_provider_users_changed,
+	                                          .decode = identity_row_decode,
+	                                          .free_decoded = identity_row_free};
+	if (gw->config.account_url != NULL) {
 		frontend_mirror_table(gw->frontend, &s->logins);
+		frontend_mirror_table(gw->frontend, &s->provider_users);
+	}
 	return ST_OK;
 }
 
@@ -339,6 +395,7 @@ void auth_state_free(struct auth_state *s)
 	table_mirror_close(&s->keys);
 	table_mirror_close(&s->blocks);
 	table_mirror_close(&s->logins);
+	table_mirror_close(&s->provider_users);
 	json_decref(s->issued);
 	free(s);
 }

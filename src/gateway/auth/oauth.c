@@ -189,9 +189,9 @@ static bool has_certificates(const char *path)
 	return loaded;
 }
 
-bool oauth_ca_file_is_usable(const struct oauth_settings *settings)
+bool oauth_ca_file_is_usable(const char *path)
 {
-	return settings->ca_file[0] == '\0' || has_certificates(settings->ca_file);
+	return path[0] == '\0' || has_certificates(path);
 }
 
 enum status oauth_server_new(const struct oauth_settings *settings, const char *data_dir,
@@ -199,7 +199,7 @@ enum status oauth_server_new(const struct oauth_settings *settings, const char *
 {
 	struct oauth_server *s;
 
-	if (!oauth_ca_file_is_usable(settings))
+	if (!oauth_ca_file_is_usable(settings->ca_file))
 		return ST_INVALID;
 	s = calloc(1, sizeof *s);
 	if (s == NULL)
@@ -279,15 +279,19 @@ void oauth_server_free(struct oauth_server *server)
 
 /* --- Requests -------------------------------------------------------------------------------- */
 
-bool oauth_is_own_host(const struct oauth_server *server, const struct http_text *name)
+static bool is_host_of(const char *url, const struct http_text *name)
 {
-	const char *host;
+	const char *host = strstr(url, "://") + 3;
 
-	if (server == NULL || name->len == 0)
-		return false;
-	host = strstr(server->settings->resource, "://") + 3;
 	return strncasecmp(host, name->at, name->len) == 0 &&
 	       name->len == (host[0] == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":/"));
+}
+
+bool oauth_is_own_host(const struct gateway_config *config, const struct http_text *name)
+{
+	return name->len > 0 &&
+	       ((config->oauth != NULL && is_host_of(config->oauth->settings->resource, name)) ||
+	        (config->account_url != NULL && is_host_of(config->account_url, name)));
 }
 
 void oauth_select_resource(struct authentication *a, const struct http_text *path)

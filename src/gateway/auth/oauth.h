@@ -12,13 +12,14 @@
 
 struct buf;
 struct frontend;
+struct gateway_config;
 struct http_request;
 struct oauth_server;
 struct oauth_settings;
 struct uv_loop_s;
 
-/* Return true if settings->ca_file is unset, or a readable PEM file with a certificate. */
-bool oauth_ca_file_is_usable(const struct oauth_settings *settings);
+/* Return true if path is "", or a readable PEM file with a certificate. */
+bool oauth_ca_file_is_usable(const char *path);
 
 /* Create a resource server, and load the keys that an earlier run saved in data_dir. settings must
  * be valid, have an issuer and outlive the server. Returns ST_INVALID if the CA file has no
@@ -36,8 +37,8 @@ void oauth_server_close(struct oauth_server *server);
 /* Free the server after its loop has ended. */
 void oauth_server_free(struct oauth_server *server);
 
-/* Return whether name, which has no port, is the host of oauth_resource. server may be NULL. */
-bool oauth_is_own_host(const struct oauth_server *server, const struct http_text *name);
+/* Return whether name, which has no port, is the host of oauth_resource or account_url. */
+bool oauth_is_own_host(const struct gateway_config *config, const struct http_text *name);
 
 /* Set a->resource to the protected resource that serves a request path. */
 void oauth_select_resource(struct authentication *a, const struct http_text *path);

@@ -25,12 +25,13 @@ struct gateway_config {
 	const char *rules_file;         /* path of the access rules; NULL or "" for none */
 	struct oauth_server *oauth;     /* verifies OAuth access tokens, or NULL */
 	const char *account_url;        /* external base URL if sign-in is on, or NULL */
-	bool admin_tools;               /* expose this node's status as MCP tools */
-	bool allow_anonymous;           /* accept remote clients even if no token is configured */
-	bool prefer_sessions; /* decline server/discover, so that clients negotiate a session */
-	bool api_keys;        /* accept API keys, and require a credential */
-	bool log_requests;    /* send a line to the node's log when a request ends */
-	const char *token;    /* bearer token that clients must send; "" for none */
+	bool oauth_shares_names; /* access tokens have the issuer and user claim of sign-in */
+	bool admin_tools;        /* expose this node's status as MCP tools */
+	bool allow_anonymous;    /* accept remote clients even if no token is configured */
+	bool prefer_sessions;    /* decline server/discover, so that clients negotiate a session */
+	bool api_keys;           /* accept API keys, and require a credential */
+	bool log_requests;       /* send a line to the node's log when a request ends */
+	const char *token;       /* bearer token that clients must send; "" for none */
 	const char *allowed_hosts;  /* comma-separated host names besides localhost */
 	const char *secret;         /* secret shared by all nodes (the Erlang cookie) */
 	bool secret_is_guessable;   /* combine it with a random one; see digest_key.h */
