@@ -20,6 +20,7 @@ fuzz_names = {
   'mcp_client': upstream_dep,
   'mcp_http': upstream_dep,
   'oauth': oauth_dep,
+  'oidc': oidc_dep,
   'peer': replica_dep,
   'services': dist_dep,
   'raft_wire': consensus_dep,

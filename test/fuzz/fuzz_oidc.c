@@ -1,0 +1,87 @@
+/* Fuzz signing in. The input has five lines: the provider's metadata, its token response, its
+ * userinfo, oidc_allow, and a cookie. */
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "identity/browser_session.h"
+#include "oidc/pending.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+enum { METADATA, TOKENS, USERINFO, ALLOW, COOKIE, LINES };
+
+static struct oidc_settings settings = {.account_url = "https://gw",
+                                        .issuer = "https://idp",
+                                        .client_id = "id",
+                                        .client_secret = "secret",
+                                        .user_claim = "email",
+                                        .groups_claim = "groups"};
+static char lines[LINES][OIDC_ALLOW_MAX];
+
+static struct bytes_view view_of(const char *text)
+{
+	return (struct bytes_view){(const uint8_t *)text, strlen(text)};
+}
+
+static void run_refresh(struct oidc_provider *provider)
+{
+	char principal[OAUTH_PRINCIPAL_SIZE] = "";
+	struct oidc_exchange exchange;
+	const struct oidc_user *user = &exchange.user;
+	enum oidc_step step;
+	size_t line = TOKENS;
+
+	(void)oauth_principal_of(settings.issuer, "ann", principal);
+	oidc_exchange_init_refresh(&exchange, provider, principal, "token");
+	while ((step = oidc_exchange_poll(&exchange, 1, 1)) == OIDC_SEND) {
+		assert(line <= USERINFO && oauth_url_is_secure(exchange.url));
+		assert(strchr(buf_text(&exchange.headers), '\r') == NULL);
+		oidc_exchange_on_response(&exchange, 200, view_of(lines[line++]));
+	}
+	if (step == OIDC_VERIFIED && !exchange.without_claims) {
+		assert(user_name_is_valid(user->name) && strcmp(user->name, user->email) == 0);
+		(void)oidc_allows(&settings, user->name, user->email, user->groups);
+	}
+	assert(exchange.reason == NULL || strpbrk(exchange.reason, "\"\\") == NULL);
+	oidc_exchange_close(&exchange);
+}
+
+static void check_cookies(const char *cookie)
+{
+	static const struct keyring keyring = {.keys = {{.id = "AAAAAAAA"}}, .n_keys = 1};
+	char id[BROWSER_SESSION_ID_SIZE];
+	struct pending_sign_in pending;
+	char user[USER_NAME_MAX];
+
+	assert(pending_sign_in_open(cookie, &keyring, 0, &pending) != ST_OK);
+	if (browser_session_parse(cookie, user, id))
+		assert(user[0] != '\0' && strlen(id) == sizeof id - 1);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	struct oidc_provider provider;
+	struct buf url;
+	size_t at = 0;
+
+	for (size_t i = 0; i < LINES; i++) {
+		size_t len = 0;
+
+		while (at < size && data[at++] != '\n' && len < sizeof lines[i] - 1)
+			lines[i][len++] = (char)data[at - 1];
+		lines[i][len] = '\0';
+	}
+	memcpy(settings.allow, lines[ALLOW], sizeof settings.allow);
+	(void)oidc_settings_check(&settings);
+	oidc_provider_init(&provider, &settings, settings.account_url);
+	provider.discovery.metadata = json_loads(lines[METADATA], 0, NULL);
+	buf_init(&url, SIZE_MAX);
+	if (oidc_append_authorization_url(&url, &provider, &(struct oidc_secrets){"s", "n", "v"}, true))
+		assert(strpbrk(buf_text(&url), "\r\n#") == NULL);
+	buf_close(&url);
+	run_refresh(&provider);
+	key_refresh_close(&provider.discovery);
+	check_cookies(lines[COOKIE]);
+	return 0;
+}
