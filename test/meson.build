@@ -68,7 +68,7 @@ python_tests = [
     'gateway_config', 'gateway_http', 'generations', 'http_recovery', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
     'tool_sets', 'offboarding',
     'capabilities',
-    'admin_tools', 'oauth', 'sign_in', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
+    'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'secrets', 'company_credentials', 'sandbox_host', 'sandbox_limits',
     'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'forwarding', 'gateway_nodes', 'mcp', 'quick_start',

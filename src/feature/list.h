@@ -7,18 +7,19 @@
 /* X(NAME) stands for the descriptor NAME_feature. Features start in this order and stop in reverse.
  * mcp creates the gateway, so a feature that configures the gateway precedes it, and one that uses
  * the gateway at startup follows it. */
-#define FEATURE_LIST(X) \
-	X(fetch)        \
-	X(secrets)      \
-	X(grants)       \
-	X(keys)         \
-	X(sign_in)      \
-	X(oauth)        \
-	X(access)       \
-	X(limits)       \
-	X(telemetry)    \
-	X(dashboard)    \
-	X(mcp)          \
+#define FEATURE_LIST(X)  \
+	X(fetch)         \
+	X(secrets)       \
+	X(grants)        \
+	X(keys)          \
+	X(sign_in)       \
+	X(oauth)         \
+	X(authorization) \
+	X(access)        \
+	X(limits)        \
+	X(telemetry)     \
+	X(dashboard)     \
+	X(mcp)           \
 	X(audit)
 
 #define FEATURE_DECLARE(name) extern const struct feature name##_feature;

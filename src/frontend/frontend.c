@@ -237,8 +237,10 @@ static void on_tick(void *arg)
 	replica_client_expire_queries(f);
 	replica_client_retry_reads(f);
 	frontend_peers_resume(f);
-	for (size_t i = 0; i < f->n_services; i++)
-		f->config.services[i].ops->tick(f->config.services[i].arg);
+	for (size_t i = 0; i < f->n_services; i++) {
+		if (f->config.services[i].ops->tick != NULL)
+			f->config.services[i].ops->tick(f->config.services[i].arg);
+	}
 	drain_apply_request(f);
 	drain_tick(f);
 }

@@ -58,7 +58,7 @@ struct frontend_service_ops {
 	const char *name; /* for frontend_service_arg() */
 	/* Start the service before the listener opens. An error fails frontend_open(). */
 	enum status (*open)(void *arg, struct frontend *f, struct uv_loop_s *loop);
-	/* Do periodic work. */
+	/* Do periodic work. Optional. */
 	void (*tick)(void *arg);
 	/* Return false to fail /readyz. Optional. */
 	bool (*is_ready)(const void *arg);
