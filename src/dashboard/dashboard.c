@@ -183,6 +183,8 @@ static bool admit_browser(struct page_request *p, struct frontend *f, const stru
 {
 	const enum auth_result result = browser_session_check(&p->auth, head, p->session_id);
 
+	if (result == AUTH_VALID_USER)
+		auth_monitor(&p->auth);
 	if (result <= AUTH_PENDING)
 		return result != AUTH_PENDING;
 	if (result != AUTH_BAD_TOKEN || !is_at_account_url(head))

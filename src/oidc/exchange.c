@@ -289,6 +289,20 @@ static enum oidc_step complete_claims(struct oidc_exchange *exchange)
 	return send_request(exchange);
 }
 
+/* Some providers send null for a claim that has no value. */
+static void drop_null_claims(json_t *claims)
+{
+	const char *name;
+	json_t *value;
+	void *next;
+
+	json_object_foreach_safe(claims, next, name, value)
+	{
+		if (json_is_null(value))
+			(void)json_object_del(claims, name);
+	}
+}
+
 /* The checks of OpenID Connect Core, 3.1.3.7, that access tokens do not share. */
 static const char *check_id_claims(const struct oidc_exchange *exchange)
 {
@@ -332,6 +346,7 @@ static enum oidc_step verify_id_token(struct oidc_exchange *exchange, int64_t no
 	if (st == ST_NOT_FOUND && provider->discovery.failures > 0)
 		return finish(exchange, OIDC_UNAVAILABLE,
 		              "the identity provider's signing keys cannot be fetched");
+	drop_null_claims(exchange->claims);
 	if (st == ST_OK)
 		reason = check_id_claims(exchange);
 	return reason == NULL ? complete_claims(exchange) : reject_tokens(exchange, reason);

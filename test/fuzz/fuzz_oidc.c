@@ -77,7 +77,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	oidc_provider_init(&provider, &settings, settings.account_url);
 	provider.discovery.metadata = json_loads(lines[METADATA], 0, NULL);
 	buf_init(&url, SIZE_MAX);
-	if (oidc_append_authorization_url(&url, &provider, &(struct oidc_secrets){"s", "n", "v"}, true))
+	if (oidc_append_authorization_url(&url, &provider, &(struct oidc_secrets){"s", "n", "v"},
+	                                  true))
 		assert(strpbrk(buf_text(&url), "\r\n#") == NULL);
 	buf_close(&url);
 	run_refresh(&provider);

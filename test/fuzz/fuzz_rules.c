@@ -48,6 +48,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (access_rules_parse(file, &rules, error) == ST_OK) {
 		check_decisions(rules, &alice, name);
+		json_decref(access_rules_list_groups(rules, &alice.identity));
 		check_decisions(rules, &(struct caller){.principal = "token"}, name);
 	} else {
 		assert(error[0] != '\0');

@@ -196,11 +196,36 @@ static void digest_depends_on_content_only(void **state)
 	access_rules_free(c);
 }
 
+static void file_defines_groups(void **state)
+{
+	json_t *bad = load("", "{'groups': {'dev': 'a*'}, 'rules': []}");
+	json_t *file = load("", "{'groups': {'dev': ['a*'], 'sre': ['a*', '!amy'], 'none': []},"
+	                        " 'rules': [{'groups': ['sre'], 'operator': true}]}");
+	json_t *identity = load("", alice);
+	json_t *expected = load("", "['dev', 'sre']");
+	struct caller caller = caller_of("user", identity);
+	char error[ACCESS_ERROR_MAX];
+	struct access_rules *rules;
+	json_t *groups;
+
+	(void)state;
+	assert_int_equal(access_rules_parse(bad, &rules, error), ST_INVALID);
+	assert_non_null(strstr(error, "group \"dev\""));
+	assert_int_equal(access_rules_parse(file, &rules, error), ST_OK);
+	groups = access_rules_list_groups(rules, &caller.identity);
+	assert_true(json_equal(groups, expected) && access_rules_is_operator(rules, &caller));
+	caller.identity.user = "amy";
+	assert_false(access_rules_is_operator(rules, &caller));
+	access_rules_free(rules);
+	json_decref(json_pack("[ooooo]", bad, file, identity, expected, groups));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(invalid_rules_are_explained),
 	    cmocka_unit_test(callers_are_matched),
+	    cmocka_unit_test(file_defines_groups),
 	    cmocka_unit_test(targets_are_matched),
 	    cmocka_unit_test(query_and_fragment_do_not_evade_patterns),
 	    cmocka_unit_test(admin_tools_need_the_operator_role),

@@ -81,9 +81,9 @@ static void expect_offline(const char *metadata, const char *expected)
 	oidc_provider_init(&provider, &defaults, "https://gw");
 	provider.discovery.metadata = parse(metadata);
 	buf_init(&url, SIZE_MAX);
-	assert_int_equal(
-	    oidc_append_authorization_url(&url, &provider, &(struct oidc_secrets){"s", "n", "v"}, true),
-	    expected != NULL);
+	assert_int_equal(oidc_append_authorization_url(&url, &provider,
+	                                               &(struct oidc_secrets){"s", "n", "v"}, true),
+	                 expected != NULL);
 	assert_true(expected == NULL || strstr(buf_text(&url), expected) != NULL);
 	buf_close(&url);
 	key_refresh_close(&provider.discovery);
@@ -93,8 +93,9 @@ TEST(test_offline_access)
 {
 	expect_offline("{'authorization_endpoint':'https://a','scopes_supported':['openid']}",
 	               "?access_type=offline&prompt=consent&scope=openid&");
-	expect_offline("{'authorization_endpoint':'https://a','scopes_supported':['offline_access']}",
-	               "?prompt=consent&scope=openid%20offline_access&");
+	expect_offline(
+	    "{'authorization_endpoint':'https://a','scopes_supported':['offline_access']}",
+	    "?prompt=consent&scope=openid%20offline_access&");
 	expect_offline("{'authorization_endpoint':'https://a','cloud_instance_name':'m',"
 	               "'scopes_supported':['offline_access']}",
 	               "?scope=openid%20offline_access&");
@@ -106,9 +107,10 @@ static void respond(struct oidc_exchange *exchange, unsigned code, const char *t
 	json_t *body = parse(text);
 	char encoded[512];
 
-	oidc_exchange_on_response(exchange, code,
-	                          (struct bytes_view){(const uint8_t *)encoded,
-	                                              json_dumpb(body, encoded, sizeof encoded, 0)});
+	oidc_exchange_on_response(
+	    exchange, code,
+	    (struct bytes_view){(const uint8_t *)encoded,
+	                        json_dumpb(body, encoded, sizeof encoded, 0)});
 	json_decref(body);
 }
 
@@ -151,7 +153,8 @@ TEST(test_refused_or_unavailable)
 	assert_int_equal(refresh(400, "{'error':'invalid_grant'}", NULL), OIDC_REFUSED);
 	assert_int_equal(refresh(200, tokens, NULL), OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(200, "{'access_token':'a\\nb: c'}", NULL), OIDC_UNAVAILABLE);
-	assert_int_equal(refresh(200, "{'access_token':'a','id_token':'x'}", NULL), OIDC_UNAVAILABLE);
+	assert_int_equal(refresh(200, "{'access_token':'a','id_token':'x'}", NULL),
+	                 OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(401, "{'error':'invalid_client'}", NULL), OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(500, "{'error':'invalid_grant'}", NULL), OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(0, "", NULL), OIDC_UNAVAILABLE);
@@ -171,10 +174,12 @@ TEST(test_pending_expires)
 	buf_reset(&text);
 	assert_int_equal(pending_sign_in_seal(&pending, &keyring, 0, &text), ST_OK);
 	assert_int_equal(
-	    pending_sign_in_open(buf_text(&text), &keyring, PENDING_LIFETIME_MS - 1, &opened), ST_OK);
+	    pending_sign_in_open(buf_text(&text), &keyring, PENDING_LIFETIME_MS - 1, &opened),
+	    ST_OK);
 	assert_true(opened.for_client && opened.len == SIGN_IN_DATA_MAX);
-	assert_int_equal(pending_sign_in_open(buf_text(&text), &keyring, PENDING_LIFETIME_MS, &opened),
-	                 ST_TIMEOUT);
+	assert_int_equal(
+	    pending_sign_in_open(buf_text(&text), &keyring, PENDING_LIFETIME_MS, &opened),
+	    ST_TIMEOUT);
 	buf_close(&text);
 }
 
@@ -201,9 +206,12 @@ TEST(test_sessions_are_bounded)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(test_allow_list_is_required), cmocka_unit_test(test_verified_email),
-	    cmocka_unit_test(test_offline_access), cmocka_unit_test(test_refused_or_unavailable),
-	    cmocka_unit_test(test_pending_expires), cmocka_unit_test(test_sessions_are_bounded),
+	    cmocka_unit_test(test_allow_list_is_required),
+	    cmocka_unit_test(test_verified_email),
+	    cmocka_unit_test(test_offline_access),
+	    cmocka_unit_test(test_refused_or_unavailable),
+	    cmocka_unit_test(test_pending_expires),
+	    cmocka_unit_test(test_sessions_are_bounded),
 	};
 
 	return RUN_TESTS(tests);
