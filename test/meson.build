@@ -32,6 +32,7 @@ subdir('unit/metrics')
 subdir('unit/net')
 subdir('unit/node')
 subdir('unit/oauth')
+subdir('unit/oauth_client')
 subdir('unit/oidc')
 subdir('unit/os')
 subdir('unit/provider')
@@ -69,7 +70,7 @@ python_tests = [
     'tool_sets', 'offboarding',
     'capabilities',
     'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
-    'user_faults', 'secrets', 'company_credentials', 'sandbox_host', 'sandbox_limits',
+    'user_faults', 'secrets', 'company_credentials', 'connections', 'sandbox_host', 'sandbox_limits',
     'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'forwarding', 'gateway_nodes', 'mcp', 'quick_start',
     'restart', 'retries', 'stdio', 'tasks', 'tls', 'telemetry']],

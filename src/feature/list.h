@@ -20,6 +20,7 @@
 	X(telemetry)     \
 	X(dashboard)     \
 	X(mcp)           \
+	X(connections)   \
 	X(audit)
 
 #define FEATURE_DECLARE(name) extern const struct feature name##_feature;

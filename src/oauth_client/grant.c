@@ -238,17 +238,30 @@ static bool append_basic_header(struct buf *headers, const char *client_id, cons
 	return digits != NULL;
 }
 
+bool grant_authenticate(const struct grant_origin *origin, struct buf *headers, struct buf *form)
+{
+	buf_printf(headers,
+	           "Content-Type: application/x-www-form-urlencoded\nAccept: application/json\n");
+	if (origin->client_secret == NULL || origin->secret_in_body) {
+		form_append(form, "client_id", origin->client_id);
+		form_append(form, "client_secret", origin->client_secret);
+	} else if (!append_basic_header(headers, origin->client_id, origin->client_secret)) {
+		return false;
+	}
+	return buf_text(headers) != NULL && buf_status(form) == ST_OK;
+}
+
 const char *grant_encode_request(const json_t *grant, enum grant_request request,
                                  struct buf *headers, struct buf *form)
 {
 	const char *refresh_token = text_of(grant, "refresh_token");
-	const char *client_id = text_of(grant, "client_id");
-	const char *secret = text_of(grant, "client_secret");
+	const struct grant_origin origin = {
+	    .client_id = text_of(grant, "client_id"),
+	    .client_secret = text_of(grant, "client_secret"),
+	    .secret_in_body = json_is_true(json_object_get(grant, "secret_in_body"))};
 
-	if (client_id == NULL || (request == GRANT_REFRESH && refresh_token == NULL))
+	if (origin.client_id == NULL || (request == GRANT_REFRESH && refresh_token == NULL))
 		return NULL;
-	buf_printf(headers,
-	           "Content-Type: application/x-www-form-urlencoded\nAccept: application/json\n");
 	if (request == GRANT_REFRESH) {
 		form_append(form, "grant_type", "refresh_token");
 		form_append(form, "refresh_token", refresh_token);
@@ -259,13 +272,7 @@ const char *grant_encode_request(const json_t *grant, enum grant_request request
 		form_append(form, "token_type_hint",
 		            refresh_token != NULL ? "refresh_token" : "access_token");
 	}
-	if (secret == NULL || json_is_true(json_object_get(grant, "secret_in_body"))) {
-		form_append(form, "client_id", client_id);
-		form_append(form, "client_secret", secret);
-	} else if (!append_basic_header(headers, client_id, secret)) {
-		return NULL;
-	}
-	if (buf_text(headers) == NULL || buf_status(form) != ST_OK)
+	if (!grant_authenticate(&origin, headers, form))
 		return NULL;
 	return text_of(grant, request == GRANT_REFRESH ? "token_endpoint" : "revocation_endpoint");
 }

@@ -87,6 +87,10 @@ enum grant_outcome {
 enum grant_outcome grant_apply_response(json_t *grant, unsigned http_status, struct bytes_view body,
                                         int64_t now_ms, struct grant_row *row);
 
+/* Complete a form that is posted to the origin's server, with the header lines and the client's
+ * credentials (RFC 6749, 2.3.1). Returns false if out of memory. */
+bool grant_authenticate(const struct grant_origin *origin, struct buf *headers, struct buf *form);
+
 enum grant_request { GRANT_REFRESH, GRANT_REVOKE };
 
 /* Append the header lines and the body of a POST request to headers and form. Returns its URL,

@@ -6,10 +6,9 @@
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
 
-void upstream_set_enable_logins(struct upstream_set *set, upstream_link_cb write_link, void *arg)
+void upstream_set_enable_logins(struct upstream_set *set, upstream_link_cb write_link)
 {
 	set->write_link = write_link;
-	set->link_arg = arg;
 }
 
 static struct upstream_login describe(struct upstream *up)
@@ -53,7 +52,7 @@ bool upstream_set_find_login(const struct upstream_set *set, const char *name,
 	return false;
 }
 
-void upstream_on_connected(struct provider *provider, const char *user)
+void upstream_on_connected(struct provider *provider, const char *token)
 {
-	upstream_start_lister((struct upstream *)provider, user);
+	upstream_start_lister((struct upstream *)provider, token);
 }

@@ -27,7 +27,7 @@ struct upstream_login {
 
 /* Let upstreams ask for logins. Until then, one that rejects requests without a token has failed.
  */
-void upstream_set_enable_logins(struct upstream_set *set, upstream_link_cb write_link, void *arg);
+void upstream_set_enable_logins(struct upstream_set *set, upstream_link_cb write_link);
 
 /* Describe the upstream at position i among those that need a login. Returns false if there are no
  * more. set may be NULL. */
@@ -36,7 +36,8 @@ bool upstream_set_login_at(const struct upstream_set *set, size_t i, struct upst
 bool upstream_set_find_login(const struct upstream_set *set, const char *name,
                              struct upstream_login *ret);
 
-/* Report that a user has connected the upstream, so that its tools can be listed. */
-void upstream_on_connected(struct provider *provider, const char *user);
+/* Report that a user has connected the upstream, so that its tools can be listed with the new
+ * access token, which is copied. */
+void upstream_on_connected(struct provider *provider, const char *token);
 
 #endif

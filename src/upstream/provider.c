@@ -91,7 +91,10 @@ static void start_with_credential(struct upstream *up, struct call *call, const 
 
 	upstream_start_lister(up, credential);
 	if (login_is_connect_call(up, call)) {
-		login_send_link(up, call, NULL);
+		login_send_link(up, call,
+		                "your account is connected, and the tools should appear in a "
+		                "moment. If they do not, connect it again",
+		                NULL);
 		return;
 	}
 	inst = call->session == 0 && companion_serves_calls(up)

@@ -21,6 +21,7 @@ fuzz_names = {
   'mcp_http': upstream_dep,
   'oauth': oauth_dep,
   'oidc': oidc_dep,
+  'oauth_client': oauth_client_dep,
   'peer': replica_dep,
   'services': dist_dep,
   'raft_wire': consensus_dep,

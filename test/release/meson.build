@@ -22,6 +22,7 @@ long_runs = {
   '10 rolling restarts with sessionless clients': [rolling, '--state', 'cluster'],
   'each node isolated for 5 s, 3 times': [rolling, '--restarts', '3', '--isolate', '5'],
   '3 rolling restarts behind nginx': [rolling, '--restarts', '3', '--balancer', 'nginx'],
+  'conformance as an OAuth client': [pytest, files('connect_conformance.py')],
   'kills at system calls': [pytest, '-s', files('../storage/test_files.py')],
   '200 large sessions in 1 GiB': [pytest, '-s', files('../load/test_process_limits.py')],
   'failing upstream raises an alarm': [pytest, '-s', files('../gateway/test_upstream_logs.py')],

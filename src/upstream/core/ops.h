@@ -20,8 +20,8 @@ enum upstream_log_level { UPSTREAM_LOG_INFO, UPSTREAM_LOG_NOTICE, UPSTREAM_LOG_W
 
 /* Append to link the URL at which a user connects the named upstream, or nothing on failure.
  * challenge is a WWW-Authenticate header that asks for further scopes, or NULL. */
-typedef void (*upstream_link_cb)(void *arg, const char *upstream, const char *user,
-                                 const char *challenge, struct buf *link);
+typedef void (*upstream_link_cb)(const char *upstream, const char *user, const char *challenge,
+                                 struct buf *link);
 
 /* Callbacks from the upstream set to the gateway. Each receives arg as its first argument. */
 struct upstream_set_ops {

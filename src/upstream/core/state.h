@@ -47,7 +47,6 @@ struct upstream_set {
 	 * login, or false if it no longer does. It is owned. */
 	json_t *logins;
 	upstream_link_cb write_link; /* NULL unless users can connect accounts */
-	void *link_arg;
 
 	/* The parts; owned. */
 	struct upstream_file *file;

@@ -112,7 +112,11 @@ void upstream_call_abort(struct upstream_call *pending, const char *reason)
 	    inst->upstream->config->needs_login && pending->not_executed) {
 		inst->challenge = NULL;
 		upstream_call_free(pending);
-		login_send_link(inst->upstream, call, json_string_value(challenge));
+		login_send_link(inst->upstream, call,
+		                challenge != NULL
+		                    ? "further permissions are needed. The call did not run"
+		                    : "your login has ended. The call did not run",
+		                json_string_value(challenge));
 		json_decref(challenge);
 		return;
 	}

@@ -9,6 +9,7 @@
 #include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
+#include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
 
 struct credential_wait {
@@ -73,6 +74,9 @@ static void on_done(struct user_credential_request *request, enum status st, con
 	else if (st == ST_OK)
 		fail_call(up, call,
 		          "its settings have changed. The call did not run; send it again");
+	else if (st == ST_NOT_FOUND && current && up->config->needs_login)
+		login_send_link(up, call, "your account is not connected. The call did not run",
+		                NULL);
 	else if (st != ST_CLOSED)
 		fail_call(up, call, text);
 }

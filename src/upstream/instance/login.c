@@ -170,7 +170,8 @@ bool login_is_connect_call(const struct upstream *up, const struct call *call)
 	       strcmp(call->entry->name, CONNECT_TOOL) == 0 && lists_only_connect(up);
 }
 
-void login_send_link(struct upstream *up, struct call *call, const char *challenge)
+void login_send_link(struct upstream *up, struct call *call, const char *problem,
+                     const char *challenge)
 {
 	const json_t *modes = json_object_get(call->client_capabilities, "elicitation");
 	const char *name = up->config->name;
@@ -178,15 +179,11 @@ void login_send_link(struct upstream *up, struct call *call, const char *challen
 	json_t *text;
 
 	buf_init(&link, SIZE_MAX);
-	up->set->write_link(up->set->link_arg, name, call->context.caller.identity.user, challenge,
-	                    &link);
-	text =
-	    link.len == 0 || buf_text(&link) == NULL
-	        ? NULL
-	        : json_sprintf("%s: %s. The call did not run. Open this link, then retry: %s", name,
-	                       challenge != NULL ? "this call needs further permissions"
-	                                         : "your account is not connected",
-	                       buf_text(&link));
+	up->set->write_link(name, call->context.caller.identity.user, challenge, &link);
+	text = link.len == 0 || buf_text(&link) == NULL
+	           ? NULL
+	           : json_sprintf("%s: %s. Open this link, then retry: %s", name, problem,
+	                          buf_text(&link));
 	if (text == NULL)
 		call_fail(call, RPC_INTERNAL_ERROR, "cannot create the link to connect an account");
 	else if (call->session != 0 && json_is_object(json_object_get(modes, "url")))

@@ -38,8 +38,10 @@ bool login_wants_lister(const struct upstream *up);
 bool login_is_connect_call(const struct upstream *up, const struct call *call);
 
 /* Finish a call that has not run with the link at which its user connects the upstream: by URL
- * elicitation if the client supports error -32042, and otherwise as text. challenge is the response
- * that asked for further scopes, or NULL. The upstream must have needs_login. */
-void login_send_link(struct upstream *up, struct call *call, const char *challenge);
+ * elicitation if the client supports error -32042, and otherwise as text. problem precedes it.
+ * challenge is the response that asked for further scopes, or NULL. The upstream must have
+ * needs_login. */
+void login_send_link(struct upstream *up, struct call *call, const char *problem,
+                     const char *challenge);
 
 #endif

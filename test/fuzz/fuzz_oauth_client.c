@@ -1,0 +1,86 @@
+/* Fuzz what an upstream, its authorization server and a browser send while an account is connected.
+ * The input has five lines: a challenge, resource metadata, server metadata, a registration
+ * response, and the query of the callback. */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "oauth_client/authorization.h"
+#include "oauth_client/challenge.h"
+#include "oauth_client/discovery.h"
+#include "oauth_client/registration.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static struct bytes_view next_line(struct bytes_view *input)
+{
+	const uint8_t *end = input->len == 0 ? NULL : memchr(input->at, '\n', input->len);
+	const struct bytes_view line = {input->at,
+	                                end == NULL ? input->len : (size_t)(end - input->at)};
+
+	input->len -= line.len + (end != NULL);
+	if (end != NULL)
+		input->at = end + 1;
+	return line;
+}
+
+static void authorize(const struct discovery *discovery, json_t *client, struct bytes_view query)
+{
+	static const uint8_t random[AUTHORIZATION_RANDOM_SIZE];
+	struct authorization_request request = {discovery, client, "https://gw/c", NULL, random, 0};
+	char code[AUTHORIZATION_CODE_SIZE];
+	struct buf scope;
+	struct buf text;
+	struct buf form;
+	json_t *pending;
+
+	buf_init(&scope, SIZE_MAX);
+	buf_init(&text, SIZE_MAX);
+	buf_init(&form, SIZE_MAX);
+	authorization_select_scope(discovery, NULL, "a b", &scope);
+	request.scope = buf_text(&scope);
+	json_decref(registration_request(discovery, request.redirect_uri, request.scope));
+	pending = authorization_begin(&request, &text);
+	assert(pending == NULL || (strncasecmp(buf_text(&text), "https:", 6) == 0 &&
+	                           strpbrk(buf_text(&text), "\r\n#") == NULL));
+	buf_reset(&text);
+	if (authorization_read_response(
+	        pending, (struct http_text){(const char *)query.at, query.len}, 0, code) == NULL)
+		(void)authorization_encode_token_request(pending, code, &text, &form);
+	json_decref(pending);
+	buf_close(&scope);
+	buf_close(&text);
+	buf_close(&form);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	struct bytes_view input = {data, size};
+	const struct bytes_view header = next_line(&input);
+	const struct bytes_view resource = next_line(&input);
+	const struct bytes_view server = next_line(&input);
+	const struct bytes_view registration = next_line(&input);
+	char *challenge = strndup(header.len == 0 ? "" : (const char *)header.at, header.len);
+	struct discovery discovery;
+	unsigned requests = 0;
+	char small[4];
+
+	(void)challenge_parameter(challenge, "scope", small, sizeof small);
+	discovery_start(&discovery, "https://up/mcp", challenge, NULL);
+	while (discovery_next_url(&discovery) != NULL) {
+		requests++;
+		assert(requests <= 6 &&
+		       strncasecmp(discovery_next_url(&discovery), "https:", 6) == 0);
+		discovery_on_response(&discovery, 200, discovery.has_issuer ? server : resource);
+	}
+	assert((discovery.server == NULL) != (discovery.error == NULL));
+	if (discovery.server != NULL) {
+		json_t *client = registration_read_response(&discovery, 201, registration);
+
+		authorize(&discovery, client, input);
+		json_decref(client);
+	}
+	discovery_close(&discovery);
+	free(challenge);
+	return 0;
+}
