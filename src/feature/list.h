@@ -20,6 +20,7 @@
 	X(telemetry)     \
 	X(dashboard)     \
 	X(mcp)           \
+	X(logins)        \
 	X(connections)   \
 	X(audit)
 

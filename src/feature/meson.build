@@ -22,6 +22,7 @@ feature_src = files(
   'keys/functions.c',
   'keys/offboarding.c',
   'limits/feature.c',
+  'logins/feature.c',
   'logins/logins.c',
   'mcp/feature.c',
   'mcp/operator_tools.c',

@@ -1,7 +1,11 @@
 #include "oauth_server/login.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "oauth/settings.h"
+#include "vault/base64url.h"
 
 enum { FORMAT = 1 };
 
@@ -11,8 +15,8 @@ const struct table logins_table = {.name = "logins", .rows_max = 10000, .bytes_m
 
 void login_encode(const struct login *login, struct buf *out)
 {
-	const char *const texts[] = {login->user,        login->principal, login->identity,
-	                             login->client_name, login->resource,  login->code_challenge};
+	const char *const texts[] = {login->user, login->principal, login->identity,
+	                             login->client_name, login->resource};
 
 	buf_u8(out, FORMAT);
 	for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
@@ -65,8 +69,8 @@ static bool read_time(struct cursor *in, int64_t *ret_ms)
 
 bool login_decode(struct bytes_view value, struct login *ret)
 {
-	const char **const texts[] = {&ret->user,        &ret->principal, &ret->identity,
-	                              &ret->client_name, &ret->resource,  &ret->code_challenge};
+	const char **const texts[] = {&ret->user, &ret->principal, &ret->identity,
+	                              &ret->client_name, &ret->resource};
 	struct cursor in = cursor_of(value.at, value.len);
 	uint32_t token_len;
 	uint8_t format;
@@ -98,6 +102,20 @@ bool login_decode(struct bytes_view value, struct login *ret)
 
 /* --- One login ------------------------------------------------------------------------------- */
 
+static bool decode_challenge(const char *challenge, struct login_hash *ret)
+{
+	const struct bytes_view text = {(const uint8_t *)challenge, strlen(challenge)};
+	struct buf bytes;
+	bool valid;
+
+	buf_init(&bytes, LOGIN_RECORD_MAX);
+	valid = base64url_decode(text, &bytes) == ST_OK && bytes.len == sizeof ret->bytes;
+	if (valid)
+		memcpy(ret->bytes, bytes.base, bytes.len);
+	buf_close(&bytes);
+	return valid;
+}
+
 enum status login_create(const struct login_grant *grant, const struct login_token *code,
                          struct bytes_view sealed_token, int64_t now_ms, int64_t max_age_ms,
                          struct buf *out)
@@ -109,7 +127,6 @@ enum status login_create(const struct login_grant *grant, const struct login_tok
 	                      .identity = identity,
 	                      .client_name = grant->client_name,
 	                      .resource = grant->resource,
-	                      .code_challenge = grant->code_challenge,
 	                      .provider_token = sealed_token,
 	                      .created_ms = now_ms,
 	                      .ends_ms =
@@ -118,17 +135,67 @@ enum status login_create(const struct login_grant *grant, const struct login_tok
 
 	if (user->key_id != NULL && user->expires_ms != 0 && user->expires_ms < login.ends_ms)
 		login.ends_ms = user->expires_ms;
-	if (identity != NULL &&
-	    login_hash(grant->client_id, strlen(grant->client_id), &login.hashes.client_id) ==
-	        ST_OK &&
-	    login_hash(grant->redirect_uri, strlen(grant->redirect_uri),
-	               &login.hashes.redirect_uri) == ST_OK &&
-	    login_hash(code->secret, sizeof code->secret, &login.hashes.code) == ST_OK) {
+	if (!decode_challenge(grant->code_challenge, &login.hashes.verifier)) {
+		st = ST_INVALID;
+	} else if (identity != NULL &&
+	           login_hash(grant->client_id, strlen(grant->client_id),
+	                      &login.hashes.client_id) == ST_OK &&
+	           login_hash(grant->redirect_uri, strlen(grant->redirect_uri),
+	                      &login.hashes.redirect_uri) == ST_OK &&
+	           login_hash(code->secret, sizeof code->secret, &login.hashes.code) == ST_OK) {
 		login_encode(&login, out);
 		st = buf_status(out);
 	}
 	free(identity);
 	return st;
+}
+
+enum status login_seal(const struct keyring *keyring, const char *id, const char *user,
+                       const char *provider_token, struct buf *out)
+{
+	const struct bytes_view plain = {(const uint8_t *)provider_token, strlen(provider_token)};
+
+	return keyring_seal(keyring, KEYRING_BINDING("login", id, user), plain, out);
+}
+
+enum status login_unseal(const struct keyring *keyring, const char *id, const struct login *login,
+                         struct buf *out)
+{
+	const enum status st = keyring_unseal(keyring, KEYRING_BINDING("login", id, login->user),
+	                                      login->provider_token, out);
+
+	return st == ST_OK && buf_text(out) == NULL ? ST_NOMEM : st;
+}
+
+bool login_reseal(const struct keyring *keyring, const struct table_row *row,
+                  char ret_id[LOGIN_ID_SIZE], struct buf *out)
+{
+	struct login login;
+	const int key =
+	    login_decode(row->value, &login) ? keyring_find(keyring, login.provider_token) : -1;
+	struct buf plain;
+	struct buf sealed;
+	bool resealed;
+
+	if (key < 0 || (size_t)key >= keyring->sealing)
+		return false;
+	(void)snprintf(ret_id, LOGIN_ID_SIZE, "%.*s", (int)row->key.len, (const char *)row->key.at);
+	buf_init(&plain, LOGIN_RECORD_MAX);
+	buf_init(&sealed, LOGIN_RECORD_MAX);
+	resealed = login_unseal(keyring, ret_id, &login, &plain) == ST_OK &&
+	           login_seal(keyring, ret_id, login.user, buf_text(&plain), &sealed) == ST_OK;
+	login.provider_token = buf_view(&sealed);
+	if (resealed)
+		login_encode(&login, out);
+	buf_close(&plain);
+	buf_close(&sealed);
+	return resealed && buf_status(out) == ST_OK;
+}
+
+bool login_covers(const struct login *login, const char *resource)
+{
+	return strcmp(login->resource, OAUTH_RESOURCE_PATH) == 0 ||
+	       strcmp(login->resource, resource) == 0;
 }
 
 int64_t login_refreshed_ms(const struct login *login)

@@ -16,7 +16,7 @@
 enum {
 	LOGIN_CODE_LIFETIME_MS = 120000,
 	LOGIN_ACCESS_LIFETIME_MS = 3600000,
-	LOGIN_GENERATIONS_MAX = 8,
+	LOGIN_GENERATIONS_MAX = 16,
 	LOGIN_RECORD_MAX = 32768,     /* bytes in the value of a row */
 	LOGINS_PER_USER_MAX = 32,     /* beyond this, the least recently refreshed is revoked */
 	LOGIN_CODES_PER_USER_MAX = 8, /* likewise for pending logins */
@@ -24,9 +24,6 @@ enum {
 
 /* Maps the ID of a login to the result of login_encode(). */
 extern const struct table logins_table;
-
-/* The binding with which the provider's refresh token of a login is sealed. */
-#define LOGIN_BINDING(id, user) KEYRING_BINDING("login", id, user)
 
 /* What a user has authorized. All pointers are borrowed, and only provider_token may be NULL. */
 struct login_grant {
@@ -57,11 +54,11 @@ struct login {
 	const char *identity; /* the JSON text of user_identity_encode() */
 	const char *client_name;
 	const char *resource;
-	const char *code_challenge;
 	struct bytes_view provider_token; /* sealed; empty if there is none */
 	struct {
 		struct login_hash client_id;
 		struct login_hash redirect_uri;
+		struct login_hash verifier; /* the decoded code challenge */
 		struct login_hash code;
 		struct login_hash family; /* of the refresh tokens; zero while pending */
 	} hashes;
@@ -76,7 +73,8 @@ struct login {
 
 /* Append to out the row of a pending login, which expires LOGIN_CODE_LIFETIME_MS after now_ms.
  * sealed_token replaces grant->provider_token. If it is empty, the user cannot be rechecked, and
- * the login ends after max_age_ms. Returns ST_OK, ST_LIMIT if out is full, or ST_NOMEM. */
+ * the login ends after max_age_ms. Returns ST_OK, ST_INVALID if the code challenge is not a hash,
+ * ST_LIMIT if out is full, or ST_NOMEM. */
 CHECKED enum status login_create(const struct login_grant *grant, const struct login_token *code,
                                  struct bytes_view sealed_token, int64_t now_ms, int64_t max_age_ms,
                                  struct buf *out);
@@ -86,6 +84,22 @@ void login_encode(const struct login *login, struct buf *out);
 
 /* Decode the value of a row, into which *ret then points. Returns false if it is malformed. */
 bool login_decode(struct bytes_view value, struct login *ret);
+
+/* Encrypt the provider's refresh token for the login with this ID, as keyring_seal() does. */
+CHECKED enum status login_seal(const struct keyring *keyring, const char *id, const char *user,
+                               const char *provider_token, struct buf *out);
+
+/* Decrypt the provider's refresh token of the login with this ID, as keyring_unseal() does. */
+CHECKED enum status login_unseal(const struct keyring *keyring, const char *id,
+                                 const struct login *login, struct buf *out);
+
+/* If a row was sealed with an older key than the one that seals now, append its resealed value to
+ * out, store its key in ret_id and return true. */
+bool login_reseal(const struct keyring *keyring, const struct table_row *row,
+                  char ret_id[LOGIN_ID_SIZE], struct buf *out);
+
+/* Return whether the login's tokens are valid at the resource with this path (oauth/resource.h). */
+bool login_covers(const struct login *login, const char *resource);
 
 /* Return when the login was last refreshed, or else created. */
 int64_t login_refreshed_ms(const struct login *login);

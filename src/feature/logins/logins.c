@@ -7,6 +7,7 @@
 #include "feature/secrets/key_file.h"
 #include "feature/sign_in/sign_in.h"
 #include "frontend/tables.h"
+#include "gateway/audit/audit.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
 
@@ -14,10 +15,23 @@
 struct login_change {
 	struct replica_request write;
 	struct gateway *gateway;
-	logins_done_cb done; /* may be NULL */
+	logins_done_cb done; /* NULL if the login is revoked as an excess one */
 	void *arg;
+	char id[LOGIN_ID_SIZE];
 	char code[LOGIN_TOKEN_SIZE]; /* empty for a revocation */
 };
+
+static void audit_eviction(struct gateway *gw, const char *user, const char *id)
+{
+	struct call_record record =
+	    gateway_describe_call(gw, NULL, NULL, frontend_now_us(gw->frontend));
+
+	record.method = RECORD_METHOD_REVOKE;
+	record.user = user;
+	record.tool = id;
+	record.reason = "the user has too many logins";
+	(void)audit_log_record(gw->audit, &record);
+}
 
 static void on_changed(struct replica_request *write, const struct ipc_reply *reply)
 {
@@ -27,8 +41,12 @@ static void on_changed(struct replica_request *write, const struct ipc_reply *re
 	const bool issued = st == ST_OK && change->code[0] != '\0';
 	struct login login;
 
-	if (issued && login_decode(row.value, &login))
-		logins_revoke_excess(change->gateway, login.user);
+	if (st == ST_OK && login_decode(row.value, &login)) {
+		if (issued)
+			logins_revoke_excess(change->gateway, login.user);
+		else if (change->done == NULL)
+			audit_eviction(change->gateway, login.user, change->id);
+	}
 	if (change->done != NULL)
 		change->done(change->arg, st, issued ? change->code : NULL);
 	free(change);
@@ -47,6 +65,7 @@ static void submit_change(struct gateway *gw, const struct table_request *reques
 	}
 	*change = (struct login_change){
 	    .write.on_reply = on_changed, .gateway = gw, .done = done, .arg = arg};
+	(void)snprintf(change->id, sizeof change->id, "%s", request->key);
 	if (code != NULL)
 		login_token_format(code, change->code);
 	frontend_table_submit(gw->frontend, &change->write, request);
@@ -68,11 +87,8 @@ void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logi
 	buf_init(&sealed, LOGIN_RECORD_MAX);
 	buf_init(&value, LOGIN_RECORD_MAX);
 	if (grant->provider_token != NULL)
-		st = keyring_seal(secrets_keyring(),
-		                  LOGIN_BINDING(code.id, grant->caller->identity.user),
-		                  (struct bytes_view){(const uint8_t *)grant->provider_token,
-		                                      strlen(grant->provider_token)},
-		                  &sealed);
+		st = login_seal(secrets_keyring(), code.id, grant->caller->identity.user,
+		                grant->provider_token, &sealed);
 	if (st == ST_OK)
 		st = login_create(grant, &code, buf_view(&sealed), now_ms,
 		                  sign_in_login_max_age_ms(), &value);

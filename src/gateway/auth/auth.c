@@ -246,8 +246,7 @@ static enum auth_result verify_login_token(struct authentication *a,
 		                             : status_text(st);
 		return st == ST_REFUSED ? AUTH_BAD_TOKEN : AUTH_UNAVAILABLE;
 	}
-	is_audience = !a->is_page && (strcmp(login.resource, OAUTH_RESOURCE_PATH) == 0 ||
-	                              strcmp(login.resource, a->resource) == 0);
+	is_audience = !a->is_page && login_covers(&login, a->resource);
 	if (is_audience)
 		auth_set_user(a, login.principal, identity);
 	else
