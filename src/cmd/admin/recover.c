@@ -15,12 +15,16 @@
 #include "cli/cli.h"
 #include "cli/remote.h"
 #include "erlang/net/blocking_client.h"
+#include "identity/tables.h"
 #include "node/changes.h"
 #include "node/identity_file.h"
 #include "node/offline_recovery.h"
+#include "oauth_client/grant.h"
+#include "oauth_server/login.h"
 #include "os/lockfile.h"
 #include "store/archive.h"
 #include "store/store.h"
+#include "table/discard.h"
 
 enum {
 	ERROR_MAX = 512,
@@ -401,6 +405,31 @@ int backup_command(struct cli *c, int argc, char **argv)
 
 /* --- restore ------------------------------------------------------------------------- */
 
+/* Since the backup, these may have been revoked, and their refresh tokens have been replaced. The
+ * store is only in memory. Returns false after printing an error. */
+static bool discard_sign_ins(const struct cli *c, struct store *s)
+{
+	static const struct table *const tables[] = {&logins_table, &browser_sessions_table,
+	                                             &grants_table};
+	const uint64_t index = store_index(s) + 1;
+	size_t rows[sizeof tables / sizeof tables[0]];
+
+	for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {
+		const enum status st = table_discard(s, tables[i], index, &rows[i]);
+
+		if (st != ST_OK) {
+			(void)fprintf(stderr, "%s: cannot discard the backup's table %s: %s\n",
+			              c->program, tables[i]->name, status_text(st));
+			return false;
+		}
+	}
+	(void)printf(
+	    "discards: logins of MCP clients (%zu), users' browser sessions (%zu) and grants\n"
+	    "          for upstreams (%zu). Their users must sign in and connect again.\n\n",
+	    rows[0], rows[1], rows[2]);
+	return true;
+}
+
 static int bootstrap_restored(const struct cli *c, const struct archive_header *header,
                               struct store *s)
 {
@@ -409,7 +438,7 @@ static int bootstrap_restored(const struct cli *c, const struct archive_header *
 	    .name = v->node_name,
 	    .promise_max_ms = header->promise_max_ms,
 	    .term = 1,
-	    .index = header->index + 1,
+	    .index = store_index(s) + 1,
 	    .parent_id = header->cluster_id,
 	    .parent_index = header->index,
 	};
@@ -471,7 +500,7 @@ static int restore_backup(const struct cli *c, const char *path, bool dry_run)
 	if (code >= 0)
 		goto out;
 	code = CLI_FAILED;
-	if (!check_data_dir_empty(c))
+	if (!check_data_dir_empty(c) || !discard_sign_ins(c, s))
 		goto out;
 	code = CLI_OK;
 	warn_about_revocations("after the backup");
