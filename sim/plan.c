@@ -515,6 +515,8 @@ void plan_print(const struct plan *p, FILE *out)
 		fprintf(out, "grants 1\n");
 	if (p->keys)
 		fprintf(out, "keys 1\n");
+	if (p->logins)
+		fprintf(out, "logins 1\n");
 	fprintf(out, "length %.6f\n", (double)p->length_us / (double)SECOND);
 	for (size_t i = 0; i < p->n; i++) {
 		const struct plan_fault *f = &p->faults[i];
@@ -595,7 +597,8 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 			p.framed = framed != 0;
 		else if (sscanf(text, "mcp %u", &p.mcp) == 1 ||
 		         sscanf(text, "grants %u", &p.grants) == 1 ||
-		         sscanf(text, "keys %u", &p.keys) == 1)
+		         sscanf(text, "keys %u", &p.keys) == 1 ||
+		         sscanf(text, "logins %u", &p.logins) == 1)
 			;
 		else if (!parse_upstream(text, &p) && !parse_fault(text, &p))
 			return ST_MALFORMED;

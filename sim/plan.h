@@ -155,6 +155,7 @@ struct plan {
 	struct plan_upstream upstreams[SIM_UPSTREAMS_MAX];
 	unsigned grants;   /* nonzero if the nodes compete to refresh a grant */
 	unsigned keys;     /* nonzero if users with API keys join the MCP clients */
+	unsigned logins;   /* nonzero if clients redeem codes and refresh tokens */
 	int64_t length_us; /* length of the fault phase, after which all faults heal */
 	size_t n;
 	struct plan_fault faults[SIM_PLAN_MAX]; /* sorted by start time */

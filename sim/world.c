@@ -15,6 +15,7 @@
 #include "sim/workloads/client.h"
 #include "sim/workloads/grant_user.h"
 #include "sim/workloads/key_holder.h"
+#include "sim/workloads/login_client.h"
 #include "sim/workloads/mcp_client.h"
 #include "sim/workloads/object.h"
 #include "sim/workloads/operator.h"
@@ -324,6 +325,7 @@ static void run_tick(struct world *w)
 	grant_users_tick(w);
 	key_holders_tick(w);
 	table_users_tick(w);
+	login_clients_tick(w);
 }
 
 static struct delivery *delivery_of(const struct event *ev)
@@ -454,6 +456,7 @@ struct world *world_new(const struct sim_options *options, const struct plan *pl
 	w->grant_users = grant_users_new(w);
 	w->key_holders = key_holders_new(w);
 	w->table_users = table_users_new(w);
+	w->login_clients = login_clients_new(w);
 	w->operator_state = operator_new(w);
 	return w;
 }
@@ -470,6 +473,7 @@ void world_free(struct world *w)
 	key_holders_free(w->key_holders);
 	grant_users_free(w->grant_users);
 	free(w->table_users);
+	login_clients_free(w->login_clients);
 	sim_http_free(w->http);
 	sim_upstreams_free(w->upstreams);
 	tools_free(w->tools);

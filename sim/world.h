@@ -39,6 +39,7 @@ struct tools;
 struct callers;
 struct grant_users;
 struct key_holders;
+struct login_clients;
 struct table_users;
 struct uv_loop_s;
 
@@ -217,6 +218,7 @@ struct sim_options {
 	X(GRANT_REFRESH, "grants refreshed")                    \
 	X(KEY_ACCEPTED, "requests served with an API key")      \
 	X(KEY_REJECTED, "requests rejected after a revocation") \
+	X(TOKENS_ISSUED, "tokens issued")                       \
 	X(TABLE_WRITE, "increments and redemptions in a table") \
 	X(TASK, "tasks")
 enum sim_call_counter {
@@ -290,6 +292,7 @@ struct world {
 	struct grant_users *grant_users;     /* owned */
 	struct key_holders *key_holders;     /* owned */
 	struct table_users *table_users;     /* owned */
+	struct login_clients *login_clients; /* owned */
 	bool healed;                         /* the fault phase has ended */
 	int64_t healed_us;
 	int64_t settled_us;    /* when stable service resumed after healing, or 0 */

@@ -103,6 +103,7 @@
 	X(GRANT, "grant", "nodes race for a refresh token, or a grant is lost without a refusal")  \
 	X(REVOKED, "revoked",                                                                      \
 	  "a revoked key or blocked user is served or keeps a stream, or a valid key is rejected") \
+	X(LOGIN, "login", "a code is redeemed twice, or concurrent refreshes endanger a login")    \
 	X(TABLE, "table",                                                                          \
 	  "a table row is read stale, replaced or deleted twice, or used after it has expired")    \
 	X(CALL_SESSION, "call-session",                                                            \

@@ -5,7 +5,7 @@ foreach name : [
   'corrupt-entry', 'corrupt-term', 'deletes-without-quorum', 'dies-after-commit', 'disk-hangs',
   'fetch-outlived', 'flood', 'flood-in-turn', 'flood-two-nodes', 'follower-cut-from-leader',
   'forwarded-twice', 'forwarding-flaps', 'lagging-successor', 'late-results',
-  'learner-cannot-vote', 'left-behind', 'memory-moves', 'new-owners', 'newcomer-leads',
+  'learner-cannot-vote', 'left-behind', 'logins', 'memory-moves', 'new-owners', 'newcomer-leads',
   'no-faults', 'older-release', 'only-voter-power', 'only-voter-stop', 'orphaned-tasks',
   'partial-partitions', 'power-while-appends-wait', 'proxied-resets', 'refused-second-sending',
   'retries-across-splits', 'revocations', 'slow-relay', 'snapshot-configuration', 'snapshot-lost',
