@@ -34,6 +34,7 @@ subdir('unit/node')
 subdir('unit/oauth')
 subdir('unit/oauth_client')
 subdir('unit/oidc')
+subdir('unit/oauth_server')
 subdir('unit/os')
 subdir('unit/provider')
 subdir('unit/replica')
@@ -67,7 +68,7 @@ python_tests = [
   ['core', 'area-core', serial, ['gateway', 'mcp_failures']],
   ['gateway', 'area-gateway', parallel, ['apps', 'audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
     'gateway_config', 'gateway_http', 'generations', 'http_recovery', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
-    'tool_sets', 'offboarding',
+    'tool_sets', 'offboarding', 'logins',
     'capabilities',
     'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'secrets', 'company_credentials', 'connections', 'sandbox_host', 'sandbox_limits',

@@ -41,9 +41,8 @@ static inline bool call_outcome_is_denial(enum call_outcome outcome)
 /* The methods of records that are not about an MCP request. */
 #define RECORD_METHOD_ADMIN "(ADMIN)" /* an administrative change, which `tool` names */
 #define RECORD_METHOD_LOGIN "(LOGIN)" /* the first use of an OAuth access token at a node */
-/* Tokens were requested for a login, or it was revoked. `tool` is its ID. */
-#define RECORD_METHOD_TOKEN  "(TOKEN)"
-#define RECORD_METHOD_REVOKE "(REVOKE)"
+#define RECORD_METHOD_TOKEN \
+	"(TOKEN)" /* `tool` is "redeem", "refresh" or "revoke", and a login ID */
 
 /* A finished call or a denied request. All pointers are borrowed, and NULL if not known. */
 struct call_record {

@@ -60,6 +60,7 @@ void usage_add(struct usage *usage, struct bytes_view line)
 
 	if (outcome == CALL_OUTCOME_COUNT ||
 	    audit_line_has(fields, "method", RECORD_METHOD_ADMIN) ||
+	    audit_line_has(fields, "method", RECORD_METHOD_TOKEN) ||
 	    audit_line_has(fields, "method", RECORD_METHOD_LOGIN))
 		return;
 	if (outcome == CALL_OUTCOME_UNKNOWN &&

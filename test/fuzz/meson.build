@@ -16,6 +16,7 @@ fuzz_names = {
   'http': http_dep,
   'json': mcp_dep,
   'link': dist_dep,
+  'login': oauth_server_dep,
   'mcp': gateway_dep,
   'mcp_client': upstream_dep,
   'mcp_http': upstream_dep,

@@ -1,5 +1,6 @@
 /* The token and revocation endpoints (doc/internals/sign-in.md). This file adds I/O to
  * oauth_server/exchange.h, and gateway/auth accepts the access tokens. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -73,14 +74,18 @@ static void send_json(struct frontend *f, uint64_t connection, unsigned status, 
 static void audit_outcome(const struct token_call *call, struct token_error error)
 {
 	const struct token_request *request = &call->form.request;
+	const char *grant = request->token.kind == LOGIN_CODE ? "redeem" : "refresh";
+	char action[sizeof "refresh " + LOGIN_ID_SIZE];
 	struct call_record record =
 	    gateway_describe_call(call->gateway, NULL, NULL, call->received_us);
 
-	record.method = request->revoke ? RECORD_METHOD_REVOKE : RECORD_METHOD_TOKEN;
+	record.method = RECORD_METHOD_TOKEN;
 	record.address = call->address;
 	if (call->exchange.user[0] != '\0') {
+		(void)snprintf(action, sizeof action, "%s %s", request->revoke ? "revoke" : grant,
+		               request->token.id);
 		record.user = call->exchange.user;
-		record.tool = request->token.id;
+		record.tool = action;
 	}
 	if (error.code != NULL) {
 		record.reason = error.description;
@@ -137,21 +142,18 @@ static void perform(struct token_call *call, enum exchange_action action)
 static void on_rechecked(void *arg, const struct recheck_result *result)
 {
 	struct token_call *call = arg;
-	const char *user = user_identity_decode(result->identity).user;
 	char *identity = json_dumps(result->identity, JSON_COMPACT);
-	struct provider_verdict verdict = {.st = result->outcome == RECHECK_REFUSED ? ST_REFUSED
-	                                                                            : ST_AGAIN,
-	                                   .reason = result->reason,
-	                                   .identity = identity};
+	struct provider_verdict verdict = {
+	    .st = ST_AGAIN, .reason = result->reason, .identity = identity};
 	struct buf sealed;
 
 	call->recheck = NULL;
-	if (result->outcome == RECHECK_ALLOWED && identity == NULL) {
+	if (result->outcome == RECHECK_REFUSED)
+		verdict.st = ST_REFUSED;
+	else if (result->outcome == RECHECK_ALLOWED && identity != NULL)
+		verdict.st = ST_OK;
+	else if (result->outcome == RECHECK_ALLOWED)
 		verdict.reason = status_text(ST_NOMEM);
-	} else if (result->outcome == RECHECK_ALLOWED) {
-		verdict.st = strcmp(user, call->exchange.user) == 0 ? ST_OK : ST_REFUSED;
-		verdict.reason = "the user's name has changed: sign in again";
-	}
 	buf_init(&sealed, LOGIN_RECORD_MAX);
 	if (result->refresh_token != NULL &&
 	    login_seal(secrets_keyring(), call->form.request.token.id, call->exchange.user,
@@ -165,6 +167,7 @@ static void on_rechecked(void *arg, const struct recheck_result *result)
 static void start_recheck(struct token_call *call)
 {
 	const struct login *login = &call->exchange.login;
+	const struct keyring *keyring = secrets_keyring();
 	json_t *identity = json_loads(login->identity, 0, NULL);
 	const struct caller caller = caller_of(login->principal, identity);
 	struct provider_verdict failure = {
@@ -173,7 +176,11 @@ static void start_recheck(struct token_call *call)
 
 	call->action = EXCHANGE_RECHECK;
 	buf_init(&token, LOGIN_RECORD_MAX);
-	if (login_unseal(secrets_keyring(), call->form.request.token.id, login, &token) != ST_OK)
+	if (keyring != NULL && keyring_is_lost(keyring, login->provider_token))
+		failure = (struct provider_verdict){
+		    .st = ST_REFUSED,
+		    .reason = "the key of the login has been lost: sign in again"};
+	else if (login_unseal(keyring, call->form.request.token.id, login, &token) != ST_OK)
 		failure.reason = "this node lacks the key of the login: check secrets_key_file";
 	else if (identity != NULL)
 		call->recheck = oidc_recheck_start(call->gateway->frontend, &caller,

@@ -23,12 +23,14 @@ struct login_change {
 
 static void audit_eviction(struct gateway *gw, const char *user, const char *id)
 {
+	char action[sizeof "revoke " + LOGIN_ID_SIZE];
 	struct call_record record =
 	    gateway_describe_call(gw, NULL, NULL, frontend_now_us(gw->frontend));
 
-	record.method = RECORD_METHOD_REVOKE;
+	(void)snprintf(action, sizeof action, "revoke %s", id);
+	record.method = RECORD_METHOD_TOKEN;
 	record.user = user;
-	record.tool = id;
+	record.tool = action;
 	record.reason = "the user has too many logins";
 	(void)audit_log_record(gw->audit, &record);
 }
