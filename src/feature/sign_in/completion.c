@@ -196,7 +196,6 @@ static void put_row(struct completion *completion, const struct table_row *curre
 		                            .conditional = true,
 		                            .revision = current->revision});
 	buf_close(&text);
-	json_decref(value);
 }
 
 /* The first reply is to the read. Every reply follows a confirmed read, so the mirrors of keys and
