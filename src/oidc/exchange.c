@@ -364,8 +364,19 @@ enum oidc_step oidc_exchange_poll(struct oidc_exchange *exchange, int64_t now_us
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
-/* Only invalid_grant is about the user. Other errors mean that the gateway is misconfigured. */
-static void on_token_response(struct oidc_exchange *exchange, unsigned code, json_t *response)
+/* Return whether an error is about the user, rather than an outage or the gateway's settings. Entra
+ * sends interaction_required when its policy needs a new sign-in, and Glewlwyd an empty 400. */
+static bool is_refusal(unsigned code, const char *error, size_t body_len)
+{
+	return (code == 400 && body_len == 0) ||
+	       ((code == 400 || code == 401 || code == 403) &&
+	        oauth_list_contains("invalid_grant interaction_required login_required "
+	                            "consent_required access_denied",
+	                            error, strlen(error)));
+}
+
+static void on_token_response(struct oidc_exchange *exchange, unsigned code, json_t *response,
+                              size_t body_len)
 {
 	const char *error = get_text(response, "error");
 
@@ -373,7 +384,7 @@ static void on_token_response(struct oidc_exchange *exchange, unsigned code, jso
 		exchange->tokens = json_incref(response);
 		exchange->refresh_token = find_token(response, "refresh_token");
 		exchange->phase = PHASE_ID_TOKEN;
-	} else if (code / 100 == 4 && code != 429 && strcmp(error, "invalid_grant") == 0) {
+	} else if (is_refusal(code, error, body_len)) {
 		(void)finish(exchange, OIDC_REFUSED,
 		             "the identity provider no longer accepts this sign-in");
 	} else if (code == 401 || strcmp(error, "invalid_client") == 0) {
@@ -413,7 +424,7 @@ void oidc_exchange_on_response(struct oidc_exchange *exchange, unsigned code,
 
 	exchange->in_flight = false;
 	if (exchange->phase == PHASE_TOKEN)
-		on_token_response(exchange, code, response);
+		on_token_response(exchange, code, response, body.len);
 	else
 		on_userinfo(exchange, code, response);
 	json_decref(response);

@@ -131,6 +131,9 @@ def test_provider_is_asked(lab):
     lab.provider.claims["dave"]["groups"] = ["sre"]
     client.refresh().user(lab.nodes[0]).request("tools/call", name="unknown")
     lab.wait_record(method="tools/call", user="dave@example.com", groups=["sre"])
+    renamed = Client(lab, "rita").redeem()
+    lab.provider.claims["rita"]["email"] = "dave@example.com"
+    assert error_of(renamed.try_refresh()) == (400, "invalid_grant")
     lab.provider.revoke_user("dave")
     assert error_of(client.try_refresh()) == (400, "invalid_grant")
     assert client.statuses() == {401}

@@ -16,7 +16,7 @@ enum { RECHECK_TIMEOUT_MS = 7000 }; /* for a whole recheck */
 
 enum recheck_outcome {
 	RECHECK_ALLOWED,
-	RECHECK_REFUSED,     /* by the provider (invalid_grant) or oidc_allow: end the login */
+	RECHECK_REFUSED,     /* by the provider or oidc_allow: end the login */
 	RECHECK_UNAVAILABLE, /* no usable answer, or the gateway is misconfigured: respond with 503
 	                      */
 };

@@ -151,6 +151,9 @@ TEST(test_refused_or_unavailable)
 	                 OIDC_REFUSED);
 	assert_int_equal(refresh(200, tokens, "{'sub':'ann','email':'a@b'}"), OIDC_REFUSED);
 	assert_int_equal(refresh(400, "{'error':'invalid_grant'}", NULL), OIDC_REFUSED);
+	assert_int_equal(refresh(400, "{'error':'interaction_required'}", NULL), OIDC_REFUSED);
+	assert_int_equal(refresh(400, "", NULL), OIDC_REFUSED);
+	assert_int_equal(refresh(400, "{'error':'invalid_scope'}", NULL), OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(200, tokens, NULL), OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(200, "{'access_token':'a\\nb: c'}", NULL), OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(200, "{'access_token':'a','id_token':'x'}", NULL),
