@@ -243,6 +243,7 @@ def test_external_issuer_remains_the_only_authorization_server():
         assert browser.open("/.well-known/oauth-authorization-server").status == browser.open("/oauth/authorize").status == 404
 
 
+@pytest.mark.thorough
 @pytest.mark.skipif(not os.path.exists(NODE), reason="the official conformance suite is not installed: tools/node-deps.sh")
 def test_conformance_suite():
     with SignInCluster(3) as lab:

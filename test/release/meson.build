@@ -23,6 +23,7 @@ long_runs = {
   'each node isolated for 5 s, 3 times': [rolling, '--restarts', '3', '--isolate', '5'],
   '3 rolling restarts behind nginx': [rolling, '--restarts', '3', '--balancer', 'nginx'],
   'conformance as an OAuth client': [pytest, files('connect_conformance.py')],
+  'conformance of the authorization server': [pytest, '-s', files('../gateway/test_authorization.py'), '-k', 'conformance'],
   'kills at system calls': [pytest, '-s', files('../storage/test_files.py')],
   '200 large sessions in 1 GiB': [pytest, '-s', files('../load/test_process_limits.py')],
   'failing upstream raises an alarm': [pytest, '-s', files('../gateway/test_upstream_logs.py')],
