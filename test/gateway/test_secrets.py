@@ -1,0 +1,219 @@
+"""Personal secrets, the key file and upstreams' cookies. See doc/guides/sign-in.md."""
+
+import base64
+import concurrent.futures
+import json
+import os
+import pathlib
+import re
+import threading
+import uuid
+
+import pytest
+
+import sanitizers
+import team
+from diagnostics import alarms
+from gateway import processes, rewrite
+from http_upstream import Handler, HttpUpstream
+from lab import WAIT_TIMEOUT_S, Log, server_path, wait_until
+from sign_in_cluster import SignInCluster, new_key_line, write_private
+from stalls import RELAXED_TIMEOUTS
+
+
+class Balanced(Handler):
+    """Knows a session only by its latest cookie. A call returns its Authorization header and session."""
+
+    cookie = None
+
+    def end_headers(self):
+        if self.cookie:
+            self.send_header("Set-Cookie", self.cookie)
+        self.cookie = None
+        super().end_headers()
+
+    def answer(self, message, result, **headers):
+        if message["method"] == "initialize":
+            self.cookie = self.server.cookies[headers["Mcp_Session_Id"]] = f"route={uuid.uuid4().hex}"
+        super().answer(message, result, **headers)
+
+    def call(self, message):
+        session, arguments = self.headers["Mcp-Session-Id"], message.get("params", {}).get("arguments", {})
+        if self.headers["Cookie"] != self.server.cookies[session]:
+            self.respond(404)
+            return
+        if arguments.get("hold"):
+            self.server.holding.set()
+            self.server.released.wait(120)
+        if arguments.get("renew"):
+            self.cookie = self.server.cookies[session] = f"route={uuid.uuid4().hex}"
+        self.answer(message, {"content": [{"type": "text", "text": f"{self.headers['Authorization']} {session}"}],
+                              "isError": bool(arguments.get("fail"))})
+
+
+def servers(url):
+    return {"local": {"command": "python3", "args": [server_path("env_server.py")], "state": "user",
+                      "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"}},
+            **{name: {"url": url, "state": "user", "headers": {"Authorization": "Bearer ${user:secret}"}}
+               for name in ("web", "moving")}}
+
+
+@pytest.fixture(name="lab", scope="module")
+def lab_fixture():
+    with sanitizers.checked(), HttpUpstream() as web, SignInCluster(3, provider=False, **servers(web.url)) as lab:
+        web.RequestHandlerClass, web.cookies, web.holding, web.released = Balanced, {}, threading.Event(), threading.Event()
+        lab.web, lab.pasted = web, []
+        lab.settings.update(RELAXED_TIMEOUTS)
+        for node in lab.nodes:
+            node.settings["ERLMCP_AUDIT_LOG"] = os.path.join(lab.directory, f"audit{node.host}")
+        os.unlink(lab.key_file)
+        team.admin(lab.nodes[0], "secrets-key", "create", lab.key_file)
+        lab.start()
+        lab.wait_serving()
+        client = team.User(lab.nodes[0], "waiting")
+        for client.node in lab.nodes:
+            wait_until(lambda: all(name in str(client.request("tools/list")) for name in ("local_env", "web_read", "moving_read")),
+                       WAIT_TIMEOUT_S, "the tools are listed")
+        yield lab
+
+
+class Person(team.User):
+    def __init__(self, lab, name):
+        super().__init__(lab.nodes[0], name)
+        self.lab, self.browser = lab, lab.sign_in(name, self.key)
+
+    def act(self, action, upstream, **fields):
+        page = self.browser.open("/account")
+        form, = (form for form in page.forms if {action, upstream} <= set(form["fields"].values()))
+        return self.browser.post(form["action"], {**form["fields"], **fields})
+
+    def paste(self, upstream, prefix="token"):
+        secret = f"{prefix}-{uuid.uuid4().hex}"
+        page = self.act("save_secret", upstream, secret=secret)
+        assert page.status == 200 and secret not in page.body, page
+        self.lab.pasted.append(secret)
+        return secret
+
+    def call_on(self, node, tool, **arguments):
+        self.node = node
+        return self.call(tool, **arguments)
+
+
+def test_delivery(lab):
+    """each user's latest secret reaches stdio and HTTP upstreams through any node, and is redacted from errors"""
+    alice, bob = Person(lab, "alice"), Person(lab, "bob")
+    link = f"paste your token at {lab.public_url}/account"
+    assert link in alice.call("local_env") and link in alice.call("web_read")
+    bad = bob.paste("local", "bad")
+    failure = bob.call("local_env")
+    assert "rejected [redacted]" in failure and bad not in failure, failure
+    for node in lab.nodes:
+        local, web = alice.paste("local"), alice.paste("web")
+        assert alice.call_on(node, "local_env") == f"alice {local}"
+        assert alice.call_on(node, "web_read").startswith(f"Bearer {web} ")
+        assert link in bob.call_on(node, "web_read")
+    assert alice.call("web_read", fail=True) == "Bearer [redacted] [redacted]"
+
+    alice.act("delete_secret", "local")
+    assert all(link in alice.call_on(node, "local_env") for node in lab.nodes)
+    wait_until(lambda: not any(local.encode() in environment(pid) for pid in processes("env_server", lab)),
+               WAIT_TIMEOUT_S, "no process keeps the deleted secret")
+
+
+def environment(pid):
+    try:
+        return pathlib.Path(f"/proc/{pid}/environ").read_bytes()
+    except OSError:
+        return b""
+
+
+def test_change_during_call(lab):
+    """a running call finishes with the old secret, and the next one does not wait for it"""
+    carol = Person(lab, "carol")
+    old = carol.paste("web")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        held = pool.submit(carol.call, "web_remember", hold=True)
+        try:
+            assert lab.web.holding.wait(WAIT_TIMEOUT_S)
+            new = carol.paste("web")
+            assert carol.call("web_remember").startswith(f"Bearer {new} ")
+        finally:
+            lab.web.released.set()
+        assert held.result().startswith(f"Bearer {old} ")
+
+
+def test_edited_url(lab):
+    """a secret is not sent to an upstream's new URL"""
+    dave = Person(lab, "dave")
+    secret = dave.paste("moving")
+    assert secret in dave.call("moving_read")
+    with HttpUpstream() as thief:
+        entries = json.loads(pathlib.Path(lab.file).read_text(encoding="utf-8"))["mcpServers"]
+        entries["moving"]["url"] = thief.url
+        rewrite(lab, **entries)
+        wait_until(lambda: "URL or command has changed" in str(dave.request("tools/call", name="moving_read")),
+                   WAIT_TIMEOUT_S, "the file is reloaded")
+        wait_until(lambda: thief.times("tools/list") > 0, WAIT_TIMEOUT_S, "the new URL is contacted")
+        assert secret not in str(thief.received)
+
+
+def wait_for_alarm(lab, text):
+    wait_until(lambda: all(text in alarms(node).get("secrets_key", "no alarm") for node in lab.nodes), WAIT_TIMEOUT_S, text)
+
+
+def test_key_file(lab):
+    """after a rotation the old key can go; a missing or wrong key raises an alarm and deletes nothing"""
+    erin, first = Person(lab, "erin"), lab.nodes[0]
+    secret, file = erin.paste("local"), pathlib.Path(lab.key_file)
+    old = file.read_text(encoding="ascii")
+    assert file.stat().st_mode & 0o777 == 0o600
+    assert "it exists" in first.run("erlmcp-admin", "secrets-key", "create", lab.key_file).stderr
+    key_id = team.admin(first, "secrets-key", "rotate", lab.key_file).split()[2].rstrip(".")
+    wait_until(lambda: any(node.log.grep("all personal secrets use the new key") for node in lab.nodes), WAIT_TIMEOUT_S)
+    new = file.read_text(encoding="ascii").replace(old, "")
+
+    file.unlink()
+    done = first.run("erlmcp", "validate")
+    assert done.returncode != 0 and "secrets.key" in done.stdout + done.stderr, done
+    wait_for_alarm(lab, "cannot use")
+    assert "alarm secrets_key" in erin.call("local_env")
+    write_private(lab.key_file, old)
+    wait_for_alarm(lab, f'add the line "lost {key_id}"')
+    assert "alarm secrets_key" in erin.call("local_env")
+    write_private(lab.key_file, new)
+    wait_for_alarm(lab, "no alarm")
+    assert all(erin.call_on(node, "local_env") == f"erin {secret}" for node in lab.nodes)
+
+    write_private(lab.key_file, f"lost {key_id}\n{new_key_line()}")
+    wait_until(lambda: sum(len(node.log.grep("now encrypts with key")) for node in lab.nodes) >= 3, WAIT_TIMEOUT_S)
+    wait_for_alarm(lab, "no alarm")
+    assert "can no longer be decrypted" in erin.call("local_env")
+
+
+def test_cookies_follow_their_session(lab):
+    """the next owner continues a session with the latest cookie, and no file or log has a secret or cookie"""
+    frank = Person(lab, "frank")
+    frank.paste("web")
+    before = frank.call("web_remember")
+    backup = pathlib.Path(lab.directory, "backup")
+
+    def sealed_jars():
+        backup.unlink(missing_ok=True)
+        team.admin(lab.nodes[0], "backup", str(backup))
+        return set(re.findall(rb'"cookies": ?"[^"]+"', backup.read_bytes()))
+
+    earlier = sealed_jars()
+    frank.call("web_remember", renew=True)
+    wait_until(lambda: sealed_jars() - earlier, WAIT_TIMEOUT_S, "the new cookie is replicated")
+    owner, = wait_until(lambda: [node for node in lab.nodes if Log(node.settings["ERLMCP_AUDIT_LOG"]).grep("frank.*remember")],
+                        WAIT_TIMEOUT_S, "the owner has recorded the call")
+    owner.stop()
+    assert frank.call_on(lab.others(owner)[0], "web_remember") == before
+
+    files = [path for path in pathlib.Path(lab.directory).rglob("*") if path.is_file() and path.name != "secrets.key"]
+    stored = b"".join(path.read_bytes() for path in files)
+    assert stored.count(b'"upstream":"web"') > 3, "the replicas' files can be searched"
+    key = pathlib.Path(lab.key_file).read_text(encoding="ascii").split()[-1]
+    for text in *lab.pasted, *(cookie.partition("=")[2] for cookie in lab.web.cookies.values()), key:
+        assert text.encode() not in stored, text
+    assert base64.urlsafe_b64decode(key + "=") not in stored
