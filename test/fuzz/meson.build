@@ -39,6 +39,7 @@ fuzz_names = {
   'upstream_config': upstream_dep,
   'vault': vault_dep,
   'vmargs': feature_dep,
+  'web': web_dep,
 }
 
 fuzzers = []
