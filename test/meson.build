@@ -43,6 +43,7 @@ subdir('unit/table')
 subdir('unit/trace')
 subdir('unit/upstream')
 subdir('unit/vault')
+subdir('unit/web')
 
 subdir('sim')
 subdir('fuzz')
@@ -69,7 +70,7 @@ python_tests = [
   ['gateway', 'area-gateway', parallel, ['apps', 'audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
     'gateway_config', 'gateway_http', 'generations', 'http_recovery', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
     'tool_sets', 'offboarding', 'logins',
-    'capabilities',
+    'capabilities', 'account',
     'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'secrets', 'company_credentials', 'connections', 'sandbox_host', 'sandbox_limits',
     'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
@@ -84,7 +85,7 @@ python_tests = [
   ['storage', 'area-storage', serial, ['disks']],
   ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'rejections', 'runbooks', 'skills',
     'status', 'team_guide', 'upgrade']],
-  ['operations', 'area-operations', serial, ['apps_browser', 'differential_browser', 'isolation_browser', 'metrics']],
+  ['operations', 'area-operations', serial, ['account_browser', 'apps_browser', 'differential_browser', 'isolation_browser', 'metrics']],
   ['deploy', 'area-deploy', parallel, ['kubernetes', 'alerts', 'release', 'scale']],
   ['deploy', 'area-deploy', serial, ['package', 'systemd', 'systemd_pid1', 'prometheus']],
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers', 'container_upstreams']],

@@ -71,11 +71,21 @@ void recent_calls_add(struct recent_calls *calls, enum record_class class, struc
 		append(calls, RECENT_ERRORS, fields, "}\n");
 }
 
+/* The methods of records that are not about an MCP request are in parentheses. */
+static bool is_unsuccessful_request(struct bytes_view fields)
+{
+	const enum call_outcome outcome = audit_line_outcome(fields);
+
+	return outcome != CALL_OUTCOME_OK && outcome != CALL_OUTCOME_CANCELED &&
+	       audit_line_string(fields, "method").at[1] != '(';
+}
+
 void recent_calls_find(const struct recent_calls *calls, const json_t *filter, struct buf *b)
 {
 	const json_t *limit = json_object_get(filter, "limit");
 	const bool failures = json_is_true(json_object_get(filter, "failures"));
-	const size_t end = failures ? RECENT_BUFFERS : RECORD_CLASSES;
+	const bool unsuccessful = json_is_true(json_object_get(filter, "unsuccessful"));
+	const size_t end = failures || unsuccessful ? RECENT_BUFFERS : RECORD_CLASSES;
 	struct line_filter prepared;
 
 	line_filter_init(&prepared, filter);
@@ -87,9 +97,10 @@ void recent_calls_find(const struct recent_calls *calls, const json_t *filter, s
 		for (struct queue *pos = lines->prev; pos != lines && left > 0; pos = pos->prev) {
 			const struct recent_line *line =
 			    CONTAINER_OF(pos, struct recent_line, link);
+			const struct bytes_view text = {line->text, line->len};
 
-			if (!line_filter_matches(&prepared,
-			                         (struct bytes_view){line->text, line->len}))
+			if (!line_filter_matches(&prepared, text) ||
+			    (unsuccessful && !is_unsuccessful_request(audit_line_fields(text))))
 				continue;
 			buf_bytes(b, line->text, line->len);
 			left--;

@@ -46,7 +46,9 @@ void recent_calls_add(struct recent_calls *calls, enum record_class class, struc
 
 /* Append the matching lines to b, in no particular order. filter is NULL or an object, as in
  * audit/line_filter.h. Its member "limit" is the number of latest matches to return from each
- * class. If "failures" is true, only the buffers of failed calls are searched. */
+ * class. If "failures" is true, only the buffers of failed calls are searched. If "unsuccessful" is
+ * true, all buffers are searched for failed and denied MCP requests, which may thus appear twice.
+ */
 void recent_calls_find(const struct recent_calls *calls, const json_t *filter, struct buf *b);
 
 #endif

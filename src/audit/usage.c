@@ -61,7 +61,8 @@ void usage_add(struct usage *usage, struct bytes_view line)
 	if (outcome == CALL_OUTCOME_COUNT ||
 	    audit_line_has(fields, "method", RECORD_METHOD_ADMIN) ||
 	    audit_line_has(fields, "method", RECORD_METHOD_TOKEN) ||
-	    audit_line_has(fields, "method", RECORD_METHOD_LOGIN))
+	    audit_line_has(fields, "method", RECORD_METHOD_LOGIN) ||
+	    (outcome == CALL_OUTCOME_OK && audit_line_has(fields, "method", "(PAGE)")))
 		return;
 	if (outcome == CALL_OUTCOME_UNKNOWN &&
 	    memmem(fields.at, fields.len, recovered, sizeof recovered - 1) != NULL) {

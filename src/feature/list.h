@@ -18,6 +18,7 @@
 	X(access)        \
 	X(limits)        \
 	X(telemetry)     \
+	X(account)       \
 	X(dashboard)     \
 	X(mcp)           \
 	X(logins)        \

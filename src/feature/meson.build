@@ -2,6 +2,10 @@
 feature_src = files(
   'access/can_i.c',
   'access/feature.c',
+  'account/actions.c',
+  'account/failure_search.c',
+  'account/feature.c',
+  'account/view.c',
   'audit/calls.c',
   'audit/feature.c',
   'audit/query.c',

@@ -72,6 +72,11 @@ json_t *upstream_set_find_tool_set(const struct upstream_set *set, const char *n
 	return set == NULL ? NULL : tool_set_selections(set->file, name);
 }
 
+json_t *upstream_set_tool_sets(const struct upstream_set *set)
+{
+	return set == NULL ? NULL : set->file->tool_sets;
+}
+
 static bool any_upstream(const struct upstream_set *set, const char *endpoint,
                          bool (*predicate)(const struct upstream *up))
 {

@@ -48,6 +48,10 @@ bool upstream_has_filter(const struct provider *provider, enum catalog_kind kind
  * there is none. They are borrowed until the configuration is reloaded. set may be NULL. */
 json_t *upstream_set_find_tool_set(const struct upstream_set *set, const char *name);
 
+/* Return an object whose keys are the names of the tool sets, borrowed until the configuration is
+ * reloaded. Returns NULL if set is NULL. */
+json_t *upstream_set_tool_sets(const struct upstream_set *set);
+
 /* Return whether an upstream of the endpoint is still starting and its handshake is not known. */
 bool upstream_set_awaits_handshake(const struct upstream_set *set, const char *endpoint);
 

@@ -6,6 +6,7 @@
  *   .muted           secondary text
  *   .notice, .error  a highlighted paragraph
  *   .row             a line whose children are spread out, and wrap on a phone
+ *   .item            an entry of a list, below a line; .entry in it is a field with its button
  *   button.primary   the main action; a.button is a link that looks like a button */
 #ifndef WEB_PAGE_H
 #define WEB_PAGE_H

@@ -100,8 +100,9 @@ class CookieBrowser:
             assert parts.hostname.startswith("127."), url
             connection = http.client.HTTPConnection(parts.netloc, timeout=WAIT_TIMEOUT_S)
             defaults = {"X-Test-User": self.user}
+        path = parts.path.removeprefix(self.lab.public_url[len(self.origin):] if to_gateway else "")  # as a proxy does
         headers = {"Accept": "text/html", **defaults, **(headers or {})}
-        connection.request(method, parts.path + ("?" + parts.query if parts.query else ""), body,
+        connection.request(method, path + ("?" + parts.query if parts.query else ""), body,
                            {name: value for name, value in headers.items() if value is not None})
         page = Page(url, connection.getresponse())
         connection.close()

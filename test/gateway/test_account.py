@@ -1,0 +1,144 @@
+"""The account page: doc/guides/sign-in.md."""
+
+import json
+import re
+
+import pytest
+
+import team
+from account_cluster import AccountCluster
+from cookie_browser import CookieBrowser
+from lab import wait_until
+from mcp import PORT
+from oauth_servers import pkce_challenge, with_query
+
+TOKEN = "token-of-alice+&=%"
+
+
+def section(page, name):
+    return re.search(f'<section id="{name}">(.*?)</section>', page.body, re.DOTALL)[1]
+
+
+def act(browser, page, action, target, **more):
+    """Post a form that the page need not have."""
+    return browser.post("/account", {"csrf": page.forms[0]["fields"]["csrf"], "action": action, "target": target, **more})
+
+
+def check_page_follows_the_access_rules(lab, alice, bob):
+    page = alice.open("/account")
+    assert "Groups: dev, on-call" in page.text and f"--transport http erlmcp {lab.public_url}/mcp" in page.text
+    assert all(url.startswith(lab.public_url + "/") for url in (*page.links, *(form["action"] for form in page.forms)))
+    assert re.findall("<code>(.*?)</code>", section(page, "servers").partition("tracker")[0]) == ["git_log", "git_search"]
+    assert "<code>history</code>" in page.body and f"{lab.public_url}/mcp/review" in page.text
+    assert not re.search("force_push|payroll|finance|bob", page.body)
+    assert "Show the <b>history</b> of a file." in page.text
+    assert "frame-ancestors 'none'" in page.headers["Content-Security-Policy"] and page.headers["Cache-Control"] == "no-store"
+    page = bob.open("/account")
+    assert "payroll_salaries" in page.text and "finance" in page.text and not re.search("git|tracker|notes|review", page.text)
+    assert act(bob, page, "save_secret", "tracker", secret="x").status == 404
+
+
+def check_own_tools_are_listed(lab, alice):
+    lab.client("alice").call("git_log", enable="blame")
+    wait_until(lambda: "git_blame" in alice.open("/account").text, 30, "the page lists the user's own tool")
+
+
+def check_failures_come_from_every_node(lab, alice, bob):
+    errors = [lab.client("alice", node).request("tools/call", name=name, arguments={})["error"]["message"]
+              for node, name in enumerate(("payroll_salaries", "payroll_nothing", "git_force_push"))]
+    lab.client("alice", 1).request("tools/call", name="tracker_env", arguments={})
+
+    def listed():
+        failures = section(alice.open("/account"), "failures")
+        return failures.count("request ID") >= 4 and "tracker: env" in failures and failures
+    failures = wait_until(listed, 30, "the page has the failures of all nodes")
+    assert all(re.search(r"request ID: (.*)\)", error)[1] in failures for error in errors)
+    assert failures.count("<b>tools/call</b><br>The name does not exist, or you have no access to it.") == 3
+    assert not re.search("payroll|force_push", failures)
+    for endpoint in ("payroll", "nothing"):
+        client = lab.client("bob" if endpoint == "nothing" else "alice")
+        assert client.send("POST", client.message("initialize", protocolVersion="2025-11-25", capabilities={}),
+                           "/mcp/" + endpoint).status == 404
+    assert "payroll" not in alice.open("/account").text
+    assert "None of your recent requests failed" in bob.open("/account").text
+
+
+def check_forged_forms_are_rejected(lab, alice, bob):
+    page = alice.open("/account")
+    for forgery in ({"csrf": ""}, {"csrf": bob.open("/account").forms[0]["fields"]["csrf"]},
+                    {"headers": {"Sec-Fetch-Site": "same-site"}}):
+        assert alice.submit(page, "Save", secret="forged", **forgery).status == 403
+    assert CookieBrowser(lab).submit(page, "Save", secret="forged").status == 403
+    assert act(alice, page, "create_key", "alice").status == 400
+    assert "Needs your personal token" in alice.open("/account").text
+    lab.wait_record(method="(PAGE)", user="alice", tool="save_secret", outcome="forbidden")
+
+
+def check_secret_is_saved_and_deleted(lab, alice):
+    page = alice.open("/account")
+    assert alice.submit(page, "Save", secret="two\nlines").status == 400
+    page = alice.submit(page, "Save", secret=f" {TOKEN}\n")
+    assert "Your token is saved" in page.text and "Token saved" in page.text
+    assert lab.client("alice", 2).call("tracker_env") == f"alice {TOKEN}"
+    assert "Needs your personal token" in alice.submit(page, "Delete").text
+    lab.wait_record(user="alice", tool="delete_secret", reason="tracker", outcome="ok")
+    assert "token-of-alice" not in str([[seen.body for seen in alice.history], lab.records()])
+
+
+def check_account_is_connected_and_disconnected(lab, alice):
+    link = wait_until(lambda: alice.open("/account").links, 30, "notes needs a login")[0]
+    assert alice.open(link).status == 200
+    page = alice.open("/account")
+    assert link not in page.links and "Disconnect" in page.text
+    wait_until(lambda: "notes_whoami" in alice.open("/account").text, 30, "the tools of notes appear")
+    assert link in alice.submit(page, "Disconnect").links
+
+
+def log_in_client(lab, user, name):
+    """Return an MCP client with an access token."""
+    browser, redirect, verifier = CookieBrowser(lab), "http://127.0.0.1:9/callback", "v" * 43
+    metadata = {"client_name": name, "redirect_uris": [redirect], "token_endpoint_auth_method": "none"}
+    client_id = browser.request("POST", "/oauth/register", json.dumps(metadata), {"Content-Type": "application/json"}).json()["client_id"]
+    common = {"client_id": client_id, "redirect_uri": redirect, "resource": lab.public_url + "/mcp"}
+    consent = browser.open(with_query("/oauth/authorize", response_type="code", code_challenge=pkce_challenge(verifier),
+                                      code_challenge_method="S256", **common))
+    code = browser.submit(browser.submit(consent, "Allow"), "Sign in", key=lab.keys[user]).query()["code"]
+    tokens = browser.post("/oauth/token", {"grant_type": "authorization_code", "code": code, "code_verifier": verifier, **common})
+    return team.User(lab.nodes[2], user, tokens.json()["access_token"])
+
+
+def check_only_own_clients_are_revoked(lab, alice, bob):
+    client = log_in_client(lab, "alice", '"><i>Editor')
+    page = alice.open("/account")
+    assert '"><i>Editor' in page.text and "<i>" not in page.body and "Editor" not in bob.open("/account").text
+    login = next(form["fields"]["target"] for form in page.forms if form["fields"].get("action") == "revoke_client")
+    assert act(bob, bob.open("/account"), "revoke_client", login).status == 404
+    assert client.post("tools/list").status == 200
+    assert "No client has signed in" in alice.submit(page, "Revoke", having=login).text
+    assert client.post("tools/list").status == 401
+
+
+def check_only_own_keys_are_revoked(lab, alice, bob):
+    spare = team.User(lab.nodes[1], "alice")
+    key_id = spare.key.split("_")[1]
+    assert act(bob, bob.open("/account"), "revoke_key", key_id).status == 404
+    assert spare.post("tools/list").status == 200
+    page = alice.submit(alice.open("/account"), "Revoke", having=key_id)
+    assert "The key is revoked" in page.text and key_id not in page.text
+    assert spare.post("tools/list").status == 401
+    assert "Signed in as" not in alice.submit(page, "Revoke", having=lab.keys["alice"].split("_")[1]).text
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_account_page_behind_a_path_prefix():
+    with AccountCluster(3, public_url=f"http://localhost:{PORT}/team") as lab:
+        lab.serve()
+        alice, bob = (lab.sign_in(user, key) for user, key in lab.keys.items())
+        check_page_follows_the_access_rules(lab, alice, bob)
+        check_own_tools_are_listed(lab, alice)
+        check_failures_come_from_every_node(lab, alice, bob)
+        check_forged_forms_are_rejected(lab, alice, bob)
+        check_secret_is_saved_and_deleted(lab, alice)
+        check_account_is_connected_and_disconnected(lab, alice)
+        check_only_own_clients_are_revoked(lab, alice, bob)
+        check_only_own_keys_are_revoked(lab, alice, bob)
