@@ -22,6 +22,12 @@ def press(browser, keys):
         {"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]}])
 
 
+def paste(browser, text):
+    """Paste into the focused field, and submit its form."""
+    browser.devtools("Input.insertText", text=text)
+    press(browser, ENTER)
+
+
 def tab_to(browser, selector):
     for _ in range(20):
         if browser.run("return document.activeElement.matches(arguments[0])", selector):
@@ -44,13 +50,13 @@ def test_keyboard_phone_and_color_schemes():
         lab.client("alice").request("tools/call", name="tracker_env", arguments={})
         browser.open(lab.public_url + "/account")
         tab_to(browser, "[name=key]")
-        press(browser, lab.keys["alice"] + ENTER)
+        paste(browser, lab.keys["alice"])
         browser.await_text("Signed in as alice")
         assert "Not connected" in browser.text()
         browser.size(800, 856)
         save_screenshot(browser, "account", full_page=False)  # for doc/pictures
         tab_to(browser, "[name=secret]")
-        press(browser, "my-token" + ENTER)
+        paste(browser, "my-token")
         browser.await_text("Your token is saved")
         assert lab.client("alice").call("tracker_env") == "alice my-token"
         tab_to(browser, "summary")
