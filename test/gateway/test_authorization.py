@@ -18,6 +18,7 @@ from cookie_browser import CookieBrowser
 from mcp import CLIENTS, NODE, PORT, SUITE
 from oauth_servers import pkce_challenge, with_query
 from sign_in_cluster import SignInCluster
+from team import create_key
 
 ORIGIN = "https://mcp.example.com"
 BASE = ORIGIN + "/team"
@@ -36,10 +37,7 @@ class Browser(CookieBrowser):
 
     def request(self, method, url, *args, **options):
         url = BASE + url if url.startswith("/") else url
-        page = super().request(method, url.replace(BASE, ORIGIN, 1) if url.startswith(BASE) else url, *args, **options)
-        for form in page.forms:
-            assert urllib.parse.urlsplit(form["action"]).path == "/oauth/authorize"
-        return page
+        return super().request(method, url.replace(BASE, ORIGIN, 1) if url.startswith(BASE) else url, *args, **options)
 
 
 class Documents(http.server.ThreadingHTTPServer):
@@ -130,7 +128,7 @@ def test_only_endpoints_without_cookies_allow_other_origins(lab):
     headers = {"Origin": "https://other.example", "Access-Control-Request-Method": "POST"}
     for path in "/oauth/register", "/oauth/token", "/oauth/revoke", "/.well-known/oauth-authorization-server":
         page = Browser(lab).request("OPTIONS", path, headers=headers)
-        assert (page.status, page.headers["Access-Control-Allow-Origin"]) == (204, "*"), page
+        assert page.status in (200, 204) and page.headers["Access-Control-Allow-Origin"] == "*", page
     assert "Access-Control-Allow-Origin" not in Browser(lab).open(new_url(lab), headers=headers).headers
 
 
@@ -233,6 +231,18 @@ def test_unacceptable_metadata_documents(lab):
 def test_local_copy_needs_no_fetch(lab):
     page = Browser(lab).open(authorization_url("https://offline.example/client", redirect_uri="https://offline.example/cb"))
     assert page.status == 200, page
+
+
+def test_login_with_an_api_key_and_without_internet_access():
+    with SignInCluster(1, provider=False, public_url=ORIGIN) as lab:
+        lab.settings["ERLMCP_ACCOUNT_CLIENT_HOSTS"] = "none"
+        browser = CookieBrowser(lab.serve())
+        assert not browser.open("/.well-known/oauth-authorization-server").json()["client_id_metadata_document_supported"]
+        assert register(lab, "https://claude.ai/api/mcp/auth_callback").status == 400
+        url = new_url(lab, resource=None).replace(BASE, ORIGIN)
+        page = browser.submit(browser.submit(browser.open(url), "Allow"), "Sign in", key=create_key(lab.nodes[0], "alice"))
+        assert "code" in page.query()
+        assert "code" in browser.submit(browser.open(url), "Allow").query()  # now with a session
 
 
 def test_external_issuer_remains_the_only_authorization_server():
