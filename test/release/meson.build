@@ -24,6 +24,7 @@ long_runs = {
   '3 rolling restarts behind nginx': [rolling, '--restarts', '3', '--balancer', 'nginx'],
   'conformance as an OAuth client': [pytest, files('connect_conformance.py')],
   'conformance of the authorization server': [pytest, '-s', files('../gateway/test_authorization.py'), '-k', 'conformance'],
+  'grants during kills and a key rotation': [pytest, '-s', files('../gateway/test_grants.py')],
   'kills at system calls': [pytest, '-s', files('../storage/test_files.py')],
   '200 large sessions in 1 GiB': [pytest, '-s', files('../load/test_process_limits.py')],
   'failing upstream raises an alarm': [pytest, '-s', files('../gateway/test_upstream_logs.py')],
