@@ -80,7 +80,28 @@ static enum exchange_action write_login(struct exchange *exchange, const struct 
 
 static bool is_in_grace(const struct login_generation *successor, int64_t now_ms)
 {
-	return now_ms - successor->issued_ms <= EXCHANGE_GRACE_MS;
+	return successor->sent_ms == 0 || now_ms - successor->sent_ms <= EXCHANGE_GRACE_MS;
+}
+
+static struct login_generation *newest_generation(struct login *login)
+{
+	return &login->generations[login->n_generations - 1];
+}
+
+/* Respond with the tokens, and only then start the grace period. If a crash or a partition keeps
+ * them from being sent, the client can thus repeat its refresh however much later. */
+static enum exchange_action send_tokens(struct exchange *exchange, const struct table_row *row,
+                                        int64_t now_ms)
+{
+	struct login *login = &exchange->login;
+
+	(void)finish(exchange, OUTCOME_ISSUED, NULL);
+	if (exchange->outcome != OUTCOME_ISSUED || exchange->request.token.kind == LOGIN_CODE ||
+	    !login_decode(row->value, login) || newest_generation(login)->sent_ms != 0)
+		return EXCHANGE_DONE;
+	newest_generation(login)->sent_ms = now_ms;
+	exchange->step = STEP_CONFIRM;
+	return write_login(exchange, row);
 }
 
 /* Compute the newest tokens from the presented one, whose successor is generations[next]. */
@@ -116,9 +137,11 @@ static enum exchange_action add_generation(struct exchange *exchange, const stru
 	struct login *login = &exchange->login;
 	struct login_generation *generation;
 
+	if (login->n_generations > 0 && newest_generation(login)->sent_ms == 0)
+		newest_generation(login)->sent_ms = now_ms;
 	drop_old_generations(login, now_ms);
 	generation = &login->generations[login->n_generations++];
-	generation->issued_ms = now_ms;
+	*generation = (struct login_generation){.issued_ms = now_ms};
 	memcpy(generation->salt, exchange->salt, sizeof generation->salt);
 	if (!derive_tokens(exchange, login->n_generations - 1) ||
 	    login_hash(exchange->tokens.access.secret, LOGIN_SECRET_LEN, &generation->access) !=
@@ -220,7 +243,7 @@ static enum exchange_action refresh_login(struct exchange *exchange, const struc
 		                    "the refresh token had been replaced, so the login is "
 		                    "revoked: sign in again");
 	if (next < login->n_generations)
-		return derive_tokens(exchange, next) ? finish(exchange, OUTCOME_ISSUED, NULL)
+		return derive_tokens(exchange, next) ? send_tokens(exchange, row, now_ms)
 		                                     : finish_without_memory(exchange);
 	if (next == LOGIN_GENERATIONS_MAX && is_in_grace(&login->generations[1], now_ms))
 		return finish(exchange, OUTCOME_UNAVAILABLE,
@@ -330,8 +353,9 @@ enum exchange_action exchange_on_row(struct exchange *exchange, enum status st,
 		return decide(exchange, row, denial, now_ms);
 	if (exchange->step == STEP_CLAIM)
 		return start_recheck(exchange, row, now_ms);
-	return finish(exchange, exchange->step == STEP_ISSUE ? OUTCOME_ISSUED : OUTCOME_UNAVAILABLE,
-	              NULL);
+	if (exchange->step == STEP_ISSUE)
+		return send_tokens(exchange, row, now_ms);
+	return finish(exchange, OUTCOME_UNAVAILABLE, NULL);
 }
 
 enum exchange_action exchange_on_recheck(struct exchange *exchange,

@@ -3,9 +3,10 @@
  * Every decision follows a linearizable read of the login, and every write except a revocation is a
  * compare-and-set, so of several requests with one code, at most one receives tokens.
  *
- * A refresh adds a generation whose tokens derive from the presented one. For EXCHANGE_GRACE_MS,
- * any node therefore answers a repetition with the newest tokens, although none is stored. A later
- * repetition, like that of a code, suggests theft and revokes the login (RFC 9700, 4.14.2).
+ * A refresh adds a generation whose tokens derive from the presented one. Until EXCHANGE_GRACE_MS
+ * after they were sent, any node therefore answers a repetition with the newest tokens, although
+ * none is stored. A later repetition, like that of a code, suggests theft and revokes the login
+ * (RFC 9700, 4.14.2).
  *
  * If the login has a refresh token of the identity provider, a refresh first commits a claim, so
  * that only one node uses that token. The others wait for the generation that it adds. */
@@ -76,7 +77,7 @@ struct exchange {
 
 	/* Private. */
 	struct token_request request;
-	enum { STEP_READ, STEP_CLAIM, STEP_ISSUE, STEP_RELEASE, STEP_REVOKE } step;
+	enum { STEP_READ, STEP_CLAIM, STEP_ISSUE, STEP_CONFIRM, STEP_RELEASE, STEP_REVOKE } step;
 	int64_t started_ms;
 	uint64_t claim_id;
 	uint8_t salt[LOGIN_SALT_LEN];

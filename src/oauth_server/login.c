@@ -35,6 +35,7 @@ void login_encode(const struct login *login, struct buf *out)
 		buf_bytes(out, &generation->refresh, sizeof generation->refresh);
 		buf_bytes(out, generation->salt, sizeof generation->salt);
 		buf_u64(out, (uint64_t)generation->issued_ms);
+		buf_u64(out, (uint64_t)generation->sent_ms);
 	}
 }
 
@@ -94,7 +95,8 @@ bool login_decode(struct bytes_view value, struct login *ret)
 		if (!read_bytes(&in, &generation->access, sizeof generation->access) ||
 		    !read_bytes(&in, &generation->refresh, sizeof generation->refresh) ||
 		    !read_bytes(&in, generation->salt, sizeof generation->salt) ||
-		    !read_time(&in, &generation->issued_ms))
+		    !read_time(&in, &generation->issued_ms) ||
+		    !read_time(&in, &generation->sent_ms))
 			return false;
 	}
 	return in.left == 0;

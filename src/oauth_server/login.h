@@ -45,6 +45,7 @@ struct login_generation {
 	struct login_hash refresh;
 	uint8_t salt[LOGIN_SALT_LEN]; /* for deriving them from the previous refresh token */
 	int64_t issued_ms;
+	int64_t sent_ms; /* when a response with them was sent; 0 until that is known */
 };
 
 /* A decoded row. Pointers are borrowed and not NULL. Times are Unix times. */

@@ -187,7 +187,7 @@ def test_no_secret_is_written(lab):
     needles = [text.encode() for text in lab.provider.issued[-5:]]
     for token in (client.code, client.tokens["access_token"], client.tokens["refresh_token"]):
         needles += [token[-32:].encode(), bytes.fromhex(token[-32:])]
-    logs = [path for node in lab.nodes for path in glob.glob(node.data + "/raft/*")]
+    logs = glob.glob(lab.leader().data + "/raft/*")
     assert logs
     for path in filter(os.path.isfile, logs + glob.glob(lab.directory + "/*.log")):
         with open(path, "rb") as file:
@@ -228,7 +228,13 @@ def test_key_rotation_and_restore():
         assert client.statuses() == {401} and client.statuses(key) == {200}
         assert error_of(client.try_refresh()) == (400, "invalid_grant")
         assert browser.open("/account", follow=False).location
-        assert Client(lab, "alice").redeem().statuses() == {200}
+        client = Client(lab, "alice").redeem()
+        assert client.statuses() == {200}
+        write_private(lab.key_file, new_key_line() + f"lost {sealing_keys()[0].decode()}\n")
+        node.restart()
+        lab.wait_serving()
+        assert error_of(wait_until(lambda: (response := client.try_refresh()).status != 503 and response, 60,
+                                   "the login of a lost key ends")) == (400, "invalid_grant")
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

@@ -178,6 +178,26 @@ TEST(repeated_refresh_gets_the_newest_tokens_until_it_counts_as_reuse)
 	(void)expect(request_with(third), OUTCOME_INVALID_GRANT);
 }
 
+TEST(refresh_that_was_committed_but_not_answered_can_be_repeated_later)
+{
+	struct token_request request;
+	struct exchange lost;
+
+	create_login("");
+	request = request_with(next_token(code));
+	exchange_init(&lost, &request, (const uint64_t[]){7, 8, 9}, now_ms);
+	(void)exchange_read(&lost);
+	assert_int_equal(exchange_on_row(&lost, ST_OK, &row, NULL, now_ms), EXCHANGE_SUBMIT);
+	assert_int_equal(execute(&lost.submit), ST_OK);
+	assert_int_equal(exchange_on_row(&lost, ST_UNKNOWN, &row, NULL, now_ms), EXCHANGE_DONE);
+	assert_int_equal(lost.outcome, OUTCOME_UNAVAILABLE);
+	exchange_close(&lost);
+	now_ms += 600000;
+	(void)expect(request, OUTCOME_ISSUED);
+	now_ms += EXCHANGE_GRACE_MS + 1;
+	(void)expect(request, OUTCOME_INVALID_GRANT);
+}
+
 TEST(login_without_a_provider_has_a_maximum_age)
 {
 	struct exchange last;
@@ -320,6 +340,7 @@ int main(void)
 	    cmocka_unit_test(code_is_bound_to_its_request_and_expires),
 	    cmocka_unit_test(only_an_access_token_identifies_and_none_is_stored),
 	    cmocka_unit_test(repeated_refresh_gets_the_newest_tokens_until_it_counts_as_reuse),
+	    cmocka_unit_test(refresh_that_was_committed_but_not_answered_can_be_repeated_later),
 	    cmocka_unit_test(login_without_a_provider_has_a_maximum_age),
 	    cmocka_unit_test(rapid_refreshes_are_delayed_and_old_generations_are_dropped),
 	    cmocka_unit_test(claim_of_a_failed_node_is_taken_over_when_it_ends),
