@@ -172,7 +172,7 @@ static void report_failure(struct user_credential_request *request, enum status 
 		               : st == ST_REFUSED
 		                   ? "its URL or command has changed since you stored "
 		                     "your token"
-		                   : "your stored token is damaged",
+		                   : "your stored token can no longer be decrypted",
 		               base_url);
 	else if (has_row && st == ST_UNSUPPORTED)
 		(void)snprintf(text, sizeof text,
@@ -201,6 +201,9 @@ static void on_secret_read(struct replica_request *read, const struct ipc_reply 
 	buf_init(&secret, PERSONAL_SECRET_MAX);
 	if (has_row)
 		st = personal_secret_open(secrets_keyring(), &name, record, &secret);
+	if (st == ST_UNSUPPORTED && secrets_keyring() != NULL &&
+	    keyring_is_lost(secrets_keyring(), personal_secret_sealed(record)))
+		st = ST_MALFORMED;
 	if (st == ST_OK) {
 		request->done(request, ST_OK, buf_text(&secret));
 		OPENSSL_cleanse(secret.base, secret.len);
