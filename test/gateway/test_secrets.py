@@ -1,4 +1,7 @@
-"""Personal secrets, the key file and upstreams' cookies. See doc/guides/sign-in.md."""
+"""Personal secrets, the key file and upstreams' cookies. See doc/guides/sign-in.md.
+
+Results are journaled, so the upstreams return secrets in uppercase, unlike anything that erlmcp could leak.
+"""
 
 import base64
 import concurrent.futures
@@ -47,13 +50,13 @@ class Balanced(Handler):
             self.server.released.wait(120)
         if arguments.get("renew"):
             self.cookie = self.server.cookies[session] = f"route={uuid.uuid4().hex}"
-        self.answer(message, {"content": [{"type": "text", "text": f"{self.headers['Authorization']} {session}"}],
-                              "isError": bool(arguments.get("fail"))})
+        text, fail = f"{self.headers['Authorization']} {session}", "fail" in arguments
+        self.answer(message, {"content": [{"type": "text", "text": text if fail else text.upper()}], "isError": fail})
 
 
 def servers(url):
     return {"local": {"command": "python3", "args": [server_path("env_server.py")], "state": "user",
-                      "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"}},
+                      "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}", "UPPERCASE": "1"}},
             **{name: {"url": url, "state": "user", "headers": {"Authorization": "Bearer ${user:secret}"}}
                for name in ("web", "moving")}}
 
@@ -109,8 +112,8 @@ def test_delivery(lab):
     assert "rejected [redacted]" in failure and bad not in failure, failure
     for node in lab.nodes:
         local, web = alice.paste("local"), alice.paste("web")
-        assert alice.call_on(node, "local_env") == f"alice {local}"
-        assert alice.call_on(node, "web_read").startswith(f"Bearer {web} ")
+        assert alice.call_on(node, "local_env") == f"alice {local.upper()}"
+        assert alice.call_on(node, "web_read").startswith(f"Bearer {web} ".upper())
         assert link in bob.call_on(node, "web_read")
     assert alice.call("web_read", fail=True) == "Bearer [redacted] [redacted]"
 
@@ -136,17 +139,17 @@ def test_change_during_call(lab):
         try:
             assert lab.web.holding.wait(WAIT_TIMEOUT_S)
             new = carol.paste("web")
-            assert carol.call("web_remember").startswith(f"Bearer {new} ")
+            assert carol.call("web_remember").startswith(f"Bearer {new} ".upper())
         finally:
             lab.web.released.set()
-        assert held.result().startswith(f"Bearer {old} ")
+        assert held.result().startswith(f"Bearer {old} ".upper())
 
 
 def test_edited_url(lab):
     """a secret is not sent to an upstream's new URL"""
     dave = Person(lab, "dave")
     secret = dave.paste("moving")
-    assert secret in dave.call("moving_read")
+    assert secret.upper() in dave.call("moving_read")
     with HttpUpstream() as thief:
         entries = json.loads(pathlib.Path(lab.file).read_text(encoding="utf-8"))["mcpServers"]
         entries["moving"]["url"] = thief.url
@@ -182,7 +185,7 @@ def test_key_file(lab):
     assert "alarm secrets_key" in erin.call("local_env")
     write_private(lab.key_file, new)
     wait_for_alarm(lab, "no alarm")
-    assert all(erin.call_on(node, "local_env") == f"erin {secret}" for node in lab.nodes)
+    assert all(erin.call_on(node, "local_env") == f"erin {secret.upper()}" for node in lab.nodes)
 
     write_private(lab.key_file, f"lost {key_id}\n{new_key_line()}")
     wait_until(lambda: sum(len(node.log.grep("now encrypts with key")) for node in lab.nodes) >= 3, WAIT_TIMEOUT_S)

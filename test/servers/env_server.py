@@ -7,6 +7,8 @@ import sys
 TOKEN = os.environ.get("TOKEN", "")
 if TOKEN.startswith("bad"):
     sys.exit(f"rejected {TOKEN}")
+if "UPPERCASE" in os.environ:
+    TOKEN = TOKEN.upper()
 RESULTS = {"initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}}},
            "tools/list": {"tools": [{"name": "env", "description": f"listed with {TOKEN}", "inputSchema": {"type": "object"}}]},
            "tools/call": {"content": [{"type": "text", "text": f"{os.environ.get('WHO')} {TOKEN}"}]}}
