@@ -74,6 +74,7 @@ def test_status_page(lab):
     assert (page.status, page.url) == (200, lab.public_url + "/?tab=nodes") and list(browser.cookies) == [SESSION]
     request = browser.history[0].query()
     assert request["scope"] == "openid email profile" and len({request["state"], request["nonce"], request["code_challenge"]}) == 3
+    assert "Groups: dev, sre" in browser.open("/account").text
     cookie = browser.cookies[SESSION]
     for path in ("/mcp", "/sse", "/mcp/any"):
         assert browser.request("GET", path).status == 401

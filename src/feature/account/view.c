@@ -110,7 +110,7 @@ static void end_details(struct buf *html)
 
 static void render_identity(struct buf *html, const struct account_view *view)
 {
-	const json_t *groups = view->caller->identity.groups;
+	json_t *groups = access_list_groups(view->gateway, &view->caller->identity);
 
 	html_printf(
 	    html, "<div class=\"row\"><div>Signed in as <b>%s</b><br><span class=\"muted\">%s",
@@ -118,6 +118,7 @@ static void render_identity(struct buf *html, const struct account_view *view)
 	for (size_t i = 0; i < json_array_size(groups); i++)
 		html_printf(html, "%s%s", i > 0 ? ", " : "",
 		            json_string_value(json_array_get(groups, i)));
+	json_decref(groups);
 	end_details(html);
 	begin_form(html, view, SIGN_OUT_PATH);
 	html_printf(html, "<button>Sign out</button></form></div>\n");

@@ -433,7 +433,7 @@ void sign_in_with_code(struct frontend *f, uint64_t connection,
 	oidc_exchange_init_code(&completion->call.exchange, idp_provider(), &pending->secrets,
 	                        code);
 	/* Leave the code unused, so that a reload can take it to another node. */
-	if (!frontend_is_serving(f))
+	if (frontend_is_loading(f) || frontend_is_rejecting(f))
 		(void)fail(completion, 503, UNCONFIRMED);
 	else if (!idp_call_start(&completion->call, IDP_SIGN_IN, EXCHANGE_TIMEOUT_MS, on_exchanged))
 		(void)fail(completion, 503, "too many people are signing in at this node");
