@@ -1,5 +1,6 @@
 #include "oauth_client/discovery.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -42,6 +43,8 @@ static struct url_parts split_url(const char *text)
 		const size_t len = strlen(parts.path);
 
 		(void)curl_url_get(url, CURLUPART_PORT, &port, CURLU_NO_DEFAULT_PORT);
+		for (char *at = parts.host; *at != '\0'; at++)
+			*at = (char)tolower((unsigned char)*at);
 		if (len > 0 && parts.path[len - 1] == '/')
 			parts.path[len - 1] = '\0';
 		parts.origin = json_sprintf("%s://%s%s%s", scheme, parts.host,
