@@ -89,7 +89,8 @@ static bool covers_upstream(const struct discovery *discovery, const char *resou
 	struct url_parts upstream = split_url(json_string_value(discovery->resource));
 	struct url_parts named = split_url(resource);
 	const size_t len = named.origin == NULL ? 0 : strlen(named.path);
-	const bool covers = json_equal(named.origin, upstream.origin) == 1 && named.is_plain &&
+	const bool covers = named.origin != NULL && upstream.origin != NULL &&
+	                    json_equal(named.origin, upstream.origin) == 1 && named.is_plain &&
 	                    strncmp(upstream.path, named.path, len) == 0 &&
 	                    (upstream.path[len] == '\0' || upstream.path[len] == '/');
 

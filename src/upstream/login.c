@@ -5,6 +5,7 @@
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
+#include "upstream/instance/login.h"
 
 void upstream_set_enable_logins(struct upstream_set *set, upstream_link_cb write_link)
 {
@@ -54,5 +55,9 @@ bool upstream_set_find_login(const struct upstream_set *set, const char *name,
 
 void upstream_on_connected(struct provider *provider, const char *token)
 {
-	upstream_start_lister((struct upstream *)provider, token);
+	struct upstream *up = (struct upstream *)provider;
+
+	if (login_lists_only_connect(up))
+		up->lister_ms = 0; /* a lister with the previous token may just have failed */
+	upstream_start_lister(up, token);
 }

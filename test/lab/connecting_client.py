@@ -34,6 +34,10 @@ def open_link(browser, link):
     return page
 
 
+def has_tools(user):
+    return "test-tool" in str(user.request("tools/list"))
+
+
 def main():
     with SignInCluster(provider=False, suite=entry_for(sys.argv[-1])) as lab:
         lab.settings["ERLMCP_FETCH_ALLOWED_NETWORKS"] = "127.0.0.0/8,::1/128"
@@ -44,11 +48,12 @@ def main():
             link = re.search(r"then retry: (\S+)", text)
             if not link:
                 break
+            mark = len(lab.log.text())
             page = open_link(browser, link[1])
             if page.status != 200:
                 sys.exit(repr(page))
-            wait_until(lambda: "test-tool" in str(user.request("tools/list")), 10, "the tools appear")
-            text = user.call("suite_test-tool")
+            wait_until(lambda: has_tools(user) or lab.log.grep("cannot list the tools", mark), 30, "the tools are listed")
+            text = user.call("suite_test-tool" if has_tools(user) else "suite_connect")
     sys.exit(0 if text == "test" else text)
 
 

@@ -439,6 +439,8 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
 		instance_tick(inst, now_ms);
+		if (inst->is_lister && inst->state == INSTANCE_STOPPED) /* as by a reload */
+			inst->disposal = INSTANCE_DISCARD;
 		if (inst->disposal == INSTANCE_DISCARD && instance_is_idle(inst))
 			instance_free(inst);
 	}

@@ -38,7 +38,7 @@ static void publish(struct upstream *up, json_t *update)
 
 /* --- The catalog ------------------------------------------------------------------------------ */
 
-static bool lists_only_connect(const struct upstream *up)
+bool login_lists_only_connect(const struct upstream *up)
 {
 	const json_t *tools = json_object_get(upstream_lists(up), "tools");
 
@@ -93,7 +93,7 @@ bool login_wants_lister(const struct upstream *up)
 
 	if (!up->config->needs_login || up->removed)
 		return false;
-	if (lists_only_connect(up))
+	if (login_lists_only_connect(up))
 		return up->lister_ms == 0 || age_ms >= LISTER_INTERVAL_MS;
 	/* Without a challenge, the upstream lists its tools to anyone. */
 	return json_string_length(known_challenge(up)) > 0 &&
@@ -167,7 +167,7 @@ bool login_is_connect_call(const struct upstream *up, const struct call *call)
 {
 	return up->config->needs_login && call->entry->kind == CATALOG_TOOL &&
 	       call->context.caller.identity.user != NULL &&
-	       strcmp(call->entry->name, CONNECT_TOOL) == 0 && lists_only_connect(up);
+	       strcmp(call->entry->name, CONNECT_TOOL) == 0 && login_lists_only_connect(up);
 }
 
 void login_send_link(struct upstream *up, struct call *call, const char *problem,

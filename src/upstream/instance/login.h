@@ -32,6 +32,8 @@ bool login_explains_failure(struct instance *inst, const char *reason);
  * may see, or NULL if the lists must be ignored. */
 json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *reason);
 
+/* Return whether the upstream's only tool is "connect". */
+bool login_lists_only_connect(const struct upstream *up);
 /* Return whether the upstream needs a login, and its tools are unknown or a day old. */
 bool login_wants_lister(const struct upstream *up);
 /* Return whether the call is one of the "connect" tool. */

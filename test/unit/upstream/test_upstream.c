@@ -13,6 +13,8 @@
 #include "upstream/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/instance/state.h"
+#include "upstream/login.h"
+#include "upstream/reload.h"
 #include "upstream/transport/stdio.h"
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
@@ -103,6 +105,37 @@ TEST(desktop_client_config_is_accepted_unmodified)
 	           "1 my files: ignoring unknown key \"autoApprove\"\n"
 	           "2 web: ignoring \"oauth\": clientId requires issuer for each user's login, "
 	           "or tokenUrl for the client credentials grant\n");
+	upstream_set_free(r.upstreams);
+}
+
+static int64_t no_time(void *arg)
+{
+	(void)arg;
+	return 0;
+}
+
+TEST(login_is_never_used_by_a_shared_instance)
+{
+	static const char *const names[] = {"plain", "shared", "header"};
+	struct upstream_login login;
+	struct loaded_config r;
+
+	assert_int_equal(load_config(&r,
+	                             "{\"mcpServers\": {\"plain\": {\"url\": \"http://a\"}, "
+	                             "\"shared\": {\"url\": \"http://a\", \"state\": \"shared\"}, "
+	                             "\"header\": {\"url\": \"http://a\", \"headers\": "
+	                             "{\"authorization\": \"x\"}}}}"),
+	                 ST_OK);
+	r.upstreams->options.default_state = "cluster";
+	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+		assert_int_equal(
+		    json_object_set_new(r.upstreams->logins, names[i], json_string("")), 0);
+	r.upstreams->ops.now_us = no_time;
+	upstream_set_apply_logins(r.upstreams);
+	assert_true(upstream_set_login_at(r.upstreams, 0, &login));
+	assert_string_equal(login.name, "plain");
+	assert_true(login.provider->affinity->per_user && !login.provider->affinity->cluster_wide);
+	assert_false(upstream_set_login_at(r.upstreams, 1, &login));
 	upstream_set_free(r.upstreams);
 }
 
@@ -620,6 +653,7 @@ int main(void)
 	    cmocka_unit_test(lists_that_arrive_while_an_upstream_is_removed_are_kept),
 	    cmocka_unit_test(spare_is_handed_over_only_if_its_capabilities_match),
 	    cmocka_unit_test(desktop_client_config_is_accepted_unmodified),
+	    cmocka_unit_test(login_is_never_used_by_a_shared_instance),
 	    cmocka_unit_test(misspelled_keys_get_a_suggestion),
 	    cmocka_unit_test(editor_config_may_contain_comments),
 	    cmocka_unit_test(upstream_with_unset_variable_is_skipped),
