@@ -8,7 +8,6 @@ import ssl
 import subprocess
 import sys
 import threading
-import urllib.parse
 
 import pytest
 
