@@ -29,7 +29,7 @@ if [ -z "$port" ]; then
 	echo "Bail out! all ports of $lock_dir are taken"
 	exit 1
 fi
-export HOME="$home" ERLANG_COOKIE=secret ERLMCP_NODE_NAME=erlmcp@127.0.0.1 \
+export HOME="$home" ERLANG_COOKIE=hush-hush ERLMCP_NODE_NAME=erlmcp@127.0.0.1 \
 	ERL_EPMD_PORT="$port" ERLMCP_DIST_LISTEN_MIN=$((port + 1)) ERLMCP_DIST_LISTEN_MAX=$((port + 5)) \
 	ERLMCP_HTTP_PORT=$((port + 6)) \
 	ERLMCP_DATA_DIR="$home/data" ERLMCP_LOG_DIR="$home/log"
@@ -85,7 +85,7 @@ run "$bin/erlmcp" help exit-codes
 expect "help lists the exit code for a minority shutdown" 0 out " 76  foreground: stopped itself"
 run "$bin/erlmcp" config
 expect "config needs no node and hides the cookie" 0 out "cookie                     = (set, fingerprint "
-grep -qF secret "$home/out"
+grep -qF hush-hush "$home/out"
 ok "the output does not contain the cookie" "$((1 - $?))"
 run "$bin/erlmcp" foreground --quorum-size 0
 expect "a bad option is a configuration error" 78 err "must be a whole number of nodes from 1"
@@ -176,10 +176,10 @@ expect "metrics runbook has the targets of RB-010" 0 out "Auto-Recovery Success 
 timeout 60 promtool check metrics <"$home/metrics" >"$home/out" 2>"$home/err"
 code=$?
 ok "promtool finds nothing wrong with the metrics" "$((code + $(wc -c <"$home/err")))"
-run "$bin/erl" -noshell -name detector@127.0.0.1 -setcookie secret \
+run "$bin/erl" -noshell -name detector@127.0.0.1 -setcookie hush-hush \
 	-eval "io:format(\"~p~n\", [net_adm:ping('erlmcp@127.0.0.1')]), halt()."
 expect "erl reaches the node" 0 out "pong"
-run "$bin/erl" -noshell -name detector@127.0.0.1 -setcookie secret \
+run "$bin/erl" -noshell -name detector@127.0.0.1 -setcookie hush-hush \
 	-eval "net_adm:ping('erlmcp@127.0.0.1'), halt()."
 ok "RB-008's manual check prints nothing" "$((code + $(wc -c <"$home/out")))"
 run "$bin/erl" -noshell -name detector@127.0.0.1 -setcookie wrong \
