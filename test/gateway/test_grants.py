@@ -156,6 +156,22 @@ def test_disconnect_during_refresh(site):
 
 
 @pytest.mark.skipif(not THOROUGH, reason="runs in make test-release")
+def test_key_file_vanishes_during_refresh(site):
+    """the provider's response is stored although the key file is missing when it arrives"""
+    lab = site.lab
+    site.notes.expire_access_tokens()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, held_refresh(site) as arrived:
+        pool.submit(site.users[0].call, "notes_whoami")
+        assert arrived.wait(WAIT_TIMEOUT_S)
+        os.rename(lab.key_file, lab.key_file + ".away")
+        wait_until(lambda: all(node.log.grep("Nothing was deleted") for node in lab.nodes), 30, "the alarm is raised")
+    os.rename(lab.key_file + ".away", lab.key_file)
+    for user in site.users:
+        wait_until(lambda user=user: user.call("notes_whoami") == "alice", 10, "the grant works again")
+    assert site.notes.counts == {"refresh_token": 1}
+
+
+@pytest.mark.skipif(not THOROUGH, reason="runs in make test-release")
 def test_key_rotation(site):
     """grants move to a new key, and no token is ever stored or logged in plaintext"""
     lab, line = site.lab, new_key_line()

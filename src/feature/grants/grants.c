@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <openssl/crypto.h>
+
 #include "feature/fetch/guard.h"
 #include "feature/list.h"
 #include "feature/secrets/key_file.h"
@@ -50,7 +52,8 @@ struct refresher {
 	struct grant_refresh machine;
 	struct replica_request table_request;
 	struct http_fetch fetch;
-	json_t *grant; /* decrypted, from the request on; owned */
+	json_t *grant;          /* decrypted, from the request on; owned */
+	struct keyring keyring; /* seals the response, even if the key file is gone by then */
 	enum grant_outcome outcome;
 	int64_t used_ms;
 	char key[GRANT_KEY_SIZE];
@@ -190,6 +193,8 @@ static void perform(struct refresher *refresher, enum grant_action action)
 	if (action == GRANT_DO_SEND) {
 		refresher->outcome = GRANT_FAILED;
 		refresher->grant = grant_unseal(secrets_keyring(), refresher->key, &machine->row);
+		if (refresher->grant != NULL)
+			refresher->keyring = *secrets_keyring();
 		if (!post(refresher->grant, GRANT_REFRESH, &refresher->fetch, on_response))
 			action =
 			    grant_refresh_on_response(machine, GRANT_FAILED, NULL, monotonic_ms());
@@ -234,8 +239,8 @@ static void on_response(struct http_fetch *fetch)
 		outcome =
 		    grant_apply_response(refresher->grant, fetch->code, buf_view(&fetch->body),
 		                         frontend_wall_ms(state()->frontend), &row);
-	if (outcome == GRANT_ISSUED &&
-	    grant_seal(secrets_keyring(), refresher->key, &row, refresher->grant, &sealed) != ST_OK)
+	if (outcome == GRANT_ISSUED && grant_seal(&refresher->keyring, refresher->key, &row,
+	                                          refresher->grant, &sealed) != ST_OK)
 		outcome = GRANT_FAILED;
 	row.sealed = buf_text(&sealed);
 	refresher->outcome = outcome;
@@ -289,6 +294,7 @@ static void refresher_free(struct refresher *refresher)
 	http_fetch_close(&refresher->fetch);
 	grant_refresh_close(&refresher->machine);
 	json_decref(refresher->grant);
+	OPENSSL_cleanse(&refresher->keyring, sizeof refresher->keyring);
 	free(refresher);
 }
 
