@@ -192,10 +192,9 @@ static void create_login(struct login_clients *all, struct node *node)
 }
 
 /* A code that is not contested is sent once, so nothing may end its login. */
-static void start_round(struct world *w, struct simulated_login *login)
+static void start_round(struct world *w, struct simulated_login *login, unsigned first)
 {
 	struct login_clients *all = w->login_clients;
-	const uint64_t first = prng_next(&all->random) % w->n;
 	bool sends = login->created && (login->contested || login->redeemed || login->rounds == 0);
 
 	for (unsigned i = 0; sends && i < w->n; i++) {
@@ -217,15 +216,15 @@ void login_clients_tick(struct world *w)
 
 	if (!w->plan.logins)
 		return;
+	node = &w->nodes[prng_next(&all->random) % w->n];
 	for (unsigned i = 0; i < w->n; i++) {
 		if (is_running(all->list[i].node))
 			resume_request(&all->list[i]);
 	}
 	if (!world_chance(&all->random, REQUEST_PERCENT))
 		return;
-	node = &w->nodes[prng_next(&all->random) % w->n];
 	if (login != NULL && login->rounds < (login->contested ? 2 : REFRESH_ROUNDS))
-		start_round(w, login);
+		start_round(w, login, node->index);
 	else if (is_running(node) && all->n_logins < LOGINS_MAX)
 		create_login(all, node);
 }
