@@ -29,7 +29,7 @@ static void send_key_form(struct frontend *f, uint64_t connection,
 	csrf_token(pending->secrets.state, token);
 	page_begin(&html, "Sign in");
 	html_printf(&html, "<section>");
-	html_begin_form(&html, SIGN_IN_PATH + 1, token);
+	html_begin_form(&html, "." SIGN_IN_PATH, token);
 	html_printf(&html, "<p><label for=\"key\">Your API key</label></p>"
 	                   "<p><input id=\"key\" name=\"key\" type=\"password\" required autofocus "
 	                   "autocomplete=\"current-password\"></p>"
