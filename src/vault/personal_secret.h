@@ -7,12 +7,16 @@
 
 #include <jansson.h>
 
+#include "table/table.h"
 #include "vault/keyring.h"
 
 enum {
 	PERSONAL_SECRET_MAX = 4096,     /* bytes */
 	PERSONAL_SECRET_KEY_SIZE = 194, /* of a row's key, including the NUL */
 };
+
+/* The table. */
+extern const struct table personal_secrets_table;
 
 /* Whose secret, and what it may be sent to. The strings are borrowed. */
 struct personal_secret_name {

@@ -9,6 +9,7 @@
 #include "identity/user.h"
 #include "oauth_client/grant.h"
 #include "oauth_server/login.h"
+#include "vault/personal_secret.h"
 
 enum { MESSAGE_MAX = 512, ROW_KEY_MAX = 256 };
 
@@ -42,6 +43,22 @@ static json_t *describe_grant(const struct table_row *row, const char *user)
 	                 "created_ms", (json_int_t)grant.created_ms);
 }
 
+static json_t *describe_secret(const struct table_row *row, const char *user)
+{
+	char prefix[PERSONAL_SECRET_KEY_SIZE];
+	json_t *record;
+	json_t *result;
+
+	personal_secret_key(user, "", prefix);
+	if (row->key.len < strlen(prefix) || memcmp(row->key.at, prefix, strlen(prefix)) != 0)
+		return NULL;
+	record = personal_secret_parse(row->value);
+	result = json_pack("{s:O*, s:O*}", "upstream", json_object_get(record, "upstream"),
+	                   "created_ms", json_object_get(record, "updated_ms"));
+	json_decref(record);
+	return result;
+}
+
 /* For tables whose key is the user's name. */
 static json_t *describe_own_row(const struct table_row *row, const char *user)
 {
@@ -66,6 +83,7 @@ static const struct user_table {
     {&api_keys_table, "keys", describe_key},
     {&logins_table, "clients", login_describe},
     {&grants_table, "connections", describe_grant},
+    {&personal_secrets_table, "secrets", describe_secret},
     {&browser_sessions_table, NULL, describe_own_row},
     {&provider_users_table, NULL, describe_own_row},
 };

@@ -10,9 +10,6 @@
 #include "gateway/core/state.h"
 #include "upstream/catalog.h"
 
-const struct table personal_secrets_table = {
-    .name = "personal_secrets", .rows_max = 10000, .bytes_max = 16 << 20};
-
 static struct {
 	struct frontend *frontend;
 	struct table_mirror mirror;

@@ -5,12 +5,8 @@
 #include <jansson.h>
 
 #include "frontend/frontend.h"
-#include "table/table.h"
 #include "upstream/core/user_credential.h"
 #include "vault/personal_secret.h"
-
-/* vault/personal_secret.h describes its rows. */
-extern const struct table personal_secrets_table;
 
 /* Return a new array with an object for each upstream that asks for a secret or for which the user
  * has stored one, or NULL if out of memory. It is current after a confirmed read. The caller hides
