@@ -132,6 +132,16 @@ def test_all_values():
     assert "ssl verify required" in find_object("ConfigMap", "gw-erlmcp-haproxy", objects)["data"]["haproxy.cfg"]
 
 
+def test_sign_in():
+    """an identity provider counts as a kind of credential, and the key file is mounted where the guide says"""
+    key_file = "/run/secrets/erlmcp/erlmcp-key/secrets.key"
+    workload = find_object("StatefulSet", "gw-erlmcp", chart({
+        "auth": {"allowAnonymous": False}, "secrets": {"files": ["erlmcp-key"]},
+        "settings": {"ERLMCP_OIDC_ISSUER": "https://login.example", "ERLMCP_SECRETS_KEY_FILE": key_file}}))
+    assert "ERLMCP_MCP_ALLOW_ANONYMOUS" not in json.dumps(workload) and key_file in json.dumps(workload)
+    assert os.path.dirname(key_file) in [mount["mountPath"] for mount in container_of(workload)["volumeMounts"]]
+
+
 def test_invalid_values():
     """values that are misspelled, unsafe or contradictory are rejected by name"""
     for values, word in (({"replica": 5}, "replica"), ({"replicas": 2}, "replicas"),

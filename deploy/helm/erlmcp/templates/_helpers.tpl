@@ -28,7 +28,7 @@ the pod, so that rendered manifests never refer to the pods of another namespace
 
 {{/* Not empty if clients need a credential. */}}
 {{- define "erlmcp.authenticates" -}}
-{{- if or .Values.auth.apiKeys .Values.auth.tokenSecret .Values.auth.oauth.issuer }}true{{ end -}}
+{{- if or .Values.auth.apiKeys .Values.auth.tokenSecret .Values.auth.oauth.issuer .Values.settings.ERLMCP_OIDC_ISSUER }}true{{ end -}}
 {{- end }}
 
 {{/* An object's metadata. The argument is a list of the root context and the object's name. */}}
