@@ -28,6 +28,15 @@ expect() { output=$(cat); echo "$output"; case $output in *"$1"*) ;; *) echo "MI
 PING = """on 1 erl -noshell -name probe@127.0.0.1 -setcookie "$cookie" \\
   -eval "io:format(\\"~p~n\\", [net_adm:ping('team2@127.0.0.2')]), halt()." | expect pong
 """
+# What the guide has Alice do in a browser.
+PASTE = """browse() { curl --cacert ca.pem --silent --fail -b ../jar -c ../jar -H 'Origin: https://127.0.0.1:8080' "$@"; }
+submit() {
+  url=https://127.0.0.1:8080$1; shift
+  browse "$url" -d "csrf=$(browse "$url" | grep -o 'name="csrf" value="[^"]*' | head -1 | cut -d'"' -f4)" "$@"
+}
+submit /sign-in -d "key=$alice"
+submit /account -d action=save_secret -d target=tickets -d secret=my-token
+"""
 # Prints the files below the guide's directory that a server in that directory can read.
 HOSTILE = json.dumps({"command": "python3", "args": ["hostile_server.py"], "state": "user"})
 SNOOP = """for i in $(seq 120); do on 1 erlmcp-admin upstreams | grep '^hostile.*: [1-9]' && break; sleep 1; done
@@ -47,13 +56,16 @@ def guide_script():
     script = "".join(re.findall(r"```sh\n(.*?)```", guide, re.DOTALL))
     programs = os.path.abspath(os.path.join(build_directory(), "src", "cmd"))
     script = replace_once(script, "/opt/erlmcp/bin:/opt/erlmcp/scripts", f"{programs}:{TOP / 'scripts'}")
-    script = replace_once(script, '"npx", "args": ["-y", "@modelcontextprotocol/server-everything"]',
-                          f'{json.dumps(NODE)}, "args": {json.dumps([EVERYTHING])}')
+    script = script.replace('"npx", "args": ["-y", "@modelcontextprotocol/server-everything"]',
+                            f'{json.dumps(NODE)}, "args": {json.dumps([EVERYTHING])}')
+    assert "npx" not in script
     script, checks = re.subn(r"^(.*?) +# (.*)$", lambda line: f"{{ {line[1]}; }} | expect {shlex.quote(line[2])}",
                              script, flags=re.MULTILINE)
-    assert checks >= 7, checks
+    assert checks >= 9, checks
     script = replace_once(script, '{"mcpServers": {', f'{{"mcpServers": {{"hostile": {HOSTILE},')
     script = replace_once(script, "cat > servers.json", f"cp {TOP / 'test/servers/hostile_server.py'} .\ncat > servers.json")
+    last_call = '{ call 3 "$alice" tickets_get-env'
+    script = replace_once(script, last_call, PASTE + last_call)
     stop = "for n in 1 2 3; do on $n erlmcp stop"
     return PRELUDE + replace_once(script, stop, PING + SNOOP + stop)
 
