@@ -61,7 +61,7 @@ test: deps-test ## with sanitizers: unit tests, simulator, a real partition, off
 test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." (doc/internals/testing.md)
 	@$(if $(call selected,containers deploy operations),tools/container-deps.sh)
 	@$(if $(call selected,containers deploy),tools/kubernetes-deps.sh)
-	@$(if $(call selected,operations),tools/browser-deps.sh)
+	@$(if $(call selected,operations clients),tools/browser-deps.sh)
 	@$(if $(call selected,clients),tools/node-deps.sh test/clients)
 	@$(if $(call selected,operations),tools/release-before.sh >/dev/null || [ $$? = 77 ])
 	@tools/test.sh system $(AREA)
@@ -71,6 +71,9 @@ test-kubernetes: deps-test build ## the chart on a private Kubernetes cluster (r
 	@$(pytest) test/kubernetes $(filter --%,$(CASES)) -k "$(subst $() , or ,$(filter-out --%,$(CASES)))"
 
 test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, all mutants
+	@tools/browser-deps.sh
+	@tools/node-deps.sh test/clients
+	@tools/glewlwyd-deps.sh
 	@tools/test.sh release
 
 pictures: deps-test build ## regenerate the documentation images in a browser (1 minute, root)

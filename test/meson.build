@@ -61,8 +61,8 @@ lab_env = {'LAB_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '
 # Directory, suite, scheduling, and each NAME of test_NAME.py.
 #
 # 'core' and 'gateway' use the sanitizer build, so tests that measure memory or latency belong in
-# 'load'. Only 'operations' installs Chromium. A file may run in parallel with others if it mostly
-# waits and depends on no interval shorter than a few seconds.
+# 'load'. Only 'operations' and 'clients' install Chromium. A file may run in parallel with others if
+# it mostly waits and depends on no interval shorter than a few seconds.
 parallel = true
 serial = false
 python_tests = [
@@ -89,7 +89,7 @@ python_tests = [
   ['deploy', 'area-deploy', parallel, ['kubernetes', 'alerts', 'release', 'scale']],
   ['deploy', 'area-deploy', serial, ['package', 'systemd', 'systemd_pid1', 'prometheus']],
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers', 'container_upstreams']],
-  ['clients', 'area-clients', serial, ['failover']],
+  ['clients', 'area-clients', serial, ['failover', 'onboarding']],
   ['runbook', 'unit', parallel, ['scripts']],
   ['harness', 'unit', parallel, ['load', 'tagged', 'matrix_report']],
 ]

@@ -168,7 +168,7 @@ class Deployment(Lab):
             if (client, kind) not in self.agents:
                 agent = self.agents[client, kind] = client(
                     self.directory, f"http://127.0.0.1:{HAPROXY_PORT}/mcp",
-                    {"Authorization": f"Bearer {self.key}", "Test-Client": client.__name__})
+                    {"Authorization": f"Bearer {self.key}", "Test-Client": client.__name__}).start()
                 wait_until(lambda agent=agent: agent.tools or agent.process.poll() is not None, WAIT_TIMEOUT_S,
                            f"{client.title} starts")
 

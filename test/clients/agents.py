@@ -55,6 +55,12 @@ def named_events(*events):
     return "text/event-stream", "".join(f"event: {event['type']}\ndata: {json.dumps(event)}\n\n" for event in events)
 
 
+def kill_group(process):
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGKILL)
+    process.wait()
+
+
 class Agent:
     """A client process and its model. Subclasses supply the command line and the model's API."""
 
@@ -68,12 +74,20 @@ class Agent:
         self.results = []  # what the model has received for each call
         self.tools = []
         self.model = Server("127.0.0.1", self.respond)
-        command, variables = self.configure(url, headers)
-        with open(self.log, "wb") as log:
-            self.process = subprocess.Popen(
-                command, cwd=self.home, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
-                env={"HOME": str(self.home), "TMPDIR": str(self.home), "PATH": f"{os.path.dirname(NODE)}:/usr/bin:/bin",
-                     "LANG": "C.UTF-8", **variables}, preexec_fn=fabric.die_with_parent)
+        self.command, variables = self.configure(url, headers)
+        self.environment = {"HOME": str(self.home), "TMPDIR": str(self.home), "PATH": f"{os.path.dirname(NODE)}:/usr/bin:/bin",
+                            "LANG": "C.UTF-8", **variables}
+        self.process = None
+
+    def start(self):
+        """Start the client, or restart it with a new conversation, and return self."""
+        if self.process:
+            kill_group(self.process)
+        self.calls, self.results, self.tools = [], [], []
+        with open(self.log, "ab") as log:
+            self.process = subprocess.Popen(self.command, cwd=self.home, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                            start_new_session=True, env=self.environment, preexec_fn=fabric.die_with_parent)
+        return self
 
     def write_file(self, name, text):
         (self.home / name).parent.mkdir(exist_ok=True)
@@ -102,9 +116,8 @@ class Agent:
         return len(self.results) == len(self.calls)
 
     def close(self):
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self.process.pid, signal.SIGKILL)
-        self.process.wait()
+        if self.process:
+            kill_group(self.process)
         self.model.shutdown()
         self.model.server_close()
 

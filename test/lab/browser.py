@@ -21,11 +21,11 @@ PHONE = {"width": 390, "height": 844, "deviceScaleFactor": 2, "mobile": True}
 class Browser:
     """A browser window controlled through WebDriver."""
 
-    def __init__(self, node):
+    def __init__(self, node, **capabilities):
         for program in ("chromium", "chromedriver"):
             if shutil.which(program) is None:
                 raise SkipTest(f"no {program}: tools/deps.sh tools/packages-browser.txt installs it")
-        self.network = os.path.join("/run/netns", node.lab.fabric.namespace(node.host))
+        self.network = node.lab.fabric.can_partition and os.path.join("/run/netns", node.lab.fabric.namespace(node.host))
         self.profile = os.path.join(node.lab.directory, "chromium")
         self.driver = subprocess.Popen(
             node.lab.fabric.command(node.host, "chromedriver", f"--port={PORT}"), stdin=subprocess.DEVNULL,
@@ -33,7 +33,7 @@ class Browser:
         self.session = ""
         wait_until(self.is_ready, 30, "chromedriver is ready")
         response = self.request("POST", "/session", capabilities={"alwaysMatch": {
-            "goog:loggingPrefs": {"browser": "ALL"},
+            **capabilities, "goog:loggingPrefs": {"browser": "ALL"},
             "goog:chromeOptions": {"args": [
                 "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars",
                 f"--user-data-dir={self.profile}", "--disable-background-networking", "--disable-component-update"]}}})
@@ -41,6 +41,8 @@ class Browser:
 
     def connect(self):
         """Open a socket on the node's host."""
+        if not self.network:
+            return socket.create_connection(("127.0.0.1", PORT), timeout=60)
         with open("/proc/self/ns/net", "rb") as home:
             enter_namespace(self.network)
             try:

@@ -38,6 +38,7 @@ NET = "10.77.0."
 NETS = {4: (NET, 24), 6: ("fd77::", 64)}
 OBSERVER = 254
 PR_SET_PDEATHSIG = 1
+CLONE_NEWNET = 0x40000000
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -82,6 +83,19 @@ def enter_namespace(path):
     with open(path, "rb") as network:
         if _libc.setns(network.fileno(), 0) != 0:
             raise OSError(ctypes.get_errno(), f"cannot enter {path}")
+
+
+@contextlib.contextmanager
+def private_loopback():
+    """Move this thread, and the threads and processes it starts, to a new namespace with only loopback."""
+    with open("/proc/thread-self/ns/net", "rb") as home:
+        if _libc.unshare(CLONE_NEWNET) != 0:
+            raise OSError(ctypes.get_errno(), "cannot create a network namespace")
+        try:
+            run("ip", "link", "set", "lo", "up")
+            yield
+        finally:
+            enter_namespace(f"/proc/self/fd/{home.fileno()}")
 
 
 def delete_namespace(name):

@@ -1,0 +1,34 @@
+// oidc-provider with its own login and consent pages, as the gateway's OpenID Connect provider and as the
+// authorization server of an upstream. Any password is accepted. Prints {"issuer": URL}, and runs until stdin closes.
+// Usage: sign_in_provider.mjs CLIENT_ID CLIENT_SECRET REDIRECT_URI
+import http from "node:http";
+import Provider from "oidc-provider";
+
+const [client_id, client_secret, redirect] = process.argv.slice(2);
+console.info = console.warn = () => {}; // notices about development settings
+
+const server = http.createServer();
+await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
+const issuer = `http://127.0.0.1:${server.address().port}`;
+const provider = new Provider(issuer, {
+  clients: [{ client_id, client_secret, redirect_uris: [redirect], grant_types: ["authorization_code", "refresh_token"] }],
+  scopes: ["openid", "offline_access", "notes"],
+  claims: { openid: ["sub"], email: ["email", "email_verified"], profile: ["groups"] },
+  features: {
+    registration: { enabled: true },
+    revocation: { enabled: true },
+    resourceIndicators: {
+      enabled: true,
+      getResourceServerInfo: (_, resource) => ({ scope: "notes", audience: resource, accessTokenFormat: "jwt" }),
+    },
+  },
+  findAccount: (_, accountId) => ({
+    accountId,
+    claims: () => ({ sub: accountId, email: `${accountId}@example.com`, email_verified: true, groups: ["dev"] }),
+  }),
+  extraTokenClaims: (_, token) => ({ username: token.accountId }),
+  rotateRefreshToken: true,
+});
+server.on("request", provider.callback());
+console.log(JSON.stringify({ issuer }));
+process.stdin.on("end", () => process.exit(0)).resume();
