@@ -8,6 +8,7 @@ import ssl
 import subprocess
 import sys
 import threading
+import time
 
 import pytest
 
@@ -246,10 +247,18 @@ def test_login_with_an_api_key_and_without_internet_access():
 
 def test_external_issuer_remains_the_only_authorization_server():
     with SignInCluster(1) as lab:
-        lab.settings.update(ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp")
+        lab.settings.update(ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp",
+                            ERLMCP_OAUTH_USER_CLAIM="email")
         browser = CookieBrowser(lab.serve())
         assert browser.open("/.well-known/oauth-protected-resource").json()["authorization_servers"] == [lab.provider.issuer]
         assert browser.open("/.well-known/oauth-authorization-server").status == browser.open("/oauth/authorize").status == 404
+
+        # Entra's access tokens can have any address, and no email_verified.
+        lab.sign_in("alice")
+        for subject, accepted in ("id-of-alice", True), ("id-of-mallory", False):
+            token = lab.provider.sign({"iss": lab.provider.issuer, "aud": lab.public_url + "/mcp", "sub": subject, "scope": "mcp",
+                                       "exp": int(time.time()) + 3600, "email": "alice@example.com"})
+            assert (browser.open("/mcp", headers={"Authorization": "Bearer " + token}).status != 401) == accepted, subject
 
 
 @pytest.mark.thorough

@@ -113,7 +113,9 @@ static enum status start_sign_in(struct feature_context *self)
 	}
 	sign_in_configure(settings);
 	self->host->gateway_config.account_url = sign_in_base_url();
+	/* An address in an access token need not be verified, so it proves nothing. */
 	self->host->gateway_config.oauth_shares_names =
+	    strcmp(settings->user_claim, "email") != 0 &&
 	    strcmp(config_get_text(config, "oauth_issuer"), settings->issuer) == 0 &&
 	    strcmp(config_get_text(config, "oauth_user_claim"), settings->user_claim) == 0;
 	if (sign_in_base_url() != NULL)
