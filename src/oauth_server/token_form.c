@@ -1,7 +1,9 @@
 #include "oauth_server/token_form.h"
 
 #include <string.h>
+#include <strings.h>
 
+#include "mcp/server_url.h"
 #include "oauth/settings.h"
 #include "web/form.h"
 
@@ -16,6 +18,7 @@ static bool read_optional(struct http_text body, const char *name, char *ret, si
 static bool read_resource(struct http_text body, const char *base_url, char ret[OAUTH_PATH_SIZE])
 {
 	char url[OAUTH_SETTING_MAX + OAUTH_PATH_SIZE];
+	const size_t origin = url_origin_length(base_url);
 	const size_t base = strlen(base_url);
 	struct bytes_view resource;
 	struct bytes_view path;
@@ -23,7 +26,8 @@ static bool read_resource(struct http_text body, const char *base_url, char ret[
 	ret[0] = '\0';
 	if (!read_optional(body, "resource", url, sizeof url))
 		return false;
-	if (url[0] == '\0' || strncmp(url, base_url, base) != 0)
+	if (strncasecmp(url, base_url, origin) != 0 ||
+	    strncmp(url + origin, base_url + origin, base - origin) != 0)
 		return url[0] == '\0';
 	path = (struct bytes_view){(const uint8_t *)url + base, strlen(url + base)};
 	path.len -= path.len > 0 && path.at[path.len - 1] == '/';
