@@ -2,8 +2,6 @@
 
 #include <jansson.h>
 
-#include <jansson.h>
-
 const struct table api_keys_table = {.name = "api_keys", .rows_max = 10000, .bytes_max = 16 << 20};
 
 const struct table blocked_users_table = {
