@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -96,3 +97,9 @@ def test_remove():
         assert alice.post_token(grant_type="refresh_token", refresh_token=alice.tokens["refresh_token"]).json()["error"] == "invalid_grant"
         assert alice.browser.open("/account", follow=False).location
         assert "/account" in team.User(third, alice.name).initialize().call("good_remember", word="new")
+
+        backup = os.path.join(lab.directory, "backup")  # has the other user's grant
+        team.admin(first, "backup", backup)
+        first.stop()
+        first.wipe()
+        assert "for upstreams (1)" in team.admin(first, "restore", backup)
