@@ -60,8 +60,7 @@ static bool find_upstream(struct frontend *f, struct connect_request *request, c
 
 static void serve_link(struct frontend *f, uint64_t connection, const struct http_request *http)
 {
-	struct connect_request request = {connection, &http->head,
-	                                  sign_in_require(f, connection, http), NULL};
+	struct connect_request request = {connection, &http->head, NULL, NULL};
 	const struct http_text query = form_of_query(&http->head);
 	char scope[CONNECT_SCOPE_SIZE];
 	struct upstream_login login;
@@ -72,6 +71,7 @@ static void serve_link(struct frontend *f, uint64_t connection, const struct htt
 	(void)!form_field(query, "upstream", name, sizeof name);
 	(void)!form_field(query, "scope", scope, sizeof scope);
 	(void)!form_field(query, "for", tag, sizeof tag);
+	request.session = sign_in_require(f, connection, http);
 	if (request.session == NULL || !find_upstream(f, &request, name, &login))
 		return;
 	if (connect_link_matches(
