@@ -91,6 +91,7 @@ def test_remove():
         assert counts in lab.wait_record(tool="erlmcp_auth:remove_user")["detail"]
         lab.wait_record(tool="erlmcp_auth:show_user", detail=alice.name)
         assert "keys 0" in team.admin(third, "user", "remove", alice.name)
+        assert "check its spelling and case" in team.admin(third, "user", "remove", alice.name.title())
 
         team.admin(first, "user", "unblock", alice.name)  # revives nothing
         assert {session.post("tools/list").status for session in sessions} == {401}

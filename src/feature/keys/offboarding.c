@@ -178,9 +178,11 @@ static void finish_removal(struct removal *removal, enum status st)
 	struct api_call *call = removal->call;
 	char text[2 * MESSAGE_MAX];
 	size_t len = 0;
+	bool found = false;
 
 	for (size_t i = 0; i < USER_TABLES; i++) {
 		json_decref(removal->rows[i]);
+		found = found || removal->deleted[i] > 0;
 		if (user_tables[i].section != NULL)
 			len += (size_t)snprintf(removal->summary + len, MESSAGE_MAX - len,
 			                        "%s%s %zu", len == 0 ? "" : ", ",
@@ -195,8 +197,11 @@ static void finish_removal(struct removal *removal, enum status st)
 		api_reject(call, "unknown", text);
 		return;
 	}
-	len = (size_t)snprintf(text, sizeof text, "blocked user %s and deleted: %s", removal->user,
-	                       removal->summary);
+	len = (size_t)snprintf(
+	    text, sizeof text, "blocked user %s and deleted: %s%s", removal->user, removal->summary,
+	    found ? ""
+	          : ". Nothing was stored under this name: check its spelling and case. Email "
+	            "addresses from an identity provider are in lowercase");
 	api_reply(call, api_ok_term(&call->arena, term_binary(&call->arena, text, len)));
 }
 
