@@ -192,6 +192,7 @@ def test_consent_counts_only_in_the_browser_that_gave_it(lab):
     assert Browser(lab).submit(theirs, "Allow").status == 403
     assert victim.submit(theirs, "Allow").status == 403
     assert victim.submit(own, "Allow", request=theirs.forms[0]["fields"]["request"]).status == 403
+    assert victim.submit(own, "Allow", request="A" * 200).status == 403
     assert victim.submit(own, "Allow", headers={"Sec-Fetch-Site": "cross-site"}).status == 403
     # The attacker consents, and sends the provider's link to a victim who has a login under way.
     assert victim.submit(own, "Allow", follow=False).status == 303

@@ -194,7 +194,7 @@ void consent_submit(struct frontend *f, uint64_t connection, const struct http_r
 		encoded = (struct bytes_view){plain.base + sizeof expires_ms,
 		                              plain.len - sizeof expires_ms};
 	}
-	if (st == ST_UNSUPPORTED) {
+	if (st == ST_UNSUPPORTED && secrets_keyring() == NULL) {
 		reject(f, connection, 503, no_key);
 	} else if ((int64_t)be64toh(expires_ms) < frontend_wall_ms(f) ||
 	           !authorization_decode(encoded, &authorization)) {
