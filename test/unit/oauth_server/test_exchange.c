@@ -102,7 +102,8 @@ static struct login current_login(void)
 {
 	struct login login;
 
-	assert_true(row.revision != 0 && login_decode(row.value, &login));
+	assert_true(row.revision != 0);
+	assert_true(login_decode(row.value, &login));
 	return login;
 }
 
