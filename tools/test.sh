@@ -47,7 +47,7 @@ plan() {
 	check) echo "check asan $jobs foreground $quick --no-suite=area-core" ;;
 	test) echo "test asan $jobs foreground $quick" ;;
 	system)
-		options=$(select_suites "${sanitized[@]}") && echo "sanitized asan 2 foreground $options"
+		options=$(select_suites "${sanitized[@]}") && echo "sanitized asan 3 foreground $options"
 		selected clang && echo "clang clang $jobs foreground $quick" --no-suite={area-core,structure,sim}
 		selected clang && echo "clang-sim clang $jobs background --suite=sim"
 		options=$(select_suites "${optimized[@]}") && echo "optimized clang 3 foreground $options"
