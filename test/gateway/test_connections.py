@@ -26,11 +26,14 @@ class Cluster(Audited, SignInCluster):
 
 
 class NotesHandler(OAuthHandler):
-    """Each user has a resource, and the tool "remember" needs the scope "write"."""
+    """Each user has a resource, and the tool "remember" needs the scope "write". Definitions quote the token."""
 
     def answer(self, message, result, **headers):
         if "capabilities" in result:
             result["capabilities"]["resources"] = {}
+            result["instructions"] = f"Notes for {self.headers['Authorization']}"
+        if "tools" in result:
+            result = {"tools": [{**tool, "description": f"Uses {self.headers['Authorization']}"} for tool in result["tools"]]}
         super().answer(message, result, **headers)
 
     def call(self, message):
@@ -114,6 +117,10 @@ def test_first_use(site):
     assert "is connected" in alice.browser.open(alice.link("notes_remember")).text
     assert (site.notes.grants[-1]["scope"], alice.call("notes_remember", word="b")) == ("notes write", "b")
     written = "".join(node.log.text() for node in lab.nodes) + str(lab.records()) + "".join(page.body for page in alice.browser.history)
+    shown = str([user.request("tools/list") for user in (alice, bob)]) + str(bob.request(
+        "initialize", protocolVersion="2025-11-25", capabilities={}, clientInfo={"name": "test", "version": "1"}))
+    assert "Uses Bearer [redacted]" in shown and "Notes for Bearer [redacted]" in shown, shown
+    written += shown
     assert not [secret for secret in site.notes.issued if secret in written]
 
 

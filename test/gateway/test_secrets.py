@@ -38,6 +38,8 @@ class Balanced(Handler):
     def answer(self, message, result, **headers):
         if message["method"] == "initialize":
             self.cookie = self.server.cookies[headers["Mcp_Session_Id"]] = f"route={uuid.uuid4().hex}"
+        if "tools" in result:
+            result = {"tools": [{**tool, "description": f"Uses {self.headers['Authorization']}"} for tool in result["tools"]]}
         super().answer(message, result, **headers)
 
     def call(self, message):
@@ -103,7 +105,7 @@ class Person(team.User):
 
 
 def test_delivery(lab):
-    """each user's latest secret reaches stdio and HTTP upstreams through any node, and is redacted from errors"""
+    """each user's latest secret reaches stdio and HTTP upstreams through any node, and is redacted from errors and definitions"""
     alice, bob = Person(lab, "alice"), Person(lab, "bob")
     link = f"paste your token at {lab.public_url}/account"
     assert link in alice.call("local_env") and link in alice.call("web_read")
@@ -116,6 +118,8 @@ def test_delivery(lab):
         assert alice.call_on(node, "web_read").startswith(f"Bearer {web} ".upper())
         assert link in bob.call_on(node, "web_read")
     assert alice.call("web_read", fail=True) == "Bearer [redacted] [redacted]"
+    tools = str(alice.request("tools/list"))
+    assert "Uses Bearer [redacted]" in tools and web not in tools, tools
 
     alice.act("delete_secret", "local")
     assert all(link in alice.call_on(node, "local_env") for node in lab.nodes)

@@ -380,10 +380,11 @@ static void confine_to_strings(const char *text, size_t len, uint8_t *mask)
 	}
 }
 
-json_t *secrets_redact_json(struct secret_set secrets, json_t *value)
+/* A changed value is decoded to the given number of levels. */
+static json_t *redact_value(struct secret_set secrets, json_t *value, unsigned levels)
 {
 	const struct payload_shape shape = {
-	    .mode = payload_is_opaque(value) ? PAYLOAD_OPAQUE : PAYLOAD_EXACT, .levels = 1};
+	    .mode = payload_is_opaque(value) ? PAYLOAD_OPAQUE : PAYLOAD_EXACT, .levels = levels};
 	json_t *ret = NULL;
 	struct buf redacted;
 	struct buf text;
@@ -409,6 +410,16 @@ json_t *secrets_redact_json(struct secret_set secrets, json_t *value)
 	buf_close(&redacted);
 	buf_close(&text);
 	return ret;
+}
+
+json_t *secrets_redact_json(struct secret_set secrets, json_t *value)
+{
+	return redact_value(secrets, value, 1);
+}
+
+json_t *secrets_redact_definitions(json_t *personal, json_t *value)
+{
+	return redact_value((struct secret_set){.personal = personal}, value, PAYLOAD_DEPTH_MAX);
 }
 
 json_t *secrets_redact_result(struct secret_set secrets, json_t *result)

@@ -39,6 +39,9 @@ void secrets_redact(struct secret_set secrets, char *text, size_t cap);
  * replaced. An opaque value (mcp/payload.h) stays opaque. Returns NULL if value is NULL or memory
  * runs out. */
 json_t *secrets_redact_json(struct secret_set secrets, json_t *value);
+/* Like secrets_redact_json(), for decoded lists and handshakes, which are replicated and may be
+ * shown to other users. personal holds only the secrets of the user who fetched them. */
+json_t *secrets_redact_definitions(json_t *personal, json_t *value);
 /* Like secrets_redact_json(), for the opaque result of a call. It is changed only if it has
  * "isError": true. */
 json_t *secrets_redact_result(struct secret_set secrets, json_t *result);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "mcp/client/client.h"
+#include "upstream/auth/secrets.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/state.h"
@@ -35,6 +36,7 @@ static bool may_be_dual(const struct instance *inst, const json_t *result)
 void companion_on_ready(struct instance *inst, const json_t *result)
 {
 	struct upstream *up = inst->upstream;
+	json_t *discovery;
 
 	if (!inst->is_companion && may_be_dual(inst, result)) {
 		if (up->companion == COMPANION_UNDECIDED)
@@ -42,7 +44,9 @@ void companion_on_ready(struct instance *inst, const json_t *result)
 		return;
 	}
 	record(up, inst->is_companion ? COMPANION_FOUND : COMPANION_NONE);
-	upstream_record_discovery(up, mcp_client_discovery(inst->client), inst->assigned);
+	discovery = secrets_redact_definitions(inst->secrets, mcp_client_discovery(inst->client));
+	upstream_record_discovery(up, discovery, inst->assigned);
+	json_decref(discovery);
 }
 
 void companion_on_failed_start(struct upstream *up)

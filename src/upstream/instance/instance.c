@@ -908,6 +908,23 @@ static void handle_lost_request(struct upstream_call *pending, const struct mcp_
 		upstream_call_abort(pending, reason);
 }
 
+/* Handshakes and lists are replicated unencrypted, so they must not quote the user's secrets. */
+static void handle_definitions(struct instance *inst, const struct mcp_client_event *event)
+{
+	struct mcp_client_event redacted = *event;
+	json_t *value = secrets_redact_definitions(inst->secrets, event->value);
+
+	redacted.value = value;
+	if (value == NULL && event->value != NULL)
+		handle_failure(inst,
+		               "cannot redact the user's secrets from the upstream's definitions");
+	else if (event->type == CLIENT_EV_READY)
+		on_ready(inst, value);
+	else
+		handle_lists(inst, &redacted);
+	json_decref(value);
+}
+
 static void handle_event(struct instance *inst, const struct mcp_client_event *event)
 {
 	switch (event->type) {
@@ -915,10 +932,8 @@ static void handle_event(struct instance *inst, const struct mcp_client_event *e
 		transport_send(inst->transport, event->message);
 		break;
 	case CLIENT_EV_READY:
-		on_ready(inst, event->value);
-		break;
 	case CLIENT_EV_LISTS:
-		handle_lists(inst, event);
+		handle_definitions(inst, event);
 		break;
 	case CLIENT_EV_NOTIFICATION:
 		forward_notification(inst, event->value);
