@@ -1,7 +1,9 @@
 """Signing in and browser sessions (doc/guides/sign-in.md). Each step of a browser goes to another node."""
 
+import concurrent.futures
 import json
 import os
+import threading
 import time
 
 import pytest
@@ -34,7 +36,7 @@ def provider_cluster():
     with stalls.relaxed_timeouts(), Cluster(3) as lab:
         lab.settings.update(ERLMCP_OIDC_ALLOW="domain:example.com, group:Outside Staff, group:partners, user:Una@example.org",
                             ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp",
-                            ERLMCP_OAUTH_USER_CLAIM="preferred_username")
+                            ERLMCP_OAUTH_USER_CLAIM="preferred_username", ERLMCP_HTTP_TRUSTED_PROXIES="10.0.0.0/8,127.0.0.0/8")
         yield lab.serve()
 
 
@@ -154,6 +156,21 @@ def test_provider_changes(lab, monkeypatch):
     keys.append({**keys[0], "kid": "second"})
     monkeypatch.setitem(lab.provider.header, "kid", "second")
     assert browser.open(url).status == 200
+
+
+def test_false_codes(lab, monkeypatch):
+    """callbacks from one address occupy at most 32 of a node's slots, and others can still sign in"""
+    attacker, victim, node, released = CookieBrowser(lab, "mallory"), CookieBrowser(lab, "vera"), lab.nodes[0], threading.Event()
+    false, own = callback_url(attacker).replace("code=", "code=false"), callback_url(victim)
+    monkeypatch.setattr(lab.provider, "on_token", lambda form: form["code"].startswith("false") and released.wait(WAIT_TIMEOUT_S))
+    with concurrent.futures.ThreadPoolExecutor(33) as pool:
+        try:
+            flood = [pool.submit(attacker.request, "GET", false, headers={"X-Forwarded-For": "203.0.113.1"}, node=node)
+                     for _ in range(33)]
+            assert_rejected(attacker, next(concurrent.futures.as_completed(flood)).result(), "from this address", 503)
+            assert victim.request("GET", own, headers={"X-Forwarded-For": "203.0.113.2"}, node=node).status == 303
+        finally:
+            released.set()
 
 
 def test_name_belongs_to_first_account(lab):

@@ -129,15 +129,12 @@ static bool admit_fetch(struct client_directory *directory, struct frontend *f, 
 {
 	struct allowance *fetches = &directory->fetches;
 	const int64_t now_us = frontend_now_us(f);
-	char network[ADDRESS_NETWORK_TEXT_MAX] = "";
-	char text[ADDRESS_TEXT_MAX];
-	union address address;
+	char network[ADDRESS_NETWORK_TEXT_MAX];
 
 	fetches->capacity = FETCHES_PER_NODE;
 	fetches->refill_us = FETCH_WINDOW_US;
-	gateway_client_address(gateway_of(f), connection, head, text);
-	if (address_parse(text, 0, &address))
-		(void)address_network_text(address_network(&address), network);
+	(void)address_network_text(gateway_client_network(gateway_of(f), connection, head),
+	                           network);
 	return allowance_take(fetches, allowance_key(network, 1),
 	                      FETCHES_PER_NODE / FETCHES_PER_NETWORK, now_us) &&
 	       allowance_take(fetches, allowance_key(NULL, 0), 1, now_us);

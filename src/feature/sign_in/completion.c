@@ -9,6 +9,7 @@
 #include "feature/sign_in/provider.h"
 #include "frontend/browser.h"
 #include "frontend/tables.h"
+#include "gateway/audit/client.h"
 #include "gateway/core/state.h"
 #include "identity/tables.h"
 #include "web/html.h"
@@ -423,18 +424,20 @@ static void on_exchanged(struct idp_call *call, enum oidc_step outcome)
 	json_decref(identity);
 }
 
-void sign_in_with_code(struct frontend *f, uint64_t connection,
+void sign_in_with_code(struct frontend *f, uint64_t connection, const struct http_head *head,
                        const struct pending_sign_in *pending, const char *code)
 {
 	struct completion *completion = new_completion(f, connection, pending);
 
 	if (completion == NULL)
 		return;
+	completion->call.network = gateway_client_network(gateway_of(f), connection, head);
 	oidc_exchange_init_code(&completion->call.exchange, idp_provider(), &pending->secrets,
 	                        code);
 	/* Leave the code unused, so that a reload can take it to another node. */
 	if (frontend_is_loading(f) || frontend_is_rejecting(f))
 		(void)fail(completion, 503, UNCONFIRMED);
 	else if (!idp_call_start(&completion->call, IDP_SIGN_IN, EXCHANGE_TIMEOUT_MS, on_exchanged))
-		(void)fail(completion, 503, "too many people are signing in at this node");
+		(void)fail(completion, 503,
+		           "too many people are signing in from this address or at this node");
 }

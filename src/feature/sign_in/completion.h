@@ -28,7 +28,7 @@ typedef void (*sign_in_client_cb)(struct frontend *f, uint64_t connection,
 void sign_in_set_client_callback(sign_in_client_cb on_result);
 
 /* Complete a sign-in with the provider's authorization code. Copies the arguments. */
-void sign_in_with_code(struct frontend *f, uint64_t connection,
+void sign_in_with_code(struct frontend *f, uint64_t connection, const struct http_head *head,
                        const struct pending_sign_in *pending, const char *code);
 
 /* Complete a sign-in with what the user has entered as an API key. Copies the arguments. */

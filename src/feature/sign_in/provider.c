@@ -7,7 +7,10 @@
 #include "gateway/core/state.h"
 #include "upstream/core/ops.h"
 
-enum { CALLS_MAX = 128 }; /* per purpose */
+enum {
+	CALLS_MAX = 128,               /* per purpose */
+	SIGN_INS_PER_NETWORK_MAX = 32, /* an office may share one address */
+};
 
 static struct {
 	struct frontend *frontend;
@@ -97,10 +100,26 @@ static void on_call_response(struct http_fetch *fetch)
 	advance_call(call);
 }
 
+static unsigned count_sign_ins(uint64_t network)
+{
+	struct queue *pos;
+	struct queue *next;
+	unsigned n = 0;
+
+	QUEUE_EACH (pos, next, &idp.calls) {
+		const struct idp_call *call = CONTAINER_OF(pos, struct idp_call, link);
+
+		if (call->purpose == IDP_SIGN_IN && call->network == network)
+			n++;
+	}
+	return n;
+}
+
 bool idp_call_start(struct idp_call *call, enum idp_purpose purpose, int64_t timeout_ms,
                     void (*on_done)(struct idp_call *call, enum oidc_step outcome))
 {
-	if (idp.pool == NULL || idp.n_calls[purpose] == CALLS_MAX)
+	if (idp.pool == NULL || idp.n_calls[purpose] == CALLS_MAX ||
+	    (purpose == IDP_SIGN_IN && count_sign_ins(call->network) >= SIGN_INS_PER_NETWORK_MAX))
 		return false;
 	call->on_done = on_done;
 	call->purpose = purpose;

@@ -14,6 +14,7 @@ enum idp_purpose { IDP_SIGN_IN, IDP_RECHECK, IDP_PURPOSES };
 /* An exchange in progress. Embed it, zero-initialized, and initialize its exchange. */
 struct idp_call {
 	struct oidc_exchange exchange;
+	uint64_t network; /* of a sign-in: address_network() of the browser */
 	/* Private. */
 	void (*on_done)(struct idp_call *call, enum oidc_step outcome);
 	enum idp_purpose purpose;
@@ -34,7 +35,8 @@ struct oidc_provider *idp_provider(void);
 
 /* Run a call for at most timeout_ms. on_done is called once, later, with OIDC_VERIFIED,
  * OIDC_REFUSED or OIDC_UNAVAILABLE, and may close and free the call. Returns false instead if too
- * many calls are running or the thread is stopping. Close the call in either case. */
+ * many calls are running, in all or as sign-ins from its network, or the thread is stopping. Close
+ * the call in either case. */
 bool idp_call_start(struct idp_call *call, enum idp_purpose purpose, int64_t timeout_ms,
                     void (*on_done)(struct idp_call *call, enum oidc_step outcome));
 

@@ -205,7 +205,7 @@ static void serve_callback(struct frontend *f, uint64_t connection,
 		sign_in_reject(f, connection, 403, NULL,
 		               "the response does not name oidc_issuer in its iss parameter");
 	else if (form_field(query, "code", text, sizeof text) == ST_OK)
-		sign_in_with_code(f, connection, &pending, text);
+		sign_in_with_code(f, connection, &request->head, &pending, text);
 	else if (form_field(query, "error", text, sizeof text) == ST_OK &&
 	         strcmp(text, "access_denied") == 0)
 		sign_in_conclude(f, connection, &pending, NULL);

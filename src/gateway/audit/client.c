@@ -21,6 +21,16 @@ void gateway_client_address(const struct gateway *gw, uint64_t connection,
 	}
 }
 
+uint64_t gateway_client_network(const struct gateway *gw, uint64_t connection,
+                                const struct http_head *head)
+{
+	char text[ADDRESS_TEXT_MAX];
+	union address address;
+
+	gateway_client_address(gw, connection, head, text);
+	return address_parse(text, 0, &address) ? address_network(&address) : 0;
+}
+
 void gateway_describe_caller(const struct authentication *a, struct call_record *record)
 {
 	const struct user_identity *identity = &a->caller.identity;

@@ -15,6 +15,9 @@ struct http_head;
 /* Store the address of a request's client in ret, as far as trusted proxies report it. */
 void gateway_client_address(const struct gateway *gw, uint64_t connection,
                             const struct http_head *head, char ret[ADDRESS_TEXT_MAX]);
+/* Return address_network() of that address, or 0 if it is unknown. */
+uint64_t gateway_client_network(const struct gateway *gw, uint64_t connection,
+                                const struct http_head *head);
 
 /* Set the user, groups and key ID of a record, which then points into a. */
 void gateway_describe_caller(const struct authentication *a, struct call_record *record);
