@@ -10,7 +10,8 @@ enum { IDENTITY_RECORD_MAX = 1024 }; /* bytes in the value of a row */
  * until the key is revoked, so that its holder learns why it is rejected. */
 extern const struct table api_keys_table;
 
-/* Maps the name of a blocked user to a JSON object with "created_ms" and perhaps "removed". */
+/* Maps the name of a blocked user to a JSON object with "created_ms". A removal adds "removed", and
+ * the "principal" that owned the name, if any. */
 extern const struct table blocked_users_table;
 
 /* Return whether a row of that table, which may be NULL, comes from `erlmcp-admin user remove`. */

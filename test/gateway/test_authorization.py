@@ -19,6 +19,7 @@ from mcp import CLIENTS, NODE, PORT, SUITE
 from oauth_servers import pkce_challenge, with_query
 from sign_in_cluster import SignInCluster
 from team import create_key
+from test_logins import Client
 
 ORIGIN = "https://mcp.example.com"
 BASE = ORIGIN + "/team"
@@ -248,9 +249,13 @@ def test_login_with_an_api_key_and_without_internet_access():
 
 def test_external_issuer_remains_the_only_authorization_server():
     with SignInCluster(1) as lab:
+        client = Client(lab.serve(), "bob").redeem()
+        assert client.statuses() == {200}
+        lab.nodes[0].stop()
         lab.settings.update(ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp",
                             ERLMCP_OAUTH_USER_CLAIM="email")
         browser = CookieBrowser(lab.serve())
+        assert client.statuses() == {401} and client.try_refresh().json()["error"] == "invalid_grant"
         assert browser.open("/.well-known/oauth-protected-resource").json()["authorization_servers"] == [lab.provider.issuer]
         assert browser.open("/.well-known/oauth-authorization-server").status == browser.open("/oauth/authorize").status == 404
 

@@ -70,7 +70,7 @@ def test_remove():
         sessions = [team.User(node, alice.name, key).initialize()
                     for node, key in zip(lab.nodes, (alice.key, alice.key, alice.tokens["access_token"]))]
         assert [session.call("good_remember", word="a") for session in sessions] == ["a"] * 3
-        shown = show(third, alice.name)
+        shown = show(third, alice.name.title())
         assert (shown["blocked"], shown["groups"]) == (False, ["dev", "sre"]), shown
         assert [len(shown[section]) for section in SECTIONS] == [1, 1, 1, 2], shown
         text = team.admin(second, "user", "show", alice.name)
@@ -81,7 +81,7 @@ def test_remove():
             pool.submit(lambda: sessions[2].post("tools/call", name="silent_remember", arguments={}).read())
             wait_until(lambda: len(processes_of(alice.name, lab)) == 4, WAIT_TIMEOUT_S, "the user has four processes")
             counts = "keys 1, clients 1, connections 1, secrets 2"
-            assert counts in team.admin(first, "user", "remove", alice.name)
+            assert counts in team.admin(first, "user", "remove", alice.name.title())
         assert {session.post("tools/list").status for session in sessions} == {401}
         wait_until(lambda: not processes_of(alice.name, lab), WAIT_TIMEOUT_S, "the user's processes have stopped")
         wait_until(lambda: [grant["revoked"] for grant in notes.grants] == [True, False], WAIT_TIMEOUT_S, "the grant is revoked")

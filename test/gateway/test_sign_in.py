@@ -179,6 +179,9 @@ def test_name_belongs_to_first_account(lab):
         token = lab.provider.sign({"iss": lab.provider.issuer, "aud": lab.public_url + "/mcp", "sub": subject, "scope": "mcp",
                                    "exp": int(time.time()) + 3600, "preferred_username": "nina@example.com"})
         return CookieBrowser(lab).open("/page/offers", headers={"Authorization": "Bearer " + token}).status
+    assert status_with_token("id-of-mallory") == 200
+    team.create_key(lab.nodes[0], "nina@example.com")
+    assert status_with_token("id-of-mallory") == 401
     nina, _ = attempt(lab, "nina")
     assert signed_in(nina)
     assert_rejected(*attempt(lab, "successor", email="Nina@example.com"), "belongs to another account")
@@ -186,6 +189,17 @@ def test_name_belongs_to_first_account(lab):
     team.admin(lab.nodes[0], "user", "remove", "nina@example.com")
     team.admin(lab.nodes[0], "user", "unblock", "nina@example.com")
     assert signed_in(attempt(lab, "successor", email="nina@example.com")[0]) and not signed_in(nina)
+
+
+@pytest.mark.parametrize("commands", [["block"], ["remove"], ["remove", "remove"]], ids="-".join)
+def test_renamed_account_stays_blocked(lab, commands):
+    user = "-".join(commands)
+    assert signed_in(attempt(lab, user)[0])
+    for command in commands:
+        team.admin(lab.nodes[0], "user", command, user + "@example.com")
+    assert_rejected(*attempt(lab, user, email=f"new-{user}@example.com"), "blocked")
+    team.admin(lab.nodes[0], "user", "unblock", user + "@example.com")
+    assert signed_in(attempt(lab, user, email=f"new-{user}@example.com")[0])
 
 
 def test_sessions_end(lab):
@@ -231,6 +245,11 @@ def test_api_key():
         team.admin(node, "key", "revoke", key)
         stream.read()
         assert not signed_in(browser) and key not in json.dumps(lab.records())
+
+        node.stop()
+        lab.settings.update(ERLMCP_OAUTH_ISSUER="https://issuer.example", ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp")
+        node.start()
+        assert node.process.wait(WAIT_TIMEOUT_S) != 0 and node.log.grep("oauth_issuer needs oidc_issuer")
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

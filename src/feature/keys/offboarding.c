@@ -1,6 +1,8 @@
 #include "feature/keys/offboarding.h"
 
+#include <ctype.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "api/api_state.h"
@@ -68,7 +70,8 @@ static json_t *describe_own_row(const struct table_row *row, const char *user)
 	if (row->key.len != strlen(user) || memcmp(row->key.at, user, row->key.len) != 0)
 		return NULL;
 	record = json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
-	result = json_pack("{s:O*}", "groups", json_object_get(record, "groups"));
+	result = json_pack("{s:O*, s:O*}", "groups", json_object_get(record, "groups"), "principal",
+	                   json_object_get(record, "principal"));
 	json_decref(record);
 	return result;
 }
@@ -89,6 +92,8 @@ static const struct user_table {
 };
 
 enum { USER_TABLES = sizeof user_tables / sizeof user_tables[0] };
+
+static const struct user_table blocks = {&blocked_users_table, NULL, describe_own_row};
 
 struct search {
 	const struct user_table *table;
@@ -116,6 +121,29 @@ static json_t *find_rows(const struct store *store, const struct user_table *tab
 	return search.rows;
 }
 
+/* Sign-in converts addresses to lowercase. Return whether user is an address that it would change,
+ * and if so, store the result in ret. */
+static bool lowercase_address(const char *user, char ret[USER_NAME_MAX])
+{
+	(void)snprintf(ret, USER_NAME_MAX, "%s", user);
+	for (char *at = ret; *at != '\0'; at++)
+		*at = (char)tolower((unsigned char)*at);
+	return strchr(user, '@') != NULL && strcmp(user, ret) != 0;
+}
+
+static bool has_rows(const struct store *store, const char *user, int64_t now_ms)
+{
+	bool found = false;
+
+	for (size_t i = 0; i < USER_TABLES && !found; i++) {
+		json_t *rows = find_rows(store, &user_tables[i], user, now_ms);
+
+		found = json_object_size(rows) > 0;
+		json_decref(rows);
+	}
+	return found;
+}
+
 /* --- Describing ------------------------------------------------------------------------------ */
 
 static void add_groups(json_t *groups, const json_t *row)
@@ -133,9 +161,8 @@ static void add_groups(json_t *groups, const json_t *row)
 	}
 }
 
-json_t *offboarding_describe(const struct store *store, const char *user, int64_t now_ms)
+static json_t *describe_user(const struct store *store, const char *user, int64_t now_ms)
 {
-	static const struct user_table blocks = {&blocked_users_table, NULL, describe_own_row};
 	json_t *rows = find_rows(store, &blocks, user, now_ms);
 	json_t *result = json_pack("{s:s, s:b, s:[]}", "user", user, "blocked",
 	                           json_object_size(rows) > 0, "groups");
@@ -159,13 +186,25 @@ json_t *offboarding_describe(const struct store *store, const char *user, int64_
 	return result;
 }
 
+json_t *offboarding_describe(const struct store *store, const char *user, int64_t now_ms)
+{
+	char address[USER_NAME_MAX];
+	const bool use_address = lowercase_address(user, address) && !has_rows(store, user, now_ms);
+
+	return describe_user(store, use_address ? address : user, now_ms);
+}
+
 /* --- Removing -------------------------------------------------------------------------------- */
 
 /* Allocated in the call's arena. The tables are searched again after every round of deletions, in
  * case a request that was admitted before the block has added a row since. */
 struct removal {
 	struct api_call *call;
-	const char *user;
+	const char *user; /* the name as given, and then `address` if that differs */
+	const char *given;
+	char address[USER_NAME_MAX];
+	bool blocked;                        /* the block of `user` has been submitted */
+	char principal[IDENTITY_RECORD_MAX]; /* that owns or owned the name, or "" */
 	struct state_query search;
 	json_t *rows[USER_TABLES]; /* from find_rows(): those still to be deleted; owned */
 	size_t table;              /* index of the table of the deletion in flight */
@@ -176,9 +215,10 @@ struct removal {
 static void finish_removal(struct removal *removal, enum status st)
 {
 	struct api_call *call = removal->call;
-	char text[2 * MESSAGE_MAX];
+	char text[3 * MESSAGE_MAX];
 	size_t len = 0;
 	bool found = false;
+	const bool both = removal->user != removal->given;
 
 	for (size_t i = 0; i < USER_TABLES; i++) {
 		json_decref(removal->rows[i]);
@@ -193,15 +233,14 @@ static void finish_removal(struct removal *removal, enum status st)
 		(void)snprintf(text, sizeof text,
 		               "the removal of user %s is incomplete (%s): repeat it on a serving "
 		               "node",
-		               removal->user, status_text(st));
+		               removal->given, status_text(st));
 		api_reject(call, "unknown", text);
 		return;
 	}
 	len = (size_t)snprintf(
-	    text, sizeof text, "blocked user %s and deleted: %s%s", removal->user, removal->summary,
-	    found ? ""
-	          : ". Nothing was stored under this name: check its spelling and case. Email "
-	            "addresses from an identity provider are in lowercase");
+	    text, sizeof text, "blocked user %s%s%s and deleted: %s%s", removal->given,
+	    both ? " as well as " : "", both ? removal->user : "", removal->summary,
+	    found ? "" : ". Nothing was stored under this name: check its spelling and case");
 	api_reply(call, api_ok_term(&call->arena, term_binary(&call->arena, text, len)));
 }
 
@@ -221,7 +260,7 @@ static void on_written(void *arg, enum status st, const struct table_row *row)
 		removal->deleted[removal->table]++;
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		finish_removal(removal, st);
-	else if (!delete_next_row(removal))
+	else if (removal->table == USER_TABLES || !delete_next_row(removal))
 		state_read(removal->call->host->state, &removal->search);
 }
 
@@ -246,10 +285,26 @@ static bool delete_next_row(struct removal *removal)
 	return false;
 }
 
+static void find_principal(struct removal *removal, const struct store *store,
+                           const struct user_table *table)
+{
+	json_t *rows = find_rows(store, table, removal->user, wall_ms(removal));
+	const char *principal =
+	    json_string_value(json_object_get(json_object_get(rows, removal->user), "principal"));
+
+	if (principal != NULL)
+		(void)snprintf(removal->principal, sizeof removal->principal, "%s", principal);
+	json_decref(rows);
+}
+
 static void search_tables(struct state_query *search, const struct store *store)
 {
+	static const struct user_table owners = {&provider_users_table, NULL, describe_own_row};
 	struct removal *removal = CONTAINER_OF(search, struct removal, search);
 
+	removal->principal[0] = '\0';
+	find_principal(removal, store, &blocks);
+	find_principal(removal, store, &owners);
 	for (size_t i = 0; i < USER_TABLES; i++) {
 		json_decref(removal->rows[i]);
 		removal->rows[i] =
@@ -257,20 +312,53 @@ static void search_tables(struct state_query *search, const struct store *store)
 	}
 }
 
+/* The block names the account, so that it still holds if the account is renamed. */
+static void submit_block(struct removal *removal)
+{
+	json_t *record =
+	    json_pack("{s:I, s:b, s:s*}", "created_ms", (json_int_t)wall_ms(removal), "removed",
+	              true, "principal", removal->principal[0] == '\0' ? NULL : removal->principal);
+	char *text = json_dumps(record, JSON_COMPACT);
+
+	json_decref(record);
+	removal->blocked = true;
+	removal->table = USER_TABLES;
+	if (text == NULL)
+		finish_removal(removal, ST_NOMEM);
+	else
+		table_submit(
+		    removal->call->host->tables,
+		    &(struct table_request){.table = &blocked_users_table,
+		                            .action = TABLE_PUT,
+		                            .key = removal->user,
+		                            .value = {(const uint8_t *)text, strlen(text)}},
+		    wall_ms(removal), on_written, removal);
+	free(text);
+}
+
 static void on_searched(struct state_query *search, enum status st)
 {
 	struct removal *removal = CONTAINER_OF(search, struct removal, search);
 
-	if (st != ST_OK || !delete_next_row(removal))
+	if (st == ST_OK && !removal->blocked) {
+		submit_block(removal);
+		return;
+	}
+	if (st == ST_OK && delete_next_row(removal))
+		return;
+	if (st == ST_OK && removal->user == removal->given &&
+	    lowercase_address(removal->given, removal->address)) {
+		removal->user = removal->address;
+		removal->blocked = false;
+		state_read(removal->call->host->state, search);
+	} else {
 		finish_removal(removal, st);
+	}
 }
 
 void offboarding_remove(struct api_call *call, const char *user)
 {
 	struct removal *removal = arena_alloc(&call->arena, sizeof *removal);
-	struct table_request block = {
-	    .table = &blocked_users_table, .action = TABLE_PUT, .key = user};
-	char record[64];
 
 	if (removal == NULL) {
 		api_raise(call, NULL);
@@ -278,11 +366,7 @@ void offboarding_remove(struct api_call *call, const char *user)
 	}
 	*removal = (struct removal){.call = call,
 	                            .user = user,
-	                            .search = {.on_read = search_tables, .done = on_searched},
-	                            .table = USER_TABLES};
-	block.value.at = (const uint8_t *)record;
-	block.value.len =
-	    (size_t)snprintf(record, sizeof record, "{\"created_ms\":%lld,\"removed\":true}",
-	                     (long long)wall_ms(removal));
-	table_submit(call->host->tables, &block, wall_ms(removal), on_written, removal);
+	                            .given = user,
+	                            .search = {.on_read = search_tables, .done = on_searched}};
+	state_read(call->host->state, &removal->search);
 }

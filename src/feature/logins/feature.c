@@ -206,7 +206,7 @@ static bool find_denial(struct gateway *gw, const struct table_row *row, const c
 	auth_init(&auth, gw, 0, NULL);
 	auth_set_user(&auth, login.principal, identity);
 	known = auth.caller.identity.user != NULL && auth_find_lapse(&auth) != LAPSE_UNVERIFIABLE;
-	*ret_reason = auth.reason;
+	*ret_reason = gw->config.oauth != NULL ? "clients now log in at oauth_issuer" : auth.reason;
 	auth_release(&auth);
 	json_decref(identity);
 	return known;

@@ -64,6 +64,10 @@ static const char *find_problem(const struct node_config *config,
 	if (settings->issuer[0] == '\0' && !config_get_bool(config, "mcp_api_keys"))
 		return "account_url is set, but nobody could sign in: set oidc_issuer, or set "
 		       "mcp_api_keys to true";
+	if (settings->issuer[0] == '\0' && config_get_text(config, "oauth_issuer")[0] != '\0')
+		return "account_url with oauth_issuer needs oidc_issuer, or an access token could "
+		       "use the secrets of an API key's holder: set oidc_issuer, or remove "
+		       "oauth_issuer";
 	if (!oauth_ca_file_is_usable(settings->ca_file))
 		return "oidc_ca_file is not a regular file with readable PEM certificates: use the "
 		       "provider's CA certificates";

@@ -270,7 +270,9 @@ static enum auth_result verify_credential(struct authentication *a, struct http_
 	}
 	if (config->api_keys && api_key_parse(credential.at, credential.len, id))
 		return auth_verify_api_key(a, credential, id);
-	if (config->account_url != NULL && login_token_parse(credential.at, credential.len, &token))
+	/* Logins from before oauth_issuer was set would bypass oauth_required_scopes. */
+	if (config->account_url != NULL && config->oauth == NULL &&
+	    login_token_parse(credential.at, credential.len, &token))
 		return verify_login_token(a, &token);
 	if (config->oauth != NULL)
 		return oauth_verify(a, credential);

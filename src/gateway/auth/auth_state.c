@@ -156,6 +156,49 @@ static bool is_name_taken(const struct authentication *a)
 	return owner == NULL || strcmp(owner, a->caller.principal) != 0;
 }
 
+/* A key holder may have stored secrets before there was a provider, so a JWT gets their name only
+ * once an account has proved its right to it by signing in. */
+static bool is_name_of_key_holder(const struct authentication *a)
+{
+	const struct user_identity *caller = &a->caller.identity;
+	const bool is_jwt =
+	    caller->key_id == NULL && caller->login_id == NULL && caller->expires_ms != 0;
+	json_t *keys;
+	bool has_keys;
+
+	if (!is_jwt || a->gateway->config.account_url == NULL ||
+	    auth_find_provider_user(a->gateway, caller->user) != NULL)
+		return false;
+	keys = auth_list_keys(a->gateway, caller->user);
+	has_keys = keys == NULL || json_array_size(keys) > 0;
+	json_decref(keys);
+	return has_keys;
+}
+
+/* Return whether the caller's account at the provider is blocked under any name that it has had. */
+static bool is_account_blocked(const struct authentication *a)
+{
+	struct table_mirror *blocks = &a->gateway->auth->blocks;
+
+	if (a->caller.identity.key_id != NULL || a->gateway->config.account_url == NULL)
+		return false;
+	for (size_t i = 0; i < blocks->n_rows; i++) {
+		const struct table_row *row = &blocks->rows[i];
+		char name[USER_NAME_MAX];
+		const json_t *record;
+		const char *owner;
+
+		(void)snprintf(name, sizeof name, "%.*s", (int)row->key.len, row->key.at);
+		record = auth_find_provider_user(a->gateway, name);
+		if (record == NULL)
+			record = table_mirror_decoded(blocks, row);
+		owner = json_string_value(json_object_get(record, "principal"));
+		if (owner != NULL && strcmp(owner, a->caller.principal) == 0)
+			return true;
+	}
+	return false;
+}
+
 enum auth_lapse auth_find_lapse(struct authentication *a)
 {
 	const struct auth_state *s = a->gateway->auth;
@@ -180,7 +223,12 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 		a->reason = AUTH_NAME_TAKEN;
 		return LAPSE_REVOKED;
 	}
-	if (table_mirror_find(&s->blocks, caller.user, now_ms) != NULL) {
+	if (is_name_of_key_holder(a)) {
+		a->reason = "this name belongs to the holder of an API key: if that is you, sign "
+		            "in on the account page first";
+		return LAPSE_REVOKED;
+	}
+	if (table_mirror_find(&s->blocks, caller.user, now_ms) != NULL || is_account_blocked(a)) {
 		a->reason = "this user has been blocked by an operator";
 		return LAPSE_BLOCKED;
 	}
@@ -372,8 +420,10 @@ enum status auth_state_open(struct gateway *gw)
 	                                .on_change = on_keys_changed,
 	                                .decode = decode_key,
 	                                .free_decoded = free_key};
-	s->blocks =
-	    (struct table_mirror){.table = &blocked_users_table, .on_change = on_blocks_changed};
+	s->blocks = (struct table_mirror){.table = &blocked_users_table,
+	                                  .on_change = on_blocks_changed,
+	                                  .decode = identity_row_decode,
+	                                  .free_decoded = identity_row_free};
 	frontend_mirror_table(gw->frontend, &s->keys);
 	frontend_mirror_table(gw->frontend, &s->blocks);
 	s->logins = (struct table_mirror){.table = &logins_table, .on_change = on_logins_changed};
