@@ -191,7 +191,7 @@ def test_name_belongs_to_first_account(lab):
     assert signed_in(attempt(lab, "successor", email="nina@example.com")[0]) and not signed_in(nina)
 
 
-@pytest.mark.parametrize("commands", [["block"], ["remove"], ["remove", "remove"]], ids="-".join)
+@pytest.mark.parametrize("commands", [["block"], ["remove"], ["remove", "remove"], ["remove", "block"]], ids="-".join)
 def test_renamed_account_stays_blocked(lab, commands):
     user = "-".join(commands)
     assert signed_in(attempt(lab, user)[0])
@@ -200,6 +200,13 @@ def test_renamed_account_stays_blocked(lab, commands):
     assert_rejected(*attempt(lab, user, email=f"new-{user}@example.com"), "blocked")
     team.admin(lab.nodes[0], "user", "unblock", user + "@example.com")
     assert signed_in(attempt(lab, user, email=f"new-{user}@example.com")[0])
+
+
+def test_block_ignores_the_case_of_an_address(lab):
+    browser = lab.sign_in("olga")
+    team.admin(lab.nodes[0], "user", "block", "Olga@Example.com")
+    assert not signed_in(browser)
+    assert_rejected(*attempt(lab, "olga"), "blocked")
 
 
 def test_sessions_end(lab):

@@ -272,6 +272,27 @@ static void unblock_after_sessions(void *arg, enum status st, const struct table
 		on_changed(call, st, row);
 }
 
+static void on_blocked(void *arg, enum status st, const struct table_row *row)
+{
+	on_changed(arg, st == ST_REFUSED && row->revision != 0 ? ST_OK : st, row);
+}
+
+/* An existing block is kept, because that of a removal names the user's account. */
+static void submit_block(struct api_call *call, const char *user)
+{
+	const int64_t now_ms = call->host->ops->wall_ms(call->host->arg);
+	char record[64];
+	const int len = snprintf(record, sizeof record, "{\"created_ms\":%lld}", (long long)now_ms);
+
+	table_submit(call->host->tables,
+	             &(struct table_request){.table = &blocked_users_table,
+	                                     .action = TABLE_PUT,
+	                                     .key = user,
+	                                     .value = {(const uint8_t *)record, (size_t)len},
+	                                     .conditional = true},
+	             now_ms, on_blocked, call);
+}
+
 static void api_auth_set_blocked(struct api_host *host, struct api_call *call)
 {
 	const bool block = strcmp(call->entry->function, "block_user") == 0;
@@ -285,9 +306,7 @@ static void api_auth_set_blocked(struct api_host *host, struct api_call *call)
 	(void)snprintf(change->missing, sizeof change->missing, "user %s is not blocked", user);
 	(void)snprintf(change->user, sizeof change->user, "%s", user);
 	if (block)
-		put_row(
-		    call, &blocked_users_table, user,
-		    json_pack("{s:I}", "created_ms", (json_int_t)host->ops->wall_ms(host->arg)));
+		submit_block(call, user);
 	else
 		table_submit(host->tables,
 		             &(struct table_request){.table = &browser_sessions_table,

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "frontend/tables.h"
 #include "gateway/auth/auth.h"
@@ -175,7 +176,8 @@ static bool is_name_of_key_holder(const struct authentication *a)
 	return has_keys;
 }
 
-/* Return whether the caller's account at the provider is blocked under any name that it has had. */
+/* Return whether the caller's account at the provider is blocked under any name that it has had,
+ * or under its address in another case. */
 static bool is_account_blocked(const struct authentication *a)
 {
 	struct table_mirror *blocks = &a->gateway->auth->blocks;
@@ -189,6 +191,8 @@ static bool is_account_blocked(const struct authentication *a)
 		const char *owner;
 
 		(void)snprintf(name, sizeof name, "%.*s", (int)row->key.len, row->key.at);
+		if (strchr(name, '@') != NULL && strcasecmp(name, a->caller.identity.user) == 0)
+			return true;
 		record = auth_find_provider_user(a->gateway, name);
 		if (record == NULL)
 			record = table_mirror_decoded(blocks, row);
