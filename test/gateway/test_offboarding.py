@@ -12,11 +12,12 @@ from audit import Audited
 from gateway import processes, python
 from lab import WAIT_TIMEOUT_S, Log, wait_until
 from oauth_servers import ProtectedUpstream, pkce_challenge, with_query
-from sign_in_cluster import SignInCluster
+from sign_in_cluster import SignInCluster, write_private
 
 CALLBACK, VERIFIER = "http://127.0.0.1:1/callback", "v" * 43
 LABELED = {"env": {"WHO": "${user:name}", "TOKEN": "${user:secret}"}, "discovery": {"WHO": "nobody", "TOKEN": "none"}}
 SECTIONS = ("keys", "clients", "connections", "secrets")
+RULES = {"groups": {"dev": ["bob@*"], "oncall": ["bob@*", "carol@*"]}, "rules": [{"users": ["*"], "upstreams": ["*"]}]}
 
 
 class Cluster(Audited, SignInCluster):
@@ -64,6 +65,7 @@ def test_remove():
     """removing a user ends their credentials and processes on every node, even during a call, and spares others"""
     with ProtectedUpstream() as notes, Cluster(3, good=python("good", **LABELED), notes={"url": notes.url},
                                                silent=python("silent", state="user", **LABELED)) as lab:
+        lab.settings["ERLMCP_MCP_RULES_FILE"] = write_private(os.path.join(lab.directory, "rules.json"), json.dumps(RULES))
         first, second, third = lab.enable_audit().serve("good", "silent", "notes").nodes
         alice, bob = Person(lab, "alice"), Person(lab, "bob")
         assert bob.client.call("good_remember", word="b") == "b"
@@ -76,6 +78,8 @@ def test_remove():
         text = team.admin(second, "user", "show", alice.name)
         assert "Editor" in text and "notes" in text and "\x1b" not in text, text
         assert not any(secret in text + str(shown) for secret in (alice.key, "pasted-by", *notes.issued))
+        assert show(first, bob.name.title())["groups"] == ["dev", "sre", "oncall"]
+        assert "oncall" in team.admin(first, "user", "show", "carol@example.com")
 
         with ThreadPoolExecutor() as pool:
             pool.submit(lambda: sessions[2].post("tools/call", name="silent_remember", arguments={}).read())

@@ -1,11 +1,13 @@
 #include "feature/keys/commands.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "cli/cli.h"
 #include "cli/format.h"
+#include "feature/keys/offboarding.h"
 
 enum {
 	COMMAND_TIMEOUT_MS = 35000, /* the node waits up to 10 s for each of three steps */
@@ -14,17 +16,15 @@ enum {
 	COLUMNS = 7,
 };
 
-/* Send `auth ARGS` to the local node. If ret is NULL, print its output; otherwise parse it. */
-static int call_node(struct cli *c, const char *const *args, size_t n_args, json_t **ret)
+/* Send a command to the local node. If ret is NULL, print its output; otherwise parse it. */
+static int send_command(struct cli *c, const char *command, const char *const *args, size_t n_args,
+                        json_t **ret)
 {
-	const struct control_request request = {c->config.values.data_dir, "auth", args, n_args,
+	const struct control_request request = {c->config.values.data_dir, command, args, n_args,
 	                                        COMMAND_TIMEOUT_MS};
 	struct control_result response;
-	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+	const int code = cli_request(c, &request, &response);
 
-	if (code == CLI_OK)
-		code = cli_request(c, &request, &response);
-	config_close(&c->config);
 	if (code != CLI_OK)
 		return code;
 	if (ret != NULL)
@@ -36,6 +36,17 @@ static int call_node(struct cli *c, const char *const *args, size_t n_args, json
 	buf_close(&response.out);
 	buf_close(&response.err);
 	return response.exit_code;
+}
+
+/* Load the configuration, and send `auth ARGS` with send_command(). */
+static int call_node(struct cli *c, const char *const *args, size_t n_args, json_t **ret)
+{
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+
+	if (code == CLI_OK)
+		code = send_command(c, "auth", args, n_args, ret);
+	config_close(&c->config);
+	return code;
 }
 
 static int key_create_command(struct cli *c, int argc, char **argv)
@@ -197,6 +208,39 @@ static void print_section(const char *title, const struct column *columns, const
 		print_table(columns, rows);
 }
 
+/* Add the groups that the node's rules file gives a user to the user's description. */
+static void add_local_groups(struct cli *c, json_t *user)
+{
+	json_t *query = json_pack("{s:s}", "groups_of", json_get_str(user, "user"));
+	char *text = json_dumps(query, JSON_COMPACT);
+	json_t *local = NULL;
+
+	if (text != NULL &&
+	    send_command(c, "can-i", (const char *const[]){text}, 1, &local) == CLI_OK)
+		offboarding_add_groups(json_object_get(user, "groups"), local);
+	else
+		(void)fprintf(stderr, "%s: warning: the groups of the rules file are not shown\n",
+		              c->program);
+	json_decref(local);
+	json_decref(query);
+	free(text);
+}
+
+/* Store a new description of a user in *ret, which is unchanged on failure. Returns an exit code.
+ */
+static int fetch_user(struct cli *c, const char *name, json_t **ret)
+{
+	const char *args[] = {"show_user", name};
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+
+	if (code == CLI_OK)
+		code = send_command(c, "auth", args, 2, ret);
+	if (*ret != NULL)
+		add_local_groups(c, *ret);
+	config_close(&c->config);
+	return code;
+}
+
 static int user_show_command(struct cli *c, int argc, char **argv)
 {
 	static const struct column summary[COLUMNS + 1] = {
@@ -212,12 +256,14 @@ static int user_show_command(struct cli *c, int argc, char **argv)
 	static const struct column upstreams[COLUMNS + 1] = {{"UPSTREAM", "upstream"},
 	                                                     {"CREATED", "created_ms"}};
 	const bool json = cli_has_flag(argc, argv, "--json");
-	const char *args[] = {"show_user", argv[strcmp(argv[1], "--json") == 0 ? argc - 1 : 1]};
 	json_t *user = NULL;
-	const int code = call_node(c, args, 2, json ? NULL : &user);
+	const int code = fetch_user(c, argv[strcmp(argv[1], "--json") == 0 ? argc - 1 : 1], &user);
 	json_t *rows = json_pack("[o]", user);
 
-	if (rows != NULL) {
+	if (rows != NULL && json) {
+		(void)json_dumpf(user, stdout, JSON_COMPACT);
+		(void)putchar('\n');
+	} else if (rows != NULL) {
 		print_table(summary, rows);
 		print_section("API keys", keys, json_object_get(user, "keys"));
 		print_section("Clients", clients, json_object_get(user, "clients"));

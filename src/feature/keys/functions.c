@@ -459,7 +459,7 @@ const struct api_entry key_functions[] = {
      .example = "erlmcp_auth:list_users()."},
     {"erlmcp_auth", "show_user", 1, "User", .handler = api_auth_show_user, .is_audited = true,
      .doc = "Returns {ok, Text} with the groups, keys, clients and connections of User, as JSON.",
-     .details = "Equivalent to `erlmcp-admin user show --json`.",
+     .details = "`erlmcp-admin user show --json` also lists the groups of the rules file.",
      .example = "erlmcp_auth:show_user(alice)."},
     {"erlmcp_auth", "remove_user", 1, "User", .handler = api_auth_remove_user, .is_audited = true,
      .doc = "Blocks User, deletes their credentials and stops their processes. Returns {ok, Text}.",

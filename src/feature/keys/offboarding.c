@@ -146,12 +146,12 @@ static bool has_rows(const struct store *store, const char *user, int64_t now_ms
 
 /* --- Describing ------------------------------------------------------------------------------ */
 
-static void add_groups(json_t *groups, const json_t *row)
+void offboarding_add_groups(json_t *groups, const json_t *more)
 {
 	json_t *group;
 	size_t i;
 
-	json_array_foreach (json_object_get(row, "groups"), i, group) {
+	json_array_foreach (more, i, group) {
 		size_t k = 0;
 
 		while (k < json_array_size(groups) && !json_equal(json_array_get(groups, k), group))
@@ -175,7 +175,8 @@ static json_t *describe_user(const struct store *store, const char *user, int64_
 
 		rows = find_rows(store, &user_tables[i], user, now_ms);
 		json_object_foreach (rows, key, row) {
-			add_groups(json_object_get(result, "groups"), row);
+			offboarding_add_groups(json_object_get(result, "groups"),
+			                       json_object_get(row, "groups"));
 			(void)json_array_append(section, row);
 		}
 		if (user_tables[i].section != NULL)

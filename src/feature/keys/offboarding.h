@@ -21,4 +21,7 @@ json_t *offboarding_describe(const struct store *store, const char *user, int64_
  * block (auth_user_is_removed()). */
 void offboarding_remove(struct api_call *call, const char *user);
 
+/* Append the elements of the array `more`, which may be NULL, that the array `groups` lacks. */
+void offboarding_add_groups(json_t *groups, const json_t *more);
+
 #endif

@@ -92,9 +92,24 @@ static bool explain(const struct gateway *gw, const json_t *query, struct buf *b
 	return allowed;
 }
 
+/* Append the groups that the rules file gives a user, as a JSON array. */
+static bool list_groups(const struct gateway *gw, const char *user, struct buf *b)
+{
+	json_t *groups = access_list_groups(gw, &(struct user_identity){.user = user});
+	char *text = json_dumps(groups, JSON_COMPACT);
+	const bool listed = text != NULL;
+
+	if (listed)
+		buf_bytes(b, text, strlen(text));
+	free(text);
+	json_decref(groups);
+	return listed;
+}
+
 static void answer_query(struct gateway *gw, const struct query *q)
 {
 	json_t *query = json_loads(q->text, 0, NULL);
+	const char *user = json_string_value(json_object_get(query, "groups_of"));
 	struct access_answer answer;
 	struct buf b;
 
@@ -102,7 +117,7 @@ static void answer_query(struct gateway *gw, const struct query *q)
 	buf_init(&b, SIZE_MAX);
 	buf_bytes(&b, &answer, sizeof answer);
 	answer.id = q->id;
-	answer.allowed = explain(gw, query, &b);
+	answer.allowed = user != NULL ? list_groups(gw, user, &b) : explain(gw, query, &b);
 	buf_u8(&b, '\0');
 	if (buf_status(&b) == ST_OK) {
 		memcpy(b.base, &answer, sizeof answer);
