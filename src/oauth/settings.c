@@ -123,6 +123,9 @@ const char *oauth_settings_check(const struct oauth_settings *s)
 		return "oauth_jwks_uri must be an https:// URL without credentials or fragment "
 		       "(http:// is allowed only on loopback, or with oauth_allow_http_jwks): "
 		       "correct it, or remove it to use discovery";
+	if (s->allow_missing_audience && s->audience[0] == '\0')
+		return "oauth_allow_missing_audience needs oauth_audience: set that to the ID of "
+		       "the client whose tokens have no aud claim";
 	if (!are_algorithms(s->algorithms))
 		return "oauth_algorithms is empty or has an unsupported algorithm: choose from "
 		       "RS256, "

@@ -103,6 +103,9 @@ const char *oidc_settings_check(const struct oidc_settings *settings)
 		return "oidc_issuer must be an https:// URL without credentials, query or fragment "
 		       "(http:// is allowed only on loopback): copy the \"issuer\" from the "
 		       "provider's metadata";
+	if (strstr(settings->issuer, "/.well-known/openid-configuration") != NULL)
+		return "oidc_issuer is the URL of the provider's metadata, not its issuer: remove "
+		       "/.well-known/openid-configuration";
 	if (settings->client_id[0] == '\0')
 		return "oidc_client_id is not set: register a web application at the provider, "
 		       "with "

@@ -341,6 +341,9 @@ static void test_missing_audience(void **state)
 	assert_false(audience_matches("{'aud':[],'client_id':'one'}", "/mcp"));
 	(void)validate(sign(ec, "{'typ':null}", "{'aud':'one','token_use':'id'}"),
 	               "not an access token");
+	assert_null(oauth_settings_check(&settings));
+	settings.audience[0] = '\0';
+	assert_non_null(strstr(oauth_settings_check(&settings), "needs oauth_audience"));
 }
 
 static bool has_scope(const char *required, const char *claims)

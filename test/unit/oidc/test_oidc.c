@@ -42,6 +42,14 @@ TEST(test_allow_list_is_required)
 	assert_false(oidc_allows(&defaults, "ann", "ann@sub.example.com", NULL));
 }
 
+TEST(test_issuer_is_not_the_metadata_url)
+{
+	struct oidc_settings settings = defaults;
+
+	strcpy(settings.issuer, "https://idp/realm/.well-known/openid-configuration");
+	assert_non_null(strstr(oidc_settings_check(&settings), "remove /.well-known"));
+}
+
 static bool accepts(const char *issuer, const char *id_token, const char *userinfo)
 {
 	struct oidc_settings settings = defaults;
@@ -210,6 +218,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(test_allow_list_is_required),
+	    cmocka_unit_test(test_issuer_is_not_the_metadata_url),
 	    cmocka_unit_test(test_verified_email),
 	    cmocka_unit_test(test_offline_access),
 	    cmocka_unit_test(test_refused_or_unavailable),
