@@ -102,6 +102,17 @@ static void format_status(const json_t *row, char ret[CELL_MAX])
 	                                                                   : "active");
 }
 
+/* A client chooses its own name, which must not control the operator's terminal. */
+static void replace_control_characters(char *text)
+{
+	for (unsigned char *at = (unsigned char *)text; *at != '\0'; at++) {
+		if (at[0] == 0xc2 && at[1] >= 0x80 && at[1] < 0xa0)
+			at[0] = at[1] = '?';
+		if (*at < ' ' || *at == 0x7f)
+			*at = '?';
+	}
+}
+
 static void format_cell(const json_t *row, const char *field, char ret[CELL_MAX])
 {
 	const json_t *value = json_object_get(row, field);
@@ -124,13 +135,7 @@ static void format_cell(const json_t *row, const char *field, char ret[CELL_MAX]
 			len += (size_t)snprintf(ret + len, CELL_MAX - len, "%s%s", i > 0 ? "," : "",
 			                        json_string_value(item));
 	}
-	/* A client chooses its own name, which must not control the operator's terminal. */
-	for (unsigned char *at = (unsigned char *)ret; *at != '\0'; at++) {
-		if (at[0] == 0xc2 && at[1] >= 0x80 && at[1] < 0xa0)
-			at[0] = at[1] = '?';
-		if (*at < ' ' || *at == 0x7f)
-			*at = '?';
-	}
+	replace_control_characters(ret);
 }
 
 /* Print one row, or the headings if row is NULL. */
