@@ -28,6 +28,12 @@ static bool has_part(CURLU *url, CURLUPart part)
 	return found;
 }
 
+static void convert_to_lowercase(char *text)
+{
+	for (; *text != '\0'; text++)
+		*text = (char)tolower((unsigned char)*text);
+}
+
 static struct url_parts split_url(const char *text)
 {
 	struct url_parts parts = {0};
@@ -43,8 +49,7 @@ static struct url_parts split_url(const char *text)
 		const size_t len = strlen(parts.path);
 
 		(void)curl_url_get(url, CURLUPART_PORT, &port, CURLU_NO_DEFAULT_PORT);
-		for (char *at = parts.host; *at != '\0'; at++)
-			*at = (char)tolower((unsigned char)*at);
+		convert_to_lowercase(parts.host);
 		if (len > 0 && parts.path[len - 1] == '/')
 			parts.path[len - 1] = '\0';
 		parts.origin = json_sprintf("%s://%s%s%s", scheme, parts.host,

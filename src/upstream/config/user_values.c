@@ -249,9 +249,10 @@ static bool name_escapes_path(const struct upstream_config *config, json_t *part
 }
 
 /* Return the value of one variable or header as a new JSON string, or NULL. */
-static json_t *compute_value(struct upstream_config *config, const char *name, json_t *parts,
-                             const char *user, const char *secret, json_t **secrets, char *reason)
+static json_t *compute_value(struct upstream_config *config, const char *name, const char *user,
+                             const char *secret, json_t **secrets, char *reason)
 {
+	json_t *parts = json_object_get(config->user_templates, name);
 	json_t *value = NULL;
 	bool found = true;
 	json_t *part;
@@ -335,8 +336,8 @@ json_t *user_values_compute(struct upstream_config *config, const char *user, co
 	}
 	json_object_foreach (config->user_templates, name, parts) {
 		if (json_object_set_new(
-		        values, name,
-		        compute_value(config, name, parts, user, secret, secrets, reason)) != 0) {
+		        values, name, compute_value(config, name, user, secret, secrets, reason)) !=
+		    0) {
 			json_decref(values);
 			return NULL;
 		}

@@ -108,9 +108,11 @@ static json_t *describe_uv(const char *program)
 		return NULL;
 	len = (size_t)snprintf(pattern, sizeof pattern, PACKAGE_UV_TOOLS "/*/lib/*/site-packages/");
 	for (; *name != '/'; name++) { /* at most NAME_MAX times */
-		if (isalnum((unsigned char)*name))
+		if (*name >= 'a' && *name <= 'z')
 			len += (size_t)snprintf(pattern + len, sizeof pattern - len, "[%c%c]",
-			                        *name, toupper((unsigned char)*name));
+			                        *name, *name - 'a' + 'A');
+		else if (isalnum((unsigned char)*name))
+			pattern[len++] = *name;
 		else
 			pattern[len++] = '?';
 	}
