@@ -53,7 +53,7 @@ enum exchange_outcome {
 	OUTCOME_UNAVAILABLE,    /* status 503: the client should keep its token and try again */
 };
 
-/* What the identity provider has said about the user. Everything is borrowed. */
+/* The identity provider's claims about the user. Everything is borrowed. */
 struct provider_verdict {
 	enum status st;       /* ST_OK, ST_REFUSED to end the login, or another for no answer */
 	const char *reason;   /* unless ST_OK */

@@ -247,7 +247,7 @@ static enum record_class classify(const struct call_record *record)
 	return record->mutating ? RECORD_MUTATING : RECORD_READ;
 }
 
-/* Return whose allowances a record uses, or NULL for those that all strangers share. Anyone can
+/* Return whose allowances a record uses, or NULL for those of all anonymous clients. Anyone can
  * make up key IDs, so only that of a revoked key counts. */
 static const char *charged_name(const struct call_record *record)
 {

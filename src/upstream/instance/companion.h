@@ -1,7 +1,7 @@
 /* The second process of a "shared" stdio upstream, which serves its 2026-07-28 clients.
  *
  * The official SDKs serve both generations on stdio, but fix the generation of a process with its
- * first request. Such a server cannot be told from an older one without opening another process
+ * first request. Such a server looks like an older one, short of opening another process
  * with server/discover. That is done once, when the first 2026-07-28 client arrives. If it works,
  * the catalog records "companion": true. Other states never have a companion. */
 #ifndef UPSTREAM_INSTANCE_COMPANION_H

@@ -207,7 +207,7 @@ static void forward_to_owner(void)
 
 /* --- Tests ----------------------------------------------------------------------------------- */
 
-TEST(resend_is_told_that_the_call_did_not_run_again)
+TEST(resend_reports_that_the_call_did_not_run_again)
 {
 	json_t *id = json_integer(7);
 
@@ -247,7 +247,7 @@ TEST(entry_node_waits_for_a_relay_that_lags_behind_the_log)
 }
 
 /* Any other reason would only close the stream, which can no longer be resumed. */
-TEST(client_is_told_to_resend_if_the_relay_fails_too)
+TEST(client_must_resend_if_the_relay_fails_too)
 {
 	forward_to_owner();
 	send_from_owner(FORWARD_STARTED);
@@ -262,11 +262,11 @@ TEST(client_is_told_to_resend_if_the_relay_fails_too)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    CASE(resend_is_told_that_the_call_did_not_run_again),
+	    CASE(resend_reports_that_the_call_did_not_run_again),
 	    CASE(owner_responds_without_having_read_begin),
 	    CASE(owner_responds_without_having_seen_the_journal),
 	    CASE(entry_node_waits_for_a_relay_that_lags_behind_the_log),
-	    CASE(client_is_told_to_resend_if_the_relay_fails_too),
+	    CASE(client_must_resend_if_the_relay_fails_too),
 	};
 
 	return RUN_TESTS(tests);
