@@ -102,7 +102,7 @@ foreach group : python_tests
       suite: group[1], env: lab_env, timeout: 400, is_parallel: group[2], priority: group[2] ? 1 : 0)
   endforeach
 endforeach
-test('kubernetes/chart', python, args: [pytest, files('kubernetes/test_chart.py'), '--short'],
+test('kubernetes', python, args: [pytest, meson.current_source_dir() / 'kubernetes', '--short'],
   suite: 'area-containers', env: lab_env, timeout: 400, is_parallel: false)
 # Starts first: this is the longest test, and it mostly waits.
 test('runbook/executable', python, args: [pytest, files('runbook/test_executable.py')],

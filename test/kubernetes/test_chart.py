@@ -1,71 +1,20 @@
-"""Tests the Helm chart and the plain manifests on a real Kubernetes cluster (see cluster.py).
-
---short runs the cases marked short on three nodes instead of all cases on five.
---relaxed, which --short implies, uses longer election timeouts, for an overloaded machine.
-"""
+"""Tests the Helm chart and the plain manifests on a real Kubernetes cluster."""
 
 import contextlib
 import json
-import re
 
 import pytest
 
 import literate
 import policies
-from cluster import HERE, TOP, WAIT_S, Cluster, wait_for
-from release import (CHART, CLIENT_NAMESPACE, IN_CLIENT_POD, MANIFESTS, RELAXED_TIMING, Clients, Release,
-                     client_command, start_client_pod, upstream)
-from stalls import premise
+from cluster import HERE, TOP, WAIT_S, wait_for
+from release import CHART, CLIENT_NAMESPACE, IN_CLIENT_POD, MANIFESTS, Clients, Release, client_command, upstream
+from scenarios import failover, follow_guide, no_failed_call, wait_for_doctor
 
 RB010 = TOP / "doc" / "runbooks" / "RB-010-network-partition-recovery.md"
-GUIDE = TOP / "doc" / "operations" / "kubernetes.md"
 HTTP = 8080
 PORTS = [4369, HTTP, 9100]
 SESSIONS = 200
-
-
-class Site:
-    """The cluster, with the plain manifests in `prod` and the chart in `staging`."""
-
-    def __init__(self, short, relaxed):
-        self.settings = RELAXED_TIMING if short or relaxed else {}
-        self.cluster = Cluster(nodes=3, dns_ttl=2) if short else Cluster(nodes=5, dns_ttl=30)
-        start_client_pod(self.cluster)
-        self.prod = Release(self.cluster, "erlmcp-prod", self.settings)
-        self.prod.apply_manifests()
-        self.staging = Release(self.cluster, "test-staging", self.settings)
-        self.staging.install()
-        self.cluster.kubectl("-n", CLIENT_NAMESPACE, "wait", "--for=condition=Ready", "pod/clients", f"--timeout={WAIT_S}s")
-
-    def show_logs(self):
-        self.cluster.note_state()
-
-
-@pytest.fixture(scope="module")
-def site(pytestconfig):
-    return Site(pytestconfig.getoption("short"), pytestconfig.getoption("relaxed"))
-
-
-def wait_for_doctor(release, pod="erlmcp-0"):
-    """Wait until doctor passes. It may fail at first, while DNS caches predate a pod."""
-    def passes():
-        done = release.execute(pod, "erlmcp-admin", "doctor", check=False)
-        print("\n".join(line for line in done.stdout.splitlines() if "fail" in line.lower()))
-        return done.returncode == 0
-    wait_for(passes, f"doctor passes in {pod}", 90)
-
-
-def follow_guide(release, heading):
-    """Run the first shell block under a heading of the guide, for this release's namespace.
-
-    Returns the new working directory of the commands, and their output.
-    """
-    section = GUIDE.read_text().split(f"\n## {heading}\n")[1]
-    script = re.sub(r"\bmcp\b", release.namespace, section.split("```sh\n")[1].split("```")[0])
-    directory = release.cluster.directory / f"{release.namespace}-{heading.replace(' ', '-')}"
-    directory.mkdir()
-    (directory / "scripts").symlink_to(TOP / "scripts")
-    return directory, release.cluster.run("bash", "-ec", f'cd "$1"\n{script}', "guide", directory).stdout
 
 
 def open_ports(site, *addresses):
@@ -80,31 +29,6 @@ def client_label_removed(site):
         yield
     finally:
         site.cluster.kubectl("-n", CLIENT_NAMESPACE, "label", "pod", "clients", "erlmcp-client=true")
-
-
-@contextlib.contextmanager
-def no_failed_call(site, scenario):
-    """Call the staging release during the block, through HAProxy and directly through a Service."""
-    site.staging.wait_ready()
-    with Clients(site.cluster, "load", site.staging.proxied, site.staging.direct) as clients:
-        clients.wait_served()
-        yield clients
-        site.staging.wait_ready()
-        clients.wait_served()
-    failed = clients.check(scenario)
-    premise(not failed, failed)
-
-
-@contextlib.contextmanager
-def failover(site, scenario):
-    """Call through HAProxy during the block. Yields the clients and a pod that is running a long call."""
-    site.staging.wait_ready()
-    with Clients(site.cluster, "load", site.staging.proxied) as clients:
-        clients.wait_served()
-        yield clients, clients.wait_busy()
-        site.staging.wait_ready()
-        clients.wait_served()
-    assert clients.check(scenario), "the fault interrupted no call"
 
 
 @pytest.mark.short

@@ -1,0 +1,57 @@
+"""Steps and checks that the Kubernetes tests share."""
+
+import contextlib
+import re
+
+from cluster import TOP, wait_for
+from release import Clients
+from stalls import premise
+
+GUIDE = TOP / "doc" / "operations" / "kubernetes.md"
+
+
+def wait_for_doctor(release, pod="erlmcp-0"):
+    """Wait until doctor passes. It may fail at first, while DNS caches predate a pod."""
+    def passes():
+        done = release.execute(pod, "erlmcp-admin", "doctor", check=False)
+        print("\n".join(line for line in done.stdout.splitlines() if "fail" in line.lower()))
+        return done.returncode == 0
+    wait_for(passes, f"doctor passes in {pod}", 90)
+
+
+def follow_guide(release, heading):
+    """Run the first shell block under a heading of the guide, for this release's namespace.
+
+    Returns the new working directory of the commands, and their output.
+    """
+    section = GUIDE.read_text().split(f"\n## {heading}\n")[1]
+    script = re.sub(r"\bmcp\b", release.namespace, section.split("```sh\n")[1].split("```")[0])
+    directory = release.cluster.directory / f"{release.namespace}-{heading.replace(' ', '-')}"
+    directory.mkdir()
+    (directory / "scripts").symlink_to(TOP / "scripts")
+    return directory, release.cluster.run("bash", "-ec", f'cd "$1"\n{script}', "guide", directory).stdout
+
+
+@contextlib.contextmanager
+def no_failed_call(site, scenario):
+    """Call the staging release during the block, through HAProxy and directly through a Service."""
+    site.staging.wait_ready()
+    with Clients(site.cluster, "load", site.staging.proxied, site.staging.direct) as clients:
+        clients.wait_served()
+        yield clients
+        site.staging.wait_ready()
+        clients.wait_served()
+    failed = clients.check(scenario)
+    premise(not failed, failed)
+
+
+@contextlib.contextmanager
+def failover(site, scenario):
+    """Call through HAProxy during the block. Yields the clients and a pod that is running a long call."""
+    site.staging.wait_ready()
+    with Clients(site.cluster, "load", site.staging.proxied) as clients:
+        clients.wait_served()
+        yield clients, clients.wait_busy()
+        site.staging.wait_ready()
+        clients.wait_served()
+    assert clients.check(scenario), "the fault interrupted no call"
