@@ -28,10 +28,8 @@ if cut -d ' ' -f 1 tools/releases.txt | grep -qxF "$version" || git rev-parse -q
 fi
 grep -qE "^## $version \([0-9]{4}-[0-9]{2}-[0-9]{2}\)$" CHANGELOG.md ||
 	fail "CHANGELOG.md needs a line \"## $version (YEAR-MONTH-DAY)\""
-if ! grep -qxF "version: $version" deploy/helm/erlmcp/Chart.yaml ||
-	! grep -qF "\"erlmcp:$version\"" deploy/kubernetes/base/stateful-set.yaml; then
-	fail "the chart or the manifests are not at version $version: run tools/manifests.py --write"
-fi
+grep -qxF "version: $version" deploy/helm/erlmcp/Chart.yaml ||
+	fail "the chart is not at version $version: run tools/chart.py --write"
 
 rm -rf "$directory"
 mkdir -p "$directory"

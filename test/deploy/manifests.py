@@ -1,31 +1,17 @@
-"""Reads the Kubernetes manifests and validates objects against the API schemas of
-Debian's python3-kubernetes."""
+"""Validates Kubernetes objects against the API schemas of Debian's python3-kubernetes."""
 
 import os
 import re
 
 import kubernetes.client as models
-import yaml
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-BASE = os.path.join(TOP, "deploy", "kubernetes", "base")
 DEPTH_MAX = 40
 MODELS = {kind: "V1" + kind for kind in ("ConfigMap", "Deployment", "Namespace", "NetworkPolicy", "PodDisruptionBudget",
                                          "Secret", "Service", "ServiceAccount", "StatefulSet")}
 # Fields that are newer than the schemas of Debian 12.
 NEWER_FIELDS = {"unhealthyPodEvictionPolicy"}
 SIMPLE = {"str": str, "int": int, "bool": bool, "float": (int, float), "datetime": str}
-
-
-def documents(path):
-    with open(path, encoding="utf-8") as file:
-        return [one for one in yaml.safe_load_all(file) if one]
-
-
-def render(directory):
-    """Return the objects of a generated kustomization, which only lists files."""
-    names = documents(os.path.join(directory, "kustomization.yaml"))[0]["resources"]
-    return [one for name in names for one in documents(os.path.join(directory, name))]
 
 
 def schema_errors(value, model, where="", depth=0):

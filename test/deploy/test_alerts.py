@@ -189,7 +189,7 @@ def test_metrics():
 
 def test_operator():
     """the rules for the Prometheus operator are the same, under RB-010's name"""
-    done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "rules.py"), "--check"],
+    done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "chart.py"), "--check"],
                           capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     path = os.path.join(TOP, "deploy", "kubernetes", "monitoring", "alerts.yaml")
@@ -197,7 +197,7 @@ def test_operator():
         resources = {one["metadata"]["name"]: one for one in yaml.safe_load_all(file)}
     names = {rule["alert"] for one in resources.values() for group in one["spec"]["groups"]
              for rule in group["rules"] if "alert" in rule}
-    assert names == set(rules()) - {"ErlmcpQuorumSizeWrong"}, "run tools/manifests.py --write"
+    assert names == set(rules()) - {"ErlmcpQuorumSizeWrong"}, "run tools/chart.py --write"
     wrapped = resources["network-partition-alerts"]
     assert wrapped["kind"] == "PrometheusRule"
     assert {rule["alert"] for rule in wrapped["spec"]["groups"][0]["rules"]} == {

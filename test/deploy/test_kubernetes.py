@@ -1,5 +1,7 @@
-"""Tests the Helm chart and the manifests generated from it, without a cluster."""
+"""Tests the Helm chart without a cluster."""
 
+import copy
+import functools
 import json
 import os
 import shutil
@@ -32,25 +34,31 @@ EVERYTHING = {
 }
 
 
-def helm_template(values):
-    """Render release "gw" in namespace "staging", and return the completed process."""
+def helm_template(values, namespace="staging"):
+    """Render release "gw", and return the completed process."""
     helm = shutil.which("helm", path=os.pathsep.join([
         os.path.join(os.environ.get("KUBERNETES_TOOLS") or os.path.join(os.environ["LAB_BUILD"], "..", "kubernetes"), "bin"),
         os.environ["PATH"]]))
     if not helm:
         pytest.skip("helm is not installed: tools/kubernetes-deps.sh")
-    return subprocess.run([helm, "template", "gw", CHART, "--namespace", "staging", "--kube-version", "1.34.0",
+    return subprocess.run([helm, "template", "gw", CHART, "--namespace", namespace, "--kube-version", "1.34.0",
                            "--values", "-"], input=json.dumps(values), capture_output=True, text=True, check=False)
 
 
-def chart(values):
-    done = helm_template(values)
+def chart(values, namespace="staging"):
+    done = helm_template(values, namespace)
     assert done.returncode == 0, done.stderr
     return [one for one in yaml.safe_load_all(done.stdout) if one]
 
 
+@functools.cache
+def rb010_chart():
+    with open(os.path.join(CHART, "values-rb-010.yaml"), encoding="utf-8") as file:
+        return chart(yaml.safe_load(file), "erlmcp-prod")
+
+
 def find_object(kind, name, objects=None):
-    return next(one for one in objects or manifests.render(manifests.BASE)
+    return next(one for one in objects or rb010_chart()
                 if one["kind"] == kind and one["metadata"]["name"] == name)
 
 
@@ -89,18 +97,15 @@ def assert_valid(objects):
 
 
 def test_generated():
-    """the manifests, the values reference and the chart's version and rules are up to date"""
-    tools = os.environ.get("KUBERNETES_TOOLS") or os.path.join(os.environ["LAB_BUILD"], "..", "kubernetes")
-    done = subprocess.run([sys.executable, "-B", os.path.join(TOOLS, "manifests.py"), "--check"],
-                          capture_output=True, text=True, check=False, env={**os.environ, "KUBERNETES_TOOLS": tools})
-    if done.returncode == 77:
-        pytest.skip(done.stderr.strip())
+    """the values reference and the chart's version and rules are up to date"""
+    done = subprocess.run([sys.executable, "-B", os.path.join(TOOLS, "chart.py"), "--check"],
+                          capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
 
 
 def test_schemas():
-    """the plain manifests are valid by Kubernetes' own schemas"""
-    assert_valid(manifests.render(manifests.BASE))
+    """the objects are valid by Kubernetes' own schemas"""
+    assert_valid(rb010_chart())
 
 
 def test_schemas_reject_invalid():
@@ -109,7 +114,7 @@ def test_schemas_reject_invalid():
     for change in ({"maxUnavailabel": 1}, {"selector": "app"}, {"selector": {"matchLabels": 1}}):
         invalid = {**budget, "spec": {**budget["spec"], **change}}
         assert manifests.schema_errors(invalid, "V1PodDisruptionBudget"), change
-    stateful = find_object("StatefulSet", "erlmcp")
+    stateful = copy.deepcopy(find_object("StatefulSet", "erlmcp"))
     del stateful["spec"]["serviceName"]
     assert manifests.schema_errors(stateful, "V1StatefulSet")
 
@@ -188,7 +193,7 @@ def test_haproxy():
 def allowed(app, direction):
     """Return the set of (peer, protocol, port) that the policies allow for the pods of an app."""
     found = set()
-    for policy in manifests.render(manifests.BASE):
+    for policy in rb010_chart():
         if policy["kind"] != "NetworkPolicy" or policy["spec"]["podSelector"] != {"matchLabels": {"app": app}}:
             continue
         for rule in policy["spec"].get(direction, []):

@@ -9,7 +9,7 @@ import functools
 import pytest
 
 from cluster import WAIT_S, Cluster
-from release import CLIENT_NAMESPACE, RELAXED_TIMING, Release, start_client_pod
+from release import CHART, CLIENT_NAMESPACE, RELAXED_TIMING, Release, start_client_pod
 
 
 class Site:
@@ -24,7 +24,7 @@ class Site:
     @functools.cached_property
     def prod(self):
         release = Release(self.cluster, "erlmcp-prod", self.settings)
-        release.apply_manifests()
+        release.install("-f", CHART / "values-rb-010.yaml")
         return release
 
     @functools.cached_property

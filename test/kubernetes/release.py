@@ -3,7 +3,6 @@
 import collections
 import ctypes
 import json
-import os
 import subprocess
 import threading
 
@@ -52,30 +51,15 @@ class Release:
     def kubectl(self, *arguments, **options):
         return self.cluster.kubectl("-n", self.namespace, *arguments, **options)
 
-    def install(self, **values):
-        """Install the chart with the test images and upstream, and these other values."""
+    def install(self, *options, **values):
+        """Install the chart with the test images and upstream, these options of helm and these other values."""
         ledger = {"to": [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": CLIENT_NAMESPACE}}}]}
         values = {"image": image_values("erlmcp"), "haproxy": {"image": image_values("haproxy")},
                   "upstreams": {"v1": upstream(0), "v2": upstream(0, "shared")},
                   "networkPolicy": {"egress": [ledger]},
                   "settings": {**self.settings, "ERLMCP_MCP_PREFER_SESSIONS": "false"}, **values}  # v2 is pinned
-        self.cluster.run("helm", "install", "erlmcp", CHART, "-n", self.namespace, "-f", "-", stdin=json.dumps(values))
-
-    def apply_manifests(self):
-        """Apply the plain manifests, with the test images and the settings."""
-        def patch(kind, name, changes):
-            operations = [{"op": "add", "path": f"/spec/template/spec/containers/0/{path}", "value": value}
-                          for path, value in changes]
-            return {"target": {"kind": kind, "name": name}, "patch": json.dumps(operations)}
-        variables = [("env/-", {"name": name, "value": value}) for name, value in self.settings.items()]
-        overlay = self.cluster.directory / "overlay"
-        overlay.mkdir()
-        (overlay / "kustomization.yaml").write_text(json.dumps({
-            "resources": [os.path.relpath(MANIFESTS / "base", overlay)],
-            "patches": [patch("StatefulSet", "erlmcp", [("image", images.reference("erlmcp")), *variables]),
-                        patch("Deployment", "erlmcp-haproxy", [("image", images.reference("haproxy"))])]}))
-        self.kubectl("create", "secret", "generic", "erlmcp-cookie", "--from-literal=cookie=a-cookie-for-the-kubernetes-tests")
-        self.cluster.kubectl("apply", "-k", overlay)
+        self.cluster.run("helm", "install", "erlmcp", CHART, "-n", self.namespace, *options, "-f", "-",
+                         stdin=json.dumps(values))
 
     def remove(self):
         self.cluster.kubectl("delete", "namespace", self.namespace, "--wait=false")

@@ -1,4 +1,4 @@
-"""Tests the Helm chart and the plain manifests on a real Kubernetes cluster."""
+"""Tests the Helm chart on a real Kubernetes cluster."""
 
 import contextlib
 import json
@@ -32,8 +32,8 @@ def client_label_removed(site):
 
 
 @pytest.mark.short
-def test_manifests(site):
-    """the plain manifests form a cluster of three, and doctor passes"""
+def test_installation(site):
+    """with RB-010's names, the chart forms a cluster of three, and doctor passes"""
     site.prod.wait_ready()
     wait_for_doctor(site.prod)
 

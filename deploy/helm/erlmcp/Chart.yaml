@@ -2,7 +2,7 @@ apiVersion: v2
 name: erlmcp
 description: A partition-tolerant MCP gateway
 type: application
-# tools/manifests.py copies both versions from meson.build.
+# tools/chart.py copies both versions from meson.build.
 version: 0.4.0
 appVersion: "0.4.0"
 kubeVersion: ">=1.27.0-0"
