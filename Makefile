@@ -27,9 +27,9 @@ pytest = LAB_BUILD="$(abspath $(BUILD))/release" /usr/bin/python3 -B -m pytest -
 # Used by the scripts in tools/.
 export BUILD JOBS
 
-.PHONY: help deps deps-test deps-system build run test test-system test-kubernetes test-release check \
+.PHONY: help deps deps-test deps-system deps-dist build run test test-system test-kubernetes test-release check \
 	pictures drill drill-matrix sim model mutants soak soak-files bench bench-mcp fuzz install \
-	image-root image image-nodejs image-haproxy engine package release format clean
+	image-root image image-nodejs image-haproxy engine package dist release format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 
@@ -66,8 +66,9 @@ test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." 
 	@$(if $(call selected,operations),tools/release-before.sh >/dev/null || [ $$? = 77 ])
 	@tools/test.sh system $(AREA)
 
-test-kubernetes: deps-test build ## the chart on a private Kubernetes cluster (root), or on KUBE_CONTEXT; CASES selects
+test-kubernetes: deps-test deps-dist build ## the chart on a private Kubernetes cluster (root), or on KUBE_CONTEXT; CASES selects
 	@tools/kubernetes-deps.sh
+	@tools/deps.sh tools/packages-registry.txt
 	@$(pytest) test/kubernetes $(filter --%,$(CASES)) -k "$(subst $() , or ,$(filter-out --%,$(CASES)))"
 
 test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, all mutants
@@ -144,12 +145,17 @@ package: build ## build a Debian package in build/package
 	@tools/deps.sh tools/packages-deb.txt
 	@tools/package.sh "$(BUILD)/release" "$(BUILD)/package"
 
-release: build ## write the package, images and chart to build/dist (doc/internals/releasing.md)
+deps-dist:
 	@tools/deps.sh tools/packages-image.txt
 	@tools/deps.sh tools/packages-deb.txt
 	@tools/deps.sh tools/packages-haproxy.txt
 	@command -v npm >/dev/null || tools/deps.sh tools/packages-node.txt
-	@tools/release.sh "$(BUILD)/dist"
+
+dist: deps deps-dist build ## write the package, all images and the chart to build/dist; needs no container engine
+	@tools/dist.sh "$(BUILD)/release" "$(BUILD)/dist"
+
+release: deps deps-dist build ## the same with the release's version, and tag it (doc/internals/releasing.md)
+	@tools/release.sh "$(BUILD)/release" "$(BUILD)/dist"
 
 format: ## format all C files and scripts
 	@tools/format.sh --write

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes a Debian package of a build: tools/package.sh BUILD_DIR OUTPUT_DIR
+# Makes a Debian package of a build: tools/package.sh BUILD_DIR OUTPUT_DIR [PACKAGE_VERSION]
 #
 # Programs go in /opt/erlmcp, as the runbooks expect. Data, logs and configuration use the Debian
 # locations. epmd and erl stay off the PATH so that they do not shadow Erlang's.
@@ -9,9 +9,10 @@ build=$1
 output=$2
 
 version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
+package_version=${3:-$version}
 architecture=$(dpkg --print-architecture)
 root=$output/root
-file=$output/erlmcp_${version}_$architecture.deb
+file=$output/erlmcp_${package_version}_$architecture.deb
 
 stage_files() {
 	tools/install.sh "$build" "$root" /opt/erlmcp >/dev/null
@@ -51,7 +52,7 @@ depends() {
 
 describe() {
 	install -d "$root/DEBIAN"
-	sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@DEPENDS@/$1, passwd/" \
+	sed -e "s/@VERSION@/$package_version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@DEPENDS@/$1, passwd/" \
 		-e "s/@SIZE@/$(du -sk "$root" | cut -f 1)/" deploy/debian/control.in >"$root/DEBIAN/control"
 	install -m 755 deploy/debian/preinst deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm "$root/DEBIAN/"
 	printf '/etc/erlmcp/%s\n' erlmcp.env vm.args sys.config >"$root/DEBIAN/conffiles"

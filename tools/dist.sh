@@ -1,0 +1,68 @@
+#!/bin/sh
+# Writes the Debian package, the images and the chart of the working tree, without a container engine
+# or helm: tools/dist.sh BUILD_DIR DIRECTORY [VERSION]
+#
+# DIRECTORY is replaced, and its file VERSION holds the version. Only a release's own commit gets the
+# plain version by default. Others get one like 0.4.0-dev.812.g1a2b3c4d, from the number of commits
+# and the commit's ID, followed by a digest of any uncommitted changes.
+set -eu
+cd "$(dirname "$0")/.."
+build=$1
+directory=$2
+base=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
+machine=$(dpkg --print-architecture)
+
+default_version() {
+	if [ ! -e .git ]; then
+		echo "$base-dev"
+		return
+	fi
+	snapshot=$base-dev.$(git rev-list --count HEAD).g$(git rev-parse --short=8 HEAD)
+	if [ -n "$(git status --porcelain)" ]; then
+		echo "$snapshot.dirty-$(git diff HEAD | sha256sum | cut -c 1-8)"
+	elif git tag --points-at HEAD | grep -qxF "v$base"; then
+		echo "$base"
+	else
+		echo "$snapshot"
+	fi
+}
+
+# dpkg sorts ~ before the release of the same number, and + after it.
+package_version() {
+	separator='~'
+	! grep -q "^$base " tools/releases.txt || separator=+
+	echo "$version" | sed "s/-/$separator/; s/-/./g"
+}
+
+# Write the archive of the base image, with the Dockerfile and layer of a variant if given.
+archive_image() { # tag suffix [DOCKERFILE LAYER]
+	suffix=$1
+	shift
+	python3 -B tools/image_archive.py "$directory/erlmcp-$version-image$suffix-$machine.tar.gz" \
+		"erlmcp:$version$suffix" deploy/docker/Dockerfile "$scratch/base.tar" "$@"
+}
+
+# A chart package is an archive of the chart's directory. appVersion is the default image tag.
+archive_chart() {
+	cp -r deploy/helm/erlmcp "$scratch/"
+	sed -i -e "s/^version: .*/version: $version/" -e "s/^appVersion: .*/appVersion: \"$version\"/" "$scratch/erlmcp/Chart.yaml"
+	tar -czf "$directory/erlmcp-$version.tgz" -C "$scratch" --sort=name --owner=0 --group=0 --numeric-owner erlmcp
+}
+
+version=${3:-$(default_version)}
+scratch=$directory/scratch
+rm -rf "$directory"
+mkdir -p "$scratch"
+package=$(tools/package.sh "$build" "$scratch/package" "$(package_version)")
+mv "$package" "$directory/"
+archive_chart
+python3 -B tools/image.py "$build" "$scratch/base.tar"
+archive_image ""
+for variant in nodejs haproxy; do
+	python3 -B "tools/image_$variant.py" "$scratch/$variant.tar"
+	archive_image "-$variant" "deploy/docker/$variant/Dockerfile" "$scratch/$variant.tar"
+done
+rm -rf "$scratch"
+echo "$version" >"$directory/VERSION"
+(cd "$directory" && sha256sum erlmcp* >SHA256SUMS)
+ls -1 "$directory"/erlmcp*
