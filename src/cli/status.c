@@ -41,13 +41,13 @@ static void render_countdown(const struct formatter *p, double left_ms)
 		           "  node keeps running but remains fenced (FORCE_SHUTDOWN=false)\n");
 }
 
-static bool has_stalled_member(const json_t *status, bool only_self)
+static bool has_stalled_member(const json_t *status)
 {
 	const json_t *m;
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "members"), i, m) {
-		if (status_member_is_stalled(m) && (!only_self || json_get_bool(m, "self")))
+		if (status_member_is_stalled(m))
 			return true;
 	}
 	return false;
@@ -69,6 +69,25 @@ static void render_drain(const struct formatter *p, const json_t *drain)
 		buf_printf(p->out, "  `erlmcp-admin drain --cancel` returns it to service\n");
 }
 
+/* True if the node has a quorum, but is not ready for another reason, such as a hanging disk. */
+static bool is_unready_with_quorum(const json_t *status)
+{
+	return cli_status_has_quorum(status) && json_is_false(json_object_get(status, "serving"));
+}
+
+static void render_health(const struct formatter *p)
+{
+	const json_t *health = json_object_get(p->status, "health");
+	const char *reason = json_get_str(health, "reason");
+	const bool draining = strcmp(reason, "draining") == 0;
+
+	format_colored(p, draining ? "33;1" : "31;1", "not ready");
+	buf_printf(p->out, ": %s\n", reason);
+	format_wrapped(p, json_get_str(health, "message"), 2, 0);
+	if (!draining)
+		format_wrapped(p, json_get_str(health, "remedy"), 2, 0);
+}
+
 static void render_state(const struct formatter *p)
 {
 	const json_t *left = json_object_get(p->status, "countdown_left_ms");
@@ -76,11 +95,13 @@ static void render_state(const struct formatter *p)
 	char age[32];
 
 	buf_printf(p->out, "%s: ", json_get_str(p->status, "node"));
-	if (has_stalled_member(p->status, true))
-		format_colored(p, "31;1", "HTTP stalled; otherwise ");
-	format_colored(p, format_state_color(state), state);
-	buf_printf(p->out, " for %s\n",
-	           format_duration_field(p->status, "state_age_ms", age, sizeof age));
+	if (is_unready_with_quorum(p->status)) {
+		render_health(p);
+	} else {
+		format_colored(p, format_state_color(state), state);
+		buf_printf(p->out, " for %s\n",
+		           format_duration_field(p->status, "state_age_ms", age, sizeof age));
+	}
 	format_wrapped(p, json_get_str(p->status, "why"), 2, 0);
 	if (json_is_number(left))
 		render_countdown(p, json_number_value(left));
@@ -387,11 +408,17 @@ bool cli_use_color(FILE *stream)
 	return isatty(fileno(stream)) && getenv("NO_COLOR") == NULL;
 }
 
+bool cli_status_has_quorum(const json_t *status)
+{
+	const char *state = json_get_str(status, "state");
+
+	return strcmp(state, "serving") == 0 || strcmp(state, "degraded") == 0;
+}
+
 bool cli_status_is_serving(const struct buf *json)
 {
 	json_t *status = parse_status(json);
-	const bool serving =
-	    status != NULL && json_get_bool(status, "serving") && !has_stalled_member(status, true);
+	const bool serving = json_get_bool(status, "serving");
 
 	json_decref(status);
 	return serving;
@@ -400,7 +427,7 @@ bool cli_status_is_serving(const struct buf *json)
 bool cli_status_any_stalled(const struct buf *json)
 {
 	json_t *status = parse_status(json);
-	const bool stalled = has_stalled_member(status, false);
+	const bool stalled = has_stalled_member(status);
 
 	json_decref(status);
 	return stalled;
@@ -477,7 +504,7 @@ static int name_width(const json_t *members)
 
 /* Return the text for the State column: the state that the member reports or, if it is unreachable,
  * why or for how long. "degraded" is shown as "serving" because the member itself is healthy. */
-static const char *state_label(const json_t *m, char ret[32])
+static const char *state_label(const json_t *status, const json_t *m, char ret[32])
 {
 	const char *state = json_get_str(m, "state");
 	char age[32];
@@ -488,9 +515,11 @@ static const char *state_label(const json_t *m, char ret[32])
 		return "not storing";
 	if (is_reachable(m) && strcmp(state, "degraded") != 0 && strcmp(state, "serving") != 0)
 		return state;
+	if (is_reachable(m) && json_get_bool(json_object_get(m, "report"), "draining"))
+		return "draining";
 	if (is_reachable(m))
-		return json_get_bool(json_object_get(m, "report"), "draining") ? "draining"
-		                                                               : "serving";
+		return json_get_bool(m, "self") && is_unready_with_quorum(status) ? "not ready"
+		                                                                  : "serving";
 	if (json_get_str(m, "refused")[0] != '\0')
 		return "refused";
 	if (json_is_null(json_object_get(m, "last_contact_ms")))
@@ -550,7 +579,7 @@ static void print_member_row(const struct formatter *p, const json_t *m, size_t 
 	                 : json_get_bool(m, "self")           ? '*'
 	                                                      : ' ';
 	char state_text[32];
-	const char *state = state_label(m, state_text);
+	const char *state = state_label(p->status, m, state_text);
 	const size_t len = strlen(state);
 
 	buf_printf(p->out, "%2zu%c%-*s", number, mark, width, json_get_str(m, "name"));

@@ -6,14 +6,18 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include <jansson.h>
+
 #include "base/buf.h"
 
 /* Return true if output to stream should be colored: it is a terminal and NO_COLOR is not set. */
 bool cli_use_color(FILE *stream);
 
-/* Return true if the JSON status reports that the node is serving and its HTTP thread is not
- * stalled. */
+/* Return true if the JSON status reports that the node is ready, as /readyz does. */
 bool cli_status_is_serving(const struct buf *json);
+/* Return true if a parsed status, or one of its "members", has the state serving or degraded. Such
+ * a node votes and has a current view of the cluster, even if it is not ready for clients. */
+bool cli_status_has_quorum(const json_t *status);
 /* Return true if the JSON status reports a stalled HTTP thread on any reachable member. */
 bool cli_status_any_stalled(const struct buf *json);
 

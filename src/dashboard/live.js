@@ -83,10 +83,12 @@ function isReachable(m) {
 	return m.self || m.heard;
 }
 
-/* The state that a reachable member reports, or "draining" or "stopping" if it does so while serving. */
+/* The state that a reachable member reports, or "draining", "stopping" or "not ready" in place of serving. */
 function stateName(m) {
-	const report = (["serving", "degraded"].includes(m.state) && m.report) || {};
-	return report.stopping ? "stopping" : report.draining ? "draining" : m.state || "unknown";
+	if (!["serving", "degraded"].includes(m.state))
+		return m.state || "unknown";
+	const report = m.report || {};
+	return report.stopping ? "stopping" : report.draining ? "draining" : m.self && !view.status.serving ? "not ready" : m.state;
 }
 
 function memberState(m) {

@@ -19,6 +19,7 @@ const HEADLINES = {
 	disk_hangs: "Not serving: the disk is stalled",
 	data_directory_gone: "Not serving: the data directory is missing",
 	upstreams_invalid: "Not serving MCP: the upstream file is invalid",
+	reading_tools: "Loading the catalogs of the upstreams",
 	wrong_cookie: "Rejected by peers: cookie mismatch",
 	duplicate_name: "Rejected by peers: duplicate node name",
 	no_majority: "Fenced: this node has lost quorum",
@@ -28,7 +29,7 @@ const HEADLINES = {
 	draining: "This node is draining",
 	stopping: "This node is stopping",
 };
-const TRANSIENT_REASONS = ["loading", "starting", "forming", "bootstrapping", "syncing", "draining", "stopping"];
+const TRANSIENT_REASONS = ["loading", "starting", "forming", "bootstrapping", "syncing", "reading_tools", "draining", "stopping"];
 /* Reasons for which the message in /health describes the quorum, while the cause is in the network. */
 const NETWORK_REASONS = ["member_lost", "link_cut", "no_majority", "no_leader"];
 const CAUSES_SHOWN = 4;

@@ -232,6 +232,7 @@ static void on_tick(void *arg)
 		http_server_close_long_running(f->http, is_standalone, f);
 	atomic_fetch_add_explicit(&f->ticks, 1, memory_order_relaxed);
 	http_server_get_stats(f->http, &f->stats.http);
+	f->stats.services_ready = !frontend_is_loading(f) && frontend_services_ready(f);
 	if (!frontend_is_loading(f) && memcmp(&f->stats, &f->reported_stats, sizeof f->stats) != 0)
 		replica_client_send_stats(f, 0, FRONTEND_PAGE_STATS);
 	replica_client_expire_queries(f);

@@ -60,7 +60,7 @@ struct frontend_service_ops {
 	enum status (*open)(void *arg, struct frontend *f, struct uv_loop_s *loop);
 	/* Do periodic work. Optional. */
 	void (*tick)(void *arg);
-	/* Return false to fail /readyz. Optional. */
+	/* Return false while loading the catalog, which makes the node unready. Optional. */
 	bool (*is_ready)(const void *arg);
 	/* The phase or deadline in frontend_drain_status() has changed. Optional. */
 	void (*on_drain_change)(void *arg);
@@ -151,6 +151,7 @@ struct frontend_stats {
 	/* Histogram buckets of MCP request latency, from the last byte of the request to the end of
 	 * the response, on SCALE_CALL. */
 	uint64_t latency_buckets[HISTOGRAM_BUCKETS + 1];
+	uint64_t services_ready; /* 1 if frontend_services_ready() */
 };
 /* Types of the one-way notifications from the HTTP thread to the replica's event loop, passed as
  * the page argument of frontend_notify_node(). */

@@ -6,12 +6,6 @@
 
 enum { PAGE_BYTES_MAX = 4 * 1024 * 1024 }; /* a page for 16 members and 64 devices takes 150 KiB */
 
-/* Body of /readyz while the catalog is loading, when clients would get "unknown tool" errors. */
-static const char catalog_loading_text[] =
-    "not ready: reading_tools: loading the catalogs of upstream MCP servers\n";
-static const struct bytes_view catalog_loading_body = {(const uint8_t *)catalog_loading_text,
-                                                       sizeof catalog_loading_text - 1};
-
 static const char plain_type[] = "text/plain; charset=utf-8";
 
 /* A health check or metrics request that is waiting for the replica's reply. */
@@ -86,9 +80,7 @@ static void on_status_reply(struct replica_request *req, const struct ipc_reply 
 	struct frontend *f = p->client.frontend;
 
 	frontend_detach(&p->client);
-	if (p->page == PROBE_READYZ && reply->first == 200 && !frontend_services_ready(f))
-		send_probe_response(f, p->client.connection, p->page, 503, &catalog_loading_body);
-	else if (reply->outcome == IPC_DONE)
+	if (reply->outcome == IPC_DONE)
 		send_probe_response(f, p->client.connection, p->page, reply->first, &text);
 	else
 		send_fallback_response(f, p->client.connection, p->page);

@@ -127,6 +127,7 @@ static void send_page_request(struct frontend *f, uint64_t request_id, uint32_t 
 void replica_client_send_stats(struct frontend *f, uint64_t request_id, uint32_t page)
 {
 	http_server_get_stats(f->http, &f->stats.http);
+	f->stats.services_ready = frontend_services_ready(f);
 	f->reported_stats = f->stats;
 	send_page_request(f, request_id, page, &f->stats, sizeof f->stats);
 }

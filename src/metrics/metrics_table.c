@@ -59,7 +59,7 @@ static const struct metric core_metrics[] = {
 		 "1 for this node's current cluster state, 0 for the other states.",
 		 metrics_write_node_state),
 	GAUGE(NODE, "erlmcp_serving", "",
-	      "1 if this node is accepting client requests.",
+	      "1 if this node is ready for client requests, as /readyz reports.",
 	      serving),
 	GAUGE(NODE, "erlmcp_fenced", "",
 	      "1 if this node is rejecting client requests because it cannot confirm that it is part of a quorum.",

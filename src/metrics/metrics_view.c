@@ -126,7 +126,6 @@ static void fill_members(struct metrics_view *v, const struct cluster_status *c,
 static void fill_node_state(struct metrics_view *v, const struct cluster_status *c, int64_t now_us)
 {
 	v->state = c->state;
-	v->fenced = c->state == CLUSTER_FENCED ? 1 : 0;
 	v->in_minority = c->side == SIDE_MINORITY ? 1 : 0;
 	v->state_age_seconds = seconds_or_zero(now_us - c->state_since_us);
 	v->reachable_members = c->reachable;

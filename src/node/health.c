@@ -93,6 +93,16 @@ static bool lacks_upstreams(const struct health_inputs *v)
 	return v->upstreams_unloaded;
 }
 
+static bool is_loading_catalog(const struct health_inputs *v)
+{
+	return v->catalog_loading;
+}
+
+static bool is_http_stalled(const struct health_inputs *v)
+{
+	return v->http_stalled;
+}
+
 static bool is_disk_full(const struct health_inputs *v)
 {
 	return v->disk_full;
@@ -189,6 +199,11 @@ static const struct {
     {lacks_upstreams, false, "upstreams_invalid",
      "this node votes, but serves no MCP requests because its upstream file is invalid",
      "fix the errors that `erlmcp validate` reports; the node loads the file without a restart"},
+    {is_http_stalled, false, "http_stalled",
+     "this node is not answering MCP requests or health checks",
+     "restart the node if its supervisor does not"},
+    {is_loading_catalog, false, "reading_tools", "loading the catalogs of upstream MCP servers",
+     "wait; `erlmcp-admin upstreams` shows which upstream is starting"},
     {is_disk_full, true, "disk_full",
      "serving, but writes are rejected: a majority of the members are out of reserved disk space",
      "free space in the data directories; service resumes automatically"},
@@ -214,7 +229,7 @@ static const struct {
 
 struct health health_evaluate(const struct health_inputs *v)
 {
-	struct health h = {false, "no_leader", "", ""};
+	struct health h = {.reason = "no_leader", .message = "", .remedy = ""};
 
 	for (size_t i = 0; i < sizeof health_rules / sizeof health_rules[0]; i++) {
 		if (!health_rules[i].matches(v))
@@ -226,6 +241,7 @@ struct health health_evaluate(const struct health_inputs *v)
 		h.remedy = health_rules[i].remedy;
 		break;
 	}
+	h.fenced = !h.ready && v->cluster->state == CLUSTER_FENCED;
 	return h;
 }
 

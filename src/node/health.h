@@ -24,6 +24,8 @@ struct health_inputs {
 	bool disk_stalled;       /* the disk is not responding */
 	bool disk_full;          /* a majority is out of space; writes are rejected */
 	bool http_at_limit;      /* the HTTP connection limit was reached */
+	bool http_stalled;       /* the HTTP thread has stopped processing events */
+	bool catalog_loading;    /* clients would get "unknown tool" errors */
 	bool upstreams_unloaded; /* the upstream file has been unusable since startup */
 	unsigned n_alarms;
 	const char *leader; /* leader's name, or NULL if unknown */
@@ -36,6 +38,7 @@ struct health_inputs {
 /* Result of a readiness check. */
 struct health {
 	bool ready;
+	bool fenced;         /* not ready, and unable to confirm that it is part of a quorum */
 	const char *reason;  /* machine-readable reason code; static */
 	const char *message; /* description; static or borrowed from the inputs */
 	const char *remedy;  /* suggested operator action; static */

@@ -11,6 +11,7 @@
 #include "net/socket.h"
 #include "node/explain.h"
 #include "node/health.h"
+#include "node/health_inputs.h"
 #include "node/host_stats.h"
 #include "node/live_json.h"
 #include "node/loading.h"
@@ -23,43 +24,12 @@
 #include "node/status_json.h"
 #include "node/upstream_watch.h"
 #include "os/host_limits.h"
-#include "replica/core_consistency.h"
 #include "upstream/upstream.h"
-
-static const char *find_leader_name(const struct raft_view *raft)
-{
-	for (size_t i = 0; raft->leader_id != 0 && i < raft->n_members; i++) {
-		if (raft->members[i].id == raft->leader_id)
-			return raft->members[i].name;
-	}
-	return NULL;
-}
 
 static struct health_inputs collect_health_inputs(struct node *n)
 {
-	struct consistency_stats totals;
-	enum status reason;
-
 	core_status(n->core, &n->sample.cluster, &n->sample.raft);
-	core_consistency_stats(n->core, &totals);
-	return (struct health_inputs){
-	    .node = n->config->node_name,
-	    .starting = !n->running && !n->stopping,
-	    .stopping = n->stopping,
-	    .draining = n->drain.phase != DRAIN_OFF && !core_rejects_requests(n->core, &reason),
-	    .may_serve = core_may_serve(n->core),
-	    .version_agreed = core_has_state_version(n->core),
-	    .corrupted = totals.corrupt,
-	    .data_dir_missing = n->data_watch.dir_missing,
-	    .disk_stalled = n->data_watch.disk_stalled,
-	    .disk_full = core_disk_space(n->core) == CORE_DISK_FULL,
-	    .http_at_limit = n->http_watch.at_limit,
-	    .upstreams_unloaded = n->upstream_config.unloaded,
-	    .n_alarms = (unsigned)n->n_alarms,
-	    .leader = find_leader_name(&n->sample.raft),
-	    .uptime_ms = (node_now_us(NULL) - n->started_us) / 1000,
-	    .cluster = &n->sample.cluster,
-	};
+	return node_health_inputs(n, &n->sample.cluster, &n->sample.raft);
 }
 
 /* Append the health report (JSON) or readiness line (text) to ret. Returns HTTP status 200 if the

@@ -7,6 +7,7 @@
 
 #include "consensus/consensus.h"
 #include "metrics/metrics_render.h"
+#include "node/health_inputs.h"
 #include "node/node_internal.h"
 #include "node/node_limits.h"
 #include "node/node_metrics.h"
@@ -16,11 +17,15 @@
 static void gather_node(struct node *n, struct metrics_view *v)
 {
 	const uint64_t id = core_identity(n->core)->cluster_id;
+	const struct health_inputs inputs =
+	    node_health_inputs(n, &n->sample.cluster, &n->sample.raft);
+	const struct health health = health_evaluate(&inputs);
 
 	v->node = n->config->node_name;
 	if (id != 0)
 		(void)snprintf(v->cluster_id, sizeof v->cluster_id, "%016" PRIx64, id);
-	v->serving = n->running && !n->stopping && core_may_serve(n->core) ? 1 : 0;
+	v->serving = health.ready ? 1 : 0;
+	v->fenced = health.fenced ? 1 : 0;
 	v->stopping = n->stopping ? 1 : 0;
 	v->draining = n->drain.phase != DRAIN_OFF ? 1 : 0;
 	v->draining_calls = n->drain.phase != DRAIN_OFF ? (double)n->drain.status.calls : 0;

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "config/settings.h"
+#include "node/health_inputs.h"
 #include "node/node_internal.h"
 #include "node/node_limits.h"
 #include "node/status_json.h"
@@ -57,6 +58,7 @@ void node_status_json(struct node *n, struct buf *b)
 	struct consistency_stats totals;
 	struct replica_progress sync;
 	struct cluster_config settings;
+	struct health_inputs inputs;
 	char warning[512];
 	struct status_extra extra = {
 	    .config = &settings,
@@ -97,6 +99,8 @@ void node_status_json(struct node *n, struct buf *b)
 	extra.consistency = &totals;
 	extra.sync = &sync;
 	core_status(n->core, &s->cluster, &s->raft);
+	inputs = node_health_inputs(n, &s->cluster, &s->raft);
+	extra.health = health_evaluate(&inputs);
 	for (size_t i = 0; i < s->cluster.n_members; i++)
 		extra.reports[i] = core_member_report(n->core, s->cluster.members[i].name);
 	if (format_quorum_warning(n, s, warning, sizeof warning))

@@ -67,13 +67,12 @@ static json_t *summary_json(const struct status_extra *x, const struct cluster_s
                             const struct raft_view *raft)
 {
 	static const char *const sides[] = {"unknown", "minority", "majority"};
-	const bool serving = c->state == CLUSTER_SERVING || c->state == CLUSTER_DEGRADED;
 	const char *leader = raft_member_name(raft, raft->leader_id);
 
 	return json_pack(
 	    "{s:i, s:o, s:s, s:s, s:b, s:i, s:i, s:o, s:o, s:o, s:o, s:b, s:b}", "version", 1,
 	    "node", json_text(x->node), "state", cluster_state_name(c->state), "side",
-	    sides[c->side], "serving", serving, "reachable", (int)c->reachable, "needed",
+	    sides[c->side], "serving", x->health.ready, "reachable", (int)c->reachable, "needed",
 	    (int)c->needed, "leader", leader == NULL ? json_null() : json_text(leader), "why",
 	    json_text(c->reason), "state_age_ms", ms_or_null(x->now_us - c->state_since_us),
 	    "countdown_left_ms", ms_or_null(c->countdown_left_us), "served", c->served,
@@ -373,6 +372,10 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 	json_decref(rest);
 	if (x->http_port_busy)
 		(void)json_object_set_new(root, "http_port_busy", json_true());
+	(void)json_object_set_new(root, "health",
+	                          json_pack("{s:s?, s:s?, s:s?}", "reason", x->health.reason,
+	                                    "message", x->health.message, "remedy",
+	                                    x->health.remedy));
 	(void)json_object_set_new(root, "drain", drain_json(x));
 	(void)json_object_set_new(root, "upstreams", upstreams_json(x->upstreams, x->n_upstreams));
 	if (x->upstream_config != NULL)

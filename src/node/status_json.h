@@ -12,6 +12,7 @@
 
 #include "base/buf.h"
 #include "cluster/cluster.h"
+#include "node/health.h"
 
 struct node;
 
@@ -32,6 +33,7 @@ struct status_alarm {
 /* Inputs to status_json() beyond the cluster and Raft status. All pointers are borrowed. */
 struct status_extra {
 	const char *node; /* this node's name */
+	struct health health;
 	int64_t pid;
 	int64_t uptime_ms;
 	int64_t wall_ms;

@@ -19,6 +19,12 @@ METRICS = os.path.join(TOP, "doc", "reference", "metrics.md")
 A = 'instance="a:8080", job="erlmcp"'
 B = 'instance="b:8080", job="erlmcp"'
 
+
+def alarm(label, *nodes):
+    """Return the series of an alarm that these nodes raise after 15 s."""
+    return {f'erlmcp_alarm_active{{{node}, alarm="{label}"}}': "0 1x80" for node in nodes}
+
+
 # alert: (series sampled every 15 s, time when not yet firing, time when firing, expected labels)
 CASES = {
     "ErlangNodeDown": ({f'erlang_up{{{A}, node="b"}}': "1 0x20"}, "45s", "2m",
@@ -34,7 +40,7 @@ CASES = {
     "ErlmcpNodeFenced": ({f"erlmcp_fenced{{{A}}}": "0 1x20", f"erlmcp_fenced{{{B}}}": "0x21"},
                          "30s", "1m", {"instance": "a:8080"}),
     "ErlmcpNodeRefused": ({f'erlmcp_alarm_active{{{A}, alarm="wrong_cookie"}}': "0 1x20"}, "30s", "1m",
-                          {"instance": "a:8080", "alarm": "wrong_cookie"}),
+                          {"alarm": "wrong_cookie"}),
     "ErlmcpLinkCut": ({f'erlmcp_alarm_active{{{A}, alarm="link_cut"}}': "0 1x20"}, "30s", "1m",
                       {"instance": "a:8080", "alarm": "link_cut"}),
     "ErlmcpConnectionsClosed": ({f'erlmcp_alarm_active{{{A}, alarm="http_connection_limit"}}': "0 1x20"}, "30s", "1m",
@@ -107,6 +113,42 @@ CASES = {
                                       {"instance": "a:8080", "alarm": "certificate_reload_failed"}),
     "ErlmcpQuorumSizeWrong": ({f"erlmcp_quorum_mismatch{{{A}}}": "0 1x40"}, "5m", "6m",
                               {"instance": "a:8080"}),
+    "ErlmcpNodeNotReady": ({f"erlmcp_serving{{{A}}}": "1 0x60", f"erlmcp_serving{{{B}}}": "1x61"}, "10m", "11m",
+                           {"instance": "a:8080"}),
+    "ErlmcpNodeUnresponsive": ({f"up{{{A}}}": "1 0x20", f"erlmcp_serving{{{A}}}": "1 stale",
+                                'up{instance="c:9100", job="erlmcp"}': "0x21"}, "2m", "3m", {"instance": "a:8080"}),
+    "ErlmcpDiskHangs": (alarm("disk_hangs", A), "30s", "1m", {"instance": "a:8080", "alarm": "disk_hangs"}),
+    "ErlmcpDataDirectoryGone": (alarm("data_directory_gone", A), "30s", "1m",
+                                {"instance": "a:8080", "alarm": "data_directory_gone"}),
+    "ErlmcpDiskFull": (alarm("disk_full", A, B), "30s", "1m", {}),
+    "ErlmcpMemberNotStoring": (alarm("member_not_storing", A, B), "1m", "2m", {}),
+    "ErlmcpMemberCannotJoin": (alarm("state_version", A, B), "5m", "6m", {"alarm": "state_version"}),
+    "ErlmcpRecoveryIncomplete": (alarm("degraded_after_recovery", A, B), "15m", "16m", {}),
+    "ErlmcpNetworkInterferes": (alarm("large_packets_lost", A), "1m", "2m",
+                                {"instance": "a:8080", "alarm": "large_packets_lost"}),
+    "ErlmcpAccessRulesInvalid": (alarm("rules_invalid", A), "1m", "2m", {"instance": "a:8080", "alarm": "rules_invalid"}),
+    "ErlmcpAccessRulesDiffer": (alarm("rules_differ", A, B), "5m", "6m", {}),
+    "ErlmcpSigningKeysUnavailable": (alarm("oauth_keys", A, B), "5m", "6m", {}),
+    "ErlmcpNameConflict": (alarm("name_conflict", A, B), "5m", "6m", {}),
+}
+
+A_NOT_READY = {f"erlmcp_serving{{{A}}}": "1 0x80", f"erlmcp_serving{{{B}}}": "1x81"}
+A_FENCED = {**A_NOT_READY, f"erlmcp_fenced{{{A}}}": "0 1x80"}
+# incident: (series, the alerts that fire at any time during its 20 minutes)
+INCIDENTS = {
+    "frozen disk": ({**A_FENCED, **alarm("disk_hangs", A), **alarm("member_not_storing", A, B)}, ["ErlmcpDiskHangs"]),
+    "full disk": ({**A_NOT_READY, **alarm("disk_full", A), **alarm("member_not_storing", A, B)}, ["ErlmcpDiskFull"]),
+    "wrong cookie": ({**A_FENCED, **alarm("wrong_cookie", A, B)}, ["ErlmcpNodeRefused"]),
+    "corruption": ({**A_FENCED, **alarm("memory_corruption", A), f"erlmcp_state_damaged{{{A}}}": "0 0 1x79"},
+                   ["ErlmcpMemoryDamaged"]),
+    "outage": ({**A_FENCED, f"erlmcp_serving{{{B}}}": "1 0x80", f"erlmcp_fenced{{{B}}}": "0 1x80"}, ["ErlmcpNoNodeServing"]),
+    "failed host": ({f"up{{{A}}}": "1 0x80", f"erlmcp_serving{{{A}}}": "1 stale", f'erlang_up{{{B}, node="a"}}': "1 0x80"},
+                    ["ErlangNodeDown"]),
+    "drain": ({**A_NOT_READY, f"erlmcp_draining{{{A}}}": "0 1x80"}, []),
+    # Each node in turn drains for a minute, is down for 15 s and then loads for a minute.
+    "rollout": ({f"erlmcp_serving{{{A}}}": "1 0x3 stale 0x3 1x71", f"erlmcp_draining{{{A}}}": "0 1x3 stale 0x75",
+                 f"up{{{A}}}": "1x4 0 1x75", f"erlmcp_serving{{{B}}}": "1x10 0x3 stale 0x3 1x61",
+                 f"erlmcp_draining{{{B}}}": "0x10 1x3 stale 0x65", f"up{{{B}}}": "1x14 0 1x65"}, []),
 }
 
 
@@ -172,6 +214,70 @@ def test_alert_timing():
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+def alarm_titles():
+    """{label of an alarm: its title}"""
+    with open(os.path.join(TOP, "src", "cluster", "alarm_kinds.h"), encoding="utf-8") as file:
+        text = file.read()
+    titles = dict(re.findall(r'X\(\w+,[\s\\]+"(\w+)",[\s\\]+"([^"]+)"\)', text))
+    assert len(titles) == len(re.findall(r"^\s+X\(", text, re.M)) > 30, titles
+    return titles
+
+
+def runbook_section(link):
+    """Return the text of the section that a runbook annotation links to, or of the whole page."""
+    path, _, anchor = link.partition("#")
+    with open(os.path.join(TOP, path), encoding="utf-8") as file:
+        text = file.read()
+    parts = re.split(r"^##+ (.*)\n", text, flags=re.M)
+    sections = {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-"): body
+                for heading, body in zip(parts[1::2], parts[2::2])}
+    return sections[anchor] if anchor else text
+
+
+def alerts_by_alarm():
+    """{label of an alarm: the rule that fires for it}. A selector after `unless` only silences a rule."""
+    found = {label: [] for label in alarm_titles()}
+    for rule in rules().values():
+        for unless, labels in re.findall(r'(unless \w+ \([^)]*\) )?erlmcp_alarm_active{alarm=~?"([^"]+)"', rule["expr"]):
+            for label in labels.split("|"):
+                found[label] += [] if unless else [rule]
+    wrong = [label for label, alerts in found.items() if len(alerts) != 1]
+    assert not wrong, f"each of {wrong} needs exactly one alert in deploy/prometheus/rules/erlmcp.yml"
+    return {label: alerts[0] for label, alerts in found.items()}
+
+
+def incidents_case(incidents):
+    """Build a promtool test that the expected alerts fire, once each, and no others. Each incident is its own job."""
+    return {"interval": "15s",
+            "input_series": [{"series": key.replace('job="erlmcp"', f'job="{name}"'), "values": value}
+                             for name, (series, _) in incidents.items() for key, value in series.items()],
+            "promql_expr_test": [{
+                "expr": 'count by (job, alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))', "eval_time": "20m",
+                "exp_samples": [{"labels": f'{{job="{name}", alertname="{one}"}}', "value": 1}
+                                for name, (_, alerts) in incidents.items() for one in alerts]}]}
+
+
+@pytest.mark.parametrize("directory", ["prometheus/rules", "helm/erlmcp/files/rules"])
+def test_one_alert_per_incident(directory, tmp_path):
+    """each alarm or incident fires exactly one alert, and a drain or rollout fires none"""
+    incidents = {**INCIDENTS, **{label: (alarm(label, A), [rule["alert"]]) for label, rule in alerts_by_alarm().items()}}
+    tests = tmp_path / "tests.yml"
+    tests.write_text(yaml.safe_dump({
+        "rule_files": glob.glob(os.path.join(TOP, "deploy", directory, "*.yml")), "evaluation_interval": "30s",
+        "tests": [incidents_case(incidents)]}))
+    done = promtool("test", "rules", str(tests))
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_alarm_runbooks():
+    """the alert of each alarm links to a runbook section, and the general section lists the alarm"""
+    titles = alarm_titles()
+    for label, rule in alerts_by_alarm().items():
+        link = rule["annotations"]["runbook"]
+        assert re.fullmatch(r"doc/runbooks/.*#.+", link), (label, link)
+        assert f"`{titles[label]}`" in runbook_section(link) or not link.endswith("#the-first-five-minutes"), label
+
+
 def test_metrics():
     """alerts refer to existing metrics and runbooks"""
     with open(METRICS, encoding="utf-8") as file:
@@ -182,7 +288,7 @@ def test_metrics():
         unknown = {one for one in used if one not in known
                    and re.sub("_(bucket|sum|count)$", "", one) not in known}
         assert used and not unknown, (name, unknown)
-        assert os.path.exists(os.path.join(TOP, rule["annotations"]["runbook"])), name
+        assert runbook_section(rule["annotations"]["runbook"]), name
         assert rule["labels"]["severity"] in ("critical", "warning"), name
         assert rule["annotations"]["escalation"], name
 

@@ -11,6 +11,7 @@ from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import PORT
 from roaming_client import RoamingClient
 from rolling import Cluster
+from scrape import readiness_agrees
 from stalls import RELAXED_TIMEOUTS
 
 # A busy machine must not fence a node, which would end its drain.
@@ -60,6 +61,7 @@ def test_sigterm_finishes_calls():
         response, text = get(lab, node, "/readyz")
         assert response.status == 404 and text.startswith("not ready: draining: "), text
         assert "\nerlmcp_draining 1\n" in get(lab, node, "/metrics")[1]
+        wait_until(lambda: readiness_agrees(node, "draining"), 60, "all reports agree")
         assert "node stops within" in node.run("erlmcp", "status").stdout
         wait_until(lambda: node.status().get("leader") not in (None, node.name), WAIT_TIMEOUT_S, "leadership moves")
         assert node.run("erlmcp-admin", "drain", "--cancel").returncode == 1

@@ -9,6 +9,7 @@ from diagnostics import alarms
 from gateway import Gateway, python
 from lab import wait_until
 from mcp import PORT
+from scrape import readiness_agrees
 
 SERVERS = """{
   // "tool": "in a comment"
@@ -178,7 +179,7 @@ def test_member_survives_a_broken_file():
         second.kill9()
         second.start()
         lab.wait_serving()  # the quorum is both nodes
-        wait_until(lambda: "not ready: upstreams_invalid" in http(lab, second, "/readyz")[1], 60)
+        wait_until(lambda: readiness_agrees(second, "upstreams_invalid"), 60, "all reports agree")
         status, text = http(lab, second, "/mcp/a", {"jsonrpc": "2.0", "id": 1, "method": "tools/list"})
         assert status == 503 and "upstream configuration is invalid" in text, text
         assert upstreams(first, lambda run: "not loaded" in run.stdout).returncode == 1

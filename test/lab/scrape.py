@@ -1,6 +1,7 @@
 """Fetch metrics and other HTTP paths from a node. get() runs this file on the node's host."""
 
 import http.client
+import json
 import os
 import sys
 
@@ -44,6 +45,21 @@ class Metrics:
     def value(self, name, **labels):
         """Return a sample's value, or None if it is absent."""
         return self.samples.get(name, {}).get(tuple(sorted(labels.items())))
+
+
+def readiness_agrees(node, reason):
+    """Return whether /readyz, /health, the metrics and both forms of `status` report the node as unready for this
+    reason. The state can change between the requests, so use this with wait_until()."""
+    code, line = get(node, "/readyz")
+    metrics = Metrics(node)
+    text, as_json = node.run("erlmcp-admin", "status"), node.run("erlmcp-admin", "status", "--json")
+    status = json.loads(as_json.stdout)
+    headline = f"not ready: {reason}" if status["state"] in ("serving", "degraded") else status["state"]
+    return (code == (404 if reason == "draining" else 503) and line.startswith(f"not ready: {reason}: ")
+            and json.loads(get(node, "/health")[1])["reason"] == status["health"]["reason"] == reason
+            and metrics.value("erlmcp_serving") == 0 and metrics.value("erlmcp_fenced") == (status["state"] == "fenced")
+            and not status["serving"] and text.returncode == as_json.returncode == 2
+            and text.stdout.startswith(f"{node.name}: {headline}"))
 
 
 def main(address, path, accept):

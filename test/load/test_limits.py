@@ -199,6 +199,8 @@ def test_stalled_http_thread_is_detected():
         with frozen_http_thread(c):
             wait_until(lambda: exit_codes() == exit_codes("--json") == [2, 1, 1], 30, "every node reports the stall")
             assert "HTTP thread stalled" in c.nodes[1].run("erlmcp-admin", "cluster", "status").stdout
+            assert "not ready: http_stalled" in c.first.run("erlmcp-admin", "status").stdout
+            assert "erlmcp_serving 0" in c.first.run("erlmcp-admin", "metrics", "erlmcp_serving").stdout
             assert watchdog_messages(manager) > 0
             c.pass_time(0.5)
             assert watchdog_messages(manager) == 0

@@ -11,7 +11,7 @@ import pytest
 
 from host import needs_strace
 from lab import Lab, wait_until
-from scrape import OPENMETRICS, Metrics, get
+from scrape import OPENMETRICS, Metrics, get, readiness_agrees
 from stalls import RELAXED_TIMEOUTS
 
 HOSTILE_CLIENT = """
@@ -104,6 +104,7 @@ def check_minority(lab, node, before):
     assert get(node, "/livez") == (200, "alive\n")
     code, text = get(node, "/readyz")
     assert code == 503 and text.startswith("not ready: no_majority: "), text
+    wait_until(lambda: readiness_agrees(node, "no_majority"), 60, "all reports agree")
     code, text = get(node, "/health")
     health = json.loads(text)
     assert code == 503 and health["reason"] == "no_majority" and health["live"], text

@@ -74,6 +74,7 @@ def test_deleted_data_directory():
                        f"{victim} no longer counts toward replication")
         ready = victim.shell("curl", "-s", f"http://{c.fabric.address(victim.host)}:8080/readyz").stdout
         assert ready.startswith("not ready: data_directory_gone"), ready
+        assert Metrics(victim).value("erlmcp_serving") == 0
         assert "or has lost its data directory" in victim.run("erlmcp-admin", "cluster", "status").stderr
         other = c.others(victim)[0]
         wait_until(lambda: "free space not known" in unwrapped_text(other, "explain", victim.name), 60, "free space is unknown")

@@ -18,6 +18,7 @@ from disks import FrozenDisks, SmallDisks
 from gateway import processes
 from host import KERNEL_ABI
 from lab import WAIT_TIMEOUT_S, build_directory, wait_until
+from scrape import readiness_agrees
 from stalls import RELAXED_TIMEOUTS, premise
 from store import Cluster
 from tagged import OK, Session, TaggedCluster, stdio
@@ -236,6 +237,7 @@ def check_disk_stall(c, victim):
     c.wait_put(rest[1], 3)
     ready = victim.shell("curl", "-s", f"http://{c.fabric.address(victim.host)}:8080/readyz").stdout
     assert ready.startswith("not ready: disk_hangs"), ready
+    wait_until(lambda: readiness_agrees(victim, "disk_hangs"), 60, "all reports agree")
     refused = victim.run("erlmcp-admin", "doctor", timeout=20)
     assert refused.returncode == 2 and "is not responding" in " ".join(refused.stdout.split()), refused.stdout
     # Force an election, which requires the victim to persist a new term.

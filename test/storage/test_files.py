@@ -16,7 +16,7 @@ import pytest
 from disks import SmallDisks
 from host import needs_strace
 from lab import THOROUGH, build_directory, make_directory, wait_until
-from scrape import get
+from scrape import get, readiness_agrees
 from store import Cluster
 
 CALLS = ("io_submit", "pwrite64", "pwritev2", "fsync", "fdatasync", "rename", "linkat",
@@ -198,6 +198,7 @@ def test_full_follower(cluster):
     # The node applies the entries that fit in memory. After that it falls behind and cannot serve reads.
     wait_until(lambda: cluster.write_large_values() >= 0 and "not ready: left_behind: " in get(full, "/readyz")[1],
                300, "the full node is not ready")
+    wait_until(lambda: readiness_agrees(full, "left_behind"), 60, "all reports agree")
     left = cluster.others(full)
     for node in left:
         wait_until(lambda n=node: get(n, "/readyz")[0] == 200, 60, f"{node} is ready")
@@ -217,6 +218,7 @@ def test_leader_failure_with_full_follower(cluster):
     other = cluster.others(full, leader)[0]
     wait_until(lambda: "not ready: too_few_store: " in get(other, "/readyz")[1], 60,
                "the new leader reports why it is not ready")
+    wait_until(lambda: readiness_agrees(other, "too_few_store"), 60, "all reports agree")
     assert f"{full} cannot write to disk: writes are blocked, 1 writable, 2 needed" in other.status()["why"]
     assert "Free space" in other.run("erlmcp-admin", "explain").stdout
     cluster.free_space(full)

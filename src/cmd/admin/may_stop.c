@@ -10,6 +10,7 @@
 #include "cli/fork_task.h"
 #include "cli/format.h"
 #include "cli/remote.h"
+#include "cli/status.h"
 #include "control/server.h"
 #include "node/config_check.h"
 
@@ -31,10 +32,8 @@ enum {
 static bool is_caught_up(const json_t *m)
 {
 	enum { LAG_MAX = 256 };
-	const char *state = json_get_str(m, "state");
 
-	return (strcmp(state, "serving") == 0 || strcmp(state, "degraded") == 0) &&
-	       json_get_int(m, "lag") <= LAG_MAX;
+	return cli_status_has_quorum(m) && json_get_int(m, "lag") <= LAG_MAX;
 }
 
 /* Return true if the member reports a stalled disk or a missing data directory. It detects this
@@ -218,7 +217,7 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 	collect_remaining(status, node, &remaining, &problems);
 	connected = count_connected(status, &remaining, &problems);
 	quorum = required_voters(status, remaining.voters);
-	if (!json_get_bool(status, "serving")) {
+	if (!cli_status_has_quorum(status)) {
 		buf_printf(reason,
 		           "this node is not serving and cannot check the quorum; run may-stop on "
 		           "another node: %s",

@@ -25,6 +25,7 @@ static void assert_health(const struct health_inputs *v, bool ready, const char 
 
 	assert_string_equal(h.reason, reason);
 	assert_int_equal(h.ready, ready);
+	assert_int_equal(h.fenced, cluster.state == CLUSTER_FENCED);
 	assert_true(strlen(h.remedy) > 3 && strlen(h.message) > 3);
 }
 
@@ -52,6 +53,12 @@ TEST(unready_node_reports_the_reason)
 {
 	struct health_inputs v = serving_view();
 
+	v.catalog_loading = true;
+	assert_health(&v, false, "reading_tools");
+	v.http_stalled = true;
+	assert_health(&v, false, "http_stalled");
+	v.upstreams_unloaded = true;
+	assert_health(&v, false, "upstreams_invalid");
 	v.version_agreed = false;
 	assert_health(&v, false, "bootstrapping");
 	v.may_serve = false;

@@ -76,7 +76,8 @@ static const char *get_string(json_t *j, const char *key)
 
 TEST(summary_fields_come_first_at_top_level)
 {
-	const struct status_extra extra = {.node = "erlmcp@a", .now_us = 3000000};
+	const struct status_extra extra = {
+	    .node = "erlmcp@a", .health.ready = true, .now_us = 3000000};
 	const char head[] = "{\"version\":1,\"node\":\"erlmcp@a\",\"state\":\"degraded\","
 	                    "\"side\":\"majority\",\"serving\":true,\"reachable\":2,\"needed\":2,"
 	                    "\"leader\":\"erlmcp@b\",\"why\":\"erlmcp@c is lost\",";

@@ -21,9 +21,10 @@ static void assert_decision_with_edges(const char *b, const char *c, const char 
 
 	buf_init(&json, 65536);
 	buf_init(&output, 65536);
+	/* A node that is not ready for clients, as while draining, can still check the quorum. */
 	buf_printf(&json,
-	           "{\"serving\":true,\"needed\":2,\"change\":null,\"members\":[" MEMBER(
-	               "a", ",\"self\":true") ",%s,%s],\"edges\":[%s]}",
+	           "{\"state\":\"serving\",\"serving\":false,\"needed\":2,\"change\":null,"
+	           "\"members\":[" MEMBER("a", ",\"self\":true") ",%s,%s],\"edges\":[%s]}",
 	           b, c, edges);
 	status = json_loads(buf_text(&json), 0, NULL);
 	assert_non_null(status);
@@ -93,7 +94,7 @@ TEST(stop_waits_for_member_with_late_heartbeat)
 TEST(non_serving_node_allows_only_standby_to_stop)
 {
 	json_t *status = json_loads(
-	    "{\"serving\":false,\"why\":\"1 "
+	    "{\"state\":\"fenced\",\"why\":\"1 "
 	    "reachable\",\"members\":[{\"name\":\"a\",\"voter\":true},{\"name\":\"b\"}]}",
 	    0, NULL);
 	struct buf output;

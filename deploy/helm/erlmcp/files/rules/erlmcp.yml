@@ -3,17 +3,22 @@ groups:
   - name: erlmcp
     rules:
       - alert: ErlmcpNoNodeServing
-        expr: sum by (job) (erlmcp_serving) == 0
+        expr: >-
+          sum by (job) (erlmcp_serving) == 0
+          or max by (job) (erlmcp_alarm_active{alarm="majority_of_disks_lost"} == 1)
         for: 10s
         labels:
           severity: critical
         annotations:
           summary: "No node is serving requests"
-          description: "The members of {{ $labels.job }} cannot form a quorum."
-          runbook: doc/runbooks/RB-007-full-cluster-outage.md
+          description: "No member of {{ $labels.job }} is ready. `erlmcp-admin status` shows the reason."
+          runbook: doc/runbooks/RB-007-full-cluster-outage.md#diagnosis
           escalation: engineering lead, 2 minutes
       - alert: ErlmcpNodeFenced
-        expr: erlmcp_fenced == 1
+        expr: >-
+          erlmcp_fenced == 1
+          unless on (job, instance) erlmcp_alarm_active{alarm=~"wrong_cookie|duplicate_name|disk_hangs|data_directory_gone|memory_corruption"} == 1
+          unless on (job) sum by (job) (erlmcp_serving) == 0
         for: 30s
         labels:
           severity: critical
@@ -23,14 +28,14 @@ groups:
           runbook: doc/runbooks/RB-008-minority-partition-handling.md
           escalation: network engineer
       - alert: ErlmcpNodeRefused
-        expr: erlmcp_alarm_active{alarm=~"wrong_cookie|duplicate_name"} == 1
+        expr: max by (job, alarm) (erlmcp_alarm_active{alarm=~"wrong_cookie|duplicate_name"} == 1)
         for: 30s
         labels:
           severity: critical
         annotations:
           summary: "A node is rejected by its peers"
-          description: "{{ $labels.instance }}: {{ $labels.alarm }}. Manual action is required; `erlmcp-admin cluster status` names the node."
-          runbook: doc/runbooks/INCIDENT_RESPONSE.md
+          description: "{{ $labels.job }}: {{ $labels.alarm }}. Manual action is required; `erlmcp-admin cluster status` names the node."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#rejected-nodes
           escalation: network engineer, 15 minutes
       - alert: ErlmcpConnectionsClosed
         expr: erlmcp_alarm_active{alarm="http_connection_limit"} == 1
@@ -40,27 +45,128 @@ groups:
         annotations:
           summary: "A node is closing client connections"
           description: "{{ $labels.instance }} has reached its HTTP connection limit. See the node's alarm for details."
-          runbook: doc/runbooks/INCIDENT_RESPONSE.md
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#connection-limit
           escalation: network engineer, 15 minutes
+      - alert: ErlmcpNodeNotReady
+        expr: >-
+          erlmcp_serving == 0
+          unless on (job, instance) (erlmcp_draining == 1 or erlmcp_fenced == 1)
+          unless on (job, instance) erlmcp_alarm_active{alarm=~"wrong_cookie|duplicate_name|disk_hangs|disk_full|data_directory_gone|memory_corruption|upstreams_invalid|upstream_down"} == 1
+          unless on (job) sum by (job) (erlmcp_serving) == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node has not been ready for ten minutes"
+          description: "{{ $labels.instance }} is neither draining nor fenced. `erlmcp-admin status` shows the reason and the fix."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: network engineer, 1 hour
+      # A node whose HTTP thread is stalled cannot deliver the alarm, but its scrapes fail.
+      - alert: ErlmcpNodeUnresponsive
+        expr: >-
+          (up == 0 and max_over_time(erlmcp_serving[1d]) unless on (job) erlang_up == 0)
+          or max without (alarm) (erlmcp_alarm_active{alarm="http_stalled"} == 1)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A node does not answer HTTP requests"
+          description: "{{ $labels.instance }} cannot be scraped, although no member reports it as down."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: network engineer, 15 minutes
+      - alert: ErlmcpDiskHangs
+        expr: erlmcp_alarm_active{alarm="disk_hangs"} == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "A data disk is not responding"
+          description: "{{ $labels.instance }} cannot vote or accept clients. Do not stop any other member."
+          runbook: doc/runbooks/RB-009-store-failover.md#a-disk-hangs
+          escalation: network engineer, 15 minutes
+      - alert: ErlmcpDataDirectoryGone
+        expr: erlmcp_alarm_active{alarm="data_directory_gone"} == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "A data directory was deleted or moved"
+          description: "{{ $labels.instance }} stores nothing until it is restarted. Do not stop any other member."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: network engineer, 15 minutes
+      - alert: ErlmcpDiskFull
+        expr: max by (job) (erlmcp_alarm_active{alarm="disk_full"} == 1)
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "A data disk is full"
+          description: "A member of {{ $labels.job }} is out of disk space; `erlmcp-admin cluster status` names it. Writes are rejected when a majority is."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#rejected-writes
+          escalation: network engineer, 15 minutes
+      - alert: ErlmcpMemberNotStoring
+        expr: >-
+          max by (job) (erlmcp_alarm_active{alarm="member_not_storing"} == 1)
+          unless on (job) erlmcp_alarm_active{alarm=~"disk_hangs|disk_full|data_directory_gone"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A member cannot write its log"
+          description: "`erlmcp-admin cluster status` names the member of {{ $labels.job }}. Do not stop any other member."
+          runbook: doc/runbooks/RB-009-store-failover.md#a-member-cannot-write-its-log
+          escalation: network engineer, 15 minutes
+      - alert: ErlmcpMemberCannotJoin
+        expr: max by (job, alarm) (erlmcp_alarm_active{alarm=~"unrelated_cluster|expected_members|malformed_message|promise_bound|state_version|lost_incarnation|rolled_back_disk"} == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node cannot take part in the cluster"
+          description: "{{ $labels.job }}: {{ $labels.alarm }}. `erlmcp-admin cluster status` names the node and the fix."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: network engineer, 1 hour
+      - alert: ErlmcpRecoveryIncomplete
+        expr: max by (job) (erlmcp_alarm_active{alarm="degraded_after_recovery"} == 1)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A recovered cluster has too few voters"
+          description: "Add members to {{ $labels.job }} with `erlmcp-admin cluster join`."
+          runbook: doc/runbooks/RB-007-full-cluster-outage.md#recovering-from-quorum-loss
+          escalation: network engineer, 1 hour
+      - alert: ErlmcpNetworkInterferes
+        expr: erlmcp_alarm_active{alarm=~"large_packets_lost|wrongly_declared_dead"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The network between members drops large packets or closes connections"
+          description: "{{ $labels.instance }}: {{ $labels.alarm }}. The node's alarm names the peer."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: network engineer, 1 hour
       - alert: ErlmcpNoLeader
         expr: sum by (job) (erlmcp_raft_is_leader) == 0
         for: 10s
         labels:
-          severity: critical
+          severity: warning
         annotations:
           summary: "The cluster has no leader"
           description: "No leader was elected among the members of {{ $labels.job }} for ten seconds."
           runbook: doc/runbooks/RB-009-store-failover.md
           escalation: engineering lead, 2 minutes
       - alert: ErlmcpQuorumAtRisk
-        expr: erlmcp_failure_tolerance == 0 and erlmcp_configured_voters > 1
+        expr: >-
+          erlmcp_failure_tolerance == 0 and erlmcp_configured_voters > 1
+          or max without (alarm) (erlmcp_alarm_active{alarm="two_voters"} == 1)
         for: 1m
         labels:
           severity: warning
         annotations:
           summary: "One more failure will cause an outage"
           description: "{{ $labels.instance }} can reach only the minimum number of voters for a quorum."
-          runbook: doc/runbooks/RB-009-store-failover.md
+          runbook: doc/runbooks/RB-009-store-failover.md#replacing-a-failed-member
           escalation: network engineer, 15 minutes
       - alert: ErlmcpMemberBehind
         expr: erlmcp_member_lag_entries > 10000
@@ -89,45 +195,53 @@ groups:
         annotations:
           summary: "One-way or partial partition"
           description: "{{ $labels.instance }} reports two running members that cannot reach each other. `erlmcp-admin cluster status` names them and, if known, the direction. Do not restart them."
-          runbook: doc/runbooks/RB-010-network-partition-recovery.md
+          runbook: doc/runbooks/RB-010-network-partition-recovery.md#step-2-identify-partition-type
           escalation: network engineer
       - alert: ErlmcpDetectorsDisagree
-        expr: erlmcp_member_up == 1 and erlmcp_member_hears_this_node == 0
+        expr: >-
+          erlmcp_member_up == 1 and erlmcp_member_hears_this_node == 0
+          or on (job, instance) erlmcp_alarm_active{alarm="detectors_disagree"} == 1
         for: 30s
         labels:
           severity: warning
         annotations:
           summary: "One-way partition, or failure detectors disagree"
-          description: "{{ $labels.instance }} receives heartbeats from {{ $labels.node }}, but not vice versa."
-          runbook: doc/runbooks/RB-010-network-partition-recovery.md
+          description: "{{ $labels.instance }} and a peer disagree about their link. `erlmcp-admin cluster status` names the peer and the direction."
+          runbook: doc/runbooks/RB-010-network-partition-recovery.md#step-1-check-network-connectivity
           escalation: network engineer
       - alert: ErlmcpStatesDiffer
-        expr: erlmcp_consistency_check_last_equal == 0 or increase(erlmcp_consistency_check_mismatches_total[10m]) > 0
+        expr: >-
+          erlmcp_consistency_check_last_equal == 0 or increase(erlmcp_consistency_check_mismatches_total[10m]) > 0
+          or max without (alarm) (erlmcp_alarm_active{alarm="state_divergence"} == 1)
         labels:
           severity: critical
         annotations:
           summary: "Replicas have diverged"
           description: "A consistency check on {{ $labels.instance }} found a mismatch."
-          runbook: doc/operations/consistency.md
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: CTO, immediately
       - alert: ErlmcpMemoryDamaged
-        expr: erlmcp_state_damaged == 1
+        expr: >-
+          erlmcp_state_damaged == 1
+          or max without (alarm) (erlmcp_alarm_active{alarm="memory_corruption"} == 1)
         labels:
           severity: critical
         annotations:
           summary: "Memory corruption detected"
           description: "{{ $labels.instance }} is fenced until it has resynced from the leader."
-          runbook: doc/operations/consistency.md
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: CTO, immediately
       - alert: ErlmcpTwoClusters
-        expr: count by (job) (count by (job, cluster_id) (erlmcp_cluster_info)) > 1
+        expr: >-
+          count by (job) (count by (job, cluster_id) (erlmcp_cluster_info)) > 1
+          or max by (job) (erlmcp_alarm_active{alarm="foreign_cluster"} == 1)
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: "Nodes belong to different clusters"
           description: "The members of {{ $labels.job }} report more than one cluster ID: nodes excluded by a forced recovery have returned."
-          runbook: doc/operations/recovery.md
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: engineering lead, 2 minutes
       - alert: ErlmcpHealStuck
         expr: erlmcp_partition_active == 1 and erlang_cluster_members == erlang_expected_members unless ignoring (alarm) erlmcp_alarm_active{alarm="link_cut"} == 1
@@ -140,13 +254,15 @@ groups:
           runbook: doc/runbooks/RB-010-network-partition-recovery.md
           escalation: crisis team, 5 minutes
       - alert: ErlmcpClockJumped
-        expr: increase(erlmcp_clock_jumps_total[10m]) > 0
+        expr: >-
+          increase(erlmcp_clock_jumps_total[10m]) > 0
+          or max without (alarm) (erlmcp_alarm_active{alarm="wall_clock"} == 1)
         labels:
           severity: warning
         annotations:
-          summary: "A host's clock jumped"
-          description: "{{ $labels.instance }}: the wall clock moved by more than half a second. Correctness is not affected."
-          runbook: doc/runbooks/INCIDENT_RESPONSE.md
+          summary: "A host's clock jumped or is skewed"
+          description: "{{ $labels.instance }}: a wall clock moved by more than half a second, or differs from the other members'. Correctness is not affected."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: next working day
       - alert: ErlmcpDiskAlmostFull
         expr: erlmcp_data_disk_free_bytes / erlmcp_data_disk_size_bytes < 0.1
@@ -159,14 +275,16 @@ groups:
           runbook: doc/runbooks/INCIDENT_RESPONSE.md
           escalation: network engineer, 15 minutes
       - alert: ErlmcpSlowDisk
-        expr: histogram_quantile(0.99, rate(erlmcp_disk_write_seconds_bucket[5m])) > 0.25
+        expr: >-
+          histogram_quantile(0.99, rate(erlmcp_disk_write_seconds_bucket[5m])) > 0.25
+          or max without (alarm) (max_over_time(erlmcp_alarm_active{alarm="slow_disk"}[10m]) == 1)
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "Disk write latency is high"
-          description: "{{ $labels.instance }}: p99 durable write latency is {{ $value | humanizeDuration }}."
-          runbook: doc/runbooks/RB-009-store-failover.md
+          description: "{{ $labels.instance }}: p99 durable write latency exceeds 250 ms, or the node gave up leadership because its disk is slower than its peers'."
+          runbook: doc/runbooks/RB-009-store-failover.md#transferring-leadership
           escalation: next working day
       - alert: ErlmcpLimitReached
         expr: increase(erlmcp_limit_refusals_total[5m]) > 0
@@ -185,7 +303,7 @@ groups:
         annotations:
           summary: "The upstream configuration cannot be loaded"
           description: "{{ $labels.instance }} has not applied its upstream file, and may serve no MCP requests after a restart. Run `erlmcp validate` there."
-          runbook: doc/operations/validating.md
+          runbook: doc/runbooks/RB-011-failing-upstream.md#invalid-configuration
           escalation: network engineer, 1 hour
       - alert: ErlmcpUpstreamsDiffer
         expr: erlmcp_alarm_active{alarm="upstreams_differ"} == 1
@@ -195,8 +313,50 @@ groups:
         annotations:
           summary: "Nodes have different upstream definitions"
           description: "Tools and filters on {{ $labels.instance }} differ from another node's. `erlmcp-admin upstreams` shows each node's digest."
-          runbook: doc/operations/validating.md
+          runbook: doc/runbooks/RB-011-failing-upstream.md#invalid-configuration
           escalation: network engineer, 1 hour
+      - alert: ErlmcpAccessRulesInvalid
+        expr: erlmcp_alarm_active{alarm="rules_invalid"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The access rules cannot be loaded"
+          description: "{{ $labels.instance }} has not applied the latest changes, including revocations. Run `erlmcp validate` there."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: network engineer, 15 minutes
+      - alert: ErlmcpAccessRulesDiffer
+        expr: >-
+          max by (job) (erlmcp_alarm_active{alarm="rules_differ"} == 1)
+          unless on (job) erlmcp_alarm_active{alarm="rules_invalid"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Nodes enforce different access rules"
+          description: "What a caller of {{ $labels.job }} may do depends on the node that it reaches."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: network engineer, 1 hour
+      - alert: ErlmcpSigningKeysUnavailable
+        expr: max by (job) (erlmcp_alarm_active{alarm="oauth_keys"} == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The identity provider's signing keys cannot be fetched"
+          description: "{{ $labels.job }} rejects tokens that are signed with a new key. `erlmcp-admin cluster status` shows the cause."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: network engineer, 15 minutes
+      - alert: ErlmcpNameConflict
+        expr: max by (job) (erlmcp_alarm_active{alarm="name_conflict"} == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A tool or prompt is hidden by another with its name"
+          description: "`erlmcp-admin cluster status` names the upstreams of {{ $labels.job }} that conflict."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: next working day
       - alert: ErlmcpSecretsKeyUnusable
         expr: erlmcp_alarm_active{alarm="secrets_key"} == 1
         for: 1m
@@ -205,7 +365,7 @@ groups:
         annotations:
           summary: "The secrets key is missing or wrong"
           description: "{{ $labels.instance }} cannot decrypt personal secrets or logins. Copy secrets_key_file from another node."
-          runbook: doc/guides/sign-in.md
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: network engineer, 1 hour
       - alert: ErlmcpCertificateExpiring
         expr: erlmcp_alarm_active{alarm="certificate_expiring"} == 1
@@ -215,7 +375,7 @@ groups:
         annotations:
           summary: "A TLS certificate expires soon"
           description: "A certificate of {{ $labels.instance }} or its CA expires within tls_expiry_warning. The node's alarm gives the date."
-          runbook: doc/guides/tls.md
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: next working day
       - alert: ErlmcpCertificateReloadFailed
         expr: erlmcp_alarm_active{alarm="certificate_reload_failed"} == 1
@@ -225,29 +385,33 @@ groups:
         annotations:
           summary: "A new TLS certificate cannot be loaded"
           description: "{{ $labels.instance }} still uses its previous certificate, and would fail to restart. See the node's alarm for details."
-          runbook: doc/guides/tls.md
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: network engineer, 1 hour
   - name: erlmcp-calls
     rules:
       - alert: ErlmcpUpstreamDown
-        expr: erlmcp_upstream_up == 0
+        expr: >-
+          erlmcp_upstream_up == 0
+          or on (job, instance) erlmcp_alarm_active{alarm="upstream_down"} == 1
         for: 2m
         labels:
           severity: critical
         annotations:
           summary: "An upstream cannot be started"
           description: "{{ $labels.instance }} cannot start or reach {{ $labels.server }}. `erlmcp-admin upstreams` shows the reason."
-          runbook: doc/runbooks/RB-011-failing-upstream.md
+          runbook: doc/runbooks/RB-011-failing-upstream.md#crash-at-startup
           escalation: the upstream's owner, 15 minutes
       - alert: ErlmcpUpstreamFailing
-        expr: erlmcp_upstream_failing == 1
+        expr: >-
+          erlmcp_upstream_failing == 1
+          or on (job, instance) erlmcp_alarm_active{alarm="upstream_failing"} == 1
         for: 2m
         labels:
           severity: warning
         annotations:
           summary: "An upstream fails most calls"
           description: "Most recent calls from {{ $labels.instance }} to {{ $labels.server }} failed. `erlmcp-admin upstreams` shows the last error."
-          runbook: doc/runbooks/RB-011-failing-upstream.md
+          runbook: doc/runbooks/RB-011-failing-upstream.md#running-but-failing
           escalation: the upstream's owner, 15 minutes
       - alert: ErlmcpUpstreamRestarting
         expr: increase(erlmcp_upstream_restarts_total[10m]) > 5
@@ -289,7 +453,7 @@ groups:
         annotations:
           summary: "The audit log cannot be written"
           description: "{{ $labels.instance }} rejects mutating calls or drops audit records. See the node's alarm for details."
-          runbook: doc/operations/audit-log.md
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: engineering lead, 15 minutes
       - alert: ErlmcpManyDenials
         expr: sum by (job, reason) (rate(erlmcp_denials_total[5m])) > 1
