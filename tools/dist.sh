@@ -38,7 +38,7 @@ package_version() {
 archive_image() { # tag suffix [DOCKERFILE LAYER]
 	suffix=$1
 	shift
-	python3 -B tools/image_archive.py "$directory/erlmcp-$version-image$suffix-$machine.tar.gz" \
+	python3 -B tools/image_archive.py "$directory/erlmcp-$version-image$suffix-$machine.tar" \
 		"erlmcp:$version$suffix" deploy/docker/Dockerfile "$scratch/base.tar" "$@"
 }
 

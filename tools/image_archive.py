@@ -1,12 +1,12 @@
-"""Writes an image archive for `docker load` or `ctr images import`, without a container engine.
+"""Writes an image archive for `skopeo copy` or `docker load`, without a container engine.
 
-    image_archive.py OUTPUT.tar.gz NAME:TAG DOCKERFILE LAYER.tar [DOCKERFILE LAYER.tar]...
+    image_archive.py OUTPUT.tar NAME:TAG DOCKERFILE LAYER.tar [DOCKERFILE LAYER.tar]...
 
 Each pair is one stage, starting with the base image. The Dockerfiles supply the image's
-configuration, and each may add only its layer.
+configuration, and each may add only its layer. The archive is not compressed, because the skopeo of
+Debian 12 could not read it then.
 """
 
-import gzip
 import hashlib
 import io
 import json
@@ -54,7 +54,7 @@ def apply_dockerfile(config, path):
 
 
 def write(output, name, config, layer_paths):
-    """Write the uncompressed archive of an image to a binary file object."""
+    """Write the archive of an image to a binary file object."""
     layers = {}
     for layer in layer_paths:
         with open(layer, "rb") as file:
@@ -79,8 +79,8 @@ def main(output, name, *stages):
     config = {}
     for dockerfile, _ in zip(stages[::2], stages[1::2], strict=True):
         apply_dockerfile(config, dockerfile)
-    with gzip.GzipFile(output, "wb", 6, mtime=source_date()) as packed:
-        write(packed, name, config, stages[1::2])
+    with open(output, "wb") as archive:
+        write(archive, name, config, stages[1::2])
 
 
 if __name__ == "__main__":
