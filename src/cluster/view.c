@@ -350,7 +350,7 @@ static void emit_reachability_change(struct cluster *c, const struct member *m)
 	else
 		(void)snprintf(text, sizeof text, "no heartbeat for %s, %s",
 		               state_reason_duration(c->now_us - m->last_contact_us, span),
-		               m->linked ? "though it is connected" : "and it is not connected");
+		               m->linked ? "though its link is open" : "and its link is closed");
 	action->up = m->alive;
 	action->peer = m->name;
 	action->raft_id = m->header.raft_id;

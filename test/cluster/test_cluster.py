@@ -51,7 +51,10 @@ def partition_and_heal(c, victim):
         for pattern in ("✅ MAJORITY PARTITION: Continue operations$",
                         r"This node is part of the majority partition \(2 >= 2\)$"):
             wait_until(lambda n=node, w=pattern: n.log.grep(w), WAIT_TIMEOUT_S, f"{node} logs {pattern}")
-        assert not node.log.grep("Node.*disconnected")
+    for node in c.nodes:
+        wait_until(lambda n=node: n.log.grep("Node .* lost"), WAIT_TIMEOUT_S, f"{node} logs the loss")
+        # RB-008 takes this pattern as proof of a rejoin.
+        assert node.log.grep("Node.*connected") == node.log.grep("Node '[^']*' connected$")
     mark = victim.log.mark()
     c.heal()
     c.assert_value_on_all_nodes(2)
