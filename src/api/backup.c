@@ -4,7 +4,10 @@
  * request. A node without a quorum backs up its local state and reports a warning. A copy-on-write
  * snapshot is then encoded incrementally on the event loop and written by a worker thread, so
  * requests are not blocked. The file gets its final name once it is durable, and never replaces an
- * existing file. */
+ * existing file.
+ *
+ * An export is a backup for a caller on another host. It needs a quorum, has a fixed name in the
+ * data directory, replaces the previous export and is deleted once it has been read to its end. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -30,9 +33,11 @@ enum {
 	BACKUP_PATH_MAX = 4096,
 	BACKUP_STEP_BYTES = 128 * 1024, /* soft limit per loop iteration */
 	BACKUP_TEXT_MAX = 600,
+	EXPORT_READ_BYTES = 256 * 1024, /* small enough not to delay heartbeats */
 };
 
-/* A backup in progress, freed when its call completes. A node runs at most one. */
+/* A backup or a read of the export in progress, freed when its call completes. A node runs at most
+ * one. */
 struct backup {
 	struct api_host *host;
 	struct api_call *call;
@@ -45,14 +50,29 @@ struct backup {
 	bool in_chunk;                        /* a chunk is partially encoded */
 	uint64_t written;                     /* bytes written to the file */
 	bool confirmed;                       /* a quorum confirmed the index */
-	bool last_write;                      /* the buffer ends with the manifest */
-	bool unthrottled;                     /* copy-on-write memory is high, so skip pauses */
-	int fd;                               /* -1 if not open */
-	enum status st;                       /* result of the worker's last write */
-	int error;                            /* errno of that write */
+	bool is_export;
+	bool last_write;  /* the buffer ends with the manifest */
+	bool unthrottled; /* copy-on-write memory is high, so skip pauses */
+	int fd;           /* -1 if not open */
+	enum status st;   /* result of the worker's last write */
+	int error;        /* errno of that write */
 };
 
-/* Log the result, remove any incomplete file, free the backup and complete its call. */
+/* Free the backup and remove any incomplete file. */
+static void backup_free(struct backup *b)
+{
+	if (b->snapshot != NULL)
+		snapshot_end(b->snapshot);
+	if (b->fd >= 0) {
+		(void)close(b->fd);
+		(void)unlink(b->temp_path);
+	}
+	buf_close(&b->bytes);
+	b->host->backing_up = false;
+	free(b);
+}
+
+/* Log the result, free the backup and complete its call. */
 PRINTF(3, 4)
 static void backup_finish(struct backup *b, enum status st, const char *fmt, ...)
 {
@@ -66,15 +86,7 @@ static void backup_finish(struct backup *b, enum status st, const char *fmt, ...
 	(void)vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
 	log_line(b->host->log, st == ST_OK ? LOG_INFO : LOG_WARNING, "Backup: %s", text);
-	if (b->snapshot != NULL)
-		snapshot_end(b->snapshot);
-	if (b->fd >= 0) {
-		(void)close(b->fd);
-		(void)unlink(b->temp_path);
-	}
-	buf_close(&b->bytes);
-	b->host->backing_up = false;
-	free(b);
+	backup_free(b);
 	message = term_binary(a, text, strlen(text));
 	if (st == ST_OK)
 		api_reply(call, term_tuple2(a, term_atom(a, "ok"), message));
@@ -88,8 +100,8 @@ static enum status commit_file(struct backup *b)
 	char dir[BACKUP_PATH_MAX];
 
 	memcpy(dir, b->path, sizeof dir);
-	if (fsync(b->fd) != 0 ||
-	    renameat2(AT_FDCWD, b->temp_path, AT_FDCWD, b->path, RENAME_NOREPLACE) != 0)
+	if (fsync(b->fd) != 0 || renameat2(AT_FDCWD, b->temp_path, AT_FDCWD, b->path,
+	                                   b->is_export ? 0 : RENAME_NOREPLACE) != 0)
 		return ST_IO;
 	return fsync_directory(dirname(dir));
 }
@@ -236,7 +248,7 @@ static void backup_start(struct backup *b)
 	struct stat info;
 	enum status st;
 
-	if (stat(b->path, &info) == 0) {
+	if (!b->is_export && stat(b->path, &info) == 0) {
 		backup_finish(b, ST_EXISTS, "%.300s already exists and will not be overwritten",
 		              b->path);
 		return;
@@ -258,40 +270,110 @@ static void on_read(void *arg, enum status st, const uint8_t *result, size_t len
 	if (b->host->closed || core_identity(b->host->core)->state == IDENTITY_EMPTY)
 		backup_finish(b, ST_CLOSED,
 		              "this node is not a cluster member or is shutting down");
+	else if (b->is_export && !b->confirmed)
+		backup_finish(b, st, "not exported: no majority confirmed this node's state");
 	else
 		backup_start(b);
 }
 
-static void api_backup(struct api_host *host, struct api_call *call)
+/* Allocate the node's only backup, for the file at path or for the export if path is NULL. On
+ * failure, completes the call and returns NULL. */
+static struct backup *backup_new(struct api_host *host, struct api_call *call, const char *path)
 {
 	struct backup *b;
-	size_t len;
 
 	if (host->backing_up) {
 		api_error(call, term_tuple2(
 		                    &call->arena, term_atom(&call->arena, "busy"),
 		                    term_string(&call->arena, "a backup is already in progress")));
-		return;
+		return NULL;
 	}
 	b = calloc(1, sizeof *b);
 	if (b == NULL) {
 		api_raise(call, NULL);
-		return;
-	}
-	if (term_text(call->args[0], b->path, sizeof b->path, &len) != ST_OK ||
-	    strlen(b->path) != len || b->path[0] != '/') {
-		free(b);
-		api_badarg(call);
-		return;
+		return NULL;
 	}
 	b->host = host;
 	b->call = call;
 	b->fd = -1;
+	b->is_export = path == NULL;
+	if (b->is_export)
+		(void)snprintf(b->path, sizeof b->path, "%s/export.backup", host->config->data_dir);
+	else
+		(void)snprintf(b->path, sizeof b->path, "%s", path);
 	(void)snprintf(b->temp_path, sizeof b->temp_path, "%s.part", b->path);
 	buf_init(&b->bytes, SIZE_MAX);
 	host->backing_up = true;
-	if (core_read(host->core, on_read, b) != ST_OK)
+	return b;
+}
+
+static void confirm_and_start(struct backup *b)
+{
+	if (b != NULL && core_read(b->host->core, on_read, b) != ST_OK)
 		on_read(b, ST_BUSY, NULL, 0);
+}
+
+static void api_backup(struct api_host *host, struct api_call *call)
+{
+	char path[BACKUP_PATH_MAX];
+	size_t len;
+
+	if (term_text(call->args[0], path, sizeof path, &len) != ST_OK || strlen(path) != len ||
+	    path[0] != '/')
+		api_badarg(call);
+	else
+		confirm_and_start(backup_new(host, call, path));
+}
+
+static void api_export(struct api_host *host, struct api_call *call)
+{
+	confirm_and_start(backup_new(host, call, NULL));
+}
+
+/* Read the next part of the export into b->bytes. Runs on a worker thread. */
+static void read_work(void *arg)
+{
+	struct backup *b = arg;
+	const off_t offset = (off_t)term_int_value(b->call->args[0]);
+	uint8_t *bytes = buf_extend(&b->bytes, EXPORT_READ_BYTES);
+	const int fd = bytes == NULL ? -1 : open(b->path, O_RDONLY | O_CLOEXEC);
+	const ssize_t len = fd < 0 ? -1 : pread(fd, bytes, EXPORT_READ_BYTES, offset);
+
+	b->error = errno;
+	b->st = len < 0 ? ST_IO : ST_OK;
+	b->bytes.len = len < 0 ? 0 : (size_t)len;
+	if (len == 0)
+		(void)unlink(b->path);
+	if (fd >= 0)
+		(void)close(fd);
+}
+
+static void read_done(void *arg)
+{
+	struct backup *b = arg;
+	struct api_call *call = b->call;
+	const struct term *bytes;
+
+	if (b->st != ST_OK) {
+		backup_finish(b, b->st, "%.300s cannot be read: %s", b->path, strerror(b->error));
+		return;
+	}
+	bytes = term_binary(&call->arena, b->bytes.base, b->bytes.len);
+	backup_free(b);
+	api_reply(call, term_tuple2(&call->arena, term_atom(&call->arena, "ok"), bytes));
+}
+
+static void api_read_export(struct api_host *host, struct api_call *call)
+{
+	struct backup *b;
+
+	if (term_type(call->args[0]) != TERM_INT || term_int_value(call->args[0]) < 0) {
+		api_badarg(call);
+		return;
+	}
+	b = backup_new(host, call, NULL);
+	if (b != NULL && loop_queue_work(host->loop, read_work, read_done, b) != ST_OK)
+		backup_finish(b, ST_NOMEM, "cannot start a thread to read the export");
 }
 
 /* clang-format off */
@@ -300,6 +382,14 @@ const struct api_entry api_backup_functions[] = {
      .doc = "Writes a consistent backup to a new file on this node without blocking requests. Returns {ok, Text}.",
      .details = "Restore the backup with `erlmcp-admin restore`.",
      .example = "erlmcp_backup:create(\"/var/backups/erlmcp.backup\")."},
+    {"erlmcp_backup", "export", 0, "", .handler = api_export, .is_audited = true,
+     .doc = "Writes a backup for read_export/1. Needs a quorum. Returns {ok, Text}.",
+     .details = "Used by `erlmcp-admin backup fetch`.",
+     .example = "erlmcp_backup:export()."},
+    {"erlmcp_backup", "read_export", 1, "Offset", .handler = api_read_export,
+     .doc = "Returns {ok, Bytes}. At the end, Bytes is empty and the export is deleted.",
+     .details = "Offset is in bytes.",
+     .example = "erlmcp_backup:read_export(0)."},
     {0},
 };
 /* clang-format on */

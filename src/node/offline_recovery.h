@@ -7,7 +7,7 @@
  * remaining steps are completed by the same command, a rerun of it, or the next node startup. A
  * crash therefore leaves either the old data or the new, never a mixture.
  *
- * The caller must hold the data directory's lock (os/lockfile.h). */
+ * The caller must hold the data directory's lock (os/lockfile.h) to change the directory. */
 #ifndef NODE_OFFLINE_RECOVERY_H
 #define NODE_OFFLINE_RECOVERY_H
 

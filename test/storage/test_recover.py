@@ -121,6 +121,33 @@ def test_backup_and_restore(cluster):
     cluster.assert_value_on_all_nodes(8)
 
 
+def test_fetch_and_salvage(cluster):
+    """a fetched backup is complete and needs a quorum; a salvaged one has the writes that a restarted survivor has not applied"""
+    survivor, *others = cluster.nodes
+    cluster.wait_serving()
+    session = survivor.eval_with_retries("{ok, Id} = erlmcp_session:create(x), Id.").strip()
+    for key in "abcdefgh":  # several reads of the export
+        survivor.eval_with_retries(f'erlmcp_session:put({session}, {key}, <<"{key * 50000}">>).')
+    fill(survivor, 20)
+    expected = f"{sessions(survivor)} sessions"
+    file = os.path.join(cluster.directory, "fetched")
+    wait_until(lambda: admin(others[0], "backup", "fetch", file, survivor.name)[0] == 0, 60, "the backup is fetched")
+    assert expected in admin_ok(survivor, "backup", "verify", file) and os.path.getsize(file) > 400000
+    assert not files_of(survivor, prefix="export")
+    expect_rejection(others[0], "already exists", "backup", "fetch", file, survivor.name)
+    in_pod = survivor.shell(cluster.program("erlmcp-admin"), "restore", file, KUBERNETES_SERVICE_HOST="10.0.0.1")
+    assert "kubernetes.md" in in_pod.stderr and "erlmcp stop" not in in_pod.stderr, in_pod
+
+    for node in cluster.nodes:
+        node.kill9()
+    survivor.start()
+    survivor.wait_status()
+    expect_rejection(others[0], "did not send a backup", "backup", "fetch", file + "2", survivor.name)
+    assert not [name for name in os.listdir(cluster.directory) if name.startswith("fetched2")]
+    assert f": {expected}" not in admin_ok(survivor, "backup", file + "3")
+    assert expected in admin_ok(survivor, "backup", "salvage", file + "4")
+
+
 def test_backup_while_writing(cluster):
     """a backup taken during writes is valid and contains all previously acknowledged writes"""
     fill(cluster.nodes[0], 200)

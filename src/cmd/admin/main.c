@@ -177,10 +177,12 @@ static const struct cli_command core_commands[] = {
      "--node, --user, --pid or --since, followed by a value. Exits with 1 if a node did not "
      "respond.",
      1, 13, logs_flags, true, logs_show},
-    {"backup", "[verify] FILE",
+    {"backup", "[verify | salvage] FILE | fetch FILE NODE",
      "Have the running node write a consistent backup to a new FILE. With verify, check FILE and "
-     "show a summary, or where it is corrupt.",
-     1, 2, NULL, true, backup_command},
+     "show a summary, or where it is corrupt. With fetch, save a backup of another NODE on this "
+     "host. "
+     "With salvage, save all of the local Raft log after a permanent loss of quorum.",
+     1, 3, NULL, true, backup_command},
     {"restore", "FILE [--dry-run]",
      "Create a new single-node cluster from a backup. The local node must be stopped and its data "
      "directory empty. --dry-run only shows what would be done.",

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,15 +13,18 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/arena.h"
 #include "cli/cli.h"
 #include "cli/remote.h"
 #include "erlang/net/blocking_client.h"
+#include "erlang/term/term.h"
 #include "identity/tables.h"
 #include "node/changes.h"
 #include "node/identity_file.h"
 #include "node/offline_recovery.h"
 #include "oauth_client/grant.h"
 #include "oauth_server/login.h"
+#include "os/atomic_file.h"
 #include "os/lockfile.h"
 #include "store/archive.h"
 #include "store/store.h"
@@ -29,6 +33,7 @@
 enum {
 	ERROR_MAX = 512,
 	BACKUP_TIMEOUT_MS = 3600 * 1000, /* allows for gigabytes of state on a slow disk */
+	FETCH_TIMEOUT_MS = 300 * 1000,   /* for each request; then another member can be tried */
 };
 
 /* The result of pinging the cluster's members. */
@@ -53,10 +58,14 @@ static int lock_data_dir(const struct cli *c, const char *data_dir)
 	int fd;
 
 	if (lockfile_holder(data_dir, &holder) == ST_OK) {
-		(void)fprintf(stderr,
-		              "%s: a node is running in %s (process %ld): stop it first, with "
-		              "`erlmcp stop`\n",
-		              c->program, data_dir, (long)holder);
+		/* Stopping the node of a pod would end its container, and this command too. */
+		(void)fprintf(
+		    stderr, "%s: a node is running in %s (process %ld): %s\n", c->program, data_dir,
+		    (long)holder,
+		    getenv("KUBERNETES_SERVICE_HOST") == NULL
+		        ? "stop it first, with `erlmcp stop`"
+		        : "in a pod, follow \"Restoring a backup\" or \"Losing volumes\" in "
+		          "doc/operations/kubernetes.md instead");
 		return -1;
 	}
 	if (lockfile_acquire(data_dir, c->program, &fd, error, sizeof error) == ST_OK)
@@ -373,6 +382,118 @@ static int verify_backup(const struct cli *c, const char *path)
 	return code;
 }
 
+/* Call an erlmcp_backup function on a node, and replace the contents of ret with its result. */
+static bool call_export(struct dist_client *client, const char *node, const char *function,
+                        const struct term *argument, struct buf *ret)
+{
+	const struct remote_call call = {node,      "erlmcp_backup",          function,
+	                                 &argument, argument == NULL ? 0 : 1, FETCH_TIMEOUT_MS};
+
+	buf_reset(ret);
+	return remote_call_text(client, &call, ret) == ST_OK;
+}
+
+/* Write a backup that a node exports to fd. Returns false after printing an error. */
+static bool fetch_backup(const struct cli *c, const char *node, int fd)
+{
+	struct dist_client *client = remote_open(c);
+	enum status st = ST_OK;
+	struct buf part;
+	bool responded;
+
+	buf_init(&part, SIZE_MAX);
+	responded = client != NULL && call_export(client, node, "export", NULL, &part);
+	for (int64_t offset = 0; responded && st == ST_OK && part.len > 0;
+	     offset += (int64_t)part.len) {
+		struct arena arena;
+
+		arena_init(&arena, SIZE_MAX);
+		responded =
+		    call_export(client, node, "read_export", term_int(&arena, offset), &part);
+		arena_close(&arena);
+		st = file_write_all(fd, part.base, part.len);
+	}
+	if (st != ST_OK)
+		(void)fprintf(stderr, "%s: cannot write the backup: %s\n", c->program,
+		              strerror(errno));
+	else if (!responded)
+		(void)fprintf(stderr,
+		              "%s: %s did not send a backup: check that it is reachable with this "
+		              "cookie and has a "
+		              "quorum, and read its log\n",
+		              c->program, node);
+	buf_close(&part);
+	dist_client_close(client);
+	return responded && st == ST_OK;
+}
+
+/* Write a backup of all entries in the local Raft log to fd. A node that restarts without a quorum
+ * applies only some of them, so its own backup can lack many acknowledged writes. The node may be
+ * running, because only a copy of the log is loaded. Returns false after printing an error. */
+static bool salvage_backup(const struct cli *c, int fd)
+{
+	struct archive_header header = {.created_ms = (int64_t)time(NULL) * 1000};
+	char error[OFFLINE_ERRMSG_MAX] = "out of memory";
+	struct recovery_info info;
+	struct store *s = NULL;
+	struct buf bytes;
+	enum status st = store_new(&s);
+
+	buf_init(&bytes, SIZE_MAX);
+	if (st == ST_OK)
+		st = recovery_inspect(c->config.values.data_dir, s, &info, error);
+	if (st == ST_OK) {
+		header.cluster_id = info.identity.cluster_id;
+		header.promise_max_ms = info.identity.promise_max_ms;
+		(void)snprintf(header.node, sizeof header.node, "%s", c->config.values.node_name);
+		st = archive_write(s, &header, &bytes);
+		if (st == ST_OK)
+			st = file_write_all(fd, bytes.base, bytes.len);
+		(void)snprintf(error, sizeof error, "cannot write the backup: %s", status_text(st));
+	}
+	if (st != ST_OK)
+		(void)report_failure(c, error);
+	buf_close(&bytes);
+	store_free(s);
+	return st == ST_OK;
+}
+
+/* Fetch a backup from a node, or salvage one if node is NULL. The file gets its name only once it
+ * is verified and durable. */
+static int save_backup(const struct cli *c, const char *path, const char *node)
+{
+	char temp[PATH_MAX + 16];
+	bool saved;
+	int fd;
+
+	if (access(path, F_OK) == 0) {
+		(void)fprintf(stderr, "%s: %s already exists and will not be overwritten\n",
+		              c->program, path);
+		return CLI_FAILED;
+	}
+	(void)snprintf(temp, sizeof temp, "%s.part", path);
+	fd = open(temp, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0) {
+		(void)fprintf(stderr, "%s: cannot create %s: %s\n", c->program, temp,
+		              strerror(errno));
+		return CLI_FAILED;
+	}
+	saved = (node == NULL ? salvage_backup(c, fd) : fetch_backup(c, node, fd)) &&
+	        verify_backup(c, temp) == CLI_OK;
+	if (saved && (fsync(fd) != 0 || rename(temp, path) != 0 ||
+	              fsync_directory(dirname(temp)) != ST_OK)) {
+		(void)fprintf(stderr, "%s: cannot write %s: %s\n", c->program, path,
+		              strerror(errno));
+		saved = false;
+	}
+	(void)close(fd);
+	if (!saved) {
+		(void)snprintf(temp, sizeof temp, "%s.part", path);
+		(void)unlink(temp);
+	}
+	return saved ? CLI_OK : CLI_FAILED;
+}
+
 int backup_command(struct cli *c, int argc, char **argv)
 {
 	char path[PATH_MAX + 256];
@@ -382,8 +503,18 @@ int backup_command(struct cli *c, int argc, char **argv)
 
 	if (argc == 2 && strcmp(argv[0], "verify") == 0)
 		return verify_backup(c, argv[1]);
+	if ((argc == 2 && strcmp(argv[0], "salvage") == 0) ||
+	    (argc == 3 && strcmp(argv[0], "fetch") == 0)) {
+		code = cli_load_config(c, CLI_LOAD_OFFLINE);
+		if (code == CLI_OK)
+			code = save_backup(c, argv[1], argc == 3 ? argv[2] : NULL);
+		config_close(&c->config);
+		return code;
+	}
 	if (argc != 1) {
-		(void)fprintf(stderr, "usage: %s backup FILE | backup verify FILE\n", c->program);
+		(void)fprintf(stderr,
+		              "usage: %s backup [verify | salvage] FILE | backup fetch FILE NODE\n",
+		              c->program);
 		return CLI_USAGE;
 	}
 	/* Make the path absolute: the node writes the file and has its own working directory. */
