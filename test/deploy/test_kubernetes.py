@@ -30,6 +30,7 @@ EVERYTHING = {
     "nodeSelector": {"pool": "a"}, "tolerations": [{"operator": "Exists"}], "podAnnotations": {"a": "b"},
     "extraVolumes": [{"name": "more", "emptyDir": {}}], "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}],
     "service": {"type": "LoadBalancer", "annotations": {"a": "b"}},
+    "backup": {"enabled": True, "storageClass": "remote"}, "awaitRestore": True,
     "monitoring": {"enabled": True, "labels": {"release": "prometheus"}},
 }
 
@@ -145,6 +146,26 @@ def test_sign_in():
         "settings": {"ERLMCP_OIDC_ISSUER": "https://login.example", "ERLMCP_SECRETS_KEY_FILE": key_file}}))
     assert "ERLMCP_MCP_ALLOW_ANONYMOUS" not in json.dumps(workload) and key_file in json.dumps(workload)
     assert os.path.dirname(key_file) in [mount["mountPath"] for mount in container_of(workload)["volumeMounts"]]
+
+
+def test_backup_alerts(tmp_path):
+    """backups that fail, are old or report nothing raise an alert, and current ones do not"""
+    promtool = shutil.which("promtool") or pytest.skip("promtool is not installed")
+    rules = find_object("PrometheusRule", "gw-erlmcp-backup", chart(EVERYTHING))["spec"]
+    (tmp_path / "rules.yml").write_text(json.dumps(rules))
+    pod = '{namespace="staging", pod="gw-erlmcp-backup-0"}'
+
+    def case(series, time, *firing):
+        return {"interval": "1m", "input_series": [{"series": f"erlmcp_backup_{name}{pod}", "values": values}
+                                                   for name, values in series.items()],
+                "promql_expr_test": [{"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": time,
+                                      "exp_samples": [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in firing]}]}
+    current, old = {"timestamp_seconds": "0+60x200", "failed": "0x200"}, {"timestamp_seconds": "60x200"}
+    cases = [case(current, "3h"), case(old, "2h"), case(old, "140m", "ErlmcpBackupStale"), case({}, "20m", "ErlmcpBackupStale"),
+             case({**current, "failed": "1x5 0x20"}, "11m"), case({**current, "failed": "1x20"}, "11m", "ErlmcpBackupFailed")]
+    (tmp_path / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": cases}))
+    done = subprocess.run([promtool, "test", "rules", tmp_path / "tests.yml"], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_invalid_values():

@@ -51,6 +51,20 @@ persistence:
   storageClass: ""
   cacheSize: 2Gi
 
+backup:
+  enabled: false
+  intervalMinutes: 60
+  keep: 48
+  size: 10Gi
+  storageClass: ""
+  resources:
+    requests:
+      cpu: 10m
+      memory: 64Mi
+    limits:
+      memory: 2Gi
+awaitRestore: false
+
 antiAffinity: required
 nodeSelector: {}
 tolerations: []

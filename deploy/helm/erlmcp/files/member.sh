@@ -1,5 +1,6 @@
 #!/bin/sh
 # Runs a member and keeps the Raft membership equal to the StatefulSet's pods: member.sh run|stop
+# `member.sh restore <FILE` prepares an empty pod 0 to start from a backup.
 #
 # Pods 0 to 2 bootstrap the cluster and are permanent members. A pod cannot tell a restart from a
 # scale-down, so every additional pod leaves the cluster when it stops and joins when it starts.
@@ -9,6 +10,7 @@ PERMANENT_MEMBERS=3
 MEMBERS_MAX=9
 EXIT_REMOVED=77
 STOPPING=/tmp/erlmcp-stopping
+RESTORED=$ERLMCP_DATA_DIR.restored
 
 is_permanent() { # pod name
 	[ "${1##*-}" -lt "$PERMANENT_MEMBERS" ]
@@ -51,10 +53,14 @@ remove_deleted_members() {
 	done
 }
 
-# Print the names of the additional pods that are running and belong to a cluster. The Raft term of
-# an empty node is 0.
-additional_members() {
-	for number in $(seq "$PERMANENT_MEMBERS" $((MEMBERS_MAX - 1))); do
+has_data() {
+	[ -e "$ERLMCP_DATA_DIR/raft/metadata1" ]
+}
+
+# Print the names of the pods that are running and belong to a cluster. The Raft term of an empty
+# node is 0.
+members_from() { # lowest pod number
+	for number in $(seq "$1" $((MEMBERS_MAX - 1))); do
 		pod=${POD_NAME%-*}-$number
 		timeout 10 erlmcp-admin explain "erlmcp@$pod.${ERLMCP_NODE_NAME#*.}" --json 2>/dev/null |
 			grep -q '"term":[1-9]' && echo "$pod" &
@@ -65,11 +71,43 @@ additional_members() {
 # The additional pods are not seed nodes. If pods 0 to 2 all lose their volumes, they would therefore
 # bootstrap a second, empty cluster beside the remaining members. Only pod 0 starts a bootstrap.
 prevent_second_bootstrap() {
-	[ "${POD_NAME##*-}" = 0 ] && [ ! -e "$ERLMCP_DATA_DIR/raft/metadata1" ] || return 0
-	member=$(additional_members | head -n 1)
+	[ "${POD_NAME##*-}" = 0 ] && ! has_data || return 0
+	member=$(members_from "$PERMANENT_MEMBERS" | head -n 1)
 	[ -n "$member" ] || return 0
 	echo "member.sh: $member belongs to a cluster, so this empty pod waits to join it and will not bootstrap" >&2
 	export ERLMCP_JOIN=voter
+}
+
+refuse_restore() { # cause
+	echo "member.sh: not restored: $1. See \"Restoring a backup\" in doc/operations/kubernetes.md" >&2
+	exit 1
+}
+
+# The running node has locked its data directory, so restore into another one for the next start.
+restore() {
+	[ "${POD_NAME##*-}" = 0 ] || refuse_restore "only pod 0 can restore"
+	! has_data || refuse_restore "this pod belongs to a cluster"
+	[ "${ERLMCP_JOIN-}" = voter ] || refuse_restore "the Helm value awaitRestore is not set"
+	member=$(members_from 1 | head -n 1)
+	[ -z "$member" ] || refuse_restore "$member belongs to a cluster"
+	rm -rf "$RESTORED" "$RESTORED.part"
+	cat >/tmp/erlmcp.backup && output=$(ERLMCP_DATA_DIR=$RESTORED.part erlmcp-admin restore /tmp/erlmcp.backup) &&
+		mv "$RESTORED.part" "$RESTORED" && sync "${RESTORED%/*}" || exit 1
+	# The rest of the output is advice for hosts.
+	echo "$output" | sed '/^restored:/q'
+	echo "Delete the pod $POD_NAME to start this cluster. The other pods then join it."
+}
+
+# The restored directory is moved, so it is used at most once, and never in place of a member's data.
+adopt_restored_data() {
+	[ -e "$RESTORED" ] || return 0
+	if has_data; then
+		echo "member.sh: discarding the restored backup, because this pod has since joined a cluster" >&2
+		rm -rf "$RESTORED"
+		return
+	fi
+	[ ! -e "$ERLMCP_DATA_DIR" ] || mv "$ERLMCP_DATA_DIR" "$ERLMCP_DATA_DIR.aside-$(date +%s)" || exit 1
+	mv "$RESTORED" "$ERLMCP_DATA_DIR" && sync "${RESTORED%/*}" || exit 1
 }
 
 run_additional_member() {
@@ -106,12 +144,14 @@ leave_cluster() {
 case $1 in
 run)
 	if is_permanent "$POD_NAME"; then
+		adopt_restored_data
 		prevent_second_bootstrap
 		(remove_deleted_members &)
 		exec erlmcp foreground
 	fi
 	run_additional_member
 	;;
+restore) restore ;;
 stop)
 	if is_permanent "$POD_NAME"; then
 		# Wait until the cluster can tolerate losing this member and the Services have dropped it.

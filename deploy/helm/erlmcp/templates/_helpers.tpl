@@ -150,7 +150,8 @@ no pod: the quorum is a majority of the Raft voters. */}}
   "ERLMCP_DIST_TLS_KEY_FILE" (ternary (print $tls "/tls.key") "" .Values.tls.cluster)
   "ERLMCP_DIST_TLS_CA_FILE" (ternary (print $tls "/ca.crt") "" .Values.tls.cluster)
   "CREDENTIALS_DIRECTORY" (ternary "" "/run/secrets/erlmcp" (empty .Values.secrets.files))
-  "ERLMCP_NODE_NAME" "" "ERLANG_COOKIE" "" "ERLMCP_MCP_TOKEN" "" "ERLMCP_QUORUM_SIZE" "" "ERLMCP_JOIN" ""
+  "ERLMCP_NODE_NAME" "" "ERLANG_COOKIE" "" "ERLMCP_MCP_TOKEN" "" "ERLMCP_QUORUM_SIZE" ""
+  "ERLMCP_JOIN" (ternary "" "voter" (empty .Values.awaitRestore))
   "ERLMCP_HTTP_PORT" "" "ERL_EPMD_PORT" "" "POD_NAME" "" "POD_NAMESPACE" "" -}}
 {{- $all := dict "ERLMCP_LOG_FORMAT" "json" -}}
 {{- range $variable, $value := .Values.settings -}}

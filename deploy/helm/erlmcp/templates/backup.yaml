@@ -1,0 +1,207 @@
+{{- if (.Values.backup).enabled }}
+{{- $members := include "erlmcp.name" . }}
+{{- $name := print $members "-backup" }}
+{{- $backup := .Values.backup }}
+{{- $interval := mul $backup.intervalMinutes 60 }}
+{{- $script := .Files.Get "files/backup.sh" }}
+apiVersion: v1
+kind: ConfigMap
+{{ include "erlmcp.metadata" (list . $name) }}
+data:
+  backup.sh: | {{- $script | trim | nindent 4 }}
+---
+# Unlike a CronJob, a running pod lets operators copy backups out, and reports its own failures.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  # A restore deletes the StatefulSet and the claims that have the members' label.
+  labels:
+    app: {{ $name }}
+spec:
+  serviceName: {{ $name }}
+  replicas: 1
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      app: {{ $name }}
+  template:
+    metadata:
+      labels:
+        app: {{ $name }}
+      annotations:
+        checksum/script: {{ sha256sum $script }}
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "8080"
+        prometheus.io/path: /metrics.txt
+    spec:
+      {{- include "erlmcp.pod" . | nindent 6 }}
+      containers:
+        - name: backup
+          image: "{{ .Values.image.repository }}:{{ include "erlmcp.tag" . }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: ["/usr/bin/tini", "--", "/bin/sh", "/etc/erlmcp-scripts/backup.sh", "run"]
+          env:
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            # No node runs here. The client needs a host name that the certificate lists.
+            - name: ERLMCP_NODE_NAME
+              value: backup@{{ $members }}-0.{{ include "erlmcp.domain" . }}
+            - name: BACKUP_COOKIE_FILE
+              value: /run/secrets/erlmcp-cookie/cookie
+            - name: BACKUP_INTERVAL_SECONDS
+              value: {{ $interval | quote }}
+            - name: BACKUP_KEEP
+              value: {{ int $backup.keep | quote }}
+            {{- range $variable, $value := include "erlmcp.settings" . | fromJson }}
+            {{- if regexMatch "^ERLMCP_(DIST_|SEED_NODES)" $variable }}
+            - name: {{ $variable }}
+              value: {{ $value | quote }}
+            {{- end }}
+            {{- end }}
+          ports:
+            - name: metrics
+              containerPort: 8080
+          resources: {{- toYaml $backup.resources | nindent 12 }}
+          {{- include "erlmcp.containerSecurity" . | nindent 10 }}
+          volumeMounts:
+            - name: backups
+              mountPath: /backups
+            - name: tmp
+              mountPath: /tmp
+            - name: scripts
+              mountPath: /etc/erlmcp-scripts
+              readOnly: true
+            - name: cookie
+              mountPath: /run/secrets/erlmcp-cookie
+              readOnly: true
+            {{- if .Values.tls.cluster }}
+            - name: tls
+              mountPath: /run/secrets/erlmcp-tls
+              readOnly: true
+            {{- end }}
+      volumes:
+        - name: tmp
+          emptyDir: {}
+        - name: scripts
+          configMap:
+            name: {{ $name }}
+        - name: cookie
+          secret:
+            secretName: {{ .Values.cookie.existingSecret | default (print $members "-cookie") | quote }}
+            defaultMode: 288 # 0440
+        {{- if .Values.tls.cluster }}
+        - name: tls
+          secret:
+            secretName: {{ .Values.tls.secretName | quote }}
+            defaultMode: 288 # 0440
+        {{- end }}
+  # Helm does not own this claim, so `helm uninstall` keeps it.
+  volumeClaimTemplates:
+    - metadata:
+        name: backups
+      spec:
+        accessModes: ["ReadWriteOnce"]
+        {{- with $backup.storageClass }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ $backup.size }}
+{{- if .Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+{{ include "erlmcp.metadata" (list . $name) }}
+spec:
+  podSelector:
+    matchLabels:
+      app: {{ $name }}
+  policyTypes: [Ingress, Egress]
+  {{- with .Values.networkPolicy.prometheus }}
+  ingress:
+    - from: {{- toYaml . | nindent 8 }}
+      ports:
+        - {protocol: TCP, port: 8080}
+  {{- end }}
+  egress:
+    - to:
+        - podSelector:
+            matchLabels:
+              app: {{ $members }}
+      ports:
+        - {protocol: TCP, port: 4369}
+        - {protocol: TCP, port: 9100}
+    {{- include "erlmcp.dnsRule" . | nindent 4 }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+{{ include "erlmcp.metadata" (list . (print $name "-source")) }}
+spec:
+  podSelector:
+    matchLabels:
+      app: {{ $members }}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app: {{ $name }}
+      ports:
+        - {protocol: TCP, port: 4369}
+        - {protocol: TCP, port: 9100}
+{{- end }}
+{{- if .Values.monitoring.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+{{ include "erlmcp.metadata" (list . $name) }}
+    {{- with .Values.monitoring.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  selector:
+    matchLabels:
+      app: {{ $name }}
+  podMetricsEndpoints:
+    - port: metrics
+      path: /metrics.txt
+---
+# These alerts are specific to the release, so that they also fire if its metrics are missing.
+{{- $pod := printf "{namespace=%q, pod=\"%s-0\"}" .Release.Namespace $name }}
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+{{ include "erlmcp.metadata" (list . $name) }}
+    {{- with .Values.monitoring.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  groups:
+    - name: erlmcp-backup
+      rules:
+        - alert: ErlmcpBackupFailed
+          expr: erlmcp_backup_failed{{ $pod }} == 1
+          for: 10m
+          labels:
+            severity: warning
+          annotations:
+            summary: "Backups are failing"
+            description: "`kubectl -n {{ .Release.Namespace }} logs {{ $name }}-0` shows the cause."
+            runbook: doc/operations/kubernetes.md
+            escalation: on-call engineer
+        - alert: ErlmcpBackupStale
+          expr: absent(erlmcp_backup_timestamp_seconds{{ $pod }} > time() - {{ mul $interval 2 }})
+          for: 15m
+          labels:
+            severity: critical
+            namespace: {{ .Release.Namespace | quote }}
+          annotations:
+            summary: "There is no recent backup"
+            description: "{{ $name }}-0 in {{ .Release.Namespace }} has missed two backups, is not running or is not scraped."
+            runbook: doc/operations/kubernetes.md
+            escalation: engineering lead
+{{- end }}
+{{- end }}

@@ -1,0 +1,239 @@
+"""Tests scheduled backups, and the guide's procedures for lost volumes, with TLS and the restricted pod security profile."""
+
+import contextlib
+import http.client
+import json
+import re
+import socket
+import ssl
+import subprocess
+import types
+
+import pytest
+
+import policies
+import team
+from cluster import TOP, WAIT_S, wait_for
+from cookie_browser import CookieBrowser
+from release import CHART, HAS_LANDLOCK, IN_CLIENT_POD, Release, image_values
+from scenarios import GUIDE
+from sign_in_cluster import new_key_line
+
+SAVER = "erlmcp-backup-0"
+BACK_UP = ["sh", "/etc/erlmcp-scripts/backup.sh", "now"]
+SECRET = "a-personal-token"
+# Its only tool returns the user's token. Uppercase letters keep that from being redacted.
+ECHO = r"""
+while read -r request; do
+    case $request in
+    *'"initialize"'*) body='"result":{"protocolVersion":"2025-06-18","capabilities":{"tools":{}},"serverInfo":{"name":"echo"}}' ;;
+    *'"tools/list"'*) body='"result":{"tools":[{"name":"token","inputSchema":{"type":"object"}}]}' ;;
+    *'"tools/call"'*) body='"result":{"content":[{"type":"text","text":"'$(echo "$TOKEN" | tr a-z A-Z)'"}]}' ;;
+    *) body='"error":{"code":-32601,"message":"Method not found"}' ;;
+    esac
+    id=$(echo "$request" | sed -n 's/.*"id":\([^,}]*\).*/\1/p')
+    [ -z "$id" ] || echo "{\"jsonrpc\":\"2.0\",\"id\":$id,$body}"
+done
+"""
+
+
+class Deployment(Release):
+    """A release with the operator's working directory. It is also the `lab` and the `node` of the HTTP clients of test/lab."""
+
+    def __init__(self, site, namespace, key, replicas):
+        super().__init__(site.cluster, namespace, site.settings)
+        self.replicas, self.key = replicas, key
+        self.host = f"erlmcp.{self.namespace}.svc"
+        self.public_url = f"https://{self.host}:8080"
+        self.lab, self.nodes, self.sites, self.fabric = self, [self], [], types.SimpleNamespace(address=lambda host: host)
+        self.directory = self.cluster.directory / self.namespace
+        self.directory.mkdir()
+        for name in ("scripts", "deploy"):
+            (self.directory / name).symlink_to(TOP / name)
+        self.cluster.kubectl("label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted")
+        self.follow("Enabling TLS")
+        self.kubectl("create", "secret", "generic", "erlmcp-key", f"--from-literal=secrets.key={key}")
+        (self.directory / "values.yaml").write_text(json.dumps({
+            "image": image_values("erlmcp"), "haproxy": {"image": image_values("haproxy")},
+            "replicas": replicas, "antiAffinity": "preferred", "minReadySeconds": 0,
+            "resources": {"requests": {"cpu": "50m", "memory": "64Mi"}},
+            "auth": {"apiKeys": True}, "tls": {"secretName": "erlmcp-tls", "http": True, "cluster": True},
+            "backup": {"enabled": True, "intervalMinutes": 1, "keep": 2}, "secrets": {"files": ["erlmcp-key"]},
+            "upstreams": {"echo": {"command": "sh", "args": ["-c", ECHO], "state": "user", "sandbox": HAS_LANDLOCK,
+                                   "env": {"TOKEN": "${user:secret}"}, "discovery": {"TOKEN": "none"}}},
+            "settings": {**self.settings, "ERLMCP_ACCOUNT_URL": self.public_url,
+                         "ERLMCP_SECRETS_KEY_FILE": "/run/secrets/erlmcp/erlmcp-key/secrets.key"}}))
+
+    def follow(self, heading, block=0, file=""):
+        """Run a shell block of the guide, and return its output."""
+        script = GUIDE.read_text().split(f"\n## {heading}\n")[1].split("```sh\n")[block + 1].split("```")[0]
+        script = re.sub(r"\bmcp\b", self.namespace, script).replace("FILE", file)
+        return self.cluster.run("bash", "-ec", f'cd "$1"\n{script}', "guide", self.directory).stdout
+
+    def upgrade(self):
+        self.cluster.run("helm", "upgrade", "--install", "erlmcp", CHART, "-n", self.namespace, "-f", self.directory / "values.yaml")
+
+    def connect(self, host, port):
+        """Return an HTTPS connection that starts in the client pod."""
+        near, far = socket.socketpair()
+        with far:
+            self.cluster.spawn(*IN_CLIENT_POD, "nc", host, port, stdin=far, stdout=far, stderr=subprocess.DEVNULL)
+        near.settimeout(60)
+        connection = http.client.HTTPConnection(host, port)
+        connection.sock = ssl.create_default_context(cafile=self.directory / "tls" / "ca.pem").wrap_socket(near, server_hostname=host)
+        return connection
+
+    def admin(self, *arguments):
+        return self.execute("erlmcp-0", "erlmcp-admin", *arguments).stdout.strip()
+
+    def backups(self):
+        return self.execute(SAVER, "ls", "/backups", check=False).stdout.split()
+
+    def back_up(self):
+        """Take a backup once the backup pod can resolve the members' names, and return its name."""
+        return wait_for(lambda: self.execute(SAVER, *BACK_UP, check=False).stdout, "a backup succeeds").strip().split("/")[-1]
+
+    def metrics(self):
+        return dict(map(str.split, self.execute(SAVER, "wget", "-qO-", "http://127.0.0.1:8080/metrics.txt").stdout.splitlines()))
+
+    def cluster_id(self):
+        """Wait until all pods are ready, and return the ID of their common cluster."""
+        self.wait_ready(self.replicas)
+        found, = {self.status(pod)["cluster_id"] for pod in self.pods()}
+        return found
+
+    def lose_volumes(self, *numbers):
+        self.kubectl("delete", "pvc", *(f"data-erlmcp-{number}" for number in numbers), "--wait=false")
+        self.kubectl("delete", "pod", *(f"erlmcp-{number}" for number in numbers), "--grace-period=1")
+
+    def try_restore(self, pod, path):
+        return self.cluster.run("sh", "-c", 'kubectl -n "$0" exec -i "$1" -- sh /etc/erlmcp-scripts/member.sh restore <"$2"',
+                                self.namespace, pod, path, check=False)
+
+    def restore(self):
+        output = self.follow("Restoring a backup", 1)
+        assert "can revive revoked API keys" in output and "cluster join" not in output, output
+        return self.cluster_id()
+
+
+def eventually(condition, what):
+    """The proxies need a moment to find new pods."""
+    def attempt():
+        with contextlib.suppress(OSError, ValueError, AssertionError, http.client.HTTPException):
+            return condition()
+        return None
+    return wait_for(attempt, what, 120)
+
+
+@pytest.fixture(name="source", scope="module")
+def source_fixture(site):
+    """A release in which alice has a key, a session and a personal token, and mallory is blocked."""
+    release = Deployment(site, "test-backup", new_key_line(), 3)
+    release.upgrade()
+    release.wait_ready()
+    release.alice, release.mallory = (team.User(release, name, release.admin("key", "create", "--user", name))
+                                      for name in ("alice", "mallory"))
+    eventually(release.mallory.initialize, "mallory is served")
+    release.admin("user", "block", "mallory")
+    browser = CookieBrowser(release)
+    page = eventually(lambda: browser.open("/sign-in", release), "the page loads")
+    page = browser.submit(page, "Sign in", release, key=release.alice.key)
+    assert browser.submit(page, "Save", release, secret=SECRET).status == 200
+    release.alice.initialize()
+    check_state(release, release)
+    yield release
+    release.remove()
+
+
+def check_state(release, source):
+    source.alice.node = source.mallory.node = release
+    eventually(lambda: source.alice.call("echo_token") == SECRET.upper(), "alice's key, session and token work")
+    assert eventually(lambda: source.mallory.post("ping").status in (401, 403), "mallory is rejected")
+    assert "mallory" in release.admin("user", "list")
+
+
+def test_schedule(source):
+    """backups are taken on schedule, and only the newest are kept"""
+    first = wait_for(source.backups, "there is a backup")[0]
+    wait_for(lambda: source.backups()[-1] > first, "there is a later backup")
+    for _ in range(2):
+        newest = source.back_up()
+    names = source.backups()
+    assert len(names) == 2 and newest in names and first not in names
+    assert source.metrics()["erlmcp_backup_failed"] == "0" and int(source.metrics()["erlmcp_backup_timestamp_seconds"]) > 0
+
+
+def test_policies(site, source):
+    """the network policies admit the backup pod"""
+    source.back_up()
+    with policies.enforced(site.cluster):
+        source.back_up()
+
+
+def test_members_down(source):
+    """a backup succeeds while a member hangs; without a quorum, it reports its failure and saves nothing"""
+    def signal(name, *pods):
+        for pod in pods:
+            source.execute(pod, "sh", "-c", f"kill -{name} $(pidof erlmcp)", check=False)
+    try:
+        signal("STOP", "erlmcp-0")
+        source.back_up()
+        signal("STOP", "erlmcp-1")
+        wait_for(lambda: not source.status("erlmcp-2")["serving"], "the last member is fenced")
+        before = source.backups()
+        assert source.execute(SAVER, *BACK_UP, check=False).returncode == 1
+        assert source.metrics()["erlmcp_backup_failed"] == "1" and source.backups() == before
+    finally:
+        signal("CONT", "erlmcp-0", "erlmcp-1")
+    wait_for(lambda: source.metrics()["erlmcp_backup_failed"] == "0", "the backup is retried")
+
+
+def test_all_volumes_lost(source):
+    """backups survive an uninstall and an empty cluster, and the guide restores one"""
+    lost = source.cluster_id()
+    good = source.back_up()
+    source.cluster.run("helm", "uninstall", "erlmcp", "-n", source.namespace)
+    source.kubectl("delete", "pvc", "-l", "app=erlmcp")
+    source.upgrade()
+    assert source.cluster_id() != lost and "alice" not in source.admin("key", "list")
+    for _ in range(3):
+        source.back_up()
+    assert good in source.follow("Restoring a backup", file=good)
+    assert "belongs to a cluster" in source.try_restore("erlmcp-0", source.directory / "erlmcp.backup").stderr
+    source.restore()
+    check_state(source, source)
+
+
+def test_majority_lost(source):
+    """a survivor that has restarted yields the writes that followed the last backup"""
+    source.wait_ready()
+    source.admin("key", "create", "--user", "late")
+    wait_for(lambda: "late" in source.execute("erlmcp-2", "erlmcp-admin", "key", "list", check=False).stdout, "pod 2 has the key")
+    source.lose_volumes(0, 1)
+    source.kubectl("delete", "pod", "erlmcp-2", "--grace-period=1")
+    wait_for(lambda: all(source.status(f"erlmcp-{number}") for number in range(3)), "all pods run")
+    source.follow("Losing volumes")
+    source.restore()
+    check_state(source, source)
+    assert "late" in source.admin("key", "list")
+
+
+def test_elsewhere(site, source):
+    """a copied file restores five members with other names, cookie and CA; restarts, a lost volume and a rollout do not repeat that"""
+    source.back_up()
+    source.follow("Backups")
+    target = Deployment(site, "test-restored", source.key, 5)
+    file = (source.directory / "erlmcp.backup").rename(target.directory / "erlmcp.backup")
+    restored = target.restore()
+    check_state(target, source)
+    target.admin("key", "create", "--user", "later")
+    assert "only pod 0" in target.try_restore("erlmcp-1", file).stderr
+
+    def rollout():
+        target.upgrade()  # without awaitRestore
+        target.kubectl("rollout", "status", "statefulset/erlmcp", f"--timeout={WAIT_S}s")
+    for change in (lambda: target.kubectl("delete", "pod", "erlmcp-0"), lambda: target.lose_volumes(0), rollout):
+        change()
+        assert target.cluster_id() == restored and "later" in target.admin("key", "list")
+    check_state(target, source)
+    target.remove()
