@@ -2,7 +2,7 @@
 # Builds the previous release from its commit in tools/releases.txt and prints the path of its erlmcp
 # binary. Exits with 77 if there is no previous release, or if the commit is not available.
 #
-# It is built once, in build/before.
+# It is built once, in build/before. Arguments name further programs to build, such as erlmcp-admin.
 set -eu
 cd "$(dirname "$0")/.."
 version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
@@ -19,6 +19,13 @@ fi
 
 place=$(realpath -m "${BUILD:-build}")/before/$commit
 program=$place/build/src/cmd/erlmcp
+fail() {
+	tail -n 20 "$place.log" >&2
+	exit 1
+}
+mkdir -p "${place%/*}"
+exec 9>"$place.lock"
+flock 9
 if [ ! -x "$program" ]; then
 	rm -rf "$place"
 	mkdir -p "$place"
@@ -26,9 +33,9 @@ if [ ! -x "$program" ]; then
 		git archive "$commit" | tar -x -C "$place"
 		meson setup "$place/build" "$place"
 		ninja -C "$place/build" src/cmd/erlmcp
-	} >"$place.log" 2>&1 || {
-		tail -n 20 "$place.log" >&2
-		exit 1
-	}
+	} >"$place.log" 2>&1 || fail
 fi
+for other; do
+	[ -x "${program%/*}/$other" ] || ninja -C "$place/build" "src/cmd/$other" >>"$place.log" 2>&1 || fail
+done
 echo "$program"

@@ -96,6 +96,34 @@ static bool check_settings(json_t *list, const struct config *c)
 	return true;
 }
 
+/* name is that of a boolean or text setting. */
+static bool is_set(const struct node_config *values, const char *name)
+{
+	for (size_t i = 0; i < config_n_keys; i++) {
+		if (strcmp(config_keys[i].name, name) == 0)
+			return ((const char *)values)[config_keys[i].offset] != 0;
+	}
+	return false;
+}
+
+/* Host names and trusted proxies are the only signs that clients arrive through a proxy. */
+static void check_remote_access(json_t *list, const struct node_config *values)
+{
+	const struct config_problems p = {
+	    .list = list,
+	    .setting = "mcp_allow_anonymous",
+	    .suggestion =
+	        "set mcp_api_keys, or mcp_allow_anonymous if the proxy authenticates them"};
+
+	if ((is_set(values, "mcp_allowed_hosts") || is_set(values, "http_trusted_proxies")) &&
+	    !is_set(values, "mcp_allow_anonymous") && !is_set(values, "mcp_token") &&
+	    !is_set(values, "mcp_api_keys") && !is_set(values, "oauth_issuer") &&
+	    !is_set(values, "account_url"))
+		config_problems_add(&p, PROBLEM_WARNING, 0,
+		                    "no credential is configured, so remote clients are rejected, "
+		                    "even through a proxy on this host");
+}
+
 /* --- Upstreams ------------------------------------------------------------------------------- */
 
 struct upstream_check {
@@ -251,6 +279,7 @@ json_t *config_check(const struct config *config)
 	json_t *files = config_check_files(&config->values);
 	const bool ok = check_settings(list, config) && json_array_extend(list, files) == 0;
 
+	check_remote_access(list, &config->values);
 	json_decref(files);
 	if (ok)
 		return list;

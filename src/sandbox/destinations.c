@@ -1,46 +1,11 @@
 #include "sandbox/destinations.h"
 
 #include <errno.h>
-#include <fnmatch.h>
-#include <ifaddrs.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "sandbox/cluster_file.h"
-
-enum { DNS_PORT = 53 };
-
-#define SERVICE_VARIABLES                                                                   \
-	"@(@(http|https|all)_proxy|npm_config_@(registry|proxy|https_proxy)|pip_index_url|" \
-	"uv_@(index_url|default_index))=*"
-
-static void add_resolver(struct network_policy *policy, const char *text)
-{
-	union address resolver;
-
-	if (address_parse(text, DNS_PORT, &resolver))
-		network_policy_add_service(policy, &resolver);
-}
-
-void destinations_add_services(struct destinations *destinations, char *const *env)
-{
-	FILE *file = fopen("/etc/resolv.conf", "re");
-	char line[256];
-	char text[64];
-
-	while (file != NULL && fgets(line, sizeof line, file) != NULL) {
-		if (sscanf(line, "nameserver %63[0-9a-fA-F.:]", text) == 1)
-			add_resolver(&destinations->policy, text);
-	}
-	if (file != NULL)
-		(void)fclose(file);
-	if (destinations->policy.n_services == 0) /* the default of resolv.conf(5) */
-		add_resolver(&destinations->policy, "127.0.0.1");
-	for (; *env != NULL; env++) {
-		if (fnmatch(SERVICE_VARIABLES, *env, FNM_EXTMATCH | FNM_CASEFOLD) == 0)
-			network_policy_add_url(&destinations->policy, strchr(*env, '=') + 1);
-	}
-}
+#include "sandbox/host_network.h"
 
 int endpoint_read(const struct caller *caller, uint64_t address, uint32_t len, struct endpoint *ret)
 {
@@ -55,27 +20,6 @@ static bool read_cluster(const struct destinations *destinations, struct network
 {
 	ret->n_hosts = ret->n_ports = 0;
 	return destinations->cluster_fd < 0 || cluster_file_read(destinations->cluster_fd, ret);
-}
-
-/* Interfaces come and go, so they are listed each time. Returns false if that fails. */
-static bool find_local(const union address *address, bool *ret_is_local)
-{
-	struct ifaddrs *interfaces;
-
-	*ret_is_local = address_is_loopback(address);
-	if (*ret_is_local)
-		return true;
-	if (getifaddrs(&interfaces) != 0)
-		return false;
-	for (const struct ifaddrs *at = interfaces; at != NULL; at = at->ifa_next) {
-		if (at->ifa_addr != NULL) {
-			const union address own = address_from_sockaddr(at->ifa_addr);
-
-			*ret_is_local = *ret_is_local || address_is_same_host(&own, address);
-		}
-	}
-	freeifaddrs(interfaces);
-	return true;
 }
 
 /* Returns the normalized address. */
@@ -128,7 +72,7 @@ int destinations_check(const struct destinations *destinations, struct endpoint 
 	if (!is_ip(to))
 		return -EAFNOSUPPORT;
 	address = replace_unspecified(to);
-	if (!find_local(&address, &is_local) || !read_cluster(destinations, &cluster))
+	if (!host_network_find_local(&address, &is_local) || !read_cluster(destinations, &cluster))
 		return -ENOBUFS;
 	if (network_allows(&destinations->policy, &cluster, &address, is_local))
 		return 0;
@@ -139,26 +83,19 @@ int destinations_check(const struct destinations *destinations, struct endpoint 
 	return is_local && !is_udp ? -ECONNREFUSED : -EACCES;
 }
 
-static bool may_be_local(const union address *address)
-{
-	bool is_local;
-
-	return !find_local(address, &is_local) || is_local;
-}
-
 /* While a service on this host is stopped, one user could otherwise pose as it to the others. */
 static bool is_service_port(const struct network_policy *policy, uint16_t port)
 {
 	for (size_t i = 0; i < policy->n_services; i++) {
 		if (address_port(&policy->services[i]) == port &&
-		    may_be_local(&policy->services[i]))
+		    host_network_may_be_local(&policy->services[i]))
 			return true;
 	}
 	for (size_t i = 0; i < policy->n_rules; i++) {
 		const struct network_rule *rule = &policy->rules[i];
 
 		if (rule->first_port == port && rule->last_port == port &&
-		    may_be_local(&rule->base))
+		    host_network_may_be_local(&rule->base))
 			return true;
 	}
 	return false;

@@ -16,10 +16,6 @@ struct destinations {
 	struct file_access files; /* a Unix socket must be writable */
 };
 
-/* Allow the name servers in /etc/resolv.conf, and the proxies and package registries that the
- * NULL-terminated list of NAME=VALUE strings env configures. */
-void destinations_add_services(struct destinations *destinations, char *const *env);
-
 /* Copy a socket address of len bytes from the caller. Returns 0, -EINVAL or -EFAULT. */
 int endpoint_read(const struct caller *caller, uint64_t address, uint32_t len,
                   struct endpoint *ret);

@@ -8,6 +8,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "sandbox/host_network.h"
 #include "sandbox/internal.h"
 #include "sandbox/policy.h"
 #include "sandbox/supervisor.h"
@@ -128,7 +129,7 @@ static struct destinations *read_destinations(const struct sandbox_policy *polic
 	}
 	if (destinations.policy.n_rules == 0)
 		destinations.policy.has_default = !destinations.policy.offline;
-	destinations_add_services(&destinations, env->items);
+	host_network_add_services(&destinations.policy, env->items);
 	destinations.cluster_fd = policy->cluster_fd == 0 ? -1 : policy->cluster_fd;
 	if (policy->cluster_fd != 0 && fcntl(policy->cluster_fd, F_SETFD, FD_CLOEXEC) != 0)
 		launcher_fail("cannot read the cluster's addresses: %s", strerror(errno));

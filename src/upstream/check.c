@@ -1,5 +1,6 @@
 #include "upstream/check.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -11,6 +12,7 @@
 #include "upstream/config/layout.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/core/state.h"
+#include "upstream/package/recipe.h"
 
 struct upstream_set *upstream_check_open(const char *path,
                                          const struct upstream_set_options *options,
@@ -62,6 +64,24 @@ enum status upstream_check_file(struct upstream_set *set, bool require_usable,
 	return st == ST_OK ? upstream_file_require_usable(set->file, reason) : st;
 }
 
+static void check_package_version(const struct upstream_set *set,
+                                  const struct upstream_config *config)
+{
+	struct package_command command;
+
+	if (!package_recipe_applies(config, set->options.local, &command))
+		return;
+	/* To npm, a version with fewer than three parts is a range. */
+	if (fnmatch(command.manager == PACKAGE_NPM ? "?*@+([0-9]).+([0-9]).[0-9]*"
+	                                           : "*@(@|==)[0-9]*([!*])",
+	            command.requirement, FNM_EXTMATCH) != 0)
+		upstream_log(
+		    config, UPSTREAM_LOG_WARNING,
+		    "%.128s has no exact version, and each node keeps the one that it installs "
+		    "first; pin a version, or update it with `erlmcp-admin upstreams update`",
+		    command.requirement);
+}
+
 enum status upstream_check_entry(struct upstream_set *set, const char *name, json_t *entry,
                                  char reason[UPSTREAM_REASON_MAX])
 {
@@ -76,6 +96,8 @@ enum status upstream_check_entry(struct upstream_set *set, const char *name, jso
 	if (st != ST_OK)
 		return st == ST_REFUSED ? ST_OK : st;
 	grants_check_arguments(config);
+	grants_check_services(config);
+	check_package_version(set, config);
 	error = config->credentials == NULL ? NULL
 	                                    : credentials_check_token_file(config->credentials, 1);
 	if (error != NULL) {

@@ -2,11 +2,16 @@
 
 import json
 import os
+import re
+import socket
 import urllib.error
 import urllib.request
 
+import pytest
+
 from diagnostics import alarms
 from gateway import Gateway, python
+from host import KERNEL_ABI, previous_tree
 from lab import wait_until
 from mcp import PORT
 from scrape import readiness_agrees
@@ -191,3 +196,74 @@ def test_member_survives_a_broken_file():
 
         write(lab, "own.json", definitions("${file:absent}"))
         upstreams(first, lambda run: "differs between nodes" in run.stdout)
+
+
+def problems_of(lab, **settings):
+    """Return the messages and suggestions of validate, with these additional variables."""
+    output = lab.nodes[0].shell("erlmcp", "validate", "--json", **settings).stdout
+    return [f"{problem['message']}; {problem['suggestion']}" for problem in json.loads(output)["problems"]]
+
+
+def test_former_settings():
+    """one run names the replacement of every alias of the previous release, wherever it is set"""
+    reference = (previous_tree() / "doc/reference/configuration.md").read_text()
+    aliases = dict(re.findall(r"## (\w+)\n(?:(?!## ).*\n)*?- Deprecated aliases: `(\w+)`", reference))
+    with Gateway() as lab:
+        problems = "\n".join(problems_of(
+            lab, **{f"ERLMCP_{alias.upper()}": "1" for alias in aliases.values()}, ERLMCP_READS="lease",
+            ERLMCP_VM_ARGS=write(lab, "vm.args", "".join(f"-erlmcp {alias} 1\n" for alias in aliases.values())),
+            ERLMCP_SYS_CONFIG=write(lab, "sys.config", "[{erlmcp, [%s]}]." % ",".join(f"{{{alias}, 1}}" for alias in aliases.values()))))
+        assert len(aliases) == reference.count("Deprecated aliases") and "lease reads were replaced" in problems
+        for name in aliases:
+            assert len(re.findall(rf"rename it to (?:{name}|ERLMCP_{name.upper()})$", problems, re.M)) == 3, (name, problems)
+        assert "even through a proxy" in problems_of(lab, ERLMCP_MCP_ALLOWED_HOSTS="mcp.example.com")[-1]
+        for access in "ERLMCP_MCP_API_KEYS", "ERLMCP_MCP_ALLOW_ANONYMOUS":
+            assert problems_of(lab, ERLMCP_MCP_ALLOWED_HOSTS="mcp.example.com", **{access: "true"}) == problems_of(lab)
+
+
+@pytest.mark.skipif(KERNEL_ABI < 1, reason="needs Landlock")
+def test_sandbox_warnings():
+    """validate names what the sandbox would deny and packages that do not update, unless the entry has the fix"""
+    with Gateway() as lab, socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(path := os.path.join(lab.directory, "app.sock"))
+        database = {"args": ["postgres://app:hush@localhost:5432/db"]}
+        cases = [  # the entry, part of its warning, and a fix
+            (database, '"default" and "127.0.0.1:5432" to sandbox.network', {"sandbox": {"network": ["127.0.0.1:5432"]}}),
+            ({"env": {"PGHOST": "localhost"}}, '"127.0.0.1:PORT"', {"sandbox": {"network": ["127.0.0.1:5432"]}}),
+            ({"args": ["--url=http://[::1]:81/"]}, '"[::1]:81"', {"sandbox": False}),
+            ({"env": {"URL": "http://169.254.169.254/latest"}}, "169.254.169.254", {"env": {"URL": "http://192.0.2.1/"}}),
+            ({"env": {"A": "http://localhost:3128"}}, ":3128", {"env": {"HTTPS_PROXY": "http://localhost:3128", "NO_PROXY": "127.0.0.2"}}),
+            ({"env": {"HOST": f"unix://{path}"}}, f"{path}; add it to sandbox.write", {"sandbox": {"write": [path]}}),
+            ({"args": [path], "sandbox": {"read": [path]}}, "sandbox.write", {"sandbox": {"write": [path]}}),
+            ({"env": {"FILE": "/etc/shadow"}}, "/etc/shadow, which is private", {"env": {"FILE": "/etc/passwd"}}),
+            ({"command": "docker", **database}, "container engine", {"sandbox": {"write": [path]}}),
+            ({"command": "npx", "args": ["-y", "@scope/name"]}, "upstreams update", {"args": ["-y", "@scope/name@1.2.3"]}),
+            ({"command": "npx", "args": ["name@latest"]}, "upstreams update", {"install": False}),
+            ({"command": "uvx", "args": ["name"]}, "upstreams update", {"args": ["name==1.2"]})]
+        servers = {f"{kind}{number}": {"command": "x", **entry, **change}
+                   for number, (entry, _, fix) in enumerate(cases) for kind, change in (("bad", {}), ("fixed", fix))}
+        write(lab, "servers.json", json.dumps({"mcpServers": {**servers, "server-card": {"command": "x"}}}))
+        problems = problems_of(lab, ERLMCP_UPSTREAM_SANDBOX="on")
+        for number, (_, warning, _) in enumerate(cases):
+            assert [warning in text for text in problems if text.startswith(f"bad{number}: ")] == [True], (number, problems)
+        assert not [text for text in problems if text.startswith("fixed") or "hush" in text]
+        assert any("server-card: the name is reserved" in text for text in problems), problems
+
+
+def test_previous_examples():
+    """the upstream, rules and tools files that the previous release showed as examples have no new errors"""
+    tree = previous_tree()
+    texts = [block for page in [*tree.glob("doc/**/*.md"), tree / "README.md"]
+             for block in re.findall(r"```json\n(.*?)```", page.read_text(), re.S)]
+    texts += [file.read_text() for folder in ("deploy", "examples") for file in tree.glob(f"{folder}/**/*.json")]
+    files = {"--mcp-servers-file": '"mcpServers"', "--mcp-rules-file": '"rules"', "--mcp-tools-file": '"inputSchema"'}
+    examples = [(option, text) for text in texts for option, key in files.items() if key in text and '"$schema"' not in text]
+    assert len(examples) >= 10
+    with Gateway() as lab:
+        def errors(program, *arguments):
+            output = lab.nodes[0].shell(program, "validate", "--json", *arguments).stdout
+            return {problem["line"] for problem in json.loads(output)["problems"] if problem["severity"] == "error"}
+
+        for option, text in examples:
+            arguments = option, write(lab, "example.json", text)
+            assert errors("erlmcp", *arguments) <= errors(str(tree / "build/src/cmd/erlmcp"), *arguments), text

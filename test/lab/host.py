@@ -2,6 +2,7 @@
 
 import ctypes
 import os
+import pathlib
 import re
 import subprocess
 from contextlib import contextmanager
@@ -44,11 +45,16 @@ def needs_strace():
         raise SkipTest("strace is not allowed here")
 
 
-def previous_release():
-    """Return the path of the previous release's erlmcp."""
-    found = subprocess.run([os.path.join(TOP, "tools", "release-before.sh")], capture_output=True, text=True,
+def previous_release(*programs):
+    """Return the path of the previous release's erlmcp. The other named programs are built beside it."""
+    found = subprocess.run([os.path.join(TOP, "tools", "release-before.sh"), *programs], capture_output=True, text=True,
                            check=False)
     if found.returncode == 77:
         raise SkipTest(f"{found.stderr.strip()}: only the simulated next release is tested")
     assert found.returncode == 0, found.stderr
     return found.stdout.strip()
+
+
+def previous_tree(installable=False):
+    """Return the previous release's source directory. If installable, its `build` has all programs."""
+    return pathlib.Path(previous_release(*(("erlmcp-admin", "epmd", "erl") if installable else ()))).parents[3]

@@ -1,14 +1,17 @@
 #include "upstream/config/grants.h"
 
 #include <fnmatch.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "sandbox/host_network.h"
 #include "sandbox/sandbox.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/variables.h"
 #include "upstream/core/state.h"
 
 enum { QUOTED_PATH_MAX = 150 }; /* bytes */
@@ -56,7 +59,8 @@ static bool needs_grant(const char *path, bool is_whole_argument)
 {
 	struct stat st;
 
-	return stat(path, &st) == 0 && !(is_whole_argument && S_ISREG(st.st_mode)) &&
+	return stat(path, &st) == 0 && !S_ISSOCK(st.st_mode) &&
+	       !(is_whole_argument && S_ISREG(st.st_mode)) &&
 	       !(is_within(path, "/etc", strlen("/etc")) && (st.st_mode & S_IROTH) != 0);
 }
 
@@ -76,6 +80,124 @@ void grants_check_arguments(const struct upstream_config *config)
 			                 ? SANDBOX_PROTECTED_ADVICE
 			                 : "add it to \"read\" or \"write\" in \"sandbox\"");
 	}
+}
+
+/* If the port is 0, which means unknown, a rule for any port of the host is enough. */
+static bool may_reach(const struct network_policy *policy, const union address *host, uint16_t port)
+{
+	static const struct network_cluster no_members;
+	char text[ADDRESS_TEXT_MAX];
+	union address to;
+
+	address_text(host, text);
+	for (size_t i = 0; i <= policy->n_rules; i++) {
+		const uint16_t tried = port == 0 && i > 0 ? policy->rules[i - 1].first_port : port;
+
+		if (address_parse(text, tried, &to) &&
+		    network_allows(policy, &no_members, &to, host_network_may_be_local(&to)))
+			return true;
+	}
+	return false;
+}
+
+/* Does nothing unless word is HOST[:PORT]. */
+static void check_address(const struct upstream_config *config, const struct network_policy *policy,
+                          const char *word)
+{
+	const size_t host_len = strcspn(word, ":");
+	char text[QUOTED_PATH_MAX];
+	struct network_rule named;
+
+	if (fnmatch("localhost?(:*)", word, FNM_EXTMATCH) == 0)
+		(void)snprintf(text, sizeof text, "127.0.0.1%.16s", word + host_len);
+	else if (fnmatch("metadata.google.internal?(:*)", word, FNM_EXTMATCH) == 0)
+		(void)snprintf(text, sizeof text, "169.254.169.254%.16s", word + host_len);
+	else
+		(void)snprintf(text, sizeof text, "%.64s", word);
+	if (network_rule_parse(text, &named) && !may_reach(policy, &named.base, named.first_port))
+		upstream_log(
+		    config, UPSTREAM_LOG_WARNING,
+		    "the sandbox denies connections to %s; if the server needs them, add "
+		    "%s\"%s%s\" to sandbox.network",
+		    word,
+		    json_object_get(config->sandbox, "network") == NULL ? "\"default\" and " : "",
+		    text, named.first_port == 0 ? ":PORT" : "");
+}
+
+static bool is_certificate_variable(const char *text)
+{
+	for (const char *const *name = upstream_certificate_variables; *name != NULL; name++) {
+		if (strncmp(text, *name, strlen(*name)) == 0 && text[strlen(*name)] == '=')
+			return true;
+	}
+	return false;
+}
+
+/* text is an argument or NAME=VALUE. */
+static void check_path(const struct upstream_config *config, const char *text, bool is_variable)
+{
+	const char *path = strchr(text, '/');
+	struct stat st;
+
+	while (path != NULL && path[1] == '/') /* as in unix:///run/app.sock */
+		path++;
+	if (path == NULL || (path != text && strchr("=:/", path[-1]) == NULL) ||
+	    stat(path, &st) != 0)
+		return;
+	if (S_ISSOCK(st.st_mode) && !is_listed(config, "write", path))
+		upstream_log(
+		    config, UPSTREAM_LOG_WARNING,
+		    "the sandbox denies connections to the socket %.*s; add it to sandbox.write",
+		    QUOTED_PATH_MAX, path);
+	else if (is_variable && is_within(path, "/etc", strlen("/etc")) &&
+	         needs_grant(path, false) && !is_readable(config, path) &&
+	         !is_certificate_variable(text))
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "the sandbox does not grant %.*s, which is private; %s",
+		             QUOTED_PATH_MAX, path,
+		             is_protected(config, path) ? SANDBOX_PROTECTED_ADVICE
+		                                        : "add it to sandbox.read");
+}
+
+static void check_setting(const struct upstream_config *config, const struct network_policy *policy,
+                          const char *text, bool is_variable)
+{
+	char words[PATH_MAX];
+	char *rest = words;
+
+	check_path(config, text, is_variable);
+	if (fnmatch("*no_proxy=*", text, FNM_CASEFOLD) == 0)
+		return;
+	(void)snprintf(words, sizeof words, "%s", text);
+	while (rest != NULL)
+		check_address(config, policy, strsep(&rest, " ,;=@/?&\"'"));
+}
+
+void grants_check_services(const struct upstream_config *config)
+{
+	const json_t *rules = json_object_get(config->sandbox, "network");
+	struct network_policy policy = {.has_default = rules == NULL};
+
+	if (config->sandbox == NULL)
+		return;
+	/* The arguments of a container refer to its own network and files. */
+	if (fnmatch("?(*/)@(docker|podman)", config->argv[0], FNM_EXTMATCH) == 0) {
+		if (rules == NULL && json_object_get(config->sandbox, "write") == NULL)
+			upstream_log(
+			    config, UPSTREAM_LOG_WARNING,
+			    "the sandbox denies connections to the container engine; add its "
+			    "socket to sandbox.write");
+		return;
+	}
+	for (size_t i = 0; i < json_array_size(rules); i++)
+		(void)network_policy_add_rule(&policy, json_string_value(json_array_get(rules, i)));
+	if (policy.offline) /* the operator has decided */
+		return;
+	host_network_add_services(&policy, config->env);
+	for (char *const *argument = config->argv + 1; *argument != NULL; argument++)
+		check_setting(config, &policy, *argument, false);
+	for (char *const *variable = config->env; *variable != NULL; variable++)
+		check_setting(config, &policy, *variable, true);
 }
 
 /* Return the start of the first absolute path in text, or NULL. */

@@ -14,6 +14,11 @@ struct upstream_config;
  * the file system, so it must not run on an event loop. */
 void grants_check_arguments(const struct upstream_config *config);
 
+/* Likewise for what the arguments and variables name besides: addresses that the sandbox would
+ * deny, Unix sockets and private files below /etc. Host names other than localhost are not
+ * resolved. */
+void grants_check_services(const struct upstream_config *config);
+
 /* Return whether the NUL-terminated text from a sandboxed upstream reports that permission was
  * denied for a path that lacks a grant. If so, write a message that names the path and the setting
  * to ret, truncated to cap bytes. The keys of secret_files, which may be NULL, are paths that

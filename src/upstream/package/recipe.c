@@ -47,6 +47,14 @@ static bool write_digest(const struct buf *key, char *ret)
 	return true;
 }
 
+bool package_recipe_applies(const struct upstream_config *config, bool is_local,
+                            struct package_command *ret)
+{
+	return config->sandbox != NULL && !is_local &&
+	       !json_is_false(json_object_get(config->entry, "install")) &&
+	       suits_all_users(config) && package_command_parse(config->argv, ret);
+}
+
 bool package_recipe_read(const struct upstream *up, struct package_recipe *ret)
 {
 	const struct upstream_config *config = up->config;
@@ -54,9 +62,7 @@ bool package_recipe_read(const struct upstream *up, struct package_recipe *ret)
 	struct buf key;
 	bool ok;
 
-	if (config->sandbox == NULL || up->set->options.local ||
-	    json_is_false(json_object_get(config->entry, "install")) || !suits_all_users(config) ||
-	    !package_command_parse(config->argv, &ret->command))
+	if (!package_recipe_applies(config, up->set->options.local, &ret->command))
 		return false;
 	buf_init(&key, SIZE_MAX);
 	add_word(&key, node == NULL ? "" : node);

@@ -19,6 +19,13 @@ struct package_recipe {
 	char id[PACKAGE_ID_SIZE]; /* changes with the package and the package manager's settings */
 };
 
+struct upstream_config;
+
+/* Return whether a node installs the entry's package in advance, and if so its command line in
+ * *ret. is_local is true under `erlmcp serve` and `erlmcp stdio`. */
+bool package_recipe_applies(const struct upstream_config *config, bool is_local,
+                            struct package_command *ret);
+
 /* Fill in *ret. Returns false if the upstream's command has to run as it is written. */
 bool package_recipe_read(const struct upstream *up, struct package_recipe *ret);
 

@@ -1,0 +1,19 @@
+/* This host's addresses, and the services on which every sandbox depends. Performs blocking I/O. */
+#ifndef SANDBOX_HOST_NETWORK_H
+#define SANDBOX_HOST_NETWORK_H
+
+#include <stdbool.h>
+
+#include "sandbox/network.h"
+
+/* Allow the name servers in /etc/resolv.conf, and the proxies and package registries that the
+ * NULL-terminated list of NAME=VALUE strings env configures. */
+void host_network_add_services(struct network_policy *policy, char *const *env);
+
+/* Store whether an address belongs to this host. Returns false if its interfaces cannot be listed.
+ */
+bool host_network_find_local(const union address *address, bool *ret_is_local);
+/* Return whether an address belongs to this host, or true if its interfaces cannot be listed. */
+bool host_network_may_be_local(const union address *address);
+
+#endif
