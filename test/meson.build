@@ -86,7 +86,7 @@ python_tests = [
   ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'rejections', 'runbooks', 'skills',
     'status', 'team_guide', 'upgrade']],
   ['operations', 'area-operations', serial, ['account_browser', 'apps_browser', 'differential_browser', 'isolation_browser', 'metrics']],
-  ['deploy', 'area-deploy', parallel, ['kubernetes', 'alerts', 'release', 'scale']],
+  ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_upgrade', 'alerts', 'release', 'scale']],
   ['deploy', 'area-deploy', serial, ['package', 'systemd', 'systemd_pid1', 'prometheus']],
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers', 'container_upstreams']],
   ['clients', 'area-clients', serial, ['failover', 'onboarding']],

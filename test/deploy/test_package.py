@@ -11,7 +11,8 @@ import tempfile
 import pytest
 
 from debian_package import STEP_MAX_S, overlay_skip_reason, package
-from lab import TOP
+from host import previous_tree
+from lab import THOROUGH, TOP
 
 # Runs standard input as a script in a copy of / whose changes are kept in memory.
 COPY = r"""
@@ -25,16 +26,17 @@ mount --rbind /dev "$1/root/dev"
 mount -t tmpfs none "$1/root/tmp"
 mount -t tmpfs none "$1/root/run"
 cp "$2" "$1/root/tmp/erlmcp.deb"
+[ -z "$3" ] || cp "$3" "$1/root/tmp/previous.deb"
 ip link set lo up
 exec chroot "$1/root" /bin/bash -e -o pipefail -s
 """
 
 
-def in_copy(package, script):
+def in_copy(package, script, previous=""):
     """Output of a script that runs as root on the copy, where /tmp/erlmcp.deb is the package."""
     with tempfile.TemporaryDirectory(prefix="erlmcp-package-") as directory:
         done = subprocess.run(["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child",
-                               "bash", "-c", COPY, "copy", directory, package],
+                               "bash", "-c", COPY, "copy", directory, package, previous],
                               input=script, text=True, stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, timeout=STEP_MAX_S, check=False)
     return done.returncode, done.stdout
@@ -70,6 +72,51 @@ test ! -e /etc/erlmcp/erlmcp.env && test ! -e /var/log/erlmcp && test -d /var/li
 """
 
 
+UPGRADE = """
+export DEBIAN_FRONTEND=noninteractive
+node() {{
+    runuser -u erlmcp -- erlmcp start
+    for _ in $(seq 900); do erlmcp-admin cluster status >/dev/null && break; sleep 0.1; done
+}}
+cd /tmp
+dpkg --no-triggers -i previous.deb
+printf '%s\\n' ERLANG_COOKIE=secret ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLMCP_MCP_OPERATOR=true >>/etc/erlmcp/erlmcp.env
+echo '-erlmcp hung_after 20' >>/etc/erlmcp/vm.args
+echo '[{{erlmcp, [{{reads, lease}}]}}].' >/etc/erlmcp/sys.config
+node
+erlmcp-admin key create --user alice >/dev/null
+mv erlmcp.deb erlmcp_VERSION_test.deb
+check() {{
+{check}
+}}
+check || echo "validate exited with $?"
+sed -i s/MCP_OPERATOR/MCP_ADMIN_TOOLS/ /etc/erlmcp/erlmcp.env
+sed -i s/hung_after/liveness_stall_timeout/ /etc/erlmcp/vm.args
+echo '[].' >/etc/erlmcp/sys.config
+check
+erlmcp stop
+dpkg --no-triggers -i erlmcp_VERSION_test.deb </dev/null
+node
+erlmcp-admin key list
+erlmcp stop
+"""
+
+
+def check_upgrade():
+    """The unpacked package validates the installed release's settings, and replaces it without a prompt."""
+    tree = previous_tree(installable=True)
+    with open(os.path.join(TOP, "doc", "operations", "upgrading.md"), encoding="utf-8") as file:
+        check = re.search(r"```sh\n(.*?)```", file.read(), re.S)[1]
+    with tempfile.TemporaryDirectory(prefix="erlmcp-deb-") as directory:
+        previous = subprocess.run([tree / "tools" / "package.sh", tree / "build", f"{directory}/previous"], check=True,
+                                  capture_output=True, text=True, timeout=STEP_MAX_S).stdout.strip()
+        code, text = in_copy(package(os.path.join(directory, "out")), UPGRADE.format(check=check), previous)
+    assert code == 0, text
+    for wanted in ("rename it to ERLMCP_MCP_ADMIN_TOOLS", "rename it to liveness_stall_timeout", "lease reads were replaced",
+                   "validate exited with 78", "The configuration is valid", "alice"):
+        assert wanted in text, text
+
+
 def test_package():
     """the package installs and runs as its own user; removal keeps settings and data, and purge keeps data"""
     reason = overlay_skip_reason()
@@ -84,6 +131,8 @@ def test_package():
                    "erlmcp@127.0.0.1: serving", "1", "programs are gone", "settings and data stay",
                    "keeping the node's data in /var/lib/erlmcp", "data stay"):
         assert any(wanted in line for line in lines), f"no {wanted!r} (in this order) in:\n{text}"
+    if THOROUGH:
+        check_upgrade()
 
 
 def test_install_over_older_version():

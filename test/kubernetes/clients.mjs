@@ -7,6 +7,7 @@
 //   clients.mjs connect PORTS HOST...  prints those of the ports (a JSON array) that each host accepts
 //
 // Clients use their upstream's endpoint, URL/NAME. If COMBINED is set, v1 clients use URL itself.
+// If KEY is set, the clients of `load` send it as their credential.
 // The upstream reports each execution to this process, so the record survives the loss of a pod.
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -63,7 +64,7 @@ async function load(...urls) {
     .map((seconds, number) => ({ url, version, seconds, number }))));
   emit({ event: "workers", count: workers.length });
   await Promise.all(workers.map(async ({ url, version, seconds, number }) => {
-    const client = await connect(url, version);
+    const client = await connect(url, version, process.env.KEY);
     await sleep(number * 700); // stagger the long calls
     for (let i = 0; !stopping; i++) {
       const worker = `${new URL(url).hostname}_v${version}_${seconds ? "long" : "quick"}_${number}`;

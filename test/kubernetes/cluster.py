@@ -110,6 +110,11 @@ class Cluster:
         self.client_node = next(node["metadata"]["name"] for node in self.get("nodes")["items"]
                                 if not node["spec"].get("taints"))
 
+    def load(self, archive):
+        """Import another image on all nodes."""
+        command = [self.directory / "cluster" / "load"] if self.private else shlex.split(os.environ["KUBE_LOAD"])
+        subprocess.run([*command, archive], env=self.environment, check=True, timeout=WAIT_S)
+
     def undo(self, *arguments):
         """Register a kubectl command that reverts a change to a cluster that outlives the tests."""
         if not self.private:

@@ -9,6 +9,7 @@ import glob
 import json
 import os
 import pathlib
+import runpy
 import subprocess
 import sys
 import tarfile
@@ -39,6 +40,17 @@ def erlmcp(root, build):
     image.add_ca_bundle(root)
     config = {}
     image_archive.apply_dockerfile(config, os.path.join(TOP, "deploy", "docker", "Dockerfile"))
+    return config
+
+
+def previous(root, tree):
+    """The previous release's image, from its source directory."""
+    old_image = runpy.run_path(os.path.join(tree, "tools", "image.py"))
+    for step in "add_base", "add_programs", "add_ca_bundle":
+        old_image[step](root)
+    old_image["add_release"](root, os.path.join(tree, "build"))
+    config = {}
+    image_archive.apply_dockerfile(config, os.path.join(tree, "deploy", "docker", "Dockerfile"))
     return config
 
 
@@ -103,7 +115,7 @@ def reference(name):
 def write(name, build, directory):
     """Write one image to the directory and return its path. Raises image.Missing."""
     root = image.Root()
-    config = IMAGES[name](root, build)
+    config = {**IMAGES, "previous": previous}[name](root, build)
     output = os.path.join(directory, f"{name}.tar")
     with tempfile.NamedTemporaryFile(dir=directory) as layer, open(output, "wb") as archive:
         root.write(layer.name)

@@ -19,9 +19,9 @@ START = {
 }
 
 
-def configure(lab, name, port):
+def configure(lab, name, port, folder=FOLDER):
     """Write the example configuration with the lab's addresses and return its path."""
-    with open(os.path.join(FOLDER, f"{name}.{'cfg' if name == 'haproxy' else 'conf'}"), encoding="utf-8") as file:
+    with open(os.path.join(folder, f"{name}.{'cfg' if name == 'haproxy' else 'conf'}"), encoding="utf-8") as file:
         text = file.read()
     text = re.sub(r"(bind|listen) :?8080", rf"\1 127.0.0.1:{port}", text)
     for number, node in enumerate(lab.nodes, 1):
@@ -37,12 +37,12 @@ def configure(lab, name, port):
 
 
 @contextlib.contextmanager
-def balanced(lab, name="haproxy"):
+def balanced(lab, name="haproxy", folder=FOLDER):
     """Run the load balancer and yield its MCP URL."""
     if not shutil.which(name):
         raise SkipTest(f"{name} is not installed: make deps-system")
     port = 18080 + os.getpid() % 1000
-    with subprocess.Popen(START[name](configure(lab, name, port)), stdin=subprocess.DEVNULL,
+    with subprocess.Popen(START[name](configure(lab, name, port, folder)), stdin=subprocess.DEVNULL,
                           stderr=subprocess.DEVNULL) as process:
         try:
             wait_until(lambda: subprocess.run(["curl", "-sf", f"http://127.0.0.1:{port}/readyz"], check=False,

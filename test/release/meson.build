@@ -22,6 +22,8 @@ long_runs = {
   '10 rolling restarts with sessionless clients': [rolling, '--state', 'cluster'],
   'each node isolated for 5 s, 3 times': [rolling, '--restarts', '3', '--isolate', '5'],
   '3 rolling restarts behind nginx': [rolling, '--restarts', '3', '--balancer', 'nginx'],
+  'upgrade from the previous release': [pytest, '-s', files('upgrade_on_hosts.py')],
+  'upgrade of the Debian package': [pytest, files('../deploy/test_package.py')],
   'conformance as an OAuth client': [pytest, files('connect_conformance.py')],
   'conformance of the authorization server': [pytest, '-s', files('../gateway/test_authorization.py'), '-k', 'conformance'],
   'grants during kills and a key rotation': [pytest, '-s', files('../gateway/test_grants.py')],

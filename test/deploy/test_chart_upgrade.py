@@ -1,0 +1,50 @@
+"""The previous release's Helm values with this chart. test/kubernetes/test_upgrade.py runs a real upgrade."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+
+import pytest
+import yaml
+
+import manifests
+from host import previous_tree
+
+CHART = os.path.join("deploy", "helm", "erlmcp")
+CREDENTIAL = {"auth": {"apiKeys": True}}
+
+
+def render(chart, *values_files):
+    tools = os.environ.get("KUBERNETES_TOOLS") or os.path.join(os.environ["LAB_BUILD"], "..", "kubernetes")
+    helm = shutil.which("helm", path=os.pathsep.join([os.path.join(tools, "bin"), os.environ["PATH"]]))
+    if not helm:
+        pytest.skip("helm is not installed: tools/kubernetes-deps.sh")
+    done = subprocess.run([helm, "template", "erlmcp", chart, "--kube-version", "1.34.0", "--values", "-",
+                           *(f"--values={file}" for file in values_files)],
+                          input=json.dumps(CREDENTIAL), capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return {(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(done.stdout) if one}
+
+
+def test_reused_values(tmp_path):
+    """with the previous release's defaults, which --reuse-values substitutes, the members are the same"""
+    current = os.path.join(manifests.TOP, CHART)
+    shutil.copytree(current, tmp_path / "chart")
+    shutil.copy(previous_tree() / CHART / "values.yaml", tmp_path / "chart")
+    reused, expected, previous = (render(chart) for chart in (tmp_path / "chart", current, previous_tree() / CHART))
+    for key in ("StatefulSet", "erlmcp"), ("Service", "erlmcp"), ("Service", "erlmcp-direct"):
+        assert reused[key] == expected[key]
+    assert previous.keys() <= reused.keys()
+    for field in "selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates":  # immutable
+        assert expected["StatefulSet", "erlmcp"]["spec"][field] == previous["StatefulSet", "erlmcp"]["spec"][field]
+
+
+def test_documented_values(tmp_path):
+    """the values in the previous release's Kubernetes guide still work"""
+    examples = re.findall(r"```yaml\n(.*?)```", (previous_tree() / "doc/operations/kubernetes.md").read_text(), re.S)
+    assert examples
+    for number, text in enumerate(examples):
+        (tmp_path / f"{number}.yaml").write_text(text)
+    render(os.path.join(manifests.TOP, CHART), *tmp_path.iterdir())

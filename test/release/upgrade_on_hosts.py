@@ -1,0 +1,237 @@
+"""Upgrades from the previous release as an operator runs it, and failures while both releases run.
+
+test/operations/test_upgrade.py has the short form, and test/kubernetes/test_upgrade.py the one for Helm.
+"""
+
+import collections
+import concurrent.futures
+import contextlib
+import json
+import pathlib
+import subprocess
+import threading
+import time
+
+import pytest
+
+import busy
+import team
+from balancers import balanced
+from cookie_browser import CookieBrowser
+from gateway import Gateway
+from host import KERNEL_ABI, previous_release, previous_tree
+from http_upstream import Handler, HttpUpstream
+from lab import WAIT_TIMEOUT_S, wait_until
+from mcp import CLIENTS, NODE
+from oauth_servers import pkce_challenge, with_query
+from sign_in_cluster import SignInCluster
+from stalls import premise
+
+STATES = ("session", "user", "shared", "cluster")
+NEW = "erlmcp"
+
+
+class WriteHandler(Handler):
+    """Offers `write` as busy_server.py does."""
+
+    def answer(self, message, result, *arguments, **options):
+        if message["method"] == "tools/list":
+            result = {"tools": [{"name": "write", "inputSchema": {"type": "object"}}]}
+        super().answer(message, result, *arguments, **options)
+
+    def call(self, message):
+        arguments = message["params"]["arguments"]
+        self.server.effects.append(arguments["tag"])
+        time.sleep(arguments["ms"] / 1000)
+        self.answer(message, {"content": [{"type": "text", "text": arguments["tag"]}]})
+
+
+class OfficialClients:
+    """Runs tagged_load.mjs within a `with` block."""
+
+    def __init__(self, url, upstreams, keys):
+        self.events = []
+        self.process = subprocess.Popen([NODE, "tagged_load.mjs", url, ",".join(upstreams), *keys], cwd=CLIENTS,
+                                        text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.reader = threading.Thread(target=self.read)
+        self.reader.start()
+
+    def read(self):
+        for line in self.process.stdout:
+            self.events.append(json.loads(line))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.stdin.close()
+        try:
+            self.process.wait(WAIT_TIMEOUT_S)
+        finally:
+            self.process.kill()
+            self.reader.join()
+
+    def calls(self, since=0):
+        return [event for event in self.events[since:] if "tag" in event]
+
+    def wait_served(self):
+        """Wait until every worker has ended another call."""
+        wait_until(lambda: {"connected": True} in self.events or self.process.poll(), WAIT_TIMEOUT_S, "all have connected")
+        assert self.process.poll() is None, "a client could not connect"
+        since, workers = len(self.events), {event["worker"] for event in self.events if "worker" in event}
+        wait_until(lambda: {call["worker"] for call in self.calls(since)} == workers, WAIT_TIMEOUT_S, "all have called")
+
+
+def start_previous(lab, *upstreams):
+    for node in lab.nodes:
+        node.release = previous_release()
+    lab.serve(*upstreams)
+
+
+def install(node, release):
+    """The rolling upgrade of doc/operations/upgrading.md, for one node."""
+    team.admin(node, "may-stop", "--wait", "60")
+    assert node.stop() == 0
+    node.release = release
+    node.start()
+    node.lab.wait_fully_connected()
+    wait_until(lambda: initialize_status(node, "none") == 401, WAIT_TIMEOUT_S, f"{node} serves clients")
+
+
+def initialize_status(node, key):
+    with contextlib.suppress(OSError):
+        return team.User(node, "holder", key).post("initialize", protocolVersion="2025-11-25", capabilities={}).status
+
+
+def previous_haproxy(lab):
+    """Return a directory with the previous release's haproxy.cfg, which uses TLS to the nodes if they do."""
+    text = (previous_tree() / "deploy/balancers/haproxy.cfg").read_text()
+    if lab.authority:
+        text = text.replace("\ndefaults\n", f"\ndefaults\n\tdefault-server ssl ca-file {lab.authority.ca_file}\n")
+    pathlib.Path(lab.directory, "haproxy.cfg").write_text(text)
+    return lab.directory
+
+
+@pytest.mark.retry_on_stall
+@pytest.mark.parametrize("leader_first, tls", [(False, False), (True, True)], ids=["leader_last", "leader_first_with_tls"])
+def test_under_load(leader_first, tls):
+    """upgrading and rolling back one node, and then all, fails no call and keeps sessions, keys and blocks"""
+    servers = {state: busy.upstream(state=state, sandbox=KERNEL_ABI > 0 and {"write": ["effects.txt"]}) for state in STATES}
+    with HttpUpstream() as web, Gateway(3, web={"url": web.url}, **servers) as lab:
+        web.RequestHandlerClass, web.effects = WriteHandler, []
+        pathlib.Path(lab.directory, "effects.txt").touch()
+        rules = pathlib.Path(lab.directory, "rules.json")
+        rules.write_text(json.dumps({"rules": [{"groups": ["dev"], "upstreams": ["*"]},
+                                               {"users": ["bob"], "upstreams": [*STATES, "web"]}]}))
+        lab.settings.update(team.SETTINGS, ERLMCP_MCP_RULES_FILE=str(rules))
+        if tls:
+            lab.enable_tls()
+        start_previous(lab, "web", *STATES)
+        alice, bob, blocked, revoked = (team.create_key(lab.nodes[0], name, groups=group) for name, group in (
+            ("alice", "dev"), ("bob", "sales"), ("carol", "dev"), ("dave", "dev")))
+        team.admin(lab.nodes[0], "user", "block", "carol")
+        team.admin(lab.nodes[0], "key", "revoke", revoked)
+
+        with balanced(lab, folder=previous_haproxy(lab)) as url, OfficialClients(url, [*STATES, "web"], [alice, bob]) as clients:
+            def replace(release, count):
+                for _ in range(count):
+                    leader = lab.leader()
+                    remaining = [node for node in lab.nodes if node.release != release]
+                    node = max(remaining, key=lambda node: (node is leader) == leader_first)
+                    install(node, release)
+                    clients.wait_served()
+                    assert [initialize_status(node, key) for key in (bob, blocked, revoked)] == [200, 403, 401]
+
+            clients.wait_served()
+            for count in 1, 3:
+                replace(NEW, count)
+                replace(previous_release(), count)
+        executions = busy.effects(lab) + collections.Counter(web.effects)
+        failed = [call for call in clients.calls() if "error" in call]
+        print(f"# {len(clients.calls())} calls, {len(failed)} failed")
+        assert max(executions.values()) == 1, executions.most_common(3)
+        assert all(call["tag"] in executions for call in clients.calls() if "error" not in call)
+        premise(not failed, failed)
+
+
+def write(client, tag):
+    return client.message("tools/call", name="write", arguments={"tag": tag})
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_resend_and_crash():
+    """a call that is resent to a node of the other release runs once, even if its first node was killed"""
+    with Gateway(3, **{state: busy.upstream(state=state) for state in STATES}) as lab, \
+            concurrent.futures.ThreadPoolExecutor(len(STATES)) as pool:
+        lab.settings.update(team.SETTINGS)
+        start_previous(lab, *STATES)
+        key = team.create_key(lab.nodes[0], "alice")
+        new, old, _ = lab.nodes
+        install(new, NEW)
+        hold = pathlib.Path(lab.directory, "hold")
+        for first, second in (old, new), (new, old):
+            clients = {f"{state}-{first.host}": busy.Caller(first, version, f"/mcp/{state}", key) for state, version in zip(
+                STATES, ("2025-11-25", "2025-06-18", team.SESSIONLESS, team.SESSIONLESS))}
+            for name, client in clients.items():
+                message = write(client, f"done-{name}")
+                assert [client.send(node, message, f"done-{name}") for node in (first, second)] == [(200, f"done-{name}")] * 2
+            hold.touch()
+            messages = {name: write(client, name) for name, client in clients.items()}
+            for name, client in clients.items():
+                pool.submit(client.send, first, messages[name], name)
+            wait_until(lambda names=clients: set(names) <= set(busy.effects(lab)), WAIT_TIMEOUT_S, "the calls are running")
+            first.kill9()
+            hold.unlink()
+            lab.leader()
+            lab.wait_serving(*lab.others(first))
+            for name, client in clients.items():
+                status, text = client.send(second, messages[name], name)
+                assert status == 200 and (text == name or text.startswith("Outcome unknown")), (name, status, text)
+                assert client.send(second, write(client, f"next-{name}")) == (200, f"next-{name}")
+            first.start()
+            lab.wait_fully_connected()
+            wait_until(lambda node=first: initialize_status(node, key) == 200, WAIT_TIMEOUT_S, f"{first} serves clients")
+        assert set(busy.effects(lab).values()) == {1}
+
+
+def access_token(lab, node, key):
+    """Log in as an MCP client does, with an API key in place of an identity provider."""
+    browser, verifier, redirect = CookieBrowser(lab), "v" * 43, "http://127.0.0.1:9/callback"
+    client = browser.request("POST", "/oauth/register", json.dumps({"redirect_uris": [redirect], "token_endpoint_auth_method": "none"}),
+                             {"Content-Type": "application/json"}, node).json()["client_id"]
+    page = browser.open(with_query("/oauth/authorize", response_type="code", client_id=client, redirect_uri=redirect,
+                                   code_challenge=pkce_challenge(verifier), code_challenge_method="S256",
+                                   resource=lab.public_url + "/mcp"), node)
+    code = browser.submit(browser.submit(page, "Allow", node=node), "Sign in", node=node, key=key).query()["code"]
+    return browser.post("/oauth/token", {"client_id": client, "grant_type": "authorization_code", "code": code,
+                                         "code_verifier": verifier, "redirect_uri": redirect}, node).json()["access_token"]
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_early_sign_in():
+    """sign-in works on an upgraded node while old ones remain, which reject its tokens and can block its users"""
+    with SignInCluster(3, provider=False, **{state: busy.upstream(state=state, prefix=f"{state}_") for state in STATES}) as lab:
+        added = {name: lab.settings.pop(name) for name in ("ERLMCP_ACCOUNT_URL", "ERLMCP_SECRETS_KEY_FILE")}
+        start_previous(lab, *STATES)
+        key = team.create_key(lab.nodes[0], "alice")
+        new, old, last = lab.nodes
+        # The session's instances run on an old node.
+        alice = team.User(old, "alice", key).initialize()
+        assert [alice.call(f"{state}_write", tag=state) for state in STATES] == list(STATES)
+        lab.settings.update(added)
+        install(new, NEW)
+        install(last, previous_release())
+        assert last.log.grep("ERLMCP_ACCOUNT_URL")
+        token = access_token(lab, new, key)
+        alice.node, alice.headers["Authorization"] = new, f"Bearer {token}"
+        assert [alice.call(f"{state}_write", tag=state) for state in STATES] == list(STATES)
+        assert [initialize_status(node, token) for node in lab.nodes] == [200, 401, 401]
+        assert [initialize_status(node, key) for node in lab.nodes] == [200] * 3
+        assert CookieBrowser(lab).open("/sign-in", old).status == 404
+        second = access_token(lab, new, team.create_key(old, "bob"))
+        team.admin(old, "user", "block", "bob")
+        assert initialize_status(new, second) in (401, 403)
+        for node in old, last:
+            install(node, NEW)
+        assert [initialize_status(node, token) for node in lab.nodes] == [200] * 3
+        assert not any(node.log.grep("ALARM.*secrets") for node in lab.nodes)
