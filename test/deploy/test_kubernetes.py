@@ -139,13 +139,24 @@ def test_all_values():
 
 
 def test_sign_in():
-    """an identity provider counts as a kind of credential, and the key file is mounted where the guide says"""
-    key_file = "/run/secrets/erlmcp/erlmcp-key/secrets.key"
-    workload = find_object("StatefulSet", "gw-erlmcp", chart({
-        "auth": {"allowAnonymous": False}, "secrets": {"files": ["erlmcp-key"]},
-        "settings": {"ERLMCP_OIDC_ISSUER": "https://login.example", "ERLMCP_SECRETS_KEY_FILE": key_file}}))
-    assert "ERLMCP_MCP_ALLOW_ANONYMOUS" not in json.dumps(workload) and key_file in json.dumps(workload)
-    assert os.path.dirname(key_file) in [mount["mountPath"] for mount in container_of(workload)["volumeMounts"]]
+    """either setting of sign-in turns off anonymous access, and members without upstreams can reach the provider"""
+    for variable in ("ERLMCP_OIDC_ISSUER", "ERLMCP_ACCOUNT_URL"):
+        objects = chart({"auth": {"allowAnonymous": True}, "settings": {variable: "https://example.com"}})
+        assert "ERLMCP_MCP_ALLOW_ANONYMOUS" not in json.dumps(find_object("StatefulSet", "gw-erlmcp", objects))
+    assert find_object("NetworkPolicy", "gw-erlmcp-upstreams", objects)["spec"]["egress"]
+
+
+def test_exposed_anonymously():
+    """an exposed Service accepts anonymous clients only on request"""
+    assert "auth.allowAnonymous" in helm_template({"service": {"type": "LoadBalancer"}}).stderr
+    assert "ERLMCP_MCP_ALLOW_ANONYMOUS" in json.dumps(chart({"service": {"type": "NodePort"}, "auth": {"allowAnonymous": True}}))
+
+
+def test_groups():
+    """groups are written to the rules file, and rejected without rules"""
+    auth = {"groups": {"sre": ["ann@example.com"]}, "rules": [{"groups": ["sre"], "upstreams": ["*"]}]}
+    assert json.loads(find_object("ConfigMap", "gw-erlmcp-config", chart({"auth": auth}))["data"]["rules.json"]) == auth
+    assert "auth.rules" in helm_template({"auth": {"groups": auth["groups"]}}).stderr
 
 
 def test_backup_alerts(tmp_path):

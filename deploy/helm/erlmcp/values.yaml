@@ -20,7 +20,7 @@ secrets:
   files: []
 
 auth:
-  allowAnonymous: true
+  # allowAnonymous: true
   apiKeys: false
   tokenSecret: ""
   oauth:
@@ -29,6 +29,7 @@ auth:
   allowedHosts: []
   # Once set, everything that no rule grants is denied (doc/guides/access-control.md).
   # rules: []
+  groups: {}
 
 tls:
   secretName: ""
@@ -75,6 +76,8 @@ extraVolumeMounts: []
 
 service:
   type: ClusterIP
+  port: 8080
+  loadBalancerSourceRanges: []
   annotations: {}
   headlessName: ""
 

@@ -28,7 +28,7 @@ the pod, so that rendered manifests never refer to the pods of another namespace
 
 {{/* Not empty if clients need a credential. */}}
 {{- define "erlmcp.authenticates" -}}
-{{- if or .Values.auth.apiKeys .Values.auth.tokenSecret .Values.auth.oauth.issuer .Values.settings.ERLMCP_OIDC_ISSUER }}true{{ end -}}
+{{- if or .Values.auth.apiKeys .Values.auth.tokenSecret .Values.auth.oauth.issuer .Values.settings.ERLMCP_ACCOUNT_URL .Values.settings.ERLMCP_OIDC_ISSUER }}true{{ end -}}
 {{- end }}
 
 {{/* An object's metadata. The argument is a list of the root context and the object's name. */}}
@@ -124,8 +124,10 @@ no pod: the quorum is a majority of the Raft voters. */}}
 {{- fail "tls.http and tls.cluster need tls.secretName" -}}
 {{- else if and .Values.tls.secretName (not (or .Values.tls.http .Values.tls.cluster)) -}}
 {{- fail "tls.secretName alone encrypts nothing: set tls.http, tls.cluster or both" -}}
-{{- else if not (or $auth.allowAnonymous (include "erlmcp.authenticates" .)) -}}
-{{- fail "no client could connect: set auth.apiKeys, auth.tokenSecret, auth.oauth or auth.allowAnonymous" -}}
+{{- else if not (or (dig "allowAnonymous" (eq .Values.service.type "ClusterIP") $auth) (include "erlmcp.authenticates" .)) -}}
+{{- fail "no kind of credential is configured: set auth.apiKeys, auth.tokenSecret, auth.oauth or settings.ERLMCP_ACCOUNT_URL, or set auth.allowAnonymous to true" -}}
+{{- else if and $auth.groups (not (hasKey $auth "rules")) -}}
+{{- fail "auth.groups alone restricts nobody: set auth.rules" -}}
 {{- else if ne (empty $auth.oauth.issuer) (empty $auth.oauth.resource) -}}
 {{- fail "set both auth.oauth.issuer and auth.oauth.resource" -}}
 {{- end -}}

@@ -83,7 +83,7 @@ spec:
       ports:
         - {protocol: TCP, port: 8080}
 {{- end }}
-{{- if and $policy.egress (or .Values.upstreams .Values.tools .Values.auth.oauth.issuer) }}
+{{- if and $policy.egress (or .Values.upstreams .Values.tools .Values.auth.oauth.issuer .Values.settings.ERLMCP_ACCOUNT_URL .Values.secrets.env) }}
 ---
 # Allow requests to and by upstreams, package downloads, and requests to the identity provider.
 apiVersion: networking.k8s.io/v1

@@ -24,12 +24,15 @@ kind: Service
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   ipFamilyPolicy: PreferDualStack
   selector:
     app: {{ $name }}{{ if .Values.haproxy.enabled }}-haproxy{{ end }}
   ports:
     - name: http
-      port: 8080
+      port: {{ .Values.service.port | default 8080 }}
       targetPort: http
 ---
 # Any ready member, without retries.
