@@ -35,7 +35,7 @@ static void print_client_settings(const char *url, bool needs_token)
 	    needs_token ? ", \"headers\": {\"Authorization\": \"Bearer TOKEN\"}" : "";
 
 	(void)printf(
-	    "  Claude Code    claude mcp add --transport http erlmcp %s%s\n"
+	    "  Claude Code    claude mcp add --scope user --transport http erlmcp %s%s\n"
 	    "  Cursor         {\"mcpServers\": {\"erlmcp\": {\"url\": \"%s\"%s}}}\n"
 	    "  VS Code        {\"servers\": {\"erlmcp\": {\"type\": \"http\", \"url\": "
 	    "\"%s\"%s}}}\n"
