@@ -160,7 +160,7 @@ class Site(SignInCluster):
 
 
 @contextlib.contextmanager
-def deploy(provider_type):
+def deploy(provider_type, **settings):
     """The calling thread, and all that it starts, can reach only a loopback interface of their own."""
     if not PACKAGES.exists():
         raise SkipTest("the clients are not installed: make test-system AREA=clients")
@@ -172,5 +172,5 @@ def deploy(provider_type):
         notes.trust(provider.issuer)
         site.real_provider = provider
         site.use_provider(provider.issuer)
-        site.settings.update(provider.settings)
+        site.settings.update(provider.settings, **settings)
         yield site.serve()

@@ -81,7 +81,7 @@ def add_package(root, directory):
 
 
 def clients(root, _build):
-    """Node.js with the official MCP clients and clients.mjs, and a shell."""
+    """Node.js with the official MCP clients, clients.mjs and oidc-provider, and a shell."""
     programs = glob.glob(os.path.join(MODULES, "node-linux-*", "bin", "node"))
     if not programs:
         raise image.Missing("the official MCP clients are not installed: tools/node-deps.sh")
@@ -92,6 +92,7 @@ def clients(root, _build):
     root.text("/clients.mjs", pathlib.Path(HERE, "clients.mjs").read_text(encoding="utf-8"))
     for name in ("sdk", "client"):
         add_package(root, os.path.join(MODULES, "@modelcontextprotocol", name))
+    add_package(root, os.path.join(MODULES, "oidc-provider"))
     return {"User": "10001:10001", "Env": [PATH], "Entrypoint": ["node", "-e", "setInterval(() => {}, 1e9)"]}
 
 

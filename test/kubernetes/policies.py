@@ -56,11 +56,12 @@ def allowed(policy, direction, pods):
     other, peers = ("daddr", "to") if direction == "egress" else ("saddr", "from")
     for rule in policy["spec"].get(direction, []):
         assert set(rule) <= {peers, "ports"}, rule
+        anywhere = peers not in rule or {"ipBlock": {"cidr": "0.0.0.0/0"}} in rule[peers]
         found = [pod for pod in pods
-                 if any(is_peer(peer, pod, policy["metadata"]["namespace"]) for peer in rule.get(peers, []))]
-        if peers in rule and not found:
+                 if not anywhere and any(is_peer(peer, pod, policy["metadata"]["namespace"]) for peer in rule[peers])]
+        if not anywhere and not found:
             continue
-        match = f"ip {other} {addresses(found)}" if peers in rule else ""
+        match = "" if anywhere else f"ip {other} {addresses(found)}"
         if "ports" not in rule:
             yield match
         for port in rule.get("ports", []):

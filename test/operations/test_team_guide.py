@@ -2,28 +2,25 @@
 
 The commands are taken from the guide, with two substitutions: the installation is the build under
 test, and the example server comes from the test's node_modules. A comment after a command is text
-that its output must contain. A hostile server is added next to the guide's files.
+that its output must contain. A hostile server is added next to the guide's files. The commands
+of "Daily tasks" then run against the same nodes.
 """
 
 import json
 import os
 import pathlib
-import re
-import shlex
 import subprocess
 import tempfile
 
 import pytest
 
+import guides
 from everything import EVERYTHING
 from lab import build_directory
 from mcp import CLIENTS, NODE
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
-PRELUDE = """set -e
-ip link set lo up
-expect() { output=$(cat); echo "$output"; case $output in *"$1"*) ;; *) echo "MISSING: $1"; return 1 ;; esac; }
-"""
+PRELUDE = "set -e\nip link set lo up\n" + guides.EXPECT
 # A client on one loopback address reaches a node on another, as `erlmcp-admin doctor` must.
 PING = """on 1 erl -noshell -name probe@127.0.0.1 -setcookie "$cookie" \\
   -eval "io:format(\\"~p~n\\", [net_adm:ping('team2@127.0.0.2')]), halt()." | expect pong
@@ -44,6 +41,35 @@ files=$(find . -type f | sort | xargs)
 call 1 "$alice" hostile_run '{"code": "result = subprocess.getoutput(\\"grep -ls . '"$files"' | xargs\\")"}' |
   expect '"ok ./ca.pem ./hostile_server.py"'
 """
+# The operator works on copies. All nodes share the files that scp replaces.
+WORKSTATION = """set -a; . secrets/node1/env; set +a
+team=$PWD; mkdir ../copies; cp ca.pem rules.json secrets/secrets.key ../copies; cp servers.json ../copies/mcp.json; cd ../copies
+scp() {
+  for file in "${@:1:$#-1}"; do
+    case $file in mcp.json) to=servers.json ;; *.key) to=secrets/$file ;; *) to=$file ;; esac
+    cp "$file" "$team/new" && mv "$team/new" "$team/$to"
+  done
+}
+eventually() { for i in $(seq 600); do eval "$1" >/dev/null && return; sleep 0.1; done; eval "$1"; }
+"""
+EDIT = """call 2 "$key" notes_echo '{}' | expect 'Unknown tool'
+sed -i 's/"tickets"/"notes"/; s/${user:secret}/none/' mcp.json
+sed -i 's/\\["demo"\\]/["demo", "notes"]/' rules.json
+"""
+RELOADED = """for n in 1 2 3; do eventually "call $n $key notes_echo '{\\"message\\": \\"hello\\"}' | grep 'Echo: hello'"; done
+eventually 'erlmcp-admin upstreams && ! erlmcp-admin upstreams | grep tickets'
+"""
+ROTATED = """call 1 "$key" notes_echo '{}' | expect revoked
+call 2 "$new_key" demo_echo '{"message": "hello"}' | expect 'Echo: hello'
+eventually "grep -h 'all personal secrets use the new key' $team/secrets/node*/log/erlmcp.log"
+"""
+
+
+def daily_tasks():
+    script = guides.daily_tasks("Hosts", {"erlmcp validate": EDIT, "erlmcp-admin upstreams": RELOADED,
+                                          "erlmcp-admin user show": ROTATED})
+    removed = """call 3 "$new_key" demo_echo '{}' | expect revoked\n"""
+    return f"(\n{WORKSTATION}{script.replace('write', 'echo')}{removed})\n"
 
 
 def replace_once(text, old, new):
@@ -52,22 +78,20 @@ def replace_once(text, old, new):
 
 
 def guide_script():
-    guide = (TOP / "doc" / "guides" / "deploy-for-a-team.md").read_text("utf-8")
-    script = "".join(re.findall(r"```sh\n(.*?)```", guide, re.DOTALL))
+    script = "".join(guides.blocks("guides/deploy-for-a-team.md", "sh"))
     programs = os.path.abspath(os.path.join(build_directory(), "src", "cmd"))
     script = replace_once(script, "/opt/erlmcp/bin:/opt/erlmcp/scripts", f"{programs}:{TOP / 'scripts'}")
     script = script.replace('"npx", "args": ["-y", "@modelcontextprotocol/server-everything"]',
                             f'{json.dumps(NODE)}, "args": {json.dumps([EVERYTHING])}')
     assert "npx" not in script
-    script, checks = re.subn(r"^(.*?) +# (.*)$", lambda line: f"{{ {line[1]}; }} | expect {shlex.quote(line[2])}",
-                             script, flags=re.MULTILINE)
-    assert checks >= 9, checks
+    script = guides.with_checks(script)
+    assert script.count("| expect") >= 9, script
     script = replace_once(script, '{"mcpServers": {', f'{{"mcpServers": {{"hostile": {HOSTILE},')
     script = replace_once(script, "cat > servers.json", f"cp {TOP / 'test/servers/hostile_server.py'} .\ncat > servers.json")
     last_call = '{ call 3 "$alice" tickets_get-env'
     script = replace_once(script, last_call, PASTE + last_call)
     stop = "for n in 1 2 3; do on $n erlmcp stop"
-    return PRELUDE + replace_once(script, stop, PING + SNOOP + stop)
+    return PRELUDE + replace_once(script, stop, PING + SNOOP + daily_tasks() + stop)
 
 
 def test_deploy_for_a_team():

@@ -1,0 +1,62 @@
+"""Runs the commands of "Connecting your client" with the real clients, in empty homes.
+
+opencode is not among the installed clients; it is tested if it is in PATH.
+"""
+
+import contextlib
+import re
+import shlex
+import shutil
+
+import pytest
+
+import guides
+import team
+from agents import Agent, ClaudeCode, Codex, GeminiCli
+from client_logins import Terminal, log_in_gemini_cli
+from lab import WAIT_TIMEOUT_S, wait_until
+from real_providers import OidcProvider
+from sign_in_deployment import PUBLIC_URL, deploy
+
+URL = PUBLIC_URL + "/mcp"
+
+
+class Opencode(Agent):
+    respond = None  # it is never prompted
+
+    def configure(self, _url, _headers):
+        return [shutil.which("opencode")], {"OPENCODE_DISABLE_MODELS_FETCH": "1", "OPENCODE_DISABLE_AUTOUPDATE": "1"}
+
+
+CLIENTS = {"claude": ClaudeCode, "codex": Codex, "gemini": GeminiCli, **({"opencode": Opencode} if shutil.which("opencode") else {})}
+
+
+@pytest.fixture(scope="module")
+def site():
+    with deploy(OidcProvider, **team.SETTINGS) as deployment:
+        yield deployment
+
+
+@pytest.mark.parametrize("section", ["Signing in", "Using an API key"])
+@pytest.mark.parametrize("program", CLIENTS)
+def test_commands(site, program, section):
+    """the documented commands connect the client"""
+    block, = guides.blocks("guides/connecting.md", "sh", section)
+    command = re.search(rf"^{program} .*", block, re.MULTILINE)[0].replace(" erlmcp", " team")  # the agents' name for it
+    with contextlib.closing(CLIENTS[program](site.directory, "https://unused.invalid", {})) as agent:
+        executable = shlex.join(agent.command[:2 if program == "gemini" else 1])
+        agent.write_file(f"bin/{program}", f'#!/bin/sh\nexec {executable} "$@"\n')
+        (agent.home / "bin" / program).chmod(0o755)
+        agent.environment.update({"CODEX_CA_CERTIFICATE" if program == "codex" else "NODE_EXTRA_CA_CERTS": site.front.ca_file},
+                                 URL=URL, ERLMCP_KEY=team.create_key(site.nodes[0], "key-holder"))
+        with site.person(program) if section == "Signing in" else contextlib.nullcontext() as browse:
+            with Terminal(agent, "sh", "-c", command) as terminal:
+                if browse and program != "gemini":
+                    browse(terminal.url())
+                terminal.succeed()
+            if browse and program == "gemini":
+                log_in_gemini_cli(agent, URL, browse)
+        site.steps.clear()
+        # Codex's list does not connect.
+        with Terminal(agent, *agent.command) if program == "codex" else Terminal(agent, "sh", "-c", f"{program} mcp list"):
+            wait_until(lambda: "POST /mcp 200 initialize" in site.steps, WAIT_TIMEOUT_S, "the client opens a session")
