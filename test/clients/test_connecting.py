@@ -59,4 +59,5 @@ def test_commands(site, program, section):
         site.steps.clear()
         # Codex's list does not connect.
         with Terminal(agent, *agent.command) if program == "codex" else Terminal(agent, "sh", "-c", f"{program} mcp list"):
-            wait_until(lambda: "POST /mcp 200 initialize" in site.steps, WAIT_TIMEOUT_S, "the client opens a session")
+            wait_until(lambda: any(step.startswith("POST /mcp 200 initialize") for step in site.steps), WAIT_TIMEOUT_S,
+                       "the client opens a session")
