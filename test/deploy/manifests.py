@@ -8,7 +8,7 @@ import kubernetes.client as models
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 DEPTH_MAX = 40
 MODELS = {kind: "V1" + kind for kind in ("ConfigMap", "Deployment", "Namespace", "NetworkPolicy", "PodDisruptionBudget",
-                                         "Secret", "Service", "ServiceAccount", "StatefulSet")}
+                                         "Role", "RoleBinding", "Secret", "Service", "ServiceAccount", "StatefulSet")}
 # Fields that are newer than the schemas of Debian 12.
 NEWER_FIELDS = {"unhealthyPodEvictionPolicy"}
 SIMPLE = {"str": str, "int": int, "bool": bool, "float": (int, float), "datetime": str}

@@ -205,6 +205,12 @@ def test_without_haproxy():
     assert "gw-erlmcp-haproxy" not in json.dumps(objects)
 
 
+def test_without_watcher():
+    """without the watcher, no pod has access to the Kubernetes API"""
+    text = json.dumps(chart({"haproxy": {"watcher": False}}))
+    assert not [word for word in ("serviceAccountToken", "pods/status", "6443") if word in text]
+
+
 def test_haproxy():
     """HAProxy accepts its configuration, which retries as the tested balancer configuration does"""
     text = find_object("ConfigMap", "erlmcp-haproxy")["data"]["haproxy.cfg"]
@@ -250,8 +256,9 @@ def test_ports():
     assert {"name": "http", "containerPort": http} in container_of(find_object("StatefulSet", "erlmcp"))["ports"]
     assert allowed("erlmcp", "ingress") == between | {
         (source, "TCP", http) for source in ("erlmcp-client", "erlmcp-haproxy", "monitoring,app.kubernetes.io/name")}
-    assert allowed("erlmcp-haproxy", "ingress") == {("erlmcp-client", "TCP", http)}
-    assert allowed("erlmcp-haproxy", "egress") == dns | {("erlmcp", "TCP", http)}
+    probes, api = ("erlmcp-haproxy", "TCP", 8081), {("anybody", "TCP", port) for port in (443, 6443)}
+    assert allowed("erlmcp-haproxy", "ingress") == {("erlmcp-client", "TCP", http), probes}
+    assert allowed("erlmcp-haproxy", "egress") == dns | api | {("erlmcp", "TCP", http), probes}
 
 
 def test_clients():

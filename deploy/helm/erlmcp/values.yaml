@@ -88,6 +88,7 @@ haproxy:
     repository: ""
     tag: ""
   maxConnections: 4000
+  watcher: true
   check:
     intervalSeconds: 1
     timeoutSeconds: 2
@@ -117,6 +118,10 @@ networkPolicy:
     - ports:
         - protocol: TCP
           port: 443
+  apiServer:
+    - ports:
+        - {protocol: TCP, port: 443}
+        - {protocol: TCP, port: 6443}
 
 monitoring:
   enabled: false

@@ -41,9 +41,9 @@ metadata:
     app: {{ include "erlmcp.name" $root }}
 {{- end }}
 
-{{/* Pod settings that members and proxies share. */}}
+{{/* Pod settings that members and proxies share. A key `account` in the context overrides the service account. */}}
 {{- define "erlmcp.pod" -}}
-serviceAccountName: {{ include "erlmcp.name" . }}
+serviceAccountName: {{ .account | default (include "erlmcp.name" .) }}
 automountServiceAccountToken: false
 enableServiceLinks: false
 {{- with .Values.image.pullSecrets }}

@@ -2,12 +2,18 @@
 {{- $name := printf "%s-haproxy" (include "erlmcp.name" .) }}
 {{- $config := tpl (.Files.Get "files/haproxy.cfg") . | trim }}
 {{- $image := .Values.haproxy.image }}
+{{- $image = printf "%s:%s" ($image.repository | default .Values.image.repository) ($image.tag | default (printf "%s-haproxy" (include "erlmcp.tag" . | trimSuffix "-nodejs"))) }}
+{{- $watcher := .Values.haproxy.watcher | default false }}
 apiVersion: v1
 kind: ConfigMap
 {{ include "erlmcp.metadata" (list . $name) }}
 data:
   haproxy.cfg: | {{- $config | nindent 4 }}
   haproxy.sh: | {{- .Files.Get "files/haproxy.sh" | trim | nindent 4 }}
+  {{- if $watcher }}
+  watcher.sh: | {{- .Files.Get "files/watcher.sh" | trim | nindent 4 }}
+  tunnel.cfg: | {{- .Files.Get "files/tunnel.cfg" | trim | nindent 4 }}
+  {{- end }}
 ---
 # Retries requests on another member, and closes the connections to one that stops responding.
 apiVersion: apps/v1
@@ -28,14 +34,15 @@ spec:
         app: {{ $name }}
       annotations:
         checksum/config: {{ sha256sum $config | quote }}
+        kubectl.kubernetes.io/default-container: haproxy
     spec:
-      {{- include "erlmcp.pod" . | nindent 6 }}
+      {{- include "erlmcp.pod" (merge (dict "account" (ternary $name "" $watcher)) .) | nindent 6 }}
       {{- include "erlmcp.spread" (list $name "preferred") | nindent 6 }}
       # The preStop hook, hard-stop-after, and time to exit.
       terminationGracePeriodSeconds: {{ add .Values.drainTimeoutSeconds 25 }}
       containers:
         - name: haproxy
-          image: "{{ $image.repository | default .Values.image.repository }}:{{ $image.tag | default (printf "%s-haproxy" (include "erlmcp.tag" . | trimSuffix "-nodejs")) }}"
+          image: {{ $image | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: ["/bin/sh", "/etc/erlmcp-haproxy/haproxy.sh"]
           # Accept connections until the Service has dropped this pod.
@@ -82,7 +89,46 @@ spec:
               mountPath: /run/secrets/erlmcp-tls
               readOnly: true
             {{- end }}
+        {{- if $watcher }}
+        - name: watcher
+          image: {{ $image | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: ["/bin/sh", "/etc/erlmcp-haproxy/watcher.sh"]
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: MEMBERS_APP
+              value: {{ include "erlmcp.name" . }}
+            - name: CHECK_SECONDS
+              value: {{ .Values.haproxy.check.intervalSeconds | quote }}
+            - name: CHECK_FAILURES
+              value: {{ .Values.haproxy.check.failures | quote }}
+          resources:
+            requests: {cpu: 20m, memory: 32Mi}
+            limits: {memory: 128Mi}
+          {{- include "erlmcp.containerSecurity" . | nindent 10 }}
+          volumeMounts:
+            - name: config
+              mountPath: /etc/erlmcp-haproxy
+              readOnly: true
+            - name: kubernetes-api
+              mountPath: /run/secrets/kubernetes-api
+              readOnly: true
+        {{- end }}
       volumes:
+        {{- if $watcher }}
+        - name: kubernetes-api
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
+        {{- end }}
         - name: config
           configMap:
             name: {{ $name }}

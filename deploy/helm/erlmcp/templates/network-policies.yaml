@@ -120,5 +120,34 @@ spec:
       ports:
         - {protocol: TCP, port: 8080}
     {{- include "erlmcp.dnsRule" . | nindent 4 }}
+{{- if .Values.haproxy.watcher }}
+---
+# The watchers check the other proxies, and report a lost one to the API server.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+{{ include "erlmcp.metadata" (list . (print $name "-haproxy-watcher")) }}
+spec:
+  podSelector:
+    matchLabels:
+      app: {{ $name }}-haproxy
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app: {{ $name }}-haproxy
+      ports:
+        - {protocol: TCP, port: 8081}
+  egress:
+    - to:
+        - podSelector:
+            matchLabels:
+              app: {{ $name }}-haproxy
+      ports:
+        - {protocol: TCP, port: 8081}
+    {{- with $policy.apiServer }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -1,4 +1,4 @@
-# The pods do not use the Kubernetes API.
+# The members do not use the Kubernetes API.
 apiVersion: v1
 kind: ServiceAccount
 {{ include "erlmcp.metadata" (list . (include "erlmcp.name" .)) }}
