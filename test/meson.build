@@ -83,7 +83,7 @@ python_tests = [
     'drills']],
   ['storage', 'area-storage', parallel, ['files', 'recover', 'recovery_crashes']],
   ['storage', 'area-storage', serial, ['disks']],
-  ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'rejections', 'runbooks', 'skills',
+  ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'rejections', 'rollout', 'runbooks', 'skills',
     'status', 'team_guide', 'upgrade']],
   ['operations', 'area-operations', serial, ['account_browser', 'apps_browser', 'differential_browser', 'isolation_browser', 'metrics']],
   ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_upgrade', 'alerts', 'release', 'scale']],

@@ -50,6 +50,8 @@
 	X(DATA_DIR_MISSING, "data_directory_gone", "data directory missing")          \
 	/* An upstream MCP server cannot be started on this node. */                  \
 	X(UPSTREAM, "upstream_down", "upstream down")                                 \
+	/* This node is unready, because an upstream works only on others. */         \
+	X(UPSTREAM_MISSING, "upstream_missing", "held back by an upstream")           \
 	/* The upstream definitions cannot be loaded. */                              \
 	X(UPSTREAMS_INVALID, "upstreams_invalid", "invalid upstream configuration")   \
 	/* Another node has different upstream definitions. */                        \

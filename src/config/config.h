@@ -106,6 +106,7 @@ struct node_config {
 	uint32_t upstream_log_lines_max;           /* stderr lines logged per upstream in 10 s */
 	uint32_t upstream_sandbox;                 /* enum config_sandbox_mode */
 	uint32_t upstream_sandbox_abi_max;         /* highest Landlock ABI version to use */
+	char upstreams_optional[CONFIG_PATH_MAX];  /* see rollout_select() */
 	char upstream_home_dir[CONFIG_PATH_MAX];   /* parent of the private home directories */
 
 	/* The node belongs to `erlmcp serve` or `erlmcp stdio`: it listens on loopback only and

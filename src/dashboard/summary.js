@@ -19,6 +19,8 @@ const HEADLINES = {
 	disk_hangs: "Not serving: the disk is stalled",
 	data_directory_gone: "Not serving: the data directory is missing",
 	upstreams_invalid: "Not serving MCP: the upstream file is invalid",
+	checking_upstreams: "Starting the upstreams",
+	upstream_missing: "Held back: an upstream works only on other members",
 	reading_tools: "Loading the catalogs of the upstreams",
 	wrong_cookie: "Rejected by peers: cookie mismatch",
 	duplicate_name: "Rejected by peers: duplicate node name",
@@ -29,7 +31,8 @@ const HEADLINES = {
 	draining: "This node is draining",
 	stopping: "This node is stopping",
 };
-const TRANSIENT_REASONS = ["loading", "starting", "forming", "bootstrapping", "syncing", "reading_tools", "draining", "stopping"];
+const TRANSIENT_REASONS = ["loading", "starting", "forming", "bootstrapping", "syncing", "reading_tools", "checking_upstreams",
+	"draining", "stopping"];
 /* Reasons for which the message in /health describes the quorum, while the cause is in the network. */
 const NETWORK_REASONS = ["member_lost", "link_cut", "no_majority", "no_leader"];
 const CAUSES_SHOWN = 4;

@@ -37,7 +37,10 @@
 #include "provider/exec_config.h"
 #include "upstream/catalog.h"
 
-enum { STATS_INTERVAL_US = 1000000 };
+enum {
+	STATS_INTERVAL_US = 1000000,
+	STARTUP_REPORTS = 50, /* sent on every tick, because the node's readiness depends on them */
+};
 
 enum status gateway_new(const struct gateway_config *config, struct gateway **ret)
 {
@@ -150,11 +153,20 @@ static void on_upstream_notification(void *arg, const struct provider *p,
 	catalog_change_publish(arg, p, owner, change);
 }
 
+static bool stats_are_due(const struct gateway *gw)
+{
+	return gw->stats_reports < STARTUP_REPORTS ||
+	       frontend_now_us(gw->frontend) - gw->stats_reported_us >= STATS_INTERVAL_US;
+}
+
 static void on_upstream_sync(void *arg, struct provider *p, bool is_local)
 {
 	const struct gateway *gw = arg;
 
 	placement_policy_add_upstream(placement_policy_of(gw), p);
+	/* That peer stays unready for as long as this node reports that the upstream works. */
+	if (stats_are_due(gw) && placement_policy_peer_never_started(placement_policy_of(gw), p))
+		upstream_recheck(p);
 	catalog_sync_poll(arg, p, is_local);
 }
 
@@ -162,7 +174,7 @@ static bool has_better_node(void *arg, struct provider *p)
 {
 	const struct gateway *gw = arg;
 
-	return p->affinity != NULL && placement_policy_should_move(placement_policy_of(gw), p);
+	return placement_policy_should_move(placement_policy_of(gw), p);
 }
 
 static bool has_other_node(void *arg, struct provider *p)
@@ -199,16 +211,16 @@ static bool gateway_is_serving(void *arg)
 	return frontend_is_serving(gw->frontend);
 }
 
-/* Send upstream statistics to the replica, at most once per second. */
+/* Send upstream statistics to the replica, once per second after startup. */
 static void report_upstream_stats(struct gateway *gw)
 {
-	const int64_t now_us = frontend_now_us(gw->frontend);
 	struct upstream_stats *stats;
 	size_t n;
 
-	if (now_us - gw->stats_reported_us < STATS_INTERVAL_US)
+	if (!stats_are_due(gw) || frontend_is_loading(gw->frontend))
 		return;
-	gw->stats_reported_us = now_us;
+	gw->stats_reported_us = frontend_now_us(gw->frontend);
+	gw->stats_reports++;
 	stats = calloc(UPSTREAMS_MAX, sizeof *stats);
 	if (stats == NULL)
 		return;

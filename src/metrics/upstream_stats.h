@@ -24,6 +24,16 @@ enum upstream_state {
 	    UPSTREAM_STATES
 };
 
+/* What a node has found out by starting an upstream without a client. */
+enum upstream_check {
+	UPSTREAM_CHECK_PENDING, /* it is being installed or started */
+	UPSTREAM_CHECK_PASSED,  /* it has listed its tools, and no later start has failed */
+	UPSTREAM_CHECK_FAILED,
+	/* No fault is known, but it cannot be started for a test: it needs a user's login, or its
+	 * only instance runs elsewhere. */
+	UPSTREAM_CHECK_SKIPPED,
+};
+
 enum {
 	UPSTREAM_FAILING_CALLS = 5, /* unsuccessful calls in a row that make an upstream failing */
 	UPSTREAM_FAILING_MS = 300000, /* how long it stays so without further calls */
@@ -86,8 +96,10 @@ struct upstream_stats {
 	int64_t list_failing_ms; /* for how long a vital list has been failing, or 0. That is the
 	                            tools, or any list if there are no tools. */
 	char last_error[256];    /* empty if the upstream has never failed */
-	char last_stderr[256];   /* most recent output on standard error */
-	char last_denial[256];   /* what the sandbox denied most recently, or empty */
+	enum upstream_check check;
+	char check_error[256]; /* why the check failed; never quotes a client's instance */
+	char last_stderr[256]; /* most recent output on standard error */
+	char last_denial[256]; /* what the sandbox denied most recently, or empty */
 };
 
 enum { UPSTREAMS_MAX = 256 }; /* maximum number of upstreams reported */

@@ -126,7 +126,7 @@ static void check_remote_access(json_t *list, const struct node_config *values)
 
 /* --- Upstreams ------------------------------------------------------------------------------- */
 
-struct upstream_check {
+struct checked_file {
 	struct config_problems problems;
 	struct upstream_set *set;
 	const char *name;
@@ -136,7 +136,7 @@ struct upstream_check {
 
 static void on_upstream_log(void *arg, enum upstream_log_level level, const char *text)
 {
-	const struct upstream_check *u = arg;
+	const struct checked_file *u = arg;
 	struct config_problems p = u->problems;
 
 	(void)level;
@@ -149,12 +149,12 @@ static void on_upstream_log(void *arg, enum upstream_log_level level, const char
 
 static enum status load_upstream(void *arg, json_t *value, char *message)
 {
-	const struct upstream_check *u = arg;
+	const struct checked_file *u = arg;
 
 	return upstream_check_entry(u->set, u->name, value, message);
 }
 
-static void check_upstream_entries(struct upstream_check *u)
+static void check_upstream_entries(struct checked_file *u)
 {
 	json_t *section = upstream_check_entries_path(u->set);
 
@@ -170,7 +170,7 @@ static void check_upstream_entries(struct upstream_check *u)
 	json_decref(section);
 }
 
-static void check_tool_sets(const struct upstream_check *u)
+static void check_tool_sets(const struct checked_file *u)
 {
 	struct config_problems problems = u->problems;
 	char message[CONFIG_MESSAGE_MAX + CONFIG_LABEL_MAX];
@@ -205,7 +205,7 @@ static bool has_error(const json_t *list, size_t from)
 
 static void check_upstreams(json_t *list, const struct node_config *c)
 {
-	struct upstream_check u = {.problems = {list, "mcp_servers_file", c->mcp_servers_file,
+	struct checked_file u = {.problems = {list, "mcp_servers_file", c->mcp_servers_file,
 	                                        "see doc/guides/upstream-servers.md"},
 	                           .entry = {.load = load_upstream, .arg = &u},
 	                           .logged = json_object()};

@@ -98,6 +98,16 @@ static bool is_loading_catalog(const struct health_inputs *v)
 	return v->catalog_loading;
 }
 
+static bool is_missing_upstream(const struct health_inputs *v)
+{
+	return v->upstream_obstacle != NULL && v->upstream_missing;
+}
+
+static bool is_checking_upstreams(const struct health_inputs *v)
+{
+	return v->upstream_obstacle != NULL;
+}
+
 static bool is_http_stalled(const struct health_inputs *v)
 {
 	return v->http_stalled;
@@ -146,6 +156,9 @@ static bool is_ok(const struct health_inputs *v)
 {
 	return v->may_serve;
 }
+
+/* A rule's message that stands for health_inputs.upstream_obstacle. */
+static const char upstream_obstacle[] = "";
 
 /* Health rules in priority order. The first match determines the result. */
 static const struct {
@@ -204,6 +217,11 @@ static const struct {
      "restart the node if its supervisor does not"},
     {is_loading_catalog, false, "reading_tools", "loading the catalogs of upstream MCP servers",
      "wait; `erlmcp-admin upstreams` shows which upstream is starting"},
+    {is_missing_upstream, false, "upstream_missing", upstream_obstacle,
+     "restart no other member. `erlmcp-admin logs UPSTREAM` shows the cause; to serve without the "
+     "upstream, add it to ERLMCP_UPSTREAMS_OPTIONAL"},
+    {is_checking_upstreams, false, "checking_upstreams", upstream_obstacle,
+     "wait; `erlmcp-admin upstreams` shows which upstream is starting"},
     {is_disk_full, true, "disk_full",
      "serving, but writes are rejected: a majority of the members are out of reserved disk space",
      "free space in the data directories; service resumes automatically"},
@@ -238,6 +256,8 @@ struct health health_evaluate(const struct health_inputs *v)
 		h.reason = health_rules[i].reason;
 		h.message =
 		    health_rules[i].message != NULL ? health_rules[i].message : v->cluster->reason;
+		if (h.message == upstream_obstacle)
+			h.message = v->upstream_obstacle;
 		h.remedy = health_rules[i].remedy;
 		break;
 	}

@@ -13,20 +13,22 @@
  * borrowed. */
 struct health_inputs {
 	const char *node;
-	bool loading;            /* loading state from disk */
-	bool starting;           /* startup has not finished */
-	bool stopping;           /* shutdown was requested */
-	bool draining;           /* draining, and not fenced */
-	bool may_serve;          /* result of core_may_serve() */
-	bool version_agreed;     /* result of core_has_state_version() */
-	bool corrupted;          /* memory corruption was detected */
-	bool data_dir_missing;   /* the data directory was deleted or moved */
-	bool disk_stalled;       /* the disk is not responding */
-	bool disk_full;          /* a majority is out of space; writes are rejected */
-	bool http_at_limit;      /* the HTTP connection limit was reached */
-	bool http_stalled;       /* the HTTP thread has stopped processing events */
-	bool catalog_loading;    /* clients would get "unknown tool" errors */
-	bool upstreams_unloaded; /* the upstream file has been unusable since startup */
+	bool loading;                  /* loading state from disk */
+	bool starting;                 /* startup has not finished */
+	bool stopping;                 /* shutdown was requested */
+	bool draining;                 /* draining, and not fenced */
+	bool may_serve;                /* result of core_may_serve() */
+	bool version_agreed;           /* result of core_has_state_version() */
+	bool corrupted;                /* memory corruption was detected */
+	bool data_dir_missing;         /* the data directory was deleted or moved */
+	bool disk_stalled;             /* the disk is not responding */
+	bool disk_full;                /* a majority is out of space; writes are rejected */
+	bool http_at_limit;            /* the HTTP connection limit was reached */
+	bool http_stalled;             /* the HTTP thread has stopped processing events */
+	bool catalog_loading;          /* clients would get "unknown tool" errors */
+	bool upstreams_unloaded;       /* the upstream file has been unusable since startup */
+	const char *upstream_obstacle; /* result of rollout_watch_obstacle() */
+	bool upstream_missing;         /* that obstacle has raised an alarm */
 	unsigned n_alarms;
 	const char *leader; /* leader's name, or NULL if unknown */
 	int64_t uptime_ms;
@@ -45,7 +47,7 @@ struct health {
 };
 
 /* Determine whether the node is ready for requests, and why. The message in the result may point
- * into v->cluster. */
+ * into v->cluster or v->upstream_obstacle. */
 struct health health_evaluate(const struct health_inputs *v);
 
 /* Append the health report for inputs v and result h to b as one line of JSON. Sets the status of b

@@ -34,6 +34,8 @@ struct health_inputs node_health_inputs(const struct node *n, const struct clust
 	    .http_stalled = n->http_watch.stalled,
 	    .catalog_loading = n->frontend != NULL && n->http_stats.services_ready == 0,
 	    .upstreams_unloaded = n->upstream_config.unloaded,
+	    .upstream_obstacle = rollout_watch_obstacle(n),
+	    .upstream_missing = n->rollout.alarm,
 	    .n_alarms = (unsigned)n->n_alarms,
 	    .leader = find_leader_name(raft),
 	    .uptime_ms = (node_now_us(NULL) - n->started_us) / 1000,

@@ -82,6 +82,7 @@ static void update_upstream_stats(struct node *n, const uint8_t *bytes, size_t l
 	free(n->upstream_stats);
 	n->upstream_stats = copy;
 	n->n_upstreams = len / sizeof *copy;
+	n->rollout.has_stats = !n->upstream_config.unloaded;
 	upstream_watch_update(n);
 }
 
@@ -294,6 +295,7 @@ static bool start_features(struct node *n, const struct memory_budgets *budgets)
 void node_close_mcp(struct node *n)
 {
 	service_view_free(n->service_view);
+	json_decref(n->rollout.unverified);
 	features_close();
 	n->features.gateway = NULL; /* an API call that ends later must not be recorded there */
 	upstream_set_free(n->upstream_set);

@@ -401,6 +401,7 @@ static void on_loop_iteration(void *arg)
 
 	data_watch_tick(n, start_us);
 	sandbox_cluster_tick(n, start_us);
+	rollout_watch_tick(n, start_us);
 	(void)core_run(n->core);
 	/* Send before writing locally, so that the peers' disk writes overlap with ours. */
 	net_flush(n->net);

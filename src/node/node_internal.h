@@ -28,6 +28,7 @@
 #include "node/path_watch.h"
 #include "node/peer_states.h"
 #include "node/recorder.h"
+#include "node/rollout_watch.h"
 #include "node/tls_watch.h"
 #include "os/loop.h"
 #include "os/sd_notify.h"
@@ -100,6 +101,7 @@ struct node {
 	struct data_watch data_watch;
 	struct path_watch path_watch;
 	struct http_watch http_watch;
+	struct rollout_watch rollout;
 	struct tls_watch tls;
 	struct upstream_config_report upstream_config; /* latest copy from the HTTP thread */
 	json_t *tool_sets;                             /* likewise; owned; may be NULL */

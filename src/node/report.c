@@ -44,6 +44,7 @@ void node_build_report(void *arg, struct member_report *ret)
 	ret->uptime_ms = elapsed_ms(n->started_us / 1000, now_us / 1000);
 	ret->stopping = n->stopping;
 	ret->draining = n->drain.phase != DRAIN_OFF;
+	ret->awaits_upstreams = rollout_watch_obstacle(n) != NULL;
 	ret->clients = n->http_stats.http.connections;
 	if (n->clients != NULL)
 		ret->clients += channel_server_client_count(n->clients);

@@ -1,7 +1,8 @@
-/* The upstreams and recently failed calls of every member, collected for the status page.
+/* The upstreams and recently failed calls of every member, collected for the status page and
+ * for rollout_watch.h.
  *
- * Members are queried only while the page is open, and at a fixed interval regardless of the number
- * of viewers. All functions run on the main loop. */
+ * Members are queried only while one of those polls, and at a fixed interval regardless of the
+ * number of viewers. All functions run on the main loop. */
 #ifndef NODE_SERVICE_VIEW_H
 #define NODE_SERVICE_VIEW_H
 

@@ -129,7 +129,7 @@ static json_t *member_report_json(const struct status_extra *x, const struct cor
 	r = &report->report;
 	age_ms = (x->now_us - report->received_us) / 1000;
 	return json_pack(
-	    "{s:I, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "age_ms",
+	    "{s:I, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b}", "age_ms",
 	    (json_int_t)age_ms, "stopping", r->stopping != 0, "draining", r->draining != 0,
 	    "software", json_text(r->software), "uptime_ms", uint_json(r->uptime_ms), "state_ms",
 	    uint_json(r->state_ms), "sessions", uint_json(r->sessions), "clients",
@@ -137,7 +137,7 @@ static json_t *member_report_json(const struct status_extra *x, const struct cor
 	    uint_or_null(r->disk_size), "paused_ms", uint_json(r->paused_ms), "paused_ago_ms",
 	    r->paused_ms == 0 ? json_null() : uint_json(r->paused_ago_ms + (uint64_t)age_ms),
 	    "n_alarms", uint_json(r->n_alarms), "alarms",
-	    member_alarms_json(r, x->wall_ms - age_ms));
+	    member_alarms_json(r, x->wall_ms - age_ms), "awaits_upstreams", r->awaits_upstreams);
 }
 
 static json_t *member_json(const struct member_status *m, const struct raft_view *raft)

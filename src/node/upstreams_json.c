@@ -70,6 +70,9 @@ json_t *upstreams_json(const struct upstream_stats *stats, size_t n)
 		json_t *upstream = upstream_json(&stats[i]);
 
 		if (json_array_append_new(list, upstream) != 0 ||
+		    json_object_set_new(upstream, "working",
+		                        json_boolean(stats[i].check == UPSTREAM_CHECK_PASSED)) !=
+		        0 ||
 		    json_object_set_new(upstream, "package", package_json(&stats[i].package)) !=
 		        0) {
 			json_decref(list);

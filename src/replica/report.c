@@ -30,6 +30,8 @@ void report_encode(const struct member_report *r, struct buf *b)
 		buf_text16(b, r->alarms[i].text);
 		buf_u64(b, r->alarms[i].age_ms);
 	}
+	if (r->awaits_upstreams)
+		buf_u8(b, 1);
 }
 
 static enum status decode_alarm(struct cursor *c, struct report_alarm *ret)
@@ -44,6 +46,7 @@ static enum status decode_alarm(struct cursor *c, struct report_alarm *ret)
 static enum status decode_body(struct cursor *c, struct member_report *r)
 {
 	uint64_t *fields[REPORT_INT_FIELDS];
+	uint8_t flag;
 
 	list_int_fields(r, fields);
 	if (cursor_text16(c, r->software, sizeof r->software) != ST_OK)
@@ -56,6 +59,7 @@ static enum status decode_body(struct cursor *c, struct member_report *r)
 		if (decode_alarm(c, &r->alarms[i]) != ST_OK)
 			return ST_MALFORMED;
 	}
+	r->awaits_upstreams = cursor_u8(c, &flag) == ST_OK && flag == 1;
 	return ST_OK;
 }
 

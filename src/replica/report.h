@@ -6,12 +6,14 @@
  *   u8 version, text16 release, then u64 each: uptime in ms, ms in the current state, sessions,
  *   client connections, free and total bytes of the data disk, duration of the last stall in ms,
  *   ms since it ended, stopping, draining, alarm count n;
- *   min(n, 8) * {text16 label, text16 message, u64 ms since raised}
+ *   min(n, 8) * {text16 label, text16 message, u64 ms since raised};
+ *   then u8 1 if the member awaits its upstreams, and otherwise nothing
  *
- * Later releases may append fields, in which case older releases drop the message. */
+ * Later releases may append fields, which older releases ignore. */
 #ifndef REPLICA_REPORT_H
 #define REPLICA_REPORT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -52,6 +54,7 @@ struct member_report {
 	uint64_t paused_ago_ms; /* time since the last stall ended */
 	uint64_t n_alarms;      /* number of active alarms; may exceed REPORT_ALARMS_MAX */
 	struct report_alarm alarms[REPORT_ALARMS_MAX];
+	bool awaits_upstreams; /* it is not ready until an upstream has started (node/rollout.h) */
 };
 
 /* Return the number of valid entries in r->alarms. */

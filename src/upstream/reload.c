@@ -238,7 +238,7 @@ static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 	old->removed = false;
 	package_configure(old->package);
 	upstream_backoff_reset(&old->backoff);
-	old->needs_probe = old->discover_is_fatal = false;
+	old->needs_probe = old->discover_is_fatal = old->has_listed = old->program_found = false;
 	old->companion = COMPANION_UNDECIDED;
 	old->modern_wanted_ms = old->lister_ms = 0;
 	upstream_retire_instances(old);
@@ -362,6 +362,7 @@ static void apply_login(struct upstream *up)
 		return;
 	}
 	next->added_later = up->added_later;
+	next->has_started = up->has_started;
 	if (upstream_lists_are_synced(up)) /* or the node would stop being ready */
 		(void)upstream_sync_lists(next, NULL);
 	queue_push(&up->link, &next->link); /* takes its place in the order of the file */

@@ -1,7 +1,10 @@
 #include "upstream/stats.h"
 
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "mcp/catalog.h"
 #include "metrics/upstream_stats.h"
@@ -51,6 +54,72 @@ static bool count_instances(const struct upstream *up, struct upstream_stats *st
 	return any_ready;
 }
 
+static bool is_in_path(const char *program, const char *search_path)
+{
+	char path[PATH_MAX];
+
+	for (const char *at = search_path; at != NULL && *at != '\0'; at += *at == ':') {
+		const size_t len = strcspn(at, ":");
+
+		(void)snprintf(path, sizeof path, "%.*s/%s", (int)len, at, program);
+		if (access(path, X_OK) == 0)
+			return true;
+		at += len;
+	}
+	return false;
+}
+
+/* Return false only if the command certainly cannot be executed. */
+static bool may_have_program(const struct upstream_config *config)
+{
+	const char *program = config->argv[0];
+
+	if (config->url != NULL)
+		return true;
+	if (strchr(program, '/') != NULL)
+		return program[0] != '/' || access(program, X_OK) == 0;
+	for (char *const *variable = config->env; *variable != NULL; variable++) {
+		if (strncmp(*variable, "PATH=", 5) == 0 && is_in_path(program, *variable + 5))
+			return true;
+	}
+	return is_in_path(program, getenv("PATH")) || is_in_path(program, "/bin:/usr/bin");
+}
+
+static enum upstream_check fail_check(struct upstream_stats *stats, const char *error)
+{
+	(void)snprintf(stats->check_error, sizeof stats->check_error, "%.255s", error);
+	return UPSTREAM_CHECK_FAILED;
+}
+
+/* A second process of a cluster-wide upstream must never start, so only its files are checked. */
+static enum upstream_check check_installation(struct upstream *up, struct upstream_stats *stats)
+{
+	char error[128];
+
+	up->program_found = up->program_found || may_have_program(up->config);
+	if (!up->program_found) {
+		(void)snprintf(error, sizeof error, "%.100s: no such program", up->config->argv[0]);
+		return fail_check(stats, error);
+	}
+	if (package_is_ready(up->package))
+		return UPSTREAM_CHECK_SKIPPED;
+	return stats->package.error[0] == '\0' ? UPSTREAM_CHECK_PENDING
+	                                       : fail_check(stats, stats->package.error);
+}
+
+static enum upstream_check derive_check(struct upstream *up, struct upstream_stats *stats)
+{
+	if (up->config->cluster_wide && !up->placed_here)
+		return check_installation(up, stats);
+	if (up->backoff.failures > 0)
+		return fail_check(stats, up->backoff.reason);
+	if (up->config->needs_login)
+		return UPSTREAM_CHECK_SKIPPED;
+	if (stats->list_failing_ms > 0 && (stats->tools > 0 || !up->has_listed))
+		return fail_check(stats, stats->list_error);
+	return up->has_listed ? UPSTREAM_CHECK_PASSED : UPSTREAM_CHECK_PENDING;
+}
+
 void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 {
 	const struct catalog *entries = upstream_entries(up);
@@ -68,6 +137,7 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 	package_get_stats(up->package, stats);
 	stats->state = derive_state(up, stats, count_instances(up, stats));
 	health_tracker_report(up->health, upstream_set_now_ms(up->set), stats);
+	stats->check = derive_check(up, stats);
 }
 
 void upstream_get_skipped_stats(const struct upstream_set *set, const char *name,
@@ -80,4 +150,5 @@ void upstream_get_skipped_stats(const struct upstream_set *set, const char *name
 	(void)snprintf(stats->name, sizeof stats->name, "%s", name);
 	(void)snprintf(stats->last_error, sizeof stats->last_error, "skipped: %s",
 	               skipped_reason(skip));
+	stats->check = fail_check(stats, stats->last_error);
 }

@@ -326,6 +326,23 @@ void upstream_record_stored(struct provider *provider, const struct affinity_key
 		instance_process_events(inst);
 }
 
+/* The process of a shared upstream is left alone: it serves calls, and may be the last that can. */
+void upstream_recheck(struct provider *provider)
+{
+	enum { RECHECK_INTERVAL_MS = 60000 };
+	struct upstream *up = (struct upstream *)provider;
+	const int64_t now_ms = upstream_set_now_ms(up->set);
+
+	if (!up->has_listed || up->backoff.failures > 0 ||
+	    (up->rechecked_ms != 0 && now_ms - up->rechecked_ms < RECHECK_INTERVAL_MS))
+		return;
+	up->rechecked_ms = now_ms;
+	if (!up->config->shared)
+		up->needs_probe = true;
+	else if (up->config->url != NULL)
+		up->refreshed_ms = now_ms - UPSTREAM_REFRESH_MS;
+}
+
 /* Only the owner of a cluster-wide upstream may retry it, so an earlier failure expires with its
  * backoff delay. That includes a new owner, which would otherwise hand the instance on before its
  * own attempt had finished. */
@@ -345,8 +362,15 @@ enum upstream_capacity upstream_get_capacity(const struct provider *provider)
 
 	if (!provider_is_upstream(provider))
 		return UPSTREAM_HAS_ROOM;
-	if (up->removed || is_failing_to_start(up))
+	if (up->removed)
 		return UPSTREAM_START_FAILING;
+	if (is_failing_to_start(up))
+		return up->has_started || up->config->cluster_wide ? UPSTREAM_START_FAILING
+		                                                   : UPSTREAM_NEVER_STARTED;
+	if (upstream_first_start_is_overdue(up) && !up->config->needs_login)
+		return UPSTREAM_NEVER_STARTED;
+	if (provider->affinity == NULL)
+		return UPSTREAM_HAS_ROOM;
 	room = up->config->url != NULL ? UPSTREAM_HAS_ROOM : process_pool_capacity(up);
 	return up->backoff.failures > 0 && room != UPSTREAM_NO_ROOM ? UPSTREAM_FAILED_EARLIER
 	                                                            : room;

@@ -111,6 +111,9 @@ void upstream_end_recorded_session(struct provider *provider, const json_t *reco
  * provider that is not an upstream always has room. The result is advisory: nothing is reserved. It
  * does no I/O, and takes time linear in the number of running and queued processes. */
 enum upstream_capacity upstream_get_capacity(const struct provider *provider);
+/* Test whether the upstream can still be started or reached, because another node cannot start it.
+ * Affects no client, and does nothing if it last did so within a minute. */
+void upstream_recheck(struct provider *provider);
 /* Fill ret with the statistics of up to UPSTREAMS_MAX configured upstreams. Returns the number of
  * entries written. */
 size_t upstream_set_get_stats(struct upstream_set *set, struct upstream_stats ret[UPSTREAMS_MAX]);

@@ -80,6 +80,8 @@ CASES = {
     "ErlmcpLimitReached": (
         {f'erlmcp_limit_refusals_total{{{A}, limit="sessions"}}': "0 0 0 1x20"}, "30s", "1m",
         {"instance": "a:8080", "limit": "sessions"}),
+    "ErlmcpRolloutHeld": ({f'erlmcp_alarm_active{{{A}, alarm="upstream_missing"}}': "0 1x40"}, "1m", "2m",
+                          {"instance": "a:8080", "alarm": "upstream_missing"}),
     "ErlmcpUpstreamDown": ({f'erlmcp_upstream_up{{{A}, server="s"}}': "1 0x20", f'erlmcp_upstream_up{{{B}, server="s"}}': "1x21"},
                            "2m", "3m", {"instance": "a:8080", "server": "s"}),
     "ErlmcpUpstreamFailing": ({f'erlmcp_upstream_failing{{{A}, server="s"}}': "0 1x20"}, "2m", "3m",

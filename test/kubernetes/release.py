@@ -51,14 +51,14 @@ class Release:
     def kubectl(self, *arguments, **options):
         return self.cluster.kubectl("-n", self.namespace, *arguments, **options)
 
-    def install(self, *options, **values):
+    def install(self, *options, chart=CHART, **values):
         """Install the chart with the test images and upstream, these options of helm and these other values."""
         ledger = {"to": [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": CLIENT_NAMESPACE}}}]}
         values = {"image": image_values("erlmcp"), "haproxy": {"image": image_values("haproxy")},
                   "upstreams": {"v1": upstream(0), "v2": upstream(0, "shared")},
                   "networkPolicy": {"egress": [ledger]},
                   "settings": {**self.settings, "ERLMCP_MCP_PREFER_SESSIONS": "false"}, **values}  # v2 is pinned
-        self.cluster.run("helm", "install", "erlmcp", CHART, "-n", self.namespace, *options, "-f", "-",
+        self.cluster.run("helm", "install", "erlmcp", chart, "-n", self.namespace, *options, "-f", "-",
                          stdin=json.dumps(values))
 
     def remove(self):

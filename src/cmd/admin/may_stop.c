@@ -192,6 +192,33 @@ static enum may_stop_result evaluate_remaining(const struct remaining_voters *re
 	return remaining->late ? MAY_STOP_RETRY : MAY_STOP_YES;
 }
 
+static bool awaits_upstreams(const json_t *m)
+{
+	return (json_get_bool(m, "heard") || json_get_bool(m, "self")) &&
+	       json_get_bool(json_object_get(m, "report"), "awaits_upstreams");
+}
+
+/* Return true, with the reason, if another member may depend on the upstreams of `stopping`. A
+ * member that waits for an upstream itself can always be restarted, because that may repair it. */
+static bool is_rollout_held(const json_t *status, const json_t *stopping, struct buf *reason)
+{
+	const json_t *m;
+	size_t i;
+
+	if (awaits_upstreams(stopping) || !cli_status_has_quorum(stopping))
+		return false;
+	json_array_foreach (json_object_get(status, "members"), i, m) {
+		if (!awaits_upstreams(m) || !cli_status_has_quorum(m))
+			continue;
+		buf_printf(reason,
+		           "%s has not started all upstreams that the other members run: see "
+		           "`erlmcp-admin status` there",
+		           json_get_str(m, "name"));
+		return true;
+	}
+	return false;
+}
+
 enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, struct buf *reason)
 {
 	const json_t *m = find_member(status, node);
@@ -208,6 +235,8 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 		           node);
 		return MAY_STOP_NO;
 	}
+	if (is_rollout_held(status, m, reason))
+		return MAY_STOP_NO;
 	if (m == NULL || !json_get_bool(m, "voter")) {
 		buf_printf(reason, "%s is not a voter: stopping it does not affect the quorum",
 		           node);

@@ -21,6 +21,9 @@
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
+#include "gateway/placement/policy.h"
+#include "upstream/catalog.h"
+#include "upstream/upstream.h"
 
 static struct placement_key placement_key_of(const struct gateway_call *call)
 {
@@ -126,6 +129,39 @@ static void forward_request(struct gateway_call *call)
 		gateway_call_follow_journal(call);
 }
 
+/* Pass the call on to call->owner, which is another node. */
+static void send_to_peer(struct gateway_call *call)
+{
+	if (call->replication == CALL_LOCAL && queue_empty(&call->subscribers))
+		gateway_call_enter(call, CALL_DONE); /* the entry node routes it again */
+	else if (call->replication == CALL_LOCAL || call->journal.started)
+		forward_request(call);
+	/* otherwise gateway_call_on_begin_progress() continues */
+}
+
+/* Any node can run a call without affinity. This one does, unless it cannot start the call's shared
+ * upstream or is about to exit, and another node is better suited. */
+static void route_without_affinity(struct gateway_call *call)
+{
+	struct gateway *gw = call->gateway;
+	const struct provider *provider = call->invocation.entry->provider;
+	const uint64_t self = frontend_process_id(gw->frontend);
+	uint64_t process = self;
+
+	if (provider_is_upstream(provider) &&
+	    (upstream_capacity_is_failing(upstream_get_capacity(provider)) ||
+	     frontend_drain_status(gw->frontend)->phase == DRAIN_CLOSED))
+		process =
+		    placement_policy_choose(placement_policy_of(gw), provider, call->failed_owner);
+	if (process == self) {
+		execute_here(call);
+		return;
+	}
+	gw->process = self;
+	call->owner = (struct placement_owner){process, 0};
+	send_to_peer(call);
+}
+
 /* Act on call->owner. Returns false if it names this node, but the instance is not ready for calls:
  * this node may have detached it, or may not know yet that it is the owner. */
 static bool send_to_owner(struct gateway_call *call)
@@ -137,11 +173,9 @@ static bool send_to_owner(struct gateway_call *call)
 		if (call->admission == NULL)
 			return false;
 		execute_here(call);
-	} else if (call->replication == CALL_LOCAL && queue_empty(&call->subscribers)) {
-		gateway_call_enter(call, CALL_DONE); /* the entry node routes it again */
-	} else if (call->replication == CALL_LOCAL || call->journal.started) {
-		forward_request(call);
-	} /* otherwise gateway_call_on_begin_progress() continues */
+	} else {
+		send_to_peer(call);
+	}
 	return true;
 }
 
@@ -196,7 +230,7 @@ void gateway_call_route(struct gateway_call *call)
 		       "this attempt was not executed: no node could take it within the upstream's "
 		       "timeout. Retry later, or ask an operator to check `erlmcp-admin status`");
 	else if (call->invocation.entry->provider->affinity == NULL)
-		execute_here(call);
+		route_without_affinity(call);
 	else if (call->owner.process == 0 || !send_to_owner(call))
 		find_owner(call);
 }

@@ -63,6 +63,7 @@ struct gateway {
 	uint64_t request_id_prefix;     /* random, so that request IDs are unique in the cluster */
 	uint64_t requests;              /* number of request IDs generated */
 	int64_t stats_reported_us;      /* when upstream statistics were last reported */
+	uint64_t stats_reports;         /* how often they have been sent */
 
 	/* The state of each part, which only that part can see. All of it is owned. */
 	struct queue append_retry_queue;

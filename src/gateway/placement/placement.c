@@ -112,7 +112,8 @@ struct provider *placement_find_provider(const struct gateway *gw, const char *n
 	struct provider *p =
 	    upstreams == NULL ? NULL : upstream_set_find(upstreams, name, strlen(name));
 
-	if (p == NULL || p->affinity == NULL || upstream_get_capacity(p) == UPSTREAM_START_FAILING)
+	if (p == NULL || p->affinity == NULL ||
+	    upstream_capacity_is_failing(upstream_get_capacity(p)))
 		return NULL;
 	return p;
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "frontend/internal.h"
+#include "upstream/catalog.h"
 #include "upstream/upstream.h"
 
 /* An advertisement is a header (the type byte, then 1 if the node accepts instances) followed by a
@@ -129,12 +130,16 @@ static void update_peers(struct placement_policy *policy)
 	}
 }
 
+/* provider must have affinity or be an upstream. */
+static const char *name_of(const struct provider *provider)
+{
+	return provider->affinity != NULL ? provider->affinity->name : upstream_name(provider);
+}
+
 void placement_policy_add_upstream(struct placement_policy *policy, const struct provider *provider)
 {
-	if (provider->affinity == NULL)
-		return;
 	buf_u8(&policy->next_list, (uint8_t)upstream_get_capacity(provider));
-	buf_text16(&policy->next_list, provider->affinity->name);
+	buf_text16(&policy->next_list, name_of(provider));
 }
 
 void placement_policy_tick(struct placement_policy *policy)
@@ -235,8 +240,9 @@ static enum rank rank_of(unsigned capacity, bool accepting)
 }
 
 static enum rank rank_of_peer(const struct placement_policy *policy, uint64_t process,
-                              const char *name)
+                              const struct provider *provider)
 {
+	const char *name = name_of(provider);
 	const size_t index = peer_index(policy, process);
 	const struct peer *peer = &policy->peers[index];
 	const uint8_t *capacity;
@@ -246,6 +252,9 @@ static enum rank rank_of_peer(const struct placement_policy *policy, uint64_t pr
 	capacity = find_capacity(&peer->list, name);
 	if (capacity != NULL)
 		return rank_of(*capacity, peer->accepting);
+	/* Release 0.3.0 runs shared upstreams without advertising them. */
+	if (provider->affinity == NULL && find_capacity(&peer->list, "") == NULL)
+		return rank_of(UPSTREAM_FAILED_EARLIER, peer->accepting);
 	/* An upstream may be missing from a peer's configuration. Other providers are built in. */
 	return find_capacity(&policy->list, name) != NULL
 	           ? RANK_FAILING
@@ -264,7 +273,7 @@ static uint64_t best_peer(const struct placement_policy *policy, const struct pr
 	unsigned ties = 0;
 
 	for (size_t i = 0; i < n; i++) {
-		const enum rank rank = rank_of_peer(policy, serving[i], provider->affinity->name);
+		const enum rank rank = rank_of_peer(policy, serving[i], provider);
 
 		if (serving[i] == avoid || rank >= limit || rank > best)
 			continue;
@@ -287,7 +296,7 @@ uint64_t placement_policy_choose(struct placement_policy *policy, const struct p
 
 	if (other == 0)
 		return self;
-	advertise_capacity(policy, provider->affinity->name, (uint8_t)capacity);
+	advertise_capacity(policy, name_of(provider), (uint8_t)capacity);
 	return other;
 }
 
@@ -297,6 +306,20 @@ bool placement_policy_should_move(const struct placement_policy *policy,
 	const enum rank local = rank_of(upstream_get_capacity(provider), true);
 
 	return local >= RANK_FULL && best_peer(policy, provider, 0, local) != 0;
+}
+
+bool placement_policy_peer_never_started(const struct placement_policy *policy,
+                                         const struct provider *provider)
+{
+	for (const struct peer *peer = policy->peers; peer < policy->peers + PEERS_MAX; peer++) {
+		const uint8_t *capacity = peer->advertised && is_serving(policy, peer->process)
+		                              ? find_capacity(&peer->list, name_of(provider))
+		                              : NULL;
+
+		if (capacity != NULL && *capacity == UPSTREAM_NEVER_STARTED)
+			return true;
+	}
+	return false;
 }
 
 bool placement_policy_is_upgraded(const struct placement_policy *policy, uint64_t process)

@@ -1,4 +1,5 @@
-/* Chooses the node for a new instance of a stateful upstream. Every node advertises to the others,
+/* Chooses the node for a new instance of a stateful upstream, and for a call to a shared upstream
+ * that this node cannot start. Every node advertises to the others,
  * over the peer channel, whether it is draining and whether it can start each of its upstreams.
  *
  * The choice is advisory and may rest on outdated advertisements. placement.c makes it binding. All
@@ -25,7 +26,7 @@ CHECKED enum status placement_policy_new(struct frontend *f, struct placement_po
 void placement_policy_free(struct placement_policy *policy);
 
 /* Include a local upstream in the advertisement of the next placement_policy_tick(). Call this on
- * every tick for each upstream. Providers without affinity are ignored. */
+ * every tick for each upstream. */
 void placement_policy_add_upstream(struct placement_policy *policy,
                                    const struct provider *provider);
 
@@ -44,11 +45,12 @@ void placement_policy_receive(struct placement_policy *policy, uint64_t from,
 /* Send the advertisement to a process again, after a reset of the peer channel. */
 void placement_policy_on_reset(struct placement_policy *policy, uint64_t process);
 
-/* Return the process that should own a new instance of provider, which must have affinity. In order
- * of preference, that is a node with room, a node that must stop an idle instance, a node that may
- * retry a cluster-wide upstream, a draining node, a full node, and a node where the upstream fails
- * to start. This node wins ties; ties between other nodes are broken at random. `avoid` is another
- * process that must not be chosen, or 0.
+/* Return the process that should own a new instance of provider, or run a call to it if it is a
+ * shared upstream. Other providers must have affinity. In order of preference, that is a node with
+ * room, a node that must stop an idle instance, a node that may retry a cluster-wide upstream, a
+ * draining node, a full node, and a node where the upstream fails to start. This node wins ties;
+ * ties between other nodes are broken at random. `avoid` is another process that must not be
+ * chosen, or 0.
  *
  * Before it returns another process, this node advertises its current capacity. If the instance
  * cannot start there either, that process therefore does not hand it back. */
@@ -59,6 +61,10 @@ uint64_t placement_policy_choose(struct placement_policy *policy, const struct p
  * another node is better suited. */
 bool placement_policy_should_move(const struct placement_policy *policy,
                                   const struct provider *provider);
+
+/* Return whether a serving peer reports UPSTREAM_NEVER_STARTED for this upstream. */
+bool placement_policy_peer_never_started(const struct placement_policy *policy,
+                                         const struct provider *provider);
 
 /* Return whether a process is known to run a release after 0.3.0. That release does not keep the
  * records of its instances up to date (instance_record.h). */

@@ -91,6 +91,12 @@ struct upstream {
 	bool needs_probe;                /* a client's start has failed since the last probe */
 	int64_t probed_ms;               /* when a probe that was needed last ended */
 
+	int64_t first_tick_ms; /* when this node began to run it, or 0 */
+	int64_t rechecked_ms;  /* last upstream_recheck() that had an effect, or 0 */
+	bool has_started;      /* it has completed a handshake, or asked for a login, here */
+	bool has_listed;       /* one without a client has listed the tools, with these settings */
+	bool program_found;    /* its command was found on this host */
+
 	int64_t lister_ms; /* when a lister (instance/login.h) last started, or 0 */
 
 	enum companion_state companion;
@@ -130,6 +136,16 @@ struct instance_owner {
 static inline int64_t upstream_set_now_ms(const struct upstream_set *set)
 {
 	return set->ops.now_us(set->ops.arg) / 1000;
+}
+
+/* Return whether this node has been trying to start the upstream for so long, without ever
+ * succeeding, that calls are better served elsewhere. */
+static inline bool upstream_first_start_is_overdue(const struct upstream *up)
+{
+	enum { FIRST_START_MS = 5000 };
+
+	return !up->has_started && up->first_tick_ms != 0 &&
+	       upstream_set_now_ms(up->set) - up->first_tick_ms >= FIRST_START_MS;
 }
 
 #endif

@@ -428,6 +428,9 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 	struct queue *pos;
 	struct queue *next;
 
+	/* A cluster-wide upstream starts only on its owner. */
+	if (up->first_tick_ms == 0 && !up->config->cluster_wide)
+		up->first_tick_ms = now_ms;
 	if (package_take_change(up->package))
 		rediscover(up);
 	discover(up, now_ms);

@@ -723,6 +723,16 @@ static bool probe_wait_is_over(const struct instance *inst, int64_t now_ms)
 	       now_ms - inst->backoff.failed_at_ms >= PROBE_WAIT_MS;
 }
 
+/* The first start on a node may hang, or wait for a package, while other nodes could serve. */
+static bool should_give_up_calls(const struct instance *inst)
+{
+	struct upstream *up = inst->upstream;
+	const struct upstream_set_ops *ops = &up->set->ops;
+
+	return !queue_empty(&inst->calls) && upstream_first_start_is_overdue(up) &&
+	       ops->has_better_node != NULL && ops->has_better_node(ops->arg, &up->provider);
+}
+
 void instance_tick(struct instance *inst, int64_t now_ms)
 {
 	remote_session_tick(inst, now_ms);
@@ -730,6 +740,9 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 	/* The calls move to another node if the probe has failed, and otherwise fail. */
 	if (inst->state == INSTANCE_AWAITING_PROBE && probe_wait_is_over(inst, now_ms))
 		instance_interrupt(inst, inst->backoff.reason);
+	if (should_give_up_calls(inst))
+		instance_interrupt(inst, "the upstream has not started on this node. The call did "
+		                         "not run; send it again");
 	if (!instance_is_running(inst))
 		return;
 	reset_output_budget(inst);
@@ -815,6 +828,7 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 
 	instance_restore_subscriptions(inst);
 	enter_state(inst, INSTANCE_READY);
+	inst->upstream->has_started = true;
 	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
 	if (inst->process != NULL)
 		process_pool_notify(inst->process);

@@ -131,6 +131,7 @@ void instance_handle_lists(struct instance *inst, json_t *lists, bool modern)
 		*received |= list == NULL ? 0 : 1U << kind;
 	}
 	if (!inst->assigned) {
+		up->has_listed = up->has_listed || json_is_array(json_object_get(lists, "tools"));
 		if (upstream_update_lists(up, lists, modern))
 			upstream_recompute_overrides(up);
 		if (instance_has_all_lists(inst) && !inst->is_companion)

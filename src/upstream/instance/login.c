@@ -131,7 +131,7 @@ bool login_explains_failure(struct instance *inst, const char *reason)
 	inst->challenge = NULL;
 	inst->disposal = INSTANCE_DISCARD;
 	upstream_backoff_reset(&up->backoff);
-	up->lists_fetched = true;
+	up->lists_fetched = up->has_started = true;
 	up->needs_probe = false;
 	return true;
 }

@@ -51,7 +51,7 @@ groups:
         expr: >-
           erlmcp_serving == 0
           unless on (job, instance) (erlmcp_draining == 1 or erlmcp_fenced == 1)
-          unless on (job, instance) erlmcp_alarm_active{alarm=~"wrong_cookie|duplicate_name|disk_hangs|disk_full|data_directory_gone|memory_corruption|upstreams_invalid|upstream_down"} == 1
+          unless on (job, instance) erlmcp_alarm_active{alarm=~"wrong_cookie|duplicate_name|disk_hangs|disk_full|data_directory_gone|memory_corruption|upstreams_invalid|upstream_down|upstream_missing"} == 1
           unless on (job) sum by (job) (erlmcp_serving) == 0
         for: 10m
         labels:
@@ -389,6 +389,16 @@ groups:
           escalation: network engineer, 1 hour
   - name: erlmcp-calls
     rules:
+      - alert: ErlmcpRolloutHeld
+        expr: erlmcp_alarm_active{alarm="upstream_missing"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A new node cannot start an upstream that other members run"
+          description: "{{ $labels.instance }} stays unready, which stops a rollout. `erlmcp-admin status` there names the upstream and the error."
+          runbook: doc/runbooks/RB-011-failing-upstream.md#crash-at-startup
+          escalation: network engineer, 1 hour
       - alert: ErlmcpUpstreamDown
         expr: >-
           erlmcp_upstream_up == 0

@@ -1,0 +1,33 @@
+/* Applies the decisions of rollout.h to a running node: queries its peers, and keeps its readiness
+ * and ALARM_UPSTREAM_MISSING up to date. Main loop only. */
+#ifndef NODE_ROLLOUT_WATCH_H
+#define NODE_ROLLOUT_WATCH_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "node/rollout.h"
+
+struct node;
+
+/* The progress of a node's check. Zero it before use, and release `unverified` at the end. */
+struct rollout_watch {
+	bool has_stats;           /* the HTTP thread has reported the upstreams; set by the node */
+	json_t *unverified;       /* see rollout_check(); NULL until the first check */
+	enum rollout_state state; /* the latest verdict, if unverified is set */
+	int64_t began_us;         /* time of the first check */
+	int64_t checked_us;       /* time of the latest one */
+	bool alarm;               /* ALARM_UPSTREAM_MISSING is raised */
+	char message[440];        /* the cause and the fix, or "" */
+};
+
+/* Check the upstreams if that is due. Call on every loop iteration. now_us is monotonic time. */
+void rollout_watch_tick(struct node *n, int64_t now_us);
+
+/* Return why the node's upstreams keep it from being ready, or NULL if they do not. The text is
+ * valid until the next tick. */
+const char *rollout_watch_obstacle(const struct node *n);
+
+#endif

@@ -1,0 +1,138 @@
+"""A node that cannot start an upstream that the others run. See "A bad rollout" in doc/operations/kubernetes.md."""
+
+import collections
+import os
+import pathlib
+import sys
+
+import pytest
+
+import busy
+import team
+from busy import Caller
+from gateway import Gateway, rewrite
+from host import previous_release
+from http_upstream import HttpUpstream
+from lab import WAIT_TIMEOUT_S, wait_until
+from scrape import get, readiness_agrees
+
+STATES = ("session", "user", "shared", "cluster")
+
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+
+
+class Cluster(Gateway):
+    """Three nodes with a stdio upstream for each state. Their command is the node's $PROGRAM."""
+
+    def __init__(self, states, **servers):
+        self.states = states
+        self.servers = {**{state: busy.upstream(command="${PROGRAM}", state=state, prefix=f"{state}_") for state in states}, **servers}
+        super().__init__(3, **self.servers)
+        self.revoked = pathlib.Path(self.directory, "revoked")
+        self.settings.update(team.SETTINGS, PROGRAM=self.script("good", f'[ ! -e {self.revoked} ] && exec {sys.executable} "$@"'))
+        self.acknowledged = collections.Counter()
+
+    def script(self, name, text):
+        path = pathlib.Path(self.directory, name)
+        path.write_text(f"#!/bin/sh\n{text}\n")
+        path.chmod(0o755)
+        return str(path)
+
+    def ready(self):
+        self.serve()
+        for node in self.nodes:
+            wait_until(lambda node=node: [one["state"] in ("up", "idle", "elsewhere") for one in node.status()["upstreams"]]
+                       == [True] * len(self.servers), WAIT_TIMEOUT_S, f"{node} runs the upstreams")
+            wait_ready(node)
+        self.key = team.create_key(self.nodes[0], "alice")
+        return self
+
+    def replace(self, node, **settings):
+        node.stop(timeout=60)
+        node.release = "erlmcp"
+        for name in ("PROGRAM", "WEB", "ERLMCP_UPSTREAMS_OPTIONAL"):
+            node.settings.pop(name, None)
+        node.settings.update(settings)
+        node.start()
+        self.wait_serving(node)
+
+    def check_calls(self, node, *sessions):
+        """Call every stdio upstream at this node, in these sessions, in a new one and without one."""
+        routes = [(client, f"{state}_") for client in (*sessions, Caller(node, "2025-11-25", key=self.key)) for state in self.states]
+        routes.append((Caller(None, team.SESSIONLESS, "/mcp/shared", self.key), ""))
+        for client, prefix in routes:
+            assert f"{prefix}write".encode() in client.open(node, client.message("tools/list")).read()
+            for tool in "write", "read":
+                tag = os.urandom(8).hex()
+                message = client.message("tools/call", name=prefix + tool, arguments={"tag": tag, "ms": 0})
+                assert client.send(node, message) == (200, tag), (client.version, prefix, tool)
+                self.acknowledged.update([tag] if tool == "write" else [])
+        assert busy.effects(self) == self.acknowledged
+
+
+def wait_ready(node):
+    wait_until(lambda: node.status().get("serving"), WAIT_TIMEOUT_S, f"{node} is ready")
+
+
+def wait_unready(node, reason, *words):
+    def matches():
+        health = node.status().get("health", {})
+        return health.get("reason") == reason and all(word in health["message"] for word in words)
+    wait_until(matches, WAIT_TIMEOUT_S, f"{node} reports {reason} with {words}")
+
+
+def wait_may_stop(asked, node, code, text=""):
+    def matches():
+        done = asked.run("erlmcp-admin", "may-stop", node.name)
+        return done.returncode == code and text in " ".join(done.stdout.split())
+    wait_until(matches, WAIT_TIMEOUT_S, f"may-stop {node} exits with {code}")
+
+
+def test_upgrade_stops_at_wrong_installation():
+    """among nodes of the previous release, a node without the upstreams' program is held back, and fails no call"""
+    with HttpUpstream() as web, Cluster(STATES, web={"url": "${WEB}", "state": "shared"}) as lab:
+        lab.settings["WEB"] = web.url
+        for node in lab.nodes:
+            node.release = previous_release()
+        first, _, last = lab.ready().nodes
+        session = Caller(last, "2025-06-18", key=lab.key)
+        lab.replace(last, PROGRAM="/missing/python3", WEB="http://127.0.0.1:1/mcp")
+        wait_until(lambda: readiness_agrees(last, "upstream_missing"), WAIT_TIMEOUT_S, "the node is held back")
+        assert all(part in get(last, "/readyz")[1] for part in ("upstream session works on", "does not exist", "roll back"))
+        assert last.log.grep("held back by an upstream: upstream .* works on")
+        wait_may_stop(last, first, 1, f"{last.name} has not started all upstreams")
+        lab.check_calls(last, session)
+        assert b'"isError":true' not in session.open(last, session.message("tools/call", name="web_read", arguments={})).read()
+        assert web.times("tools/call") == 1
+
+        lab.replace(last, PROGRAM="/missing/python3", ERLMCP_UPSTREAMS_OPTIONAL="session,user,shared")
+        wait_unready(last, "upstream_missing", "upstream cluster works on", "no such program")
+        lab.replace(last)
+        wait_ready(last)
+        wait_may_stop(last, first, 0)
+
+
+def test_hold_ends_when_no_member_has_the_upstream():
+    """a hanging start holds a node back while a member runs the upstream, and an outage everywhere does not"""
+    with Cluster(("session", "shared")) as lab:
+        first, second, last = lab.ready().nodes
+        lab.replace(last, PROGRAM=lab.script("hanging", "exec cat >/dev/null 3>&1"))
+        wait_unready(last, "checking_upstreams", "it is still starting")
+        wait_may_stop(first, second, 1, f"{last.name} has not started all upstreams")
+        wait_may_stop(first, last, 0)
+        second.kill9()  # the held node's vote is now needed
+        lab.wait_states([first, last], "degraded")
+        lab.leader(among=[first, last])
+        lab.check_calls(last)
+        wait_unready(last, "checking_upstreams")
+
+        # No new process can start anywhere, but the first node's shared one is still running.
+        lab.revoked.touch()
+        second.start()
+        wait_unready(second, "upstream_missing", f"upstream shared works on {first.name}")
+        assert first.status()["serving"]
+        del lab.servers["shared"]
+        rewrite(lab, **lab.servers, added={"command": "false"})
+        wait_ready(second)
+        assert "upstream_missing" not in [alarm["word"] for alarm in second.status()["alarms"]]
+        assert first.status()["serving"]

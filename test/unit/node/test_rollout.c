@@ -1,0 +1,112 @@
+/* Tests for deciding whether a node that has started must stay unready. */
+#include "node/rollout.h"
+
+#include "testing.h"
+
+#define WORKS      "[{\"name\":\"a\",\"state\":\"up\",\"working\":true}]"
+#define FAILS      "[{\"name\":\"a\",\"state\":\"up\",\"working\":false}]"
+#define OLD(state) "[{\"name\":\"a\",\"state\":\"" state "\"}]"
+
+static struct upstream_stats upstreams[] = {{.name = "a"}, {.name = "ab"}};
+
+/* Check upstream a against a peer that lacks it and one that reports `list`, or nothing yet. */
+static enum rollout_state check(json_t *unverified, enum upstream_check local, const char *list,
+                                bool reachable)
+{
+	json_t *parsed = list == NULL ? NULL : json_loads(list, 0, NULL);
+	const struct rollout_peer peers[] = {{"x", true, false, NULL},
+	                                     {"y", reachable, reachable && list == NULL, parsed}};
+	struct rollout_verdict verdict;
+
+	upstreams[0].check = local;
+	verdict = rollout_check(unverified, upstreams, 1, peers, 2);
+	if (verdict.state != ROLLOUT_PASSED) {
+		assert_ptr_equal(verdict.upstream, &upstreams[0]);
+		assert_string_equal(verdict.peer, "y");
+	}
+	json_decref(parsed);
+	return verdict.state;
+}
+
+TEST(node_is_held_only_if_upstream_works_elsewhere)
+{
+	static const struct {
+		const char *peer;
+		enum upstream_check local;
+		enum rollout_state expected;
+	} cases[] = {
+	    {WORKS, UPSTREAM_CHECK_FAILED, ROLLOUT_HELD},
+	    {WORKS, UPSTREAM_CHECK_PENDING, ROLLOUT_STARTING},
+	    {WORKS, UPSTREAM_CHECK_PASSED, ROLLOUT_PASSED},
+	    {WORKS, UPSTREAM_CHECK_SKIPPED, ROLLOUT_PASSED},
+	    {FAILS, UPSTREAM_CHECK_FAILED, ROLLOUT_PASSED},
+	    {FAILS, UPSTREAM_CHECK_PENDING, ROLLOUT_PASSED},
+	    {"[]", UPSTREAM_CHECK_FAILED, ROLLOUT_PASSED},
+	    {"[1,{\"name\":2}]", UPSTREAM_CHECK_FAILED, ROLLOUT_PASSED},
+	    {NULL, UPSTREAM_CHECK_FAILED, ROLLOUT_ASKING},
+	    {NULL, UPSTREAM_CHECK_PASSED, ROLLOUT_PASSED},
+	    {OLD("up"), UPSTREAM_CHECK_FAILED, ROLLOUT_HELD},
+	    {OLD("idle"), UPSTREAM_CHECK_FAILED, ROLLOUT_HELD},
+	    {OLD("failed"), UPSTREAM_CHECK_FAILED, ROLLOUT_PASSED},
+	    {OLD("elsewhere"), UPSTREAM_CHECK_FAILED, ROLLOUT_PASSED},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		json_t *unverified = rollout_select(upstreams, 1, "");
+
+		assert_int_equal(check(unverified, cases[i].local, cases[i].peer, true),
+		                 cases[i].expected);
+		/* A node that has passed is never held again. */
+		assert_int_equal(check(unverified, UPSTREAM_CHECK_FAILED, WORKS, true),
+		                 cases[i].expected == ROLLOUT_PASSED ? ROLLOUT_PASSED
+		                                                     : ROLLOUT_HELD);
+		json_decref(unverified);
+	}
+}
+
+TEST(hold_is_suspended_while_the_peer_is_unreachable)
+{
+	json_t *unverified = rollout_select(upstreams, 1, "");
+
+	assert_int_equal(check(unverified, UPSTREAM_CHECK_FAILED, WORKS, false), ROLLOUT_RELEASED);
+	assert_int_equal(check(unverified, UPSTREAM_CHECK_FAILED, WORKS, true), ROLLOUT_HELD);
+	json_decref(unverified);
+}
+
+TEST(added_and_removed_upstreams_hold_nothing)
+{
+	json_t *unverified = rollout_select(&upstreams[1], 1, "");
+
+	assert_int_equal(check(unverified, UPSTREAM_CHECK_FAILED, WORKS, true), ROLLOUT_PASSED);
+	assert_int_equal(json_object_size(unverified), 0);
+	json_decref(unverified);
+}
+
+static size_t count_selected(const char *optional)
+{
+	json_t *unverified = rollout_select(upstreams, 2, optional);
+	const size_t n = json_object_size(unverified);
+
+	json_decref(unverified);
+	return n;
+}
+
+TEST(optional_upstreams_are_not_checked)
+{
+	assert_int_equal(count_selected("abc,b,"), 2);
+	assert_int_equal(count_selected("ab"), 1);
+	assert_int_equal(count_selected(",ab, a"), 0);
+	assert_int_equal(count_selected("*"), 0);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(node_is_held_only_if_upstream_works_elsewhere),
+	    cmocka_unit_test(hold_is_suspended_while_the_peer_is_unreachable),
+	    cmocka_unit_test(added_and_removed_upstreams_hold_nothing),
+	    cmocka_unit_test(optional_upstreams_are_not_checked),
+	};
+
+	return RUN_TESTS(tests);
+}
