@@ -21,6 +21,9 @@ from sign_in_cluster import new_key_line
 
 SAVER = "erlmcp-backup-0"
 BACK_UP = ["sh", "/etc/erlmcp-scripts/backup.sh", "now"]
+# These cases are not about failure detection.
+SLOW_TIMING = {"ERLMCP_HEARTBEAT_MS": "500", "ERLMCP_DETECTION_MS": "5000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "15000",
+               "ERLMCP_ELECTION_MS": "5000", "ERLMCP_ELECTION_MAX_MS": "5000"}
 SECRET = "a-personal-token"
 # Its only tool returns the user's token. Uppercase letters keep that from being redacted.
 ECHO = r"""
@@ -41,7 +44,7 @@ class Deployment(Release):
     """A release with the operator's working directory. It is also the `lab` and the `node` of the HTTP clients of test/lab."""
 
     def __init__(self, site, namespace, key, replicas):
-        super().__init__(site.cluster, namespace, site.settings)
+        super().__init__(site.cluster, namespace, SLOW_TIMING)
         self.replicas, self.key = replicas, key
         self.host = f"erlmcp.{self.namespace}.svc"
         self.public_url = f"https://{self.host}:8080"
@@ -86,6 +89,10 @@ class Deployment(Release):
     def admin(self, *arguments):
         return self.execute("erlmcp-0", "erlmcp-admin", *arguments).stdout.strip()
 
+    def listed(self, kind):
+        """The list of keys or users, once pod 0 serves."""
+        return eventually(lambda: self.admin(kind, "list"), f"pod 0 lists each {kind}")
+
     def backups(self):
         return self.execute(SAVER, "ls", "/backups", check=False).stdout.split()
 
@@ -99,7 +106,7 @@ class Deployment(Release):
     def cluster_id(self):
         """Wait until all pods are ready, and return the ID of their common cluster."""
         self.wait_ready(self.replicas)
-        found, = {self.status(pod)["cluster_id"] for pod in self.pods()}
+        found, = {wait_for(lambda pod=pod: self.status(pod), f"{pod} responds")["cluster_id"] for pod in self.pods()}
         return found
 
     def lose_volumes(self, *numbers):
@@ -149,7 +156,7 @@ def check_state(release, source):
     source.alice.node = source.mallory.node = release
     eventually(lambda: source.alice.call("echo_token") == SECRET.upper(), "alice's key, session and token work")
     assert eventually(lambda: source.mallory.post("ping").status in (401, 403), "mallory is rejected")
-    assert "mallory" in release.admin("user", "list")
+    assert "mallory" in release.listed("user")
 
 
 def test_schedule(source):
@@ -164,10 +171,14 @@ def test_schedule(source):
 
 
 def test_policies(site, source):
-    """the network policies admit the backup pod"""
+    """the network policies admit the backup pod, and would not without the one for that purpose"""
     source.back_up()
     with policies.enforced(site.cluster):
         source.back_up()
+    source.kubectl("delete", "networkpolicy", "erlmcp-backup-source")
+    with policies.enforced(site.cluster):
+        assert source.execute(SAVER, *BACK_UP, check=False).returncode == 1
+    source.upgrade()
 
 
 def test_members_down(source):
@@ -215,7 +226,7 @@ def test_majority_lost(source):
     source.follow("Losing volumes")
     source.restore()
     check_state(source, source)
-    assert "late" in source.admin("key", "list")
+    assert "late" in source.listed("key")
 
 
 def test_elsewhere(site, source):
@@ -234,6 +245,6 @@ def test_elsewhere(site, source):
         target.kubectl("rollout", "status", "statefulset/erlmcp", f"--timeout={WAIT_S}s")
     for change in (lambda: target.kubectl("delete", "pod", "erlmcp-0"), lambda: target.lose_volumes(0), rollout):
         change()
-        assert target.cluster_id() == restored and "later" in target.admin("key", "list")
+        assert target.cluster_id() == restored and "later" in target.listed("key")
     check_state(target, source)
     target.remove()
