@@ -34,8 +34,8 @@ def registry(cluster, directory):
                 "storage": {"filesystem": {"rootdirectory": str(directory / "storage")}},
                 "http": {"addr": "127.0.0.1:5000", **options}}))
             # Signals do not pass through `on`, so the registry ends with its standard input.
-            stack.enter_context(cluster.spawn(*enter, "sh", "-c", 'docker-registry serve "$0" & read -r _; kill $!', config,
-                                              stdin=subprocess.PIPE))
+            script = 'docker-registry serve "$0" 2>"$0.log" & read -r _; kill $!'
+            stack.enter_context(cluster.spawn(*enter, "sh", "-c", script, config, stdin=subprocess.PIPE))
             wait_for(lambda enter=enter: cluster.run(*enter, "ss", "-Hltn", "sport = 5000").stdout, "the registry listens")
         yield
 
