@@ -12,6 +12,7 @@ import pytest
 import yaml
 
 from lab import TOP
+from test_kubernetes import chart
 
 PROMETHEUS = os.path.join(TOP, "deploy", "prometheus")
 RULES = sorted(glob.glob(os.path.join(PROMETHEUS, "rules", "*.yml")))
@@ -300,14 +301,12 @@ def test_operator():
     done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "chart.py"), "--check"],
                           capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
-    path = os.path.join(TOP, "deploy", "kubernetes", "monitoring", "alerts.yaml")
-    with open(path, encoding="utf-8") as file:
-        resources = {one["metadata"]["name"]: one for one in yaml.safe_load_all(file)}
+    resources = {one["metadata"]["name"]: one for one in chart({"name": "erlmcp", "monitoring": {"enabled": True}})
+                 if one["kind"] == "PrometheusRule"}
     names = {rule["alert"] for one in resources.values() for group in one["spec"]["groups"]
              for rule in group["rules"] if "alert" in rule}
     assert names == set(rules()) - {"ErlmcpQuorumSizeWrong"}, "run tools/chart.py --write"
     wrapped = resources["network-partition-alerts"]
-    assert wrapped["kind"] == "PrometheusRule"
     assert {rule["alert"] for rule in wrapped["spec"]["groups"][0]["rules"]} == {
         "ErlangNodeDown", "SplitBrainDetected", "NetworkPartitionDetected"}
 
