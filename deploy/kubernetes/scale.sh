@@ -15,7 +15,7 @@ usage() {
 usage: scale.sh MEMBERS | --wait
 
 Scales the StatefulSet to MEMBERS (3 to 9) and waits until exactly its pods are the Raft voters.
---wait only waits, for example after `helm upgrade --set replicas=MEMBERS`.
+--wait only waits, for example after a `helm upgrade` that changes `replicas`.
 
 environment:
   ERLMCP_NAMESPACE     namespace (erlmcp-prod)
@@ -103,8 +103,8 @@ wanted=$1
 [ "$wanted" -ge 3 ] || fail "$set_name has $wanted replicas, but needs at least 3"
 if [ "$wanted" != "$replicas" ]; then
 	release=$(field '.metadata.annotations.meta\.helm\.sh/release-name')
-	[ -z "$release" ] || fail "Helm manages $set_name and would revert the change. Run" \
-		"\`helm upgrade $release CHART -n $namespace --reuse-values --set replicas=$wanted\`, then \`scale.sh --wait\`"
+	[ -z "$release" ] || fail "Helm manages $set_name and would revert the change. Set \`replicas: $wanted\` in" \
+		"your values file, run \`helm upgrade $release CHART -n $namespace -f values.yaml\`, and then \`scale.sh --wait\`"
 	[ "$wanted" -gt "$replicas" ] || check_remaining_members "$wanted"
 	in_namespace scale statefulset "$set_name" "--replicas=$wanted"
 	echo "Set replicas to $wanted in your manifests too: applying them scales to the number that they contain."

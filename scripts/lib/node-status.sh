@@ -2,10 +2,12 @@
 # Shared functions that determine which side of a partition a node is on.
 #
 # They query the node, because sockets and EPMD names look healthy when packets are silently
-# dropped. The local node is tried first, then the container named by ERLMCP_CONTAINER.
+# dropped. The local node is tried first, then the container named by ERLMCP_CONTAINER. If
+# ERLMCP_POD is set, only that pod is queried.
 # shellcheck disable=SC2034 # callers read the variables that node_query sets
 
 node_container=${ERLMCP_CONTAINER:-erlmcp}
+node_namespace=${ERLMCP_NAMESPACE:-erlmcp-prod}
 node_timeout_s=8
 
 # Print the path of an erlmcp executable. Fails if it is not installed.
@@ -25,31 +27,35 @@ node_field() { # json, key
 		sed 's/.*: *"\{0,1\}//'
 }
 
-# Set node_where (local or container), node_name, node_location, node_state, node_side, node_reachable, node_needed.
+# Set node_where (local, container or pod), node_name, node_location, node_state, node_side, node_reachable, node_needed.
 # Fails and sets node_error if no node responds.
 node_query() { # installation root
 	node_where=local
+	node_location="on this host"
+	node_error="no node responded on this host or in a container named $node_container"
 	node_json=
-	if node_admin=$(node_program erlmcp-admin "$1"); then
+	if [ -n "${ERLMCP_POD:-}" ]; then
+		node_where=pod
+		node_location="in pod $node_namespace/$ERLMCP_POD"
+		node_error="no node responded $node_location"
+		node_json=$(timeout "$node_timeout_s" kubectl exec -n "$node_namespace" "$ERLMCP_POD" -- \
+			erlmcp-admin cluster status --json 2>/dev/null)
+	elif node_admin=$(node_program erlmcp-admin "$1"); then
 		node_json=$(timeout "$node_timeout_s" "$node_admin" cluster status --json 2>/dev/null)
 	fi
-	if [ -z "$(node_field "$node_json" state)" ] && command -v docker >/dev/null; then
+	if [ "$node_where" = local ] && [ -z "$(node_field "$node_json" state)" ] && command -v docker >/dev/null; then
 		node_where=container
+		node_location="in container $node_container"
 		node_json=$(timeout "$node_timeout_s" docker exec "$node_container" \
 			/opt/erlmcp/bin/erlmcp-admin cluster status --json 2>/dev/null)
 	fi
 	node_name=$(node_field "$node_json" node)
-	node_location="on this host"
-	[ "$node_where" = local ] || node_location="in container $node_container"
 	node_state=$(node_field "$node_json" state)
 	node_side=$(node_field "$node_json" side)
 	node_reachable=$(node_field "$node_json" reachable)
 	node_needed=$(node_field "$node_json" needed)
 	case $node_reachable$node_needed in
-	'' | *[!0-9]*)
-		node_error="no node responded on this host or in a container named $node_container"
-		return 1
-		;;
+	'' | *[!0-9]*) return 1 ;;
 	esac
 	# After a forced recovery, the cluster has fewer members than ERLMCP_QUORUM_SIZE.
 	if [ "$(node_field "$node_json" regrowing)" = true ]; then

@@ -22,6 +22,8 @@ environment:
   SHUTDOWN_DELAY      seconds to wait before stopping it (10)
   ERLMCP_QUORUM_SIZE  total nodes in the cluster; can only make the check stricter (3)
   ERLMCP_CONTAINER    container to query if there is no local node (erlmcp)
+  ERLMCP_POD          pod to query with kubectl instead; it is never stopped
+  ERLMCP_NAMESPACE    namespace of that pod (erlmcp-prod)
   ERLMCP_ROOT         installation root (derived from the path of this script)
 
 exit code: 0 majority, 1 minority, 2 unknown
@@ -67,7 +69,7 @@ case $delay in
 '' | *[!0-9]*) unknown "SHUTDOWN_DELAY must be a number of seconds, not '$delay'" ;;
 esac
 
-node_query "$tree" || unknown "$node_error"
+node_query "$tree" || unknown "$node_error. On Kubernetes, ERLMCP_POD and ERLMCP_NAMESPACE must name a running pod"
 echo "Queried: $node_name, $node_location" >&2
 case $node_side in
 majority) majority ;;
@@ -85,6 +87,10 @@ echo "Reachable nodes: $node_reachable (need $node_needed for majority)"
 echo "MINORITY PARTITION DETECTED: Will shutdown"
 if [ "$force" != true ]; then
 	echo "Dry run: FORCE_SHUTDOWN is not true, the node keeps running (and rejects requests)"
+	exit 1
+fi
+if [ "$node_where" = pod ]; then
+	echo "Not stopping the pod: Kubernetes would restart it. It is fenced and receives no clients"
 	exit 1
 fi
 wait_for_healing

@@ -17,7 +17,6 @@ import manifests
 
 TOOLS = os.path.join(manifests.TOP, "tools")
 CHART = os.path.join(manifests.TOP, "deploy", "helm", "erlmcp")
-RB010 = os.path.join(literate.RUNBOOKS, "RB-010-network-partition-recovery.md")
 EVERYTHING = {
     "replicas": 5, "clusterDomain": "k8s.example", "antiAffinity": "preferred",
     "image": {"repository": "example/erlmcp", "tag": "9-nodejs", "pullSecrets": ["pull"]},
@@ -270,15 +269,14 @@ def test_clients():
 
 
 def test_emergency():
-    """RB-010's emergency policy is valid and opens everything for the pods"""
-    block = next(one for one in literate.blocks_of(RB010) if "kubectl apply" in one.script)
-    text = block.script.split("<<EOF\n", 1)[1].split("\nEOF", 1)[0]
-    policy = yaml.safe_load(text)
-    assert not manifests.schema_errors(policy, "V1NetworkPolicy")
-    spec = policy["spec"]
-    assert spec["ingress"] == [{}] and spec["egress"] == [{}]
-    assert spec["podSelector"]["matchLabels"] == {"app": "erlmcp"}
-    assert policy["metadata"] == {"name": "erlmcp-allow-all", "namespace": "erlmcp-prod"}
+    """RB-010's emergency policies are valid and open everything for the members and the proxies"""
+    for command, app in zip(literate.rb010_commands("kubectl-emergency")[1:], ("erlmcp", "erlmcp-haproxy"), strict=True):
+        policy = yaml.safe_load(command.split("<<EOF\n", 1)[1].removesuffix("EOF"))
+        assert not manifests.schema_errors(policy, "V1NetworkPolicy")
+        spec = policy["spec"]
+        assert spec["ingress"] == [{}] and spec["egress"] == [{}]
+        assert spec["podSelector"]["matchLabels"] == {"app": app}
+        assert policy["metadata"] == {"name": f"{app}-allow-all", "namespace": "erlmcp-prod"}
 
 
 def test_names():
@@ -290,8 +288,7 @@ def test_names():
     hosts = [f"erlmcp-{number}.{service['metadata']['name']}.{space}.svc.cluster.local"
              for number in range(3)]
     assert environment(stateful)["ERLMCP_SEED_NODES"].split(",") == [f"erlmcp@{host}" for host in hosts]
-    with open(RB010, encoding="utf-8") as file:
-        text = file.read()
+    text = "".join(literate.rb010_commands("kubectl-ping"))
     assert all(host in text for host in hosts[1:])
     ports = {one["name"]: one["port"] for one in service["spec"]["ports"]}
     assert ports == {"epmd": 4369, "distribution": 9100}

@@ -74,7 +74,7 @@ def test_refusals():
     code, text, changes = scale("3", 7, status(7))
     assert code == 1 and "Scale to 4 first" in text and not changes, text
     code, text, changes = scale("5", 3, status(3), release="gw")
-    assert code == 1 and "helm upgrade gw" in text and not changes, text
+    assert code == 1 and "helm upgrade gw" in text and "--set" not in text and not changes, text
 
 
 def test_usage():

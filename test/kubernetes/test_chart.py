@@ -7,11 +7,10 @@ import pytest
 
 import literate
 import policies
-from cluster import HERE, TOP, WAIT_S, wait_for
+from cluster import HERE, WAIT_S, wait_for
 from release import CHART, CLIENT_NAMESPACE, IN_CLIENT_POD, MANIFESTS, Clients, Release, client_command, upstream
 from scenarios import failover, follow_guide, no_failed_call, wait_for_doctor
 
-RB010 = TOP / "doc" / "runbooks" / "RB-010-network-partition-recovery.md"
 HTTP = 8080
 PORTS = [4369, HTTP, 9100]
 SESSIONS = 200
@@ -39,25 +38,8 @@ def test_installation(site):
 
 
 @pytest.mark.short
-def test_rb010(site):
-    """every kubectl command of RB-010 works"""
-    site.prod.wait_ready()
-    # The private cluster's network plugin has no pods. This one, which is never scheduled, takes their place.
-    site.cluster.undo("delete", "pod", "-n", "kube-system", "calico-node-test", "--ignore-not-found")
-    site.cluster.kubectl("run", "-n", "kube-system", "calico-node-test", "--image=none", "--labels=k8s-app=calico-node",
-                         '--overrides={"spec": {"schedulerName": "none"}}')
-    for block in literate.blocks_of(RB010):
-        if block.in_pods:
-            *leading, last = literate.commands_of(block.script)
-            output = "".join(site.cluster.run("bash", "-c", command).stdout for command in leading)
-            done = site.cluster.run("bash", "-c", last, check=False)
-            assert not (why := block.mismatch(done.returncode, output + done.stdout)), (block.name, why, done)
-    assert "calico-node-test" not in site.cluster.kubectl("get", "pods", "-n", "kube-system")
-
-
-@pytest.mark.short
 def test_policies(site):
-    """network policies admit members, limit clients to HTTP and block others; RB-010's emergency policy opens all"""
+    """network policies admit members, limit clients to HTTP and block others; RB-010's emergency policies open all"""
     site.prod.wait_ready()
     member = site.prod.pods()["erlmcp-0"]["status"]["podIP"]
     proxy_name, proxy = site.prod.pods("erlmcp-haproxy").popitem()
@@ -65,13 +47,17 @@ def test_policies(site):
         wait_for_doctor(site.prod)
         site.prod.execute(proxy_name, "wget", "-qO-", f"http://erlmcp-direct.erlmcp-prod.svc.cluster.local:{HTTP}/livez")
         assert open_ports(site, member, proxy["status"]["podIP"]) == [[HTTP], [HTTP]]
-    block = next(block for block in literate.blocks_of(RB010) if block.name == "RB-010.kubectl-emergency")
-    _, allow_all, restore = literate.commands_of(block.script)
+    _, for_members, for_proxies = literate.rb010_commands("kubectl-emergency")
+    restore = "\n".join(literate.rb010_commands("kubectl-restore"))
     with client_label_removed(site):
-        for command, expected in ((allow_all, PORTS), (restore, [])):
-            site.cluster.run("bash", "-c", command)
+        for command, expected in ((for_members, [PORTS, []]), (for_proxies, [PORTS, [HTTP]]), (restore, [[], []])):
+            site.cluster.run("bash", "-ec", command)
             with policies.enforced(site.cluster):
-                assert open_ports(site, member, proxy["status"]["podIP"]) == [expected, []], command
+                assert open_ports(site, member, proxy["status"]["podIP"]) == expected, command
+                if command == for_proxies:
+                    with Clients(site.cluster, "sessions", site.prod.proxied, 1) as clients:
+                        pass
+                    assert not (failed := clients.check("emergency policies")), failed
 
 
 @pytest.mark.short

@@ -25,7 +25,8 @@ def find_block(row, blocks):
     wanted = literate.normalize(row["command"])
     return next((block for block in blocks if block.name.startswith(row["at"].split("/")[0])
                  and any(wanted == one or one.endswith(" " + wanted)
-                         for one in map(literate.normalize, literate.commands_of(block.script)))), None)
+                         for one in map(literate.normalize,
+                                        literate.commands_of(literate.with_rb010_names(block.script))))), None)
 
 
 def main():

@@ -15,16 +15,23 @@ Each shell block in doc/runbooks is preceded by a directive:
                              block is retried until it passes
     stop-after=SECONDS       time limit for a command that does not exit
 
+On Kubernetes, given=cut isolates $POD, given=stopped keeps all pods from starting, and given=repaired
+removes the cause without waiting for the recovery.
+
 A following text block gives the expected output. Its lines must appear in order, each within a
 line of the output; … stands for anything.
 """
 
+import glob
 import os
 import re
+import string
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 RUNBOOKS = os.path.join(TOP, "doc", "runbooks")
 SHELL_MAX = 400
+# With these variables, the kubectl commands are those of RB-010's specification.
+RB010_NAMES = {"NS": "erlmcp-prod", "SVC": "erlmcp-prod", "APP": "erlmcp", "POD": "erlmcp-0"}
 
 COMMENT = re.compile(r"^<!-- (run|pods|covered) ([A-Z0-9-]+\.[a-z0-9-]+)(?::)?(.*?) ?-->$")
 SETTINGS = {"given", "exit", "within", "stop-after"}
@@ -42,6 +49,7 @@ class Block:
         self.name = name
         self.skip_reason = ""
         self.in_pods = False
+        self.sections = []  # the anchors of the headings above the block, from the outermost
         self.settings = {}
         self.script = ""
         self.expected = []
@@ -105,12 +113,16 @@ def blocks_of(path):
     """Return a runbook's blocks in order. Raises if a shell block has no directive."""
     with open(path, encoding="utf-8") as file:
         lines = file.read().splitlines()
-    found, pending, at = [], None, 0
+    found, pending, at, sections = [], None, 0, []
     while at < len(lines):
         where = f"{os.path.relpath(path, TOP)}:{at + 1}"
         comment = COMMENT.match(lines[at])
-        if comment:
+        if heading := re.match(r"(#+) (.*)", lines[at]):
+            sections = [*sections[:len(heading[1]) - 1], anchor_of(heading[2])]
+            at += 1
+        elif comment:
             pending = Block(where, comment.group(2))
+            pending.sections = sections
             parse_directive(pending, comment.group(1), comment.group(3))
             at += 1
         elif lines[at].startswith("```bash"):
@@ -137,6 +149,31 @@ def runbooks():
     names = sorted(name for name in os.listdir(RUNBOOKS)
                    if name.endswith(".md") and name != "README.md")
     return {name: blocks_of(os.path.join(RUNBOOKS, name)) for name in names}
+
+
+def alert_links():
+    """Return {(path, anchor)} for the runbook annotations of all alerts. The anchor may be empty."""
+    found = set()
+    for path in glob.glob(f"{TOP}/deploy/prometheus/rules/*") + glob.glob(f"{TOP}/deploy/helm/erlmcp/templates/*"):
+        with open(path, encoding="utf-8") as file:
+            found |= set(re.findall(r"^ +runbook: ([^#\s]+)#?(\S*)$", file.read(), re.M))
+    return found
+
+
+def pod_blocks():
+    """Return {path: Kubernetes blocks} for the runbooks and the other pages that alerts link to."""
+    paths = {f"doc/runbooks/{name}" for name in runbooks()} | {path for path, _ in alert_links()}
+    return {path: [block for block in blocks_of(os.path.join(TOP, path)) if block.in_pods] for path in sorted(paths)}
+
+
+def with_rb010_names(script):
+    return string.Template(script).safe_substitute(RB010_NAMES)
+
+
+def rb010_commands(name):
+    """Return the commands of one of RB-010's Kubernetes blocks, with the names of the specification."""
+    block = next(one for one in runbooks()["RB-010-network-partition-recovery.md"] if one.name == f"RB-010.{name}")
+    return commands_of(with_rb010_names(block.script))
 
 
 def normalize(text):
@@ -197,11 +234,15 @@ def commands_of_specification(path):
     return found
 
 
+def anchor_of(heading):
+    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
+
+
 def anchors(path):
     """Return the link anchors of a document's headings."""
     with open(path, encoding="utf-8") as file:
         headings = re.findall(r"^#+ (.*)$", file.read(), re.M)
-    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+    return set(map(anchor_of, headings))
 
 
 def named_sections():

@@ -130,6 +130,18 @@ def test_table():
     assert done.returncode == 0, done.stderr
 
 
+def test_alerts_on_kubernetes():
+    """every section that an alert links to has commands that test/kubernetes executes, under any names"""
+    blocks, links = literate.pod_blocks(), literate.alert_links()
+    assert len(links) > 8, links
+    missing = [(path, anchor) for path, anchor in links
+               if not any("kubectl " in block.script and anchor in ("", *block.sections) for block in blocks[path])]
+    assert not missing, f"add a block with a pods directive (see literate.py) to {missing}"
+    fixed = [block.where for found in blocks.values() for block in found
+             if re.search(r"-n (?!\$NS|kube-system)|erlmcp-(\d|prod)|app=erlmcp", block.script)]
+    assert not fixed, f"use $NS, $APP and $POD in {fixed}"
+
+
 def test_links():
     """every link in the documents resolves"""
     missing = literate.broken_links()

@@ -125,6 +125,17 @@ def test_detect_container():
           "docker stop box\n")
 
 
+def test_detect_pod():
+    """with ERLMCP_POD, the script queries only that pod and stops nothing"""
+    world = FakeHost(MAJORITY)
+    world.program("path/kubectl", f"echo kubectl $* >>{world.path}/calls; echo '{json.dumps(MINORITY)}'")
+    code, text = world.run(DETECT, ERLMCP_POD="gw-1", ERLMCP_NAMESPACE="mcp", FORCE_SHUTDOWN="true")
+    assert code == 1 and text.startswith(DETECTED + "Not stopping the pod"), text
+    equal(world.calls(), "kubectl exec -n mcp gw-1 -- erlmcp-admin cluster status --json\n")
+    world.program("path/kubectl", "exit 1")
+    equal(world.run(DETECT, ERLMCP_POD="gw-1"), (2, ""))
+
+
 def test_quorum_size_is_only_stricter():
     """ERLMCP_QUORUM_SIZE can raise the required majority but never lower it"""
     equal(FakeHost(MAJORITY).run(DETECT, ERLMCP_QUORUM_SIZE="5")[0], 1)

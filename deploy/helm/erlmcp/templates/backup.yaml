@@ -190,7 +190,7 @@ spec:
           annotations:
             summary: "Backups are failing"
             description: "`kubectl -n {{ .Release.Namespace }} logs {{ $name }}-0` shows the cause."
-            runbook: doc/operations/kubernetes.md
+            runbook: doc/runbooks/INCIDENT_RESPONSE.md#failing-backups
             escalation: on-call engineer
         - alert: ErlmcpBackupStale
           expr: absent(erlmcp_backup_timestamp_seconds{{ $pod }} > time() - {{ mul $interval 2 }})
@@ -201,7 +201,7 @@ spec:
           annotations:
             summary: "There is no recent backup"
             description: "{{ $name }}-0 in {{ .Release.Namespace }} has missed two backups, is not running or is not scraped."
-            runbook: doc/operations/kubernetes.md
+            runbook: doc/runbooks/INCIDENT_RESPONSE.md#failing-backups
             escalation: engineering lead
 {{- end }}
 {{- end }}
