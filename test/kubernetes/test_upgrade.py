@@ -25,7 +25,8 @@ def validate_with_new_image(release):
 def previous_values(site):
     """Values for 0.3.0, with a former setting name and an upstream that names a service on its own host."""
     ledger = {"to": [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": CLIENT_NAMESPACE}}}]}
-    return {"image": image_values("previous"), "haproxy": {"image": image_values("haproxy")},
+    check = {"intervalSeconds": 2, "timeoutSeconds": 10, "failures": 6} if site.settings else {}  # with --relaxed
+    return {"image": image_values("previous"), "haproxy": {"image": image_values("haproxy"), "check": check},
             "upstreams": {"v1": {**upstream(0), "env": {"CACHE": "redis://localhost:6379"}}, "v2": upstream(0, "shared")},
             "auth": {"apiKeys": True, "rules": [{"groups": ["dev"], "upstreams": ["*"]}]},
             "tls": {"secretName": "erlmcp-tls", "http": True, "cluster": True},

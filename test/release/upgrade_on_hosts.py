@@ -1,13 +1,16 @@
 """Upgrades from the previous release as an operator runs it, and failures while both releases run.
 
 test/operations/test_upgrade.py has the short form, and test/kubernetes/test_upgrade.py the one for Helm.
+--relaxed lengthens the timeouts of the nodes and of HAProxy, for an overloaded machine.
 """
 
 import collections
 import concurrent.futures
 import contextlib
+import itertools
 import json
 import pathlib
+import re
 import subprocess
 import threading
 import time
@@ -29,6 +32,8 @@ from stalls import premise
 
 STATES = ("session", "user", "shared", "cluster")
 NEW = "erlmcp"
+RELAXED_TIMING = {"ERLMCP_HEARTBEAT_MS": "300", "ERLMCP_DETECTION_MS": "4000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "12000",
+                  "ERLMCP_ELECTION_MS": "4000", "ERLMCP_ELECTION_MAX_MS": "4000"}
 
 
 class WriteHandler(Handler):
@@ -85,7 +90,9 @@ class OfficialClients:
 def start_previous(lab, *upstreams):
     for node in lab.nodes:
         node.release = previous_release()
-    lab.serve(*upstreams)
+    lab.serve()
+    for node, name in itertools.product(lab.nodes, upstreams):
+        wait_until(lambda log=node.log, name=name: log.grep(f"MCP server {name}: [0-9]+ tool"), WAIT_TIMEOUT_S, f"{name} is up")
 
 
 def install(node, release):
@@ -103,9 +110,12 @@ def initialize_status(node, key):
         return team.User(node, "holder", key).post("initialize", protocolVersion="2025-11-25", capabilities={}).status
 
 
-def previous_haproxy(lab):
+def previous_haproxy(lab, relaxed):
     """Return a directory with the previous release's haproxy.cfg, which uses TLS to the nodes if they do."""
     text = (previous_tree() / "deploy/balancers/haproxy.cfg").read_text()
+    if relaxed:
+        text = re.sub(r"(timeout (check|connect)) \w+", r"\1 10s", text).replace("inter 100ms fastinter 20ms", "inter 1s")
+        text = text.replace("fall 2", "fall 5")
     if lab.authority:
         text = text.replace("\ndefaults\n", f"\ndefaults\n\tdefault-server ssl ca-file {lab.authority.ca_file}\n")
     pathlib.Path(lab.directory, "haproxy.cfg").write_text(text)
@@ -114,7 +124,7 @@ def previous_haproxy(lab):
 
 @pytest.mark.retry_on_stall
 @pytest.mark.parametrize("leader_first, tls", [(False, False), (True, True)], ids=["leader_last", "leader_first_with_tls"])
-def test_under_load(leader_first, tls):
+def test_under_load(pytestconfig, leader_first, tls):
     """upgrading and rolling back one node, and then all, fails no call and keeps sessions, keys and blocks"""
     servers = {state: busy.upstream(state=state, sandbox=KERNEL_ABI > 0 and {"write": ["effects.txt"]}) for state in STATES}
     with HttpUpstream() as web, Gateway(3, web={"url": web.url}, **servers) as lab:
@@ -124,6 +134,8 @@ def test_under_load(leader_first, tls):
         rules.write_text(json.dumps({"rules": [{"groups": ["dev"], "upstreams": ["*"]},
                                                {"users": ["bob"], "upstreams": [*STATES, "web"]}]}))
         lab.settings.update(team.SETTINGS, ERLMCP_MCP_RULES_FILE=str(rules))
+        if relaxed := pytestconfig.getoption("relaxed"):
+            lab.settings.update(RELAXED_TIMING)
         if tls:
             lab.enable_tls()
         start_previous(lab, "web", *STATES)
@@ -132,13 +144,15 @@ def test_under_load(leader_first, tls):
         team.admin(lab.nodes[0], "user", "block", "carol")
         team.admin(lab.nodes[0], "key", "revoke", revoked)
 
-        with balanced(lab, folder=previous_haproxy(lab)) as url, OfficialClients(url, [*STATES, "web"], [alice, bob]) as clients:
+        folder = previous_haproxy(lab, relaxed)
+        with balanced(lab, folder=folder) as url, OfficialClients(url, [*STATES, "web"], [alice, bob]) as clients:
             def replace(release, count):
                 for _ in range(count):
                     leader = lab.leader()
                     remaining = [node for node in lab.nodes if node.release != release]
                     node = max(remaining, key=lambda node: (node is leader) == leader_first)
                     install(node, release)
+                    print(f"# {node} runs {release}: {sum('error' in call for call in clients.calls())} calls have failed")
                     clients.wait_served()
                     assert [initialize_status(node, key) for key in (bob, blocked, revoked)] == [200, 403, 401]
 
