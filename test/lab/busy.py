@@ -29,7 +29,7 @@ def serialize(message):
 def outcome(body):
     """Return the text of the tool result in a JSON or SSE body, or the body if it has none."""
     with contextlib.suppress(ValueError, LookupError):
-        return json.loads(body.rsplit(b"\ndata: ", 1)[-1])["result"]["content"][0]["text"].rstrip()
+        return json.loads((b"\n" + body).rsplit(b"\ndata: ", 1)[-1])["result"]["content"][0]["text"].rstrip()
     return repr(body[-400:])
 
 
