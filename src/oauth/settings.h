@@ -20,6 +20,7 @@ struct oauth_settings {
 	char ca_file[OAUTH_SETTING_MAX];    /* trusted for the provider; "" for the default store */
 	char algorithms[OAUTH_SETTING_MAX]; /* list of JWS "alg" values */
 	char user_claim[OAUTH_SETTING_MAX]; /* claim name, or a path with dots */
+	char subject_claim[OAUTH_SETTING_MAX];    /* likewise; "sub" is used if a token lacks it */
 	char groups_claim[OAUTH_SETTING_MAX];     /* likewise */
 	char groups_separator[OAUTH_SETTING_MAX]; /* characters that split a string of groups */
 	char required_scopes[OAUTH_SETTING_MAX];  /* list; a token must have all of them */

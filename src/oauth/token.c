@@ -284,6 +284,15 @@ static const char *read_identity(const struct oauth_settings *s, json_t *claims,
 	return reason;
 }
 
+static const char *subject_of(const struct oauth_settings *s, json_t *claims)
+{
+	const json_t *subject =
+	    s->subject_claim[0] == '\0' ? NULL : oauth_find_claim(claims, s->subject_claim);
+
+	return json_string_length(subject) > 0 ? json_string_value(subject)
+	                                       : get_text(claims, "sub");
+}
+
 /* A subject is unique only within its issuer, and together they may not fit in a principal. */
 bool oauth_principal_of(const char *issuer, const char *subject, char ret[OAUTH_PRINCIPAL_SIZE])
 {
@@ -331,7 +340,7 @@ static enum status validate_decoded(const struct oauth_settings *s, const struct
 	if (reason == NULL)
 		reason = read_identity(s, jws->claims, ret);
 	if (reason == NULL &&
-	    !oauth_principal_of(s->issuer, get_text(jws->claims, "sub"), ret->principal))
+	    !oauth_principal_of(s->issuer, subject_of(s, jws->claims), ret->principal))
 		reason = out_of_memory;
 	*ret_reason = reason;
 	if (reason != NULL)

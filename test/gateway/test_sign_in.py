@@ -36,7 +36,8 @@ def provider_cluster():
     with stalls.relaxed_timeouts(), Cluster(3) as lab:
         lab.settings.update(ERLMCP_OIDC_ALLOW="domain:example.com, group:Outside Staff, group:partners, user:Una@example.org",
                             ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp",
-                            ERLMCP_OAUTH_USER_CLAIM="preferred_username", ERLMCP_HTTP_TRUSTED_PROXIES="10.0.0.0/8,127.0.0.0/8")
+                            ERLMCP_OAUTH_USER_CLAIM="preferred_username", ERLMCP_OAUTH_SUBJECT_CLAIM="uid",
+                            ERLMCP_HTTP_TRUSTED_PROXIES="10.0.0.0/8,127.0.0.0/8")
         yield lab.serve()
 
 
@@ -175,9 +176,9 @@ def test_false_codes(lab, monkeypatch):
 
 def test_name_belongs_to_first_account(lab):
     """neither another account nor another subject's access token gets a user's name, until the user is removed"""
-    def status_with_token(subject):
+    def status_with_token(subject, **claims):
         token = lab.provider.sign({"iss": lab.provider.issuer, "aud": lab.public_url + "/mcp", "sub": subject, "scope": "mcp",
-                                   "exp": int(time.time()) + 3600, "preferred_username": "nina@example.com"})
+                                   "exp": int(time.time()) + 3600, "preferred_username": "nina@example.com", **claims})
         return CookieBrowser(lab).open("/page/offers", headers={"Authorization": "Bearer " + token}).status
     assert status_with_token("id-of-mallory") == 200
     team.create_key(lab.nodes[0], "nina@example.com")
@@ -186,6 +187,8 @@ def test_name_belongs_to_first_account(lab):
     assert signed_in(nina)
     assert_rejected(*attempt(lab, "successor", email="Nina@example.com"), "belongs to another account")
     assert (status_with_token("id-of-nina"), status_with_token("id-of-mallory")) == (200, 401)
+    assert status_with_token("nina@example.com", uid="id-of-nina") == 200  # as Okta issues it
+    assert status_with_token("id-of-nina", uid="id-of-mallory") == 401
     team.admin(lab.nodes[0], "user", "remove", "nina@example.com")
     team.admin(lab.nodes[0], "user", "unblock", "nina@example.com")
     assert signed_in(attempt(lab, "successor", email="nina@example.com")[0]) and not signed_in(nina)
