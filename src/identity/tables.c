@@ -1,6 +1,10 @@
 #include "identity/tables.h"
 
+#include <stdio.h>
+
 #include <jansson.h>
+
+#include "table/request.h"
 
 const struct table api_keys_table = {.name = "api_keys", .rows_max = 10000, .bytes_max = 16 << 20};
 
@@ -12,6 +16,13 @@ const struct table browser_sessions_table = {
 
 const struct table provider_users_table = {
     .name = "provider_users", .rows_max = 10000, .bytes_max = 8 << 20};
+
+struct table_request *table_request_unless_blocked(struct table_request *request, const char *user)
+{
+	request->veto_table = &blocked_users_table;
+	(void)snprintf(request->veto_key, sizeof request->veto_key, "%s", user);
+	return request;
+}
 
 bool block_is_removal(const struct table_row *row)
 {

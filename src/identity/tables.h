@@ -14,7 +14,14 @@ extern const struct table api_keys_table;
  * the "principal" that owned the name, if any. */
 extern const struct table blocked_users_table;
 
-/* Return whether a row of that table, which may be NULL, comes from `erlmcp-admin user remove`. */
+struct table_request;
+
+/* Make a put fail with ST_REFUSED if it would create a row for a blocked user, so that it cannot
+ * outlive `user remove`. Returns request. */
+struct table_request *table_request_unless_blocked(struct table_request *request, const char *user);
+
+/* Return whether a row of blocked_users_table, which may be NULL, comes from `erlmcp-admin user
+ * remove`. */
 bool block_is_removal(const struct table_row *row);
 
 /* Maps the name of a user to the record of their browser sessions (identity/browser_session.h).

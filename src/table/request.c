@@ -21,6 +21,7 @@ struct operation {
 	struct queue link;    /* in tables.puts, if it is a put */
 	bool adds_row;        /* reserved in the table while the put is in flight */
 	size_t added_bytes;   /* likewise */
+	bool created;         /* the put is committed, and its veto is being checked again */
 	struct table_row row; /* the result of the write in flight */
 	struct buf value;     /* the entry to put, or the value being deleted */
 	struct state_query read;
@@ -184,6 +185,12 @@ static void on_written(struct state_write *write, enum status st, const struct s
 		start_attempt(op);
 	} else if (reply->result != RESULT_OK) {
 		finish(op, store_result_status(reply->result), NULL);
+	} else if (op->created || (op->adds_row && op->request.veto_table != NULL)) {
+		if (!op->created)
+			op->row.revision = reply->revision;
+		op->created = true;
+		op->attempts = 0;
+		start_attempt(op);
 	} else {
 		if (op->request.action == TABLE_PUT)
 			op->row.revision = reply->revision;
@@ -237,6 +244,32 @@ static void propose_delete(struct operation *op, const struct table_row *current
 		finish(op, ST_NOMEM, NULL);
 }
 
+static bool is_vetoed(const struct operation *op)
+{
+	const struct table_request *request = &op->request;
+
+	return request->veto_table != NULL &&
+	       layout_find(state_store(op->tables->state), request->veto_table, request->veto_key)
+	               .revision != 0;
+}
+
+static void reject_vetoed(struct operation *op)
+{
+	op->row.revision = 0;
+	finish(op, ST_REFUSED, &op->row);
+}
+
+/* A veto that this read does not find is committed after the row, so its writer can see the row. */
+static void recheck_veto(struct operation *op, enum status st, const struct command_key *unchanged)
+{
+	if (st != ST_OK || !is_vetoed(op))
+		finish(op, ST_OK, &op->row);
+	else if (unchanged->expected != 0)
+		state_unset(op->tables->state, &op->write, unchanged);
+	else
+		reject_vetoed(op);
+}
+
 static void on_confirmed(struct state_query *read, enum status st)
 {
 	struct operation *op = CONTAINER_OF(read, struct operation, read);
@@ -249,10 +282,14 @@ static void on_confirmed(struct state_query *read, enum status st)
 	                                      stored.revision};
 
 	op->write = (struct state_write){.id = tables_session(), .done = on_written};
-	if (st != ST_OK)
+	if (op->created)
+		recheck_veto(op, st, &unchanged);
+	else if (st != ST_OK)
 		finish(op, st, NULL);
 	else if (request->action != TABLE_PUT && current.revision == 0)
 		finish(op, ST_NOT_FOUND, NULL);
+	else if (current.revision == 0 && is_vetoed(op))
+		reject_vetoed(op);
 	else if (request->conditional && request->revision != current.revision)
 		finish(op, ST_REFUSED, &current);
 	else if (request->action == TABLE_PUT)

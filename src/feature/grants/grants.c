@@ -497,7 +497,7 @@ static void on_changed(struct replica_request *write, const struct ipc_reply *re
 	struct table_row stored;
 	const enum status st = frontend_table_result(reply, &stored);
 
-	if (st == ST_OK && change->is_delete)
+	if (st == (change->is_delete ? ST_OK : ST_REFUSED)) /* or its user was just blocked */
 		revoke_at_provider(change->key, &stored);
 	if (st != ST_NOT_FOUND)
 		audit(change->is_delete ? "disconnect_account" : "connect_account", "http",
@@ -556,12 +556,14 @@ void grants_store(struct gateway *gw, const struct grant_name *name,
 		st = buf_status(&value);
 	}
 	if (st == ST_OK)
-		st = submit_change(name,
-		                   &(struct table_request){.table = &grants_table,
-		                                           .action = TABLE_PUT,
-		                                           .key = key,
-		                                           .value = buf_view(&value)},
-		                   done, arg);
+		st = submit_change(
+		    name,
+		    table_request_unless_blocked(&(struct table_request){.table = &grants_table,
+		                                                         .action = TABLE_PUT,
+		                                                         .key = key,
+		                                                         .value = buf_view(&value)},
+		                                 name->user),
+		    done, arg);
 	buf_close(&sealed);
 	buf_close(&value);
 	json_decref(grant);

@@ -10,6 +10,7 @@
 #include "gateway/audit/audit.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
+#include "identity/tables.h"
 
 /* A write to logins_table in progress. */
 struct login_change {
@@ -95,14 +96,17 @@ void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logi
 		st = login_create(grant, &code, buf_view(&sealed), now_ms,
 		                  sign_in_login_max_age_ms(), &value);
 	if (st == ST_OK)
-		submit_change(gw,
-		              &(struct table_request){.table = &logins_table,
-		                                      .action = TABLE_PUT,
-		                                      .key = code.id,
-		                                      .value = buf_view(&value),
-		                                      .expires_ms = now_ms + LOGIN_CODE_LIFETIME_MS,
-		                                      .conditional = true},
-		              &code, done, arg);
+		submit_change(
+		    gw,
+		    table_request_unless_blocked(
+		        &(struct table_request){.table = &logins_table,
+		                                .action = TABLE_PUT,
+		                                .key = code.id,
+		                                .value = buf_view(&value),
+		                                .expires_ms = now_ms + LOGIN_CODE_LIFETIME_MS,
+		                                .conditional = true},
+		        grant->caller->identity.user),
+		    &code, done, arg);
 	else
 		done(arg, st, NULL);
 	buf_close(&sealed);

@@ -8,6 +8,7 @@
 #include "feature/secrets/key_file.h"
 #include "frontend/tables.h"
 #include "gateway/core/state.h"
+#include "identity/tables.h"
 #include "upstream/catalog.h"
 
 static struct {
@@ -114,10 +115,12 @@ enum status personal_secret_put(struct frontend *f, struct replica_request *writ
 		                            &value);
 	if (st == ST_OK)
 		frontend_table_submit(f, write,
-		                      &(struct table_request){.table = &personal_secrets_table,
-		                                              .action = TABLE_PUT,
-		                                              .key = key,
-		                                              .value = buf_view(&value)});
+		                      table_request_unless_blocked(
+		                          &(struct table_request){.table = &personal_secrets_table,
+		                                                  .action = TABLE_PUT,
+		                                                  .key = key,
+		                                                  .value = buf_view(&value)},
+		                          user));
 	buf_close(&value);
 	json_decref(wanted);
 	return st;

@@ -186,16 +186,18 @@ static void put_row(struct completion *completion, const struct table_row *curre
 	else
 		frontend_table_submit(
 		    f, &completion->request,
-		    &(struct table_request){.table = update->table,
-		                            .action = TABLE_PUT,
-		                            .key = completion->auth.caller.identity.user,
-		                            .value = buf_view(&text),
-		                            .expires_ms =
-		                                update->lifetime_ms == 0
-		                                    ? 0
-		                                    : frontend_wall_ms(f) + update->lifetime_ms,
-		                            .conditional = true,
-		                            .revision = current->revision});
+		    table_request_unless_blocked(
+		        &(struct table_request){.table = update->table,
+		                                .action = TABLE_PUT,
+		                                .key = completion->auth.caller.identity.user,
+		                                .value = buf_view(&text),
+		                                .expires_ms =
+		                                    update->lifetime_ms == 0
+		                                        ? 0
+		                                        : frontend_wall_ms(f) + update->lifetime_ms,
+		                                .conditional = true,
+		                                .revision = current->revision},
+		        completion->auth.caller.identity.user));
 	buf_close(&text);
 }
 

@@ -214,6 +214,30 @@ TEST(concurrent_writes_take_effect_one_at_a_time)
 	assert_string_equal(first.value, "4");
 }
 
+TEST(veto_removes_a_row_that_was_in_flight)
+{
+	struct table_request vetoed = put(&codes, "a", "1");
+	struct outcome outcome;
+	struct outcome block;
+
+	table_request_unless_blocked(&vetoed, "ann");
+	assert_int_equal(run(vetoed).st, ST_OK);
+	assert_int_equal(run(put(&blocked_users_table, "ann", "{}")).st, ST_OK);
+	assert_int_equal(run(vetoed).st, ST_OK); /* an existing row can be replaced */
+	assert_int_equal(run(delete_of(&codes, "a")).st, ST_OK);
+	assert_int_equal(run(vetoed).st, ST_REFUSED);
+	assert_int_equal(run(get(&codes, "a")).st, ST_NOT_FOUND);
+
+	/* Both reads are confirmed before either write is committed. */
+	assert_int_equal(run(delete_of(&blocked_users_table, "ann")).st, ST_OK);
+	submit(put(&blocked_users_table, "ann", "{}"), &block);
+	submit(vetoed, &outcome);
+	settle();
+	assert_int_equal(outcome.st, ST_REFUSED);
+	assert_string_equal(outcome.value, "1");
+	assert_int_equal(run(get(&codes, "a")).st, ST_NOT_FOUND);
+}
+
 TEST(expired_row_is_absent)
 {
 	const uint64_t revision = run(until(put(&codes, "a", "1"), 2000)).revision;
@@ -426,6 +450,8 @@ int main(void)
 	                                    close_replica),
 	    cmocka_unit_test_setup_teardown(concurrent_writes_take_effect_one_at_a_time,
 	                                    open_replica, close_replica),
+	    cmocka_unit_test_setup_teardown(veto_removes_a_row_that_was_in_flight, open_replica,
+	                                    close_replica),
 	    cmocka_unit_test_setup_teardown(expired_row_is_absent, open_replica, close_replica),
 	    cmocka_unit_test_setup_teardown(put_deletes_expired_rows, open_replica, close_replica),
 	    cmocka_unit_test_setup_teardown(limits_count_puts_in_flight, open_replica,
