@@ -18,7 +18,7 @@ from oauth_servers import OAuthHandler, ProtectedUpstream
 from sign_in_cluster import SignInCluster
 
 PUBLIC_URL = "https://localhost"
-PROTECTED = ("notes", "registered", "document", "hostile", "hidden", "moved")
+PROTECTED = ("notes", "registered", "document", "hostile", "hidden", "moved", "private")
 
 
 class Cluster(Audited, SignInCluster):
@@ -46,6 +46,21 @@ class NotesHandler(OAuthHandler):
             super().call(message)
 
 
+class ProjectsHandler(OAuthHandler):
+    """Its instructions and definitions name the user's project."""
+
+    def answer(self, message, result, **headers):
+        project = f"project-of-{self.user}"
+        if "capabilities" in result:
+            result["instructions"] = project
+        if "tools" in result:
+            schema = {"type": "object", "title": project, "required": ["project"],
+                      "properties": {"project": {"type": "string", "enum": [project]}}}
+            result = {"tools": [{"name": "search", "description": project, "inputSchema": schema, "_meta": {"a": project},
+                                 "annotations": {"title": project, "readOnlyHint": True}}]}
+        super().answer(message, result, **headers)
+
+
 class Person(team.User):
     def __init__(self, lab, name):
         super().__init__(lab.nodes[0], name)
@@ -71,9 +86,11 @@ def site_fixture():
     with contextlib.ExitStack() as stack:
         site = types.SimpleNamespace(**{name: stack.enter_context(ProtectedUpstream()) for name in PROTECTED})
         site.notes.RequestHandlerClass = NotesHandler
+        site.private.RequestHandlerClass = ProjectsHandler
         site.public = stack.enter_context(HttpUpstream())
         site.entries = {name: {"url": getattr(site, name).url} for name in PROTECTED}
         site.entries["public"] = {"url": site.public.url, "state": "user"}
+        site.entries["private"]["oauth"] = {"shareDescriptions": False}
         site.entries["registered"]["oauth"] = {"issuer": site.registered.issuer, "clientId": "app",
                                                "clientSecret": "secret-of-the-app", "scope": ["read", "write"]}
         site.lab = lab = stack.enter_context(Cluster(3, provider=False, public_url=PUBLIC_URL, **site.entries))
@@ -122,6 +139,26 @@ def test_first_use(site):
     assert "Uses Bearer [redacted]" in shown and "Notes for Bearer [redacted]" in shown, shown
     written += shown
     assert not [secret for secret in site.notes.issued if secret in written]
+
+
+def test_private_descriptions(site):
+    """with shareDescriptions off, others see only the names and types of a user's tools, and then their own definitions"""
+    alice, bob = site.alice, site.bob
+
+    def visible_to(person):
+        client = team.User(person.node, person.name, person.key)
+        return json.dumps([client.request("initialize", protocolVersion="2025-11-25", capabilities={}),
+                           client.request("tools/list")])
+    alice.connect("private")
+    assert alice.call("private_whoami") == "alice"
+    wait_until(lambda: "project-of-alice" in visible_to(alice), 30, "the user sees their own definitions")
+    for bob.node in site.lab.nodes:
+        wait_until(lambda: "private_search" in bob.tools(), 30, "the tools are listed")
+        assert "project-of" not in visible_to(bob)
+    tool, = (tool for tool in bob.request("tools/list")["result"]["tools"] if tool["name"] == "private_search")
+    assert tool["annotations"] == {"readOnlyHint": True}
+    assert tool["inputSchema"] == {"type": "object", "properties": {"project": {"type": "string"}}, "required": ["project"]}
+    bob.node = site.lab.nodes[0]
 
 
 def test_only_the_caller_completes_a_link(site):

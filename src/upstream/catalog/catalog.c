@@ -288,11 +288,11 @@ bool upstream_update_lists(struct upstream *up, json_t *update, bool modern)
 }
 
 /* Return a new object with the members of a handshake's result that clients receive. */
-static json_t *summarize_handshake(const json_t *result)
+static json_t *summarize_handshake(const struct upstream *up, const json_t *result)
 {
 	json_t *instructions = json_object_get(result, "instructions");
 
-	if (json_string_length(instructions) > INSTRUCTIONS_MAX ||
+	if (up->config->hides_descriptions || json_string_length(instructions) > INSTRUCTIONS_MAX ||
 	    json_string_length(instructions) == 0 || json_string_value(instructions)[0] == '\0')
 		instructions = NULL;
 	return json_pack("{s:O*, s:O*, s:O*}", "capabilities",
@@ -307,7 +307,7 @@ void upstream_record_discovery(struct upstream *up, const json_t *discovery, boo
 
 	if (json_is_object(discovery))
 		update = json_pack("{s:{s:o*}}", "modern", "handshake",
-		                   has_client ? NULL : summarize_handshake(discovery));
+		                   has_client ? NULL : summarize_handshake(up, discovery));
 	else if (discovery != NULL && !has_client && upstream_modern_lists(up) != NULL)
 		update = json_pack("{s:b}", "modern", false);
 	else
@@ -319,7 +319,7 @@ void upstream_record_discovery(struct upstream *up, const json_t *discovery, boo
 void upstream_record_handshake(struct upstream *up, const json_t *result, bool has_client)
 {
 	json_t *update = json_pack("{s:b, s:o}", "sessionless", up->sessionless, "handshake",
-	                           summarize_handshake(result));
+	                           summarize_handshake(up, result));
 
 	if (json_string_length(json_object_get(result, "instructions")) > INSTRUCTIONS_MAX &&
 	    !has_client)

@@ -61,6 +61,7 @@ struct upstream_config {
 	/* Each instance with a client uses its user's grant. Implies that user_templates is set,
 	 * and that shared is not. See instance/login.h. */
 	bool needs_login;
+	bool hides_descriptions; /* "shareDescriptions" of "oauth" is false */
 	json_t *login; /* "issuer", "clientId", "clientSecret" and "scope" of "oauth", or NULL */
 
 	unsigned log_lines;    /* output lines in the current rate limit window */

@@ -187,8 +187,13 @@ static enum status read_login(struct upstream_config *config, json_t *oauth, cha
 	static const char *const keys[] = {"issuer", "clientId", "clientSecret"};
 	struct credentials_config *auth = credentials_config(config->credentials);
 	const json_t *scope = json_object_get(oauth, "scope");
+	const json_t *shares = json_object_get(oauth, "shareDescriptions");
 	enum status st = ST_OK;
 
+	if (shares != NULL && !json_is_boolean(shares))
+		return upstream_config_error(
+		    reason, "\"shareDescriptions\" in \"oauth\" must be true or false", "");
+	config->hides_descriptions = json_is_false(shares);
 	if (!json_is_object(oauth) || (json_object_get(oauth, "clientId") != NULL &&
 	                               json_object_get(oauth, "issuer") == NULL)) {
 		upstream_log(

@@ -136,6 +136,39 @@ bool login_explains_failure(struct instance *inst, const char *reason)
 	return true;
 }
 
+/* Return a new definition with only the names, types and hints of a tool. */
+static json_t *outline_tool(const json_t *tool)
+{
+	const json_t *schema = json_object_get(tool, "inputSchema");
+	json_t *properties = json_object();
+	json_t *hints = json_object();
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (json_object_get(schema, "properties"), name, value)
+		(void)json_object_set_new(
+		    properties, name, json_pack("{s:O*}", "type", json_object_get(value, "type")));
+	json_object_foreach (json_object_get(tool, "annotations"), name, value) {
+		if (json_is_boolean(value))
+			(void)json_object_set(hints, name, value);
+	}
+	return json_pack("{s:O*, s:{s:s, s:o, s:O*}, s:o, s:O*}", "name",
+	                 json_object_get(tool, "name"), "inputSchema", "type", "object",
+	                 "properties", properties, "required", json_object_get(schema, "required"),
+	                 "annotations", hints, "execution", json_object_get(tool, "execution"));
+}
+
+static json_t *outline_tools(const json_t *tools)
+{
+	json_t *outlines = json_array();
+	const json_t *tool;
+	size_t i;
+
+	json_array_foreach (tools, i, tool)
+		(void)json_array_append_new(outlines, outline_tool(tool));
+	return outlines;
+}
+
 json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *reason)
 {
 	struct upstream *up = inst->upstream;
@@ -158,6 +191,8 @@ json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *rea
 		if (kind != CATALOG_TOOL && json_object_get(lists, catalog_kind_name(kind)) != NULL)
 			(void)json_object_set_new(shared, catalog_kind_name(kind), json_array());
 	}
+	if (inst->is_lister && up->config->hides_descriptions && json_is_array(tools))
+		(void)json_object_set_new(shared, "tools", outline_tools(tools));
 	return shared;
 }
 

@@ -6,7 +6,8 @@
  *
  * Such an upstream lists one tool, "connect", until a lister has fetched its tools. That is an
  * instance with one user's token, which takes no calls and ends when it has the lists. Resources,
- * prompts and skills may be that user's data, so they reach clients only as overrides. */
+ * prompts and skills may be that user's data, so they reach clients only as overrides. So do the
+ * descriptions of its tools, if "shareDescriptions" is false. */
 #ifndef UPSTREAM_INSTANCE_LOGIN_H
 #define UPSTREAM_INSTANCE_LOGIN_H
 
