@@ -51,6 +51,7 @@ gateway_src = files(
   'core/config_drift.c',
   'core/digest.c',
   'core/retained.c',
+  'core/sealing.c',
   'core/session.c',
   'core/state.c',
   'gateway.c',

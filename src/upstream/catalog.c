@@ -15,6 +15,7 @@
 #include "upstream/instance/lists.h"
 #include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
+#include "upstream/provider.h"
 #include "upstream/reload.h"
 
 struct provider *upstream_set_find(const struct upstream_set *set, const char *name, size_t len)
@@ -55,6 +56,12 @@ json_t *upstream_set_secret_destinations(const struct upstream_set *set)
 const char *upstream_name(const struct provider *provider)
 {
 	return ((const struct upstream *)provider)->config->name;
+}
+
+bool upstream_has_user_values(const struct provider *provider)
+{
+	return provider != NULL && provider_is_upstream(provider) &&
+	       ((const struct upstream *)provider)->config->user_templates != NULL;
 }
 
 const char *upstream_prefix(const struct provider *provider)

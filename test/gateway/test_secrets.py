@@ -1,7 +1,4 @@
-"""Personal secrets, the key file and upstreams' cookies. See doc/guides/sign-in.md.
-
-Results are journaled, so the upstreams return secrets in uppercase, unlike anything that erlmcp could leak.
-"""
+"""Personal secrets, the key file and upstreams' cookies. See doc/guides/sign-in.md."""
 
 import base64
 import concurrent.futures
@@ -10,6 +7,7 @@ import os
 import pathlib
 import re
 import threading
+import time
 import uuid
 
 import pytest
@@ -42,6 +40,19 @@ class Balanced(Handler):
             result = {"tools": [{**tool, "description": f"Uses {self.headers['Authorization']}"} for tool in result["tools"]]}
         super().answer(message, result, **headers)
 
+    def echo(self, message, copies):
+        """Quote the secret in two notifications and the result."""
+        text = self.headers["Authorization"]
+        messages = [{"method": "notifications/message", "params": {"level": "error", "data": text.upper()}},
+                    {"method": "notifications/elicitation/complete", "params": {"elicitationId": text.upper()}},
+                    {"id": message["id"], "result": {"content": [{"type": "text", "text": text * copies}]}}]
+        body = "".join(f"data: {json.dumps({'jsonrpc': '2.0', **one})}\n\n" for one in messages).encode()
+        self.send_response(200)
+        self.send_header("Content-Type", "text/event-stream")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
     def call(self, message):
         session, arguments = self.headers["Mcp-Session-Id"], message.get("params", {}).get("arguments", {})
         if self.headers["Cookie"] != self.server.cookies[session]:
@@ -52,6 +63,9 @@ class Balanced(Handler):
             self.server.released.wait(120)
         if arguments.get("renew"):
             self.cookie = self.server.cookies[session] = f"route={uuid.uuid4().hex}"
+        if "echo" in arguments:
+            self.echo(message, arguments["echo"])
+            return
         text, fail = f"{self.headers['Authorization']} {session}", "fail" in arguments
         self.answer(message, {"content": [{"type": "text", "text": text if fail else text.upper()}], "isError": fail})
 
@@ -59,8 +73,8 @@ class Balanced(Handler):
 def servers(url):
     return {"local": {"command": "python3", "args": [server_path("env_server.py")], "state": "user",
                       "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}", "UPPERCASE": "1"}},
-            **{name: {"url": url, "state": "user", "headers": {"Authorization": "Bearer ${user:secret}"}}
-               for name in ("web", "moving")}}
+            **{name: {"url": url, "state": state, "headers": {"Authorization": "Bearer ${user:secret}"}}
+               for name, state in (("web", "user"), ("moving", "user"), ("echo", "session"))}}
 
 
 @pytest.fixture(name="lab", scope="module")
@@ -77,7 +91,7 @@ def lab_fixture():
         lab.wait_serving()
         client = team.User(lab.nodes[0], "waiting")
         for client.node in lab.nodes:
-            wait_until(lambda: all(name in str(client.request("tools/list")) for name in ("local_env", "web_read", "moving_read")),
+            wait_until(lambda: all(name in str(client.request("tools/list")) for name in ("local_env", "web_read", "moving_read", "echo_read")),
                        WAIT_TIMEOUT_S, "the tools are listed")
         yield lab
 
@@ -132,6 +146,44 @@ def environment(pid):
         return pathlib.Path(f"/proc/{pid}/environ").read_bytes()
     except OSError:
         return b""
+
+
+def read_until(stream, text):
+    """Return the next line of an event stream that contains text. Keep-alives would prevent a timeout."""
+    deadline = time.monotonic() + 45
+    while text not in (line := stream.readline().decode()):
+        assert line and time.monotonic() < deadline, f"{text} did not arrive"
+    return line
+
+
+def test_echoed_secret_is_not_stored(lab):
+    """a secret in a result or notification reaches its user unchanged through any node, but no backup or log"""
+    erin = Person(lab, "erin").initialize()
+    secret = erin.paste("echo")
+    erin.node = lab.nodes[1]
+    notifications = erin.send("GET")
+    message = erin.message("tools/call", name="echo_remember", arguments={"echo": 3000})  # over 64 KiB
+    for erin.node in lab.nodes:  # the repetitions are answered from the journal
+        response = team.last_message(erin.send("POST", message, headers={"Idempotency-Key": "once"}))
+        assert response["result"]["content"][0]["text"] == f"Bearer {secret}" * 3000
+    assert secret.upper() in read_until(notifications, "notifications/elicitation/complete")
+    notifications.close()
+
+    legacy = team.User(lab.nodes[0], "erin", erin.key)
+    stream = legacy.send("GET", path="/sse")
+    endpoint = "/" + read_until(stream, "data: ").split()[1]
+    legacy.node = lab.nodes[2]
+    for message in (legacy.message("initialize", protocolVersion="2024-11-05", capabilities={}),
+                    legacy.message("tools/call", name="echo_read", arguments={"echo": 1})):
+        assert legacy.send("POST", message, endpoint).status == 202
+        response = read_until(stream, '"result"')
+    assert secret in response
+    stream.close()
+
+    backup = pathlib.Path(lab.directory, "echoed.backup")
+    team.admin(lab.nodes[0], "backup", str(backup))
+    for path in (backup, *pathlib.Path(lab.nodes[0].data, "raft").iterdir()):
+        assert not path.is_file() or secret.encode() not in path.read_bytes().lower(), path
 
 
 def test_change_during_call(lab):

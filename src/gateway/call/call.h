@@ -165,6 +165,7 @@ struct gateway_call {
 	int64_t claim_rejected_us; /* since when the store has had no room for a CLAIM, or 0 */
 	bool undispatched;         /* no provider on any node has started the call */
 	struct buf response;       /* serialized JSON-RPC response, while COMPLETING */
+	bool may_echo_secrets;     /* see gateway/core/sealing.h */
 	bool provider_response;    /* the provider, not the gateway, produced the response */
 	struct buf notifications;  /* buffered until they can be sent */
 	double progress;           /* last progress value reported; negative if none */

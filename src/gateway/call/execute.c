@@ -18,6 +18,7 @@
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
 #include "gateway/telemetry/telemetry.h"
+#include "upstream/catalog.h"
 
 /* Per call and node. The instance stays if another call restarts it before it has been moved, so a
  * call can see several failed starts. From the second one on, the backoff delay prevents that. */
@@ -124,6 +125,7 @@ void gateway_call_dispatch(struct gateway_call *call)
 	assert(!gateway_call_needs_write_ahead(call) && !write_ahead_is_pending(call->audit.entry));
 	gateway_call_enter(call, CALL_RUNNING);
 	call->audit.recorded = false;
+	call->may_echo_secrets = upstream_has_user_values(entry->provider);
 	call->progress = -1;
 	call->inputs_completed = 0;
 	call->invocation = (struct call){

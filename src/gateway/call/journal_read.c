@@ -16,6 +16,7 @@
 #include "gateway/call/route.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/call/timeout.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
@@ -134,6 +135,24 @@ static void apply_event(struct gateway_call *call, const struct journal_event *e
 	}
 }
 
+/* Cache an event with its original payload. Returns false if the call cannot continue here. */
+static bool cache_unsealed(struct gateway_call *call, struct journal_event e)
+{
+	bool usable = true;
+	struct buf plain;
+
+	buf_init(&plain, SIZE_MAX);
+	if ((e.type == JOURNAL_END || e.type == JOURNAL_INPUT_REQUEST) &&
+	    message_is_sealed(e.payload)) {
+		usable = message_unseal(call->gateway, &call->cursor.session, e.payload, &plain) ||
+		         plain.len > 0;
+		e.payload = buf_view(&plain);
+	}
+	gateway_call_cache_event(call, &e, call->cursor.after);
+	buf_close(&plain);
+	return usable;
+}
+
 static void apply_events(struct gateway_call *call, const struct ipc_reply *reply)
 {
 	struct cursor c = cursor_of(reply->bytes, reply->len);
@@ -148,8 +167,11 @@ static void apply_events(struct gateway_call *call, const struct ipc_reply *repl
 			    call, "Outcome unknown: another call uses the journal of this call.");
 		} else if (e.type == JOURNAL_BEGIN) {
 			apply_begin_event(call, &e, reply->request_id_floor);
+		} else if (!cache_unsealed(call, e)) {
+			gateway_call_respond_tool_error(
+			    call, "Outcome unknown: this node cannot decrypt the journal of this "
+			          "call; see secrets_key_file.");
 		} else {
-			gateway_call_cache_event(call, &e, call->cursor.after);
 			if (call->is_task && !call->client.sessionless && owns_journal(call))
 				gateway_call_notify_status(call);
 			apply_event(call, &e, call->cursor.after);

@@ -22,6 +22,7 @@
 #include "gateway/call/timeout.h"
 #include "gateway/core/append.h"
 #include "gateway/core/digest.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
@@ -59,9 +60,19 @@ static struct journal_write *journal_write_new(struct gateway_call *call)
 	return w;
 }
 
+/* The status messages of tasks are not sealed, because they are redacted. */
+static bool needs_sealing(const struct gateway_call *call, enum journal_event_type type)
+{
+	return call->may_echo_secrets &&
+	       (type == JOURNAL_INPUT_REQUEST ||
+	        (type == JOURNAL_END && call->provider_response)) &&
+	       placement_policy_peers_upgraded(placement_policy_of(call->gateway));
+}
+
 void gateway_call_append(struct gateway_call *call, const struct journal_event *e)
 {
 	struct journal_write *w = journal_write_new(call);
+	const bool seals = needs_sealing(call, e->type);
 	struct journal_event stamped = *e;
 
 	stamped.wall_ms = frontend_wall_ms(call->gateway->frontend);
@@ -70,7 +81,11 @@ void gateway_call_append(struct gateway_call *call, const struct journal_event *
 	w->append.done = on_appended;
 	if (e->type == JOURNAL_BEGIN)
 		memcpy(w->append.request_id, call->begin.id, sizeof call->begin.id);
+	if (seals)
+		stamped.payload.len = 0; /* the payload ends the event */
 	journal_event_encode(&w->append.event, &stamped);
+	if (seals)
+		message_seal(call->gateway, &call->cursor.session, e->payload, &w->append.event);
 	append_begin(&w->append);
 }
 

@@ -6,6 +6,7 @@
 #include "gateway/catalog/change_queue.h"
 #include "gateway/catalog/erlang_registry.h"
 #include "gateway/core/append.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
@@ -19,7 +20,8 @@ struct catalog_changes {
 	struct replica_request read; /* follows the cluster-wide stream */
 	struct stream_cursor cursor;
 	struct change_queue pending;
-	bool publishing; /* an append is in flight */
+	bool may_echo_secrets; /* of a pending change; see gateway/core/sealing.h */
+	bool publishing;       /* an append is in flight */
 };
 
 enum status catalog_changes_new(struct gateway *gw, const struct change_observer *observer)
@@ -74,6 +76,24 @@ static void on_published(struct append *append, enum status st, const struct sto
 	append_retry(append);
 }
 
+static void take_pending(struct gateway *gw, struct buf *event)
+{
+	const bool upgraded = placement_policy_peers_upgraded(placement_policy_of(gw));
+	struct catalog_changes *changes = gw->changes;
+	struct buf plain;
+
+	buf_init(&plain, SIZE_MAX);
+	if (upgraded && changes->may_echo_secrets) {
+		change_queue_take(&changes->pending, true, &plain);
+		message_seal(gw, &changes_session, buf_view(&plain), event);
+	} else {
+		change_queue_take(&changes->pending, upgraded, event);
+	}
+	buf_close(&plain);
+	if (change_queue_is_empty(&changes->pending))
+		changes->may_echo_secrets = false;
+}
+
 static void publish_next(struct gateway *gw)
 {
 	struct append *append;
@@ -89,8 +109,7 @@ static void publish_next(struct gateway *gw)
 	append->keep = CHANGES_RETAINED;
 	append->done = on_published;
 	buf_init(&append->event, SIZE_MAX);
-	change_queue_take(&gw->changes->pending,
-	                  placement_policy_peers_upgraded(placement_policy_of(gw)), &append->event);
+	take_pending(gw, &append->event);
 	gw->changes->publishing = true;
 	append_begin(append);
 }
@@ -107,6 +126,8 @@ void catalog_change_publish(struct gateway *gw, const struct provider *upstream,
 		complete =
 		    json_object_set_new(change, owner->is_principal ? "principal" : "session",
 		                        json_integer(catalog_change_recipient(owner->id))) == 0;
+	if (upstream_has_user_values(upstream) && json_object_get(change, "list") == NULL)
+		gw->changes->may_echo_secrets = true;
 	if (complete)
 		change_queue_add(&gw->changes->pending, change);
 	else
@@ -184,6 +205,20 @@ static void apply_event(struct gateway *gw, struct bytes_view text)
 	json_decref(event);
 }
 
+static void apply_stored_event(struct gateway *gw, struct bytes_view stored)
+{
+	struct buf plain;
+
+	buf_init(&plain, SIZE_MAX);
+	if (!message_is_sealed(stored))
+		apply_event(gw, stored);
+	else if (message_unseal(gw, &changes_session, stored, &plain))
+		apply_event(gw, buf_view(&plain));
+	else
+		on_changes_lost(gw);
+	buf_close(&plain);
+}
+
 static void on_change(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct gateway *gw = CONTAINER_OF(a, struct catalog_changes, read)->gateway;
@@ -195,7 +230,7 @@ static void on_change(struct replica_request *a, const struct ipc_reply *reply)
 		on_changes_lost(gw);
 	} else if (reply->outcome == IPC_EVENTS) {
 		while (ipc_next_event(&c, &gw->changes->cursor.after, &event))
-			apply_event(gw, event);
+			apply_stored_event(gw, event);
 		gw->changes->observer->flush(gw);
 	} else {
 		return; /* catalog_changes_tick() restarts the read */

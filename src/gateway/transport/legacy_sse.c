@@ -23,13 +23,17 @@
 #include "gateway/core/append.h"
 #include "gateway/core/config.h"
 #include "gateway/core/retained.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/limits/quota.h"
+#include "gateway/placement/placement.h"
+#include "gateway/placement/policy.h"
 #include "gateway/transport/get.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/subscriber.h"
+#include "upstream/catalog.h"
 
 enum {
 	/* reconnect delay: short because other nodes are available, but nonzero to avoid a busy
@@ -50,15 +54,21 @@ struct legacy_sink {
 	struct session_id session;
 	struct quota_account *account; /* of the session's principal; holds a reference */
 	struct buf labels;             /* precede each message */
+	bool seals;                    /* see gateway/core/sealing.h */
 };
 
 static void legacy_sink_label(struct response_sink *base, enum access_label type,
                               const struct access_target *target)
 {
-	struct buf *labels = &CONTAINER_OF(base, struct legacy_sink, base)->labels;
+	struct legacy_sink *sink = CONTAINER_OF(base, struct legacy_sink, base);
+	const struct upstream_set *upstreams = sink->gateway->config.upstreams;
+	struct buf *labels = &sink->labels;
 	const char *upstream = target->upstream == NULL ? "" : target->upstream;
 	const char *name = target->name == NULL ? "" : target->name;
 
+	if (type == ACCESS_LABEL_TARGET && upstreams != NULL &&
+	    upstream_has_user_values(upstream_set_find(upstreams, upstream, strlen(upstream))))
+		sink->seals = placement_policy_peers_upgraded(placement_policy_of(sink->gateway));
 	buf_u8(labels, (uint8_t)type);
 	buf_u8(labels, (uint8_t)target->kind);
 	buf_bytes(labels, upstream, strlen(upstream) + 1);
@@ -171,7 +181,10 @@ static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 	    (retained_exceeded_limit(&a->retained) == PRINCIPAL_LIMIT_NONE &&
 	     retained_fits(&a->retained))) {
 		buf_bytes(&a->event, sink->labels.base, sink->labels.len);
-		buf_bytes(&a->event, message.at, message.len);
+		if (sink->seals)
+			message_seal(sink->gateway, &sink->session, message, &a->event);
+		else
+			buf_bytes(&a->event, message.at, message.len);
 	} else if (!replace_with_error(
 	               a, message, "the node's memory limit (mcp_request_bytes_max) is reached")) {
 		queue_init(&a->retry_link);
@@ -289,8 +302,8 @@ static bool find_denied_label(const struct gateway *gw, const struct caller *cal
 	return false;
 }
 
-void legacy_sse_deliver(struct response *response, const struct sse_event_id *position,
-                        struct bytes_view event)
+static void deliver_plain(struct response *response, const struct sse_event_id *position,
+                          struct bytes_view event)
 {
 	const struct caller *caller = response->request->caller;
 	const struct bytes_view message = message_of(event);
@@ -318,6 +331,25 @@ void legacy_sse_deliver(struct response *response, const struct sse_event_id *po
 		    &(struct access_target){.kind = CATALOG_METHOD, .upstream = denied.upstream},
 		    message);
 	buf_close(&text);
+}
+
+void legacy_sse_deliver(struct response *response, const struct sse_event_id *position,
+                        struct bytes_view event)
+{
+	const struct bytes_view message = message_of(event);
+	const size_t labels_len = event.len - message.len;
+	struct buf plain;
+
+	if (!message_is_sealed(message)) {
+		deliver_plain(response, position, event);
+		return;
+	}
+	buf_init(&plain, SIZE_MAX);
+	buf_bytes(&plain, event.at, labels_len);
+	(void)message_unseal(response->gateway, &response->request->session.id, message, &plain);
+	if (buf_status(&plain) == ST_OK && plain.len > labels_len)
+		deliver_plain(response, position, buf_view(&plain));
+	buf_close(&plain);
 }
 
 void legacy_sse_send_endpoint(struct response *response, const struct sse_event_id *position)
