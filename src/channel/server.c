@@ -37,6 +37,7 @@ struct channel_server {
 	struct channel_server_ops ops;
 	char node_name[CLIENT_NAME_MAX];
 	char cookie[COOKIE_MAX];
+	char previous_cookie[COOKIE_MAX]; /* or empty */
 	struct queue dirty;
 	unsigned open_handles;
 	bool closing;
@@ -155,22 +156,31 @@ static void reject_client(struct client *conn, const char *reason)
 	client_close(conn);
 }
 
+static bool proves_cookie(const struct client *conn, const struct client_frame *frame,
+                          const char *cookie)
+{
+	uint8_t expected[CLIENT_PROOF_SIZE];
+
+	return client_proof_compute(cookie, false, conn->nonce, frame->nonce, expected) == ST_OK &&
+	       client_proof_equal(expected, frame->proof);
+}
+
 static void on_proof(struct client *conn, const struct client_frame *frame)
 {
 	struct channel_server *server = conn->server;
 	struct client_frame welcome = {.type = CLIENT_WELCOME};
-	uint8_t expected[CLIENT_PROOF_SIZE];
+	const char *cookie = server->cookie;
 	uint8_t server_proof[CLIENT_PROOF_SIZE];
 
-	if (client_proof_compute(server->cookie, false, conn->nonce, frame->nonce, expected) !=
-	        ST_OK ||
-	    client_proof_compute(server->cookie, true, frame->nonce, conn->nonce, server_proof) !=
-	        ST_OK) {
-		client_close(conn);
+	if (server->previous_cookie[0] != '\0' &&
+	    proves_cookie(conn, frame, server->previous_cookie)) {
+		cookie = server->previous_cookie;
+	} else if (!proves_cookie(conn, frame, cookie)) {
+		reject_client(conn, "the cookie does not match this node's");
 		return;
 	}
-	if (!client_proof_equal(expected, frame->proof)) {
-		reject_client(conn, "the cookie does not match this node's");
+	if (client_proof_compute(cookie, true, frame->nonce, conn->nonce, server_proof) != ST_OK) {
+		client_close(conn);
 		return;
 	}
 	conn_limiter_set_priority(server->limiter, &conn->slot, CONN_PRIORITY_PROTECTED,
@@ -405,10 +415,12 @@ static enum status start_listener(struct channel_server *server,
 enum status channel_server_open(struct uv_loop_s *loop, const struct channel_server_config *config,
                                 const struct channel_server_ops *ops, struct channel_server **ret)
 {
+	const char *previous = config->previous_cookie != NULL ? config->previous_cookie : "";
 	struct channel_server *server;
 	enum status st;
 
-	if (strlen(config->node_name) >= CLIENT_NAME_MAX || strlen(config->cookie) >= COOKIE_MAX)
+	if (strlen(config->node_name) >= CLIENT_NAME_MAX || strlen(config->cookie) >= COOKIE_MAX ||
+	    strlen(previous) >= COOKIE_MAX)
 		return ST_INVALID;
 	server = calloc(1, sizeof *server);
 	if (server == NULL)
@@ -416,6 +428,7 @@ enum status channel_server_open(struct uv_loop_s *loop, const struct channel_ser
 	server->ops = *ops;
 	memcpy(server->node_name, config->node_name, strlen(config->node_name) + 1);
 	memcpy(server->cookie, config->cookie, strlen(config->cookie) + 1);
+	memcpy(server->previous_cookie, previous, strlen(previous) + 1);
 	queue_init(&server->dirty);
 	server->loop = loop;
 	server->open_handles = 1;

@@ -44,6 +44,7 @@ struct channel_server_config {
 	const char *cookie;    /* copied */
 	const char *interface; /* local IPv4 or IPv6 address, or "" for all interfaces */
 	uint16_t port;
+	const char *previous_cookie; /* also accepted, unless it is NULL or empty; copied */
 };
 
 /* Start the TCP server that gives clients direct access to the session store, on loop. config and

@@ -20,6 +20,7 @@ enum status remote_open_named(const struct node_config *v, const char *name,
 	    .name = name,
 	    .short_names = v->short_names,
 	    .cookie = v->cookie,
+	    .previous_cookie = v->previous_cookie,
 	    .epmd_port = (uint16_t)v->epmd_port,
 	    .tls = {v->dist_tls_cert_file, v->dist_tls_key_file, v->dist_tls_ca_file},
 	    .node_port = (uint16_t)v->dist_listen_min};

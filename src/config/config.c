@@ -391,5 +391,6 @@ void config_close(struct config *c)
 	for (size_t i = 0; i < c->n_diagnostics; i++)
 		free(c->diagnostics[i].text);
 	explicit_bzero(c->values.cookie, sizeof c->values.cookie);
+	explicit_bzero(c->values.previous_cookie, sizeof c->values.previous_cookie);
 	c->n_diagnostics = 0;
 }

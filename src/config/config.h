@@ -34,7 +34,8 @@ struct node_config {
 	char node_name[NODE_NAME_MAX];  /* name@host */
 	bool short_names;               /* the host part has no dot, as with Erlang's -sname */
 	char cookie[CONFIG_COOKIE_MAX]; /* the cluster's shared secret; never print it */
-	char seeds[MEMBERS_MAX][NODE_NAME_MAX]; /* seed_nodes without duplicates */
+	char previous_cookie[CONFIG_COOKIE_MAX]; /* also valid during a rotation, or empty */
+	char seeds[MEMBERS_MAX][NODE_NAME_MAX];  /* seed_nodes without duplicates */
 	size_t n_seeds;
 	char expected[MEMBERS_MAX][NODE_NAME_MAX]; /* seeds and this node, sorted by name */
 	size_t n_expected;
@@ -246,7 +247,7 @@ struct config {
  * diagnostics include an error, or ST_NOMEM. The caller must call config_close() in every case. */
 CHECKED enum status config_load(const struct config_input *in, struct config *ret);
 
-/* Free the diagnostics and erase the cookie from memory. Does not free c itself. */
+/* Free the diagnostics and erase the cookies from memory. Does not free c itself. */
 void config_close(struct config *c);
 
 /* Append the effective settings to b, one "key = value (origin)" per line. Secrets are shown as

@@ -5,9 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <openssl/evp.h>
-#include <openssl/hmac.h>
-
 #include "frontend/internal.h"
 #include "gateway/access/access.h"
 #include "gateway/access/query.h"
@@ -44,7 +41,6 @@ enum {
 
 enum status gateway_new(const struct gateway_config *config, struct gateway **ret)
 {
-	static const char digest_label[] = "erlmcp: which request is the same";
 	struct gateway *gw = calloc(1, sizeof *gw);
 
 	if (gw == NULL)
@@ -52,8 +48,6 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 	gw->config = *config;
 	if (config->commands != NULL)
 		gw->instructions = exec_provider_instructions(config->commands);
-	(void)HMAC(EVP_sha256(), config->secret, (int)strlen(config->secret),
-	           (const uint8_t *)digest_label, sizeof digest_label - 1, gw->name_key, NULL);
 	if (config->request_bytes_max > 0)
 		payload_limit_trees(config->request_bytes_max);
 	budget_init(&gw->request_budget,
@@ -306,6 +300,7 @@ static void gateway_tick(void *arg)
 
 	frontend_record_budgets(gw->frontend, &gw->request_budget, &gw->upstream_buffers);
 	auth_state_tick(gw);
+	digest_key_tick(gw);
 	response_send_keepalives(gw);
 	append_tick(gw);
 	calls_tick(gw);

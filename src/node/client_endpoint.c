@@ -180,9 +180,9 @@ static void on_request(void *arg, uint64_t client, const struct client_frame *fr
 bool node_open_clients(struct node *n)
 {
 	const struct channel_server_ops ops = {n, on_request};
-	const struct channel_server_config config = {n->config->node_name, n->config->cookie,
-	                                             n->config->client_interface,
-	                                             (uint16_t)n->config->client_port};
+	const struct channel_server_config config = {
+	    n->config->node_name, n->config->cookie, n->config->client_interface,
+	    (uint16_t)n->config->client_port, n->config->previous_cookie};
 	enum status st;
 
 	if (n->config->client_port == 0)

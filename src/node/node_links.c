@@ -91,6 +91,7 @@ static void build_net_config(const struct node_config *from, struct net_config *
 	memcpy(to->name, from->node_name, sizeof to->name);
 	to->short_names = from->short_names;
 	memcpy(to->cookie, from->cookie, sizeof to->cookie);
+	memcpy(to->previous_cookie, from->previous_cookie, sizeof to->previous_cookie);
 	for (i = 0; i < from->n_expected; i++) {
 		if (strcmp(from->expected[i], from->node_name) != 0)
 			memcpy(to->members[to->n_members++], from->expected[i], NET_NAME_MAX);

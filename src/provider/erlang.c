@@ -370,6 +370,9 @@ enum status erlang_provider_open(struct uv_loop_s *loop,
 	(void)snprintf(net.name, sizeof net.name, "%.*s-mcp%s", name_len, config->node,
 	               config->node + name_len);
 	(void)snprintf(net.cookie, sizeof net.cookie, "%s", config->cookie);
+	if (config->previous_cookie != NULL)
+		(void)snprintf(net.previous_cookie, sizeof net.previous_cookie, "%s",
+		               config->previous_cookie);
 	st = net_open(loop, &net, &ops, &e->net, &error);
 	if (st == ST_OK)
 		*ret = e;

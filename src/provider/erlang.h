@@ -18,6 +18,7 @@ struct uv_loop_s;
 struct erlang_provider_config {
 	const char *node; /* local NAME@HOST; Erlang nodes see the hidden node NAME-mcp@HOST */
 	const char *cookie;
+	const char *previous_cookie; /* see net_config; may be NULL */
 	uint16_t epmd_port;
 	/* Called when the connection to an Erlang node is lost. */
 	void (*on_node_down)(void *arg, const char *node);

@@ -22,7 +22,7 @@ NAMES = {"echo", "steps", "crash", "deep", "big", "wait", "waits"}
 class Beam:
     """An Erlang node that loads the module in `file` and calls MODULE:FUNCTION(ErlmcpNode)."""
 
-    def __init__(self, lab, file, function):
+    def __init__(self, lab, file, function, *options):
         if shutil.which("erl") is None or shutil.which("erlc") is None:
             pytest.skip("Erlang is not installed")
         module = os.path.basename(file).removesuffix(".erl")
@@ -31,7 +31,7 @@ class Beam:
         node = lab.nodes[0]
         name = node.name.replace("erlmcp", f"{module}-{function}-")
         self.process = subprocess.Popen(
-            ["erl", "-noinput", "-name", name, "-setcookie", COOKIE, "-pa", lab.directory,
+            ["erl", "-noinput", "-name", name, "-setcookie", COOKIE, "-pa", lab.directory, *options,
              "-eval", f"io:put_chars([atom_to_list({module}:{function}('{node.name}')), 10])"],
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
             env={**os.environ, "ERL_CRASH_DUMP": "/dev/null"})
@@ -95,6 +95,18 @@ def lists_tools(sessions, wanted):
 def lab():
     with Tools() as lab:
         yield lab
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_previous_cookie():
+    """during a rotation, an Erlang node with the old cookie registers tools and is called"""
+    quiet = ("-kernel", "logger_level", "critical")  # it logs each attempt with the new cookie
+    with Tools(ERLANG_COOKIE="new", ERLMCP_PREVIOUS_COOKIE=COOKIE) as rotating, Beam(rotating, "beam.erl", "start", *quiet):
+        session = Session(rotating, rotating.nodes[1])
+        wait_until(lists_tools([session], NAMES), 30, "another node has the tools")
+        client = Client("v1", session.url)
+        assert client.text(client.call("steps", steps=1)) == "done"
+        client.close()
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

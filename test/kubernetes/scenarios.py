@@ -3,7 +3,7 @@
 import contextlib
 import re
 
-from cluster import TOP, wait_for
+from cluster import TOP, WAIT_S, wait_for
 from release import Clients
 from stalls import premise
 
@@ -28,8 +28,9 @@ def follow_guide(release, heading):
     script = re.sub(r"\bmcp\b", release.namespace, section.split("```sh\n")[1].split("```")[0])
     directory = release.cluster.directory / f"{release.namespace}-{heading.replace(' ', '-')}"
     directory.mkdir()
-    (directory / "scripts").symlink_to(TOP / "scripts")
-    return directory, release.cluster.run("bash", "-ec", f'cd "$1"\n{script}', "guide", directory).stdout
+    for name in "scripts", "deploy":
+        (directory / name).symlink_to(TOP / name)
+    return directory, release.cluster.run("bash", "-ec", f'cd "$1"\n{script}', "guide", directory, timeout=2 * WAIT_S).stdout
 
 
 @contextlib.contextmanager

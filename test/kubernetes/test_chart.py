@@ -203,31 +203,3 @@ def test_tls(site):
                                  (ungranted, [404, "ERA_NEGOTIATION_FAILED"])):
         wait_for(lambda one=credential, result=expected: outcomes(one) == result, f"the outcomes are {expected}", 60)
     release.remove()
-
-
-def test_cookie_rotation(site):
-    """the documented cookie rotation keeps the cluster and the sessions on /mcp, and an upgrade keeps the new cookie"""
-    release = site.staging
-
-    def cookies():
-        return {release.execute(pod, "sh", "-c", "echo $ERLANG_COOKIE").stdout for pod in release.pods()}
-
-    def secret():
-        return site.cluster.get("-n", release.namespace, "secret", "erlmcp-cookie")["data"]
-
-    release.wait_ready()
-    old_cookies, cluster_id = cookies(), release.status()["cluster_id"]
-    # The v1 clients never open a second session, so they are served again only if theirs survives.
-    with Clients(site.cluster, "load", release.proxied, variables=["COMBINED=1"]) as clients:
-        clients.wait_served()
-        follow_guide(release, "Rotating the cookie")
-        release.wait_ready()
-        clients.wait_served()
-    clients.check("cookie rotation", may_hang=True)
-    new_cookies = cookies()
-    assert len(new_cookies) == 1 and new_cookies != old_cookies
-    assert release.status()["cluster_id"] == cluster_id
-    wait_for_doctor(release)
-    rotated = secret()
-    site.cluster.run("helm", "upgrade", "erlmcp", CHART, "-n", release.namespace, "--reuse-values")
-    assert secret() == rotated

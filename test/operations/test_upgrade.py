@@ -5,6 +5,7 @@ so erlmcp-next simulates a future release that supports version 2 (next_release.
 """
 
 import collections
+import contextlib
 import http.client
 import itertools
 import re
@@ -14,17 +15,19 @@ import time
 import pytest
 
 import busy
+import channel
 import team
 from busy import Caller
 from gateway import Gateway
 from host import previous_release
 from http_upstream import Handler, HttpUpstream
-from lab import WAIT_TIMEOUT_S, wait_until
+from lab import COOKIE, WAIT_TIMEOUT_S, wait_until
 from members import Members
 from recovery import files_of
 from store import State
 
 CURRENT, NEXT = 1, 2
+CHANNEL_PORT = 9200
 HOLD = "ERLMCP_STATE_VERSION_MAX"
 RELEASES = {CURRENT: "erlmcp", NEXT: "../../test/lab/erlmcp-next"}
 
@@ -197,6 +200,99 @@ def test_upgrade_from_previous_release():
                    f"{last} serves clients")
         check_keys(lab, statuses)
         wait_consistent(lab)
+
+
+def restart_with_cookies(lab, node, cookie, previous=""):
+    node.settings.update(ERLANG_COOKIE=cookie, ERLMCP_PREVIOUS_COOKIE=previous)
+    install(lab, node, CURRENT)
+
+
+def write_message(client, tool, tag):
+    return client.message("tools/call", name=tool, arguments={"tag": tag})
+
+
+def check_cookie(node, cookie, accepted):
+    """Check whether the distribution and the client channel accept the cookie."""
+    done = node.shell("erl", "-noshell", "-name", node.name.replace("erlmcp", "probe"), "-setcookie", cookie, "-eval",
+                      f"io:format(\"~p\", [net_adm:ping('{node.name}')]), halt().")
+    assert done.stdout == ("pong" if accepted else "pang"), done
+    with contextlib.nullcontext() if accepted else pytest.raises(channel.Refused):
+        channel.Channel(node.lab.fabric.address(node.host), CHANNEL_PORT, cookie).socket.close()
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_cookie_rotation():
+    """rotating the cookie after an upgrade fails no call, and keeps sessions and deduplication"""
+    servers = {state: busy.upstream(state=state, prefix=f"{state}_") for state in ("session", "user", "cluster")}
+    with Gateway(3, **servers) as lab:
+        lab.settings.update(team.SETTINGS, ERLMCP_CLIENT_PORT=str(CHANNEL_PORT))
+        first, second, last = lab.nodes
+        for node in lab.nodes:
+            node.release = previous_release()
+            node.settings["ERLMCP_CLIENT_INTERFACE"] = lab.fabric.address(node.host)
+        lab.serve(*servers)
+        key = team.create_key(first, "alice")
+        routes = [(Caller(first, "2025-11-25", key=key), ("cluster_read", "cluster_write")),
+                  (Caller(second, "2025-06-18", "/mcp/session", key), ("read", "write")),
+                  (Caller(None, team.SESSIONLESS, "/mcp/user", key), ("read", "write"))]
+        with team.User(first, "alice", key).send("GET", path="/sse") as stream:
+            sse_event = next(line for line in stream if line.startswith(b"id: "))[4:].strip().decode()
+        calls = []
+
+        def resend_calls():
+            """Make a new call with each client, and send all calls so far to all nodes."""
+            for client, (_, tool) in routes:
+                tag = f"resent-{len(calls)}"
+                calls.append((client, write_message(client, tool, tag), tag))
+            for (client, message, tag), node in itertools.product(calls, lab.nodes):
+                assert client.send(node, message, tag) == (200, tag), node
+
+        resend_calls()
+        for node in lab.nodes:
+            install(lab, node, CURRENT)
+        with Traffic(lab, routes) as traffic:
+            restart_with_cookies(lab, first, "new", COOKIE)
+            install(lab, last, CURRENT)  # an unplanned restart, still with the old cookie only
+            assert "status => consistent" in first.run("erlmcp", "eval", "erlmcp_session_ha:validate_consistency().").stdout
+            check_cookie(first, COOKIE, accepted=True)
+            resend_calls()
+            for node in second, last:
+                restart_with_cookies(lab, node, "new", COOKIE)
+            restart_with_cookies(lab, first, "new")
+            resend_calls()
+            for node in second, last:
+                restart_with_cookies(lab, node, "new")
+            traffic.cover()
+        resend_calls()
+        assert not traffic.failures, "\n".join(traffic.failures)
+        assert busy.effects(lab) == collections.Counter(traffic.acknowledged + [tag for _, _, tag in calls])
+        with team.User(last, "alice", key).send("GET", path="/sse", headers={"Last-Event-ID": sse_event}) as stream:
+            session = sse_event.split("_", 1)[1].encode()
+            assert session in next(line for line in stream if line.startswith(b"data: sse/"))
+        for node in lab.nodes:
+            check_cookie(node, COOKIE, accepted=False)
+            assert not node.log.grep("ALARM: wrong cookie")
+        check_cookie(last, "new", accepted=True)
+
+
+@pytest.mark.parametrize("upgraded", [False, True])
+def test_keys_survive_new_cookie(upgraded):
+    """an upgraded node keeps deduplication under a new cookie, unlike the previous release"""
+    with Gateway(1, shared=busy.upstream(state="shared", prefix="")) as lab:
+        node, = lab.nodes
+        node.release = previous_release()
+        lab.serve("shared")
+        client, on_upstream = Caller(node, "2025-11-25"), Caller(node, "2025-11-25", "/mcp/shared")
+        message = write_message(client, "write", "once")
+        assert client.send(node, message, "once") == (200, "once")
+        node.stop()
+        node.settings["ERLANG_COOKIE"] = "new"
+        if upgraded:  # in the same restart, so the keys of the old cookie have not been stored
+            node.release, node.settings["ERLMCP_PREVIOUS_COOKIE"] = RELEASES[CURRENT], COOKIE
+        lab.serve()
+        wait_until(lambda: client.send(node, message, "once") == (200, "once"), WAIT_TIMEOUT_S, "the call succeeds")
+        status, _ = on_upstream.send(node, on_upstream.message("ping"))
+        assert (busy.effects(lab)["once"], status) == ((1, 200) if upgraded else (2, 404))
 
 
 def test_rolling_upgrade(cluster):

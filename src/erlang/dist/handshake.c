@@ -117,6 +117,7 @@ static void handshake_init(struct handshake *h, const struct handshake_params *p
 void handshake_accept(struct handshake *h, const struct handshake_params *params)
 {
 	handshake_init(h, params);
+	h->previous_cookie = params->previous_cookie;
 	h->state = HANDSHAKE_WAIT_NAME;
 }
 
@@ -302,13 +303,21 @@ static enum status read_complement(struct handshake *h, struct cursor *c, uint8_
 /* Verify the peer's digest of our challenge, using a constant-time comparison. */
 static enum status check_digest(struct handshake *h, const uint8_t *peer_digest)
 {
-	uint8_t digest[DIGEST_LEN];
-	enum status st = handshake_digest(h->cookie, h->challenge, digest);
+	const char *const cookies[] = {h->cookie, h->previous_cookie};
+	const size_t n_cookies =
+	    h->previous_cookie != NULL && h->previous_cookie[0] != '\0' ? 2 : 1;
 
-	if (st != ST_OK)
-		return fail_handshake(h, st, "MD5 is not available");
-	if (CRYPTO_memcmp(digest, peer_digest, sizeof digest) == 0)
-		return ST_OK;
+	for (size_t i = 0; i < n_cookies; i++) {
+		uint8_t digest[DIGEST_LEN];
+		const enum status st = handshake_digest(cookies[i], h->challenge, digest);
+
+		if (st != ST_OK)
+			return fail_handshake(h, st, "MD5 is not available");
+		if (CRYPTO_memcmp(digest, peer_digest, sizeof digest) == 0) {
+			h->cookie = cookies[i];
+			return ST_OK;
+		}
+	}
 	h->refusal = REFUSAL_WRONG_COOKIE;
 	return fail_handshake(h, ST_REFUSED, "wrong cookie");
 }

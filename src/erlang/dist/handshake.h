@@ -105,6 +105,9 @@ struct handshake_params {
 	const char *peer;   /* expected peer name when connecting; NULL when accepting */
 	uint32_t creation;  /* creation number of the local node */
 	uint32_t challenge; /* a secret random number */
+	/* When accepting: a cookie that the peer may prove instead. Borrowed; NULL or "" for none.
+	 */
+	const char *previous_cookie;
 };
 
 /* State of the Erlang distribution handshake on one connection. */
@@ -112,17 +115,18 @@ struct handshake {
 	enum handshake_state state; /* changed only by handshake_transition() */
 	char self[DIST_NAME_MAX];   /* local node name presented to the peer */
 	char peer[DIST_NAME_MAX];   /* peer's node name; empty until known */
-	const char *cookie;         /* the shared secret */
-	uint32_t creation;          /* creation number of the local node */
-	uint32_t challenge;         /* challenge sent to the peer */
-	uint32_t peer_challenge;    /* challenge received from the peer */
-	uint64_t peer_flags;        /* all DFLAG_* bits that the peer advertised */
-	uint32_t peer_creation;     /* creation number of the peer */
-	bool v5_name;               /* peer sent the version 5 name message */
-	bool name_requested;        /* peer requested a dynamic name (DFLAG_NAME_ME) */
-	bool simultaneous;          /* initiator: peer abandoned its own attempt for this one */
-	const char *error;          /* static error message, set on failure */
-	enum node_refusal refusal;  /* cause of a failure that retrying will not fix */
+	const char *cookie; /* the shared secret; once verified, the one that the peer has */
+	const char *previous_cookie; /* acceptor: from handshake_params */
+	uint32_t creation;           /* creation number of the local node */
+	uint32_t challenge;          /* challenge sent to the peer */
+	uint32_t peer_challenge;     /* challenge received from the peer */
+	uint64_t peer_flags;         /* all DFLAG_* bits that the peer advertised */
+	uint32_t peer_creation;      /* creation number of the peer */
+	bool v5_name;                /* peer sent the version 5 name message */
+	bool name_requested;         /* peer requested a dynamic name (DFLAG_NAME_ME) */
+	bool simultaneous;           /* initiator: peer abandoned its own attempt for this one */
+	const char *error;           /* static error message, set on failure */
+	enum node_refusal refusal;   /* cause of a failure that retrying will not fix */
 };
 
 /* Initialize h for an incoming distribution connection. It then waits for the peer's name. */

@@ -106,6 +106,9 @@ static enum status open_net(struct dist_client *client, const struct dist_client
 	if (net != NULL) {
 		(void)snprintf(net->name, sizeof net->name, "%s", config->name);
 		(void)snprintf(net->cookie, sizeof net->cookie, "%s", config->cookie);
+		if (config->previous_cookie != NULL)
+			(void)snprintf(net->previous_cookie, sizeof net->previous_cookie, "%s",
+			               config->previous_cookie);
 		net->short_names = config->short_names;
 		net->epmd_port = config->epmd_port;
 		net->listen_min = config->node_port;

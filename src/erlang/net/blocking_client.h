@@ -26,7 +26,8 @@ struct dist_client_config {
 	/* Paths that must outlive the client. TLS is off if cert is NULL or empty. Failed TLS
 	 * handshakes are reported on stderr. */
 	struct tls_files tls;
-	uint16_t node_port; /* if epmd_port is 0: the port on which all nodes listen */
+	uint16_t node_port;          /* if epmd_port is 0: the port on which all nodes listen */
+	const char *previous_cookie; /* see net_config; may be NULL */
 };
 
 /* Create a blocking Erlang distribution client, to be released with dist_client_close(). On

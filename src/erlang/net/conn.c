@@ -104,6 +104,17 @@ static void handle_link_down(struct net_conn *c, const char *reason)
 		n->ops.on_foreign_node(n->ops.arg, p->name, false, reason);
 }
 
+/* The initiator proves its cookie first, so it cannot know which one the peer has. Erlang/OTP
+ * rejects a cookie by closing the connection. */
+bool conn_can_try_previous_cookie(const struct net_conn *c)
+{
+	const struct net_config *config = &c->net->config;
+	const struct handshake *h = &c->handshake;
+
+	return c->outgoing && config->previous_cookie[0] != '\0' && h->cookie == config->cookie &&
+	       (h->state == HANDSHAKE_WAIT_ACK || h->refusal == REFUSAL_WRONG_COOKIE);
+}
+
 void conn_close(struct net_conn *c, const char *reason)
 {
 	const enum conn_state old_state = c->state;
@@ -123,6 +134,8 @@ void conn_close(struct net_conn *c, const char *reason)
 		handle_link_down(c, reason);
 	else if (p->conn == c && old_state == CONN_CONNECTING)
 		peer_try_next_address(p, reason);
+	else if (p->conn == c && conn_can_try_previous_cookie(c))
+		peer_try_previous_cookie(p);
 	else if (p->conn == c)
 		peer_attempt_failed(p, reason);
 	net_wake_at(c->net, net_now(c->net)); /* let the timer free an unused non-member peer */
@@ -155,7 +168,7 @@ void conn_on_read_error(struct net_conn *c, int error)
 {
 	const char *reason = read_error_text(c, error);
 
-	if (c->handshake.state == HANDSHAKE_WAIT_ACK)
+	if (c->handshake.state == HANDSHAKE_WAIT_ACK && !conn_can_try_previous_cookie(c))
 		net_report_rejection(c->net, c->handshake.peer, c->address, reason);
 	else if (c->outgoing && secure_is_handshaking(c))
 		net_report_rejection(c->net, c->peer->name, c->address, reason);
@@ -251,8 +264,10 @@ enum status conn_connect(struct net_conn *c, struct net_peer *peer, const union 
 enum status conn_on_accept(void *arg, int fd, const union address *from)
 {
 	struct net *n = arg;
-	struct handshake_params start = {
-	    .self = n->config.name, .cookie = n->config.cookie, .creation = n->creation};
+	struct handshake_params start = {.self = n->config.name,
+	                                 .cookie = n->config.cookie,
+	                                 .previous_cookie = n->config.previous_cookie,
+	                                 .creation = n->creation};
 	struct net_conn *c;
 	enum status st = conn_new(n, false, &c);
 	int rc;

@@ -77,8 +77,10 @@ void conn_arm_handshake_timeout(struct net_conn *c)
 void conn_handshake_start(struct net_conn *c)
 {
 	struct net *n = c->net;
+	const char *cookie =
+	    c->peer->uses_previous_cookie ? n->config.previous_cookie : n->config.cookie;
 	struct handshake_params start = {.self = n->config.name,
-	                                 .cookie = n->config.cookie,
+	                                 .cookie = cookie,
 	                                 .peer = c->peer->name,
 	                                 .creation = n->creation};
 	struct buf out;
@@ -214,7 +216,8 @@ static void handle_handshake_error(struct net_conn *c)
 	if ((!c->outgoing || c->handshake.refusal == REFUSAL_NONE) &&
 	    strncmp(reason, "simultaneous", 12) != 0 && strcmp(reason, "not allowed") != 0)
 		net_report_rejection(c->net, c->handshake.peer, c->address, reason);
-	report_member_rejection(c);
+	if (!conn_can_try_previous_cookie(c))
+		report_member_rejection(c);
 	conn_close(c, reason);
 }
 

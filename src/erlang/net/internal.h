@@ -107,6 +107,7 @@ struct net_peer {
 	struct net_conn *conn;         /* connection of the current attempt */
 	struct address_list addresses; /* last DNS result, most recently reached first */
 	unsigned address_index;        /* index of the address being tried */
+	bool uses_previous_cookie;     /* the peer rejected the current one in this attempt */
 	bool dns_error_reported;       /* NET_REASON_HOST_NOT_FOUND has been reported */
 	int64_t connect_ms;            /* duration of the last TCP connect, or -1 if unknown */
 	struct dial_backoff backoff;
@@ -225,6 +226,11 @@ void peer_attempt_failed(struct net_peer *p, const char *reason);
 /* Try the peer's next address after the current one proved unreachable. If none is left, fail the
  * connection attempt with the given reason. */
 void peer_try_next_address(struct net_peer *p, const char *reason);
+/* Return true if c is an outgoing connection whose peer has not accepted the current cookie, and
+ * there is a previous one. Closing c then starts a second try, so its failure is not an error. */
+bool conn_can_try_previous_cookie(const struct net_conn *c);
+/* Repeat the current attempt with the previous cookie, without backing off or failing requests. */
+void peer_try_previous_cookie(struct net_peer *p);
 /* Record that a TCP connect to p succeeded after elapsed_ms, and prefer that address in future
  * attempts. */
 void peer_attempt_connected(struct net_peer *p, int64_t elapsed_ms);

@@ -34,6 +34,8 @@ struct net_config {
 	char name[NET_NAME_MAX]; /* local node name, e.g. erlmcp@host */
 	bool short_names;        /* use short host names, like erl -sname */
 	char cookie[NET_COOKIE_MAX];
+	/* Unless empty, it is accepted too, and tried when a peer rejects `cookie`. */
+	char previous_cookie[NET_COOKIE_MAX];
 	char members[NET_MEMBERS_MAX][NET_NAME_MAX]; /* names of the other members */
 	size_t n_members;
 	char interface[64];            /* listen address (inet_dist_use_interface); "" for all */

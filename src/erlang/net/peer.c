@@ -102,6 +102,7 @@ void peer_attempt_cancel(struct net_peer *p)
 
 	p->stage = ATTEMPT_NONE;
 	p->address_index = 0;
+	p->uses_previous_cookie = false;
 	p->query = NULL;
 	p->conn = NULL;
 	if (query != NULL)
@@ -149,6 +150,14 @@ void peer_try_next_address(struct net_peer *p, const char *reason)
 	p->address_index = next;
 	p->backoff.next_attempt_ms = net_now(p->net);
 	net_wake_at(p->net, p->backoff.next_attempt_ms);
+}
+
+void peer_try_previous_cookie(struct net_peer *p)
+{
+	p->conn = NULL;
+	peer_attempt_cancel(p);
+	p->uses_previous_cookie = true;
+	p->backoff.next_attempt_ms = net_now(p->net);
 }
 
 void peer_attempt_connected(struct net_peer *p, int64_t elapsed_ms)

@@ -225,6 +225,7 @@ static enum status open_gateway(struct feature_context *self)
 	config->session_ttl_ms = (uint64_t)settings->session_idle_timeout_ms;
 	config->log_requests = log_enabled(self->host->log, LOG_DEBUG);
 	config->secret = node->cookie;
+	config->previous_secret = node->previous_cookie[0] != '\0' ? node->previous_cookie : NULL;
 	config->secret_is_guessable = true;
 	config->node = node->node_name;
 	config->epmd_port = (uint16_t)node->epmd_port;

@@ -65,8 +65,9 @@ static json_t *sibling_path(const char *program)
  * peers. */
 static json_t *build_environment(const struct node_config *c)
 {
-	return json_pack("{s:s, s:s, s:s, s:o}", "ERLMCP_DATA_DIR", c->data_dir, "ERLMCP_NODE_NAME",
-	                 c->node_name, "ERLANG_COOKIE", c->cookie, "ERL_EPMD_PORT",
+	return json_pack("{s:s, s:s, s:s, s:s, s:o}", "ERLMCP_DATA_DIR", c->data_dir,
+	                 "ERLMCP_NODE_NAME", c->node_name, "ERLANG_COOKIE", c->cookie,
+	                 "ERLMCP_PREVIOUS_COOKIE", c->previous_cookie, "ERL_EPMD_PORT",
 	                 json_sprintf("%lld", (long long)c->epmd_port));
 }
 

@@ -139,6 +139,8 @@ static void redact_known_secrets(const void *arg, char *text, size_t cap)
 
 	redact_literal(text, config->token);
 	redact_literal(text, config->secret);
+	if (config->previous_secret != NULL)
+		redact_literal(text, config->previous_secret);
 	if (config->upstreams != NULL)
 		upstream_set_redact(config->upstreams, text, cap);
 }

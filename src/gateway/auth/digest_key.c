@@ -11,94 +11,136 @@
 
 enum { SECRET_WORDS = 4 }; /* 256 bits */
 
-/* Has one row, whose key is empty. */
+/* The keys of the table's two rows, which never change once they are written. */
+#define SECRET_ROW   ""
+#define NAME_KEY_ROW "/name"
+
 struct digest_key_loader {
 	struct gateway *gateway;
-	struct table_mirror secret;
-	struct replica_request write; /* of a new secret, unless there is one */
+	struct table_mirror rows;
+	struct replica_request write; /* of a row that is missing from the mirror */
+	const char *written_row;      /* its key */
+	enum status error;            /* of the last attempt */
 	struct queue waiting;         /* struct authentication */
 };
 
-static const struct table secret_table = {
-    .name = "digest_secret", .rows_max = 1, .bytes_max = SECRET_WORDS * sizeof(uint64_t)};
+static const struct table key_table = {.name = "digest_secret", .rows_max = 2, .bytes_max = 128};
 
-static void derive_key(struct gateway *gw, const struct table_row *secret)
+static const struct table_row *find_row(const struct gateway *gw, const char *key)
 {
+	return table_mirror_find(&gw->digest_key_loader->rows, key, frontend_wall_ms(gw->frontend));
+}
+
+static void on_rows_changed(struct table_mirror *mirror)
+{
+	struct gateway *gw = CONTAINER_OF(mirror, struct digest_key_loader, rows)->gateway;
+	const struct table_row *secret = find_row(gw, SECRET_ROW);
+	const struct table_row *name_key = find_row(gw, NAME_KEY_ROW);
+
+	gw->digest_key_known = false;
+	if (secret == NULL || name_key == NULL || name_key->value.len != sizeof gw->name_key)
+		return;
+	memcpy(gw->name_key, name_key->value.at, sizeof gw->name_key);
 	gw->digest_key_known =
-	    secret != NULL &&
 	    HMAC(EVP_sha256(), gw->name_key, sizeof gw->name_key, secret->value.at,
 	         secret->value.len, gw->digest_key, NULL) != NULL;
 }
 
-static void on_secret_changed(struct table_mirror *mirror)
+/* A follower may learn that its write succeeded before it applies it; the confirmed read of the
+ * next request then updates the mirror. A row that existed is in the mirror already, unless that
+ * ran out of memory. */
+static void on_row_written(struct replica_request *write, const struct ipc_reply *reply)
 {
-	struct gateway *gw = CONTAINER_OF(mirror, struct digest_key_loader, secret)->gateway;
-
-	derive_key(gw, table_mirror_find(mirror, "", frontend_wall_ms(gw->frontend)));
-}
-
-/* If another node's secret has won, the reply has that one. */
-static void on_secret_written(struct replica_request *write, const struct ipc_reply *reply)
-{
-	struct gateway *gw = CONTAINER_OF(write, struct digest_key_loader, write)->gateway;
-	struct queue *waiting = &gw->digest_key_loader->waiting;
-	struct table_row secret;
-	enum status st = frontend_table_result(reply, &secret);
+	struct digest_key_loader *loader = CONTAINER_OF(write, struct digest_key_loader, write);
+	struct gateway *gw = loader->gateway;
+	struct table_row row;
+	enum status st = frontend_table_result(reply, &row);
 	struct queue *pos;
 	struct queue *next;
 
-	if (secret.revision != 0) {
-		derive_key(gw, &secret);
-		st = gw->digest_key_known ? ST_OK : ST_NOMEM;
+	if (gw->digest_key_known) {
+		st = ST_OK;
+	} else if (row.revision != 0) {
+		if (st == ST_OK || (strcmp(loader->written_row, SECRET_ROW) == 0 &&
+		                    find_row(gw, SECRET_ROW) != NULL)) {
+			digest_key_load(gw);
+			return;
+		}
+		st = ST_NOMEM;
 	} else if (st == ST_UNKNOWN) {
 		st = ST_NO_LEADER; /* the waiting requests have not been executed */
 	}
-	QUEUE_EACH (pos, next, waiting)
+	loader->error = st;
+	QUEUE_EACH (pos, next, &loader->waiting)
 		CONTAINER_OF(pos, struct authentication, link)->read_error = st;
-	auth_resume_all(waiting);
+	auth_resume_all(&loader->waiting);
 }
 
 enum status digest_key_open(struct gateway *gw)
 {
-	struct digest_key_loader *key = calloc(1, sizeof *key);
+	static const uint8_t label[] = "erlmcp: which request is the same";
+	/* If a rotation begins before the name key is stored, sessions still use the old cookie's.
+	 */
+	const char *cookie =
+	    gw->config.previous_secret != NULL ? gw->config.previous_secret : gw->config.secret;
+	struct digest_key_loader *loader = calloc(1, sizeof *loader);
 
-	if (key == NULL)
+	if (loader == NULL)
 		return ST_NOMEM;
-	gw->digest_key_loader = key;
-	key->gateway = gw;
-	queue_init(&key->waiting);
-	key->write.on_reply = on_secret_written;
-	key->secret = (struct table_mirror){.table = &secret_table, .on_change = on_secret_changed};
+	gw->digest_key_loader = loader;
+	loader->gateway = gw;
+	queue_init(&loader->waiting);
+	loader->write.on_reply = on_row_written;
+	loader->rows = (struct table_mirror){.table = &key_table, .on_change = on_rows_changed};
+	if (HMAC(EVP_sha256(), cookie, (int)strlen(cookie), label, sizeof label - 1, gw->name_key,
+	         NULL) == NULL)
+		return ST_NOMEM;
 	memcpy(gw->digest_key, gw->name_key, sizeof gw->digest_key);
 	gw->digest_key_known = !gw->config.secret_is_guessable;
 	if (gw->config.secret_is_guessable)
-		frontend_mirror_table(gw->frontend, &key->secret);
+		frontend_mirror_table(gw->frontend, &loader->rows);
 	return ST_OK;
 }
 
 void digest_key_free(struct digest_key_loader *loader)
 {
 	if (loader != NULL)
-		table_mirror_close(&loader->secret);
+		table_mirror_close(&loader->rows);
 	free(loader);
 }
 
 void digest_key_load(struct gateway *gw)
 {
-	struct replica_request *write = &gw->digest_key_loader->write;
+	struct digest_key_loader *loader = gw->digest_key_loader;
 	uint64_t secret[SECRET_WORDS];
-	const struct table_request put_if_absent = {
-	    .table = &secret_table,
-	    .action = TABLE_PUT,
-	    .key = "",
-	    .value = {(const uint8_t *)secret, sizeof secret},
-	    .conditional = true};
+	struct table_request put_if_absent = {.table = &key_table,
+	                                      .action = TABLE_PUT,
+	                                      .key = NAME_KEY_ROW,
+	                                      .value = {gw->name_key, sizeof gw->name_key},
+	                                      .conditional = true};
 
-	if (gw->digest_key_known || write->id != 0)
+	if (gw->digest_key_known || loader->write.id != 0)
 		return;
-	for (size_t i = 0; i < SECRET_WORDS; i++)
-		secret[i] = frontend_random(gw->frontend);
-	frontend_table_submit(gw->frontend, write, &put_if_absent);
+	if (find_row(gw, SECRET_ROW) == NULL) {
+		for (size_t i = 0; i < SECRET_WORDS; i++)
+			secret[i] = frontend_random(gw->frontend);
+		put_if_absent.key = SECRET_ROW;
+		put_if_absent.value = (struct bytes_view){(const uint8_t *)secret, sizeof secret};
+	}
+	loader->written_row = put_if_absent.key;
+	frontend_table_submit(gw->frontend, &loader->write, &put_if_absent);
+}
+
+enum status digest_key_error(const struct gateway *gw)
+{
+	return gw->digest_key_known ? ST_OK : gw->digest_key_loader->error;
+}
+
+void digest_key_tick(struct gateway *gw)
+{
+	if (!gw->digest_key_known && find_row(gw, SECRET_ROW) != NULL &&
+	    !frontend_is_rejecting(gw->frontend))
+		digest_key_load(gw);
 }
 
 bool digest_key_require(struct authentication *a)

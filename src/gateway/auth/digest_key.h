@@ -1,9 +1,14 @@
-/* The key behind everything that a client can see and that is derived from a request: requestState,
- * task IDs and the journal stream in SSE event IDs. HTTP thread only.
+/* The gateway's two HMAC keys. Both come from a replicated table, so they survive a change of the
+ * cookie and are part of every backup. The first node that needs them fills it. HTTP thread only.
  *
- * It is derived from the cookie and a random secret in a replicated table. With the cookie alone,
- * a client could use those values to test guesses of it offline. The first node that needs the key
- * creates the secret. */
+ * The name key is behind internal IDs, home directory names and the session IDs of /mcp/NAME. It is
+ * derived from the cookie that the cluster has at that time, because 0.3.0 computes it that way and
+ * does not store it. It must therefore protect nothing from a holder of a former cookie.
+ *
+ * The digest key is behind everything that a client can see and that is derived from a request:
+ * requestState, task IDs and the journal stream in SSE event IDs. It combines the name key with a
+ * random secret, so a cookie is not enough to forge those values, nor can they be used to test
+ * guesses of it. */
 #ifndef GATEWAY_AUTH_DIGEST_KEY_H
 #define GATEWAY_AUTH_DIGEST_KEY_H
 
@@ -16,17 +21,24 @@ struct authentication;
 struct digest_key_loader;
 struct gateway;
 
-/* Set gw->digest_key_loader and start mirroring the secret. Returns ST_OK or ST_NOMEM. */
+/* Set gw->digest_key_loader and start mirroring the table. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status digest_key_open(struct gateway *gw);
 
 /* Free gw->digest_key_loader after the HTTP thread has ended. Accepts NULL. */
 void digest_key_free(struct digest_key_loader *loader);
 
-/* Start an attempt to obtain the key, unless it is known or one is in progress. */
+/* Start an attempt to obtain the keys, unless they are known or one is in progress. */
 void digest_key_load(struct gateway *gw);
 
-/* Return true if the key is known. Otherwise the request either waits, as with auth_wait(), or
- * a->read_error says why the key cannot be loaded. */
+/* Return why the last attempt to obtain the keys failed; ST_OK if they are known or none has. */
+enum status digest_key_error(const struct gateway *gw);
+
+/* Store the name key of a cluster that was upgraded from 0.3.0. That cannot wait for a request,
+ * because the cookie may be replaced before one arrives. Call it periodically. */
+void digest_key_tick(struct gateway *gw);
+
+/* Return true if the keys are known. Otherwise the request either waits, as with auth_wait(), or
+ * a->read_error says why they cannot be loaded. */
 bool digest_key_require(struct authentication *a);
 
 #endif

@@ -287,6 +287,7 @@ enum status erlang_registry_open(struct gateway *gw, struct uv_loop_s *loop)
 {
 	struct erlang_provider_config config = {.node = gw->config.node,
 	                                        .cookie = gw->config.secret,
+	                                        .previous_cookie = gw->config.previous_secret,
 	                                        .epmd_port = gw->config.epmd_port,
 	                                        .on_node_down = on_link_lost};
 	struct erlang_registry *reg;

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/auth/digest_key.h"
 #include "gateway/core/append.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
@@ -27,6 +28,7 @@ struct catalog_sync {
 	struct gateway *gateway;
 	struct provider *provider;
 	struct session_id session;
+	bool session_known;             /* false until the gateway has its keys */
 	struct replica_request read;    /* checks whether a catalog has been published */
 	int64_t read_us;                /* time of the last such read, or 0 */
 	struct replica_request follow;  /* waits for catalog updates */
@@ -52,7 +54,6 @@ static struct catalog_sync *get_or_create_sync(struct gateway *gw, struct provid
 		return NULL;
 	cs->gateway = gw;
 	cs->provider = p;
-	cs->session = upstream_session_id(gw, upstream_name(p));
 	queue_push(&gw->catalog_syncs, &cs->link);
 	return cs;
 }
@@ -64,6 +65,7 @@ static bool is_cluster_scoped(const struct catalog_sync *cs)
 
 static void find_owner(struct catalog_sync *cs, uint64_t failed_owner);
 static void follow_catalog(struct catalog_sync *cs);
+static void publish_next(struct catalog_sync *cs);
 
 static void apply_catalog_events(struct catalog_sync *cs, const struct ipc_reply *reply)
 {
@@ -124,6 +126,15 @@ static void find_owner(struct catalog_sync *cs, uint64_t failed_owner)
 	placement_find(cs->gateway, &key, failed_owner, &cs->lookup);
 }
 
+static void on_read_rejected(struct catalog_sync *cs, enum status st)
+{
+	cs->gateway->catalog_unavailable = true;
+	/* The clients' reads have waited behind this one, and would wait as long again. */
+	if (frontend_now_us(cs->gateway->frontend) - cs->read_us >= SLOW_READ_US)
+		frontend_reject_deferred_reads(cs->gateway->frontend, st);
+	cs->read_us = 0;
+}
+
 static void on_session_read(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct catalog_sync *cs = CONTAINER_OF(a, struct catalog_sync, read);
@@ -131,14 +142,11 @@ static void on_session_read(struct replica_request *a, const struct ipc_reply *r
 	struct ipc_stream stream;
 	bool published = false;
 
-	cs->gateway->catalog_unavailable = reply->outcome == IPC_REJECTED;
 	if (reply->outcome == IPC_REJECTED) {
-		/* The clients' reads have waited behind this one, and would wait as long again. */
-		if (frontend_now_us(cs->gateway->frontend) - cs->read_us >= SLOW_READ_US)
-			frontend_reject_deferred_reads(cs->gateway->frontend, reply->st);
-		cs->read_us = 0;
+		on_read_rejected(cs, reply->st);
 		return;
 	}
+	cs->gateway->catalog_unavailable = false;
 	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &session) == ST_OK) {
 		while (ipc_next_stream(&session, &stream))
 			published = published || stream.id == MCP_STREAM_CATALOG;
@@ -149,12 +157,35 @@ static void on_session_read(struct replica_request *a, const struct ipc_reply *r
 		follow_catalog(cs);
 }
 
+/* Return false while the key from which the session's ID derives is still loading. */
+static bool find_session(struct catalog_sync *cs)
+{
+	struct gateway *gw = cs->gateway;
+
+	if (cs->session_known)
+		return true;
+	if (!gw->digest_key_known) {
+		if (cs->read_us == 0)
+			cs->read_us = frontend_now_us(gw->frontend);
+		if (digest_key_error(gw) != ST_OK)
+			on_read_rejected(cs, digest_key_error(gw));
+		digest_key_load(gw);
+		return false;
+	}
+	gw->catalog_unavailable = false;
+	cs->read_us = 0;
+	cs->session = upstream_session_id(gw, upstream_name(cs->provider));
+	cs->session_known = true;
+	publish_next(cs);
+	return true;
+}
+
 void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
 	struct catalog_sync *cs = get_or_create_sync(gw, p);
 
-	if (cs == NULL)
+	if (cs == NULL || !find_session(cs))
 		return;
 	if (cs->read.id == 0 && (cs->read_us == 0 || now_us - cs->read_us >= SESSION_REFRESH_US)) {
 		cs->read_us = now_us;
@@ -206,8 +237,6 @@ static void on_session_created(struct state_write *call, enum status st,
 	else
 		append_retry(&update->append);
 }
-
-static void publish_next(struct catalog_sync *cs);
 
 static void on_published(struct append *a, enum status st, const struct store_reply *reply)
 {
@@ -268,7 +297,7 @@ void catalog_sync_publish(struct gateway *gw, struct provider *p, json_t *lists)
 		return;
 	json_decref(cs->next_update);
 	cs->next_update = json_incref(lists);
-	if (!cs->publishing)
+	if (find_session(cs) && !cs->publishing)
 		publish_next(cs);
 }
 

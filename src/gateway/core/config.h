@@ -32,13 +32,14 @@ struct gateway_config {
 	bool api_keys;           /* accept API keys, and require a credential */
 	bool log_requests;       /* send a line to the node's log when a request ends */
 	const char *token;       /* bearer token that clients must send; "" for none */
-	const char *allowed_hosts;  /* comma-separated host names besides localhost */
-	const char *secret;         /* secret shared by all nodes (the Erlang cookie) */
-	bool secret_is_guessable;   /* combine it with a random one; see digest_key.h */
-	const char *node;           /* this node's name; NULL disables Erlang providers */
-	uint16_t epmd_port;         /* EPMD port used to look up Erlang nodes */
-	int64_t partition_grace_ms; /* how long a mutating call waits for an unreachable owner */
-	size_t replay_bytes_max;    /* largest response of a mutating call that is journaled */
+	const char *allowed_hosts;   /* comma-separated host names besides localhost */
+	const char *secret;          /* secret shared by all nodes (the Erlang cookie) */
+	const char *previous_secret; /* the cookie that is being replaced, or NULL */
+	bool secret_is_guessable;    /* combine it with a random one; see digest_key.h */
+	const char *node;            /* this node's name; NULL disables Erlang providers */
+	uint16_t epmd_port;          /* EPMD port used to look up Erlang nodes */
+	int64_t partition_grace_ms;  /* how long a mutating call waits for an unreachable owner */
+	size_t replay_bytes_max;     /* largest response of a mutating call that is journaled */
 	/* With telemetry, call metrics are sent to the node, and spans exported if tracing is set.
 	 */
 	bool telemetry;

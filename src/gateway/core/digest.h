@@ -16,8 +16,8 @@ struct mcp_session;
  * differ between attempts (provider/context.h). */
 uint64_t gateway_json_digest(const struct gateway *gw, json_t *root);
 
-/* Like gateway_json_digest(), but available before digest_key_require() has succeeded. The result
- * must not be revealed to clients. */
+/* Like gateway_json_digest(), but under a key that allows testing guesses of the cookie. The
+ * result must not be revealed to clients. */
 uint64_t gateway_name_digest(const struct gateway *gw, json_t *name);
 
 /* Return a keyed digest of a principal's name. It is the same on all nodes. */

@@ -52,11 +52,11 @@ struct gateway {
 	bool closing;             /* the service is stopping: start no more writes */
 	bool catalog_unavailable; /* the replica rejected the last catalog read */
 
-	/* HMAC key from the cookie alone, for internal IDs that clients never see. */
+	/* HMAC key for internal IDs that clients never see (auth/digest_key.h). */
 	uint8_t name_key[RESUME_TOKEN_KEY_BYTES];
 	/* HMAC key for digests that clients can see (auth/digest_key.h). */
 	uint8_t digest_key[RESUME_TOKEN_KEY_BYTES];
-	bool digest_key_known;
+	bool digest_key_known; /* neither key may be used before this is set */
 
 	struct budget request_budget;   /* sum of all struct retained */
 	struct budget upstream_buffers; /* shared by upstreams and command tools */

@@ -47,8 +47,7 @@ static bool authenticate(struct mcp_request *request)
 		return false;
 	if (!allowed)
 		challenge_send_initial(request, result);
-	if (allowed && request->http_method == HTTP_METHOD_POST &&
-	    !digest_key_require(&request->auth)) {
+	if (allowed && !digest_key_require(&request->auth)) {
 		if (request->auth.read_error != ST_OK)
 			request_send_unavailable(request, NULL, request->auth.read_error);
 		return false;

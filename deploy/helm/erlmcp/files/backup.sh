@@ -26,7 +26,9 @@ delete_old() { # cluster ID
 
 save() {
 	# The cookie is read each time, to follow a rotation. The dot protects trailing white space.
-	cookie=$(cat "$BACKUP_COOKIE_FILE" && echo .) || return 1
+	cookie_file=$BACKUP_COOKIE_FILE.rotated
+	[ -e "$cookie_file" ] || cookie_file=$BACKUP_COOKIE_FILE
+	cookie=$(cat "$cookie_file" && echo .) || return 1
 	incomplete=$DIRECTORY/.incomplete-$$
 	for node in $(echo "$ERLMCP_SEED_NODES" | tr , ' '); do
 		summary=$(ERLANG_COOKIE=${cookie%.} erlmcp-admin backup fetch "$incomplete" "$node") || continue

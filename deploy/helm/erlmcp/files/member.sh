@@ -143,6 +143,11 @@ leave_cluster() {
 
 case $1 in
 run)
+	# Kubernetes leaves a reference to a missing key unexpanded, and anyone could guess that cookie.
+	if [ "${ERLANG_COOKIE-}" = "\$(CLUSTER_cookie)" ]; then
+		echo "member.sh: the cookie's secret has no key named cookie" >&2
+		exit 1
+	fi
 	if is_permanent "$POD_NAME"; then
 		adopt_restored_data
 		prevent_second_bootstrap

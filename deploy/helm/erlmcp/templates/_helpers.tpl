@@ -154,7 +154,7 @@ no pod: the quorum is a majority of the Raft voters. */}}
   "CREDENTIALS_DIRECTORY" (ternary "" "/run/secrets/erlmcp" (empty .Values.secrets.files))
   "ERLMCP_NODE_NAME" "" "ERLANG_COOKIE" "" "ERLMCP_MCP_TOKEN" "" "ERLMCP_QUORUM_SIZE" ""
   "ERLMCP_JOIN" (ternary "" "voter" (empty .Values.awaitRestore))
-  "ERLMCP_HTTP_PORT" "" "ERL_EPMD_PORT" "" "POD_NAME" "" "POD_NAMESPACE" "" -}}
+  "ERLMCP_PREVIOUS_COOKIE" "" "ERLMCP_HTTP_PORT" "" "ERL_EPMD_PORT" "" "POD_NAME" "" "POD_NAMESPACE" "" -}}
 {{- $all := dict "ERLMCP_LOG_FORMAT" "json" -}}
 {{- range $variable, $value := .Values.settings -}}
 {{- if hasKey $owned $variable -}}

@@ -90,8 +90,16 @@ spec:
           configMap:
             name: {{ $name }}
         - name: cookie
-          secret:
-            secretName: {{ .Values.cookie.existingSecret | default (print $members "-cookie") | quote }}
+          projected:
+            sources:
+              - secret:
+                  name: {{ .Values.cookie.existingSecret | default (print $members "-cookie") | quote }}
+              {{- if not .Values.cookie.existingSecret }}
+              - secret:
+                  name: {{ $members }}-cookie-rotated
+                  optional: true
+                  items: [{key: cookie, path: cookie.rotated}]
+              {{- end }}
             defaultMode: 288 # 0440
         {{- if .Values.tls.cluster }}
         - name: tls

@@ -55,10 +55,20 @@ spec:
             - name: ERLMCP_NODE_NAME
               value: erlmcp@$(POD_NAME).{{ include "erlmcp.domain" . }}
             - name: ERLANG_COOKIE
+              {{- with .Values.cookie.existingSecret }}
               valueFrom:
                 secretKeyRef:
-                  name: {{ .Values.cookie.existingSecret | default (print $name "-cookie") | quote }}
+                  name: {{ . | quote }}
                   key: cookie
+              {{- else }}
+              value: $(CLUSTER_cookie)
+              {{- end }}
+            - name: ERLMCP_PREVIOUS_COOKIE
+              valueFrom:
+                secretKeyRef:
+                  name: {{ .Values.cookie.existingSecret | default (print $name "-cookie-rotated") | quote }}
+                  key: previous
+                  optional: true
             {{- with .Values.auth.tokenSecret }}
             - name: ERLMCP_MCP_TOKEN
               valueFrom:
@@ -70,11 +80,21 @@ spec:
             - name: {{ $variable }}
               value: {{ $value | quote }}
             {{- end }}
-          {{- with .Values.secrets.env }}
+          {{- if or .Values.secrets.env (not .Values.cookie.existingSecret) }}
           envFrom:
-            {{- range . }}
+            {{- range .Values.secrets.env }}
             - secretRef:
                 name: {{ . | quote }}
+            {{- end }}
+            {{- if not .Values.cookie.existingSecret }}
+            - prefix: CLUSTER_
+              secretRef:
+                name: {{ $name }}-cookie
+            # Created by rotate-cookie.sh. It takes precedence, and a rollback does not change it.
+            - prefix: CLUSTER_
+              secretRef:
+                name: {{ $name }}-cookie-rotated
+                optional: true
             {{- end }}
           {{- end }}
           ports:

@@ -115,6 +115,10 @@ void doctor_check_cookie(struct doctor *d)
 	const size_t len = strlen(cookie);
 
 	check_node_cookie(d);
+	if (d->cli->config.values.previous_cookie[0] != '\0')
+		doctor_report(d, DOCTOR_WARNING,
+		              "finish the rotation (RB-001, Rotating the cookie)",
+		              "the previous cookie still grants full access");
 	if (len == 0)
 		doctor_report(d, DOCTOR_FAILURE,
 		              "set ERLANG_COOKIE, the same on all members, or write it to "

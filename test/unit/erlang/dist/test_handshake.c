@@ -5,8 +5,9 @@
 #include "erlang/dist/handshake.h"
 #include "testing.h"
 
-static const struct handshake_params start_a = {"a@host", "secret", "b@host", 0x0a0a0a0a, 1111};
-static const struct handshake_params start_b = {"b@host", "secret", NULL, 0x0b0b0b0b, 2222};
+static const struct handshake_params start_a = {"a@host",   "secret", "b@host",
+                                                0x0a0a0a0a, 1111,     NULL};
+static const struct handshake_params start_b = {"b@host", "secret", NULL, 0x0b0b0b0b, 2222, NULL};
 
 struct pair {
 	struct handshake a; /* initiator */

@@ -35,9 +35,10 @@ struct node {
 struct fixture {
 	uv_loop_t loop;
 	uv_timer_t timeout;
-	const char *host;      /* host part of all node names */
-	const char *interface; /* listen address */
-	uint16_t base_port;    /* EPMD port; the listen ports follow it */
+	const char *host;            /* host part of all node names */
+	const char *interface;       /* listen address */
+	const char *previous_cookie; /* of the nodes that start next, or NULL */
+	uint16_t base_port;          /* EPMD port; the listen ports follow it */
 	struct node nodes[NODES_MAX];
 	bool expired;
 	unsigned closed;
@@ -159,6 +160,9 @@ static inline void node_start(struct fixture *w, size_t i, char letter, const ch
 
 	config_for(w, letter, &config);
 	snprintf(config.cookie, sizeof config.cookie, "%s", cookie);
+	if (w->previous_cookie != NULL)
+		snprintf(config.previous_cookie, sizeof config.previous_cookie, "%s",
+		         w->previous_cookie);
 	for (; *members != '\0'; members++)
 		snprintf(config.members[config.n_members++], NET_NAME_MAX, "%c@%s", *members,
 		         w->host);

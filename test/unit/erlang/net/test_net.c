@@ -141,6 +141,37 @@ static void wrong_cookie_is_reported_with_node_name(void **state)
 	assert_int_equal(w->nodes[0].up + w->nodes[1].up, 0);
 }
 
+/* Each link is dialed from one side only. */
+static void rotating_node_connects_with_both_cookies(void **state)
+{
+	struct fixture *w = *state;
+
+	node_start(w, 0, 'a', "", "old");
+	w->previous_cookie = "old";
+	node_start(w, 1, 'b', "a", "new");
+	w->previous_cookie = NULL;
+	node_start(w, 2, 'c', "b", "old");
+	node_start(w, 3, 'd', "b", "new");
+	AWAIT(w, w->nodes[1].up == 1 && w->nodes[2].up == 1 && w->nodes[3].up == 1);
+	assert_int_equal(w->nodes[1].refusal, REFUSAL_NONE);
+	assert_string_equal(w->nodes[1].refused, "");
+}
+
+static void rotating_node_rejects_other_cookies(void **state)
+{
+	struct fixture *w = *state;
+
+	node_start(w, 0, 'a', "b", "other");
+	node_start(w, 2, 'c', "d", "");
+	node_start(w, 3, 'd', "", "new");
+	w->previous_cookie = "old";
+	node_start(w, 1, 'b', "a", "new");
+	for (size_t i = 0; i < 3; i++) {
+		AWAIT(w, w->nodes[i].refusal == REFUSAL_WRONG_COOKIE);
+		assert_int_equal(w->nodes[i].up, 0);
+	}
+}
+
 /* EPMD does not register the duplicate name, but the second node can still make outbound
  * connections. */
 static void duplicate_member_name_is_rejected(void **state)
@@ -444,6 +475,8 @@ int main(void)
 	    FIXTURE_TEST(messages_arrive_in_order_and_urgent_ones_first),
 	    FIXTURE_TEST(members_reconnect_after_node_serving_epmd_restarts),
 	    FIXTURE_TEST(wrong_cookie_is_reported_with_node_name),
+	    FIXTURE_TEST(rotating_node_connects_with_both_cookies),
+	    FIXTURE_TEST(rotating_node_rejects_other_cookies),
 	    FIXTURE_TEST(duplicate_member_name_is_rejected),
 	    FIXTURE_TEST(malformed_and_idle_handshakes_are_closed),
 	    FIXTURE_TEST(unauthenticated_connections_are_limited),

@@ -101,7 +101,7 @@ static enum status open_server(struct fixture *s)
 {
 	const struct channel_server_ops clients = {s, on_frame};
 	const struct channel_server_config config = {"a@b", "cookie", "127.0.0.1",
-	                                             ntohs(s->address.sin_port)};
+	                                             ntohs(s->address.sin_port), NULL};
 	const struct http_server_ops http = {
 	    .arg = s, .on_headers = on_headers, .on_request = on_http, .now_us = now_us};
 	const struct http_server_config at = {
