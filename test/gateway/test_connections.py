@@ -110,7 +110,7 @@ def test_first_use(site):
     wait_until(lambda: {"notes_connect", "public_remember"} <= alice.tools(), 30, "the connect tool is listed")
     assert alice.call("public_remember", word="a") == "a"
     assert not any(node.log.grep("HTTP 401") for node in lab.nodes)
-    assert "failed" not in team.admin(lab.nodes[0], "upstreams")
+    assert "failed" not in team.admin(lab.nodes[0], "upstreams").replace(" 0% failed", "")
     listener = team.User(lab.nodes[2], "alice", key=alice.key).initialize(elicitation={"url": {}})
     stream = listener.send("GET")
     response = listener.post("tools/call", name="notes_connect")

@@ -91,7 +91,8 @@ def lab_fixture():
         lab.wait_serving()
         client = team.User(lab.nodes[0], "waiting")
         for client.node in lab.nodes:
-            wait_until(lambda: all(name in str(client.request("tools/list")) for name in ("local_env", "web_read", "moving_read", "echo_read")),
+            wait_until(lambda: all(name in str(client.request("tools/list"))
+                                   for name in ("local_env", "web_read", "moving_read", "echo_read")),
                        WAIT_TIMEOUT_S, "the tools are listed")
         yield lab
 
