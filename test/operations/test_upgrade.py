@@ -55,6 +55,9 @@ class TagHandler(Handler):
     """Offers `remember` and `read` with the results of busy_server.py, and records the effects."""
 
     def call(self, message):
+        if message["method"] == "ping":  # sent by a node that takes over the session
+            self.answer(message, {})
+            return
         arguments = message["params"]["arguments"]
         if message["params"]["name"] == "remember":
             self.server.effects.append(arguments["tag"])

@@ -45,6 +45,9 @@ class WriteHandler(Handler):
         super().answer(message, result, *arguments, **options)
 
     def call(self, message):
+        if message["method"] == "ping":  # sent by a node that takes over the session
+            self.answer(message, {})
+            return
         arguments = message["params"]["arguments"]
         self.server.effects.append(arguments["tag"])
         time.sleep(arguments["ms"] / 1000)
