@@ -59,36 +59,44 @@ static unsigned hex_digit_value(char c)
 	return (unsigned)(c <= '9' ? c - '0' : c - 'a' + 10);
 }
 
-/* Skip the hyphen at *at, parse the decimal number after it and advance *at. */
+/* Parse the decimal number after the hyphen at *at and advance *at. Returns 0 without a hyphen. */
 static uint64_t parse_next_number(const char **at)
 {
 	char *end;
-	const uint64_t v = strtoull(*at + 1, &end, 10);
+	uint64_t number;
 
+	if (**at != '-')
+		return 0;
+	number = strtoull(*at + 1, &end, 10);
 	*at = end;
-	return v;
+	return number;
 }
 
 bool resume_token_parse(const char *text, uint64_t binding,
                         const uint8_t key[RESUME_TOKEN_KEY_BYTES], struct resume_token *ret)
 {
 	const char *dot = strrchr(text, '.');
+	char canonical[RESUME_TOKEN_TEXT_MAX];
 	char mac[MAC_HEX_LEN + 1];
 	struct resume_token token;
+	const char *at;
 
 	if (dot == NULL || strlen(text) >= RESUME_TOKEN_TEXT_MAX || strlen(dot + 1) != MAC_HEX_LEN)
 		return false;
 	if (!compute_mac(text, (size_t)(dot - text), binding, key, mac) ||
 	    CRYPTO_memcmp(dot + 1, mac, MAC_HEX_LEN) != 0)
 		return false;
-	/* A valid MAC proves that a node wrote the text, so it needs no further validation. */
+	/* Whoever has a backup can sign any text. Its MAC alone is as long as a session ID. */
 	for (size_t i = 0; i < RESUME_TOKEN_SESSION_BYTES; i++)
 		token.session[i] =
 		    (uint8_t)(hex_digit_value(text[2 * i]) << 4 | hex_digit_value(text[2 * i + 1]));
-	text += (size_t)2 * RESUME_TOKEN_SESSION_BYTES;
-	token.stream = parse_next_number(&text);
-	token.event = parse_next_number(&text);
-	token.input_request = parse_next_number(&text);
+	at = text + (size_t)2 * RESUME_TOKEN_SESSION_BYTES;
+	token.stream = parse_next_number(&at);
+	token.event = parse_next_number(&at);
+	token.input_request = parse_next_number(&at);
+	resume_token_format(&token, binding, key, canonical);
+	if (strcmp(text, canonical) != 0)
+		return false;
 	*ret = token;
 	return true;
 }

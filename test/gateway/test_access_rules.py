@@ -1,10 +1,13 @@
 """Access rules, the operator role and can-i: doc/guides/access-control.md."""
 
 import concurrent.futures
+import hmac
 import itertools
 import json
 import os
+import pathlib
 import re
+import sys
 
 import pytest
 
@@ -257,6 +260,38 @@ def test_rules_are_enforced_on_every_path():
         wait_until(lambda: can_i(owner, "alice", "vault_read")[0] == 1, 60)
         alice.node = lab.others(owner)[0]
         assert "access denied by the rules of the node" in error(alice.request("tools/call", name="vault_read"))[1]
+
+
+def sign_task_id(backup, user, own_task, position):
+    """Sign a journal's position for a user, with the keys in a backup. Their own task confirms the keys."""
+    def candidates(row):
+        return [backup[at:at + 32] for name in re.finditer(row, backup) for at in range(name.end(), name.end() + 64)]
+
+    def sign(name_key, secret, text):
+        principal = hmac.digest(name_key, b'{"principal":"user:%s"}' % user.name.encode(), "sha256")[:8]
+        binding = int.from_bytes(principal, sys.byteorder).to_bytes(8, "big")
+        return f"{text}.{hmac.digest(hmac.digest(name_key, secret, 'sha256'), binding + text.encode(), 'sha256')[:16].hex()}"
+    return next(sign(*keys, position) for keys in itertools.product(candidates(b"secret/name"), candidates(b"secret"))
+                if sign(*keys, own_task.split(".")[0]) == own_task)
+
+
+def test_forged_task_id():
+    """a user who has read a backup can sign task IDs, but cannot reach another user's task with them"""
+    with Gateway(1) as lab:
+        tools, backup = pathlib.Path(lab.directory, "tools.json"), pathlib.Path(lab.directory, "backup")
+        tools.write_text(json.dumps({"tools": {"job": {**WAIT, "execution": {"taskSupport": "optional"}}}}), encoding="utf-8")
+        lab.settings.update(team.SETTINGS, ERLMCP_MCP_TOOLS_FILE=str(tools))
+        node = lab.serve().nodes[0]
+        alice, mallory = team.User(node, "alice"), team.User(node, "mallory")
+        task, own_task = (user.request("tools/call", name="job", _meta=TASKS)["result"]["taskId"] for user in (alice, mallory))
+        team.admin(node, "backup", str(backup))
+        for position, reason in (task.split(".")[0], "has expired"), ("", "not found"):
+            forged = sign_task_id(backup.read_bytes(), mallory, own_task, position)
+            for method in "tasks/get", "tasks/cancel":
+                response = mallory.request(method, taskId=forged, _meta=TASKS)
+                assert reason in response.get("error", {}).get("message", ""), response
+        pathlib.Path(lab.directory, "go").touch()
+        wait_until(lambda: alice.request("tasks/get", taskId=task, _meta=TASKS)["result"]["status"] == "completed", 60)
 
 
 def test_legacy_replay_follows_the_rules():

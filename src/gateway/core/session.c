@@ -88,6 +88,14 @@ bool mcp_session_decode(const struct session_id *id, struct ipc_session stored,
 	return true;
 }
 
+bool internal_session_belongs_to(struct ipc_session stored, const char *principal)
+{
+	char name[sizeof PRINCIPAL_INTERNAL_PREFIX + MCP_PRINCIPAL_MAX];
+
+	(void)snprintf(name, sizeof name, PRINCIPAL_INTERNAL_PREFIX "%s", principal);
+	return view_equals(&stored.principal, name);
+}
+
 json_t *mcp_session_capabilities(struct ipc_session stored)
 {
 	struct bytes_view text = stored.capabilities;

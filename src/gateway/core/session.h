@@ -121,6 +121,9 @@ bool mcp_session_decode(const struct session_id *id, struct ipc_session stored,
 void gateway_create_internal_session(struct gateway *gw, struct state_write *call,
                                      const char *principal, const char *protocol, uint64_t ttl_ms);
 
+/* Return whether gateway_create_internal_session() created a stored session for this principal. */
+bool internal_session_belongs_to(struct ipc_session stored, const char *principal);
+
 /* Append the target of a subscription to b: the name of the upstream, which is NULL for the node's
  * own providers, a NUL, and the URI that the upstream uses. */
 void subscriptions_put_target(struct buf *b, const char *upstream, const char *uri);

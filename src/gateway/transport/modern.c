@@ -306,7 +306,9 @@ static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *
 	struct ipc_session session;
 
 	response->source = NULL;
-	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &session) == ST_OK)
+	/* The token does not prove ownership, because every backup has the key that signs it. */
+	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &session) == ST_OK &&
+	    internal_session_belongs_to(session, response->request->caller->principal))
 		while (ipc_next_stream(&session, &s) && s.id != pending->token.stream)
 			s.next = 0;
 	response->gateway->process =
