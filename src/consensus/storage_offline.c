@@ -304,8 +304,8 @@ static enum status apply_entries(const struct offline_storage *o, uint64_t start
 		         !decode_configuration(log, &entries[i].buf))
 			st = set_error(o, ST_CORRUPT, "log entry %llu: invalid Raft configuration",
 			               (unsigned long long)index);
-		if (index > log->last_index)
-			log->last_index = index;
+		log->last_index = index;
+		log->last_term = entries[i].term;
 	}
 	return st;
 }
@@ -353,6 +353,7 @@ static enum status load_log(struct offline_storage *o, struct store *s,
 	if (snapshot != NULL) {
 		log->snapshot_index = snapshot->index;
 		log->last_index = snapshot->index;
+		log->last_term = snapshot->term;
 		set_members(log, &snapshot->configuration);
 		st = load_snapshot(o, &snapshot->bufs[0], s);
 	}

@@ -31,6 +31,7 @@ struct offline_log_info {
 	uint64_t term;           /* latest persisted term */
 	uint64_t snapshot_index; /* last index in the snapshot (committed); 0 if none */
 	uint64_t last_index;     /* index of the last log entry */
+	uint64_t last_term;      /* its term */
 	uint64_t n_commands;     /* commands in the entries after the snapshot */
 	size_t n_members;        /* members in the latest configuration */
 	struct offline_member members[MEMBERS_MAX];

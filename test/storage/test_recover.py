@@ -145,7 +145,8 @@ def test_fetch_and_salvage(cluster):
     expect_rejection(others[0], "did not send a backup", "backup", "fetch", file + "2", survivor.name)
     assert not [name for name in os.listdir(cluster.directory) if name.startswith("fetched2")]
     assert f": {expected}" not in admin_ok(survivor, "backup", file + "3")
-    assert expected in admin_ok(survivor, "backup", "salvage", file + "4")
+    salvaged = admin_ok(survivor, "backup", "salvage", file + "4")
+    assert expected in salvaged and 2 <= int(re.search(r"up to index \d+ in term (\d+)", salvaged)[1]), salvaged
 
 
 def test_backup_while_writing(cluster):

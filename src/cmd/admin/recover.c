@@ -127,12 +127,19 @@ static void show_members(const struct recovery_info *r, const struct probe_resul
 	             s->voters / 2 + 1);
 }
 
+/* Logs compare by their last entry's term, and then its index (Raft thesis, 3.6.1). A deposed
+ * leader can have the longest log and lack acknowledged writes. */
+static void show_last_entry(const struct offline_log_info *log)
+{
+	(void)printf("stored    up to index %" PRIu64 " in term %" PRIu64 "; up to %" PRIu64
+	             " certainly committed\n",
+	             log->last_index, log->last_term, log->snapshot_index);
+}
+
 static void show_log(const struct recovery_info *r, const struct store *s)
 {
 	(void)printf("node      %s\ncluster   %016" PRIx64 "\n", r->name, r->identity.cluster_id);
-	(void)printf("stored    up to index %" PRIu64 " in term %" PRIu64 "; up to %" PRIu64
-	             " certainly committed\n",
-	             r->log.last_index, r->log.term, r->log.snapshot_index);
+	show_last_entry(&r->log);
 	(void)printf("state     %zu sessions, digest %016" PRIx64 "\n\n", store_session_count(s),
 	             store_digest(s));
 }
@@ -443,6 +450,7 @@ static bool salvage_backup(const struct cli *c, int fd)
 	if (st == ST_OK)
 		st = recovery_inspect(c->config.values.data_dir, s, &info, error);
 	if (st == ST_OK) {
+		show_last_entry(&info.log);
 		header.cluster_id = info.identity.cluster_id;
 		header.promise_max_ms = info.identity.promise_max_ms;
 		(void)snprintf(header.node, sizeof header.node, "%s", c->config.values.node_name);

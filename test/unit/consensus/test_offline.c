@@ -129,6 +129,7 @@ TEST(offline_write_creates_usable_log_with_new_voter)
 	assert_int_equal(offline_log_read(r.new_dir, r.store, &log, r.reason), ST_OK);
 	assert_int_equal(store_session_count(r.store), 2 * SESSIONS);
 	assert_true(log.snapshot_index >= start.index && log.term >= start.term);
+	assert_true(log.last_term >= start.term && log.last_term <= log.term);
 	assert_int_equal(log.members[0].id, OTHER_ID);
 	fixture_close(&r);
 }
