@@ -75,19 +75,22 @@ delete_unsafe_revisions() {
 		record=$(secret_value "${revision#*/}" release | base64 -d | base64 -d | gzip -d)
 		case $record in
 		*'name: ERLMCP_PREVIOUS_COOKIE'*) ;;
-		*) in_namespace delete "$revision" ;;
+		*)
+			echo "Deleting Helm revision ${revision##*.v}: a rollback to it could not use the new cookie."
+			in_namespace delete "$revision"
+			;;
 		esac
 	done
 }
 
 start() {
-	delete_unsafe_revisions
 	if [ -z "$cookie" ]; then
 		cookie=$(secret_value "${secret%-rotated}" cookie)
 		[ -n "$cookie" ] || fail "the secret ${secret%-rotated} has no cookie"
 		printf '{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "%s"}, "data": {"cookie": "%s"}}' \
 			"$secret" "$cookie" | in_namespace create -f -
 	fi
+	delete_unsafe_revisions
 	if [ -z "$previous" ]; then
 		previous=$cookie
 		random=$(openssl rand -hex 32)
