@@ -27,8 +27,8 @@ struct table_request {
 	bool conditional;
 	uint64_t revision;
 	/* TABLE_PUT only, optional: do not create the row while this table has a row with veto_key.
-	 * A row whose creation races with that one's is deleted again, unless this node fails
-	 * first. */
+	 * A row whose creation races with that one's is deleted again, unless this node fails or
+	 * loses its quorum first. */
 	const struct table *veto_table;
 	char veto_key[SESSION_KEY_MAX + 1];
 };
@@ -37,9 +37,11 @@ struct table_request {
  *
  *   ST_OK         row was read, written or deleted. Of concurrent deletes, only one receives it.
  *   ST_NOT_FOUND  there is no live row to get or delete.
- *   ST_REFUSED    the condition failed. row is the current one, or has revision 0. After a veto, it
- * has the rejected value. ST_LIMIT      the table is full. ST_INVALID    the key or value is too
- * long. ST_UNKNOWN    the write may or may not take effect.
+ *   ST_REFUSED    the condition failed. row is the current one, or has revision 0.
+ *                 After a veto, it has the rejected value.
+ *   ST_LIMIT      the table is full.
+ *   ST_INVALID    the key or value is too long.
+ *   ST_UNKNOWN    the write may or may not take effect.
  *
  * Any other status, such as ST_BUSY or ST_FENCED, means that nothing was written. */
 typedef void (*table_done_cb)(void *arg, enum status st, const struct table_row *row);
