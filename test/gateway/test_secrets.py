@@ -150,7 +150,7 @@ def environment(pid):
 
 
 def read_until(stream, text):
-    """Return the next line of an event stream that contains text. Keep-alives would prevent a timeout."""
+    """Return the next line of an event stream that contains text. Keep-alive comments would prevent a timeout."""
     deadline = time.monotonic() + 45
     while text not in (line := stream.readline().decode()):
         assert line and time.monotonic() < deadline, f"{text} did not arrive"
