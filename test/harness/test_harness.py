@@ -168,8 +168,8 @@ def test_every_test_has_a_tier():
 
 
 def test_every_file_is_registered():
-    """every test_*.py file is registered with Meson"""
+    """every test_*.py file, or its directory, is registered with Meson"""
     registered = {pathlib.Path(build_directory(), word).resolve()
                   for test in json.loads(meson("introspect", "--tests", build_directory())) for word in test["cmd"]}
-    missing = set(pathlib.Path(TOP).glob("test/*/test_*.py")) - registered
+    missing = {file for file in pathlib.Path(TOP).glob("test/*/test_*.py") if not {file, file.parent} & registered}
     assert not missing, missing
