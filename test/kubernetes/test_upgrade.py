@@ -68,13 +68,15 @@ def test_helm_upgrade(site, reuse):
     assert report.returncode == 78 and "rename it to ERLMCP_MCP_SESSION_IDLE_TIMEOUT" in report.stdout, report
     assert not HAS_LANDLOCK or '"127.0.0.1:6379" to sandbox.network' in report.stdout, report
 
+    values["settings"]["ERLMCP_MCP_SESSION_IDLE_TIMEOUT"] = values["settings"].pop("ERLMCP_MCP_SESSION_TIME")
+    if reuse:  # --reuse-values cannot remove a setting
+        helm(tree / "deploy" / "helm" / "erlmcp", values)
     changes = {"image": image_values("erlmcp"),
-               "settings": {"ERLMCP_MCP_SESSION_TIME": None, "ERLMCP_MCP_SESSION_IDLE_TIMEOUT": "12h",
-                            "ERLMCP_MCP_PREFER_SESSIONS": "false"},  # the v2 clients are pinned
+               "settings": {"ERLMCP_MCP_PREFER_SESSIONS": "false"},  # the v2 clients are pinned
                "upstreams": {"v1": {**values["upstreams"]["v1"],
                                     "sandbox": HAS_LANDLOCK and {"network": ["default", "127.0.0.1:6379"]}}}}
     for section, members in changes.items():
-        values[section] = {name: value for name, value in {**values[section], **members}.items() if value is not None}
+        values[section] = {**values[section], **members}
     wait_for(lambda: outcomes(alice) == ["done"] * 2, "the proxies reach the members", 90)
     # The v1 clients never open a second session, so they are served only if theirs survives.
     with Clients(site.cluster, "load", url, variables=[trust, f"KEY={alice}"]) as clients:
