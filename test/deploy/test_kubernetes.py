@@ -184,7 +184,10 @@ def test_invalid_values():
                          ({"upstreams": {"files": {"program": "x"}}}, "files"),
                          ({"settings": {"ERLMCP_QUORUM_SIZE": 5}}, "ERLMCP_QUORUM_SIZE"),
                          ({"tls": {"http": True}}, "tls.secretName"), ({"tls": {"secretName": "x"}}, "tls.http"),
-                         ({"auth": {"allowAnonymous": False}}, "auth.apiKeys")):
+                         ({"auth": {"allowAnonymous": False}}, "auth.apiKeys"),
+                         # as after `helm upgrade --reuse-values` from a chart without these defaults
+                         ({"backup": {"enabled": True, "keep": None}}, "backup.keep"),
+                         ({"networkPolicy": {"apiServer": None}}, "networkPolicy.apiServer")):
         done = helm_template(values)
         assert done.returncode != 0 and word in done.stderr, (values, done.stderr)
 

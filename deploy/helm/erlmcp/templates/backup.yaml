@@ -2,6 +2,10 @@
 {{- $members := include "erlmcp.name" . }}
 {{- $name := print $members "-backup" }}
 {{- $backup := .Values.backup }}
+{{- /* `helm upgrade --reuse-values` omits the defaults of values that an older chart lacked. */}}
+{{- range list "intervalMinutes" "keep" "size" }}
+{{- $_ := required (printf "backup.%s is not set: set it, or upgrade with --reset-then-reuse-values" .) (get $backup .) }}
+{{- end }}
 {{- $interval := mul $backup.intervalMinutes 60 }}
 {{- $script := .Files.Get "files/backup.sh" }}
 apiVersion: v1

@@ -145,7 +145,7 @@ spec:
               app: {{ $name }}-haproxy
       ports:
         - {protocol: TCP, port: 8081}
-    {{- with $policy.apiServer }}
+    {{- with required "haproxy.watcher needs networkPolicy.apiServer: set it, or upgrade with --reset-then-reuse-values" $policy.apiServer }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
 {{- end }}
