@@ -269,9 +269,9 @@ void health_json(const struct health_inputs *v, const struct health *h, struct b
 {
 	static const char *const sides[] = {"unknown", "minority", "majority"};
 	const struct cluster_status *c = v->cluster;
-	json_t *j = json_pack("{s:b, s:b, s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:s?, s:i, s:I}",
+	json_t *j = json_pack("{s:b, s:b, s:s, s:o, s:s, s:s, s:s, s:s, s:i, s:i, s:s?, s:i, s:I}",
 	                      "live", true, "ready", h->ready, "reason", h->reason, "message",
-	                      h->message, "remedy", h->remedy, "node", v->node, "state",
+	                      json_text(h->message), "remedy", h->remedy, "node", v->node, "state",
 	                      cluster_state_name(c->state), "side", sides[c->side], "reachable",
 	                      (int)c->reachable, "needed", (int)c->needed, "leader", v->leader,
 	                      "alarms", (int)v->n_alarms, "uptime_ms", (json_int_t)v->uptime_ms);

@@ -37,8 +37,11 @@ static struct health_inputs collect_health_inputs(struct node *n)
  * new requests but to leave the running ones alone (`http-check disable-on-404`). */
 static uint64_t render_health(const struct health_inputs *v, uint32_t page, struct buf *ret)
 {
-	const struct health h = health_evaluate(v);
+	struct health h = health_evaluate(v);
 
+	/* These pages need no credential, and the obstacle can quote an upstream's stderr. */
+	if (h.message == v->upstream_obstacle)
+		h.message = "an upstream has not started on this node; see `erlmcp-admin status`";
 	if (page == PROBE_HEALTH)
 		health_json(v, &h, ret);
 	else

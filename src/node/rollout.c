@@ -57,7 +57,7 @@ static enum rollout_state compare(const struct upstream_stats *upstream,
 		return ROLLOUT_PASSED;
 	if (peer->awaited)
 		return ROLLOUT_ASKING;
-	if (!works_on(peer, upstream->name))
+	if (peer->held || !works_on(peer, upstream->name))
 		return ROLLOUT_PASSED;
 	if (!peer->reachable)
 		return ROLLOUT_RELEASED;

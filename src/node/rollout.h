@@ -18,6 +18,7 @@ struct rollout_peer {
 	bool awaited; /* it is reachable, and its first response is still expected */
 	/* Its latest list in the form of upstreams_json(), from any release, or NULL. */
 	const json_t *upstreams;
+	bool held; /* its own upstreams keep it unready, so it serves nobody in this node's place */
 };
 
 /* The verdicts, in increasing order of precedence. */
@@ -43,8 +44,9 @@ struct rollout_verdict {
 json_t *rollout_select(const struct upstream_stats *upstreams, size_t n, const char *optional);
 
 /* Compare this node's upstreams with those of its peers. unverified is from rollout_select(). An
- * upstream is removed from it for good once it works here, works on no peer or is no longer
- * configured, so that nothing that happens to it later can make a serving node unready. */
+ * upstream is removed from it for good once it works here, works on no peer that is not held
+ * itself, or is no longer configured, so that nothing that happens to it later can make a serving
+ * node unready. */
 struct rollout_verdict rollout_check(json_t *unverified, const struct upstream_stats *upstreams,
                                      size_t n, const struct rollout_peer *peers, size_t n_peers);
 

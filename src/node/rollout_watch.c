@@ -14,13 +14,15 @@ enum {
 };
 
 /* views is from service_view_poll(). Returns the number of entries written to ret. */
-static size_t collect_peers(const struct cluster_status *cluster, const json_t *views,
-                            bool may_wait, struct rollout_peer ret[MEMBERS_MAX])
+static size_t collect_peers(const struct node *node, const json_t *views, bool may_wait,
+                            struct rollout_peer ret[MEMBERS_MAX])
 {
+	const struct cluster_status *cluster = &node->sample.cluster;
 	size_t n = 0;
 
 	for (const struct member_status *member = cluster->members;
 	     member < cluster->members + cluster->n_members; member++) {
+		const struct core_report *latest = core_member_report(node->core, member->name);
 		const json_t *upstreams = NULL;
 		const json_t *view;
 		size_t i;
@@ -33,11 +35,12 @@ static size_t collect_peers(const struct cluster_status *cluster, const json_t *
 			if (name != NULL && strcmp(name, member->name) == 0)
 				upstreams = json_object_get(view, "upstreams");
 		}
-		ret[n++] = (struct rollout_peer){.name = member->name,
-		                                 .reachable = member->reachable,
-		                                 .awaited = may_wait && member->reachable &&
-		                                            !json_is_array(upstreams),
-		                                 .upstreams = upstreams};
+		ret[n++] = (struct rollout_peer){
+		    .name = member->name,
+		    .reachable = member->reachable,
+		    .awaited = may_wait && member->reachable && !json_is_array(upstreams),
+		    .upstreams = upstreams,
+		    .held = latest != NULL && latest->report.awaits_upstreams};
 	}
 	return n;
 }
@@ -111,8 +114,7 @@ void rollout_watch_tick(struct node *n, int64_t now_us)
 	core_status(n->core, &n->sample.cluster, &n->sample.raft);
 	if (watch->state != ROLLOUT_PASSED) /* usually, the first check needs no query */
 		views = service_view_poll(n, &n->sample.cluster);
-	n_peers = collect_peers(&n->sample.cluster, views,
-	                        now_us - watch->began_us < RESPONSE_WAIT_US, peers);
+	n_peers = collect_peers(n, views, now_us - watch->began_us < RESPONSE_WAIT_US, peers);
 	verdict =
 	    rollout_check(watch->unverified, n->upstream_stats, n->n_upstreams, peers, n_peers);
 	json_decref(views);

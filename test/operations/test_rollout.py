@@ -29,12 +29,14 @@ class Cluster(Gateway):
         self.servers = {**{state: busy.upstream(command="${PROGRAM}", state=state, prefix=f"{state}_") for state in states}, **servers}
         super().__init__(3, **self.servers)
         self.revoked = pathlib.Path(self.directory, "revoked")
-        self.settings.update(team.SETTINGS, PROGRAM=self.script("good", f'[ ! -e {self.revoked} ] && exec {sys.executable} "$@"'))
+        # The error is long enough to be cut within a character.
+        program = f'[ ! -e {self.revoked} ] && exec {sys.executable} "$@"; echo {"🔒" * 50} >&2; exit 1'
+        self.settings.update(team.SETTINGS, PROGRAM=self.script("good", program))
         self.acknowledged = collections.Counter()
 
     def script(self, name, text):
         path = pathlib.Path(self.directory, name)
-        path.write_text(f"#!/bin/sh\n{text}\n")
+        path.write_text(f"#!/bin/sh\n{text}\n", encoding="utf-8")
         path.chmod(0o755)
         return str(path)
 
@@ -98,7 +100,9 @@ def test_upgrade_stops_at_wrong_installation():
         session = Caller(last, "2025-06-18", key=lab.key)
         lab.replace(last, PROGRAM="/missing/python3", WEB="http://127.0.0.1:1/mcp")
         wait_until(lambda: readiness_agrees(last, "upstream_missing"), WAIT_TIMEOUT_S, "the node is held back")
-        assert all(part in get(last, "/readyz")[1] for part in ("upstream session works on", "does not exist", "roll back"))
+        wait_unready(last, "upstream_missing", "upstream session works on", "does not exist", "roll back")
+        for path in "/readyz", "/health":  # they need no credential
+            assert not [word for word in ("session", "/missing", "does not exist") if word in get(last, path)[1]]
         assert last.log.grep("held back by an upstream: upstream .* works on")
         wait_may_stop(last, first, 1, f"{last.name} has not started all upstreams")
         lab.check_calls(last, session)
@@ -112,8 +116,8 @@ def test_upgrade_stops_at_wrong_installation():
         wait_may_stop(last, first, 0)
 
 
-def test_hold_ends_when_no_member_has_the_upstream():
-    """a hanging start holds a node back while a member runs the upstream, and an outage everywhere does not"""
+def test_hanging_start():
+    """a hanging start holds a node back while a member runs the upstream"""
     with Cluster(("session", "shared")) as lab:
         first, second, last = lab.ready().nodes
         lab.replace(last, PROGRAM=lab.script("hanging", "exec cat >/dev/null 3>&1"))
@@ -126,13 +130,39 @@ def test_hold_ends_when_no_member_has_the_upstream():
         lab.check_calls(last)
         wait_unready(last, "checking_upstreams")
 
-        # No new process can start anywhere, but the first node's shared one is still running.
+
+def test_hold_ends_when_no_member_has_the_upstream():
+    """an upstream that can no longer start anywhere holds no node back"""
+    # This needs its own cluster, because a member retests an upstream only once a minute.
+    with Cluster(("session", "shared")) as lab:
+        first, second, _ = lab.ready().nodes
+        # No new process can start anywhere, but the other nodes' shared ones are still running.
         lab.revoked.touch()
-        second.start()
-        wait_unready(second, "upstream_missing", f"upstream shared works on {first.name}")
+        lab.replace(second)
+        wait_unready(second, "upstream_missing", "upstream shared works on")
         assert first.status()["serving"]
         del lab.servers["shared"]
         rewrite(lab, **lab.servers, added={"command": "false"})
         wait_ready(second)
         assert "upstream_missing" not in [alarm["word"] for alarm in second.status()["alarms"]]
         assert first.status()["serving"]
+
+
+def test_members_do_not_hold_each_other():
+    """after a full restart, a member becomes ready although each lacks an upstream that another runs"""
+    with Cluster(("session",), other=busy.upstream(command="${OTHER}", prefix="other_")) as lab:
+        first, second, _ = lab.nodes
+        lab.settings["OTHER"] = lab.settings["PROGRAM"]
+        lab.ready()
+        for node in lab.nodes:
+            node.kill9()
+        # Each has started one upstream by the time they meet.
+        for node, missing in (first, "PROGRAM"), (second, "OTHER"):
+            node.settings[missing] = "/missing/python3"
+            node.start()
+            wait_until(lambda node=node: any(one["working"] for one in node.status().get("upstreams", [])), WAIT_TIMEOUT_S,
+                       f"{node} runs an upstream")
+            node.pause()
+        first.cont()
+        second.cont()
+        wait_until(lambda: first.status().get("serving") or second.status().get("serving"), WAIT_TIMEOUT_S, "a member is ready")
