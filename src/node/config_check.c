@@ -206,9 +206,9 @@ static bool has_error(const json_t *list, size_t from)
 static void check_upstreams(json_t *list, const struct node_config *c)
 {
 	struct checked_file u = {.problems = {list, "mcp_servers_file", c->mcp_servers_file,
-	                                        "see doc/guides/upstream-servers.md"},
-	                           .entry = {.load = load_upstream, .arg = &u},
-	                           .logged = json_object()};
+	                                      "see doc/guides/upstream-servers.md"},
+	                         .entry = {.load = load_upstream, .arg = &u},
+	                         .logged = json_object()};
 	struct upstream_set_options options = {.local = c->local,
 	                                       .default_state = c->default_state};
 	const struct upstream_set_ops ops = {.arg = &u, .log = on_upstream_log};
