@@ -92,7 +92,8 @@ def member(directory, verb, number):
 
 def test_stop():
     """only additional pods leave the cluster: after draining, and again if the change is rejected"""
-    for number, expected in ((2, ["may-stop --wait 30"]), (3, ["drain --no-wait", "drain", "cluster leave", "cluster leave"])):
+    for number, expected in ((2, ["may-stop --wait 30", "drain --no-wait"]),
+                             (3, ["drain --no-wait", "drain", "cluster leave", "cluster leave"])):
         with stubs(erlmcp_admin='[ "$1" != cluster ] || [ "$(grep -c leave calls)" = 2 ]') as directory:
             _, _, calls = member(directory, "stop", number)
         assert [call.split(" ", 1)[1] for call in calls if call.startswith("erlmcp-admin")] == expected, calls

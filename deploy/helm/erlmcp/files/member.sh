@@ -159,9 +159,10 @@ run)
 restore) restore ;;
 stop)
 	if is_permanent "$POD_NAME"; then
-		# Wait until the cluster can tolerate losing this member and the Services have dropped it.
-		# The node then drains on SIGTERM.
 		erlmcp-admin may-stop --wait 30
+		# An idle node exits at once on SIGTERM. The Services and HAProxy must have dropped it by then,
+		# because HAProxy aborts requests that are connecting to a member when it marks it down.
+		erlmcp-admin drain --no-wait
 		sleep 3
 	else
 		leave_cluster
