@@ -60,10 +60,19 @@ members_have() { # cookie, previous cookie; both in base64
 	done
 }
 
-restart_with() { # cookie, previous cookie
-	members_have "$1" "$2" || in_namespace rollout restart "statefulset/$set_name"
+# Wait until no rollout is in progress and every member is ready.
+wait_for_members() {
 	in_namespace rollout status "statefulset/$set_name" --timeout=30m ||
-		fail "the rollout has not finished; repair the member that is not ready, and repeat this command"
+		fail "a member is not ready; repair it, and repeat this command"
+}
+
+restart_with() { # cookie, previous cookie
+	if ! members_have "$1" "$2"; then
+		# A new rollout stops the last pod even if another one is down, which can cost the quorum.
+		wait_for_members
+		in_namespace rollout restart "statefulset/$set_name"
+	fi
+	wait_for_members
 	members_have "$1" "$2" ||
 		fail "a member does not have the cookies in $secret; check that nothing else changes that secret, and repeat this command"
 }
