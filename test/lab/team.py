@@ -33,7 +33,7 @@ def create_key(node, user, **options):
 
 def last_message(response):
     """Return the last JSON-RPC message of a JSON or SSE response."""
-    return json.loads(response.read().rsplit(b"\ndata: ", 1)[-1])
+    return json.loads((b"\n" + response.read()).rsplit(b"\ndata: ", 1)[-1])
 
 
 class User:
