@@ -31,7 +31,7 @@ install -m 755 scripts/lib/*.sh "$root/scripts/lib/"
 # The runbooks, and what they refer to, as a skill for agents.
 skill=$root/skills/erlmcp-runbooks
 for page in doc/RAFT_CONSENSUS.md doc/runbooks/*.md doc/reference/*.md doc/operations/*.md \
-	doc/guides/*.md doc/troubleshooting/*.md; do
+	doc/concepts/*.md doc/guides/*.md doc/troubleshooting/*.md; do
 	install -D -m 644 "$page" "$skill/${page#doc/}"
 done
 install -m 644 deploy/skills/erlmcp-runbooks/SKILL.md "$skill/"
