@@ -84,14 +84,14 @@ static void check_state_version(struct cluster *c, struct member *m, uint32_t pe
 	if (c->identity.state == IDENTITY_EMPTY && peer_version > c->config.max_state_version)
 		alarm_raise(
 		    c, m, ALARM_VERSION,
-		    "cannot join: the cluster of %.80s uses state version %u, but this node "
+		    "cannot join: the cluster of %.100s uses state version %u, but this node "
 		    "supports only up to %u; upgrade this node or unset ERLMCP_STATE_VERSION_MAX",
 		    m->name, peer_version, c->config.max_state_version);
 	else if (m->header.identity == IDENTITY_EMPTY && m->max_state_version != 0 &&
 	         m->max_state_version < ours)
 		alarm_raise(
 		    c, m, ALARM_VERSION,
-		    "cannot admit %.80s: it supports state versions up to %u, but this cluster "
+		    "cannot admit %.100s: it supports state versions up to %u, but this cluster "
 		    "uses version %u; upgrade that node or unset ERLMCP_STATE_VERSION_MAX on it",
 		    m->name, m->max_state_version, ours);
 	else
@@ -115,10 +115,11 @@ void bootstrap_handle_hello(struct cluster *c, struct member *m, const struct wi
 	else if (name == NULL)
 		alarm_clear(c, m, ALARM_EXPECTED);
 	else
-		alarm_raise(c, m, ALARM_EXPECTED,
-		            "%.60s is a seed node only on %.60s; set the same ERLMCP_SEED_NODES on "
-		            "every node",
-		            name, ours ? c->config.self : m->name);
+		alarm_raise(
+		    c, m, ALARM_EXPECTED,
+		    "%.100s is a seed node only on %.100s; set the same ERLMCP_SEED_NODES on "
+		    "every node",
+		    name, ours ? c->config.self : m->name);
 }
 
 /* --- Bootstrap record ------------------------------------------------------------------------ */

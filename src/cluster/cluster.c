@@ -151,19 +151,19 @@ static void report_foreign_cluster(struct cluster *c, struct member *m)
 
 	if (identity_same_lineage(theirs, ours))
 		alarm_raise(c, m, ALARM_FOREIGN,
-		            "%.60s is in cluster %016" PRIx64 ", this node in %016" PRIx64
+		            "%.100s is in cluster %016" PRIx64 ", this node in %016" PRIx64
 		            "; `erlmcp-admin cluster resolve` shows what differs",
 		            m->name, theirs, ours);
 	else if (view_is_configured(c->raft, m))
 		alarm_raise(c, m, ALARM_UNRELATED,
-		            "%.60s is in cluster %016" PRIx64
+		            "%.100s is in cluster %016" PRIx64
 		            ", which is unrelated to this node's cluster %016" PRIx64
 		            ": the member with that name no longer exists. Run `erlmcp-admin "
-		            "cluster leave %.60s` and remove it from ERLMCP_SEED_NODES",
+		            "cluster leave %.100s` and remove it from ERLMCP_SEED_NODES",
 		            m->name, theirs, ours, m->name);
 	else if (m->expected)
 		alarm_raise(c, m, ALARM_UNRELATED,
-		            "%.60s is in cluster %016" PRIx64
+		            "%.100s is in cluster %016" PRIx64
 		            ", which is unrelated to this node's cluster %016" PRIx64
 		            ": remove it from this node's ERLMCP_SEED_NODES or, to join that "
 		            "cluster, restart this node with an empty data directory",
@@ -285,12 +285,12 @@ static void handle_message(struct cluster *c, struct member *m, const struct clu
 		st = dispatch_message(c, m, &in);
 	if (st == ST_UNSUPPORTED)
 		alarm_raise(c, m, ALARM_MALFORMED,
-		            "ignoring %.60s: it uses cluster protocol version %u, but this node "
+		            "ignoring %.100s: it uses cluster protocol version %u, but this node "
 		            "requires version %d; run the same release on all nodes",
 		            m->name, (unsigned)ev->bytes[0], WIRE_VERSION);
 	else if (st != ST_OK)
 		alarm_raise(c, m, ALARM_MALFORMED,
-		            "%.60s sent a message of %zu bytes that cannot be decoded", m->name,
+		            "%.100s sent a message of %zu bytes that cannot be decoded", m->name,
 		            ev->len);
 }
 

@@ -92,7 +92,7 @@ void crash_detector_on_heartbeat(struct cluster *c, struct member *m,
 	/* The peer echoed a heartbeat that was sent after it was declared dead. */
 	c->crash_detection_off = true;
 	alarm_raise(c, m, ALARM_WRONGLY_DECLARED_DEAD,
-	            "the liveness connection to %.60s was closed although that node is still "
+	            "the liveness connection to %.100s was closed although that node is still "
 	            "running, probably by a proxy or firewall; failure detection will use only "
 	            "timeouts until this node restarts",
 	            m->name);

@@ -121,7 +121,7 @@ static void raise_disks_lost_alarm(struct cluster *c)
 	assert(left < needed);
 	for (size_t i = 0; i < c->n_members && len < sizeof names; i++) {
 		if ((c->disks_lost & 1U << i) != 0)
-			len += (size_t)snprintf(names + len, sizeof names - len, "%s%.60s",
+			len += (size_t)snprintf(names + len, sizeof names - len, "%s%.100s",
 			                        len == 0 ? "" : ", ", c->members[i].name);
 	}
 	/* Put the names last so that truncation does not cut off the recovery instructions. */

@@ -9,7 +9,7 @@
 
 enum {
 	SHOWN_MAX = 3, /* names shown per list; enough to identify the cluster */
-	LIST_MAX = 160,
+	LIST_MAX = 336,
 };
 
 /* Format names as "a, b, c and 2 more", omitting the name exclude. */
@@ -28,7 +28,7 @@ static const char *format_names(const struct wire_roster *names, const char *exc
 			more++;
 			continue;
 		}
-		len += (size_t)snprintf(ret + len, LIST_MAX - len, "%s%.40s",
+		len += (size_t)snprintf(ret + len, LIST_MAX - len, "%s%.100s",
 		                        shown++ == 0 ? "" : ", ", names->names[i]);
 	}
 	if (more > 0)
@@ -64,7 +64,7 @@ static void check_seed_match(struct cluster *c, struct member *m, const char *ne
 	}
 	m->seed_match = SEEDS_MISMATCH;
 	alarm_raise(c, m, ALARM_EXPECTED,
-	            "%.40s is not admitted: its seeds (%s) include no member of the cluster (%s). "
+	            "%.100s is not admitted: its seeds (%s) include no member of the cluster (%s). "
 	            "To admit it, add members to its ERLMCP_SEED_NODES; otherwise remove its name "
 	            "from the cluster with `erlmcp-admin cluster leave`",
 	            newcomer, format_names(expected, newcomer, seeds),

@@ -6,8 +6,8 @@ enum {
 	/* nine voters plus standbys; the reachability matrix grows quadratically */
 	MEMBERS_MAX = 16,
 	NODE_NAME_MAX = 256,         /* an Erlang node name is at most 255 bytes */
-	STATUS_REASON_MAX = 256,     /* buffer size for a one-sentence reason */
-	ALARM_TEXT_MAX = 512,        /* fits a problem, its remedy and a few member names */
+	STATUS_REASON_MAX = 640,     /* fits a sentence with five names of Kubernetes pods */
+	ALARM_TEXT_MAX = 1024,       /* fits a problem, its remedy and a few member names */
 	CLUSTER_MESSAGE_MAX = 16384, /* twice a bootstrap record with 16 long names */
 	IDENTITY_FILE_MAX = 8192,    /* fits 16 members with maximum-length names */
 
@@ -16,7 +16,7 @@ enum {
 	/* the remaining slots are reserved for actions that cannot be dropped */
 	OUTBOX_SENDS_MAX = 128,
 	/* fits 15 bootstrap records and 15 heartbeats, with headroom */
-	OUTBOX_BYTES_MAX = 1 << 17,
+	OUTBOX_BYTES_MAX = 1 << 18,
 
 	/* relative drift of two clocks that are each off by 200 ppm */
 	CLOCK_DRIFT_DIVISOR = 2500,
@@ -49,7 +49,7 @@ enum {
 	    10000000,   /* retention of a disconnected non-member; longer than a restart */
 	VOTERS_MIN = 3, /* fewest voters that tolerate a failure */
 	/* reply to an operator command, with quorum counts and warnings */
-	CHANGE_TEXT_MAX = 768,
+	CHANGE_TEXT_MAX = 1536,
 	/* delay before reporting lost disks; outlasts a bootstrap or admission */
 	DISKS_LOST_US = 5000000,
 	CLOCK_SKEW_MAX_US = 2000000, /* wall clock skew alarm threshold; NTP stays well below it */

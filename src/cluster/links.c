@@ -91,10 +91,10 @@ static void raise_partition_alarm(struct cluster *c, struct member *m, const str
 	if (is_one_way_loss(c, from, to))
 		(void)snprintf(
 		    direction, sizeof direction,
-		    " Traffic from %.60s to %.60s stopped first, which suggests one-way loss.",
+		    " Traffic from %.100s to %.100s stopped first, which suggests one-way loss.",
 		    from->name, to->name);
 	alarm_raise(c, m, ALARM_PARTITION,
-	            "%.60s and %.60s are up but cannot reach each other.%s Repair the network "
+	            "%.100s and %.100s are up but cannot reach each other.%s Repair the network "
 	            "between them; do not restart either",
 	            other->name, m->name, direction);
 }

@@ -197,7 +197,7 @@ void nonmembers_handle_removed(struct cluster *c, struct member *m,
 	    m->header.identity == IDENTITY_EMPTY)
 		return;
 	(void)snprintf(reason, sizeof reason,
-	               "removed from the cluster, as reported by leader %.80s at index %" PRIu64
+	               "removed from the cluster, as reported by leader %.100s at index %" PRIu64
 	               "; to rejoin, rename the data directory and start with an empty one",
 	               m->name, removed->commit);
 	lifecycle_stop(c, reason);

@@ -206,7 +206,7 @@ static void next_takeover(struct plan_context *p)
 		if (p->other != NULL && p->other->voter)
 			plan_demotion(p, p->other);
 		else
-			set_step(p, STEP_END, 0, "%.80s is a voter, %.80s is a standby",
+			set_step(p, STEP_END, 0, "%.100s is a voter, %.100s is a standby",
 			         p->subject_name, p->other_name);
 	} else if (!voter_down) {
 		set_step(p, STEP_END, 0, "%.100s is reachable again; no change was made",
@@ -267,7 +267,7 @@ void plan_describe(const struct cluster *c, const struct raft_view *raft,
 	};
 
 	assert(plan->kind < PLAN_KIND_COUNT);
-	(void)snprintf(ret, STATUS_REASON_MAX, "%s%.90s%s%.90s", formats[plan->kind].before,
+	(void)snprintf(ret, STATUS_REASON_MAX, "%s%.100s%s%.100s", formats[plan->kind].before,
 	               change_member_name(c, raft, plan->subject), formats[plan->kind].behind,
 	               formats[plan->kind].other ? change_member_name(c, raft, plan->other) : "");
 }

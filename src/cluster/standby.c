@@ -118,7 +118,7 @@ bool standby_plan_takeover(const struct cluster *c, struct raft_plan *ret,
 		ret->other = 0;
 	}
 	(void)snprintf(reason, STATUS_REASON_MAX,
-	               "voter %.80s has been unreachable for %s, standby %.80s is ready",
+	               "voter %.100s has been unreachable for %s, standby %.100s is ready",
 	               down->name, state_reason_duration(c->now_us - down->down_since_us, span),
 	               standby->name);
 	return true;

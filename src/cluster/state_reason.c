@@ -239,7 +239,7 @@ static void append_member_problems(struct reason_writer *w)
 			paused = true;
 			continue;
 		}
-		append(w, "%s%.60s ", separator, m->name);
+		append(w, "%s%.100s ", separator, m->name);
 		separator = ", ";
 		if (m->foreign)
 			append(w, "is in another cluster");
@@ -280,8 +280,8 @@ static void format_forming(struct reason_writer *w)
 		append(w, "cluster %016" PRIx64 ": consensus is starting", c->identity.cluster_id);
 	} else if (w->cause == CAUSE_NOT_ADMITTED) {
 		append(w,
-		       "%.60s belongs to a cluster; waiting for admission (if this node is new, "
-		       "run `erlmcp-admin cluster join %.60s`)",
+		       "%.100s belongs to a cluster; waiting for admission (if this node is new, "
+		       "run `erlmcp-admin cluster join %.100s`)",
 		       find_admitting_peer(c)->name, c->config.self);
 	} else {
 		append(w, "waiting for all %zu expected members to bootstrap a cluster",
@@ -299,7 +299,7 @@ static void append_stalled_disks(struct reason_writer *w)
 
 	for (size_t i = 0; i < c->n_members; i++) {
 		if (has_stalled_disk(c, &c->members[i], w->now_us))
-			append(w, "; %.60s cannot write to disk", c->members[i].name);
+			append(w, "; %.100s cannot write to disk", c->members[i].name);
 	}
 	if (writable < majority)
 		append(w, ": writes are blocked, %u writable, %u needed", writable, majority);
@@ -313,11 +313,11 @@ static void format_syncing(struct reason_writer *w)
 
 	if (w->cause == CAUSE_CATCHING_UP)
 		append(w,
-		       "leader %.60s in term %" PRIu64 " is confirmed; catching up from %" PRIu64,
+		       "leader %.100s in term %" PRIu64 " is confirmed; catching up from %" PRIu64,
 		       member_name_by_id(w, c->confirmed_leader), c->confirmed_term,
 		       w->raft->last_applied);
 	else if (w->cause == CAUSE_NO_WRITE_QUORUM)
-		append(w, "leader %.60s in term %" PRIu64 " cannot commit",
+		append(w, "leader %.100s in term %" PRIu64 " cannot commit",
 		       member_name_by_id(w, c->confirmed_leader), c->confirmed_term);
 	else
 		append(w, "%s cluster %016" PRIx64 "; waiting for a majority to confirm a leader",
@@ -330,7 +330,7 @@ static void format_syncing(struct reason_writer *w)
 
 static void format_serving(struct reason_writer *w)
 {
-	append(w, "leader %.60s in term %" PRIu64 " is confirmed; ",
+	append(w, "leader %.100s in term %" PRIu64 " is confirmed; ",
 	       member_name_by_id(w, w->c->confirmed_leader), w->c->confirmed_term);
 	append_reachability(w);
 	if (w->cause == CAUSE_DISK_STALLED)
@@ -348,14 +348,14 @@ static void format_fenced(struct reason_writer *w)
 		       state_reason_duration(w->now_us - c->started_us, span));
 	else if (w->cause == CAUSE_MINORITY || w->cause == CAUSE_NO_LEADER ||
 	         w->cause == CAUSE_NO_WRITE_QUORUM)
-		append(w, "lease of leader %.60s in term %" PRIu64 " expired %s ago; ", leader,
+		append(w, "lease of leader %.100s in term %" PRIu64 " expired %s ago; ", leader,
 		       c->confirmed_term,
 		       state_reason_duration(w->now_us - c->confirmed_end_us, span));
 	else if (w->cause == CAUSE_TOO_STRICT)
 		append(w, "ERLMCP_QUORUM_SIZE=%u requires more members than are reachable; ",
 		       c->config.quorum_size);
 	else if (w->cause == CAUSE_LEADER_LOST)
-		append(w, "leader %.60s in term %" PRIu64 " was lost or released its lease; ",
+		append(w, "leader %.100s in term %" PRIu64 " was lost or released its lease; ",
 		       leader, c->confirmed_term);
 	else if (w->cause == CAUSE_LEASE_RELEASED)
 		append(w, "this node released its lease for term %" PRIu64 "; ", c->confirmed_term);

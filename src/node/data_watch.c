@@ -62,9 +62,9 @@ static void on_probe_done(void *arg)
 	ev.up = n->data_watch.dir_missing;
 	ev.text = text;
 	(void)snprintf(text, sizeof text,
-	               ev.up ? "%s: %.140s was deleted or moved; %.60s will lose its data when it "
+	               ev.up ? "%s: %.140s was deleted or moved; %.100s will lose its data when it "
 	                       "stops. Restart it as soon as that is safe (run `erlmcp-admin "
-	                       "may-stop %.80s` on another member); it will rejoin and resync"
+	                       "may-stop %.100s` on another member); it will rejoin and resync"
 	                     : "%s",
 	               alarm_title(ALARM_DATA_DIR_MISSING), n->config->data_dir,
 	               n->config->node_name, n->config->node_name);

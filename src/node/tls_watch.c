@@ -86,7 +86,7 @@ static void set_alarm(struct node *n, enum alarm alarm, enum tls_port port, bool
 	if (*active == ev.up)
 		return;
 	*active = ev.up;
-	(void)snprintf(text, sizeof text, "%.40s: the %.20s certificate of %.60s%s%.360s",
+	(void)snprintf(text, sizeof text, "%.40s: the %.20s certificate of %.100s%s%.360s",
 	               alarm_title(alarm), ports[port].name, n->config->node_name, ev.up ? " " : "",
 	               ev.up ? detail : "");
 	node_on_core_event(n, &ev);

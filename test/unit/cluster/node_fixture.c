@@ -8,9 +8,11 @@
 
 enum { TERM = 5, CLUSTER = 77 };
 
+const char *fixture_domain = "";
+
 static void format_peer_name(char peer, char *ret)
 {
-	(void)snprintf(ret, NODE_NAME_MAX, "erlmcp@%c", peer);
+	(void)snprintf(ret, NODE_NAME_MAX, "erlmcp@%c%s", peer, fixture_domain);
 }
 
 static uint64_t peer_raft_id(char peer)
@@ -34,7 +36,6 @@ static void deliver_event(struct node_fixture *f, char peer, struct cluster_even
 void fixture_open(struct node_fixture *f, size_t n, unsigned quorum_size, bool is_leader)
 {
 	struct cluster_config config = {
-	    .self = "erlmcp@a",
 	    .n_expected = n,
 	    .quorum_size = quorum_size,
 	    .heartbeat_interval_us = 25000,
@@ -52,6 +53,7 @@ void fixture_open(struct node_fixture *f, size_t n, unsigned quorum_size, bool i
 	};
 	struct parse_error fault;
 
+	format_peer_name('a', config.self);
 	memset(f, 0, sizeof *f);
 	f->now_us = FIXTURE_START_US;
 	f->run_id = 1;
@@ -126,7 +128,8 @@ struct wire_heartbeat fixture_make_heartbeat(const struct node_fixture *f, char 
 	heartbeat.n = 2;
 	format_peer_name(peer, name);
 	heartbeat.name_hashes[0] = wire_name_hash(name);
-	heartbeat.name_hashes[1] = wire_name_hash("erlmcp@a");
+	format_peer_name('a', name);
+	heartbeat.name_hashes[1] = wire_name_hash(name);
 	heartbeat.rows[0].version = 1;
 	heartbeat.rows[0].edges[1].up = true; /* the peer receives this node's heartbeats */
 	heartbeat.rows[1].age_ms = WIRE_AGE_UNKNOWN;

@@ -11,6 +11,9 @@
 
 enum { FIXTURE_START_US = 1000000 };
 
+/* Appended to all node names. Empty unless a test sets it before fixture_open(). */
+extern const char *fixture_domain;
+
 /* A single cluster module under test, with its inputs and latest output. */
 struct node_fixture {
 	struct cluster *c;

@@ -30,7 +30,7 @@ static void simulate_rejections(struct node_fixture *r, const char *peers, enum 
 
 	for (; r->now_us <= until_us; r->now_us += ATTEMPT_US) {
 		for (const char *peer = peers; *peer != '\0'; peer++) {
-			char name[] = "erlmcp@?";
+			char name[NODE_NAME_MAX];
 			const struct cluster_event ev = {.type = CLUSTER_REFUSED,
 			                                 .now_us = r->now_us,
 			                                 .raft = &r->view,
@@ -38,7 +38,7 @@ static void simulate_rejections(struct node_fixture *r, const char *peers, enum 
 			                                 .refusal = reason,
 			                                 .random = 1};
 
-			name[7] = *peer;
+			(void)snprintf(name, sizeof name, "erlmcp@%c%s", *peer, fixture_domain);
 			cluster_step(r->c, &ev, &r->actions);
 			capture_alarm(r);
 		}
@@ -127,6 +127,22 @@ TEST(duplicate_node_name_is_reported)
 	fixture_close(&r);
 }
 
+#define POD_DOMAIN "-gateway-erlmcp-0.gateway-erlmcp-headless.developer-platform.svc.cluster.local"
+
+TEST(names_of_kubernetes_pods_are_not_truncated)
+{
+	struct cluster_status s;
+	struct node_fixture r;
+
+	fixture_domain = POD_DOMAIN;
+	setup_follower(&r, 5, "bcde");
+	simulate_rejections(&r, "bcde", REFUSAL_WRONG_COOKIE, 2 * SECOND_US);
+	fixture_domain = "";
+	cluster_status(r.c, &r.view, r.now_us, &s);
+	assert_non_null(strstr(s.reason, "erlmcp@e" POD_DOMAIN " rejects this node: wrong cookie"));
+	fixture_close(&r);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -134,6 +150,7 @@ int main(void)
 	    cmocka_unit_test(node_rejected_by_all_reports_wrong_cookie_not_partition),
 	    cmocka_unit_test(cookie_mismatch_between_two_nodes_names_both),
 	    cmocka_unit_test(duplicate_node_name_is_reported),
+	    cmocka_unit_test(names_of_kubernetes_pods_are_not_truncated),
 	};
 
 	return RUN_TESTS(tests);

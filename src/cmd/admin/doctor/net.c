@@ -72,10 +72,10 @@ static double peer_idle_ms(const struct doctor *d, const char *node)
 static bool is_up_behind_cut(const struct doctor *d, const char *node)
 {
 	const json_t *alarm;
-	char word[64];
+	char word[104];
 	size_t i;
 
-	(void)snprintf(word, sizeof word, " %.60s ", node); /* as the alarm abbreviates it */
+	(void)snprintf(word, sizeof word, " %.100s ", node); /* as the alarm abbreviates it */
 	json_array_foreach (json_object_get(d->status, "alarms"), i, alarm) {
 		if (strcmp(json_get_str(alarm, "word"), "link_cut") == 0 &&
 		    strstr(json_get_str(alarm, "text"), word) != NULL)
