@@ -121,6 +121,7 @@ def previous_haproxy(lab, relaxed):
         text = text.replace("fall 2", "fall 5")
     if lab.authority:
         text = text.replace("\ndefaults\n", f"\ndefaults\n\tdefault-server ssl ca-file {lab.authority.ca_file}\n")
+        text = text.replace("inter 100ms", "inter 1s")  # as doc/guides/tls.md says
     pathlib.Path(lab.directory, "haproxy.cfg").write_text(text)
     return lab.directory
 
