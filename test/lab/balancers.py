@@ -30,6 +30,8 @@ def configure(lab, name, port, folder=FOLDER):
         paths = "".join(f"{kind}_temp_path {lab.directory}/{kind};"
                         for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         text = text.replace("http {", "http {\n\taccess_log off;" + paths)
+    else:  # for aborted_requests()
+        text = text.replace("\nfrontend mcp\n", '\nfrontend mcp\n\tlog stdout format raw local0\n\tlog-format "%ts %Tc"\n')
     path = os.path.join(lab.directory, name)
     with open(path, "w", encoding="utf-8") as file:
         file.write(text)
@@ -42,11 +44,21 @@ def balanced(lab, name="haproxy", folder=FOLDER):
     if not shutil.which(name):
         raise SkipTest(f"{name} is not installed: make deps-system")
     port = 18080 + os.getpid() % 1000
-    with subprocess.Popen(START[name](configure(lab, name, port, folder)), stdin=subprocess.DEVNULL,
-                          stderr=subprocess.DEVNULL) as process:
+    with open(os.path.join(lab.directory, "balancer.out"), "wb") as output, subprocess.Popen(
+            START[name](configure(lab, name, port, folder)), stdin=subprocess.DEVNULL, stdout=output,
+            stderr=subprocess.DEVNULL) as process:
         try:
             wait_until(lambda: subprocess.run(["curl", "-sf", f"http://127.0.0.1:{port}/readyz"], check=False,
                                               stdout=subprocess.DEVNULL).returncode == 0, 30, f"{name} serves")
             yield f"http://127.0.0.1:{port}/mcp"
         finally:
             process.terminate()
+
+
+def aborted_requests(lab):
+    """Count the requests that HAProxy closed, unsent, because it marked their node down.
+
+    Their termination state begins with D, and they have no connect time (HAProxy manual, 8.4 and 8.5).
+    """
+    with open(os.path.join(lab.directory, "balancer.out"), encoding="utf-8") as file:
+        return len(re.findall(r"^D. -1$", file.read(), re.MULTILINE))
