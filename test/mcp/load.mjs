@@ -46,9 +46,10 @@ function compare({ params, result }, actual) {
   else counts.errors.push(`${JSON.stringify(params)}: ${JSON.stringify(actual).slice(0, 400)}`);
 }
 
-// --list-exhausted reports the start and end times of calls that reached the attempt limit.
+// --list-exhausted reports the start and end times of calls that reached the attempt limit, or nginx's:
+// it tries each node twice, and each kill can cost it a lost and a refused connection.
 function recordError(list, since, text) {
-  if (flags["list-exhausted"] && text.includes("Call failed after 3 attempts")) counts.exhausted.push([since, Date.now()]);
+  if (flags["list-exhausted"] && /Call failed after 3 attempts|502 Bad Gateway[^]*nginx/.test(text)) counts.exhausted.push([since, Date.now()]);
   else list.push(text);
 }
 
