@@ -87,5 +87,4 @@ async function work(number) {
 }
 
 await Promise.all(Array.from({ length: Number(clients) }, (_, number) => work(number)));
-console.log(JSON.stringify(counts));
-process.exit(0);
+process.stdout.write(`${JSON.stringify(counts)}\n`, () => process.exit(0)); // a pipe takes only 64 KiB at once
