@@ -117,8 +117,11 @@ static void close_when_idle(struct frontend *f, const struct request_count *coun
 
 	if (count->total > 0 || d->status.calls > 0) {
 		d->busy_us = count->now_us;
-		if (must_stop_accepting(d, count))
+		if (must_stop_accepting(d, count)) {
 			http_server_stop_accepting(f->http);
+			/* Each connection in a proxy's pool could still bring one more call. */
+			http_server_close_idle(f->http);
+		}
 		return;
 	}
 	if (count->now_us - d->busy_us < SETTLE_US &&

@@ -131,12 +131,16 @@ def test_listener_closes_under_continuous_calls():
         node = lab.nodes[0]
         client = RoamingClient(lab)
         call, _ = start_gated(lab, pool, client, node, "program_write", "0")
+        pooled = client.post(0, {"id": 0, "method": "ping"})  # as in nginx's pool of idle connections
+        pooled.getresponse().read()
         node.signal(signal.SIGTERM)
         for number in range(1, 200):  # each call starts before the previous one ends
             line = str(number)
             following = pool.submit(client.texts, 0, "program_write", line=line, gate=line)
             wait_until(lambda line=line, following=following: line in dict(lab.written()) or following.done(),
                        WAIT_TIMEOUT_S, "the next call starts or is refused")
+            if following.done():
+                assert pooled.sock.recv(1) == b""
             open_gate(lab, str(number - 1))
             assert call.result()[0].strip() == "done"
             if following.done():
