@@ -14,7 +14,8 @@ long_runs = {
   '5,000 clients reconnect over TLS': [pytest, '-s', files('../gateway/test_tls.py')],
   '100 kills behind HAProxy': [kills, '--kills', '100', '--balancer', 'haproxy'],
   '100 kills behind nginx': [kills, '--kills', '100', '--balancer', 'nginx'],
-  '100 kills with upstream servers': [kills, '--kills', '100', '--servers'],
+  # Each client starts a few Node.js processes every five calls, so more clients only saturate two cores.
+  '100 kills with upstream servers': [kills, '--kills', '100', '--clients', '8', '--servers'],
   '100 kills with an audit log': [kills, '--kills', '100', '--clients', '8', '--audit'],
   'tagged calls under random faults': [files('../drills/random_faults.py'), '--seed', '2', '--seeds', '3', '--rounds', '22'],
   'tagged calls under random faults on five nodes': [files('../drills/random_faults.py'), '--nodes', '5', '--rounds', '44'],
