@@ -98,10 +98,8 @@ def run_kills(kills, clients):
         def all_recorded():
             records.clear()
             for record in lab.records():
-                if "arguments" in record:
+                if "arguments" in record:  # not in that of a node that took the call over (decision 0020)
                     records[record["arguments"]["name"]].append(record)
-                else:  # rejected before the request was parsed
-                    assert record["outcome"] in ("invalid", "unavailable"), record
             return all(any(r["outcome"] not in ("invalid", "unavailable") for r in records[name]) for name in effects)
         wait_until(all_recorded, 60, "every side effect has a record")
     assert max(effects.values()) == 1, effects.most_common(3)
