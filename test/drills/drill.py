@@ -195,6 +195,9 @@ class Drill:
         await asyncio.to_thread(self.lab.isolate, victim)
         cut = boottime()
         times = await self.watch_partition(cut, leader, victim, rest)
+        # On a busy machine, the fence can precede `cut` and be missed. No stall excuses its absence.
+        if times["fence"] is None and (await self.status(victim)).get("state") in ("serving", "degraded"):
+            self.problems.append(f"{victim} still serves {ROUND_MAX_S} s after its isolation")
         await asyncio.to_thread(self.lab.heal)
         healed = boottime()
         back = await until(lambda: self.load.first("read", [victim], "ok", healed), HEAL_MAX_S)
