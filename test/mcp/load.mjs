@@ -79,7 +79,7 @@ async function work(number) {
       else if (result.content[0].text !== (name === "greet" ? "Hello, load" : "done")) recordError(counts.errors, since, `${name} of ${number}: ${result.content[0].text}`);
     } catch (error) {
       recordError(name === "write" && !known ? counts.failed : counts.errors, since,
-        `${name} of ${number}, session ${client.transport?.sessionId}, after ${Date.now() - since} ms: ${error} ${error.cause ?? ""}`);
+        `${new Date(since).toISOString()}: ${known ? known[(i * 7 + number) % known.length].params.name : name} of ${number}, session ${client.transport?.sessionId}, after ${Date.now() - since} ms: ${error} ${error.cause ?? ""}`);
     }
     counts.longest = Math.max(counts.longest, Date.now() - since);
   }
