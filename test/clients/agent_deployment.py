@@ -27,8 +27,8 @@ HAPROXY_PORT = 8080
 # version in each client's `initialize` request.
 HAPROXY_ADDITIONS = {
     "global\n": "\tstats socket {directory}/haproxy.sock level admin\n",
-    "frontend mcp\n": "\tlog stdout format raw daemon\n\thttp-request capture req.hdr(Test-Client) len 32\n"
-                      "\thttp-request capture req.body,json_query('$.params.protocolVersion') len 32\n\tlog-format %hr\n"}
+    "frontend mcp\n": "\thttp-request capture req.hdr(Test-Client) len 32\n"
+                      "\thttp-request capture req.body,json_query('$.params.protocolVersion') len 32\n"}
 
 
 class Call:
@@ -116,7 +116,7 @@ class Deployment(Lab):
     # HAProxy
 
     def configure_haproxy(self):
-        path = balancers.configure(self, "haproxy", HAPROXY_PORT)
+        path = balancers.configure(self, "haproxy", HAPROXY_PORT, log_format="%hr")
         text = Log(path).text()
         for section, lines in HAPROXY_ADDITIONS.items():
             text = text.replace(section, section + lines.format(directory=self.directory))

@@ -19,8 +19,11 @@ START = {
 }
 
 
-def configure(lab, name, port, folder=FOLDER):
-    """Write the example configuration with the lab's addresses and return its path."""
+def configure(lab, name, port, folder=FOLDER, log_format="%ts %Tc"):
+    """Write the example configuration with the lab's addresses and return its path.
+
+    HAProxy logs each request to its standard output. aborted_requests() needs the default format.
+    """
     with open(os.path.join(folder, f"{name}.{'cfg' if name == 'haproxy' else 'conf'}"), encoding="utf-8") as file:
         text = file.read()
     text = re.sub(r"(bind|listen) :?8080", rf"\1 127.0.0.1:{port}", text)
@@ -30,8 +33,8 @@ def configure(lab, name, port, folder=FOLDER):
         paths = "".join(f"{kind}_temp_path {lab.directory}/{kind};"
                         for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         text = text.replace("http {", "http {\n\taccess_log off;" + paths)
-    else:  # for aborted_requests()
-        text = text.replace("\nfrontend mcp\n", '\nfrontend mcp\n\tlog stdout format raw local0\n\tlog-format "%ts %Tc"\n')
+    else:
+        text = text.replace("\nfrontend mcp\n", f'\nfrontend mcp\n\tlog stdout format raw local0\n\tlog-format "{log_format}"\n')
     path = os.path.join(lab.directory, name)
     with open(path, "w", encoding="utf-8") as file:
         file.write(text)
