@@ -22,6 +22,7 @@ TABLE = re.compile(r"^\| Scenario \| Claude Code.*\n(\|.*\n)+", re.MULTILINE)
 HANG_S = 40  # less than Codex's timeout for a call
 OLD_S = 16.5  # the node starts the response to a silent call after 15 s
 PARTITION_S = 5
+HOLD_ATTEMPTS = 4
 VICTIMS = {"entry": "Entry node", "owner": "Owner", "both": "Node with both roles"}
 
 outcomes = {}  # for each row of the table, the outcomes by client and kind of call
@@ -57,8 +58,8 @@ def find_owner(site):
     return site.node_at(finish(site, site.start_calls(progress=False))[0].executions[-1])
 
 
-def hold_calls(site, entry, owner, style):
-    """Return calls of all clients that are in flight through entry and executing on owner."""
+def hold_calls(site, entry, style):
+    """Return calls of all clients that are in flight through entry."""
     site.send_requests_to([entry])
     before = site.requests_by_node()
     calls = site.start_calls(progress=style == "progress")
@@ -69,15 +70,31 @@ def hold_calls(site, entry, owner, style):
         site.pass_time(OLD_S)
     premise(list(requests) == [entry] and requests[entry] >= len(calls), f"not all calls entered at {entry}: {requests}")
     for call in calls:
-        premise(call.held and call.result() is None and list(map(site.node_at, call.executions)) == [owner],
-                f"not in flight on {owner}: {call}")
+        premise(call.held and call.result() is None, f"not in flight: {call}")
     return calls
 
 
+def hold_calls_on_owner(site, choose_entry, style):
+    """Return the entry node, the owner, and calls that are in flight through one and run on the other.
+
+    A node that has just rejoined may take the instance over (doc/concepts/limitations.md), so an earlier
+    scenario can still change the owner.
+    """
+    for attempt in range(1, HOLD_ATTEMPTS + 1):
+        owner = find_owner(site)
+        entry = choose_entry(owner)
+        calls = hold_calls(site, entry, style)
+        elsewhere = [str(call) for call in calls if list(map(site.node_at, call.executions)) != [owner]]
+        if not elsewhere or attempt == HOLD_ATTEMPTS:
+            break
+        finish(site, calls)
+    premise(not elsewhere, f"not running on {owner}: {elsewhere}")
+    return entry, owner, calls
+
+
 def hold_calls_at_victim(site, role, style):
-    owner = find_owner(site)
-    entry = owner if role == "both" else site.others(owner)[0]
-    return entry if role == "entry" else owner, hold_calls(site, entry, owner, style)
+    entry, owner, calls = hold_calls_on_owner(site, lambda node: node if role == "both" else site.others(node)[0], style)
+    return entry if role == "entry" else owner, calls
 
 
 def kill(site, role, style):
@@ -100,7 +117,7 @@ def rolling_restart(site):
     """Stop each node while it has calls in flight, and keep calling until it serves again."""
     calls = []
     for node in site.nodes:
-        held = hold_calls(site, node, find_owner(site), "silent" if node.host == 2 else "progress")
+        _, _, held = hold_calls_on_owner(site, lambda _, node=node: node, "silent" if node.host == 2 else "progress")
         mark = node.log.mark()
         node.signal(signal.SIGTERM)
         wait_until(lambda node=node, mark=mark: node.log.grep("Draining: waiting", mark), WAIT_TIMEOUT_S, f"{node} drains")
@@ -114,8 +131,7 @@ def rolling_restart(site):
 
 def reload(site):
     """Add an upstream with the default state during calls, and call again afterward."""
-    owner = find_owner(site)
-    held = hold_calls(site, site.others(owner)[0], owner, "progress")
+    _, held = hold_calls_at_victim(site, "owner", "progress")
     name = f"notes{len(site.calls)}"  # new in each attempt
     site.configure_upstreams(**{name: real_servers.program("@modelcontextprotocol/server-memory")})
     wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tools") for node in site.nodes), WAIT_TIMEOUT_S,
