@@ -22,7 +22,6 @@ TABLE = re.compile(r"^\| Scenario \| Claude Code.*\n(\|.*\n)+", re.MULTILINE)
 HANG_S = 40  # less than Codex's timeout for a call
 OLD_S = 16.5  # the node starts the response to a silent call after 15 s
 PARTITION_S = 5
-HOLD_ATTEMPTS = 4
 VICTIMS = {"entry": "Entry node", "owner": "Owner", "both": "Node with both roles"}
 
 outcomes = {}  # for each row of the table, the outcomes by client and kind of call
@@ -75,19 +74,11 @@ def hold_calls(site, entry, style):
 
 
 def hold_calls_on_owner(site, choose_entry, style):
-    """Return the entry node, the owner, and calls that are in flight through one and run on the other.
-
-    A node that has just rejoined may take the instance over (doc/concepts/limitations.md), so an earlier
-    scenario can still change the owner.
-    """
-    for attempt in range(1, HOLD_ATTEMPTS + 1):
-        owner = find_owner(site)
-        entry = choose_entry(owner)
-        calls = hold_calls(site, entry, style)
-        elsewhere = [str(call) for call in calls if list(map(site.node_at, call.executions)) != [owner]]
-        if not elsewhere or attempt == HOLD_ATTEMPTS:
-            break
-        finish(site, calls)
+    """Return the entry node, the owner, and calls that are in flight through one and run on the other."""
+    owner = find_owner(site)
+    entry = choose_entry(owner)
+    calls = hold_calls(site, entry, style)
+    elsewhere = [str(call) for call in calls if list(map(site.node_at, call.executions)) != [owner]]
     premise(not elsewhere, f"not running on {owner}: {elsewhere}")
     return entry, owner, calls
 
@@ -105,12 +96,19 @@ def kill(site, role, style):
 
 def partition(site, role, style):
     victim, calls = hold_calls_at_victim(site, role, style)
+    owner = site.node_at(calls[0].executions[0])
     mark = victim.log.mark()
     site.isolate(victim)
     site.pass_time(PARTITION_S)
     site.heal()
     premise(victim.log.grep("(?i)fenced", mark), f"{victim} was not fenced")
-    return finish(site, calls)
+    if role != "entry":
+        return finish(site, calls)
+    site.wait_fully_connected()
+    moved = [str(call) for call in finish(site, calls) + finish(site, site.start_calls(progress=False))
+             if set(map(site.node_at, call.executions)) != {owner}]
+    premise(not moved, f"{victim} rejoined, and the instance left {owner}: {moved}")
+    return calls
 
 
 def rolling_restart(site):

@@ -153,8 +153,8 @@ struct gateway_call {
 	struct placement_lookup lookup; /* finds the owner of the provider instance */
 	struct placement_owner owner;   /* result of a linearizable read; zero if not known */
 	struct placement *admission;    /* from placement_admit(), while BEGINNING or RUNNING */
-	uint64_t failed_owner;          /* previous owner that is known to have failed, or 0 */
-	unsigned reroutes;              /* see call_ops.reroute */
+	struct failed_owner failed_owner;
+	unsigned reroutes; /* see call_ops.reroute */
 	struct call_forward forward;
 
 	/* Execution */

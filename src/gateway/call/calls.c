@@ -189,7 +189,7 @@ static void continue_waiting_calls(struct gateway *gw)
 		queue_remove(front);
 		gateway_call_ref(call);
 		if (call->state == CALL_FORWARDED && call->forward.relay == 0)
-			forward_retry(call, false);
+			forward_retry(call, FORWARD_TARGET_DECLINED);
 		else
 			gateway_call_continue(call);
 		gateway_call_unref(call);

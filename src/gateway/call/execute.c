@@ -102,7 +102,8 @@ static bool on_reroute(struct call *c, enum reroute_cause cause)
 	gateway_call_set_state(call, CALL_ROUTING);
 	call->undispatched = true;
 	call->owner = (struct placement_owner){0, 0};
-	call->failed_owner = must_move ? call->gateway->process : 0;
+	call->failed_owner =
+	    (struct failed_owner){.process = must_move ? call->gateway->process : 0};
 	gateway_call_route(call);
 	gateway_call_unref(call);
 	return true;

@@ -354,10 +354,12 @@ static void fail_status_queries(struct gateway_call *call, enum abort_reason rea
 
 /* --- Following the journal ------------------------------------------------------------------- */
 
-static void on_owner_lost(struct gateway_call *call, uint64_t process)
+static void on_owner_lost(struct gateway_call *call, uint64_t process, enum forward_failure failure)
 {
+	const struct failed_owner failed = {process, failure == FORWARD_TARGET_UNREACHABLE};
+
 	if (call->state == CALL_FORWARDED) {
-		forward_retry(call, true);
+		forward_retry(call, failure);
 		return;
 	}
 	forward_detach(call);
@@ -366,11 +368,11 @@ static void on_owner_lost(struct gateway_call *call, uint64_t process)
 	if (!call->journal.started) {
 		gateway_call_expect_journal(call);
 	} else if (process == call->journal.owner && call->journal.completed) {
-		call->failed_owner = process;
+		call->failed_owner = failed;
 		call->forward = (struct call_forward){
 		    .target = process, .claims = call->journal.claims, .fetch = true};
 	} else if (process == call->journal.owner && !call->journal.ended) {
-		call->failed_owner = process;
+		call->failed_owner = failed;
 		gateway_call_claim(call, process, call->journal.claims, true);
 	}
 }
@@ -431,7 +433,7 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 		apply_events(call, reply);
 		break;
 	case IPC_OWNER_LOST:
-		on_owner_lost(call, a->cursor.owner);
+		on_owner_lost(call, a->cursor.owner, FORWARD_TARGET_UNREACHABLE);
 		break;
 	case IPC_TRIMMED:
 		call->cursor.after = reply->first - 1;
@@ -489,7 +491,7 @@ void gateway_call_check_blocked_owner(struct gateway_call *call, uint64_t proces
 {
 	if (monitored_process(call) != process || blocked_us < monitor_grace_us(call))
 		return;
-	on_owner_lost(call, process);
+	on_owner_lost(call, process, FORWARD_TARGET_BLOCKED);
 	gateway_call_continue(call);
 }
 

@@ -42,6 +42,7 @@ struct journal_write {
 	struct append append;
 	struct gateway_call *call;
 	enum journal_event_type type;
+	bool failover;  /* a claim of a call whose owner this node considers lost */
 	bool uncertain; /* a failed attempt may have been committed */
 };
 
@@ -77,6 +78,7 @@ void gateway_call_append(struct gateway_call *call, const struct journal_event *
 
 	stamped.wall_ms = frontend_wall_ms(call->gateway->frontend);
 	w->type = e->type;
+	w->failover = e->type == JOURNAL_CLAIM && e->failover;
 	w->append.target = call->cursor;
 	w->append.done = on_appended;
 	if (e->type == JOURNAL_BEGIN)
@@ -571,11 +573,27 @@ static void on_append_rejected(struct gateway_call *call, const struct journal_w
 	}
 }
 
+/* A node that is cut off loses sight of the owner just before it fences itself. If it kept its
+ * claim until it rejoined, it would restart a read-only call that the owner is still running. It
+ * monitors the owner again instead. If an earlier attempt is committed after all, the journal shows
+ * it. */
+static bool withdraw_claim(const struct journal_write *w, enum status st)
+{
+	struct gateway_call *call = w->call;
+
+	if (st != ST_FENCED || !w->failover || !call->retryable || call->state != CALL_CLAIMING)
+		return false;
+	gateway_call_enter(call, CALL_FOLLOWING);
+	gateway_call_retry_later(call);
+	return true;
+}
+
 /* Return true if a failed append should be retried. A client is waiting for the BEGIN event, so
- * that append is abandoned if it is safe to do so; other events are retried indefinitely. */
+ * that append is abandoned if it is safe to do so. Other events are retried indefinitely, except
+ * for a withdrawn claim. */
 static bool handle_failed_attempt(const struct journal_write *w, enum status st)
 {
-	if (st == ST_CLOSED || st == ST_INVALID)
+	if (st == ST_CLOSED || st == ST_INVALID || withdraw_claim(w, st))
 		return false;
 	if (w->type != JOURNAL_BEGIN ||
 	    (st != ST_FENCED && st != ST_DISK_STALLED && w->append.attempts < BEGIN_ATTEMPTS_MAX))

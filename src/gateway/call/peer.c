@@ -219,7 +219,7 @@ static void on_gone(struct gateway_call *call)
 	if (call->forward.declined++ == 0)
 		call->forward.declined_us = frontend_now_us(call->gateway->frontend);
 	if (call->forward.declined <= IMMEDIATE_RETRIES_MAX && call->replication == CALL_LOCAL) {
-		forward_retry(call, false);
+		forward_retry(call, FORWARD_TARGET_DECLINED);
 	} else {
 		gateway_call_follow_journal(call);
 		gateway_call_retry_later(call);

@@ -151,8 +151,8 @@ static void route_without_affinity(struct gateway_call *call)
 	if (provider_is_upstream(provider) &&
 	    (upstream_capacity_is_failing(upstream_get_capacity(provider)) ||
 	     frontend_drain_status(gw->frontend)->phase == DRAIN_CLOSED))
-		process =
-		    placement_policy_choose(placement_policy_of(gw), provider, call->failed_owner);
+		process = placement_policy_choose(placement_policy_of(gw), provider,
+		                                  call->failed_owner.process);
 	if (process == self) {
 		execute_here(call);
 		return;
@@ -188,7 +188,7 @@ static void on_owner_found(struct placement_lookup *p, uint64_t process, enum st
 	gateway_call_ref(call);
 	call->owner = (struct placement_owner){process, p->epoch};
 	if (process != 0)
-		call->failed_owner = 0;
+		call->failed_owner.process = 0;
 	if (process == 0 && call->replication == CALL_LOCAL && st == ST_NOT_FOUND) {
 		gateway_call_end_without_session(call);
 	} else if (process == 0 && call->replication == CALL_LOCAL) {
@@ -243,10 +243,11 @@ static bool has_declined_too_long(const struct gateway_call *call)
 	           INSTANCE_GRACE_US;
 }
 
-void forward_retry(struct gateway_call *call, bool lost)
+void forward_retry(struct gateway_call *call, enum forward_failure failure)
 {
-	if (lost || has_declined_too_long(call)) {
-		call->failed_owner = call->forward.target;
+	if (failure != FORWARD_TARGET_DECLINED || has_declined_too_long(call)) {
+		call->failed_owner = (struct failed_owner){call->forward.target,
+		                                           failure == FORWARD_TARGET_UNREACHABLE};
 		call->forward.declined = 0;
 		call->forward.lost_owners++;
 		call->second_attempt = call->second_attempt || call->is_slow;

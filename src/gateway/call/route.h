@@ -18,9 +18,14 @@ bool gateway_call_is_cluster_wide(const struct gateway_call *call);
  * node that owns the client's instance. The call must have a request and a catalog entry. */
 void gateway_call_route(struct gateway_call *call);
 
-/* Route a call in state CALL_FORWARDED again, because its target declined it or, if lost is true,
- * failed. */
-void forward_retry(struct gateway_call *call, bool lost);
+enum forward_failure {
+	FORWARD_TARGET_DECLINED,
+	FORWARD_TARGET_BLOCKED,     /* it reports that its HTTP thread is stuck */
+	FORWARD_TARGET_UNREACHABLE, /* from this node */
+};
+
+/* Route a call in state CALL_FORWARDED again, because its target did not take it. */
+void forward_retry(struct gateway_call *call, enum forward_failure failure);
 
 /* Dispatch a call in state CALL_BEGINNING if its BEGIN event has won and nothing else is pending.
  * Continue routing a call that was waiting for its journal. */

@@ -63,7 +63,7 @@ static bool is_cluster_scoped(const struct catalog_sync *cs)
 	return cs->provider->affinity != NULL && cs->provider->affinity->cluster_wide;
 }
 
-static void find_owner(struct catalog_sync *cs, uint64_t failed_owner);
+static void find_owner(struct catalog_sync *cs, uint64_t lost_owner);
 static void follow_catalog(struct catalog_sync *cs);
 static void publish_next(struct catalog_sync *cs);
 
@@ -118,12 +118,14 @@ static void on_owner_found(struct placement_lookup *p, uint64_t process, enum st
 		follow_catalog(cs);
 }
 
-static void find_owner(struct catalog_sync *cs, uint64_t failed_owner)
+static void find_owner(struct catalog_sync *cs, uint64_t lost_owner)
 {
 	const struct placement_key key = {.provider = cs->provider};
 
 	cs->lookup.on_complete = on_owner_found;
-	placement_find(cs->gateway, &key, failed_owner, &cs->lookup);
+	placement_find(cs->gateway, &key,
+	               (struct failed_owner){.process = lost_owner, .unreachable = true},
+	               &cs->lookup);
 }
 
 static void on_read_rejected(struct catalog_sync *cs, enum status st)

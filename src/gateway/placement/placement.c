@@ -54,7 +54,7 @@ struct placement {
 	bool busy;                    /* a read or write of the key is in progress */
 	bool backoff;                 /* an operation failed; wait for the next tick */
 	bool claim_unverified;        /* this node may be the owner; the key must be reread */
-	uint64_t failed_owner;        /* an owner to be replaced, or 0 */
+	struct failed_owner failed_owner;
 	uint64_t assigned_to; /* remote owner that this node assigned and has yet to notify */
 	uint64_t epoch;       /* if local: revision of the placement key */
 	char principal[MCP_PRINCIPAL_MAX]; /* if local: the session's principal */
@@ -528,11 +528,18 @@ static bool move_instance(struct placement *p, uint64_t revision)
 	return true;
 }
 
+static bool has_failed(const struct placement *p, uint64_t process)
+{
+	return process == p->failed_owner.process &&
+	       !(p->failed_owner.unreachable &&
+	         frontend_process_is_available(p->gateway->frontend, process));
+}
+
 /* Start writing a new owner if the stored one, `process`, is missing or must be replaced. Returns
  * false if it stays. */
 static bool replace_owner(struct placement *p, uint64_t process, uint64_t revision)
 {
-	if (queue_empty(&p->lookups) || (process != 0 && process != p->failed_owner))
+	if (queue_empty(&p->lookups) || (process != 0 && !has_failed(p, process)))
 		return false;
 	if (process == p->gateway->process)
 		return move_instance(p, revision);
@@ -616,7 +623,7 @@ static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
 		return;
 	if (process != 0 && process == p->assigned_to)
 		announce_assignment(p, process);
-	p->failed_owner = p->assigned_to = 0;
+	p->failed_owner.process = p->assigned_to = 0;
 	if (process != p->gateway->process || key.revision != p->epoch)
 		detach_instance(p); /* also if it moved away and back */
 	if (process == p->gateway->process && !p->is_local && is_exiting(p)) {
@@ -728,13 +735,13 @@ uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *k
 	return strcmp(p->principal, principal) == 0 ? p->epoch : 0;
 }
 
-void placement_find(struct gateway *gw, const struct placement_key *key, uint64_t failed_owner,
+void placement_find(struct gateway *gw, const struct placement_key *key, struct failed_owner failed,
                     struct placement_lookup *lookup)
 {
 	struct placement *p = get_or_create_entry(gw, key);
 
-	if (failed_owner != 0)
-		p->failed_owner = failed_owner;
+	if (failed.process != 0)
+		p->failed_owner = failed;
 	queue_push(&p->lookups, &lookup->link);
 	if (!p->busy && !p->backoff)
 		read_placement(p);

@@ -34,6 +34,15 @@ struct placement_owner {
 	uint64_t epoch; /* revision of the record; it changes whenever the instance moves */
 };
 
+/* An owner that should be replaced. process is 0 if there is none. */
+struct failed_owner {
+	uint64_t process;
+	/* The only evidence is that this node could not reach it, which is also what a node
+	 * observes just before it fences itself. Such an owner stays if it is serving by the time
+	 * a quorum has confirmed the placement. */
+	bool unreachable;
+};
+
 /* A pending lookup of the node that owns a provider instance. Embed it in the caller's struct, zero
  * it and set on_complete before calling placement_find(). */
 struct placement_lookup {
@@ -45,9 +54,9 @@ struct placement_lookup {
 };
 
 /* Look up the process that owns a provider instance and report it to lookup->on_complete. If the
- * instance has no owner, or its owner is failed_owner (0 for none), the placement policy chooses a
- * new one. Pass this node's own process ID to move a local instance if another node is better. */
-void placement_find(struct gateway *gw, const struct placement_key *key, uint64_t failed_owner,
+ * instance has no owner, or its owner is `failed`, the placement policy chooses a new one. Pass
+ * this node's own process ID to move a local instance if another node is better. */
+void placement_find(struct gateway *gw, const struct placement_key *key, struct failed_owner failed,
                     struct placement_lookup *lookup);
 
 /* Handle a PLACEMENT_ASSIGNMENT message, in which another node reports that it has assigned an

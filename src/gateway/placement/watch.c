@@ -61,5 +61,5 @@ void placement_set_subscriptions(struct gateway *gw, const struct placement_key 
 	change->subscribe = subscribe;
 	change->len = list.len;
 	memcpy(change->list, list.at, list.len);
-	placement_find(gw, &change->key, 0, &change->lookup);
+	placement_find(gw, &change->key, (struct failed_owner){0}, &change->lookup);
 }
