@@ -142,6 +142,13 @@ struct pending_transfer {
 	void *arg;
 };
 
+/* A vote request from a candidate that claims to be the target of a leadership transfer, kept in
+ * case the leader's announcement of that transfer arrives after it. See receive.c. */
+struct early_vote_request {
+	struct raft_request_vote request; /* as received, not validated; term is 0 if none */
+	char from_name[NODE_NAME_MAX];    /* node name of the candidate */
+};
+
 /* What this node has observed during the current search for a leader. See timer.c. */
 struct campaign {
 	raft_term term;       /* latest term seen, or 0 at startup */
@@ -198,6 +205,7 @@ struct consensus {
 	raft_term leader_term;       /* term of the last message from the leader */
 	raft_id leader_id;           /* leader for which the timeout was chosen */
 	struct wire_leader_transfer transfer_grant; /* transfer announced by the leader */
+	struct early_vote_request early_vote;
 	struct peer peers[MEMBERS_MAX];
 	struct recent_entries recent_entries;
 	int64_t window_poll_ms;     /* time of the last send window poll */

@@ -201,6 +201,36 @@ static enum status receive_raft(struct consensus *c, raft_id from, const char *f
 	return st;
 }
 
+/* The vote request of a transfer target and the leader's announcement travel on different links, so
+ * the request can arrive first. It is then rejected, and libraft does not send it again. Keep a
+ * copy for replay_early_vote_request(), before validation clears its disrupt_leader flag. */
+static void save_early_vote_request(struct consensus *c, raft_id from, const char *from_name,
+                                    const struct raft_request_vote *request)
+{
+	if (!request->disrupt_leader || request->pre_vote || request->candidate_id != from ||
+	    request->term != c->raft.current_term + 1)
+		return;
+	c->early_vote.request = *request;
+	(void)snprintf(c->early_vote.from_name, sizeof c->early_vote.from_name, "%s", from_name);
+}
+
+/* Receive the saved vote request again if it belongs to the transfer that was just announced. It is
+ * validated like any other, so the effect is that of a duplicate from the network. The candidate
+ * ignored the earlier rejection, which carried an older term. */
+static void replay_early_vote_request(struct consensus *c)
+{
+	const struct raft_request_vote *request = &c->early_vote.request;
+	const raft_id from = request->candidate_id;
+	struct wire_raft_message w = {
+	    .kind = RAFT_REQUEST_VOTE,
+	    .message = {.type = RAFT_REQUEST_VOTE, .request_vote = *request}};
+
+	if (from != c->transfer_grant.candidate || request->term != c->transfer_grant.term + 1)
+		return;
+	if (validate_message(c, from, &w) == ST_OK)
+		(void)receive_raft(c, from, c->early_vote.from_name, &w);
+}
+
 void deliver_install_snapshot(struct consensus *c, raft_id from, const char *from_name,
                               const uint8_t *bytes, size_t len)
 {
@@ -256,12 +286,16 @@ enum status consensus_receive(struct consensus *c, uint64_t from_id, const char 
 	st = wire_decode(bytes, len, &w);
 	if (st != ST_OK)
 		return st;
+	if (w.kind == RAFT_REQUEST_VOTE)
+		save_early_vote_request(c, from_id, from_name, &w.message.request_vote);
 	libraft_enter(c);
 	st = validate_message(c, from_id, &w);
 	if (st == ST_OK)
 		st = defer_snapshot_install(c, from_id, from_name, &w, cursor_of(bytes, len));
 	if (st == ST_NOT_FOUND)
 		st = receive_raft(c, from_id, from_name, &w);
+	if (st == ST_OK && w.kind == WIRE_LEADER_TRANSFER)
+		replay_early_vote_request(c);
 	libraft_leave(c);
 	send_window_flush_all(c);
 	return st;

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "consensus/wire.h"
 #include "raft_cluster.h"
 #include "testing.h"
 
@@ -364,6 +365,61 @@ TEST(follower_denies_transfer_vote_without_lease_release)
 	}
 }
 
+/* Return the number of nodes whose stored vote is for candidate in term. */
+static unsigned count_votes(unsigned candidate, uint64_t term)
+{
+	unsigned votes = 0;
+
+	for (unsigned i = 0; i < rc.n; i++)
+		votes += rc_view(&rc, i).term == term &&
+		         rc.nodes[i].disk.image.vote == rc.nodes[candidate].id;
+	return votes;
+}
+
+/* Deliver the leader's announcement of a transfer to candidate. */
+static void announce_transfer(unsigned leader, unsigned to, uint64_t term, unsigned candidate)
+{
+	const struct wire_leader_transfer transfer = {term, rc.nodes[candidate].id};
+	struct buf b;
+
+	buf_init(&b, 64);
+	wire_encode_leader_transfer(&b, &transfer);
+	assert_int_equal(rc_inject(&rc, leader, to, b.base, b.len), ST_OK);
+	buf_close(&b);
+}
+
+TEST(transfer_succeeds_if_vote_requests_overtake_announcement)
+{
+	unsigned target;
+	unsigned leader;
+	uint64_t term;
+
+	rc_init(&rc, 5, 19);
+	rc_start_all(&rc);
+	leader = await_leader();
+	rc_run_ms(&rc, 300);
+	target = (leader + 1) % 5;
+	term = rc_view(&rc, leader).term;
+	for (unsigned i = 2; i < 5; i++)
+		rc.blocked[leader][(leader + i) % 5] = true;
+	assert_int_equal(consensus_transfer_leadership(rc.nodes[leader].consensus,
+	                                               rc.nodes[target].id, rc_change_cb, &rc),
+	                 ST_OK);
+	rc_run_ms(&rc, 10);
+	assert_int_equal(count_votes(target, term + 1), 2);
+
+	/* A transfer to another node does not release the promise for this candidate. */
+	announce_transfer(leader, (leader + 2) % 5, term, (leader + 3) % 5);
+	rc_run_ms(&rc, 5);
+	assert_int_equal(count_votes(target, term + 1), 2);
+
+	announce_transfer(leader, (leader + 4) % 5, term, target);
+	rc_run_ms(&rc, 5);
+	assert_int_equal(rc_leader(&rc), target);
+	assert_int_equal(rc_view(&rc, target).term, term + 1);
+	rc_close(&rc);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -379,6 +435,7 @@ int main(void)
 	    cmocka_unit_test(transfer_waits_until_target_stores_all_entries),
 	    cmocka_unit_test(transfer_to_isolated_node_ends_in_new_term),
 	    cmocka_unit_test(follower_denies_transfer_vote_without_lease_release),
+	    cmocka_unit_test(transfer_succeeds_if_vote_requests_overtake_announcement),
 	};
 
 	return RUN_TESTS(tests);
