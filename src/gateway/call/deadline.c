@@ -33,11 +33,14 @@ static void wait_for_commit(struct gateway_call *call, int64_t elapsed_us)
 }
 
 /* The owner is alive, but has dropped the call or cannot commit its outcome. It is asked again on
- * every tick, because it also declines while the call is changing hands. */
+ * every tick, because it also declines while the call is changing hands. A read-only call can
+ * simply run again, so it does not wait long: a fenced owner drops those whose BEGIN it has not
+ * seen. */
 static void wait_for_executor(struct gateway_call *call, int64_t elapsed_us)
 {
 	call->waits.executor_us += elapsed_us;
-	if (call->waits.executor_us >= gateway_call_grace_us(call))
+	if (call->waits.executor_us >=
+	    (call->retryable ? INSTANCE_GRACE_US : gateway_call_grace_us(call)))
 		gateway_call_claim(call, call->journal.owner, call->journal.claims, true);
 	else if (call->forward.relay == 0)
 		call->forward.target = 0;
