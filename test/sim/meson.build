@@ -7,7 +7,7 @@ foreach name : [
   'forwarded-twice', 'forwarding-flaps', 'lagging-successor', 'late-results',
   'learner-cannot-vote', 'left-behind', 'logins', 'memory-moves', 'new-owners', 'newcomer-leads',
   'no-faults', 'older-release', 'only-voter-power', 'only-voter-stop', 'orphaned-tasks',
-  'overtaken-announcement',
+  'overtaken-announcement', 'owner-drops-call', 'session-awaits-probe', 'session-unreachable',
   'partial-partitions', 'power-while-appends-wait', 'proxied-resets', 'refused-second-sending',
   'retries-across-splits', 'revocations', 'slow-relay', 'snapshot-configuration', 'snapshot-lost',
   'spare-left', 'standby-leads', 'stop-across-healing', 'successor-abstains', 'transfer-to-syncing',

@@ -449,6 +449,17 @@ struct mcp_http_session mcp_http_get_session(const struct mcp_http *h)
 	                                 .version = h->initialized ? h->version : NULL};
 }
 
+bool mcp_http_is_retrying(const struct mcp_http *h)
+{
+	for (struct queue *pos = h->messages.next; pos != &h->messages; pos = pos->next) {
+		const struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
+
+		if (m->id != NULL && m->failed_attempts > 0)
+			return true;
+	}
+	return false;
+}
+
 void mcp_http_forget_session(struct mcp_http *h)
 {
 	h->session_id[0] = '\0';

@@ -205,6 +205,8 @@ bool mcp_http_has_session(const struct mcp_http *h);
 /* Return the Streamable HTTP session, valid until the next event. It has no ID once the server has
  * reported its expiry, and no version until the server has accepted the whole handshake. */
 struct mcp_http_session mcp_http_get_session(const struct mcp_http *h);
+/* Return true if a pending request has had to be retried, as when the server is unreachable. */
+bool mcp_http_is_retrying(const struct mcp_http *h);
 /* Leave the session to another client, so that mcp_http_delete_session() returns false. */
 void mcp_http_forget_session(struct mcp_http *h);
 /* Build the DELETE request that terminates the MCP session. Only another DELETE may follow

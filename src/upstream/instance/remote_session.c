@@ -370,11 +370,21 @@ static void abandon_session(struct instance *inst)
 	replace(&remote->session, NULL);
 }
 
+/* Return whether the instance is stopping for a reason that says nothing about its session. The
+ * upstream's timeout may expire before the transport gives up on an unreachable server. An instance
+ * that awaits a probe has been stopped once already, and kept its session then. */
+static bool may_be_intact(const struct instance *inst)
+{
+	return inst->remote.keep || inst->state == INSTANCE_AWAITING_PROBE ||
+	       (inst->remote.phase == REMOTE_SESSION_PROBING && http_of(inst) != NULL &&
+	        mcp_http_is_retrying(http_of(inst)));
+}
+
 bool remote_session_stop(struct instance *inst)
 {
 	struct remote_session *remote = &inst->remote;
 	const bool lives_on =
-	    remote->session != NULL && (remote->keep || instance_is_released(inst));
+	    remote->session != NULL && (may_be_intact(inst) || instance_is_released(inst));
 
 	remote->phase = REMOTE_SESSION_NONE;
 	remote->keep = remote->continued = false;
