@@ -63,18 +63,20 @@ test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." 
 	@$(if $(call selected,containers deploy),tools/kubernetes-deps.sh)
 	@$(if $(call selected,operations clients),tools/browser-deps.sh)
 	@$(if $(call selected,clients),tools/node-deps.sh test/clients)
-	@$(if $(call selected,operations),tools/release-before.sh >/dev/null || [ $$? = 77 ])
+	@tools/release-before.sh >/dev/null || [ $$? = 77 ]
 	@tools/test.sh system $(AREA)
 
 test-kubernetes: deps-test deps-dist build ## the chart on a private Kubernetes cluster (root), or on KUBE_CONTEXT; CASES selects
 	@tools/kubernetes-deps.sh
 	@tools/deps.sh tools/packages-registry.txt
+	@tools/release-before.sh >/dev/null || [ $$? = 77 ]
 	@$(pytest) test/kubernetes $(filter --%,$(CASES)) -k "$(subst $() , or ,$(filter-out --%,$(CASES)))"
 
 test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, all mutants
 	@tools/browser-deps.sh
 	@tools/node-deps.sh test/clients
 	@tools/glewlwyd-deps.sh
+	@tools/release-before.sh >/dev/null
 	@tools/test.sh release
 
 pictures: deps-test build ## regenerate the documentation images in a browser (1 minute, root)

@@ -2,7 +2,8 @@
 # Builds the previous release from its commit in tools/releases.txt and prints the path of its erlmcp
 # binary. Exits with 77 if there is no previous release, or if the commit is not available.
 #
-# It is built once, in build/before. Arguments name further programs to build, such as erlmcp-admin.
+# It is built once, in build/before, after installing the packages that it needs. Arguments name
+# further programs to build, such as erlmcp-admin.
 set -eu
 cd "$(dirname "$0")/.."
 version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
@@ -31,6 +32,8 @@ if [ ! -x "$program" ]; then
 	mkdir -p "$place"
 	{
 		git archive "$commit" | tar -x -C "$place"
+		# That release may need libraries that the current one no longer uses.
+		tools/deps.sh "$place/tools/packages.txt"
 		meson setup "$place/build" "$place"
 		ninja -C "$place/build" src/cmd/erlmcp
 	} >"$place.log" 2>&1 || fail
