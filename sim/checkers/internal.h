@@ -116,6 +116,7 @@ struct checks {
 	uint64_t *transfer_targets; /* owned; announced leadership transfer target by term */
 	uint64_t *leader_processes; /* owned; leader's node_process_id() by term, or 0 if none */
 	uint64_t newest_term;       /* highest term that has had a leader */
+	uint64_t contested_term;    /* latest term won during an election for a later term */
 	struct vote *votes;         /* owned; hash table */
 	struct node_watch watches[SIM_NODES_MAX];
 	uint64_t max_observed_index; /* highest log index that a client has observed */

@@ -168,16 +168,41 @@ static void check_all_serve(struct world *w)
 		w->settled_us = w->now_us;
 }
 
-/* Check that a healthy, stable majority changes its leader only through a leadership transfer. */
+/* Return true if a node is campaigning for a term after the given one. A candidate that has not
+ * voted for itself is in the pre-vote phase for its next term. */
+static bool has_later_candidate(const struct world *w, uint64_t term)
+{
+	for (unsigned i = 0; i < w->n; i++) {
+		const struct raft_view *view;
+
+		if (w->nodes[i].state != PROCESS_UP)
+			continue;
+		view = core_raft_view(w->nodes[i].core);
+		if (view->role == ROLE_CANDIDATE &&
+		    view->term + (view->voted_for != view->self_id) > term)
+			return true;
+	}
+	return false;
+}
+
+/* Check that a healthy, stable majority changes its leader only through a leadership transfer.
+ *
+ * Elections for two terms can overlap, because voters grant pre-votes to every candidate while they
+ * have no leader. The winner of the earlier term then has to step down (Raft thesis, 3.4). */
 void liveness_check_election(struct node *winner)
 {
 	struct world *w = winner->world;
-	const struct checks *k = w->checks;
+	struct checks *k = w->checks;
+	const uint64_t term = core_raft_view(winner->core)->term;
+	const bool was_contested = k->contested_term == k->newest_term;
 	const uint64_t leader_process = k->leader_processes[k->newest_term];
 	const struct node *previous;
 
-	if (leader_process == 0 || k->transfer_targets[k->newest_term] != 0 ||
-	    core_raft_view(winner->core)->term <= k->newest_term)
+	if (term <= k->newest_term)
+		return;
+	if (has_later_candidate(w, term))
+		k->contested_term = term;
+	if (leader_process == 0 || was_contested || k->transfer_targets[k->newest_term] != 0)
 		return;
 	previous = &w->nodes[(leader_process & 0xFF) - 1];
 	if (node_process_id(previous) != leader_process || !(k->clique >> previous->index & 1) ||
