@@ -63,7 +63,7 @@ static bool is_cluster_scoped(const struct catalog_sync *cs)
 	return cs->provider->affinity != NULL && cs->provider->affinity->cluster_wide;
 }
 
-static void find_owner(struct catalog_sync *cs, uint64_t lost_owner);
+static void find_owner(struct catalog_sync *cs, struct failed_owner failed);
 static void follow_catalog(struct catalog_sync *cs);
 static void publish_next(struct catalog_sync *cs);
 
@@ -92,7 +92,8 @@ static void on_catalog_events(struct replica_request *a, const struct ipc_reply 
 	if (reply->outcome == IPC_EVENTS || reply->outcome == IPC_TRIMMED)
 		follow_catalog(cs);
 	else if (reply->outcome == IPC_OWNER_LOST)
-		find_owner(cs, cs->cursor.owner);
+		find_owner(cs,
+		           (struct failed_owner){.process = cs->cursor.owner, .unreachable = true});
 }
 
 static void follow_catalog(struct catalog_sync *cs)
@@ -118,14 +119,12 @@ static void on_owner_found(struct placement_lookup *p, uint64_t process, enum st
 		follow_catalog(cs);
 }
 
-static void find_owner(struct catalog_sync *cs, uint64_t lost_owner)
+static void find_owner(struct catalog_sync *cs, struct failed_owner failed)
 {
 	const struct placement_key key = {.provider = cs->provider};
 
 	cs->lookup.on_complete = on_owner_found;
-	placement_find(cs->gateway, &key,
-	               (struct failed_owner){.process = lost_owner, .unreachable = true},
-	               &cs->lookup);
+	placement_find(cs->gateway, &key, failed, &cs->lookup);
 }
 
 static void on_read_rejected(struct catalog_sync *cs, enum status st)
@@ -199,10 +198,11 @@ void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local)
 	if (!is_cluster_scoped(cs) || cs->publishing || placement_lookup_pending(&cs->lookup))
 		return;
 	if (!is_local && cs->follow.id == 0)
-		find_owner(cs, 0);
+		find_owner(cs, (struct failed_owner){0});
 	else if (is_local && upstream_get_capacity(p) == UPSTREAM_START_FAILING &&
 	         placement_policy_should_move(placement_policy_of(gw), p))
-		find_owner(cs, gw->process); /* no call would move it while it lists no tools */
+		/* No call would move it while it lists no tools. */
+		find_owner(cs, (struct failed_owner){.process = gw->process});
 }
 
 void catalog_sync_recheck_owners(struct gateway *gw)
