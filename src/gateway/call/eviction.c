@@ -183,10 +183,10 @@ void journal_cancel_deletions(struct gateway *gw)
 /* --- Eviction -------------------------------------------------------------------------------- */
 
 struct victim {
-	bool awaited;     /* a client may still resume it */
 	int64_t ended_ms; /* Unix time of its last event */
-	uint32_t stream;
 	uint64_t bytes;
+	uint32_t stream;
+	bool awaited; /* a client may still resume it */
 };
 
 static int compare_victims(const void *left, const void *right)
