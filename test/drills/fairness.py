@@ -179,9 +179,11 @@ def main():
                  own={**SERVER, "maxProcesses": 8}) as lab:
         lab.settings.update(team.SETTINGS, **BUDGETS)
         nodes = lab.serve("all", "own").nodes
-        victim = team.User(nodes[0], "victim")
         print("| Flood | Its responses | Victim's requests | Errors | Median | Maximum |\n|---|---|---|---|---|---|")
         for number, name in enumerate(options.floods):
+            # Results count toward a user's stored data for five minutes, so a single victim would
+            # reach its own limit after a few floods.
+            victim = team.User(nodes[0], f"victim{number}")
             latencies, errors, statuses = measure(nodes, victim, team.create_key(nodes[0], f"flooder{number}"),
                                                   FLOODS[name], options.seconds)
             print(f"| {name} | {', '.join(f'{n} × {status}' for status, n in sorted(statuses.items()))} | {len(latencies)} | "
