@@ -1,4 +1,7 @@
 # Simulator tests (doc/internals/testing.md). The schedules in kept/ are regression tests.
+# With sanitizers they take minutes, so they belong to an area that runs on idle processor time.
+sanitized = get_option('b_sanitize') != 'none'
+kept_suite = sanitized ? 'area-simulator' : 'sim'
 foreach name : [
   'answer-while-promoted', 'catalog-loads', 'claimed-and-left', 'claims-while-fenced',
   'competing-placements',
@@ -13,19 +16,19 @@ foreach name : [
   'spare-left', 'standby-leads', 'stop-across-healing', 'successor-abstains', 'transfer-to-syncing',
   'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'upstreams-flap',
   'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split']
-  test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: 'sim', timeout: 120)
+  test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 120)
 endforeach
 # Several seeds, because any change in timing affects which of them restart a call during an elicitation.
 test('kept tools-diverge', sim_exe, args: ['--plan', files('kept/tools-diverge.plan'), '--seed', '13', '--seeds', '4'],
-  suite: 'sim', timeout: 240)
-test('kept grants', sim_exe, args: ['--plan', files('kept/grants.plan'), '--seeds', '2'], suite: 'sim', timeout: 120)
+  suite: kept_suite, timeout: 240)
+test('kept grants', sim_exe, args: ['--plan', files('kept/grants.plan'), '--seeds', '2'], suite: kept_suite, timeout: 120)
 test('kept rolling-restart', sim_exe, args: ['--plan', files('kept/rolling-restart.plan'), '--seeds', '2'],
-  suite: 'sim', timeout: 240)
+  suite: kept_suite, timeout: 240)
 test('same seed, same run', find_program('same.sh'), args: sim_exe, suite: 'sim', timeout: 120)
 # Seeds 1 to 40 run with sanitizers, and 101 to 200 without. To keep `make test` short, it runs
 # only the first 16. Each range is: first seed, count, suite.
 seed_ranges = [[1, 8, 'sim'], [9, 8, 'sim'], [17, 12, 'area-simulator'], [29, 12, 'area-simulator']]
-if get_option('b_sanitize') == 'none'
+if not sanitized
   seed_ranges = [[101, 50, 'sim'], [151, 50, 'sim']]
 endif
 foreach seeds : seed_ranges
