@@ -70,7 +70,6 @@ def test_other_namespace(site):
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.short
 def test_eviction(site):
     """evicting a busy member fails no call, and the disruption budget refuses a second eviction"""
     with no_failed_call(site, "eviction") as clients:
