@@ -162,9 +162,9 @@ def check_state(release, source):
 def test_schedule(source):
     """backups are taken on schedule, and only the newest are kept"""
     first = wait_for(source.backups, "there is a backup")[0]
-    wait_for(lambda: source.backups()[-1] > first, "there is a later backup")
-    for _ in range(2):
-        newest = source.back_up()
+    later = wait_for(lambda: [name for name in source.backups() if name > first], "there is a later backup")[-1]
+    # A backup replaces one from the same second, because they have the same name.
+    newest = wait_for(lambda: (name := source.back_up()) > later and name, "there is a third backup")
     names = source.backups()
     assert len(names) == 2 and newest in names and first not in names
     assert source.metrics()["erlmcp_backup_failed"] == "0" and int(source.metrics()["erlmcp_backup_timestamp_seconds"]) > 0
