@@ -14,8 +14,9 @@ from unittest import mock
 
 import pytest
 
+import scrape
 import stalls
-from lab import TOP, build_directory, wait_until
+from lab import TOP, Lab, build_directory, wait_until
 from stall_plugin import ATTEMPTS
 
 STALLING_CASE = """
@@ -108,6 +109,12 @@ def test_blocked_child():
             time.sleep(0.1)  # a probe that watched the child would report now
         return observed.worst() < 0.5
     wait_until(is_ignored, 30, "the probe ignores the blocked child")  # real stalls can coincide
+
+
+def test_wait_for_closed_port():
+    """a wait continues while a node does not listen yet, and its timeout names the cause"""
+    with Lab(1, mode="loopback") as lab, pytest.raises(AssertionError, match="timed out .*Failed to connect"):
+        wait_until(lambda: scrape.get(lab.nodes[0], "/readyz"), 0)
 
 
 def test_skips(summarize):

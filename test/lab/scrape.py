@@ -1,11 +1,11 @@
-"""Fetch metrics and other HTTP paths from a node. get() runs this file on the node's host."""
+"""Fetch metrics and other HTTP paths from a node."""
 
-import http.client
 import json
-import os
-import sys
+
+from lab import NoResponse
 
 PORT = 8080
+CURL_CANNOT_CONNECT = 7
 OPENMETRICS = "application/openmetrics-text;version=1.0.0"
 
 
@@ -26,11 +26,16 @@ def parse(text):
 
 
 def get(node, path, accept="text/plain"):
-    """Send a GET request to a lab node and return (status code, body)."""
-    done = node.shell(sys.executable, os.path.abspath(__file__),
-                      node.lab.fabric.address(node.host), path, accept, timeout=60)
+    """Send a GET request from a lab node's host and return (status code, body).
+
+    Raises NoResponse if the node is not listening, so wait_until() can poll a starting node.
+    """
+    done = node.shell("curl", "-sS", "--noproxy", "*", "-H", f"Accept: {accept}", "-w", r"\n%{http_code}",
+                      f"http://{node.lab.fabric.address(node.host)}:{PORT}{path}", timeout=60)
+    if done.returncode == CURL_CANNOT_CONNECT:
+        raise NoResponse(f"{node}: GET {path}: {done.stderr.strip()}")
     assert done.returncode == 0, done.stderr
-    code, _, body = done.stdout.partition("\n")
+    body, _, code = done.stdout.rpartition("\n")
     return int(code), body
 
 
@@ -60,15 +65,3 @@ def readiness_agrees(node, reason):
             and metrics.value("erlmcp_serving") == 0 and metrics.value("erlmcp_fenced") == (status["state"] == "fenced")
             and not status["serving"] and text.returncode == as_json.returncode == 2
             and text.stdout.startswith(f"{node.name}: {headline}"))
-
-
-def main(address, path, accept):
-    connection = http.client.HTTPConnection(address, PORT, timeout=50)
-    connection.request("GET", path, headers={"Accept": accept})
-    response = connection.getresponse()
-    print(response.status)
-    sys.stdout.write(response.read().decode())
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])
