@@ -86,26 +86,28 @@ python_tests = [
   ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'rejections', 'rollout', 'runbooks', 'skills',
     'status', 'team_guide', 'upgrade']],
   ['operations', 'area-operations', serial, ['account_browser', 'apps_browser', 'differential_browser', 'isolation_browser', 'metrics']],
-  ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_upgrade', 'alerts', 'release', 'scale']],
-  ['deploy', 'area-deploy', serial, ['package', 'systemd', 'systemd_pid1', 'prometheus']],
+  ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_upgrade', 'alerts', 'release', 'scale', 'prometheus']],
+  ['deploy', 'area-deploy', serial, ['package', 'systemd', 'systemd_pid1']],
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers', 'container_upstreams']],
   ['clients', 'area-clients', serial, ['failover', 'onboarding']],
+  ['runbook', 'area-operations', parallel, ['executable']],
   ['runbook', 'unit', parallel, ['scripts']],
   ['harness', 'unit', parallel, ['load', 'tagged', 'matrix_report']],
 ]
 if get_option('b_sanitize') == 'address,undefined'
   python_tests += [['harness', 'harness', parallel, ['harness', 'sanitizers']]]
 endif
+# The longest parallel files start first, so that the serial ones do not wait for a straggler.
+longest = ['gateway/random_faults', 'runbook/executable', 'storage/files', 'operations/status', 'operations/upgrade',
+  'deploy/prometheus']
 foreach group : python_tests
   foreach name : group[3]
+    priority = group[2].to_int() + longest.contains(group[0] / name).to_int()
     test(group[0] / name, python, args: [pytest, files(group[0] / 'test_' + name + '.py')],
-      suite: group[1], env: lab_env, timeout: 400, is_parallel: group[2], priority: group[2] ? 1 : 0)
+      suite: group[1], env: lab_env, timeout: 400, is_parallel: group[2], priority: priority)
   endforeach
 endforeach
 test('kubernetes', python, args: [pytest, meson.current_source_dir() / 'kubernetes', '--short'],
   suite: 'area-containers', env: lab_env, timeout: 400, is_parallel: false)
-# Starts first: this is the longest test, and it mostly waits.
-test('runbook/executable', python, args: [pytest, files('runbook/test_executable.py')],
-  suite: 'area-operations', env: lab_env, timeout: 400, priority: 2)
 
 subdir('release')

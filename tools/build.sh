@@ -14,7 +14,7 @@ clang) set -- -Dunit_tests=enabled ;;
 tsan) set -- -Dunit_tests=enabled -Db_sanitize=thread -Doptimization=1 -Ddebug=false -Dc_args=-g1 ;;
 fuzz)
 	set -- -Dfuzz=true -Db_sanitize=address,undefined -Db_lundef=false \
-		-Dc_args=-fsanitize=fuzzer-no-link
+		-Ddebug=false -Dc_args='-g1 -fsanitize=fuzzer-no-link'
 	;;
 *)
 	echo "build: unknown kind $kind" >&2

@@ -8,8 +8,9 @@ test('pages', find_program('python3'), args: files('pages.py'), suite: 'structur
 test('safety', find_program('python3'), args: files('safety.py'), suite: 'structure',
   env: {'PYTHONDONTWRITEBYTECODE': '1'})
 test('mutants apply', find_program('python3'), args: [files('mutants.py'), 'check'], suite: 'structure')
+# This mutant is caught within a few seeds, so compiling takes longer than simulating.
 test('one mutant', python, args: [files('mutants.py'), 'run', '--build', meson.current_build_dir() / 'mutants', '82-'],
-  suite: 'area-analysis', timeout: 600)
+  suite: 'area-analysis', env: {'CFLAGS': '-Og'}, timeout: 600)
 if cc.get_id() == 'clang'
   test('tidy', find_program('tidy.sh'), args: [meson.project_build_root(), '0'], suite: 'area-analysis',
     timeout: 1500)

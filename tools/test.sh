@@ -54,7 +54,7 @@ plan() {
 		selected simulator && echo "simulator asan $jobs background --suite=area-simulator"
 		selected analysis && echo "analysis clang $jobs background --suite=area-analysis"
 		selected threads && echo "threads tsan $jobs foreground loop_thread load/events gateway/erlang"
-		selected fuzz && echo "fuzz fuzz $jobs foreground --suite=fuzz"
+		selected fuzz && echo "fuzz fuzz $jobs background --suite=fuzz"
 		;;
 	release)
 		echo "release release 1 foreground --suite=release --no-suite=deep-analysis --verbose"

@@ -34,6 +34,8 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 THOROUGH = bool(os.environ.get("LAB_THOROUGH"))  # selects the long forms of tests, for `make test-release`
 COOKIE = "lab-cookie"
 POLL_S = 0.01
+POLL_MAX_S = 0.2
+POLL_BACKOFF = 0.05  # the polling interval, as a share of the time waited so far
 WAIT_TIMEOUT_S = 90  # default timeout, generous enough for a heavily loaded machine
 LONG_S = 20  # longer waits are logged
 NOT_SERVED = re.compile(r"\{error,\s*\{(fenced|no_leader|refused|unknown),")
@@ -51,12 +53,14 @@ def boottime():
 def wait_until(condition, timeout, what="the condition"):
     """Poll a condition and return its first true value. On timeout, fail with `what`.
 
-    An unresponsive node counts as the condition being false.
+    An unresponsive node counts as the condition being false. Most conditions start a process, so
+    the interval grows: a long wait would otherwise take a processor from the nodes.
     """
     since = time.monotonic()
     end = since + timeout
     while True:
         last = ""
+        polled = time.monotonic()
         try:
             value = condition()
             if value:
@@ -67,7 +71,8 @@ def wait_until(condition, timeout, what="the condition"):
             last = f" ({reason})"
         if time.monotonic() > end:
             raise AssertionError(f"timed out after {timeout} s waiting until: {what}{last}")
-        time.sleep(POLL_S)
+        interval = min((polled - since) * POLL_BACKOFF, POLL_MAX_S)
+        time.sleep(max(POLL_S, polled + interval - time.monotonic()))
 
 
 def build_directory(build=None):
