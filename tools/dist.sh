@@ -12,6 +12,11 @@ directory=$2
 base=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
 machine=$(dpkg --print-architecture)
 
+uncommitted_changes() {
+	git diff HEAD
+	git ls-files -z --others --exclude-standard | xargs -0r sha256sum -- 2>&1
+}
+
 default_version() {
 	if [ ! -e .git ]; then
 		echo "$base-dev"
@@ -19,7 +24,7 @@ default_version() {
 	fi
 	snapshot=$base-dev.$(git rev-list --count HEAD).g$(git rev-parse --short=8 HEAD)
 	if [ -n "$(git status --porcelain)" ]; then
-		echo "$snapshot.dirty-$(git diff HEAD | sha256sum | cut -c 1-8)"
+		echo "$snapshot.dirty-$(uncommitted_changes | sha256sum | cut -c 1-8)"
 	elif git tag --points-at HEAD | grep -qxF "v$base"; then
 		echo "$base"
 	else

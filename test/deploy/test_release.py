@@ -2,6 +2,8 @@
 
 import os
 import re
+import shutil
+import subprocess
 
 import pytest
 
@@ -66,6 +68,21 @@ def test_recorded_releases():
     """each line of tools/releases.txt names a release of CHANGELOG.md and a full commit ID"""
     for line in re.findall(r"^[^#\n].*", read("tools", "releases.txt"), re.MULTILINE):
         assert re.fullmatch(r"\S+ [0-9a-f]{40}", line) and f"\n## {line.split()[0]} " in read("CHANGELOG.md"), line
+
+
+def test_uncommitted_changes_have_distinct_versions(tmp_path):
+    """images are cached by tag, so the version depends on the contents of untracked and binary files"""
+    def shell(command):
+        return subprocess.run(command, shell=True, cwd=tmp_path, capture_output=True, text=True, check=False)
+
+    (tmp_path / "tools").mkdir()
+    for name in ("meson.build", "tools/dist.sh", "tools/releases.txt"):
+        shutil.copy(os.path.join(TOP, name), tmp_path / name)
+    (tmp_path / "tools" / "package.sh").write_text('#!/bin/sh\necho "$3" >&2\nexit 1\n')
+    shell("chmod +x tools/*.sh && git init && git add . && git -c user.name=a -c user.email=a@example.com commit -m a").check_returncode()
+    changes = ("echo 1 >new", "echo 2 >new", "mv new other", r"printf '\0a' >other; git add other", r"printf '\0b' >other")
+    versions = {shell(f"{change}; tools/dist.sh build dist").stderr for change in changes}
+    assert len(versions) == len(changes) and all(".dirty." in version for version in versions), versions
 
 
 def test_image_archives():
