@@ -220,6 +220,7 @@ def test_unacceptable_metadata_documents(lab):
         documents.publish("/large", padding="x" * 20000): "too large",
         documents.publish("/moved", 302): "HTTP status 302",
         documents.url.replace("127.0.0.1", "127.0.0.9") + "/internal": "internal address",
+        "https://127.0.0.1:1/unreachable": "account_client_hosts=none",
         documents.url.replace("127.0.0.1", "localhost") + "/unlisted": "client_id is unknown",
         documents.url.replace("https", "http") + "/plain": "client_id is unknown",
         documents.url + "/a/../dots": "client_id is unknown",

@@ -95,15 +95,19 @@ static void on_document(struct http_fetch *fetch)
 {
 	struct lookup *lookup = CONTAINER_OF(fetch, struct lookup, fetch);
 	struct frontend *f = lookup->browser.frontend;
-	char cause[HTTP_FETCH_FAILURE_SIZE + 128];
+	char cause[HTTP_FETCH_FAILURE_SIZE + 192];
 	struct client_result result = {NULL, 400, cause};
 	json_t *document = NULL;
 	json_t *client = NULL;
 
 	if (fetch->failure[0] != '\0') {
 		result.http_status = 503;
-		(void)snprintf(cause, sizeof cause,
-		               "cannot fetch the client's metadata document: %s", fetch->failure);
+		(void)snprintf(
+		    cause, sizeof cause,
+		    "cannot fetch the client's metadata document: %s. If the server has no "
+		    "internet access, its operator must set fetch_proxy or "
+		    "account_client_hosts=none",
+		    fetch->failure);
 	} else if (fetch->code != 200) {
 		result.http_status = fetch->code >= 500 ? 503 : 400;
 		(void)snprintf(cause, sizeof cause,
