@@ -210,7 +210,9 @@ def test_all_volumes_lost(source):
     for _ in range(3):
         source.back_up()
     assert good in source.follow("Restoring a backup", file=good)
-    assert "belongs to a cluster" in source.try_restore("erlmcp-0", source.directory / "erlmcp.backup").stderr
+    large = source.directory / "large.backup"  # exceeds the buffers between kubectl and the pod
+    large.write_bytes(bytes(16 << 20))
+    assert "belongs to a cluster" in source.try_restore("erlmcp-0", large).stderr
     source.restore()
     check_state(source, source)
 
