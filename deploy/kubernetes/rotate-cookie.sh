@@ -116,6 +116,11 @@ finish() {
 		members_have "$cookie" "$previous" ||
 			fail "a member is unreachable or lacks the new cookie; repeat: rotate-cookie.sh start"
 		patch_secret '"previous": null'
+	elif members_have "$cookie" ""; then
+		# This is not an error, because an interrupted `finish` leaves the same state.
+		wait_for_members
+		echo "Nothing was changed: no rotation is in progress. To replace the cookie, run: rotate-cookie.sh start"
+		return
 	fi
 	restart_with "$cookie" ""
 	echo "All members accept only the cookie in the secret $secret."

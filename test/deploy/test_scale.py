@@ -1,4 +1,4 @@
-"""Tests scale.sh and the chart's member.sh against stubs. test/kubernetes runs them on a cluster."""
+"""Tests scale.sh, rotate-cookie.sh and the chart's member.sh against stubs. test/kubernetes runs them on a cluster."""
 
 import contextlib
 import json
@@ -10,6 +10,7 @@ import tempfile
 from lab import TOP
 
 SCALE = os.path.join(TOP, "deploy", "kubernetes", "scale.sh")
+ROTATE = os.path.join(TOP, "deploy", "kubernetes", "rotate-cookie.sh")
 MEMBER = pathlib.Path(TOP, "deploy", "helm", "erlmcp", "files", "member.sh")
 
 
@@ -128,3 +129,25 @@ def test_deleted_pods():
         _, text, calls = member(directory, "run", 0)
     assert text == "join=\n", text
     assert [call for call in calls if "leave" in call] == ["erlmcp-admin cluster leave erlmcp@erlmcp-4.x"], calls
+
+
+def test_refused_restore_reads_its_input():
+    """a refused restore consumes the backup, so that its sender is not left blocked"""
+    with stubs() as directory:
+        code, text, _ = run(directory, "-c", '(head -c 1M /dev/zero && echo sent >&2) | sh "$0" restore', MEMBER,
+                            POD_NAME="erlmcp-1", ERLMCP_DATA_DIR="data")
+    assert code == 1 and "only pod 0" in text and "sent" in text, text
+
+
+def test_finish_without_previous_cookie():
+    """`finish` restarts members that still accept an old cookie, and otherwise says that it changed nothing"""
+    for accepted in ("old", ""):
+        with stubs(kubectl=f"""case $* in
+*secretKeyRef*) echo existing ;;
+*data.cookie*) echo current ;;
+*spec.replicas*) echo 3 ;;
+*exec*) echo current:; grep -q 'rollout restart' calls || echo {accepted} ;;
+esac""") as directory:
+            code, text, calls = run(directory, ROTATE, "finish")
+        assert code == 0 and any("rollout restart" in call for call in calls) == bool(accepted), calls
+        assert ("Nothing was changed" in text) != bool(accepted), text
