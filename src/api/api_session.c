@@ -292,7 +292,7 @@ const struct api_entry api_session_functions[] = {
     {"erlmcp_session", "delete", 2, "Id, Options", .handler = api_session_delete,
      .doc = "Like delete/1. Options: sequence, request_id, epoch, principal."},
     {"erlmcp_session", "count", 0, "", .handler = api_session_count,
-     .doc = "Returns the number of sessions.",
+     .doc = "Returns the number of sessions, including call journals.",
      .details = "The read is linearizable.",
      .example = "erlmcp_session:count()."},
     {0},

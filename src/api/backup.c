@@ -159,8 +159,8 @@ static void write_done(void *arg)
 	b->fd = -1;
 	backup_finish(
 	    b, ST_OK,
-	    "%.300s: %" PRIu64 " sessions at index %" PRIu64 ", digest %016" PRIx64 ", %" PRIu64
-	    " bytes%s",
+	    "%.300s: %" PRIu64 " sessions and call journals at index %" PRIu64
+	    ", digest %016" PRIx64 ", %" PRIu64 " bytes%s",
 	    b->path, b->header.sessions, b->header.index, b->header.digest, b->written,
 	    b->confirmed ? "" : ". WARNING: no majority confirmed that this is the newest state");
 }

@@ -169,7 +169,7 @@ static void render_details(const struct formatter *p)
 	buf_printf(p->out, "Log      stored %lld, committed %lld, applied %lld\n",
 	           json_get_int(raft, "stored"), json_get_int(raft, "commit"),
 	           json_get_int(raft, "applied"));
-	buf_printf(p->out, "State    %lld session%s, index %lld, digest %s\n", sessions,
+	buf_printf(p->out, "State    %lld MCP session%s, index %lld, digest %s\n", sessions,
 	           sessions == 1 ? "" : "s", json_get_int(store, "index"),
 	           json_get_str(store, "digest"));
 	render_consistency(p);

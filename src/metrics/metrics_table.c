@@ -264,7 +264,7 @@ static const struct metric core_metrics[] = {
 	      disk_write),
 
 	GAUGE(STATE, "erlmcp_sessions", "",
-	      "Sessions in the replicated state.",
+	      "Sessions of MCP clients. The sessions limit also counts call journals.",
 	      sessions),
 	GAUGE(STATE, "erlmcp_state_index", "",
 	      "Raft log index of the last entry applied to the store.",

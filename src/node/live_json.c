@@ -10,7 +10,7 @@
 #include "node/node_internal.h"
 #include "node/service_view.h"
 #include "node/status_json.h"
-#include "store/principals.h"
+#include "store/store.h"
 
 /* Encode the bucket counts of a histogram. The dashboard computes the difference between two
  * samples. */

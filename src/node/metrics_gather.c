@@ -57,10 +57,8 @@ static void gather_links(struct node *n, struct metrics_view *v)
 static void gather_store(struct node *n, struct metrics_view *v)
 {
 	const struct store *store = core_store(n->core);
-	struct store_usage u;
 
-	store_usage(store, &u);
-	v->sessions = (double)u.sessions;
+	v->sessions = (double)store_client_session_count(store);
 	v->state_index = (double)store_index(store);
 }
 

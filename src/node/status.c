@@ -69,7 +69,7 @@ void node_status_json(struct node *n, struct buf *b)
 	    .cluster_id = core_identity(n->core)->cluster_id,
 	    .store_index = store_index(store),
 	    .store_digest = store_digest(store),
-	    .sessions = store_session_count(store),
+	    .sessions = store_client_session_count(store),
 	    .n_alarms = n->n_alarms,
 	    .upstreams = n->upstream_stats,
 	    .n_upstreams = n->n_upstreams,

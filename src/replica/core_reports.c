@@ -77,7 +77,7 @@ void core_reports_step(struct core *c, int64_t now_us)
 		return;
 	c->reports.next_us = now_us + REPORT_INTERVAL_US;
 	report.state_ms = (uint64_t)(now_us - cluster_state_since_us(c->cluster)) / 1000;
-	report.sessions = store_session_count(c->store);
+	report.sessions = store_client_session_count(c->store);
 	c->ops.fill_report(c->ops.arg, &report);
 	save_report(c, c->config.cluster.self, &report);
 	broadcast_report(c, &report);

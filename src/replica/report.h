@@ -44,7 +44,7 @@ struct member_report {
 	char software[REPORT_SOFTWARE_MAX];
 	uint64_t uptime_ms;
 	uint64_t state_ms;      /* time spent in the current cluster state */
-	uint64_t sessions;      /* sessions in the member's store */
+	uint64_t sessions;      /* MCP sessions in the member's store */
 	uint64_t clients;       /* open client connections */
 	uint64_t disk_free;     /* free bytes in the data directory, or REPORT_UNKNOWN */
 	uint64_t disk_size;     /* size of that file system in bytes, or REPORT_UNKNOWN */

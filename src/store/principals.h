@@ -15,7 +15,6 @@
 
 struct object;
 struct session_attrs;
-struct store;
 
 /* Number of buckets in the hash table of per-principal session counts. */
 enum { PRINCIPAL_BUCKETS = 256 };
@@ -62,10 +61,6 @@ struct principal_usage {
 
 /* Return the usage that a session with these attributes adds to. It is zero without a principal. */
 struct principal_usage principals_usage(const struct principals *p, const struct session_attrs *a);
-
-/* Return the number of sessions in the store that belong to an MCP client: a user, a holder of the
- * shared token or an anonymous client. Takes constant time. */
-size_t store_client_session_count(const struct store *s);
 
 /* Free the table's memory and leave it empty. Safe on a zeroed struct. */
 void principals_close(struct principals *p);

@@ -218,8 +218,12 @@ static inline struct session_id tables_session(void)
 	return (struct session_id){{'c', 'r', 'e', 'd', 'e', 'n', 't', 'i', 'a', 'l', 's'}};
 }
 
-/* Return the number of sessions in the store, not counting tables_session(). */
+/* Return the number of sessions in the store, including call journals but not tables_session(). */
 size_t store_session_count(const struct store *s);
+
+/* Return the number of sessions in the store that belong to an MCP client: a user, a holder of the
+ * shared token or an anonymous client. Takes constant time. */
+size_t store_client_session_count(const struct store *s);
 
 /* Callback of store_list_sessions() that receives one session. The view is valid only during the
  * call. */

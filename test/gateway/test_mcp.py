@@ -13,6 +13,8 @@ import pytest
 from curl import CURL, WRITE, curl_status_and_body
 from lab import wait_until
 from mcp import CLIENTS, CONFORMANCE_SETTINGS, FIXTURES, NODE, PORT, Client, Tools, run_conformance
+from scrape import Metrics
+from team import User
 
 STEPS = 4
 INSPECTOR = os.path.join(CLIENTS, "node_modules", ".bin", "mcp-inspector")
@@ -158,6 +160,19 @@ def test_concurrent_status_calls_are_fresh():
         address = lab.fabric.address(lab.nodes[0].host)
         for reported, minimum in agents.map(count_sessions, range(400)):
             assert reported >= minimum, f"{reported} sessions of {minimum}"
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_call_journals_are_not_reported_as_sessions(lab):
+    node = lab.nodes[0]
+    for user in (User(node, "alice").initialize(), User(node, "bob")):
+        for _ in range(3):
+            assert user.call("write", steps=1) == "done"
+    metrics = Metrics(node)
+    assert metrics.value("erlmcp_limit_in_use", limit="sessions") > 3
+    assert metrics.value("erlmcp_sessions") == 1 and node.wait_status()["store"]["sessions"] == 1
+    wait_until(lambda: [member["report"]["sessions"] for member in node.wait_status()["members"]] == [1, 1, 1], 30,
+               "each member reports one session")
 
 
 def conformance(requirements):

@@ -96,7 +96,7 @@ def test_backup_and_restore(cluster):
     fill(cluster.nodes[1], 300)
     file = os.path.join(cluster.directory, "backup")
     output = confirmed_backup(cluster.nodes[2], file)
-    assert re.search(r"301 sessions at index \d+", output) and "WARNING" not in output, output
+    assert re.search(r"301 sessions and call journals at index \d+", output) and "WARNING" not in output, output
     assert "will not be overwritten" in expect_rejection(cluster.nodes[2], "already exists", "backup", file)
     assert sessions(cluster.nodes[0]) == 301
     assert "301 sessions" in admin_ok(cluster.nodes[0], "backup", "verify", file)

@@ -140,8 +140,8 @@ static void show_log(const struct recovery_info *r, const struct store *s)
 {
 	(void)printf("node      %s\ncluster   %016" PRIx64 "\n", r->name, r->identity.cluster_id);
 	show_last_entry(&r->log);
-	(void)printf("state     %zu sessions, digest %016" PRIx64 "\n\n", store_session_count(s),
-	             store_digest(s));
+	(void)printf("state     %zu sessions and call journals, digest %016" PRIx64 "\n\n",
+	             store_session_count(s), store_digest(s));
 }
 
 static void warn_about_revocations(const char *when)
@@ -367,8 +367,8 @@ static void show_backup(const struct archive_header *header, const struct store 
 		(void)strftime(when, sizeof when, "%Y-%m-%d %H:%M:%S UTC", &tm);
 	(void)printf("created   %s by %s\ncluster   %016" PRIx64 "\n", when, header->node,
 	             header->cluster_id);
-	(void)printf("state     index %" PRIu64 ", %zu sessions, digest %016" PRIx64
-	             ", state version %u\n",
+	(void)printf("state     index %" PRIu64
+	             ", %zu sessions and call journals, digest %016" PRIx64 ", state version %u\n",
 	             header->index, store_session_count(s), store_digest(s), header->state_version);
 }
 

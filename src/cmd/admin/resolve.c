@@ -216,7 +216,8 @@ static void show_comparison(const struct resolve *r)
 		const struct compared_cluster *s = &r->clusters[i];
 
 		(void)printf("%s  cluster %s, queried through %s:\n"
-		             "      index %" PRId64 ", %" PRId64 " sessions, digest %s\n",
+		             "      index %" PRId64 ", %" PRId64
+		             " sessions and call journals, digest %s\n",
 		             s->label, s->cluster, s->node, s->index, s->sessions, s->digest);
 		for (size_t k = 0; k < s->n_members; k++)
 			(void)printf("        %s\n", s->members[k]);

@@ -64,7 +64,7 @@ TEST(degraded_cluster_has_expected_output)
 	    "Quorum   2 reachable, 2 needed; 3 voters, quorum size 3; majority\n"
 	    "Leader   erlmcp@n2, term 5; lease left: 180 ms\n"
 	    "Log      stored 121, committed 120, applied 120\n"
-	    "State    42 sessions, index 120, digest 00ff00ff00ff00ff\n"
+	    "State    42 MCP sessions, index 120, digest 00ff00ff00ff00ff\n"
 	    "Version  1.0.0, but 1.0.1 on erlmcp@n2\n"
 	    "\n"
 	    "   Member    Role      State        Stored  Lag    Disk   Clock Sessions\n"
