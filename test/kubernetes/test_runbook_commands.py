@@ -54,6 +54,13 @@ class Operator:
         return self.readiness() == [True] * 3 and [
             one["voter"] and (one["self"] or one["heard"]) for one in self.release.status(self.pod).get("members", [])] == [True] * 3
 
+    def names_resolve(self):
+        """DNS can return a pod's former address after its replacement has rejoined."""
+        def resolves(name, pod):
+            host = f"{name}.{pod['spec']['subdomain']}.{self.release.namespace}.svc.cluster.local."
+            return pod["status"].get("podIP") in self.release.execute(self.pod, "nslookup", host, check=False).stdout.split()
+        return all(resolves(name, pod) for name, pod in self.release.pods(self.app).items())
+
     def reach(self, given):
         if given == "as-left":
             return
@@ -131,6 +138,7 @@ def test_other_runbooks(site, tmp_path):
     for path, blocks in literate.pod_blocks().items():
         if blocks and path != RB010:
             operator.reach("healthy")
+            wait_for(operator.names_resolve, "DNS has the members' current addresses")
             operator.follow(blocks)
     assert (tmp_path / "incident.backup").stat().st_size > 0
     release.remove()
