@@ -49,14 +49,31 @@ patch_secret() { # members of .data, as JSON
 	printf '{"data": {%s}}' "$1" | in_namespace patch secret "$secret" --type merge --patch-file /dev/stdin
 }
 
+# Print a member's cookie and previous cookie in base64, separated by a colon.
+member_cookies() { # pod number
+	# shellcheck disable=SC2016 # expanded in the pod
+	encoded=$(in_namespace exec "$set_name-$1" -- sh -c \
+		'printf %s "$ERLANG_COOKIE" | base64; echo :; printf %s "${ERLMCP_PREVIOUS_COOKIE-}" | base64') || return 1
+	echo "$encoded" | tr -d '\n'
+}
+
 # Succeeds if every member runs with these cookies.
 members_have() { # cookie, previous cookie; both in base64
 	replicas=$(field .spec.replicas) || return 1
 	for number in $(seq 0 $((replicas - 1))); do
-		# shellcheck disable=SC2016 # expanded in the pod
-		actual=$(in_namespace exec "$set_name-$number" -- sh -c \
-			'printf %s "$ERLANG_COOKIE" | base64; echo :; printf %s "${ERLMCP_PREVIOUS_COOKIE-}" | base64') || return 1
-		[ "$(echo "$actual" | tr -d '\n')" = "$1:$2" ] || return 1
+		[ "$(member_cookies "$number")" = "$1:$2" ] || return 1
+	done
+}
+
+# A restarted pod can rejoin only if the secret still has the cookie of each running member.
+check_secret() {
+	replicas=$(field .spec.replicas)
+	for number in $(seq 0 $((replicas - 1))); do
+		actual=$(member_cookies "$number") || continue
+		case ${actual%:*} in
+		"$cookie" | "$previous") ;;
+		*) fail "the cookie of $set_name-$number is not in the secret $secret; put it in the key previous, and run: rotate-cookie.sh start" ;;
+		esac
 	done
 }
 
@@ -99,6 +116,7 @@ start() {
 		printf '{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "%s"}, "data": {"cookie": "%s"}}' \
 			"$secret" "$cookie" | in_namespace create -f -
 	fi
+	check_secret
 	delete_unsafe_revisions
 	if [ -z "$previous" ]; then
 		previous=$cookie
@@ -112,6 +130,7 @@ start() {
 
 finish() {
 	[ -n "$cookie" ] || fail "no rotation has been started; run: rotate-cookie.sh start"
+	check_secret
 	if [ -n "$previous" ]; then
 		members_have "$cookie" "$previous" ||
 			fail "a member is unreachable or lacks the new cookie; repeat: rotate-cookie.sh start"

@@ -151,3 +151,17 @@ esac""") as directory:
             code, text, calls = run(directory, ROTATE, "finish")
         assert code == 0 and any("rollout restart" in call for call in calls) == bool(accepted), calls
         assert ("Nothing was changed" in text) != bool(accepted), text
+
+
+def test_overwritten_cookie():
+    """a rotation changes nothing if the secret has lost the members' cookie, because a restarted pod could not rejoin"""
+    for verb in ("start", "finish"):
+        with stubs(kubectl="""case $* in
+*secretKeyRef*) echo existing ;;
+*data.cookie*) echo new ;;
+*spec.replicas*) echo 3 ;;
+*exec*) echo old: ;;
+esac""") as directory:
+            code, text, calls = run(directory, ROTATE, verb)
+        assert code == 1 and "key previous" in text, text
+        assert not any("patch" in call or "rollout restart" in call for call in calls), calls
