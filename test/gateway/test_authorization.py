@@ -242,6 +242,7 @@ def test_login_with_an_api_key_and_without_internet_access():
         browser = CookieBrowser(lab.serve())
         assert not browser.open("/.well-known/oauth-authorization-server").json()["client_id_metadata_document_supported"]
         assert register(lab, "https://claude.ai/api/mcp/auth_callback").status == 400
+        assert "mcp logout" in browser.open(authorization_url("https://claude.ai/client").replace(BASE, ORIGIN)).text
         url = new_url(lab, resource=None).replace(BASE, ORIGIN)
         page = browser.submit(browser.submit(browser.open(url), "Allow"), "Sign in", key=create_key(lab.nodes[0], "alice"))
         assert "code" in page.query()

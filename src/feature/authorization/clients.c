@@ -175,7 +175,9 @@ void client_directory_find(struct client_directory *directory, struct frontend *
 	const enum status st =
 	    form_field(request->head.query, "client_id", lookup.url, sizeof lookup.url);
 	struct client_result result = {
-	    NULL, 400, "client_id is unknown, or its host is not in account_client_hosts"};
+	    NULL, 400,
+	    "client_id is unknown, or its host is not in account_client_hosts. If that setting "
+	    "has changed, log out in the client (`claude mcp logout NAME`) and log in again"};
 	json_t *client = json_incref(json_object_get(directory->configured, lookup.url));
 
 	if (client == NULL)
