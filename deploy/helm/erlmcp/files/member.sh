@@ -85,7 +85,7 @@ refuse_restore() { # cause
 
 # The running node has locked its data directory, so restore into another one for the next start.
 restore() {
-	# `kubectl exec -i` can hang if the command exits without reading all of its input.
+	# `kubectl exec -i` can hang or lose the exit code unless the command reads all of its input.
 	trap 'cat >/dev/null' EXIT
 	[ "${POD_NAME##*-}" = 0 ] || refuse_restore "only pod 0 can restore"
 	! has_data || refuse_restore "this pod belongs to a cluster"
