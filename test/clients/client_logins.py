@@ -84,7 +84,8 @@ def log_in_gemini_cli(agent, _url, browse):
     with Terminal(agent, *agent.command[:-2]) as terminal:
         terminal.expect("Type your message")
         terminal.type("/mcp auth team")
-        terminal.expect("/mcp auth team")
+        # Until the client has loaded its commands, it sends them to the model. Wait for the completion menu.
+        terminal.expect(r"\n +team\s")
 
         def press_enter():  # An Enter that follows other input too closely counts as pasted text.
             terminal.type("\r")
