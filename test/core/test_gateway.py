@@ -272,19 +272,29 @@ def test_sessionless_clients_survive_node_failures():
 def kill_nodes_under_load(state, load_option):
     if not os.path.exists(NODE):
         pytest.skip("the official clients are not installed: tools/node-deps.sh")
+    clients = 6
     with Serve("--nodes", "3", "--state", state) as serve, subprocess.Popen(
-            [NODE, "load.mjs", serve.url, "6", load_option], cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
+            [NODE, "load.mjs", serve.url, str(clients), load_option], cwd=CLIENTS, text=True,
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
         actual = iter(serve.stdout.readline, "The node restarts automatically and keeps its data.\n")
         pids = [int(line.split()[2]) for line in actual if "kill -9" in line]
-        wait_until(serve.lines, 30, "clients call")
-        for number, pid in enumerate(pids, 1):
-            os.kill(pid, signal.SIGKILL)
+
+        def kill(number):
+            os.kill(pids[number - 1], signal.SIGKILL)
             serve.wait_message(f"node {number} exited (Killed); restarting")
             serve.wait_message(f"node {number} is back: kill -9 ")
+        wait_until(serve.lines, 30, "clients call")
+        kill(1)
+        written = len(serve.lines())
+        kill(2)
+        # A call that loses three nodes fails by design, so let those that lost the first one finish.
+        wait_until(lambda: len({line.split("-")[0] for line in serve.lines()[written:]}) == clients,
+                   60, "every client has made a mutating call since the first kill")
+        kill(3)
         load.stdin.close()
         counts, lines = json.loads(load.stdout.read()), serve.lines()
         assert len(pids) == 3 and all("Call failed after 3 attempts" in error for error in counts["errors"]), counts
         assert all("outcome unknown" in error for error in counts["failed"]), counts
         assert len(set(lines)) == len(lines), lines
         assert counts["write"] - counts["unknown"] <= len(lines) <= counts["write"] + len(counts["failed"]), (counts, lines)
-        premise(not counts["errors"], counts)  # a delayed call can be hit by all three kills
+        premise(not counts["errors"], counts)  # a node that a stall fences also costs an attempt
