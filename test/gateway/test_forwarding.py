@@ -113,6 +113,8 @@ def test_grace_period_ends():
         assert text_of(call.next_message()).startswith("Outcome unknown")
         lab.open_gate()
         lab.wait_event("lost-done")
+        # The grace period is shorter than the owner's lease, which could otherwise expire after the heal.
+        lab.wait_states([lab.nodes[OWNER]], ("fenced",))
         lab.heal()
         lab.wait_serving()
         call.last_event = first_event
