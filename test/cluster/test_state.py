@@ -63,7 +63,7 @@ def test_wall_clocks():
         for node in c.others(leader):
             c.set_clock(node, 86400)
         leader.kill9()
-        wait_until(lambda: c.leader() in c.others(leader), WAIT_TIMEOUT_S, "a new leader is elected")
+        c.leader_without(leader)
         short_lived = c.create_id(c.leader(), "erlmcp_session:create(brief, #{ttl_ms => 1})")
         wait_until(lambda: short_lived not in c.evaluate(c.leader(), "erlmcp_session:list()"), 60,
                    "the session expires")

@@ -71,7 +71,7 @@ def test_resumption_of_unreplicated_results(lab):
         assert len(text_of(calls[name].next_message())) > MEGABYTE - 10
         calls[name].last_event = first_event
     lab.nodes[OWNER].kill9()
-    lab.leader(among=lab.others(lab.nodes[OWNER]))
+    lab.leader_without(lab.nodes[OWNER])
     calls["write2"].resume(THIRD)
     assert "completed, but its result is unavailable" in text_of(calls["write2"].next_message())
     calls["read2"].resume(THIRD)
@@ -87,7 +87,7 @@ def test_late_result():
         client = lab.client()
         late = start_gated(lab, client, "write", "late")
         lab.isolate(lab.nodes[OWNER])
-        lab.leader(among=lab.others(lab.nodes[OWNER]))
+        lab.leader_without(lab.nodes[OWNER])
         # This call waits until the owner has been unreachable for 2 s, and then moves the instance.
         moved = client.listen(THIRD, request(client, THIRD, "write", name="moved"))
         assert "MOVED" in json.dumps(moved), moved
@@ -108,7 +108,7 @@ def test_grace_period_ends():
         call = start_gated(lab, client, "write", "lost")
         first_event = call.last_event
         lab.isolate(lab.nodes[OWNER])
-        lab.leader(among=lab.others(lab.nodes[OWNER]))
+        lab.leader_without(lab.nodes[OWNER])
         call.resume(THIRD)
         assert text_of(call.next_message()).startswith("Outcome unknown")
         lab.open_gate()

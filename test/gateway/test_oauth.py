@@ -52,7 +52,7 @@ def test_login_flow():
         wait_until(lambda: os.path.exists(os.path.join(victim.data, "oauth-keys.json")), WAIT_TIMEOUT_S, "the keys are saved")
         victim.kill9()
         survivors = lab.others(victim)
-        lab.leader(among=survivors)
+        lab.leader_without(victim)
         lab.wait_serving(*survivors)
         wait_until(lambda: [server.up for server in balancer.servers] == [node != victim for node in lab.nodes],
                    WAIT_TIMEOUT_S, "the balancer uses the survivors")

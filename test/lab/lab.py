@@ -468,6 +468,12 @@ class Lab:
             return names.pop() if len(names) == 1 else None
         return self.node(wait_until(agreed, timeout, "all agree on a leader"))
 
+    def leader_without(self, failed):
+        """Wait until the other nodes agree on a leader among themselves, and return it."""
+        rest = self.others(failed)
+        return wait_until(lambda: (leader := self.leader(among=rest)) in rest and leader,
+                          WAIT_TIMEOUT_S, f"a node other than {failed} leads")
+
     def follower(self):
         """Return any node other than the leader."""
         return self.others(self.leader())[0]
