@@ -6,8 +6,9 @@ import json
 import pytest
 
 from forwarding import ENTRY, OWNER, THIRD, Cluster, text_of
+from gateway import python
 from lab import wait_until
-from roaming_client import Call, assert_error
+from roaming_client import Call, RoamingClient, assert_error
 from stalls import premise
 
 pytestmark = [pytest.mark.retry_on_stall, pytest.mark.usefixtures("relaxed_timeouts")]
@@ -117,3 +118,51 @@ def test_first_attempt_ends_with_its_entry_node(lab):
     lab.nodes[ENTRY].kill9()
     wait_until(lambda: lab.count("canceled") or lab.stored("abandoned-call"), 30, "the call is canceled or journaled")
     premise(not lab.stored("abandoned-call"), "the call got a journal before the failure was noticed")
+
+
+@pytest.fixture
+def prompting_lab():
+    """The upstream handles no other call while its tool `greet` waits for the user."""
+    with Cluster(upstream=python("good", prefix="")).serve("upstream") as lab:
+        lab.wait_fully_connected()
+        yield lab
+
+
+def start_prompt(lab, node):
+    """Start `greet` in a new session whose instance runs on OWNER, and read its elicitation."""
+    client = RoamingClient(lab)
+    assert client.texts(OWNER, "remember", word="a") == ["a"]
+    call = Call(lab, client, "greet", node)
+    assert call.next_message()["method"] == "elicitation/create"
+    return call
+
+
+def resend_and_answer(call):
+    """Repeat `greet` at THIRD, as a load balancer does if the first response was lost, and return its result."""
+    call.client.number -= 1
+    return answer_prompts(Call(call.lab, call.client, "greet", THIRD))
+
+
+def answer_prompts(call):
+    while "method" in (message := call.next_message()):
+        call.client.send(THIRD, {"id": message["id"], "result": {"action": "accept", "content": {"name": "Ada"}}}).read()
+    return text_of(message)
+
+
+def test_prompt_of_a_lost_attempt(prompting_lab):
+    """a resent call is not blocked by its first attempt, whose elicitation was lost with the entry node"""
+    lost = start_prompt(prompting_lab, ENTRY)
+    prompting_lab.nodes[ENTRY].kill9()
+    prompting_lab.leader_without(prompting_lab.nodes[ENTRY])
+    assert resend_and_answer(lost) == "Hello, Ada"
+
+
+@pytest.mark.parametrize("node", [OWNER, ENTRY])
+def test_superseded_attempt_can_be_resumed(prompting_lab, node):
+    """an attempt that gave way to another one runs again if its client returns after all"""
+    first = start_prompt(prompting_lab, node)
+    first.stream.close()
+    assert resend_and_answer(first) == "Hello, Ada"
+    first.last_event = first.last_event.partition("-")[0] + "-0"  # the elicitation was lost
+    first.resume(node)
+    assert answer_prompts(first) == "Hello, Ada"

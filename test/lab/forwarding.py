@@ -15,11 +15,11 @@ MEGABYTE = 1 << 20
 
 
 class Cluster(Gateway):
-    """Three nodes that offer the tools of forwarding_server.py."""
+    """Three nodes that offer the tools of forwarding_server.py, or of another upstream."""
 
-    def __init__(self, mode="loopback", **settings):
+    def __init__(self, mode="loopback", upstream=None, **settings):
         self.mode = mode
-        super().__init__(3, upstream={"command": "python3", "args": [SERVER], "prefix": ""})
+        super().__init__(3, upstream=upstream or {"command": "python3", "args": [SERVER], "prefix": ""})
         self.settings.update(settings, ERLMCP_MCP_ALLOW_ANONYMOUS="true")
 
     def send(self, node, method, body, headers, path="/mcp"):

@@ -1,10 +1,13 @@
 #include "gateway/call/deadline.h"
 
+#include <string.h>
+
 #include "frontend/internal.h"
 #include "gateway/call/call.h"
 #include "gateway/call/input.h"
 #include "gateway/call/journal_read.h"
 #include "gateway/call/journal_write.h"
+#include "gateway/call/relay.h"
 #include "gateway/call/route.h"
 #include "gateway/call/timeout.h"
 #include "gateway/core/state.h"
@@ -70,6 +73,42 @@ static void wait_for_fetch(struct gateway_call *call, int64_t elapsed_us)
 		gateway_call_push_input(call);
 }
 
+static bool is_awaited(const struct gateway_call *call)
+{
+	return !queue_empty(&call->subscribers) || relay_any_is_available(call);
+}
+
+/* Return whether the client has left this attempt of a read-only call for another one, which runs
+ * on this node too. That happens if its connection breaks before it learns of the journal. */
+static bool is_superseded(const struct gateway_call *call)
+{
+	const struct queue *all = &call->gateway->calls->all;
+
+	if (gateway_call_needs_journal(call) || call->replication != CALL_JOURNALED ||
+	    call->client.sessionless || is_awaited(call))
+		return false;
+	for (struct queue *pos = all->next; pos != all; pos = pos->next) {
+		const struct gateway_call *other = CONTAINER_OF(pos, struct gateway_call, link);
+
+		if (other->state == CALL_RUNNING &&
+		    memcmp(&other->session.id, &call->session.id, sizeof call->session.id) == 0 &&
+		    json_equal(other->id, call->id) == 1 && is_awaited(other))
+			return true;
+	}
+	return false;
+}
+
+/* Nobody will answer a superseded attempt, and its input request may block the other one or even
+ * belong to it, because a stdio upstream does not say which call a request is for. The journal gets
+ * no outcome, so a client that resumes it after all restarts the call. */
+static void wait_for_input(struct gateway_call *call, int64_t elapsed_us)
+{
+	if (is_superseded(call))
+		gateway_call_enter(call, CALL_DONE);
+	else if (call->is_task && !call->client.sessionless)
+		wait_for_fetch(call, elapsed_us);
+}
+
 static void check_call(struct gateway_call *call, void *arg)
 {
 	const int64_t elapsed_us = *(const int64_t *)arg;
@@ -86,8 +125,8 @@ static void check_call(struct gateway_call *call, void *arg)
 		wait_for_commit(call, elapsed_us);
 	else if (call->state == CALL_FOLLOWING)
 		wait_as_follower(call, elapsed_us);
-	else if (call->is_task && call->on_input != NULL && !call->client.sessionless)
-		wait_for_fetch(call, elapsed_us);
+	else if (call->on_input != NULL)
+		wait_for_input(call, elapsed_us);
 }
 
 void gateway_call_check_deadlines(struct gateway *gw, int64_t elapsed_us)
