@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from audit import ThreeNodes
 from forwarding import ENTRY, OWNER, THIRD, Cluster, text_of
 from gateway import python
 from lab import wait_until
@@ -123,7 +124,7 @@ def test_first_attempt_ends_with_its_entry_node(lab):
 @pytest.fixture
 def prompting_lab():
     """The upstream handles no other call while its tool `greet` waits for the user."""
-    with Cluster(upstream=python("good", prefix="")).serve("upstream") as lab:
+    with ThreeNodes(upstream=python("good", prefix="")).enable_audit().serve("upstream") as lab:
         lab.wait_fully_connected()
         yield lab
 
@@ -155,6 +156,7 @@ def test_prompt_of_a_lost_attempt(prompting_lab):
     prompting_lab.nodes[ENTRY].kill9()
     prompting_lab.leader_without(prompting_lab.nodes[ENTRY])
     assert resend_and_answer(lost) == "Hello, Ada"
+    assert prompting_lab.wait_record(outcome="canceled")["reason"] == "the client sent the call again"
 
 
 @pytest.mark.parametrize("node", [OWNER, ENTRY])

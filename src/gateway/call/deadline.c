@@ -7,6 +7,7 @@
 #include "gateway/call/input.h"
 #include "gateway/call/journal_read.h"
 #include "gateway/call/journal_write.h"
+#include "gateway/call/record.h"
 #include "gateway/call/relay.h"
 #include "gateway/call/route.h"
 #include "gateway/call/timeout.h"
@@ -103,10 +104,12 @@ static bool is_superseded(const struct gateway_call *call)
  * no outcome, so a client that resumes it after all restarts the call. */
 static void wait_for_input(struct gateway_call *call, int64_t elapsed_us)
 {
-	if (is_superseded(call))
+	if (is_superseded(call)) {
+		gateway_call_record(call, CALL_OUTCOME_CANCELED, "the client sent the call again");
 		gateway_call_enter(call, CALL_DONE);
-	else if (call->is_task && !call->client.sessionless)
+	} else if (call->is_task && !call->client.sessionless) {
 		wait_for_fetch(call, elapsed_us);
+	}
 }
 
 static void check_call(struct gateway_call *call, void *arg)
