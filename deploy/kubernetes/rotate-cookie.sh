@@ -72,7 +72,9 @@ check_secret() {
 		actual=$(member_cookies "$number") || continue
 		case ${actual%:*} in
 		"$cookie" | "$previous") ;;
-		*) fail "the cookie of $set_name-$number is not in the secret $secret; put it in the key previous, and run: rotate-cookie.sh start" ;;
+		*) fail "the cookie of $set_name-$number is not in the secret $secret.
+Copy that pod's ERLANG_COOKIE to the key previous, delete any pod that has restarted and is not ready,
+and run: rotate-cookie.sh start" ;;
 		esac
 	done
 }

@@ -163,5 +163,5 @@ def test_overwritten_cookie():
 *exec*) echo old: ;;
 esac""") as directory:
             code, text, calls = run(directory, ROTATE, verb)
-        assert code == 1 and "key previous" in text, text
+        assert code == 1 and "key previous, delete any pod" in text, text
         assert not any("patch" in call or "rollout restart" in call for call in calls), calls
