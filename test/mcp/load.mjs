@@ -56,14 +56,17 @@ function recordError(list, since, text) {
 async function work(number) {
   await new Promise((resolve) => setTimeout(resolve, writeSteps * 250 * number / clients)); // stagger the calls
   let { client, callTool } = await connect(number);
+  let connected = true;
   for (let i = 0; !stopping; i++) {
     const name = writeSteps ? "write" : ["write", "slow", flags["no-elicitation"] ? "slow" : "greet", "slow"][(i + (number >> 1)) % 4];
     const line = `${number}-${i}`;
     const since = Date.now();
     try {
-      if (i % 5 === 4) {
+      if (i % 5 === 4 || !connected) {
+        connected = false;
         await client.close();
         ({ client, callTool } = await connect(number));
+        connected = true;
       }
       if (known) {
         const call = known[(i * 7 + number) % known.length];
