@@ -18,7 +18,7 @@ VOID = {"br", "hr", "img", "input", "link", "meta"}
 FUNCTION_MAX = 60
 FILE_MAX = 600
 COLUMNS_MAX = 150
-DOC_WORDS_LIMIT = 75000
+DOC_WORDS_LIMIT = 82000
 
 
 class Page(html.parser.HTMLParser):
