@@ -37,7 +37,8 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 deps: ## install missing packages for the build and the demo (Debian 12 and 13, root or sudo)
-	@tools/deps.sh
+	@tools/deps.sh tools/packages.txt
+	@tools/libraft.sh
 
 deps-test: deps ## also install those for `make test`, `make check` and `make format`
 	@tools/deps.sh tools/packages-test.txt

@@ -2,8 +2,8 @@ project('erlmcp', 'c',
   version: '0.5.0',
   license: 'Apache-2.0',
   meson_version: '>=1.0',
-  default_options: ['c_std=gnu11', 'warning_level=3', 'werror=true', 'buildtype=debugoptimized',
-    'b_ndebug=false', 'b_pie=true'])
+  default_options: ['c_std=gnu11', 'warning_level=3', 'buildtype=debugoptimized', 'b_ndebug=false',
+    'b_pie=true'])
 
 cc = meson.get_compiler('c')
 
@@ -32,15 +32,19 @@ yaml_dep = dependency('yaml-0.1')
 http_parser_dep = cc.find_library('http_parser', has_headers: 'http_parser.h')
 m_dep = cc.find_library('m')
 
-# src/consensus depends on internals of this exact release (doc/internals/decisions/0003). The header is
-# checked too, because it can come from a different installation than the pkg-config file.
-raft_dep = dependency('raft', version: '==0.22.1', required: false)
-if not raft_dep.found() or not cc.compiles('''#include <raft.h>
-    _Static_assert(RAFT_VERSION_NUMBER == 2201, "unsupported libraft");''',
-    dependencies: raft_dep, name: 'libraft is 0.22.1')
-  error('erlmcp requires exactly libraft 0.22.1. Run `make deps` to install it (from backports ' +
-    'on Debian 12). See doc/internals/decisions/0003-libraft-behind-a-guard.md.')
+# src/consensus depends on internals of libraft 0.22.1 (doc/internals/decisions/0003). It is linked
+# statically, from Debian's package (tools/libraft.sh) or from source. An installed libraft is never used.
+raft_dir = meson.project_build_root() / get_option('libraft_dir')
+if import('fs').exists(raft_dir / 'libraft.a')
+  raft_dep = declare_dependency(compile_args: '-isystem' + (raft_dir / 'include'),
+    dependencies: [cc.find_library('raft', dirs: raft_dir, static: true), uv_dep, dependency('liblz4')])
+  raft_license = raft_dir / 'copyright'
+else
+  raft = subproject('raft')
+  raft_dep = raft.get_variable('raft_dep')
+  raft_license = raft.get_variable('license')
 endif
+configure_file(input: raft_license, output: 'libraft-license.txt', copy: true)
 
 # A module's own directory is not searched, because its limits.h would hide the system header.
 module_args = {'include_directories': src_inc, 'implicit_include_directories': false}

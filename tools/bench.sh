@@ -9,7 +9,7 @@ set -eu
 cd "$(dirname "$0")/.."
 build=${BUILD:-build}
 
-tools/deps.sh
+tools/deps.sh tools/packages.txt
 if [ "${1:-}" = streams ]; then
 	shift
 	tools/build.sh release

@@ -1,5 +1,7 @@
 #!/bin/sh
 # Configures (once) and builds one of the build directories: tools/build.sh release|asan|clang|tsan|fuzz
+#
+# With WERROR=1, as in CI, a new build directory treats compiler warnings as errors.
 set -eu
 cd "$(dirname "$0")/.."
 kind=$1
@@ -38,7 +40,8 @@ fi
 
 if [ ! -e "$dir/build.ninja" ]; then
 	mkdir -p "$dir"
-	meson setup "$dir" "$@" >"$dir/setup.log" 2>&1 || {
+	tools/libraft.sh
+	meson setup "$dir" "$@" ${WERROR:+--werror} >"$dir/setup.log" 2>&1 || {
 		tail -n 20 "$dir/setup.log" >&2
 		exit 1
 	}

@@ -21,7 +21,6 @@ TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 # The node's UID, chosen to be unlikely to match a user on the host.
 USER_ID = 10001
 SIZE_MAX = 40 << 20
-LIBRAFT_VERSION = "0.22.1"
 CAP_NET_ADMIN = 12
 CAP_NET_RAW = 13
 
@@ -231,15 +230,6 @@ def add_origins(root, name="packages.txt"):
             root.foreign(notice, os.path.realpath(notice), 0o644)
 
 
-def check_libraft():
-    """The image copies the installed libraft, which may have been upgraded since the build."""
-    version = subprocess.run(["dpkg-query", "-W", "-f", "${Version}", "libraft0"],
-                             capture_output=True, text=True, check=False).stdout
-    if version.partition("-")[0] != LIBRAFT_VERSION:
-        raise Missing(f"erlmcp requires exactly libraft0 {LIBRAFT_VERSION}, "
-                      f"but {version or 'none'} is installed")
-
-
 def source_date():
     """Return the mtime for all files: SOURCE_DATE_EPOCH, else the commit time, else 0."""
     if "SOURCE_DATE_EPOCH" in os.environ:
@@ -262,7 +252,6 @@ def save(root, output, size_max):
 def main(build, output):
     root = Root()
     try:
-        check_libraft()
         add_base(root)
         add_release(root, os.path.abspath(build))
         add_programs(root)

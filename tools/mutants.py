@@ -112,8 +112,9 @@ class Workspace:
     def prepare(self, targets):
         update_copy(self.tree)
         if not (self.build / "build.ninja").exists():
-            subprocess.run(["meson", "setup", str(self.build), str(self.tree),
-                            "--buildtype=release", "-Dwerror=false"], check=True, stdout=subprocess.DEVNULL)
+            libraft = ROOT / os.environ.get("BUILD", "build") / "libraft"
+            subprocess.run(["meson", "setup", str(self.build), str(self.tree), "--buildtype=release",
+                            f"-Dlibraft_dir={libraft}"], check=True, stdout=subprocess.DEVNULL)
         for target in targets:
             self.make(target)
         shutil.copy2(self.build / "sim" / "sim", self.baseline)

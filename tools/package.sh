@@ -42,12 +42,10 @@ stage_files() {
 }
 
 # Print the library dependencies. dpkg requires a source package for this, so create an empty one.
-# libraft is limited to Debian revisions of 0.22.1; the upper bound also excludes 0.22.1+git.
 depends() {
 	mkdir -p "$output/debian"
 	echo "Source: erlmcp" >"$output/debian/control"
-	(cd "$output" && dpkg-shlibdeps -O root/opt/erlmcp/bin/*) |
-		sed -n -e 's/libraft0[^,]*/libraft0 (>= 0.22.1), libraft0 (<< 0.22.1+)/' -e 's/^shlibs:Depends=//p'
+	(cd "$output" && dpkg-shlibdeps -O root/opt/erlmcp/bin/*) | sed -n 's/^shlibs:Depends=//p'
 }
 
 describe() {

@@ -3,11 +3,12 @@
 # binary. Exits with 77 if there is no previous release, or if the commit is not available.
 #
 # It is built once, in build/before, after installing the packages that it needs. Arguments name
-# further programs to build, such as erlmcp-admin.
+# further programs to build, such as erlmcp-admin. RELEASE selects an older release.
 set -eu
 cd "$(dirname "$0")/.."
 version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
-release=$(awk -v current="$version" '/^[0-9]/ && $1 != current { last = $0 } END { print last }' tools/releases.txt)
+release=$(awk -v current="$version" -v wanted="${RELEASE:-}" \
+	'/^[0-9]/ && (wanted == "" ? $1 != current : $1 == wanted) { last = $0 } END { print last }' tools/releases.txt)
 if [ -z "$release" ]; then
 	echo "tools/releases.txt lists no release before $version" >&2
 	exit 77
@@ -24,6 +25,21 @@ fail() {
 	tail -n 20 "$place.log" >&2
 	exit 1
 }
+
+# Releases up to 0.4.0 expect an installed libraft: the build asks pkg-config, and the image dpkg.
+use_unpacked_libraft() {
+	tools/libraft.sh
+	cat >"$place/raft.pc" <<-'END'
+		Name: raft
+		Description: the library that tools/libraft.sh unpacked
+		Version: 0.22.1
+		Requires: libuv liblz4
+		Libs: -L${pcfiledir}/../../libraft -lraft
+		Cflags: -isystem${pcfiledir}/../../libraft/include
+	END
+	sed -i '/^ *check_libraft()$/d' "$place/tools/image.py"
+}
+
 mkdir -p "${place%/*}"
 exec 9>"$place.lock"
 flock 9
@@ -33,8 +49,10 @@ if [ ! -x "$program" ]; then
 	{
 		git archive "$commit" | tar -x -C "$place"
 		# That release may need libraries that the current one no longer uses.
-		tools/deps.sh "$place/tools/packages.txt"
-		meson setup "$place/build" "$place"
+		grep -v '^libraft' "$place/tools/packages.txt" >"$place/needed.txt"
+		tools/deps.sh "$place/needed.txt"
+		use_unpacked_libraft
+		meson setup "$place/build" "$place" -Dwerror=false -Dpkg_config_path="$place"
 		ninja -C "$place/build" src/cmd/erlmcp
 	} >"$place.log" 2>&1 || fail
 fi

@@ -35,7 +35,7 @@ def name_of(path):
 def test_shared():
     """each shared library of our programs is listed"""
     linked = {name_of(path) for program in OURS for path in image.libraries(program)} - SANITIZERS
-    assert {"libuv", "libraft", "libyaml-0"} <= linked, linked
+    assert {"libuv", "libyaml-0"} <= linked and "libraft" not in linked, linked
     assert linked <= listed(), linked - listed()
 
 
