@@ -18,7 +18,8 @@
 
 enum {
 	TIMEOUT_MS = 1000,
-	FLOOD_MAX = 5000, /* exceeds the connection limit of every port */
+	FLOOD_MAX =
+	    2 * CHANNEL_UNAUTHENTICATED_MAX, /* exceeds the connection limit of every port */
 	HOST = INADDR_LOOPBACK,
 	ATTACKER = INADDR_LOOPBACK + 1,
 };
@@ -230,7 +231,11 @@ static void check_serves_during_flood(enum port port, unsigned n_connections)
 
 TEST(idle_connection_flood_does_not_block_client_port)
 {
-	check_serves_during_flood(PORT_CLIENTS, FLOOD_MAX);
+	/* The port's limit depends on the descriptor limit, within which the flood must fit too. */
+	const unsigned limit =
+	    listener_conn_limit(CHANNEL_UNAUTHENTICATED_MAX, LISTENER_UNAUTH_DIVISOR);
+
+	check_serves_during_flood(PORT_CLIENTS, 2 * limit);
 }
 
 TEST(idle_connection_flood_does_not_block_epmd)
@@ -252,7 +257,8 @@ TEST(new_connections_do_not_evict_each_other)
 
 	fixture_open(&s, PORT_HTTP);
 	s.hold_requests = true;
-	flood(&s, ATTACKER, HTTP_EVICTABLE_SLOTS + 1, probes[PORT_HTTP].request);
+	flood(&s, ATTACKER, listener_http_conn_limit(HTTP_EVICTABLE_SLOTS + 1),
+	      probes[PORT_HTTP].request);
 	s.hold_requests = false;
 	for (unsigned i = 0; i < 10; i++) {
 		fd[i] = connect_from(&s, HOST);

@@ -21,8 +21,14 @@ enum {
 	ITERATIONS_MAX = 100000,
 	GRACE_US = 1000 * CONN_EVICTION_GRACE_MS, /* eviction grace period of a new connection */
 	PROTECTED_SLOTS = 8, /* connection slots that are protected from eviction */
-	TOTAL_SLOTS = PROTECTED_SLOTS + HTTP_EVICTABLE_SLOTS,
+	SLOTS_MAX = PROTECTED_SLOTS + HTTP_EVICTABLE_SLOTS,
 };
+
+/* Return the number of connections that the server admits under this process's descriptor limit. */
+static inline unsigned total_slots(void)
+{
+	return listener_http_conn_limit(SLOTS_MAX);
+}
 
 static const char get_request[] = "GET /a HTTP/1.1\r\nHost: a\r\n\r\n";
 

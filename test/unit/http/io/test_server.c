@@ -57,32 +57,32 @@ TEST(requests_sent_before_half_close_get_responses)
 static void assert_new_client_evicts_one(const char *sent, unsigned times)
 {
 	struct http_server_stats counts;
-	int clients[TOTAL_SLOTS];
+	int clients[SLOTS_MAX];
 	struct http_fixture s;
 	int fd;
 
 	fixture_open(&s);
-	for (unsigned i = 0; i < TOTAL_SLOTS; i++) {
+	for (unsigned i = 0; i < total_slots(); i++) {
 		clients[i] = connect_client(&s);
 		uv_run(&s.loop, UV_RUN_ONCE);
 	}
-	for (unsigned i = 0; i < TOTAL_SLOTS; i++) {
+	for (unsigned i = 0; i < total_slots(); i++) {
 		for (unsigned k = 0; k < times; k++)
 			assert_int_equal(send(clients[i], sent, strlen(sent), MSG_NOSIGNAL),
 			                 strlen(sent));
 	}
 	/* Let the server read this input before the next client connects. */
-	for (unsigned i = 0; i < TOTAL_SLOTS; i++)
+	for (unsigned i = 0; i < total_slots(); i++)
 		uv_run(&s.loop, UV_RUN_NOWAIT);
 	s.now_us += GRACE_US;
 	fd = connect_client(&s);
 	send_requests(fd, 1);
 	run_until_responses(&s, fd, 1);
 	http_server_get_stats(s.server, &counts);
-	assert_int_equal(counts.connections, TOTAL_SLOTS);
+	assert_int_equal(counts.connections, total_slots());
 	assert_int_equal(counts.evicted, 1);
 	assert_int_equal(counts.rejected, 0);
-	for (unsigned i = 0; i < TOTAL_SLOTS; i++)
+	for (unsigned i = 0; i < total_slots(); i++)
 		close(clients[i]);
 	close(fd);
 	fixture_close(&s);
@@ -127,26 +127,26 @@ static bool is_open(int fd)
 
 TEST(eviction_picks_oldest_connection_of_busiest_address)
 {
-	int clients[TOTAL_SLOTS];
+	int clients[SLOTS_MAX];
 	struct http_fixture s;
 	int fd;
 
 	fixture_open(&s);
-	for (unsigned i = 0; i < TOTAL_SLOTS; i++) {
+	for (unsigned i = 0; i < total_slots(); i++) {
 		clients[i] = connect_client_from(&s, INADDR_LOOPBACK + (i < 2));
 		while (connection_count(&s) <= i)
 			uv_run(&s.loop, UV_RUN_ONCE);
 		s.now_us++;
 	}
-	for (unsigned i = 0; i < TOTAL_SLOTS; i++)
+	for (unsigned i = 0; i < total_slots(); i++)
 		send_requests(clients[i], 16);
-	for (unsigned i = 0; i < TOTAL_SLOTS; i++)
+	for (unsigned i = 0; i < total_slots(); i++)
 		uv_run(&s.loop, UV_RUN_NOWAIT);
 	s.now_us += GRACE_US;
 	fd = connect_client(&s);
 	send_requests(fd, 1);
 	run_until_responses(&s, fd, 1);
-	for (unsigned i = 0; i < TOTAL_SLOTS; i++) {
+	for (unsigned i = 0; i < total_slots(); i++) {
 		assert_int_equal(is_open(clients[i]), i != 2);
 		close(clients[i]);
 	}

@@ -172,7 +172,7 @@ TEST(unread_stream_times_out_but_idle_stream_does_not)
 
 TEST(streams_are_not_evicted_and_leave_slots_for_other_requests)
 {
-	int clients[TOTAL_SLOTS];
+	int clients[SLOTS_MAX];
 	struct http_server_stats counts;
 	struct http_fixture s;
 	int fd;
@@ -188,11 +188,11 @@ TEST(streams_are_not_evicted_and_leave_slots_for_other_requests)
 	expect_received(&s, fd, "503 Service Unavailable\r\n");
 	close(fd);
 	/* New clients from the same address evict only unprotected connections, never streams. */
-	for (unsigned i = PROTECTED_SLOTS; i < TOTAL_SLOTS; i++) {
+	for (unsigned i = PROTECTED_SLOTS; i < total_slots(); i++) {
 		clients[i] = connect_client(&s);
 		uv_run(&s.loop, UV_RUN_ONCE);
 	}
-	for (unsigned i = 0; i < 2 * TOTAL_SLOTS; i++) {
+	for (unsigned i = 0; i < 2 * total_slots(); i++) {
 		s.now_us += GRACE_US;
 		fd = connect_client(&s);
 		send_requests(fd, 1);
@@ -201,9 +201,9 @@ TEST(streams_are_not_evicted_and_leave_slots_for_other_requests)
 	}
 	http_server_get_stats(s.server, &counts);
 	assert_int_equal(s.disconnects, 0);
-	assert_int_equal(counts.max_connections, TOTAL_SLOTS);
+	assert_int_equal(counts.max_connections, total_slots());
 	assert_true(counts.evicted > 0);
-	for (unsigned i = 0; i < TOTAL_SLOTS; i++)
+	for (unsigned i = 0; i < total_slots(); i++)
 		close(clients[i]);
 	fixture_close(&s);
 }
