@@ -114,8 +114,8 @@ ok "another shell is refused" $?
 # Color is used only on terminals, and NO_COLOR disables it.
 esc=$(printf '\033')
 uses_color() { # settings...
-	env "$@" HOME="$work" ERLMCP_DATA_DIR="$work/none" ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLANG_COOKIE=secret \
-		script -qec "$bin/erlmcp-admin doctor" /dev/null </dev/null >out
+	env "$@" SHELL=/bin/bash HOME="$work" ERLMCP_DATA_DIR="$work/none" ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLANG_COOKIE=secret \
+		script -qec "$(printf %q "$bin/erlmcp-admin") doctor" /dev/null </dev/null >out
 	grep -q "$esc\[" out
 }
 uses_color TERM=xterm
