@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+import fabric
 import sanitizers
 import stalls
 from lab import THOROUGH, build_directory
@@ -30,6 +31,11 @@ def pytest_collection_modifyitems(config, items):
         items[:] = [item for item in items if not item.get_closest_marker("thorough")]
     if config.getoption("short"):
         items[:] = [item for item in items if item.get_closest_marker("short")]
+
+
+def pytest_collection_finish(session):
+    if any(item.get_closest_marker("partitions") for item in session.items):
+        fabric.use_user_namespace()  # now, before a test has started a thread
 
 
 @pytest.fixture(autouse=True)

@@ -33,6 +33,7 @@ def check_failover(inject_fault, repair):
             wait_until(lambda: all(server.up for server in lab.balancer.servers), 30, "all nodes are ready")
 
 
+@pytest.mark.partitions
 def test_owner_partitioned():
     """official clients receive the result from another node when the owner is partitioned"""
     check_failover(lambda lab, node: lab.isolate(node), lambda lab, node: lab.heal())
@@ -60,6 +61,7 @@ def test_elicitation_survives_rolling_restart():
     assert text == "Hello, Ada" and again == "done", (text, again)
 
 
+@pytest.mark.partitions
 def test_fenced_node_keeps_streams_resumable():
     """a fenced node rejects new calls with a reason and keeps existing streams resumable"""
     with Tools(mode="bridge") as lab:

@@ -26,6 +26,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
 
+import fabric
 from control import Control
 from flight import Flight, earliest
 from history import lincheck
@@ -379,11 +380,11 @@ def parse_options():
 
 def main():
     options = parse_options()
+    fabric.use_user_namespace()
     with Lab(3, mode=options.mode, build=options.build, seed=options.seed,
              keep=options.keep, tls=options.tls, ERLMCP_MCP_ALLOW_ANONYMOUS="true") as lab:
         if not lab.fabric.can_partition:
-            print("drill: partitions require network namespaces, which are unavailable",
-                  file=sys.stderr)
+            print(f"drill: {lab.fabric.reason}", file=sys.stderr)
             return 1
         print(f"drill: {options.cuts} partitions, {options.kills} kills, seed {options.seed}"
               + (f", kept in {lab.directory}" if options.keep else ""), flush=True)

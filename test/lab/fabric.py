@@ -18,6 +18,8 @@ can only be detected by timeout. The observer can always reach every host. On th
 partitions are port pairs in an nftables set on the forward hook, so one command changes any
 number of them at once.
 
+Without root, use_user_namespace() provides the privileges for all this where the host allows it.
+
 Namespace names include the lab's process ID. Child processes exit with the lab, and each run
 removes the namespaces left behind by killed runs.
 """
@@ -25,6 +27,7 @@ removes the namespaces left behind by killed runs.
 import atexit
 import contextlib
 import ctypes
+import functools
 import glob
 import os
 import re
@@ -33,13 +36,19 @@ import signal
 import socket
 import subprocess
 import sys
+from unittest import SkipTest
 
 NET = "10.77.0."
 NETS = {4: (NET, 24), 6: ("fd77::", 64)}
 OBSERVER = 254
 PR_SET_PDEATHSIG = 1
-CLONE_NEWNET = 0x40000000
+CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWNET = 0x20000, 0x10000000, 0x40000000
+MS_BIND, MS_REC = 0x1000, 0x4000
+HOW_TO_PARTITION = "run as root (sudo), or in a container with --privileged"
 _libc = ctypes.CDLL(None, use_errno=True)
+
+# An ordinary user's PATH lacks the directories of nft and sysctl.
+os.environ["PATH"] += "".join(f":{path}" for path in ("/usr/sbin", "/sbin") if path not in os.environ["PATH"].split(":"))
 
 
 def confine_lab_traffic(event, arguments):
@@ -116,19 +125,74 @@ def sweep():
             delete_namespace(name)
 
 
+@functools.cache
 def why_no_namespaces():
-    """Return why network namespaces are unavailable, or None if they are available."""
-    if os.geteuid() != 0:
-        return "not root"
-    probe = f"lab-{os.getpid()}-0"
-    try:
-        run("ip", "netns", "add", probe)
-        run("ip", "netns", "exec", probe, "ip", "link", "set", "lo", "up")
-    except (RuntimeError, OSError) as reason:
-        return str(reason)
-    finally:
-        run("ip", "netns", "delete", probe, check=False)
-    return None
+    """Return why this process cannot partition a network and how to change that, or None if it can.
+
+    Hosts restrict different steps, so this tries them all. Call it before creating a network.
+    """
+    reason = "not root, and no user namespace"
+    if os.geteuid() == 0:
+        try:
+            Bridge(1).close()
+            return None
+        except (RuntimeError, OSError) as error:
+            reason = str(error).splitlines()[0]
+            if shutil.which("ip"):
+                for host in (0, 1):
+                    delete_namespace(f"lab-{os.getpid()}-{host}")
+    return f"partitions need network namespaces: {HOW_TO_PARTITION} ({reason})"
+
+
+def checked(result, operation):
+    if result != 0:
+        raise OSError(ctypes.get_errno(), f"{operation}: {os.strerror(ctypes.get_errno())}")
+
+
+def make_run_writable():
+    """Replace /run, where `ip` keeps the namespaces, with a tmpfs that has the same directories."""
+    original = os.open("/run", os.O_RDONLY)
+    names = [entry.name for entry in os.scandir("/run") if entry.is_dir() and entry.name != "netns"]
+    checked(_libc.mount(b"tmpfs", b"/run", b"tmpfs", ctypes.c_ulong(0), None), "mount /run")
+    for name in names:
+        os.mkdir(f"/run/{name}")
+        _libc.mount(os.fsencode(f"/proc/self/fd/{original}/{name}"), os.fsencode(f"/run/{name}"), None,
+                    ctypes.c_ulong(MS_BIND | MS_REC), None)
+    os.close(original)
+
+
+def enter_user_namespace():
+    """Become root of a new user namespace, with private mounts and only a loopback interface."""
+    maps = {"setgroups": "deny", "uid_map": f"0 {os.geteuid()} 1", "gid_map": f"0 {os.getegid()} 1"}
+    checked(_libc.unshare(CLONE_NEWUSER | CLONE_NEWNS | CLONE_NEWNET), "unshare")
+    for name, text in maps.items():
+        with open(f"/proc/self/{name}", "w", encoding="ascii") as file:
+            file.write(text)
+    make_run_writable()
+    run("ip", "link", "set", "lo", "up")
+    why_no_namespaces.cache_clear()
+
+
+def use_user_namespace():
+    """Enter a user namespace if that is what allows partitions, and return whether it did.
+
+    The process must have a single thread. It cannot return to the host's network, but sockets that
+    it opened earlier stay there. Because entering cannot be undone, a child tries it first.
+    """
+    if why_no_namespaces() is None:
+        return False
+    child = os.fork()
+    if child == 0:
+        allowed = False
+        try:
+            enter_user_namespace()
+            allowed = why_no_namespaces() is None
+        finally:
+            os._exit(0 if allowed else 1)
+    if os.waitpid(child, 0)[1] != 0:
+        return False
+    enter_user_namespace()
+    return True
 
 
 class Fabric:
@@ -198,7 +262,7 @@ class Fabric:
 
     def add_namespace(self, host):
         run("ip", "netns", "add", self.namespace(host))
-        self.on(host, "sysctl", "-qw", f"net.ipv6.conf.all.disable_ipv6={int(6 not in self.kinds)}")
+        self.on(host, "sysctl", "-eqw", f"net.ipv6.conf.all.disable_ipv6={int(6 not in self.kinds)}")
         if 6 in self.kinds:
             self.write_hosts_file(host)
         self.on(host, "ip", "link", "set", "lo", "up")
@@ -391,7 +455,10 @@ class Wire(Fabric):
 
 
 class Loopback(Fabric):
-    """No namespaces: addresses 127.0.NET.N on this host, one name each, and no faults."""
+    """No namespaces: addresses 127.0.NET.N on this host, one name each, and no faults.
+
+    `reason` says why there are no namespaces, or is None if the test asked for loopback addresses.
+    """
 
     can_partition = False
 
@@ -399,8 +466,7 @@ class Loopback(Fabric):
         self.n_hosts = n_hosts
         self.closed = False
         self.net, self.taken = self.reserve_subnet()
-        print(f"lab: loopback addresses 127.0.{self.net}.1-{n_hosts}, no partitions: "
-              f"namespaces are not available ({reason})", file=sys.stderr)
+        self.reason = reason
 
     @staticmethod
     def reserve_subnet():
@@ -426,7 +492,9 @@ class Loopback(Fabric):
         return list(args)
 
     def cut(self, pairs):
-        raise RuntimeError("loopback addresses cannot be partitioned")
+        if self.reason:
+            raise SkipTest(self.reason)
+        raise RuntimeError("a lab in loopback mode cannot be partitioned")
 
     def heal(self):
         pass

@@ -18,6 +18,7 @@ import http.client
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -333,8 +334,9 @@ class Lab:
         return http.client.HTTPSConnection(address, port, timeout=timeout, context=self.authority.client_context())
 
     def make_fabric(self, n_nodes, mode, seed):
-        reason = "loopback mode requested" if mode == "loopback" else fabric.why_no_namespaces()
-        if reason:
+        if mode == "loopback":
+            return fabric.Loopback(n_nodes, None)
+        if reason := fabric.why_no_namespaces():
             return fabric.Loopback(n_nodes, reason)
         if mode == "wire":
             return fabric.Wire(n_nodes, os.path.join(self.build, "test", "lab", "wire"), seed)
@@ -400,14 +402,15 @@ class Lab:
                 line = re.sub(r"^\d{4}-\d\d-\d\dT([0-9:.]+)Z (\[info\] )?", r"\1 ", line)
                 print(f"{node.host}: {line}")
 
-    def write_node_scripts(self):
+    def write_node_scripts(self, in_user_namespace=False):
         """Write a script per node that runs a command in its environment. Return the paths."""
         paths = []
+        join = f'nsenter --target {os.getpid()} --user --mount --preserve-credentials env -C "$PWD" '
         for node in self.nodes:
             path = os.path.join(self.directory, f"node{node.host}")
-            settings = " ".join(f"'{key}={value}'" for key, value in node.environment().items()
-                                if key.startswith(("ERL", "PATH")))
-            enter = " ".join(self.fabric.command(node.host, "env"))
+            settings = shlex.join(f"{key}={value}" for key, value in node.environment().items()
+                                  if key.startswith(("ERL", "PATH")))
+            enter = (join if in_user_namespace else "") + shlex.join(self.fabric.command(node.host, "env"))
             with open(path, "w", encoding="utf-8") as file:
                 file.write(f'#!/bin/sh\n# Runs a command on the host of {node}.\n'
                            f'exec {enter} {settings} "$@"\n')
@@ -484,7 +487,7 @@ class Lab:
     def on_bridge(self):
         """Move this thread, and the processes it starts, to the namespace from which all nodes are reachable."""
         if not self.fabric.can_partition:
-            raise SkipTest("network namespaces are not available")
+            raise SkipTest(self.fabric.reason)
         with self.fabric.as_observer():
             yield self
 
