@@ -129,8 +129,11 @@ class Balancer:
             self.tasks.add(self.loop.create_task(server.watch()))
         self.loop.run_forever()
 
-    def start(self):
+    def start(self, *listeners):
+        """Serve the balancer's address, and these listening sockets as well."""
         self.loop.run_until_complete(self.listen())
+        for listener in listeners:
+            self.loop.run_until_complete(asyncio.start_server(self.serve, sock=listener))
         threading.Thread(target=self.run, daemon=True).start()
         return self
 
