@@ -1,10 +1,10 @@
 # Entry points for the Meson build. Each build directory has one purpose:
 #   build/release  the build to install              build/asan  gcc, AddressSanitizer and UBSan
 #   build/clang    the second compiler, clang-tidy   build/fuzz  clang with libFuzzer
-#   build/tsan     gcc, ThreadSanitizer
+#   build/tsan     gcc, ThreadSanitizer              build/lint  runs the linters, compiles nothing
 #
 # BUILD sets their parent directory. AREA, CASES, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, DESTDIR and
-# PREFIX apply to individual targets.
+# PREFIX apply to individual targets. With WERROR=1, new build directories treat warnings as errors.
 
 BUILD ?= build
 PREFIX ?= /opt/erlmcp
@@ -22,27 +22,30 @@ JOBS ?= $(shell nproc)
 # Not empty if AREA selects one of the given areas. An empty AREA selects all.
 selected = $(if $(AREA),$(filter $(1),$(AREA)),all)
 
-pytest = LAB_BUILD="$(abspath $(BUILD))/release" /usr/bin/python3 -B -m pytest -v -s
+pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 
 # Used by the scripts in tools/.
 export BUILD JOBS
 
-.PHONY: help deps deps-test deps-system deps-dist build run test test-system test-kubernetes test-release check \
-	pictures drill drill-matrix sim model mutants soak soak-files bench bench-mcp fuzz install \
-	image-root image image-nodejs image-haproxy engine package dist release format clean
+.PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-system test-kubernetes \
+	test-fresh test-release pictures drill drill-matrix sim model mutants soak soak-files bench bench-mcp fuzz \
+	install image-root image image-nodejs image-haproxy engine package dist release format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 deps: ## install missing packages for the build and the demo (Debian 12 and 13, root or sudo)
 	@tools/deps.sh tools/packages.txt
 	@tools/libraft.sh
 
-deps-test: deps ## also install those for `make test`, `make check` and `make format`
+deps-test: deps ## also install those for `make test` and `make check`
 	@tools/deps.sh tools/packages-test.txt
 	@tools/node-deps.sh
+
+deps-lint: deps ## also install those for `make lint` and `make format`
+	@tools/deps.sh tools/packages-lint.txt
 
 deps-system: deps-test ## also install those for the system tests, fuzzing and model checking
 	@tools/deps.sh tools/packages-system.txt
@@ -59,6 +62,9 @@ check: ## the part of `make test` that needs neither root nor network namespaces
 test: deps-test ## with sanitizers: unit tests, simulator, a real partition, official MCP clients
 	@tools/test.sh test
 
+lint: deps-lint ## formatting, spelling and static analysis of scripts; the verdict depends on the tools' versions
+	@tools/test.sh lint
+
 test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." (doc/internals/testing.md)
 	@$(if $(call selected,containers deploy operations),tools/container-deps.sh)
 	@$(if $(call selected,containers deploy),tools/kubernetes-deps.sh)
@@ -73,10 +79,15 @@ test-kubernetes: deps-test deps-dist build ## the chart on a private Kubernetes 
 	@tools/release-before.sh >/dev/null || [ $$? = 77 ]
 	@$(pytest) test/kubernetes $(filter --%,$(CASES)) -k "$(subst $() , or ,$(filter-out --%,$(CASES)))"
 
+test-fresh: ## `make run` and `make test` in fresh Debian 12 and 13 systems (root, 1 hour); CASES selects
+	@tools/deps.sh tools/packages-test.txt tools/packages-fresh.txt
+	@$(pytest) test/release/fresh_systems.py -k "$(subst $() , or ,$(CASES))"
+
 test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, all mutants
 	@tools/browser-deps.sh
 	@tools/node-deps.sh test/clients
 	@tools/glewlwyd-deps.sh
+	@tools/deps.sh tools/packages-fresh.txt
 	@tools/release-before.sh >/dev/null
 	@tools/test.sh release
 
@@ -160,11 +171,11 @@ dist: deps deps-dist build ## write the package, all images and the chart to bui
 release: deps deps-dist build ## the same with the release's version, and tag it (doc/internals/releasing.md)
 	@tools/release.sh "$(BUILD)/release" "$(BUILD)/dist"
 
-format: ## format all C files and scripts
+format: deps-lint ## format all C files and scripts
 	@tools/format.sh --write
 
 clean: ## remove the build output
 	rm -rf "$(BUILD)/release" "$(BUILD)/asan" "$(BUILD)/clang" "$(BUILD)/fuzz" "$(BUILD)/bench" "$(BUILD)/model" \
-		"$(BUILD)/image" "$(BUILD)/tsan" "$(BUILD)/results" \
+		"$(BUILD)/image" "$(BUILD)/tsan" "$(BUILD)/lint" "$(BUILD)/results" \
 		"$(BUILD)/package" "$(BUILD)/dist" "$(BUILD)/before" "$(BUILD)/mutants" "$(BUILD)/drill.json" \
 		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Configures (once) and builds one of the build directories: tools/build.sh release|asan|clang|tsan|fuzz
+# Configures (once) and builds one of the build directories: tools/build.sh release|asan|clang|tsan|fuzz|lint
 #
 # With WERROR=1, as in CI, a new build directory treats compiler warnings as errors.
 set -eu
@@ -9,7 +9,7 @@ targets=
 dir=${BUILD:-build}/$kind
 
 case $kind in
-release) set -- ;;
+release | lint) set -- ;;
 # -g1 keeps the line numbers in sanitizer reports, and builds faster than full debug information.
 asan) set -- -Dunit_tests=enabled -Db_sanitize=address,undefined -Doptimization=1 -Ddebug=false -Dc_args=-g1 ;;
 clang) set -- -Dunit_tests=enabled ;;
@@ -50,6 +50,7 @@ case $kind in
 release) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl test/lab/wire test/lab/writer test/lab/small_server test/lab/libslowsync.so test/lab/libwallclock.so sim/lin/lincheck sim/sim' ;;
 tsan) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl test/lab/erlmcp-events test/lab/freeze test/unit/os/test_loop_thread' ;;
 fuzz) targets=fuzzers ;;
+lint) targets=build.ninja ;; # the linters need only the list of tests
 esac
 # shellcheck disable=SC2086 # a list of words
 ninja -C "$dir" -j "${JOBS:-2}" --quiet $targets

@@ -1,6 +1,10 @@
 # Style checks run as tests.
-foreach name : ['layers', 'sizes', 'format', 'scripts', 'words']
+foreach name : ['layers', 'words']
   test(name, find_program(name + '.sh'), suite: 'structure')
+endforeach
+# `make lint` has those whose verdict depends on the version of a tool.
+foreach name : ['format', 'scripts', 'sizes', 'spelling']
+  test(name, find_program(name + '.sh'), suite: 'lint', timeout: 120)
 endforeach
 test('cycles', find_program('python3'), args: [files('cycles.py'), meson.project_build_root()],
   suite: 'structure')

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds and runs one tier of tests (doc/internals/testing.md):
 #
-#   tools/test.sh [--plan] check | test | system [AREA...] | release
+#   tools/test.sh [--plan] check | test | lint | system [AREA...] | release
 #
 # A tier consists of parts, each a run of `meson test`; --plan lists them. A failed part does not
 # stop the others. Each leaves a log in build/results/TIER, or NAME.broken if it did not complete.
@@ -17,12 +17,12 @@ results=$build/results/$tier
 export TSAN_OPTIONS="halt_on_error=1 ignore_noninstrumented_modules=1 suppressions=$PWD/test/lab/threads.supp"
 
 # A Meson test joins an area through the suite area-NAME. `test` runs every test that is not in a
-# known area or in the suite `release`, so a missing or misspelled area cannot drop a test.
+# known area or in the suites `lint` and `release`, so a misspelled area cannot drop a test.
 sanitized=(gateway interop)
 optimized=(cluster storage operations load deploy containers clients)
 suites=("${sanitized[@]}" "${optimized[@]}" simulator analysis)
 known="${suites[*]} clang threads fuzz" # the last three repeat tests on another build
-quick="${suites[*]/#/--no-suite=area-} --no-suite=release"
+quick="${suites[*]/#/--no-suite=area-} --no-suite=lint --no-suite=release"
 areas=${*:2}
 
 usage() {
@@ -46,6 +46,7 @@ plan() {
 	case $tier in
 	check) echo "check asan $jobs foreground $quick --no-suite=area-core" ;;
 	test) echo "test asan $jobs foreground $quick" ;;
+	lint) echo "lint lint $jobs foreground --suite=lint" ;;
 	system)
 		options=$(select_suites "${sanitized[@]}") && echo "sanitized asan 3 foreground $options"
 		selected clang && echo "clang clang $jobs foreground $quick" --no-suite={area-core,structure,sim}
@@ -107,7 +108,7 @@ for area in $areas; do
 	[[ " $known " == *" $area "* ]] || usage "unknown area $area; the areas are: $known"
 done
 parts=$(plan)
-[ -n "$parts" ] || usage "the first argument must be one of: check test system release"
+[ -n "$parts" ] || usage "the first argument must be one of: check test lint system release"
 trap 'jobs -p | xargs -I % kill -- -% 2>/dev/null; exit 130' INT TERM HUP
 
 case $mode in

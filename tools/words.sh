@@ -1,6 +1,5 @@
 #!/bin/sh
-# Checks spelling, and rejects markers of unfinished work, machine-specific paths and package
-# registry addresses.
+# Rejects markers of unfinished work, machine-specific paths and package registry addresses.
 set -eu
 cd "$(dirname "$0")/.."
 bad=0
@@ -18,8 +17,4 @@ search "marker of unfinished work" '\b(TODO|FIXME|XXX|HACK)\b|\bfor now\b|\bnot 
 search "machine-specific path" '/work/|bash_jobs|/tmp/b/|/home/[a-z]'
 search "an address of a package registry" \
 	'^deb(-src)? +(\[.*\] +)?https?://|https?://[^ "]*(debian|ubuntu|pypi|npmjs|crates|hex)[.]'
-
-if command -v codespell >/dev/null; then
-	tools/files.sh | grep -vxE 'LICENSE|test/fuzz/corpus/.*|test/golden/.*|.*/package-lock.json' | xargs codespell || bad=1
-fi
 exit "$bad"

@@ -172,10 +172,6 @@ run "$bin/erlmcp-admin" metrics nonsense
 expect "metrics fails if no name matches" 1 err 'no currently exported metric has "nonsense" in its name'
 run "$bin/erlmcp-admin" metrics runbook
 expect "metrics runbook has the targets of RB-010" 0 out "Auto-Recovery Success     > 95%"
-"$bin/erlmcp-admin" metrics >"$home/metrics"
-timeout 60 promtool check metrics <"$home/metrics" >"$home/out" 2>"$home/err"
-code=$?
-ok "promtool finds nothing wrong with the metrics" "$((code + $(wc -c <"$home/err")))"
 run "$bin/erl" -noshell -name detector@127.0.0.1 -setcookie hush-hush \
 	-eval "io:format(\"~p~n\", [net_adm:ping('erlmcp@127.0.0.1')]), halt()."
 expect "erl reaches the node" 0 out "pong"

@@ -118,7 +118,7 @@ static enum status open_as(const struct keyring *keyring, const json_t *record, 
 
 static void test_personal_secrets(void **state)
 {
-	static const char *const invalid[] = {"", " \r\n", "a\r\nX-Injected: 1", "caf\xc3\xa9"};
+	static const char *const invalid[] = {"", " \r\n", "a\r\nX-Injected: 1", "clich\xc3\xa9"};
 	const struct personal_secret_name name = {"alice", "web", "https://a"};
 	const struct keyring newest = parse(NEW_KEY);
 	const struct keyring rotated = parse(OLD_KEY "\n" NEW_KEY);
