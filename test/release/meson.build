@@ -45,5 +45,7 @@ foreach name, args : long_runs
   test(name, python, args: args, suite: 'release', env: lab_env + {'LAB_THOROUGH': '1'},
     is_parallel: false, timeout: 1800)
 endforeach
+test('fresh systems', python, args: [pytest, files('fresh_systems.py')], suite: 'release', env: lab_env,
+  is_parallel: false, timeout: 3600)
 test('5000 seeds', sim_exe, args: ['--seeds', '5000', '--jobs', '2'], suite: 'release',
   is_parallel: false, timeout: 1800)

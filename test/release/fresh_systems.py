@@ -1,0 +1,191 @@
+"""`make run` and `make test` on fresh, minimal Debian systems, as a new user would run them.
+
+Each case unpacks a root file system with only make, git and sudo, clones HEAD into a path with a
+space, and allows 1,024 descriptors. Packages come from this machine's own mirror, and logs go to
+BUILD/fresh. If CCACHE_DIR is set, the systems share that compiler cache.
+"""
+
+import json
+import os
+import pathlib
+import re
+import resource
+import shlex
+import shutil
+import ssl
+import subprocess
+
+import pytest
+
+import demo
+from lab import TOP, build_directory
+
+DIRECTORY = pathlib.Path(build_directory()).parent / "fresh"
+SUITES = {"debian12": "bookworm", "debian13": "trixie"}
+CHECKOUT = "/srv/my projects/erlmcp"
+USER = "newcomer"
+COMMAND_MAX_S = 3600
+DOCKER_CAPABILITIES = ("AUDIT_WRITE,CHOWN,DAC_OVERRIDE,FOWNER,FSETID,KILL,MKNOD,NET_BIND_SERVICE,NET_RAW,SETFCAP,SETGID,"
+                       "SETPCAP,SETUID,SYS_CHROOT")
+HOST_STATE = r"""
+    find /etc/apt -type f -exec sha256sum {} + | sort
+    find /etc/systemd -type l | sort
+    find /etc/rc?.d -name 'S*' | sort
+    find /usr/sbin -name policy-rc.d
+"""
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="creating a root file system needs root")
+
+
+def output_of(*command):
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def mirror():
+    """Return the address from which this machine installs Debian's packages."""
+    return output_of("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian", "Identifier: Packages").split()[0]
+
+
+def base_archive(suite):
+    """Return the archive of a minimal system, which is created once."""
+    archive = DIRECTORY / f"{suite}.tar"
+    if not archive.exists():
+        DIRECTORY.mkdir(parents=True, exist_ok=True)
+        partial = archive.with_suffix(".partial.tar")
+        settings = [f"--aptopt={line}" for line in output_of("apt-config", "dump").splitlines()
+                    if re.match(r"Acquire::(Check-|https?::Proxy)", line)]
+        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", "--include=make,git,sudo,ca-certificates",
+                        "--dpkgopt=force-unsafe-io", *settings, suite, partial,
+                        *(f"deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror()} {name} main"
+                          for name in (suite, f"{suite}-updates"))], check=True)
+        partial.rename(archive)
+    return archive
+
+
+def container_options(directory):
+    """Return Podman's options for Docker's defaults, which are stricter: they deny user namespaces."""
+    profile = json.loads(pathlib.Path("/usr/share/containers/seccomp.json").read_text())
+    for rule in profile["syscalls"]:
+        rule["names"] = [name for name in rule["names"] if name != "unshare"]
+    profile["syscalls"].append({"names": ["unshare"], "action": "SCMP_ACT_ERRNO", "errnoRet": 1})
+    (directory / "seccomp.json").write_text(json.dumps(profile))
+    return ["--cap-drop=all", f"--cap-add={DOCKER_CAPABILITIES}", f"--security-opt=seccomp={directory}/seccomp.json"]
+
+
+class System:
+    """A root file system with a checkout. `kind` is root, user or container."""
+
+    def __init__(self, directory, suite, kind, log):
+        self.directory, self.kind, self.log = directory, kind, log
+        self.root = directory / "root"
+        self.root.mkdir()
+        subprocess.run(["tar", "-xf", base_archive(suite), "-C", self.root], check=True)
+        subprocess.run(["git", "clone", "-q", "--no-hardlinks", TOP, f"{self.root}{CHECKOUT}"], check=True)
+        # npm must trust what this machine trusts, such as the certificate of a company's proxy.
+        shutil.copy(ssl.get_default_verify_paths().cafile, self.root / "etc/host-certificates.pem")
+        self.environment = {"NODE_EXTRA_CA_CERTS": "/etc/host-certificates.pem"}
+        self.options = container_options(directory) if kind == "container" else ["--privileged"]
+        if cache := os.environ.get("CCACHE_DIR"):
+            self.options.append(f"--volume={cache}:/var/cache/ccache")
+            self.environment.update(CCACHE_DIR="/var/cache/ccache", CCACHE_UMASK="000", CCACHE_NOHASHDIR="1")
+            self.as_root("apt-get -qq update && apt-get -qq install ccache && chmod -R a+rwX /var/cache/ccache")
+        if kind == "user":
+            self.as_root(f"useradd -m {USER} && chown -R {USER}: . && echo '{USER} ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/{USER}")
+
+    def shell(self, user, script, code):
+        """Run a script in the checkout, in a login shell. Check its exit code and return its output."""
+        exports = "".join(f"export {name}={value}; " for name, value in self.environment.items())
+        processes = resource.getrlimit(resource.RLIMIT_NPROC)[1]
+        start = self.log.stat().st_size
+        with self.log.open("a") as log:
+            print(f"{user}$ {script}", file=log, flush=True)
+            done = subprocess.run(
+                ["podman", f"--root={self.directory}/storage", f"--runroot={self.directory}/run", "--storage-driver=vfs",
+                 "--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=none", "run", "--rm", "--network=host",
+                 f"--timeout={COMMAND_MAX_S}", "--ulimit=nofile=1024:1024", f"--ulimit=nproc={processes}:{processes}",
+                 *self.options, "--rootfs", self.root, "runuser", "-l", user, "-c",
+                 f"ulimit -n 1024; {exports}cd {shlex.quote(CHECKOUT)} && {script}"],
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log, check=False)
+        text = self.log.read_bytes()[start:].decode(errors="replace").removeprefix(f"{user}$ {script}\n")
+        assert done.returncode == code, f"{script}: exit code {done.returncode}, see {self.log}:\n{text[-4000:]}"
+        return text
+
+    def as_root(self, script):
+        return self.shell("root", script, 0)
+
+    def run(self, script, code=0):
+        return self.shell(USER if self.kind == "user" else "root", script, code)
+
+    def host_state(self):
+        """Return APT's configuration, the enabled services and the policy for starting them."""
+        return self.as_root(HOST_STATE.strip())
+
+
+@pytest.fixture
+def create_system(request, tmp_path):
+    DIRECTORY.mkdir(parents=True, exist_ok=True)
+    log = DIRECTORY / (re.sub(r"\W+", "-", request.node.name).strip("-") + ".log")
+    log.write_text("")
+    yield lambda release, kind: System(tmp_path, SUITES[release], kind, log)
+    shutil.rmtree(tmp_path, ignore_errors=True)
+
+
+@pytest.mark.parametrize("release, kind", [("debian12", "user"), ("debian12", "root"), ("debian13", "user"),
+                                           ("debian13", "root"), ("debian12", "container")])
+def test_commands(create_system, release, kind):
+    """both commands pass and leave the host alone, and only a container skips partitions"""
+    system = create_system(release, kind)
+    if (release, kind) == ("debian12", "user"):
+        # Unlike the main source, this one has no signed-by option. APT rejects a duplicate that has one.
+        system.as_root(f"echo 'deb {mirror()} bookworm-backports main' >/etc/apt/sources.list.d/my-backports.list")
+    before = system.host_state()
+    demo.check_output(system.run("make run"), partitions=kind != "container")
+    summary = system.run("make test")
+    skipped = re.findall(r"^skipped: .*", summary, re.MULTILINE)
+    assert all("namespace" in line for line in skipped) and bool(skipped) == (kind == "container"), skipped
+    assert system.host_state() == before
+    assert system.run("ldd build/erlmcp").count("libraft") == 0
+    assert system.run("git status --short") == ""
+    system.as_root("apt-get -qq update")
+
+
+@pytest.mark.parametrize("release", SUITES)
+def test_services(create_system, release):
+    """packages leave no service enabled, even after an upgrade, and the host's own services stay enabled"""
+    system = create_system(release, "user")
+    fresh = system.host_state()
+    system.as_root("apt-get -qq update && apt-get -qq install --no-install-recommends cron systemd")
+    before = system.host_state()
+    assert "cron.service" in before and "cron.service" not in fresh
+    text = system.run("printf 'erlang-base\\nredis-server\\n' >/tmp/list && tools/deps.sh /tmp/list")
+    assert text.startswith("deps: installing these packages and their dependencies: erlang-base redis-server\n"), text
+    assert "disabling epmd.socket" in text and "disabling redis-server.service" in text, text
+    assert system.host_state() == before
+    system.as_root("apt-get -qq install --reinstall erlang-base redis-server")
+    assert system.host_state() == before
+
+
+def test_leftover_files(create_system):
+    """the APT files of release 0.4.0 are reported with a command that removes them"""
+    system = create_system("debian12", "user")
+    before = system.host_state()
+    system.as_root("touch /etc/apt/sources.list.d/erlmcp-backports.sources /etc/apt/preferences.d/erlmcp-backports")
+    system.run(re.search(r"Remove it with: (.*)", system.run("tools/deps.sh /dev/null"))[1])
+    assert system.host_state() == before and system.run("tools/deps.sh /dev/null") == ""
+
+
+def test_other_distributions(create_system):
+    """without a libraft package, and without APT, the demo runs with libraft built from its archive"""
+    system = create_system("debian12", "root")
+    system.as_root(f"""echo 'deb-src {mirror()} trixie main' >/etc/apt/sources.list.d/raft.list && apt-get -qq update &&
+        apt-get -qq source --tar-only raft && rm /etc/apt/sources.list.d/raft.list && mkdir subprojects/packagecache &&
+        mv raft_0.22.1.orig.tar.gz subprojects/packagecache/raft-0.22.1.tar.gz && rm -f raft_* &&
+        sed -i s/bookworm/unknown/ /usr/lib/os-release""")
+    assert "will download and compile" in system.run("tools/libraft.sh")
+
+    system.as_root("mv /usr/bin/apt-get /usr/bin/other-package-manager")
+    missing = re.findall(r"^  (\S+) +\w+:", system.run("make run", code=2), re.MULTILINE)
+    assert {"meson", "libcjose-dev", "libhttp-parser-dev"} <= set(missing) and "make" not in missing, missing
+    system.as_root(f"other-package-manager -qq install --no-install-recommends {' '.join(missing)}")
+    demo.check_output(system.run("make run"), partitions=True)
+    assert system.run("git status --short") == ""
