@@ -18,7 +18,8 @@ has_apt() {
 
 # Succeed if one of the alternatives in "a|b" is installed.
 is_installed() {
-	echo "$1" | tr '|' '\n' | xargs dpkg-query -W -f '${db:Status-Status}\n' 2>/dev/null | grep -qx installed
+	# shellcheck disable=SC2046 # a list of words
+	dpkg-query -W -f '${db:Status-Status}\n' $(echo "$1" | tr '|' ' ') 2>/dev/null | grep -qx installed
 }
 
 # Succeed if a probe finds what a package provides. See packages.txt for the syntax.
@@ -61,10 +62,12 @@ as_root() {
 
 # Release 0.4.0 added these files. They stop updates of other backports, and can break APT.
 report_leftover_files() {
-	files=$(find /etc/apt/sources.list.d/erlmcp-backports.sources /etc/apt/preferences.d/erlmcp-backports \
-		2>/dev/null | xargs)
+	files=
+	for file in /etc/apt/sources.list.d/erlmcp-backports.sources /etc/apt/preferences.d/erlmcp-backports; do
+		[ ! -e "$file" ] || files="$files $file"
+	done
 	[ -z "$files" ] || printf '%s\n' "deps: warning: an earlier erlmcp changed APT's configuration, which can block updates." \
-		"      It is no longer needed. Remove it with: sudo rm $files" >&2
+		"      It is no longer needed. Remove it with: sudo rm$files" >&2
 }
 
 report_leftover_files
