@@ -2,18 +2,18 @@
 
 Each case unpacks a root file system with only make, git and sudo, clones HEAD into a path with a
 space, and allows 1,024 descriptors. Packages come from this machine's own mirror, and logs go to
-BUILD/fresh. If CCACHE_DIR is set, the systems share that compiler cache.
+BUILD/fresh. FRESH_CCACHE can name a directory for a shared compiler cache, which becomes writable by all.
 """
 
 import json
 import os
 import pathlib
 import re
-import resource
 import shlex
 import shutil
 import ssl
 import subprocess
+import tempfile
 
 import pytest
 
@@ -85,7 +85,7 @@ class System:
         shutil.copy(ssl.get_default_verify_paths().cafile, self.root / "etc/host-certificates.pem")
         self.environment = {"NODE_EXTRA_CA_CERTS": "/etc/host-certificates.pem"}
         self.options = container_options(directory) if kind == "container" else ["--privileged"]
-        if cache := os.environ.get("CCACHE_DIR"):
+        if cache := os.environ.get("FRESH_CCACHE"):
             self.options.append(f"--volume={cache}:/var/cache/ccache")
             self.environment.update(CCACHE_DIR="/var/cache/ccache", CCACHE_UMASK="000", CCACHE_NOHASHDIR="1")
             self.as_root("apt-get -qq update && apt-get -qq install ccache && chmod -R a+rwX /var/cache/ccache")
@@ -95,14 +95,14 @@ class System:
     def shell(self, user, script, code):
         """Run a script in the checkout, in a login shell. Check its exit code and return its output."""
         exports = "".join(f"export {name}={value}; " for name, value in self.environment.items())
-        processes = resource.getrlimit(resource.RLIMIT_NPROC)[1]
         start = self.log.stat().st_size
         with self.log.open("a") as log:
             print(f"{user}$ {script}", file=log, flush=True)
             done = subprocess.run(
                 ["podman", f"--root={self.directory}/storage", f"--runroot={self.directory}/run", "--storage-driver=vfs",
-                 "--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=none", "run", "--rm", "--network=host",
-                 f"--timeout={COMMAND_MAX_S}", "--ulimit=nofile=1024:1024", f"--ulimit=nproc={processes}:{processes}",
+                 "--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=none", "--log-level=error",
+                 "run", "--rm", "--network=host",
+                 f"--timeout={COMMAND_MAX_S}", "--ulimit=nofile=1024:1024", "--ulimit=nproc=8192:8192",
                  *self.options, "--rootfs", self.root, "runuser", "-l", user, "-c",
                  f"ulimit -n 1024; {exports}cd {shlex.quote(CHECKOUT)} && {script}"],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, check=False)
@@ -122,12 +122,12 @@ class System:
 
 
 @pytest.fixture
-def create_system(request, tmp_path):
+def create_system(request):
     DIRECTORY.mkdir(parents=True, exist_ok=True)
     log = DIRECTORY / (re.sub(r"\W+", "-", request.node.name).strip("-") + ".log")
     log.write_text("")
-    yield lambda release, kind: System(tmp_path, SUITES[release], kind, log)
-    shutil.rmtree(tmp_path, ignore_errors=True)
+    with tempfile.TemporaryDirectory(prefix="erlmcp-fresh-") as directory:  # Podman rejects pytest's long paths
+        yield lambda release, kind: System(pathlib.Path(directory), SUITES[release], kind, log)
 
 
 @pytest.mark.parametrize("release, kind", [("debian12", "user"), ("debian12", "root"), ("debian13", "user"),
