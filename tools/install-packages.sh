@@ -33,12 +33,17 @@ disable_unit() {
 	[ ! -d /run/systemd/system ] || systemctl stop "$1" 2>/dev/null || :
 }
 
+disable_init_script() {
+	disable_unit "$1.service"
+	update-rc.d "$1" disable </dev/null >/dev/null 2>&1 || :
+}
+
 disable_new_services() {
 	installed_packages | grep -vxF "$before" | xargs -r dpkg-query -L | while IFS= read -r file; do
 		[ -f "$file" ] || continue
 		case $file in
 		*/lib/systemd/system/* | */lib/systemd/user/*) disable_unit "${file##*/}" ;;
-		/etc/init.d/*) update-rc.d "${file##*/}" disable >/dev/null 2>&1 || : ;;
+		/etc/init.d/*) disable_init_script "${file##*/}" ;;
 		esac
 	done
 }
