@@ -462,7 +462,6 @@ bool cli_status_print_cluster(const struct buf *json, bool color)
 /* Member table, version line and alarm list of the status output. */
 
 enum {
-	NAME_WIDTH_MAX = 17,  /* if a name is longer, all names get their own lines */
 	STATE_WIDTH = 11,     /* fits "not storing" */
 	ALARM_LINE_MAX = 600, /* fits a sentence with two long node names */
 };
@@ -487,7 +486,7 @@ static bool status_member_is_stalled(const json_t *member)
 	return false;
 }
 
-/* Return the width of the name column, or 0 if the names are too long for the table. */
+/* Return the width of the name column. With up to 19 characters, the table fits in 80 columns. */
 static int name_width(const json_t *members)
 {
 	const json_t *m;
@@ -499,7 +498,7 @@ static int name_width(const json_t *members)
 
 		width = len > width ? len : width;
 	}
-	return width > NAME_WIDTH_MAX ? 0 : (int)width;
+	return (int)width;
 }
 
 /* Return the text for the State column: the state that the member reports or, if it is unreachable,
@@ -567,7 +566,7 @@ static void print_disk_cell(const struct formatter *p, const json_t *report)
 
 	if (json_is_integer(v))
 		(void)format_disk_size(json_number_value(v), text, sizeof text);
-	buf_printf(p->out, " %7s", text);
+	buf_printf(p->out, " %6s", text);
 }
 
 /* Print one table row. lag_known is true if the queried node knows the commit index. */
@@ -583,13 +582,11 @@ static void print_member_row(const struct formatter *p, const json_t *m, size_t 
 	const size_t len = strlen(state);
 
 	buf_printf(p->out, "%2zu%c%-*s", number, mark, width, json_get_str(m, "name"));
-	if (width == 0)
-		buf_printf(p->out, "\n  ");
 	buf_printf(p->out, " %-9s ", role_label(m));
 	format_colored(p, is_reachable(m) ? format_state_color(state) : "31;1", state);
 	buf_printf(p->out, "%*s", (int)(len < STATE_WIDTH ? STATE_WIDTH - len : 0), "");
 	print_integer_cell(p, is_reachable(m) ? m : NULL, "stored", 7);
-	print_integer_cell(p, lag_known && is_reachable(m) ? m : NULL, "lag", 4);
+	print_integer_cell(p, lag_known && is_reachable(m) ? m : NULL, "lag", 3);
 	print_disk_cell(p, report);
 	print_clock_cell(p, m);
 	print_integer_cell(p, report, "sessions", 8);
@@ -603,8 +600,8 @@ static void status_print_members(const struct formatter *p, bool lag_known)
 	const json_t *m;
 	size_t i;
 
-	buf_printf(p->out, "\n   %-*s", width, width == 0 ? "Member\n  " : "Member");
-	buf_printf(p->out, " %-9s %-*s %7s %4s %7s %7s %8s\n", "Role", STATE_WIDTH, "State",
+	buf_printf(p->out, "\n   %-*s", width, "Member");
+	buf_printf(p->out, " %-9s %-*s %7s %3s %6s %7s %8s\n", "Role", STATE_WIDTH, "State",
 	           "Stored", "Lag", "Disk", "Clock", "Sessions");
 	json_array_foreach (members, i, m)
 		print_member_row(p, m, i + 1, width, lag_known);

@@ -67,10 +67,10 @@ TEST(degraded_cluster_has_expected_output)
 	    "State    42 MCP sessions, index 120, digest 00ff00ff00ff00ff\n"
 	    "Version  1.0.0, but 1.0.1 on erlmcp@n2\n"
 	    "\n"
-	    "   Member    Role      State        Stored  Lag    Disk   Clock Sessions\n"
-	    " 1*erlmcp@n1 follower  serving         121    0   75 GB       -       42\n"
-	    " 2!erlmcp@n2 leader    serving         119    2  1.2 MB    -1 s       41\n"
-	    " 3 erlmcp@n3 voter     lost 4.2 s        -    -       -       -        -\n"
+	    "   Member    Role      State        Stored Lag   Disk   Clock Sessions\n"
+	    " 1*erlmcp@n1 follower  serving         121   0  75 GB       -       42\n"
+	    " 2!erlmcp@n2 leader    serving         119   2 1.2 MB    -1 s       41\n"
+	    " 3 erlmcp@n3 voter     lost 4.2 s        -   -      -       -        -\n"
 	    "\n"
 	    "Connectivity: row N shows which members are reachable from member N\n"
 	    "     1   2   3\n"
@@ -103,29 +103,35 @@ TEST(partitioned_node_omits_stale_peer_state)
 	    "  1 reachable\n"
 	    "  node keeps running but remains fenced (FORCE_SHUTDOWN=false)\n"
 	    "\n"
-	    "   Member    Role      State        Stored  Lag    Disk   Clock Sessions\n"
-	    " 1*erlmcp@n1 candidate fenced            -    -       -       -        -\n"
-	    " 2 erlmcp@n2 voter     lost 4.2 s        -    -       -       -        -\n"
-	    " 3 erlmcp@n3 voter     never seen        -    -       -       -        -\n");
+	    "   Member    Role      State        Stored Lag   Disk   Clock Sessions\n"
+	    " 1*erlmcp@n1 candidate fenced            -   -      -       -        -\n"
+	    " 2 erlmcp@n2 voter     lost 4.2 s        -   -      -       -        -\n"
+	    " 3 erlmcp@n3 voter     never seen        -   -      -       -        -\n");
 	buf_close(&b);
 }
 
-/* Long node names are common in Kubernetes. They must not be truncated or make a line too long. */
-TEST(long_names_are_printed_on_separate_lines)
+/* The Docker runbooks' names fit in 80 columns. Those of Kubernetes make the table wider. */
+TEST(each_member_has_one_line)
 {
-	static const char status[] =
-	    "{\"state\":\"serving\",\"members\":["
-	    "{\"name\":\"erlmcp@erlmcp-0.erlmcp.prod.svc.cluster.local\",\"self\":true,"
-	    "\"role\":\"leader\",\"state\":\"serving\",\"stored\":7}]}";
+	static const char *const names[] = {"erlmcp@erlmcp_node1",
+	                                    "erlmcp@erlmcp-0.erlmcp.prod.svc.cluster.local"};
+	char status[256];
+	char row[160];
 	struct buf b;
 
-	assert_int_equal(render(status, false, false, &b), ST_OK);
-	assert_non_null(strstr(buf_text(&b),
-	                       "\n   Member\n"
-	                       "   Role      State        Stored  Lag    Disk   Clock Sessions\n"
-	                       " 1*erlmcp@erlmcp-0.erlmcp.prod.svc.cluster.local\n"
-	                       "   leader    serving           7    -       -       -        -\n"));
-	buf_close(&b);
+	for (size_t i = 0; i < 2; i++) {
+		(void)snprintf(status, sizeof status,
+		               "{\"state\":\"serving\",\"members\":[{\"name\":\"%s\",\"self\":true,"
+		               "\"role\":\"leader\",\"state\":\"serving\",\"stored\":7}]}",
+		               names[i]);
+		(void)snprintf(row, sizeof row,
+		               " 1*%s leader    serving           7   -      -       -        -\n",
+		               names[i]);
+		assert_int_equal(render(status, false, false, &b), ST_OK);
+		assert_non_null(strstr(buf_text(&b), row));
+		assert_true(i > 0 || strcspn(strstr(buf_text(&b), " 1*"), "\n") <= 80);
+		buf_close(&b);
+	}
 }
 
 /* A rejected member is running, so it must not be shown as unreachable or partitioned. */
@@ -250,7 +256,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(degraded_cluster_has_expected_output),
 	    cmocka_unit_test(partitioned_node_omits_stale_peer_state),
-	    cmocka_unit_test(long_names_are_printed_on_separate_lines),
+	    cmocka_unit_test(each_member_has_one_line),
 	    cmocka_unit_test(rejected_member_is_not_shown_as_unreachable),
 	    cmocka_unit_test(summary_omits_connectivity_matrix),
 	    cmocka_unit_test(color_is_used_when_enabled),
