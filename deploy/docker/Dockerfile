@@ -9,8 +9,8 @@ EXPOSE 4369 8080 9100-9105
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=30s --timeout=10s --start-period=60s --retries=3 \
 	CMD ["/opt/erlmcp/scripts/check-partition.sh"]
-# tini reaps children and forwards signals. It maps deliberate exits to code 0, so that `restart:
-# on-failure` restarts only after crashes: 64, 70 and 78 startup failure, 74 disk failure, 76
-# minority shutdown, 77 removed from the cluster.
-ENTRYPOINT ["/usr/bin/tini", "-e", "64", "-e", "70", "-e", "74", "-e", "76", "-e", "77", "-e", "78", "--", "/opt/erlmcp/bin/erlmcp"]
+# tini reaps children and forwards signals. It maps the two deliberate exits of a running node to 0,
+# so that `restart: on-failure` leaves the node down: 76 minority shutdown, 77 removed from the
+# cluster. No other command uses these codes, and every failure keeps its own.
+ENTRYPOINT ["/usr/bin/tini", "-e", "76", "-e", "77", "--", "/opt/erlmcp/bin/erlmcp"]
 CMD ["foreground"]

@@ -191,14 +191,16 @@ def shut_down_minority(boxes):
         assert words in output, f"no {words!r} in {output}"
 
 
-def test_no_loop(boxes):
-    """an invalid configuration is reported and does not cause a restart loop"""
-    code, text = boxes.run("docker run --name wrong --restart on-failure "
-                           "-e ERLMCP_QUORUM_SIZE=many erlmcp:test")
-    assert "ERLMCP_QUORUM_SIZE" in text, text
-    assert code == 0 and boxes.down("wrong") == 0, code
-    assert not boxes.inspect("wrong")["RestartCount"]
-    boxes.expect("docker rm -f wrong")
+def test_exit_codes(boxes):
+    """a command or a start that fails keeps its exit code"""
+    for options, command, wanted, words in (
+            ("", "validate", 0, "valid"),
+            ("-e ERLMCP_QUORUM_SIZE=many", "validate", 78, "ERLMCP_QUORUM_SIZE"),
+            ("-e ERLMCP_QUORUM_SIZE=many", "", 78, "ERLMCP_QUORUM_SIZE"),
+            ("-e ERLMCP_DATA_DIR=/etc", "", 70, "/etc"),
+            ("", "no-such-command", 64, "no-such-command")):
+        code, text = boxes.run(f"docker run --rm -e ERLANG_COOKIE {options} erlmcp:test {command}")
+        assert code == wanted and words in text, (options, command, code, text)
 
 
 def test_health(boxes):

@@ -13,7 +13,7 @@
 
 x-node: &node
   image: erlmcp:${ERLMCP_VERSION:-latest}
-  # Restart after a crash. A deliberate exit (minority shutdown, stop, removal) has code 0, so the
+  # Restart after a failure. A deliberate exit (minority shutdown, stop, removal) has code 0, so the
   # node stays down until it is started manually.
   restart: on-failure
   networks: [cluster]
