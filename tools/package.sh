@@ -52,6 +52,8 @@ describe() {
 	install -d "$root/DEBIAN"
 	sed -e "s/@VERSION@/$package_version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@DEPENDS@/$1, passwd/" \
 		-e "s/@SIZE@/$(du -sk "$root" | cut -f 1)/" deploy/debian/control.in >"$root/DEBIAN/control"
+	# The project has no address. Whoever distributes a package sets Debian's usual variables.
+	printf 'Maintainer: %s\n' "${DEBFULLNAME:-none (local build)}${DEBEMAIL:+ <$DEBEMAIL>}" >>"$root/DEBIAN/control"
 	install -m 755 deploy/debian/preinst deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm "$root/DEBIAN/"
 	printf '/etc/erlmcp/%s\n' erlmcp.env vm.args sys.config >"$root/DEBIAN/conffiles"
 }
