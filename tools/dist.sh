@@ -17,6 +17,12 @@ uncommitted_changes() {
 	git ls-files -z --others --exclude-standard | xargs -0r sha256sum -- 2>&1
 }
 
+# A copy of the repository may lack the tags. A later commit has the release in tools/releases.txt.
+is_release_commit() {
+	git tag --points-at HEAD | grep -qxF "v$base" ||
+		git log --all --format=%h -S "$base $(git rev-parse HEAD)" -- tools/releases.txt | grep -q .
+}
+
 default_version() {
 	if [ ! -e .git ]; then
 		echo "$base-dev"
@@ -25,7 +31,7 @@ default_version() {
 	snapshot=$base-dev.$(git rev-list --count HEAD).g$(git rev-parse --short=8 HEAD)
 	if [ -n "$(git status --porcelain)" ]; then
 		echo "$snapshot.dirty-$(uncommitted_changes | sha256sum | cut -c 1-8)"
-	elif git tag --points-at HEAD | grep -qxF "v$base"; then
+	elif is_release_commit; then
 		echo "$base"
 	else
 		echo "$snapshot"

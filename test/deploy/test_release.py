@@ -70,16 +70,34 @@ def test_recorded_releases():
         assert re.fullmatch(r"\S+ [0-9a-f]{40}", line) and f"\n## {line.split()[0]} " in read("CHANGELOG.md"), line
 
 
-def test_uncommitted_changes_have_distinct_versions(tmp_path):
-    """images are cached by tag, so the version depends on the contents of untracked and binary files"""
-    def shell(command):
+COMMIT = "git add . && git -c user.name=a -c user.email=a@example.com commit -m a"
+
+
+@pytest.fixture
+def shell(tmp_path):
+    """Runs commands in a new repository, in which tools/dist.sh only prints the package's version."""
+    def run(command):
         return subprocess.run(command, shell=True, cwd=tmp_path, capture_output=True, text=True, check=False)
 
     (tmp_path / "tools").mkdir()
     for name in ("meson.build", "tools/dist.sh", "tools/releases.txt"):
         shutil.copy(os.path.join(TOP, name), tmp_path / name)
     (tmp_path / "tools" / "package.sh").write_text('#!/bin/sh\necho "$3" >&2\nexit 1\n')
-    shell("chmod +x tools/*.sh && git init && git add . && git -c user.name=a -c user.email=a@example.com commit -m a").check_returncode()
+    run(f"chmod +x tools/*.sh && git init && {COMMIT}").check_returncode()
+    return run
+
+
+def test_release_without_tag(shell):
+    """the commit that tools/releases.txt records gets the plain version, even without its tag"""
+    assert "dev" in shell("tools/dist.sh build dist").stderr
+    version = re.search(r"^  version: '(.*)',$", read("meson.build"), re.MULTILINE).group(1)
+    shell(f"echo {version} $(git rev-parse HEAD) >>tools/releases.txt && {COMMIT}").check_returncode()
+    assert "dev" in shell("tools/dist.sh build dist").stderr
+    assert shell("git checkout -q HEAD~ && tools/dist.sh build dist").stderr == f"{version}\n"
+
+
+def test_uncommitted_changes_have_distinct_versions(shell):
+    """images are cached by tag, so the version depends on the contents of untracked and binary files"""
     changes = ("echo 1 >new", "echo 2 >new", "mv new other", r"printf '\0a' >other; git add other", r"printf '\0b' >other")
     versions = {shell(f"{change}; tools/dist.sh build dist").stderr for change in changes}
     assert len(versions) == len(changes) and all(".dirty." in version for version in versions), versions
