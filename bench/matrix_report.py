@@ -221,9 +221,9 @@ class Report:
         loads = values(self.results, "load")
         text = ("Measured on " + distinct(lambda result: result["date"]) + " with "
                 + distinct(lambda result: ("etcd " if SYSTEMS[result["system"]].is_etcd else "erlmcp ") + result["version"])
-                + " on one machine: " + distinct(lambda result: "{cpus} cores, {cpu}, Linux {kernel}".format(**result["machine"]))
+                + " on one machine: " + distinct(lambda result: "{cpus} cores, {cpu}, Linux".format(**result["machine"]))
                 + f". Clusters running at a time: {distinct(lambda result: result['jobs'])}, at nice level "
-                f"{distinct(lambda result: result['nice'])}. The load average, including unrelated work, was "
+                f"{distinct(lambda result: result['nice'])}. The load average was "
                 f"{min(loads)} to {max(loads)} (median {statistics.median(loads):.1f}). An independent probe saw the CPU "
                 f"or the disk stall in {len(stalled)} of {len(loads)} trials"
                 + (f", for up to {number(max(map(max, stalled)))} ms." if stalled else "."))
