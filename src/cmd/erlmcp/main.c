@@ -167,20 +167,18 @@ static const char *const functions_flags[] = {"--markdown", NULL};
 static const char *const config_flags[] = {"--json", "--help", "--markdown", NULL};
 
 #define NODE_ARGS "[OPTION...] [--config FILE | -- COMMAND [ARGUMENT...]]"
-#define NODE_OPTIONS                                                                             \
-	" --config FILE lists MCP servers in the format of desktop clients; COMMAND starts a "   \
-	"single one. "                                                                           \
-	"--port PORT (default: 8080) and --http-interface ADDRESS set where MCP is served. "     \
-	"--state STATE "                                                                         \
-	"selects which clients share a server: session (default), user, shared or cluster. Any " \
-	"setting "                                                                               \
-	"in `erlmcp config --help` is also an option."
 
 static const struct cli_command commands[] = {
     {"foreground", NODE_ARGS,
-     "Run the node in the foreground, logging to standard output." NODE_OPTIONS, 0, 0, NULL, true,
-     run_foreground},
-    {"start", NODE_ARGS, "Start the node in the background and wait until it is up." NODE_OPTIONS,
+     "Run the node in the foreground, logging to standard output. --config FILE lists MCP "
+     "servers in the format of desktop clients; COMMAND starts a single one. --port PORT (default: "
+     "8080) and --http-interface ADDRESS set where MCP is served. --state STATE selects which "
+     "clients share a server: session (default), user, shared or cluster. Any setting in `erlmcp "
+     "config --help` is also an option.",
+     0, 0, NULL, true, run_foreground},
+    {"start", NODE_ARGS,
+     "Start the node in the background and wait until it is up. For the options, see `erlmcp help "
+     "foreground`.",
      0, 0, NULL, true, run_start},
     {"stop", "",
      "Stop the node once its calls have finished, and wait for it to exit. Run it again to stop "
@@ -197,7 +195,8 @@ static const struct cli_command commands[] = {
      0, 3, stdio_flags, true, run_stdio},
     {"serve", "[--nodes N] " NODE_ARGS,
      "Run a temporary node, by default on loopback, and print its URL. With --nodes, run a cluster "
-     "and print commands for testing failover." NODE_OPTIONS,
+     "and print commands for testing failover. For the other options, see `erlmcp help "
+     "foreground`.",
      0, 64, serve_flags, true, run_serve},
     {"ping", "", "Print pong and exit with code 0 if the node responds.", 0, 0, NULL, true,
      cmd_ping},
