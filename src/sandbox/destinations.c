@@ -63,9 +63,22 @@ static void report_destination(const struct network_policy *policy, const union 
 		              is_udp ? "sending" : "connecting", rule, rule);
 }
 
+/* Return the policy for a port, which may be in *copy. Name servers are read each time, because
+ * they change when the host joins a network. */
+static const struct network_policy *policy_for_port(const struct destinations *destinations,
+                                                    uint16_t port, struct network_policy *copy)
+{
+	if (port != DNS_PORT)
+		return &destinations->policy;
+	*copy = destinations->policy;
+	host_network_add_resolvers(copy);
+	return copy;
+}
+
 int destinations_check(const struct destinations *destinations, struct endpoint *to, bool is_udp)
 {
 	struct network_cluster cluster;
+	struct network_policy copy;
 	union address address;
 	bool is_local;
 
@@ -74,7 +87,8 @@ int destinations_check(const struct destinations *destinations, struct endpoint 
 	address = replace_unspecified(to);
 	if (!host_network_find_local(&address, &is_local) || !read_cluster(destinations, &cluster))
 		return -ENOBUFS;
-	if (network_allows(&destinations->policy, &cluster, &address, is_local))
+	if (network_allows(policy_for_port(destinations, address_port(&address), &copy), &cluster,
+	                   &address, is_local))
 		return 0;
 	if (is_local && socket_table_owns_port(&address, is_udp))
 		return DESTINATION_OWN;
@@ -84,8 +98,11 @@ int destinations_check(const struct destinations *destinations, struct endpoint 
 }
 
 /* While a service on this host is stopped, one user could otherwise pose as it to the others. */
-static bool is_service_port(const struct network_policy *policy, uint16_t port)
+static bool is_service_port(const struct destinations *destinations, uint16_t port)
 {
+	struct network_policy copy;
+	const struct network_policy *policy = policy_for_port(destinations, port, &copy);
+
 	for (size_t i = 0; i < policy->n_services; i++) {
 		if (address_port(&policy->services[i]) == port &&
 		    host_network_may_be_local(&policy->services[i]))
@@ -115,8 +132,7 @@ int destinations_check_bind(const struct destinations *destinations, struct endp
 		              address_port(&at->ip));
 		return -EADDRINUSE;
 	}
-	if (address_port(&at->ip) != 0 &&
-	    is_service_port(&destinations->policy, address_port(&at->ip))) {
+	if (address_port(&at->ip) != 0 && is_service_port(destinations, address_port(&at->ip))) {
 		report_denial("binding port %u, which belongs to a name server, proxy, registry or "
 		              "sandbox.network rule; choose another port",
 		              address_port(&at->ip));

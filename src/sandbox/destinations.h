@@ -11,9 +11,9 @@
 
 /* What a sandbox may connect to. */
 struct destinations {
-	struct network_policy policy;
-	int cluster_fd;           /* see cluster_file.h; -1 if there is no cluster */
-	struct file_access files; /* a Unix socket must be writable */
+	struct network_policy policy; /* without the name servers */
+	int cluster_fd;               /* see cluster_file.h; -1 if there is no cluster */
+	struct file_access files;     /* a Unix socket must be writable */
 };
 
 /* Copy a socket address of len bytes from the caller. Returns 0, -EINVAL or -EFAULT. */

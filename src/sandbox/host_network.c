@@ -5,8 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { DNS_PORT = 53 };
-
 #define SERVICE_VARIABLES                                                                   \
 	"@(@(http|https|all)_proxy|npm_config_@(registry|proxy|https_proxy)|pip_index_url|" \
 	"uv_@(index_url|default_index))=*"
@@ -19,8 +17,9 @@ static void add_resolver(struct network_policy *policy, const char *text)
 		network_policy_add_service(policy, &resolver);
 }
 
-void host_network_add_services(struct network_policy *policy, char *const *env)
+void host_network_add_resolvers(struct network_policy *policy)
 {
+	const size_t n_before = policy->n_services;
 	FILE *file = fopen("/etc/resolv.conf", "re");
 	char line[256];
 	char text[64];
@@ -31,8 +30,12 @@ void host_network_add_services(struct network_policy *policy, char *const *env)
 	}
 	if (file != NULL)
 		(void)fclose(file);
-	if (policy->n_services == 0) /* the default of resolv.conf(5) */
+	if (policy->n_services == n_before) /* the default of resolv.conf(5) */
 		add_resolver(policy, "127.0.0.1");
+}
+
+void host_network_add_proxies(struct network_policy *policy, char *const *env)
+{
 	for (; *env != NULL; env++) {
 		if (fnmatch(SERVICE_VARIABLES, *env, FNM_EXTMATCH | FNM_CASEFOLD) == 0)
 			network_policy_add_url(policy, strchr(*env, '=') + 1);

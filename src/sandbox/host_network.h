@@ -6,9 +6,13 @@
 
 #include "sandbox/network.h"
 
-/* Allow the name servers in /etc/resolv.conf, and the proxies and package registries that the
- * NULL-terminated list of NAME=VALUE strings env configures. */
-void host_network_add_services(struct network_policy *policy, char *const *env);
+enum { DNS_PORT = 53 };
+
+/* Allow the name servers that are now in /etc/resolv.conf. */
+void host_network_add_resolvers(struct network_policy *policy);
+/* Allow the proxies and package registries that the NULL-terminated list of NAME=VALUE strings env
+ * configures. */
+void host_network_add_proxies(struct network_policy *policy, char *const *env);
 
 /* Store whether an address belongs to this host. Returns false if its interfaces cannot be listed.
  */

@@ -129,7 +129,7 @@ static struct destinations *read_destinations(const struct sandbox_policy *polic
 	}
 	if (destinations.policy.n_rules == 0)
 		destinations.policy.has_default = !destinations.policy.offline;
-	host_network_add_services(&destinations.policy, env->items);
+	host_network_add_proxies(&destinations.policy, env->items);
 	destinations.cluster_fd = policy->cluster_fd == 0 ? -1 : policy->cluster_fd;
 	if (policy->cluster_fd != 0 && fcntl(policy->cluster_fd, F_SETFD, FD_CLOEXEC) != 0)
 		launcher_fail("cannot read the cluster's addresses: %s", strerror(errno));

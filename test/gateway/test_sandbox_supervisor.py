@@ -231,6 +231,11 @@ def test_resolver_granted_socket_and_slow_connection():
         check(user, "control", [RESOLVER])
         assert run(user, "result = socket.getaddrinfo('service.test', 1)[0][4][0]") == "ok 192.0.2.7"
         check(user, "offline", denied=["udp().sendto(b'x', ('127.0.0.53', 53))"])
+        # A running instance follows a change of name servers.
+        old, new = (f"udp().sendto(b'x', ('127.0.0.{host}', 53))" for host in (53, 54))
+        check(user, "default", [old], [new])
+        pathlib.Path("/etc/netns", lab.fabric.namespace(1), "resolv.conf").write_text("nameserver 127.0.0.54\n")
+        check(user, "default", [new], [old])
         check(user, "default", [SLOW_CONNECTION], ["udp().sendto(b'x', ('127.0.0.53', 54))"])
         path = os.path.join(lab.directory, "engine.sock")
         engine.bind(path)

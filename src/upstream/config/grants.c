@@ -193,7 +193,8 @@ void grants_check_services(const struct upstream_config *config)
 		(void)network_policy_add_rule(&policy, json_string_value(json_array_get(rules, i)));
 	if (policy.offline) /* the operator has decided */
 		return;
-	host_network_add_services(&policy, config->env);
+	host_network_add_resolvers(&policy);
+	host_network_add_proxies(&policy, config->env);
 	for (char *const *argument = config->argv + 1; *argument != NULL; argument++)
 		check_setting(config, &policy, *argument, false);
 	for (char *const *variable = config->env; *variable != NULL; variable++)
