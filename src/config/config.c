@@ -146,6 +146,18 @@ static void mark_derived(struct config *c, const void *field, const char *locati
 	}
 }
 
+/* Return whether there are seeds, and none of them is on 127.0.0.1. */
+static bool has_only_remote_seeds(const struct node_config *v)
+{
+	for (size_t i = 0; i < v->n_seeds; i++) {
+		const char *host = strchr(v->seeds[i], '@');
+
+		if (host != NULL && strcmp(host, "@127.0.0.1") == 0)
+			return false;
+	}
+	return v->n_seeds > 0;
+}
+
 /* Append the host to a node name that lacks one, or derive the default name. */
 static void resolve_node_name(const struct config_input *in, struct config *c)
 {
@@ -156,8 +168,10 @@ static void resolve_node_name(const struct config_input *in, struct config *c)
 	const char *reason;
 
 	if (strchr(v->node_name, '@') == NULL) {
+		/* A member that starts while it is disconnected must keep its name. */
 		if (in->host->hostname(in->host->arg, host, sizeof host) != ST_OK ||
-		    !in->host->resolve(in->host->arg, host, address, sizeof address))
+		    (!has_only_remote_seeds(v) &&
+		     !in->host->resolve(in->host->arg, host, address, sizeof address)))
 			config_snprintf(host, sizeof host, "127.0.0.1");
 		config_snprintf(name, sizeof name, "%s@%s",
 		                v->node_name[0] == '\0' ? "erlmcp" : v->node_name, host);
@@ -259,29 +273,18 @@ static void resolve_path(const struct config_input *in, struct config *c, char *
 		memcpy(field, path, strlen(path) + 1);
 }
 
-static void resolve_dist_interface(const struct config_input *in, struct config *c)
+/* The address that replaces it is not chosen here, because it can change (net/own_address.h). */
+static void check_dist_interface(const struct config_input *in, struct config *c)
 {
-	struct node_config *v = &c->values;
-	const char *host = strchr(v->node_name, '@');
-	char own[CONFIG_ADDRESS_MAX] = "";
-	char given[CONFIG_ADDRESS_MAX];
+	const char *given = c->values.dist_interface;
 
-	if (v->dist_interface[0] == '\0' || in->host->is_local(in->host->arg, v->dist_interface))
-		return;
-	memcpy(given, v->dist_interface, sizeof given);
-	if (host == NULL || !in->host->resolve(in->host->arg, host + 1, own, sizeof own) ||
-	    !in->host->is_local(in->host->arg, own) ||
-	    (strchr(own, ':') == NULL) != (strchr(given, ':') == NULL))
-		/* includes the other address family, which some peers may not reach */
-		own[0] = '\0';
-	memcpy(v->dist_interface, own, sizeof own);
-	config_report(c, DIAGNOSTIC_WARNING,
-	              "dist_interface %s (inet_dist_use_interface) is not an address of this "
-	              "machine; for example, {172,28,0,1} is the bridge network's gateway, not the "
-	              "node. Using %s instead. Remedy: set it to this node's own address, or "
-	              "remove the line to listen on all addresses",
-	              given, own[0] == '\0' ? "all addresses" : own);
-	mark_derived(c, v->dist_interface, "the node's own address");
+	if (given[0] != '\0' && !in->host->is_local(in->host->arg, given))
+		config_report(
+		    c, DIAGNOSTIC_WARNING,
+		    "dist_interface %s (inet_dist_use_interface) is not an address of this "
+		    "machine, so the node listens on its own address, and follows it when it "
+		    "changes. Remedy: set it to that address, or remove it to listen on all",
+		    given);
 }
 
 static bool is_loopback(const char *text)
@@ -372,7 +375,7 @@ enum status config_load(const struct config_input *in, struct config *ret)
 		                ret->values.data_dir);
 	if (in->root != NULL)
 		config_snprintf(ret->values.runbooks_dir, CONFIG_PATH_MAX, "%s/skills", in->root);
-	resolve_dist_interface(in, ret);
+	check_dist_interface(in, ret);
 	check_constraints(ret);
 	config_check_sections(ret);
 	if (ret->values.http_port == 0 && ret->values.mcp_servers_file[0] != '\0')

@@ -21,7 +21,7 @@ enum { PORT_MAX = 65535 };
 static const struct config_key core_keys[] = {
 	{ .name = "node_name", .type = CONFIG_NODE, .offset = FIELD(node_name),
 	  .env = "ERLMCP_NODE_NAME", .flag = "-name",
-	  .help = "Name of this node (name@host), unique in the cluster. It is a long name (-name) if the host contains a dot, and a short name (-sname) otherwise. Default: erlmcp@HOSTNAME if the host name resolves, otherwise erlmcp@127.0.0.1." },
+	  .help = "Name of this node (name@host), unique in the cluster. It is a long name (-name) if the host contains a dot, and a short name (-sname) otherwise. Default: erlmcp@HOSTNAME if the host name resolves or all seed_nodes are on hosts other than 127.0.0.1, otherwise erlmcp@127.0.0.1." },
 	{ .name = "cookie", .type = CONFIG_STRING, .offset = FIELD(cookie), .max = CONFIG_COOKIE_MAX,
 	  .env = "ERLANG_COOKIE", .flag = "-setcookie", .secret = true, .no_option = true,
 	  .help = "The cluster's shared secret. Default: the contents of ~/.erlang.cookie, which is created with a random value and mode 0400 if missing. Trailing whitespace is significant and causes a warning. Cannot be set on the command line, where other users could read it." },
@@ -76,7 +76,7 @@ static const struct config_key core_keys[] = {
 	  .help = "Time after which an unresponsive Erlang/OTP node or tool is considered down (within 75% to 125% of this value, as in Erlang). Failures of cluster members are detected much faster; see detection_ms." },
 	{ .name = "dist_interface", .type = CONFIG_ADDRESS, .offset = FIELD(dist_interface),
 	  .default_value = "", .env = "ERLMCP_DIST_INTERFACE", .kernel = "inet_dist_use_interface",
-	  .help = "IPv4 or IPv6 address on which to listen for other nodes, such as 172.28.0.1, fd00::1 or the Erlang tuple {172,28,0,1}. If it is not an address of this machine, the node logs a warning and uses its own address. Default: all IPv4 and IPv6 addresses." },
+	  .help = "IPv4 or IPv6 address on which to listen for other nodes, such as 172.28.0.1, fd00::1 or the Erlang tuple {172,28,0,1}. If this machine does not have it, the node logs a warning, uses its own address and follows it when it changes. If the machine loses it, the node moves only to an address on the same network. Default: all IPv4 and IPv6 addresses." },
 	{ .name = "dist_listen_min", .type = CONFIG_INT, .offset = FIELD(dist_listen_min), .min = 1,
 	  .max = PORT_MAX, .default_value = "9100", .env = "ERLMCP_DIST_LISTEN_MIN",
 	  .kernel = "inet_dist_listen_min", .unit = "port",

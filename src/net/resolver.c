@@ -23,7 +23,8 @@ struct net_resolve {
 	unsigned refcount;
 	bool pending;                  /* the thread may still signal `done` */
 	struct address_list addresses; /* result, empty on failure */
-	char host[];                   /* host name to resolve */
+	net_lookup_fn lookup;
+	max_align_t query[]; /* passed to lookup */
 };
 
 static void lookup_unref(struct net_resolve *r)
@@ -44,21 +45,29 @@ static void on_async_closed(uv_handle_t *handle)
 	lookup_unref(handle->data);
 }
 
+void net_lookup_host(const void *host, struct address_list *ret)
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+	struct addrinfo *found;
+
+	ret->n = 0;
+	if (getaddrinfo(host, NULL, &hints, &found) != 0)
+		return;
+	address_list_from_addrinfo(found, ret);
+	freeaddrinfo(found);
+}
+
 static void *resolver_thread_main(void *arg)
 {
 	struct net_resolve *r = arg;
-	struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-	struct addrinfo *res = NULL;
-	int rc = getaddrinfo(r->host, NULL, &hints, &res);
+	struct address_list addresses = {0};
 
+	r->lookup(r->query, &addresses);
 	pthread_mutex_lock(&r->lock);
-	if (rc == 0)
-		address_list_from_addrinfo(res, &r->addresses);
+	r->addresses = addresses;
 	if (r->pending)
 		(void)uv_async_send(&r->done);
 	pthread_mutex_unlock(&r->lock);
-	if (rc == 0)
-		freeaddrinfo(res);
 	lookup_unref(r);
 	return NULL;
 }
@@ -91,11 +100,10 @@ static bool start_resolver_thread(struct net_resolve *r)
 	return started;
 }
 
-enum status net_resolve_start(struct uv_loop_s *loop, const char *host, net_resolve_cb cb,
-                              void *arg, struct net_resolve **ret)
+enum status net_lookup_start(struct uv_loop_s *loop, net_lookup_fn lookup, const void *query,
+                             size_t size, net_resolve_cb cb, void *arg, struct net_resolve **ret)
 {
-	size_t len = strlen(host) + 1;
-	struct net_resolve *r = calloc(1, sizeof *r + len);
+	struct net_resolve *r = calloc(1, sizeof *r + size);
 
 	if (r == NULL)
 		return ST_NOMEM;
@@ -103,7 +111,8 @@ enum status net_resolve_start(struct uv_loop_s *loop, const char *host, net_reso
 	r->arg = arg;
 	r->refcount = 2;
 	r->pending = true;
-	memcpy(r->host, host, len);
+	r->lookup = lookup;
+	memcpy(r->query, query, size);
 	if (pthread_mutex_init(&r->lock, NULL) != 0)
 		goto err_free;
 	if (uv_async_init(loop, &r->done, on_resolved) != 0)
@@ -121,6 +130,12 @@ err_lock:
 err_free:
 	free(r);
 	return ST_IO;
+}
+
+enum status net_resolve_start(struct uv_loop_s *loop, const char *host, net_resolve_cb cb,
+                              void *arg, struct net_resolve **ret)
+{
+	return net_lookup_start(loop, net_lookup_host, host, strlen(host) + 1, cb, arg, ret);
 }
 
 void net_resolve_cancel(struct net_resolve *r)

@@ -3,6 +3,8 @@
 #ifndef NET_RESOLVER_H
 #define NET_RESOLVER_H
 
+#include <stddef.h>
+
 #include "base/status.h"
 
 struct address_list;
@@ -18,6 +20,16 @@ typedef void (*net_resolve_cb)(void *arg, const struct address_list *addresses);
  * ST_OK, ST_NOMEM or ST_IO. */
 CHECKED enum status net_resolve_start(struct uv_loop_s *loop, const char *host, net_resolve_cb cb,
                                       void *arg, struct net_resolve **ret);
+
+/* A blocking lookup, which stores the addresses that it finds for query. */
+typedef void (*net_lookup_fn)(const void *query, struct address_list *ret);
+/* The net_lookup_fn that resolves a host name, given as a string. */
+void net_lookup_host(const void *host, struct address_list *ret);
+/* Like net_resolve_start(), for any lookup. Copies the size bytes of query. */
+CHECKED enum status net_lookup_start(struct uv_loop_s *loop, net_lookup_fn lookup,
+                                     const void *query, size_t size, net_resolve_cb cb, void *arg,
+                                     struct net_resolve **ret);
+
 /* Cancel a pending lookup and release its handle. The callback will not be called. Does not wait
  * for the resolver thread. */
 void net_resolve_cancel(struct net_resolve *r);

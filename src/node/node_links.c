@@ -83,6 +83,14 @@ static void on_net_trace(void *arg, const char *text)
 	log_line(n->log, LOG_DEBUG, "%s", text);
 }
 
+static void on_listener_moved(void *arg, const char *address)
+{
+	struct node *n = arg;
+
+	log_line(n->log, LOG_INFO, "Listening for other nodes on %s (dist_interface is %s)",
+	         address, n->config->dist_interface);
+}
+
 static void build_net_config(const struct node_config *from, struct net_config *to)
 {
 	size_t i;
@@ -123,6 +131,7 @@ bool node_open_net(struct node *n)
 	    .on_mtu_blackhole = path_watch_on_loss,
 	    .on_member_rejected = on_link_rejected,
 	    .on_connect_status = node_on_peer_unreachable,
+	    .on_listener_moved = on_listener_moved,
 	};
 	struct net_config *config = malloc(sizeof *config);
 	const char *reason = "out of memory";

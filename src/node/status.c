@@ -79,6 +79,8 @@ void node_status_json(struct node *n, struct buf *b)
 	    .drain_deadline_us = n->drain.deadline_us,
 	    .stopping = n->stopping,
 	    .http_port_busy = n->config->http_port != 0 && n->frontend == NULL && !n->stopping,
+	    .dist_address = n->net == NULL ? NULL : net_listen_address(n->net),
+	    .dist_port = n->net == NULL ? 0 : net_port(n->net),
 	    .force_shutdown = n->config->force_shutdown,
 	};
 

@@ -370,6 +370,10 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 		root = NULL;
 	}
 	json_decref(rest);
+	if (x->dist_address != NULL)
+		(void)json_object_set_new(
+		    root, "listener",
+		    json_pack("{s:s, s:i}", "address", x->dist_address, "port", (int)x->dist_port));
 	if (x->http_port_busy)
 		(void)json_object_set_new(root, "http_port_busy", json_true());
 	(void)json_object_set_new(

@@ -51,6 +51,9 @@ struct status_extra {
 	int64_t drain_deadline_us;
 	bool stopping;       /* the node exits when it has drained */
 	bool http_port_busy; /* the node runs without HTTP because the port was in use */
+	const char
+	    *dist_address; /* where it listens for other nodes: "" for all, NULL if unknown */
+	uint16_t dist_port;
 	const struct status_alarm *alarms;
 	size_t n_alarms;
 	const struct metrics_limit *limits; /* client-facing resource limits */

@@ -1,9 +1,10 @@
-"""IPv6-only and dual-stack hosts, configured by host name alone.
+"""IPv6-only and dual-stack hosts, configured by host name alone, and hosts whose addresses change.
 
 Topology: host1.lab, host2.lab and host3.lab on a bridge (see fabric.py).
 """
 
 import json
+import pathlib
 import re
 import shutil
 import subprocess
@@ -14,6 +15,9 @@ import fabric
 from lab import COOKIE, WAIT_TIMEOUT_S, Lab, wait_until
 
 HTTP = 8080
+GATEWAY = f"{fabric.NET}{fabric.OBSERVER}"  # like RB-010's inet_dist_use_interface on its own network
+ELSEWHERE = "172.28.0.1"  # that address on any other network
+OTHER_NETWORK = "10.78.0."
 INITIALIZE = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": {
     "protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "lab", "version": "1"}}})
 
@@ -106,3 +110,95 @@ def test_dual_stack():
             wait_until(lambda kind=kind: lab.link_families() == {10 - kind}, WAIT_TIMEOUT_S, f"no link is over IPv{kind}")
             lab.wait_fully_connected()
             lab.fabric.accept()
+
+
+class MovingHosts(Hosts):
+    """Hosts whose IPv4 addresses and names change. Each also has an address on another network."""
+
+    def __init__(self, interface):
+        super().__init__(4, 6)  # only such hosts have names
+        self.published = {node.host: self.fabric.address(node.host) for node in self.nodes}
+        self.publish()
+        for node in self.nodes:
+            node.settings["ERLMCP_DIST_INTERFACE"] = interface or self.fabric.address(node.host)
+            self.fabric.on(node.host, "ip", "address", "add", f"{OTHER_NETWORK}{node.host}/24", "dev", "lo")
+
+    def publish(self, *nodes):
+        """Write the addresses in `published` to /etc/hosts of these nodes (default: all)."""
+        text = "".join(f"{address} {self.fabric.host_name(host)}\n" for host, address in self.published.items())
+        for node in nodes or self.nodes:
+            pathlib.Path("/etc/netns", self.fabric.namespace(node.host), "hosts").write_text(text)
+
+    def move(self, node, *informed):
+        """Give a host a new address, and tell these nodes (default: all)."""
+        self.fabric.set_address(node.host, 100 + node.host)
+        self.published[node.host] = f"{fabric.NET}{100 + node.host}"
+        self.publish(*informed)
+
+
+def wait_listening(node, *addresses):
+    """Wait until the kernel has the distribution port open on loopback and exactly these other addresses."""
+    def listening():
+        return set(re.findall(r"(\S+):9100 ", node.shell("ss", "-ltnH").stdout)) - {"[::1]"}
+    wait_until(lambda: listening() == {"127.0.0.1", *addresses}, WAIT_TIMEOUT_S, f"{node} listens on {addresses}")
+
+
+def wait_doctor(node, *findings):
+    def reported():
+        output = " ".join(node.run("erlmcp-admin", "doctor").stdout.split())
+        return all(finding in output for finding in findings)
+    wait_until(reported, WAIT_TIMEOUT_S, f"doctor reports {findings}")
+
+
+@pytest.mark.parametrize("interface", [GATEWAY, ELSEWHERE, None], ids=["gateway", "elsewhere", "own"])
+def test_new_addresses(interface):
+    """with dist_interface set, the cluster recovers after every host has changed its address"""
+    with MovingHosts(interface) as lab:
+        first, second, last = lab.nodes
+        lab.move(first)
+        lab.move(second)
+        lab.move(last, first, second)  # a container's own /etc/hosts may keep its old address
+        for node in lab.nodes:
+            wait_listening(node, lab.published[node.host])
+        wait_until(lambda: [node.eval("length(nodes()).") for node in lab.nodes] == ["2"] * 3, WAIT_TIMEOUT_S,
+                   "every node sees two peers")
+        lab.wait_fully_connected()
+        wait_doctor(first, f"the node listens on {fabric.NET}101, port 9100")
+
+
+def test_start_while_disconnected():
+    """a node that starts without an address or a name that resolves keeps its name, listens only on loopback, and rejoins"""
+    with MovingHosts(ELSEWHERE) as lab:
+        node = lab.nodes[0]
+        node.stop()
+        lab.fabric.on(node.host, "ip", "address", "flush", "dev", "eth0")
+        del lab.published[node.host]
+        lab.publish()
+        node.settings["ERLMCP_NODE_NAME"] = "erlmcp"
+        node.start(under=("unshare", "--uts", "sh", "-c", 'echo host1.lab >/proc/sys/kernel/hostname && exec "$@"', "sh"))
+        assert node.wait_status()["node"] == node.name
+        wait_listening(node)
+        wait_doctor(node, "the node listens only on loopback")
+        lab.move(node)
+        wait_listening(node, lab.published[node.host])
+        lab.wait_fully_connected()
+
+
+def test_restriction_is_kept():
+    """a node that loses the address it was given does not listen on another network, and returns to that address"""
+    with MovingHosts(None) as lab:
+        node = lab.nodes[0]
+        own = lab.fabric.address(node.host)
+        lab.published[node.host] = f"{OTHER_NETWORK}{node.host}"
+        lab.publish(node)
+        # The name's address would be preferred to this one, if its network were allowed.
+        lab.fabric.set_address(node.host, 101)
+        wait_listening(node, f"{fabric.NET}101")
+        lab.fabric.on(node.host, "ip", "address", "flush", "dev", "eth0")
+        node.settings["ERLMCP_HTTP_INTERFACE"] = own  # as doctor reads it
+        wait_doctor(node, f"listens on {fabric.NET}101, port 9100, which this host no longer has",
+                    f"http_interface {own} is no longer an address of this host")
+        lab.fabric.set_up_device(node.host)
+        wait_listening(node, own)
+        lab.wait_fully_connected()
+        assert not node.log.grep(f"Listening for other nodes on {OTHER_NETWORK}")

@@ -4,7 +4,9 @@ Where the runbook sleeps, the tests poll for the condition instead.
 """
 
 import json
+import pathlib
 
+from engine import TOP
 from lab import wait_until
 
 COMPOSE_DIRECTORY = "rb-010"
@@ -19,6 +21,19 @@ done"""
 COUNTS = f"""for node in {" ".join(NAMES)}; do
   docker exec $node {ERLMCP} eval "length(nodes())."
 done"""
+VM_ARGS = """\
+# vm.args - distribution settings
+## Heartbeat
+-kernel net_ticktime 60
+
+## Connection setup
+-kernel inet_dist_use_interface {172,28,0,1}
+-kernel inet_dist_listen_min 9100
+-kernel inet_dist_listen_max 9105
+
+## Monitoring
+-kernel net_setup intensely
+"""
 
 
 def test_up(boxes):
@@ -158,3 +173,34 @@ def test_script(boxes):
                  "Before partition: 2", "During partition: 1", "After partition: 2")
     boxes.wait_in_sync()
     boxes.expect_sessions()
+
+
+def test_vm_args_and_new_addresses(boxes, tmp_path):
+    """with the runbook's vm.args, every node sees two peers after each in turn has returned at a new address"""
+    (tmp_path / "vm.args").write_text(VM_ARGS)
+    compose = pathlib.Path(TOP, boxes.settings["COMPOSE_FILE"]).read_text()
+    (tmp_path / COMPOSE_DIRECTORY).mkdir()  # the directory names the Compose project
+    changed = tmp_path / COMPOSE_DIRECTORY / "docker-compose.yml"
+    changed.write_text(compose.replace('volumes: ["', f'volumes: ["{tmp_path}/vm.args:/opt/erlmcp/etc/vm.args:ro", "'))
+    boxes.expect("docker compose up -d", COMPOSE_FILE=str(changed))
+    boxes.wait_in_sync()
+    try:
+        for name in NAMES:
+            assert boxes.lines(name, "dist_interface 172.28.0.1 "), "the node has read the file"
+            before = boxes.address(name)
+            boxes.expect(f"docker network disconnect erlmcp-net {name}")
+            boxes.await_line(f"docker exec {name} {ERLMCP} eval 'nodes().'", "[]")
+            # Docker would reuse the old address, unless another container has taken it.
+            boxes.expect(f"docker run -d --rm --name holder-{name} --network erlmcp-net --entrypoint sleep erlmcp:test 900")
+            boxes.expect(f"docker network connect erlmcp-net {name}")
+            assert boxes.address(name) not in ("", before)
+            boxes.await_name(NAMES[NAMES.index(name) - 1], name, boxes.address(name))
+            boxes.await_line(COUNTS, "2\n2\n2\n")
+        for name in NAMES:
+            boxes.expect(f"docker exec {name} erlmcp-admin doctor | cat", f"listens on {boxes.address(name)}, port 9100")
+        boxes.wait_in_sync()
+        boxes.expect_sessions()
+    finally:
+        boxes.run("docker rm -f " + " ".join(f"holder-{name}" for name in NAMES))
+    boxes.expect("docker compose up -d")
+    boxes.wait_in_sync()

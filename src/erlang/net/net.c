@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "erlang/dist/control.h"
 #include "erlang/epmd/register.h"
@@ -71,6 +70,8 @@ static void net_tick(uv_timer_t *timer)
 
 	n->timer_at_ms = INT64_MAX;
 	next = secure_tick(n);
+	if (n->config.listen)
+		next = min_deadline(next, net_listen_tick(n, now));
 	QUEUE_EACH (pos, after, &n->conns)
 		next =
 		    min_deadline(next, conn_tick(CONTAINER_OF(pos, struct net_conn, queue), now));
@@ -141,36 +142,6 @@ static enum status validate_config(const struct net_config *config, const char *
 	return ST_OK;
 }
 
-/* Listen on the first free port between listen_min and listen_max. */
-static enum status listen_in_range(const struct net_config *config, int *ret_fd, uint16_t *ret_port,
-                                   const char **reason)
-{
-	enum status st = ST_INVALID;
-
-	*reason = "inet_dist_listen_min is greater than inet_dist_listen_max: swap the values";
-	for (unsigned port = config->listen_min; port <= config->listen_max; port++) {
-		st = net_socket_listen(config->interface, (uint16_t)port, ret_fd);
-		if (st == ST_OK)
-			*ret_port = (uint16_t)port;
-		if (st != ST_EXISTS)
-			break;
-	}
-	if (st == ST_EXISTS)
-		*reason = "every port from inet_dist_listen_min to inet_dist_listen_max is in use: "
-		          "free one of these ports or widen the range";
-	else if (st == ST_INVALID && config->listen_min <= config->listen_max)
-		*reason = "inet_dist_use_interface is not an address of this host: use a local "
-		          "address, or omit it to listen on all interfaces";
-	else if (st == ST_REFUSED)
-		*reason =
-		    "cannot listen between inet_dist_listen_min and inet_dist_listen_max: ports "
-		    "below 1024 need privileges";
-	else if (st != ST_OK && st != ST_INVALID)
-		*reason = "cannot open the distribution socket: check the limit on open files, and "
-		          "that the kernel supports the address family";
-	return st;
-}
-
 static void net_init(struct net *n, struct uv_loop_s *loop, const struct net_config *config,
                      const struct net_ops *ops)
 {
@@ -211,79 +182,6 @@ static void net_start_handles(struct net *n)
 	n->handles += 3;
 }
 
-/* Start accepting connections on the listening socket fd. Takes ownership of fd on success. */
-static enum status net_start_listener(struct net *n, int fd)
-{
-	const struct listener_ops ops = {.arg = n,
-	                                 .on_accept = conn_on_accept,
-	                                 .evict = conn_on_evict,
-	                                 .on_reject = conn_on_reject};
-	enum status st;
-
-	assert(n->n_listeners < sizeof n->listeners / sizeof n->listeners[0]);
-	st = listener_open(n->loop, fd, n->limiter, &ops, &n->listeners[n->n_listeners]);
-	n->handles += st == ST_OK;
-	n->n_listeners += st == ST_OK;
-	return st;
-}
-
-/* Open the distribution port and create its connection limiter. */
-static enum status net_start_listening(struct net *n, const char **reason)
-{
-	const unsigned max_unauth =
-	    listener_conn_limit(DIST_UNAUTHENTICATED_MAX, LISTENER_UNAUTH_DIVISOR);
-	const struct conn_limits limits = {
-	    .max_connections = DIST_UNAUTHENTICATED_MAX + NET_FOREIGN_MAX + NET_MEMBERS_MAX,
-	    .max_evictable = max_unauth,
-	    .max_per_address = max_unauth < DIST_UNAUTHENTICATED_PER_ADDRESS
-	                           ? max_unauth
-	                           : DIST_UNAUTHENTICATED_PER_ADDRESS,
-	    .grace_ms = CONN_EVICTION_GRACE_MS};
-	enum status st;
-	int fd;
-
-	st = listen_in_range(&n->config, &fd, &n->port, reason);
-	if (st != ST_OK)
-		return st;
-	st = conn_limiter_new(&limits, &n->limiter);
-	if (st == ST_OK)
-		st = net_start_listener(n, fd);
-	if (st == ST_OK)
-		return ST_OK;
-	*reason = "cannot listen on the distribution port: out of memory or file descriptors";
-	conn_limiter_free(n->limiter);
-	close(fd);
-	return st;
-}
-
-static void net_start_loopback(struct net *n, const char *loopback)
-{
-	enum status st;
-	int fd;
-
-	st = net_socket_listen(loopback, n->port, &fd);
-	if (st == ST_EXISTS) {
-		net_trace(n, "port %u on %s is in use: local clients must connect to %s", n->port,
-		          loopback, n->config.interface);
-	} else if (st == ST_OK && net_start_listener(n, fd) != ST_OK) {
-		net_trace(n, "cannot listen on %s: out of memory or file descriptors", loopback);
-		close(fd);
-	}
-}
-
-/* Also listen on loopback if the distribution is bound to another interface, because the manual
- * check in runbook RB-008 connects there. */
-static void net_start_loopbacks(struct net *n)
-{
-	union address interface;
-
-	if (!address_parse(n->config.interface, 0, &interface) || address_is_any(&interface) ||
-	    address_is_loopback(&interface))
-		return;
-	net_start_loopback(n, "127.0.0.1");
-	net_start_loopback(n, "::1");
-}
-
 static enum status net_start_epmd(struct net *n)
 {
 	struct epmd_node node = {.port = n->port,
@@ -319,12 +217,13 @@ enum status net_open(struct uv_loop_s *loop, const struct net_config *config,
 		goto err_net;
 	}
 	if (config->listen) {
-		st = net_start_listening(n, reason);
+		st = net_listen_open(n, reason);
 		if (st != ST_OK)
 			goto err_read_buffer;
-		net_start_loopbacks(n);
 	}
 	net_start_handles(n);
+	if (config->listen)
+		net_wake_at(n, net_listen_tick(n, net_now(n)));
 	/* Errors from here on are not fatal. If memory runs out, the member or the EPMD
 	 * registration is simply missing. */
 	for (size_t i = 0; i < config->n_members; i++) {
@@ -367,7 +266,7 @@ static void net_handle_closed(uv_handle_t *handle)
 	net_maybe_finish_close(n);
 }
 
-static void net_component_closed(void *arg)
+void net_component_closed(void *arg)
 {
 	struct net *n = arg;
 
@@ -392,8 +291,7 @@ void net_close(struct net *n, void (*closed_cb)(void *arg), void *arg)
 		conn_close(CONTAINER_OF(pos, struct net_conn, queue), "this node is shutting down");
 	if (n->registration != NULL)
 		epmd_register_close(n->registration, net_component_closed, n);
-	for (size_t i = 0; i < n->n_listeners; i++)
-		listener_close(n->listeners[i], net_component_closed, n);
+	net_listen_close(n);
 	uv_close((uv_handle_t *)&n->timer, net_handle_closed);
 	uv_close((uv_handle_t *)&n->prepare, net_handle_closed);
 	uv_close((uv_handle_t *)&n->check, net_handle_closed);

@@ -108,6 +108,8 @@ struct net_ops {
 	/* A member is still unreachable, for the given reason. Called at increasing intervals. May
 	 * be NULL. */
 	void (*on_connect_status)(void *arg, const char *node, const char *reason);
+	/* The distribution port is now open on another address of this host. May be NULL. */
+	void (*on_listener_moved)(void *arg, const char *address);
 };
 
 /* Create the Erlang distribution transport on loop: listen and register with EPMD if configured,
@@ -126,6 +128,9 @@ void net_free(struct net *n);
 
 /* Return the TCP port on which the node accepts Erlang distribution connections. */
 uint16_t net_port(const struct net *n);
+/* Return the address on which it accepts them: "" for all, or 127.0.0.1 while it has found no
+ * replacement for net_config.interface (net/own_address.h). Valid until the address changes. */
+const char *net_listen_address(const struct net *n);
 
 /* Queue a copy of bytes for a member. Messages are sent in priority order. Bulk messages are
  * fragmented, so they delay the others by at most one fragment.

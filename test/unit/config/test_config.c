@@ -371,13 +371,13 @@ TEST(runbook_vm_args_is_accepted_with_warnings)
 	};
 
 	assert_int_equal(load(&s), ST_OK);
-	assert_string_equal(s.c.values.dist_interface, "10.0.0.1");
+	assert_string_equal(s.c.values.dist_interface, "172.28.0.1");
 	assert_diagnostic(&s, "vm.args:11:9: -kernel net_setup intensely: Erlang has no kernel "
 	                      "parameter net_setup. Fast failure detection is always enabled");
 	assert_diagnostic(&s,
 	                  "warning: dist_interface 172.28.0.1 (inet_dist_use_interface) is not an "
 	                  "address of this machine");
-	assert_diagnostic(&s, "Using 10.0.0.1 instead. Remedy: set it to this node's own address");
+	assert_diagnostic(&s, "the node listens on its own address");
 	teardown(&s);
 }
 

@@ -83,7 +83,7 @@ void doctor_check_sandbox(struct doctor *d);
  * results to d->findings. */
 void doctor_check_dns(struct doctor *d);
 
-/* If the node is not running, check that its distribution and client ports are free. Adds the
+/* Report where the node listens or, if it is not running, check that its ports are free. Adds the
  * results to d->findings. */
 void doctor_check_ports(struct doctor *d);
 

@@ -168,26 +168,65 @@ static bool is_port_free(const char *interface, uint16_t port)
 	return true;
 }
 
-/* Return true if the running node reports that it could not open its HTTP port. */
-static bool runs_without_http(const struct node_config *v)
+/* Return the running node's cluster status, which the caller owns, or NULL. */
+static json_t *fetch_cluster_status(const struct node_config *v)
 {
 	const struct control_request request = {v->data_dir, "cluster-status", NULL, 0,
 	                                        REQUEST_TIMEOUT_MS};
 	struct control_result reply;
 	json_t *status;
-	bool busy;
 
 	if (control_call(&request, &reply) != ST_OK)
-		return false;
+		return NULL;
 	status = json_loadb((const char *)reply.out.base, reply.out.len, 0, NULL);
-	busy = json_is_true(json_object_get(status, "http_port_busy"));
-	json_decref(status);
 	buf_close(&reply.out);
 	buf_close(&reply.err);
-	return busy;
+	return status;
 }
 
-static void check_http_port(struct doctor *d)
+/* Return true if text is an address that this host does not have. */
+static bool is_missing_address(const char *text)
+{
+	return text[0] != '\0' && !config_host_system.is_local(NULL, text);
+}
+
+/* Unlike the distribution port, these stay on exactly the address that they were given. */
+static void check_fixed_address(struct doctor *d, const char *setting, const char *address,
+                                uint32_t port)
+{
+	if (port != 0 && is_missing_address(address))
+		doctor_report(d, DOCTOR_FAILURE,
+		              "restore the address, or change the setting and restart the node",
+		              "%s %s is no longer an address of this host: port %u is unreachable",
+		              setting, address, port);
+}
+
+/* Report where the node listens, which may differ from dist_interface. */
+static void check_listener(struct doctor *d, const json_t *listener)
+{
+	static const char remedy[] = "reconnect the host to its network, or correct dist_interface "
+	                             "and restart the node";
+	const char *configured = d->cli->config.values.dist_interface;
+	const char *address = json_get_str(listener, "address");
+	const long long port = json_get_int(listener, "port");
+
+	if (listener == NULL)
+		doctor_report(d, DOCTOR_OK, NULL,
+		              "the node is running, but did not report its port");
+	else if (is_missing_address(address))
+		doctor_report(d, DOCTOR_FAILURE, remedy,
+		              "the node listens on %s, port %lld, which this host no longer has",
+		              address, port);
+	else if (strcmp(address, "127.0.0.1") == 0 && is_missing_address(configured))
+		doctor_report(d, DOCTOR_WARNING, remedy,
+		              "the node listens only on loopback, port %lld", port);
+	else
+		doctor_report(d, DOCTOR_OK, NULL, "the node listens on %s, port %lld",
+		              address[0] == '\0' ? "all addresses" : address, port);
+}
+
+/* status is the running node's cluster status, or NULL. */
+static void check_http_port(struct doctor *d, const json_t *status)
 {
 	static const char remedy[] = "stop the process using the port (`ss -ltnp`), or choose "
 	                             "another with --port or ERLMCP_HTTP_PORT; then start the "
@@ -197,7 +236,7 @@ static void check_http_port(struct doctor *d)
 	pid_t pid;
 	int fd;
 
-	if (d->node_up && runs_without_http(v))
+	if (json_get_bool(status, "http_port_busy"))
 		doctor_report(d, DOCTOR_WARNING, remedy,
 		              "the node serves no MCP, metrics or health checks: its HTTP port was "
 		              "already in use when it started");
@@ -217,21 +256,25 @@ static void check_http_port(struct doctor *d)
 		              "HTTP port %u: %s", v->http_port, net_socket_listen_error(st));
 }
 
-/* A running node has already bound its distribution port, which the EPMD and peer checks cover. */
 void doctor_check_ports(struct doctor *d)
 {
 	const struct node_config *v = &d->cli->config.values;
+	const char *interface =
+	    is_missing_address(v->dist_interface) ? "127.0.0.1" : v->dist_interface;
+	json_t *status = d->node_up ? fetch_cluster_status(v) : NULL;
 	uint32_t port = v->dist_listen_min;
 
-	check_http_port(d);
+	check_http_port(d, status);
 	if (d->node_up) {
-		doctor_report(d, DOCTOR_OK, NULL, "the node listens within %u-%u",
-		              v->dist_listen_min, v->dist_listen_max);
+		check_listener(d, json_object_get(status, "listener"));
+		check_fixed_address(d, "http_interface", v->http_interface, v->http_port);
+		check_fixed_address(d, "client_interface", v->client_interface, v->client_port);
+		json_decref(status);
 		return;
 	}
-	while (port < v->dist_listen_max && !is_port_free(v->dist_interface, (uint16_t)port))
+	while (port < v->dist_listen_max && !is_port_free(interface, (uint16_t)port))
 		port++;
-	if (is_port_free(v->dist_interface, (uint16_t)port))
+	if (is_port_free(interface, (uint16_t)port))
 		doctor_report(d, DOCTOR_OK, NULL, "port %u is free for the other nodes", port);
 	else
 		doctor_report(d, DOCTOR_FAILURE,

@@ -312,7 +312,7 @@ static void invalid_settings_are_reported(void **state)
 	const char *reason = "";
 
 	config_for(w, 'a', &config);
-	snprintf(config.interface, sizeof config.interface, "192.0.2.1");
+	snprintf(config.interface, sizeof config.interface, "no address");
 	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &reason), ST_INVALID);
 	assert_non_null(strstr(reason, "not an address of this host"));
 	config_for(w, 'a', &config);
