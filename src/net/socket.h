@@ -24,9 +24,9 @@ const char *net_socket_listen_error(enum status st);
  * and retransmit quickly without exponential backoff. user_timeout_ms sets TCP_USER_TIMEOUT
  * (tcp(7)). Unsupported options are ignored. */
 void net_socket_tune(int fd, unsigned user_timeout_ms);
-/* Tune a listening socket for long-lived client connections, which inherit its options. Disables
- * Nagle's algorithm and enables keepalive probes that detect an unreachable client within a
- * minute. */
+/* Tune the socket of a long-lived HTTP connection, or a listening socket, whose connections inherit
+ * its options. Disables Nagle's algorithm, and closes the connection within a minute once the other
+ * side is unreachable. */
 void net_socket_tune_clients(int fd);
 /* Get the round-trip time and unacknowledged byte count of a TCP connection. Values that the kernel
  * does not report are zero. */

@@ -187,8 +187,8 @@ int64_t net_listen_tick(struct net *n, int64_t now_ms)
 	    own_address_is_bindable(&query->current))
 		return listeners->check_at_ms;
 	if (listeners->lookup == NULL &&
-	    net_lookup_start(n->loop, own_address_choose, query, sizeof *query, on_address_chosen, n,
-	                     &listeners->lookup) != ST_OK)
+	    net_lookup_start(n->loop, own_address_choose, query, sizeof *query, on_address_chosen,
+	                     n, &listeners->lookup) != ST_OK)
 		net_trace(n, "cannot look up the addresses of this host");
 	return listeners->check_at_ms;
 }

@@ -12,6 +12,7 @@
 #include "base/address.h"
 #include "base/buf.h"
 #include "base/queue.h"
+#include "net/socket.h"
 #include "net/tls.h"
 
 struct http_client {
@@ -492,14 +493,17 @@ static void set_body_options(struct http_transfer *t, const struct http_client_r
 	(void)curl_easy_setopt(e, CURLOPT_SEEKDATA, t);
 }
 
-/* libcurl reads the CA file on the event loop, for each new connection. */
 static int on_socket_created(void *arg, curl_socket_t fd, curlsocktype purpose)
 {
 	struct http_transfer *t = arg;
 
-	(void)fd;
 	(void)purpose;
-	return tls_check_file(t->ca_file, t->ca_error) ? CURL_SOCKOPT_OK : CURL_SOCKOPT_ERROR;
+	/* After either host has changed its address, the kernel would retransmit for a quarter of
+	 * an hour, while libcurl keeps sending requests on a shared connection. */
+	net_socket_tune_clients(fd);
+	/* libcurl reads the CA file on the event loop, for each new connection. */
+	return t->ca_file == NULL || tls_check_file(t->ca_file, t->ca_error) ? CURL_SOCKOPT_OK
+	                                                                     : CURL_SOCKOPT_ERROR;
 }
 
 static bool uses_tls(const struct http_client_request *q)
@@ -520,8 +524,6 @@ static bool set_ca_options(struct http_transfer *t, const struct http_client_req
 	if (!uses_tls(q))
 		return true;
 	t->ca_file = strdup(path);
-	(void)curl_easy_setopt(t->easy, CURLOPT_SOCKOPTFUNCTION, on_socket_created);
-	(void)curl_easy_setopt(t->easy, CURLOPT_SOCKOPTDATA, t);
 	return t->ca_file != NULL;
 }
 
@@ -558,7 +560,8 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT,
 	                       q->at_most_once && !config->multiplex ? 1L : 0L);
 	(void)curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, (long)config->connect_timeout_ms);
-	(void)curl_easy_setopt(e, CURLOPT_TCP_KEEPALIVE, 1L);
+	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTFUNCTION, on_socket_created);
+	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTDATA, t);
 	if (uses_tls(q))
 		set_certificate_options(t, q);
 	if (is_loopback_url(q->url))

@@ -3,6 +3,7 @@
 #include "http/io/client.h"
 
 #include <arpa/inet.h>
+#include <netinet/tcp.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@
 
 #include <uv.h>
 
+#include "net/limits.h"
 #include "testing.h"
 
 enum { CONNECTIONS = 2 };
@@ -187,6 +189,30 @@ TEST(response_is_delivered_to_callbacks)
 	assert_int_equal(server.requests, 1);
 }
 
+/* Otherwise a pooled connection from an address that the host has lost would stay in use. */
+TEST(pooled_connection_has_a_retransmission_limit)
+{
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+	struct scripted_server server;
+	unsigned n_limited = 0;
+	struct fixture s;
+
+	start_server(&server, responses);
+	fixture_open(&s, true);
+	send_get(&s, 1, server.url, false);
+	run_until_completed(&s, 1);
+	for (int fd = 0; fd < 256; fd++) {
+		int timeout_ms = 0;
+		socklen_t len = sizeof timeout_ms;
+
+		(void)getsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, &len);
+		n_limited += timeout_ms == NET_CLIENT_USER_TIMEOUT_MS;
+	}
+	fixture_close(&s);
+	stop_server(&server);
+	assert_int_equal(n_limited, 1);
+}
+
 /* A request on a reused connection may be retried if that connection turns out to be closed (RFC
  * 9110, 9.2.2). This must not happen to at-most-once requests. */
 TEST(at_most_once_request_uses_a_new_connection)
@@ -352,6 +378,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(response_is_delivered_to_callbacks),
+	    cmocka_unit_test(pooled_connection_has_a_retransmission_limit),
 	    cmocka_unit_test(at_most_once_request_uses_a_new_connection),
 	    cmocka_unit_test(at_most_once_request_on_shared_connection_is_not_retried),
 	    cmocka_unit_test(request_does_not_wait_for_an_unanswered_one),
