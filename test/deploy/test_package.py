@@ -80,24 +80,24 @@ node() {{
 }}
 cd /tmp
 dpkg --no-triggers -i previous.deb
-printf '%s\\n' ERLANG_COOKIE=secret ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLMCP_MCP_OPERATOR=true >>/etc/erlmcp/erlmcp.env
-echo '-erlmcp hung_after 20' >>/etc/erlmcp/vm.args
-echo '[{{erlmcp, [{{reads, lease}}]}}].' >/etc/erlmcp/sys.config
+printf '%s\\n' ERLANG_COOKIE=secret ERLMCP_NODE_NAME=erlmcp@127.0.0.1 >>/etc/erlmcp/erlmcp.env
+echo '-erlmcp liveness_stall_timeout 20' >>/etc/erlmcp/vm.args
+echo '[{{erlmcp, [{{log_files, 7}}]}}].' >/etc/erlmcp/sys.config
 node
 erlmcp-admin key create --user alice >/dev/null
 mv erlmcp.deb erlmcp_VERSION_test.deb
 check() {{
 {check}
 }}
+echo ERLMCP_QUORUM_SIZE=many >>/etc/erlmcp/erlmcp.env
 check || echo "validate exited with $?"
-sed -i s/MCP_OPERATOR/MCP_ADMIN_TOOLS/ /etc/erlmcp/erlmcp.env
-sed -i s/hung_after/liveness_stall_timeout/ /etc/erlmcp/vm.args
-echo '[].' >/etc/erlmcp/sys.config
+sed -i /=many/d /etc/erlmcp/erlmcp.env
 check
 erlmcp stop
 dpkg --no-triggers -i erlmcp_VERSION_test.deb </dev/null
 node
 erlmcp-admin key list
+erlmcp config | grep 'log_files  *= 7' >/dev/null
 erlmcp stop
 """
 
@@ -112,8 +112,7 @@ def check_upgrade():
                                   capture_output=True, text=True, timeout=STEP_MAX_S).stdout.strip()
         code, text = in_copy(package(os.path.join(directory, "out")), UPGRADE.format(check=check), previous)
     assert code == 0, text
-    for wanted in ("rename it to ERLMCP_MCP_ADMIN_TOOLS", "rename it to liveness_stall_timeout", "lease reads were replaced",
-                   "validate exited with 78", "The configuration is valid", "alice"):
+    for wanted in ("ERLMCP_QUORUM_SIZE", "validate exited with 78", "The configuration is valid", "alice"):
         assert wanted in text, text
 
 

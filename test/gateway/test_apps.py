@@ -142,12 +142,12 @@ def test_lists_of_one_user(lab):
 
 
 def test_pages_during_an_upgrade():
-    """a page stays readable at a node of the previous release, unless it is ambiguous"""
+    """a page stays readable at a node of release 0.3.0, unless it is ambiguous"""
     own = "ui://own/app.html"
     upstreams = {"prod": app("prod", resources=[PAGE]), "test": app("test"), "own": app("own", page=own, resources=[own])}
     with stalls.relaxed_timeouts(), Gateway(3, **upstreams) as lab:
         new, _, old = lab.nodes
-        old.release = previous_release()
+        old.release = previous_release(version="0.3.0")
         lab.settings.update(team.SETTINGS)
         lab.serve(*upstreams)
         alice = team.User(new, "alice").initialize(**HOST)

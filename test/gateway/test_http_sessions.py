@@ -361,9 +361,9 @@ def test_temporary_node():
         wait_until(lambda: not web.session_of("first"), WAIT_TIMEOUT_S, "the session is deleted")
 
 
-def test_previous_release_in_between():
-    """a session that an owner of the previous release has replaced is not continued"""
-    before = previous_release()
+def test_old_release_in_between():
+    """a session that an owner of release 0.3.0 has replaced is not continued"""
+    before = previous_release(version="0.3.0")
     with Counter() as web, Cluster(web={"url": web.url}) as lab:
         a, b, c = lab.nodes
         b.release = before

@@ -205,8 +205,8 @@ def problems_of(lab, **settings):
 
 
 def test_former_settings():
-    """one run names the replacement of every alias of the previous release, wherever it is set"""
-    reference = (previous_tree() / "doc/reference/configuration.md").read_text()
+    """one run names the replacement of every alias of release 0.3.0, wherever it is set"""
+    reference = (previous_tree(version="0.3.0") / "doc/reference/configuration.md").read_text()
     aliases = dict(re.findall(r"## (\w+)\n(?:(?!## ).*\n)*?- Deprecated aliases: `(\w+)`", reference))
     with Gateway() as lab:
         problems = "\n".join(problems_of(

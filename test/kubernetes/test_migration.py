@@ -1,4 +1,4 @@
-"""Moves a deployment of 0.3.0's plain manifests to the chart, as the guide describes."""
+"""Moves a deployment of 0.3.0's plain manifests, with the previous release's image, to the chart, as the guide describes."""
 
 import json
 import os
@@ -36,9 +36,7 @@ def apply_manifests(release, base, directory):
 def test_migration(site, tmp_path):
     """the migration fails no call, keeps the cluster, sessions and blocks, and leaves no old setting behind"""
     tree = previous_tree(installable=True)
-    base = tree / "deploy" / "kubernetes" / "base"
-    if not base.exists():
-        pytest.skip("the previous release has no plain manifests")
+    base = previous_tree(version="0.3.0") / "deploy" / "kubernetes" / "base"
     site.cluster.load(images.write("previous", tree, site.cluster.directory))
     release = Release(site.cluster, f"test-migration-{os.urandom(2).hex()}", site.settings)
     apply_manifests(release, base, tmp_path)

@@ -23,7 +23,7 @@ def validate_with_new_image(release):
 
 
 def previous_values(site):
-    """Values for 0.3.0, with a former setting name and an upstream that names a service on its own host."""
+    """Values with an upstream that names a service on its own host, and clients that are pinned to a protocol version."""
     ledger = {"to": [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": CLIENT_NAMESPACE}}}]}
     check = {"intervalSeconds": 2, "timeoutSeconds": 10, "failures": 6} if site.settings else {}  # with --relaxed
     return {"image": image_values("previous"), "haproxy": {"image": image_values("haproxy"), "check": check},
@@ -32,13 +32,13 @@ def previous_values(site):
             "tls": {"secretName": "erlmcp-tls", "http": True, "cluster": True},
             "resources": {"requests": {"cpu": "100m", "memory": "1Gi"}, "limits": {"memory": "1Gi"}},
             "networkPolicy": {"egress": [ledger]},
-            "settings": {**site.settings, "ERLMCP_AUDIT_LOG": "stdout", "ERLMCP_MCP_SESSION_TIME": "12h"}}
+            "settings": {**site.settings, "ERLMCP_AUDIT_LOG": "stdout", "ERLMCP_MCP_PREFER_SESSIONS": "false"}}
 
 
 @pytest.mark.retry_on_stall
 @pytest.mark.parametrize("reuse", [False, True], ids=["values_file", "reuse_values"])
 def test_helm_upgrade(site, reuse):
-    """validate predicts the problems, and `helm upgrade` fails no call and keeps sessions, keys and blocks"""
+    """the new validate runs in an old pod, and `helm upgrade` fails no call and keeps sessions, keys and blocks"""
     tree = previous_tree(installable=True)
     site.cluster.load(images.write("previous", tree, site.cluster.directory))
     release = Release(site.cluster, f"test-upgrade-{len(list(site.cluster.directory.glob('*upgrade-*')))}", site.settings)
@@ -65,14 +65,10 @@ def test_helm_upgrade(site, reuse):
     alice, blocked = (admin("key", "create", "--user", user, "--groups", "dev") for user in ("alice", "bob"))
     admin("user", "block", "bob")
     report = validate_with_new_image(release)
-    assert report.returncode == 78 and "rename it to ERLMCP_MCP_SESSION_IDLE_TIMEOUT" in report.stdout, report
+    assert report.returncode == 0, report
     assert not HAS_LANDLOCK or '"127.0.0.1:6379" to sandbox.network' in report.stdout, report
 
-    values["settings"]["ERLMCP_MCP_SESSION_IDLE_TIMEOUT"] = values["settings"].pop("ERLMCP_MCP_SESSION_TIME")
-    if reuse:  # --reuse-values cannot remove a setting
-        helm(tree / "deploy" / "helm" / "erlmcp", values)
     changes = {"image": image_values("erlmcp"),
-               "settings": {"ERLMCP_MCP_PREFER_SESSIONS": "false"},  # the v2 clients are pinned
                "upstreams": {"v1": {**values["upstreams"]["v1"],
                                     "sandbox": HAS_LANDLOCK and {"network": ["default", "127.0.0.1:6379"]}}}}
     for section, members in changes.items():

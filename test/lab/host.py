@@ -45,16 +45,17 @@ def needs_strace():
         raise SkipTest("strace is not allowed here")
 
 
-def previous_release(*programs):
-    """Return the path of the previous release's erlmcp. The other named programs are built beside it."""
+def previous_release(*programs, version=""):
+    """Return the path of the previous release's erlmcp, or that of `version`. The other named programs are built beside it."""
     found = subprocess.run([os.path.join(TOP, "tools", "release-before.sh"), *programs], capture_output=True, text=True,
-                           check=False)
+                           check=False, env={**os.environ, "RELEASE": version})
     if found.returncode == 77:
         raise SkipTest(f"{found.stderr.strip()}: only the simulated next release is tested")
     assert found.returncode == 0, found.stderr
     return found.stdout.strip()
 
 
-def previous_tree(installable=False):
-    """Return the previous release's source directory. If installable, its `build` has all programs."""
-    return pathlib.Path(previous_release(*(("erlmcp-admin", "epmd", "erl") if installable else ()))).parents[3]
+def previous_tree(installable=False, version=""):
+    """Return the source directory of that release. If installable, its `build` has all programs."""
+    programs = ("erlmcp-admin", "epmd", "erl") if installable else ()
+    return pathlib.Path(previous_release(*programs, version=version)).parents[3]

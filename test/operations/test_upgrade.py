@@ -21,9 +21,12 @@ from busy import Caller
 from gateway import Gateway
 from host import previous_release
 from http_upstream import Handler, HttpUpstream
-from lab import COOKIE, WAIT_TIMEOUT_S, wait_until
+from lab import COOKIE, WAIT_TIMEOUT_S, server_path, wait_until
+from login_client import Client
 from members import Members
+from oauth_servers import ProtectedUpstream
 from recovery import files_of
+from sign_in_cluster import SignInCluster
 from store import State
 
 CURRENT, NEXT = 1, 2
@@ -205,6 +208,58 @@ def test_upgrade_from_previous_release():
         wait_consistent(lab)
 
 
+class Account:
+    """A user with a browser login, an MCP client's login and session, a personal secret and a connected account."""
+
+    def __init__(self, lab, name):
+        self.lab, self.name, self.secret = lab, name, f"secret-of-{name}"
+        self.browser = lab.sign_in(name)
+        self.client = Client(lab, name).redeem()
+        self.user = self.client.user(lab.nodes[0]).initialize()
+        form, = (form for form in self.browser.open("/account").forms if {"save_secret", "tracker"} <= set(form["fields"].values()))
+        assert self.browser.post(form["action"], {**form["fields"], "secret": self.secret}).status == 200
+        # Once the upstream's tools are known from the first user, they replace notes_connect.
+        tool = wait_until(lambda: re.search("notes_(connect|whoami)", str(self.user.request("tools/list"))), WAIT_TIMEOUT_S)[0]
+        link = re.search(r"then retry: (\S+)", self.user.call(tool))[1]
+        assert "is connected" in self.browser.open(link).text
+
+    def check(self):
+        """Use all of them on every node, with the current access token and then with a refreshed one."""
+        for node in self.lab.nodes:
+            self.user.node = node
+            assert self.user.call("tracker_env") == f"{self.name}@example.com {self.secret}", node
+            assert self.user.call("notes_whoami") == self.name, node
+            page = self.browser.open("/account", node, follow=False)
+            assert page.status == 200 and f"{self.name}@example.com" in page.text, (node, page)
+            self.client.keep(self.client.try_refresh(node))
+            self.user.headers["Authorization"] = f"Bearer {self.client.tokens['access_token']}"
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_upgrade_keeps_accounts():
+    """logins, secrets and connections from before and during an upgrade work on every node, also after a rollback"""
+    release = previous_release()
+    tracker = {"command": "python3", "args": [server_path("env_server.py")], "state": "user",
+               "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"}}
+    with ProtectedUpstream() as notes, SignInCluster(3, notes={"url": notes.url}, tracker=tracker) as lab:
+        for node in lab.nodes:
+            node.release = release
+        lab.serve()
+        accounts = []
+        for node, program in [*((node, RELEASES[CURRENT]) for node in lab.nodes), (lab.nodes[-1], release)]:
+            wait_until(lambda: all(other.log.grep("each user must connect") for other in lab.nodes), WAIT_TIMEOUT_S,
+                       "every node knows that the upstream needs a login")
+            accounts.append(Account(lab, f"user{len(accounts)}"))
+            node.stop(timeout=60)
+            node.release = program
+            node.start()
+            lab.wait_fully_connected(timeout=60)
+            wait_until(lambda: accounts[0].client.statuses() == {200}, WAIT_TIMEOUT_S, f"{node} serves clients")
+            for account in accounts:
+                account.check()
+        wait_consistent(lab)
+
+
 def restart_with_cookies(lab, node, cookie, previous=""):
     node.settings.update(ERLANG_COOKIE=cookie, ERLMCP_PREVIOUS_COOKIE=previous)
     install(lab, node, CURRENT)
@@ -280,10 +335,10 @@ def test_cookie_rotation():
 
 @pytest.mark.parametrize("upgraded", [False, True])
 def test_keys_survive_new_cookie(upgraded):
-    """an upgraded node keeps deduplication under a new cookie, unlike the previous release"""
+    """an upgraded node keeps deduplication under a new cookie, unlike release 0.3.0"""
     with Gateway(1, shared=busy.upstream(state="shared", prefix="")) as lab:
         node, = lab.nodes
-        node.release = previous_release()
+        node.release = previous_release(version="0.3.0")
         lab.serve("shared")
         client, on_upstream = Caller(node, "2025-11-25"), Caller(node, "2025-11-25", "/mcp/shared")
         message = write_message(client, "write", "once")

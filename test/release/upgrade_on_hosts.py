@@ -90,9 +90,9 @@ class OfficialClients:
         wait_until(lambda: {call["worker"] for call in self.calls(since)} == workers, WAIT_TIMEOUT_S, "all have called")
 
 
-def start_previous(lab, *upstreams):
+def start_previous(lab, *upstreams, version=""):
     for node in lab.nodes:
-        node.release = previous_release()
+        node.release = previous_release(version=version)
     lab.serve()
     for node, name in itertools.product(lab.nodes, upstreams):
         wait_until(lambda log=node.log, name=name: log.grep(f"MCP server {name}: [0-9]+ tool"), WAIT_TIMEOUT_S, f"{name} is up")
@@ -227,10 +227,10 @@ def access_token(lab, node, key):
 
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_early_sign_in():
-    """sign-in works on an upgraded node while old ones remain, which reject its tokens and can block its users"""
+    """sign-in works on an upgraded node while those of 0.3.0 remain, which reject its tokens and can block its users"""
     with SignInCluster(3, provider=False, **{state: busy.upstream(state=state, prefix=f"{state}_") for state in STATES}) as lab:
         added = {name: lab.settings.pop(name) for name in ("ERLMCP_ACCOUNT_URL", "ERLMCP_SECRETS_KEY_FILE")}
-        start_previous(lab, *STATES)
+        start_previous(lab, *STATES, version="0.3.0")
         key = team.create_key(lab.nodes[0], "alice")
         new, old, last = lab.nodes
         # The session's instances run on an old node.
@@ -238,7 +238,7 @@ def test_early_sign_in():
         assert [alice.call(f"{state}_write", tag=state) for state in STATES] == list(STATES)
         lab.settings.update(added)
         install(new, NEW)
-        install(last, previous_release())
+        install(last, previous_release(version="0.3.0"))
         assert last.log.grep("ERLMCP_ACCOUNT_URL")
         token = access_token(lab, new, key)
         alice.node, alice.headers["Authorization"] = new, f"Bearer {token}"
