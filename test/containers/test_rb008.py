@@ -199,7 +199,9 @@ def test_exit_codes(boxes):
             ("-e ERLMCP_QUORUM_SIZE=many", "", 78, "ERLMCP_QUORUM_SIZE"),
             ("-e ERLMCP_DATA_DIR=/etc", "", 70, "/etc"),
             ("", "no-such-command", 64, "no-such-command")):
-        code, text = boxes.run(f"docker run --rm -e ERLANG_COOKIE {options} erlmcp:test {command}")
+        # With --rm, Podman does not pass the exit code to the docker command.
+        code, text = boxes.run(f"docker run --name once -e ERLANG_COOKIE {options} erlmcp:test {command}")
+        boxes.expect("docker rm once")
         assert code == wanted and words in text, (options, command, code, text)
 
 
