@@ -57,9 +57,11 @@ def test_image():
 
 
 def test_version():
-    """the current version is the first release in CHANGELOG.md and listed in doc/operations/upgrading.md"""
+    """the current version is unreleased or the first release in CHANGELOG.md, and listed in doc/operations/upgrading.md"""
     version = re.search(r"^  version: '(.*)',$", read("meson.build"), re.MULTILINE).group(1)
-    assert re.findall(r"^## (?!Unreleased$)(\S+)", read("CHANGELOG.md"), re.MULTILINE)[0] == version
+    sections = re.findall(r"^## (\S+)", read("CHANGELOG.md"), re.MULTILINE)
+    releases = [section for section in sections if section != "Unreleased"]
+    assert releases[0] == version or (sections[0] == "Unreleased" and version not in releases)
     assert f"\n| {version} | " in read("doc", "operations", "upgrading.md")
     assert f'version: {version}\nappVersion: "{version}"\n' in read("deploy", "helm", "erlmcp", "Chart.yaml")
 
