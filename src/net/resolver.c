@@ -100,10 +100,10 @@ static bool start_resolver_thread(struct net_resolve *r)
 	return started;
 }
 
-enum status net_lookup_start(struct uv_loop_s *loop, net_lookup_fn lookup, const void *query,
-                             size_t size, net_resolve_cb cb, void *arg, struct net_resolve **ret)
+enum status net_lookup_start(struct uv_loop_s *loop, const struct net_lookup *lookup,
+                             net_resolve_cb cb, void *arg, struct net_resolve **ret)
 {
-	struct net_resolve *r = calloc(1, sizeof *r + size);
+	struct net_resolve *r = calloc(1, sizeof *r + lookup->size);
 
 	if (r == NULL)
 		return ST_NOMEM;
@@ -111,8 +111,8 @@ enum status net_lookup_start(struct uv_loop_s *loop, net_lookup_fn lookup, const
 	r->arg = arg;
 	r->refcount = 2;
 	r->pending = true;
-	r->lookup = lookup;
-	memcpy(r->query, query, size);
+	r->lookup = lookup->run;
+	memcpy(r->query, lookup->query, lookup->size);
 	if (pthread_mutex_init(&r->lock, NULL) != 0)
 		goto err_free;
 	if (uv_async_init(loop, &r->done, on_resolved) != 0)
@@ -135,7 +135,9 @@ err_free:
 enum status net_resolve_start(struct uv_loop_s *loop, const char *host, net_resolve_cb cb,
                               void *arg, struct net_resolve **ret)
 {
-	return net_lookup_start(loop, net_lookup_host, host, strlen(host) + 1, cb, arg, ret);
+	const struct net_lookup lookup = {net_lookup_host, host, strlen(host) + 1};
+
+	return net_lookup_start(loop, &lookup, cb, arg, ret);
 }
 
 void net_resolve_cancel(struct net_resolve *r)

@@ -25,10 +25,17 @@ CHECKED enum status net_resolve_start(struct uv_loop_s *loop, const char *host, 
 typedef void (*net_lookup_fn)(const void *query, struct address_list *ret);
 /* The net_lookup_fn that resolves a host name, given as a string. */
 void net_lookup_host(const void *host, struct address_list *ret);
-/* Like net_resolve_start(), for any lookup. Copies the size bytes of query. */
-CHECKED enum status net_lookup_start(struct uv_loop_s *loop, net_lookup_fn lookup,
-                                     const void *query, size_t size, net_resolve_cb cb, void *arg,
-                                     struct net_resolve **ret);
+
+/* A lookup function and the size bytes of its query. */
+struct net_lookup {
+	net_lookup_fn run;
+	const void *query;
+	size_t size;
+};
+
+/* Like net_resolve_start(), for any lookup. Copies the query. */
+CHECKED enum status net_lookup_start(struct uv_loop_s *loop, const struct net_lookup *lookup,
+                                     net_resolve_cb cb, void *arg, struct net_resolve **ret);
 
 /* Cancel a pending lookup and release its handle. The callback will not be called. Does not wait
  * for the resolver thread. */

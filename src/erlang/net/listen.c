@@ -179,6 +179,7 @@ int64_t net_listen_tick(struct net *n, int64_t now_ms)
 {
 	struct net_listeners *listeners = &n->listeners;
 	const struct own_address_query *query = &listeners->query;
+	const struct net_lookup lookup = {own_address_choose, query, sizeof *query};
 
 	if (now_ms < listeners->check_at_ms)
 		return listeners->check_at_ms;
@@ -187,8 +188,7 @@ int64_t net_listen_tick(struct net *n, int64_t now_ms)
 	    own_address_is_bindable(&query->current))
 		return listeners->check_at_ms;
 	if (listeners->lookup == NULL &&
-	    net_lookup_start(n->loop, own_address_choose, query, sizeof *query, on_address_chosen,
-	                     n, &listeners->lookup) != ST_OK)
+	    net_lookup_start(n->loop, &lookup, on_address_chosen, n, &listeners->lookup) != ST_OK)
 		net_trace(n, "cannot look up the addresses of this host");
 	return listeners->check_at_ms;
 }
