@@ -13,6 +13,7 @@ from scenarios import GUIDE, wait_for_doctor
 from stalls import premise
 
 UPSTREAMS = {"v1": upstream(0), "v2": upstream(0, "shared")}
+PINNED = {"ERLMCP_MCP_PREFER_SESSIONS": "false"}  # the v2 clients support one protocol version
 
 
 def apply_manifests(release, base, directory):
@@ -22,7 +23,7 @@ def apply_manifests(release, base, directory):
                 "patch": json.dumps([{"op": "add", "path": path, "value": value} for path, value in changes])}
     container = "/spec/template/spec/containers/0"
     variables = [(f"{container}/env/-", {"name": name, "value": value})
-                 for name, value in {**release.settings, "ERLMCP_LOG_LEVEL": "info"}.items()]
+                 for name, value in {**release.settings, **PINNED, "ERLMCP_LOG_LEVEL": "info"}.items()]
     (directory / "kustomization.yaml").write_text(json.dumps({
         "namespace": release.namespace, "resources": [os.path.relpath(base, directory)],
         "patches": [patch("StatefulSet", "erlmcp", [(f"{container}/image", images.reference("previous")), *variables]),
@@ -47,7 +48,7 @@ def test_migration(site, tmp_path):
     (tmp_path / "deploy").symlink_to(TOP / "deploy")
     (tmp_path / "values.yaml").write_text(json.dumps({
         "image": image_values("erlmcp"), "haproxy": {"image": image_values("haproxy")}, "upstreams": UPSTREAMS,
-        "settings": {**site.settings, "ERLMCP_MCP_PREFER_SESSIONS": "false"}}))  # v2 is pinned
+        "settings": {**site.settings, **PINNED}}))
     section = GUIDE.read_text().split("\n## Migrating from the plain manifests\n")[1]
     script = section.split("```sh\n")[1].split("```")[0].replace("erlmcp-prod", release.namespace)
     # The v1 clients never open a second session, so they are served only if theirs survives.
