@@ -24,6 +24,9 @@ selected = $(if $(AREA),$(filter $(1),$(AREA)),all)
 
 pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 
+# Builds the releases that tests upgrade from. If their commits are missing, those tests are skipped.
+old_releases = for release in "" 0.3.0; do RELEASE=$$release tools/release-before.sh >/dev/null || [ $$? = 77 ] || exit; done
+
 # Used by the scripts in tools/.
 export BUILD JOBS
 
@@ -70,13 +73,13 @@ test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." 
 	@$(if $(call selected,containers deploy),tools/kubernetes-deps.sh)
 	@$(if $(call selected,operations clients),tools/browser-deps.sh)
 	@$(if $(call selected,clients),tools/node-deps.sh test/clients)
-	@tools/release-before.sh >/dev/null || [ $$? = 77 ]
+	@$(old_releases)
 	@tools/test.sh system $(AREA)
 
 test-kubernetes: deps-test deps-dist build ## the chart on a private Kubernetes cluster (root), or on KUBE_CONTEXT; CASES selects
 	@tools/kubernetes-deps.sh
 	@tools/deps.sh tools/packages-registry.txt
-	@tools/release-before.sh >/dev/null || [ $$? = 77 ]
+	@$(old_releases)
 	@$(pytest) test/kubernetes $(filter --%,$(CASES)) -k "$(subst $() , or ,$(filter-out --%,$(CASES)))"
 
 test-fresh: ## `make run` and `make test` in fresh Debian 12 and 13 systems (root, 1 hour); CASES selects
@@ -88,7 +91,7 @@ test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, al
 	@tools/node-deps.sh test/clients
 	@tools/glewlwyd-deps.sh
 	@tools/deps.sh tools/packages-fresh.txt
-	@tools/release-before.sh >/dev/null
+	@$(old_releases)
 	@tools/test.sh release
 
 pictures: deps-test build ## regenerate the documentation images in a browser (1 minute, root)
