@@ -31,7 +31,10 @@ def follow_runbook(node, step, code=0):
 
     def matches():
         runs = [node.run(*shlex.split(command)) for command in block.script.splitlines()]
-        return block.mismatch(max(run.returncode for run in runs) - code, "".join(run.stdout for run in runs)) is None
+        output = "".join(run.stdout + run.stderr for run in runs)
+        why = block.mismatch(max(run.returncode for run in runs) - code, output)
+        print(f"# {block.name}: {why or 'passed'}\n{output}", flush=True)
+        return why is None
     wait_until(matches, 60, block.name)
 
 

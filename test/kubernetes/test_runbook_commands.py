@@ -71,22 +71,34 @@ class Operator:
             {"cut": self.cut, "stopped": self.stop}[given]()
 
     def run(self, block):
-        """Run a block. Only its last command may have an exit code other than 0."""
+        """Return the exit code and output of a block. Only its last command may have an exit code other than 0."""
         *leading, last = literate.commands_of(block.script)
-        script = "\n".join(["trap 'exit 99' ERR", *leading, "trap - ERR", last])
-        return self.cluster.run("env", "-C", self.directory, f"NS={self.release.namespace}", f"APP={self.app}",
+        script = "\n".join(["exec 2>&1", "trap 'exit 99' ERR", *leading, "trap - ERR", last])
+        done = self.cluster.run("env", "-C", self.directory, f"NS={self.release.namespace}", f"APP={self.app}",
                                 f"POD={self.pod}", "bash", "-o", "pipefail", "-c", script, check=False)
+        return done.returncode, self.with_shown_names(done.stdout)
+
+    def with_shown_names(self, output):
+        """The pages show the output for NS=mcp and APP=erlmcp. Tables truncate names, so APP must be as long."""
+        return output.replace(self.release.namespace, "mcp").replace(self.app, "erlmcp")
+
+    def check_validation(self, blocks):
+        """Before the fault is repaired, no step that validates the recovery may print what its page shows."""
+        for block in blocks:
+            assert not block.validates or block.mismatch(*self.run(block)), f"{block.where} does not reveal the fault"
 
     def follow(self, blocks):
         with self.fault:
             for block in blocks:
                 start = time.monotonic()
+                if block.given == "repaired":
+                    self.check_validation(blocks)
                 self.reach(block.given)
                 end = time.monotonic() + (RETRY_S if block.within else 0)
-                while why := block.mismatch((done := self.run(block)).returncode, done.stdout):
-                    assert time.monotonic() < end, f"{block.where}: {why}\n{done.stdout}{done.stderr}"
+                while why := block.mismatch(*(result := self.run(block))):
+                    assert time.monotonic() < end, f"{block.where}: {why}\n{result[1]}"
                     time.sleep(0.5)
-                print(f"# {block.name} passed ({time.monotonic() - start:.1f} s)", flush=True)
+                print(f"# {block.name} passed ({time.monotonic() - start:.1f} s)\n{result[1]}", flush=True)
 
 
 @contextlib.contextmanager
@@ -133,8 +145,8 @@ def test_rb010_partition(site, tmp_path):
 def test_other_runbooks(site, tmp_path):
     """the Kubernetes commands of all other runbooks work on a release with other names"""
     release = Release(site.cluster, "test-runbooks", {**site.settings, "ERLMCP_AUDIT_LOG": "/opt/erlmcp/data/audit.log"})
-    release.install(name="gateway", backup={"enabled": True}, upstreams={"tickets": upstream(0, "shared")})
-    operator = Operator(release, "gateway", tmp_path)
+    release.install(name="acmegw", backup={"enabled": True}, upstreams={"tickets": upstream(0, "shared")})
+    operator = Operator(release, "acmegw", tmp_path)
     for path, blocks in literate.pod_blocks().items():
         if blocks and path != RB010:
             operator.reach("healthy")

@@ -5,21 +5,28 @@ Each shell block in doc/runbooks is preceded by a directive:
     <!-- run RB-010.ping given=healthy -->          is run, and must end with exit code 0
     <!-- pods RB-010.kubectl-ping -->              the same, on Kubernetes: test/kubernetes
     <!-- covered RB-010.kubectl: why not here -->   cannot be run in the tests; the reason names the substitute test
+    <!-- setup RB-008.variables -->                 sets the variables for the page's other blocks
 
     given=healthy            all nodes are serving and in sync (the test sets this up)
     given=cut:NODE[,NODE]    these nodes are disconnected, and the others have detected it
     given=stopped:NODE[...]  these containers are stopped
+    given=shut-down:NODE     this node has shut itself down in a partition, which has since healed
+    given=miscounted:NODE    this node is fenced because its ERLMCP_QUORUM_SIZE is too large
     given=as-left            the state left by the previous block
     exit=N                   the expected exit code
     within=SECONDS           the result is expected within this time on an idle machine; the
                              block is retried until it passes
     stop-after=SECONDS       time limit for a command that does not exit
+    leader=shown             the output must name the same leader as the page
+    prints=WORD              the output must contain this; for a block that shows no output because
+                             the test does not create the fault that its section describes
+    validates=recovery       the block must give another result while a node is cut off
 
 On Kubernetes, given=cut isolates $POD, given=stopped keeps all pods from starting, and given=repaired
 removes the cause without waiting for the recovery.
 
-A following text block gives the expected output. Its lines must appear in order, each within a
-line of the output; … stands for anything.
+A following text block shows the output, with standard error; outputs.py compares it. Copy it from
+the log of the test (pytest -s). Without a text block, only the exit code is checked.
 """
 
 import glob
@@ -27,14 +34,16 @@ import os
 import re
 import string
 
+import outputs
+
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 RUNBOOKS = os.path.join(TOP, "doc", "runbooks")
 SHELL_MAX = 400
 # With these variables, the kubectl commands are those of RB-010's specification.
 RB010_NAMES = {"NS": "erlmcp-prod", "SVC": "erlmcp-prod", "APP": "erlmcp", "POD": "erlmcp-0"}
 
-COMMENT = re.compile(r"^<!-- (run|pods|covered) ([A-Z0-9-]+\.[a-z0-9-]+)(?::)?(.*?) ?-->$")
-SETTINGS = {"given", "exit", "within", "stop-after"}
+COMMENT = re.compile(r"^<!-- (run|pods|covered|setup) ([A-Z0-9-]+\.[a-z0-9-]+)(?::)?(.*?) ?-->$")
+SETTINGS = {"given", "exit", "within", "stop-after", "leader", "prints", "validates"}
 
 
 class RunbookError(Exception):
@@ -49,10 +58,11 @@ class Block:
         self.name = name
         self.skip_reason = ""
         self.in_pods = False
+        self.is_setup = False
         self.sections = []  # the anchors of the headings above the block, from the outermost
         self.settings = {}
         self.script = ""
-        self.expected = []
+        self.shown = None  # the output on the page
 
     @property
     def given(self):
@@ -70,20 +80,22 @@ class Block:
     def stop_after(self):
         return float(self.settings.get("stop-after", "0"))
 
+    @property
+    def validates(self):
+        return "validates" in self.settings
+
+    def runs_in_containers(self):
+        return not (self.skip_reason or self.in_pods or self.is_setup)
+
     def mismatch(self, code, output):
         """Describe how the result differs from the expected one, or return None if it matches."""
         if code != self.exit_code:
             return f"exit code {code}, not {self.exit_code}"
-        lines = iter(output.splitlines())
-        for wanted in self.expected:
-            if not any(matches(wanted, line) for line in lines):
-                return f"no line with {wanted!r} (in this order)"
-        return None
-
-
-def matches(wanted, line):
-    pattern = ".*".join(re.escape(part) for part in wanted.strip().split("…"))
-    return re.search(pattern, line) is not None
+        if self.settings.get("prints", "") not in output:
+            return f"the output does not contain {self.settings['prints']!r}"
+        if self.shown is None:
+            return None
+        return outputs.difference(self.shown, output, compare_leader=self.settings.get("leader") == "shown")
 
 
 def parse_directive(block, kind, rest):
@@ -94,6 +106,7 @@ def parse_directive(block, kind, rest):
             raise RunbookError(f"{block.where}: missing reason why {block.name} is not run")
         return
     block.in_pods = kind == "pods"
+    block.is_setup = kind == "setup"
     for word in rest.split():
         key, _, value = word.partition("=")
         if key not in SETTINGS or not value:
@@ -127,14 +140,14 @@ def blocks_of(path):
             at += 1
         elif lines[at].startswith("```bash"):
             if pending is None:
-                raise RunbookError(f"{where}: shell block without a run, pods or covered directive")
+                raise RunbookError(f"{where}: shell block without a run, pods, covered or setup directive")
             body, at = read_code_block(lines, at, where)
             pending.script = "\n".join(body)
             found.append(pending)
             pending = None
         elif lines[at].startswith("```text") and found:
             body, at = read_code_block(lines, at, where)
-            found[-1].expected = body
+            found[-1].shown = "\n".join(body)
         elif lines[at].startswith("```"):
             _, at = read_code_block(lines, at, where)
         else:
@@ -149,6 +162,12 @@ def runbooks():
     names = sorted(name for name in os.listdir(RUNBOOKS)
                    if name.endswith(".md") and name != "README.md")
     return {name: blocks_of(os.path.join(RUNBOOKS, name)) for name in names}
+
+
+def names_top_directory(name):
+    """Return whether a runbook tells its reader to work in the top directory."""
+    with open(os.path.join(RUNBOOKS, name), encoding="utf-8") as file:
+        return "top directory of the repository" in " ".join(file.read().split())
 
 
 def alert_links():

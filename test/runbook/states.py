@@ -39,16 +39,20 @@ class States:
         kind, _, names = given.partition(":")
         chosen = [name for name in names.split(",") if name]
         unknown = [name for name in chosen if name not in self.containers]
-        if unknown or kind not in ("healthy", "cut", "stopped", "as-left"):
+        if unknown or kind not in ("healthy", "cut", "stopped", "shut-down", "miscounted", "as-left"):
             raise NotReached(f"given={given}: no such state, or no container {unknown}")
-        if kind == "as-left":
+        if kind == "as-left" or (kind == "cut" and self.check_partition(chosen) is True):
+            return
+        if kind == "shut-down":
+            self.shut_down(*chosen)
             return
         self.healthy()
         if kind == "cut":
             self.partition(chosen)
         elif kind == "stopped":
-            for name in chosen:
-                self.run_checked(f"docker stop {name}")
+            self.run_checked(f"docker stop {' '.join(chosen)}")
+        elif kind == "miscounted":
+            self.miscount(*chosen)
 
     def run_checked(self, command):
         code, output = self.shell(command)
@@ -76,9 +80,12 @@ class States:
         """Ensure that all nodes are running, connected, serving and caught up."""
         if self.check_health() is not True:
             self.run_checked("docker compose up -d")
-            for name in self.containers:
-                if not self.attached(name):
-                    self.run_checked(f"docker network connect {self.network} {name}")
+            self.connect()
+
+    def connect(self):
+        for name in self.containers:
+            if not self.attached(name):
+                self.run_checked(f"docker network connect {self.network} {name}")
         await_true(self.check_health, SETTLE_MAX_S, "healthy")
 
     def check_health(self):
@@ -94,11 +101,27 @@ class States:
     def partition(self, chosen):
         for name in chosen:
             self.run_checked(f"docker network disconnect {self.network} {name}")
-        others = [name for name in self.containers if name not in chosen]
+        await_true(lambda: self.check_partition(chosen), NOTICE_MAX_S, f"{chosen} unreachable")
 
-        def detected():
-            for name in others:
-                if self.status(name).get("reachable") != len(others):
-                    return f"{name} still sees more than {len(others)}"
-            return True
-        await_true(detected, NOTICE_MAX_S, f"{chosen} unreachable")
+    def check_partition(self, chosen):
+        for name in self.containers:
+            wanted = ("fenced", 1) if name in chosen else ("degraded", len(self.containers) - len(chosen))
+            status = self.status(name)
+            if (status.get("state"), status.get("reachable")) != wanted:
+                return f"{name}: {status.get('why', 'no answer')}"
+        return not any(map(self.attached, chosen)) or f"one of {chosen} is connected"
+
+    def shut_down(self, name):
+        self.run_checked(f"FORCE_SHUTDOWN=true SHUTDOWN_DELAY=2 docker compose up -d {name}")
+        self.connect()
+        self.run_checked(f"docker network disconnect {self.network} {name}")
+        self.run_checked(f"docker wait {name}")
+        self.run_checked(f"docker network connect {self.network} {name}")
+
+    def miscount(self, name):
+        self.run_checked(f"ERLMCP_QUORUM_SIZE=7 docker compose up -d {name}")
+
+        def fenced():
+            status = self.status(name)
+            return (status.get("state"), status.get("reachable")) == ("fenced", len(self.containers)) or status.get("why")
+        await_true(fenced, NOTICE_MAX_S, f"{name} fenced")

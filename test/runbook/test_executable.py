@@ -11,23 +11,27 @@ import pytest
 
 import literate
 import states
-from deployment import ComposeDeployment
+from deployment import VERSION, ComposeDeployment
 from engine import NoEngine
 from stalls import report_retry
 
 BLOCK_MAX_S = 150
-RETRY_MAX_S = 90  # load can cause a brief loss of a node or the leader; retries restore the initial state
+WITHIN_MAX_S = 45
+RETRY_MAX_S = 120  # load can cause a brief loss of a node or the leader; retries restore the initial state
+RB002 = "DEPLOYMENT_RUNBOOK.md"
 RB008 = "RB-008-minority-partition-handling.md"
+# Variables of the test's own environment that would configure the commands behind the page's back.
+SETTING = re.compile(r"COMPOSE_|ERLANG_|ERLMCP_|FORCE_SHUTDOWN|SHUTDOWN_DELAY")
 
 
 class Deployment:
-    """The containers of a compose file, and a shell with docker for an operator."""
+    """The containers of a compose file. `page` is the runbook whose variables start them."""
 
-    def __init__(self, compose_dir, containers, network):
+    def __init__(self, compose_dir, containers, network, page):
         self.boxes = ComposeDeployment(compose_dir, containers, network)
         self.containers = containers
         self.network = network
-        self.scratch = None
+        self.page = page
 
     def __enter__(self):
         try:
@@ -35,8 +39,13 @@ class Deployment:
         except NoEngine as why:
             pytest.skip(str(why))
         self.scratch = tempfile.TemporaryDirectory(prefix="erlmcp-runbook-")
-        self.environment = {**self.boxes.engine.environment, **self.boxes.settings,
-                            "ERLMCP_QUORUM_SIZE": "3", "TERM": "xterm"}
+        self.environment = {name: value for name, value in self.boxes.engine.environment.items() if not SETTING.match(name)}
+        self.environment.update(TERM="xterm", COMPOSE_HTTP_TIMEOUT=self.boxes.settings["COMPOSE_HTTP_TIMEOUT"])
+        if self.boxes.engine.is_private():
+            self.boxes.expect(f"docker tag erlmcp:{VERSION} erlmcp:latest")
+        else:  # erlmcp:latest belongs to the user
+            self.environment["ERLMCP_VERSION"] = VERSION
+        self.states = states.States(Shell(self, self.page).run, self.containers, self.network)
         return self
 
     def __exit__(self, *_):
@@ -44,82 +53,109 @@ class Deployment:
         self.boxes.__exit__()
 
 
-def bash(deployment, script, timeout=BLOCK_MAX_S):
-    """Exit code and output of some lines of a runbook, each of which has to succeed."""
-    done = subprocess.run(["bash", "-e", "-o", "pipefail", "-c", script], cwd=literate.TOP,
-                          env=deployment.environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          text=True, errors="replace", timeout=timeout, check=False)
-    return done.returncode, done.stdout
+class Shell:
+    """The shell of a page's reader: it has only the page's variables, and is in the directory that the page names."""
+
+    def __init__(self, deployment, page):
+        self.deployment = deployment
+        self.setup = "".join(block.script + "\n" for block in literate.runbooks()[page] if block.is_setup)
+        self.directory = literate.TOP if literate.names_top_directory(page) else deployment.scratch.name
+
+    def run(self, script, stop_after=0):
+        """Return the exit code and output of some commands, each of which has to succeed."""
+        limit = ["timeout", f"{stop_after:g}"] if stop_after else []
+        done = subprocess.run([*limit, "bash", "-e", "-o", "pipefail", "-c", self.setup + script], cwd=self.directory,
+                              env=self.deployment.environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True, errors="replace", timeout=BLOCK_MAX_S, check=False)
+        return done.returncode, done.stdout
 
 
-def run_once(deployment, block):
-    script = block.script
-    if block.stop_after:
-        path = os.path.join(deployment.scratch.name, "block")
-        with open(path, "w", encoding="utf-8") as file:
-            file.write(script)
-        script = f"timeout {block.stop_after:g} bash -e -o pipefail {path}"
-    return bash(deployment, script)
-
-
-def reach(deployment, state, block):
-    """Set up a block's initial state and wait until the host names it uses resolve."""
-    state.reach(block.given)
-    if block.given == "healthy" and re.search("ping |doctor", block.script):
-        for name in deployment.containers[1:]:
+def await_names(deployment):
+    """Wait until the first container resolves the names of the others that are connected."""
+    for name in deployment.containers[1:]:
+        if deployment.states.attached(name):
             deployment.boxes.await_name(deployment.containers[0], name, "")
 
 
-def run_block(deployment, state, block):
-    """Run a block from its initial state, retrying until it passes or times out."""
-    seen = []
+def run_block(shell, block):
+    """Run a block, repeatedly if its result takes time. Return why it failed, or None."""
+    start, reasons = time.monotonic(), set()
+    if block.exit_code == 0 and re.search("ping -|doctor", block.script):
+        await_names(shell.deployment)
+    while True:
+        code, output = shell.run(block.script, block.stop_after)
+        why = block.mismatch(code, output)
+        if not why:
+            print(f"# {block.name} passed ({time.monotonic() - start:.1f} s)\n{output}", flush=True)
+            return None
+        if not block.within or time.monotonic() > start + WITHIN_MAX_S:
+            return f"{block.where} {block.name}: {why}; output:\n{output}"
+        if why not in reasons:
+            print(f"# {block.name} waits: {why}", flush=True)
+            reasons.add(why)
+        time.sleep(0.2)
+
+
+def run_procedure(shell, blocks):
+    """Run a block and those that continue from it. After a failure, start again from the initial state."""
+    failures = []
 
     def attempt():
-        if seen and not block.within:
-            report_retry(block.name, str(block.mismatch(*seen)))
-        if not seen or block.given != "as-left":
-            reach(deployment, state, block)
-        code, output = run_once(deployment, block)
-        seen[:] = [code, output]
-        return block.mismatch(code, output) or True
-    try:
-        timeout = 0 if block.given == "as-left" and not block.within else RETRY_MAX_S
-        states.await_true(attempt, timeout, block.name)
-    except states.NotReached as why:
-        raise AssertionError(f"{block.where}: {why}; output:\n{seen[1]}") from why
+        if failures:
+            report_retry(blocks[0].name, failures[-1].splitlines()[0])
+        try:
+            shell.deployment.states.reach(blocks[0].given)
+            failures.append(next(filter(None, (run_block(shell, block) for block in blocks)), None))
+        except states.NotReached as why:
+            failures.append(str(why))
+        return failures[-1] or True
+    states.await_true(attempt, RETRY_MAX_S, blocks[0].name)
 
 
 def run_runbooks(deployment, names):
     """Run the blocks of these runbooks, stopping each runbook at its first failure."""
-    state = states.States(lambda command: bash(deployment, command), deployment.containers, deployment.network)
     failures = []
     for name in names:
-        for block in literate.runbooks()[name]:
-            if block.skip_reason or block.in_pods:
-                print(f"# {block.name} not run here: {block.skip_reason or 'requires pods'}", flush=True)
-                continue
-            try:
-                since = time.monotonic()
-                run_block(deployment, state, block)
-                print(f"# {block.name} passed ({time.monotonic() - since:.1f} s)", flush=True)
-            except (AssertionError, states.NotReached, subprocess.TimeoutExpired) as why:
-                failures.append(f"{block.where} {block.name}: {why}")
-                break
+        procedures = []
+        for block in filter(literate.Block.runs_in_containers, literate.runbooks()[name]):
+            if block.given != "as-left":
+                procedures.append([])
+            procedures[-1].append(block)
+        try:
+            for blocks in procedures:
+                run_procedure(Shell(deployment, name), blocks)
+        except (AssertionError, states.NotReached, subprocess.TimeoutExpired) as why:
+            failures.append(f"{name}: {why}")
     assert not failures, "\n".join(failures)
+
+
+def check_validation(deployment, names):
+    """While the last node is cut off, no step that validates a recovery may print what its page shows."""
+    steps = [(name, block) for name in names for block in literate.runbooks()[name]
+             if block.runs_in_containers() and block.validates]
+    assert steps
+    deployment.states.reach(f"cut:{deployment.containers[-1]}")
+    for name, block in steps:
+        code, output = Shell(deployment, name).run(block.script)
+        print(f"# {block.name} with a node cut off: exit code {code}\n{output}", flush=True)
+        assert block.mismatch(code, output), f"{block.where}: {block.name} does not reveal the partition:\n{output}"
 
 
 def test_rb008():
     """RB-008 from top to bottom, in its own containers"""
     names = ["erlmcp", "erlmcp-node2", "erlmcp-node3"]
-    with Deployment("rb-008", names, "erlmcp-network") as deployment:
+    with Deployment("rb-008", names, "erlmcp-network", RB008) as deployment:
         run_runbooks(deployment, [RB008])
+        check_validation(deployment, [RB008])
 
 
 def test_others():
     """RB-010 and the other runbooks from top to bottom, in the containers of RB-010"""
     names = [f"erlmcp_node{number}" for number in (1, 2, 3)]
-    with Deployment("rb-010", names, "erlmcp-net") as deployment:
-        run_runbooks(deployment, [name for name in literate.runbooks() if name != RB008])
+    pages = [name for name in literate.runbooks() if name != RB008]
+    with Deployment("rb-010", names, "erlmcp-net", RB002) as deployment:
+        run_runbooks(deployment, pages)
+        check_validation(deployment, pages)
 
 
 def test_table():
