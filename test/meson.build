@@ -92,7 +92,7 @@ python_tests = [
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers', 'container_upstreams']],
   ['clients', 'area-clients', serial, ['failover', 'onboarding']],
   ['runbook', 'area-operations', parallel, ['executable']],
-  ['runbook', 'unit', parallel, ['scripts', 'outputs']],
+  ['runbook', 'unit', parallel, ['scripts', 'outputs', 'specification']],
   ['harness', 'unit', parallel, ['load', 'tagged', 'matrix_report']],
 ]
 if get_option('b_sanitize') == 'address,undefined'
