@@ -15,6 +15,7 @@ enum {
 	TERMINAL_INTERVAL_MS = 250,   /* refresh interval on a terminal */
 	LOG_INTERVAL_MS = 1000,       /* interval between lines when output is redirected */
 	BAR_WIDTH = 30,               /* leaves space for a name and numbers in 80 columns */
+	NAME_WIDTH_MIN = 24,          /* of the table, which then has 80 columns */
 	LINE_MAX_BYTES = 4096         /* sixteen members with long names */
 };
 
@@ -154,11 +155,27 @@ static void append_digests(const json_t *report, struct buf *b)
 	}
 }
 
-static void append_row(const json_t *node, struct buf *b)
+/* Return the width of the name column. Names are never cut, because those of pods can differ only
+ * at the end. */
+static int name_width(const json_t *report)
+{
+	size_t width = NAME_WIDTH_MIN;
+	const json_t *node;
+	size_t i;
+
+	json_array_foreach (json_object_get(report, "nodes"), i, node) {
+		const size_t len = strlen(string_field(node, "node"));
+
+		width = len > width ? len : width;
+	}
+	return (int)width;
+}
+
+static void append_row(const json_t *node, int width, struct buf *b)
 {
 	char index_text[24];
 
-	buf_printf(b, "%-24.24s %-11s", string_field(node, "node"), string_field(node, "state"));
+	buf_printf(b, "%-*s %-11s", width, string_field(node, "node"), string_field(node, "state"));
 	if (is_state(node, "unknown"))
 		buf_printf(b, " %9.0f %7s %7s %7s %9s", number_field(node, "index"), "-", "-", "-",
 		           format_verified_index(node, index_text, sizeof index_text));
@@ -187,13 +204,15 @@ enum status sync_render_table(const struct buf *json, struct buf *b)
 	json_t *report = parse_report(json);
 	const json_t *node;
 	size_t i;
+	int width;
 
 	if (report == NULL)
 		return ST_MALFORMED;
-	buf_printf(b, "%-24s %-11s %9s %7s %7s %7s %9s\n", "Member", "State", "Index", "Lag",
+	width = name_width(report);
+	buf_printf(b, "%-*s %-11s %9s %7s %7s %7s %9s\n", width, "Member", "State", "Index", "Lag",
 	           "Lag MiB", "Lag s", "Verified");
 	json_array_foreach (json_object_get(report, "nodes"), i, node)
-		append_row(node, b);
+		append_row(node, width, b);
 	append_digests(report, b);
 	append_stale_warning(report, b);
 	json_decref(report);

@@ -154,7 +154,7 @@ static void print_node_row(struct formatter *p, const char *node, const json_t *
 	const long long restarts = json_get_int(u, "restarts");
 	const char *state = is_failing(u) && !has_failed(u) ? "failing" : json_get_str(u, "state");
 
-	buf_printf(b, "  %-24.24s ", node);
+	buf_printf(b, "  %-24s ", node);
 	format_colored(p, has_failed(u) || is_failing(u) ? "31" : "32", state);
 	buf_printf(b, "%*s %-9s", (int)(10 - strlen(state)), "",
 	           format_duration_field(u, "state_ms", duration, sizeof duration));

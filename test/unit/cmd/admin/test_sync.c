@@ -83,6 +83,14 @@ TEST(table_shows_replication_progress_per_member)
 	         "Compared at index 7: digest 00ff\n");
 }
 
+TEST(long_names_widen_the_table)
+{
+	assert_table(
+	    "{\"nodes\":[{\"node\":\"erlmcp@a-long-release-name-2\",\"state\":\"unreachable\"}]}",
+	    "Member                       State           Index     Lag Lag MiB   Lag s  Verified\n"
+	    "erlmcp@a-long-release-name-2 unreachable\n");
+}
+
 TEST(partitioned_node_reports_lag_as_unknown)
 {
 	assert_table(
@@ -115,6 +123,7 @@ int main(void)
 	    cmocka_unit_test(snapshot_transfer_shows_progress_rate_and_time_left),
 	    cmocka_unit_test(only_lagging_or_unreachable_members_are_listed),
 	    cmocka_unit_test(table_shows_replication_progress_per_member),
+	    cmocka_unit_test(long_names_widen_the_table),
 	    cmocka_unit_test(partitioned_node_reports_lag_as_unknown),
 	    cmocka_unit_test(malformed_report_is_rejected),
 	};
