@@ -1,10 +1,8 @@
 #include "net/own_address.h"
 
-#include <errno.h>
 #include <ifaddrs.h>
 #include <stddef.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include "net/resolver.h"
 
@@ -16,7 +14,6 @@ enum rank {
 	RANK_CURRENT,
 	RANK_NAMED_OTHER_FAMILY,
 	RANK_NAMED,
-	RANK_CONFIGURED,
 };
 
 static union address interface_address(const struct ifaddrs *interface)
@@ -25,58 +22,55 @@ static union address interface_address(const struct ifaddrs *interface)
 	                                   : address_from_sockaddr(interface->ifa_addr);
 }
 
-bool own_address_exists(const union address *address)
+bool own_address_netmask(const union address *address, union address *ret)
 {
-	bool found = address_is_loopback(address) || address_is_any(address);
 	struct ifaddrs *interfaces;
+	bool found = false;
 
-	if (found || getifaddrs(&interfaces) != 0)
-		return found;
+	if (getifaddrs(&interfaces) != 0)
+		return false;
 	for (const struct ifaddrs *at = interfaces; at != NULL && !found; at = at->ifa_next) {
 		const union address own = interface_address(at);
 
-		found = address_is_same_host(&own, address);
+		found = address_is_same_host(&own, address) && at->ifa_netmask != NULL;
+		if (found)
+			*ret = address_from_sockaddr(at->ifa_netmask);
 	}
 	freeifaddrs(interfaces);
 	return found;
 }
 
-bool own_address_is_bindable(const union address *address)
+static union address apply_netmask(union address address, const union address *mask)
 {
-	const int fd = socket(address->any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-	union address any_port = *address;
-	bool is_missing;
-
-	address_set_port(&any_port, 0);
-	is_missing = fd >= 0 && bind(fd, &any_port.any, address_len(&any_port)) != 0 &&
-	             errno == EADDRNOTAVAIL;
-	if (fd >= 0)
-		(void)close(fd);
-	return !is_missing;
+	if (address.any.sa_family == AF_INET)
+		address.v4.sin_addr.s_addr &= mask->v4.sin_addr.s_addr;
+	for (size_t i = 0; address.any.sa_family == AF_INET6 && i < sizeof mask->v6.sin6_addr; i++)
+		address.v6.sin6_addr.s6_addr[i] &= mask->v6.sin6_addr.s6_addr[i];
+	return address;
 }
 
-static union address apply_netmask(union address address, const struct sockaddr *netmask)
+static bool share_network(const union address *a, const union address *b, const union address *mask)
 {
-	const union address mask = address_from_sockaddr(netmask);
+	const union address network_a = apply_netmask(*a, mask);
+	const union address network_b = apply_netmask(*b, mask);
 
-	if (address.any.sa_family == AF_INET)
-		address.v4.sin_addr.s_addr &= mask.v4.sin_addr.s_addr;
-	for (size_t i = 0; address.any.sa_family == AF_INET6 && i < sizeof mask.v6.sin6_addr; i++)
-		address.v6.sin6_addr.s6_addr[i] &= mask.v6.sin6_addr.s6_addr[i];
-	return address;
+	return a->any.sa_family == b->any.sa_family && address_is_same_host(&network_a, &network_b);
 }
 
 static bool is_on_network(const struct ifaddrs *interface, const union address *address)
 {
-	union address network;
-	union address masked;
+	const union address own = interface_address(interface);
+	union address mask;
 
-	if (interface->ifa_netmask == NULL ||
-	    interface->ifa_addr->sa_family != address->any.sa_family)
+	if (interface->ifa_netmask == NULL)
 		return false;
-	network = apply_netmask(interface_address(interface), interface->ifa_netmask);
-	masked = apply_netmask(*address, interface->ifa_netmask);
-	return address_is_same_host(&network, &masked);
+	mask = address_from_sockaddr(interface->ifa_netmask);
+	return share_network(&own, address, &mask);
+}
+
+static bool is_confined(const struct own_address_query *query)
+{
+	return query->netmask.any.sa_family != AF_UNSPEC;
 }
 
 static enum rank rank_interface(const struct ifaddrs *interface,
@@ -87,9 +81,7 @@ static enum rank rank_interface(const struct ifaddrs *interface,
 
 	if (own.any.sa_family == AF_UNSPEC || address_is_loopback(&own))
 		return RANK_UNSUITABLE;
-	if (address_is_same_host(&own, &query->configured))
-		return RANK_CONFIGURED;
-	if (query->is_confined && !is_on_network(interface, &query->configured))
+	if (is_confined(query) && !share_network(&own, &query->configured, &query->netmask))
 		return RANK_UNSUITABLE;
 	for (unsigned i = 0; i < named->n; i++) {
 		if (address_is_same_host(&own, &named->addrs[i]))
@@ -111,7 +103,12 @@ void own_address_choose(const void *query, struct address_list *ret)
 	enum rank best = RANK_UNSUITABLE;
 	struct ifaddrs *interfaces;
 	struct address_list named;
+	union address netmask;
 
+	if (own_address_netmask(&listener->configured, &netmask)) {
+		*ret = (struct address_list){.n = 1, .addrs = {listener->configured}};
+		return;
+	}
 	ret->n = 0;
 	net_lookup_host(listener->host, &named);
 	if (getifaddrs(&interfaces) != 0)
@@ -125,7 +122,7 @@ void own_address_choose(const void *query, struct address_list *ret)
 		}
 	}
 	freeifaddrs(interfaces);
-	if (ret->n == 0 && !listener->is_confined && named.n > 0 &&
+	if (ret->n == 0 && !is_confined(listener) && named.n > 0 &&
 	    address_is_loopback(&named.addrs[0]))
 		*ret = (struct address_list){.n = 1, .addrs = {named.addrs[0]}};
 }

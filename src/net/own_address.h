@@ -14,19 +14,16 @@ enum { OWN_ADDRESS_HOST_MAX = 256 };
 struct own_address_query {
 	union address configured;
 	union address current; /* where it listens now; zeroed if nowhere */
-	/* The host has had the configured address, so it is a deliberate restriction: only another
-	 * address on the same network can replace it. */
-	bool is_confined;
+	/* The configured address's netmask, or zeroed if the host has never had that address. If it
+	 * has, the address is a deliberate restriction, and only one on that network can replace
+	 * it. */
+	union address netmask;
 	char host[OWN_ADDRESS_HOST_MAX]; /* the name that peers resolve to reach this host */
 };
 
-/* Return whether an address is a loopback or wildcard address, or that of an interface. Blocks
- * while the kernel changes its network configuration. */
-bool own_address_exists(const union address *address);
-
-/* Return whether a socket can be bound to an address. Unlike own_address_exists(), it never blocks,
- * but it is always true on a host that sets ip_nonlocal_bind. */
-bool own_address_is_bindable(const union address *address);
+/* Return whether an interface has this address and, if so, store its netmask. Blocks while the
+ * kernel changes its network configuration. */
+bool own_address_netmask(const union address *address, union address *ret);
 
 /* A net_lookup_fn (net/resolver.h) for a struct own_address_query. Stores the first of these that
  * the host has, or nothing:

@@ -87,8 +87,9 @@ static void on_listener_moved(void *arg, const char *address)
 {
 	struct node *n = arg;
 
-	log_line(n->log, LOG_INFO, "Listening for other nodes on %s (dist_interface is %s)",
-	         address, n->config->dist_interface);
+	log_line(n->log, strcmp(address, n->config->dist_interface) == 0 ? LOG_INFO : LOG_WARNING,
+	         "Listening for other nodes on %s (dist_interface is %s)", address,
+	         n->config->dist_interface);
 }
 
 static void build_net_config(const struct node_config *from, struct net_config *to)

@@ -202,3 +202,25 @@ def test_restriction_is_kept():
         wait_listening(node, own)
         lab.wait_fully_connected()
         assert not node.log.grep(f"Listening for other nodes on {OTHER_NETWORK}")
+
+
+def test_wider_network_is_not_the_same():
+    """a node that loses its address does not move to an interface whose wider network contains that address"""
+    with MovingHosts(None) as lab:
+        node = lab.nodes[0]
+        lab.fabric.on(node.host, "ip", "address", "add", "10.0.3.7/8", "dev", "lo")
+        lab.published[node.host] = "10.0.3.7"  # preferred to the new address, if it were allowed
+        lab.publish(node)
+        lab.fabric.set_address(node.host, 101)
+        wait_listening(node, f"{fabric.NET}101")
+        assert not node.log.grep("Listening for other nodes on 10.0.3.7")
+
+
+def test_nonlocal_bind():
+    """a node follows its address on a host that lets it bind any address, as hosts with keepalived do"""
+    with MovingHosts(None) as lab:
+        node = lab.nodes[0]
+        lab.fabric.on(node.host, "sysctl", "-qw", "net.ipv4.ip_nonlocal_bind=1")
+        lab.move(node)
+        wait_listening(node, lab.published[node.host])
+        lab.wait_fully_connected()

@@ -17,12 +17,12 @@
 #include "erlang/dist/link_out.h"
 #include "erlang/dist/send_window.h"
 #include "erlang/dist/services.h"
+#include "erlang/net/listen.h"
 #include "erlang/net/net.h"
 #include "net/handshake_pacer.h"
 #include "net/limits.h"
 #include "net/listener.h"
 #include "net/log_throttle.h"
-#include "net/own_address.h"
 #include "net/tls.h"
 
 struct arena;
@@ -151,16 +151,6 @@ struct net_names_query {
 	void *arg;
 };
 
-/* The listening sockets of the distribution port (listen.c). Any of them may be NULL. */
-struct net_listeners {
-	struct listener *main;
-	struct listener *loopback[2];   /* for local clients, unless main serves them */
-	char address[ADDRESS_TEXT_MAX]; /* see net_listen_address() */
-	struct own_address_query query;
-	struct net_resolve *lookup; /* the query, while it runs */
-	int64_t check_at_ms; /* next check of the address, or INT64_MAX if it cannot change */
-};
-
 /* The Erlang distribution transport of a node: its listeners, peers, connections and requests, all
  * on one libuv loop. */
 struct net {
@@ -170,9 +160,9 @@ struct net {
 	char alive_name[NET_NAME_MAX]; /* the part of the local node name before the @ */
 	uint32_t creation;
 	uint16_t port;
-	struct net_listeners listeners;
-	struct conn_limiter *limiter; /* limits incoming connections */
-	struct handshake_pacer pacer; /* incoming TLS handshakes that can continue */
+	struct dist_listener *listener; /* NULL unless it is open */
+	struct conn_limiter *limiter;   /* limits incoming connections */
+	struct handshake_pacer pacer;   /* incoming TLS handshakes that can continue */
 	uv_timer_t timer;
 	int64_t timer_at_ms; /* next timer expiry, or INT64_MAX if not armed */
 	uv_prepare_t prepare;
@@ -214,17 +204,6 @@ void net_trace(struct net *n, const char *fmt, ...) PRINTF(2, 3);
 /* Count a rejected connection and report it to net_ops.on_rejected, subject to rate limiting
  * (net/log_throttle.h). */
 void net_report_rejection(struct net *n, const char *node, const char *address, const char *reason);
-
-/* Close callback of a listener or the EPMD registration, which count in `handles`. arg is the net.
- */
-void net_component_closed(void *arg);
-
-/* Open the distribution port and create its connection limiter. Errors are those of net_open(). */
-CHECKED enum status net_listen_open(struct net *n, const char **reason);
-/* Check whether the listener's address has changed. Returns when to call it again. */
-int64_t net_listen_tick(struct net *n, int64_t now_ms);
-/* Start closing the listeners, if there are any. */
-void net_listen_close(struct net *n);
 
 /* Return the peer with the given node name, or NULL if there is none. */
 struct net_peer *peer_find(struct net *n, const char *name);

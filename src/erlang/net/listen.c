@@ -1,19 +1,35 @@
-/* The listening sockets of the distribution port; see internal.h.
- *
- * A socket that is bound to one address receives nothing once the host has another. So unless the
- * node listens on all addresses or on loopback, it checks its address every second, and moves the
- * socket to the one that net/own_address.h chooses. It never falls back to all addresses. */
+#include "erlang/net/listen.h"
+
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "erlang/net/internal.h"
+#include "erlang/dist/handshake.h"
+#include "net/own_address.h"
 #include "net/resolver.h"
 #include "net/socket.h"
 
 enum { ADDRESS_CHECK_INTERVAL_MS = 1000 };
 
 static const char *const loopbacks[] = {"127.0.0.1", "::1"};
+
+struct dist_listener {
+	struct uv_loop_s *loop;
+	struct conn_limiter *limiter;
+	struct dist_listener_ops ops;
+	/* Any of the sockets may be NULL. */
+	struct listener *main;
+	struct listener *loopback[2]; /* for local clients, unless main serves them */
+	unsigned n_sockets;           /* including those that are still closing */
+	uint16_t port;
+	char address[ADDRESS_TEXT_MAX];
+	struct own_address_query query;
+	struct net_resolve *lookup; /* the query, while it runs */
+	int64_t check_at_ms;        /* next check of the address, or INT64_MAX if it is fixed */
+	void (*closed_cb)(void *arg);
+	void *closed_arg;
+};
 
 /* Listen on the first free port between listen_min and listen_max. */
 static enum status listen_in_range(const struct net_config *config, const char *address,
@@ -46,164 +62,171 @@ static enum status listen_in_range(const struct net_config *config, const char *
 }
 
 /* Start accepting connections on the listening socket fd, or close it on failure. */
-static enum status start_listener(struct net *n, int fd, struct listener **ret)
+static enum status start_accepting(struct dist_listener *listener, int fd, struct listener **ret)
 {
-	const struct listener_ops ops = {.arg = n,
-	                                 .on_accept = conn_on_accept,
-	                                 .evict = conn_on_evict,
-	                                 .on_reject = conn_on_reject};
-	const enum status st = listener_open(n->loop, fd, n->limiter, &ops, ret);
+	const enum status st =
+	    listener_open(listener->loop, fd, listener->limiter, &listener->ops.accept, ret);
 
 	if (st == ST_OK)
-		n->handles++;
+		listener->n_sockets++;
 	else
 		close(fd);
 	return st;
 }
 
-/* Listen on the node's port at another address. */
-static bool add_listener(struct net *n, const char *address, struct listener **ret)
+/* Choose the port by listening on the first address. */
+static enum status open_first_socket(struct dist_listener *listener,
+                                     const struct net_config *config, const char *address,
+                                     struct listener **ret, const char **reason)
 {
 	int fd;
-	enum status st = net_socket_listen(address, n->port, &fd);
+	const enum status st = listen_in_range(config, address, &fd, &listener->port, reason);
+
+	if (st != ST_OK)
+		return st;
+	(void)snprintf(listener->address, sizeof listener->address, "%.45s", address);
+	*reason = "cannot listen on the distribution port: out of memory or file descriptors";
+	return start_accepting(listener, fd, ret);
+}
+
+/* Listen on the same port at another address. */
+static bool add_socket(struct dist_listener *listener, const char *address, struct listener **ret)
+{
+	int fd;
+	enum status st = net_socket_listen(address, listener->port, &fd);
 
 	if (st == ST_OK)
-		st = start_listener(n, fd, ret);
+		st = start_accepting(listener, fd, ret);
 	if (st != ST_OK)
-		net_trace(n, "cannot listen on %s, port %u: %s", address, n->port,
-		          net_socket_listen_error(st));
+		listener->ops.on_failed(listener->ops.accept.arg, address, st);
 	return st == ST_OK;
 }
 
-static void close_listener(struct net *n, struct listener **listener)
+/* A socket is replaced only after its successor is open, so the last one closes at shutdown. */
+static void on_socket_closed(void *arg)
 {
-	if (*listener != NULL)
-		listener_close(*listener, net_component_closed, n);
-	*listener = NULL;
+	struct dist_listener *listener = arg;
+
+	if (--listener->n_sockets > 0)
+		return;
+	listener->closed_cb(listener->closed_arg);
+	free(listener);
 }
 
-static enum status create_limiter(struct net *n)
+static void close_socket(struct dist_listener *listener, struct listener *socket)
 {
-	const unsigned max_unauth =
-	    listener_conn_limit(DIST_UNAUTHENTICATED_MAX, LISTENER_UNAUTH_DIVISOR);
-	const struct conn_limits limits = {
-	    .max_connections = DIST_UNAUTHENTICATED_MAX + NET_FOREIGN_MAX + NET_MEMBERS_MAX,
-	    .max_evictable = max_unauth,
-	    .max_per_address = max_unauth < DIST_UNAUTHENTICATED_PER_ADDRESS
-	                           ? max_unauth
-	                           : DIST_UNAUTHENTICATED_PER_ADDRESS,
-	    .grace_ms = CONN_EVICTION_GRACE_MS};
-
-	return conn_limiter_new(&limits, &n->limiter);
+	if (socket != NULL)
+		listener_close(socket, on_socket_closed, listener);
 }
 
-/* Choose the port by listening on the first address. */
-static enum status open_first_listener(struct net *n, const char *address, struct listener **ret,
-                                       const char **reason)
+static enum status open_sockets(struct dist_listener *listener, const struct net_config *config,
+                                const char **reason)
 {
-	int fd;
-	enum status st = listen_in_range(&n->config, address, &fd, &n->port, reason);
-
-	if (st != ST_OK)
-		return st;
-	*reason = "cannot listen on the distribution port: out of memory or file descriptors";
-	st = create_limiter(n);
-	if (st != ST_OK) {
-		close(fd);
-		return st;
-	}
-	st = start_listener(n, fd, ret);
-	if (st != ST_OK)
-		conn_limiter_free(n->limiter);
-	(void)snprintf(n->listeners.address, sizeof n->listeners.address, "%.45s", address);
-	return st;
-}
-
-enum status net_listen_open(struct net *n, const char **reason)
-{
-	struct net_listeners *listeners = &n->listeners;
-	struct own_address_query *query = &listeners->query;
+	struct own_address_query *query = &listener->query;
 	union address configured;
 	enum status st;
 
-	listeners->check_at_ms = INT64_MAX;
-	if (!address_parse(n->config.interface, 0, &configured) || address_is_any(&configured) ||
+	listener->check_at_ms = INT64_MAX;
+	if (!address_parse(config->interface, 0, &configured) || address_is_any(&configured) ||
 	    address_is_loopback(&configured))
-		return open_first_listener(n, n->config.interface, &listeners->main, reason);
+		return open_first_socket(listener, config, config->interface, &listener->main,
+		                         reason);
 	query->configured = address_from_sockaddr(&configured.any);
-	query->is_confined = own_address_exists(&query->configured);
-	(void)snprintf(query->host, sizeof query->host, "%s", dist_name_host(n->config.name));
-	if (query->is_confined) {
+	(void)snprintf(query->host, sizeof query->host, "%s", dist_name_host(config->name));
+	if (own_address_netmask(&query->configured, &query->netmask)) {
 		query->current = query->configured;
-		st = open_first_listener(n, n->config.interface, &listeners->main, reason);
+		st =
+		    open_first_socket(listener, config, config->interface, &listener->main, reason);
 	} else {
-		st = open_first_listener(n, loopbacks[0], &listeners->loopback[0], reason);
+		st = open_first_socket(listener, config, loopbacks[0], &listener->loopback[0],
+		                       reason);
 	}
 	if (st != ST_OK)
 		return st;
 	/* The manual check in runbook RB-008 connects to loopback. */
 	for (size_t i = 0; i < 2; i++) {
-		if (listeners->loopback[i] == NULL)
-			(void)add_listener(n, loopbacks[i], &listeners->loopback[i]);
+		if (listener->loopback[i] == NULL)
+			(void)add_socket(listener, loopbacks[i], &listener->loopback[i]);
 	}
-	listeners->check_at_ms = net_now(n);
+	listener->check_at_ms = 0;
 	return ST_OK;
+}
+
+enum status dist_listener_open(struct uv_loop_s *loop, const struct net_config *config,
+                               struct conn_limiter *limiter, const struct dist_listener_ops *ops,
+                               struct dist_listener **ret, const char **reason)
+{
+	struct dist_listener *listener = malloc(sizeof *listener);
+	enum status st;
+
+	*reason = "out of memory";
+	if (listener == NULL)
+		return ST_NOMEM;
+	*listener = (struct dist_listener){.loop = loop, .limiter = limiter, .ops = *ops};
+	st = open_sockets(listener, config, reason);
+	if (st == ST_OK)
+		*ret = listener;
+	else
+		free(listener);
+	return st;
 }
 
 /* Without a choice, the old socket stays: it works again if its address returns. */
 static void on_address_chosen(void *arg, const struct address_list *chosen)
 {
-	struct net *n = arg;
-	struct net_listeners *listeners = &n->listeners;
-	struct own_address_query *query = &listeners->query;
+	struct dist_listener *listener = arg;
+	struct own_address_query *query = &listener->query;
 	char address[ADDRESS_TEXT_MAX];
 	struct listener *moved;
 
-	listeners->lookup = NULL;
+	listener->lookup = NULL;
 	if (chosen == NULL || address_is_same_host(&chosen->addrs[0], &query->current))
 		return;
 	address_text(&chosen->addrs[0], address);
 	if (strcmp(address, loopbacks[0]) == 0 || strcmp(address, loopbacks[1]) == 0 ||
-	    !add_listener(n, address, &moved))
+	    !add_socket(listener, address, &moved))
 		return;
-	close_listener(n, &listeners->main);
-	listeners->main = moved;
-	memcpy(listeners->address, address, sizeof address);
+	close_socket(listener, listener->main);
+	listener->main = moved;
+	memcpy(listener->address, address, sizeof address);
 	query->current = chosen->addrs[0];
-	query->is_confined |= address_is_same_host(&query->current, &query->configured);
-	if (n->ops.on_listener_moved != NULL)
-		n->ops.on_listener_moved(n->ops.arg, address);
+	if (address_is_same_host(&query->current, &query->configured))
+		(void)own_address_netmask(&query->configured, &query->netmask);
+	listener->ops.on_moved(listener->ops.accept.arg, address);
 }
 
-int64_t net_listen_tick(struct net *n, int64_t now_ms)
+int64_t dist_listener_tick(struct dist_listener *listener, int64_t now_ms)
 {
-	struct net_listeners *listeners = &n->listeners;
-	const struct own_address_query *query = &listeners->query;
-	const struct net_lookup lookup = {own_address_choose, query, sizeof *query};
+	const struct net_lookup lookup = {own_address_choose, &listener->query,
+	                                  sizeof listener->query};
 
-	if (now_ms < listeners->check_at_ms)
-		return listeners->check_at_ms;
-	listeners->check_at_ms = now_ms + ADDRESS_CHECK_INTERVAL_MS;
-	if (address_is_same_host(&query->current, &query->configured) &&
-	    own_address_is_bindable(&query->current))
-		return listeners->check_at_ms;
-	if (listeners->lookup == NULL &&
-	    net_lookup_start(n->loop, &lookup, on_address_chosen, n, &listeners->lookup) != ST_OK)
-		net_trace(n, "cannot look up the addresses of this host");
-	return listeners->check_at_ms;
+	if (now_ms < listener->check_at_ms)
+		return listener->check_at_ms;
+	listener->check_at_ms = now_ms + ADDRESS_CHECK_INTERVAL_MS;
+	/* A lookup that cannot start is tried again at the next check. */
+	if (listener->lookup == NULL && net_lookup_start(listener->loop, &lookup, on_address_chosen,
+	                                                 listener, &listener->lookup) != ST_OK)
+		listener->lookup = NULL;
+	return listener->check_at_ms;
 }
 
-void net_listen_close(struct net *n)
+uint16_t dist_listener_port(const struct dist_listener *listener)
 {
-	if (n->listeners.lookup != NULL)
-		net_resolve_cancel(n->listeners.lookup);
-	n->listeners.lookup = NULL;
-	close_listener(n, &n->listeners.main);
-	close_listener(n, &n->listeners.loopback[0]);
-	close_listener(n, &n->listeners.loopback[1]);
+	return listener->port;
 }
 
-const char *net_listen_address(const struct net *n)
+const char *dist_listener_address(const struct dist_listener *listener)
 {
-	return n->listeners.address;
+	return listener->address;
+}
+
+void dist_listener_close(struct dist_listener *listener, void (*closed_cb)(void *arg), void *arg)
+{
+	listener->closed_cb = closed_cb;
+	listener->closed_arg = arg;
+	if (listener->lookup != NULL)
+		net_resolve_cancel(listener->lookup);
+	close_socket(listener, listener->main);
+	close_socket(listener, listener->loopback[0]);
+	close_socket(listener, listener->loopback[1]);
 }

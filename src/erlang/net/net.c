@@ -70,8 +70,8 @@ static void net_tick(uv_timer_t *timer)
 
 	n->timer_at_ms = INT64_MAX;
 	next = secure_tick(n);
-	if (n->config.listen)
-		next = min_deadline(next, net_listen_tick(n, now));
+	if (n->listener != NULL)
+		next = min_deadline(next, dist_listener_tick(n->listener, now));
 	QUEUE_EACH (pos, after, &n->conns)
 		next =
 		    min_deadline(next, conn_tick(CONTAINER_OF(pos, struct net_conn, queue), now));
@@ -182,6 +182,57 @@ static void net_start_handles(struct net *n)
 	n->handles += 3;
 }
 
+static enum status create_limiter(struct net *n)
+{
+	const unsigned max_unauth =
+	    listener_conn_limit(DIST_UNAUTHENTICATED_MAX, LISTENER_UNAUTH_DIVISOR);
+	const struct conn_limits limits = {
+	    .max_connections = DIST_UNAUTHENTICATED_MAX + NET_FOREIGN_MAX + NET_MEMBERS_MAX,
+	    .max_evictable = max_unauth,
+	    .max_per_address = max_unauth < DIST_UNAUTHENTICATED_PER_ADDRESS
+	                           ? max_unauth
+	                           : DIST_UNAUTHENTICATED_PER_ADDRESS,
+	    .grace_ms = CONN_EVICTION_GRACE_MS};
+
+	return conn_limiter_new(&limits, &n->limiter);
+}
+
+static void on_listener_moved(void *arg, const char *address)
+{
+	struct net *n = arg;
+
+	if (n->ops.on_listener_moved != NULL)
+		n->ops.on_listener_moved(n->ops.arg, address);
+}
+
+static void on_listen_failed(void *arg, const char *address, enum status st)
+{
+	net_trace(arg, "cannot listen on %s: %s", address, net_socket_listen_error(st));
+}
+
+/* Open the distribution port and create its connection limiter. */
+static enum status net_start_listening(struct net *n, const char **reason)
+{
+	const struct dist_listener_ops ops = {.accept = {.arg = n,
+	                                                 .on_accept = conn_on_accept,
+	                                                 .evict = conn_on_evict,
+	                                                 .on_reject = conn_on_reject},
+	                                      .on_moved = on_listener_moved,
+	                                      .on_failed = on_listen_failed};
+	enum status st = create_limiter(n);
+
+	if (st != ST_OK)
+		return st;
+	st = dist_listener_open(n->loop, &n->config, n->limiter, &ops, &n->listener, reason);
+	if (st != ST_OK) {
+		conn_limiter_free(n->limiter);
+		return st;
+	}
+	n->port = dist_listener_port(n->listener);
+	n->handles++;
+	return ST_OK;
+}
+
 static enum status net_start_epmd(struct net *n)
 {
 	struct epmd_node node = {.port = n->port,
@@ -217,13 +268,13 @@ enum status net_open(struct uv_loop_s *loop, const struct net_config *config,
 		goto err_net;
 	}
 	if (config->listen) {
-		st = net_listen_open(n, reason);
+		st = net_start_listening(n, reason);
 		if (st != ST_OK)
 			goto err_read_buffer;
 	}
 	net_start_handles(n);
 	if (config->listen)
-		net_wake_at(n, net_listen_tick(n, net_now(n)));
+		net_wake_at(n, dist_listener_tick(n->listener, net_now(n)));
 	/* Errors from here on are not fatal. If memory runs out, the member or the EPMD
 	 * registration is simply missing. */
 	for (size_t i = 0; i < config->n_members; i++) {
@@ -266,7 +317,7 @@ static void net_handle_closed(uv_handle_t *handle)
 	net_maybe_finish_close(n);
 }
 
-void net_component_closed(void *arg)
+static void net_component_closed(void *arg)
 {
 	struct net *n = arg;
 
@@ -291,7 +342,9 @@ void net_close(struct net *n, void (*closed_cb)(void *arg), void *arg)
 		conn_close(CONTAINER_OF(pos, struct net_conn, queue), "this node is shutting down");
 	if (n->registration != NULL)
 		epmd_register_close(n->registration, net_component_closed, n);
-	net_listen_close(n);
+	if (n->listener != NULL)
+		dist_listener_close(n->listener, net_component_closed, n);
+	n->listener = NULL;
 	uv_close((uv_handle_t *)&n->timer, net_handle_closed);
 	uv_close((uv_handle_t *)&n->prepare, net_handle_closed);
 	uv_close((uv_handle_t *)&n->check, net_handle_closed);
@@ -306,6 +359,11 @@ void net_free(struct net *n)
 uint16_t net_port(const struct net *n)
 {
 	return n->port;
+}
+
+const char *net_listen_address(const struct net *n)
+{
+	return n->listener == NULL ? "" : dist_listener_address(n->listener);
 }
 
 void net_each_member_address(struct net *n, void (*visit)(void *arg, const union address *address),

@@ -209,6 +209,7 @@ static void check_listener(struct doctor *d, const json_t *listener)
 	const char *configured = d->cli->config.values.dist_interface;
 	const char *address = json_get_str(listener, "address");
 	const long long port = json_get_int(listener, "port");
+	union address parsed;
 
 	if (listener == NULL)
 		doctor_report(d, DOCTOR_OK, NULL,
@@ -217,7 +218,8 @@ static void check_listener(struct doctor *d, const json_t *listener)
 		doctor_report(d, DOCTOR_FAILURE, remedy,
 		              "the node listens on %s, port %lld, which this host no longer has",
 		              address, port);
-	else if (strcmp(address, "127.0.0.1") == 0 && is_missing_address(configured))
+	else if (address_parse(address, 0, &parsed) && address_is_loopback(&parsed) &&
+	         is_missing_address(configured))
 		doctor_report(d, DOCTOR_WARNING, remedy,
 		              "the node listens only on loopback, port %lld", port);
 	else
