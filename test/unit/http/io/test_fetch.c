@@ -3,6 +3,7 @@
 #include "http/io/fetch.h"
 
 #include <sched.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include <uv.h>
@@ -24,8 +25,6 @@ static bool is_refused(const char *url, const char *allowed, const char *proxy)
 	struct http_pool *pool;
 	uv_loop_t loop;
 
-	if (unshare(CLONE_NEWNET) != 0 && unshare(CLONE_NEWUSER | CLONE_NEWNET) != 0)
-		skip();
 	assert_true(address_ranges_parse(allowed, &guard.allowed));
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(http_pool_open(&loop, &pool), ST_OK);
@@ -92,5 +91,11 @@ int main(void)
 	    cmocka_unit_test(only_a_configured_proxy_replaces_the_guard),
 	};
 
+	/* Not skip(), which some versions of cmocka report as a failure. */
+	if (unshare(CLONE_NEWNET) != 0 && unshare(CLONE_NEWUSER | CLONE_NEWNET) != 0) {
+		puts("1..0 # SKIP needs a network namespace: run as root (sudo), or in a container "
+		     "with --privileged");
+		return 0;
+	}
 	return RUN_TESTS(tests);
 }
