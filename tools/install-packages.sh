@@ -48,14 +48,17 @@ disable_new_services() {
 	done
 }
 
+# This must complete even if the terminal or the reader of the output has gone.
 finish() {
+	set +e
+	trap '' INT TERM HUP PIPE
 	disable_new_services
 	! grep -sqxF "$marker" "$policy" || rm -f "$policy"
 }
 
 before=$(installed_packages)
 trap finish EXIT
-trap 'exit 130' INT TERM HUP
+trap 'exit 130' INT TERM HUP PIPE
 deny_service_starts
 # NEEDRESTART_SUSPEND keeps Ubuntu from restarting the services that use an upgraded library.
 ERLMCP_INSTALLING=1 DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 \

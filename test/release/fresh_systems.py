@@ -165,6 +165,15 @@ def test_services(create_system, release):
     assert system.host_state() == before
 
 
+def test_interrupted_installation(create_system):
+    """a service is not left enabled when the reader of the output exits during the installation"""
+    system = create_system("debian12", "user")
+    before = system.host_state()
+    system.run("echo redis-server >/tmp/list && tools/deps.sh /tmp/list 2>&1 | grep -m 1 'Setting up redis-server'")
+    assert system.run("ls /etc/init.d").count("redis-server") == 1
+    assert system.host_state() == before
+
+
 def test_leftover_files(create_system):
     """the APT files of release 0.4.0 are reported with a command that removes them"""
     system = create_system("debian12", "user")
