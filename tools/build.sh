@@ -38,9 +38,9 @@ if [ "${CC:-}" = clang ] && command -v ccache >/dev/null; then
 	CC='ccache clang'
 fi
 
+mkdir -p "$dir"
+tools/libraft.sh
 if [ ! -e "$dir/build.ninja" ]; then
-	mkdir -p "$dir"
-	tools/libraft.sh
 	meson setup "$dir" "$@" ${WERROR:+--werror} >"$dir/setup.log" 2>&1 || {
 		tail -n 20 "$dir/setup.log" >&2
 		exit 1

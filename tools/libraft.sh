@@ -62,7 +62,7 @@ Acquire::Languages "none";
 END
 
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release | tr -d '"')
-for edit in "" "s/([[:space:]])$codename([[:space:]]|\$)/\\1$codename-backports\\2/"; do
+for edit in "" "s/([[:space:]])($codename|(old)*stable)([[:space:]]|\$)/\\1$codename-backports\\4/"; do
 	copy_sources "$edit"
 	if download; then
 		unpack
@@ -70,4 +70,4 @@ for edit in "" "s/([[:space:]])$codename([[:space:]]|\$)/\\1$codename-backports\
 	fi
 done
 grep -E '^(E|Err):' "$scratch/log" >&2 || :
-echo "deps: APT offers no libraft $version, so the build will download and compile its source"
+echo "deps: could not get libraft $version from APT, so the build will download and compile its source"

@@ -28,7 +28,6 @@ fail() {
 
 # Releases up to 0.4.0 expect an installed libraft: the build asks pkg-config, and the image dpkg.
 use_unpacked_libraft() {
-	tools/libraft.sh
 	cat >"$place/raft.pc" <<-'END'
 		Name: raft
 		Description: the library that tools/libraft.sh unpacked
@@ -40,6 +39,11 @@ use_unpacked_libraft() {
 	sed -i '/^ *check_libraft()$/d' "$place/tools/image.py"
 }
 
+tools/libraft.sh >&2
+if [ ! -e "${BUILD:-build}/libraft/libraft.a" ]; then
+	echo "release ${release% *} needs Debian's package of libraft, which this system does not offer" >&2
+	exit 77
+fi
 mkdir -p "${place%/*}"
 exec 9>"$place.lock"
 flock 9
