@@ -2,6 +2,7 @@
  * Uses real loopback sockets; the attacker and legitimate clients have different source
  * addresses. */
 #include <arpa/inet.h>
+#include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -165,8 +166,10 @@ static int connect_from(const struct fixture *s, in_addr_t address)
 
 	assert_true(fd >= 0);
 	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout), 0);
-	assert_int_equal(bind(fd, (const struct sockaddr *)&from, sizeof from), 0);
-	assert_int_equal(connect(fd, (const struct sockaddr *)&s->address, sizeof s->address), 0);
+	if (bind(fd, (const struct sockaddr *)&from, sizeof from) != 0)
+		fail_msg("bind: %s", strerror(errno));
+	if (connect(fd, (const struct sockaddr *)&s->address, sizeof s->address) != 0)
+		fail_msg("connect to port %u: %s", ntohs(s->address.sin_port), strerror(errno));
 	return fd;
 }
 
