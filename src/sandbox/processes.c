@@ -5,12 +5,14 @@
 #include <seccomp.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { LEADERS_MAX = 256, ANCESTORS_MAX = 64 };
-
-static pid_t leaders[LEADERS_MAX]; /* of emulated groups; 0 if unused */
+/* A process's emulated group is stored as its soft limit on this resource, which Linux ignores.
+ * Children inherit it, and keep it after their parent has exited. A process that changes it only
+ * joins another group of its own sandbox. */
+#define GROUP_RESOURCE RLIMIT_LOCKS
 
 /* Returns 0 for a process or thread in the sandbox, and otherwise -ESRCH or -EPERM. */
 static int check_member(pid_t pid)
@@ -26,50 +28,31 @@ static int check_member(pid_t pid)
 	return process == getpid() ? -EPERM : 0;
 }
 
-static bool is_leader(pid_t pid)
-{
-	for (size_t i = 0; i < LEADERS_MAX; i++) {
-		if (leaders[i] == pid)
-			return true;
-	}
-	return false;
-}
-
 static pid_t emulated_group(pid_t member)
 {
-	pid_t pid = (pid_t)process_status(member, "Tgid");
+	struct rlimit limit;
 
-	for (int i = 0; i < ANCESTORS_MAX && pid > 0 && pid != getpid(); i++) {
-		if (is_leader(pid))
-			return pid;
-		pid = (pid_t)process_status(pid, "PPid");
-	}
-	return getpid();
+	if (prlimit(member, GROUP_RESOURCE, NULL, &limit) != 0 || limit.rlim_cur > INT32_MAX)
+		return getpid();
+	return (pid_t)limit.rlim_cur;
 }
 
-/* The members are listed first, because the death of one detaches its children from the group. */
 static long signal_group(pid_t group, int signal_number)
 {
-	enum { MEMBERS_MAX = 4096 };
 	DIR *processes = opendir("/proc");
-	pid_t members[MEMBERS_MAX];
 	const struct dirent *entry;
 	long result = -ESRCH;
-	size_t n = 0;
 
 	if (processes == NULL)
 		return -errno;
-	while (n < MEMBERS_MAX && (entry = readdir(processes)) != NULL) {
+	while ((entry = readdir(processes)) != NULL) {
 		const pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
 
-		if (check_member(pid) == 0 && emulated_group(pid) == group)
-			members[n++] = pid;
-	}
-	(void)closedir(processes);
-	for (size_t i = 0; i < n; i++) {
-		if (check_member(members[i]) == 0 && kill(members[i], signal_number) == 0)
+		if (check_member(pid) == 0 && emulated_group(pid) == group &&
+		    kill(pid, signal_number) == 0)
 			result = 0;
 	}
+	(void)closedir(processes);
 	return result;
 }
 
@@ -130,19 +113,14 @@ long processes_set_group(const struct caller *caller)
 	const pid_t named = is_session ? 0 : caller_int(caller, 0);
 	const pid_t group = is_session ? 0 : caller_int(caller, 1);
 	const pid_t pid = named == 0 ? (pid_t)process_status(caller->thread, "Tgid") : named;
+	struct rlimit limit;
 
-	if (check_member(pid) != 0)
+	if (group < 0)
+		return -EINVAL;
+	if (check_member(pid) != 0 || prlimit(pid, GROUP_RESOURCE, NULL, &limit) != 0)
 		return -ESRCH;
-	for (size_t i = 0; i < LEADERS_MAX; i++) {
-		if (leaders[i] == pid || check_member(leaders[i]) != 0)
-			leaders[i] = 0;
-	}
-	for (size_t i = 0; i < LEADERS_MAX && (group == 0 || group == pid); i++) {
-		if (leaders[i] == 0) {
-			leaders[i] = pid;
-			break;
-		}
-	}
+	limit.rlim_cur = (rlim_t)(group == 0 ? pid : group);
+	(void)prlimit(pid, GROUP_RESOURCE, &limit, NULL);
 	return is_session ? pid : 0;
 }
 

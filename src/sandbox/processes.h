@@ -2,7 +2,7 @@
  *
  * No process can leave the supervisor's process group, so membership of that group identifies the
  * sandbox's processes, and one signal from the node or its guard ends them all. Programs that
- * create groups of their own get emulated ones, which consist of a leader and its descendants.
+ * create groups of their own get emulated ones.
  *
  * The functions are handlers as described in caller.h. They look only at registers. */
 #ifndef SANDBOX_PROCESSES_H
