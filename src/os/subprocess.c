@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -640,14 +641,15 @@ static void apply_limits(const struct subprocess *c)
 
 /* Create the pipes for the child's standard streams. Descriptors 0 to 2 are already open in this
  * process, so no pipe gets one of those numbers. */
-static bool open_pipes(int parent_fds[STDIO_FDS], int child_fds[STDIO_FDS])
+static bool open_pipes(bool as_sockets, int parent_fds[STDIO_FDS], int child_fds[STDIO_FDS])
 {
 	for (int i = 0; i < STDIO_FDS; i++)
 		parent_fds[i] = child_fds[i] = -1;
 	for (int i = 0; i < STDIO_FDS; i++) {
 		int ends[2];
 
-		if (pipe2(ends, O_CLOEXEC) != 0)
+		if ((as_sockets ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends)
+		                : pipe2(ends, O_CLOEXEC)) != 0)
 			return false;
 		parent_fds[i] = ends[i == STDIN_FILENO];
 		child_fds[i] = ends[i != STDIN_FILENO];
@@ -730,7 +732,7 @@ enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_con
 	buf_init(&c->output, config->output_max);
 	buf_init(&c->stderr_held, SIZE_MAX);
 	buf_init(&c->stderr_line, SUBPROCESS_LINE_MAX);
-	if (open_pipes(parent_fds, child_fds)) {
+	if (open_pipes(config->use_sockets, parent_fds, child_fds)) {
 		const int error = spawn(config, child_fds, &c->pid);
 
 		if (error != 0)

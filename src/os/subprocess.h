@@ -47,6 +47,7 @@ struct subprocess_config {
 	size_t output_max;      /* stdout limit in bytes; per line in line_mode */
 	bool interactive;       /* keep stdin open for subprocess_write() */
 	bool line_mode;         /* deliver stdout line by line as it arrives */
+	bool use_sockets;       /* the standard streams are Unix sockets instead of pipes */
 	bool lossy_stderr;      /* under a flood, skip stderr lines, except the last */
 	struct budget *buffers; /* for buffered stdout and subprocess_write(); may be NULL */
 	struct subprocess_watchdog *watchdog; /* kills the child if we die; may be NULL */

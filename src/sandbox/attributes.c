@@ -41,9 +41,18 @@ static const struct signature signatures[] = {
     {SCMP_SYS(utimensat), TIMES_NS, 0, 1, 2, 3, 0},
 };
 
-int attributes_call(size_t index)
+static const struct signature *find_signature(int call)
 {
-	return index < sizeof signatures / sizeof signatures[0] ? signatures[index].call : 0;
+	for (size_t i = 0; i < sizeof signatures / sizeof signatures[0]; i++) {
+		if (signatures[i].call == call)
+			return &signatures[i];
+	}
+	return NULL;
+}
+
+bool attributes_handles(int call)
+{
+	return find_signature(call) != NULL;
 }
 
 const char *descriptor_path(int fd, char ret[DESCRIPTOR_PATH_MAX])
@@ -148,19 +157,14 @@ static int apply_change(const struct caller *caller, const struct signature *sig
 
 long attributes_change(const struct caller *caller, const struct file_access *files)
 {
-	size_t index = 0;
+	const struct signature *signature = find_signature(caller->call);
+	const int fd = open_target(caller, signature);
 	int result = -EPERM;
-	int fd;
 
-	while (attributes_call(index) != 0 && attributes_call(index) != caller->call)
-		index++;
-	if (attributes_call(index) == 0)
-		return -ENOSYS;
-	fd = open_target(caller, &signatures[index]);
 	if (fd < 0)
 		return fd;
 	if (attributes_check_writable(fd, files, "changing the attributes of"))
-		result = apply_change(caller, &signatures[index], fd);
+		result = apply_change(caller, signature, fd);
 	(void)close(fd);
 	return result;
 }

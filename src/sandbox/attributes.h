@@ -3,7 +3,6 @@
 #define SANDBOX_ATTRIBUTES_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
 #include "sandbox/caller.h"
 
@@ -15,10 +14,9 @@ struct file_access {
 	char *const *secret; /* cannot be granted */
 };
 
-/* Return the number of the index-th system call that attributes_change() handles, or 0 after the
- * last one. It is negative if this architecture lacks the call. */
-int attributes_call(size_t index);
-/* Perform such a call if its file is writable. Returns -ENOSYS for any other call. */
+/* Return whether the system call with this number changes a mode, an owner or times. */
+bool attributes_handles(int call);
+/* Perform such a call if its file is writable. */
 long attributes_change(const struct caller *caller, const struct file_access *files);
 
 /* Return whether the open file fd is writable. If not, report that action was denied. */

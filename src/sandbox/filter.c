@@ -1,7 +1,9 @@
-/* The seccomp filters, which close what Landlock leaves open. A system call of another ABI, such as
- * i386 or x32, would bypass these rules, and kills the process instead. */
+/* The seccomp filters, which close what Landlock leaves open. One passes every call that is not in
+ * allowed_calls.h to the supervisor. The other takes precedence, and rejects certain arguments. A
+ * system call of another ABI, such as i386 or x32, kills the process. */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/close_range.h>
 #include <linux/filter.h>
 #include <linux/fs.h>
 #include <linux/fsverity.h>
@@ -21,15 +23,14 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "sandbox/attributes.h"
+#include "sandbox/allowed_calls.h"
 #include "sandbox/datagrams.h"
 #include "sandbox/internal.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-/* Values that are newer than the headers of Debian 12. Recent calls have the same numbers on all
- * architectures. */
-enum { CALL_FCHMODAT2 = 452, CALL_SETXATTRAT = 463, FILTER_WAIT_KILLABLE = 1 << 5 };
+/* Values that are newer than the headers of Debian 12. */
+enum { FILTER_WAIT_KILLABLE = 1 << 5 };
 
 /* A system call and the index of one of its arguments. */
 struct call_argument {
@@ -37,25 +38,10 @@ struct call_argument {
 	unsigned argument;
 };
 
-/* ENOSYS makes libraries fall back to other calls. io_uring and openat2() take their arguments from
- * memory, where a filter cannot see them. Keyrings and IPC objects are shared by all processes of a
- * user. */
-static const int unavailable_calls[] = {
-    SCMP_SYS(io_uring_setup), SCMP_SYS(io_uring_enter), SCMP_SYS(io_uring_register),
-    SCMP_SYS(openat2),        SCMP_SYS(add_key),        SCMP_SYS(request_key),
-    SCMP_SYS(keyctl),         SCMP_SYS(shmget),         SCMP_SYS(shmat),
-    SCMP_SYS(shmctl),         SCMP_SYS(semget),         SCMP_SYS(semop),
-    SCMP_SYS(semtimedop),     SCMP_SYS(semctl),         SCMP_SYS(msgget),
-    SCMP_SYS(msgsnd),         SCMP_SYS(msgrcv),         SCMP_SYS(msgctl),
-    SCMP_SYS(mq_open),        SCMP_SYS(mq_unlink)};
-/* Landlock denies mount(), but not the creation of a detached mount in a new user namespace. An
- * overlay file system then writes to its work directory without any check. */
-static const int denied_calls[] = {SCMP_SYS(fsopen),           SCMP_SYS(fspick),
-                                   SCMP_SYS(fsconfig),         SCMP_SYS(fsmount),
-                                   SCMP_SYS(open_tree),        SCMP_SYS(ptrace),
-                                   SCMP_SYS(process_vm_readv), SCMP_SYS(process_vm_writev),
-                                   SCMP_SYS(pidfd_getfd),      SCMP_SYS(bpf),
-                                   SCMP_SYS(perf_event_open),  SCMP_SYS(open_by_handle_at)};
+/* These hold a pipe's lock while they wait, and the waiters for that lock cannot be killed. Go and
+ * libuv fall back to read() and write() after EINVAL, but not after ENOSYS. */
+static const int splicing_calls[] = {SCMP_SYS(splice), SCMP_SYS(sendfile), SCMP_SYS(tee),
+                                     SCMP_SYS(vmsplice)};
 
 static const struct call_argument open_flags[] = {{SCMP_SYS(open), 1}, {SCMP_SYS(openat), 2}};
 static const struct call_argument send_flags[] = {
@@ -72,9 +58,6 @@ static const int attribute_calls[] = {SCMP_SYS(setxattr),     SCMP_SYS(lsetxattr
 static const uint32_t attribute_ioctls[] = {FS_IOC_SETFLAGS, FS_IOC_FSSETXATTR, FS_IOC_SETVERSION,
                                             FS_IOC_ENABLE_VERITY, FS_IOC_SET_ENCRYPTION_POLICY};
 
-static const int supervised_calls[] = {SCMP_SYS(socket),  SCMP_SYS(bind),    SCMP_SYS(listen),
-                                       SCMP_SYS(connect), SCMP_SYS(kill),    SCMP_SYS(setsid),
-                                       SCMP_SYS(setpgid), SCMP_SYS(getpgrp), SCMP_SYS(getpgid)};
 static const int signal_calls[] = {SCMP_SYS(tkill), SCMP_SYS(tgkill), SCMP_SYS(rt_sigqueueinfo),
                                    SCMP_SYS(rt_tgsigqueueinfo)};
 static const int sending_calls[] = {SCMP_SYS(write), SCMP_SYS(writev), SCMP_SYS(sendto),
@@ -132,10 +115,8 @@ static void restrict_files(scmp_filter_ctx filter, unsigned abi)
 		if (abi < SANDBOX_ABI_TRUNCATE)
 			deny_masked(filter, open_flags[i], O_ACCMODE | O_TRUNC, O_RDONLY | O_TRUNC);
 	}
-	if (abi < SANDBOX_ABI_TRUNCATE) {
+	if (abi < SANDBOX_ABI_TRUNCATE)
 		deny(filter, SCMP_SYS(truncate), EPERM);
-		deny(filter, SCMP_SYS(truncate64), EPERM);
-	}
 }
 
 static struct scmp_arg_cmp int_equals(unsigned argument, uint32_t value)
@@ -214,27 +195,21 @@ static void deny_user_namespaces(scmp_filter_ctx filter)
 	deny_masked(filter, (struct call_argument){SCMP_SYS(clone), 0}, CLONE_NEWUSER,
 	            CLONE_NEWUSER);
 	deny(filter, SCMP_SYS(clone3), ENOSYS);
-	deny(filter, SCMP_SYS(setns), EPERM);
 }
 
-/* libseccomp rejects calls that it does not know. Everything from setxattrat() on is unavailable,
- * as on Linux 6.12, because several of those calls change the attributes of files. */
-static void deny_recent_calls(void)
+/* Quotas are measured in /proc/PID/fd, which shows one descriptor table for all threads. */
+static void deny_private_descriptor_tables(scmp_filter_ctx filter)
 {
-	struct sock_filter code[] = {
-	    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-	    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, CALL_FCHMODAT2, 2, 0),
-	    BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, CALL_SETXATTRAT, 1, 0),
-	    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
-	    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENOSYS)};
-	const struct sock_fprog program = {COUNT(code), code};
-
-	check(syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, &program) == 0 ? 0 : -errno);
+	deny_masked(filter, (struct call_argument){SCMP_SYS(clone), 0}, CLONE_THREAD | CLONE_FILES,
+	            CLONE_THREAD);
+	deny_masked(filter, (struct call_argument){SCMP_SYS(unshare), 0}, CLONE_FILES, CLONE_FILES);
+	deny_masked(filter, (struct call_argument){SCMP_SYS(close_range), 2}, CLOSE_RANGE_UNSHARE,
+	            CLOSE_RANGE_UNSHARE);
 }
 
-static scmp_filter_ctx create_filter(void)
+static scmp_filter_ctx create_filter(uint32_t default_action)
 {
-	scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
+	scmp_filter_ctx filter = seccomp_init(default_action);
 
 	check(filter == NULL ? -ENOMEM : 0);
 	check(seccomp_attr_set(filter, SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_KILL_PROCESS));
@@ -267,12 +242,10 @@ void filter_load(unsigned abi)
 {
 	const struct scmp_arg_cmp sets_foreign_limit[] = {{0, SCMP_CMP_NE, 0, 0},
 	                                                  {2, SCMP_CMP_NE, 0, 0}};
-	scmp_filter_ctx filter = create_filter();
+	scmp_filter_ctx filter = create_filter(SCMP_ACT_ALLOW);
 
-	for (size_t i = 0; i < COUNT(unavailable_calls); i++)
-		deny(filter, unavailable_calls[i], ENOSYS);
-	for (size_t i = 0; i < COUNT(denied_calls); i++)
-		deny(filter, denied_calls[i], EPERM);
+	for (size_t i = 0; i < COUNT(splicing_calls); i++)
+		deny(filter, splicing_calls[i], EINVAL);
 	check(seccomp_rule_add_array(filter, SCMP_ACT_ERRNO(EPERM), SCMP_SYS(prlimit64),
 	                             COUNT(sets_foreign_limit), sets_foreign_limit));
 	deny_value(filter, SCMP_SYS(setpriority), 0, PRIO_USER);
@@ -287,10 +260,10 @@ void filter_load(unsigned abi)
 	restrict_sockets(filter);
 	protect_supervision(filter);
 	deny_user_namespaces(filter);
+	deny_private_descriptor_tables(filter);
 	if (abi < SANDBOX_ABI_SCOPES)
 		restrict_indirect_signals(filter);
 	check(seccomp_load(filter));
-	deny_recent_calls();
 }
 
 /* libseccomp 2.5 lacks the flag that keeps a signal from restarting a call that the supervisor has
@@ -317,24 +290,26 @@ static int load_with_listener(scmp_filter_ctx filter)
 	return (int)listener;
 }
 
+static void allow_if(scmp_filter_ctx filter, int call, struct scmp_arg_cmp condition)
+{
+	check(seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, call, 1, &condition));
+}
+
 int filter_load_supervised(unsigned abi)
 {
-	const struct scmp_arg_cmp is_udp_number = {
-	    0, SCMP_CMP_MASKED_EQ, UINT32_MAX - (DATAGRAM_FD_COUNT - 1), DATAGRAM_FD_FIRST};
-	scmp_filter_ctx filter = create_filter();
+	scmp_filter_ctx filter = create_filter(SCMP_ACT_NOTIFY);
 
-	for (size_t i = 0; i < COUNT(supervised_calls); i++)
-		check(seccomp_rule_add(filter, SCMP_ACT_NOTIFY, supervised_calls[i], 0));
-	for (size_t i = 0; attributes_call(i) != 0; i++)
-		check(seccomp_rule_add(filter, SCMP_ACT_NOTIFY, attributes_call(i), 0));
-	for (size_t i = 0; i < COUNT(signal_calls) && abi < SANDBOX_ABI_SCOPES; i++)
-		check(seccomp_rule_add(filter, SCMP_ACT_NOTIFY, signal_calls[i], 0));
-	for (size_t i = 0; i < COUNT(sending_calls); i++)
-		check(
-		    seccomp_rule_add(filter, SCMP_ACT_NOTIFY, sending_calls[i], 1, is_udp_number));
+	for (size_t i = 0; i < n_allowed_calls; i++)
+		check(seccomp_rule_add(filter, SCMP_ACT_ALLOW, allowed_calls[i], 0));
+	for (size_t i = 0; i < COUNT(signal_calls) && abi >= SANDBOX_ABI_SCOPES; i++)
+		check(seccomp_rule_add(filter, SCMP_ACT_ALLOW, signal_calls[i], 0));
+	for (size_t i = 0; i < COUNT(sending_calls); i++) {
+		allow_if(filter, sending_calls[i], SCMP_CMP(0, SCMP_CMP_LT, DATAGRAM_FD_FIRST, 0));
+		allow_if(filter, sending_calls[i],
+		         SCMP_CMP(0, SCMP_CMP_GE, DATAGRAM_FD_FIRST + DATAGRAM_FD_COUNT, 0));
+	}
 	for (size_t i = 0; i < COUNT(scheduling_targets); i++)
-		check(
-		    seccomp_rule_add(filter, SCMP_ACT_NOTIFY, scheduling_targets[i].call, 1,
-		                     SCMP_CMP(scheduling_targets[i].argument, SCMP_CMP_NE, 0, 0)));
+		allow_if(filter, scheduling_targets[i].call,
+		         int_equals(scheduling_targets[i].argument, 0));
 	return load_with_listener(filter);
 }

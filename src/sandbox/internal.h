@@ -104,7 +104,8 @@ void installation_grant_certificates(struct ruleset *r, const char *path);
 
 /* filter.c */
 
-/* Load the seccomp filter that passes calls to the supervisor, and return its listener. */
+/* Load the filter that passes all but the allowed calls to the supervisor, and return its listener.
+ */
 int filter_load_supervised(unsigned abi);
 /* Load the filter that denies calls outright, including the creation of further listeners. */
 void filter_load(unsigned abi);

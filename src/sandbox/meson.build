@@ -1,8 +1,8 @@
 # Confinement of upstream processes with Landlock and seccomp.
-sandbox_src = files('attributes.c', 'caller.c', 'cluster_file.c', 'datagrams.c', 'destinations.c',
+sandbox_src = files('allowed_calls.c', 'attributes.c', 'caller.c', 'cluster_file.c', 'datagrams.c', 'destinations.c',
   'network.c', 'processes.c', 'socket_table.c', 'sockets.c', 'supervisor.c',
   'filter.c', 'home.c', 'installation.c', 'launcher.c', 'policy.c',
-  'ruleset.c')
+  'relay.c', 'ruleset.c')
 sandbox_src += files('disk_monitor.c', 'held_files.c', 'host_network.c', 'probe.c', 'requirements.c')
 sandbox_deps = [base_dep, seccomp_dep, dependency('threads')]
 sandbox_lib = static_library('erlmcp_sandbox', sandbox_src, dependencies: sandbox_deps,

@@ -231,6 +231,7 @@ static void run_launcher(char *const *policy, char ret[OUTPUT_MAX])
 		return;
 	}
 	(void)posix_spawn_file_actions_init(&actions);
+	(void)posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
 	(void)posix_spawn_file_actions_adddup2(&actions, output[1], STDOUT_FILENO);
 	(void)posix_spawn_file_actions_adddup2(&actions, output[1], STDERR_FILENO);
 	error = posix_spawn(&child, program, &actions, NULL, argv, policy);

@@ -15,6 +15,9 @@
 /* argv[0] of the launcher. */
 #define SANDBOX_LAUNCHER "erlmcp-sandbox"
 
+/* How a line begins that the supervisor writes to stderr about something that is usually
+ * harmless. */
+#define SANDBOX_NOTICE "sandbox: note: "
 /* How a line begins that the supervisor writes to stderr when it denies something. */
 #define SANDBOX_DENIAL "sandbox: denied "
 /* How such a line ends if no setting would allow the access. */

@@ -5,6 +5,8 @@
 #include <poll.h>
 #include <seccomp.h>
 #include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
@@ -18,10 +20,20 @@
 #include "sandbox/attributes.h"
 #include "sandbox/datagrams.h"
 #include "sandbox/processes.h"
+#include "sandbox/relay.h"
 #include "sandbox/sockets.h"
 
 enum { SWEEP_INTERVAL_MS = 1000 };
-enum { POLL_NODE, POLL_SIGNALS, POLL_SOCKETS, POLL_CALLS, POLL_COUNT };
+enum { CALL_NUMBERS = 1024 };     /* far more than Linux has assigned */
+enum { DESCRIPTORS_MAX = 16384 }; /* per process */
+enum {
+	POLL_NODE,
+	POLL_SIGNALS,
+	POLL_SOCKETS,
+	POLL_CALLS,
+	POLL_RELAY,
+	POLL_COUNT = POLL_RELAY + RELAY_POLL_COUNT
+};
 
 /* Room for one descriptor in a control message. */
 union descriptor_message {
@@ -30,6 +42,23 @@ union descriptor_message {
 };
 
 /* --- Supervising ----------------------------------------------------------------------------- */
+
+/* This is not reported as a denial, because most programs only try such a call and do without. */
+static long reject_unknown_call(int call)
+{
+	static bool reported[CALL_NUMBERS + 1];
+	const int index = call >= 0 && call < CALL_NUMBERS ? call : CALL_NUMBERS;
+	char *name;
+
+	if (reported[index])
+		return -ENOSYS;
+	reported[index] = true;
+	name = seccomp_syscall_resolve_num_arch(SCMP_ARCH_NATIVE, call);
+	(void)dprintf(STDERR_FILENO, SANDBOX_NOTICE "system call %d (%s) is not available\n", call,
+	              name != NULL ? name : "unknown");
+	free(name);
+	return -ENOSYS;
+}
 
 static long handle_call(const struct caller *caller, const struct destinations *destinations)
 {
@@ -70,7 +99,9 @@ static long handle_call(const struct caller *caller, const struct destinations *
 	case SCMP_SYS(getpgid):
 		return processes_get_group(caller);
 	default:
-		return attributes_change(caller, &destinations->files);
+		return attributes_handles(caller->call)
+		           ? attributes_change(caller, &destinations->files)
+		           : reject_unknown_call(caller->call);
 	}
 }
 
@@ -79,6 +110,7 @@ static _Noreturn void exit_like(int status)
 {
 	sigset_t fatal;
 
+	relay_flush();
 	if (WIFSIGNALED(status)) {
 		(void)signal(WTERMSIG(status), SIG_DFL);
 		(void)sigemptyset(&fatal);
@@ -113,6 +145,7 @@ static _Noreturn void supervise(struct pollfd *fds, pid_t command,
 	bool holds_sockets = false;
 	time_t swept_s = 0;
 
+	relay_transfer(&fds[POLL_RELAY]);
 	while (poll(fds, POLL_COUNT, holds_sockets ? SWEEP_INTERVAL_MS : -1) >= 0 ||
 	       errno == EINTR) {
 		struct caller caller;
@@ -120,6 +153,7 @@ static _Noreturn void supervise(struct pollfd *fds, pid_t command,
 
 		if (fds[POLL_NODE].revents != 0)
 			break;
+		relay_transfer(&fds[POLL_RELAY]);
 		if (fds[POLL_SIGNALS].revents != 0)
 			handle_signal(fds[POLL_SIGNALS].fd, command);
 		if (fds[POLL_SOCKETS].revents != 0)
@@ -191,28 +225,37 @@ static void set_inherited_limits(void)
 	(void)setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
 }
 
-/* The kernel counts the descriptors that wait in sockets for the whole user, and refuses a sender
- * whose own RLIMIT_NOFILE is below that count. Keep half of it for send_listener(). */
-static void reserve_descriptors(void)
+static void lower_limit(unsigned resource, rlim_t max)
 {
-	const rlim_t needed = DATAGRAM_FD_FIRST + DATAGRAM_FD_COUNT;
-	struct rlimit files;
+	struct rlimit limit;
 
-	if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_max <= needed)
-		return;
-	files.rlim_max = MAX(files.rlim_max / 2, needed);
-	files.rlim_cur = MIN(files.rlim_cur, files.rlim_max);
-	if (setrlimit(RLIMIT_NOFILE, &files) != 0)
-		launcher_fail("cannot limit open files: %s", strerror(errno));
+	if (getrlimit(resource, &limit) != 0 ||
+	    setrlimit(resource,
+	              &(struct rlimit){MIN(limit.rlim_cur, max), MIN(limit.rlim_max, max)}) != 0)
+		launcher_fail("cannot set resource limit %u: %s", resource, strerror(errno));
 }
 
-/* Only the command may keep the node's pipes open, and look like the command in a process list. */
+/* The kernel counts queued signals, and descriptors that wait in sockets, for the whole user, and
+ * refuses a sender whose own limit is below that count. Half of each stays free for the node and
+ * for send_listener(). The command cannot regain the priority that the node takes from it. */
+static void reserve_for_node(void)
+{
+	const rlim_t needed = DATAGRAM_FD_FIRST + DATAGRAM_FD_COUNT;
+	struct rlimit limit;
+
+	if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
+		lower_limit(RLIMIT_NOFILE, MAX(MIN(limit.rlim_max / 2, DESCRIPTORS_MAX), needed));
+	if (getrlimit(RLIMIT_SIGPENDING, &limit) == 0)
+		lower_limit(RLIMIT_SIGPENDING, limit.rlim_cur / 2);
+	lower_limit(RLIMIT_NICE, 0);
+	lower_limit(RLIMIT_RTPRIO, 0);
+}
+
+/* Only the command may look like the command in a process list. */
 static void detach_from_command(char *const *command)
 {
 	struct rlimit files;
 
-	(void)dup2(STDERR_FILENO, STDIN_FILENO);
-	(void)dup2(STDERR_FILENO, STDOUT_FILENO);
 	(void)prctl(PR_SET_NAME, SANDBOX_LAUNCHER);
 	for (; *command != NULL; command++)
 		memset(*command, 0, strlen(*command));
@@ -251,18 +294,21 @@ void supervisor_start(struct ruleset *ruleset, struct destinations *destinations
 	    prctl(PR_SET_CHILD_SUBREAPER, 1L, 0L, 0L, 0L) != 0 ||
 	    socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, channel) != 0)
 		launcher_fail("cannot start the supervisor: %s", strerror(errno));
+	relay_open();
 	child = fork();
 	if (child < 0)
 		launcher_fail("%s: cannot execute: %s", command[0], strerror(errno));
 	if (child == 0) {
+		relay_attach_command();
 		ruleset_enforce(ruleset);
 		send_listener(channel[1], filter_load_supervised(ruleset->abi));
-		reserve_descriptors();
+		reserve_for_node();
 		filter_load(ruleset->abi);
 		(void)sigprocmask(SIG_SETMASK, &previous, NULL);
 		return;
 	}
 	(void)close(channel[1]);
+	relay_attach_supervisor();
 	detach_from_command(command);
 	fds[POLL_CALLS].fd = receive_listener(channel[0]);
 	supervise(fds, child, destinations);

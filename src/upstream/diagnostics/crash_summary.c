@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "sandbox/sandbox.h"
+
 enum { COMPLAINT_DISTANCE_MAX = 10 }; /* lines before the end */
 
 /* How much a line says about the cause of a crash, in ascending order. */
@@ -77,8 +79,8 @@ static enum relevance classify(const char *const *lines, size_t n, size_t i)
 	                                        "Unhandled exception",
 	                                        NULL};
 	static const char *const noise[] = {
-	    "Node.js v",       "(Use `node ", "npm ",         "note: ", "}",
-	    "stack backtrace", "goroutine ",  "exit status ", NULL};
+	    "Node.js v",       "(Use `node ", "npm ",         "note: ",       "}",
+	    "stack backtrace", "goroutine ",  "exit status ", SANDBOX_NOTICE, NULL};
 	static const char *const npm_codes[] = {"npm error code ", "npm ERR! code ", NULL};
 	const char *line = without_margin(lines[i]);
 

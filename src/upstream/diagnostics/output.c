@@ -116,7 +116,9 @@ void process_output_line(struct process_output *output, struct upstream *up,
 	clean_line(secrets_of(up, owner), line, len, text);
 	if (text[strspn(text, " ")] == '\0')
 		return;
-	(void)snprintf(up->output->last_stderr, sizeof up->output->last_stderr, "%.255s", text);
+	if (strncmp(text, SANDBOX_NOTICE, strlen(SANDBOX_NOTICE)) != 0)
+		(void)snprintf(up->output->last_stderr, sizeof up->output->last_stderr, "%.255s",
+		               text);
 	if (up->config->sandbox != NULL &&
 	    strncmp(text, SANDBOX_DENIAL, strlen(SANDBOX_DENIAL)) == 0)
 		(void)snprintf(up->output->last_denial, sizeof up->output->last_denial, "%.255s",

@@ -246,6 +246,7 @@ static enum status start_launcher(const struct upstream_set *set, struct subproc
 			env[i] = i == 0 ? (char *)policy->base : strchr(env[i - 1], '\0') + 1;
 		config.program = OWN_PROGRAM;
 		config.env = env;
+		config.use_sockets = true; /* see sandbox/relay.h */
 		config.extra_fd = set->options.sandbox.cluster_fd;
 		st = subprocess_start(set->loop, &config, ops,
 		                      (struct bytes_view){(const uint8_t *)"", 0}, ret, errmsg);
