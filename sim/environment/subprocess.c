@@ -216,10 +216,12 @@ static void send_report(struct timer_queue_entry *timer)
 }
 
 enum status process_monitor_open(struct uv_loop_s *loop, const struct host_limits *limits,
-                                 process_monitor_cb *cb, void *arg, struct process_monitor **ret)
+                                 const struct process_resources *quotas, process_monitor_cb *cb,
+                                 void *arg, struct process_monitor **ret)
 {
 	struct process_monitor *m = malloc(sizeof *m);
 
+	(void)quotas;
 	assert(m != NULL);
 	*m = (struct process_monitor){.timer.on_expire = send_report,
 	                              .cb = cb,
@@ -246,6 +248,13 @@ void process_monitor_set_rate(struct process_monitor *m, enum process_monitor_ra
 uint64_t process_monitor_next_sequence(struct process_monitor *m)
 {
 	return m->report.sequence + 1;
+}
+
+pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms)
+{
+	(void)m;
+	(void)now_ms;
+	return 0;
 }
 
 struct process_tree process_report_find(const struct process_report *report, pid_t root)

@@ -83,7 +83,9 @@
 	/* The members' replicated states have diverged. */                           \
 	X(DIVERGENCE, "state_divergence", "state divergence")                         \
 	/* This node's in-memory state is corrupted. */                               \
-	X(MEMORY, "memory_corruption", "memory corruption")
+	X(MEMORY, "memory_corruption", "memory corruption")                           \
+	/* A kernel limit of the host or the user is exhausted. */                    \
+	X(KERNEL_LIMIT, "kernel_limit", "kernel limit reached")
 
 /* Conditions that a node reports as needing an operator's attention. ALARM_MAP lists and describes
  * them. */

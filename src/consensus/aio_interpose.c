@@ -132,6 +132,9 @@ __attribute__((no_sanitize("address"))) long interposed_syscall(long number, ...
 		if (aio_reaper_defer_destroy(aio_reaper_global(), (unsigned long)a[0]))
 			return 0;
 		break;
+	case SYS_io_uring_setup: /* libuv 1.45 would use it to bypass os/epoll_overflow.h */
+		errno = ENOSYS;
+		return -1;
 	default:
 		break;
 	}

@@ -1,7 +1,7 @@
 # Assembles the modules into a running node.
 node_src = files('client_endpoint.c', 'clock.c', 'changes.c', 'commit_watch.c', 'data_watch.c', 'endpoints.c',
   'events.c', 'explain.c', 'explain_json.c', 'features.c', 'functions.c', 'health.c', 'health_inputs.c', 'host_stats.c',
-  'http_endpoint.c', 'http_watch.c', 'identity_file.c', 'jobs.c', 'live_json.c', 'loading.c',
+  'http_endpoint.c', 'http_watch.c', 'identity_file.c', 'jobs.c', 'kernel_watch.c', 'live_json.c', 'loading.c',
   'main.c', 'memory_budgets.c', 'metrics_gather.c', 'node_limits.c', 'node_links.c',
   'node_metrics.c', 'offline_recovery.c', 'path_watch.c', 'peer_states.c',
   'recent_lines.c', 'recorder.c', 'report.c',

@@ -24,6 +24,7 @@
 #include "node/http_watch.h"
 #include "node/identity_file.h"
 #include "node/jobs.h"
+#include "node/kernel_watch.h"
 #include "node/node.h"
 #include "node/path_watch.h"
 #include "node/peer_states.h"
@@ -101,6 +102,7 @@ struct node {
 	struct data_watch data_watch;
 	struct path_watch path_watch;
 	struct http_watch http_watch;
+	struct kernel_watch kernel_watch;
 	struct rollout_watch rollout;
 	struct tls_watch tls;
 	struct upstream_config_report upstream_config; /* latest copy from the HTTP thread */

@@ -56,6 +56,7 @@ void node_build_report(void *arg, struct member_report *ret)
 	data_watch_probe(n);
 	path_watch_poll(n, now_us);
 	http_watch_check(n);
+	kernel_watch_check(n);
 	tls_watch_check(n);
 	fill_disk_usage(n, ret, now_us);
 	fill_alarms(n, ret);

@@ -1,10 +1,13 @@
 #include "os/host_limits.h"
 
+#include <errno.h>
+#include <netinet/in.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 enum { LINE_BYTES = 4096 };
@@ -46,6 +49,31 @@ static uint64_t read_number(const char *dir, const char *name, const char *key, 
 		digits = line + strlen(key) + strspn(line + strlen(key), " \t");
 		if (*digits >= '0' && *digits <= '9') /* "max" and -1 mean no limit */
 			value = strtoull(digits, NULL, 10);
+		break;
+	}
+	if (file != NULL)
+		(void)fclose(file);
+	return value;
+}
+
+/* Return the index-th number, counting from 0, in the first line of dir/name that starts with key,
+ * or fallback. */
+static uint64_t read_field(const char *dir, const char *name, const char *key, unsigned index,
+                           uint64_t fallback)
+{
+	FILE *file = open_in(dir, name);
+	uint64_t value = fallback;
+	char line[LINE_BYTES];
+
+	while (file != NULL && fgets(line, sizeof line, file) != NULL) {
+		char *at = line + strlen(key);
+
+		if (strncmp(line, key, strlen(key)) != 0)
+			continue;
+		for (unsigned i = 0; i <= index; i++) {
+			at += strcspn(at, "0123456789");
+			value = *at == '\0' ? fallback : strtoull(at, &at, 10);
+		}
 		break;
 	}
 	if (file != NULL)
@@ -199,14 +227,18 @@ static void read_cpu_limit(struct host_limits *limits)
 		limits->cpus = (unsigned)smaller(limits->cpus, cgroup_cpu_limit(&group));
 }
 
+static uint64_t kernel_task_limit(const char *root)
+{
+	return smaller(read_number(root, "proc/sys/kernel/pid_max", "", UINT32_MAX),
+	               read_number(root, "proc/sys/kernel/threads-max", "", UNLIMITED));
+}
+
 static void read_task_limit(struct host_limits *limits)
 {
 	struct cgroup group;
 	struct rlimit limit;
 
-	limits->tasks =
-	    smaller(read_number(limits->root, "proc/sys/kernel/pid_max", "", UINT32_MAX),
-	            read_number(limits->root, "proc/sys/kernel/threads-max", "", UNLIMITED));
+	limits->tasks = kernel_task_limit(limits->root);
 	if (getrlimit(RLIMIT_NPROC, &limit) == 0)
 		limits->tasks = smaller(limits->tasks, limit.rlim_cur);
 	for (bool more = find_cgroup(limits->root, "pids", &group); more;
@@ -215,23 +247,67 @@ static void read_task_limit(struct host_limits *limits)
 		    smaller(limits->tasks, read_number(group.dir, "pids.max", "", UNLIMITED));
 }
 
-uint64_t host_task_count(void)
+/* /proc/loadavg starts with three averages of two numbers each. */
+struct host_load host_load_read(const char *root)
 {
-	FILE *file = open_in("/proc", "loadavg");
-	char line[LINE_BYTES];
-	const char *slash = NULL;
+	return (struct host_load){.tasks = read_field(root, "proc/loadavg", "", 7, 0),
+	                          .runnable = read_field(root, "proc/loadavg", "", 6, 0),
+	                          .files = read_number(root, "proc/sys/fs/file-nr", "", 0)};
+}
 
-	if (file == NULL)
-		return 0;
-	if (fgets(line, sizeof line, file) != NULL)
-		slash = strchr(line, '/');
-	(void)fclose(file);
-	return slash == NULL ? 0 : strtoull(slash + 1, NULL, 10);
+static bool is_almost_reached(uint64_t used, uint64_t limit)
+{
+	return used >= limit - limit / 32;
+}
+
+/* Returns the error of binding a new socket to any free port, or 0. */
+static int try_udp_port(void)
+{
+	const struct sockaddr_in any = {.sin_family = AF_INET};
+	const int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	const int error =
+	    fd < 0 || bind(fd, (const struct sockaddr *)&any, sizeof any) != 0 ? errno : 0;
+
+	if (fd >= 0)
+		(void)close(fd);
+	return error;
+}
+
+const char *host_exhausted_limit(const char *root)
+{
+	const struct host_load load = host_load_read(root);
+	const int error = try_udp_port();
+
+	if (error == ENFILE ||
+	    is_almost_reached(load.files, read_number(root, "proc/sys/fs/file-max", "", UNLIMITED)))
+		return "fs.file-max";
+	if (error == EADDRINUSE)
+		return "net.ipv4.ip_local_port_range";
+	if (is_almost_reached(load.tasks, kernel_task_limit(root)))
+		return "kernel.pid_max or kernel.threads-max";
+	if (is_almost_reached(read_number(root, "proc/sys/fs/aio-nr", "", 0),
+	                      read_number(root, "proc/sys/fs/aio-max-nr", "", UNLIMITED)))
+		return "fs.aio-max-nr";
+	if (is_almost_reached(read_field(root, "proc/net/sockstat", "TCP:", 4, 0),
+	                      read_field(root, "proc/sys/net/ipv4/tcp_mem", "", 2, UNLIMITED)))
+		return "net.ipv4.tcp_mem";
+	if (is_almost_reached(read_field(root, "proc/net/sockstat", "UDP:", 1, 0),
+	                      read_field(root, "proc/sys/net/ipv4/udp_mem", "", 2, UNLIMITED)))
+		return "net.ipv4.udp_mem";
+	return NULL;
 }
 
 void host_limits_read(const char *root, struct host_limits *ret)
 {
-	*ret = (struct host_limits){.root = root};
+	static const char port_range[] = "proc/sys/net/ipv4/ip_local_port_range";
+
+	*ret =
+	    (struct host_limits){.root = root,
+	                         .files = read_number(root, "proc/sys/fs/file-max", "", UNLIMITED),
+	                         .ports = read_field(root, port_range, "", 1, UINT16_MAX) + 1 -
+	                                  read_field(root, port_range, "", 0, 1),
+	                         .epoll_watches = read_number(
+	                             root, "proc/sys/fs/epoll/max_user_watches", "", UNLIMITED)};
 	read_memory_limit(ret);
 	read_cpu_limit(ret);
 	read_task_limit(ret);

@@ -16,6 +16,9 @@ struct host_limits {
 	uint64_t memory;
 	/* Processes and threads: the smallest of pids.max, RLIMIT_NPROC and the kernel's limits. */
 	uint64_t tasks;
+	uint64_t files;         /* fs.file-max */
+	uint64_t ports;         /* the size of net.ipv4.ip_local_port_range */
+	uint64_t epoll_watches; /* fs.epoll.max_user_watches */
 	unsigned cpus;    /* from the affinity mask and the CPU quota, rounded up; at least 1 */
 	const char *root; /* as passed to host_limits_read() */
 	/* Directory of the control group that imposes memory, or empty if none does. */
@@ -35,7 +38,18 @@ uint64_t host_memory_limit(void);
  * memory. Page cache that the kernel can reclaim counts as free, and swap space does not. */
 uint64_t host_memory_free(const struct host_limits *limits);
 
-/* Return the number of processes and threads on the host, or 0 if it is unknown. */
-uint64_t host_task_count(void);
+/* What all processes on the host use at one moment. A number that is unknown is 0. */
+struct host_load {
+	uint64_t tasks;    /* processes and threads */
+	uint64_t runnable; /* those of them that run or wait for a CPU */
+	uint64_t files;    /* open files */
+};
+
+/* Return the current load. root is as for host_limits_read(). */
+struct host_load host_load_read(const char *root);
+
+/* Return the static name of a host-wide sysctl whose limit is reached or almost reached, or NULL.
+ * root is as for host_limits_read(). */
+const char *host_exhausted_limit(const char *root);
 
 #endif

@@ -1,6 +1,7 @@
 # The event loop, threads, timers, files and subprocesses.
-os_src = files('async_writer.c', 'atomic_file.c', 'file_watch.c', 'host_limits.c', 'line_writer.c',
-  'lockfile.c', 'loop.c', 'loop_thread.c', 'process_monitor.c', 'regular_file.c', 'reverse_lines.c', 'sd_notify.c',
+os_src = files('async_writer.c', 'atomic_file.c', 'descriptor_scan.c', 'epoll_overflow.c',
+  'file_watch.c', 'host_limits.c', 'line_writer.c', 'lockfile.c', 'loop.c', 'loop_thread.c',
+  'process_monitor.c', 'regular_file.c', 'reverse_lines.c', 'sd_notify.c',
   'stdio_stream.c', 'subprocess.c', 'subprocess_watchdog.c', 'thread.c', 'timer_queue.c',
   'worker_pool.c')
 os_deps = [base_dep, uv_dep, threads_dep]

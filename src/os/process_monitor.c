@@ -3,14 +3,16 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 #include <uv.h>
 
+#include "os/descriptor_scan.h"
 #include "os/thread.h"
 
 enum {
@@ -18,12 +20,16 @@ enum {
 	CHECK_INTERVAL_MS = 50, /* for free memory, which is much cheaper to read than a pass */
 	NORMAL_INTERVAL_MS = 1000,
 	FREE_MEMORY_DROP = 16 << 20, /* bytes; a larger drop triggers a pass */
-	TASK_GROWTH_DIVISOR = 8,     /* so does this fraction of the task limit in new tasks */
-	REST_FACTOR = 4,             /* rest this many times the CPU time of a pass */
-	ANCESTORS_MAX = 64,          /* generations that one pass follows */
-	PROC_FILE_MAX = 8192,        /* bytes read of a file */
-	DESCRIPTORS_MAX = 16384,     /* examined in one pass, so that no process can delay it */
-	MEMORY_FILES_MAX = 64, /* per process; duplicate descriptors of further ones count again */
+	GROWTH_DIVISOR = 8,   /* so does the host's load, if it grows by this part of a quota */
+	REST_FACTOR = 4,      /* rest this many times the CPU time of a pass */
+	ANCESTORS_MAX = 64,   /* generations that one pass follows */
+	PROC_FILE_MAX = 8192, /* bytes read of a file */
+	RESCAN_INTERVAL_MS = 5000, /* for the descriptors of processes that seem idle */
+	BUFFER_BYTES = 1 << 20,    /* assumed for each socket and pipe */
+	THREAD_LISTINGS_MAX = 8,   /* attempts to find a thread that has not exited */
+	SPARE_FILES = 8,           /* kept open, and given up when fs.file-max is reached */
+	OBSTRUCTION_CHECK_MS = 100,
+	OBSTRUCTION_CHECKS = 20, /* that find the monitor waiting for one group, in one pass */
 };
 
 /* Fields of proc_pid_stat(5). */
@@ -41,13 +47,18 @@ struct entry {
 	struct process_sample sample; /* root is 0 for an unrelated process */
 	pid_t parent;
 	pid_t group;
-	uint64_t start_time; /* distinguishes processes with the same PID */
+	/* Both distinguish processes with the same PID. The inode of its directory in /proc needs
+	 * no read, but can also change by itself. */
+	ino_t inode;
+	uint64_t start_time;
 	uint64_t cpu_ticks;
-	uint64_t waits;       /* voluntary context switches */
-	uint64_t file_memory; /* bytes in the memory files that it has open */
-	bool files_current;   /* it has not run since file_memory was measured */
-	bool uninterruptible; /* state D */
-	bool is_new;          /* first seen in this pass */
+	uint64_t waits; /* voluntary context switches */
+	uint64_t private_memory;
+	uint64_t shared_memory;
+	struct descriptor_usage descriptors;
+	int64_t scanned_ms; /* when its descriptors were last read */
+	char state;         /* of its main thread */
+	bool is_new;        /* first seen in this pass */
 };
 
 /* An array of entries, sorted by PID between passes. */
@@ -59,11 +70,22 @@ struct table {
 
 struct process_monitor {
 	struct host_limits limits;
+	struct process_resources quotas;
 	process_monitor_cb *cb;
 	void *arg;
 	uv_async_t async;
 	pthread_t thread;
-	struct table known; /* monitor thread only */
+	struct table known;         /* monitor thread only, as are the next two */
+	struct host_load load;      /* when the latest pass began */
+	int spare_fds[SPARE_FILES]; /* -1 if closed */
+	_Atomic pid_t thread_id;
+	_Atomic pid_t inspected; /* the process that is being read, or 0 */
+	struct {                 /* loop thread only */
+		int64_t checked_ms;
+		uint64_t sequence;
+		pid_t group;
+		unsigned checks;
+	} obstruction;
 
 	pthread_mutex_t lock; /* protects the remaining fields */
 	pthread_cond_t changed;
@@ -75,14 +97,12 @@ struct process_monitor {
 
 /* --- Reading /proc --------------------------------------------------------------------------- */
 
-static bool read_proc_file(pid_t pid, const char *name, char ret[PROC_FILE_MAX])
+/* name is relative to the directory dir_fd, or absolute. */
+static bool read_proc_file(int dir_fd, const char *name, char ret[PROC_FILE_MAX])
 {
-	char path[64];
+	const int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC);
 	ssize_t n;
-	int fd;
 
-	(void)snprintf(path, sizeof path, "/proc/%ld/%s", (long)pid, name);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		return false;
 	n = read(fd, ret, PROC_FILE_MAX - 1);
@@ -91,24 +111,45 @@ static bool read_proc_file(pid_t pid, const char *name, char ret[PROC_FILE_MAX])
 	return n > 0;
 }
 
+/* Read the stat file of a process or thread. Returns its fields from the state on, or NULL. */
+static char *read_stat_fields(pid_t pid, pid_t thread, char text[PROC_FILE_MAX])
+{
+	char path[64];
+	char *at;
+
+	if (thread == 0)
+		(void)snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
+	else
+		(void)snprintf(path, sizeof path, "/proc/%d/task/%d/stat", (int)pid, (int)thread);
+	/* The command name is in parentheses and may contain any character. */
+	at = read_proc_file(AT_FDCWD, path, text) ? strrchr(text, ')') : NULL;
+	return at == NULL || strlen(at) < 4 ? NULL : at + 2;
+}
+
+static bool is_thread_in_state(pid_t pid, pid_t thread, char state)
+{
+	char text[PROC_FILE_MAX];
+	const char *fields = thread > 0 ? read_stat_fields(pid, thread, text) : NULL;
+
+	return fields != NULL && fields[0] == state;
+}
+
 static bool read_stat(struct entry *e)
 {
 	uint64_t fields[STAT_STARTTIME + 1];
 	char text[PROC_FILE_MAX];
-	/* The command name is in parentheses and may contain any character. */
-	char *at = read_proc_file(e->sample.pid, "stat", text) ? strrchr(text, ')') : NULL;
+	char *at = read_stat_fields(e->sample.pid, 0, text);
 
-	if (at == NULL || strlen(at) < 4)
+	if (at == NULL)
 		return false;
-	e->uninterruptible = at[2] == 'D';
-	e->sample.busy = at[2] == 'R' || e->uninterruptible;
-	at += 3;
+	e->state = *at++;
+	e->sample.busy = e->state == 'R' || e->state == 'D';
 	for (size_t i = STAT_PPID; i <= STAT_STARTTIME; i++)
 		fields[i] = strtoull(at, &at, 10);
 	e->parent = (pid_t)fields[STAT_PPID];
 	e->group = (pid_t)fields[STAT_PGRP];
 	e->cpu_ticks = fields[STAT_UTIME] + fields[STAT_STIME];
-	e->sample.tasks = fields[STAT_THREADS];
+	e->sample.resources.of[RESOURCE_TASKS] = fields[STAT_THREADS];
 	e->start_time = fields[STAT_STARTTIME];
 	return true;
 }
@@ -120,78 +161,114 @@ static uint64_t status_field(const char *text, const char *key)
 	return at == NULL ? 0 : strtoull(at + strlen(key), NULL, 10);
 }
 
-/* The link is read first, because stat() of any other file could wait for a disk. */
-static bool stat_memory_file(DIR *descriptors, const char *number, struct stat *ret)
+static DIR *list_threads(pid_t pid)
 {
-	char target[16] = "";
-
-	return readlinkat(dirfd(descriptors), number, target, sizeof target - 1) > 0 &&
-	       (strncmp(target, "/memfd:", 7) == 0 || strncmp(target, "/dev/shm/", 9) == 0) &&
-	       fstatat(dirfd(descriptors), number, ret, 0) == 0;
-}
-
-/* Measure the open memfd_create(2) and shm_open(3) files, whose pages are in no resident set unless
- * they are mapped. *budget is the number of descriptors that this pass may still examine. */
-static void read_memory_files(struct entry *e, size_t *budget)
-{
-	struct {
-		dev_t device;
-		ino_t inode;
-	} seen[MEMORY_FILES_MAX];
-	const struct dirent *item;
-	size_t n_seen = 0;
-	uint64_t bytes = 0;
-	DIR *descriptors;
 	char path[64];
 
-	(void)snprintf(path, sizeof path, "/proc/%ld/fd", (long)e->sample.pid);
-	descriptors = *budget == 0 ? NULL : opendir(path);
-	for (; descriptors != NULL && *budget > 0 && (item = readdir(descriptors)) != NULL;
-	     --*budget) {
-		struct stat st;
-		size_t i = 0;
-
-		if (!stat_memory_file(descriptors, item->d_name, &st))
-			continue;
-		while (i < n_seen && (seen[i].device != st.st_dev || seen[i].inode != st.st_ino))
-			i++;
-		if (i < n_seen)
-			continue;
-		bytes += (uint64_t)st.st_blocks * S_BLKSIZE;
-		if (n_seen < MEMORY_FILES_MAX) {
-			seen[n_seen].device = st.st_dev;
-			seen[n_seen++].inode = st.st_ino;
-		}
-	}
-	if (descriptors != NULL)
-		(void)closedir(descriptors);
-	e->files_current = *budget > 0;
-	if (e->files_current || bytes > e->file_memory)
-		e->file_memory = bytes;
+	(void)snprintf(path, sizeof path, "/proc/%d/task", (int)pid);
+	return opendir(path);
 }
 
-/* File-backed pages are left out: instances of one program share them, and the kernel can reclaim
+/* Open a directory in /proc and read its status. Returns -1 unless that describes memory. */
+static int open_with_memory(int parent_fd, const char *name, char ret_status[PROC_FILE_MAX])
+{
+	const int fd = openat(parent_fd, name, O_PATH | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd < 0 ||
+	    (read_proc_file(fd, "status", ret_status) && strstr(ret_status, "\nRssAnon:") != NULL))
+		return fd;
+	(void)close(fd);
+	return -1;
+}
+
+/* Once the main thread has exited, only the directories of the other threads show the memory and
+ * the descriptors of a process. Returns a descriptor of a directory that does, or -1. */
+static int open_live_thread(const struct entry *e, char ret_status[PROC_FILE_MAX])
+{
+	char path[64];
+	DIR *threads;
+	int fd;
+
+	(void)snprintf(path, sizeof path, "/proc/%d", (int)e->sample.pid);
+	fd = open_with_memory(AT_FDCWD, path, ret_status);
+	if (fd >= 0 || e->sample.resources.of[RESOURCE_TASKS] < 2)
+		return fd;
+	threads = list_threads(e->sample.pid);
+	if (threads == NULL)
+		return -1;
+	for (int i = 0; fd < 0 && i < THREAD_LISTINGS_MAX; i++) {
+		const struct dirent *item;
+
+		rewinddir(threads);
+		while (fd < 0 && (item = readdir(threads)) != NULL) {
+			if (item->d_name[0] != '.')
+				fd = open_with_memory(dirfd(threads), item->d_name, ret_status);
+		}
+	}
+	(void)closedir(threads);
+	return fd;
+}
+
+/* Update the memory of a process and, unless scan is NULL, its descriptors. A process whose threads
+ * exit too quickly to be read keeps its previous figures.
+ *
+ * File-backed pages are left out: instances of one program share them, and the kernel can reclaim
  * them. The proportional set size would be more exact, but reading it walks the page tables. */
-static void read_status(struct entry *e, const struct entry *old, size_t *descriptor_budget)
+static void read_usage(struct entry *e, struct descriptor_scan *scan)
 {
 	static const char *const keys[] = {"\nRssAnon:", "\nVmSwap:", "\nVmPTE:"};
 	char text[PROC_FILE_MAX];
-	uint64_t mapped;
+	const int fd = open_live_thread(e, text);
+	uint64_t waits;
 
-	if (!read_proc_file(e->sample.pid, "status", text))
+	if (fd < 0) {
+		if (e->state == 'Z' && e->sample.resources.of[RESOURCE_TASKS] < 2) {
+			e->private_memory = e->shared_memory = 0;
+			e->descriptors = (struct descriptor_usage){0};
+		}
 		return;
+	}
+	e->private_memory = 0;
 	for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
-		e->sample.memory += status_field(text, keys[i]) << 10;
-	e->waits = status_field(text, "\nvoluntary_ctxt_switches:");
-	e->sample.blocked = e->uninterruptible && !e->is_new && e->waits == old->waits;
-	e->file_memory = e->is_new ? 0 : old->file_memory;
-	e->files_current =
-	    !e->is_new && !e->sample.busy && old->files_current && e->waits == old->waits;
-	if (!e->files_current)
-		read_memory_files(e, descriptor_budget);
-	/* The files are usually what is mapped, so a sum would count them twice. */
-	mapped = status_field(text, "\nRssShmem:") << 10;
-	e->sample.memory += mapped > e->file_memory ? mapped : e->file_memory;
+		e->private_memory += status_field(text, keys[i]) << 10;
+	e->shared_memory = status_field(text, "\nRssShmem:") << 10;
+	waits = status_field(text, "\nvoluntary_ctxt_switches:");
+	e->sample.blocked = e->state == 'D' && !e->is_new && waits == e->waits;
+	e->waits = waits;
+	if (scan != NULL)
+		e->descriptors = descriptor_scan_add(scan, fd);
+	(void)close(fd);
+}
+
+/* Counting stops above max. */
+static uint64_t count_runnable(const struct entry *e, uint64_t max)
+{
+	const struct dirent *item;
+	uint64_t count = 0;
+	DIR *threads;
+
+	if (e->sample.resources.of[RESOURCE_TASKS] < 2)
+		return e->state == 'R';
+	threads = list_threads(e->sample.pid);
+	while (threads != NULL && count <= max && (item = readdir(threads)) != NULL)
+		count +=
+		    is_thread_in_state(e->sample.pid, (pid_t)strtol(item->d_name, NULL, 10), 'R');
+	if (threads != NULL)
+		(void)closedir(threads);
+	return count;
+}
+
+static void fill_sample(struct entry *e)
+{
+	const struct descriptor_usage *held = &e->descriptors;
+	struct process_sample *sample = &e->sample;
+
+	/* The memory files are usually what is mapped, so a sum would count them twice. */
+	sample->memory = e->private_memory + MAX(e->shared_memory, held->file_memory);
+	sample->buffers = (held->sockets + held->pipes) * BUFFER_BYTES;
+	sample->resources.of[RESOURCE_DESCRIPTORS] = held->descriptors;
+	sample->resources.of[RESOURCE_SOCKETS] = held->sockets;
+	sample->resources.of[RESOURCE_EPOLL_WATCHES] = held->epoll_watches;
 }
 
 /* --- One pass -------------------------------------------------------------------------------- */
@@ -203,7 +280,16 @@ static int compare_pids(const void *a, const void *b)
 
 static int compare_roots(const void *a, const void *b)
 {
-	return ((const struct process_sample *)a)->root - ((const struct process_sample *)b)->root;
+	const int order =
+	    ((const struct entry *)a)->sample.root - ((const struct entry *)b)->sample.root;
+
+	return order != 0 ? order : compare_pids(a, b);
+}
+
+static void table_sort(struct table *t, int (*compare)(const void *a, const void *b))
+{
+	if (t->n > 0)
+		qsort(t->entries, t->n, sizeof *t->entries, compare);
 }
 
 static const struct entry *table_find(const struct table *t, pid_t pid)
@@ -228,37 +314,49 @@ static bool table_append(struct table *t, const struct entry *e)
 	return true;
 }
 
-/* Fill in the entry whose PID is set. Returns false if the process has exited. */
-static bool refresh_entry(const struct table *known, struct entry *e)
+/* Fill in the entry for a directory in /proc. Returns false if the process has exited. */
+static bool refresh_entry(const struct table *known, pid_t pid, ino_t inode, struct entry *ret)
 {
-	const struct entry *old = table_find(known, e->sample.pid);
+	const struct entry *old = table_find(known, pid);
 
-	if (old != NULL && old->sample.root == 0)
+	*ret = (struct entry){.sample.pid = pid, .inode = inode};
+	if (old != NULL && old->sample.root == 0 && old->inode == inode) {
+		ret->start_time = old->start_time;
 		return true;
-	if (!read_stat(e))
+	}
+	if (!read_stat(ret))
 		return false;
-	e->is_new = old == NULL || old->start_time != e->start_time;
-	e->sample.root = e->is_new ? 0 : old->sample.root;
-	e->sample.busy = e->sample.busy || e->is_new || e->cpu_ticks != old->cpu_ticks;
+	ret->is_new = old == NULL || old->start_time != ret->start_time;
+	ret->sample.busy = ret->sample.busy || ret->is_new || ret->cpu_ticks != old->cpu_ticks;
+	if (ret->is_new)
+		return true;
+	ret->sample.root = old->sample.root;
+	ret->waits = old->waits;
+	ret->private_memory = old->private_memory;
+	ret->shared_memory = old->shared_memory;
+	ret->descriptors = old->descriptors;
+	ret->scanned_ms = old->scanned_ms;
 	return true;
 }
 
-static bool list_processes(const struct table *known, struct table *ret)
+static bool list_processes(struct process_monitor *m, struct table *ret)
 {
 	DIR *dir = opendir("/proc");
 	const struct dirent *item;
 	bool ok = dir != NULL;
 
 	while (ok && (item = readdir(dir)) != NULL) {
-		struct entry e = {.sample.pid = (pid_t)strtol(item->d_name, NULL, 10)};
+		const pid_t pid = (pid_t)strtol(item->d_name, NULL, 10);
+		struct entry e;
 
-		if (e.sample.pid > 0 && refresh_entry(known, &e))
+		m->inspected = pid;
+		if (pid > 0 && refresh_entry(&m->known, pid, item->d_ino, &e))
 			ok = table_append(ret, &e);
 	}
+	m->inspected = 0;
 	if (dir != NULL)
 		(void)closedir(dir);
-	if (ret->n > 0)
-		qsort(ret->entries, ret->n, sizeof *ret->entries, compare_pids);
+	table_sort(ret, compare_pids);
 	return ok;
 }
 
@@ -278,37 +376,6 @@ static pid_t find_root(const struct table *t, const struct entry *e, pid_t self)
 	return 0;
 }
 
-/* On success, the caller frees ret->samples. */
-static bool run_pass(struct process_monitor *m, struct process_report *ret)
-{
-	const pid_t self = getpid();
-	size_t descriptor_budget = DESCRIPTORS_MAX;
-	struct table t = {0};
-
-	if (list_processes(&m->known, &t))
-		ret->samples = calloc(t.n + 1, sizeof *ret->samples);
-	if (ret->samples == NULL) {
-		free(t.entries);
-		return false;
-	}
-	for (size_t i = 0; i < t.n; i++) {
-		struct process_sample *sample = &t.entries[i].sample;
-
-		sample->root = find_root(&t, &t.entries[i], self);
-		if (sample->root == 0)
-			continue;
-		read_status(&t.entries[i], table_find(&m->known, sample->pid), &descriptor_budget);
-		ret->samples[ret->n++] = *sample;
-	}
-	qsort(ret->samples, ret->n, sizeof *ret->samples, compare_roots);
-	ret->free_memory = host_memory_free(&m->limits);
-	free(m->known.entries);
-	m->known = t;
-	return true;
-}
-
-/* --- Monitor thread -------------------------------------------------------------------------- */
-
 static int64_t clock_ms(clockid_t clock)
 {
 	struct timespec now;
@@ -316,6 +383,69 @@ static int64_t clock_ms(clockid_t clock)
 	(void)clock_gettime(clock, &now);
 	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
+
+/* Measure the n processes of one tree. Their descriptors are read together, because each process
+ * can change what the others hold. */
+static void measure_tree(struct process_monitor *m, struct entry *members, size_t n)
+{
+	const uint64_t runnable_max = m->quotas.of[RESOURCE_RUNNABLE];
+	const bool is_crowded = m->load.runnable > runnable_max / PROCESS_RUNNABLE_DIVISOR;
+	const int64_t now_ms = clock_ms(CLOCK_MONOTONIC);
+	struct descriptor_scan scan = {.descriptors_max = m->quotas.of[RESOURCE_DESCRIPTORS],
+	                               .epoll_watches_max = m->quotas.of[RESOURCE_EPOLL_WATCHES]};
+	bool needs_scan = now_ms - members[0].scanned_ms >= RESCAN_INTERVAL_MS;
+	uint64_t runnable = 0;
+
+	for (size_t i = 0; i < n; i++)
+		needs_scan = needs_scan || members[i].sample.busy;
+	for (struct entry *e = members; e < members + n; e++) {
+		m->inspected = e->sample.pid;
+		read_usage(e, needs_scan ? &scan : NULL);
+		if (needs_scan)
+			e->scanned_ms = now_ms;
+		if (is_crowded && runnable <= runnable_max)
+			e->sample.resources.of[RESOURCE_RUNNABLE] = count_runnable(e, runnable_max);
+		runnable += e->sample.resources.of[RESOURCE_RUNNABLE];
+		fill_sample(e);
+	}
+	m->inspected = 0;
+	descriptor_scan_close(&scan);
+}
+
+/* On success, the caller frees ret->samples. */
+static bool run_pass(struct process_monitor *m, struct process_report *ret)
+{
+	const pid_t self = getpid();
+	struct table t = {0};
+
+	if (list_processes(m, &t))
+		ret->samples = calloc(t.n + 1, sizeof *ret->samples);
+	if (ret->samples == NULL) {
+		free(t.entries);
+		return false;
+	}
+	for (size_t i = 0; i < t.n; i++)
+		t.entries[i].sample.root = find_root(&t, &t.entries[i], self);
+	table_sort(&t, compare_roots);
+	for (size_t first = 0, end = 0; first < t.n; first = end) {
+		const pid_t root = t.entries[first].sample.root;
+
+		while (end < t.n && t.entries[end].sample.root == root)
+			end++;
+		if (root == 0)
+			continue;
+		measure_tree(m, &t.entries[first], end - first);
+		for (size_t i = first; i < end; i++)
+			ret->samples[ret->n++] = t.entries[i].sample;
+	}
+	table_sort(&t, compare_pids);
+	ret->free_memory = host_memory_free(&m->limits);
+	free(m->known.entries);
+	m->known = t;
+	return true;
+}
+
+/* --- Monitor thread -------------------------------------------------------------------------- */
 
 /* Sleep for at least delay_ms and until the monitor is on. Returns OFF if it is being closed. */
 static enum process_monitor_rate rest(struct process_monitor *m, int64_t delay_ms)
@@ -352,26 +482,65 @@ static void publish_report(struct process_monitor *m)
 	(void)uv_async_send(&m->async);
 }
 
+static void close_spare_files(struct process_monitor *m)
+{
+	for (size_t i = 0; i < SPARE_FILES; i++) {
+		if (m->spare_fds[i] >= 0)
+			(void)close(m->spare_fds[i]);
+		m->spare_fds[i] = -1;
+	}
+}
+
+/* Finding out who has used up the host's open files takes a few files. */
+static void manage_spare_files(struct process_monitor *m)
+{
+	const int probe = open("/", O_PATH | O_CLOEXEC);
+
+	if (probe < 0) {
+		close_spare_files(m);
+		return;
+	}
+	(void)close(probe);
+	if (m->load.files + (uint64_t)4 * SPARE_FILES > m->limits.files)
+		return;
+	for (size_t i = 0; i < SPARE_FILES; i++) {
+		if (m->spare_fds[i] < 0)
+			m->spare_fds[i] = open("/", O_PATH | O_CLOEXEC);
+	}
+}
+
+static bool has_load_grown(const struct process_monitor *m, const struct host_load *now)
+{
+	const uint64_t *quotas = m->quotas.of;
+
+	return now->tasks > m->load.tasks + quotas[RESOURCE_TASKS] / GROWTH_DIVISOR ||
+	       now->runnable > m->load.runnable + quotas[RESOURCE_RUNNABLE] / GROWTH_DIVISOR ||
+	       now->files > m->load.files + quotas[RESOURCE_DESCRIPTORS] / GROWTH_DIVISOR;
+}
+
 static void *monitor_main(void *arg)
 {
 	struct process_monitor *m = arg;
 	enum process_monitor_rate rate;
 	uint64_t free_at_pass = 0;
-	uint64_t tasks_at_pass = 0;
 	int64_t passed_ms = 0;
 	int64_t delay_ms = 0;
 
+	m->thread_id = gettid();
 	while ((rate = rest(m, delay_ms)) != PROCESS_MONITOR_OFF) {
 		const int64_t cpu_ms = clock_ms(CLOCK_THREAD_CPUTIME_ID);
-		const uint64_t free_now = host_memory_free(&m->limits);
-		const uint64_t tasks_now = host_task_count();
+		struct host_load load;
+		uint64_t free_now;
 		int64_t rest_ms;
 
+		manage_spare_files(m);
+		free_now = host_memory_free(&m->limits);
+		load = host_load_read(m->limits.root);
 		if (rate == PROCESS_MONITOR_FAST || free_now + FREE_MEMORY_DROP < free_at_pass ||
-		    tasks_now > tasks_at_pass + m->limits.tasks / TASK_GROWTH_DIVISOR ||
+		    has_load_grown(m, &load) ||
 		    clock_ms(CLOCK_MONOTONIC) - passed_ms >= NORMAL_INTERVAL_MS) {
 			free_at_pass = free_now;
-			tasks_at_pass = tasks_now;
+			m->load = load;
 			passed_ms = clock_ms(CLOCK_MONOTONIC);
 			publish_report(m);
 		}
@@ -379,6 +548,7 @@ static void *monitor_main(void *arg)
 		rest_ms = REST_FACTOR * (clock_ms(CLOCK_THREAD_CPUTIME_ID) - cpu_ms);
 		delay_ms = rest_ms > delay_ms ? rest_ms : delay_ms;
 	}
+	close_spare_files(m);
 	return NULL;
 }
 
@@ -410,7 +580,8 @@ static void on_closed(uv_handle_t *handle)
 }
 
 enum status process_monitor_open(struct uv_loop_s *loop, const struct host_limits *limits,
-                                 process_monitor_cb *cb, void *arg, struct process_monitor **ret)
+                                 const struct process_resources *quotas, process_monitor_cb *cb,
+                                 void *arg, struct process_monitor **ret)
 {
 	struct process_monitor *m = calloc(1, sizeof *m);
 
@@ -419,6 +590,9 @@ enum status process_monitor_open(struct uv_loop_s *loop, const struct host_limit
 		return ST_NOMEM;
 	}
 	m->limits = *limits;
+	m->quotas = *quotas;
+	for (size_t i = 0; i < SPARE_FILES; i++)
+		m->spare_fds[i] = -1;
 	m->cb = cb;
 	m->arg = arg;
 	m->async.data = m;
@@ -464,6 +638,27 @@ uint64_t process_monitor_next_sequence(struct process_monitor *m)
 	return sequence;
 }
 
+/* Checks are counted instead of time, so that nobody is blamed for a pause of this process. */
+pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms)
+{
+	const pid_t inspected = m->inspected;
+	uint64_t sequence;
+	pid_t group;
+
+	if (inspected <= 0 || now_ms - m->obstruction.checked_ms < OBSTRUCTION_CHECK_MS)
+		return 0;
+	m->obstruction.checked_ms = now_ms;
+	group = getpgid(inspected);
+	if (group <= 0 || !is_thread_in_state(getpid(), m->thread_id, 'D'))
+		return 0;
+	sequence = process_monitor_next_sequence(m);
+	if (sequence != m->obstruction.sequence || group != m->obstruction.group)
+		m->obstruction.checks = 0;
+	m->obstruction.sequence = sequence;
+	m->obstruction.group = group;
+	return ++m->obstruction.checks >= OBSTRUCTION_CHECKS ? group : 0;
+}
+
 struct process_tree process_report_find(const struct process_report *report, pid_t root)
 {
 	struct process_tree tree = {0};
@@ -481,7 +676,9 @@ struct process_tree process_report_find(const struct process_report *report, pid
 	tree.samples = report->samples + low;
 	for (; low + tree.n < report->n && tree.samples[tree.n].root == root; tree.n++) {
 		tree.memory += tree.samples[tree.n].memory;
-		tree.tasks += tree.samples[tree.n].tasks;
+		tree.buffers += tree.samples[tree.n].buffers;
+		for (size_t i = 0; i < RESOURCE_COUNT; i++)
+			tree.resources.of[i] += tree.samples[tree.n].resources.of[i];
 		tree.busy = tree.busy || tree.samples[tree.n].busy;
 		tree.blocked = tree.blocked || tree.samples[tree.n].blocked;
 	}

@@ -1,4 +1,5 @@
-/* Measures the memory and CPU activity of this process's children and their descendants.
+/* Measures the memory, CPU activity and kernel resources of this process's children and their
+ * descendants.
  *
  * A dedicated thread reads /proc (proc(5)), so that the event loop never waits for it. A descendant
  * belongs to the child that it descends from, or whose process group it is in. It stays attributed
@@ -17,14 +18,33 @@
 struct process_monitor;
 struct uv_loop_s;
 
+/* What is counted besides memory, because this process needs it too. */
+enum process_resource {
+	RESOURCE_TASKS,    /* threads; 1 for a zombie */
+	RESOURCE_RUNNABLE, /* threads that run or wait for a CPU; 0 unless the host has many */
+	RESOURCE_DESCRIPTORS,
+	RESOURCE_SOCKETS,
+	RESOURCE_EPOLL_WATCHES,
+	RESOURCE_COUNT,
+};
+
+/* An amount of each resource. */
+struct process_resources {
+	uint64_t of[RESOURCE_COUNT];
+};
+
+/* Fewer runnable threads than this fraction of their quota are not counted. */
+enum { PROCESS_RUNNABLE_DIVISOR = 8 };
+
 /* One process at the time of a report. */
 struct process_sample {
 	pid_t pid;
-	pid_t root;      /* the child of this process that it belongs to; may equal pid */
-	uint64_t memory; /* bytes of anonymous and shared memory, swap and page tables */
-	uint64_t tasks;  /* its threads; 1 for a zombie */
-	bool busy;       /* runnable, waiting for the disk, or has run since the previous report */
-	bool blocked;    /* in one uninterruptible wait, as for a disk, since the previous report */
+	pid_t root;       /* the child of this process that it belongs to; may equal pid */
+	uint64_t memory;  /* bytes of anonymous and shared memory, swap and page tables */
+	uint64_t buffers; /* a guess at the bytes that its sockets and pipes can hold */
+	struct process_resources resources;
+	bool busy;    /* runnable, waiting for the disk, or has run since the previous report */
+	bool blocked; /* in one uninterruptible wait, as for a disk, since the previous report */
 };
 
 /* The result of one pass over /proc. */
@@ -40,7 +60,8 @@ struct process_tree {
 	const struct process_sample *samples; /* points into the report */
 	size_t n;                             /* 0 if no such process exists */
 	uint64_t memory;
-	uint64_t tasks;
+	uint64_t buffers;
+	struct process_resources resources;
 	bool busy;    /* any of the processes */
 	bool blocked; /* likewise */
 };
@@ -48,16 +69,18 @@ struct process_tree {
 /* How often a monitor reports. */
 enum process_monitor_rate {
 	PROCESS_MONITOR_OFF,
-	PROCESS_MONITOR_NORMAL, /* every second, and within 50 ms when memory or tasks are taken */
+	PROCESS_MONITOR_NORMAL, /* every second, and within 50 ms when much is taken */
 	PROCESS_MONITOR_FAST,   /* every 25 ms, unless that would take a fifth of a CPU */
 };
 
 /* Receives a report on the loop's thread. The report is valid only during the call. */
 typedef void process_monitor_cb(void *arg, const struct process_report *report);
 
-/* Start a monitor with the rate PROCESS_MONITOR_OFF. limits is copied. Returns ST_OK, or ST_NOMEM
- * if allocation or thread creation fails. */
+/* Start a monitor with the rate PROCESS_MONITOR_OFF. limits and quotas are copied. The monitor
+ * stops counting a tree's resources once it has exceeded a quota. Returns ST_OK, or ST_NOMEM if
+ * allocation or thread creation fails. */
 CHECKED enum status process_monitor_open(struct uv_loop_s *loop, const struct host_limits *limits,
+                                         const struct process_resources *quotas,
                                          process_monitor_cb *cb, void *arg,
                                          struct process_monitor **ret);
 /* Stop the thread. No more reports are delivered, and m is freed by the loop. Accepts NULL. */
@@ -68,6 +91,11 @@ void process_monitor_set_rate(struct process_monitor *m, enum process_monitor_ra
 /* Return the sequence number of the first report whose pass begins after this call. Earlier reports
  * may not reflect what has happened until now. */
 uint64_t process_monitor_next_sequence(struct process_monitor *m);
+
+/* Return the process group that keeps the monitor waiting for a kernel lock, as one can by holding
+ * that of its own epoll instance, or 0. No reports arrive until it is killed. Call about ten times
+ * per second; a group is returned after about two seconds. now_ms is monotonic time. */
+pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms);
 
 /* Return the totals for the child with this PID, in logarithmic time plus the size of its tree. */
 struct process_tree process_report_find(const struct process_report *report, pid_t root);

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,9 +13,9 @@
 #include "os/timer_queue.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
+#include "upstream/process/quotas.h"
 
 enum {
-	BUDGET_PERCENT = 60,          /* default share of the host's memory limit */
 	FREE_RESERVE_MAX = 128 << 20, /* bytes that are kept free for the node itself */
 	ESTIMATE_DEFAULT = 32 << 20,  /* bytes per process until one has been measured */
 	SHORTAGE_GRACE_MS = 1000,     /* see may_kill() */
@@ -23,20 +24,7 @@ enum {
 	FULL_AFTER_REJECTION_MS = 1000,
 	FULL_AFTER_BLOCKED_START_MS = 15000, /* keeps an instance from returning at once */
 	EVICTION_LOG_INTERVAL_MS = 10000,
-	TASK_RESERVE_MAX = 256, /* processes and threads that are kept free for the node itself */
-	CAUSE_MAX = 256,        /* bytes */
-};
-
-/* The limit that prevents a start. */
-enum limit {
-	LIMIT_NONE,
-	LIMIT_UPSTREAM,
-	LIMIT_NODE,
-	LIMIT_MEMORY,
-	/* The rest are limits of the requester's principal. */
-	LIMIT_PRINCIPAL,
-	LIMIT_UPSTREAM_SHARE,
-	LIMIT_MEMORY_SHARE,
+	CAUSE_MAX = 256, /* bytes */
 };
 
 /* A principal that has queued or running processes. Spare and shared instances belong to the
@@ -50,7 +38,7 @@ struct principal {
 	unsigned processes;
 	uint64_t weight;      /* their memory for LIMIT_MEMORY, otherwise their number */
 	uint64_t senior_room; /* weight that may still be spared for its age */
-	uint64_t tasks;       /* scratch space of find_task_hog() */
+	struct quota_user quota;
 	char name[];
 };
 
@@ -79,7 +67,7 @@ struct pool_process {
 	int64_t since_ms;     /* when it was queued or admitted */
 	int64_t unblocked_ms; /* when a report last showed that it was not blocked, or 0 */
 	uint64_t memory;      /* bytes of its process tree at the last report */
-	uint64_t tasks;       /* its processes and threads at the last report */
+	struct quota_holder holder;    /* linked from its first report until it is released */
 	char condemned_for[CAUSE_MAX]; /* see process_pool_condemn(); otherwise empty */
 	uint64_t visible_from;         /* first report that began after it was queued or spawned */
 	uint64_t settles_from;         /* first report after its first call finished, or 0 */
@@ -98,6 +86,7 @@ struct process_pool {
 	struct upstream_set *set;
 	struct upstream_limits limits;
 	struct host_limits host;
+	struct process_resources quotas; /* of each user */
 	struct process_monitor *monitor; /* NULL until the first request, as is timers */
 	struct timer_queue *timers;
 	struct timer_queue_entry wakeup;
@@ -106,6 +95,7 @@ struct process_pool {
 	struct queue exiting;
 	struct queue lanes; /* next to be served first; may be empty until then */
 	struct queue principals;
+	struct queue holders; /* struct quota_holder */
 	/* The memory budget, lowered if the node or other programs leave less than that. */
 	uint64_t memory_limit;
 	bool has_condemned;       /* a process is waiting for a report to be killed */
@@ -143,6 +133,11 @@ static uint64_t smaller(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
+static bool is_user(const char *principal_name)
+{
+	return principal_is_user(principal_name, strlen(principal_name));
+}
+
 /* --- Accounting ------------------------------------------------------------------------------ */
 
 static struct principal *principal_ref(struct process_pool *pool, const char *principal_name)
@@ -161,8 +156,7 @@ static struct principal *principal_ref(struct process_pool *pool, const char *pr
 	if (principal == NULL)
 		return NULL;
 	principal->references = 1;
-	principal->has_share =
-	    pool->limits.principal_processes == UINT32_MAX && principal_is_user(name, strlen(name));
+	principal->has_share = pool->limits.principal_processes == UINT32_MAX && is_user(name);
 	memcpy(principal->name, name, strlen(name) + 1);
 	queue_push(&pool->principals, &principal->link);
 	return principal;
@@ -285,36 +279,8 @@ static void describe_limit(const struct upstream *up, enum limit limit, char *re
 {
 	const struct process_pool *pool = up->set->processes;
 
-	if (limit == LIMIT_UPSTREAM)
-		(void)snprintf(ret, cap,
-		               "the upstream's process limit is reached (maxProcesses: %u)",
-		               up->config->processes_max);
-	else if (limit >= LIMIT_PRINCIPAL && pool->limits.principal_processes == UINT32_MAX)
-		(void)snprintf(ret, cap,
-		               "the user has half of %s (upstream_principal_processes_max)",
-		               limit == LIMIT_PRINCIPAL        ? "the node's processes"
-		               : limit == LIMIT_UPSTREAM_SHARE ? "the upstream's maxProcesses"
-		                                               : "the memory for upstreams");
-	else if (limit == LIMIT_PRINCIPAL)
-		(void)snprintf(ret, cap,
-		               "the caller's process limit is reached "
-		               "(upstream_principal_processes_max: %u)",
-		               pool->limits.principal_processes);
-	else if (limit == LIMIT_NODE)
-		(void)snprintf(ret, cap,
-		               "the node's process limit is reached (upstream_processes_max: %u)",
-		               pool->limits.processes);
-	else if (limit == LIMIT_MEMORY && pool->memory_limit < pool->limits.memory)
-		(void)snprintf(ret, cap,
-		               "the node is low on memory (%" PRIu64 " MiB left for upstreams)",
-		               pool->memory_limit >> 20);
-	else if (limit == LIMIT_MEMORY)
-		(void)snprintf(
-		    ret, cap,
-		    "the node's memory budget is exhausted (upstream_memory_max: %" PRIu64 " MiB)",
-		    pool->limits.memory >> 20);
-	else
-		(void)snprintf(ret, cap, "too many processes are waiting to start");
+	limit_describe(limit, &pool->limits, up->config->processes_max, pool->memory_limit, ret,
+	               cap);
 }
 
 /* --- Eviction -------------------------------------------------------------------------------- */
@@ -629,9 +595,32 @@ static void wake(struct process_pool *pool)
 		timer_queue_add(pool->timers, &pool->wakeup);
 }
 
+/* Killing the processes releases the lock that the monitor waits for. */
+static void remove_obstruction(struct process_pool *pool)
+{
+	const pid_t group =
+	    pool->monitor == NULL
+	        ? 0
+	        : process_monitor_find_obstruction(pool->monitor, upstream_set_now_ms(pool->set));
+
+	for (struct queue *pos = pool->running.next; group != 0 && pos != &pool->running;
+	     pos = pos->next) {
+		const struct pool_process *process = process_at(pos);
+
+		if (process->pid != group)
+			continue;
+		(void)kill(-group, SIGKILL);
+		process->ops->stop(process->arg, POOL_STOP_FAILED,
+		                   "killed because it held a kernel lock that kept the node from "
+		                   "measuring its processes");
+		return;
+	}
+}
+
 /* Spawning takes about a millisecond, so the loop serves connections between two starts. */
 void process_pool_tick(struct process_pool *pool)
 {
+	remove_obstruction(pool);
 	if (serve_lanes(pool))
 		wake(pool);
 	update_monitor_rate(pool);
@@ -675,7 +664,8 @@ static bool attach_to_loop(struct process_pool *pool)
 	return (pool->timers != NULL ||
 	        timer_queue_open(loop, WAKEUP_DELAY_MS, &pool->timers) == ST_OK) &&
 	       (pool->monitor != NULL ||
-	        process_monitor_open(loop, &pool->host, on_report, pool, &pool->monitor) == ST_OK);
+	        process_monitor_open(loop, &pool->host, &pool->quotas, on_report, pool,
+	                             &pool->monitor) == ST_OK);
 }
 
 enum status process_pool_request(struct upstream *up, const char *principal_name,
@@ -700,6 +690,7 @@ enum status process_pool_request(struct upstream *up, const char *principal_name
 	                                 .principal = principal,
 	                                 .since_ms = request.unblocked_ms};
 	queue_init(&process->link);
+	queue_init(&process->holder.link);
 	request.established = is_established(process);
 	if (can_start_now(pool, &request)) {
 		admit(pool, process);
@@ -735,6 +726,7 @@ void process_pool_release(struct pool_process *process)
 	if (process == NULL)
 		return;
 	pool = process->upstream->set->processes;
+	queue_remove(&process->holder.link);
 	principal_unref(process->principal);
 	process->principal = NULL;
 	process->arg = NULL;
@@ -765,6 +757,7 @@ bool process_pool_transfer(struct pool_process *process, const char *principal_n
 		principal_unref(principal);
 		return false;
 	}
+	queue_remove(&process->holder.link);
 	principal_unref(process->principal);
 	process->principal = principal;
 	process->settled = false;
@@ -834,7 +827,9 @@ static void update_running(struct process_pool *pool, const struct process_repor
 		if (report->sequence < process->visible_from)
 			continue;
 		process->memory = tree.memory;
-		process->tasks = tree.tasks;
+		quota_holder_update(
+		    &process->holder, &pool->holders, process->pid,
+		    is_user(process->principal->name) ? &process->principal->quota : NULL, &tree);
 		process->busy = tree.busy;
 		if (!tree.blocked || process->unblocked_ms == 0)
 			process->unblocked_ms = upstream_set_now_ms(pool->set);
@@ -933,6 +928,39 @@ static void kill_for_memory(struct pool_process *process, const struct process_r
 	kill_process(process, report, usage, limit_text);
 }
 
+static struct pool_process *process_of(struct quota_holder *holder)
+{
+	return holder == NULL ? NULL : CONTAINER_OF(holder, struct pool_process, holder);
+}
+
+/* Stop a process of a user who has more than half of the budget, so that nobody else has to make
+ * room. If the host is short of memory within the budget, the cause may be in buffers that cannot
+ * be measured. Returns false if there is no such user, or if a spare can be evicted first. */
+static bool stop_memory_hog(struct process_pool *pool, const struct process_report *report,
+                            uint64_t used, const struct pool_process *next_victim)
+{
+	const unsigned what =
+	    used > pool->limits.memory ? MEASURE_MEMORY : MEASURE_MEMORY_AND_BUFFERS;
+	struct pool_process *hog =
+	    process_of(quotas_find_hog(&pool->holders, what, pool->limits.memory / 2));
+	struct pool_process *idle;
+	char limit_text[128];
+
+	if (hog == NULL || hog->holder.user == NULL ||
+	    (next_victim != NULL && !activity_of(next_victim).has_client))
+		return false;
+	describe_limit(hog->upstream, LIMIT_MEMORY, limit_text, sizeof limit_text);
+	idle = hog->memory > pool->memory_limit
+	           ? NULL
+	           : find_victim(pool, &(struct lane){.principal = hog->principal},
+	                         LIMIT_MEMORY_SHARE);
+	if (idle != NULL)
+		evict(pool, idle, limit_text);
+	else
+		kill_for_memory(hog, report, limit_text);
+	return true;
+}
+
 /* Stop processes until the rest fit. Each iteration removes one that has been measured. */
 static void enforce_memory_limit(struct process_pool *pool, const struct process_report *report)
 {
@@ -946,6 +974,8 @@ static void enforce_memory_limit(struct process_pool *pool, const struct process
 		                                ? NULL
 		                                : find_victim(pool, &anyone, LIMIT_MEMORY);
 
+		if (stop_memory_hog(pool, report, used, idle))
+			continue;
 		describe_limit(largest->upstream, LIMIT_MEMORY, limit_text, sizeof limit_text);
 		if (idle != NULL)
 			evict(pool, idle, limit_text);
@@ -986,33 +1016,11 @@ static bool abandon_blocked_start(struct process_pool *pool, const struct proces
 	return false;
 }
 
-/* --- Task and disk quotas -------------------------------------------------------------------- */
+/* --- Other quotas ---------------------------------------------------------------------------- */
 
 uint64_t process_pool_tasks_max(const struct process_pool *pool)
 {
-	return pool->host.tasks - smaller(pool->host.tasks / 4, TASK_RESERVE_MAX);
-}
-
-/* Return the largest process of a user that has more than quota tasks, or NULL. Other principals
- * stand for many clients, so the quota applies to each of their processes. */
-static struct pool_process *find_task_hog(const struct process_pool *pool, uint64_t quota)
-{
-	struct pool_process *largest = NULL;
-
-	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next)
-		process_at(pos)->principal->tasks = 0;
-	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next)
-		process_at(pos)->principal->tasks += process_at(pos)->tasks;
-	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
-		struct pool_process *process = process_at(pos);
-		const char *name = process->principal->name;
-		const bool is_user = principal_is_user(name, strlen(name));
-
-		if ((is_user ? process->principal->tasks : process->tasks) > quota &&
-		    (largest == NULL || process->tasks > largest->tasks))
-			largest = process;
-	}
-	return largest;
+	return quotas_all_tasks(&pool->host);
 }
 
 static struct pool_process *find_condemned(const struct process_pool *pool)
@@ -1026,18 +1034,13 @@ static struct pool_process *find_condemned(const struct process_pool *pool)
 
 static void enforce_quotas(struct process_pool *pool, const struct process_report *report)
 {
-	const uint64_t quota = process_pool_tasks_max(pool) / 2;
 	struct pool_process *process;
 	char cause[CAUSE_MAX];
 
-	while ((process = find_task_hog(pool, quota)) != NULL) {
-		(void)snprintf(cause, sizeof cause,
-		               "its user exceeded the task quota of %" PRIu64
-		               " processes and threads, which follows from the node's limit of "
-		               "%" PRIu64 " (TasksMax, pids.max or RLIMIT_NPROC)",
-		               quota, pool->host.tasks);
+	quotas_demote_crowds(&pool->holders, &pool->quotas);
+	while ((process = process_of(quotas_find_excess(&pool->holders, &pool->quotas, cause,
+	                                                sizeof cause))) != NULL)
 		kill_process(process, report, "", cause);
-	}
 	while ((process = find_condemned(pool)) != NULL)
 		kill_process(process, report, "", process->condemned_for);
 	pool->has_condemned = false;
@@ -1149,16 +1152,9 @@ struct process_pool *process_pool_new(struct upstream_set *set,
 	if (pool == NULL)
 		return NULL;
 	pool->set = set;
-	pool->limits = *limits;
 	host_limits_read("", &pool->host);
-	if (limits->memory == 0)
-		pool->limits.memory = pool->host.memory / 100 * BUDGET_PERCENT;
-	if (limits->starts == 0)
-		pool->limits.starts = pool->host.cpus;
-	if (limits->processes == 0)
-		pool->limits.processes = UINT32_MAX;
-	if (limits->principal_processes == 0)
-		pool->limits.principal_processes = UINT32_MAX;
+	pool->limits = limits_for_host(limits, &pool->host);
+	pool->quotas = quotas_for_host(&pool->host);
 	pool->memory_limit = pool->limits.memory;
 	pool->wakeup.on_expire = on_wakeup;
 	queue_init(&pool->wakeup.link);
@@ -1166,6 +1162,7 @@ struct process_pool *process_pool_new(struct upstream_set *set,
 	queue_init(&pool->exiting);
 	queue_init(&pool->lanes);
 	queue_init(&pool->principals);
+	queue_init(&pool->holders);
 	return pool;
 }
 

@@ -96,6 +96,54 @@ static void physical_memory_is_the_fallback(void **state)
 	assert_string_equal(limits.memory_cgroup, "");
 }
 
+static void kernel_limits_and_load_are_read(void **state)
+{
+	struct host_limits limits;
+	struct host_load load;
+
+	(void)state;
+	put("proc/sys/net/ipv4/ip_local_port_range", "32768\t60999\n");
+	put("proc/sys/fs/file-max", "9223372036854775807\n");
+	put("proc/sys/fs/file-nr", "694\t0\t9223372036854775807\n");
+	put("proc/loadavg", "11.60 8.86 0.02 7/312 9569\n");
+	host_limits_read(root, &limits);
+	assert_int_equal(limits.ports, 28232);
+	assert_int_equal(limits.files, INT64_MAX);
+	load = host_load_read(root);
+	assert_int_equal(load.runnable, 7);
+	assert_int_equal(load.tasks, 312);
+	assert_int_equal(load.files, 694);
+}
+
+/* Each step exhausts a limit that is checked before the previous one. */
+static void exhausted_limit_is_named(void **state)
+{
+	static const struct {
+		const char *file;
+		const char *text;
+		const char *expected;
+	} steps[] = {
+	    {"proc/sys/net/ipv4/udp_mem", "1\t2\t30\n", "net.ipv4.udp_mem"},
+	    {"proc/sys/net/ipv4/tcp_mem", "1\t2\t5000\n", "net.ipv4.tcp_mem"},
+	    {"proc/sys/fs/aio-nr", "65000\n", "fs.aio-max-nr"},
+	    {"proc/sys/kernel/pid_max", "312\n", "kernel.pid_max or kernel.threads-max"},
+	    {"proc/sys/fs/file-max", "700\n", "fs.file-max"},
+	};
+
+	(void)state;
+	put("proc/net/sockstat", "sockets: used 9\nTCP: inuse 1 orphan 2 tw 3 alloc 4 mem 5000\n"
+	                         "UDP: inuse 1 mem 30\nUDPLITE: inuse 0\n");
+	put("proc/sys/net/ipv4/tcp_mem", "1\t2\t9000\n");
+	put("proc/sys/fs/aio-max-nr", "65536\n");
+	put("proc/sys/fs/file-nr", "694\t0\t700\n");
+	put("proc/loadavg", "11.60 8.86 0.02 7/312 9569\n");
+	assert_null(host_exhausted_limit(root));
+	for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+		put(steps[i].file, steps[i].text);
+		assert_string_equal(host_exhausted_limit(root), steps[i].expected);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -105,6 +153,9 @@ int main(void)
 	                                    remove_root),
 	    cmocka_unit_test_setup_teardown(physical_memory_is_the_fallback, create_root,
 	                                    remove_root),
+	    cmocka_unit_test_setup_teardown(kernel_limits_and_load_are_read, create_root,
+	                                    remove_root),
+	    cmocka_unit_test_setup_teardown(exhausted_limit_is_named, create_root, remove_root),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

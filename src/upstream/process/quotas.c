@@ -1,0 +1,202 @@
+#include "upstream/process/quotas.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/param.h>
+#include <sys/resource.h>
+
+enum {
+	BUDGET_PERCENT = 60,    /* default share of the host's memory limit */
+	LOWEST_PRIORITY = 19,   /* nice value */
+	TASK_RESERVE_MAX = 256, /* processes and threads that are kept free for the node itself */
+	TASKS_PER_CPU = 2048,
+	/* At the lowest priority, this many leave each thread of the node a fifth of a CPU. */
+	RUNNABLE_PER_CPU = 256,
+	/* These two keep a pass of the monitor below about 100 ms per user. */
+	DESCRIPTORS_MAX = 32768,
+	EPOLL_WATCHES_MAX = 65536,
+};
+
+static const struct {
+	const char *name;
+	const char *unit;
+	const char *source;
+} descriptions[RESOURCE_COUNT] = {
+    [RESOURCE_TASKS] = {"task", "processes and threads",
+                        "TasksMax, pids.max, RLIMIT_NPROC or the number of CPUs"},
+    [RESOURCE_RUNNABLE] = {"CPU", "threads that run at once", "the number of CPUs"},
+    [RESOURCE_DESCRIPTORS] = {"file", "open descriptors", "fs.file-max, up to a fixed maximum"},
+    [RESOURCE_SOCKETS] = {"socket", "sockets", "net.ipv4.ip_local_port_range"},
+    [RESOURCE_EPOLL_WATCHES] = {"epoll", "watches",
+                                "fs.epoll.max_user_watches, up to a fixed maximum"},
+};
+
+/* --- Limits ---------------------------------------------------------------------------------- */
+
+struct upstream_limits limits_for_host(const struct upstream_limits *configured,
+                                       const struct host_limits *host)
+{
+	struct upstream_limits limits = *configured;
+
+	if (limits.memory == 0)
+		limits.memory = host->memory / 100 * BUDGET_PERCENT;
+	if (limits.starts == 0)
+		limits.starts = host->cpus;
+	if (limits.processes == 0)
+		limits.processes = UINT32_MAX;
+	if (limits.principal_processes == 0)
+		limits.principal_processes = UINT32_MAX;
+	return limits;
+}
+
+void limit_describe(enum limit limit, const struct upstream_limits *limits, unsigned processes_max,
+                    uint64_t memory_limit, char *ret, size_t cap)
+{
+	if (limit == LIMIT_UPSTREAM)
+		(void)snprintf(ret, cap,
+		               "the upstream's process limit is reached (maxProcesses: %u)",
+		               processes_max);
+	else if (limit >= LIMIT_PRINCIPAL && limits->principal_processes == UINT32_MAX)
+		(void)snprintf(ret, cap,
+		               "the user has half of %s (upstream_principal_processes_max)",
+		               limit == LIMIT_PRINCIPAL        ? "the node's processes"
+		               : limit == LIMIT_UPSTREAM_SHARE ? "the upstream's maxProcesses"
+		                                               : "the memory for upstreams");
+	else if (limit == LIMIT_PRINCIPAL)
+		(void)snprintf(ret, cap,
+		               "the caller's process limit is reached "
+		               "(upstream_principal_processes_max: %u)",
+		               limits->principal_processes);
+	else if (limit == LIMIT_NODE)
+		(void)snprintf(ret, cap,
+		               "the node's process limit is reached (upstream_processes_max: %u)",
+		               limits->processes);
+	else if (limit == LIMIT_MEMORY && memory_limit < limits->memory)
+		(void)snprintf(ret, cap,
+		               "the node is low on memory (%" PRIu64 " MiB left for upstreams)",
+		               memory_limit >> 20);
+	else if (limit == LIMIT_MEMORY)
+		(void)snprintf(
+		    ret, cap,
+		    "the node's memory budget is exhausted (upstream_memory_max: %" PRIu64 " MiB)",
+		    limits->memory >> 20);
+	else
+		(void)snprintf(ret, cap, "too many processes are waiting to start");
+}
+
+/* --- Quotas ---------------------------------------------------------------------------------- */
+
+uint64_t quotas_all_tasks(const struct host_limits *host)
+{
+	return host->tasks - MIN(host->tasks / 4, TASK_RESERVE_MAX);
+}
+
+struct process_resources quotas_for_host(const struct host_limits *host)
+{
+	return (struct process_resources){{
+	    [RESOURCE_TASKS] =
+	        MIN(quotas_all_tasks(host) / 2, (uint64_t)TASKS_PER_CPU * host->cpus),
+	    [RESOURCE_RUNNABLE] = (uint64_t)RUNNABLE_PER_CPU * host->cpus,
+	    [RESOURCE_DESCRIPTORS] = MIN(host->files / 4, DESCRIPTORS_MAX),
+	    [RESOURCE_SOCKETS] = host->ports / 4,
+	    [RESOURCE_EPOLL_WATCHES] = MIN(host->epoll_watches / 2, EPOLL_WATCHES_MAX),
+	}};
+}
+
+void quota_holder_update(struct quota_holder *holder, struct queue *holders, pid_t group,
+                         struct quota_user *user, const struct process_tree *tree)
+{
+	if (queue_empty(&holder->link))
+		queue_push(holders, &holder->link);
+	holder->user = user;
+	holder->group = group;
+	for (size_t i = 0; i < RESOURCE_COUNT; i++)
+		holder->usage[i] = tree->resources.of[i];
+	holder->usage[MEASURE_MEMORY] = tree->memory;
+	holder->usage[MEASURE_MEMORY_AND_BUFFERS] = tree->memory + tree->buffers;
+}
+
+static struct quota_holder *holder_at(struct queue *link)
+{
+	return CONTAINER_OF(link, struct quota_holder, link);
+}
+
+static void add_up_users(const struct queue *holders, unsigned measure)
+{
+	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
+		if (holder_at(pos)->user != NULL)
+			holder_at(pos)->user->total = 0;
+	}
+	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
+		if (holder_at(pos)->user != NULL)
+			holder_at(pos)->user->total += holder_at(pos)->usage[measure];
+	}
+}
+
+/* Call after add_up_users(). */
+static uint64_t charged_to_user(const struct quota_holder *holder, unsigned measure)
+{
+	return holder->user != NULL ? holder->user->total : holder->usage[measure];
+}
+
+struct quota_holder *quotas_find_hog(const struct queue *holders, unsigned measure, uint64_t max)
+{
+	struct quota_holder *largest = NULL;
+	uint64_t most = max;
+
+	add_up_users(holders, measure);
+	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
+		struct quota_holder *holder = holder_at(pos);
+		const uint64_t charged = charged_to_user(holder, measure);
+
+		if (charged > most || (charged == most && largest != NULL &&
+		                       holder->usage[measure] > largest->usage[measure])) {
+			largest = holder;
+			most = charged;
+		}
+	}
+	return largest;
+}
+
+struct quota_holder *quotas_find_excess(const struct queue *holders,
+                                        const struct process_resources *quotas, char *ret_cause,
+                                        size_t cap)
+{
+	for (unsigned i = 0; i < RESOURCE_COUNT; i++) {
+		struct quota_holder *hog = quotas_find_hog(holders, i, quotas->of[i]);
+
+		if (hog == NULL)
+			continue;
+		(void)snprintf(ret_cause, cap,
+		               "its user exceeded the %s quota of %" PRIu64
+		               " %s, which follows from %s",
+		               descriptions[i].name, quotas->of[i], descriptions[i].unit,
+		               descriptions[i].source);
+		return hog;
+	}
+	return NULL;
+}
+
+static void demote_above(const struct queue *holders, enum process_resource resource, uint64_t max)
+{
+	add_up_users(holders, resource);
+	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
+		struct quota_holder *holder = holder_at(pos);
+
+		if (holder->demoted || holder->group == 0 ||
+		    charged_to_user(holder, resource) <= max)
+			continue;
+		holder->demoted = true;
+		(void)setpriority(PRIO_PGRP, (id_t)holder->group, LOWEST_PRIORITY);
+	}
+}
+
+/* The scheduler weighs threads, so enough of them outweigh the node at any nice value. Sleeping
+ * threads count too, because the node could not react once they had all woken up. */
+void quotas_demote_crowds(const struct queue *holders, const struct process_resources *quotas)
+{
+	const uint64_t runnable = quotas->of[RESOURCE_RUNNABLE];
+
+	demote_above(holders, RESOURCE_RUNNABLE, runnable / PROCESS_RUNNABLE_DIVISOR);
+	demote_above(holders, RESOURCE_TASKS, 2 * runnable);
+}

@@ -1,0 +1,76 @@
+/* What the processes of upstreams may use: the limits that delay a start, and each user's quotas of
+ * the kernel resources that they share with the node ("Quotas" in doc/guides/sandbox.md). pool.h
+ * enforces both. */
+#ifndef UPSTREAM_PROCESS_QUOTAS_H
+#define UPSTREAM_PROCESS_QUOTAS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/queue.h"
+#include "os/process_monitor.h"
+#include "upstream/core/options.h"
+
+/* The limit that prevents a start. */
+enum limit {
+	LIMIT_NONE,
+	LIMIT_UPSTREAM,
+	LIMIT_NODE,
+	LIMIT_MEMORY,
+	/* The rest are limits of the requester's principal. */
+	LIMIT_PRINCIPAL,
+	LIMIT_UPSTREAM_SHARE,
+	LIMIT_MEMORY_SHARE,
+};
+
+/* What can be added up for a user: an enum process_resource, or one of these, in bytes. */
+enum { MEASURE_MEMORY = RESOURCE_COUNT, MEASURE_MEMORY_AND_BUFFERS, MEASURE_COUNT };
+
+/* Identifies a user. Its contents are scratch space of the functions below. */
+struct quota_user {
+	uint64_t total;
+};
+
+/* A measured process tree, in a list of them. Its owner initializes link, and removes it from the
+ * list before the user goes away. */
+struct quota_holder {
+	struct queue link;
+	/* NULL for the principals that stand for many clients. Each of their trees has its own
+	 * quotas. */
+	struct quota_user *user;
+	pid_t group;
+	bool demoted;
+	uint64_t usage[MEASURE_COUNT];
+};
+
+/* Return the configured limits, with those that are zero derived from the host. */
+struct upstream_limits limits_for_host(const struct upstream_limits *configured,
+                                       const struct host_limits *host);
+/* Write the words that complete "because" for a limit that is reached. processes_max is the
+ * upstream's, and memory_limit the bytes that the host currently leaves for all upstreams. */
+void limit_describe(enum limit limit, const struct upstream_limits *limits, unsigned processes_max,
+                    uint64_t memory_limit, char *ret, size_t cap);
+
+/* Return each user's quotas on a host with these limits. */
+struct process_resources quotas_for_host(const struct host_limits *host);
+/* Return how many processes and threads may exist before upstreams cannot create more. The rest of
+ * the host's limit is reserved for the node. */
+uint64_t quotas_all_tasks(const struct host_limits *host);
+
+/* Record a measurement of the tree that is in process group `group`, and add it to holders. */
+void quota_holder_update(struct quota_holder *holder, struct queue *holders, pid_t group,
+                         struct quota_user *user, const struct process_tree *tree);
+/* Return the largest tree of the user who has most of a measure, or NULL unless that exceeds max.
+ */
+struct quota_holder *quotas_find_hog(const struct queue *holders, unsigned measure, uint64_t max);
+/* Return a tree to kill because its user exceeds a quota, and write the words that complete "killed
+ * because". Returns NULL if there is none. */
+struct quota_holder *quotas_find_excess(const struct queue *holders,
+                                        const struct process_resources *quotas, char *ret_cause,
+                                        size_t cap);
+/* Give the lowest priority to the trees of users who have many threads. It cannot be raised again.
+ */
+void quotas_demote_crowds(const struct queue *holders, const struct process_resources *quotas);
+
+#endif
