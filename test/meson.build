@@ -73,7 +73,7 @@ python_tests = [
     'capabilities', 'account',
     'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'secrets', 'company_credentials', 'connections', 'sandbox_host', 'sandbox_limits',
-    'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
+    'sandbox_node', 'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'forwarding', 'gateway_nodes', 'mcp', 'quick_start',
     'restart', 'retries', 'stdio', 'tasks', 'tls', 'telemetry']],
   ['load', 'area-load', parallel, ['limits', 'process_limits']],

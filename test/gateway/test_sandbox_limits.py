@@ -28,12 +28,6 @@ MAP = """import ctypes, tempfile
 for i in range(200):
     with tempfile.TemporaryFile() as f:
         ctypes.CDLL(None).mmap(None, ctypes.c_size_t(4096), 1, 1, f.fileno(), ctypes.c_long(0)); f.write(bytes(1 << 20))"""
-CLONE_FILES = 0x400
-UNSHARE = f"""def hold():
-    __import__('ctypes').CDLL(None).unshare({CLONE_FILES})
-    try: exec({HOLD!r})
-    finally: __import__('time').sleep(25)
-__import__('threading').Thread(target=hold).start()"""
 
 
 def with_mounts(script):
@@ -178,7 +172,7 @@ def test_disk_quota():
             wait_until(is_freed, 30, "the space is freed")
         # Alice now holds more than the reserve, and soon more than is free.
         alice.call("a_run", code="open('more', 'wb').write(bytes(7 << 19))")
-        for number, code in enumerate([SMUGGLE, MAP, UNSHARE]):
+        for number, code in enumerate([SMUGGLE, MAP]):
             assert "disk quota cannot measure" in until_killed(node, f"hider{number}", code), code
             wait_until(is_freed, 30, "the space is freed")
         assert alice.call("a_run", code="open('mine'); os.remove('more'); result = os.getpid()") == mine

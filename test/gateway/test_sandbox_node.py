@@ -1,0 +1,238 @@
+"""A user who runs code in the sandbox cannot stop or starve the node. See doc/guides/sandbox.md.
+
+No test exhausts a limit of the host: each stops at a quota, or has seccomp imitate the kernel's error.
+"""
+
+import contextlib
+import ctypes
+import errno
+import json
+import os
+import pathlib
+import platform
+import shutil
+import socket
+import subprocess
+import sys
+
+import pytest
+
+import team
+from diagnostics import alarms
+from lab import TOP, wait_until
+from test_sandbox import DEBIAN_12_ABI, UNDER_SYSTEMD, hostile, sandboxed
+from test_sandbox_limits import start, until_killed
+
+CLONE_FILES = 0x400
+PRELUDE = f"""
+import errno, select, threading, time
+resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
+held = os.__dict__.setdefault('held', [])
+libc = ctypes.CDLL(None, use_errno=True)
+def error_of(result): return errno.errorcode[ctypes.get_errno()] if result < 0 else 'none'
+def in_children(n, action):
+    for _ in range(n):
+        done, tell = os.pipe()
+        if os.fork() == 0:
+            try: action(); os.close(tell); time.sleep(60)
+            finally: os._exit(0)
+        os.close(tell); os.read(done, 1); os.close(done)
+def without_main_thread(action):
+    def later():
+        while 'State:\\tZ' not in open(f'/proc/{{os.getpid()}}/status').read(): time.sleep(0.01)
+        action(); time.sleep(60)
+    def exit_main(): threading.Thread(target=later).start(); libc.pthread_exit(None)
+    if os.fork() == 0: exit_main()
+def in_own_table(action):
+    threading.Thread(target=lambda: (libc.unshare({CLONE_FILES}), action(), time.sleep(60)), daemon=True).start()
+def watch(n):
+    files = [os.eventfd(0) for _ in range(500)]
+    for _ in range(n // 500):
+        held.append(select.epoll())
+        for file in files: held[-1].register(file)
+def spin(n):
+    held.append(lock := ctypes.byref(ctypes.c_int())); libc.pthread_spin_init(lock, 0); libc.pthread_spin_lock(lock)
+    for _ in range(n): libc.pthread_create(ctypes.byref(ctypes.c_ulong()), None, libc.pthread_spin_lock, lock)
+def fill_memory_file(mebibytes): os.posix_fallocate(os.memfd_create('x'), 0, mebibytes << 20)
+"""
+# Runs a command for which the kernel has no epoll watches left.
+WITHOUT_WATCHES = f"""
+import ctypes, os, sys
+sys.path.insert(0, {os.path.join(TOP, "test", "deploy")!r})
+import sandbox
+add = sandbox.Condition(1, sandbox.MASKED_EQUAL, 0xffffffff, 1)
+sandbox.load(ctypes.CDLL('libseccomp.so.2'), sandbox.ALLOW, [(0x50000 | {errno.ENOSPC}, 'epoll_ctl', [add])])
+os.execvp(sys.argv[1], sys.argv[1:])
+"""
+# epoll_wait() holds its instance's lock while it writes to a page that never arrives.
+HOLD_EPOLL_LOCK = """
+import mmap, struct
+faults = libc.syscall({userfaultfd}, 0)
+fcntl.ioctl(faults, 0xc018aa3f, bytearray(struct.pack('3Q', 0xaa, 0, 0)))  # UFFDIO_API
+page = mmap.mmap(-1, mmap.PAGESIZE, mmap.MAP_PRIVATE)
+address = ctypes.addressof(ctypes.c_char.from_buffer(page))
+fcntl.ioctl(faults, 0xc020aa00, bytearray(struct.pack('4Q', address, mmap.PAGESIZE, 1, 0)))  # UFFDIO_REGISTER
+poll = select.epoll(); poll.register(os.eventfd(1))
+libc.epoll_wait(poll.fileno(), ctypes.c_void_p(address), 1, 0)
+"""
+
+
+def number(name):
+    """Return this architecture's number of a system call."""
+    return ctypes.CDLL("libseccomp.so.2").seccomp_syscall_resolve_name(name.encode())
+
+
+def run(user, code):
+    return user.call("a_run", code=PRELUDE + code)
+
+
+@contextlib.contextmanager
+def node_with_alice(under=(), entry=None, **settings):
+    """Yield a node and a bystander, whose instance must survive the test."""
+    with sandboxed(lambda top: {"a": hostile(top, **entry or {})}, DEBIAN_12_ABI) as lab:
+        lab.settings.update(settings, ERLMCP_DETECTION_MS="3000", ERLMCP_PEER_IDLE_TIMEOUT_MS="15000")
+        node = start(lab, under, "a")
+        alice = team.User(node, "alice").initialize()
+        pid = run(alice, "result = os.getpid()")
+        yield node, alice
+        assert run(alice, "result = os.getpid()") == pid
+
+
+def test_locked_pipe():
+    """a lock on an instance's pipe delays nobody else, and the instance cannot take it with splice()"""
+    with node_with_alice() as (node, alice):
+        bob = team.User(node, "bob").initialize()
+        for name in "splice", "sendfile", "tee", "vmsplice":
+            assert run(bob, f"result = error_of(libc.syscall({number(name)}, -1, 0, -1, 0, 1, 0))") == "ok EINVAL", name
+        pid = run(bob, "result = os.getpid()")[3:]
+        ours, theirs = socket.socketpair()
+        with ours, theirs, open(f"/proc/{pid}/fd/0", "wb") as pipe, \
+                subprocess.Popen([sys.executable, "-c", "import os; os.splice(0, 1, 1)"], stdin=theirs, stdout=pipe) as holder:
+            try:
+                wait_until(lambda: pathlib.Path(f"/proc/{holder.pid}/syscall").read_text().startswith(f"{number('splice')} "),
+                           30, "the lock is held")
+                connection = node.lab.connect(node.lab.fabric.address(node.host), team.PORT)
+                connection.request("POST", "/mcp", json.dumps(
+                    bob.message("tools/call", name="a_run", arguments={"code": "result = 7"})), bob.headers)
+                for _ in range(50):
+                    assert run(alice, "pass") == "ok "
+            finally:
+                holder.kill()
+        assert "ok 7" in str(team.last_message(connection.getresponse()))
+
+
+def test_streams_and_copies():
+    """/dev/stderr, large messages, last words and file copies work as without the sandbox"""
+    with node_with_alice() as (node, _):
+        bob = team.User(node, "bob").initialize()
+        assert run(bob, "subprocess.run('echo by name >/dev/stderr', shell=True, check=True)") == "ok "
+        wait_until(lambda: node.lab.log.grep("a: stderr of process [0-9]+: by name"), 30, "the line is logged")
+        text = "0123456789" * 50000
+        assert run(bob, f"result = {text!r} * 3") == "ok " + text * 3
+        copies = ["__import__('shutil').copyfile('/etc/passwd', 'copy')", "subprocess.run(['cp', '/etc/passwd', 'copy'])"]
+        if shutil.which("node"):
+            copies.append("subprocess.run(['node', '-e', 'fs.copyFileSync(`/etc/passwd`, `copy`)'])")
+        for code in copies:
+            assert run(bob, code + "; result = open('copy').read() == open('/etc/passwd').read(); os.remove('copy')") == "ok True"
+        crash = "os.write(2, b'filler\\n' * 500 + b'Error: last words\\n'); os._exit(3)"
+        assert "last words" in str(bob.request("tools/call", name="a_run", arguments={"code": crash}))
+
+
+def test_unknown_calls():
+    """a system call that is not on the list fails with ENOSYS, and is named once"""
+    calls = {name: number(name) for name in ("io_setup", "userfaultfd", "fanotify_init", "kcmp", "syslog")} | {"unknown": 999}
+    with node_with_alice() as (node, _):
+        bob = team.User(node, "bob").initialize()
+        for call in list(calls.values()) * 2:
+            assert run(bob, f"result = error_of(libc.syscall({call}, 0, 0, 0, 0, 0))") == "ok ENOSYS", call
+        run(bob, "os.write(2, b'the end\\n')")
+        wait_until(lambda: "the end" in team.admin(node, "logs", "a"), 30, "the log is complete")
+        log = team.admin(node, "logs", "a")
+        for name, call in calls.items():
+            assert log.count(f"system call {call} ({name}) is not available") == 1, log
+        assert "system call" not in team.admin(node, "upstreams")
+
+
+def test_process_groups():
+    """a process group can be signaled after its leader has exited, and other groups are spared"""
+    code = """
+def start_job():
+    shell = subprocess.Popen('sleep 600 & echo', shell=True, stdout=subprocess.PIPE, start_new_session=True)
+    shell.wait()
+    return shell
+first, second = start_job(), start_job()
+os.killpg(first.pid, signal.SIGKILL); first.stdout.read()
+os.killpg(second.pid, 0)
+joined = subprocess.Popen(['sleep', '600'], preexec_fn=lambda: os.setpgid(0, second.pid))
+os.killpg(second.pid, signal.SIGTERM); second.stdout.read(); result = joined.wait()
+"""
+    with node_with_alice() as (_, alice):
+        assert run(alice, code) == "ok -15"
+
+
+def test_descriptor_quotas():
+    """a user with too many descriptors, sockets or epoll watches is stopped, wherever they are held"""
+    first, last = map(int, pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
+    sockets = (last - first + 1) // 4
+    pairs = "in_children({}, lambda: [held.append(socket.socketpair()) for _ in range(200)])"
+    with node_with_alice() as (node, alice):
+        assert run(alice, "watch(30000); time.sleep(1.5)") == "ok "
+        # Children that inherit sockets do not multiply them.
+        carol = team.User(node, "carol").initialize()
+        assert run(carol, "held += [socket.socketpair() for _ in range(150)]; in_children(30, int); time.sleep(1.5)") == "ok "
+        for i, (code, quota) in enumerate([
+                ("[os.dup(0) for _ in range(700)]; in_children(50, int)", "file quota of"),
+                (pairs.format(sockets // 400 + 1), f"socket quota of {sockets} "),
+                ("watch(70000)", "epoll quota of"),
+                ("without_main_thread(lambda: watch(70000))", "epoll quota of"),
+                ("in_own_table(lambda: watch(70000))", "epoll quota of")]):
+            assert quota in until_killed(node, f"user{i}", PRELUDE + code), code
+
+
+def test_memory_is_charged_to_its_user():
+    """memory counts in every thread, and the user with most of the budget is stopped, not the others"""
+    with node_with_alice(ERLMCP_UPSTREAM_MEMORY_MAX=str(400 << 20)) as (node, alice):
+        for i, code in enumerate(["without_main_thread(lambda: held.append(b'x' * (420 << 20)))",
+                                  "without_main_thread(lambda: fill_memory_file(420))",
+                                  "in_own_table(lambda: fill_memory_file(420))"]):
+            assert "memory budget is exhausted" in until_killed(node, f"user{i}", PRELUDE + code), code
+        # Alice has the largest process, and it is idle. Each of Bob's is within the budget.
+        assert run(alice, "held.append(b'x' * (130 << 20))") == "ok "
+        sessions = [team.User(node, "bob").initialize() for _ in range(3)]
+        pids = [run(bob, "result = os.getpid()")[3:] for bob in sessions]
+        for bob in sessions:
+            bob.request("tools/call", name="a_run", arguments={"code": "os.held = b'x' * (95 << 20)"})
+        wait_until(lambda: not all(os.path.exists(f"/proc/{pid}") for pid in pids), 30, "one of Bob's is stopped")
+
+
+def test_cpu_hogs():
+    """many running threads lower a user's priority, also under systemd's filter, and far more stop the user"""
+    one_cpu = "taskset", "--cpu-list", str(max(os.sched_getaffinity(0)))
+    with node_with_alice(one_cpu + (UNDER_SYSTEMD if shutil.which("systemd-analyze") else ())) as (node, alice):
+        priority = "result = os.getpriority(os.PRIO_PROCESS, 0)"
+        usual = f"ok {min(os.getpriority(os.PRIO_PROCESS, node.pid()) + 10, 19)}"
+        assert run(alice, priority) == usual
+        await_demotion = "for _ in range(300):\n    if os.getpriority(os.PRIO_PROCESS, 0) < 19: time.sleep(0.1)\n"
+        bob = team.User(node, "bob").initialize()
+        assert run(bob, "spin(40)\n" + await_demotion + priority) == "ok 19"
+        bob.send("DELETE")
+        assert "CPU quota of 256" in until_killed(node, "carol", PRELUDE + "spin(300)")
+        assert run(alice, priority) == usual
+
+
+def test_no_epoll_watches_left():
+    """without any epoll watches, the node serves, runs commands and raises an alarm that names the limit"""
+    with node_with_alice((sys.executable, "-B", "-c", WITHOUT_WATCHES)) as (node, alice):
+        assert run(alice, "watch(500)") == "denied [Errno 28] No space left on device"
+        assert run(team.User(node, "bob").initialize(), "result = 'x' * 900000") == "ok " + "x" * 900000
+        assert "blocked" in team.admin(node, "user", "block", "bob")
+        wait_until(lambda: "fs.epoll.max_user_watches is exhausted" in alarms(node).get("kernel_limit", ""), 30, "the alarm")
+
+
+def test_lock_that_stops_measuring():
+    """a process that keeps the node from reading /proc is killed"""
+    if os.geteuid() != 0 or platform.machine() != "x86_64":
+        pytest.skip("holding the lock for certain needs userfaultfd(), and so root")
+    with node_with_alice(entry={"sandbox": False}) as (node, _):
+        code = PRELUDE + HOLD_EPOLL_LOCK.format(userfaultfd=number("userfaultfd"))
+        assert "held a kernel lock" in until_killed(node, "bob", code)
