@@ -29,17 +29,34 @@ static struct allowance_bucket *find_bucket(struct allowance *allowance, uint64_
 	return fullest;
 }
 
+/* Return when the bucket would be full again after giving amount. */
+static int64_t full_after(const struct allowance *allowance, const struct allowance_bucket *bucket,
+                          uint64_t amount, int64_t now_us)
+{
+	return (bucket->full_us > now_us ? bucket->full_us : now_us) +
+	       (int64_t)((double)amount / (double)allowance->capacity *
+	                 (double)allowance->refill_us);
+}
+
 bool allowance_take(struct allowance *allowance, uint64_t key, uint64_t amount, int64_t now_us)
 {
 	struct allowance_bucket *bucket = find_bucket(allowance, key);
-	int64_t full_us = bucket->full_us > now_us ? bucket->full_us : now_us;
 
-	if (amount > allowance->capacity)
+	if (amount > allowance->capacity ||
+	    full_after(allowance, bucket, amount, now_us) - now_us > allowance->refill_us)
 		return false;
-	full_us +=
-	    (int64_t)((double)amount / (double)allowance->capacity * (double)allowance->refill_us);
-	if (full_us - now_us > allowance->refill_us)
-		return false;
-	bucket->full_us = full_us;
+	bucket->full_us = full_after(allowance, bucket, amount, now_us);
 	return true;
+}
+
+void allowance_charge(struct allowance *allowance, uint64_t key, uint64_t amount, int64_t now_us)
+{
+	struct allowance_bucket *bucket = find_bucket(allowance, key);
+
+	bucket->full_us = full_after(allowance, bucket, amount, now_us);
+}
+
+bool allowance_is_overdrawn(struct allowance *allowance, uint64_t key, int64_t now_us)
+{
+	return find_bucket(allowance, key)->full_us - now_us > allowance->refill_us;
 }

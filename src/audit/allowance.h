@@ -24,5 +24,9 @@ uint64_t allowance_key(const char *user, uint32_t kind);
 /* Take amount from the bucket with this key at the monotonic time now_us. Returns false, and takes
  * nothing, if the bucket holds less. */
 bool allowance_take(struct allowance *allowance, uint64_t key, uint64_t amount, int64_t now_us);
+/* Likewise, but overdraw the bucket if it holds less. */
+void allowance_charge(struct allowance *allowance, uint64_t key, uint64_t amount, int64_t now_us);
+/* Return whether the bucket has been overdrawn, and has not made up for it by now_us. */
+bool allowance_is_overdrawn(struct allowance *allowance, uint64_t key, int64_t now_us);
 
 #endif

@@ -141,7 +141,7 @@ def test_floods():
         ids.append(call(alice, "write", padding=padding))
         wait_until(lambda: all(f'"{i}"' in Log(path).text() for i in ids), 30, "the other records are in the main file")
         assert {name for name in os.listdir(lab.directory) if name.startswith("audit")} == {
-            os.path.basename(path) + suffix for suffix in ("", ".overflow", ".overflow.1")}
+            os.path.basename(path) + suffix for suffix in ("", ".overflow", ".overflow.1", ".overflow-mutating")}
 
         def mutating_call_overflows():
             request_id = call(bob, "write", padding=padding)
@@ -152,6 +152,24 @@ def test_floods():
         node.start()
         lab.wait_serving()
         assert [r["outcome"] for r in lab.calls("--request-id", last)["calls"]] == ["ok"]
+
+
+def test_own_record_cannot_be_rotated_away():
+    """beyond their share, a user's reads do not displace their mutating calls, and those are rejected before they would"""
+    with Team(1, ERLMCP_AUDIT_LOG_FILE_BYTES="64K", ERLMCP_AUDIT_LOG_FILES="1").serve("work") as lab:
+        path = lab.nodes[0].settings["ERLMCP_AUDIT_LOG"]
+        alice, bob = (team.User(lab.nodes[0], name, groups="dev") for name in ("alice", "bob"))
+        padding = ["\u2028" * 80] * 8
+        executed = [call(bob, "write", padding=padding) for _ in range(8)]
+        for _ in range(100):
+            call(bob, "read", padding=padding)
+            call(bob, "write", padding=padding)
+        assert "daily share of the audit log" in bob.request("tools/call", name="write", arguments={"name": "x"})["error"]["message"]
+        assert lab.wait_record(request_id=call(bob, "write"))["outcome"] == "limited"
+        assert [lab.wait_record(request_id=call(*args))["outcome"] for args in ((bob, "read"), (alice, "write"))] == ["ok"] * 2
+        assert os.path.exists(path + ".overflow.1") and executed[-1] + '"' not in Log(path).text()
+        kept = Log(path).text() + Log(path + ".overflow-mutating").text()
+        assert all(f'"{request_id}"' in kept for request_id in executed)
 
 
 def test_revoked_key_during_flood():

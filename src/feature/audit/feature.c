@@ -48,7 +48,7 @@ static const struct config_key keys[] = {
 	  .help = "If true, audit records include the arguments of calls, shortened and with recognizable secrets redacted." },
 	{ .name = "audit_log_on_failure", .type = CONFIG_ENUM, .offset = FIELD(on_failure),
 	  .choices = audit_policies, .default_value = "reject", .env = "ERLMCP_AUDIT_LOG_ON_FAILURE",
-	  .help = "What a node does while its audit log is full or too slow. reject: reject mutating calls, so that none runs without a record. drop: keep serving, and drop records once the backlog is full. Both raise an alarm." },
+	  .help = "What a node does while its audit log is full or too slow. reject: reject mutating calls, so that none runs without a record. drop: keep serving, and drop records once the backlog is full. Both raise an alarm. reject also limits the mutating calls of a user who would rotate away their own records." },
 	{ .name = "audit_log_file_bytes", .type = CONFIG_SIZE, .offset = FIELD(file_bytes),
 	  .min = 0, .max = (int64_t)KIBI * GIBI, .default_value = "100M", .env = "ERLMCP_AUDIT_LOG_FILE_BYTES",
 	  .help = "Size at which the audit log is rotated. 0 leaves rotation to a tool such as logrotate." },

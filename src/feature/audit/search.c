@@ -90,15 +90,16 @@ static bool on_line(void *arg, struct bytes_view line)
 	return --search->wanted > 0;
 }
 
-/* The overflow log gets the time that is left, so a flood cannot hide other users' records. */
+/* The overflow logs get the time that is left, so a flood cannot hide other users' records. */
 static void search_files(struct search *search, const struct search_request *request,
                          json_int_t limit)
 {
-	static const char *const suffixes[] = {"", AUDIT_OVERFLOW_SUFFIX};
+	static const char *const suffixes[] = {"", AUDIT_MUTATING_SUFFIX, AUDIT_OVERFLOW_SUFFIX};
 	char path[PATH_MAX];
 
 	search->deadline_us = thread_now_us() + (int64_t)SEARCH_TIME_MAX_MS * 1000;
-	for (size_t i = 0; i < 2 && search->incomplete[0] == '\0'; i++) {
+	for (size_t i = 0;
+	     i < sizeof suffixes / sizeof suffixes[0] && search->incomplete[0] == '\0'; i++) {
 		int error;
 
 		search->wanted = limit;

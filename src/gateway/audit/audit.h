@@ -33,6 +33,8 @@ bool gateway_record_call(struct gateway *gw, const struct call_record *record);
 
 /* Follows the path of the audit log in that of the records that exceed a user's share of it. */
 #define AUDIT_OVERFLOW_SUFFIX ".overflow"
+/* Likewise for those of mutating calls, which other records must not displace. */
+#define AUDIT_MUTATING_SUFFIX ".overflow-mutating"
 
 /* Create a gateway's audit log, which has no file until gateway_configure_audit(). Returns NULL if
  * out of memory. */
@@ -91,5 +93,8 @@ bool audit_log_is_new_login(struct audit_log *log, const char *user, int64_t exp
 const struct address_ranges *audit_log_trusted_proxies(const struct audit_log *log);
 /* Return whether mutating calls must be rejected because their records could not be written. */
 bool audit_log_rejects_calls(const struct audit_log *log);
+/* Return whether a user's mutating calls must be rejected because more records of them could
+ * rotate away recent ones. user is NULL for callers without a name. */
+bool audit_log_rejects_user(struct audit_log *log, const char *user);
 
 #endif

@@ -80,12 +80,26 @@ static bool stdout_is_discarded(void)
 	       stat("/dev/null", &null) == 0 && out.st_rdev == null.st_rdev;
 }
 
-/* Shares matter only where there are users, and where rotation deletes records. The latter is not
- * so in a directory that is not writable. Returns 0 or an errno value. */
+/* Open the file whose path is that of the main one with a suffix. Nothing is rotated in a directory
+ * that is not writable, so the file is not needed there. Returns 0 or an errno value. */
+static int open_beside(struct line_writer_config destination, const char *suffix,
+                       struct audit_file *file)
+{
+	char path[PATH_MAX];
+	int error;
+
+	(void)snprintf(path, sizeof path, "%s%s", destination.path, suffix);
+	destination.path = path;
+	error = line_writer_open(&destination, &file->writer);
+	return (error == EACCES || error == EROFS) && access(path, F_OK) != 0 ? 0 : error;
+}
+
+/* Shares matter only where there are users, and where rotation deletes records. In one day, a user
+ * can spend an allowance twice: what it holds, and what is refilled. Returns 0 or an errno value.
+ */
 static int open_overflow(struct audit_log *log, struct line_writer_config destination)
 {
 	const struct gateway_config *config = &log->gateway->config;
-	char path[PATH_MAX];
 	struct stat file;
 	int error;
 
@@ -93,12 +107,13 @@ static int open_overflow(struct audit_log *log, struct line_writer_config destin
 	    destination.rotate_bytes == 0 || lstat(destination.path, &file) != 0 ||
 	    !S_ISREG(file.st_mode))
 		return 0;
-	(void)snprintf(path, sizeof path, "%s" AUDIT_OVERFLOW_SUFFIX, destination.path);
-	destination.path = path;
 	log->shares.capacity = destination.rotate_bytes / SHARE_DIVISOR + 1;
-	log->shares.refill_us = (int64_t)SHARE_REFILL_S * 1000000;
-	error = line_writer_open(&destination, &log->files[AUDIT_OVERFLOW].writer);
-	return (error == EACCES || error == EROFS) && access(path, F_OK) != 0 ? 0 : error;
+	log->mutating.capacity = destination.rotate_bytes * destination.old_files / 2 + 1;
+	log->shares.refill_us = log->mutating.refill_us = (int64_t)SHARE_REFILL_S * 1000000;
+	error = open_beside(destination, AUDIT_OVERFLOW_SUFFIX, &log->files[AUDIT_OVERFLOW]);
+	if (log->files[AUDIT_OVERFLOW].writer == NULL)
+		return error;
+	return open_beside(destination, AUDIT_MUTATING_SUFFIX, &log->files[AUDIT_MUTATING]);
 }
 
 enum status gateway_configure_audit(struct gateway *gw, const struct audit_config *config,
@@ -267,12 +282,28 @@ static uint64_t unexecuted_key(const struct call_record *record)
 	return allowance_key(name, group * CALL_OUTCOME_COUNT + (uint32_t)record->outcome);
 }
 
+/* Only calls can be rejected (audit_log_rejects_user()), so changes through web pages and logins,
+ * whose methods are in parentheses, must not share their file. */
+static enum audit_file_index choose_file(struct audit_log *log, const struct call_record *record,
+                                         size_t bytes, int64_t now_us)
+{
+	const enum record_class class = classify(record);
+
+	if (log->files[AUDIT_OVERFLOW].writer == NULL ||
+	    allowance_take(&log->shares, allowance_key(charged_name(record), class), bytes, now_us))
+		return AUDIT_MAIN;
+	if (class != RECORD_MUTATING || record->method == NULL || record->method[0] == '(' ||
+	    log->files[AUDIT_MUTATING].writer == NULL)
+		return AUDIT_OVERFLOW;
+	allowance_charge(&log->mutating, allowance_key(record->user, 0), bytes, now_us);
+	return AUDIT_MUTATING;
+}
+
 bool audit_log_record(struct audit_log *log, const struct call_record *record)
 {
 	const enum record_class class = classify(record);
 	const struct bytes_view line = audit_log_format(log, record);
 	const int64_t now_us = frontend_now_us(log->gateway->frontend);
-	bool overflows;
 
 	if (class == RECORD_NOT_EXECUTED && audit_log_has_file(log) &&
 	    !allowance_take(&log->unexecuted, unexecuted_key(record), line.len, now_us)) {
@@ -280,10 +311,7 @@ bool audit_log_record(struct audit_log *log, const struct call_record *record)
 		log->dropped++;
 		return false;
 	}
-	overflows = log->files[AUDIT_OVERFLOW].writer != NULL &&
-	            !allowance_take(&log->shares, allowance_key(charged_name(record), class),
-	                            line.len, now_us);
-	return audit_log_add(log, overflows ? AUDIT_OVERFLOW : AUDIT_MAIN, class, line);
+	return audit_log_add(log, choose_file(log, record, line.len, now_us), class, line);
 }
 
 bool audit_log_is_new_login(struct audit_log *log, const char *user, int64_t expires_ms)
@@ -317,9 +345,11 @@ void gateway_record_change(struct gateway *gw, const struct admin_change *change
 
 bool audit_log_is_writable(const struct audit_log *log)
 {
-	return !log->failing &&
-	       backlog_bytes(log->files[AUDIT_MAIN].writer) < WRITABLE_BACKLOG_MAX &&
-	       backlog_bytes(log->files[AUDIT_OVERFLOW].writer) < WRITABLE_BACKLOG_MAX;
+	for (size_t i = 0; i < AUDIT_FILES; i++) {
+		if (backlog_bytes(log->files[i].writer) >= WRITABLE_BACKLOG_MAX)
+			return false;
+	}
+	return !log->failing;
 }
 
 bool audit_log_has_arguments(const struct audit_log *log)
@@ -330,6 +360,13 @@ bool audit_log_has_arguments(const struct audit_log *log)
 bool audit_log_rejects_calls(const struct audit_log *log)
 {
 	return audit_log_has_file(log) && log->config.reject && !audit_log_is_writable(log);
+}
+
+bool audit_log_rejects_user(struct audit_log *log, const char *user)
+{
+	return log->config.reject && log->files[AUDIT_MUTATING].writer != NULL &&
+	       allowance_is_overdrawn(&log->mutating, allowance_key(user, 0),
+	                              frontend_now_us(log->gateway->frontend));
 }
 
 const struct address_ranges *audit_log_trusted_proxies(const struct audit_log *log)

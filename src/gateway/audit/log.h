@@ -45,8 +45,8 @@ struct write_ahead {
 	size_t n_suspects;
 };
 
-/* The destinations of records. Those beyond a user's share go to the overflow file. */
-enum audit_file_index { AUDIT_MAIN, AUDIT_OVERFLOW, AUDIT_FILES };
+/* The destinations of records. Those beyond a user's share go to an overflow file. */
+enum audit_file_index { AUDIT_MAIN, AUDIT_OVERFLOW, AUDIT_MUTATING, AUDIT_FILES };
 
 /* One of those destinations. */
 struct audit_file {
@@ -64,6 +64,7 @@ struct audit_log {
 	bool failing;                         /* a writer has an error or is stalled */
 	struct allowance unexecuted; /* bytes of records of requests that did not run, by outcome */
 	struct allowance shares;     /* bytes in the main file, by class */
+	struct allowance mutating;   /* bytes in AUDIT_MUTATING */
 	struct allowance logins;     /* records, by access token */
 	struct write_ahead write_ahead;
 

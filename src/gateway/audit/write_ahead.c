@@ -377,8 +377,11 @@ static void retry(struct audit_entry *e)
 
 static bool is_durable(const struct audit_entry *e)
 {
-	return e->positions[AUDIT_MAIN] <= e->log->files[AUDIT_MAIN].durable &&
-	       e->positions[AUDIT_OVERFLOW] <= e->log->files[AUDIT_OVERFLOW].durable;
+	for (size_t i = 0; i < AUDIT_FILES; i++) {
+		if (e->positions[i] > e->log->files[i].durable)
+			return false;
+	}
+	return true;
 }
 
 void write_ahead_tick(struct audit_log *log)

@@ -75,6 +75,14 @@ static bool write_ahead(struct gateway_call *call)
 		return false;
 	}
 	record = gateway_call_describe_in_advance(call);
+	if (audit_log_rejects_user(call->gateway->audit, record.user)) {
+		call->audit.denial = CALL_OUTCOME_LIMITED;
+		call->begin.error_code = RPC_REJECTED;
+		call->begin.error = "this call was not executed: this user's mutating calls have "
+		                    "filled their daily share of the audit log. Retry later, or "
+		                    "ask an operator to raise audit_log_files";
+		return false;
+	}
 	record.recovered = true;
 	record.reason = "the node failed";
 	call->audit.entry =
