@@ -171,6 +171,11 @@ static bool has_better_node(void *arg, struct provider *p)
 	return placement_policy_should_move(placement_policy_of(gw), p);
 }
 
+static bool is_blocked(void *arg, const char *principal, const char *user)
+{
+	return auth_is_blocked(arg, principal, user);
+}
+
 static bool has_other_node(void *arg, struct provider *p)
 {
 	const struct gateway *gw = arg;
@@ -249,6 +254,7 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	                               .poll_cluster = on_upstream_sync,
 	                               .has_better_node = has_better_node,
 	                               .has_other_node = has_other_node,
+	                               .is_blocked = is_blocked,
 	                               .publish_lists = on_upstream_catalog,
 	                               .store_overrides = on_upstream_overrides,
 	                               .client_capabilities = get_client_capabilities,
@@ -289,11 +295,6 @@ static void update_accepting(struct gateway *gw)
 	placement_policy_update_accepting(placement_policy_of(gw), gateway_catalog_ready(gw));
 }
 
-static bool is_user_removed(void *arg, const char *user)
-{
-	return auth_user_is_removed(arg, user);
-}
-
 static void gateway_tick(void *arg)
 {
 	struct gateway *gw = arg;
@@ -320,7 +321,8 @@ static void gateway_tick(void *arg)
 		upstream_set_prefer_plain_pages(
 		    gw->config.upstreams,
 		    !placement_policy_peers_upgraded(placement_policy_of(gw)));
-		upstream_set_stop_users(gw->config.upstreams, is_user_removed, gw);
+		if (auth_take_block_change(gw))
+			upstream_set_stop_blocked(gw->config.upstreams);
 		upstream_set_tick(gw->config.upstreams);
 		report_upstream_stats(gw);
 		frontend_set_alarm(gw->frontend, ALARM_NAME_CONFLICT,

@@ -135,22 +135,26 @@ void upstream_set_tick(struct upstream_set *set)
 	catalog_conflicts_tick(set, now_ms);
 }
 
-void upstream_set_stop_users(struct upstream_set *set,
-                             bool (*is_removed)(void *arg, const char *user), void *arg)
+/* Ending an instance's calls can reorder or free instances, so the search then starts again. */
+static void stop_blocked_instances(struct upstream *up)
 {
-	for (struct queue *i = set->upstreams.next; i != &set->upstreams; i = i->next) {
-		struct upstream *up = CONTAINER_OF(i, struct upstream, link);
+	struct queue *pos = up->instances.next;
 
-		for (struct queue *k = up->instances.next; k != &up->instances; k = k->next) {
-			struct instance *inst = CONTAINER_OF(k, struct instance, link);
+	while (pos != &up->instances) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-			if (inst->state == INSTANCE_STOPPED || inst->output.user[0] == '\0' ||
-			    !is_removed(arg, inst->output.user))
-				continue;
-			instance_interrupt(inst, "an operator has removed this user");
-			break; /* ending its calls can reorder or free instances */
+		pos = pos->next;
+		if (inst->state != INSTANCE_STOPPED && instance_is_blocked(inst)) {
+			instance_interrupt(inst, INSTANCE_BLOCKED_REASON);
+			pos = up->instances.next;
 		}
 	}
+}
+
+void upstream_set_stop_blocked(struct upstream_set *set)
+{
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next)
+		stop_blocked_instances(CONTAINER_OF(pos, struct upstream, link));
 }
 
 void upstream_set_close(struct upstream_set *set)
@@ -189,6 +193,7 @@ void upstream_set_free(struct upstream_set *set)
 	output_log_free(set->output);
 	subprocess_watchdog_close(set->guard);
 	json_decref(set->logins);
+	json_decref(set->user_names);
 	json_decref(set->options.sandbox.protected_paths);
 	free(set);
 }

@@ -65,10 +65,9 @@ void upstream_set_start(struct upstream_set *set, struct uv_loop_s *loop,
 /* Run periodic upstream work: discovery, timeouts and configuration reload. Call about ten times
  * per second. */
 void upstream_set_tick(struct upstream_set *set);
-/* Stop the instances of users for whom is_removed returns true, one per upstream, and fail their
- * calls. Shared instances keep running. Call it on every tick. */
-void upstream_set_stop_users(struct upstream_set *set,
-                             bool (*is_removed)(void *arg, const char *user), void *arg);
+/* Stop the instances of blocked users (upstream_set_ops.is_blocked), and fail their calls. Shared
+ * instances keep running. Call it when the blocks have changed. */
+void upstream_set_stop_blocked(struct upstream_set *set);
 
 /* Whether an upstream can serve sessionless (2026-07-28) clients. */
 enum upstream_sessions {

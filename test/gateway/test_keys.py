@@ -111,7 +111,7 @@ def test_keys_and_blocks():
         assert {send().status for send in requests.values()} == {403}
         assert json.loads(admin(node, "user", "list", "--json"))[0] == {"user": "alice", "blocked": True, "keys": [key_id]}
         admin(node, "user", "unblock", "alice")
-        assert alice.call("remember", word="b") == "a b"
+        assert "restarted" in str(alice.request("tools/call", name="remember", arguments={"word": "b"}))
 
         waiting = alice.post("tools/call", name="greet")
         read_until(waiting, b"elicitation/create")

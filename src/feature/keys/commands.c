@@ -304,8 +304,9 @@ const struct cli_subcommand key_subcommands[] = {
      "close.",
      1, 1, access_change_command},
     {"user", "block", "NAME",
-     "Reject all API keys and OAuth tokens of a user, with the same guarantee as `key revoke`.", 1,
-     1, access_change_command},
+     "Reject all API keys and OAuth tokens of a user, with the same guarantee as `key revoke`, and "
+     "stop their upstream instances.",
+     1, 1, access_change_command},
     {"user", "unblock", "NAME", "Accept a blocked user's credentials again.", 1, 1,
      access_change_command},
     {"user", "list", "[--json]", "List the users that have API keys or are blocked.", 0, 0,

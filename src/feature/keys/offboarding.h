@@ -18,7 +18,7 @@ json_t *offboarding_describe(const struct store *store, const char *user, int64_
 
 /* Block a user, delete their rows, and complete the call. user must live as long as the call. If it
  * fails, repeating it finishes the work. Each node stops the user's processes when it learns of the
- * block (auth_user_is_removed()). */
+ * block (auth_is_blocked()). */
 void offboarding_remove(struct api_call *call, const char *user);
 
 /* Append the elements of the array `more`, which may be NULL, that the array `groups` lacks. */

@@ -164,8 +164,12 @@ bool auth_was_issued(const struct gateway *gw, struct http_text key, const char 
 /* Return the mirror of logins_table (oauth_server/login.h), which is empty if sign-in is off. */
 const struct table_mirror *auth_logins(const struct gateway *gw);
 
-/* Return whether this node knows of a block that `erlmcp-admin user remove` has set. */
-bool auth_user_is_removed(const struct gateway *gw, const char *user);
+/* Return whether this node knows of a block of a user's principal. user is its name, or "" if that
+ * is not known. */
+bool auth_is_blocked(const struct gateway *gw, const char *principal, const char *user);
+
+/* Return whether any result of auth_is_blocked() may have changed since the previous call. */
+bool auth_take_block_change(struct gateway *gw);
 
 /* Set gw->auth and start mirroring the keys, blocks and logins. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status auth_state_open(struct gateway *gw);

@@ -24,10 +24,11 @@ struct auth_state {
 	struct table_mirror blocks;
 	struct table_mirror logins;
 	struct table_mirror provider_users;
-	json_t *issued;     /* the records of all keys that `keys` has held, as strings by ID */
-	struct queue open;  /* authenticated requests that have an identity */
-	int64_t recheck_ms; /* Unix time at which one of them may have lapsed */
-	int64_t serving_us; /* when the node last accepted requests */
+	json_t *issued;      /* the records of all keys that `keys` has held, as strings by ID */
+	bool blocks_changed; /* see auth_take_block_change() */
+	struct queue open;   /* authenticated requests that have an identity */
+	int64_t recheck_ms;  /* Unix time at which one of them may have lapsed */
+	int64_t serving_us;  /* when the node last accepted requests */
 	struct replica_request read; /* confirms the tables for the requests in `confirming` */
 	struct queue confirming;
 	struct queue next_read; /* requests that arrived after that read began */
@@ -176,13 +177,13 @@ static bool is_name_of_key_holder(const struct authentication *a)
 	return has_keys;
 }
 
-/* Return whether the caller's account at the provider is blocked under any name that it has had,
- * or under its address in another case. */
-static bool is_account_blocked(const struct authentication *a)
+/* Return whether an account at the provider is blocked under any name that it has had, or under its
+ * address in another case. */
+static bool is_account_blocked(const struct gateway *gw, const char *principal, const char *user)
 {
-	struct table_mirror *blocks = &a->gateway->auth->blocks;
+	struct table_mirror *blocks = &gw->auth->blocks;
 
-	if (a->caller.identity.key_id != NULL || a->gateway->config.account_url == NULL)
+	if (gw->config.account_url == NULL)
 		return false;
 	for (size_t i = 0; i < blocks->n_rows; i++) {
 		const struct table_row *row = &blocks->rows[i];
@@ -191,16 +192,23 @@ static bool is_account_blocked(const struct authentication *a)
 		const char *owner;
 
 		(void)snprintf(name, sizeof name, "%.*s", (int)row->key.len, row->key.at);
-		if (strchr(name, '@') != NULL && strcasecmp(name, a->caller.identity.user) == 0)
+		if (strchr(name, '@') != NULL && strcasecmp(name, user) == 0)
 			return true;
-		record = auth_find_provider_user(a->gateway, name);
+		record = auth_find_provider_user(gw, name);
 		if (record == NULL)
 			record = table_mirror_decoded(blocks, row);
 		owner = json_string_value(json_object_get(record, "principal"));
-		if (owner != NULL && strcmp(owner, a->caller.principal) == 0)
+		if (owner != NULL && strcmp(owner, principal) == 0)
 			return true;
 	}
 	return false;
+}
+
+static bool is_blocked(const struct gateway *gw, const char *principal, const char *user,
+                       bool has_key)
+{
+	return table_mirror_find(&gw->auth->blocks, user, frontend_wall_ms(gw->frontend)) != NULL ||
+	       (!has_key && is_account_blocked(gw, principal, user));
 }
 
 enum auth_lapse auth_find_lapse(struct authentication *a)
@@ -232,7 +240,7 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 		            "in on the account page first";
 		return LAPSE_REVOKED;
 	}
-	if (table_mirror_find(&s->blocks, caller.user, now_ms) != NULL || is_account_blocked(a)) {
+	if (is_blocked(a->gateway, a->caller.principal, caller.user, caller.key_id != NULL)) {
 		a->reason = "this user has been blocked by an operator";
 		return LAPSE_BLOCKED;
 	}
@@ -380,15 +388,27 @@ static void on_keys_changed(struct table_mirror *keys)
 	recheck_open_requests(s->gateway);
 }
 
-bool auth_user_is_removed(const struct gateway *gw, const char *user)
+bool auth_is_blocked(const struct gateway *gw, const char *principal, const char *user)
 {
-	return block_is_removal(
-	    table_mirror_find(&gw->auth->blocks, user, frontend_wall_ms(gw->frontend)));
+	const bool has_key = strncmp(principal, "user:", 5) == 0;
+
+	return is_blocked(gw, principal, has_key ? principal + 5 : user, has_key);
+}
+
+bool auth_take_block_change(struct gateway *gw)
+{
+	const bool changed = gw->auth->blocks_changed;
+
+	gw->auth->blocks_changed = false;
+	return changed;
 }
 
 static void on_blocks_changed(struct table_mirror *blocks)
 {
-	recheck_open_requests(CONTAINER_OF(blocks, struct auth_state, blocks)->gateway);
+	struct auth_state *s = CONTAINER_OF(blocks, struct auth_state, blocks);
+
+	s->blocks_changed = true;
+	recheck_open_requests(s->gateway);
 }
 
 static void on_logins_changed(struct table_mirror *logins)
@@ -403,7 +423,10 @@ const struct table_mirror *auth_logins(const struct gateway *gw)
 
 static void on_provider_users_changed(struct table_mirror *users)
 {
-	recheck_open_requests(CONTAINER_OF(users, struct auth_state, provider_users)->gateway);
+	struct auth_state *s = CONTAINER_OF(users, struct auth_state, provider_users);
+
+	s->blocks_changed = true;
+	recheck_open_requests(s->gateway);
 }
 
 enum status auth_state_open(struct gateway *gw)

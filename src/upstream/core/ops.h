@@ -49,6 +49,9 @@ struct upstream_set_ops {
 	bool (*has_better_node)(void *arg, struct provider *p);
 	/* Return whether any other node could start an instance of the upstream. Optional. */
 	bool (*has_other_node)(void *arg, struct provider *p);
+	/* Return whether an operator has blocked a user's principal. user is its name, or "" if
+	 * that is not known. Optional. */
+	bool (*is_blocked)(void *arg, const char *principal, const char *user);
 	/* Publish to other nodes the lists that this node fetched from the upstream. lists is
 	 * borrowed. */
 	void (*publish_lists)(void *arg, struct provider *p, json_t *lists);

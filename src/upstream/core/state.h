@@ -48,6 +48,10 @@ struct upstream_set {
 	json_t *logins;
 	upstream_link_cb write_link; /* NULL unless users can connect accounts */
 
+	/* By principal, the latest name of each user who has called an upstream here. A
+	 * subscription starts an instance without naming its user. Owned; may be NULL. */
+	json_t *user_names;
+
 	/* The parts; owned. */
 	struct upstream_file *file;
 	struct upstream_reload *reload;

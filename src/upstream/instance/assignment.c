@@ -27,6 +27,7 @@ enum {
 	RECHECK_MS = 1000, /* how long a user's values are used without reading the files again */
 	PROBE_INTERVAL_MS = 1000, /* least time between probes, which any client can cause */
 	SECRETS_MAX = 256, /* of an instance, counting each encoding and its user's former ones */
+	USER_NAMES_MAX = 50000, /* in upstream_set.user_names */
 };
 
 void instance_free(struct instance *inst)
@@ -282,6 +283,20 @@ struct instance *instance_update_user_values(struct instance *inst, const char *
 	return values != NULL ? inst : NULL;
 }
 
+static void remember_name(struct upstream_set *set, const char *principal, const char *user)
+{
+	const char *known = json_string_value(json_object_get(set->user_names, principal));
+
+	if (principal == NULL || user == NULL || (known != NULL && strcmp(known, user) == 0))
+		return;
+	if (set->user_names == NULL)
+		set->user_names = json_object();
+	if (json_object_size(set->user_names) >= USER_NAMES_MAX) /* drop the oldest */
+		(void)json_object_del(set->user_names,
+		                      json_object_iter_key(json_object_iter(set->user_names)));
+	(void)json_object_set_new(set->user_names, principal, json_string(user));
+}
+
 struct instance *upstream_start_instance(struct upstream *up, const struct affinity_key *key,
                                          const struct call_context *context, const char *credential,
                                          char ret_reason[UPSTREAM_REASON_MAX])
@@ -315,6 +330,7 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 		return NULL;
 	}
 	instance_set_principal(inst, context->caller.principal);
+	remember_name(up->set, context->caller.principal, user);
 	inst = instance_update_user_values(inst, user, credential, ret_reason);
 	if (inst == NULL)
 		return NULL;

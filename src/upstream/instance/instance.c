@@ -534,6 +534,8 @@ static void on_close(void *arg, const char *reason, uint64_t unexecuted_id)
 
 static const char *start_blocked_reason(const struct instance *inst, int64_t now_ms)
 {
+	if (instance_is_blocked(inst))
+		return INSTANCE_BLOCKED_REASON;
 	if (is_displaced(inst))
 		return "cannot start upstream: this node stalled or lost contact with the cluster, "
 		       "and another node may have taken it over";
@@ -684,11 +686,12 @@ static struct process_activity get_activity(const void *arg)
 bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
 {
 	static const struct pool_process_ops ops = {get_activity, on_pool_launch, on_pool_stop};
-	const char *blocked = start_blocked_reason(inst, upstream_set_now_ms(inst->upstream->set));
+	const char *blocked;
 	enum status st;
 
 	if (inst->state != INSTANCE_STOPPED)
 		return true;
+	blocked = start_blocked_reason(inst, upstream_set_now_ms(inst->upstream->set));
 	if (blocked != NULL) {
 		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", blocked);
 		return false;

@@ -1,5 +1,6 @@
 #include "upstream/instance/state.h"
 
+#include "base/principal.h"
 #include "upstream/config/config.h"
 #include "upstream/transport/http.h"
 
@@ -43,4 +44,16 @@ struct upstream_call *instance_find_call(struct instance *inst, uint64_t request
 			return pending;
 	}
 	return NULL;
+}
+
+bool instance_is_blocked(const struct instance *inst)
+{
+	const struct upstream_set *set = inst->upstream->set;
+	const char *user;
+
+	if (set->ops.is_blocked == NULL || principal_group(inst->principal) == 0)
+		return false;
+	user = json_string_value(json_object_get(set->user_names, inst->principal));
+	return set->ops.is_blocked(set->ops.arg, inst->principal,
+	                           user != NULL ? user : inst->output.user);
 }

@@ -163,6 +163,10 @@ static inline bool instance_is_idle(const struct instance *inst)
 
 /* Return whether the instance no longer belongs on this node. */
 bool instance_is_released(const struct instance *inst);
+/* Return whether the instance belongs to a user whom an operator has blocked. It cannot start then.
+ */
+bool instance_is_blocked(const struct instance *inst);
+#define INSTANCE_BLOCKED_REASON "an operator has blocked this user"
 /* Return whom the instance serves. An instance without a client uses the values of "discovery". */
 struct instance_owner instance_get_owner(const struct instance *inst);
 /* Return what to redact from the instance's diagnostics, borrowed. */
