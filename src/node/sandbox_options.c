@@ -41,6 +41,7 @@ static bool add_path(json_t *paths, const char *dir, const char *name)
 bool sandbox_options_init(const struct node_config *config, struct upstream_sandbox_options *ret)
 {
 	json_t *paths = json_array();
+	const char *skills = NULL;
 	/* The cookie and the token can be in any of the sources of settings. */
 	bool ok = add_path(paths, getenv("HOME"), "/.erlang.cookie") &&
 	          add_path(paths, "/etc/erlmcp", "/erlmcp.env") &&
@@ -56,6 +57,8 @@ bool sandbox_options_init(const struct node_config *config, struct upstream_sand
 
 		if (config_keys[i].type == CONFIG_STRING && is_private_path(&config_keys[i], value))
 			ok = add_path(paths, value, "");
+		else if (strcmp(config_keys[i].name, "mcp_skills") == 0 && value[0] != '\0')
+			skills = value;
 	}
 	*ret =
 	    (struct upstream_sandbox_options){.by_default = sandbox_is_default(config),
@@ -63,6 +66,7 @@ bool sandbox_options_init(const struct node_config *config, struct upstream_sand
 	                                      .node = config->node_name,
 	                                      .data_dir = config->data_dir,
 	                                      .homes = config->upstream_home_dir,
+	                                      .skills = skills,
 	                                      .protected_paths = paths};
 	ret->problem = sandbox_host_problem(ret->abi);
 	return ok;

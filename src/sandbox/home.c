@@ -143,6 +143,45 @@ void home_set_owner(const struct private_dirs *dirs, const char *owner_id)
 		              dirs->home, strerror(errno));
 }
 
+struct string_list home_read_write_paths(const char *homes)
+{
+	const char *name = launcher_format("%s/" SANDBOX_WRITE_PATHS_FILE, homes);
+	FILE *file = fopen(name, "re");
+	struct string_list paths = {0};
+	char line[PATH_MAX + 1];
+
+	if (file == NULL && errno == ENOENT)
+		return paths;
+	while (file != NULL && fgets(line, sizeof line, file) != NULL) {
+		if (line[0] == '/')
+			string_list_add(&paths,
+			                launcher_format("%.*s", (int)strcspn(line, "\n"), line));
+	}
+	if (file == NULL || ferror(file) != 0)
+		launcher_fail("cannot read %s: %s", name, strerror(errno));
+	(void)fclose(file);
+	return paths;
+}
+
+/* The first newline ends a line that a full disk has cut off. */
+void home_record_write_path(const char *homes, const char *path)
+{
+	const struct string_list known = home_read_write_paths(homes);
+	const char *name = launcher_format("%s/" SANDBOX_WRITE_PATHS_FILE, homes);
+	const char *line = launcher_format("\n%s\n", path);
+	int fd;
+
+	for (size_t i = 0; i < known.n; i++) {
+		if (strcmp(known.items[i], path) == 0)
+			return;
+	}
+	fd = open(name, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, S_IRUSR | S_IWUSR);
+	if (fd < 0 || write(fd, line, strlen(line)) != (ssize_t)strlen(line) || fsync(fd) != 0)
+		launcher_fail("cannot write %s: %s; check upstream_home_dir", name,
+		              strerror(errno));
+	(void)close(fd);
+}
+
 /* The limit is above the quota, so that the disk monitor reports a file that reaches it. */
 void home_limit_file_size(const struct private_dirs *dirs)
 {

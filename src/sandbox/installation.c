@@ -125,17 +125,19 @@ static bool grant_libraries(struct ruleset *r, const char *dir)
 }
 
 /* Grant what belongs to a program or script in the canonical directory dir: the prefix above a bin
- * directory, or else its project or just dir, and the packages that Node.js would search. */
+ * directory, or else its project or just dir, and the packages that Node.js would search. Users
+ * decide which programs and manifests a writable directory has, so those do not lead out of it. */
 static void grant_surroundings(struct ruleset *r, const char *dir)
 {
+	const bool is_trusted = !ruleset_is_untrusted(r, dir);
 	const char *root = dir;
 
 	grant_directory(r, dir);
-	if (grant_libraries(r, dir))
+	if (grant_libraries(r, dir) && (is_trusted || ruleset_is_untrusted(r, parent_of(dir))))
 		grant_directory(r, parent_of(dir));
 	for (int depth = 0; depth < PROJECT_DEPTH_MAX && !has_manifest(root); depth++)
 		root = parent_of(root);
-	if (root != dir && has_manifest(root))
+	if (root != dir && has_manifest(root) && (is_trusted || ruleset_is_untrusted(r, root)))
 		grant_directory(r, root);
 	for (root = dir; root[0] != '\0'; root = parent_of(root))
 		(void)ruleset_grant(r, launcher_format("%s/node_modules", root), GRANT_IMPLICIT);
@@ -162,23 +164,28 @@ static bool is_replaceable(const struct ruleset *r, const char *path)
 /* A link's own location matters too, as for the interpreter in a Python virtual environment. */
 static void grant_program(struct ruleset *r, const char *path)
 {
-	const char *real = realpath(path, NULL);
-	const char *dir = realpath(strchr(path, '/') == NULL ? "." : parent_of(path), NULL);
+	const char *real = ruleset_resolve_grantable(r, path);
+	const char *dir = ruleset_resolve_grantable(
+	    r, launcher_format("%.*s.", (int)(basename(path) - path), path));
 
-	if (real == NULL || is_replaceable(r, path))
+	if (access(path, F_OK) != 0 || is_replaceable(r, path))
 		return;
 	if (!ruleset_grant(r, path, GRANT_IMPLICIT))
 		launcher_fail("%s is inside a protected path, such as the data directory; move it",
 		              path);
-	grant_surroundings(r, parent_of(real));
-	if (dir != NULL && strcmp(dir, parent_of(real)) != 0)
+	if (real != NULL)
+		grant_surroundings(r, parent_of(real));
+	if (dir != NULL && (real == NULL || strcmp(dir, parent_of(real)) != 0))
 		grant_surroundings(r, dir);
 }
 
-/* Read the start of a file into ret, which must be zeroed. */
-static void read_head(const char *path, char ret[SHEBANG_MAX])
+/* Read the start of a file into ret, which must be zeroed, unless a user may have chosen it. */
+static void read_head(const struct ruleset *r, const char *path, char ret[SHEBANG_MAX])
 {
-	const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	const char *real = ruleset_resolve_grantable(r, path);
+	const int fd = real == NULL || ruleset_is_untrusted(r, real)
+	                   ? -1
+	                   : open(real, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 
 	if (fd < 0)
 		return;
@@ -187,13 +194,13 @@ static void read_head(const char *path, char ret[SHEBANG_MAX])
 }
 
 /* Return the interpreter in the "#!" line of program, looking through env(1), or NULL. */
-static char *find_interpreter(const char *program, const char *search_path)
+static char *find_interpreter(const struct ruleset *r, const char *program, const char *search_path)
 {
 	char line[SHEBANG_MAX] = "";
 	char *state = NULL;
 	char *word;
 
-	read_head(program, line);
+	read_head(r, program, line);
 	line[strcspn(line, "\n")] = '\0';
 	word = strncmp(line, "#!", 2) == 0 ? strtok_r(line + 2, " \t\r", &state) : NULL;
 	while (word != NULL && (strcmp(basename(word), "env") == 0 || word[0] == '-'))
@@ -203,7 +210,7 @@ static char *find_interpreter(const char *program, const char *search_path)
 }
 
 /* The execute permission is no evidence, because an upstream can set it. */
-static bool is_script(const char *path)
+static bool is_script(const struct ruleset *r, const char *path)
 {
 	static const char *const extensions[] = {".js",  ".mjs", ".cjs", ".ts", ".mts",
 	                                         ".py",  ".sh",  ".rb",  ".pl", ".php",
@@ -211,7 +218,7 @@ static bool is_script(const char *path)
 	const char *dot = strrchr(path, '.');
 	char head[SHEBANG_MAX] = "";
 
-	read_head(path, head);
+	read_head(r, path, head);
 	return (dot != NULL && is_one_of(dot, extensions)) || strncmp(head, "#!", 2) == 0 ||
 	       memcmp(head, ELFMAG, SELFMAG) == 0;
 }
@@ -229,19 +236,21 @@ static bool is_common_path(const char *real)
 
 void installation_hide_foreign(struct ruleset *r, const char *path)
 {
-	char *real = realpath(path, NULL);
+	const char *link;
+	char *real = ruleset_resolve(r, path, &link);
 
-	if (real != NULL && is_common_path(real))
+	if (link != NULL) /* a user could otherwise hide what other upstreams need */
+		return;
+	if (is_common_path(real))
 		ruleset_hide_private_files(r, real);
 	else if (fnmatch("/@(proc|sys)/*", path, FNM_EXTMATCH) != 0)
-		ruleset_exclude(&r->hidden, real == NULL ? path : real);
+		ruleset_exclude(&r->hidden, real);
 }
 
 void installation_grant(struct ruleset *r, const char *program, char *const *args,
                         const char *search_path)
 {
-	const char *interpreter =
-	    is_replaceable(r, program) ? NULL : find_interpreter(program, search_path);
+	const char *interpreter = find_interpreter(r, program, search_path);
 	char *rest = launcher_format("%s", search_path);
 
 	for (const char *const *path = system_secrets; *path != NULL; path++)
@@ -265,7 +274,7 @@ void installation_grant(struct ruleset *r, const char *program, char *const *arg
 	if (interpreter != NULL)
 		grant_program(r, interpreter);
 	for (; *args != NULL; args++) {
-		if (is_file(*args) && is_script(*args))
+		if (is_file(*args) && is_script(r, *args))
 			grant_program(r, *args);
 		else if (is_file(*args))
 			(void)ruleset_grant(r, *args, GRANT_IMPLICIT);

@@ -10,6 +10,9 @@
 #include "base/buf.h"
 #include "sandbox/sandbox.h"
 
+/* Part of a message, for the path of a link from ruleset_resolve(). */
+#define UNTRUSTED_LINK "the symbolic link %s is in a current or former \"write\" path"
+
 /* A growing array of strings. items is NULL-terminated once it has an element. */
 struct string_list {
 	char **items;
@@ -24,7 +27,8 @@ struct ruleset {
 	struct string_list secret;     /* from SANDBOX_PROTECT */
 	struct string_list hidden;     /* from SANDBOX_HIDE */
 	struct string_list writable;   /* from SANDBOX_WRITE, and the private directories */
-	struct string_list foreign;    /* from SANDBOX_HIDE: writable by other upstreams */
+	struct string_list foreign;    /* writable by any upstream, now or formerly */
+	struct string_list pinned;     /* from SANDBOX_PIN */
 	struct string_list modifiable; /* granted for writing, with everything below */
 };
 
@@ -62,6 +66,11 @@ void ruleset_open(struct ruleset *r, unsigned abi);
 void ruleset_exclude(struct string_list *list, const char *path);
 /* Return whether path exists and no grant can include it. */
 bool ruleset_protects(const struct ruleset *r, const char *path);
+/* Return the canonical form of path, which need not exist. *ret_link is a symbolic link on the way
+ * that an upstream may have created, or NULL. */
+char *ruleset_resolve(const struct ruleset *r, const char *path, const char **ret_link);
+/* Return whether an upstream may have written a canonical path. */
+bool ruleset_is_untrusted(const struct ruleset *r, const char *path);
 /* Return the canonical form of path, or NULL if it is protected or leads through a symbolic link
  * that an upstream can change. */
 char *ruleset_resolve_grantable(const struct ruleset *r, const char *path);
@@ -115,6 +124,10 @@ void filter_load(unsigned abi);
 struct private_dirs home_open(const char *homes, const char *id);
 /* Record whose disk quota the directories count toward. owner_id may be NULL. */
 void home_set_owner(const struct private_dirs *dirs, const char *owner_id);
+/* Return the paths in the SANDBOX_WRITE_PATHS_FILE of the directory homes. */
+struct string_list home_read_write_paths(const char *homes);
+/* Durably add a canonical path to that file, unless it is there. */
+void home_record_write_path(const char *homes, const char *path);
 /* Keep any one file of this process from filling the file system of the directories. */
 void home_limit_file_size(const struct private_dirs *dirs);
 /* Empty a temporary directory that is not in use. Call after

@@ -1,6 +1,7 @@
 /* The launcher: reads the policy, confines itself and executes the command. */
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -82,6 +83,16 @@ static void set_default(struct string_list *env, const char *name, const char *v
 		string_list_add(env, launcher_format("%s=%s", name, value));
 }
 
+static struct string_list command_environment(const struct sandbox_policy *policy)
+{
+	const struct string_list per_user = policy_values(policy, SANDBOX_USER_VARIABLE);
+	struct string_list env = policy_values(policy, SANDBOX_VARIABLE);
+
+	for (size_t i = 0; i < per_user.n; i++)
+		string_list_add(&env, per_user.items[i]);
+	return env;
+}
+
 static void exclude_all(struct string_list *list, const struct sandbox_policy *policy,
                         enum sandbox_item item)
 {
@@ -108,6 +119,35 @@ static void grant_all(struct ruleset *r, const struct sandbox_policy *policy,
 	}
 }
 
+/* Add the paths of an item to list and to the untrusted ones. A path with an untrusted link is not
+ * granted to anyone, and its target is a user's choice. */
+static void add_write_paths(struct ruleset *r, const struct sandbox_policy *policy,
+                            enum sandbox_item item, struct string_list *list)
+{
+	const struct string_list paths = policy_values(policy, item);
+
+	for (size_t i = 0; i < paths.n; i++) {
+		const char *link;
+		char *canonical = ruleset_resolve(r, paths.items[i], &link);
+
+		if (link != NULL)
+			continue;
+		string_list_add(list, canonical);
+		string_list_add(&r->foreign, canonical);
+		if (item == SANDBOX_WRITE)
+			home_record_write_path(policy->homes, canonical);
+	}
+}
+
+/* What users have left in a path stays there after a reload or restart has withdrawn it. */
+static void find_untrusted_paths(struct ruleset *r, const struct sandbox_policy *policy)
+{
+	r->foreign = home_read_write_paths(policy->homes);
+	ruleset_exclude(&r->foreign, policy->homes);
+	add_write_paths(r, policy, SANDBOX_HIDE, &r->hidden);
+	add_write_paths(r, policy, SANDBOX_WRITE, &r->writable);
+}
+
 static void hide_foreign_paths(struct ruleset *r, const struct sandbox_policy *policy)
 {
 	const struct string_list paths = policy_values(policy, SANDBOX_FOREIGN);
@@ -116,10 +156,10 @@ static void hide_foreign_paths(struct ruleset *r, const struct sandbox_policy *p
 		installation_hide_foreign(r, paths.items[i]);
 }
 
-static struct destinations *read_destinations(const struct sandbox_policy *policy,
-                                              const struct string_list *env)
+static struct destinations *read_destinations(const struct sandbox_policy *policy)
 {
 	static struct destinations destinations;
+	const struct string_list env = policy_values(policy, SANDBOX_VARIABLE);
 	size_t position = 0;
 	const char *rule;
 
@@ -129,7 +169,8 @@ static struct destinations *read_destinations(const struct sandbox_policy *polic
 	}
 	if (destinations.policy.n_rules == 0)
 		destinations.policy.has_default = !destinations.policy.offline;
-	host_network_add_proxies(&destinations.policy, env->items);
+	if (env.n > 0)
+		host_network_add_proxies(&destinations.policy, env.items);
 	destinations.cluster_fd = policy->cluster_fd == 0 ? -1 : policy->cluster_fd;
 	if (policy->cluster_fd != 0 && fcntl(policy->cluster_fd, F_SETFD, FD_CLOEXEC) != 0)
 		launcher_fail("cannot read the cluster's addresses: %s", strerror(errno));
@@ -149,25 +190,44 @@ static bool uses_relative_path(char *const *argv)
 	return false;
 }
 
+/* Relative paths start here, so a link would redirect the grants for them too. The last check
+ * detects one that was put in place after the first. */
+static void enter_configured_directory(struct ruleset *r, const char *dir, const char *command)
+{
+	const char *link;
+	const char *canonical = ruleset_resolve(r, dir, &link);
+	char entered[PATH_MAX];
+
+	if (link != NULL)
+		launcher_fail("cannot enter the working directory %s: " UNTRUSTED_LINK
+		              "; set \"cwd\" to its target instead",
+		              dir, link);
+	(void)ruleset_grant(r, canonical, GRANT_IMPLICIT);
+	if (chdir(canonical) != 0 || getcwd(entered, sizeof entered) == NULL)
+		launcher_fail("%s: cannot enter the working directory: %s", command,
+		              strerror(errno));
+	if (strcmp(entered, canonical) != 0)
+		launcher_fail("the working directory %s was replaced during the start", dir);
+}
+
 /* The node's own working directory is not readable, and many tools fail on the files they find
  * there. It is kept only if the command line refers to it. */
 static void enter_directory(struct ruleset *r, const char *dir, char *const *argv, const char *home)
 {
 	if (dir != NULL)
-		(void)ruleset_grant(r, dir, GRANT_IMPLICIT);
-	else if (!uses_relative_path(argv))
-		dir = home;
-	if (dir != NULL && chdir(dir) != 0)
+		enter_configured_directory(r, dir, argv[0]);
+	else if (!uses_relative_path(argv) && chdir(home) != 0)
 		launcher_fail("%s: cannot enter the working directory: %s", argv[0],
 		              strerror(errno));
 }
 
 static void grant_command(struct ruleset *r, const struct sandbox_policy *policy,
-                          const char *program, char *const *argv, const struct string_list *env)
+                          const char *program, char *const *argv)
 {
+	const struct string_list env = policy_values(policy, SANDBOX_VARIABLE);
 	const struct string_list implicit = policy_values(policy, SANDBOX_IMPLICIT);
 	const struct string_list trusted = policy_values(policy, SANDBOX_TRUST);
-	const char *search_path = find_variable(env, "PATH");
+	const char *search_path = find_variable(&env, "PATH");
 
 	installation_grant(r, program, argv + 1, search_path == NULL ? DEFAULT_PATH : search_path);
 	for (size_t i = 0; i < implicit.n; i++)
@@ -247,22 +307,23 @@ static _Noreturn void execute(const char *program, char *const *argv, char *cons
 
 static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *policy, char **argv)
 {
-	const struct private_dirs dirs = home_open(policy->homes, policy->home_id);
-	struct string_list env = policy_values(policy, SANDBOX_VARIABLE);
+	struct private_dirs dirs = home_open(policy->homes, policy->home_id);
+	struct string_list env = command_environment(policy);
 	const char *search_path = getenv("PATH");
 	const char *program;
 
 	home_set_owner(&dirs, policy->owner_id);
+	find_untrusted_paths(r, policy);
+	if (ruleset_is_untrusted(r, dirs.tmp_alias)) /* another user could redirect it */
+		dirs.tmp_alias = dirs.tmp;
 	set_default(&env, "HOME", dirs.home);
 	set_default(&env, "TMPDIR", dirs.tmp_alias);
 	ruleset_exclude(&r->secret, policy->homes);
 	exclude_all(&r->secret, policy, SANDBOX_PROTECT);
-	exclude_all(&r->hidden, policy, SANDBOX_HIDE);
-	exclude_all(&r->foreign, policy, SANDBOX_HIDE);
+	exclude_all(&r->pinned, policy, SANDBOX_PIN);
 	if (getenv("HOME") != NULL)
 		ruleset_exclude(&r->hidden, getenv("HOME"));
 	hide_foreign_paths(r, policy);
-	exclude_all(&r->writable, policy, SANDBOX_WRITE);
 	string_list_add(&r->writable, dirs.home);
 	string_list_add(&r->writable, dirs.tmp);
 	grant_all(r, policy, SANDBOX_READ, GRANT_READ);
@@ -277,10 +338,10 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 		(void)fprintf(stderr, "%s: no such program in this node's PATH\n", argv[0]);
 		_exit(EXIT_NOT_FOUND);
 	}
-	grant_command(r, policy, program, argv, &env);
+	grant_command(r, policy, program, argv);
 	if (policy->package_executable != NULL)
 		program = use_executable(policy->package_executable, argv, &env);
-	supervisor_start(r, read_destinations(policy, &env), argv);
+	supervisor_start(r, read_destinations(policy), argv);
 	home_prepare(&dirs);
 	report_denied_arguments(r, argv + 1);
 	limit_resources(policy, &dirs);

@@ -105,8 +105,9 @@ static void check_lookup_error(const char *dir)
 }
 
 /* Return the canonical form of path, whose last components need not exist. The locations of the
- * symbolic links on the way, including links that other links lead to, are added to links. */
-static char *resolve(const char *path, struct string_list *links)
+ * symbolic links on the way, including links that other links lead to, are added to links. A path
+ * that is only granted need not be_exact: add_rule() follows no link that this has missed. */
+static char *resolve(const char *path, struct string_list *links, bool be_exact)
 {
 	enum { LINKS_MAX = 40 };
 	char *rest = launcher_format("%s", path);
@@ -128,7 +129,7 @@ static char *resolve(const char *path, struct string_list *links)
 			continue;
 		next = join(done, name);
 		len = n_links < LINKS_MAX ? readlink(next, target, sizeof target) : 0;
-		if (len < 0)
+		if (len < 0 && be_exact)
 			check_lookup_error(done);
 		if (len <= 0) {
 			done = next;
@@ -145,7 +146,7 @@ static char *resolve(const char *path, struct string_list *links)
 
 void ruleset_exclude(struct string_list *list, const char *path)
 {
-	string_list_add(list, resolve(path, list));
+	string_list_add(list, resolve(path, list, true));
 }
 
 /* Rotated logs and backup copies, such as audit.log.1 and node.key~, count as the file itself. */
@@ -300,18 +301,6 @@ static void split_directory(struct ruleset *r, const char *dir, enum grant_kind 
 	(void)closedir(stream);
 }
 
-/* Return a member of links that is below one of the writable directories, or NULL. An upstream
- * could have created such a link to redirect a grant. */
-static const char *find_writable_link(const struct string_list *writable,
-                                      const struct string_list *links)
-{
-	const char *link = NULL;
-
-	for (size_t i = 0; link == NULL && i < writable->n; i++)
-		link = find_below(links, writable->items[i], false);
-	return link;
-}
-
 bool ruleset_protects(const struct ruleset *r, const char *path)
 {
 	char canonical[PATH_MAX];
@@ -319,24 +308,42 @@ bool ruleset_protects(const struct ruleset *r, const char *path)
 	return realpath(path, canonical) != NULL && is_secret(r, canonical);
 }
 
-char *ruleset_resolve_grantable(const struct ruleset *r, const char *path)
+static bool is_within_any(const char *path, const struct string_list *dirs)
+{
+	for (size_t i = 0; i < dirs->n; i++) {
+		if (is_within(path, dirs->items[i]))
+			return true;
+	}
+	return false;
+}
+
+bool ruleset_is_untrusted(const struct ruleset *r, const char *path)
+{
+	return is_within_any(path, &r->foreign);
+}
+
+char *ruleset_resolve(const struct ruleset *r, const char *path, const char **ret_link)
 {
 	struct string_list links = {0};
-	char *canonical = resolve(path, &links);
+	char *canonical = resolve(path, &links, false);
 
-	return is_secret(r, canonical) || find_writable_link(&r->writable, &links) != NULL ||
-	               find_writable_link(&r->foreign, &links) != NULL
-	           ? NULL
-	           : canonical;
+	*ret_link = NULL;
+	for (size_t i = 0; *ret_link == NULL && i < r->foreign.n; i++)
+		*ret_link = find_below(&links, r->foreign.items[i], false);
+	return canonical;
+}
+
+char *ruleset_resolve_grantable(const struct ruleset *r, const char *path)
+{
+	const char *link;
+	char *canonical = ruleset_resolve(r, path, &link);
+
+	return link != NULL || is_secret(r, canonical) ? NULL : canonical;
 }
 
 bool ruleset_hides(const struct ruleset *r, const char *path)
 {
-	for (size_t i = 0; i < r->hidden.n; i++) {
-		if (is_within(path, r->hidden.items[i]))
-			return true;
-	}
-	return false;
+	return is_within_any(path, &r->hidden);
 }
 
 /* Rights are inherited, so this one would reveal the names in a protected directory. */
@@ -349,20 +356,18 @@ void ruleset_grant_listing(struct ruleset *r, const char *dir)
 bool ruleset_grant(struct ruleset *r, const char *path, enum grant_kind kind)
 {
 	struct string_list pending = {0};
-	struct string_list links = {0};
-	char *top = resolve(path, &links);
+	const char *link;
+	char *top = ruleset_resolve(r, path, &link);
 
+	if (link != NULL && kind >= GRANT_READ)
+		(void)fprintf(stderr,
+		              "sandbox: cannot grant access to %s: " UNTRUSTED_LINK
+		              "; grant its target instead\n",
+		              path, link);
+	if (link != NULL)
+		return true;
 	if (is_secret(r, top))
 		return false;
-	if (find_writable_link(&r->writable, &links) != NULL)
-		return true;
-	if (kind >= GRANT_READ && find_writable_link(&r->foreign, &links) != NULL) {
-		(void)fprintf(stderr,
-		              "sandbox: cannot grant access to %s: another upstream can change the "
-		              "symbolic link %s; grant its target instead\n",
-		              path, find_writable_link(&r->foreign, &links));
-		return true;
-	}
 	if (kind == GRANT_WRITE && find_below(&r->secret, top, false) != NULL)
 		(void)fprintf(
 		    stderr,
@@ -374,6 +379,7 @@ bool ruleset_grant(struct ruleset *r, const char *path, enum grant_kind kind)
 		const char *next = pending.items[--pending.n];
 
 		if (find_below(&r->secret, next, false) != NULL ||
+		    (kind == GRANT_WRITE && find_below(&r->pinned, next, false) != NULL) ||
 		    (kind <= GRANT_IMPLICIT && find_below(&r->hidden, next, false) != NULL))
 			split_directory(r, next, kind, &pending);
 		else

@@ -35,6 +35,9 @@ enum { SANDBOX_HOME_RETENTION_DAYS = 7 };
 /* A symbolic link in each entry of SANDBOX_HOMES, whose target is the SANDBOX_OWNER_ID. */
 #define SANDBOX_OWNER_LINK "owner"
 
+/* A file in SANDBOX_HOMES with one line for each SANDBOX_WRITE path that has ever been granted. */
+#define SANDBOX_WRITE_PATHS_FILE ".write-paths"
+
 /* The items of a policy. Relative paths start at the node's working directory. */
 enum sandbox_item {
 	SANDBOX_ABI = 'a',     /* Landlock ABI version to use, at least 1 */
@@ -43,19 +46,21 @@ enum sandbox_item {
 	SANDBOX_PROTECT = 'p', /* path that no grant includes; repeatable */
 	SANDBOX_HIDE = 'x',    /* path that only an explicit grant includes; repeatable */
 	SANDBOX_FOREIGN = 'f', /* path that another upstream can read; repeatable */
+	SANDBOX_PIN = 'P',     /* directory that no grant allows to be replaced; optional */
 	SANDBOX_TRUST = 'c',   /* file or directory of CA certificates; repeatable */
 	SANDBOX_IMPLICIT =
 	    'b',             /* path that is granted like the command's installation; repeatable */
 	SANDBOX_TASKS = 'T', /* RLIMIT_NPROC; optional */
 	SANDBOX_OWNER_ID =
 	    'O', /* whose disk quota the private directories count toward; optional */
-	SANDBOX_VARIABLE = 'e',  /* NAME=VALUE for the command; repeatable */
-	SANDBOX_DIRECTORY = 'd', /* working directory; optional */
-	SANDBOX_MEMORY = 'm',    /* RLIMIT_DATA in bytes; optional */
-	SANDBOX_NETWORK = 'n',   /* rule as in network.h; repeatable; the default if absent */
-	SANDBOX_CLUSTER = 'g',   /* descriptor of the file in cluster_file.h; optional */
-	SANDBOX_HOMES = 'o',     /* directory that holds all private directories */
-	SANDBOX_HOME_ID = 'i',   /* name of this process's entry in it */
+	SANDBOX_VARIABLE = 'e',      /* NAME=VALUE for the command; repeatable */
+	SANDBOX_USER_VARIABLE = 'U', /* likewise, but per user, so nothing is derived from it */
+	SANDBOX_DIRECTORY = 'd',     /* working directory; optional */
+	SANDBOX_MEMORY = 'm',        /* RLIMIT_DATA in bytes; optional */
+	SANDBOX_NETWORK = 'n',       /* rule as in network.h; repeatable; the default if absent */
+	SANDBOX_CLUSTER = 'g',       /* descriptor of the file in cluster_file.h; optional */
+	SANDBOX_HOMES = 'o',         /* directory that holds all private directories */
+	SANDBOX_HOME_ID = 'i',       /* name of this process's entry in it */
 	/* Optional: the canonical directory of a package in SANDBOX_HOMES, and its executable. That
 	 * runs in place of the command, and can only read the directory. Without one, the command
 	 * is an installer and can write it. */

@@ -163,6 +163,8 @@ static void add_paths(struct buf *policy, const struct upstream *up, struct inst
 	if (owner.package.executable != NULL)
 		add_item(policy, SANDBOX_PACKAGE_EXECUTABLE, owner.package.executable);
 	add_items(policy, SANDBOX_PROTECT, set->options.sandbox.protected_paths);
+	if (set->options.sandbox.skills != NULL)
+		add_item(policy, SANDBOX_PIN, set->options.sandbox.skills);
 	json_object_foreach (set->confinement->secret_paths, path, value)
 		add_item(policy, SANDBOX_PROTECT, path);
 	QUEUE_EACH (pos, next, &set->upstreams) {
@@ -228,6 +230,18 @@ static bool is_inherited_location(const struct upstream *up, const char *variabl
 	return false;
 }
 
+static enum sandbox_item variable_item(const struct upstream *up, const char *variable)
+{
+	const char *name;
+	json_t *parts;
+
+	json_object_foreach (up->config->user_templates, name, parts) {
+		if (strncmp(variable, name, strlen(name)) == 0 && variable[strlen(name)] == '=')
+			return SANDBOX_USER_VARIABLE;
+	}
+	return SANDBOX_VARIABLE;
+}
+
 /* Start the launcher with policy, which this closes, as its environment. */
 static enum status start_launcher(const struct upstream_set *set, struct subprocess_config config,
                                   struct buf *policy, const struct subprocess_ops *ops,
@@ -283,7 +297,7 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 		add_item(&policy, SANDBOX_DIRECTORY, config->dir);
 	for (char *const *variable = config->env; *variable != NULL; variable++) {
 		if (!is_inherited_location(up, *variable))
-			add_item(&policy, SANDBOX_VARIABLE, *variable);
+			add_item(&policy, variable_item(up, *variable), *variable);
 	}
 	for (size_t i = 0; config->argv[i] != NULL; i++)
 		argv[i + 1] = config->argv[i];
