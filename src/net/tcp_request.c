@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <uv.h>
 
+#include "net/outgoing.h"
+
 struct tcp_request {
 	uv_tcp_t tcp;
 	uv_connect_t connect;
@@ -70,7 +72,7 @@ enum status tcp_request_start(struct uv_loop_s *loop, const union address *to,
 	(void)uv_tcp_nodelay(&req->tcp, 1);
 	req->tcp.data = req;
 	req->connect.data = req;
-	if (uv_tcp_connect(&req->connect, &req->tcp, &to->any, on_connected) != 0) {
+	if (!outgoing_connect(&req->connect, &req->tcp, to, on_connected)) {
 		tcp_request_close(req);
 		return ST_IO;
 	}

@@ -2,13 +2,22 @@
 
 #include <unistd.h>
 
+#include "net/outgoing.h"
 #include "node/node_internal.h"
 #include "sandbox/cluster_file.h"
 
 enum { UPDATE_INTERVAL_US = 50000 };
 
+static int reservations_fd; /* the node's sandbox_cluster_fd, for reserve_port() */
+
+static void reserve_port(uint16_t port)
+{
+	cluster_file_reserve_port(reservations_fd, port);
+}
+
 void sandbox_cluster_close(struct node *n)
 {
+	outgoing_watch_local_ports(NULL);
 	if (n->sandbox_cluster_fd > 0)
 		(void)close(n->sandbox_cluster_fd);
 	n->sandbox_cluster_fd = -1;
@@ -39,7 +48,8 @@ static void write_cluster(const struct node *n)
 
 int sandbox_cluster_open(struct node *n)
 {
-	n->sandbox_cluster_fd = cluster_file_create();
+	n->sandbox_cluster_fd = reservations_fd = cluster_file_create();
+	outgoing_watch_local_ports(reserve_port);
 	write_cluster(n);
 	return n->sandbox_cluster_fd;
 }

@@ -6,6 +6,7 @@
 
 enum { READ_ATTEMPTS = 100 }; /* one per millisecond */
 
+/* One byte for each port follows this in the file. It is 1 if the port is reserved. */
 struct contents {
 	uint64_t checksum; /* detects a read that overlaps a write */
 	struct network_cluster cluster;
@@ -48,4 +49,16 @@ bool cluster_file_read(int fd, struct network_cluster *ret)
 		(void)poll(NULL, 0, 1);
 	}
 	return false;
+}
+
+void cluster_file_reserve_port(int fd, uint16_t port)
+{
+	(void)!pwrite(fd, &(uint8_t){1}, 1, (off_t)sizeof(struct contents) + port);
+}
+
+bool cluster_file_is_reserved(int fd, uint16_t port)
+{
+	uint8_t reserved = 0;
+
+	return pread(fd, &reserved, 1, (off_t)sizeof(struct contents) + port) == 1 && reserved != 0;
 }

@@ -6,6 +6,8 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "sandbox/ports.h"
+
 enum { PAYLOAD_MAX = 65535, BATCH_MAX = 64, DISCARD_PORT = 9 };
 
 struct datagram {
@@ -21,15 +23,12 @@ static void share_port(int fd, int enable)
 	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &enable, sizeof enable);
 }
 
-/* Return the address to send from, after binding the socket if it has no port yet. */
+/* Return the address to send from. */
 static union address source_address(const struct held_socket *held, const union address *to)
 {
-	struct endpoint bound = socket_local_endpoint(held->fd);
-	union address source;
+	const struct endpoint bound = socket_local_endpoint(held->fd);
+	union address source = address_from_sockaddr(&bound.ip.any);
 
-	if (address_port(&bound.ip) == 0 && bind(held->fd, &bound.ip.any, bound.len) == 0)
-		bound = socket_local_endpoint(held->fd);
-	source = address_from_sockaddr(&bound.ip.any);
 	if (address_is_any(&source))
 		(void)address_parse(to->any.sa_family == AF_INET ? "0.0.0.0" : "::",
 		                    address_port(&source), &source);
@@ -87,7 +86,7 @@ static long send_datagram(struct held_socket *held, const struct destinations *d
 	if (result < 0)
 		return result;
 	to = address_from_sockaddr(&datagram->to.ip.any);
-	result = prepare_sender(held, &to);
+	result = ports_assign(held, destinations) ? prepare_sender(held, &to) : -EAGAIN;
 	if (result != 0)
 		return result;
 	result =

@@ -97,49 +97,70 @@ int destinations_check(const struct destinations *destinations, struct endpoint 
 	return is_local && !is_udp ? -ECONNREFUSED : -EACCES;
 }
 
-/* While a service on this host is stopped, one user could otherwise pose as it to the others. */
-static bool is_service_port(const struct destinations *destinations, uint16_t port)
+/* While a service on this host is stopped, one user could otherwise pose as it to the others. The
+ * host can get a local name server at any time. */
+static bool is_service_port(const struct network_policy *policy, uint16_t port)
 {
-	struct network_policy copy;
-	const struct network_policy *policy = policy_for_port(destinations, port, &copy);
-
 	for (size_t i = 0; i < policy->n_services; i++) {
 		if (address_port(&policy->services[i]) == port &&
 		    host_network_may_be_local(&policy->services[i]))
 			return true;
 	}
 	for (size_t i = 0; i < policy->n_rules; i++) {
-		const struct network_rule *rule = &policy->rules[i];
-
-		if (rule->first_port == port && rule->last_port == port &&
-		    host_network_may_be_local(&rule->base))
+		if (policy->rules[i].first_port == port &&
+		    host_network_is_local_service(&policy->rules[i]))
 			return true;
 	}
-	return false;
+	return port == DNS_PORT;
+}
+
+const char *destinations_find_reservation(const struct destinations *destinations, uint16_t port)
+{
+	struct network_cluster cluster;
+
+	if (port == 0)
+		return NULL;
+	if (!read_cluster(destinations, &cluster) || network_cluster_has_port(&cluster, port))
+		return "the cluster uses";
+	if (cluster_file_is_reserved(destinations->cluster_fd, port))
+		return "the node connects to";
+	return is_service_port(&destinations->policy, port)
+	           ? "belongs to a name server, proxy, registry or sandbox.network rule"
+	           : NULL;
 }
 
 int destinations_check_bind(const struct destinations *destinations, struct endpoint *at)
 {
-	struct network_cluster cluster;
+	const char *reservation;
 	union address address;
 
 	if (!is_ip(at))
 		return -EAFNOSUPPORT;
-	if (!read_cluster(destinations, &cluster))
-		return -ENOBUFS;
-	if (network_cluster_has_port(&cluster, address_port(&at->ip))) {
-		report_denial("binding port %u, which the cluster uses; choose another port",
-		              address_port(&at->ip));
-		return -EADDRINUSE;
-	}
-	if (address_port(&at->ip) != 0 && is_service_port(destinations, address_port(&at->ip))) {
-		report_denial("binding port %u, which belongs to a name server, proxy, registry or "
-		              "sandbox.network rule; choose another port",
-		              address_port(&at->ip));
+	reservation = destinations_find_reservation(destinations, address_port(&at->ip));
+	if (reservation != NULL) {
+		report_denial("binding port %u, which %s; choose another port",
+		              address_port(&at->ip), reservation);
 		return -EADDRINUSE;
 	}
 	if (!destinations->policy.offline)
 		return 0;
 	address = replace_unspecified(at);
 	return address_is_loopback(&address) ? 0 : -EADDRNOTAVAIL;
+}
+
+/* Such a listener receives nothing from the node, but keeps the real service from starting. */
+bool destinations_check_listeners(const struct destinations *destinations)
+{
+	size_t position = 0;
+	uint16_t port;
+
+	while ((port = socket_table_next_listening_port(&position)) != 0) {
+		if (!cluster_file_is_reserved(destinations->cluster_fd, port))
+			continue;
+		report_denial(
+		    "listening on port %u, which the node now connects to; choose another port",
+		    port);
+		return false;
+	}
+	return true;
 }

@@ -69,3 +69,8 @@ bool host_network_may_be_local(const union address *address)
 
 	return !host_network_find_local(address, &is_local) || is_local;
 }
+
+bool host_network_is_local_service(const struct network_rule *rule)
+{
+	return rule->first_port == rule->last_port && host_network_may_be_local(&rule->base);
+}

@@ -19,5 +19,7 @@ void host_network_add_proxies(struct network_policy *policy, char *const *env);
 bool host_network_find_local(const union address *address, bool *ret_is_local);
 /* Return whether an address belongs to this host, or true if its interfaces cannot be listed. */
 bool host_network_may_be_local(const union address *address);
+/* Return whether a rule has a single port, at an address that may belong to this host. */
+bool host_network_is_local_service(const struct network_rule *rule);
 
 #endif

@@ -1,6 +1,6 @@
 # Confinement of upstream processes with Landlock and seccomp.
 sandbox_src = files('attributes.c', 'caller.c', 'cluster_file.c', 'datagrams.c', 'destinations.c',
-  'network.c', 'processes.c', 'socket_table.c', 'sockets.c', 'supervisor.c',
+  'network.c', 'ports.c', 'processes.c', 'socket_filter.c', 'socket_table.c', 'sockets.c', 'supervisor.c',
   'filter.c', 'home.c', 'installation.c', 'launcher.c', 'policy.c',
   'ruleset.c')
 sandbox_src += files('disk_monitor.c', 'held_files.c', 'host_network.c', 'probe.c', 'requirements.c')

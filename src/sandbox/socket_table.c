@@ -126,7 +126,7 @@ bool socket_table_sweep(void)
 		if (process_socket_inode(held->process, held->number) != held->inode)
 			socket_table_remove(held);
 	}
-	return table.n_held > 0;
+	return table.n_held > 0 || table.n_listeners > 0;
 }
 
 /* --- The sandbox's own addresses ------------------------------------------------------------- */
@@ -192,6 +192,17 @@ void socket_table_add_listener(struct held_socket *held)
 	else if (listener.watch >= 0)
 		(void)close(listener.watch);
 	socket_table_remove(held);
+}
+
+uint16_t socket_table_next_listening_port(size_t *position)
+{
+	while (*position < table.n_listeners) {
+		const struct listener *listener = &table.listeners[(*position)++];
+
+		if (listener->endpoint.ip.any.sa_family != AF_UNIX && is_listening(listener))
+			return address_port(&listener->endpoint.ip);
+	}
+	return 0;
 }
 
 static bool receives(const struct endpoint *endpoint, bool dual_stack, const union address *to)

@@ -53,11 +53,15 @@ void socket_table_watch(struct held_socket *held);
 void socket_table_wake(void);
 /* Close the copies of sockets that have become connected. */
 void socket_table_release(void);
-/* Close the copies of sockets that the sandbox has closed. Returns whether any remain. */
+/* Close the copies of sockets that the sandbox has closed. Returns whether any copies or
+ * listeners remain. */
 bool socket_table_sweep(void);
 
 /* Remember the address of a socket that has started to listen, and remove it from the table. */
 void socket_table_add_listener(struct held_socket *held);
+/* Return the next TCP port on which the sandbox listens, or 0 after the last one. *position must
+ * initially be 0. */
+uint16_t socket_table_next_listening_port(size_t *position);
 /* Return whether the sandbox itself receives what is sent to a normalized address of this host. */
 bool socket_table_owns_port(const union address *to, bool is_udp);
 /* Return whether the sandbox listens on an abstract Unix address, as the socket client would

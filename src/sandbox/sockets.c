@@ -2,9 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/filter.h>
 #include <linux/netlink.h>
-#include <net/if_arp.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -17,6 +15,9 @@
 
 #include "sandbox/attributes.h"
 #include "sandbox/datagrams.h"
+#include "sandbox/host_network.h"
+#include "sandbox/ports.h"
+#include "sandbox/socket_filter.h"
 
 enum { TYPE_FLAGS = SOCK_NONBLOCK | SOCK_CLOEXEC, THREADS_MAX = 128, STACK_BYTES = 256 << 10 };
 enum { OWN_CONNECT_MS = 400 }; /* twice this is less than TCP's first retransmission timeout */
@@ -76,26 +77,21 @@ static int add_udp_descriptor(const struct caller *caller, int fd, bool close_on
 	return -EMFILE;
 }
 
-/* Checking bind() is not enough: connect(), and even a send that fails, bind a UDP socket to all
- * addresses. */
-static bool receive_only_from_loopback(int fd)
+/* Returns 0 or a negative errno value. The filter ignores the sandbox's own requests to share a
+ * port. For TCP, SO_REUSEADDR shares none that is listened on. It lets a server restart while old
+ * connections linger, and a service start although connect() has been given its port. */
+static int restrict_ip(int fd, bool is_udp, const struct network_policy *policy)
 {
-	struct sock_filter code[] = {
-	    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_HATYPE)),
-	    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ARPHRD_LOOPBACK, 0, 1),
-	    BPF_STMT(BPF_RET | BPF_K, UINT32_MAX), BPF_STMT(BPF_RET | BPF_K, 0)};
-	const struct sock_fprog program = {sizeof code / sizeof code[0], code};
-	const int locked = 1;
+	const int reuse = 1;
 
-	return setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof program) == 0 &&
-	       setsockopt(fd, SOL_SOCKET, SO_LOCK_FILTER, &locked, sizeof locked) == 0;
-}
-
-static bool restrict_udp(int fd, const struct network_policy *policy)
-{
-	if (policy->offline && !receive_only_from_loopback(fd))
-		return false;
-	return shutdown(fd, SHUT_WR) == 0 || errno == ENOTCONN; /* which still takes effect */
+	if (is_udp && !socket_filter_udp(fd, policy))
+		return -ENOBUFS;
+	if (!is_udp)
+		return (int)result_of(
+		    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof reuse));
+	return shutdown(fd, SHUT_WR) == 0 || errno == ENOTCONN
+	           ? 0
+	           : -EACCES; /* it still takes effect */
 }
 
 long sockets_create(const struct caller *caller, const struct destinations *destinations)
@@ -115,12 +111,13 @@ long sockets_create(const struct caller *caller, const struct destinations *dest
 	fd = socket(family, type | flags, protocol);
 	if (fd < 0)
 		return -errno;
-	if (!is_udp)
-		number = caller_add_descriptor(caller, fd, -1, (flags & SOCK_CLOEXEC) != 0);
-	else if (restrict_udp(fd, &destinations->policy))
+	number = family == AF_INET || family == AF_INET6
+	             ? restrict_ip(fd, is_udp, &destinations->policy)
+	             : 0;
+	if (number == 0 && is_udp)
 		number = add_udp_descriptor(caller, fd, (flags & SOCK_CLOEXEC) != 0);
-	else
-		number = -EACCES;
+	else if (number == 0)
+		number = caller_add_descriptor(caller, fd, -1, (flags & SOCK_CLOEXEC) != 0);
 	if (number < 0)
 		(void)close(fd);
 	else
@@ -144,20 +141,6 @@ static long bind_unix(const struct caller *caller, int fd, const struct endpoint
 	return result;
 }
 
-/* The filter ignores the sandbox's own requests to share a port. For TCP, SO_REUSEADDR only allows
- * a server to restart while old connections linger. */
-static long bind_ip(const struct held_socket *held, const struct destinations *destinations,
-                    struct endpoint *at)
-{
-	const int reuse = !held->is_udp;
-	const int error = destinations_check_bind(destinations, at);
-
-	if (error != 0)
-		return error;
-	(void)setsockopt(held->fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof reuse);
-	return result_of(bind(held->fd, &at->ip.any, at->len));
-}
-
 long sockets_bind(const struct caller *caller, const struct destinations *destinations)
 {
 	const struct held_socket *held;
@@ -175,18 +158,19 @@ long sockets_bind(const struct caller *caller, const struct destinations *destin
 		return bind_unix(caller, held->fd, &at);
 	if (held->family == AF_NETLINK)
 		return result_of(bind(held->fd, &at.ip.any, at.len));
-	return bind_ip(held, destinations, &at);
+	return ports_bind(held, destinations, &at);
 }
 
-/* The port that the kernel chooses, now or in an earlier bind(), has not been checked. */
+/* The port of an earlier bind() may have been reserved since. */
 static long prepare_ip_listener(const struct held_socket *held,
                                 const struct destinations *destinations)
 {
 	struct endpoint at = socket_local_endpoint(held->fd);
-	const long result = address_port(&at.ip) == 0 ? bind_ip(held, destinations, &at) : 0;
 
-	at = socket_local_endpoint(held->fd);
-	return result != 0 ? result : destinations_check_bind(destinations, &at);
+	if (!held->is_udp && !socket_filter_tcp(held->fd, held->family))
+		return -errno;
+	return address_port(&at.ip) == 0 ? ports_bind(held, destinations, &at)
+	                                 : destinations_check_bind(destinations, &at);
 }
 
 long sockets_listen(const struct caller *caller, const struct destinations *destinations)
@@ -317,6 +301,20 @@ static long connect_to_own_port(int fd, const struct endpoint *to)
 	return -ECONNREFUSED;
 }
 
+/* With a rule for this host, a socket could meet one of a node in a simultaneous open (RFC 9293,
+ * 3.5). The filter does not suit other destinations, which may be far away. */
+static int check_tcp(const struct destinations *destinations, const struct held_socket *held,
+                     struct endpoint *to)
+{
+	const int result = destinations_check(destinations, to, false);
+	const union address address = address_from_sockaddr(&to->ip.any);
+
+	if (result == 0 && destinations->policy.n_rules > 0 &&
+	    host_network_may_be_local(&address) && !socket_filter_tcp(held->fd, held->family))
+		return -errno;
+	return result;
+}
+
 /* A caller that clears O_NONBLOCK at the wrong moment delays only its own sandbox. */
 static long connect_stream(const struct caller *caller, const struct destinations *destinations,
                            struct held_socket *held, const struct endpoint *to)
@@ -332,7 +330,7 @@ static long connect_stream(const struct caller *caller, const struct destination
 	else if (held->family == AF_UNIX)
 		error = check_unix(destinations, attempt);
 	else
-		error = destinations_check(destinations, &attempt->to, false);
+		error = check_tcp(destinations, held, &attempt->to);
 	if (error >= 0)
 		socket_table_watch(held);
 	if (error != 0) {
@@ -361,6 +359,8 @@ long sockets_connect(const struct caller *caller, const struct destinations *des
 		return result_without_socket(caller, -EISCONN);
 	if (error != 0)
 		return error;
+	if (held->is_udp && to.ip.any.sa_family != AF_UNSPEC && !ports_assign(held, destinations))
+		return -EAGAIN;
 	/* This sends nothing. Each datagram is checked when it is sent. */
 	if (held->is_udp || held->family == AF_NETLINK)
 		return result_of(connect(held->fd, &to.ip.any, to.len));

@@ -132,6 +132,8 @@ static _Noreturn void supervise(struct pollfd *fds, pid_t command,
 			holds_sockets = holds_sockets || caller.call == SCMP_SYS(socket);
 		}
 		(void)clock_gettime(CLOCK_MONOTONIC, &now);
+		if (now.tv_sec != swept_s && !destinations_check_listeners(destinations))
+			break;
 		if (now.tv_sec != swept_s)
 			holds_sockets = socket_table_sweep();
 		swept_s = now.tv_sec;

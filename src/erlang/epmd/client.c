@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <uv.h>
 
+#include "net/outgoing.h"
+
 struct epmd_query {
 	uv_tcp_t tcp;
 	uv_connect_t connect;
@@ -110,7 +112,7 @@ enum status epmd_query_start(struct uv_loop_s *loop, const union address *addres
 		return ST_NOMEM;
 	}
 	q->tcp.data = q;
-	if (uv_tcp_connect(&q->connect, &q->tcp, &address->any, on_query_connect) != 0) {
+	if (!outgoing_connect(&q->connect, &q->tcp, address, on_query_connect)) {
 		q->cb = NULL;
 		finish_query(q, "no connection");
 		return ST_IO;

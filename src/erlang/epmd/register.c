@@ -9,6 +9,7 @@
 #include "base/buf.h"
 #include "erlang/epmd/server.h"
 #include "net/limits.h"
+#include "net/outgoing.h"
 
 enum register_state {
 	REGISTER_IDLE,    /* waiting for the retry timer */
@@ -268,7 +269,7 @@ static void start_registration(struct epmd_register *r, bool ipv6)
 	set_state(r, REGISTER_PENDING);
 	rc = uv_timer_start(&r->timer, on_timer, EPMD_ATTEMPT_MS, 0);
 	assert(rc == 0);
-	if (uv_tcp_connect(&c->connect, &c->tcp, &to.any, on_connect) == 0)
+	if (outgoing_connect(&c->connect, &c->tcp, &to, on_connect))
 		return;
 	if (ipv6)
 		start_embedded_epmd(r); /* this host has no IPv6 */

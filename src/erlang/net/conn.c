@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "erlang/net/internal.h"
+#include "net/outgoing.h"
 #include "net/socket.h"
 
 #define BIT(n) (1U << (n))
@@ -257,8 +258,7 @@ enum status conn_connect(struct net_conn *c, struct net_peer *peer, const union 
 	c->peer = peer;
 	c->deadline_ms = net_now(c->net) + peer_connect_timeout_ms(peer);
 	net_wake_at(c->net, c->deadline_ms);
-	return uv_tcp_connect(&c->connect, &c->tcp, &address->any, conn_on_connect) == 0 ? ST_OK
-	                                                                                 : ST_IO;
+	return outgoing_connect(&c->connect, &c->tcp, address, conn_on_connect) ? ST_OK : ST_IO;
 }
 
 enum status conn_on_accept(void *arg, int fd, const union address *from)

@@ -151,7 +151,8 @@ static bool start_lookup(const struct lookup *initial, struct frontend *f, uint6
 	    .method = "GET",
 	    .url = initial->url,
 	    .headers = "Accept: application/json\nUser-Agent: erlmcp/" ERLMCP_VERSION "\n",
-	    .guard = fetch_guard()};
+	    .guard = fetch_guard(),
+	    .client_chose_url = true};
 	struct lookup *lookup = malloc(sizeof *lookup);
 
 	if (lookup == NULL)

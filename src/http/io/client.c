@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 #include <curl/curl.h>
 #include <uv.h>
@@ -12,6 +13,7 @@
 #include "base/address.h"
 #include "base/buf.h"
 #include "base/queue.h"
+#include "net/outgoing.h"
 #include "net/socket.h"
 #include "net/tls.h"
 
@@ -50,7 +52,8 @@ struct http_transfer {
 	json_t *cookies;        /* reference to the request's jar, or NULL */
 	json_t *loaded_cookies; /* from cookie_jar_load(); owned */
 	enum cookie_access cookie_access;
-	const struct http_guard *guard;
+	const struct http_guard *guard; /* NULL if there is none, or its proxy checks addresses */
+	bool client_chose_url;
 	bool address_refused; /* the guard has refused an address */
 	bool socket_opened;   /* the guard has allowed one */
 	bool has_timeout;
@@ -493,6 +496,29 @@ static void set_body_options(struct http_transfer *t, const struct http_client_r
 	(void)curl_easy_setopt(e, CURLOPT_SEEKDATA, t);
 }
 
+/* libcurl calls this for each address that it tries, of the server or of a proxy. */
+static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *peer)
+{
+	struct http_transfer *t = arg;
+	const union address address = address_from_sockaddr(&peer->addr);
+	int fd;
+
+	(void)purpose;
+	if (t->guard != NULL && !address_is_public(&address) &&
+	    !address_ranges_contain(&t->guard->allowed, &address)) {
+		t->address_refused = true;
+		return CURL_SOCKET_BAD;
+	}
+	t->socket_opened = true;
+	if (t->guard == NULL || !t->client_chose_url)
+		outgoing_report(&address);
+	fd = socket(peer->family, peer->socktype | SOCK_CLOEXEC, peer->protocol);
+	if (fd < 0 || outgoing_mark(fd, peer->family))
+		return fd;
+	(void)close(fd);
+	return CURL_SOCKET_BAD;
+}
+
 static int on_socket_created(void *arg, curl_socket_t fd, curlsocktype purpose)
 {
 	struct http_transfer *t = arg;
@@ -560,27 +586,14 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT,
 	                       q->at_most_once && !config->multiplex ? 1L : 0L);
 	(void)curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, (long)config->connect_timeout_ms);
+	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETFUNCTION, open_socket);
+	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETDATA, t);
 	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTFUNCTION, on_socket_created);
 	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTDATA, t);
 	if (uses_tls(q))
 		set_certificate_options(t, q);
 	if (is_loopback_url(q->url))
 		(void)curl_easy_setopt(e, CURLOPT_PROXY, "");
-}
-
-static curl_socket_t open_guarded_socket(void *arg, curlsocktype purpose,
-                                         struct curl_sockaddr *peer)
-{
-	struct http_transfer *t = arg;
-	const union address address = address_from_sockaddr(&peer->addr);
-
-	(void)purpose;
-	if (!address_is_public(&address) && !address_ranges_contain(&t->guard->allowed, &address)) {
-		t->address_refused = true;
-		return CURL_SOCKET_BAD;
-	}
-	t->socket_opened = true;
-	return socket(peer->family, peer->socktype | SOCK_CLOEXEC, peer->protocol);
 }
 
 /* Returns false if the guard is not in effect, for lack of memory. */
@@ -590,15 +603,14 @@ static bool set_guard_options(struct http_transfer *t, const struct http_client_
 
 	if (q->guard == NULL)
 		return true;
-	t->guard = q->guard;
 	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, 0L);
 	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT, 1L);
 	(void)curl_easy_setopt(e, CURLOPT_FORBID_REUSE, 1L);
 	if (q->guard->proxy != NULL && !is_loopback_url(q->url))
 		return curl_easy_setopt(e, CURLOPT_PROXY, q->guard->proxy) == CURLE_OK &&
 		       curl_easy_setopt(e, CURLOPT_NOPROXY, "") == CURLE_OK;
-	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETFUNCTION, open_guarded_socket);
-	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETDATA, t);
+	t->guard = q->guard;
+	t->client_chose_url = q->client_chose_url;
 	return curl_easy_setopt(e, CURLOPT_PROXY, "") == CURLE_OK;
 }
 

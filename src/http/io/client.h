@@ -87,6 +87,7 @@ struct http_client_request {
 	json_t *cookies; /* jar (http/io/cookies.h), shared by reference; NULL disables cookies */
 	enum cookie_access cookie_access;
 	const struct http_guard *guard; /* NULL for a trusted URL; must outlive the request */
+	bool client_chose_url; /* with a guard: its port is not reserved (net/outgoing.h) */
 };
 
 /* Create an HTTP client on loop, copying config and ops. Returns ST_OK or ST_NOMEM. Release it with

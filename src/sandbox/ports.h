@@ -1,0 +1,18 @@
+/* Gives the IP sockets of a sandbox their local ports. The supervisor chooses where the kernel
+ * would, because the kernel does not know which ports are reserved. */
+#ifndef SANDBOX_PORTS_H
+#define SANDBOX_PORTS_H
+
+#include <stdbool.h>
+
+#include "sandbox/destinations.h"
+
+/* Bind a socket to *at if the sandbox may, with a free port that is not reserved if *at has none.
+ * May change *at. Returns 0 or a negative errno value. */
+int ports_bind(const struct held_socket *held, const struct destinations *destinations,
+               struct endpoint *at);
+/* Give a UDP socket a port before it connects or sends, unless it has one. Returns false on
+ * failure. */
+bool ports_assign(const struct held_socket *held, const struct destinations *destinations);
+
+#endif
