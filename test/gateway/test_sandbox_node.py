@@ -22,6 +22,7 @@ from diagnostics import alarms
 from lab import TOP, wait_until
 from test_sandbox import DEBIAN_12_ABI, UNDER_SYSTEMD, hostile, sandboxed
 from test_sandbox_limits import start, until_killed
+from test_sandbox_supervisor import cluster
 
 CLONE_FILES = 0x400
 PRELUDE = f"""
@@ -187,6 +188,25 @@ def test_descriptor_quotas():
                 ("without_main_thread(lambda: watch(70000))", "epoll quota of"),
                 ("in_own_table(lambda: watch(70000))", "epoll quota of")]):
             assert quota in until_killed(node, f"user{i}", PRELUDE + code), code
+
+
+def test_ephemeral_ports():
+    """sockets that a user has bound and closed leave the node ports for its own connections"""
+    code = """
+server = socket.create_server(('127.0.0.1', 7001))
+for port in [0] * 400 + list(range(50000, 50400)):
+    with socket.socket() as client, __import__('contextlib').suppress(OSError):
+        client.bind(('127.0.0.1', port)); client.connect(server.getsockname()); accepted = server.accept()[0]
+        client.close(); accepted.close()
+"""
+    connect = "socket.create_connection(('127.0.0.1', 4369), 20)"
+    with cluster(1, "default", "control") as lab:
+        bob = team.User(lab.nodes[0], "bob").initialize()
+        lab.fabric.on(1, "sysctl", "-w", "net.ipv4.ip_local_port_range=50000 50399")
+        assert bob.call("default_run", code=code) == "ok "
+        assert bob.call("control_run", code=connect) == "ok "
+        assert bob.call("control_run", code=code) == "ok "
+        assert "Cannot assign requested address" in bob.call("control_run", code=connect)
 
 
 def test_memory_is_charged_to_its_user():
