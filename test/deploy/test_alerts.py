@@ -100,6 +100,8 @@ CASES = {
                         "10m", "11m", {"server": "s"}),
     "ErlmcpAuditLogFailing": ({f'erlmcp_alarm_active{{{A}, alarm="audit_log"}}': "0 1x20"}, "30s", "1m",
                               {"instance": "a:8080", "alarm": "audit_log"}),
+    "ErlmcpKernelLimitReached": ({f'erlmcp_alarm_active{{{A}, alarm="kernel_limit"}}': "0 1x20"}, "2m", "3m",
+                                 {"instance": "a:8080", "alarm": "kernel_limit"}),
     "ErlmcpManyDenials": ({f'erlmcp_denials_total{{{A}, reason="forbidden"}}': "0+300x60",
                            f'erlmcp_denials_total{{{A}, reason="limited"}}': "0+1x60"}, "10m", "12m", {"reason": "forbidden"}),
     "ErlmcpSpansDropped": ({f'erlmcp_spans_dropped_total{{{A}, reason="queue_full"}}': "0+1x60"}, "10m", "11m",

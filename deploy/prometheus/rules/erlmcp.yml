@@ -520,6 +520,17 @@ groups:
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: engineering lead, 15 minutes
 
+      - alert: ErlmcpKernelLimitReached
+        expr: erlmcp_alarm_active{alarm="kernel_limit"} == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A kernel limit is exhausted"
+          description: "Connections, processes or writes may fail on {{ $labels.instance }}. The node's alarm names the limit."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#kernel-limits
+          escalation: next working day
+
       - alert: ErlmcpManyDenials
         expr: sum by (job, reason) (rate(erlmcp_denials_total[5m])) > 1
         for: 10m
