@@ -250,11 +250,23 @@ uint64_t process_monitor_next_sequence(struct process_monitor *m)
 	return m->report.sequence + 1;
 }
 
-pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms)
+pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms,
+                                       enum process_resource *ret_resource)
 {
 	(void)m;
 	(void)now_ms;
+	*ret_resource = RESOURCE_COUNT;
 	return 0;
+}
+
+struct process_resources process_crowd_size(const struct process_resources *quotas)
+{
+	return *quotas;
+}
+
+void process_group_demote(pid_t group)
+{
+	(void)group;
 }
 
 struct process_tree process_report_find(const struct process_report *report, pid_t root)

@@ -219,7 +219,7 @@ static void read_cpu_limit(struct host_limits *limits)
 	struct cgroup group;
 	cpu_set_t mask;
 
-	limits->cpus = online > 0 ? (unsigned)online : 1;
+	limits->cpus = limits->host_cpus = online > 0 ? (unsigned)online : 1;
 	if (sched_getaffinity(0, sizeof mask, &mask) == 0)
 		limits->cpus = (unsigned)CPU_COUNT(&mask);
 	for (bool more = find_cgroup(limits->root, "cpu", &group); more;

@@ -19,6 +19,7 @@ struct host_limits {
 	uint64_t files;         /* fs.file-max */
 	uint64_t ports;         /* the size of net.ipv4.ip_local_port_range */
 	uint64_t epoll_watches; /* fs.epoll.max_user_watches */
+	unsigned host_cpus;     /* all that are online; at least 1 */
 	unsigned cpus;    /* from the affinity mask and the CPU quota, rounded up; at least 1 */
 	const char *root; /* as passed to host_limits_read() */
 	/* Directory of the control group that imposes memory, or empty if none does. */

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 #include <uv.h>
@@ -28,6 +29,7 @@ enum {
 	BUFFER_BYTES = 1 << 20,    /* assumed for each socket and pipe */
 	THREAD_LISTINGS_MAX = 8,   /* attempts to find a thread that has not exited */
 	SPARE_FILES = 8,           /* kept open, and given up when fs.file-max is reached */
+	LOWEST_PRIORITY = 19,      /* nice value */
 	OBSTRUCTION_CHECK_MS = 100,
 	OBSTRUCTION_CHECKS = 20, /* that find the monitor waiting for one group, in one pass */
 };
@@ -59,6 +61,9 @@ struct entry {
 	int64_t scanned_ms; /* when its descriptors were last read */
 	char state;         /* of its main thread */
 	bool is_new;        /* first seen in this pass */
+	/* For a child, its process group as far as the pass after this one has listed it. */
+	struct process_resources listed;
+	bool demoted;
 };
 
 /* An array of entries, sorted by PID between passes. */
@@ -79,8 +84,9 @@ struct process_monitor {
 	struct host_load load;      /* when the latest pass began */
 	int spare_fds[SPARE_FILES]; /* -1 if closed */
 	_Atomic pid_t thread_id;
-	_Atomic pid_t inspected; /* the process that is being read, or 0 */
-	struct {                 /* loop thread only */
+	_Atomic pid_t inspected;                /* the process that is being read, or 0 */
+	_Atomic pid_t runaways[RESOURCE_COUNT]; /* a group that exceeds this quota, or 0 */
+	struct {                                /* loop thread only */
 		int64_t checked_ms;
 		uint64_t sequence;
 		pid_t group;
@@ -292,7 +298,7 @@ static void table_sort(struct table *t, int (*compare)(const void *a, const void
 		qsort(t->entries, t->n, sizeof *t->entries, compare);
 }
 
-static const struct entry *table_find(const struct table *t, pid_t pid)
+static struct entry *table_find(const struct table *t, pid_t pid)
 {
 	const struct entry key = {.sample.pid = pid};
 
@@ -339,6 +345,43 @@ static bool refresh_entry(const struct table *known, pid_t pid, ino_t inode, str
 	return true;
 }
 
+struct process_resources process_crowd_size(const struct process_resources *quotas)
+{
+	struct process_resources size;
+
+	memset(&size, 0xff, sizeof size);
+	size.of[RESOURCE_RUNNABLE] = quotas->of[RESOURCE_RUNNABLE] / 8;
+	/* Sleeping threads count too, because it is too late once they have all woken up. */
+	size.of[RESOURCE_TASKS] = quotas->of[RESOURCE_RUNNABLE] * 2;
+	return size;
+}
+
+void process_group_demote(pid_t group)
+{
+	(void)setpriority(PRIO_PGRP, (id_t)group, LOWEST_PRIORITY);
+}
+
+/* A fork bomb leaves this thread too little CPU time to finish the pass, so it is dealt with as
+ * soon as enough of its processes have been listed. */
+static void tally_group(struct process_monitor *m, const struct entry *e)
+{
+	const struct process_resources crowd = process_crowd_size(&m->quotas);
+	struct entry *leader = e->group == 0 ? NULL : table_find(&m->known, e->group);
+
+	if (leader == NULL || leader->sample.root != e->group)
+		return;
+	leader->listed.of[RESOURCE_TASKS] += e->sample.resources.of[RESOURCE_TASKS];
+	leader->listed.of[RESOURCE_RUNNABLE] += e->state == 'R';
+	for (size_t i = 0; i < RESOURCE_COUNT; i++) {
+		if (leader->listed.of[i] > m->quotas.of[i])
+			m->runaways[i] = e->group;
+		if (leader->listed.of[i] > crowd.of[i] && !leader->demoted) {
+			leader->demoted = true;
+			process_group_demote(e->group);
+		}
+	}
+}
+
 static bool list_processes(struct process_monitor *m, struct table *ret)
 {
 	DIR *dir = opendir("/proc");
@@ -350,8 +393,10 @@ static bool list_processes(struct process_monitor *m, struct table *ret)
 		struct entry e;
 
 		m->inspected = pid;
-		if (pid > 0 && refresh_entry(&m->known, pid, item->d_ino, &e))
-			ok = table_append(ret, &e);
+		if (pid <= 0 || !refresh_entry(&m->known, pid, item->d_ino, &e))
+			continue;
+		tally_group(m, &e);
+		ok = table_append(ret, &e);
 	}
 	m->inspected = 0;
 	if (dir != NULL)
@@ -389,7 +434,8 @@ static int64_t clock_ms(clockid_t clock)
 static void measure_tree(struct process_monitor *m, struct entry *members, size_t n)
 {
 	const uint64_t runnable_max = m->quotas.of[RESOURCE_RUNNABLE];
-	const bool is_crowded = m->load.runnable > runnable_max / PROCESS_RUNNABLE_DIVISOR;
+	const bool is_crowded =
+	    m->load.runnable > process_crowd_size(&m->quotas).of[RESOURCE_RUNNABLE];
 	const int64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 	struct descriptor_scan scan = {.descriptors_max = m->quotas.of[RESOURCE_DESCRIPTORS],
 	                               .epoll_watches_max = m->quotas.of[RESOURCE_EPOLL_WATCHES]};
@@ -639,7 +685,7 @@ uint64_t process_monitor_next_sequence(struct process_monitor *m)
 }
 
 /* Checks are counted instead of time, so that nobody is blamed for a pause of this process. */
-pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms)
+static pid_t find_lock_holder(struct process_monitor *m, int64_t now_ms)
 {
 	const pid_t inspected = m->inspected;
 	uint64_t sequence;
@@ -657,6 +703,16 @@ pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms
 	m->obstruction.sequence = sequence;
 	m->obstruction.group = group;
 	return ++m->obstruction.checks >= OBSTRUCTION_CHECKS ? group : 0;
+}
+
+pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms,
+                                       enum process_resource *ret_resource)
+{
+	for (*ret_resource = 0; *ret_resource < RESOURCE_COUNT; ++*ret_resource) {
+		if (m->runaways[*ret_resource] != 0)
+			return atomic_exchange(&m->runaways[*ret_resource], 0);
+	}
+	return find_lock_holder(m, now_ms);
 }
 
 struct process_tree process_report_find(const struct process_report *report, pid_t root)

@@ -21,7 +21,7 @@ struct uv_loop_s;
 /* What is counted besides memory, because this process needs it too. */
 enum process_resource {
 	RESOURCE_TASKS,    /* threads; 1 for a zombie */
-	RESOURCE_RUNNABLE, /* threads that run or wait for a CPU; 0 unless the host has many */
+	RESOURCE_RUNNABLE, /* threads that run or wait for a CPU; 0 unless the host has a crowd */
 	RESOURCE_DESCRIPTORS,
 	RESOURCE_SOCKETS,
 	RESOURCE_EPOLL_WATCHES,
@@ -33,8 +33,11 @@ struct process_resources {
 	uint64_t of[RESOURCE_COUNT];
 };
 
-/* Fewer runnable threads than this fraction of their quota are not counted. */
-enum { PROCESS_RUNNABLE_DIVISOR = 8 };
+/* Return the numbers of tasks and of runnable threads that make a crowd, which could starve this
+ * process unless it has the lowest priority. The other amounts are unlimited. */
+struct process_resources process_crowd_size(const struct process_resources *quotas);
+/* Give the lowest priority to a process group. It cannot raise it again. */
+void process_group_demote(pid_t group);
 
 /* One process at the time of a report. */
 struct process_sample {
@@ -77,8 +80,8 @@ enum process_monitor_rate {
 typedef void process_monitor_cb(void *arg, const struct process_report *report);
 
 /* Start a monitor with the rate PROCESS_MONITOR_OFF. limits and quotas are copied. The monitor
- * stops counting a tree's resources once it has exceeded a quota. Returns ST_OK, or ST_NOMEM if
- * allocation or thread creation fails. */
+ * demotes a child's group that is a crowd, and stops counting a tree's resources above a quota.
+ * Returns ST_OK, or ST_NOMEM if allocation or thread creation fails. */
 CHECKED enum status process_monitor_open(struct uv_loop_s *loop, const struct host_limits *limits,
                                          const struct process_resources *quotas,
                                          process_monitor_cb *cb, void *arg,
@@ -92,10 +95,12 @@ void process_monitor_set_rate(struct process_monitor *m, enum process_monitor_ra
  * may not reflect what has happened until now. */
 uint64_t process_monitor_next_sequence(struct process_monitor *m);
 
-/* Return the process group that keeps the monitor waiting for a kernel lock, as one can by holding
- * that of its own epoll instance, or 0. No reports arrive until it is killed. Call about ten times
- * per second; a group is returned after about two seconds. now_ms is monotonic time. */
-pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms);
+/* Return a process group that delays the next report until it is killed, or 0. *ret_resource is the
+ * quota that its many processes exceed. It is RESOURCE_COUNT if the group has kept the monitor
+ * waiting for a kernel lock, such as that of its epoll instance, for two seconds. Call about ten
+ * times per second. now_ms is monotonic time. */
+pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms,
+                                       enum process_resource *ret_resource);
 
 /* Return the totals for the child with this PID, in logarithmic time plus the size of its tree. */
 struct process_tree process_report_find(const struct process_report *report, pid_t root);

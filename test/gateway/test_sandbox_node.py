@@ -237,6 +237,8 @@ def test_cpu_hogs():
         assert run(bob, "spin(40)\n" + await_demotion + priority) == "ok 19"
         bob.send("DELETE")
         assert "CPU quota of 256" in until_killed(node, "carol", PRELUDE + "spin(300)")
+        forks = "go, release = os.pipe()\nfor _ in range(300):\n    if os.fork() == 0: os.close(release); os.read(go, 1); any(iter(int, 1))\n"
+        assert "CPU quota of 256" in until_killed(node, "dave", forks + "os.close(release)")
         assert run(alice, priority) == usual
 
 

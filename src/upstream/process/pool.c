@@ -595,32 +595,28 @@ static void wake(struct process_pool *pool)
 		timer_queue_add(pool->timers, &pool->wakeup);
 }
 
-/* Killing the processes releases the lock that the monitor waits for. */
 static void remove_obstruction(struct process_pool *pool)
 {
-	const pid_t group =
-	    pool->monitor == NULL
-	        ? 0
-	        : process_monitor_find_obstruction(pool->monitor, upstream_set_now_ms(pool->set));
+	char reason[UPSTREAM_REASON_MAX] = "killed because ";
+	enum process_resource resource;
+	const pid_t group = process_monitor_find_obstruction(
+	    pool->monitor, upstream_set_now_ms(pool->set), &resource);
+	struct queue *pos = pool->running.next;
 
-	for (struct queue *pos = pool->running.next; group != 0 && pos != &pool->running;
-	     pos = pos->next) {
-		const struct pool_process *process = process_at(pos);
-
-		if (process->pid != group)
-			continue;
-		(void)kill(-group, SIGKILL);
-		process->ops->stop(process->arg, POOL_STOP_FAILED,
-		                   "killed because it held a kernel lock that kept the node from "
-		                   "measuring its processes");
+	while (group != 0 && pos != &pool->running && process_at(pos)->pid != group)
+		pos = pos->next;
+	if (group == 0 || pos == &pool->running)
 		return;
-	}
+	(void)kill(-group, SIGKILL);
+	quotas_describe_excess(&pool->quotas, resource, reason + strlen(reason), CAUSE_MAX);
+	process_at(pos)->ops->stop(process_at(pos)->arg, POOL_STOP_FAILED, reason);
 }
 
 /* Spawning takes about a millisecond, so the loop serves connections between two starts. */
 void process_pool_tick(struct process_pool *pool)
 {
-	remove_obstruction(pool);
+	if (pool->monitor != NULL)
+		remove_obstruction(pool);
 	if (serve_lanes(pool))
 		wake(pool);
 	update_monitor_rate(pool);
@@ -1034,13 +1030,16 @@ static struct pool_process *find_condemned(const struct process_pool *pool)
 
 static void enforce_quotas(struct process_pool *pool, const struct process_report *report)
 {
+	enum process_resource resource;
+	struct quota_holder *holder;
 	struct pool_process *process;
 	char cause[CAUSE_MAX];
 
 	quotas_demote_crowds(&pool->holders, &pool->quotas);
-	while ((process = process_of(quotas_find_excess(&pool->holders, &pool->quotas, cause,
-	                                                sizeof cause))) != NULL)
-		kill_process(process, report, "", cause);
+	while ((holder = quotas_find_excess(&pool->holders, &pool->quotas, &resource)) != NULL) {
+		quotas_describe_excess(&pool->quotas, resource, cause, sizeof cause);
+		kill_process(process_of(holder), report, "", cause);
+	}
 	while ((process = find_condemned(pool)) != NULL)
 		kill_process(process, report, "", process->condemned_for);
 	pool->has_condemned = false;

@@ -3,13 +3,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
-#include <sys/resource.h>
 
 enum {
 	BUDGET_PERCENT = 60,    /* default share of the host's memory limit */
-	LOWEST_PRIORITY = 19,   /* nice value */
 	TASK_RESERVE_MAX = 256, /* processes and threads that are kept free for the node itself */
-	TASKS_PER_CPU = 2048,
+	/* Bounds a fork bomb. The kernel also counts other containers with the same user ID, so
+	 * this follows the size of the whole host. */
+	TASKS_PER_CPU = 4096,
 	/* At the lowest priority, this many leave each thread of the node a fifth of a CPU. */
 	RUNNABLE_PER_CPU = 256,
 	/* These two keep a pass of the monitor below about 100 ms per user. */
@@ -88,14 +88,14 @@ void limit_describe(enum limit limit, const struct upstream_limits *limits, unsi
 
 uint64_t quotas_all_tasks(const struct host_limits *host)
 {
-	return host->tasks - MIN(host->tasks / 4, TASK_RESERVE_MAX);
+	return MIN(host->tasks - MIN(host->tasks / 4, TASK_RESERVE_MAX),
+	           (uint64_t)TASKS_PER_CPU * host->host_cpus);
 }
 
 struct process_resources quotas_for_host(const struct host_limits *host)
 {
 	return (struct process_resources){{
-	    [RESOURCE_TASKS] =
-	        MIN(quotas_all_tasks(host) / 2, (uint64_t)TASKS_PER_CPU * host->cpus),
+	    [RESOURCE_TASKS] = quotas_all_tasks(host) / 2,
 	    [RESOURCE_RUNNABLE] = (uint64_t)RUNNABLE_PER_CPU * host->cpus,
 	    [RESOURCE_DESCRIPTORS] = MIN(host->files / 4, DESCRIPTORS_MAX),
 	    [RESOURCE_SOCKETS] = host->ports / 4,
@@ -159,22 +159,32 @@ struct quota_holder *quotas_find_hog(const struct queue *holders, unsigned measu
 }
 
 struct quota_holder *quotas_find_excess(const struct queue *holders,
-                                        const struct process_resources *quotas, char *ret_cause,
-                                        size_t cap)
+                                        const struct process_resources *quotas,
+                                        enum process_resource *ret_resource)
 {
-	for (unsigned i = 0; i < RESOURCE_COUNT; i++) {
-		struct quota_holder *hog = quotas_find_hog(holders, i, quotas->of[i]);
+	for (*ret_resource = 0; *ret_resource < RESOURCE_COUNT; ++*ret_resource) {
+		struct quota_holder *hog =
+		    quotas_find_hog(holders, *ret_resource, quotas->of[*ret_resource]);
 
-		if (hog == NULL)
-			continue;
-		(void)snprintf(ret_cause, cap,
-		               "its user exceeded the %s quota of %" PRIu64
-		               " %s, which follows from %s",
-		               descriptions[i].name, quotas->of[i], descriptions[i].unit,
-		               descriptions[i].source);
-		return hog;
+		if (hog != NULL)
+			return hog;
 	}
 	return NULL;
+}
+
+void quotas_describe_excess(const struct process_resources *quotas, enum process_resource resource,
+                            char *ret, size_t cap)
+{
+	if (resource == RESOURCE_COUNT)
+		(void)snprintf(
+		    ret, cap,
+		    "it held a kernel lock that kept the node from measuring its processes");
+	else
+		(void)snprintf(ret, cap,
+		               "its user exceeded the %s quota of %" PRIu64
+		               " %s, which follows from %s",
+		               descriptions[resource].name, quotas->of[resource],
+		               descriptions[resource].unit, descriptions[resource].source);
 }
 
 static void demote_above(const struct queue *holders, enum process_resource resource, uint64_t max)
@@ -187,16 +197,14 @@ static void demote_above(const struct queue *holders, enum process_resource reso
 		    charged_to_user(holder, resource) <= max)
 			continue;
 		holder->demoted = true;
-		(void)setpriority(PRIO_PGRP, (id_t)holder->group, LOWEST_PRIORITY);
+		process_group_demote(holder->group);
 	}
 }
 
-/* The scheduler weighs threads, so enough of them outweigh the node at any nice value. Sleeping
- * threads count too, because the node could not react once they had all woken up. */
 void quotas_demote_crowds(const struct queue *holders, const struct process_resources *quotas)
 {
-	const uint64_t runnable = quotas->of[RESOURCE_RUNNABLE];
+	const struct process_resources crowd = process_crowd_size(quotas);
 
-	demote_above(holders, RESOURCE_RUNNABLE, runnable / PROCESS_RUNNABLE_DIVISOR);
-	demote_above(holders, RESOURCE_TASKS, 2 * runnable);
+	demote_above(holders, RESOURCE_RUNNABLE, crowd.of[RESOURCE_RUNNABLE]);
+	demote_above(holders, RESOURCE_TASKS, crowd.of[RESOURCE_TASKS]);
 }

@@ -64,13 +64,15 @@ void quota_holder_update(struct quota_holder *holder, struct queue *holders, pid
 /* Return the largest tree of the user who has most of a measure, or NULL unless that exceeds max.
  */
 struct quota_holder *quotas_find_hog(const struct queue *holders, unsigned measure, uint64_t max);
-/* Return a tree to kill because its user exceeds a quota, and write the words that complete "killed
- * because". Returns NULL if there is none. */
+/* Return a tree to kill because its user exceeds the quota of *ret_resource, or NULL. */
 struct quota_holder *quotas_find_excess(const struct queue *holders,
-                                        const struct process_resources *quotas, char *ret_cause,
-                                        size_t cap);
-/* Give the lowest priority to the trees of users who have many threads. It cannot be raised again.
- */
+                                        const struct process_resources *quotas,
+                                        enum process_resource *ret_resource);
+/* Write the words that complete "killed because" for a result of that function or of
+ * process_monitor_find_obstruction(). */
+void quotas_describe_excess(const struct process_resources *quotas, enum process_resource resource,
+                            char *ret, size_t cap);
+/* Demote the trees of each user whose threads make a crowd together. */
 void quotas_demote_crowds(const struct queue *holders, const struct process_resources *quotas);
 
 #endif
