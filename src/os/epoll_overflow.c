@@ -160,16 +160,15 @@ int overflow_ctl(int epoll_fd, int operation, int fd, struct epoll_event *event)
 	return kept ? 0 : -1;
 }
 
-/* fds has room for the epoll descriptor after its n refused watches. EINTR stands for a wakeup
+/* fds has n refused watches, followed by their epoll descriptor. EINTR stands for a wakeup
  * without events, because 0 would mean that the timeout has expired. */
-static int wait_with_poll(int epoll_fd, struct pollfd *fds, size_t n, struct epoll_event *events,
-                          int max, int timeout_ms, const sigset_t *signals)
+static int wait_with_poll(struct pollfd *fds, size_t n, struct epoll_event *events, int max,
+                          int timeout_ms, const sigset_t *signals)
 {
 	const struct timespec timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000000L};
-	int count;
+	const int epoll_fd = fds[n].fd;
+	int count = ppoll(fds, n + 1, timeout_ms < 0 ? NULL : &timeout, signals);
 
-	fds[n] = (struct pollfd){epoll_fd, POLLIN, 0};
-	count = ppoll(fds, n + 1, timeout_ms < 0 ? NULL : &timeout, signals);
 	if (count <= 0)
 		return count;
 	count = overflow.libc_pwait(epoll_fd, events, (max + 1) / 2, 0, NULL);
@@ -196,8 +195,10 @@ int overflow_pwait(int epoll_fd, struct epoll_event *events, int max, int timeou
 		n = fds == NULL ? 0 : list_refused(epoll_fd, fds);
 		(void)pthread_mutex_unlock(&overflow.lock);
 	}
+	if (n > 0)
+		fds[n] = (struct pollfd){epoll_fd, POLLIN, 0};
 	count = n == 0 ? overflow.libc_pwait(epoll_fd, events, max, timeout_ms, signals)
-	               : wait_with_poll(epoll_fd, fds, n, events, max, timeout_ms, signals);
+	               : wait_with_poll(fds, n, events, max, timeout_ms, signals);
 	free(fds);
 	return count;
 }
