@@ -76,6 +76,7 @@ struct upstream_stats {
 	uint64_t restarts;  /* restarts after unexpected termination */
 	bool stdio;         /* it runs as processes, to which the following fields apply */
 	bool sandboxed;
+	char shared_scratch[16];     /* a granted directory such as /dev/shm, or empty */
 	uint32_t processes_max;      /* limit for this upstream on this node */
 	uint32_t queued;             /* instances waiting to start */
 	uint64_t memory;             /* bytes used by its process trees */

@@ -87,10 +87,14 @@ bool attributes_check_writable(int fd, const struct file_access *files, const ch
 		return true;
 	if (is_covered(path, files->writable))
 		return true;
+	if (strstr(path, "/" SANDBOX_PACKAGES "/") != NULL) {
+		report_denial("%s %.80s; " SANDBOX_PACKAGE_ADVICE, action, basename(path));
+		return false;
+	}
 	report_denial("%s %.160s; %s", action, path,
 	              is_covered(path, files->secret)
 	                  ? SANDBOX_PROTECTED_ADVICE
-	                  : "to allow it, add the path to sandbox.write");
+	                  : "to allow it, add the path to sandbox.write, which all users share");
 	return false;
 }
 

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define SERVICE_VARIABLES                                                                   \
-	"@(@(http|https|all)_proxy|npm_config_@(registry|proxy|https_proxy)|pip_index_url|" \
+#define SERVICE_VARIABLES                                                                         \
+	"@(@(http|https|all)_proxy|npm_config_@(?(@*:)registry|proxy|https_proxy)|pip_index_url|" \
 	"uv_@(index_url|default_index))=*"
 
 static void add_resolver(struct network_policy *policy, const char *text)

@@ -18,6 +18,9 @@ enum {
 	BUNDLE_MAX = 4 << 20,  /* bytes in a file of certificates */
 };
 
+/* The part of /etc/ssh that ssh(1) reads, as a pattern relative to /etc. */
+#define SSH_CLIENT_FILES "ssh/ssh_@(config?(.d)|known_hosts?(2))"
+
 /* Landlock keeps a process out of the sensitive files of other processes in /proc. */
 static const char *const system_paths[] = {"/usr",
                                            "/bin",
@@ -34,7 +37,7 @@ static const char *const system_paths[] = {"/usr",
                                            "/run/systemd/resolve",
                                            NULL};
 static const char *const system_secrets[] = {"/etc/erlmcp",
-                                             "/etc/ssh",
+                                             "/etc/ssh/sshd_config",
                                              "/etc/ssl/private",
                                              "/etc/pki/tls/private",
                                              "/etc/letsencrypt",
@@ -229,7 +232,9 @@ static bool is_common_path(const char *real)
 	return fnmatch("/@(usr|bin|sbin|lib|lib32|lib64|nix/store)/*", real, FNM_EXTMATCH) == 0
 	           ? fnmatch("/usr?(/local)/etc/*", real, FNM_EXTMATCH) != 0
 	           : fnmatch(
-	                 "/etc/@(ssl|pki|fonts|alternatives|hosts|resolv.conf|nsswitch.conf|"
+	                 "/etc/"
+	                 "@(ssl|pki|fonts|alternatives|hosts|resolv.conf|nsswitch."
+	                 "conf|" SSH_CLIENT_FILES "?(/*)|"
 	                 "passwd|group|localtime|ssl/certs?(/*)|pki/@(ca-trust|tls/certs)?(/*))",
 	                 real, FNM_EXTMATCH) == 0;
 }
@@ -247,6 +252,21 @@ void installation_hide_foreign(struct ruleset *r, const char *path)
 		ruleset_exclude(&r->hidden, real);
 }
 
+static void hide_ssh_server_files(struct ruleset *r)
+{
+	DIR *stream = opendir("/etc/ssh");
+	const struct dirent *entry;
+
+	while (stream != NULL && (entry = readdir(stream)) != NULL) {
+		char *path = launcher_format("/etc/ssh/%s", entry->d_name);
+
+		if (fnmatch("/etc/@(ssh/.?(.)|" SSH_CLIENT_FILES ")", path, FNM_EXTMATCH) != 0)
+			ruleset_exclude(&r->hidden, path);
+	}
+	if (stream != NULL)
+		(void)closedir(stream);
+}
+
 void installation_grant(struct ruleset *r, const char *program, char *const *args,
                         const char *search_path)
 {
@@ -255,6 +275,7 @@ void installation_grant(struct ruleset *r, const char *program, char *const *arg
 
 	for (const char *const *path = system_secrets; *path != NULL; path++)
 		ruleset_exclude(&r->hidden, *path);
+	hide_ssh_server_files(r);
 	for (const char *const *path = configuration_paths; *path != NULL; path++)
 		ruleset_hide_private_files(r, launcher_format("%s", *path));
 	for (const char *const *path = system_paths; *path != NULL; path++)

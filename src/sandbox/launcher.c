@@ -11,6 +11,7 @@
 
 #include "sandbox/host_network.h"
 #include "sandbox/internal.h"
+#include "sandbox/package_home.h"
 #include "sandbox/policy.h"
 #include "sandbox/supervisor.h"
 
@@ -250,11 +251,11 @@ static void report_denied_arguments(const struct ruleset *r, char *const *args)
 		if (fd >= 0)
 			(void)close(fd);
 		else if (errno == EACCES)
-			(void)fprintf(stderr, SANDBOX_DENIAL "access to the argument %s; %s\n",
-			              path,
-			              ruleset_protects(r, path)
-			                  ? SANDBOX_PROTECTED_ADVICE
-			                  : "to allow it, add it to sandbox.read or sandbox.write");
+			(void)fprintf(
+			    stderr, SANDBOX_DENIAL "access to the argument %s; %s\n", path,
+			    ruleset_protects(r, path) ? SANDBOX_PROTECTED_ADVICE
+			                              : "to allow it, add it to sandbox.read or "
+			                                "sandbox.write, which all users share");
 	}
 }
 
@@ -293,6 +294,26 @@ static const char *use_executable(const char *executable, char **argv, struct st
 	return argv[0];
 }
 
+/* Java ignores HOME and TMPDIR. The entry's own options come last, and so take precedence. A
+ * container, to which the variable may be passed on, has other paths. */
+static void set_java_directories(struct string_list *env, const char *command)
+{
+	static const char name[] = "JAVA_TOOL_OPTIONS=";
+	const char *home = find_variable(env, "HOME");
+	const char *tmp = find_variable(env, "TMPDIR");
+
+	if (home == NULL || tmp == NULL || strchr(home, '"') != NULL || strchr(tmp, '"') != NULL ||
+	    strcmp(basename(command), "docker") == 0 || strcmp(basename(command), "podman") == 0)
+		return;
+	set_default(env, "JAVA_TOOL_OPTIONS", "");
+	for (size_t i = 0; i < env->n; i++) {
+		if (strncmp(env->items[i], name, strlen(name)) == 0)
+			env->items[i] =
+			    launcher_format("%s-Djava.io.tmpdir=\"%s\" -Duser.home=\"%s\" %s", name,
+			                    tmp, home, env->items[i] + strlen(name));
+	}
+}
+
 static _Noreturn void execute(const char *program, char *const *argv, char *const *env,
                               rlim_t memory)
 {
@@ -316,8 +337,12 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 	find_untrusted_paths(r, policy);
 	if (ruleset_is_untrusted(r, dirs.tmp_alias)) /* another user could redirect it */
 		dirs.tmp_alias = dirs.tmp;
+	if (policy->package != NULL && policy->package_executable == NULL)
+		set_default(&env, "HOME",
+		            launcher_format("%s/" SANDBOX_PACKAGE_HOME, policy->package));
 	set_default(&env, "HOME", dirs.home);
 	set_default(&env, "TMPDIR", dirs.tmp_alias);
+	set_java_directories(&env, argv[0]);
 	ruleset_exclude(&r->secret, policy->homes);
 	exclude_all(&r->secret, policy, SANDBOX_PROTECT);
 	exclude_all(&r->pinned, policy, SANDBOX_PIN);
@@ -343,6 +368,7 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 		program = use_executable(policy->package_executable, argv, &env);
 	supervisor_start(r, read_destinations(policy), argv);
 	home_prepare(&dirs);
+	package_home_update(dirs.home, policy->package_executable == NULL ? NULL : policy->package);
 	report_denied_arguments(r, argv + 1);
 	limit_resources(policy, &dirs);
 	execute(program, argv, env.items, policy->memory_max);

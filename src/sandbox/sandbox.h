@@ -22,6 +22,15 @@
 #define SANDBOX_DENIAL "sandbox: denied "
 /* How such a line ends if no setting would allow the access. */
 #define SANDBOX_PROTECTED_ADVICE "the path is protected and cannot be granted"
+/* How it ends if the path is in an installed package. */
+#define SANDBOX_PACKAGE_ADVICE                                                                   \
+	"all users share the installed package; set \"install\": false to give each a writable " \
+	"copy"
+
+/* The entry of SANDBOX_HOMES that holds the installed packages. The sweep skips hidden names. */
+#define SANDBOX_PACKAGES ".packages"
+/* The subdirectory of a SANDBOX_PACKAGE that was its installer's HOME (package_home.h). */
+#define SANDBOX_PACKAGE_HOME "home"
 
 /* Landlock ABI versions that change what is enforced (landlock(7)). */
 enum {

@@ -74,6 +74,8 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 	struct upstream *up = (struct upstream *)provider;
 	struct instance *inst = up->config->cluster_wide ? NULL : upstream_assign_instance(up, key);
 
+	if (inst != NULL)
+		inst->home_lost = state_lost && up->config->sandbox != NULL;
 	if (up->config->cluster_wide) {
 		up->placed_here = true;
 		up->placed_at_ms = upstream_set_now_ms(up->set);

@@ -11,6 +11,7 @@
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
+#include "upstream/config/grants.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/health.h"
 #include "upstream/diagnostics/output.h"
@@ -123,6 +124,7 @@ static enum upstream_check derive_check(struct upstream *up, struct upstream_sta
 void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 {
 	const struct catalog *entries = upstream_entries(up);
+	const char *scratch = grants_find_shared_scratch(up->config);
 
 	memset(stats, 0, sizeof *stats);
 	(void)snprintf(stats->name, sizeof stats->name, "%s", up->config->name);
@@ -132,6 +134,8 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 	stats->prompts = (uint32_t)catalog_count(entries, CATALOG_PROMPT);
 	stats->conflicts = up->conflicts;
 	stats->sandboxed = up->config->sandbox != NULL;
+	(void)snprintf(stats->shared_scratch, sizeof stats->shared_scratch, "%s",
+	               scratch == NULL ? "" : scratch);
 	output_history_report(up->output, stats);
 	process_pool_get_stats(up, stats);
 	package_get_stats(up->package, stats);

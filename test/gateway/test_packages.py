@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import json
+import os
 import pathlib
 import shutil
 import sys
@@ -9,6 +10,7 @@ import sys
 import pytest
 
 import team
+from certificates import Authority
 from gateway import Gateway, rewrite
 from host import KERNEL_ABI
 from lab import server_path, wait_until
@@ -162,6 +164,78 @@ def test_server_that_writes_beside_its_code(registry):
         node = serve(lab)
         assert team.User(node, "alice").call("a_run", code=f"open(os.path.realpath({CODE}) + '.data', 'w')") == "ok "
         assert not installations(lab) and "does not install" in update(node, "a").stdout
+
+
+def test_write_beside_the_code_is_explained(registry):
+    """`upstreams` names "install": false when a server writes to its installation"""
+    with cluster(1) as lab:
+        rewrite(lab, a=registry.entry("@lab/server", state="user"))
+        node = serve(lab)
+        assert "sandbox denied" not in report(node)
+        team.User(node, "alice").call("a_run", code=f"subprocess.run(['mkdir', os.path.realpath({CODE}) + '.data'], env={{}})")
+        wait_until(lambda: 'set "install": false' in " ".join(report(node).split()), 30, "the setting is named")
+
+
+FILL_HOME = """cd; mkdir -p .cache/tool/builds/$V .cache/pip .config; echo $V >settings; echo $V >.config/kept
+printf '#!/bin/sh\\necho %s' $V >.cache/tool/builds/$V/run; chmod +x .cache/tool/builds/$V/run
+echo hush >.npmrc; echo hush >.cache/pip/wheel; ln -s "$OUTSIDE" .cargo"""
+
+
+def test_files_that_an_install_script_leaves_in_its_home(registry):
+    """users get those files without credentials or caches, cannot change each other's, and follow an update"""
+    def publish_version(version):
+        registry.publish({"name": "filler", "version": version, "bin": "main.py", "scripts": {"postinstall": "sh fill"}},
+                         {"main.py": f"#!/usr/bin/python3\n{SERVER}".encode(), "fill": f"V={version}\n{FILL_HOME}".encode()})
+
+    def shell(name, script):
+        return team.User(node, name).initialize().call("a_run", code=f"result = subprocess.getoutput({script!r})")
+
+    with cluster(1) as lab:
+        outside = lab.top / "outside/credentials.toml"
+        outside.parent.mkdir()
+        outside.touch()
+        publish_version("1.0.0")
+        entry = registry.entry("filler", env={"OUTSIDE": str(outside.parent)})
+        rewrite(lab, a=entry)
+        node = serve(lab)
+        show = "cd; .cache/tool/builds/*/run; cat settings .config/kept"
+        assert shell("alice", show) == "ok 1.0.0\n1.0.0\n1.0.0"
+        assert shell("alice", "cd; echo mine >.config/kept && mkdir .cache/other .cache/tool/other") == "ok "
+        assert shell("alice", "cd; echo evil >.cache/tool/builds/1.0.0/run").endswith("Permission denied")
+        assert shell("bob", show) == "ok 1.0.0\n1.0.0\n1.0.0"
+        installed, = installations(lab)
+        assert shell("bob", f"grep -rls '^hush' ~ {installed}/files; cd {installed}/files/home; cat settings") == "ok 1.0.0"
+        assert outside.exists(), "a link of the install script was followed"
+        publish_version("2.0.0")
+        assert "installed 2.0.0" in update(node, "a").stdout
+        assert shell("alice", show) == "ok 2.0.0\n2.0.0\nmine"
+        # The user's own installation must not find links that it can no longer follow.
+        mark = lab.log.mark()
+        rewrite(lab, a={"command": "python3", "args": [server_path("hostile_server.py")]})
+        wait_until(lambda: lab.log.grep("MCP server a: 1 tool", mark), 60, "the entry has changed")
+        assert shell("bob", "ls -A ~") == "ok listed"
+
+
+@pytest.mark.parametrize("source", ["environment", "npmrc"])
+def test_the_nodes_registry(registry, source, monkeypatch):
+    """an entry without a registry installs from the node's, and gets none of the node's credentials"""
+    for name in [name for name in os.environ if name.lower().startswith("npm_config_")]:
+        monkeypatch.delenv(name)
+    with cluster(1) as lab:
+        url = registry.url.replace("//", "//me:hush@")
+        (lab.top / "user").mkdir()
+        (lab.top / "user/.npmrc").write_text(f"{registry.url[5:]}:_authToken=hush\ncafile=~/ca.pem\n"
+                                             + f"@lab:registry={url}\n" * (source == "npmrc"))
+        Authority(str(lab.top / "user")).issue("registry", "127.0.0.1")  # creates ca.pem
+        # If the registry were not inherited, this proxy would keep npm from the network.
+        lab.settings.update(HOME=str(lab.top / "user"), npm_config__auth="hush", https_proxy="http://127.0.0.1:1",
+                            HTTPS_PROXY="http://127.0.0.1:1", no_proxy="127.0.0.1", NO_PROXY="127.0.0.1",
+                            **({"npm_config_registry": url} if source == "environment" else {}))
+        rewrite(lab, a={"command": "npx", "args": ["-y", "@lab/server"], "state": "user"})
+        alice = team.User(serve(lab), "alice")
+        seen = read_beside(alice, "seen") + alice.call("a_run", code="result = os.environ")
+        assert len(registry.downloads) == 1 and registry.url in seen and "hush" not in seen
+        assert "CERTIFICATE" in alice.call("a_run", code="result = open(os.environ['npm_config_cafile']).read()")
 
 
 def test_uvx():

@@ -178,6 +178,10 @@ static void print_node_row(struct formatter *p, const char *node, const json_t *
 	print_pool(b, u);
 	if (json_is_false(json_object_get(u, "sandboxed")))
 		buf_printf(b, "      sandbox: off, so it has full access to this node\n");
+	if (json_get_str(u, "shared_scratch")[0] != '\0')
+		buf_printf(
+		    b, "      sandbox: all users share %.16s, and can read each other's files\n",
+		    json_get_str(u, "shared_scratch"));
 	print_package(p, u);
 }
 

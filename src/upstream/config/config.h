@@ -48,7 +48,8 @@ struct upstream_config {
 	/* For stdio. */
 	char *argv[UPSTREAM_ARGS_MAX + 1];
 	char *env[UPSTREAM_ARGS_MAX + 1];
-	char *cwd;       /* working directory, or NULL to inherit the node's */
+	size_t n_own_variables; /* in env, before those of config/registries.h */
+	char *cwd;              /* working directory, or NULL to inherit the node's */
 	json_t *sandbox; /* optional arrays "read", "write" and "network"; NULL if not sandboxed */
 	uint64_t memory_max;    /* per-process limit in bytes, or 0 for no limit */
 	uint32_t processes_max; /* running processes on this node */

@@ -11,6 +11,7 @@
 #include "upstream/config/http.h"
 #include "upstream/config/keys.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/registries.h"
 #include "upstream/config/sandbox.h"
 #include "upstream/config/stdio.h"
 #include "upstream/config/user_values.h"
@@ -315,6 +316,8 @@ static enum status read_settings(struct upstream_config *config, char *reason)
 		st = read_process_limits(config, reason);
 	if (st == ST_OK)
 		st = upstream_read_sandbox_config(config, reason);
+	if (st == ST_OK)
+		st = registries_inherit(config);
 	return st;
 }
 

@@ -66,6 +66,10 @@ static bool needs_grant(const char *path, bool is_whole_argument)
 
 void grants_check_arguments(const struct upstream_config *config)
 {
+	if (grants_find_shared_scratch(config) != NULL)
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "the sandbox grants %s, so each user can read the others' files there",
+		             grants_find_shared_scratch(config));
 	for (size_t i = 1; config->sandbox != NULL && config->argv[i] != NULL; i++) {
 		const char *argument = config->argv[i];
 		const char *equals = argument[0] == '-' ? strchr(argument, '=') : NULL;
@@ -211,12 +215,53 @@ static const char *find_path(const char *text)
 	return NULL;
 }
 
-bool grants_explain_error(const struct upstream_config *config, const json_t *secret_files,
-                          const char *text, char *ret, size_t cap)
+const char *grants_find_denial(const char *text)
 {
-	const char *denial = config->sandbox == NULL ? NULL : strcasestr(text, "permission denied");
+	const char *denial = strcasestr(text, "permission denied");
+
+	return denial != NULL ? denial : strstr(text, "EACCES");
+}
+
+/* Return the directory for everyone's temporary files that path is, or is directly in, or NULL. */
+static const char *find_scratch_directory(const char *path)
+{
+	static const char *const directories[] = {"/dev/shm", "/run/shm", "/tmp", "/var/tmp"};
+
+	for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
+		const size_t len = strlen(directories[i]);
+
+		if (is_within(path, directories[i], len) &&
+		    (path[len] == '\0' || strchr(path + len + 1, '/') == NULL))
+			return directories[i];
+	}
+	return NULL;
+}
+
+const char *grants_find_shared_scratch(const struct upstream_config *config)
+{
+	if (is_listed(config, "write", "/dev/shm") || is_listed(config, "read", "/dev/shm") ||
+	    is_listed(config, "write", "/run/shm"))
+		return "/dev/shm";
+	if (is_listed(config, "write", "/tmp") || is_listed(config, "read", "/tmp"))
+		return "/tmp";
+	return is_listed(config, "write", "/var/tmp") ? "/var/tmp" : NULL;
+}
+
+/* A home has links into the installation, and is otherwise writable. */
+static bool is_in_installation(const struct upstream_config *config, const char *path)
+{
+	const char *homes = config->file->set->options.sandbox.homes;
+
+	return strstr(path, "/" SANDBOX_PACKAGES "/") != NULL ||
+	       (homes != NULL && is_within(path, homes, strlen(homes)));
+}
+
+bool grants_explain_error(const struct upstream_config *config, const json_t *secret_files,
+                          bool is_installed, const char *text, char *ret, size_t cap)
+{
+	const char *denial = grants_find_denial(text);
 	const char *start = denial == NULL ? NULL : find_path(denial);
-	char path[QUOTED_PATH_MAX];
+	char path[PATH_MAX];
 
 	/* Node.js and Python put the path last, and most other programs put it first. */
 	if (denial != NULL && start == NULL)
@@ -226,14 +271,23 @@ bool grants_explain_error(const struct upstream_config *config, const json_t *se
 	(void)snprintf(
 	    path, sizeof path, "%.*s",
 	    (int)strcspn(start, start > text && start[-1] == '\'' ? "'\n" : " '\"`):,\\\n"), start);
-	if (is_protected(config, path) || json_object_get(secret_files, path) != NULL) {
-		(void)snprintf(ret, cap, "denied access to %s; " SANDBOX_PROTECTED_ADVICE, path);
-		return true;
-	}
-	if (is_listed(config, "write", path))
+	if (is_installed && is_in_installation(config, path))
+		(void)snprintf(ret, cap, "writing %.80s; " SANDBOX_PACKAGE_ADVICE, basename(path));
+	else if (is_protected(config, path) || json_object_get(secret_files, path) != NULL)
+		(void)snprintf(ret, cap, "access to %.*s; " SANDBOX_PROTECTED_ADVICE,
+		               QUOTED_PATH_MAX, path);
+	else if (is_listed(config, "write", path))
 		return false;
-	(void)snprintf(ret, cap, "denied access to %s; to allow it, add it to %s", path,
-	               is_readable(config, path) ? "sandbox.write"
-	                                         : "sandbox.read or sandbox.write");
+	else if (find_scratch_directory(path) != NULL)
+		(void)snprintf(
+		    ret, cap,
+		    "access to %.64s; unless the server can use TMPDIR, add %s to sandbox.write, "
+		    "where all users could read and change each other's files",
+		    path, find_scratch_directory(path));
+	else
+		(void)snprintf(
+		    ret, cap, "access to %.*s; to allow it, add it to %s, which all users share",
+		    QUOTED_PATH_MAX, path,
+		    is_readable(config, path) ? "sandbox.write" : "sandbox.read or sandbox.write");
 	return true;
 }

@@ -10,8 +10,9 @@
 
 struct upstream_config;
 
-/* Log a warning for each argument that names an existing path that the sandbox would deny. Accesses
- * the file system, so it must not run on an event loop. */
+/* Log a warning for each argument that names an existing path that the sandbox would deny, and for
+ * the result of grants_find_shared_scratch(). Accesses the file system, so it must not run on an
+ * event loop. */
 void grants_check_arguments(const struct upstream_config *config);
 
 /* Likewise for what the arguments and variables name besides: addresses that the sandbox would
@@ -19,11 +20,19 @@ void grants_check_arguments(const struct upstream_config *config);
  * resolved. */
 void grants_check_services(const struct upstream_config *config);
 
+/* Return a granted directory, such as /dev/shm, in which programs put files that they take to be
+ * private, or NULL. The string is static. Performs no I/O. */
+const char *grants_find_shared_scratch(const struct upstream_config *config);
+
+/* Return where the NUL-terminated text says that permission was denied, or NULL. */
+const char *grants_find_denial(const char *text);
+
 /* Return whether the NUL-terminated text from a sandboxed upstream reports that permission was
- * denied for a path that lacks a grant. If so, write a message that names the path and the setting
+ * denied for a path that lacks a grant. If so, write what was denied and the setting that allows it
  * to ret, truncated to cap bytes. The keys of secret_files, which may be NULL, are paths that
- * cannot be granted. Performs no I/O. */
+ * cannot be granted. is_installed is whether the upstream runs from a shared installation. Performs
+ * no I/O. */
 bool grants_explain_error(const struct upstream_config *config, const json_t *secret_files,
-                          const char *text, char *ret, size_t cap);
+                          bool is_installed, const char *text, char *ret, size_t cap);
 
 #endif

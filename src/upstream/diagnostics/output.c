@@ -1,5 +1,6 @@
 #include "upstream/diagnostics/output.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -120,13 +121,22 @@ void process_output_line(struct process_output *output, struct upstream *up,
 		(void)snprintf(up->output->last_stderr, sizeof up->output->last_stderr, "%.255s",
 		               text);
 	if (up->config->sandbox != NULL &&
-	    strncmp(text, SANDBOX_DENIAL, strlen(SANDBOX_DENIAL)) == 0)
+	    strncmp(text, SANDBOX_DENIAL, strlen(SANDBOX_DENIAL)) == 0) {
+		if (fnmatch(SANDBOX_DENIAL "@(connecting|sending|binding) *", text, FNM_EXTMATCH) ==
+		    0)
+			output->has_socket_denial = true;
 		(void)snprintf(up->output->last_denial, sizeof up->output->last_denial, "%.255s",
 		               text + strlen(SANDBOX_DENIAL));
+	}
 	process_log_add(output->log, OUTPUT_STDERR, unix_ms(), text);
 	if (upstream_may_log_output(up->config))
 		upstream_log(up->config, UPSTREAM_LOG_INFO, "stderr of process %d: %.255s",
 		             (int)output->pid, text);
+}
+
+bool process_output_has_socket_denial(const struct process_output *output)
+{
+	return output->has_socket_denial;
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
@@ -161,6 +171,7 @@ static void open_output(struct process_output *output, const struct upstream *up
 {
 	output->pid = pid;
 	output->stderr_split = false;
+	output->has_socket_denial = false;
 	output->log = output_log_add_process(up->set->output, up->config->name, pid);
 	process_output_identify(output, owner);
 }

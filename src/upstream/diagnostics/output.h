@@ -17,8 +17,9 @@ struct upstream_stats;
 struct process_output {
 	struct process_log *log; /* set while the process is running; borrowed */
 	pid_t pid;
-	bool stderr_split; /* the last line was too long, and continues */
-	char user[256];    /* from process_output_set_user(), or empty */
+	bool stderr_split;      /* the last line was too long, and continues */
+	bool has_socket_denial; /* see process_output_has_socket_denial() */
+	char user[256];         /* from process_output_set_user(), or empty */
 };
 
 /* Create the state for upstream.output, to be freed with free(). Returns NULL if out of memory. */
@@ -39,6 +40,8 @@ void process_output_identify(struct process_output *output, struct instance_owne
 /* Record one line of stderr. */
 void process_output_line(struct process_output *output, struct upstream *up,
                          struct instance_owner owner, const char *line, size_t len);
+/* Return whether a line of the current process has reported a denied use of a socket. */
+bool process_output_has_socket_denial(const struct process_output *output);
 /* Record that the node stopped the process. Does nothing if there is none, or if its failure was
  * already recorded. */
 void process_output_stop(struct process_output *output);

@@ -230,6 +230,7 @@ static struct instance *replace_instance(struct instance *old)
 	}
 	instance_set_principal(inst, old->principal);
 	inst->state_lost = old->state_lost || old->has_state;
+	inst->home_lost = old->home_lost;
 	swap(&inst->subscriptions, &old->subscriptions);
 	swap(&inst->subscribers, &old->subscribers);
 	instance_detach(old);

@@ -147,10 +147,15 @@ static json_t *with_restart_notice(struct instance *inst, const struct call *cal
 	}
 	inst->state_lost = false;
 	(void)json_array_append_new(
-	    items, json_pack("{s:s, s:o}", "type", "text", "text",
-	                     json_sprintf("Note: the server \"%s\" was restarted since your last "
-	                                  "call. Its in-memory state was lost.",
-	                                  inst->upstream->config->name)));
+	    items,
+	    json_pack("{s:s, s:o}", "type", "text", "text",
+	              json_sprintf("Note: the server \"%s\" was restarted since your last "
+	                           "call. Its in-memory state was lost.%s",
+	                           inst->upstream->config->name,
+	                           inst->home_lost ? " If it has moved to another node, the files "
+	                                             "in its home directory stayed behind."
+	                                           : "")));
+	inst->home_lost = false;
 	return payload_patched(result, json_pack("{s:o}", "content", items));
 }
 

@@ -10,11 +10,12 @@
 #include "mcp/params.h"
 #include "mcp/protocol.h"
 #include "os/subprocess_watchdog.h"
+#include "sandbox/sandbox.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
-#include "upstream/config/grants.h"
 #include "upstream/core/state.h"
+#include "upstream/diagnostics/advice.h"
 #include "upstream/diagnostics/health.h"
 #include "upstream/diagnostics/output.h"
 #include "upstream/instance/calls.h"
@@ -423,24 +424,44 @@ static void log_output(struct upstream *up, const char *prefix, const char *line
 		upstream_log(up->config, UPSTREAM_LOG_INFO, "%s%.*s", prefix, (int)len, line);
 }
 
-/* The kernel does not report what Landlock denies, so the upstream's own errors are the only
- * evidence. The explanation is recorded like the launcher's messages. */
-static void explain_denial(struct instance *inst, struct bytes_view error)
+/* The explanation is recorded like the supervisor's messages. */
+static void explain_denial(struct instance *inst, struct bytes_view text, bool is_success)
 {
-	char explanation[256] = "sandbox: ";
+	struct upstream *up = inst->upstream;
+	char explanation[256] = SANDBOX_DENIAL;
 	const size_t start = strlen(explanation);
-	char text[2048];
 
-	if (inst->upstream->config->sandbox == NULL || error.len == 0 || error.len >= sizeof text ||
-	    memmem(error.at, error.len, "ermission denied", strlen("ermission denied")) == NULL)
+	if (up->config->sandbox != NULL &&
+	    advice_find(
+	        &(struct advice_evidence){
+	            .config = up->config,
+	            .secret_files = confinement_secret_files(up->set->confinement),
+	            .secrets = instance_secrets(inst),
+	            .text = (const char *)text.at,
+	            .len = text.len,
+	            .is_success = is_success,
+	            .is_installed = package_is_installed(up->package),
+	            .has_socket_denial = process_output_has_socket_denial(&inst->output)},
+	        explanation + start, sizeof explanation - start))
+		process_output_line(&inst->output, up, instance_get_owner(inst), explanation,
+		                    strlen(explanation));
+}
+
+/* value is the result or the JSON-RPC error of a call, or NULL. */
+static void explain_response(struct instance *inst, const json_t *value, bool is_result)
+{
+	const json_t *message = json_object_get(value, "message");
+
+	if (inst->upstream->config->sandbox == NULL || value == NULL)
 		return;
-	(void)snprintf(text, sizeof text, "%.*s", (int)error.len, (const char *)error.at);
-	secrets_redact(instance_secrets(inst), text, sizeof text);
-	if (grants_explain_error(inst->upstream->config,
-	                         confinement_secret_files(inst->upstream->set->confinement), text,
-	                         explanation + start, sizeof explanation - start))
-		process_output_line(&inst->output, inst->upstream, instance_get_owner(inst),
-		                    explanation, strlen(explanation));
+	if (is_result)
+		explain_denial(inst, payload_bytes(value),
+		               !mcp_result_is_error(payload_bytes(value)));
+	else
+		explain_denial(inst,
+		               (struct bytes_view){(const uint8_t *)json_string_value(message),
+		                                   json_string_length(message)},
+		               false);
 }
 
 static void on_stderr(void *arg, const char *line, size_t len)
@@ -448,7 +469,7 @@ static void on_stderr(void *arg, const char *line, size_t len)
 	struct instance *inst = arg;
 
 	process_output_line(&inst->output, inst->upstream, instance_get_owner(inst), line, len);
-	explain_denial(inst, (struct bytes_view){(const uint8_t *)line, len});
+	explain_denial(inst, (struct bytes_view){(const uint8_t *)line, len}, false);
 }
 
 static uint8_t request_group(void *arg, uint64_t request_id)
@@ -877,10 +898,7 @@ static void handle_call_event(struct upstream_call *pending, const struct mcp_cl
 		json_decref(value);
 		return;
 	}
-	if (event->type == CLIENT_EV_RESULT &&
-	    pending->instance->upstream->config->sandbox != NULL &&
-	    mcp_result_is_error(payload_bytes(value)))
-		explain_denial(pending->instance, payload_bytes(value));
+	explain_response(pending->instance, value, event->type == CLIENT_EV_RESULT);
 	if (value == NULL && event->value != NULL)
 		upstream_call_abort(pending, status_text(ST_NOMEM));
 	else if (event->type == CLIENT_EV_RESULT)

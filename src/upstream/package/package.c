@@ -410,6 +410,11 @@ bool package_is_ready(const struct package *package)
 	return !package->enabled || package->current != NULL;
 }
 
+bool package_is_installed(const struct package *package)
+{
+	return package->current != NULL;
+}
+
 const char *package_failure(const struct package *package)
 {
 	return !package_is_ready(package) && package->step == STEP_IDLE &&

@@ -43,6 +43,8 @@ void package_configure(struct package *package);
 
 /* Return whether a process can start now, which is always so if nothing has to be installed. */
 bool package_is_ready(const struct package *package);
+/* Return whether new processes run from a shared installation. */
+bool package_is_installed(const struct package *package);
 /* Return why the package is missing until the next attempt, or NULL if there is no such failure. */
 const char *package_failure(const struct package *package);
 /* Check soon that the installation still exists, because a process failed to start. */

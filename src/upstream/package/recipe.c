@@ -71,9 +71,10 @@ bool package_recipe_read(const struct upstream *up, struct package_recipe *ret)
 	ret->id[DIGEST_DIGITS] = '-';
 	for (char *const *word = config->argv; word != ret->command.args; word++)
 		add_word(&key, *word);
-	for (char *const *variable = config->env; *variable != NULL; variable++) {
-		if (package_variable_is_setting(*variable))
-			add_word(&key, *variable);
+	/* An installation outlives a change of the node's own registry. */
+	for (size_t i = 0; i < config->n_own_variables; i++) {
+		if (package_variable_is_setting(config->env[i]))
+			add_word(&key, config->env[i]);
 	}
 	ok = ok && write_digest(&key, ret->id + DIGEST_DIGITS + 1);
 	buf_close(&key);

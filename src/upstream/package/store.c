@@ -15,8 +15,38 @@
 #include "sandbox/sandbox.h"
 #include "upstream/package/contents.h"
 
-#define PACKAGES    ".packages" /* the sweep of home directories skips hidden names */
 #define DESCRIPTION "description.json"
+#define DISCARDED   "discarded"
+
+/* What package managers and their scripts leave in an installation that instances must not see:
+ * caches, logs and the files in which tools keep credentials. */
+#define IN_HOME(path) SANDBOX_PACKAGE_HOME "/" path
+static const char *const installer_files[] = {PACKAGE_NPM_CACHE,
+                                              IN_HOME(".npm"),
+                                              IN_HOME(".npmrc"),
+                                              IN_HOME(".yarnrc"),
+                                              IN_HOME(".yarnrc.yml"),
+                                              IN_HOME(".node-gyp"),
+                                              IN_HOME(".pip"),
+                                              IN_HOME(".pypirc"),
+                                              IN_HOME(".netrc"),
+                                              IN_HOME(".git-credentials"),
+                                              IN_HOME(".gitconfig"),
+                                              IN_HOME(".ssh"),
+                                              IN_HOME(".gnupg"),
+                                              IN_HOME(".aws"),
+                                              IN_HOME(".docker"),
+                                              IN_HOME(".cargo/credentials.toml"),
+                                              IN_HOME(".cache/node-gyp"),
+                                              IN_HOME(".cache/pip"),
+                                              IN_HOME(".cache/uv"),
+                                              IN_HOME(".cache/yarn"),
+                                              IN_HOME(".config/gcloud"),
+                                              IN_HOME(".config/gh"),
+                                              IN_HOME(".config/git"),
+                                              IN_HOME(".config/pip"),
+                                              IN_HOME(".config/uv"),
+                                              IN_HOME(".local/share/uv/credentials")};
 
 static _Noreturn void fail(const char *operation, const char *path)
 {
@@ -69,7 +99,7 @@ static DIR *open_packages(void)
 	DIR *stream = opendir(".");
 
 	if (stream == NULL)
-		fail("read", PACKAGES);
+		fail("read", SANDBOX_PACKAGES);
 	return stream;
 }
 
@@ -101,9 +131,37 @@ static _Noreturn void find(const char *prefix, bool reuse)
 	reuse = reuse && complete > 0;
 	(void)snprintf(name, sizeof name, "%s-%lu", prefix, reuse ? complete : highest + 1);
 	enter_new_directory(name);
-	if (!reuse && mkdir(PACKAGE_STAGING, S_IRWXU) != 0)
+	if (!reuse && (mkdir(PACKAGE_STAGING, S_IRWXU) != 0 ||
+	               mkdir(PACKAGE_STAGING "/" SANDBOX_PACKAGE_HOME, S_IRWXU) != 0))
 		fail("create", name);
 	report(reuse ? load_description(".") : json_object());
+}
+
+/* This process is not confined, so it must not follow a link that an install script has made. */
+static void discard_installer_files(const char *directory)
+{
+	char root[PATH_MAX];
+
+	if (getcwd(root, sizeof root) == NULL || mkdir(DISCARDED, S_IRWXU) != 0)
+		fail("write", directory);
+	for (size_t i = 0; i < sizeof installer_files / sizeof installer_files[0]; i++) {
+		char path[2 * PATH_MAX];
+		char real[PATH_MAX];
+		char to[64];
+		char *slash;
+
+		(void)snprintf(path, sizeof path, "%s/" PACKAGE_STAGING "/%s", root,
+		               installer_files[i]);
+		(void)snprintf(to, sizeof to, DISCARDED "/%zu", i);
+		slash = strrchr(path, '/');
+		*slash = '\0';
+		if (realpath(path, real) == NULL || strcmp(path, real) != 0)
+			continue;
+		*slash = '/';
+		if (rename(path, to) != 0 && errno != ENOENT && errno != ENOTDIR)
+			fail("remove", path);
+	}
+	sandbox_discard("../..", DISCARDED);
 }
 
 static _Noreturn void commit(const char *directory, const char *name, const char *program)
@@ -123,7 +181,7 @@ static _Noreturn void commit(const char *directory, const char *name, const char
 	}
 	if (chdir(directory) != 0)
 		fail("enter", directory);
-	sandbox_discard("../..", PACKAGE_STAGING "/" PACKAGE_NPM_CACHE);
+	discard_installer_files(directory);
 	fd = open(".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0 || json_dump_file(description, DESCRIPTION, 0) != 0 || syncfs(fd) != 0 ||
 	    rename(PACKAGE_STAGING, PACKAGE_FILES) != 0 || fsync(fd) != 0)
@@ -165,7 +223,7 @@ void package_store_main(char **argv)
 	while (argv[argc] != NULL)
 		argc++;
 	if (argc >= 3 && strcmp(argv[1], "prune") == 0) {
-		if (chdir(argv[2]) != 0 || chdir(PACKAGES) != 0)
+		if (chdir(argv[2]) != 0 || chdir(SANDBOX_PACKAGES) != 0)
 			_exit(0);
 		prune(argv + 3);
 	}
@@ -174,6 +232,6 @@ void package_store_main(char **argv)
 	if (argc != 4)
 		_exit(1);
 	enter_new_directory(argv[2]);
-	enter_new_directory(PACKAGES);
+	enter_new_directory(SANDBOX_PACKAGES);
 	find(argv[3], strcmp(argv[1], "find") == 0);
 }

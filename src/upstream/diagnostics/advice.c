@@ -1,0 +1,137 @@
+#include "upstream/diagnostics/advice.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "sandbox/sandbox.h"
+#include "upstream/config/config.h"
+#include "upstream/config/grants.h"
+
+enum {
+	EXAMINED_MAX = 4096, /* bytes at the start of an error */
+	SUCCESS_MAX = 512,   /* bytes; a longer result is data, not an error in disguise */
+};
+
+#define CHROMIUM "Chromium's own sandbox, which cannot run inside this one; "
+#define SHARED_MEMORY                                                                      \
+	"an operation for which Python names no path; process pools and their locks need " \
+	"/dev/shm "                                                                        \
+	"in sandbox.write, where all users could read each other's shared memory"
+
+/* The messages with which Chromium, or a library that starts it, gives up. */
+static const char *const chromium_failures[] = {"sandboxing failed",
+                                                "No usable sandbox",
+                                                "without --no-sandbox",
+                                                "SUID sandbox",
+                                                "move to new namespace",
+                                                "setDiscoverTargets): Target closed",
+                                                NULL};
+
+/* How each server, identified by a part of its command line, turns that sandbox off. */
+static const struct browser_server {
+	const char *command;
+	const char *fix;
+} browser_servers[] = {
+    {"chrome-devtools-mcp", "add --chromeArg=--no-sandbox to \"args\""},
+    {"server-puppeteer", "set DOCKER_CONTAINER to \"true\" in \"env\""},
+    {"playwright", "add --no-sandbox to \"args\""},
+    {"", "have the server start it with --no-sandbox"},
+};
+
+/* Errors that name no path. */
+static const struct symptom {
+	const char *text;
+	bool needs_installation;
+	const char *advice;
+} symptoms[] = {
+    {"Host key verification failed", false,
+     "access to ~/.ssh/known_hosts; add the host's key to /etc/ssh/ssh_known_hosts"},
+    {"Permission denied (publickey", false,
+     "access to the keys in ~/.ssh; name a key with \"ssh -i KEY\" in GIT_SSH_COMMAND and add it "
+     "to sandbox.read, where all users could read it"},
+    {"attempt to write a readonly database", true,
+     "writing a database, which may be beside the server's code; " SANDBOX_PACKAGE_ADVICE},
+    {"unable to open database file", true,
+     "opening a database, which may be beside the server's code; " SANDBOX_PACKAGE_ADVICE},
+};
+
+static bool has_word(const struct upstream_config *config, const char *part)
+{
+	char *const *word = config->argv;
+
+	while (*word != NULL && strstr(*word, part) == NULL)
+		word++;
+	return *word != NULL;
+}
+
+/* A browser that has been told to do without its sandbox fails for another reason. */
+static bool explain_chromium(const struct upstream_config *config, const char *text, char *ret,
+                             size_t cap)
+{
+	const struct browser_server *server = browser_servers;
+	const char *const *failure = chromium_failures;
+
+	while (*failure != NULL && strstr(text, *failure) == NULL)
+		failure++;
+	if (*failure == NULL || has_word(config, "--no-sandbox"))
+		return false;
+	while (!has_word(config, server->command))
+		server++;
+	(void)snprintf(ret, cap, CHROMIUM "%s", server->fix);
+	return true;
+}
+
+/* sem_open(3) fails in this way. If a path were involved, Python would add it after a colon. */
+static bool is_pathless_python_error(const char *text)
+{
+	static const char message[] = "[Errno 13] Permission denied";
+	const char *found = strstr(text, message);
+
+	return found != NULL ? found[sizeof message - 1] != ':'
+	                     : strstr(text, "PermissionError(13, 'Permission denied')") != NULL;
+}
+
+/* Redaction is too slow for every line, so it is done only for the advice that quotes a path. The
+ * end is dropped afterward, because it may be part of a secret. */
+static bool explain_path(const struct advice_evidence *evidence, char *ret, size_t cap)
+{
+	char text[2 * EXAMINED_MAX];
+
+	(void)snprintf(text, sizeof text, "%.*s",
+	               (int)(evidence->len < sizeof text ? evidence->len : sizeof text),
+	               evidence->text);
+	secrets_redact(evidence->secrets, text, sizeof text);
+	if (evidence->len >= sizeof text)
+		text[strlen(text) > EXAMINED_MAX ? strlen(text) - EXAMINED_MAX : 0] = '\0';
+	return grants_explain_error(evidence->config, evidence->secret_files,
+	                            evidence->is_installed, text, ret, cap);
+}
+
+bool advice_find(const struct advice_evidence *evidence, char *ret, size_t cap)
+{
+	const size_t len = evidence->len < EXAMINED_MAX ? evidence->len : EXAMINED_MAX;
+	char text[EXAMINED_MAX + 1];
+
+	if (len == 0 || (evidence->is_success && len > SUCCESS_MAX))
+		return false;
+	memcpy(text, evidence->text, len);
+	text[len] = '\0';
+	/* Python servers often return the text of an exception as an ordinary result. A denied
+	 * connection looks the same, but the supervisor has then reported it. */
+	if (!evidence->has_socket_denial && is_pathless_python_error(text)) {
+		(void)snprintf(ret, cap, "%s", SHARED_MEMORY);
+		return true;
+	}
+	if (evidence->is_success)
+		return false;
+	if (explain_chromium(evidence->config, text, ret, cap))
+		return true;
+	for (size_t i = 0; i < sizeof symptoms / sizeof symptoms[0]; i++) {
+		if ((evidence->is_installed || !symptoms[i].needs_installation) &&
+		    strstr(text, symptoms[i].text) != NULL) {
+			(void)snprintf(ret, cap, "%s", symptoms[i].advice);
+			return true;
+		}
+	}
+	return grants_find_denial(text) != NULL && explain_path(evidence, ret, cap);
+}

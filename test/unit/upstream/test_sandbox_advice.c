@@ -1,0 +1,201 @@
+/* Tests for the advice about a sandboxed upstream's errors, and for the registries that it
+ * inherits. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "upstream/config/config.h"
+#include "upstream/config/file.h"
+#include "upstream/config/registries.h"
+#include "upstream/core/state.h"
+#include "upstream/diagnostics/advice.h"
+
+/* Last, because cmocka defines fail(), which is also a member in provider.h. */
+#include "testing.h"
+
+/* An entry's command and arguments, separated by spaces. */
+static struct upstream_config *new_config(const char *command_line)
+{
+	static struct upstream_set set = {.options.sandbox.homes = "/data/homes"};
+	static const struct upstream_file file = {.set = &set};
+	struct upstream_config *config = calloc(1, sizeof *config);
+	char words[256];
+	char *rest = words;
+
+	assert_non_null(config);
+	queue_init(&config->link);
+	config->file = &file;
+	config->sandbox = json_object();
+	(void)snprintf(words, sizeof words, "%s", command_line);
+	for (size_t i = 0; rest != NULL; i++)
+		config->argv[i] = strdup(strsep(&rest, " "));
+	return config;
+}
+
+/* expected is a part of the advice, or NULL if there must be none. */
+static void assert_advice(const char *command_line, struct advice_evidence evidence,
+                          const char *expected)
+{
+	struct upstream_config *config = new_config(command_line);
+	char advice[240] = "";
+
+	evidence.config = config;
+	evidence.len = strlen(evidence.text);
+	if (advice_find(&evidence, advice, sizeof advice) != (expected != NULL) ||
+	    (expected != NULL && strstr(advice, expected) == NULL))
+		fail_msg("the advice for \"%s\" is \"%s\"", evidence.text, advice);
+	assert_true(strlen(advice) < sizeof advice - 1);
+	upstream_config_free(config);
+}
+
+#define EVIDENCE(...) ((struct advice_evidence){__VA_ARGS__})
+
+TEST(a_write_to_an_installation_needs_a_copy)
+{
+	static const char code[] =
+	    "EACCES: permission denied, open '/data/homes/.packages/a-b-1/files/x'";
+	static const char link[] = "[Errno 13] Permission denied: '/data/homes/0123/home/.tool/db'";
+	static const char database[] = "Error: unable to open database file";
+
+	assert_advice("npx a", EVIDENCE(.text = code, .is_installed = true), "\"install\": false");
+	assert_advice("npx a", EVIDENCE(.text = link, .is_installed = true), "\"install\": false");
+	assert_advice("npx a", EVIDENCE(.text = database, .is_installed = true),
+	              "\"install\": false");
+	assert_advice("a", EVIDENCE(.text = database), NULL);
+	assert_advice("npx a",
+	              EVIDENCE(.text = "cat: /srv/a/b: Permission denied", .is_installed = true),
+	              "/srv/a/b; to allow it");
+}
+
+TEST(shared_directories_are_named_as_such)
+{
+	assert_advice("a", EVIDENCE(.text = "java.nio.file.X: /tmp/x123.tmp (Permission denied)"),
+	              "add /tmp to sandbox.write, where all users");
+	assert_advice("a", EVIDENCE(.text = "open /dev/shm/x: permission denied"),
+	              "add /dev/shm to sandbox.write, where all users");
+	assert_advice("a", EVIDENCE(.text = "spawn /opt/browser/run EACCES"),
+	              "sandbox.write, which all users share");
+}
+
+TEST(python_without_a_path_means_shared_memory)
+{
+	static const char error[] = "PermissionError: [Errno 13] Permission denied";
+
+	assert_advice("a", EVIDENCE(.text = error), "/dev/shm");
+	assert_advice("a", EVIDENCE(.text = error, .is_success = true), "/dev/shm");
+	assert_advice("a", EVIDENCE(.text = error, .has_socket_denial = true), NULL);
+	assert_advice("a", EVIDENCE(.text = "[Errno 13] Permission denied: 'relative'"), NULL);
+	assert_advice("a", EVIDENCE(.text = "cat: /srv/a: Permission denied", .is_success = true),
+	              NULL);
+}
+
+TEST(each_browser_server_gets_its_own_option)
+{
+	static const char error[] = "Protocol error (Target.setDiscoverTargets): Target closed";
+
+	assert_advice("npx chrome-devtools-mcp@1", EVIDENCE(.text = error),
+	              "--chromeArg=--no-sandbox");
+	assert_advice("npx chrome-devtools-mcp --chromeArg=--no-sandbox", EVIDENCE(.text = error),
+	              NULL);
+	assert_advice("npx @playwright/mcp", EVIDENCE(.text = "Chromium sandboxing failed!"),
+	              "add --no-sandbox");
+	assert_advice("other", EVIDENCE(.text = "No usable sandbox!"),
+	              "start it with --no-sandbox");
+}
+
+/* Return the variables of an entry, separated by "|", given one variable of the node and
+ * optionally one of the entry. */
+static const char *inherit(const char *command_line, const char *own, const char *name,
+                           const char *value)
+{
+	static char text[1024];
+	struct upstream_config *config = new_config(command_line);
+	size_t len = 0;
+
+	assert_int_equal(clearenv(), 0);
+	assert_int_equal(setenv(name, value, 1), 0);
+	config->env[0] = own == NULL ? NULL : strdup(own);
+	assert_int_equal(registries_inherit(config), ST_OK);
+	assert_int_equal(config->n_own_variables, own != NULL);
+	text[0] = '\0';
+	for (char *const *variable = config->env; *variable != NULL; variable++)
+		len += (size_t)snprintf(text + len, sizeof text - len, "%s%s", len > 0 ? "|" : "",
+		                        *variable);
+	upstream_config_free(config);
+	return text;
+}
+
+TEST(registries_lose_their_credentials)
+{
+	static const char *const cases[][2] = {
+	    {"https://r.example/simple/", "https://r.example/simple/"},
+	    {"https://me:hush@r.example:8443/a", "https://r.example:8443/a"},
+	    {"https://hush@r.example", "https://r.example"},
+	    {"https://me@corp:hu@sh@r.example/", "https://r.example/"},
+	    {"https://me:hu/sh@r.example/", "https://r.example/"},
+	    {"https://me@corp:hu#sh@r.example/", "https://r.example/"},
+	    {"https://me:/hush@r.example/", "https://r.example/"},
+	    {"me:hush@r.example/a", "r.example/a"},
+	    {"https://r.example/a?token=hush#hush", "https://r.example/a"},
+	    {"https://r.example:8443/feed@Local/", "https://r.example:8443/feed@Local/"},
+	    {"http://[::1]/feed@Local/", "http://[::1]/feed@Local/"},
+	    {"a=https://me:hush@a.example/  https://hush@b.example ",
+	     "a=https://a.example/ https://b.example"},
+	    {"https://me:hush@a.example/\thttps://hush@b.example\nhttps://hush@c.example",
+	     "https://a.example/ https://b.example https://c.example"},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+		assert_string_equal(inherit("uvx a", NULL, "UV_INDEX", cases[i][0]) +
+		                        strlen("UV_INDEX="),
+		                    cases[i][1]);
+	assert_string_equal(inherit("uvx a", NULL, "UV_INDEX_CORP_PASSWORD", "hush"), "");
+	assert_string_equal(inherit("npx a", NULL, "npm_config__authToken", "hush"), "");
+}
+
+TEST(the_entry_chooses_the_registry)
+{
+	assert_string_equal(inherit("/usr/bin/npx a", NULL, "NPM_CONFIG_REGISTRY", "http://a"),
+	                    "NPM_CONFIG_REGISTRY=http://a");
+	assert_string_equal(inherit("npx a", "npm_config_registry=b", "NPM_CONFIG_REGISTRY", "a"),
+	                    "npm_config_registry=b");
+	assert_string_equal(inherit("uvx a", "UV_INDEX_URL=b", "UV_DEFAULT_INDEX", "a"),
+	                    "UV_INDEX_URL=b");
+	assert_string_equal(inherit("uvx --index-url b a", NULL, "UV_DEFAULT_INDEX", "a"), "");
+	assert_string_equal(inherit("python3 a", NULL, "PIP_INDEX_URL", "a"), "");
+}
+
+TEST(only_registries_and_certificates_come_from_npmrc)
+{
+	static const char text[] =
+	    "registry=http://old/\n//r.example/:_authToken=hush\n_auth=hush\n; registry=no\n"
+	    " registry = \"https://me:hush@r.example/\"\r\n@corp:registry=http://c/ ; "
+	    "note\ncafile=/etc/ca.pem";
+	char path[] = "/tmp/erlmcp-npmrc-XXXXXX";
+	const int fd = mkstemp(path);
+
+	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
+	assert_string_equal(inherit("npx a", NULL, "npm_config_userconfig", path),
+	                    "npm_config_cafile=/etc/ca.pem|npm_config_@corp:registry=http://c/"
+	                    "|npm_config_registry=https://r.example/");
+	assert_string_equal(inherit("npx --registry=b a", NULL, "npm_config_userconfig", path),
+	                    "npm_config_cafile=/etc/ca.pem");
+	assert_int_equal(close(fd), 0);
+	assert_int_equal(unlink(path), 0);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(a_write_to_an_installation_needs_a_copy),
+	    cmocka_unit_test(shared_directories_are_named_as_such),
+	    cmocka_unit_test(python_without_a_path_means_shared_memory),
+	    cmocka_unit_test(each_browser_server_gets_its_own_option),
+	    cmocka_unit_test(registries_lose_their_credentials),
+	    cmocka_unit_test(the_entry_chooses_the_registry),
+	    cmocka_unit_test(only_registries_and_certificates_come_from_npmrc),
+	};
+
+	return RUN_TESTS(tests);
+}
