@@ -10,6 +10,7 @@ BUILD ?= build
 PREFIX ?= /opt/erlmcp
 DESTDIR ?=
 AREA ?=
+WITHOUT ?=
 CASES ?=
 CUTS ?= 20
 KILLS ?= 0
@@ -19,8 +20,8 @@ ROUNDS ?= 3
 MINUTES ?= 10
 JOBS ?= $(shell nproc)
 
-# Not empty if AREA selects one of the given areas. An empty AREA selects all.
-selected = $(if $(AREA),$(filter $(1),$(AREA)),all)
+# Not empty if AREA selects one of the given areas. An empty AREA selects all but those in WITHOUT.
+selected = $(filter-out $(WITHOUT),$(if $(AREA),$(filter $(1),$(AREA)),$(1)))
 
 pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 
@@ -28,7 +29,7 @@ pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 old_releases = for release in "" 0.3.0; do RELEASE=$$release tools/release-before.sh >/dev/null || [ $$? = 77 ] || exit; done
 
 # Used by the scripts in tools/.
-export BUILD JOBS
+export BUILD JOBS WITHOUT
 
 .PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-system test-kubernetes \
 	test-fresh test-release pictures drill drill-matrix sim model mutants soak soak-files bench bench-mcp fuzz \
@@ -73,6 +74,7 @@ test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." 
 	@$(if $(call selected,containers deploy),tools/kubernetes-deps.sh)
 	@$(if $(call selected,operations clients),tools/browser-deps.sh)
 	@$(if $(call selected,clients),tools/node-deps.sh test/clients)
+	@$(if $(call selected,popular),tools/deps.sh tools/packages-popular.txt && tools/node-deps.sh test/popular)
 	@$(old_releases)
 	@tools/test.sh system $(AREA)
 

@@ -15,7 +15,7 @@ def pytest_addoption(parser, pluginmanager):
     pluginmanager.import_plugin("report_plugin")
     parser.addoption("--short", action="store_true", help="Kubernetes: only the cases marked short, on three nodes")
     parser.addoption("--relaxed", action="store_true", help="Kubernetes: longer timeouts (implied by --short)")
-    parser.addoption("--write", action="store_true", help="clients: rewrite the table in doc/reference/mcp.md")
+    parser.addoption("--write", action="store_true", help="clients, popular: rewrite the table of results in doc/")
 
 
 def pytest_configure():

@@ -61,7 +61,7 @@ lab_env = {'LAB_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '
 # Directory, suite, scheduling, and each NAME of test_NAME.py.
 #
 # 'core' and 'gateway' use the sanitizer build, so tests that measure memory or latency belong in
-# 'load'. Only 'operations' and 'clients' install Chromium. A file may run in parallel with others if
+# 'load'. Only 'operations', 'clients' and 'popular' install Chromium. A file may run in parallel with others if
 # it mostly waits and depends on no interval shorter than a few seconds.
 parallel = true
 serial = false
@@ -72,7 +72,7 @@ python_tests = [
     'tool_sets', 'grants', 'offboarding', 'logins', 'sandbox_trust',
     'capabilities', 'account',
     'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
-    'user_faults', 'secrets', 'company_credentials', 'connections', 'sandbox_host', 'sandbox_limits',
+    'user_faults', 'secrets', 'company_credentials', 'connections', 'sandbox_host', 'sandbox_limits', 'sandbox_recipes',
     'sandbox_node', 'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'forwarding', 'gateway_nodes', 'mcp', 'quick_start',
     'restart', 'retries', 'stdio', 'tasks', 'tls', 'telemetry']],
@@ -91,6 +91,7 @@ python_tests = [
   ['deploy', 'area-deploy', serial, ['package', 'systemd', 'systemd_pid1']],
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers', 'container_upstreams']],
   ['clients', 'area-clients', serial, ['failover', 'onboarding']],
+  ['popular', 'area-popular', serial, ['servers']],
   ['runbook', 'area-operations', parallel, ['executable']],
   ['runbook', 'unit', parallel, ['scripts', 'outputs', 'specification']],
   ['harness', 'unit', parallel, ['load', 'tagged', 'matrix_report']],

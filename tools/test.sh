@@ -19,7 +19,7 @@ export TSAN_OPTIONS="halt_on_error=1 ignore_noninstrumented_modules=1 suppressio
 # A Meson test joins an area through the suite area-NAME. `test` runs every test that is not in a
 # known area or in the suites `lint` and `release`, so a misspelled area cannot drop a test.
 sanitized=(gateway interop)
-optimized=(cluster storage operations load deploy containers clients)
+optimized=(cluster storage operations load deploy containers clients popular)
 suites=("${sanitized[@]}" "${optimized[@]}" simulator analysis)
 known="${suites[*]} clang threads fuzz" # the last three repeat tests on another build
 quick="${suites[*]/#/--no-suite=area-} --no-suite=lint --no-suite=release"
@@ -31,7 +31,7 @@ usage() {
 }
 
 selected() {
-	[[ " ${areas:-$known} " == *" $1 "* ]]
+	[[ " ${areas:-$known} " == *" $1 "* && " ${WITHOUT:-} " != *" $1 "* ]]
 }
 
 select_suites() {

@@ -168,7 +168,7 @@ def test_every_test_has_a_tier():
     missing = listed()
     assert missing
     for tier in ("test", "lint", "system", "release"):
-        for name, _, _, _, *arguments in map(str.split, run_tool("test.sh", "--plan", tier).stdout.splitlines()):
+        for name, _, _, _, *arguments in map(str.split, run_tool("test.sh", "--plan", tier, WITHOUT="").stdout.splitlines()):
             if name not in ("clang", "clang-sim", "threads", "fuzz"):  # these repeat tests on another build
                 missing -= listed(*arguments)
     assert not missing, missing
