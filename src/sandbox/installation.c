@@ -169,7 +169,7 @@ static void grant_program(struct ruleset *r, const char *path)
 {
 	const char *real = ruleset_resolve_grantable(r, path);
 	const char *dir = ruleset_resolve_grantable(
-	    r, launcher_format("%.*s.", (int)(basename(path) - path), path));
+	    r, strchr(path, '/') == NULL ? "." : launcher_format("%s/.", parent_of(path)));
 
 	if (access(path, F_OK) != 0 || is_replaceable(r, path))
 		return;
