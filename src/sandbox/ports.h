@@ -7,6 +7,10 @@
 
 #include "sandbox/destinations.h"
 
+enum { PORTS_RANGE_OPTION = 51 }; /* IP_LOCAL_PORT_RANGE of Linux 6.3 (ip(7)) */
+
+/* Keep the kernel from giving a new socket a port that is kept for the node, if it can be told. */
+void ports_limit(int fd);
 /* Bind a socket to *at if the sandbox may, with a free port that is not reserved if *at has none.
  * May change *at. Returns 0 or a negative errno value. */
 int ports_bind(const struct held_socket *held, const struct destinations *destinations,
@@ -14,5 +18,8 @@ int ports_bind(const struct held_socket *held, const struct destinations *destin
 /* Give a UDP socket a port before it connects or sends, unless it has one. Returns false on
  * failure. */
 bool ports_assign(const struct held_socket *held, const struct destinations *destinations);
+/* Give a TCP socket a port before it connects, if the kernel might choose one of the node's.
+ * Returns false on failure. */
+bool ports_prepare_connect(const struct held_socket *held, const struct destinations *destinations);
 
 #endif

@@ -84,6 +84,7 @@ static int restrict_ip(int fd, bool is_udp, const struct network_policy *policy)
 {
 	const int reuse = 1;
 
+	ports_limit(fd);
 	if (is_udp && !socket_filter_udp(fd, policy))
 		return -ENOBUFS;
 	if (!is_udp)
@@ -331,6 +332,8 @@ static long connect_stream(const struct caller *caller, const struct destination
 		error = check_unix(destinations, attempt);
 	else
 		error = check_tcp(destinations, held, &attempt->to);
+	if (error == 0 && held->family != AF_UNIX && !ports_prepare_connect(held, destinations))
+		error = -EADDRNOTAVAIL;
 	if (error >= 0)
 		socket_table_watch(held);
 	if (error != 0) {
