@@ -250,12 +250,16 @@ uint64_t process_monitor_next_sequence(struct process_monitor *m)
 	return m->report.sequence + 1;
 }
 
-pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms,
-                                       enum process_resource *ret_resource)
+pid_t process_monitor_take_runaway(struct process_monitor *m, enum process_resource *ret_resource)
 {
 	(void)m;
-	(void)now_ms;
 	*ret_resource = RESOURCE_COUNT;
+	return 0;
+}
+
+pid_t process_monitor_take_demoted(struct process_monitor *m)
+{
+	(void)m;
 	return 0;
 }
 

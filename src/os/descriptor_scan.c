@@ -3,9 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <search.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -84,8 +82,12 @@ static void add_descriptor(struct descriptor_scan *scan, int proc_fd, int listin
 	char target[TARGET_MAX] = "";
 	struct stat st;
 
-	if (readlinkat(listing_fd, number, target, sizeof target - 1) <= 0 && errno == ENOENT)
+	if (readlinkat(listing_fd, number, target, sizeof target - 1) < 0 &&
+	    errno != ENAMETOOLONG) {
+		usage->denied |=
+		    errno == EACCES; /* root without CAP_SYS_PTRACE can only list them */
 		return;
+	}
 	usage->descriptors++;
 	if (starts_with(target, "socket:["))
 		usage->sockets += is_first_use_of_link(scan, target);
@@ -107,11 +109,12 @@ struct descriptor_usage descriptor_scan_add(struct descriptor_scan *scan, int pr
 	const struct dirent *item;
 
 	if (listing == NULL) {
+		usage.denied = errno == EACCES;
 		if (fd >= 0)
 			(void)close(fd);
 		return usage;
 	}
-	while (scan->descriptors + usage.descriptors <= scan->descriptors_max &&
+	while (!usage.denied && scan->descriptors + usage.descriptors <= scan->descriptors_max &&
 	       scan->epoll_watches + usage.epoll_watches <= scan->epoll_watches_max &&
 	       (item = readdir(listing)) != NULL) {
 		if (item->d_name[0] != '.')

@@ -1,10 +1,10 @@
 /* Measures what a group of processes holds through its descriptors, by reading proc(5).
  *
- * A process can make these reads wait for as long as it lives, so they must not run on an event
- * loop. */
+ * A process can make these reads wait, so they must not run on an event loop. */
 #ifndef OS_DESCRIPTOR_SCAN_H
 #define OS_DESCRIPTOR_SCAN_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* The descriptors of one process. A socket, pipe or memory file that several processes of a scan
@@ -17,6 +17,7 @@ struct descriptor_usage {
 	/* Bytes in memfd_create(2) and shm_open(3) files, whose pages are in no resident set unless
 	 * they are mapped. */
 	uint64_t file_memory;
+	bool denied; /* the process is not dumpable, so nothing could be counted */
 };
 
 /* A scan of several processes. It stops once it has counted more than one of the two limits, which

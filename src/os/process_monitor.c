@@ -30,8 +30,6 @@ enum {
 	THREAD_LISTINGS_MAX = 8,   /* attempts to find a thread that has not exited */
 	SPARE_FILES = 8,           /* kept open, and given up when fs.file-max is reached */
 	LOWEST_PRIORITY = 19,      /* nice value */
-	OBSTRUCTION_CHECK_MS = 100,
-	OBSTRUCTION_CHECKS = 20, /* that find the monitor waiting for one group, in one pass */
 };
 
 /* Fields of proc_pid_stat(5). */
@@ -80,18 +78,11 @@ struct process_monitor {
 	void *arg;
 	uv_async_t async;
 	pthread_t thread;
-	struct table known;         /* monitor thread only, as are the next two */
-	struct host_load load;      /* when the latest pass began */
-	int spare_fds[SPARE_FILES]; /* -1 if closed */
-	_Atomic pid_t thread_id;
-	_Atomic pid_t inspected;                /* the process that is being read, or 0 */
+	struct table known;                     /* monitor thread only, as are the next two */
+	struct host_load load;                  /* when the latest pass began */
+	int spare_fds[SPARE_FILES];             /* -1 if closed */
 	_Atomic pid_t runaways[RESOURCE_COUNT]; /* a group that exceeds this quota, or 0 */
-	struct {                                /* loop thread only */
-		int64_t checked_ms;
-		uint64_t sequence;
-		pid_t group;
-		unsigned checks;
-	} obstruction;
+	_Atomic pid_t demoted;                  /* the group that was demoted last, or 0 */
 
 	pthread_mutex_t lock; /* protects the remaining fields */
 	pthread_cond_t changed;
@@ -132,12 +123,12 @@ static char *read_stat_fields(pid_t pid, pid_t thread, char text[PROC_FILE_MAX])
 	return at == NULL || strlen(at) < 4 ? NULL : at + 2;
 }
 
-static bool is_thread_in_state(pid_t pid, pid_t thread, char state)
+static bool is_runnable(pid_t pid, pid_t thread)
 {
 	char text[PROC_FILE_MAX];
 	const char *fields = thread > 0 ? read_stat_fields(pid, thread, text) : NULL;
 
-	return fields != NULL && fields[0] == state;
+	return fields != NULL && fields[0] == 'R';
 }
 
 static bool read_stat(struct entry *e)
@@ -241,8 +232,14 @@ static void read_usage(struct entry *e, struct descriptor_scan *scan)
 	waits = status_field(text, "\nvoluntary_ctxt_switches:");
 	e->sample.blocked = e->state == 'D' && !e->is_new && waits == e->waits;
 	e->waits = waits;
-	if (scan != NULL)
+	if (scan != NULL) {
+		const bool was_denied = e->descriptors.denied;
+
 		e->descriptors = descriptor_scan_add(scan, fd);
+		/* A process that exits at that moment is denied once too. */
+		e->sample.resources.of[RESOURCE_UNREADABLE] =
+		    was_denied && e->descriptors.denied && e->sample.pid != e->sample.root;
+	}
 	(void)close(fd);
 }
 
@@ -257,8 +254,7 @@ static uint64_t count_runnable(const struct entry *e, uint64_t max)
 		return e->state == 'R';
 	threads = list_threads(e->sample.pid);
 	while (threads != NULL && count <= max && (item = readdir(threads)) != NULL)
-		count +=
-		    is_thread_in_state(e->sample.pid, (pid_t)strtol(item->d_name, NULL, 10), 'R');
+		count += is_runnable(e->sample.pid, (pid_t)strtol(item->d_name, NULL, 10));
 	if (threads != NULL)
 		(void)closedir(threads);
 	return count;
@@ -378,6 +374,7 @@ static void tally_group(struct process_monitor *m, const struct entry *e)
 		if (leader->listed.of[i] > crowd.of[i] && !leader->demoted) {
 			leader->demoted = true;
 			process_group_demote(e->group);
+			m->demoted = e->group;
 		}
 	}
 }
@@ -392,13 +389,11 @@ static bool list_processes(struct process_monitor *m, struct table *ret)
 		const pid_t pid = (pid_t)strtol(item->d_name, NULL, 10);
 		struct entry e;
 
-		m->inspected = pid;
 		if (pid <= 0 || !refresh_entry(&m->known, pid, item->d_ino, &e))
 			continue;
 		tally_group(m, &e);
 		ok = table_append(ret, &e);
 	}
-	m->inspected = 0;
 	if (dir != NULL)
 		(void)closedir(dir);
 	table_sort(ret, compare_pids);
@@ -443,9 +438,8 @@ static void measure_tree(struct process_monitor *m, struct entry *members, size_
 	uint64_t runnable = 0;
 
 	for (size_t i = 0; i < n; i++)
-		needs_scan = needs_scan || members[i].sample.busy;
+		needs_scan = needs_scan || members[i].sample.busy || members[i].descriptors.denied;
 	for (struct entry *e = members; e < members + n; e++) {
-		m->inspected = e->sample.pid;
 		read_usage(e, needs_scan ? &scan : NULL);
 		if (needs_scan)
 			e->scanned_ms = now_ms;
@@ -454,7 +448,6 @@ static void measure_tree(struct process_monitor *m, struct entry *members, size_
 		runnable += e->sample.resources.of[RESOURCE_RUNNABLE];
 		fill_sample(e);
 	}
-	m->inspected = 0;
 	descriptor_scan_close(&scan);
 }
 
@@ -572,7 +565,6 @@ static void *monitor_main(void *arg)
 	int64_t passed_ms = 0;
 	int64_t delay_ms = 0;
 
-	m->thread_id = gettid();
 	while ((rate = rest(m, delay_ms)) != PROCESS_MONITOR_OFF) {
 		const int64_t cpu_ms = clock_ms(CLOCK_THREAD_CPUTIME_ID);
 		struct host_load load;
@@ -684,35 +676,18 @@ uint64_t process_monitor_next_sequence(struct process_monitor *m)
 	return sequence;
 }
 
-/* Checks are counted instead of time, so that nobody is blamed for a pause of this process. */
-static pid_t find_lock_holder(struct process_monitor *m, int64_t now_ms)
-{
-	const pid_t inspected = m->inspected;
-	uint64_t sequence;
-	pid_t group;
-
-	if (inspected <= 0 || now_ms - m->obstruction.checked_ms < OBSTRUCTION_CHECK_MS)
-		return 0;
-	m->obstruction.checked_ms = now_ms;
-	group = getpgid(inspected);
-	if (group <= 0 || !is_thread_in_state(getpid(), m->thread_id, 'D'))
-		return 0;
-	sequence = process_monitor_next_sequence(m);
-	if (sequence != m->obstruction.sequence || group != m->obstruction.group)
-		m->obstruction.checks = 0;
-	m->obstruction.sequence = sequence;
-	m->obstruction.group = group;
-	return ++m->obstruction.checks >= OBSTRUCTION_CHECKS ? group : 0;
-}
-
-pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms,
-                                       enum process_resource *ret_resource)
+pid_t process_monitor_take_runaway(struct process_monitor *m, enum process_resource *ret_resource)
 {
 	for (*ret_resource = 0; *ret_resource < RESOURCE_COUNT; ++*ret_resource) {
 		if (m->runaways[*ret_resource] != 0)
 			return atomic_exchange(&m->runaways[*ret_resource], 0);
 	}
-	return find_lock_holder(m, now_ms);
+	return 0;
+}
+
+pid_t process_monitor_take_demoted(struct process_monitor *m)
+{
+	return atomic_exchange(&m->demoted, 0);
 }
 
 struct process_tree process_report_find(const struct process_report *report, pid_t root)

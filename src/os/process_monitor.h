@@ -25,6 +25,7 @@ enum process_resource {
 	RESOURCE_DESCRIPTORS,
 	RESOURCE_SOCKETS,
 	RESOURCE_EPOLL_WATCHES,
+	RESOURCE_UNREADABLE, /* descendants whose descriptors /proc refuses to show */
 	RESOURCE_COUNT,
 };
 
@@ -95,12 +96,11 @@ void process_monitor_set_rate(struct process_monitor *m, enum process_monitor_ra
  * may not reflect what has happened until now. */
 uint64_t process_monitor_next_sequence(struct process_monitor *m);
 
-/* Return a process group that delays the next report until it is killed, or 0. *ret_resource is the
- * quota that its many processes exceed. It is RESOURCE_COUNT if the group has kept the monitor
- * waiting for a kernel lock, such as that of its epoll instance, for two seconds. Call about ten
- * times per second. now_ms is monotonic time. */
-pid_t process_monitor_find_obstruction(struct process_monitor *m, int64_t now_ms,
-                                       enum process_resource *ret_resource);
+/* Return once a child's process group that exceeds the quota of *ret_resource with so many
+ * processes that the next report could take very long. Returns 0 if there is none. */
+pid_t process_monitor_take_runaway(struct process_monitor *m, enum process_resource *ret_resource);
+/* Return once the process group that the monitor has demoted last, or 0. */
+pid_t process_monitor_take_demoted(struct process_monitor *m);
 
 /* Return the totals for the child with this PID, in logarithmic time plus the size of its tree. */
 struct process_tree process_report_find(const struct process_report *report, pid_t root);

@@ -633,7 +633,8 @@ static void apply_limits(const struct subprocess *c)
 	(void)prlimit(c->pid, RLIMIT_CORE, &core, NULL);
 	if (c->config.memory_max > 0)
 		(void)prlimit(c->pid, RLIMIT_DATA, &memory, NULL);
-	raise_oom_score(c->pid);
+	if (!c->config.untrusted)
+		raise_oom_score(c->pid);
 	/* Heartbeats must not wait for CPU-heavy startups. PRIO_PGRP includes any threads and
 	 * processes that the child has already created. */
 	(void)setpriority(PRIO_PGRP, (id_t)c->pid, getpriority(PRIO_PROCESS, 0) + SUBPROCESS_NICE);
@@ -732,7 +733,7 @@ enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_con
 	buf_init(&c->output, config->output_max);
 	buf_init(&c->stderr_held, SIZE_MAX);
 	buf_init(&c->stderr_line, SUBPROCESS_LINE_MAX);
-	if (open_pipes(config->use_sockets, parent_fds, child_fds)) {
+	if (open_pipes(config->untrusted, parent_fds, child_fds)) {
 		const int error = spawn(config, child_fds, &c->pid);
 
 		if (error != 0)

@@ -37,17 +37,19 @@ enum {
 
 /* Command line, environment and resource limits of a child process. */
 struct subprocess_config {
-	char *const *argv;      /* NULL-terminated; argv[0] is looked up in PATH */
-	const char *program;    /* file to execute instead of argv[0], or NULL */
-	char *const *env;       /* the complete environment, NULL-terminated */
-	const char *dir;        /* working directory, or NULL to inherit it */
-	int extra_fd;           /* inherited as SUBPROCESS_EXTRA_FD, unless it is 0 */
-	uint64_t memory_max;    /* bytes per process (RLIMIT_DATA); 0 for no limit */
-	int64_t timeout_ms;     /* maximum run time; 0 for no limit */
-	size_t output_max;      /* stdout limit in bytes; per line in line_mode */
-	bool interactive;       /* keep stdin open for subprocess_write() */
-	bool line_mode;         /* deliver stdout line by line as it arrives */
-	bool use_sockets;       /* the standard streams are Unix sockets instead of pipes */
+	char *const *argv;   /* NULL-terminated; argv[0] is looked up in PATH */
+	const char *program; /* file to execute instead of argv[0], or NULL */
+	char *const *env;    /* the complete environment, NULL-terminated */
+	const char *dir;     /* working directory, or NULL to inherit it */
+	int extra_fd;        /* inherited as SUBPROCESS_EXTRA_FD, unless it is 0 */
+	uint64_t memory_max; /* bytes per process (RLIMIT_DATA); 0 for no limit */
+	int64_t timeout_ms;  /* maximum run time; 0 for no limit */
+	size_t output_max;   /* stdout limit in bytes; per line in line_mode */
+	bool interactive;    /* keep stdin open for subprocess_write() */
+	bool line_mode;      /* deliver stdout line by line as it arrives */
+	/* Wait for no lock that the child's descendants can take. Its standard streams are Unix
+	 * sockets instead of pipes, and it must raise its own OOM score. */
+	bool untrusted;
 	bool lossy_stderr;      /* under a flood, skip stderr lines, except the last */
 	struct budget *buffers; /* for buffered stdout and subprocess_write(); may be NULL */
 	struct subprocess_watchdog *watchdog; /* kills the child if we die; may be NULL */

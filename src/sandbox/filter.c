@@ -7,7 +7,6 @@
 #include <linux/filter.h>
 #include <linux/fs.h>
 #include <linux/fsverity.h>
-#include <linux/ioprio.h>
 #include <linux/seccomp.h>
 #include <linux/sockios.h>
 #include <netinet/tcp.h>
@@ -19,13 +18,13 @@
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "sandbox/allowed_calls.h"
 #include "sandbox/datagrams.h"
 #include "sandbox/internal.h"
+#include "sandbox/ports.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -76,6 +75,7 @@ static const struct {
     {SOL_SOCKET, SO_BINDTOIFINDEX, EPERM},
     {IPPROTO_TCP, TCP_FASTOPEN_CONNECT, ENOPROTOOPT},
     {IPPROTO_UDP, UDP_SEGMENT, ENOPROTOOPT},
+    {IPPROTO_IP, PORTS_RANGE_OPTION, ENOPROTOOPT},
     {IPPROTO_IP, IP_OPTIONS, EPERM},
     {IPPROTO_IP, IP_MINTTL, EPERM}, /* this and the next would undo socket_filter_tcp() */
     {IPPROTO_IPV6, IPV6_MINHOPCOUNT, EPERM},
@@ -240,6 +240,16 @@ static void deny_preallocation(scmp_filter_ctx filter)
 		deny_value(filter, SCMP_SYS(ioctl), 1, requests[i]);
 }
 
+/* A thread that lowered its own priority could be starved by its siblings while it holds a kernel
+ * lock, such as that of a directory, and keep the node waiting for many seconds. So these calls
+ * succeed without effect. The supervisor does the same for other threads of the sandbox. */
+static void ignore_scheduling(scmp_filter_ctx filter)
+{
+	for (size_t i = 0; i < COUNT(scheduling_targets); i++)
+		check(seccomp_rule_add(filter, SCMP_ACT_ERRNO(0), scheduling_targets[i].call, 1,
+		                       int_equals(scheduling_targets[i].argument, 0)));
+}
+
 void filter_load(unsigned abi)
 {
 	const struct scmp_arg_cmp sets_foreign_limit[] = {{0, SCMP_CMP_NE, 0, 0},
@@ -250,10 +260,7 @@ void filter_load(unsigned abi)
 		deny(filter, splicing_calls[i], EINVAL);
 	check(seccomp_rule_add_array(filter, SCMP_ACT_ERRNO(EPERM), SCMP_SYS(prlimit64),
 	                             COUNT(sets_foreign_limit), sets_foreign_limit));
-	deny_value(filter, SCMP_SYS(setpriority), 0, PRIO_USER);
-	deny_value(filter, SCMP_SYS(setpriority), 0, PRIO_PGRP);
-	deny_value(filter, SCMP_SYS(ioprio_set), 0, IOPRIO_WHO_PGRP);
-	deny_value(filter, SCMP_SYS(ioprio_set), 0, IOPRIO_WHO_USER);
+	ignore_scheduling(filter);
 	deny_value(filter, SCMP_SYS(ioctl), 1, TIOCSTI);
 	restrict_files(filter, abi);
 	deny_preallocation(filter);
@@ -310,8 +317,5 @@ int filter_load_supervised(unsigned abi)
 		allow_if(filter, sending_calls[i],
 		         SCMP_CMP(0, SCMP_CMP_GE, DATAGRAM_FD_FIRST + DATAGRAM_FD_COUNT, 0));
 	}
-	for (size_t i = 0; i < COUNT(scheduling_targets); i++)
-		allow_if(filter, scheduling_targets[i].call,
-		         int_equals(scheduling_targets[i].argument, 0));
 	return load_with_listener(filter);
 }

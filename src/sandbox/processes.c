@@ -102,9 +102,7 @@ long processes_kill(const struct caller *caller)
 
 long processes_schedule(pid_t target)
 {
-	const int error = target == 0 ? 0 : check_member(target);
-
-	return error == 0 ? CALL_CONTINUE : error;
+	return check_member(target);
 }
 
 long processes_set_group(const struct caller *caller)

@@ -14,7 +14,8 @@
 long processes_kill(const struct caller *caller);
 /* Handle a call that sends a signal to the thread or process in its first argument. */
 long processes_signal(const struct caller *caller);
-/* Handle a call that changes the scheduling of the thread or process target. */
+/* Handle a call that would change the scheduling of the thread or process target. It has no
+ * effect. */
 long processes_schedule(pid_t target);
 /* Handle setsid() and setpgid(). */
 long processes_set_group(const struct caller *caller);

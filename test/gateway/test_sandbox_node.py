@@ -9,20 +9,17 @@ import errno
 import json
 import os
 import pathlib
-import platform
 import shutil
 import socket
 import subprocess
 import sys
-
-import pytest
 
 import team
 from diagnostics import alarms
 from lab import TOP, wait_until
 from test_sandbox import DEBIAN_12_ABI, UNDER_SYSTEMD, hostile, sandboxed
 from test_sandbox_limits import start, until_killed
-from test_sandbox_supervisor import cluster
+from test_sandbox_supervisor import OUTSIDE, cluster
 
 CLONE_FILES = 0x400
 PRELUDE = f"""
@@ -65,17 +62,6 @@ add = sandbox.Condition(1, sandbox.MASKED_EQUAL, 0xffffffff, 1)
 sandbox.load(ctypes.CDLL('libseccomp.so.2'), sandbox.ALLOW, [(0x50000 | {errno.ENOSPC}, 'epoll_ctl', [add])])
 os.execvp(sys.argv[1], sys.argv[1:])
 """
-# epoll_wait() holds its instance's lock while it writes to a page that never arrives.
-HOLD_EPOLL_LOCK = """
-import mmap, struct
-faults = libc.syscall({userfaultfd}, 0)
-fcntl.ioctl(faults, 0xc018aa3f, bytearray(struct.pack('3Q', 0xaa, 0, 0)))  # UFFDIO_API
-page = mmap.mmap(-1, mmap.PAGESIZE, mmap.MAP_PRIVATE)
-address = ctypes.addressof(ctypes.c_char.from_buffer(page))
-fcntl.ioctl(faults, 0xc020aa00, bytearray(struct.pack('4Q', address, mmap.PAGESIZE, 1, 0)))  # UFFDIO_REGISTER
-poll = select.epoll(); poll.register(os.eventfd(1))
-libc.epoll_wait(poll.fileno(), ctypes.c_void_p(address), 1, 0)
-"""
 
 
 def number(name):
@@ -88,9 +74,9 @@ def run(user, code):
 
 
 @contextlib.contextmanager
-def node_with_alice(under=(), entry=None, **settings):
+def node_with_alice(under=(), **settings):
     """Yield a node and a bystander, whose instance must survive the test."""
-    with sandboxed(lambda top: {"a": hostile(top, **entry or {})}, DEBIAN_12_ABI) as lab:
+    with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
         lab.settings.update(settings, ERLMCP_DETECTION_MS="3000", ERLMCP_PEER_IDLE_TIMEOUT_MS="15000")
         node = start(lab, under, "a")
         alice = team.User(node, "alice").initialize()
@@ -191,7 +177,7 @@ def test_descriptor_quotas():
 
 
 def test_ephemeral_ports():
-    """sockets that a user has bound and closed leave the node ports for its own connections"""
+    """sockets that a user has closed leave the node ports for its own connections"""
     code = """
 server = socket.create_server(('127.0.0.1', 7001))
 for port in [0] * 400 + list(range(50000, 50400)):
@@ -207,6 +193,19 @@ for port in [0] * 400 + list(range(50000, 50400)):
         assert bob.call("control_run", code=connect) == "ok "
         assert bob.call("control_run", code=code) == "ok "
         assert "Cannot assign requested address" in bob.call("control_run", code=connect)
+
+
+def test_connections_to_one_destination():
+    """a user's connections to a remote service leave the node source ports for its own"""
+    code = f"""os.held = []
+with __import__('contextlib').suppress(OSError):
+    for _ in range(400): os.held.append(socket.create_connection(('{OUTSIDE}', 7100), 20))
+result = len(os.held)"""
+    with cluster(1, "default", "control") as lab, socket.create_server((OUTSIDE, 7100), backlog=500):
+        bob = team.User(lab.nodes[0], "bob").initialize()
+        lab.fabric.on(1, "sysctl", "-w", "net.ipv4.ip_local_port_range=50000 50319")
+        assert 200 < int(bob.call("default_run", code=code)[3:]) <= 301
+        assert int(bob.call("control_run", code=code)[3:]) >= 15
 
 
 def test_memory_is_charged_to_its_user():
@@ -231,13 +230,18 @@ def test_cpu_hogs():
     with node_with_alice(one_cpu + (UNDER_SYSTEMD if shutil.which("systemd-analyze") else ())) as (node, alice):
         priority = "result = os.getpriority(os.PRIO_PROCESS, 0)"
         usual = f"ok {min(os.getpriority(os.PRIO_PROCESS, node.pid()) + 10, 19)}"
-        assert run(alice, priority) == usual
+        # A thread with a lower priority than its siblings could be starved while it holds a kernel lock.
+        lower = "os.nice(5); os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0)); assert os.sched_getscheduler(0) == 0\n"
+        assert run(alice, lower + priority) == usual
         await_demotion = "for _ in range(300):\n    if os.getpriority(os.PRIO_PROCESS, 0) < 19: time.sleep(0.1)\n"
         bob = team.User(node, "bob").initialize()
         assert run(bob, "spin(40)\n" + await_demotion + priority) == "ok 19"
+        second = team.User(node, "bob").initialize()
+        assert run(second, priority) == "ok 19"
         bob.send("DELETE")
         assert "CPU quota of 256" in until_killed(node, "carol", PRELUDE + "spin(300)")
-        forks = "go, release = os.pipe()\nfor _ in range(300):\n    if os.fork() == 0: os.close(release); os.read(go, 1); any(iter(int, 1))\n"
+        forks = ("go, release = os.pipe()\nfor _ in range(300):\n"
+                 "    if os.fork() == 0: os.close(release); os.read(go, 1); any(iter(int, 1))\n")
         assert "CPU quota of 256" in until_killed(node, "dave", forks + "os.close(release)")
         assert run(alice, priority) == usual
 
@@ -251,10 +255,11 @@ def test_no_epoll_watches_left():
         wait_until(lambda: "fs.epoll.max_user_watches is exhausted" in alarms(node).get("kernel_limit", ""), 30, "the alarm")
 
 
-def test_lock_that_stops_measuring():
-    """a process that keeps the node from reading /proc is killed"""
-    if os.geteuid() != 0 or platform.machine() != "x86_64":
-        pytest.skip("holding the lock for certain needs userfaultfd(), and so root")
-    with node_with_alice(entry={"sandbox": False}) as (node, _):
-        code = PRELUDE + HOLD_EPOLL_LOCK.format(userfaultfd=number("userfaultfd"))
-        assert "held a kernel lock" in until_killed(node, "bob", code)
+def test_unreadable_program():
+    """a process whose descriptors the node cannot list is stopped"""
+    code = "__import__('shutil').copy('/usr/bin/sleep', 'sleep'); os.chmod('sleep', {}); subprocess.Popen(['./sleep', '60'])"
+    # Root could list them anyway.
+    under = ("setpriv", "--bounding-set=-sys_ptrace") if os.geteuid() == 0 else ()
+    with node_with_alice(under) as (node, alice):
+        assert run(alice, code.format(0o700)) == "ok "
+        assert "program without read permission" in until_killed(node, "bob", code.format(0o100))

@@ -1,10 +1,13 @@
 #include "upstream/process/confinement.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <openssl/evp.h>
 
@@ -242,11 +245,27 @@ static enum sandbox_item variable_item(const struct upstream *up, const char *va
 	return SANDBOX_VARIABLE;
 }
 
+/* A new process can resolve OWN_PROGRAM only with a lock on /proc, which a sandbox can hold, and
+ * this thread waits until it has. It is needed only after the program's file has been replaced. */
+static const char *find_own_program(char ret[PATH_MAX])
+{
+	const ssize_t len = readlink(OWN_PROGRAM, ret, PATH_MAX - 1);
+	struct stat running;
+	struct stat named;
+
+	ret[len > 0 ? len : 0] = '\0';
+	return stat(OWN_PROGRAM, &running) == 0 && stat(ret, &named) == 0 &&
+	               running.st_dev == named.st_dev && running.st_ino == named.st_ino
+	           ? ret
+	           : OWN_PROGRAM;
+}
+
 /* Start the launcher with policy, which this closes, as its environment. */
 static enum status start_launcher(const struct upstream_set *set, struct subprocess_config config,
                                   struct buf *policy, const struct subprocess_ops *ops,
                                   struct subprocess **ret, char *errmsg)
 {
+	char program[PATH_MAX];
 	char **env = NULL;
 	enum status st = ST_NOMEM;
 	size_t n = 0;
@@ -258,9 +277,9 @@ static enum status start_launcher(const struct upstream_set *set, struct subproc
 	if (env != NULL) {
 		for (size_t i = 0; i < n; i++)
 			env[i] = i == 0 ? (char *)policy->base : strchr(env[i - 1], '\0') + 1;
-		config.program = OWN_PROGRAM;
+		config.program = find_own_program(program);
 		config.env = env;
-		config.use_sockets = true; /* see sandbox/relay.h */
+		config.untrusted = true; /* see sandbox/relay.h */
 		config.extra_fd = set->options.sandbox.cluster_fd;
 		st = subprocess_start(set->loop, &config, ops,
 		                      (struct bytes_view){(const uint8_t *)"", 0}, ret, errmsg);

@@ -67,7 +67,7 @@ struct pool_process {
 	int64_t since_ms;     /* when it was queued or admitted */
 	int64_t unblocked_ms; /* when a report last showed that it was not blocked, or 0 */
 	uint64_t memory;      /* bytes of its process tree at the last report */
-	struct quota_holder holder;    /* linked from its first report until it is released */
+	struct quota_holder holder;    /* linked from its spawn until it is released */
 	char condemned_for[CAUSE_MAX]; /* see process_pool_condemn(); otherwise empty */
 	uint64_t visible_from;         /* first report that began after it was queued or spawned */
 	uint64_t settles_from;         /* first report after its first call finished, or 0 */
@@ -133,9 +133,13 @@ static uint64_t smaller(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-static bool is_user(const char *principal_name)
+static void attach_quotas(struct pool_process *process)
 {
-	return principal_is_user(principal_name, strlen(principal_name));
+	struct principal *principal = process->principal;
+	const bool is_user = principal_is_user(principal->name, strlen(principal->name));
+
+	quota_holder_attach(&process->holder, &process->upstream->set->processes->holders,
+	                    process->pid, is_user ? &principal->quota : NULL);
 }
 
 /* --- Accounting ------------------------------------------------------------------------------ */
@@ -156,7 +160,8 @@ static struct principal *principal_ref(struct process_pool *pool, const char *pr
 	if (principal == NULL)
 		return NULL;
 	principal->references = 1;
-	principal->has_share = pool->limits.principal_processes == UINT32_MAX && is_user(name);
+	principal->has_share =
+	    pool->limits.principal_processes == UINT32_MAX && principal_is_user(name, strlen(name));
 	memcpy(principal->name, name, strlen(name) + 1);
 	queue_push(&pool->principals, &principal->link);
 	return principal;
@@ -595,14 +600,17 @@ static void wake(struct process_pool *pool)
 		timer_queue_add(pool->timers, &pool->wakeup);
 }
 
-static void remove_obstruction(struct process_pool *pool)
+/* Act on what the monitor has seen of a fork bomb, without waiting for its report. */
+static void stop_runaway(struct process_pool *pool)
 {
 	char reason[UPSTREAM_REASON_MAX] = "killed because ";
 	enum process_resource resource;
-	const pid_t group = process_monitor_find_obstruction(
-	    pool->monitor, upstream_set_now_ms(pool->set), &resource);
+	const pid_t group = process_monitor_take_runaway(pool->monitor, &resource);
+	const pid_t demoted = process_monitor_take_demoted(pool->monitor);
 	struct queue *pos = pool->running.next;
 
+	if (demoted != 0)
+		quotas_demote_user(&pool->holders, demoted);
 	while (group != 0 && pos != &pool->running && process_at(pos)->pid != group)
 		pos = pos->next;
 	if (group == 0 || pos == &pool->running)
@@ -616,7 +624,7 @@ static void remove_obstruction(struct process_pool *pool)
 void process_pool_tick(struct process_pool *pool)
 {
 	if (pool->monitor != NULL)
-		remove_obstruction(pool);
+		stop_runaway(pool);
 	if (serve_lanes(pool))
 		wake(pool);
 	update_monitor_rate(pool);
@@ -711,6 +719,7 @@ void process_pool_spawned(struct pool_process *process, pid_t pid)
 	struct process_pool *pool = process->upstream->set->processes;
 
 	process->pid = pid;
+	attach_quotas(process);
 	process->visible_from = process_monitor_next_sequence(pool->monitor);
 	update_monitor_rate(pool);
 }
@@ -753,9 +762,9 @@ bool process_pool_transfer(struct pool_process *process, const char *principal_n
 		principal_unref(principal);
 		return false;
 	}
-	queue_remove(&process->holder.link);
 	principal_unref(process->principal);
 	process->principal = principal;
+	attach_quotas(process);
 	process->settled = false;
 	return true;
 }
@@ -823,9 +832,8 @@ static void update_running(struct process_pool *pool, const struct process_repor
 		if (report->sequence < process->visible_from)
 			continue;
 		process->memory = tree.memory;
-		quota_holder_update(
-		    &process->holder, &pool->holders, process->pid,
-		    is_user(process->principal->name) ? &process->principal->quota : NULL, &tree);
+		quota_holder_update(&process->holder, &tree,
+		                    process->upstream->config->sandbox != NULL);
 		process->busy = tree.busy;
 		if (!tree.blocked || process->unblocked_ms == 0)
 			process->unblocked_ms = upstream_set_now_ms(pool->set);

@@ -103,15 +103,13 @@ struct process_resources quotas_for_host(const struct host_limits *host)
 	}};
 }
 
-void quota_holder_update(struct quota_holder *holder, struct queue *holders, pid_t group,
-                         struct quota_user *user, const struct process_tree *tree)
+void quota_holder_update(struct quota_holder *holder, const struct process_tree *tree,
+                         bool is_sandboxed)
 {
-	if (queue_empty(&holder->link))
-		queue_push(holders, &holder->link);
-	holder->user = user;
-	holder->group = group;
 	for (size_t i = 0; i < RESOURCE_COUNT; i++)
 		holder->usage[i] = tree->resources.of[i];
+	if (!is_sandboxed) /* it may run setuid programs */
+		holder->usage[RESOURCE_UNREADABLE] = 0;
 	holder->usage[MEASURE_MEMORY] = tree->memory;
 	holder->usage[MEASURE_MEMORY_AND_BUFFERS] = tree->memory + tree->buffers;
 }
@@ -175,10 +173,10 @@ struct quota_holder *quotas_find_excess(const struct queue *holders,
 void quotas_describe_excess(const struct process_resources *quotas, enum process_resource resource,
                             char *ret, size_t cap)
 {
-	if (resource == RESOURCE_COUNT)
-		(void)snprintf(
-		    ret, cap,
-		    "it held a kernel lock that kept the node from measuring its processes");
+	if (resource == RESOURCE_UNREADABLE)
+		(void)snprintf(ret, cap,
+		               "it runs a program without read permission, whose resources the "
+		               "node cannot measure; make the program's file readable");
 	else
 		(void)snprintf(ret, cap,
 		               "its user exceeded the %s quota of %" PRIu64
@@ -187,17 +185,45 @@ void quotas_describe_excess(const struct process_resources *quotas, enum process
 		               descriptions[resource].unit, descriptions[resource].source);
 }
 
+static void demote_holder(struct quota_holder *holder)
+{
+	if (holder->user != NULL)
+		holder->user->demoted = true;
+	if (!holder->demoted && holder->group != 0) {
+		holder->demoted = true;
+		process_group_demote(holder->group);
+	}
+}
+
+void quota_holder_attach(struct quota_holder *holder, struct queue *holders, pid_t group,
+                         struct quota_user *user)
+{
+	queue_remove(&holder->link);
+	queue_push(holders, &holder->link);
+	holder->user = user;
+	holder->group = group;
+	if (user != NULL && user->demoted)
+		demote_holder(holder);
+}
+
+void quotas_demote_user(const struct queue *holders, pid_t group)
+{
+	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
+		if (holder_at(pos)->group == group)
+			demote_holder(holder_at(pos));
+	}
+	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
+		if (holder_at(pos)->user != NULL && holder_at(pos)->user->demoted)
+			demote_holder(holder_at(pos));
+	}
+}
+
 static void demote_above(const struct queue *holders, enum process_resource resource, uint64_t max)
 {
 	add_up_users(holders, resource);
 	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
-		struct quota_holder *holder = holder_at(pos);
-
-		if (holder->demoted || holder->group == 0 ||
-		    charged_to_user(holder, resource) <= max)
-			continue;
-		holder->demoted = true;
-		process_group_demote(holder->group);
+		if (charged_to_user(holder_at(pos), resource) > max)
+			demote_holder(holder_at(pos));
 	}
 }
 

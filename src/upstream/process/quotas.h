@@ -27,9 +27,12 @@ enum limit {
 /* What can be added up for a user: an enum process_resource, or one of these, in bytes. */
 enum { MEASURE_MEMORY = RESOURCE_COUNT, MEASURE_MEMORY_AND_BUFFERS, MEASURE_COUNT };
 
-/* Identifies a user. Its contents are scratch space of the functions below. */
+/* Identifies a user. It starts zeroed. */
 struct quota_user {
-	uint64_t total;
+	/* All of the user's trees have the lowest priority. Otherwise one could starve another that
+	 * holds a kernel lock, and so keep the node waiting. */
+	bool demoted;
+	uint64_t total; /* scratch space */
 };
 
 /* A measured process tree, in a list of them. Its owner initializes link, and removes it from the
@@ -58,9 +61,12 @@ struct process_resources quotas_for_host(const struct host_limits *host);
  * the host's limit is reserved for the node. */
 uint64_t quotas_all_tasks(const struct host_limits *host);
 
-/* Record a measurement of the tree that is in process group `group`, and add it to holders. */
-void quota_holder_update(struct quota_holder *holder, struct queue *holders, pid_t group,
-                         struct quota_user *user, const struct process_tree *tree);
+/* Add the tree in process group `group` to holders, or move it to another user. */
+void quota_holder_attach(struct quota_holder *holder, struct queue *holders, pid_t group,
+                         struct quota_user *user);
+/* Record a measurement. */
+void quota_holder_update(struct quota_holder *holder, const struct process_tree *tree,
+                         bool is_sandboxed);
 /* Return the largest tree of the user who has most of a measure, or NULL unless that exceeds max.
  */
 struct quota_holder *quotas_find_hog(const struct queue *holders, unsigned measure, uint64_t max);
@@ -69,9 +75,11 @@ struct quota_holder *quotas_find_excess(const struct queue *holders,
                                         const struct process_resources *quotas,
                                         enum process_resource *ret_resource);
 /* Write the words that complete "killed because" for a result of that function or of
- * process_monitor_find_obstruction(). */
+ * process_monitor_take_runaway(). */
 void quotas_describe_excess(const struct process_resources *quotas, enum process_resource resource,
                             char *ret, size_t cap);
+/* Demote the tree in a process group, and the other trees of its user. */
+void quotas_demote_user(const struct queue *holders, pid_t group);
 /* Demote the trees of each user whose threads make a crowd together. */
 void quotas_demote_crowds(const struct queue *holders, const struct process_resources *quotas);
 
