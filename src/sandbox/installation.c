@@ -127,6 +127,16 @@ static bool grant_libraries(struct ruleset *r, const char *dir)
 	return true;
 }
 
+/* The configuration of npm and pip in an installation can hold registry credentials. */
+static void grant_prefix(struct ruleset *r, const char *prefix)
+{
+	if (is_general_directory(prefix))
+		return;
+	ruleset_hide_private_files(r, launcher_format("%s/etc", prefix));
+	ruleset_hide_private_files(r, launcher_format("%s/pip.conf", prefix));
+	(void)ruleset_grant(r, prefix, GRANT_IMPLICIT);
+}
+
 /* Grant what belongs to a program or script in the canonical directory dir: the prefix above a bin
  * directory, or else its project or just dir, and the packages that Node.js would search. Users
  * decide which programs and manifests a writable directory has, so those do not lead out of it. */
@@ -137,7 +147,7 @@ static void grant_surroundings(struct ruleset *r, const char *dir)
 
 	grant_directory(r, dir);
 	if (grant_libraries(r, dir) && (is_trusted || ruleset_is_untrusted(r, parent_of(dir))))
-		grant_directory(r, parent_of(dir));
+		grant_prefix(r, parent_of(dir));
 	for (int depth = 0; depth < PROJECT_DEPTH_MAX && !has_manifest(root); depth++)
 		root = parent_of(root);
 	if (root != dir && has_manifest(root) && (is_trusted || ruleset_is_untrusted(r, root)))
