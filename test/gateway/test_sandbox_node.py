@@ -227,7 +227,9 @@ def test_memory_is_charged_to_its_user():
 def test_cpu_hogs():
     """many running threads lower a user's priority, also under systemd's filter, and far more stop the user"""
     one_cpu = "taskset", "--cpu-list", str(max(os.sched_getaffinity(0)))
-    with node_with_alice(one_cpu + (UNDER_SYSTEMD if shutil.which("systemd-analyze") else ())) as (node, alice):
+    under = one_cpu + (UNDER_SYSTEMD if shutil.which("systemd-analyze") else ())
+    # LeakSanitizer needs ptrace(), which the unit denies.
+    with node_with_alice(under, ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0") as (node, alice):
         priority = "result = os.getpriority(os.PRIO_PROCESS, 0)"
         usual = f"ok {min(os.getpriority(os.PRIO_PROCESS, node.pid()) + 10, 19)}"
         # A thread with a lower priority than its siblings could be starved while it holds a kernel lock.

@@ -60,6 +60,23 @@ def test_files_of_ssh():
         assert [name for name in readable + hidden if alice.call("a_run", code=f"open('/etc/ssh/{name}')") == "ok "] == readable
 
 
+def test_private_configuration_of_an_installation():
+    """a program's installation is readable, except for the private files that configure npm and pip"""
+    with cluster(1) as lab:
+        prefix = pathlib.Path(lab.directory, "runtime")
+        (prefix / "bin").mkdir(parents=True)
+        (prefix / "etc").mkdir()
+        (prefix / "etc").chmod(0o755)
+        (prefix / "bin/server").write_text("#!/usr/bin/python3\n" + pathlib.Path(HOSTILE["args"][0]).read_text("utf-8"))
+        modes = {"bin/server": 0o755, "README": 0o600, "etc/public": 0o644, "etc/npmrc": 0o600, "pip.conf": 0o640}
+        for name, mode in modes.items():
+            (prefix / name).touch()
+            (prefix / name).chmod(mode)
+        rewrite(lab, a={"command": str(prefix / "bin/server"), "state": "user"})
+        alice = team.User(lab.serve("a").nodes[0], "alice")
+        assert [name for name in modes if alice.call("a_run", code=f"open('{prefix / name}')") != "ok "] == ["etc/npmrc", "pip.conf"]
+
+
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_note_about_the_home():
     """the note mentions the home after a move to another node, but not after a crash"""

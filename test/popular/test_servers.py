@@ -95,7 +95,7 @@ def test_desktop_commander(site):
 def test_filesystem(site):
     notes = site.directory("notes")
     check(site, OFFICIAL + "filesystem", ("write_file", {"path": f"{notes}/new", "content": "a"}), "Successfully wrote",
-          [("Its directories in `read` or `write`", f"{notes}; to allow it, add it to sandbox.read or sandbox.write",
+          [("Its directories in `read` or `write`", f"{notes}; to allow it, add it or its directory to sandbox.read or sandbox.write",
             {"sandbox": {"write": [str(notes)]}})], args=[str(notes)])
 
 
@@ -119,7 +119,8 @@ def test_kubernetes(site):
                                   "clusters": [{"name": "lab", "cluster": {"server": f"http://{API}"}}],
                                   "contexts": [{"name": "lab", "context": {"cluster": "lab"}}]}))
     check(site, "kubernetes-mcp-server", ("resources_get", {"apiVersion": "v1", "kind": "Namespace", "name": "lab"}), "uid: found",
-          [("`KUBECONFIG`'s file in `read`", f"{config}; to allow it, add it to sandbox.read", {"sandbox": {"read": [str(config)]}})],
+          [("`KUBECONFIG`'s file in `read`", f"{config}; to allow it, add it or its directory to sandbox.read",
+            {"sandbox": {"read": [str(config)]}})],
           env={"KUBECONFIG": str(config)}, sandbox={"network": ["default", API]})
 
 

@@ -206,10 +206,11 @@ void grants_check_services(const struct upstream_config *config)
 }
 
 /* Return the start of the first absolute path in text, or NULL. */
+/* The last byte of the opening quotation mark of GNU programs is 0x98. */
 static const char *find_path(const char *text)
 {
 	for (const char *at = text; (at = strchr(at, '/')) != NULL; at++) {
-		if (at == text || strchr(" '\"`(=", at[-1]) != NULL)
+		if (at == text || strchr(" '\"`(=\x98", at[-1]) != NULL)
 			return at;
 	}
 	return NULL;
@@ -242,9 +243,19 @@ const char *grants_find_shared_scratch(const struct upstream_config *config)
 	if (is_listed(config, "write", "/dev/shm") || is_listed(config, "read", "/dev/shm") ||
 	    is_listed(config, "write", "/run/shm"))
 		return "/dev/shm";
+	if (is_listed(config, "write", "/dev/pts/0") || is_listed(config, "read", "/dev/pts/0"))
+		return "/dev/pts";
 	if (is_listed(config, "write", "/tmp") || is_listed(config, "read", "/tmp"))
 		return "/tmp";
 	return is_listed(config, "write", "/var/tmp") ? "/var/tmp" : NULL;
+}
+
+/* The text may be JSON, in which line breaks are escaped. */
+static const char *start_of_line(const char *text, const char *at)
+{
+	while (at > text && at[-1] != '\n' && !(at - text >= 2 && strncmp(at - 2, "\\n", 2) == 0))
+		at--;
+	return at;
 }
 
 /* A home has links into the installation, and is otherwise writable. */
@@ -265,12 +276,13 @@ bool grants_explain_error(const struct upstream_config *config, const json_t *se
 
 	/* Node.js and Python put the path last, and most other programs put it first. */
 	if (denial != NULL && start == NULL)
-		start = find_path(text);
+		start = find_path(start_of_line(text, denial));
 	if (start == NULL)
 		return false;
 	(void)snprintf(
 	    path, sizeof path, "%.*s",
-	    (int)strcspn(start, start > text && start[-1] == '\'' ? "'\n" : " '\"`):,\\\n"), start);
+	    (int)strcspn(start, start > text && start[-1] == '\'' ? "'\n" : " '\"`):,\\\n\xe2"),
+	    start);
 	if (is_installed && is_in_installation(config, path))
 		(void)snprintf(ret, cap, "writing %.80s; " SANDBOX_PACKAGE_ADVICE, basename(path));
 	else if (is_protected(config, path) || json_object_get(secret_files, path) != NULL)
@@ -285,9 +297,11 @@ bool grants_explain_error(const struct upstream_config *config, const json_t *se
 		    "where all users could read and change each other's files",
 		    path, find_scratch_directory(path));
 	else
-		(void)snprintf(
-		    ret, cap, "access to %.*s; to allow it, add it to %s, which all users share",
-		    QUOTED_PATH_MAX, path,
-		    is_readable(config, path) ? "sandbox.write" : "sandbox.read or sandbox.write");
+		(void)snprintf(ret, cap,
+		               "access to %.*s; to allow it, add it or its directory to %s, which "
+		               "all users share",
+		               QUOTED_PATH_MAX, path,
+		               is_readable(config, path) ? "sandbox.write"
+		                                         : "sandbox.read or sandbox.write");
 	return true;
 }

@@ -18,6 +18,13 @@ enum {
 	"/dev/shm "                                                                        \
 	"in sandbox.write, where all users could read each other's shared memory"
 
+#define TERMINAL                                                                                  \
+	"opening a pseudo-terminal; it needs /dev/ptmx and /dev/pts in sandbox.write, where all " \
+	"users could read and write each other's terminals"
+#define DATABASE                                                                                 \
+	"a database; add its directory to sandbox.write, or if it is beside the server's code, " \
+	"set \"install\": false"
+
 /* The messages with which Chromium, or a library that starts it, gives up. */
 static const char *const chromium_failures[] = {"sandboxing failed",
                                                 "No usable sandbox",
@@ -49,10 +56,11 @@ static const struct symptom {
     {"Permission denied (publickey", false,
      "access to the keys in ~/.ssh; name a key with \"ssh -i KEY\" in GIT_SSH_COMMAND and add it "
      "to sandbox.read, where all users could read it"},
-    {"attempt to write a readonly database", true,
-     "writing a database, which may be beside the server's code; " SANDBOX_PACKAGE_ADVICE},
-    {"unable to open database file", true,
-     "opening a database, which may be beside the server's code; " SANDBOX_PACKAGE_ADVICE},
+    {"out of pty devices", false, TERMINAL},
+    {"create pseudo-terminal", false, TERMINAL},
+    {"forkpty(3) failed", false, TERMINAL},
+    {"attempt to write a readonly database", true, "writing " DATABASE},
+    {"unable to open database file", true, "opening " DATABASE},
 };
 
 static bool has_word(const struct upstream_config *config, const char *part)
@@ -119,11 +127,14 @@ bool advice_find(const struct advice_evidence *evidence, char *ret, size_t cap)
 	/* Python servers often return the text of an exception as an ordinary result. A denied
 	 * connection looks the same, but the supervisor has then reported it. */
 	if (!evidence->has_socket_denial && is_pathless_python_error(text)) {
-		(void)snprintf(ret, cap, "%s", SHARED_MEMORY);
+		(void)snprintf(ret, cap, "%s",
+		               strstr(text, "openpty") != NULL ? TERMINAL : SHARED_MEMORY);
 		return true;
 	}
-	if (evidence->is_success)
-		return false;
+	if (evidence
+	        ->is_success) /* only the installation's path makes this more than a quotation */
+		return strstr(text, "/" SANDBOX_PACKAGES "/") != NULL &&
+		       explain_path(evidence, ret, cap);
 	if (explain_chromium(evidence->config, text, ret, cap))
 		return true;
 	for (size_t i = 0; i < sizeof symptoms / sizeof symptoms[0]; i++) {

@@ -59,6 +59,8 @@ TEST(a_write_to_an_installation_needs_a_copy)
 	static const char database[] = "Error: unable to open database file";
 
 	assert_advice("npx a", EVIDENCE(.text = code, .is_installed = true), "\"install\": false");
+	assert_advice("npx a", EVIDENCE(.text = code, .is_installed = true, .is_success = true),
+	              "\"install\": false");
 	assert_advice("npx a", EVIDENCE(.text = link, .is_installed = true), "\"install\": false");
 	assert_advice("npx a", EVIDENCE(.text = database, .is_installed = true),
 	              "\"install\": false");
@@ -90,6 +92,28 @@ TEST(python_without_a_path_means_shared_memory)
 	              NULL);
 }
 
+TEST(only_the_line_of_the_denial_names_the_path)
+{
+	static const char traceback[] = "  File \\\"/usr/lib/python3/socket.py\\\", line 1\\n"
+	                                "PermissionError: [Errno 13] Permission denied";
+
+	assert_advice("a", EVIDENCE(.text = traceback, .has_socket_denial = true), NULL);
+	assert_advice("a", EVIDENCE(.text = "at /usr/a.js\ncat: /srv/b: Permission denied"),
+	              "/srv/b;");
+	assert_advice(
+	    "a", EVIDENCE(.text = "mkdir: cannot create \u2018/srv/c\u2019: Permission denied"),
+	    "/srv/c;");
+}
+
+TEST(terminals_are_named_as_shared)
+{
+	assert_advice("a", EVIDENCE(.text = "OSError: out of pty devices"),
+	              "each other's terminals");
+	assert_advice(
+	    "a", EVIDENCE(.text = "os.openpty()\nPermissionError: [Errno 13] Permission denied"),
+	    "/dev/ptmx");
+}
+
 TEST(each_browser_server_gets_its_own_option)
 {
 	static const char error[] = "Protocol error (Target.setDiscoverTargets): Target closed";
@@ -110,18 +134,23 @@ static const char *inherit(const char *command_line, const char *own, const char
                            const char *value)
 {
 	static char text[1024];
+	char **const own_environment = environ;
+	char variable[256];
 	struct upstream_config *config = new_config(command_line);
+	enum status st;
 	size_t len = 0;
 
-	assert_int_equal(clearenv(), 0);
-	assert_int_equal(setenv(name, value, 1), 0);
+	(void)snprintf(variable, sizeof variable, "%s=%s", name, value);
+	environ = (char *[]){variable, NULL};
 	config->env[0] = own == NULL ? NULL : strdup(own);
-	assert_int_equal(registries_inherit(config), ST_OK);
+	st = registries_inherit(config);
+	environ = own_environment;
+	assert_int_equal(st, ST_OK);
 	assert_int_equal(config->n_own_variables, own != NULL);
 	text[0] = '\0';
-	for (char *const *variable = config->env; *variable != NULL; variable++)
+	for (char *const *item = config->env; *item != NULL; item++)
 		len += (size_t)snprintf(text + len, sizeof text - len, "%s%s", len > 0 ? "|" : "",
-		                        *variable);
+		                        *item);
 	upstream_config_free(config);
 	return text;
 }
@@ -191,6 +220,8 @@ int main(void)
 	    cmocka_unit_test(a_write_to_an_installation_needs_a_copy),
 	    cmocka_unit_test(shared_directories_are_named_as_such),
 	    cmocka_unit_test(python_without_a_path_means_shared_memory),
+	    cmocka_unit_test(only_the_line_of_the_denial_names_the_path),
+	    cmocka_unit_test(terminals_are_named_as_shared),
 	    cmocka_unit_test(each_browser_server_gets_its_own_option),
 	    cmocka_unit_test(registries_lose_their_credentials),
 	    cmocka_unit_test(the_entry_chooses_the_registry),
