@@ -143,6 +143,16 @@ static int set_times(const struct caller *caller, enum change change, uint64_t a
 	return change == TIMES_US ? utimes(path, times.us) : utimensat(AT_FDCWD, path, times.ns, 0);
 }
 
+/* See deny_unreadable_programs() in filter.c. */
+static mode_t keep_program_readable(int fd, mode_t mode)
+{
+	struct stat st;
+
+	return (mode & S_IXUSR) == 0 || (fstat(fd, &st) == 0 && S_ISDIR(st.st_mode))
+	           ? mode
+	           : mode | S_IRUSR;
+}
+
 static int apply_change(const struct caller *caller, const struct signature *signature, int fd)
 {
 	const uint64_t *values = &caller->args[signature->value];
@@ -151,7 +161,7 @@ static int apply_change(const struct caller *caller, const struct signature *sig
 
 	(void)descriptor_path(fd, path);
 	if (signature->change == MODE)
-		result = chmod(path, (mode_t)values[0]);
+		result = chmod(path, keep_program_readable(fd, (mode_t)values[0]));
 	else if (signature->change == OWNER)
 		result = fchownat(fd, "", (uid_t)values[0], (gid_t)values[1], AT_EMPTY_PATH);
 	else

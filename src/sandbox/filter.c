@@ -18,6 +18,7 @@
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -132,6 +133,29 @@ static void fail_if_both(scmp_filter_ctx filter, int call, unsigned error,
 	const struct scmp_arg_cmp conditions[] = {first, second};
 
 	check(seccomp_rule_add_array(filter, SCMP_ACT_ERRNO(error), call, 2, conditions));
+}
+
+/* A process that executes a file that it cannot read is not dumpable, which hides it from the
+ * quotas. attributes.c covers chmod(). */
+static void deny_unreadable_programs(scmp_filter_ctx filter)
+{
+	enum { OWNER_BITS = S_IRUSR | S_IXUSR };
+	static const struct call_argument modes[] = {
+	    {SCMP_SYS(creat), 1}, {SCMP_SYS(mknod), 1}, {SCMP_SYS(mknodat), 2}};
+	static const uint32_t creating_flags[] = {O_CREAT, O_TMPFILE};
+
+	for (size_t i = 0; i < COUNT(modes); i++)
+		deny_masked(filter, modes[i], OWNER_BITS, S_IXUSR);
+	for (size_t i = 0; i < COUNT(open_flags); i++) {
+		const unsigned flags = open_flags[i].argument;
+
+		for (size_t k = 0; k < COUNT(creating_flags); k++)
+			fail_if_both(filter, open_flags[i].call, EPERM,
+			             SCMP_CMP(flags, SCMP_CMP_MASKED_EQ, creating_flags[k],
+			                      creating_flags[k]),
+			             SCMP_CMP(flags + 1, SCMP_CMP_MASKED_EQ, OWNER_BITS, S_IXUSR));
+	}
+	deny_masked(filter, (struct call_argument){SCMP_SYS(umask), 0}, OWNER_BITS, S_IRUSR);
 }
 
 static void restrict_attributes(scmp_filter_ctx filter)
@@ -265,6 +289,7 @@ void filter_load(unsigned abi)
 	restrict_files(filter, abi);
 	deny_preallocation(filter);
 	restrict_attributes(filter);
+	deny_unreadable_programs(filter);
 	protect_readable_files(filter);
 	restrict_sockets(filter);
 	protect_supervision(filter);
