@@ -268,9 +268,10 @@ struct process_resources process_crowd_size(const struct process_resources *quot
 	return *quotas;
 }
 
-void process_group_demote(pid_t group)
+bool process_group_demote(pid_t group)
 {
 	(void)group;
+	return false;
 }
 
 struct process_tree process_report_find(const struct process_report *report, pid_t root)

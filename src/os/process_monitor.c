@@ -352,9 +352,10 @@ struct process_resources process_crowd_size(const struct process_resources *quot
 	return size;
 }
 
-void process_group_demote(pid_t group)
+bool process_group_demote(pid_t group)
 {
-	(void)setpriority(PRIO_PGRP, (id_t)group, LOWEST_PRIORITY);
+	return getpriority(PRIO_PGRP, (id_t)group) != LOWEST_PRIORITY &&
+	       setpriority(PRIO_PGRP, (id_t)group, LOWEST_PRIORITY) == 0;
 }
 
 /* A fork bomb leaves this thread too little CPU time to finish the pass, so it is dealt with as
@@ -373,7 +374,7 @@ static void tally_group(struct process_monitor *m, const struct entry *e)
 			m->runaways[i] = e->group;
 		if (leader->listed.of[i] > crowd.of[i] && !leader->demoted) {
 			leader->demoted = true;
-			process_group_demote(e->group);
+			(void)process_group_demote(e->group);
 			m->demoted = e->group;
 		}
 	}

@@ -37,8 +37,9 @@ struct process_resources {
 /* Return the numbers of tasks and of runnable threads that make a crowd, which could starve this
  * process unless it has the lowest priority. The other amounts are unlimited. */
 struct process_resources process_crowd_size(const struct process_resources *quotas);
-/* Give the lowest priority to a process group. It cannot raise it again. */
-void process_group_demote(pid_t group);
+/* Give the lowest priority to a process group, and return whether that changed anything. A thread
+ * that is being created at that moment keeps the old one. */
+bool process_group_demote(pid_t group);
 
 /* One process at the time of a report. */
 struct process_sample {

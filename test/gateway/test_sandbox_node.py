@@ -114,6 +114,8 @@ def test_streams_and_copies():
         bob = team.User(node, "bob").initialize()
         assert run(bob, "subprocess.run('echo by name >/dev/stderr', shell=True, check=True)") == "ok "
         wait_until(lambda: node.lab.log.grep("a: stderr of process [0-9]+: by name"), 30, "the line is logged")
+        run(bob, "os.write(2, b'EACCES /x\\x1b[2Jy\\n')")
+        wait_until(lambda: "/x?[2Jy" in team.admin(node, "upstreams"), 30, "a denial is shown without control characters")
         text = "0123456789" * 50000
         assert run(bob, f"result = {text!r} * 3") == "ok " + text * 3
         copies = ["__import__('shutil').copyfile('/etc/passwd', 'copy')", "subprocess.run(['cp', '/etc/passwd', 'copy'])"]
@@ -240,6 +242,9 @@ def test_cpu_hogs():
         assert run(bob, "spin(40)\n" + await_demotion + priority) == "ok 19"
         second = team.User(node, "bob").initialize()
         assert run(second, priority) == "ok 19"
+        if os.geteuid() == 0:  # a thread that was being created would have escaped in this way
+            os.setpriority(os.PRIO_PROCESS, int(run(second, "result = os.getpid()")[3:]), 10)
+            assert run(second, await_demotion + priority) == "ok 19"
         bob.send("DELETE")
         assert "CPU quota of 256" in until_killed(node, "carol", PRELUDE + "spin(300)")
         forks = ("go, release = os.pipe()\nfor _ in range(300):\n"
@@ -258,10 +263,16 @@ def test_no_epoll_watches_left():
 
 
 def test_unreadable_program():
-    """a process whose descriptors the node cannot list is stopped"""
-    code = "__import__('shutil').copy('/usr/bin/sleep', 'sleep'); os.chmod('sleep', {}); subprocess.Popen(['./sleep', '60'])"
+    """a sandbox cannot create an unreadable program, and is stopped if it runs one, which hides its descriptors"""
+    copy = "__import__('shutil').copy('/usr/bin/sleep', 'sleep'); result = os.path.abspath('sleep')"
+    execute = "subprocess.Popen(['./sleep', '60'])"
     # Root could list them anyway.
     under = ("setpriv", "--bounding-set=-sys_ptrace") if os.geteuid() == 0 else ()
     with node_with_alice(under) as (node, alice):
-        assert run(alice, code.format(0o700)) == "ok "
-        assert "program without read permission" in until_killed(node, "bob", code.format(0o100))
+        assert run(alice, f"{copy}; os.chmod('sleep', 0o100); {execute}; result = oct(os.stat('sleep').st_mode)") == "ok 0o100500"
+        for code in ("os.open('a', os.O_CREAT, 0o100)", "os.open('.', os.O_TMPFILE | os.O_RDWR, 0o300)", "os.mknod('a', 0o100)",
+                     "os.umask(0o400)"):
+            assert run(alice, code).startswith("denied"), code
+        bob = team.User(node, "bob").initialize()
+        os.chmod(run(bob, copy)[3:], 0o100)
+        assert "program without read permission" in until_killed(node, "bob", execute)

@@ -1,5 +1,6 @@
 #include "upstream/diagnostics/output.h"
 
+#include <ctype.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -127,6 +128,10 @@ void process_output_line(struct process_output *output, struct upstream *up,
 			output->has_socket_denial = true;
 		(void)snprintf(up->output->last_denial, sizeof up->output->last_denial, "%.255s",
 		               text + strlen(SANDBOX_DENIAL));
+		for (char *at = up->output->last_denial; *at != '\0'; at++) {
+			if (iscntrl((unsigned char)*at)) /* it is shown on a terminal */
+				*at = '?';
+		}
 	}
 	process_log_add(output->log, OUTPUT_STDERR, unix_ms(), text);
 	if (upstream_may_log_output(up->config))

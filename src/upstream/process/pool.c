@@ -606,11 +606,9 @@ static void stop_runaway(struct process_pool *pool)
 	char reason[UPSTREAM_REASON_MAX] = "killed because ";
 	enum process_resource resource;
 	const pid_t group = process_monitor_take_runaway(pool->monitor, &resource);
-	const pid_t demoted = process_monitor_take_demoted(pool->monitor);
 	struct queue *pos = pool->running.next;
 
-	if (demoted != 0)
-		quotas_demote_user(&pool->holders, demoted);
+	quotas_keep_demoted(&pool->holders, process_monitor_take_demoted(pool->monitor));
 	while (group != 0 && pos != &pool->running && process_at(pos)->pid != group)
 		pos = pos->next;
 	if (group == 0 || pos == &pool->running)

@@ -12,6 +12,7 @@ enum {
 	TASKS_PER_CPU = 4096,
 	/* At the lowest priority, this many leave each thread of the node a fifth of a CPU. */
 	RUNNABLE_PER_CPU = 256,
+	DEMOTIONS_MAX = 10, /* a tree that escapes more of them has exceeded that quota */
 	/* These two keep a pass of the monitor below about 100 ms per user. */
 	DESCRIPTORS_MAX = 32768,
 	EPOLL_WATCHES_MAX = 65536,
@@ -108,6 +109,8 @@ void quota_holder_update(struct quota_holder *holder, const struct process_tree 
 {
 	for (size_t i = 0; i < RESOURCE_COUNT; i++)
 		holder->usage[i] = tree->resources.of[i];
+	if (holder->demotions > DEMOTIONS_MAX)
+		holder->usage[RESOURCE_RUNNABLE] = UINT32_MAX;
 	if (!is_sandboxed) /* it may run setuid programs */
 		holder->usage[RESOURCE_UNREADABLE] = 0;
 	holder->usage[MEASURE_MEMORY] = tree->memory;
@@ -189,10 +192,9 @@ static void demote_holder(struct quota_holder *holder)
 {
 	if (holder->user != NULL)
 		holder->user->demoted = true;
-	if (!holder->demoted && holder->group != 0) {
-		holder->demoted = true;
-		process_group_demote(holder->group);
-	}
+	holder->demoted = true;
+	if (holder->group != 0)
+		holder->demotions += process_group_demote(holder->group);
 }
 
 void quota_holder_attach(struct quota_holder *holder, struct queue *holders, pid_t group,
@@ -206,14 +208,15 @@ void quota_holder_attach(struct quota_holder *holder, struct queue *holders, pid
 		demote_holder(holder);
 }
 
-void quotas_demote_user(const struct queue *holders, pid_t group)
+void quotas_keep_demoted(const struct queue *holders, pid_t group)
 {
 	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
-		if (holder_at(pos)->group == group)
+		if (group != 0 && holder_at(pos)->group == group)
 			demote_holder(holder_at(pos));
 	}
 	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
-		if (holder_at(pos)->user != NULL && holder_at(pos)->user->demoted)
+		if (holder_at(pos)->demoted ||
+		    (holder_at(pos)->user != NULL && holder_at(pos)->user->demoted))
 			demote_holder(holder_at(pos));
 	}
 }

@@ -44,6 +44,7 @@ struct quota_holder {
 	struct quota_user *user;
 	pid_t group;
 	bool demoted;
+	unsigned demotions; /* that were needed to keep it so */
 	uint64_t usage[MEASURE_COUNT];
 };
 
@@ -78,8 +79,9 @@ struct quota_holder *quotas_find_excess(const struct queue *holders,
  * process_monitor_take_runaway(). */
 void quotas_describe_excess(const struct process_resources *quotas, enum process_resource resource,
                             char *ret, size_t cap);
-/* Demote the tree in a process group, and the other trees of its user. */
-void quotas_demote_user(const struct queue *holders, pid_t group);
+/* Demote the tree in a process group unless that is 0, and every thread of a demoted user or tree
+ * that has a higher priority. Call about ten times per second. */
+void quotas_keep_demoted(const struct queue *holders, pid_t group);
 /* Demote the trees of each user whose threads make a crowd together. */
 void quotas_demote_crowds(const struct queue *holders, const struct process_resources *quotas);
 
