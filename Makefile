@@ -10,7 +10,6 @@ BUILD ?= build
 PREFIX ?= /opt/erlmcp
 DESTDIR ?=
 AREA ?=
-WITHOUT ?=
 CASES ?=
 CUTS ?= 20
 KILLS ?= 0
@@ -20,8 +19,8 @@ ROUNDS ?= 3
 MINUTES ?= 10
 JOBS ?= $(shell nproc)
 
-# Not empty if AREA selects one of the given areas. An empty AREA selects all but those in WITHOUT.
-selected = $(filter-out $(WITHOUT),$(if $(AREA),$(filter $(1),$(AREA)),$(1)))
+# Not empty if AREA selects one of the given areas. An empty AREA selects all.
+selected = $(if $(AREA),$(filter $(1),$(AREA)),$(1))
 
 pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 
@@ -29,10 +28,10 @@ pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 old_releases = for release in "" 0.3.0; do RELEASE=$$release tools/release-before.sh >/dev/null || [ $$? = 77 ] || exit; done
 
 # Used by the scripts in tools/.
-export BUILD JOBS WITHOUT
+export BUILD JOBS
 
-.PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-system test-kubernetes \
-	test-fresh test-release pictures drill drill-matrix sim model mutants soak soak-files bench bench-mcp fuzz \
+.PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-system \
+	test-kubernetes test-fresh test-release pictures drill drill-matrix sim model mutants soak soak-files bench bench-mcp fuzz \
 	install image-root image image-nodejs image-haproxy engine package dist release format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
@@ -69,13 +68,16 @@ test: deps-test ## with sanitizers: unit tests, simulator, a real partition, off
 lint: deps-lint ## formatting, spelling and static analysis of scripts; the verdict depends on the tools' versions
 	@tools/test.sh lint
 
-test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." (doc/internals/testing.md)
+test-ci: deps-system ## the system tests that most often catch defects; .ci/run adds test and lint
+	@tools/test.sh ci
+
+test-system: deps-system ## all system tests, or only AREA="gateway cluster ..." (doc/internals/testing.md)
 	@$(if $(call selected,containers deploy operations),tools/container-deps.sh)
 	@$(if $(call selected,containers deploy),tools/kubernetes-deps.sh)
 	@$(if $(call selected,operations clients),tools/browser-deps.sh)
 	@$(if $(call selected,clients),tools/node-deps.sh test/clients)
 	@$(if $(call selected,popular),tools/deps.sh tools/packages-popular.txt && tools/node-deps.sh test/popular)
-	@$(old_releases)
+	@$(if $(call selected,gateway cluster operations deploy containers),$(old_releases))
 	@tools/test.sh system $(AREA)
 
 test-kubernetes: deps-test deps-dist build ## the chart on a private Kubernetes cluster (root), or on KUBE_CONTEXT; CASES selects

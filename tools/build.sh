@@ -47,7 +47,7 @@ if [ ! -e "$dir/build.ninja" ]; then
 	}
 fi
 case $kind in
-release) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl test/lab/wire test/lab/writer test/lab/small_server test/lab/libslowsync.so test/lab/libwallclock.so sim/lin/lincheck sim/sim' ;;
+release) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl lab-programs sim/lin/lincheck sim/sim' ;;
 tsan) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl test/lab/erlmcp-events test/lab/freeze test/unit/os/test_loop_thread' ;;
 fuzz) targets=fuzzers ;;
 lint) targets=build.ninja ;; # the linters need only the list of tests

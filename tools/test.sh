@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds and runs one tier of tests (doc/internals/testing.md):
 #
-#   tools/test.sh [--plan] check | test | lint | system [AREA...] | release
+#   tools/test.sh [--plan] check | test | lint | ci | system [AREA...] | release
 #
 # A tier consists of parts, each a run of `meson test`; --plan lists them. A failed part does not
 # stop the others. Each leaves a log in build/results/TIER, or NAME.broken if it did not complete.
@@ -31,7 +31,7 @@ usage() {
 }
 
 selected() {
-	[[ " ${areas:-$known} " == *" $1 "* && " ${WITHOUT:-} " != *" $1 "* ]]
+	[[ " ${areas:-$known} " == *" $1 "* ]]
 }
 
 select_suites() {
@@ -47,11 +47,15 @@ plan() {
 	check) echo "check asan $jobs foreground $quick --no-suite=area-core" ;;
 	test) echo "test asan $jobs foreground $quick" ;;
 	lint) echo "lint lint $jobs foreground --suite=lint" ;;
+	ci)
+		echo "ci release 3 foreground --suite=ci"
+		echo "ci-sanitized asan 3 foreground --suite=ci-sanitized"
+		;;
 	system)
 		options=$(select_suites "${sanitized[@]}") && echo "sanitized asan 3 foreground $options"
+		options=$(select_suites "${optimized[@]}") && echo "optimized release 3 foreground $options"
 		selected clang && echo "clang clang $jobs foreground $quick" --no-suite={area-core,structure,sim}
 		selected clang && echo "clang-sim clang $jobs background --suite=sim"
-		options=$(select_suites "${optimized[@]}") && echo "optimized clang 3 foreground $options"
 		selected simulator && echo "simulator asan $jobs background --suite=area-simulator"
 		selected analysis && echo "analysis clang $jobs background --suite=area-analysis"
 		selected threads && echo "threads tsan $jobs foreground loop_thread load/events gateway/erlang"
@@ -108,7 +112,7 @@ for area in $areas; do
 	[[ " $known " == *" $area "* ]] || usage "unknown area $area; the areas are: $known"
 done
 parts=$(plan)
-[ -n "$parts" ] || usage "the first argument must be one of: check test lint system release"
+[ -n "$parts" ] || usage "the first argument must be one of: check test lint ci system release"
 trap 'jobs -p | xargs -I % kill -- -% 2>/dev/null; exit 130' INT TERM HUP
 
 case $mode in

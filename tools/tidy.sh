@@ -2,7 +2,7 @@
 # clang-tidy over all sources: tools/tidy.sh BUILD_DIR [NODES]
 #
 # Uses the compile_commands.json of BUILD_DIR. NODES is the static analyzer's search budget for each
-# function, which determines the run time. The default is clang's; CI passes 0, which skips it.
+# function, which determines the run time. The default is clang's; the area `analysis` passes 0, which skips it.
 # Passing results are cached in the build directory, keyed by the preprocessed source.
 set -eu
 build=$(realpath "$1")

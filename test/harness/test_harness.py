@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import re
 import select
 import signal
 import subprocess
@@ -168,10 +169,18 @@ def test_every_test_has_a_tier():
     missing = listed()
     assert missing
     for tier in ("test", "lint", "system", "release"):
-        for name, _, _, _, *arguments in map(str.split, run_tool("test.sh", "--plan", tier, WITHOUT="").stdout.splitlines()):
+        for name, _, _, _, *arguments in map(str.split, run_tool("test.sh", "--plan", tier).stdout.splitlines()):
             if name not in ("clang", "clang-sim", "threads", "fuzz"):  # these repeat tests on another build
                 missing -= listed(*arguments)
     assert not missing, missing
+
+
+def test_every_area_has_a_job():
+    """the workflow of the system tests lists every area"""
+    usage = subprocess.run([f"{TOP}/tools/test.sh", "system", "none"], capture_output=True, text=True, check=False)
+    areas = usage.stderr.partition("the areas are:")[2].split()
+    workflow = pathlib.Path(TOP, ".github/workflows/system.yml").read_text()
+    assert sorted(re.findall(r"\w+", re.search(r"area: \[(.*?)]", workflow, re.S)[1])) == sorted(areas)
 
 
 def test_every_file_is_registered():

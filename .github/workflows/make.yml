@@ -1,0 +1,59 @@
+# Runs one Make target in a fresh Debian container. Every job of the other workflows uses this, so
+# the same command reproduces a failure on any Debian host.
+name: Make
+
+on:
+  workflow_call:
+    inputs:
+      target:
+        description: The arguments of make
+        type: string
+        required: true
+      debian:
+        description: The Debian release
+        type: string
+        default: '12'
+      user:
+        description: root, or the name of an ordinary user to create, who may use sudo
+        type: string
+        default: root
+      micromamba:
+        description: Whether the target installs programs from conda-forge
+        type: boolean
+        default: false
+
+permissions:
+  contents: read
+
+jobs:
+  make:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: debian:${{ inputs.debian }}
+      # The tests create network namespaces and mount file systems, and need orphans to be reaped.
+      options: --privileged --init
+    env:
+      WERROR: 1
+      TARGET: ${{ inputs.target }}
+      RUN_AS: ${{ inputs.user }}
+    steps:
+      - name: Install Git, Make and sudo
+        run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make sudo
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the upgrade tests build earlier releases
+          persist-credentials: false
+      - if: inputs.micromamba
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - name: Create the user
+        if: inputs.user != 'root'
+        run: |
+          useradd --create-home "$RUN_AS"
+          echo "$RUN_AS ALL=(ALL) NOPASSWD: ALL" >"/etc/sudoers.d/$RUN_AS"
+      - name: make ${{ inputs.target }}
+        run: |
+          chown -R "$RUN_AS": .
+          runuser -u "$RUN_AS" -- sh -c "make $TARGET"

@@ -1,0 +1,22 @@
+# All system tests, with one job per area (doc/internals/testing.md).
+name: System tests
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  area:
+    strategy:
+      fail-fast: false
+      matrix:
+        area: [gateway, interop, cluster, storage, operations, load, deploy, containers, clients,
+               popular, simulator, analysis, clang, threads, fuzz]
+    uses: ./.github/workflows/make.yml
+    with:
+      target: test-system AREA=${{ matrix.area }}
+      micromamba: ${{ matrix.area == 'deploy' || matrix.area == 'containers' }}
