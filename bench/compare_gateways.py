@@ -115,13 +115,13 @@ class Proxy(Servers):
 
 
 def secured_settings(directory):
-    """All clients share one key, so the limits for a user are raised. The client channel cannot be used with TLS."""
+    """All clients share one key, so the limits for a user are raised."""
     rules = os.path.join(directory, "rules.json")
     with open(rules, "w", encoding="utf-8") as file:
         json.dump({"rules": [*({"groups": [f"team{number}"], "upstreams": [f"other{number}"]} for number in range(20)),
                              {"groups": ["dev"], "upstreams": ["bench"], "tools": ["re*", "wr*", "locate"]}]}, file)
     return {"tls": True, "audit": True, **team.SETTINGS, "ERLMCP_MCP_RULES_FILE": rules,
-            "ERLMCP_PRINCIPAL_RATE_MAX": "1000000", "ERLMCP_CLIENT_INTERFACE": "127.0.0.1"}
+            "ERLMCP_PRINCIPAL_RATE_MAX": "1000000"}
 
 
 class Cluster(Erlmcp):
@@ -132,6 +132,8 @@ class Cluster(Erlmcp):
 
     protocol = "mcp-gateway"
     options = ()
+    release = "erlmcp"
+    environment = {}
 
     def __init__(self, build, transport, program, secured=False):
         self.resources = contextlib.ExitStack()

@@ -12,6 +12,7 @@ import signal
 import subprocess
 import tempfile
 
+import channel
 import fabric
 from lab import COOKIE, Lab, wait_until
 
@@ -164,10 +165,13 @@ class Erlmcp:
     protocol = "erlmcp"
     settings = "3 members, defaults (fsync before each response; reads confirmed by a majority)"
     options = ("--cookie", COOKIE)
+    release = channel.PROGRAM
+    environment = {"ERLMCP_CLIENT_PORT": str(ERLMCP_PORT), "ERLMCP_CLIENT_INTERFACE": "0.0.0.0"}
 
     def __init__(self, n_nodes=3, build=None, audit=False, **settings):
-        self.lab = Lab(n_nodes, build=build, **{"ERLMCP_CLIENT_PORT": str(ERLMCP_PORT),
-                                                "ERLMCP_CLIENT_INTERFACE": "0.0.0.0", **settings})
+        self.lab = Lab(n_nodes, build=build, **{**self.environment, **settings})
+        for node in self.lab.nodes:
+            node.release = self.release
         for node in self.lab.nodes if audit else ():
             node.settings["ERLMCP_AUDIT_LOG"] = os.path.join(self.lab.directory, f"audit{node.host}.jsonl")
         self.lab.start()

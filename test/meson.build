@@ -2,6 +2,8 @@
 cmocka_dep = dependency('cmocka', required: get_option('unit_tests'), disabler: true)
 test_inc = include_directories('support', '.')
 
+subdir('channel')
+
 subdir('unit/api')
 subdir('unit/audit')
 subdir('unit/base')

@@ -30,7 +30,7 @@ if [ ! -e "$build/release/bench/erlmcp-bench" ]; then
 		exit 1
 	}
 fi
-ninja -C "$build/release" --quiet bench/erlmcp-bench
+ninja -C "$build/release" --quiet bench/erlmcp-bench test/lab/erlmcp-channel
 case ${1:-} in
 mcp)
 	tools/node-deps.sh bench/mcp

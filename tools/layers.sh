@@ -52,7 +52,7 @@ BEGIN {
 			report_diagram(name " is not a module")
 	sans_io = "^(base|erlang/(term|eval|dist)|cluster|store|replica|table|metrics|http|web|mcp|mcp/client|" \
 		"identity|audit|oauth|oidc|oauth_client|sim|sim/lin)$"
-	uses_libuv = "^(os|net|http/io|control|channel|erlang/(epmd|net))$"
+	uses_libuv = "^(os|net|http/io|control|erlang/(epmd|net))$"
 	io_header = "^<(sys/(socket|epoll|timerfd|time|un|stat|file|wait)|netinet/.*|arpa/.*|unistd|" \
 		"fcntl|pthread|signal|poll|netdb|dirent|syslog|time)[.]h>$"
 	# The entry points of the simulator, and address parsing, which needs the socket types.

@@ -67,7 +67,7 @@ static void record_call_metrics(const struct api_call *call, enum metric_outcome
 
 	if (rejected && call->entry->is_intervention)
 		metrics_discard_intervention(m, call->start_us);
-	metrics_record_operation(m, ENDPOINT_API, operation_of(call->entry), outcome,
+	metrics_record_operation(m, operation_of(call->entry), outcome,
 	                         call->host->ops->now_us(call->host->arg) - call->start_us);
 }
 

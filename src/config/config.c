@@ -7,7 +7,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/address.h"
 #include "config/config_internal.h"
 #include "store/store.h"
 
@@ -287,13 +286,6 @@ static void check_dist_interface(const struct config_input *in, struct config *c
 		    given);
 }
 
-static bool is_loopback(const char *text)
-{
-	union address address;
-
-	return address_parse(text, 0, &address) && address_is_loopback(&address);
-}
-
 struct constraint {
 	bool violated;
 	const char *message;
@@ -311,9 +303,6 @@ static void check_constraints(struct config *c)
 	         dist_tls != (v->dist_tls_ca_file[0] != '\0'),
 	     "TLS between nodes needs dist_tls_cert_file, dist_tls_key_file and dist_tls_ca_file: "
 	     "set all three"},
-	    {dist_tls && v->client_port != 0 && !is_loopback(v->client_interface),
-	     "the client channel is not encrypted and would bypass TLS between nodes: set "
-	     "client_interface to 127.0.0.1 or client_port to 0"},
 	    {v->dist_listen_min > v->dist_listen_max,
 	     "dist_listen_min is above dist_listen_max: swap them"},
 	    {v->heartbeat_ms * 5 > v->election_ms,

@@ -53,9 +53,7 @@ struct node_config {
 	int64_t log_file_bytes;
 	uint32_t log_files;
 	uint32_t net_ticktime_s;
-	char dist_interface[CONFIG_ADDRESS_MAX];   /* listen address, or "" for all */
-	uint32_t client_port;                      /* client channel port; 0 disables it */
-	char client_interface[CONFIG_ADDRESS_MAX]; /* listen address, or "" for all */
+	char dist_interface[CONFIG_ADDRESS_MAX]; /* listen address, or "" for all */
 	uint32_t http_port; /* MCP, metrics and health checks; 0 disables HTTP */
 	char http_interface[CONFIG_ADDRESS_MAX];  /* listen address, or "" for all */
 	uint32_t http_max_connections;            /* limit on non-evictable requests and streams */

@@ -24,6 +24,9 @@ static const struct {
     {"member_silence_ms", "peer_idle_timeout_ms"},
 };
 
+/* Settings of the client channel. Ignoring them opens nothing, so they do not prevent a start. */
+static const char *const retired[] = {"client_port", "client_interface"};
+
 enum spelling { SPELLING_KEY, SPELLING_OPTION, SPELLING_VARIABLE, SPELLINGS };
 
 static char upper_case(char c)
@@ -58,6 +61,20 @@ static void report_read_mode(struct config *c, const char *name, const char *val
 		    name, location);
 }
 
+static bool is_retired(const char *name)
+{
+	char spelled[SPELLING_WORD_MAX + 1];
+
+	for (size_t i = 0; i < sizeof retired / sizeof retired[0]; i++) {
+		for (enum spelling spelling = 0; spelling < SPELLINGS; spelling++) {
+			spell_key(retired[i], spelling, spelled);
+			if (strcmp(name, spelled) == 0)
+				return true;
+		}
+	}
+	return false;
+}
+
 bool config_report_former_name(struct config *c, const char *name, const char *value,
                                const char *location)
 {
@@ -65,6 +82,13 @@ bool config_report_former_name(struct config *c, const char *name, const char *v
 
 	if (strcmp(name, "reads") == 0 || strcmp(name, "ERLMCP_READS") == 0) {
 		report_read_mode(c, name, value, location);
+		return true;
+	}
+	if (is_retired(name)) {
+		config_report(
+		    c, DIAGNOSTIC_WARNING,
+		    "%s (%s) is ignored, because the client channel no longer exists; remove it",
+		    name, location);
 		return true;
 	}
 	for (size_t i = 0; i < sizeof renamed / sizeof renamed[0]; i++) {
@@ -127,9 +151,9 @@ const char *config_nearest_kernel(const char *word)
 
 enum config_severity config_unknown_severity(const char *word)
 {
-	static const char *const access_keys[] = {
-	    "mcp_token",      "mcp_allowed_hosts", "mcp_hosts",   "http_interface",
-	    "dist_interface", "client_interface",  "mcp_api_keys"};
+	static const char *const access_keys[] = {"mcp_token",      "mcp_allowed_hosts",
+	                                          "mcp_hosts",      "http_interface",
+	                                          "dist_interface", "mcp_api_keys"};
 
 	if (strncasecmp(word, "oauth_", 6) == 0 || strncasecmp(word, "oidc_", 5) == 0)
 		return DIAGNOSTIC_ERROR;

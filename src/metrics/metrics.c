@@ -17,10 +17,8 @@ void metrics_init(struct metrics *m)
 {
 	memset(m, 0, sizeof *m);
 	m->disk_write.scale = SCALE_REQUEST;
-	for (unsigned d = 0; d < METRIC_ENDPOINTS; d++) {
-		for (unsigned o = 0; o < METRIC_OPERATIONS; o++)
-			m->operations[d][o].scale = SCALE_REQUEST;
-	}
+	for (unsigned o = 0; o < METRIC_OPERATIONS; o++)
+		m->operations[o].scale = SCALE_REQUEST;
 }
 
 /* Return the counters for `peer`, adding them if needed. Returns NULL if the table is full or the
@@ -227,14 +225,12 @@ void metrics_tick(struct metrics *m, const struct metrics_tick_input *t)
 		finish_incident(m, t->now_us);
 }
 
-void metrics_record_operation(struct metrics *m, enum metric_endpoint endpoint,
-                              enum metric_operation operation, enum metric_outcome outcome,
-                              int64_t latency_us)
+void metrics_record_operation(struct metrics *m, enum metric_operation operation,
+                              enum metric_outcome outcome, int64_t latency_us)
 {
-	assert(endpoint < METRIC_ENDPOINTS && operation < METRIC_OPERATIONS &&
-	       outcome < METRIC_OUTCOMES);
-	histogram_add(&m->operations[endpoint][operation], latency_us);
-	m->outcomes[endpoint][outcome]++;
+	assert(operation < METRIC_OPERATIONS && outcome < METRIC_OUTCOMES);
+	histogram_add(&m->operations[operation], latency_us);
+	m->outcomes[outcome]++;
 }
 
 void metrics_record_too_large(struct metrics *m, unsigned result)

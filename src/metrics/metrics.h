@@ -17,10 +17,6 @@
 #include "cluster/cluster.h"
 #include "metrics/histogram.h"
 
-/* The interface on which a request arrived, exported as the "endpoint" label: the session store's
- * client channel (node/client_endpoint.c) or the Erlang RPC API (api/api.c). */
-enum metric_endpoint { ENDPOINT_CLIENT, ENDPOINT_API, METRIC_ENDPOINTS };
-
 /* Operation classes, each with its own latency histogram. OTHER (0) is the default. STREAM covers
  * writes to event streams, and REPLAY covers reads from them. */
 #define METRIC_OPERATION_MAP(X) \
@@ -127,9 +123,9 @@ struct metrics {
 	struct histogram manual_recovery_time;
 	struct histogram disk_write;
 	struct histogram stall;
-	struct histogram operations[METRIC_ENDPOINTS][METRIC_OPERATIONS];
+	struct histogram operations[METRIC_OPERATIONS];
 
-	uint64_t outcomes[METRIC_ENDPOINTS][METRIC_OUTCOMES];
+	uint64_t outcomes[METRIC_OUTCOMES];
 	uint64_t state_changes[CLUSTER_STATE_COUNT];
 	uint64_t countdowns[METRIC_COUNTDOWNS];
 	uint64_t alarms[ALARM_COUNT]; /* times each alarm was raised */
@@ -215,10 +211,9 @@ bool metrics_is_newly_elected(const struct metrics *m, const struct raft_view *r
 void metrics_record_election(struct metrics *m, int64_t now_us, const struct raft_view *raft,
                              int64_t idle_us);
 
-/* Record the outcome and latency of a completed request. */
-void metrics_record_operation(struct metrics *m, enum metric_endpoint endpoint,
-                              enum metric_operation operation, enum metric_outcome outcome,
-                              int64_t latency_us);
+/* Record the outcome and latency of a completed call of the Erlang API. */
+void metrics_record_operation(struct metrics *m, enum metric_operation operation,
+                              enum metric_outcome outcome, int64_t latency_us);
 /* Increment the counter for an HTTP status code. `counts` is indexed like metric_http_codes. */
 void metrics_record_http_status(uint64_t counts[METRIC_HTTP_CODES], unsigned code);
 /* Count a value that was rejected as too large for a store command. `result` is the enum

@@ -132,7 +132,6 @@ struct metrics_view {
 	double sync_elapsed_seconds;
 	double sync_transfers;
 	double requests_pending;
-	double client_connections;
 	double evaluations_running;
 	double http_connections;
 	double http_certificate_expiry; /* Unix time in seconds; NAN without TLS */

@@ -96,8 +96,6 @@ void metrics_write_limit_refusals(struct exposition *x, const struct metrics_vie
 		exposition_write_value(x, "limit", v->limits[i].name, v->limits[i].refusals);
 }
 
-static const char *const endpoints[] = {[ENDPOINT_CLIENT] = "client", [ENDPOINT_API] = "api"};
-
 void metrics_write_operation_seconds(struct exposition *x, const struct metrics_view *v)
 {
 	static const char *const names[] = {
@@ -106,13 +104,11 @@ void metrics_write_operation_seconds(struct exposition *x, const struct metrics_
 #undef OPERATION_WORD
 	};
 
-	for (unsigned d = 0; d < METRIC_ENDPOINTS; d++) {
-		for (unsigned o = 0; o < METRIC_OPERATIONS; o++) {
-			const struct exposition_label labels[] = {{"endpoint", endpoints[d]},
-			                                          {"operation", names[o]}};
+	for (unsigned o = 0; o < METRIC_OPERATIONS; o++) {
+		const struct exposition_label labels[] = {{"endpoint", "api"},
+		                                          {"operation", names[o]}};
 
-			exposition_write_histogram(x, labels, 2, &v->recorded->operations[d][o]);
-		}
+		exposition_write_histogram(x, labels, 2, &v->recorded->operations[o]);
 	}
 }
 
@@ -124,13 +120,11 @@ void metrics_write_operations(struct exposition *x, const struct metrics_view *v
 #undef OUTCOME_WORD
 	};
 
-	for (unsigned d = 0; d < METRIC_ENDPOINTS; d++) {
-		for (unsigned o = 0; o < METRIC_OUTCOMES; o++) {
-			const struct exposition_label labels[] = {{"endpoint", endpoints[d]},
-			                                          {"outcome", names[o]}};
+	for (unsigned o = 0; o < METRIC_OUTCOMES; o++) {
+		const struct exposition_label labels[] = {{"endpoint", "api"},
+		                                          {"outcome", names[o]}};
 
-			exposition_write_sample(x, labels, 2, (double)v->recorded->outcomes[d][o]);
-		}
+		exposition_write_sample(x, labels, 2, (double)v->recorded->outcomes[o]);
 	}
 }
 

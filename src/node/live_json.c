@@ -33,18 +33,14 @@ static json_t *encode_bucket_bounds(enum histogram_scale scale)
 	return list;
 }
 
-/* Return the combined latency histogram of all client channel and Erlang API operations. */
+/* Return the combined latency histogram of all Erlang API operations. */
 static struct histogram merge_operation_histograms(const struct metrics *m)
 {
 	struct histogram total = {.scale = SCALE_REQUEST};
 
-	for (unsigned e = 0; e < METRIC_ENDPOINTS; e++) {
-		for (unsigned o = 0; o < METRIC_OPERATIONS; o++) {
-			const struct histogram *h = &m->operations[e][o];
-
-			for (size_t i = 0; i <= HISTOGRAM_BUCKETS; i++)
-				total.counts[i] += h->counts[i];
-		}
+	for (unsigned o = 0; o < METRIC_OPERATIONS; o++) {
+		for (size_t i = 0; i <= HISTOGRAM_BUCKETS; i++)
+			total.counts[i] += m->operations[o].counts[i];
 	}
 	return total;
 }

@@ -406,8 +406,6 @@ static void on_loop_iteration(void *arg)
 	/* Send before writing locally, so that the peers' disk writes overlap with ours. */
 	net_flush(n->net);
 	storage_submit(n->storage);
-	if (n->clients != NULL)
-		channel_server_flush(n->clients);
 	node_metrics_on_iteration(n, start_us);
 	node_record_peer_states(n, start_us);
 	frontend_set_rejecting(n->frontend, core_rejects_requests(n->core, &reason));
@@ -439,8 +437,7 @@ static bool open_node(struct node *n)
 	if (!tls_watch_open(n) || !finish_interrupted_recovery(n) || !open_replica(n))
 		return false;
 	loading_prepare(n);
-	if (!node_open_http(n) || !node_open_net(n) || !open_control(n) || !start_replica(n) ||
-	    !node_open_clients(n))
+	if (!node_open_http(n) || !node_open_net(n) || !open_control(n) || !start_replica(n))
 		return false;
 	if (recorder_open(n->config->data_dir, &n->recorder) != ST_OK)
 		log_line(n->log, LOG_WARNING,
@@ -465,7 +462,6 @@ static void node_free(struct node *n)
 	net_free(n->net);
 	tls_watch_close(n);
 	control_server_free(n->control);
-	channel_server_free(n->clients);
 }
 
 /* Move the node's data aside for inspection so that it restarts with an empty identity. The

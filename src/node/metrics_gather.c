@@ -111,8 +111,6 @@ static void gather_load(struct node *n, struct metrics_view *v)
 	const struct http_server_stats http = n->http_stats.http;
 
 	v->requests_pending = (double)pending;
-	v->client_connections =
-	    n->clients == NULL ? 0 : (double)channel_server_client_count(n->clients);
 	v->evaluations_running = (double)n->jobs.n_total;
 	v->http_connections = (double)http.connections;
 	v->http_certificate_expiry = tls_watch_expiry(n, TLS_PORT_HTTP);

@@ -7,7 +7,6 @@
 
 #include "api/host.h"
 #include "base/buf.h"
-#include "channel/server.h"
 #include "config/config.h"
 #include "config/limits.h"
 #include "config/log.h"
@@ -84,8 +83,7 @@ struct node {
 	struct api_host api; /* context for API functions; set once all is open */
 	struct net *net;
 	struct control_server *control;
-	struct sd_notifier *notifier;   /* NULL if there is no service manager */
-	struct channel_server *clients; /* NULL if the client channel is disabled */
+	struct sd_notifier *notifier; /* NULL if there is no service manager */
 	struct frontend *frontend;
 	struct feature_host features;
 	bool http_required;                /* a busy HTTP port is a startup error */
@@ -186,10 +184,6 @@ void node_on_drain_status(struct node *n, const struct drain_status *status);
 
 /* Initialize n->api, the context on which the functions in src/api operate. */
 void node_init_api(struct node *n);
-
-/* Start listening on the client channel, which gives applications direct access to the replicated
- * store, if it is configured. On failure, logs the error and returns false. */
-bool node_open_clients(struct node *n);
 
 /* Handle a command received on the control socket. id identifies the request for the reply; arg is
  * the node. */

@@ -98,9 +98,6 @@ size_t node_collect_limits(struct node *n, struct metrics_limit ret[METRICS_LIMI
 	add_principal_limits(n, &l);
 	add_limit(&l, "requests", (double)core_pending_count(n->core), REQUESTS_MAX,
 	          core_rejected_count(n->core));
-	add_limit(&l, "client_connections",
-	          n->clients == NULL ? 0 : (double)channel_server_client_count(n->clients),
-	          CHANNEL_CONNECTIONS_MAX, 0);
 	add_limit(&l, "http_connections", (double)http.connections, (double)http.max_connections,
 	          http.evicted + http.rejected);
 	add_budget(&l, "http_buffer_bytes", &http.buffers);

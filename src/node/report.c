@@ -46,8 +46,6 @@ void node_build_report(void *arg, struct member_report *ret)
 	ret->draining = n->drain.phase != DRAIN_OFF;
 	ret->awaits_upstreams = rollout_watch_obstacle(n) != NULL;
 	ret->clients = n->http_stats.http.connections;
-	if (n->clients != NULL)
-		ret->clients += channel_server_client_count(n->clients);
 	if (n->paused_ms > 0) {
 		ret->paused_ms = (uint64_t)n->paused_ms;
 		ret->paused_ago_ms = elapsed_ms(n->resumed_us / 1000, now_us / 1000);

@@ -34,7 +34,6 @@ static void write_cluster(const struct node *n)
 	struct network_cluster cluster = {0};
 
 	network_cluster_add_port(&cluster, (uint16_t)config->http_port);
-	network_cluster_add_port(&cluster, (uint16_t)config->client_port);
 	network_cluster_add_port(&cluster, (uint16_t)config->epmd_port);
 	if (n->net != NULL) {
 		network_cluster_add_port(&cluster, net_port(n->net));

@@ -62,8 +62,6 @@ static void close_all(struct node *n)
 	(void)eval_jobs_close(&n->jobs);
 	if (n->control != NULL)
 		control_server_close(n->control, on_closed_noop, n);
-	if (n->clients != NULL)
-		channel_server_close(n->clients, on_closed_noop, n);
 	if (!frontend_close(n->frontend))
 		exit_without_cleanup(n);
 	if (n->net != NULL)

@@ -1,4 +1,4 @@
-/* Typed, asynchronous API to the replicated store, used by the Erlang functions, the client channel
+/* Typed, asynchronous API to the replicated store, used by the Erlang functions
  * and the MCP gateway.
  *
  * A write completes once a quorum has stored it. A read observes every write acknowledged before

@@ -25,8 +25,9 @@ class Clients(Lab):
     """Three nodes, each with the client channel enabled on its own address."""
 
     def __init__(self):
-        super().__init__(3, mode="loopback", ERLMCP_CLIENT_PORT=str(PORT))
+        super().__init__(3, mode="loopback", ERLMCP_CLIENT_PORT=str(PORT), ERLMCP_PREVIOUS_COOKIE="previous")
         for node in self.nodes:
+            node.release = channel.PROGRAM
             node.settings["ERLMCP_CLIENT_INTERFACE"] = self.fabric.address(node.host)
         self.start()
         self.wait_serving()
@@ -121,6 +122,11 @@ def test_request_id(lab):
 
 
 @pytest.mark.retry_on_stall
+def test_previous_cookie(lab):
+    """a client may use the previous cookie during a rotation"""
+    lab.open(1, "previous").socket.close()
+
+
 def test_invalid_clients_are_rejected(lab):
     """a wrong cookie or a protocol violation causes an error and a disconnect"""
     try:

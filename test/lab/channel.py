@@ -1,4 +1,4 @@
-"""A client of the client channel, written from src/channel/wire.h and src/store/command.h."""
+"""A client of the client channel, written from test/channel/wire.h and src/store/command.h."""
 
 import ctypes
 import hashlib
@@ -7,6 +7,7 @@ import os
 import socket
 import struct
 
+PROGRAM = "../../test/lab/erlmcp-channel"  # the Node.release that serves the channel
 HELLO, PROOF, WELCOME, REFUSED, WRITE, READ, DONE = 1, 2, 3, 4, 16, 17, 32
 OK, NOT_FOUND, FENCED, UNKNOWN, UNCONFIRMED, BUSY, INVALID = range(7)
 CREATE, PUT, DELETE, UPLOAD = 1, 2, 3, 40

@@ -7,6 +7,9 @@ writer_exe = executable('writer', 'programs/writer.c', files('../support/disk_no
 next_exe = executable('erlmcp-next', erlmcp_src, 'programs/next_release.c', dependencies: erlmcp_deps, include_directories: src_inc)
 # A node with an additional HTTP route, linked the same way.
 events_exe = executable('erlmcp-events', erlmcp_src, 'programs/events.c', dependencies: erlmcp_deps, include_directories: src_inc)
+# A node that serves the client channel. channel.c wraps these calls to follow the node's life cycle.
+channel_exe = executable('erlmcp-channel', erlmcp_src, 'programs/channel.c', dependencies: [erlmcp_deps, channel_dep],
+  link_args: '-Wl,--wrap=node_init_api,--wrap=node_metrics_on_iteration,--wrap=loop_close,--wrap=control_server_free')
 freeze_exe = executable('freeze', 'programs/freeze.c')
 executable('small_server', '../servers/small_server.c')
 # Shifts the wall clock of one process.

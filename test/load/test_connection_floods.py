@@ -15,7 +15,7 @@ from lab import TOP, WAIT_TIMEOUT_S, wait_until
 from stalls import premise
 from store import Cluster
 
-DIST, EPMD, HTTP, CLIENTS = 9100, 4369, 8080, 9260
+DIST, EPMD, HTTP = 9100, 4369, 8080
 FLOOD = 40000  # total connections
 CONCURRENT = 3000  # open connections per port
 FILE_LIMIT = 160  # descriptors
@@ -72,13 +72,12 @@ def test_resets():
 
 def test_few_descriptors():
     """nodes with a low descriptor limit keep serving during and after a flood of all ports"""
-    with Flooded(ERLMCP_CLIENT_PORT=str(CLIENTS), ERLMCP_CLIENT_INTERFACE="0.0.0.0",
-                 ERLMCP_SNAPSHOT_THRESHOLD="16", ERLMCP_SNAPSHOT_TRAILING="16") as c:
+    with Flooded(ERLMCP_SNAPSHOT_THRESHOLD="16", ERLMCP_SNAPSHOT_TRAILING="16") as c:
         for node in c.nodes:
             node.kill9()
             node.start(under=("prlimit", f"--nofile={FILE_LIMIT}:{FILE_LIMIT}"))
         c.wait_fully_connected()
-        with c.flood(c.nodes, [DIST, EPMD, HTTP, CLIENTS]):
+        with c.flood(c.nodes, [DIST, EPMD, HTTP]):
             for value in range(1, 60):
                 c.wait_put(1 + value % 3, value)
         for node in c.nodes:

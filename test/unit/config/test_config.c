@@ -629,6 +629,26 @@ TEST(lease_reads_are_an_error_and_confirmed_reads_are_not)
 	}
 }
 
+TEST(settings_of_the_client_channel_are_ignored_with_a_warning)
+{
+	struct config_fixture cases[] = {
+	    {.sys_config = "[{erlmcp,[{client_port,9200}]}]."},
+	    {.sys_config = "[{erlmcp,[{client_interface,{127,0,0,1}}]}]."},
+	    {.vm_args = "-erlmcp client_port 9200"},
+	    {.vm_args = "-env ERLMCP_CLIENT_INTERFACE 0.0.0.0"},
+	    {.environment = {mutable_copy("ERLMCP_CLIENT_PORT=9200")}},
+	    {.environment = {mutable_copy("ERLMCP_CLIENT_INTERFACE=0.0.0.0")}},
+	    {.options = {mutable_copy("--client-port"), mutable_copy("9200")}},
+	    {.options = {mutable_copy("--client-interface=::")}},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		assert_int_equal(load(&cases[i]), ST_OK);
+		assert_diagnostic(&cases[i], "the client channel no longer exists");
+		teardown(&cases[i]);
+	}
+}
+
 /* Docker Compose passes the variables that are not set as empty ones. */
 TEST(empty_former_variable_is_not_an_error)
 {
@@ -677,6 +697,7 @@ int main(void)
 	    cmocka_unit_test(diagnostics_over_limit_are_counted),
 	    cmocka_unit_test(former_names_are_errors_in_every_source),
 	    cmocka_unit_test(lease_reads_are_an_error_and_confirmed_reads_are_not),
+	    cmocka_unit_test(settings_of_the_client_channel_are_ignored_with_a_warning),
 	    cmocka_unit_test(empty_former_variable_is_not_an_error),
 	    cmocka_unit_test(misspelled_host_restriction_is_an_error),
 	};

@@ -190,15 +190,15 @@ static bool is_missing_address(const char *text)
 	return text[0] != '\0' && !config_host_system.is_local(NULL, text);
 }
 
-/* Unlike the distribution port, these stay on exactly the address that they were given. */
-static void check_fixed_address(struct doctor *d, const char *setting, const char *address,
-                                uint32_t port)
+/* Unlike the distribution port, the HTTP port stays on exactly the address that it was given. */
+static void check_http_address(struct doctor *d, const struct node_config *v)
 {
-	if (port != 0 && is_missing_address(address))
+	if (v->http_port != 0 && is_missing_address(v->http_interface))
 		doctor_report(d, DOCTOR_FAILURE,
 		              "restore the address, or change the setting and restart the node",
-		              "%s %s is no longer an address of this host: port %u is unreachable",
-		              setting, address, port);
+		              "http_interface %s is no longer an address of this host: port %u is "
+		              "unreachable",
+		              v->http_interface, v->http_port);
 }
 
 /* Report where the node listens, which may differ from dist_interface. */
@@ -269,8 +269,7 @@ void doctor_check_ports(struct doctor *d)
 	check_http_port(d, status);
 	if (d->node_up) {
 		check_listener(d, json_object_get(status, "listener"));
-		check_fixed_address(d, "http_interface", v->http_interface, v->http_port);
-		check_fixed_address(d, "client_interface", v->client_interface, v->client_port);
+		check_http_address(d, v);
 		json_decref(status);
 		return;
 	}
@@ -284,11 +283,6 @@ void doctor_check_ports(struct doctor *d)
 		              "ERLMCP_DIST_LISTEN_MIN and _MAX",
 		              "no port in the range %u-%u is available", v->dist_listen_min,
 		              v->dist_listen_max);
-	if (v->client_port != 0 && !is_port_free(v->client_interface, (uint16_t)v->client_port))
-		doctor_report(
-		    d, DOCTOR_FAILURE,
-		    "stop the process using the port (`ss -ltnp`), or set ERLMCP_CLIENT_PORT",
-		    "client port %u is in use", v->client_port);
 }
 
 /* --- EPMD ---------------------------------------------------------------------------- */

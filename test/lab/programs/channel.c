@@ -1,25 +1,47 @@
-/* Handles write and read requests on the client channel, which applications use to store sessions
- * in the cluster.
+/* Adds the client channel (test/channel) to a node, so that tests and benchmarks can read and write
+ * the store directly. ERLMCP_CLIENT_PORT and ERLMCP_CLIENT_INTERFACE say where it listens.
  *
  * Runs on the node's loop thread. Each request allocates one small block, and a command is copied
  * once, into the request that waits for its commit. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "channel/server.h"
+#include "feature/feature.h"
 #include "net/socket.h"
 #include "node/node_internal.h"
 #include "store/command.h"
 #include "store/limits.h"
 #include "store/store.h"
 
+struct channel_settings {
+	uint32_t port;                      /* 0 disables the channel */
+	char interface[CONFIG_ADDRESS_MAX]; /* listen address */
+};
+
+/* clang-format off */
+static const struct config_key keys[] = {
+	{ .name = "client_port", .type = CONFIG_INT, .offset = offsetof(struct channel_settings, port),
+	  .max = UINT16_MAX, .default_value = "0", .env = "ERLMCP_CLIENT_PORT", .unit = "port",
+	  .help = "Port of the client channel. 0 disables it." },
+	{ .name = "client_interface", .type = CONFIG_ADDRESS, .offset = offsetof(struct channel_settings, interface),
+	  .default_value = "127.0.0.1", .env = "ERLMCP_CLIENT_INTERFACE",
+	  .help = "Address on which the client channel listens. Its traffic is not encrypted." },
+	{0},
+};
+/* clang-format on */
+
+static const struct feature channel_feature = {
+    .settings = {.keys = keys, .size = sizeof(struct channel_settings)}};
+
+static struct channel_server *server; /* NULL if the channel is disabled */
+
 /* An in-flight client channel request. */
 struct channel_request {
 	struct node *node;
 	uint64_t client;
 	uint64_t tag;
-	int64_t start_us;
-	enum metric_operation operation;
 	struct state_write write;
 	struct state_query read;
 	struct session_id id; /* session to read from */
@@ -48,42 +70,10 @@ static enum client_outcome status_to_outcome(enum status st, bool is_read)
 	}
 }
 
-/* Return the metrics category of an encoded command that has not been validated yet. */
-static enum metric_operation classify_command(const uint8_t *bytes)
-{
-	static const enum metric_operation operations[COMMAND_TYPES] = {
-	    [COMMAND_CREATE] = OPERATION_CREATE, [COMMAND_PUT] = OPERATION_PUT,
-	    [COMMAND_DELETE] = OPERATION_DELETE, [COMMAND_UNSET] = OPERATION_SESSION,
-	    [COMMAND_CLAIM] = OPERATION_SESSION, [COMMAND_TOUCH] = OPERATION_SESSION,
-	    [COMMAND_APPEND] = OPERATION_STREAM, [COMMAND_TRIM] = OPERATION_STREAM,
-	    [COMMAND_CLOSE] = OPERATION_STREAM,
-	};
-	const unsigned type = command_type_of(bytes);
-
-	return type < COMMAND_TYPES ? operations[type] : OPERATION_OTHER;
-}
-
-static void record_request_metrics(const struct channel_request *req, enum client_outcome outcome)
-{
-	static const enum metric_outcome outcomes[] = {
-	    [CLIENT_OK] = OUTCOME_OK,
-	    [CLIENT_NOT_FOUND] = OUTCOME_NOT_FOUND,
-	    [CLIENT_FENCED] = OUTCOME_FENCED,
-	    [CLIENT_UNKNOWN] = OUTCOME_UNKNOWN,
-	    [CLIENT_UNCONFIRMED] = OUTCOME_UNCONFIRMED,
-	    [CLIENT_BUSY] = OUTCOME_BUSY,
-	    [CLIENT_INVALID] = OUTCOME_INVALID,
-	};
-
-	metrics_record_operation(&req->node->metrics, ENDPOINT_CLIENT, req->operation,
-	                         outcomes[outcome], node_now_us(NULL) - req->start_us);
-}
-
 static void finish_request(struct channel_request *req, enum client_outcome outcome,
                            const uint8_t *bytes, size_t len)
 {
-	record_request_metrics(req, outcome);
-	channel_server_respond(req->node->clients, req->client, req->tag, outcome, bytes, len);
+	channel_server_respond(server, req->client, req->tag, outcome, bytes, len);
 	free(req);
 }
 
@@ -128,14 +118,12 @@ static struct channel_request *channel_request_new(struct node *n, uint64_t clie
 	struct channel_request *req = calloc(1, sizeof *req + key_len);
 
 	if (req == NULL) {
-		channel_server_respond(n->clients, client, f->tag, CLIENT_BUSY, NULL, 0);
+		channel_server_respond(server, client, f->tag, CLIENT_BUSY, NULL, 0);
 		return NULL;
 	}
 	req->node = n;
 	req->client = client;
 	req->tag = f->tag;
-	req->start_us = node_now_us(NULL);
-	req->operation = OPERATION_GET;
 	req->key_len = (uint16_t)key_len;
 	return req;
 }
@@ -146,7 +134,6 @@ static void handle_write(struct node *n, uint64_t client, const struct client_fr
 
 	if (req == NULL)
 		return;
-	req->operation = f->len > 1 ? classify_command(f->bytes) : OPERATION_OTHER;
 	req->write.done = on_write_done;
 	state_submit(n->state, &req->write, f->bytes, f->len);
 }
@@ -156,7 +143,7 @@ static void handle_read(struct node *n, uint64_t client, const struct client_fra
 	struct channel_request *req;
 
 	if (f->len > SESSION_KEY_MAX) {
-		channel_server_respond(n->clients, client, f->tag, CLIENT_INVALID, NULL, 0);
+		channel_server_respond(server, client, f->tag, CLIENT_INVALID, NULL, 0);
 		return;
 	}
 	req = channel_request_new(n, client, f, f->len);
@@ -177,22 +164,69 @@ static void on_request(void *arg, uint64_t client, const struct client_frame *fr
 		handle_read(arg, client, frame);
 }
 
-bool node_open_clients(struct node *n)
+/* --- The node's life cycle, through the linker's --wrap option --- */
+
+void __real_node_init_api(struct node *n);
+void __wrap_node_init_api(struct node *n);
+void __real_node_metrics_on_iteration(struct node *n, int64_t start_us);
+void __wrap_node_metrics_on_iteration(struct node *n, int64_t start_us);
+void __real_loop_close(struct loop *loop);
+void __wrap_loop_close(struct loop *loop);
+void __real_control_server_free(struct control_server *control);
+void __wrap_control_server_free(struct control_server *control);
+
+/* Called once, after the replica has started. */
+void __wrap_node_init_api(struct node *n)
 {
+	const struct channel_settings *settings = feature_context(&channel_feature)->settings;
 	const struct channel_server_ops ops = {n, on_request};
-	const struct channel_server_config config = {
-	    n->config->node_name, n->config->cookie, n->config->client_interface,
-	    (uint16_t)n->config->client_port, n->config->previous_cookie};
+	const struct channel_server_config config = {n->config->node_name, n->config->cookie,
+	                                             settings->interface, (uint16_t)settings->port,
+	                                             n->config->previous_cookie};
 	enum status st;
 
-	if (n->config->client_port == 0)
-		return true;
-	st = channel_server_open(loop_uv(n->loop), &config, &ops, &n->clients);
+	__real_node_init_api(n);
+	if (settings->port == 0)
+		return;
+	st = channel_server_open(loop_uv(n->loop), &config, &ops, &server);
 	if (st == ST_OK)
-		return true;
-	log_line(n->log, LOG_ERROR,
-	         "The client channel cannot listen on %s, port %u: %s. Choose another client_port "
-	         "or client_interface, or set client_port to 0 to disable the channel",
-	         n->config->client_interface, n->config->client_port, net_socket_listen_error(st));
-	return false;
+		return;
+	(void)fprintf(stderr, "The client channel cannot listen on %s, port %u: %s\n",
+	              settings->interface, settings->port, net_socket_listen_error(st));
+	_Exit(EXIT_START);
+}
+
+/* Called at the end of each iteration of the loop. */
+void __wrap_node_metrics_on_iteration(struct node *n, int64_t start_us)
+{
+	if (server != NULL)
+		channel_server_flush(server);
+	__real_node_metrics_on_iteration(n, start_us);
+}
+
+static void on_closed(void *arg)
+{
+	(void)arg;
+}
+
+/* Called when the node stops. The loop runs until all handles are closed. */
+void __wrap_loop_close(struct loop *loop)
+{
+	__real_loop_close(loop);
+	if (server != NULL)
+		channel_server_close(server, on_closed, NULL);
+}
+
+/* Called after the loop has ended. */
+void __wrap_control_server_free(struct control_server *control)
+{
+	__real_control_server_free(control);
+	channel_server_free(server);
+	server = NULL;
+}
+
+/* The program has erlmcp's main(), so this registers before it. */
+__attribute__((constructor)) static void register_channel(void)
+{
+	feature_register(&channel_feature);
 }
