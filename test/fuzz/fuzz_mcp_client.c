@@ -85,7 +85,9 @@ static void apply_line(struct fuzz_state *fs, const char *line, size_t len)
 		mcp_client_tick(fs->c, fs->now_ms);
 		break;
 	default:
-		mcp_client_feed_line(fs->c, fs->now_ms, line, len);
+		mcp_client_feed_message(
+		    fs->c, fs->now_ms,
+		    &(struct mcp_incoming){.text = {(const uint8_t *)line, len}});
 	}
 }
 

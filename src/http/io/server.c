@@ -679,20 +679,6 @@ enum status http_server_open(struct uv_loop_s *loop, const struct http_server_co
 	return st;
 }
 
-enum status http_server_open_shared(const struct http_server *primary, struct uv_loop_s *loop,
-                                    const struct http_server_ops *ops, struct http_server **ret)
-{
-	const int fd = listener_dup_fd(primary->listener);
-	enum status st = ST_IO;
-
-	if (fd < 0)
-		return st;
-	st = server_create(loop, fd, &primary->config, ops, ret);
-	if (st != ST_OK)
-		close(fd);
-	return st;
-}
-
 void http_server_stop_accepting(struct http_server *s)
 {
 	if (s->listener != NULL)

@@ -86,16 +86,7 @@ CHECKED enum status http_server_open(struct uv_loop_s *loop,
                                      const struct http_server_config *config,
                                      const struct http_server_ops *ops, struct http_server **ret);
 
-/* Create a second server on the listening socket of primary, so that another loop can serve
- * requests while primary's loop is blocked. Call it on the new loop's thread; primary must not be
- * used concurrently. Returns ST_IO or ST_NOMEM on failure. */
-CHECKED enum status http_server_open_shared(const struct http_server *primary,
-                                            struct uv_loop_s *loop,
-                                            const struct http_server_ops *ops,
-                                            struct http_server **ret);
-
-/* Stop accepting connections; existing ones stay open. New connections are left to any other server
- * that shares the listening socket. */
+/* Stop accepting connections; existing ones stay open. */
 void http_server_stop_accepting(struct http_server *s);
 
 /* Close the keep-alive connections that are between requests (RFC 9112, 9.5). Call it on the

@@ -825,11 +825,6 @@ static void handle_line(struct mcp_client *c, int64_t now_ms, const char *line, 
 	json_decref(root);
 }
 
-void mcp_client_feed_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len)
-{
-	handle_line(c, now_ms, line, len, NULL);
-}
-
 void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,
                              const struct mcp_incoming *message)
 {

@@ -33,7 +33,7 @@ enum {
 	MCP_CLIENT_LINE_MAX = 12 << 20,      /* a message must fit in a 16 MiB journal event */
 	MCP_CLIENT_INVALID_LINES_MAX = 1000, /* lines that are not JSON-RPC, before the handshake */
 	MCP_CLIENT_TIMEOUT_FACTOR_MAX = 10,  /* progress extends a call to this many timeouts */
-	MCP_CLIENT_REJECTION_DELAY_MS = 500, /* see mcp_client_feed_line() */
+	MCP_CLIENT_REJECTION_DELAY_MS = 500, /* see mcp_client_feed_message() */
 	MCP_CLIENT_INPUT_REQUESTS_MAX = 16,  /* pending at one time */
 	MCP_CLIENT_PING_TIMEOUT_MS = 10000,  /* for the ping sent after a call times out */
 	MCP_CLIENT_PROBE_TIMEOUT_MS = 5000,  /* see enum mcp_probe */
@@ -132,17 +132,14 @@ void mcp_client_free(struct mcp_client *c);
  * call that changes the client's state. */
 bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret);
 
-/* Process one line of JSON-RPC received from the server, without its line terminator. Retrieve the
- * resulting events with mcp_client_next_event().
+/* Process a JSON-RPC message from the transport, parsing it unless the transport already has. The
+ * resulting events, returned by mcp_client_next_event(), have the request message->origin_id as
+ * their origin.
  *
- * If the line cannot be processed, neither side waits for a timeout: a request from the server gets
- * an error response, and a response fails its request. If the line might be debug output or has no
+ * If the message cannot be processed, neither side waits for a timeout: a request from the server
+ * gets an error response, and a response fails its request. If it might be debug output or has no
  * readable ID, the request fails only if no valid response follows within
  * MCP_CLIENT_REJECTION_DELAY_MS. */
-void mcp_client_feed_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len);
-/* Process a message from the transport, parsing it unless the transport already has. The resulting
- * events, returned by mcp_client_next_event(), have the request message->origin_id as their
- * origin. */
 void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,
                              const struct mcp_incoming *message);
 /* Report that the transport cannot deliver a response to the request with this JSON-RPC ID. Set

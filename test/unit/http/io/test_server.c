@@ -176,42 +176,6 @@ TEST(connection_close_sends_eof_without_delay)
 	fixture_close(&s);
 }
 
-TEST(second_server_on_another_loop_shares_the_port)
-{
-	struct http_fixture s;
-	struct http_fixture other = {0};
-	const struct http_server_ops ops = fixture_ops(&other);
-	struct http_server_stats counts;
-	int first;
-	int second;
-
-	fixture_open(&s);
-	assert_int_equal(uv_loop_init(&other.loop), 0);
-	assert_int_equal(http_server_open_shared(s.server, &other.loop, &ops, &other.server),
-	                 ST_OK);
-	first = connect_client(&s);
-	send_requests(first, 1);
-	run_until_responses(&other, first, 1);
-	assert_int_equal(s.requests, 0);
-	/* The second server stops accepting, so the next connection goes to the first. */
-	http_server_stop_accepting(other.server);
-	second = connect_client(&s);
-	send_requests(second, 1);
-	send_requests(first, 1);
-	run_until_responses(&other, first, 2);
-	run_until_responses(&s, second, 1);
-	http_server_get_stats(other.server, &counts);
-	assert_int_equal(counts.connections, 1);
-	http_server_close(other.server, on_closed, &other);
-	assert_int_equal(uv_run(&other.loop, UV_RUN_DEFAULT), 0);
-	assert_true(other.closed);
-	http_server_free(other.server);
-	assert_int_equal(uv_loop_close(&other.loop), 0);
-	close(first);
-	close(second);
-	fixture_close(&s);
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -225,7 +189,6 @@ int main(void)
 	    cmocka_unit_test(busy_connections_are_evictable),
 	    cmocka_unit_test(eviction_picks_oldest_connection_of_busiest_address),
 	    cmocka_unit_test(connection_close_sends_eof_without_delay),
-	    cmocka_unit_test(second_server_on_another_loop_shares_the_port),
 	};
 
 	return RUN_TESTS(tests);

@@ -62,9 +62,15 @@ static const char *drain_trace(struct fixture *s)
 	return text;
 }
 
+static void feed_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len)
+{
+	mcp_client_feed_message(c, now_ms,
+	                        &(struct mcp_incoming){.text = {(const uint8_t *)line, len}});
+}
+
 static const char *server_sends(struct fixture *s, const char *line)
 {
-	mcp_client_feed_line(s->c, s->now_ms, line, strlen(line));
+	feed_line(s->c, s->now_ms, line, strlen(line));
 	return drain_trace(s);
 }
 
@@ -355,7 +361,7 @@ static const char *call_outcome_after(const char *output)
 	(void)server_sends(&s, RESULT("2", ""));
 	(void)call_tool(&s);
 	for (const char *end; (end = strchr(output, '\n')) != NULL; output = end + 1)
-		mcp_client_feed_line(s.c, s.now_ms, output, (size_t)(end - output));
+		feed_line(s.c, s.now_ms, output, (size_t)(end - output));
 	(void)drain_trace(&s);
 	trace = advance(&s, MCP_CLIENT_REJECTION_DELAY_MS);
 	fixture_close(&s);
@@ -641,7 +647,7 @@ TEST(server_without_session_is_probed_for_modern_protocol)
 		if (responses[i] == NULL)
 			mcp_client_fail_request(s.c, s.now_ms, 3, "why", false);
 		else
-			mcp_client_feed_line(s.c, s.now_ms, responses[i], strlen(responses[i]));
+			feed_line(s.c, s.now_ms, responses[i], strlen(responses[i]));
 		assert_int_equal(strstr(drain_trace(&s), "2026-07-28") != NULL, i == 0);
 		assert_string_equal(server_sends(&s, RESULT("2", "\"a\":1")),
 		                    "< answers 2 {\"a\":1}\n");
