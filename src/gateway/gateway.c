@@ -318,9 +318,6 @@ static void gateway_tick(void *arg)
 	oauth_server_tick(gw->config.oauth);
 	telemetry_tick(gw);
 	if (gw->config.upstreams != NULL) {
-		upstream_set_prefer_plain_pages(
-		    gw->config.upstreams,
-		    !placement_policy_peers_upgraded(placement_policy_of(gw)));
 		if (auth_take_block_change(gw))
 			upstream_set_stop_blocked(gw->config.upstreams);
 		upstream_set_tick(gw->config.upstreams);

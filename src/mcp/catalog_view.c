@@ -484,37 +484,6 @@ bool catalog_view_needs_qualifier(struct catalog_view *view, const struct catalo
 	return route.source != source || route.name != uri || view->budget == 0;
 }
 
-const char *catalog_view_page_prefix(struct catalog_view *view, const struct catalog_source *source,
-                                     const char *uri)
-{
-	const char *prefix = apps_page_prefix(&source->pages, uri);
-	struct catalog_route route;
-
-	if (prefix[0] == '\0' || !view->prefers_plain_pages || view->budget == 0 ||
-	    strlen(uri) > CATALOG_URI_MAX)
-		return prefix;
-	route = find_uri(view, CATALOG_RESOURCE, uri);
-	return route.source == source && route.name == uri && view->budget > 0 ? "" : prefix;
-}
-
-json_t *catalog_view_qualify_links(struct catalog_view *view, const struct catalog_source *source,
-                                   const json_t *object)
-{
-	json_t *meta = view->prefers_plain_pages ? payload_member(object, "_meta") : NULL;
-	bool plain = view->prefers_plain_pages;
-
-	for (size_t i = 0; plain && i < APPS_LINK_COUNT; i++) {
-		json_t *link = apps_link(meta, i);
-		const char *uri = json_string_value(link);
-
-		plain = link == NULL || (uri != NULL && strlen(uri) == json_string_length(link) &&
-		                         catalog_view_page_prefix(view, source, uri)[0] == '\0');
-		json_decref(link);
-	}
-	json_decref(meta);
-	return plain ? json_object() : apps_qualify_links(&source->pages, object);
-}
-
 bool catalog_view_is_provisional(const struct catalog_view *view, enum catalog_kind kind)
 {
 	for (size_t i = 0; i < view->n; i++) {
@@ -625,7 +594,7 @@ static void place_item(struct catalog_view *view, struct catalog_item *item, str
 		if (s->uri_prefix == NULL)
 			return;
 		if (apps_is_page(item->entry->name))
-			item->prefix = catalog_view_page_prefix(view, s, item->entry->name);
+			item->prefix = apps_page_prefix(&s->pages, item->entry->name);
 		if (item->prefix[0] != '\0')
 			return;
 		item->rival = find_uri_rival(view, item);
@@ -755,10 +724,9 @@ static void put_item(struct buf *b, const struct catalog_item *item, bool has_se
 }
 
 /* Qualify the page links of the tool definition that is at the end of b, from offset start. */
-static void qualify_tool_links(struct catalog_view *view, struct buf *b, size_t start,
-                               const struct catalog_item *item)
+static void qualify_tool_links(struct buf *b, size_t start, const struct catalog_item *item)
 {
-	json_t *patch = catalog_view_qualify_links(view, item->source, item->entry->definition);
+	json_t *patch = apps_qualify_links(&item->source->pages, item->entry->definition);
 	struct buf patched;
 
 	buf_init(&patched, SIZE_MAX);
@@ -816,7 +784,7 @@ enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind,
 			buf_u8(ret, ',');
 		put_item(ret, &items[n], has_session);
 		if (items[n].entry->has_app)
-			qualify_tool_links(view, ret, item_start, &items[n]);
+			qualify_tool_links(ret, item_start, &items[n]);
 		if (view->on_listed != NULL)
 			view->on_listed(view->is_listed_arg, items[n].source, items[n].entry);
 	}

@@ -77,8 +77,6 @@ struct catalog_view {
 	 * longer match, and the URIs given to the client are qualified as a precaution. */
 	size_t budget;
 	struct catalog_access access;
-	/* Qualify a page only if its plain URI does not lead to its source. */
-	bool prefers_plain_pages;
 	/* Return whether catalog_view_list() includes an entry. NULL includes all. */
 	bool (*is_listed)(const void *arg, const struct catalog_source *source,
 	                  const struct catalog_entry *entry);
@@ -120,15 +118,6 @@ bool catalog_source_selects(const struct catalog_source *source, enum catalog_ki
 /* Return whether a client must put source->uri_prefix before uri to reach source. */
 bool catalog_view_needs_qualifier(struct catalog_view *view, const struct catalog_source *source,
                                   const char *uri);
-
-/* Return what a client must put before the URI of a page of source. It is borrowed, and may be
- * empty. */
-const char *catalog_view_page_prefix(struct catalog_view *view, const struct catalog_source *source,
-                                     const char *uri);
-
-/* Return apps_qualify_links() for a tool or result of source, as a client of the view needs it. */
-json_t *catalog_view_qualify_links(struct catalog_view *view, const struct catalog_source *source,
-                                   const json_t *object);
 
 /* Return the length of the source's qualifier, of either form, at the start of uri, or 0. */
 size_t catalog_source_qualifier_length(const struct catalog_source *source, const char *uri);

@@ -32,20 +32,14 @@ static bool has_text(const json_t *object, const char *key, const char *text)
 	return value != NULL && strcmp(value, text) == 0;
 }
 
-/* Release 0.3.0 does not report "working". */
 static bool works_on(const struct rollout_peer *peer, const char *name)
 {
 	const json_t *upstream;
 	size_t i;
 
 	json_array_foreach (peer->upstreams, i, upstream) {
-		const json_t *working = json_object_get(upstream, "working");
-
-		if (!has_text(upstream, "name", name))
-			continue;
-		if (working != NULL)
-			return json_is_true(working);
-		return has_text(upstream, "state", "up") || has_text(upstream, "state", "idle");
+		if (has_text(upstream, "name", name))
+			return json_is_true(json_object_get(upstream, "working"));
 	}
 	return false;
 }

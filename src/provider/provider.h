@@ -108,8 +108,7 @@ struct call {
 	json_t *params;   /* from rpc_parse(), so arguments is opaque; may be NULL; borrowed */
 	struct call_context context; /* caller, request ID and trace context; borrowed */
 	/* The capabilities that this call's client declared; borrowed. In a session, they are known
-	 * only to upstreams, and are NULL if the call is speculative or entered at release 0.3.0.
-	 */
+	 * only to upstreams, and are NULL if the call is speculative. */
 	json_t *client_capabilities;
 	/* The span of this attempt, to be passed on with context.tracestate. Empty if tracing is
 	 * off. */

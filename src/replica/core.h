@@ -234,6 +234,7 @@ void core_explain(const struct core *c, struct cluster_explanation *ret);
 struct core_report {
 	char name[NODE_NAME_MAX];
 	int64_t received_us; /* CLOCK_BOOTTIME */
+	uint64_t epoch;      /* of the link on which it arrived; 0 for this node's own report */
 	struct member_report report;
 };
 

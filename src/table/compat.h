@@ -1,8 +1,7 @@
-/* Compatibility with release 0.3.0, which predates tables.
+/* The stored form of the tables that release 0.3.0 had before there were tables.
  *
- * Its API keys, blocks and digest secret stay where it stores them, so nothing is migrated: old and
- * new nodes read and write the same entries, and a node can be rolled back. 0.3.0 ignores the rows
- * of all other tables. */
+ * API keys, blocks and the digest secret stay where it stored them, and where 0.4.0 reads and
+ * writes them. Nothing is migrated, so a node can be rolled back. */
 #ifndef TABLE_COMPAT_H
 #define TABLE_COMPAT_H
 

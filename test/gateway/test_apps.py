@@ -10,7 +10,6 @@ import team
 from audit import Audited
 from catalog import upstream
 from gateway import Gateway
-from host import previous_release
 from lab import wait_until
 
 PAGE = "ui://widget/app.html"
@@ -139,29 +138,3 @@ def test_lists_of_one_user(lab):
     for client in alice, team.User(lab.nodes[1], "alice", alice.key):
         assert call(client, "tick").startswith("Ambiguous tool name")
     alice.call("own_show", disable="tick")
-
-
-def test_pages_during_an_upgrade():
-    """a page stays readable at a node of release 0.3.0, unless it is ambiguous"""
-    own = "ui://own/app.html"
-    upstreams = {"prod": app("prod", resources=[PAGE]), "test": app("test"), "own": app("own", page=own, resources=[own])}
-    with stalls.relaxed_timeouts(), Gateway(3, **upstreams) as lab:
-        new, _, old = lab.nodes
-        old.release = previous_release(version="0.3.0")
-        lab.settings.update(team.SETTINGS)
-        lab.serve(*upstreams)
-        alice = team.User(new, "alice").initialize(**HOST)
-
-        def pages():
-            return {item["name"]: page_of(item["_meta"]) for item in alice.request("tools/list")["result"]["tools"]
-                    if item["name"].endswith("_show")}
-        assert pages() == {"own_show": own, "prod_show": "ui://prod.erlmcp/" + PAGE, "test_show": "ui://test.erlmcp/" + PAGE}
-        assert own in [item["uri"] for item in alice.request("resources/list")["result"]["resources"]]
-        result = alice.request("tools/call", name="own_show", arguments={"meta": links(own), "links": [own]})["result"]
-        assert page_of(result["_meta"]) == result["content"][1]["uri"] == own
-        alice.node = old
-        wait_until(lambda: read(alice, own) == "own", 30, "the old node serves the page")
-        alice.node = new
-        assert old.stop() == 0
-        wait_until(lambda: pages()["own_show"] == "ui://own.erlmcp/" + own, 30, "all pages are qualified")
-        assert read(alice, own) == "own"

@@ -15,7 +15,6 @@ import threading
 import team
 from everything import official
 from gateway import ERLMCP, Gateway, rewrite
-from host import previous_release
 from http_upstream import Handler, HttpUpstream, free_port
 from lab import WAIT_TIMEOUT_S, wait_until
 from stalls import RELAXED_TIMEOUTS
@@ -359,23 +358,3 @@ def test_temporary_node():
         assert client.call("web_remember", word="first") == "1"
         client.close()
         wait_until(lambda: not web.session_of("first"), WAIT_TIMEOUT_S, "the session is deleted")
-
-
-def test_old_release_in_between():
-    """a session that an owner of release 0.3.0 has replaced is not continued"""
-    before = previous_release(version="0.3.0")
-    with Counter() as web, Cluster(web={"url": web.url}) as lab:
-        a, b, c = lab.nodes
-        b.release = before
-        lab.ready()
-        alice = team.User(a, "alice").initialize()
-        assert [call(alice, node) for node in (a, b)] == [["1"], ["2"]]
-        assert c.run("erlmcp-admin", "drain").returncode == 0 and a.stop() == 0
-        assert [call(alice, node) for node in (b, c)] == [["1", NOTE], ["2"]]
-        assert c.run("erlmcp-admin", "drain", "--cancel").returncode == 0
-        lab.bring_back(a)
-        b.kill9()
-        assert call(alice, a) == ["1", NOTE]
-        lab.bring_back(b)
-        a.kill9()
-        assert call(alice, c) == ["2"]

@@ -187,6 +187,24 @@ def test_echoed_secret_is_not_stored(lab):
         assert not path.is_file() or secret.encode() not in path.read_bytes().lower(), path
 
 
+def test_member_without_http_keeps_results_sealed():
+    """a member that sends no advertisement is not taken for an old release that cannot read sealed results"""
+    with HttpUpstream() as web, SignInCluster(3, provider=False, echo=servers(web.url)["echo"]) as lab:
+        web.RequestHandlerClass, web.cookies, lab.pasted = Balanced, {}, []
+        lab.settings.update(RELAXED_TIMEOUTS)
+        first = lab.nodes[0]
+        lab.nodes[2].settings.update(ERLMCP_HTTP_PORT="0", ERLMCP_ACCOUNT_URL="")
+        lab.start()
+        lab.wait_fully_connected()
+        erin = Person(lab, "erin").initialize()
+        secret = erin.paste("echo")
+        wait_until(lambda: "echo_remember" in str(erin.request("tools/list")), WAIT_TIMEOUT_S, "the tools are listed")
+        assert erin.call("echo_remember", echo=1) == f"Bearer {secret}"
+        backup = pathlib.Path(lab.directory, "echoed.backup")
+        team.admin(first, "backup", str(backup))
+        assert b"erin" in backup.read_bytes() and secret.encode() not in backup.read_bytes()
+
+
 def test_change_during_call(lab):
     """a running call finishes with the old secret, and the next one does not wait for it"""
     carol = Person(lab, "carol")

@@ -5,7 +5,6 @@ so erlmcp-next simulates a future release that supports version 2 (next_release.
 """
 
 import collections
-import contextlib
 import http.client
 import itertools
 import re
@@ -15,7 +14,6 @@ import time
 import pytest
 
 import busy
-import channel
 import team
 from busy import Caller
 from gateway import Gateway
@@ -30,7 +28,6 @@ from sign_in_cluster import SignInCluster
 from store import State
 
 CURRENT, NEXT = 1, 2
-CHANNEL_PORT = 9200
 HOLD = "ERLMCP_STATE_VERSION_MAX"
 RELEASES = {CURRENT: "erlmcp", NEXT: "../../test/lab/erlmcp-next"}
 
@@ -208,6 +205,63 @@ def test_upgrade_from_previous_release():
         wait_consistent(lab)
 
 
+def check_rejects_0_3_0(lab, node, release):
+    """Restart the node with a release that makes 0.3.0 meet this one. It must be cut off, while the others serve."""
+    marks = {member: member.log.mark() for member in lab.nodes}
+    node.stop(timeout=60)
+    node.release = release
+    node.start()
+    for new, old in itertools.permutations(lab.nodes, 2):
+        if new.release == RELEASES[CURRENT] != old.release:
+            error = f"ignoring {old.name}: it runs release 0.3.0, .* upgrade every member to 0.4.0 first"
+            wait_until(lambda new=new, error=error: new.log.grep(error, since=marks[new]), WAIT_TIMEOUT_S, error)
+    lab.wait_states([other for other in lab.nodes if other is not node], ("degraded",))
+    wait_until(lambda: node.state() and not node.serving(), WAIT_TIMEOUT_S, f"{node} does not serve")
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_cluster_created_by_0_3_0():
+    """a cluster of 0.3.0 keeps its sessions, keys and blocks on the way through 0.4.0, which it cannot skip"""
+    oldest, between = previous_release(version="0.3.0"), previous_release(version="0.4.0")
+    with Gateway(3, session=busy.upstream(state="session", prefix="")) as lab:
+        lab.settings.update(team.SETTINGS, ERLMCP_CLIENT_PORT="9200")
+        first, _, last = lab.nodes
+        for node in lab.nodes:
+            node.release = oldest
+            node.settings["ERLMCP_CLIENT_INTERFACE"] = lab.fabric.address(node.host)
+        lab.serve("session")
+        key = team.create_key(first, "alice")
+        statuses = {key: 200, **change_credentials(first, last, "old")}
+        routes = [(Caller(first, "2025-11-25", key=key), ("read", "write")),
+                  (Caller(last, "2025-06-18", "/mcp/session", key), ("read", "write"))]
+        client = routes[0][0]
+        message = write_message(client, "write", "once")
+        assert client.send(first, message, "once") == (200, "once")
+
+        check_rejects_0_3_0(lab, first, RELEASES[CURRENT])
+        for node in lab.nodes:
+            node.stop(timeout=60)
+            node.release = between
+            node.start()
+            lab.wait_fully_connected(timeout=60)
+        marks = {node: node.log.mark() for node in lab.nodes}
+        with Traffic(lab, routes) as traffic:
+            for node in lab.nodes:
+                install(lab, node, CURRENT)
+                traffic.cover()
+        assert not traffic.failures, "\n".join(traffic.failures)
+        check_keys(lab, statuses)
+        assert client.send(last, message, "once") == (200, "once")
+        assert busy.effects(lab) == collections.Counter(["once", *traffic.acknowledged])
+        for node in lab.nodes:
+            assert not node.log.grep("it runs release", since=marks[node])
+            assert node.log.grep("ERLMCP_CLIENT_PORT .* is ignored", since=marks[node])
+
+        check_rejects_0_3_0(lab, last, oldest)
+        install(lab, last, CURRENT)
+        wait_consistent(lab)
+
+
 class Account:
     """A user with a browser login, an MCP client's login and session, a personal secret and a connected account."""
 
@@ -270,12 +324,10 @@ def write_message(client, tool, tag):
 
 
 def check_cookie(node, cookie, accepted):
-    """Check whether the distribution and the client channel accept the cookie."""
+    """Check whether the distribution accepts the cookie."""
     done = node.shell("erl", "-noshell", "-name", node.name.replace("erlmcp", "probe"), "-setcookie", cookie, "-eval",
                       f"io:format(\"~p\", [net_adm:ping('{node.name}')]), halt().")
     assert done.stdout == ("pong" if accepted else "pang"), done
-    with contextlib.nullcontext() if accepted else pytest.raises(channel.Refused):
-        channel.Channel(node.lab.fabric.address(node.host), CHANNEL_PORT, cookie).socket.close()
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
@@ -283,11 +335,10 @@ def test_cookie_rotation():
     """rotating the cookie after an upgrade fails no call, and keeps sessions and deduplication"""
     servers = {state: busy.upstream(state=state, prefix=f"{state}_") for state in ("session", "user", "cluster")}
     with Gateway(3, **servers) as lab:
-        lab.settings.update(team.SETTINGS, ERLMCP_CLIENT_PORT=str(CHANNEL_PORT))
+        lab.settings.update(team.SETTINGS)
         first, second, last = lab.nodes
         for node in lab.nodes:
             node.release = previous_release()
-            node.settings["ERLMCP_CLIENT_INTERFACE"] = lab.fabric.address(node.host)
         lab.serve(*servers)
         key = team.create_key(first, "alice")
         routes = [(Caller(first, "2025-11-25", key=key), ("cluster_read", "cluster_write")),

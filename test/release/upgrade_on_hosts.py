@@ -20,14 +20,11 @@ import pytest
 import busy
 import team
 from balancers import balanced
-from cookie_browser import CookieBrowser
 from gateway import Gateway
 from host import KERNEL_ABI, previous_release, previous_tree
 from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import CLIENTS, NODE
-from oauth_servers import pkce_challenge, with_query
-from sign_in_cluster import SignInCluster
 from stalls import premise
 
 STATES = ("session", "user", "shared", "cluster")
@@ -90,9 +87,9 @@ class OfficialClients:
         wait_until(lambda: {call["worker"] for call in self.calls(since)} == workers, WAIT_TIMEOUT_S, "all have called")
 
 
-def start_previous(lab, *upstreams, version=""):
+def start_previous(lab, *upstreams):
     for node in lab.nodes:
-        node.release = previous_release(version=version)
+        node.release = previous_release()
     lab.serve()
     for node, name in itertools.product(lab.nodes, upstreams):
         wait_until(lambda log=node.log, name=name: log.grep(f"MCP server {name}: [0-9]+ tool"), WAIT_TIMEOUT_S, f"{name} is up")
@@ -210,46 +207,3 @@ def test_resend_and_crash():
             lab.wait_fully_connected()
             wait_until(lambda node=first: initialize_status(node, key) == 200, WAIT_TIMEOUT_S, f"{first} serves clients")
         assert set(busy.effects(lab).values()) == {1}
-
-
-def access_token(lab, node, key):
-    """Log in as an MCP client does, with an API key in place of an identity provider."""
-    browser, verifier, redirect = CookieBrowser(lab), "v" * 43, "http://127.0.0.1:9/callback"
-    client = browser.request("POST", "/oauth/register", json.dumps({"redirect_uris": [redirect], "token_endpoint_auth_method": "none"}),
-                             {"Content-Type": "application/json"}, node).json()["client_id"]
-    page = browser.open(with_query("/oauth/authorize", response_type="code", client_id=client, redirect_uri=redirect,
-                                   code_challenge=pkce_challenge(verifier), code_challenge_method="S256",
-                                   resource=lab.public_url + "/mcp"), node)
-    code = browser.submit(browser.submit(page, "Allow", node=node), "Sign in", node=node, key=key).query()["code"]
-    return browser.post("/oauth/token", {"client_id": client, "grant_type": "authorization_code", "code": code,
-                                         "code_verifier": verifier, "redirect_uri": redirect}, node).json()["access_token"]
-
-
-@pytest.mark.usefixtures("relaxed_timeouts")
-def test_early_sign_in():
-    """sign-in works on an upgraded node while those of 0.3.0 remain, which reject its tokens and can block its users"""
-    with SignInCluster(3, provider=False, **{state: busy.upstream(state=state, prefix=f"{state}_") for state in STATES}) as lab:
-        added = {name: lab.settings.pop(name) for name in ("ERLMCP_ACCOUNT_URL", "ERLMCP_SECRETS_KEY_FILE")}
-        start_previous(lab, *STATES, version="0.3.0")
-        key = team.create_key(lab.nodes[0], "alice")
-        new, old, last = lab.nodes
-        # The session's instances run on an old node.
-        alice = team.User(old, "alice", key).initialize()
-        assert [alice.call(f"{state}_write", tag=state) for state in STATES] == list(STATES)
-        lab.settings.update(added)
-        install(new, NEW)
-        install(last, previous_release(version="0.3.0"))
-        assert last.log.grep("ERLMCP_ACCOUNT_URL")
-        token = access_token(lab, new, key)
-        alice.node, alice.headers["Authorization"] = new, f"Bearer {token}"
-        assert [alice.call(f"{state}_write", tag=state) for state in STATES] == list(STATES)
-        assert [initialize_status(node, token) for node in lab.nodes] == [200, 401, 401]
-        assert [initialize_status(node, key) for node in lab.nodes] == [200] * 3
-        assert CookieBrowser(lab).open("/sign-in", old).status == 404
-        second = access_token(lab, new, team.create_key(old, "bob"))
-        team.admin(old, "user", "block", "bob")
-        assert initialize_status(new, second) in (401, 403)
-        for node in old, last:
-            install(node, NEW)
-        assert [initialize_status(node, token) for node in lab.nodes] == [200] * 3
-        assert not any(node.log.grep("ALARM.*secrets") for node in lab.nodes)

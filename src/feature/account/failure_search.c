@@ -5,7 +5,7 @@
 #include "gateway/audit/audit.h"
 #include "gateway/core/state.h"
 
-/* A peer message has its type, the search's ID, and JSON. Nodes that run 0.3.0 ignore it. */
+/* A peer message has its type, the search's ID, and JSON. */
 enum {
 	FAILURES_QUERY = 'F', /* {"user": NAME} */
 	FAILURES_REPLY = 'f', /* an array of records */

@@ -2,8 +2,8 @@
  * cookie and are part of every backup. The first node that needs them fills it. HTTP thread only.
  *
  * The name key is behind internal IDs, home directory names and the session IDs of /mcp/NAME. It is
- * derived from the cookie that the cluster has at that time, because 0.3.0 computes it that way and
- * does not store it. It must therefore protect nothing from a holder of a former cookie.
+ * derived from the cookie that the cluster has at that time, because 0.3.0 computed it that way and
+ * did not store it. It must therefore protect nothing from a holder of a former cookie.
  *
  * The digest key is behind everything that a client can see and that is derived from a request:
  * requestState, task IDs and the journal stream in SSE event IDs. It combines the name key with a

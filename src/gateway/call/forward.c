@@ -7,7 +7,6 @@
 #include "gateway/call/call.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/core/state.h"
-#include "gateway/placement/policy.h"
 
 static struct forwarded_message message_for(const struct gateway_call *call, enum forward_type type)
 {
@@ -83,10 +82,9 @@ bool forward_send_request(struct gateway_call *call)
 	f.flags = (uint8_t)((call->retryable ? FORWARD_RETRYABLE : 0) |
 	                    (call->may_be_task ? FORWARD_MAY_BE_TASK : 0) |
 	                    (call->is_task ? FORWARD_IS_TASK : 0) |
-	                    (call->replication == CALL_JOURNALED ? FORWARD_HANDOFF : 0));
-	if (placement_policy_is_upgraded(placement_policy_of(call->gateway), call->forward.target))
-		f.flags |= (uint8_t)((call->late_journal ? FORWARD_LATE_JOURNAL : 0) |
-		                     (call->second_attempt ? FORWARD_SECOND_ATTEMPT : 0));
+	                    (call->replication == CALL_JOURNALED ? FORWARD_HANDOFF : 0) |
+	                    (call->late_journal ? FORWARD_LATE_JOURNAL : 0) |
+	                    (call->second_attempt ? FORWARD_SECOND_ATTEMPT : 0));
 	f.epoch = call->owner.epoch;
 	f.claims = call->journal.claims;
 	memcpy(f.begin_id, call->begin.id, sizeof f.begin_id);

@@ -51,7 +51,7 @@ enum forward_flag {
 	/* ATTACH: the journal shows that the receiver completed the call; send the cached result.
 	 */
 	FORWARD_FETCH = 16,
-	/* REQUEST, never sent to release 0.3.0: see the fields of struct gateway_call. */
+	/* REQUEST: see the fields of struct gateway_call. */
 	FORWARD_LATE_JOURNAL = 32,
 	FORWARD_SECOND_ATTEMPT = 64,
 	FORWARD_ALL_FLAGS = 127,

@@ -26,7 +26,6 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
-#include "gateway/placement/policy.h"
 
 enum {
 	BEGIN_ATTEMPTS_MAX = 50, /* 100 ms apart, enough to outlast an election */
@@ -65,9 +64,7 @@ static struct journal_write *journal_write_new(struct gateway_call *call)
 static bool needs_sealing(const struct gateway_call *call, enum journal_event_type type)
 {
 	return call->may_echo_secrets &&
-	       (type == JOURNAL_INPUT_REQUEST ||
-	        (type == JOURNAL_END && call->provider_response)) &&
-	       placement_policy_peers_upgraded(placement_policy_of(call->gateway));
+	       (type == JOURNAL_INPUT_REQUEST || (type == JOURNAL_END && call->provider_response));
 }
 
 void gateway_call_append(struct gateway_call *call, const struct journal_event *e)
@@ -387,14 +384,12 @@ void gateway_call_keep_following(struct gateway_call *call)
 	timer_queue_add(call->gateway->calls->late_timers, &call->timer);
 }
 
-/* Only a journal counts attempts, so the second one gets it early. A node that runs 0.3.0 would
- * reject a restart ID. */
+/* Only a journal counts attempts, so the second one gets it early. */
 void gateway_call_plan_journal(struct gateway_call *call, const struct subscriber *s)
 {
 	call->second_attempt = s->second_attempt;
 	call->late_journal = !gateway_call_needs_journal(call) && call->client.can_resume &&
-	                     (s->can_restart || !call->client.is_primed) &&
-	                     placement_policy_peers_upgraded(placement_policy_of(call->gateway));
+	                     (s->can_restart || !call->client.is_primed);
 }
 
 void gateway_call_defer_journal(struct gateway_call *call)

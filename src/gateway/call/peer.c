@@ -238,7 +238,7 @@ static void on_owner_message(struct gateway_call *call, const struct forwarded_m
 		break;
 	case FORWARD_NOTIFY:
 		/* FORWARD_STARTED may have been lost. Unless the client is primed, a notification
-		 * does not imply it: an owner that runs 0.3.0 sends them without a journal. */
+		 * does not imply it: the owner may have sent it without a journal. */
 		if (call->client.is_primed)
 			on_started(call);
 		gateway_call_send_notifications(call, f->payload);

@@ -70,13 +70,12 @@ static void put_next(const struct change_queue *queue, struct buf *event)
 	rpc_put_value(event, change != NULL ? change : json_null());
 }
 
-void change_queue_take(struct change_queue *queue, bool batch, struct buf *event)
+void change_queue_take(struct change_queue *queue, struct buf *event)
 {
-	if (batch)
-		buf_printf(event, "{\"changes\":[");
+	buf_printf(event, "{\"changes\":[");
 	put_next(queue, event);
 	advance(queue);
-	while (batch && !change_queue_is_empty(queue)) {
+	while (!change_queue_is_empty(queue)) {
 		const size_t len = event->len;
 
 		buf_u8(event, ',');
@@ -87,8 +86,7 @@ void change_queue_take(struct change_queue *queue, bool batch, struct buf *event
 		}
 		advance(queue);
 	}
-	if (batch)
-		buf_printf(event, "]}");
+	buf_printf(event, "]}");
 }
 
 bool change_queue_is_empty(const struct change_queue *queue)

@@ -31,10 +31,9 @@ struct change_queue {
  * ownership of change, and drops it if out of memory. */
 void change_queue_add(struct change_queue *queue, json_t *change);
 
-/* Remove the next change and append it to the empty buffer event. If batch is true, append
- * {"changes": [...]} instead, with at least one change and as many as fit in
- * CHANGE_BATCH_BYTES_MAX. The queue must not be empty. */
-void change_queue_take(struct change_queue *queue, bool batch, struct buf *event);
+/* Remove the next changes and append {"changes": [...]} to the empty buffer event, with at least
+ * one change and as many as fit in CHANGE_BATCH_BYTES_MAX. The queue must not be empty. */
+void change_queue_take(struct change_queue *queue, struct buf *event);
 
 /* Return whether no change is queued. */
 bool change_queue_is_empty(const struct change_queue *queue);

@@ -10,7 +10,6 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
-#include "gateway/placement/policy.h"
 #include "replica/changes.h"
 #include "upstream/catalog.h"
 
@@ -78,16 +77,15 @@ static void on_published(struct append *append, enum status st, const struct sto
 
 static void take_pending(struct gateway *gw, struct buf *event)
 {
-	const bool upgraded = placement_policy_peers_upgraded(placement_policy_of(gw));
 	struct catalog_changes *changes = gw->changes;
 	struct buf plain;
 
 	buf_init(&plain, SIZE_MAX);
-	if (upgraded && changes->may_echo_secrets) {
-		change_queue_take(&changes->pending, true, &plain);
+	if (changes->may_echo_secrets) {
+		change_queue_take(&changes->pending, &plain);
 		message_seal(gw, &changes_session, buf_view(&plain), event);
 	} else {
-		change_queue_take(&changes->pending, upgraded, event);
+		change_queue_take(&changes->pending, event);
 	}
 	buf_close(&plain);
 	if (change_queue_is_empty(&changes->pending))

@@ -17,8 +17,7 @@ struct gateway;
 struct session_id;
 
 /* Append message to out, sealed for the session in which it will be stored. Without a usable
- * secrets_key_file, it is appended as it is. Errors are recorded in the status of out. Nodes that
- * run 0.3.0 cannot unseal; see placement_policy_peers_upgraded(). */
+ * secrets_key_file, it is appended as it is. Errors are recorded in the status of out. */
 void message_seal(const struct gateway *gw, const struct session_id *session,
                   struct bytes_view message, struct buf *out);
 

@@ -30,7 +30,7 @@ enum {
 enum placement_flag {
 	PLACEMENT_REPLACES = 1, /* there was an earlier instance */
 	/* The instance record, even a missing one, accounts for all earlier owners, and this owner
-	 * keeps it up to date. 0.3.0 does neither, and never sets this flag. */
+	 * keeps it up to date. Keys that 0.3.0 wrote lack this flag. */
 	PLACEMENT_RECORDED = 2,
 };
 
@@ -393,7 +393,7 @@ static void claim_instance(struct placement *p, uint64_t revision, uint64_t proc
 
 	memcpy(value, &process, sizeof process);
 	value[sizeof process] = state_lost ? PLACEMENT_REPLACES : 0;
-	if (p->recorded && placement_policy_is_upgraded(p->gateway->placements->policy, process))
+	if (p->recorded)
 		value[sizeof process] |= PLACEMENT_RECORDED;
 	p->assigned_to = process == p->gateway->process ? 0 : process;
 	/* Other nodes will forward calls here even if all local lookups are canceled. */

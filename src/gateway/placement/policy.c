@@ -9,7 +9,8 @@
 
 /* An advertisement is a header (the type byte, then 1 if the node accepts instances) followed by a
  * list with one entry per upstream: u8 enum upstream_capacity, u16 length and the name. The list
- * starts with an entry without a name, except in release 0.3.0. */
+ * starts with an entry without a name. Release 0.4.0 takes a peer that omits it for 0.3.0, and then
+ * stops sealing results (gateway/core/sealing.h). */
 enum { HEADER_BYTES = 2, LIST_BYTES_MAX = 1 << 20 };
 
 enum { PEERS_MAX = 2 * MEMBERS_MAX }; /* leaves room for processes that have exited */
@@ -252,9 +253,6 @@ static enum rank rank_of_peer(const struct placement_policy *policy, uint64_t pr
 	capacity = find_capacity(&peer->list, name);
 	if (capacity != NULL)
 		return rank_of(*capacity, peer->accepting);
-	/* Release 0.3.0 runs shared upstreams without advertising them. */
-	if (provider->affinity == NULL && find_capacity(&peer->list, "") == NULL)
-		return rank_of(UPSTREAM_FAILED_EARLIER, peer->accepting);
 	/* An upstream may be missing from a peer's configuration. Other providers are built in. */
 	return find_capacity(&policy->list, name) != NULL
 	           ? RANK_FAILING
@@ -322,27 +320,8 @@ bool placement_policy_peer_never_started(const struct placement_policy *policy,
 	return false;
 }
 
-bool placement_policy_is_upgraded(const struct placement_policy *policy, uint64_t process)
-{
-	const size_t index = peer_index(policy, process);
-
-	return process == frontend_process_id(policy->frontend) ||
-	       (index < PEERS_MAX && find_capacity(&policy->peers[index].list, "") != NULL);
-}
-
 uint64_t placement_policy_choose_other(const struct placement_policy *policy,
                                        const struct provider *provider)
 {
 	return best_peer(policy, provider, 0, RANK_DRAINING);
-}
-
-bool placement_policy_peers_upgraded(const struct placement_policy *policy)
-{
-	uint64_t serving[MEMBERS_MAX];
-
-	for (size_t n = frontend_peer_list(policy->frontend, serving, MEMBERS_MAX); n > 0; n--) {
-		if (!placement_policy_is_upgraded(policy, serving[n - 1]))
-			return false;
-	}
-	return true;
 }

@@ -66,17 +66,9 @@ bool placement_policy_should_move(const struct placement_policy *policy,
 bool placement_policy_peer_never_started(const struct placement_policy *policy,
                                          const struct provider *provider);
 
-/* Return whether a process is known to run a release after 0.3.0. That release does not keep the
- * records of its instances up to date (instance_record.h). */
-bool placement_policy_is_upgraded(const struct placement_policy *policy, uint64_t process);
-
 /* Return the best other process to take over an instance of provider, or 0 if all others are
  * draining, full or unable to start it. */
 uint64_t placement_policy_choose_other(const struct placement_policy *policy,
                                        const struct provider *provider);
-
-/* Return whether every serving peer is known to run a release after 0.3.0, which ignores batches of
- * changes (change_queue.h) and rejects restart IDs (transport/restart.h). */
-bool placement_policy_peers_upgraded(const struct placement_policy *policy);
 
 #endif

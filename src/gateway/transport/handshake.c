@@ -7,8 +7,6 @@
 #include "gateway/access/rules.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/state.h"
-#include "gateway/placement/placement.h"
-#include "gateway/placement/policy.h"
 #include "gateway/transport/request.h"
 #include "upstream/catalog.h"
 
@@ -29,9 +27,8 @@ static json_t *relayed_capabilities(const json_t *declared, enum mcp_version v)
 	return capabilities;
 }
 
-/* Declare tasks in the form of the client's version. A node that runs 0.3.0 has only the extension.
- */
-static json_t *with_tasks(const struct gateway *gw, json_t *result, enum mcp_version v)
+/* Declare tasks in the form of the client's version. */
+static json_t *with_tasks(json_t *result, enum mcp_version v)
 {
 	json_t *capabilities = json_object_get(result, "capabilities");
 
@@ -40,7 +37,7 @@ static json_t *with_tasks(const struct gateway *gw, json_t *result, enum mcp_ver
 	if (v > MCP_2025_11_25)
 		(void)json_object_set_new(json_object_get(capabilities, "extensions"),
 		                          MCP_META("tasks"), json_object());
-	else if (v == MCP_2025_11_25 && placement_policy_peers_upgraded(placement_policy_of(gw)))
+	else if (v == MCP_2025_11_25)
 		(void)json_object_set_new(capabilities, "tasks",
 		                          json_pack("{s:{}, s:{}, s:{s:{s:{}}}}", "list", "cancel",
 		                                    "requests", "tools", "call"));
@@ -48,8 +45,7 @@ static json_t *with_tasks(const struct gateway *gw, json_t *result, enum mcp_ver
 }
 
 /* Until the upstream's handshake is known, the gateway describes itself. */
-static json_t *describe_upstream(const struct gateway *gw, const struct provider *upstream,
-                                 enum mcp_version v)
+static json_t *describe_upstream(const struct provider *upstream, enum mcp_version v)
 {
 	const json_t *handshake =
 	    upstream == NULL ? NULL : upstream_handshake_for(upstream, v > MCP_2025_11_25);
@@ -69,7 +65,7 @@ static json_t *describe_upstream(const struct gateway *gw, const struct provider
 	if (json_is_object(capabilities) && json_object_get(capabilities, "tasks") == NULL &&
 	    !mcp_declares_tasks_extension(capabilities))
 		return result;
-	return with_tasks(gw, result, v);
+	return with_tasks(result, v);
 }
 
 /* Return whether to include the instructions of an upstream, and label the response if so. */
@@ -112,7 +108,7 @@ json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
 
 	if (endpoint != NULL)
 		return describe_upstream(
-		    gw, upstream_set_find(gw->config.upstreams, endpoint, strlen(endpoint)), v);
+		    upstream_set_find(gw->config.upstreams, endpoint, strlen(endpoint)), v);
 	buf_init(&text, SIZE_MAX);
 	if (tool_set == NULL && gw->instructions != NULL && admit_instructions(request, NULL))
 		buf_printf(&text, "%s", gw->instructions);
@@ -121,5 +117,5 @@ json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
 		                                 request, &text);
 	result = mcp_handshake_result(v, text.len == 0 ? NULL : buf_text(&text), skills);
 	buf_close(&text);
-	return with_tasks(gw, result, v);
+	return with_tasks(result, v);
 }

@@ -28,7 +28,6 @@
 #include "gateway/core/state.h"
 #include "gateway/limits/quota.h"
 #include "gateway/placement/placement.h"
-#include "gateway/placement/policy.h"
 #include "gateway/transport/get.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
@@ -68,7 +67,7 @@ static void legacy_sink_label(struct response_sink *base, enum access_label type
 
 	if (type == ACCESS_LABEL_TARGET && upstreams != NULL &&
 	    upstream_has_user_values(upstream_set_find(upstreams, upstream, strlen(upstream))))
-		sink->seals = placement_policy_peers_upgraded(placement_policy_of(sink->gateway));
+		sink->seals = true;
 	buf_u8(labels, (uint8_t)type);
 	buf_u8(labels, (uint8_t)target->kind);
 	buf_bytes(labels, upstream, strlen(upstream) + 1);

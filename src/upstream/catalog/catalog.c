@@ -148,7 +148,7 @@ static unsigned unknown_kinds(const json_t *lists)
 
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
 		kinds |= list_of(lists, kind) == NULL ? 1U << kind : 0;
-	/* Release 0.3.0 publishes no list of skills. */
+	/* Lists that release 0.3.0 stored have no skills. */
 	if (capabilities_of(lists) != NULL && !skill_extension_is_declared(capabilities_of(lists)))
 		kinds &= ~(1U << CATALOG_SKILL);
 	return kinds;
@@ -458,11 +458,6 @@ static bool hides_tool(const struct provider *provider, const char *name)
 	        lists_tool(upstream_modern_lists(up), name));
 }
 
-void upstream_set_prefer_plain_pages(struct upstream_set *set, bool prefer)
-{
-	set->prefers_plain_pages = prefer;
-}
-
 /* A node's only upstream receives every URI that is not qualified. */
 struct page_qualifier upstream_page_qualifier(const struct upstream *up)
 {
@@ -506,7 +501,6 @@ struct catalog_view upstream_set_view(const struct upstream_set *set, const stru
 	const bool merged = endpoint == NULL || is_tool_set;
 	size_t n = 0;
 
-	view.prefers_plain_pages = set != NULL && endpoint == NULL && set->prefers_plain_pages;
 	for (struct queue *pos = first; pos != head; pos = pos->next)
 		n += upstream_serves_endpoint(CONTAINER_OF(pos, struct upstream, link), endpoint);
 	view.sources = malloc((n + 1) * sizeof *view.sources);

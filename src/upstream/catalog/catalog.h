@@ -55,8 +55,7 @@ bool upstream_report_catalog(struct upstream *up, int64_t now_ms);
  * "handshake" and "sessionless". The object is borrowed, and NULL until any is known. */
 json_t *upstream_lists(const struct upstream *up);
 /* Return what a dual upstream (mcp/client/client.h) lists in 2026-07-28, in the same form, or NULL
- * for any other upstream. The object is borrowed. It is the member "modern" of upstream_lists(),
- * which nodes of release 0.3.0 ignore. */
+ * for any other upstream. The object is borrowed. It is the member "modern" of upstream_lists(). */
 json_t *upstream_modern_lists(const struct upstream *up);
 /* Return whether the upstream's settings allow a companion (upstream/instance/companion.h). */
 bool upstream_allows_companion(const struct upstream *up);
@@ -70,9 +69,6 @@ bool upstream_is_starting(const struct upstream *up);
 const struct catalog *upstream_entries(const struct upstream *up);
 /* Return the prefix of the upstream's qualified URIs (mcp/catalog_view.h), borrowed. */
 const char *upstream_uri_prefix(const struct upstream *up);
-/* Set whether the pages of /mcp are qualified only where they would be ambiguous. Release 0.3.0
- * cannot serve qualified pages, so this is needed while a member may run it. */
-void upstream_set_prefer_plain_pages(struct upstream_set *set, bool prefer);
 /* Return how the upstream's page URIs are qualified. The prefix is borrowed. */
 struct page_qualifier upstream_page_qualifier(const struct upstream *up);
 

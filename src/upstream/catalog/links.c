@@ -49,7 +49,7 @@ static const char *qualifier_of(struct link_rewriter *rewriter, const char *uri)
 	    strcmp(requested + catalog_source_qualifier_length(source, requested), uri) == 0)
 		return apps_is_page(requested) ? source->pages.prefix : source->uri_prefix;
 	if (apps_is_page(uri))
-		return catalog_view_page_prefix(&rewriter->view, source, uri);
+		return apps_page_prefix(&source->pages, uri);
 	if (is_external(rewriter, uri) &&
 	    catalog_view_find(&rewriter->view, CATALOG_RESOURCE, uri).entry == NULL)
 		return "";
@@ -179,18 +179,13 @@ json_t *upstream_qualify_links(const struct upstream *up, const json_t *override
                                const struct call *call, json_t *result)
 {
 	const struct page_qualifier pages = upstream_page_qualifier(up);
-	struct link_rewriter rewriter = {.source = NULL};
 	json_t *content;
 	json_t *patch;
 
 	if (call->context.endpoint != NULL)
 		return json_incref(result);
 	content = qualify_content(up, overrides, call, result);
-	if (up->set->prefers_plain_pages && open_view(&rewriter, up, overrides, call))
-		patch = catalog_view_qualify_links(&rewriter.view, rewriter.source, content);
-	else
-		patch = apps_qualify_links(&pages, content);
-	free(rewriter.view.sources);
+	patch = apps_qualify_links(&pages, content);
 	if (patch != NULL && json_object_size(patch) == 0) {
 		json_decref(patch);
 		return content;

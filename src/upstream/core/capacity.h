@@ -12,7 +12,7 @@ enum upstream_capacity {
 	UPSTREAM_START_FAILING,  /* the most recent attempt to start it on this node failed */
 	UPSTREAM_FAILED_EARLIER, /* cluster-wide only: its last start failed, but may be retried */
 	/* It is failing or slow, and has not started since this node did. Not for cluster-wide
-	 * upstreams. Release 0.3.0 treats this value like UPSTREAM_START_FAILING. */
+	 * upstreams. */
 	UPSTREAM_NEVER_STARTED,
 };
 

@@ -39,9 +39,8 @@ struct upstream_set {
 	struct uv_loop_s *loop;
 	struct subprocess_watchdog *guard;
 	const struct catalog *catalog; /* the node's own */
-	struct queue upstreams;   /* includes removed upstreams, which may still be referenced */
-	int64_t last_tick_ms;     /* used to detect event loop stalls */
-	bool prefers_plain_pages; /* see upstream_set_prefer_plain_pages() */
+	struct queue upstreams; /* includes removed upstreams, which may still be referenced */
+	int64_t last_tick_ms;   /* used to detect event loop stalls */
 
 	/* See instance/login.h. By upstream name, logins has the challenge of one that needs a
 	 * login, or false if it no longer does. It is owned. */

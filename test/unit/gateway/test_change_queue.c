@@ -21,7 +21,7 @@ static json_t *take_all(struct change_queue *queue)
 		json_t *event;
 
 		buf_init(&text, SIZE_MAX);
-		change_queue_take(queue, true, &text);
+		change_queue_take(queue, &text);
 		assert_true(text.len <= CHANGE_BATCH_BYTES_MAX);
 		event = json_loadb((const char *)text.base, text.len, 0, NULL);
 		assert_int_equal(json_array_extend(changes, json_object_get(event, "changes")), 0);

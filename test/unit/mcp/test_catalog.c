@@ -188,12 +188,7 @@ TEST(apps_wait_for_upstreams_that_are_starting)
 	assert_false(catalog_view_find(&view, CATALOG_TOOL, "tick").provisional);
 	assert_string_equal(owner_of(&view, CATALOG_TOOL, "tick"), "app");
 
-	assert_string_equal(catalog_view_page_prefix(&view, &sources[0], "ui://page"),
-	                    "ui://app.erlmcp/");
-	view.prefers_plain_pages = true;
-	assert_string_equal(catalog_view_page_prefix(&view, &sources[0], "ui://page"), "");
-	assert_string_equal(catalog_view_page_prefix(&view, &sources[1], "ui://page"),
-	                    sources[1].pages.prefix);
+	assert_string_equal(apps_page_prefix(&sources[0].pages, "ui://page"), "ui://app.erlmcp/");
 
 	sources[0].pages.is_optional = true;
 	assert_string_equal(apps_page_prefix(&sources[0].pages, "ui://page/x.erlmcp/"), "");

@@ -3,9 +3,8 @@
 
 #include "testing.h"
 
-#define WORKS      "[{\"name\":\"a\",\"state\":\"up\",\"working\":true}]"
-#define FAILS      "[{\"name\":\"a\",\"state\":\"up\",\"working\":false}]"
-#define OLD(state) "[{\"name\":\"a\",\"state\":\"" state "\"}]"
+#define WORKS "[{\"name\":\"a\",\"state\":\"up\",\"working\":true}]"
+#define FAILS "[{\"name\":\"a\",\"state\":\"up\",\"working\":false}]"
 
 static struct upstream_stats upstreams[] = {{.name = "a"}, {.name = "ab"}};
 
@@ -46,10 +45,6 @@ TEST(node_is_held_only_if_upstream_works_elsewhere)
 	    {"[1,{\"name\":2}]", UPSTREAM_CHECK_FAILED, ROLLOUT_PASSED},
 	    {NULL, UPSTREAM_CHECK_FAILED, ROLLOUT_ASKING},
 	    {NULL, UPSTREAM_CHECK_PASSED, ROLLOUT_PASSED},
-	    {OLD("up"), UPSTREAM_CHECK_FAILED, ROLLOUT_HELD},
-	    {OLD("idle"), UPSTREAM_CHECK_FAILED, ROLLOUT_HELD},
-	    {OLD("failed"), UPSTREAM_CHECK_FAILED, ROLLOUT_PASSED},
-	    {OLD("elsewhere"), UPSTREAM_CHECK_FAILED, ROLLOUT_PASSED},
 	};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
