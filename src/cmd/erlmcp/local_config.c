@@ -141,7 +141,6 @@ static bool add_options(struct cli *c, const struct local_cluster_config *config
 	    {"--http-interface",
 	     is_public_node(config) ? config->http_interface : option_values.host},
 	    {"--http-port", option_values.http},
-	    {"--client-port", "0"},
 	    {"--mcp-servers-file", option_values.servers},
 	};
 	const size_t n_args =

@@ -234,7 +234,7 @@ static int check_options(const struct cli *c)
 	static const char *const fixed[] = {
 	    "--node-name", "--seed-nodes",     "--quorum-size",     "--join",
 	    "--data-dir",  "--dist-interface", "--dist-listen-min", "--dist-listen-max",
-	    "--epmd-port", "--client-port"};
+	    "--epmd-port"};
 
 	for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
 		if (!cli_has_option(c, fixed[i]))
