@@ -192,12 +192,14 @@ def test_member_without_http_keeps_results_sealed():
     with HttpUpstream() as web, SignInCluster(3, provider=False, echo=servers(web.url)["echo"]) as lab:
         web.RequestHandlerClass, web.cookies, lab.pasted = Balanced, {}, []
         lab.settings.update(RELAXED_TIMEOUTS)
-        first = lab.nodes[0]
-        lab.nodes[2].settings.update(ERLMCP_HTTP_PORT="0", ERLMCP_ACCOUNT_URL="")
-        lab.start()
-        lab.wait_fully_connected()
+        first, _, last = lab.nodes
+        lab.serve("echo")
         erin = Person(lab, "erin").initialize()
         secret = erin.paste("echo")
+        last.stop()
+        last.settings.update(ERLMCP_HTTP_PORT="0", ERLMCP_ACCOUNT_URL="")
+        last.start()
+        lab.wait_fully_connected()
         wait_until(lambda: "echo_remember" in str(erin.request("tools/list")), WAIT_TIMEOUT_S, "the tools are listed")
         assert erin.call("echo_remember", echo=1) == f"Bearer {secret}"
         backup = pathlib.Path(lab.directory, "echoed.backup")
