@@ -6,6 +6,7 @@ set -eu
 cd "$(dirname "$0")/.."
 kind=$1
 targets=
+hold_points=
 dir=${BUILD:-build}/$kind
 
 case $kind in
@@ -24,6 +25,9 @@ fuzz)
 	;;
 esac
 case $kind in
+asan | clang | tsan) hold_points=-Dhold_points=true ;;
+esac
+case $kind in
 clang | fuzz) export CC=clang ;;
 esac
 
@@ -38,13 +42,18 @@ if [ "${CC:-}" = clang ] && command -v ccache >/dev/null; then
 	CC='ccache clang'
 fi
 
+setup_failed() {
+	tail -n 20 "$dir/setup.log" >&2
+	exit 1
+}
+
 mkdir -p "$dir"
 tools/libraft.sh
 if [ ! -e "$dir/build.ninja" ]; then
-	meson setup "$dir" "$@" ${WERROR:+--werror} >"$dir/setup.log" 2>&1 || {
-		tail -n 20 "$dir/setup.log" >&2
-		exit 1
-	}
+	meson setup "$dir" "$@" ${hold_points:+"$hold_points"} ${WERROR:+--werror} >"$dir/setup.log" 2>&1 || setup_failed
+elif [ -n "$hold_points" ] && ! grep -q -e -DHOLD_POINTS "$dir/build.ninja"; then
+	# Meson rejects an option that is newer than the directory until it has regenerated it.
+	{ ninja -C "$dir" build.ninja && meson setup --reconfigure "$dir" "$hold_points"; } >"$dir/setup.log" 2>&1 || setup_failed
 fi
 case $kind in
 release) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl test/lab/wire test/lab/writer test/lab/small_server test/lab/libslowsync.so test/lab/libwallclock.so sim/lin/lincheck sim/sim' ;;

@@ -12,7 +12,8 @@ erlmcp_src = files('erlmcp/local_cluster.c', 'erlmcp/local_config.c', 'erlmcp/lo
   'erlmcp/supervisor.c', 'erlmcp/upstream_command.c', 'erlmcp/validate.c')
 erlmcp_deps = [base_dep, os_dep, net_dep, http_io_dep, config_dep, bridge_dep, upstream_dep,
   api_dep, node_dep, cli_dep]
-erlmcp_exe = executable('erlmcp', erlmcp_src, dependencies: erlmcp_deps, install: true)
+erlmcp_exe = executable('erlmcp', erlmcp_src, hold_point_src, c_args: hold_point_args,
+  dependencies: erlmcp_deps, install: true)
 
 # A library, so that unit tests and fuzzers can link the subcommands.
 admin_src = files('admin/doctor/doctor.c', 'admin/doctor/host.c', 'admin/doctor/mtu.c',

@@ -86,6 +86,6 @@ gateway_src = files(
 gateway_deps = [base_dep, os_dep, store_dep, replica_dep, mcp_dep, oauth_dep, oauth_server_dep, provider_dep, upstream_dep,
   frontend_dep, metrics_dep, trace_dep, crypto_dep]
 gateway_lib = static_library('erlmcp_gateway', gateway_src, dependencies: gateway_deps,
-  kwargs: module_args)
+  c_args: hold_point_args, kwargs: module_args)
 gateway_dep = declare_dependency(link_with: gateway_lib, dependencies: gateway_deps,
   include_directories: src_inc)

@@ -7,3 +7,7 @@ os_src = files('async_writer.c', 'atomic_file.c', 'descriptor_scan.c', 'epoll_ov
 os_deps = [base_dep, uv_dep, threads_dep]
 os_lib = static_library('erlmcp_os', os_src, dependencies: os_deps, kwargs: module_args)
 os_dep = declare_dependency(link_with: os_lib, dependencies: os_deps, include_directories: src_inc)
+
+# See hold_point.h. The argument is not project-wide, which would change every compiler command.
+hold_point_src = get_option('hold_points') ? files('hold_point.c') : []
+hold_point_args = get_option('hold_points') ? ['-DHOLD_POINTS'] : []

@@ -1,6 +1,7 @@
 """Tests that the changelog and THIRD_PARTY.md match the contents of the release."""
 
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -37,6 +38,16 @@ def test_shared():
     linked = {name_of(path) for program in OURS for path in image.libraries(program)} - SANITIZERS
     assert {"libuv", "libyaml-0"} <= linked and "libraft" not in linked, linked
     assert linked <= listed(), linked - listed()
+
+
+def test_no_hold_points():
+    """the programs contain no name, symbol or debug information of a hold point"""
+    sources = "".join(path.read_text("utf-8") for path in pathlib.Path(TOP, "src").rglob("*.c"))
+    points = re.findall(r'HOLD_POINT\("(\w+)"\)', sources)
+    assert points
+    for program in OURS:
+        content = pathlib.Path(program).read_bytes().lower()
+        assert not [word for word in ("hold_point", *points) if word.encode() in content], program
 
 
 def test_static():

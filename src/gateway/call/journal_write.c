@@ -27,6 +27,7 @@
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
+#include "os/hold_point.h"
 
 enum {
 	BEGIN_ATTEMPTS_MAX = 50, /* 100 ms apart, enough to outlast an election */
@@ -368,7 +369,10 @@ static void on_slow_call(struct timer_queue_entry *timer)
 		 * restart. Without one, it ends when its relays are closed. */
 		timer_queue_add(call->gateway->calls->late_timers, timer);
 	} else if (call->state == CALL_RUNNING && call->client.can_resume) {
-		gateway_call_start_journal(call);
+		if (HOLD_POINT("before_slow_journal"))
+			timer_queue_add(call->gateway->calls->timers, timer);
+		else
+			gateway_call_start_journal(call);
 	}
 	gateway_call_unref(call);
 }
@@ -467,10 +471,25 @@ static bool should_replicate_response(const struct gateway_call *call)
 	return !call->retryable && call->response.len <= call->gateway->config.replay_bytes_max;
 }
 
+static void retry_response(struct timer_queue_entry *timer)
+{
+	struct gateway_call *call = CONTAINER_OF(timer, struct gateway_call, timer);
+
+	gateway_call_ref(call);
+	if (call->state == CALL_COMPLETING)
+		gateway_call_journal_response(call);
+	gateway_call_unref(call);
+}
+
 void gateway_call_journal_response(struct gateway_call *call)
 {
 	const struct journal_event e = {.type = JOURNAL_END, .payload = buf_view(&call->response)};
 
+	if (HOLD_POINT("before_outcome_write")) {
+		call->timer.on_expire = retry_response;
+		timer_queue_add(call->gateway->calls->timers, &call->timer);
+		return;
+	}
 	if (should_replicate_response(call))
 		gateway_call_append(call, &e);
 	else
@@ -656,6 +675,11 @@ static void on_appended(struct append *a, enum status st, const struct store_rep
 	struct journal_write *w = CONTAINER_OF(a, struct journal_write, append);
 	struct gateway_call *call = w->call;
 
+	if (st == ST_OK && reply->result == RESULT_OK && w->type == JOURNAL_BEGIN &&
+	    HOLD_POINT("after_begin_commit")) {
+		append_retry(a); /* the store recognizes the request, and repeats its reply */
+		return;
+	}
 	gateway_call_ref(call);
 	if (st == ST_OK && reply->result == RESULT_STALE)
 		st = ST_UNKNOWN;
