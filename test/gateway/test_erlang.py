@@ -34,7 +34,7 @@ class Beam:
             ["erl", "-noinput", "-name", name, "-setcookie", COOKIE, "-pa", lab.directory, *options,
              "-eval", f"io:put_chars([atom_to_list({module}:{function}('{node.name}')), 10])"],
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-            env={**os.environ, "ERL_CRASH_DUMP": "/dev/null"})
+            env={**os.environ, **lab.fabric.settings, "ERL_CRASH_DUMP": "/dev/null"})
         output = self.process.stdout.readline()
         if output != "ok\n":
             self.kill()
@@ -115,8 +115,8 @@ def test_tools_follow_erlang_node_lifetime(lab):
     sessions = [Session(lab, node) for node in lab.nodes]
     sessions[2].listen()
     with Beam(lab, "beam.erl", "start") as beam:
-        wait_until(lists_tools(sessions, NAMES), 5, "all nodes have the tools")
-        wait_until(lambda: "notifications/tools/list_changed" in sessions[2].notifications, 5, "the client is notified of the new tools")
+        wait_until(lists_tools(sessions, NAMES), 30, "all nodes have the tools")
+        wait_until(lambda: "notifications/tools/list_changed" in sessions[2].notifications, 30, "the client is notified of the new tools")
         Beam(lab, "beam.erl", "stay").kill()
         client = Client("v1", sessions[1].url)
         assert client.text(client.call("echo", steps=3)) == '#{<<"steps">> => 3}'
@@ -138,8 +138,8 @@ def test_tools_follow_erlang_node_lifetime(lab):
         observer.listen()
         beam.kill()
         assert client.end(call)["result"]["isError"]
-        wait_until(lists_tools(sessions[1:], set()), 10, "the tools are removed from all nodes")
-        wait_until(lambda: "notifications/tools/list_changed" in observer.notifications, 5, "the client is notified of the removal")
+        wait_until(lists_tools(sessions[1:], set()), 30, "the tools are removed from all nodes")
+        wait_until(lambda: "notifications/tools/list_changed" in observer.notifications, 30, "the client is notified of the removal")
         client.close()
 
 
@@ -148,16 +148,16 @@ def test_cancellation_kills_erlang_process(lab):
     """canceling a call kills its process on the Erlang node"""
     session = Session(lab, lab.nodes[2])
     with Beam(lab, "beam.erl", "start"):
-        wait_until(lists_tools([session], NAMES), 5, "the node has the tools")
+        wait_until(lists_tools([session], NAMES), 30, "the node has the tools")
 
         def waits():
             with session.post("tools/call", name="waits", arguments={}) as response:
                 return json.load(response)["result"]["content"][0]["text"] == "true"
         with session.post("tools/call", name="wait", arguments={}):
             call = session.last
-            wait_until(waits, 10, "the call is running")
+            wait_until(waits, 30, "the call is running")
             session.post("notifications/cancelled", requestId=call).close()
-        wait_until(lambda: not waits(), 10, "the call has stopped")
+        wait_until(lambda: not waits(), 30, "the call has stopped")
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
@@ -165,6 +165,6 @@ def test_the_example_works(lab):
     """examples/calculator.erl provides the tools that it documents"""
     with Beam(lab, EXAMPLE, "start"):
         client = Client("v1", lab.url)
-        wait_until(lambda: client.text(client.call("sum", a=1, b=2.5)) == "3.5", 5, "the sum is returned")
+        wait_until(lambda: client.text(client.call("sum", a=1, b=2.5)) == "3.5", 30, "the sum is returned")
         assert client.text(client.call("primes", to=7)) == "[2,3,5,7]"
         client.close()

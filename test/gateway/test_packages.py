@@ -207,8 +207,7 @@ def test_files_that_an_install_script_leaves_in_its_home(registry):
         assert shell("bob", f"grep -rls '^hush' ~ {installed}/files; cd {installed}/files/home; cat settings") == "ok 1.0.0"
         assert outside.exists(), "a link of the install script was followed"
         publish_version("2.0.0")
-        # The command fails for a moment when the EPMD of a lab that runs beside this one stops.
-        wait_until(lambda: "installed 2.0.0" in update(node, "a").stdout, 60, "the package is updated")
+        assert "installed 2.0.0" in update(node, "a").stdout
         assert shell("alice", show) == "ok 2.0.0\n2.0.0\nmine"
         # The user's own installation must not find links that it can no longer follow.
         mark = lab.log.mark()

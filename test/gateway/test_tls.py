@@ -21,6 +21,7 @@ from forwarding import SERVER
 from gateway import ERLMCP, Gateway
 from lab import COOKIE, THOROUGH, WAIT_TIMEOUT_S, Lab, wait_until
 from mcp import PORT
+from stalls import RELAXED_TIMEOUTS
 from roaming_client import RoamingClient
 from stdio_client import StdioClient
 
@@ -175,7 +176,7 @@ def check_reconnecting(lab):
 def test_cluster():
     """HTTPS, forwarding, the tools and crash detection work with TLS, and untrusted peers are rejected"""
     with SeparateHosts(3, large={"command": "python3", "args": [SERVER], "prefix": ""}) as lab, lab.on_bridge():
-        lab.settings.update(ERLMCP_MCP_ALLOW_ANONYMOUS="true", **({} if THOROUGH else {"ERLMCP_LOG_LEVEL": "debug"}))
+        lab.settings.update(ERLMCP_MCP_ALLOW_ANONYMOUS="true", **({} if THOROUGH else {"ERLMCP_LOG_LEVEL": "debug", **RELAXED_TIMEOUTS}))
         lab.enable_tls()
         one, two, three = lab.serve("large").nodes
         lab.wait_fully_connected()
@@ -276,14 +277,15 @@ def check_erlang(node):
     name = f"otp{os.getpid()}@{address(node)}"
     script = (f"R = rpc:call('{node}', erlang, node, []), erlang:disconnect_node('{node}'), "
               'io:format("~s~n", [R]), io:get_line(""), halt().')
+    environment = {**os.environ, **node.lab.fabric.settings}
     with subprocess.Popen([shutil.which("erl"), *flags, "-start_epmd", "false", "-name", name, "-eval", script],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as erlang:
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment) as erlang:
         try:
             assert erlang.stdout.readline().strip() == node.name
             assert node.eval(f"net_adm:ping('{name}').") == "pong"
             done = subprocess.run([node.lab.program("erl"), *flags, "-name", f"probe@{address(node)}", "-eval",
                                    f"io:format(\"~p\", [byte_size(rpc:call('{name}', binary, copy, [<<1>>, 500000]))])."],
-                                  capture_output=True, text=True, timeout=WAIT_TIMEOUT_S, check=False)
+                                  capture_output=True, text=True, timeout=WAIT_TIMEOUT_S, check=False, env=environment)
             assert done.stdout == "500000", done
         finally:
             erlang.send_signal(signal.SIGKILL)

@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import shlex
 
 import literate
@@ -33,7 +32,6 @@ def follow_runbook(node, step, code=0):
     def matches():
         runs = [node.run(*shlex.split(command)) for command in block.script.splitlines()]
         output = "".join(run.stdout + run.stderr for run in runs)
-        output = re.sub(r"\b(erlmcp\d)-\d+@", r"\1@", output)  # the names in a lab that runs beside another
         why = block.mismatch(max(run.returncode for run in runs) - code, output)
         print(f"# {block.name}: {why or 'passed'}\n{output}", flush=True)
         return why is None

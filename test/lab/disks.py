@@ -101,7 +101,7 @@ class FrozenDisks(SmallDisks):
         if "tmpfs" in kind:
             subprocess.run(["umount", node.data], timeout=60, check=False)
             raise SkipTest("loop devices are not allowed here")
-        node.log = Log(os.path.join(node.data, "node.log"))
+        node.log = Log(os.path.join(node.data, "node.log"), node)
         return kind
 
     def freeze_disk(self, node, stuck=True):

@@ -203,6 +203,7 @@ class Fabric:
 
     can_partition = True
     can_shape = False
+    settings = {}  # environment variables that every Erlang node on this network needs
 
     def __init__(self, n_hosts, kinds=(4,)):
         self.n_hosts = n_hosts
@@ -467,6 +468,8 @@ class Loopback(Fabric):
         self.closed = False
         self.net, self.taken = self.reserve_subnet()
         self.reason = reason
+        # The first node to start runs an EPMD for the whole host, which would go away with its lab.
+        self.settings = {"ERL_EPMD_PORT": str(4370 + self.net)}
 
     @staticmethod
     def reserve_subnet():
@@ -484,9 +487,8 @@ class Loopback(Fabric):
         return f"127.0.{self.net}.{host}" if host else "127.0.0.1"
 
     def node_name(self, host):
-        # One EPMD serves all labs, and identifies nodes by the part before the @.
-        lab = f"-{self.net}" if self.net > 1 else ""
-        return f"erlmcp{host}{lab}@{self.address(host)}"
+        # One EPMD serves all nodes, and identifies them by the part before the @.
+        return f"erlmcp{host}@{self.address(host)}"
 
     def command(self, host, *args):
         return list(args)

@@ -10,13 +10,17 @@
         lab.wait_serving()
 
 See fabric.py for the network topologies. Wait for conditions with a timeout instead of sleeping.
-A wait that times out fails with the description of its condition.
+A wait that times out fails with the description of its condition. It fails at once if a node has
+crashed, or if its condition queries a node that has exited unexpectedly.
 """
 
 import contextlib
+import contextvars
+import functools
 import http.client
 import json
 import os
+import pathlib
 import re
 import shlex
 import shutil
@@ -40,10 +44,39 @@ POLL_BACKOFF = 0.05  # the polling interval, as a share of the time waited so fa
 WAIT_TIMEOUT_S = 90  # default timeout, generous enough for a heavily loaded machine
 LONG_S = 20  # longer waits are logged
 NOT_SERVED = re.compile(r"\{error,\s*\{(fenced|no_leader|refused|unknown),")
+# The statuses of sysexits.h, with which a node exits deliberately, and a kill by another program.
+NOT_CRASHES = {0, *range(os.EX_USAGE, os.EX_CONFIG + 1), -signal.SIGKILL, -signal.SIGTERM}
+EXIT_LOG_LINES = 20
+
+open_labs = []
+queried_nodes = contextvars.ContextVar("the nodes that the condition of the innermost wait has queried")
 
 
 class NoResponse(RuntimeError):
     """A command failed because the node is starting, stopping or busy."""
+
+
+class NodeExited(AssertionError):
+    """A wait was abandoned, because a node that it depends on has exited."""
+
+    def __init__(self, node, what):
+        log = node.log.text().splitlines()[-EXIT_LOG_LINES:]
+        super().__init__("\n".join([f"{node} exited with {node.process.returncode} while waiting until: {what}", *log]))
+
+
+def unexpected_exits():
+    """Return the nodes of all labs that have failed without the test stopping them or waiting for it."""
+    return [node for lab in list(open_labs) for node in lab.nodes if node.has_failed() and not node.exit_expected]
+
+
+def check_exits(exited, what, queried=()):
+    """Raise NodeExited if one of the exited nodes has crashed or is among the queried ones.
+
+    A test may provoke any other exit, and wait for the remaining nodes before it checks the status.
+    """
+    for node in exited:
+        if node.has_failed() and (node in queried or node.process.returncode not in NOT_CRASHES):
+            raise NodeExited(node, what)
 
 
 def boottime():
@@ -62,6 +95,8 @@ def wait_until(condition, timeout, what="the condition"):
     while True:
         last = ""
         polled = time.monotonic()
+        exited, queried = unexpected_exits(), set()  # first, because the condition may be the exit itself
+        outer = queried_nodes.set(queried)
         try:
             value = condition()
             if value:
@@ -70,6 +105,9 @@ def wait_until(condition, timeout, what="the condition"):
                 return value
         except (NoResponse, subprocess.TimeoutExpired) as reason:
             last = f" ({reason})"
+        finally:
+            queried_nodes.reset(outer)
+        check_exits(exited, what, queried)
         if time.monotonic() > end:
             raise AssertionError(f"timed out after {timeout} s waiting until: {what}{last}")
         interval = min((polled - since) * POLL_BACKOFF, POLL_MAX_S)
@@ -92,6 +130,12 @@ def run_script(path, *arguments):
     subprocess.run([sys.executable, os.path.join(TOP, path), *arguments], check=True)
 
 
+@functools.cache
+def has_hold_points(program):
+    """Whether a program was built with the Meson option hold_points."""
+    return b"LAB_HOLD_POINTS" in pathlib.Path(program).read_bytes()
+
+
 def make_directory():
     """Create a lab directory, and remove those left behind by killed labs."""
     for name in os.listdir(tempfile.gettempdir()):
@@ -104,10 +148,13 @@ def make_directory():
 class Log:
     """A node's log output, across restarts."""
 
-    def __init__(self, path):
+    def __init__(self, path, node=None):
         self.path = path
+        self.node = node
 
     def text(self):
+        if self.node:
+            self.node.note_query()
         try:
             with open(self.path, encoding="utf-8", errors="replace") as file:
                 return file.read()
@@ -123,6 +170,30 @@ class Log:
         return [line for line in self.text()[since:].splitlines() if re.search(pattern, line)]
 
 
+class Hold:
+    """A hold point of a node, which is armed during a `with` block (src/os/hold_point.h)."""
+
+    def __init__(self, node, point):
+        self.node = node
+        self.file = pathlib.Path(node.hold_points, point)
+
+    def __enter__(self):
+        if not has_hold_points(self.node.lab.program(self.node.release)):
+            raise SkipTest("this build has no hold points: use build/asan, or configure it with -Dhold_points=true")
+        self.file.parent.mkdir(exist_ok=True)
+        self.file.touch(exist_ok=False)
+        return self
+
+    def __exit__(self, *_):
+        self.file.unlink()
+
+    def wait_reached(self):
+        def reached():
+            self.node.note_query()
+            return self.file.stat().st_size
+        wait_until(reached, WAIT_TIMEOUT_S, f"{self.node} reaches {self.file.name}")
+
+
 class Node:
     """One erlmcp on one host, with its own data directory and log."""
 
@@ -131,10 +202,12 @@ class Node:
         self.host = host
         self.name = lab.fabric.node_name(host)
         self.data = os.path.join(lab.directory, f"data{host}")
-        self.log = Log(os.path.join(lab.directory, f"node{host}.log"))
+        self.log = Log(os.path.join(lab.directory, f"node{host}.log"), self)
+        self.hold_points = os.path.join(lab.directory, f"hold{host}")
         self.settings = {}
         self.release = "erlmcp"  # executable name; change it to simulate an upgrade
         self.process = None
+        self.exit_expected = False  # the test has stopped the process, or has waited for its exit
         self.paused = False
 
     def __repr__(self):
@@ -152,7 +225,8 @@ class Node:
                 "ERLMCP_HTTP_INTERFACE": self.lab.fabric.address(self.host),
                 "ERLMCP_DIST_INTERFACE": self.lab.fabric.address(self.host),
                 "PATH": self.lab.programs + ":" + os.environ["PATH"],
-                **self.lab.settings, **self.settings}
+                "LAB_HOLD_POINTS": self.hold_points,
+                **self.lab.fabric.settings, **self.lab.settings, **self.settings}
 
     # Process lifecycle
 
@@ -164,10 +238,22 @@ class Node:
                 self.lab.fabric.command(self.host, *under, self.lab.program(self.release), "foreground"),
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.environment(),
                 preexec_fn=fabric.die_with_parent)
-        self.paused = False
+        self.paused = self.exit_expected = False
 
     def running(self):
         return self.process is not None and self.process.poll() is None
+
+    def has_failed(self):
+        """Whether the process has exited with an error or was killed."""
+        return self.process is not None and self.process.poll() not in (None, 0)
+
+    def note_query(self):
+        """Record that the current wait, if there is one, depends on this node."""
+        queried_nodes.get(set()).add(self)
+
+    def hold(self, point):
+        """Return a context in which calls wait at a hold point. Skips the test if the build has none."""
+        return Hold(self, point)
 
     def pid(self):
         return self.process.pid
@@ -179,12 +265,14 @@ class Node:
 
     def signal(self, number):
         if self.running():
+            self.exit_expected |= number in (signal.SIGTERM, signal.SIGKILL)
             self.process.send_signal(number)
 
     def wait_exit(self, timeout=WAIT_TIMEOUT_S):
         """Return the exit code, or fail if the process is still running after the timeout."""
         if self.process is None:
             return None
+        self.exit_expected = True
         try:
             return self.process.wait(timeout)
         except subprocess.TimeoutExpired:
@@ -236,12 +324,14 @@ class Node:
 
     def run(self, program, *arguments, timeout=WAIT_TIMEOUT_S):
         """Run an erlmcp program on this node's host and return the CompletedProcess."""
+        self.note_query()
         return subprocess.run(
             self.lab.fabric.command(self.host, self.lab.program(program), *arguments),
             capture_output=True, text=True, timeout=timeout, env=self.environment(), check=False)
 
     def shell(self, *words, timeout=WAIT_TIMEOUT_S, **settings):
         """Run any command on this node's host, with the erlmcp programs in PATH."""
+        self.note_query()
         return subprocess.run(self.lab.fabric.command(self.host, *words), capture_output=True,
                               text=True, timeout=timeout, check=False,
                               env={**self.environment(), **settings})
@@ -262,6 +352,8 @@ class Node:
             return not NOT_SERVED.search(output[0])
         try:
             wait_until(answered, timeout, f"{self} evaluates {expression}")
+        except NodeExited:
+            raise
         except AssertionError as reason:
             raise AssertionError(f"{reason}; last output: {output[0]}") from None
         return output[0]
@@ -317,6 +409,7 @@ class Lab:
         self.nodes = [Node(self, host) for host in range(1, n_nodes + 1)]
         self.authority = None
         self.catch_signals()
+        open_labs.append(self)
         if tls:
             self.enable_tls()
 
@@ -329,6 +422,9 @@ class Lab:
 
     def connect(self, address, port, timeout=WAIT_TIMEOUT_S):
         """Return an http.client connection to a node, with TLS if the lab uses it."""
+        for node in self.nodes:
+            if self.fabric.address(node.host) == address:
+                node.note_query()
         if self.authority is None:
             return http.client.HTTPConnection(address, port, timeout=timeout)
         return http.client.HTTPSConnection(address, port, timeout=timeout, context=self.authority.client_context())
@@ -383,6 +479,8 @@ class Lab:
             raise
 
     def close(self):
+        if self in open_labs:
+            open_labs.remove(self)
         for node in self.nodes:
             node.kill9()
         self.fabric.close()
@@ -449,16 +547,23 @@ class Lab:
     def wait_states(self, nodes, wanted, timeout=WAIT_TIMEOUT_S):
         """Wait until each of these nodes (default: all) is in one of these states."""
         nodes = [self.node(node) for node in nodes] or self.nodes
+        what = f"{nodes} {' or '.join(wanted)}"
         states = {}
 
         def in_expected_states():
             for node in nodes:
+                node.note_query()
+            for node in nodes:
                 states[node.name] = node.state()
                 if states[node.name] not in wanted:
+                    if not states[node.name] and node.exit_expected and not node.running():
+                        raise NodeExited(node, what)  # the test has stopped the node that it waits for
                     return False
             return True
         try:
-            wait_until(in_expected_states, timeout, f"{nodes} {' or '.join(wanted)}")
+            wait_until(in_expected_states, timeout, what)
+        except NodeExited:
+            raise
         except AssertionError as reason:
             raise AssertionError(f"{reason}; last states: {states}") from None
 

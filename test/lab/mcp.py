@@ -3,14 +3,16 @@
 import glob
 import json
 import os
+import pathlib
 import queue
 import subprocess
 import sys
 import threading
+import time
 from unittest import SkipTest
 
 from balancer import Balancer
-from lab import TOP, Lab, wait_until
+from lab import POLL_MAX_S, TOP, Lab, check_exits, unexpected_exits, wait_until
 from stalls import premise
 
 CLIENTS = os.path.join(TOP, "test", "mcp")
@@ -37,7 +39,8 @@ print(json.dumps({"ask": "elicitation/create", "params": {"message": "Who are yo
       file=sys.stderr, flush=True)
 print("Hello, " + json.loads(sys.stdin.readline())["content"]["name"])
 """
-WORK = """import json, sys, time
+# With a `gate`, the tool waits after its first progress notification until that file exists.
+WORK = """import json, os, sys, time
 arguments = json.loads(sys.stdin.readline())
 if "line" in arguments:
     with open("written.txt", "a") as file:
@@ -45,6 +48,10 @@ if "line" in arguments:
 for step in range(arguments.get("steps", 4)):
     time.sleep(0.25)
     print(json.dumps({"progress": step + 1}), file=sys.stderr, flush=True)
+    for _ in range(3000):
+        if os.path.exists(arguments.get("gate", ".")):
+            break
+        time.sleep(0.02)
 print("x" * arguments.get("bytes", 0) or "done")
 """
 
@@ -67,13 +74,24 @@ class Client:
         for line in self.process.stdout:
             self.events.put(json.loads(line))
 
+    def next_event(self, timeout):
+        """Return a new event. Raises queue.Empty after the timeout, and NodeExited if a node has crashed."""
+        end = time.monotonic() + timeout
+        while True:
+            try:
+                return self.events.get(timeout=POLL_MAX_S)
+            except queue.Empty:
+                check_exits(unexpected_exits(), "the client receives a message")
+                if time.monotonic() > end:
+                    raise
+
     def wait(self, predicate, timeout=60):
         """Return the first matching event, including those already received."""
         for event in self.seen:
             if predicate(event):
                 return event
         while True:
-            event = self.events.get(timeout=timeout)
+            event = self.next_event(timeout)
             self.seen.append(event)
             if predicate(event):
                 return event
@@ -156,6 +174,9 @@ class Tools(Lab):
                 return file.read().split()
         except FileNotFoundError:
             return []
+
+    def open_gate(self, name="open"):
+        pathlib.Path(self.directory, name).touch()
 
     def worker(self):
         """Wait until a node is running a command tool and return that node."""
