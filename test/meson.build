@@ -73,9 +73,9 @@ python_tests = [
     'capabilities', 'account',
     'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'secrets', 'company_credentials', 'connections', 'sandbox_host', 'sandbox_limits', 'sandbox_recipes',
-    'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults']],
-  ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'forwarding', 'gateway_nodes', 'mcp', 'quick_start',
-    'restart', 'retries', 'sandbox_node', 'stdio', 'tasks', 'tls', 'telemetry']],
+    'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults',
+    'erlang', 'forwarding', 'gateway_nodes', 'hold_points', 'mcp', 'restart', 'retries', 'stdio', 'tasks', 'telemetry', 'tls']],
+  ['gateway', 'area-gateway', serial, ['busy', 'mcp_timing', 'quick_start', 'sandbox_node']],
   ['load', 'area-load', parallel, ['limits', 'process_limits']],
   ['load', 'area-load', serial, ['balancers', 'events', 'latency', 'memory', 'connection_floods', 'kills']],
   ['cluster', 'area-cluster', parallel, ['addresses', 'members', 'state']],
@@ -97,11 +97,11 @@ python_tests = [
   ['harness', 'unit', parallel, ['load', 'tagged', 'matrix_report']],
 ]
 if get_option('b_sanitize') == 'address,undefined'
-  python_tests += [['harness', 'harness', parallel, ['harness', 'sanitizers']]]
+  python_tests += [['harness', 'harness', parallel, ['harness', 'lab', 'sanitizers']]]
 endif
 # The longest parallel files start first, so that the serial ones do not wait for a straggler.
 longest = ['gateway/random_faults', 'runbook/executable', 'storage/files', 'operations/status', 'operations/upgrade',
-  'deploy/prometheus']
+  'deploy/prometheus', 'gateway/gateway_nodes']
 foreach group : python_tests
   foreach name : group[3]
     priority = group[2].to_int() + longest.contains(group[0] / name).to_int()

@@ -10,6 +10,8 @@ from lab import wait_until
 from mcp import PORT
 from roaming_client import HEADERS, RoamingClient
 
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+
 
 @pytest.fixture
 def lab():
@@ -17,7 +19,6 @@ def lab():
         yield lab
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_large_results(lab):
     """large results are forwarded intact, and only small results of mutating calls are written to disk"""
     client = lab.client()
@@ -41,7 +42,6 @@ def test_large_results(lab):
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_same_request_at_every_node(lab):
     """a mutating call that reaches all nodes at once runs once, and each of them returns its result"""
     client = lab.client()
@@ -55,7 +55,6 @@ def test_same_request_at_every_node(lab):
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_resumption_of_unreplicated_results(lab):
     """a result that was not replicated is fetched from its owner; without the owner, only a read-only call runs again"""
     client = lab.client()
@@ -80,7 +79,6 @@ def test_resumption_of_unreplicated_results(lab):
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_late_result():
     """a mutating call finishes on its isolated owner, and its result arrives when the partition heals"""
     with Cluster("bridge", ERLMCP_MCP_PARTITION_GRACE="120").serve("upstream") as lab, lab.on_bridge():
@@ -100,7 +98,6 @@ def test_late_result():
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_grace_period_ends():
     """a mutating call ends with an unknown outcome after the grace period, and a later result does not replace that"""
     with Cluster("bridge", ERLMCP_MCP_PARTITION_GRACE="1").serve("upstream") as lab, lab.on_bridge():
@@ -123,7 +120,6 @@ def test_grace_period_ends():
         assert lab.count("lost") == 1
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_cancellation_without_journal(lab):
     """a forwarded call without a journal is canceled through any node, and when its client disconnects"""
     client = lab.client("2024-11-05")  # cannot resume streams, so its read-only calls are never journaled
@@ -138,7 +134,6 @@ def test_cancellation_without_journal(lab):
         wait_until(lambda count=count: lab.count("canceled") == count, 30, "the upstream receives the cancellation")
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_session_deleted_as_its_first_call_starts(lab):
     """a call that loses its session while its instance is being placed gets 404, not an invitation to retry"""
     lab.client()
@@ -150,7 +145,6 @@ def test_session_deleted_as_its_first_call_starts(lab):
         assert response.status != 503 or b"not found" not in response.read()
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_stop_during_legacy_sse_call(lab):
     """a node that stops without waiting for an HTTP+SSE call exits cleanly, and leaks nothing in a sanitizer build"""
     lab.client()

@@ -16,6 +16,8 @@ from mcp import CLIENTS, NODE, PORT, run_conformance
 from roaming_client import RoamingClient
 from stalls import premise
 
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+
 
 def parent(pid):
     with open(f"/proc/{pid}/stat", encoding="utf-8") as stat:
@@ -28,7 +30,6 @@ def lab():
         yield lab
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_all_nodes_route_to_one_instance(lab):
     """calls at any node reach the same instance, and progress and elicitation are relayed between nodes"""
     one, two = RoamingClient(lab), RoamingClient(lab, "2025-06-18")
@@ -46,7 +47,6 @@ def test_all_nodes_route_to_one_instance(lab):
     assert two.texts(2, "remember", word="y") == ["x y"]
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_older_versions_resume(lab):
     """before 2025-11-25, every event of a call has an ID and a message, and another node resumes the stream"""
     for version in ("2025-03-26", "2025-06-18"):
@@ -59,7 +59,6 @@ def test_older_versions_resume(lab):
         assert client.listen(2, client.stream(2))["result"]["content"][0]["text"] == "done"
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_elicitation_avoids_disconnected_call():
     """after a client disconnects from one call, an elicitation is delivered on its next call"""
     with Gateway(3, crosses=python("crosses", prefix="")).serve("crosses") as lab:
@@ -119,7 +118,6 @@ def wait_for_tools(lab):
     wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tool") for node in lab.nodes), 30, "the tools are listed")
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_operations_with_frozen_disk():
     """evaluation, backup and configuration reload work while a frozen disk blocks all storage threads"""
     with frozen_gateway(UV_THREADPOOL_SIZE="1") as lab:
@@ -160,7 +158,6 @@ def test_owner_with_frozen_disk():
         assert client.texts(frozen_index, "remember", word="c") == ["b c"]
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_reload_changes_state_setting(lab):
     """sessions continue and close cleanly across reloads between the `state` values"""
     kept = RoamingClient(lab)
@@ -216,14 +213,14 @@ def test_cluster_singleton():
     with Gateway(3, good=python("good", prefix="", state="cluster")).serve() as lab:
         one, two = RoamingClient(lab), RoamingClient(lab)
         for node in range(3):
-            wait_until(lambda node=node: "remember" in one.tools(node), 20, f"node {node} lists the tools")
+            wait_until(lambda node=node: "remember" in one.tools(node), 60, f"node {node} lists the tools")
         assert one.texts(0, "remember", word="a") == ["a"]
         assert two.texts(1, "remember", word="b") == ["a b"]
         assert one.texts(2, "remember", word="c") == ["a b c"]
         process, = processes("mcp_server.py", lab)
         owner = next(node for node in lab.nodes if node.pid() == parent(process))
         owner.kill9()
-        wait_until(lambda: len(processes("mcp_server.py", lab)) == 1, 20, "another node runs the upstream")
+        wait_until(lambda: len(processes("mcp_server.py", lab)) == 1, 60, "another node runs the upstream")
         survivors = [number for number, node in enumerate(lab.nodes) if node is not owner]
         assert one.texts(survivors[0], "remember", word="d") == ["d"]
         assert two.texts(survivors[1], "remember", word="e") == ["d e"]
@@ -232,7 +229,7 @@ def test_cluster_singleton():
             lab.wait_serving()
             node.kill9()
             node.start()
-            wait_until(lambda number=number: one.is_ready(number), 20, f"node {number} is ready")
+            wait_until(lambda number=number: one.is_ready(number), 60, f"node {number} is ready")
             assert "remember" in one.tools(number)
 
 
@@ -241,7 +238,7 @@ def test_singleton_never_runs_twice():
     with Gateway(3, good=python("good", prefix="", state="cluster")).serve() as lab:
         client = RoamingClient(lab)
         for node in range(3):
-            wait_until(lambda node=node: "remember" in client.tools(node), 20, f"node {node} lists the tools")
+            wait_until(lambda node=node: "remember" in client.tools(node), 60, f"node {node} lists the tools")
         first, = processes("mcp_server.py", lab)
         owner = next(node for node in lab.nodes if node.pid() == parent(first))
         survivors = [number for number, node in enumerate(lab.nodes) if node is not owner]
@@ -252,7 +249,7 @@ def test_singleton_never_runs_twice():
             seen.append(processes("mcp_server.py", lab))
             return seen[-1] and seen[-1] != [first]
         os.kill(owner.pid(), signal.SIGSTOP)
-        wait_until(another, 20, "another node runs the upstream")
+        wait_until(another, 60, "another node runs the upstream")
         assert client.texts(survivors[1], "remember", word="b") == ["b"]
         os.kill(owner.pid(), signal.SIGCONT)
         lab.wait_serving()
@@ -260,7 +257,6 @@ def test_singleton_never_runs_twice():
         assert all(len(pids) <= 1 for pids in seen + [processes("mcp_server.py", lab)]), seen
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_gateway_preserves_conformance():
     """a conforming upstream passes the conformance suite with requests spread across the nodes"""
     server = {"command": NODE, "args": [os.path.join(CLIENTS, "conforming.mjs"), "stdio"], "prefix": ""}
@@ -270,13 +266,12 @@ def test_gateway_preserves_conformance():
         run_conformance(lab, "2025-11-25")
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_upstream_status_is_reported():
     """`erlmcp-admin upstreams` and the metrics report upstream health on each node"""
     bad, missing = {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}, {"command": "no-such-program"}
     with BridgedGateway(3, good=python("good"), bad=bad, missing=missing).serve("good") as lab:
         result = wait_until(lambda: (lambda run: run if run.stdout.count("failed") == 6 else None)(
-            lab.nodes[0].run("erlmcp-admin", "upstreams")), 20, "all nodes report the failures")
+            lab.nodes[0].run("erlmcp-admin", "upstreams")), 60, "all nodes report the failures")
         assert result.returncode == 1
         assert result.stdout.count(" up ") == 3 and "good 1: 5 tools" in result.stdout, result.stdout
         assert "exited with status 7 after" in result.stdout and "why" in result.stdout, result.stdout
@@ -287,12 +282,11 @@ def test_upstream_status_is_reported():
         assert 'erlmcp_upstream_up{server="good"} 1' in metrics and 'erlmcp_upstream_up{server="bad"} 0' in metrics, metrics
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_version_mismatch_is_reported():
     """the log and `erlmcp-admin upstreams` report upstream versions that differ between nodes"""
     with BridgedGateway(3, updates=python("updates")).serve("updates") as lab:
         wait_until(lambda: any(node.log.grep(r"MCP server updates: upstream version mismatch \([0-9]+ and [0-9]+\)")
-                               for node in lab.nodes), 20,
+                               for node in lab.nodes), 60,
                    "the mismatch is logged")
-        wait_until(lambda: "Versions differ between nodes" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, 20,
+        wait_until(lambda: "Versions differ between nodes" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, 60,
                    "the command reports the mismatch")

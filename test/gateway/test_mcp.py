@@ -1,10 +1,9 @@
-"""Official MCP clients against three nodes behind a load balancer, including node failures."""
+"""Official MCP clients against three nodes behind a load balancer. See also test_mcp_timing.py."""
 
 import contextlib
 import http.client
 import itertools
 import json
-import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -12,29 +11,13 @@ import pytest
 
 from curl import CURL, WRITE, curl_status_and_body
 from lab import wait_until
-from mcp import CLIENTS, CONFORMANCE_SETTINGS, FIXTURES, NODE, PORT, Client, Tools, run_conformance
+from mcp import CONFORMANCE_SETTINGS, FIXTURES, PORT, Client, Tools, run_conformance
 from scrape import Metrics
 from team import User
 
-STEPS = 4
-INSPECTOR = os.path.join(CLIENTS, "node_modules", ".bin", "mcp-inspector")
 INITIALIZE = '{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{}}}'
 
-
-def call_and_kill_owner(version, tool, **arguments):
-    """Kill the owner during a call. Return the result text and the lines that the tool wrote."""
-    with Tools() as lab:
-        client = Client(version, lab.url)
-        call = client.call(tool, **arguments)
-        client.wait(lambda event: event.get("progress") == 1)
-        victim = lab.worker()
-        victim.kill9()
-        text = client.text(call)
-        again = client.text(client.call("slow", steps=1))
-        written = lab.written()
-        client.close()
-    assert again == "done", again
-    return text, written
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
 
 @pytest.fixture
@@ -43,33 +26,6 @@ def lab():
         yield lab
 
 
-def test_read_only_call_survives_owner_crash():
-    """a read-only call completes in the same session after its owner is killed"""
-    for version in ("v1", "v2"):
-        text, _ = call_and_kill_owner(version, "slow", steps=STEPS)
-        assert text == "done", f"{version}: {text}"
-
-
-def test_inspector_survives_owner_crash():
-    """the Inspector CLI prints the result after the call's owner is killed"""
-    with Tools() as lab, subprocess.Popen(
-            [NODE, INSPECTOR, "--cli", lab.url, "--transport", "http", "--method", "tools/call", "--tool-name", "slow",
-             "--tool-arg", f"steps={STEPS}"], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as inspector:
-        # This load balancer does not retry, so the client needs an event ID to resume from.
-        wait_until(lambda: lab.balancer.call_resumable, 30, "the response stream has started")
-        lab.worker().kill9()
-        output = inspector.communicate(timeout=60)[0]
-    assert inspector.returncode == 0 and json.loads(output)["content"][0]["text"] == "done", output
-
-
-def test_mutating_call_never_runs_twice():
-    """a mutating call whose owner is killed runs once and reports an unknown outcome"""
-    text, written = call_and_kill_owner("v1", "write", line="once")
-    assert text.startswith("Outcome unknown"), text
-    assert written == ["once"], written
-
-
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_large_results_evict_older_ones(lab):
     """results totaling twice the session's capacity all arrive, because older ones are evicted"""
     client = Client("v1", lab.url)
@@ -80,32 +36,6 @@ def test_large_results_evict_older_ones(lab):
     client.close()
 
 
-def test_call_survives_owner_restart(lab):
-    """a call completes on another node when its owner restarts"""
-    client = Client("v1", lab.url)
-    call = client.call("slow", steps=STEPS)
-    client.wait(lambda event: event.get("progress") == 1)
-    lab.worker().restart()
-    assert client.text(call) == "done"
-    client.close()
-
-
-def test_legacy_sse_client_fails_over(lab):
-    """a 2024-11-05 client can call through any node and reconnects when its node dies"""
-    client = Client("sse", lab.url)
-    for _ in range(4):
-        assert client.text(client.call("slow", steps=1)) == "done"
-    for node, server in zip(lab.nodes, lab.balancer.servers):
-        node.kill9()
-        wait_until(lambda server=server: not server.up, 30, "the balancer marks the node down")
-        node.start()
-        wait_until(lambda server=server: server.up, 30, "the balancer marks the node up")
-    # In-flight calls are lost with the stream, because the client reconnects without a session ID.
-    wait_until(lambda: client.answers("slow", steps=1), 60, "calls succeed again")
-    client.process.kill()
-
-
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_batch(lab):
     """a 2025-03-26 batch receives a single array of responses"""
     def post(body, *args):
@@ -134,7 +64,6 @@ def test_batch(lab):
     assert " 400 " in header_block.splitlines()[0] and "only in MCP 2025-03-26" in text, header_block
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_concurrent_status_calls_are_fresh():
     """concurrent status calls count all earlier sessions, even if some callers disconnect"""
     status_request = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "erlmcp_status"}}
@@ -162,7 +91,6 @@ def test_concurrent_status_calls_are_fresh():
             assert reported >= minimum, f"{reported} sessions of {minimum}"
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_call_journals_are_not_reported_as_sessions(lab):
     node = lab.nodes[0]
     for user in (User(node, "alice").initialize(), User(node, "bob")):
@@ -175,25 +103,12 @@ def test_call_journals_are_not_reported_as_sessions(lab):
                "each member reports one session")
 
 
-def conformance(requirements):
-    with Tools(tools=FIXTURES, **CONFORMANCE_SETTINGS[requirements]) as lab:
-        run_conformance(lab, requirements)
-
-
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_sessions_conform():
     """the official 2025-11-25 conformance suite passes with round-robin balancing"""
-    conformance("2025-11-25")
+    with Tools(tools=FIXTURES, **CONFORMANCE_SETTINGS["2025-11-25"]) as lab:
+        run_conformance(lab, "2025-11-25")
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
-@pytest.mark.retry_on_stall
-def test_requests_without_sessions_conform():
-    """the official 2026-07-28 conformance suite passes with all extensions and round-robin balancing"""
-    conformance("2026-07-28")
-
-
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_session_deletion_is_cluster_wide(lab):
     """after DELETE on one node, every node immediately returns 404"""
     urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
@@ -210,7 +125,6 @@ def test_session_deletion_is_cluster_wide(lab):
         assert [code(url, "-d", ping) for url in urls] == ["404"] * 3
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_sessionless_request_is_deduplicated(lab):
     """a sessionless request sent to several nodes with one Idempotency-Key runs once, and all return its result"""
     urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
@@ -226,7 +140,6 @@ def test_sessionless_request_is_deduplicated(lab):
     assert curl_status_and_body("-H", b"Idempotency-Key: \xff", *args, urls[0])[0] == "400"
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_session_limit_per_principal():
     """a principal at its session limit is rejected without affecting other requests"""
     with Tools(ERLMCP_PRINCIPAL_SESSIONS_MAX="3") as lab:

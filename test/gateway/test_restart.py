@@ -1,6 +1,7 @@
 """Slow read-only calls that are resumed from a restart ID, before they have a journal."""
 
 import base64
+import contextlib
 import json
 
 import pytest
@@ -10,7 +11,6 @@ from forwarding import ENTRY, OWNER, THIRD, Cluster, text_of
 from gateway import python
 from lab import wait_until
 from roaming_client import Call, RoamingClient, assert_error
-from stalls import premise
 
 pytestmark = [pytest.mark.retry_on_stall, pytest.mark.usefixtures("relaxed_timeouts")]
 
@@ -19,6 +19,15 @@ pytestmark = [pytest.mark.retry_on_stall, pytest.mark.usefixtures("relaxed_timeo
 def lab():
     with Cluster().serve("upstream") as lab:
         yield lab
+
+
+@pytest.fixture
+def no_journal(lab):
+    """Read-only calls get no journal, however long they run, until the test closes the returned stack."""
+    with contextlib.ExitStack() as holds:
+        for node in lab.nodes:
+            holds.enter_context(node.hold("before_slow_journal"))
+        yield holds
 
 
 def start(lab, client, name, node=ENTRY):
@@ -47,7 +56,7 @@ def restart_id(message):
     return f"r-{0:016x}-{base64.b64encode(text + b' ' * (-len(text) % 3)).decode()}_0"
 
 
-def test_no_journal_and_no_restart_after_the_end(lab):
+def test_no_journal_and_no_restart_after_the_end(lab, no_journal):
     """a slow read-only call writes nothing, and neither its response nor its cancellation can be followed by a restart"""
     client = lab.client()
     canceled = start(lab, client, "canceled-call")
@@ -55,15 +64,14 @@ def test_no_journal_and_no_restart_after_the_end(lab):
     canceled.next_data()
     completed = start(lab, client, "completed-call")
     lab.open_gate()
-    response = completed.next_data()
-    premise(response, "the call ran long enough to get a journal")
-    assert text_of(json.loads(response)) == "COMPLETED-CALL"
-    premise(not lab.stored("canceled-call"), "the canceled call ran long enough to get a journal")
-    assert not lab.stored("completed-call")
+    assert text_of(json.loads(completed.next_data())) == "COMPLETED-CALL"
+    no_journal.close()
+    assert not lab.stored("canceled-call") and not lab.stored("completed-call")
     for call in canceled, completed:
         assert resume_from(lab, client, call.last_event).status == 405
 
 
+@pytest.mark.usefixtures("no_journal")
 def test_restart_after_node_failures(lab):
     """a call whose only node is killed restarts elsewhere; without a quorum, its client is asked to reconnect"""
     client = lab.client()
@@ -113,12 +121,14 @@ def test_cancellation_ends_every_attempt(lab, journaled):
     assert b"TWICE" not in second.read()
 
 
-def test_first_attempt_ends_with_its_entry_node(lab):
+def test_first_attempt_ends_with_its_entry_node(lab, no_journal):
     """a call whose entry node is killed gets no journal, so it does not keep running beside its restart"""
     start(lab, lab.client(), "abandoned-call")
     lab.nodes[ENTRY].kill9()
+    lab.wait_states([lab.nodes[OWNER]], ("degraded",))
+    no_journal.close()
     wait_until(lambda: lab.count("canceled") or lab.stored("abandoned-call"), 30, "the call is canceled or journaled")
-    premise(not lab.stored("abandoned-call"), "the call got a journal before the failure was noticed")
+    assert not lab.stored("abandoned-call")
 
 
 @pytest.fixture

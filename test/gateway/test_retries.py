@@ -19,6 +19,8 @@ from token_cluster import Cluster
 UNKNOWN = "Outcome unknown"
 WRITE_HEADERS = ("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", "Mcp-Name: write")
 
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+
 
 class FaultyHandler(Handler):
     """Fails the first delivery of each call in the way that its `fault` argument names."""
@@ -91,7 +93,6 @@ def test_bridge_after_session_loss():
             client.close()
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_resent_batch():
     """a batch that a proxy resends with the same Idempotency-Key runs once"""
     batch = [{"jsonrpc": "2.0", "id": line, "method": "tools/call",

@@ -17,6 +17,8 @@ from stdio_client import StdioClient
 STEPS = 4
 ERLMCP = os.path.join(build_directory(), "src", "cmd", "erlmcp")
 
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+
 
 def node_urls(lab):
     """Return a --connect list with one unreachable URL followed by the nodes' URLs."""
@@ -32,9 +34,11 @@ def connect(lab, version):
 def call_with_fault(lab, client, inject_fault, tool, **arguments):
     """Inject a fault into the owner of a running call and return the result text."""
     before = len(client.seen)
-    call = client.call(tool, **arguments)
+    gate = f"gate{client.calls}"
+    call = client.call(tool, gate=gate, **arguments)
     client.wait(lambda event: event.get("call") == call and event.get("progress") == 1)
     inject_fault(lab.worker())
+    lab.open_gate(gate)
     text = client.text(call)
     print(f"{tool}: {text[:40]!r} after {client.seen[-1]['at'] - client.seen[before]['at']} ms")
     return text
@@ -99,7 +103,6 @@ def test_elicitation_survives_owner_crash(lab):
         lab.wait_serving()
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_cancellation_stops_process(lab):
     """canceling a call stops its process, with and without a session"""
     for version in ("v1", "sessionless"):
@@ -108,12 +111,11 @@ def test_cancellation_stops_process(lab):
         client.wait(lambda event: event.get("progress") == 1)
         worker = lab.worker()
         client.cancel(call)
-        wait_until(lambda: not worker.children(), 5, "the process exits")
+        wait_until(lambda: not worker.children(), 30, "the process exits")
         assert client.text(client.call("slow", steps=1)) == "done"
         client.close()
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_pending_call_completes_after_eof():
     """after EOF on standard input, the bridge delivers the pending response and exits with 0"""
     messages = [{"id": 0, "method": "initialize", "params": {"protocolVersion": "2025-11-25", "capabilities": {},
@@ -172,5 +174,5 @@ def test_standalone_mode():
         assert client.text(call) == "done"
         assert glob.glob(f"{directory}/erlmcp-stdio-*")
         client.close()
-        wait_until(lambda: not glob.glob(f"{directory}/erlmcp-stdio-*"), 10, "its state is removed")
+        wait_until(lambda: not glob.glob(f"{directory}/erlmcp-stdio-*"), 30, "its state is removed")
         assert subprocess.run(["pgrep", "-f", file], check=False, stdout=subprocess.PIPE).returncode == 1
