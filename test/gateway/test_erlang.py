@@ -12,6 +12,7 @@ import urllib.request
 
 import pytest
 
+from busy import outcome
 from lab import COOKIE, TOP, wait_until
 from mcp import PORT, Client, Tools
 
@@ -152,7 +153,7 @@ def test_cancellation_kills_erlang_process(lab):
 
         def waits():
             with session.post("tools/call", name="waits", arguments={}) as response:
-                return json.load(response)["result"]["content"][0]["text"] == "true"
+                return outcome(response.read()) == "true"  # a slow response is an event stream
         with session.post("tools/call", name="wait", arguments={}):
             call = session.last
             wait_until(waits, 30, "the call is running")

@@ -21,7 +21,6 @@ from forwarding import SERVER
 from gateway import ERLMCP, Gateway
 from lab import COOKIE, THOROUGH, WAIT_TIMEOUT_S, Lab, wait_until
 from mcp import PORT
-from stalls import RELAXED_TIMEOUTS
 from roaming_client import RoamingClient
 from stdio_client import StdioClient
 
@@ -176,7 +175,7 @@ def check_reconnecting(lab):
 def test_cluster():
     """HTTPS, forwarding, the tools and crash detection work with TLS, and untrusted peers are rejected"""
     with SeparateHosts(3, large={"command": "python3", "args": [SERVER], "prefix": ""}) as lab, lab.on_bridge():
-        lab.settings.update(ERLMCP_MCP_ALLOW_ANONYMOUS="true", **({} if THOROUGH else {"ERLMCP_LOG_LEVEL": "debug", **RELAXED_TIMEOUTS}))
+        lab.settings.update(ERLMCP_MCP_ALLOW_ANONYMOUS="true", **({} if THOROUGH else {"ERLMCP_LOG_LEVEL": "debug"}))
         lab.enable_tls()
         one, two, three = lab.serve("large").nodes
         lab.wait_fully_connected()
