@@ -11,7 +11,7 @@
 /* Return whether a test has armed this point, and if so, tell the test that it was reached.
  *
  * A point is armed while the file $LAB_HOLD_POINTS/name exists, and reached once that file is not
- * empty. Only erlmcp links the definition, so the simulator and unit tests do no I/O. Any thread. */
+ * empty. Only erlmcp links the definition, so the simulator does no I/O. Any thread. */
 __attribute__((weak)) bool hold_point_reach(const char *name);
 
 /* True while the named point is armed. It does not block: the caller must try again later. */
