@@ -276,14 +276,15 @@ def check_erlang(node):
     name = f"otp{os.getpid()}@{address(node)}"
     script = (f"R = rpc:call('{node}', erlang, node, []), erlang:disconnect_node('{node}'), "
               'io:format("~s~n", [R]), io:get_line(""), halt().')
+    environment = {**os.environ, **node.lab.fabric.settings}
     with subprocess.Popen([shutil.which("erl"), *flags, "-start_epmd", "false", "-name", name, "-eval", script],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as erlang:
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment) as erlang:
         try:
             assert erlang.stdout.readline().strip() == node.name
             assert node.eval(f"net_adm:ping('{name}').") == "pong"
             done = subprocess.run([node.lab.program("erl"), *flags, "-name", f"probe@{address(node)}", "-eval",
                                    f"io:format(\"~p\", [byte_size(rpc:call('{name}', binary, copy, [<<1>>, 500000]))])."],
-                                  capture_output=True, text=True, timeout=WAIT_TIMEOUT_S, check=False)
+                                  capture_output=True, text=True, timeout=WAIT_TIMEOUT_S, check=False, env=environment)
             assert done.stdout == "500000", done
         finally:
             erlang.send_signal(signal.SIGKILL)
