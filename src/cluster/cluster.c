@@ -68,7 +68,9 @@ static const char *validate_config(const struct cluster_config *config, const st
 		return "the stored node identity is inconsistent";
 	if (id->state != IDENTITY_EMPTY &&
 	    config->promise_max_us > (int64_t)id->promise_max_ms * 1000)
-		return "election timeouts exceed the limit set when this cluster was bootstrapped";
+		return "election timeouts exceed the limit set when this cluster was bootstrapped: "
+		       "lower election_ms and election_max_ms, or the setting that they are "
+		       "derived from";
 	return NULL;
 }
 

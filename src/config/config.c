@@ -294,6 +294,23 @@ static bool is_loopback(const char *text)
 	return address_parse(text, 0, &address) && address_is_loopback(&address);
 }
 
+/* If only one end of the port range is set, and the default of the other is on its wrong side, the
+ * range is that one port. */
+static void resolve_listen_range(struct config *c)
+{
+	struct node_config *v = &c->values;
+
+	if (v->dist_listen_min <= v->dist_listen_max)
+		return;
+	if (field_source(c, &v->dist_listen_max) == SOURCE_DEFAULT) {
+		v->dist_listen_max = v->dist_listen_min;
+		mark_derived(c, &v->dist_listen_max, "derived from dist_listen_min");
+	} else if (field_source(c, &v->dist_listen_min) == SOURCE_DEFAULT) {
+		v->dist_listen_min = v->dist_listen_max;
+		mark_derived(c, &v->dist_listen_min, "derived from dist_listen_max");
+	}
+}
+
 struct constraint {
 	bool violated;
 	const char *message;
@@ -316,22 +333,9 @@ static void check_constraints(struct config *c)
 	     "client_interface to 127.0.0.1 or client_port to 0"},
 	    {v->dist_listen_min > v->dist_listen_max,
 	     "dist_listen_min is above dist_listen_max: swap them"},
-	    {v->heartbeat_ms * 5 > v->election_ms,
-	     "heartbeat_ms is more than a fifth of election_ms: a lost packet would look like a "
-	     "dead leader; lower heartbeat_ms or raise election_ms"},
-	    {v->heartbeat_ms * 3 > v->detection_ms,
-	     "detection_ms is less than three heartbeats: a lost packet would make a member appear "
-	     "unreachable; raise detection_ms"},
-	    {v->election_ms > v->election_max_ms,
-	     "election_ms is above election_max_ms: raise election_max_ms, on all members"},
-	    {v->lease_guard_ms * 2 > v->election_ms,
-	     "lease_guard_ms is more than half of election_ms: no lease would be left; lower it"},
 	    {v->state_version_max > state_version_newest,
 	     "state_version_max is above the newest version that this release supports: remove the "
 	     "setting or upgrade erlmcp"},
-	    {v->detection_ms > v->peer_idle_timeout_ms,
-	     "peer_idle_timeout_ms is below detection_ms: connections would be closed before the "
-	     "member is considered unreachable; raise peer_idle_timeout_ms"},
 	};
 
 	for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
@@ -376,6 +380,8 @@ enum status config_load(const struct config_input *in, struct config *ret)
 	if (in->root != NULL)
 		config_snprintf(ret->values.runbooks_dir, CONFIG_PATH_MAX, "%s/skills", in->root);
 	check_dist_interface(in, ret);
+	resolve_listen_range(ret);
+	config_resolve_timing(ret);
 	check_constraints(ret);
 	config_check_sections(ret);
 	if (ret->values.http_port == 0 && ret->values.mcp_servers_file[0] != '\0')

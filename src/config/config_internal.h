@@ -56,6 +56,14 @@ void config_from_environment(const struct config_input *in, struct config *c);
 /* Apply the command-line options to c. Errors add a diagnostic and set c->bad_options. */
 void config_from_options(const struct config_input *in, struct config *c);
 
+/* If the timing settings from heartbeat_ms to lease_guard_ms conflict, derive those that are not
+ * set from those that are. Adds an error to c for each conflict that remains, which happens only if
+ * no values could resolve it. Changes nothing if the defaults fit the explicit values. */
+void config_resolve_timing(struct config *c);
+
+/* Return where a value comes from, for display. The text is static or part of *origin. */
+const char *config_origin_text(const struct config_origin *origin);
+
 /* Add an error to c for each registered section whose check fails. */
 void config_check_sections(struct config *c);
 

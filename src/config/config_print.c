@@ -20,6 +20,11 @@ const char *config_source_name(enum config_source source)
 	return source_names[source];
 }
 
+const char *config_origin_text(const struct config_origin *origin)
+{
+	return origin->location[0] == '\0' ? source_names[origin->source] : origin->location;
+}
+
 const char *config_severity_name(enum config_severity severity)
 {
 	static const char *const names[] = {"note", "warning", "error"};
@@ -65,7 +70,7 @@ void config_print(const struct config *c, struct buf *b)
 		append_value(&config_keys[i], c, b);
 		width = b->len - start;
 		buf_printf(b, "%*s(%s)\n", width < SOURCE_COLUMN ? (int)(SOURCE_COLUMN - width) : 1,
-		           "", o->location[0] == '\0' ? source_names[o->source] : o->location);
+		           "", config_origin_text(o));
 	}
 }
 

@@ -22,8 +22,7 @@ from sign_in_cluster import new_key_line
 SAVER = "erlmcp-backup-0"
 BACK_UP = ["sh", "/etc/erlmcp-scripts/backup.sh", "now"]
 # These cases are not about failure detection.
-SLOW_TIMING = {"ERLMCP_HEARTBEAT_MS": "500", "ERLMCP_DETECTION_MS": "5000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "15000",
-               "ERLMCP_ELECTION_MS": "5000", "ERLMCP_ELECTION_MAX_MS": "5000"}
+SLOW_TIMING = {"ERLMCP_HEARTBEAT_MS": "500"}
 SECRET = "a-personal-token"
 # Its only tool returns the user's token. Uppercase letters keep that from being redacted.
 ECHO = r"""

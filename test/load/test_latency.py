@@ -8,9 +8,7 @@ from echo_cluster import EchoCluster, Session
 from lab import WAIT_TIMEOUT_S, wait_until
 
 HEARTBEAT_MS = 500
-TIMERS = {"ERLMCP_HEARTBEAT_MS": str(HEARTBEAT_MS),
-          **{f"ERLMCP_{name}_MS": str(5 * HEARTBEAT_MS)
-             for name in ("ELECTION", "ELECTION_MAX", "DETECTION", "PEER_IDLE_TIMEOUT")}}
+TIMERS = {"ERLMCP_HEARTBEAT_MS": str(HEARTBEAT_MS), "ERLMCP_ELECTION_MS": str(5 * HEARTBEAT_MS)}
 CALLS = 7  # more than the gateway's 100 ms timer could release in one heartbeat interval
 
 

@@ -22,8 +22,7 @@ from payloads import MB, call, finish, initialize, payload_server, post, send
 from token_cluster import next_event
 
 FLOOD = 100 if THOROUGH else 20
-RELAXED_TIMEOUTS = {} if THOROUGH else {"ERLMCP_DETECTION_MS": "2000", "ERLMCP_ELECTION_MS": "2000",
-                                        "ERLMCP_ELECTION_MAX_MS": "2000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "6000"}
+RELAXED_TIMEOUTS = {} if THOROUGH else {"ERLMCP_ELECTION_MS": "2000"}
 
 
 def metric(node, name):

@@ -157,8 +157,7 @@ def test_service():
     search = {"command": "python3", "args": ["-c", UNRELIABLE], "prefix": ""}
     with Loopback(3, notes=python("good", prefix=""), search=search) as lab:
         node, other, lost = lab.nodes
-        lab.settings.update(dict.fromkeys(("ERLMCP_ELECTION_MS", "ERLMCP_ELECTION_MAX_MS", "ERLMCP_DETECTION_MS"), "2000"),
-                            ERLMCP_PEER_IDLE_TIMEOUT_MS="6000")  # the browser can starve the nodes
+        lab.settings["ERLMCP_ELECTION_MS"] = "2000"  # the browser can starve the nodes
         lab.serve("notes", "search")
         lab.wait_fully_connected()
         browser = Browser(node)

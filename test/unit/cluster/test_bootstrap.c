@@ -389,7 +389,8 @@ TEST(invalid_configuration_is_rejected_with_reason)
 	assert_int_equal(cluster_new(&config, &a->disk, 1, &fault, &c), ST_INVALID);
 	assert_string_equal(
 	    fault.reason,
-	    "election timeouts exceed the limit set when this cluster was bootstrapped");
+	    "election timeouts exceed the limit set when this cluster was bootstrapped: lower "
+	    "election_ms and election_max_ms, or the setting that they are derived from");
 	sim_free(s);
 }
 

@@ -498,8 +498,12 @@ TEST(cookie_with_trailing_whitespace_warns_and_is_redacted)
 TEST(conflicting_settings_are_reported)
 {
 	struct config_fixture s = {
-	    .options = {mutable_copy("--dist-listen-min=9200"), mutable_copy("--heartbeat-ms=200"),
-	                mutable_copy("--election-max-ms=100")},
+	    .options = {mutable_copy("--dist-listen-min=9200"),
+	                mutable_copy("--dist-listen-max=9105"), mutable_copy("--heartbeat-ms=200"),
+	                mutable_copy("--election-ms=250"), mutable_copy("--election-max-ms=100")},
+	};
+	struct config_fixture indirect = {
+	    .options = {mutable_copy("--heartbeat-ms=200"), mutable_copy("--election-max-ms=100")},
 	};
 
 	assert_int_equal(load(&s), ST_INVALID);
@@ -507,6 +511,174 @@ TEST(conflicting_settings_are_reported)
 	assert_diagnostic(&s, "heartbeat_ms is more than a fifth of election_ms");
 	assert_diagnostic(&s, "election_ms is above election_max_ms");
 	teardown(&s);
+	assert_int_equal(load(&indirect), ST_INVALID);
+	assert_diagnostic(&indirect,
+	                  "election_ms is 1000 (derived from heartbeat_ms, election_max_ms)");
+	teardown(&indirect);
+}
+
+TEST(one_end_of_the_port_range_is_enough)
+{
+	static const struct {
+		const char *option;
+		uint32_t min;
+		uint32_t max;
+	} cases[] = {{"--dist-listen-min=9200", 9200, 9200},
+	             {"--dist-listen-max=9000", 9000, 9000},
+	             {"--dist-listen-min=9000", 9000, 9105},
+	             {"--dist-listen-max=9200", 9100, 9200}};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		struct config_fixture s = {.options = {mutable_copy(cases[i].option)}};
+
+		assert_int_equal(load(&s), ST_OK);
+		assert_int_equal(s.c.values.dist_listen_min, cases[i].min);
+		assert_int_equal(s.c.values.dist_listen_max, cases[i].max);
+		teardown(&s);
+	}
+}
+
+enum { HEARTBEAT, DETECTION, IDLE, ELECTION, ELECTION_MAX, GUARD, TIMINGS, UNSET = -1 };
+
+/* The defaults and ranges of 0.4.0. */
+static const struct {
+	const char *name;
+	int initial;
+	int min;
+	int max;
+} timings[TIMINGS] = {{"heartbeat_ms", 25, 5, 1000},
+                      {"detection_ms", 250, 50, 30000},
+                      {"peer_idle_timeout_ms", 750, 200, 60000},
+                      {"election_ms", 250, 50, 30000},
+                      {"election_max_ms", 1000, 50, 60000},
+                      {"lease_guard_ms", 10, 0, 1000}};
+
+/* The rules of 0.4.0, which lease safety relies on. */
+static bool timing_is_valid(const int t[TIMINGS])
+{
+	return 5 * t[HEARTBEAT] <= t[ELECTION] && 3 * t[HEARTBEAT] <= t[DETECTION] &&
+	       t[ELECTION] <= t[ELECTION_MAX] && 2 * t[GUARD] <= t[ELECTION] &&
+	       t[DETECTION] <= t[IDLE];
+}
+
+/* Return whether any values for the unset settings are valid, by trying the most lenient ones. */
+static bool timing_is_solvable(const int given[TIMINGS])
+{
+	int t[TIMINGS];
+
+	for (int i = 0; i < TIMINGS; i++) {
+		const int lenient = i == HEARTBEAT || i == GUARD ? timings[i].min : timings[i].max;
+
+		t[i] = given[i] == UNSET ? lenient : given[i];
+	}
+	if (given[ELECTION] == UNSET && t[ELECTION] > t[ELECTION_MAX])
+		t[ELECTION] = t[ELECTION_MAX];
+	if (given[DETECTION] == UNSET && t[DETECTION] > t[IDLE])
+		t[DETECTION] = t[IDLE];
+	return timing_is_valid(t);
+}
+
+static enum status load_timing(const int given[TIMINGS], struct config *c, int ret[TIMINGS])
+{
+	char text[TIMINGS][48];
+	char *options[TIMINGS];
+	char *environment[] = {(char[]){"ERLANG_COOKIE=cookie"}, NULL};
+	struct config_input in = {
+	    .host = &fake_host, .options = options, .environment = environment};
+	const struct node_config *v = &c->values;
+	enum status st;
+
+	for (int i = 0; i < TIMINGS; i++) {
+		(void)snprintf(text[i], sizeof text[i], "--%s=%d", timings[i].name, given[i]);
+		if (given[i] != UNSET)
+			options[in.n_options++] = text[i];
+	}
+	st = config_load(&in, c);
+	ret[HEARTBEAT] = (int)v->heartbeat_ms;
+	ret[DETECTION] = (int)v->detection_ms;
+	ret[IDLE] = (int)v->peer_idle_timeout_ms;
+	ret[ELECTION] = (int)v->election_ms;
+	ret[ELECTION_MAX] = (int)v->election_max_ms;
+	ret[GUARD] = (int)v->lease_guard_ms;
+	config_close(c);
+	return st;
+}
+
+TEST(one_timing_setting_derives_the_others)
+{
+	static const struct {
+		int setting;
+		int expected[TIMINGS];
+	} cases[] = {
+	    {ELECTION, {25, 2000, 6000, 2000, 2000, 10}},
+	    {ELECTION, {10, 100, 750, 100, 1000, 10}},
+	    {ELECTION, {25, 250, 750, 1000, 1000, 10}}, /* valid in 0.4.0 */
+	    {DETECTION, {25, 3000, 9000, 1000, 1000, 10}},
+	    {HEARTBEAT, {200, 1000, 3000, 1000, 1000, 10}},
+	    {HEARTBEAT, {500, 5000, 15000, 5000, 5000, 10}},
+	    {IDLE, {20, 200, 200, 250, 1000, 10}},
+	    {ELECTION_MAX, {10, 100, 750, 100, 100, 10}},
+	    {GUARD, {25, 800, 2400, 800, 1000, 200}},
+	};
+	static struct config_fixture s;
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		int given[TIMINGS] = {UNSET, UNSET, UNSET, UNSET, UNSET, UNSET};
+		int got[TIMINGS];
+		char derived[64];
+
+		given[cases[i].setting] = cases[i].expected[cases[i].setting];
+		assert_int_equal(load_timing(given, &s.c, got), ST_OK);
+		assert_memory_equal(got, cases[i].expected, sizeof got);
+		(void)snprintf(derived, sizeof derived, "derived from %s",
+		               timings[cases[i].setting].name);
+		for (int k = 0; k < TIMINGS; k++) {
+			if (given[k] == UNSET)
+				assert_string_equal(origin_of(&s, timings[k].name),
+				                    got[k] == timings[k].initial ? "" : derived);
+		}
+	}
+}
+
+static void check_timing(const int given[TIMINGS])
+{
+	static struct config c;
+	int before[TIMINGS];
+	int got[TIMINGS];
+	const enum status st = load_timing(given, &c, got);
+
+	for (int i = 0; i < TIMINGS; i++) {
+		before[i] = given[i] == UNSET ? timings[i].initial : given[i];
+		assert_in_range(got[i], timings[i].min, timings[i].max);
+		if (given[i] != UNSET || i == GUARD)
+			assert_int_equal(got[i], before[i]);
+	}
+	assert_int_equal(st == ST_OK, timing_is_solvable(given));
+	assert_int_equal(st == ST_OK, timing_is_valid(got));
+	if (timing_is_valid(before))
+		assert_memory_equal(got, before, sizeof got);
+}
+
+/* Every combination of the ends of each range and of values on both sides of each rule. */
+TEST(timing_is_derived_only_if_needed_and_whenever_possible)
+{
+	enum { CHOICES = 6 };
+	static const int choices[TIMINGS][CHOICES] = {
+	    [HEARTBEAT] = {UNSET, 5, 50, 51, 201, 1000},
+	    [DETECTION] = {UNSET, 50, 75, 750, 751, 30000},
+	    [IDLE] = {UNSET, 200, 249, 250, 3000, 60000},
+	    [ELECTION] = {UNSET, 50, 124, 1000, 1001, 30000},
+	    [ELECTION_MAX] = {UNSET, 50, 249, 250, 2000, 60000},
+	    [GUARD] = {UNSET, 0, 125, 126, 501, 1000},
+	};
+
+	for (int n = 0; n < CHOICES * CHOICES * CHOICES * CHOICES * CHOICES * CHOICES; n++) {
+		int given[TIMINGS];
+
+		for (int i = 0, rest = n; i < TIMINGS; i++, rest /= CHOICES)
+			given[i] = choices[i][rest % CHOICES];
+		check_timing(given);
+	}
 }
 
 TEST(empty_variable_is_treated_as_unset)
@@ -669,6 +841,9 @@ int main(void)
 	    cmocka_unit_test(invalid_cookie_is_rejected_and_redacted),
 	    cmocka_unit_test(cookie_with_trailing_whitespace_warns_and_is_redacted),
 	    cmocka_unit_test(conflicting_settings_are_reported),
+	    cmocka_unit_test(one_end_of_the_port_range_is_enough),
+	    cmocka_unit_test(one_timing_setting_derives_the_others),
+	    cmocka_unit_test(timing_is_derived_only_if_needed_and_whenever_possible),
 	    cmocka_unit_test(empty_variable_is_treated_as_unset),
 	    cmocka_unit_test(http_interface_accepts_ipv6),
 	    cmocka_unit_test(durations_and_sizes_have_units),
