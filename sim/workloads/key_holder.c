@@ -32,7 +32,7 @@ enum probe_kind {
 	PROBE_SESSIONLESS_WRITE,
 	PROBE_LIST,
 	PROBE_WRITE,
-	PROBE_SPECULATIVE_READ,
+	PROBE_READ,
 	PROBE_DELETE, /* sent only after the revocation */
 	PROBE_KINDS
 };
@@ -64,7 +64,7 @@ struct key_holder {
 struct key_holders {
 	struct prng random;
 	uint64_t next_id;                     /* JSON-RPC ID */
-	uint64_t late_calls[LATE_CALLS_KEPT]; /* ring of mutating calls that must never start */
+	uint64_t late_calls[LATE_CALLS_KEPT]; /* ring of calls that must never start */
 	size_t n_late_calls;
 	struct key_holder list[HOLDERS];
 	struct key_holder users[SIM_USERS];
@@ -91,7 +91,7 @@ static void append_call_params(const struct key_probe *p, const char *name, stru
 	if (tool->upstream && w->plan.n_upstreams == 0)
 		tool = tools_all; /* it is read-only and fast as well */
 	call = tools_new_call(w, tool, 0, 0);
-	if (p->late && !tool->read_only)
+	if (p->late)
 		all->late_calls[all->n_late_calls++ % LATE_CALLS_KEPT] = call;
 	buf_printf(body, "\"name\":\"%s\",\"arguments\":{\"call\":%" PRIu64 "},",
 	           tools_ledger_entry(w, call)->name, call);
@@ -107,7 +107,7 @@ static void send_probe(struct key_probe *p)
 	                        [PROBE_SESSIONLESS_WRITE] = {"tools/call", "write"},
 	                        [PROBE_LIST] = {"tools/list", NULL},
 	                        [PROBE_WRITE] = {"tools/call", "write"},
-	                        [PROBE_SPECULATIVE_READ] = {"tools/call", "glance"}};
+	                        [PROBE_READ] = {"tools/call", "glance"}};
 	struct key_holder *h = p->holder;
 	const bool sessionless = p->kind != PROBE_INITIALIZE && p->kind < PROBE_LIST;
 	struct sim_http_request request = {
@@ -146,9 +146,8 @@ static void start_probe(struct key_probe *p)
 	p->late = h->state == KEY_REVOKED;
 	p->sent_us = h->world->now_us;
 	if (h->session[0] != '\0')
-		p->kind =
-		    (enum probe_kind)prng_range(random, p->late ? 0 : PROBE_SESSIONLESS_LIST,
-		                                p->late ? PROBE_DELETE : PROBE_SPECULATIVE_READ);
+		p->kind = (enum probe_kind)prng_range(random, p->late ? 0 : PROBE_SESSIONLESS_LIST,
+		                                      p->late ? PROBE_DELETE : PROBE_READ);
 	else
 		p->kind =
 		    p->late ? (enum probe_kind)(prng_next(random) % PROBE_LIST) : PROBE_INITIALIZE;
@@ -336,7 +335,7 @@ void key_holders_tick(struct world *w)
 	for (size_t i = 0; i < all->n_late_calls && i < LATE_CALLS_KEPT; i++) {
 		if (tools_ledger_entry(w, all->late_calls[i])->runs > 0)
 			world_fail(w, CHECK_REVOKED,
-			           "mutating call %" PRIu64 " was started with a revoked key",
+			           "call %" PRIu64 " was started with a revoked key",
 			           all->late_calls[i]);
 	}
 }

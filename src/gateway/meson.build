@@ -34,7 +34,6 @@ gateway_src = files(
   'call/relay.c',
   'call/result_cache.c',
   'call/route.c',
-  'call/speculation.c',
   'call/task.c',
   'call/timeout.c',
   'catalog/admin_tools.c',

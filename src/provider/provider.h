@@ -37,8 +37,7 @@ struct provider_affinity {
 	/* Called when the instance has moved to another node or is no longer needed. The provider
 	 * must still finish or reroute each of its calls, and may do so before returning. */
 	void (*detach)(struct provider *p, const struct affinity_key *c);
-	/* Return true if a call for this key would not start a new instance and its response could
-	 * safely be discarded. Required for speculative execution. */
+	/* Return true if the instance for this key has started and can take calls. */
 	bool (*is_warm)(struct provider *p, const struct affinity_key *c);
 	bool per_user; /* all clients of a principal share one instance, with or without sessions */
 	/* Return true if the client loses nothing when the instance for this key moves: it has no
@@ -108,8 +107,7 @@ struct call {
 	json_t *params;   /* from rpc_parse(), so arguments is opaque; may be NULL; borrowed */
 	struct call_context context; /* caller, request ID and trace context; borrowed */
 	/* The capabilities that this call's client declared; borrowed. In a session, they are known
-	 * only to upstreams, and are NULL if the call is speculative or entered at release 0.3.0.
-	 */
+	 * only to upstreams, and are NULL if the call entered at release 0.3.0. */
 	json_t *client_capabilities;
 	/* The span of this attempt, to be passed on with context.tracestate. Empty if tracing is
 	 * off. */

@@ -16,7 +16,6 @@
 #include "upstream/instance/companion.h"
 #include "upstream/instance/credential.h"
 #include "upstream/instance/instance.h"
-#include "upstream/instance/lists.h"
 #include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
 #include "upstream/package/package.h"
@@ -129,17 +128,11 @@ static int64_t upstream_timeout_ms(const struct catalog_entry *entry)
 	return ((const struct upstream *)entry->provider)->config->timeout_ms;
 }
 
-/* An instance with a pending restart notice is not warm: the notice is sent only once, so that
- * response must not be lost. Nor is one whose tools may not be read-only as the catalog says. Nor
- * is one that is still starting: if that fails, a speculative call could not follow it elsewhere.
- * Nor is one that the user's stored credential may restart. */
 static bool is_warm(struct provider *provider, const struct affinity_key *key)
 {
 	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
 
-	return inst != NULL && inst->assigned && instance_is_ready(inst) && !inst->state_lost &&
-	       !instance_redefines_tools(inst) && !inst->upstream->config->needs_secret &&
-	       !inst->upstream->config->needs_login;
+	return inst != NULL && inst->assigned && instance_is_ready(inst);
 }
 
 static bool is_pristine(struct provider *provider, const struct affinity_key *key)

@@ -71,14 +71,13 @@ def test_elicitation_avoids_disconnected_call():
 
 
 @pytest.mark.retry_on_stall
-def test_read_overlaps_confirmation_round():
-    """a read-only call starts before quorum confirmation but its output is withheld, while a mutating call waits"""
+def test_calls_wait_for_confirmation():
+    """neither a read-only nor a mutating call reaches its upstream before a quorum confirms the session"""
     with Gateway(3) as lab:
         calls = Log(os.path.join(lab.directory, "calls"))
         with open(lab.file, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": {"notes": python("notes", args=[SERVER, "notes", calls.path], prefix="")}}, file)
-        lab.settings.update(dict.fromkeys(("ERLMCP_ELECTION_MS", "ERLMCP_ELECTION_MAX_MS", "ERLMCP_DETECTION_MS"), "2000"),
-                            ERLMCP_PEER_IDLE_TIMEOUT_MS="6000")
+        lab.settings["ERLMCP_ELECTION_MS"] = "2000"
         lab.serve("notes")
         for version in ("2025-11-25", "2025-06-18"):
             client = RoamingClient(lab, version)
@@ -87,23 +86,20 @@ def test_read_overlaps_confirmation_round():
             mark = calls.mark()
             for node in lab.nodes[1:]:
                 node.pause()
-            posts = []
-            for name in ("remember", "look", "greet"):
-                posts.append(client.post(0, {"id": name, "method": "tools/call", "params": {"name": name, "arguments": {"word": "b"}}}))
-                wait_until(lambda name=name, mark=mark: name == "remember" or calls.grep(name, since=mark), 30, f"{name} has begun")
-            write, look, ask = posts
-            assert calls.grep(".", since=mark) == ["look", "greet"]
-            readable = select.select([post.sock for post in posts], [], [], 0.05)[0]
+            posts = [client.post(0, {"id": name, "method": "tools/call", "params": {"name": name, "arguments": {"word": "b"}}})
+                     for name in ("remember", "look")]
+            write, look = posts
+            readable = select.select([post.sock for post in posts], [], [], 0.2)[0]
+            assert not calls.grep(".", since=mark)
             early = [post.getresponse().status for post in posts if post.sock in readable]
             assert all(status == 503 for status in early), f"responses without a quorum: {early}"
             premise(not early, "the node was fenced before its peers resumed")
             for node in lab.nodes[1:]:
                 node.cont()
             assert client.listen(0, look.getresponse())["result"]["content"][0]["text"] == "done"
-            assert client.listen(0, ask.getresponse())["result"]["content"][0]["text"] == "Hello, Ada"
             assert client.listen(0, write.getresponse())["result"]["content"][0]["text"] == "a b"
             assert [one["params"]["level"] for one in client.received if one.get("method") == "notifications/message"] == ["error"]
-            assert calls.grep(".", since=mark) == ["look", "greet", "remember"]
+            assert sorted(calls.grep(".", since=mark)) == ["look", "remember"]
 
 
 def frozen_gateway(**settings):

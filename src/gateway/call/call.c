@@ -153,7 +153,7 @@ static void release_request(struct gateway_call *call)
 	retained_release(&call->retained);
 }
 
-void gateway_call_charge_principal(struct gateway_call *call)
+static void charge_principal(struct gateway_call *call)
 {
 	const char *principal = call_context_get(call->request).caller.principal;
 	struct quota_account *account;
@@ -171,8 +171,7 @@ void gateway_call_set_request(struct gateway_call *call, json_t *request)
 	call->request = json_incref(request);
 	call->id = json_object_get(request, "id");
 	retained_charge(&call->retained, call->gateway, request);
-	if (!call->speculative) /* until then, its struct mcp_request is charged */
-		gateway_call_charge_principal(call);
+	charge_principal(call);
 }
 
 void gateway_call_set_stream(struct gateway_call *call, uint32_t stream)

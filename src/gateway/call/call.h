@@ -136,7 +136,6 @@ struct gateway_call {
 	json_t *status_message;  /* of the task, from its provider; owned; may be NULL */
 	unsigned status_updates; /* that this object has journaled */
 	int64_t progress_us;     /* when progress was last sent to the session's stream */
-	bool speculative;        /* dispatched before its session was validated */
 	/* Read-only, and its client needs no journal yet: it can restart the call, or has no event
 	 * ID to resume from. */
 	bool late_journal;
@@ -244,9 +243,6 @@ static inline bool gateway_call_needs_journal(const struct gateway_call *call)
 }
 /* Set the call's JSON-RPC request, adding a reference to it and charging its memory. */
 void gateway_call_set_request(struct gateway_call *call, json_t *request);
-/* Charge the call to the principal in its request. gateway_call_set_request() does this unless the
- * call is speculative. */
-void gateway_call_charge_principal(struct gateway_call *call);
 /* Set the stream of the call's journal, in session call->session.id. If stream is 0, a random one
  * is chosen. A sessionless call without a session ID gets a random one. */
 void gateway_call_set_stream(struct gateway_call *call, uint32_t stream);

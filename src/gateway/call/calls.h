@@ -2,7 +2,7 @@
  *
  * The files of call/ form three layers, and call only their own layer or a lower one:
  *
- *   entry points    calls.c, peer.c, deadline.c, speculation.c
+ *   entry points    calls.c, peer.c, deadline.c
  *   state machine   route.c, execute.c, input.c, outcome.c, journal_write.c, journal_read.c,
  *                   eviction.c
  *   basics          call.c (the object and its states) and the remaining files */

@@ -118,8 +118,6 @@ static void check_call(struct gateway_call *call, void *arg)
 
 	if (call->state != CALL_FOLLOWING || !call->forward.orphaned)
 		call->waits.executor_us = 0;
-	if (call->speculative)
-		return; /* its request is waiting for a read, which has its own timeout */
 	if (call->state == CALL_ROUTING ||
 	    (call->state == CALL_FORWARDED && call->forward.relay == 0))
 		wait_for_owner(call, elapsed_us);

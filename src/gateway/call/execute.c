@@ -91,8 +91,7 @@ static bool on_reroute(struct call *c, enum reroute_cause cause)
 	struct gateway_call *call = gateway_call_of(c);
 	const bool must_move = cause == REROUTE_CANNOT_START;
 
-	if (call->speculative || call->gateway->closing ||
-	    (c->entry->provider->affinity == NULL && !must_move) ||
+	if (call->gateway->closing || (c->entry->provider->affinity == NULL && !must_move) ||
 	    call->reroutes >= REROUTES_MAX || (must_move && gateway_call_start_is_overdue(call)) ||
 	    (must_move &&
 	     !placement_policy_should_move(placement_policy_of(call->gateway), c->entry->provider)))

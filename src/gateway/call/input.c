@@ -213,9 +213,9 @@ void gateway_call_request_input(struct call *c, json_t *requests, call_input_cb 
 
 	assert(call->on_input == NULL);
 	call->on_input = on_input;
-	/* A speculative call does not know its client's capabilities yet. At shutdown, canceling
-	 * one call passes its elicitation to another, which is about to be canceled too. */
-	if (call->speculative || call->gateway->closing) {
+	/* At shutdown, canceling one call passes its elicitation to another, which is about to be
+	 * canceled too. */
+	if (call->gateway->closing) {
 		call->input_requests = requests;
 		return;
 	}

@@ -9,6 +9,8 @@
 #include "gateway/call/task.h"
 #include "gateway/core/session.h"
 
+enum { NO_PROGRESS = -1 }; /* the progress value of a log message */
+
 /* Send a notification to all subscribers, except those that have already seen at least this much
  * progress. */
 static void notify_subscribers(struct gateway_call *call, double progress, struct bytes_view text)
@@ -50,51 +52,24 @@ static bool next_notification(struct cursor *c, double *ret_progress, struct byt
 	return true;
 }
 
-/* Encode a log level as a negative progress value, which distinguishes log messages from progress
- * notifications. Lower values are more severe. */
-static double encode_log_level(unsigned level)
-{
-	return -1.0 - level;
-}
-
 /* A client that can resume streams needs an event ID with each notification, and therefore a
  * journal. Returns true if the notification waits for one. */
 static bool emit_notification(struct gateway_call *call, double progress, struct bytes_view text)
 {
 	struct buf batch;
 
-	if (call->speculative) {
-		add_to_batch(&call->notifications, progress, text);
-	} else if (!gateway_call_has_listeners(call)) {
+	if (!gateway_call_has_listeners(call))
 		return false;
-	} else if (call->replication != CALL_JOURNALED && call->client.can_resume) {
+	if (call->replication != CALL_JOURNALED && call->client.can_resume) {
 		add_to_batch(&call->notifications, progress, text);
 		return true;
-	} else {
-		buf_init(&batch, SIZE_MAX);
-		add_to_batch(&batch, progress, text);
-		if (buf_status(&batch) == ST_OK)
-			gateway_call_send_notifications(call, buf_view(&batch));
-		buf_close(&batch);
 	}
+	buf_init(&batch, SIZE_MAX);
+	add_to_batch(&batch, progress, text);
+	if (buf_status(&batch) == ST_OK)
+		gateway_call_send_notifications(call, buf_view(&batch));
+	buf_close(&batch);
 	return false;
-}
-
-bool gateway_call_emit_withheld(struct gateway_call *call)
-{
-	struct buf withheld = call->notifications;
-	struct cursor c = cursor_of(withheld.base, withheld.len);
-	struct bytes_view text;
-	bool needs_journal = false;
-	double progress;
-
-	buf_init(&call->notifications, NOTIFICATION_BUFFER_MAX);
-	while (next_notification(&c, &progress, &text)) {
-		if (progress >= 0 || progress <= encode_log_level(call->session.log_level))
-			needs_journal |= emit_notification(call, progress, text);
-	}
-	buf_close(&withheld);
-	return needs_journal;
 }
 
 void gateway_call_send_notifications(struct gateway_call *call, struct bytes_view batch)
@@ -176,5 +151,5 @@ bool gateway_call_log(struct gateway_call *call, json_t *params)
 		json_decref(params);
 		return false;
 	}
-	return emit_message(call, encode_log_level(level), "notifications/message", params);
+	return emit_message(call, NO_PROGRESS, "notifications/message", params);
 }

@@ -20,8 +20,4 @@ CHECKED bool gateway_call_progress(struct gateway_call *call, json_t *params);
  * ownership of params. */
 CHECKED bool gateway_call_log(struct gateway_call *call, json_t *params);
 
-/* Emit the notifications that were withheld because the call started before its session was
- * validated, dropping log messages below the session's log level. */
-CHECKED bool gateway_call_emit_withheld(struct gateway_call *call);
-
 #endif

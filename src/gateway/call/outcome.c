@@ -32,12 +32,12 @@ void gateway_call_respond(struct gateway_call *call, uint64_t event, struct byte
 }
 
 /* Deliver call->response, through the journal if there is one. If the journal is still being
- * created or the session validated, that step delivers it. */
+ * created, that step delivers it. */
 static void complete_call(struct gateway_call *call)
 {
 	if (call->replication == CALL_JOURNALED)
 		gateway_call_journal_response(call);
-	else if (call->replication == CALL_LOCAL && !call->speculative)
+	else if (call->replication == CALL_LOCAL)
 		gateway_call_respond(call, 0, buf_view(&call->response));
 }
 
@@ -165,7 +165,7 @@ static void cancel_if_matching(struct gateway_call *call, void *arg)
 {
 	const struct cancellation *wanted = arg;
 
-	if (call->replication != CALL_JOURNALED && call->state != CALL_DONE && !call->speculative &&
+	if (call->replication != CALL_JOURNALED && call->state != CALL_DONE &&
 	    memcmp(&call->session.id, wanted->session, sizeof *wanted->session) == 0 &&
 	    json_equal(call->id, wanted->id) == 1)
 		gateway_call_cancel_by_client(call);

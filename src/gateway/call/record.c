@@ -35,7 +35,7 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, c
 	json_t *stored;
 	bool logged;
 
-	if (call->audit.recorded || call->speculative)
+	if (call->audit.recorded)
 		return;
 	call->audit.recorded = true;
 	record = describe(call, &stored);

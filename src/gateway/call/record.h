@@ -4,8 +4,7 @@
 
 #include "gateway/call/call.h"
 
-/* Report the call's outcome to gateway_record_call(). Does nothing if it has been reported already,
- * or while the call is speculative.
+/* Report the call's outcome to gateway_record_call(). Does nothing if it has been reported already.
  * reason explains an outcome other than success. */
 void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, const char *reason);
 

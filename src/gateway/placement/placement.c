@@ -724,17 +724,6 @@ json_t *placement_client_capabilities(struct gateway *gw, const struct placement
 	return p == NULL ? NULL : p->capabilities;
 }
 
-uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *key,
-                               const char *principal)
-{
-	const struct placement *p = find_entry(gw, key, &key->session.id);
-
-	if (p == NULL || !p->is_local || p->follow.id == 0 || uses_internal_session(&p->key) ||
-	    holds_calls(p))
-		return 0;
-	return strcmp(p->principal, principal) == 0 ? p->epoch : 0;
-}
-
 void placement_find(struct gateway *gw, const struct placement_key *key, struct failed_owner failed,
                     struct placement_lookup *lookup)
 {

@@ -88,12 +88,6 @@ void placement_leave(struct placement *p);
 struct placement_owner placement_stored_owner(struct ipc_session session,
                                               const struct provider *provider);
 
-/* Return the epoch (the revision of the ownership record) at which this node became the owner of a
- * per-session upstream instance. Returns 0 if the instance is not local, its session belongs to
- * another principal, or this node is unavailable. */
-uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *key,
-                               const char *principal);
-
 /* Tell the session's own upstream instances, on whichever nodes they run, that the client's roots
  * have changed. Failures are not reported. */
 void placement_send_roots_changed(struct gateway *gw, const struct session_id *session);

@@ -11,7 +11,6 @@
 #include "gateway/audit/client.h"
 #include "gateway/auth/auth.h"
 #include "gateway/auth/digest_key.h"
-#include "gateway/call/speculation.h"
 #include "gateway/catalog/endpoint.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/catalog/upstream_config.h"
@@ -147,8 +146,6 @@ static bool resolve(struct mcp_request *request)
 	request->uses_lists = result.uses_lists;
 	request->for_app = result.for_app;
 	request->provisional = result.provisional;
-	if (request->entry != request->speculated)
-		speculation_discard(&request->speculation);
 	return true;
 }
 
@@ -158,10 +155,8 @@ static bool resolve(struct mcp_request *request)
 static bool apply_access_rules(struct mcp_request *request)
 {
 	request->denial = request->target_denied ? DENIAL_FORBIDDEN : DENIAL_NONE;
-	if (request->target_denied) {
+	if (request->target_denied)
 		set_entry(request, NULL);
-		speculation_discard(&request->speculation);
-	}
 	if (request_endpoint_name(request) == NULL || request->has_session_id ||
 	    endpoint_is_granted(request->gateway, request->caller, request_endpoint_name(request)))
 		return true;
@@ -252,16 +247,8 @@ static bool route(struct mcp_request *request)
 		read_user_overrides(request);
 		return false;
 	}
-	if (!request->read && request->protocol->start_read(request)) {
-		if (request->entry != NULL && request->has_session_id &&
-		    request->speculation.call == NULL && !request->provisional) {
-			request->speculation =
-			    speculation_begin(request->gateway, &request->session.id,
-			                      request->caller->principal, request->root);
-			request->speculated = request->entry;
-		}
+	if (!request->read && request->protocol->start_read(request))
 		return false;
-	}
 	if (start_confirming_read(request))
 		return false;
 	if (request->provisional && !request->gateway->catalog_unavailable)
@@ -300,7 +287,6 @@ static bool dispatch(struct mcp_request *request)
 
 static void release_message(struct mcp_request *request)
 {
-	speculation_discard(&request->speculation);
 	retained_release(&request->retained);
 	set_entry(request, NULL);
 	buf_close(&request->user_keys);

@@ -18,7 +18,6 @@
 #include "audit/call_record.h"
 #include "frontend/frontend.h"
 #include "gateway/auth/auth.h"
-#include "gateway/call/speculation.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
@@ -47,9 +46,9 @@ enum request_phase {
 	PHASE_RESOLVE,   /* find the catalog entry; a failure is reported only at dispatch */
 	PHASE_AUTHORIZE, /* may this caller make this request? */
 	PHASE_LIMIT,     /* is the caller within its limits, and does the node have room? */
-	/* Read the session and the instance's placement with a linearizable read. A read-only call
-	 * may start speculatively meanwhile. The request then returns to PHASE_RESOLVE, so that the
-	 * decisions above are confirmed against what was read; those phases must be repeatable. */
+	/* Read the session and the instance's placement with a linearizable read. The request then
+	 * returns to PHASE_RESOLVE, so that the decisions above are confirmed against what was
+	 * read; those phases must be repeatable. */
 	PHASE_ROUTE,
 	PHASE_DISPATCH, /* hand the request to its method or start the call */
 	PHASE_RESPOND,  /* wait for the response to be complete */
@@ -231,8 +230,6 @@ struct mcp_request {
 
 	/* Set by PHASE_ROUTE. The results of the read are valid only until the request waits. */
 	struct replica_request lookup;
-	struct speculation speculation;
-	const struct catalog_entry *speculated; /* its target; only compared */
 	/* The overrides in the principal's internal session, which are read first if they matter.
 	 */
 	enum { USER_UNREAD, USER_READING, USER_READ } user_state;

@@ -3,7 +3,6 @@
 #include "gateway/call/eviction.h"
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_index.h"
-#include "gateway/call/speculation.h"
 #include "gateway/catalog/endpoint.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
@@ -117,9 +116,6 @@ static bool prepare_call(struct mcp_request *request, struct response *response,
 
 	response->task = session_tasks_requested(request) ? TASKS_CREATE : TASKS_NONE;
 	journal_evict(request->gateway, &request->session, response->principal, request->stored);
-	if (speculation_confirm(&request->speculation, response_subscriber(response),
-	                        &request->session, request->stored))
-		return false;
 	if (!request->entry->read_only &&
 	    journal_select_stream(*request->stored,
 	                          gateway_json_digest(request->gateway, request->root), has_key,

@@ -148,19 +148,6 @@ bool instance_lists_are_changing(struct instance *inst)
 	       inst->lists.storing || has_unsaved_overrides(inst);
 }
 
-bool instance_redefines_tools(const struct instance *inst)
-{
-	const char *name;
-	json_t *tool;
-
-	json_object_foreach (json_object_get(inst->lists.overrides, "tools"), name, tool) {
-		if (!json_is_null(tool) &&
-		    catalog_find(upstream_entries(inst->upstream), CATALOG_TOOL, name) != NULL)
-			return true;
-	}
-	return json_object_get(json_object_get(inst->lists.overrides, "modern"), "tools") != NULL;
-}
-
 void upstream_recompute_overrides(struct upstream *up)
 {
 	struct queue *pos;

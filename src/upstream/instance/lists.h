@@ -22,8 +22,6 @@ void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms
 
 /* Return whether a list change of the instance has yet to become visible to its client. */
 bool instance_lists_are_changing(struct instance *inst);
-/* Return whether the instance defines a tool of the catalog differently. */
-bool instance_redefines_tools(const struct instance *inst);
 /* Refetch the lists of the clients' instances, to compare them with a changed catalog. */
 void upstream_recompute_overrides(struct upstream *up);
 /* Return whether the current process or session has sent, or failed to send, each of its lists. */
