@@ -104,11 +104,26 @@ endif
 # The longest parallel files start first, so that the serial ones do not wait for a straggler.
 longest = ['gateway/random_faults', 'runbook/executable', 'storage/files', 'operations/status', 'operations/upgrade',
   'deploy/prometheus', 'gateway/gateway_nodes']
+# What `make test-ci` runs, on the release build unless a file needs hold points. Its budget is about
+# eight minutes on two cores, so remove a file when you add one.
+ci = {
+  'ci': ['runbook/executable', 'cluster/cluster', 'cluster/members', 'storage/recover', 'operations/status',
+    'deploy/alerts', 'gateway/access_rules', 'gateway/audit', 'gateway/authorization', 'gateway/connections',
+    'gateway/forwarding', 'gateway/gateway_config', 'gateway/gateway_nodes', 'gateway/grants', 'gateway/isolation',
+    'gateway/keys', 'gateway/logins', 'gateway/mcp', 'gateway/oauth', 'gateway/offboarding', 'gateway/pipeline',
+    'gateway/placement', 'gateway/random_faults', 'gateway/retries', 'gateway/sandbox', 'gateway/sandbox_limits',
+    'gateway/secrets', 'gateway/sign_in', 'gateway/validate'],
+  'ci-sanitized': ['gateway/hold_points', 'gateway/restart'],
+}
 foreach group : python_tests
   foreach name : group[3]
     priority = group[2].to_int() + longest.contains(group[0] / name).to_int()
+    suites = [group[1]]
+    foreach suite, members : ci
+      suites += members.contains(group[0] / name) ? [suite] : []
+    endforeach
     test(group[0] / name, python, args: [pytest, files(group[0] / 'test_' + name + '.py')],
-      suite: group[1], env: lab_env, timeout: 400, is_parallel: group[2], priority: priority)
+      suite: suites, env: lab_env, timeout: 400, is_parallel: group[2], priority: priority)
   endforeach
 endforeach
 test('kubernetes', python, args: [pytest, meson.current_source_dir() / 'kubernetes', '--short'],

@@ -11,8 +11,11 @@ events_exe = executable('erlmcp-events', erlmcp_src, 'programs/events.c', depend
 channel_exe = executable('erlmcp-channel', erlmcp_src, 'programs/channel.c', dependencies: [erlmcp_deps, channel_dep],
   link_args: '-Wl,--wrap=node_init_api,--wrap=node_metrics_on_iteration,--wrap=loop_close,--wrap=control_server_free')
 freeze_exe = executable('freeze', 'programs/freeze.c')
-executable('small_server', '../servers/small_server.c')
+small_server_exe = executable('small_server', '../servers/small_server.c')
 # Shifts the wall clock of one process.
 shift_lib = shared_library('wallclock', 'programs/wallclock.c')
 # Slows down the fsync() calls of one process.
 slowsync_lib = shared_library('slowsync', 'programs/slowsync.c')
+
+alias_target('lab-programs', wire_exe, writer_exe, next_exe, events_exe, channel_exe, freeze_exe, small_server_exe,
+  shift_lib, slowsync_lib)
