@@ -2,7 +2,7 @@
 mcp_src = files('apps.c', 'capabilities.c', 'catalog.c', 'catalog_view.c', 'definition.c',
   'headers.c', 'jsonrpc.c', 'outline.c', 'params.c', 'payload.c', 'protocol.c',
   'resume_token.c', 'schema.c', 'schema_portable.c', 'schema_rules.c', 'server_url.c', 'skill.c',
-  'selection.c', 'sse.c', 'sse_parser.c', 'trace.c', 'uri_template.c')
+  'selection.c', 'sse.c', 'sse_parser.c', 'uri_template.c')
 mcp_deps = [base_dep, pcre2_dep, m_dep, crypto_dep, yaml_dep]
 mcp_lib = static_library('erlmcp_mcp', mcp_src, dependencies: mcp_deps, kwargs: module_args)
 mcp_dep = declare_dependency(link_with: mcp_lib, dependencies: mcp_deps,

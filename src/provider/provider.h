@@ -10,8 +10,8 @@
 
 #include "base/cursor.h"
 #include "mcp/jsonrpc.h"
-#include "mcp/trace.h"
 #include "provider/context.h"
+#include "trace/context.h"
 
 /* Reason for failing a call whose provider was evicted from the budget for upstream buffers. */
 #define PROVIDER_EVICTED_MESSAGE                                               \

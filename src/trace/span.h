@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "mcp/trace.h"
+#include "trace/context.h"
 
 enum {
 	TRACE_ID_BYTES = 16,

@@ -13,7 +13,7 @@
 #include <jansson.h>
 
 #include "mcp/protocol.h"
-#include "mcp/trace.h"
+#include "trace/context.h"
 
 struct call;
 struct call_record;

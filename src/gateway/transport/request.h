@@ -25,7 +25,7 @@
 #include "identity/caller.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/sse.h"
-#include "mcp/trace.h"
+#include "trace/context.h"
 #include "upstream/core/options.h"
 
 struct access_target;

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "mcp/jsonrpc.h"
-#include "mcp/trace.h"
 #include "provider/context.h"
+#include "trace/context.h"
 
 #define IDS "-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 

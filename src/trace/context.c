@@ -1,4 +1,4 @@
-#include "mcp/trace.h"
+#include "trace/context.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* W3C Trace Context (www.w3.org/TR/trace-context). */
-#ifndef MCP_TRACE_H
-#define MCP_TRACE_H
+#ifndef TRACE_CONTEXT_H
+#define TRACE_CONTEXT_H
 
 #include <stdbool.h>
 #include <stddef.h>
