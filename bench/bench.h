@@ -11,9 +11,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "base/prng.h"
 #include "histogram.h"
+#include "lib/base/buf.h"
+#include "lib/base/prng.h"
 
 enum {
 	SERVERS_MAX = 16,  /* limit on target hosts, and on monitored server processes */

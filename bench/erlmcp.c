@@ -7,8 +7,8 @@
 
 #include "bench.h"
 #include "channel/wire.h"
-#include "store/command.h"
-#include "store/store.h"
+#include "replication/store/command.h"
+#include "replication/store/store.h"
 
 enum { SETUP_CREATE, SETUP_PUT, SETUP_STEPS, COMMAND_BYTES_MAX = 80 * 1024 };
 

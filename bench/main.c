@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "bench.h"
-#include "net/listener.h"
+#include "lib/net/listener.h"
 
 static const char usage[] =
     "usage: erlmcp-bench [options] PROTOCOL ADDRESS[,ADDRESS...] PORT\n"

@@ -7,8 +7,8 @@
 #include <sys/socket.h>
 
 #include "bench.h"
-#include "http/chunked.h"
-#include "http/response.h"
+#include "lib/http/chunked.h"
+#include "lib/http/response.h"
 
 /* Only mcp-gateway has the last step. The call starts the session's upstream and finds its owner.
  */

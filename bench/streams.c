@@ -17,8 +17,8 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "http/io/server.h"
-#include "net/listener.h"
+#include "lib/http/io/server.h"
+#include "lib/net/listener.h"
 
 enum {
 	/* interval of the SSE comments that keep proxies from closing an idle stream */

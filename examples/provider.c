@@ -1,11 +1,11 @@
 /* Example of a tool written in C: "remind" returns a message after the given number of seconds.
- * Like every provider, it implements src/provider/provider.h. Tested by
- * test/unit/provider/test_provider.c. */
+ * Like every provider, it implements src/upstream/provider/provider.h. Tested by
+ * test/unit/upstream/provider/test_provider.c. */
 #include <stdlib.h>
 #include <uv.h>
 
-#include "provider/provider.h"
-#include "provider/result.h"
+#include "upstream/provider/provider.h"
+#include "upstream/provider/result.h"
 
 struct reminder {
 	uv_timer_t timer;

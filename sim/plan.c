@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/prng.h"
+#include "lib/base/prng.h"
 #include "sim/workloads/connection_flood.h"
 #include "sim/world.h"
 

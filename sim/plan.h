@@ -23,7 +23,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "sim/limits.h"
 
 /* All fault kinds, as X(enum suffix, keyword in schedule files, description for the legend and

@@ -13,15 +13,15 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "base/prng.h"
-#include "base/queue.h"
-#include "frontend/drain.h"
-#include "replica/core.h"
+#include "gateway/frontend/drain.h"
+#include "lib/base/prng.h"
+#include "lib/base/queue.h"
+#include "replication/replica/core.h"
+#include "replication/table/request.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/disk.h"
 #include "sim/limits.h"
 #include "sim/plan.h"
-#include "table/request.h"
 
 struct world;
 struct network;

@@ -57,7 +57,7 @@ elif [ -n "$hold_points" ] && ! grep -q -e -DHOLD_POINTS "$dir/build.ninja"; the
 fi
 case $kind in
 release) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl lab-programs sim/lin/lincheck sim/sim' ;;
-tsan) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl test/lab/erlmcp-events test/lab/freeze test/unit/os/test_loop_thread' ;;
+tsan) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl test/lab/erlmcp-events test/lab/freeze test/unit/lib/os/test_loop_thread' ;;
 fuzz) targets=fuzzers ;;
 lint) targets=build.ninja ;; # the linters need only the list of tests
 esac

@@ -15,7 +15,7 @@ import sys
 
 FILES_MAX = 8
 # Larger cycles that may shrink but not grow.
-EXCEPTIONS = {"cluster": 25, "erlang": 9, "replica": 19}
+EXCEPTIONS = {"erlang/net": 9, "replication/cluster": 25, "replication/replica": 19}
 
 
 def read_symbols(build):
@@ -59,7 +59,7 @@ def main(build, *detailed):
              for source, symbols in uses.items()}
     reported, failed = set(), not graph
     for files in find_cycles(graph):
-        module = files[0].partition("/")[0]
+        module = files[0].rpartition("/")[0]
         too_large = len(files) > EXCEPTIONS.get(module, FILES_MAX)
         failed |= too_large
         if too_large or module not in reported or module in detailed:

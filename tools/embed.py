@@ -1,4 +1,4 @@
-"""Embed files in a C table (src/dashboard/web.h): embed.py OUTPUT FILE..."""
+"""Embed files in a C table (src/node/feature/dashboard/web.h): embed.py OUTPUT FILE..."""
 
 import os
 import sys
@@ -13,7 +13,7 @@ def array_initializer(text):
 
 
 def table(files):
-    yield '#include "dashboard/web.h"\n'
+    yield '#include "node/feature/dashboard/web.h"\n'
     for number, text in enumerate(files.values()):
         yield f"\nstatic const unsigned char file_{number}[] = {{\n{array_initializer(text)}}};\n"
     yield "\nconst struct web_file web_files[] = {\n"

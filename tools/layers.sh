@@ -4,19 +4,30 @@
 #   - the diagram in doc/internals/architecture.md has the same modules, in a compatible order;
 #   - libuv and libraft headers are included only by the modules that wrap those libraries;
 #   - sans-I/O modules include no system header for sockets, files, threads or clocks, so that a
-#     simulator run depends only on its seed.
+#     simulator run depends only on its seed;
+#   - every directory of test/unit is named after the one that it tests.
 set -eu
 cd "$(dirname "$0")/.."
+for directory in $(tools/files.sh 'test/unit/*' | sed 's|^test/unit/||; s|/[^/]*$||' | sort -u); do
+	[ -d "src/$directory" ] || [ -d "$directory" ] || [ -d "test/$directory" ] || {
+		echo "test/unit/$directory: there is no src/$directory"
+		exit 1
+	}
+done
 # shellcheck disable=SC2046 # file names contain no spaces
 exec awk '
-# Ranks the modules of the diagram from the bottom left, expanding "prefix/{a b}".
-function read_diagram(    line, row, prefix, name, word, n, i) {
+# Ranks the modules of the diagram from the bottom left. A row is "group | names", in which "." is
+# the directory of the group itself, "prefix/{a b}" is expanded, and an empty group continues a row.
+function read_diagram(    line, group, row, column, prefix, name, word, n, i) {
 	while ((getline line < "doc/internals/architecture.md") > 0) {
-		if (!sub(/^[A-Z][A-Za-z ]* [|] /, "", line))
+		if (line !~ /^[a-z ][a-z ]* [|] /)
 			continue
-		row++
 		n = split(line, word, " ")
-		for (i = 1; i <= n; i++) {
+		if (word[1] != "|") {
+			group = word[1]
+			row++
+		}
+		for (i = word[1] == "|" ? 2 : 3; i <= n; i++) {
 			name = word[i]
 			if (match(name, /[{]/)) {
 				prefix = substr(name, 1, RSTART - 1)
@@ -25,7 +36,7 @@ function read_diagram(    line, row, prefix, name, word, n, i) {
 			name = prefix name
 			if (sub(/[}]$/, "", name))
 				prefix = ""
-			rank[name] = i - 100 * row
+			rank[name == "." ? group : group "/" name] = ++column - 1000 * row
 		}
 	}
 }
@@ -50,13 +61,13 @@ BEGIN {
 	for (name in rank)
 		if (!((name, name) in allowed))
 			report_diagram(name " is not a module")
-	sans_io = "^(base|erlang/(term|eval|dist)|cluster|store|replica|table|metrics|http|web|mcp|mcp/client|" \
-		"identity|audit|oauth|oidc|oauth_client|sim|sim/lin)$"
-	uses_libuv = "^(os|net|http/io|control|erlang/(epmd|net))$"
+	sans_io = "^(lib/(base|http|web)|erlang/(term|eval|dist)|replication/(cluster|store|replica|table)|" \
+		"telemetry/(metrics|audit)|mcp|mcp/(client|bridge)|auth/.*|sim|sim/lin)$"
+	uses_libuv = "^(lib/(os|net|http/io|control)|erlang/(epmd|net))$"
 	io_header = "^<(sys/(socket|epoll|timerfd|time|un|stat|file|wait)|netinet/.*|arpa/.*|unistd|" \
 		"fcntl|pthread|signal|poll|netdb|dirent|syslog|time)[.]h>$"
 	# The entry points of the simulator, and address parsing, which needs the socket types.
-	exempt = "^(sim/(main|run|lin/lin_main)|src/base/address)[.][ch]$"
+	exempt = "^(sim/(main|run|lin/lin_main)|src/lib/base/address)[.][ch]$"
 }
 function report(text) {
 	print FILENAME ":" FNR ": " text
@@ -74,13 +85,13 @@ function is_forbidden_library(header) {
 	if (header ~ /^<uv[.\/]/)
 		return module !~ uses_libuv
 	if (header == "<raft/uv.h>")
-		return FILENAME !~ /^src\/consensus\/storage[a-z_]*[.]c$/
+		return FILENAME !~ /^src\/replication\/consensus\/storage[a-z_]*[.]c$/
 	if (header ~ /^<raft[.\/]/)
-		return module != "consensus" && module != "sim"
+		return module != "replication/consensus" && module != "sim"
 	return 0
 }
 FNR == 1 { module = module_of(FILENAME) }
-/^#[ \t]*include "[a-z]+\// {
+/^#[ \t]*include "[a-z_]+\// {
 	split($0, part, "\"")
 	if (!((module, module_of(part[2])) in allowed))
 		report(module " must not include " module_of(part[2]))

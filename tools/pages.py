@@ -1,6 +1,6 @@
 """Check the status page and the size of the documentation.
 
-The assets in src/dashboard must be well-formed, self-contained and within size limits, and doc/ must
+The assets in src/node/feature/dashboard must be well-formed, self-contained and within size limits, and doc/ must
 stay below a number of words that one person can read and keep correct.
 """
 
@@ -13,7 +13,7 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-DIRECTORY = ROOT / "src" / "dashboard"
+DIRECTORY = ROOT / "src" / "node" / "feature" / "dashboard"
 VOID = {"br", "hr", "img", "input", "link", "meta"}
 FUNCTION_MAX = 60
 FILE_MAX = 600

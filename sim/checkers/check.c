@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "replica/forward.h"
+#include "replication/replica/forward.h"
 #include "sim/checkers/objects.h"
 #include "sim/environment/member.h"
 #include "sim/environment/process.h"

@@ -7,8 +7,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "base/cursor.h"
-#include "replica/core_internal.h"
+#include "lib/base/cursor.h"
+#include "replication/replica/core_internal.h"
 #include "sim/checkers/objects.h"
 #include "sim/environment/member.h"
 

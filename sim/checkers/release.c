@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "replica/core.h"
+#include "replication/replica/core.h"
+#include "replication/store/store.h"
 #include "sim/checkers/internal.h"
 #include "sim/environment/member.h"
-#include "store/store.h"
 
 enum { REPORT_DEADLINE_US = 5000000 }; /* the leader offers its snapshot again every second */
 

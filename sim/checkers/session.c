@@ -4,9 +4,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "replication/store/archive.h"
+#include "replication/store/limits.h"
 #include "sim/checkers/internal.h"
-#include "store/archive.h"
-#include "store/limits.h"
 
 /* Record a session's epoch at a log index and check that it is not lower than at an earlier index.
  *

@@ -9,8 +9,8 @@
 
 /* Return the node's consensus module. The checker reads its internals because no public interface
  * exposes snapshot progress. */
-#include "consensus/internal.h"
-#include "replica/core_internal.h"
+#include "replication/consensus/internal.h"
+#include "replication/replica/core_internal.h"
 #include "sim/checkers/internal.h"
 #include "sim/environment/process.h"
 

@@ -7,13 +7,13 @@
  * process on the same node. */
 #include <inttypes.h>
 
-#include "base/cursor.h"
-#include "cluster/wire.h"
+#include "lib/base/cursor.h"
+#include "replication/cluster/wire.h"
 #include "sim/checkers/internal.h"
 #include "sim/environment/process.h"
 
-/* Message kinds, flags and offsets of wire format version 1; see src/replica/core_links.c and
- * consensus/wire.h. */
+/* Message kinds, flags and offsets of wire format version 1; see
+ * src/replication/replica/core_links.c and replication/consensus/wire.h. */
 enum {
 	KIND_REQUEST_VOTE = 3,
 	KIND_VOTE_RESULT = 4,

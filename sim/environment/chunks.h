@@ -7,9 +7,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/prng.h"
-#include "base/queue.h"
-#include "consensus/chunk_disk.h"
+#include "lib/base/prng.h"
+#include "lib/base/queue.h"
+#include "replication/consensus/chunk_disk.h"
 
 /* One snapshot chunk file on a simulated disk. */
 struct chunk_file {

@@ -2,7 +2,7 @@
 #ifndef SIM_ENVIRONMENT_DELIVERY_H
 #define SIM_ENVIRONMENT_DELIVERY_H
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 #include "sim/world.h"
 
 /* Receives a delivery. text is NUL-terminated and valid during the call. */

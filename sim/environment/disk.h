@@ -5,13 +5,14 @@
  * time and complete in order. When a process crashes, its pending writes are lost or torn, leaving
  * only some of their entries.
  *
- * As in production, libraft's requests pass through consensus/log_writer.c. The layer below behaves
- * like libraft's own backend: appends queued behind a write are merged into one write, and if that
- * write is torn, a later batch may survive without the earlier ones.
+ * As in production, libraft's requests pass through replication/consensus/log_writer.c. The layer
+ * below behaves like libraft's own backend: appends queued behind a write are merged into one
+ * write, and if that write is torn, a later batch may survive without the earlier ones.
  *
  * Bit rot is modeled with flags; the stored bytes do not change. Loading or reading flagged data
- * reports an error with the file name, as consensus/storage.c and libraft do for real files.
- * Corruption of the last write is indistinguishable from a torn write, so it is never injected. */
+ * reports an error with the file name, as replication/consensus/storage.c and libraft do for real
+ * files. Corruption of the last write is indistinguishable from a torn write, so it is never
+ * injected. */
 #ifndef SIM_ENVIRONMENT_DISK_H
 #define SIM_ENVIRONMENT_DISK_H
 
@@ -20,11 +21,11 @@
 
 #include <raft.h>
 
-#include "base/prng.h"
-#include "base/queue.h"
-#include "base/status.h"
-#include "cluster/identity.h"
-#include "consensus/log_writer.h"
+#include "lib/base/prng.h"
+#include "lib/base/queue.h"
+#include "lib/base/status.h"
+#include "replication/cluster/identity.h"
+#include "replication/consensus/log_writer.h"
 #include "sim/environment/chunks.h"
 
 /* Fingerprint of a Raft log up to and including one entry. Equal fingerprints imply equal log

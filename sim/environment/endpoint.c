@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/frontend.h"
-#include "frontend/probes.h"
+#include "gateway/frontend/frontend.h"
+#include "gateway/frontend/probes.h"
 #include "gateway/gateway.h"
 #include "gateway/transport/pipeline.h"
 #include "mcp/catalog.h"

@@ -5,9 +5,9 @@
 #ifndef SIM_ENVIRONMENT_FRAMING_H
 #define SIM_ENVIRONMENT_FRAMING_H
 
-#include "base/buf.h"
 #include "erlang/dist/link_in.h"
 #include "erlang/dist/link_out.h"
+#include "lib/base/buf.h"
 
 /* Erlang distribution encoder and decoder for one end of a simulated connection. */
 struct framing {

@@ -7,9 +7,9 @@
 #ifndef SIM_ENVIRONMENT_HTTP_H
 #define SIM_ENVIRONMENT_HTTP_H
 
-#include "base/buf.h"
-#include "http/conn.h"
-#include "http/response.h"
+#include "lib/base/buf.h"
+#include "lib/http/conn.h"
+#include "lib/http/response.h"
 #include "sim/world.h"
 
 /* Behavior of the simulated load balancer between clients and nodes. */

@@ -1,4 +1,4 @@
-/* HTTP between simulated nodes and their upstreams: http/io/client.h at one end, and the server
+/* HTTP between simulated nodes and their upstreams: lib/http/io/client.h at one end, and the server
  * side of Streamable HTTP (MCP 2025-11-25) at the other.
  *
  * Each request has its own connection, so requests overtake each other. The server is reachable
@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "http/io/client.h"
+#include "lib/http/io/client.h"
 #include "sim/environment/delivery.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/process.h"
@@ -173,7 +173,8 @@ static void serve_request(void *arg, const char *body)
 	}
 }
 
-/* --- http/io/client.h ------------------------------------------------------------------------ */
+/* --- lib/http/io/client.h ------------------------------------------------------------------------
+ */
 
 enum status http_client_open(struct uv_loop_s *loop, const struct http_client_config *config,
                              const struct http_client_ops *ops, struct http_client **ret)

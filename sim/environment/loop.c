@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "http/io/server.h"
-#include "os/loop_thread.h"
-#include "os/timer_queue.h"
+#include "lib/http/io/server.h"
+#include "lib/os/loop_thread.h"
+#include "lib/os/timer_queue.h"
 #include "sim/environment/delivery.h"
 #include "sim/environment/http.h"
 #include "sim/environment/process.h"
@@ -38,7 +38,7 @@ void loop_wake(struct uv_loop_s *loop)
 	schedule_at(loop, loop->node->world->now_us + WAKEUP_DELAY_US);
 }
 
-/* os/loop_thread.h */
+/* lib/os/loop_thread.h */
 
 struct loop_thread {
 	struct uv_loop_s *loop;
@@ -136,7 +136,7 @@ static void run_tick(struct loop_thread *t)
 	schedule_at(t->loop, t->tick_us);
 }
 
-/* os/timer_queue.h */
+/* lib/os/timer_queue.h */
 
 struct timer_queue {
 	struct queue link; /* in loop->timer_queues */
@@ -199,7 +199,8 @@ static void run_expired_timers(const struct timer_queue *l)
 	}
 }
 
-/* --- http/io/server.h ------------------------------------------------------------------------ */
+/* --- lib/http/io/server.h ------------------------------------------------------------------------
+ */
 
 struct http_server {
 	struct node *node;

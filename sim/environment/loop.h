@@ -1,5 +1,6 @@
-/* Event loop of a simulated process's HTTP thread. Implements os/loop_thread.h, os/timer_queue.h
- * and http/io/server.h for frontend/, using the simulator's clock and event queue.
+/* Event loop of a simulated process's HTTP thread. Implements lib/os/loop_thread.h,
+ * lib/os/timer_queue.h and lib/http/io/server.h for frontend/, using the simulator's clock and
+ * event queue.
  *
  * The loop runs when it has input or a timer is due, and never while its process is paused. */
 #ifndef SIM_ENVIRONMENT_LOOP_H

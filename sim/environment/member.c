@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "cluster/quorum.h"
+#include "replication/cluster/quorum.h"
 #include "sim/environment/process.h"
 
 struct node *member_leader(struct world *w)

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "replica/peer_channel.h"
+#include "replication/replica/peer_channel.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/framing.h"
 #include "sim/environment/member.h"

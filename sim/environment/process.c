@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "replica/ipc.h"
+#include "replication/replica/ipc.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/endpoint.h"
 #include "sim/environment/http.h"

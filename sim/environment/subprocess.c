@@ -1,15 +1,15 @@
 /* Child processes of a simulated node, each of which runs an MCP server over stdio. Implements
- * os/subprocess.h, its watchdog, os/process_monitor.h and os/host_limits.h. Processes use no memory
- * and their pipes never fill. */
-#include "os/subprocess.h"
+ * lib/os/subprocess.h, its watchdog, lib/os/process_monitor.h and lib/os/host_limits.h. Processes
+ * use no memory and their pipes never fill. */
+#include "lib/os/subprocess.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "os/process_monitor.h"
-#include "os/subprocess_watchdog.h"
-#include "os/timer_queue.h"
+#include "lib/os/process_monitor.h"
+#include "lib/os/subprocess_watchdog.h"
+#include "lib/os/timer_queue.h"
 #include "sim/environment/delivery.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/process.h"
@@ -41,7 +41,8 @@ struct subprocess {
 	struct delivery_route to_parent;
 };
 
-/* --- os/subprocess.h ------------------------------------------------------------------------- */
+/* --- lib/os/subprocess.h -------------------------------------------------------------------------
+ */
 
 static void deliver_line(void *arg, const char *line)
 {
@@ -166,7 +167,8 @@ void subprocess_stop(struct subprocess *c)
 	              exit_child, c, DELIVERY_EMPTY);
 }
 
-/* --- os/subprocess_watchdog.h ---------------------------------------------------------------- */
+/* --- lib/os/subprocess_watchdog.h ----------------------------------------------------------------
+ */
 
 enum status subprocess_watchdog_open(struct subprocess_watchdog **ret)
 {
@@ -197,7 +199,8 @@ void subprocess_watchdog_heartbeat(struct subprocess_watchdog *watchdog)
 		watchdog->heartbeat_us = clock_read(watchdog->node, process_now(watchdog->node));
 }
 
-/* --- os/process_monitor.h and os/host_limits.h ----------------------------------------------- */
+/* --- lib/os/process_monitor.h and lib/os/host_limits.h
+ * ----------------------------------------------- */
 
 struct process_monitor {
 	struct timer_queue *timers;

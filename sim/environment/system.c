@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "consensus/snapshotter.h"
+#include "replication/consensus/snapshotter.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/network.h"
 #include "sim/environment/process.h"

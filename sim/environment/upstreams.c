@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "os/file_watch.h"
-#include "os/regular_file.h"
+#include "lib/os/file_watch.h"
+#include "lib/os/regular_file.h"
 #include "sim/environment/loop.h"
 #include "sim/workloads/mcp_server.h"
 #include "upstream/upstream.h"
@@ -12,7 +12,8 @@
 /* The run whose configuration file regular_file_read() returns, which has no other context. */
 static const struct world *file_world;
 
-/* --- os/regular_file.h and os/file_watch.h --------------------------------------------------- */
+/* --- lib/os/regular_file.h and lib/os/file_watch.h
+ * --------------------------------------------------- */
 
 static void write_entry(const struct world *w, unsigned i, struct buf *b)
 {

@@ -14,7 +14,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 /* Event position that stands for an event that never occurred, such as a missing response. */
 #define HISTORY_NEVER UINT32_MAX

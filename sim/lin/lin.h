@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "lin/history.h"
 
 enum lin_verdict { LIN_OK, LIN_VIOLATED, LIN_UNDECIDED };

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 /* Hash set of fixed-size records, with linear probing. Each record encodes one visited search
  * state. */

@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "lin/search.h"
 
 /* Shrink the non-linearizable operations ops[0..*n) in place to a subset that is still not

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "replica/state.h"
+#include "replication/replica/state.h"
+#include "replication/store/limits.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/process.h"
 #include "sim/workloads/object.h"
-#include "store/limits.h"
 
 enum {
 	OBJECT_PERCENT = 45,  /* share of operations on objects rather than registers */

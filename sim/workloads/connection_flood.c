@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "erlang/dist/limits.h"
-#include "net/conn_limiter.h"
+#include "lib/net/conn_limiter.h"
 #include "sim/environment/process.h"
 
 enum {

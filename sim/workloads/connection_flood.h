@@ -2,9 +2,9 @@
  * connections from a few addresses, send nothing, and reconnect as soon as they are rejected or
  * evicted.
  *
- * The production limiter (net/conn_limiter.h) decides which connections are admitted and how many
- * are accepted per event loop iteration. Each accept costs event loop time, and connections from
- * cluster members wait in the same backlog. */
+ * The production limiter (lib/net/conn_limiter.h) decides which connections are admitted and how
+ * many are accepted per event loop iteration. Each accept costs event loop time, and connections
+ * from cluster members wait in the same backlog. */
 #ifndef SIM_WORKLOADS_CONNECTION_FLOOD_H
 #define SIM_WORKLOADS_CONNECTION_FLOOD_H
 
@@ -14,7 +14,7 @@ enum {
 	/* more source addresses could fill all slots (decision 0013) */
 	FLOOD_ADDRESSES_MAX = 7,
 	FLOOD_ITERATION_US =
-	    1000, /* bound on accept time per loop iteration (net/conn_limiter.h) */
+	    1000, /* bound on accept time per loop iteration (lib/net/conn_limiter.h) */
 };
 
 /* Status of a cluster member's attempt to connect to a node during a connection flood. */

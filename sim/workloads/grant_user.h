@@ -1,5 +1,5 @@
-/* Nodes that compete to refresh one grant (oauth_client/grant_refresh.h), a provider that revokes
- * the grant when a refresh token is reused, and the checker of their guarantees. */
+/* Nodes that compete to refresh one grant (auth/oauth_client/grant_refresh.h), a provider that
+ * revokes the grant when a refresh token is reused, and the checker of their guarantees. */
 #ifndef SIM_WORKLOADS_GRANT_USER_H
 #define SIM_WORKLOADS_GRANT_USER_H
 

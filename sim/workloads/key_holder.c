@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "identity/api_key.h"
-#include "identity/tables.h"
+#include "auth/identity/api_key.h"
+#include "auth/identity/tables.h"
 #include "sim/environment/process.h"
 #include "sim/environment/system.h"
 #include "sim/workloads/mcp_client.h"

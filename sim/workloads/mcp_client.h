@@ -11,7 +11,7 @@
 #include "mcp/protocol.h"
 #include "mcp/sse.h"
 #include "mcp/sse_parser.h"
-#include "replica/state.h"
+#include "replication/replica/state.h"
 #include "sim/environment/http.h"
 #include "sim/workloads/tool.h"
 

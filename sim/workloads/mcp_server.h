@@ -5,7 +5,7 @@
 #ifndef SIM_WORKLOADS_MCP_SERVER_H
 #define SIM_WORKLOADS_MCP_SERVER_H
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 #include "sim/world.h"
 
 /* Where a server writes the messages that belong to a request: stdout, or an HTTP response. */

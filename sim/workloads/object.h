@@ -5,9 +5,9 @@
 #ifndef SIM_WORKLOADS_OBJECT_H
 #define SIM_WORKLOADS_OBJECT_H
 
+#include "replication/store/objects.h"
 #include "sim/workloads/op.h"
 #include "sim/world.h"
-#include "store/objects.h"
 
 enum sim_object_kind { SIM_OBJECT_SESSION, SIM_OBJECT_CAS, SIM_OBJECT_KINDS };
 

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/prng.h"
-#include "store/limits.h"
+#include "lib/base/prng.h"
+#include "replication/store/limits.h"
 
 /* Field index for commands that do not carry the operation's value. */
 enum { NO_VALUE_FIELD = COMMAND_STRINGS };

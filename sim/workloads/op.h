@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "store/command.h"
-#include "store/limits.h"
+#include "replication/store/command.h"
+#include "replication/store/limits.h"
 
 enum op_kind {
 	OP_CREATE, /* create a register */

@@ -1,6 +1,6 @@
 /* Simulated operator that carries out membership changes.
  *
- * It submits production commands (core_change_membership(), as api/api_members.c does) to any
+ * It submits production commands (core_change_membership(), as node/api/api_members.c does) to any
  * running node, retries those that get no reply or must wait, gives up after a timeout, and cancels
  * changes that make no progress. It resets the data directory of a removed member before adding it
  * again. */

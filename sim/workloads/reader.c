@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "replica/ipc.h"
+#include "replication/replica/ipc.h"
+#include "replication/store/stream.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/process.h"
 #include "sim/workloads/object.h"
-#include "store/stream.h"
 
 enum {
 	READERS = 4,

@@ -1,6 +1,6 @@
-/* Simulated event stream readers. Each follows one stream on a node through replica/ipc.h, and
- * moves to another node if that one exits or becomes unresponsive. Readers verify that events
- * arrive in order and without gaps, whichever node delivers them. */
+/* Simulated event stream readers. Each follows one stream on a node through
+ * replication/replica/ipc.h, and moves to another node if that one exits or becomes unresponsive.
+ * Readers verify that events arrive in order and without gaps, whichever node delivers them. */
 #ifndef SIM_WORKLOADS_READER_H
 #define SIM_WORKLOADS_READER_H
 

@@ -4,11 +4,11 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "replica/state.h"
+#include "replication/replica/state.h"
+#include "replication/store/result.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/process.h"
 #include "sim/workloads/mcp_client.h"
-#include "store/result.h"
 
 enum {
 	STREAM = 1, /* must match MCP_STREAM_SESSION in gateway/core/session.h */

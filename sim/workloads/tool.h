@@ -1,5 +1,6 @@
 /* Simulated tools that run in virtual time, and a ledger of their executions. Some are built into
- * the nodes through provider/provider.h, and upstream servers (mcp_server.h) offer the others.
+ * the nodes through upstream/provider/provider.h, and upstream servers (mcp_server.h) offer the
+ * others.
  *
  * Tools are read-only or mutating. Some are fast; others take seconds, report progress, send
  * elicitations or become tasks. A tool's external side effect may still occur after its node has
@@ -8,8 +9,8 @@
 #ifndef SIM_WORKLOADS_TOOL_H
 #define SIM_WORKLOADS_TOOL_H
 
-#include "provider/provider.h"
 #include "sim/world.h"
+#include "upstream/provider/provider.h"
 
 struct catalog;
 

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "config/config_internal.h"
-#include "store/store.h"
+#include "replication/store/store.h"
 
 enum { DIAGNOSTIC_TEXT_MAX = 1536 }; /* fits a path, the invalid value, the rule and the fix */
 
@@ -272,7 +272,8 @@ static void resolve_path(const struct config_input *in, struct config *c, char *
 		memcpy(field, path, strlen(path) + 1);
 }
 
-/* The address that replaces it is not chosen here, because it can change (net/own_address.h). */
+/* The address that replaces it is not chosen here, because it can change (lib/net/own_address.h).
+ */
 static void check_dist_interface(const struct config_input *in, struct config *c)
 {
 	const char *given = c->values.dist_interface;

@@ -15,10 +15,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "base/status.h"
-#include "cluster/limits.h"
 #include "config/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
+#include "replication/cluster/limits.h"
 
 /* What a node does if its data on disk is corrupt: rejoin the cluster without it, or exit. */
 enum config_damage_policy { DAMAGED_REJOIN, DAMAGED_STOP };

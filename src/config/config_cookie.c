@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "config/config_internal.h"
-#include "os/atomic_file.h"
-#include "os/regular_file.h"
+#include "lib/os/atomic_file.h"
+#include "lib/os/regular_file.h"
 
 enum { COOKIE_LETTERS = 20 }; /* same length as Erlang generates; 94 bits */
 

@@ -1,11 +1,11 @@
 /* The settings of the core, each with a field in struct node_config. Features define their own
- * (feature/feature.h). */
+ * (node/feature/feature.h). */
 #include <stddef.h>
 
 #include "config/config.h"
 #include "config/units.h"
-#include "store/limits.h"
-#include "store/store.h"
+#include "replication/store/limits.h"
+#include "replication/store/store.h"
 
 #define FIELD(name) offsetof(struct node_config, name)
 

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "base/spelling.h"
 #include "config/config_internal.h"
+#include "lib/base/spelling.h"
 
 static const struct {
 	const char *former;

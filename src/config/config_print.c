@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/json_text.h"
 #include "config/config_internal.h"
+#include "lib/base/json_text.h"
 
 enum { NAME_WIDTH = 26, SOURCE_COLUMN = 52, WRAP_COLUMNS = 80, FINGERPRINT_ROUNDS = 50000 };
 

@@ -8,13 +8,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/arena.h"
-#include "base/spelling.h"
 #include "config/config_internal.h"
 #include "config/options.h"
 #include "erlang/eval/eval.h"
 #include "erlang/term/term.h"
-#include "os/regular_file.h"
+#include "lib/base/arena.h"
+#include "lib/base/spelling.h"
+#include "lib/os/regular_file.h"
 
 /* arena size for parsing CONFIG_FILE_MAX bytes */
 enum { SYS_CONFIG_MEMORY = 16 * 1024 * 1024 };

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/address.h"
 #include "config/config_internal.h"
+#include "lib/base/address.h"
 
 static enum status system_hostname(void *arg, char *ret, size_t cap)
 {

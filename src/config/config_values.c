@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/address.h"
 #include "config/config_internal.h"
 #include "config/units.h"
+#include "lib/base/address.h"
 
 struct field {
 	const struct config_key *key;

@@ -4,11 +4,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/arena.h"
-#include "base/spelling.h"
 #include "config/config_internal.h"
 #include "config/vmargs.h"
-#include "os/regular_file.h"
+#include "lib/base/arena.h"
+#include "lib/base/spelling.h"
+#include "lib/os/regular_file.h"
 
 enum { VM_ARGS_MEMORY = 8 * 1024 * 1024 }; /* enough to parse a file of CONFIG_FILE_MAX bytes */
 

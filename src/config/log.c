@@ -12,10 +12,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/printable.h"
 #include "config/config.h"
 #include "config/limits.h"
-#include "os/async_writer.h"
+#include "lib/base/printable.h"
+#include "lib/os/async_writer.h"
 
 enum {
 	TRUNCATED_TEXT_MAX = 512, /* fits in LOG_LINE_MAX even if every byte is escaped */

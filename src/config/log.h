@@ -19,8 +19,8 @@
 #include <stdint.h>
 #include <time.h>
 
-#include "base/buf.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
 
 /* Severity of a log message, in increasing order. LOG_LEVELS is the number of levels. */
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_NOTICE, LOG_WARNING, LOG_ERROR, LOG_LEVELS };

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "cluster/cluster.h"
 #include "config/config.h"
+#include "replication/cluster/cluster.h"
 
 void config_to_cluster_config(const struct node_config *from, struct cluster_config *ret)
 {

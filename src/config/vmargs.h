@@ -11,8 +11,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "base/arena.h"
-#include "base/status.h"
+#include "lib/base/arena.h"
+#include "lib/base/status.h"
 
 /* One word of a vm.args file and its position. */
 struct vmargs_word {

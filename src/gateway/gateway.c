@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/internal.h"
 #include "gateway/access/access.h"
 #include "gateway/access/query.h"
 #include "gateway/audit/audit.h"
@@ -23,6 +22,7 @@
 #include "gateway/core/append.h"
 #include "gateway/core/config.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/internal.h"
 #include "gateway/limits/quota.h"
 #include "gateway/placement/instance_record.h"
 #include "gateway/placement/placement.h"
@@ -31,8 +31,8 @@
 #include "gateway/transport/listener.h"
 #include "gateway/transport/pipeline.h"
 #include "gateway/transport/response.h"
-#include "provider/exec_config.h"
 #include "upstream/catalog.h"
+#include "upstream/provider/exec_config.h"
 
 enum {
 	STATS_INTERVAL_US = 1000000,

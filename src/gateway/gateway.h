@@ -14,7 +14,7 @@
 
 #include <jansson.h>
 
-#include "frontend/frontend.h"
+#include "gateway/frontend/frontend.h"
 
 struct gateway;
 struct gateway_config;

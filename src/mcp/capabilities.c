@@ -5,7 +5,7 @@
 
 #include <openssl/sha.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/payload.h"
 #include "mcp/protocol.h"

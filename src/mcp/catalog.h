@@ -9,11 +9,11 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
 #include "mcp/schema.h"
 
-struct provider; /* provider/provider.h */
+struct provider; /* upstream/provider/provider.h */
 
 /* The kinds of entries that MCP clients can list. CATALOG_TEMPLATE is a resource template, and
  * CATALOG_KINDS is the number of kinds. */

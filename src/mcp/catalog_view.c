@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/patterns.h"
+#include "lib/base/patterns.h"
 #include "mcp/definition.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/payload.h"

@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "mcp/jsonrpc.h"
 
 /* Return true if value can be sent in a header without encoding: it is printable ASCII, has no

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/json_scan.h"
-#include "base/json_text.h"
+#include "lib/base/json_scan.h"
+#include "lib/base/json_text.h"
 #include "mcp/outline.h"
 #include "mcp/protocol.h"
 

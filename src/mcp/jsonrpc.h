@@ -13,9 +13,9 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
-#include "base/cursor.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
+#include "lib/base/status.h"
 #include "mcp/payload.h"
 
 /* Limits on JSON-RPC messages. */

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "base/json_scan.h"
+#include "lib/base/json_scan.h"
 #include "mcp/payload.h"
 
 static void finish_member(struct rpc_outline *o)

@@ -12,7 +12,7 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 enum { RPC_OUTLINE_MEMBER_MAX = 512 }; /* bytes kept of one top-level member, such as "id":7 */
 

@@ -3,7 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "base/utf8.h"
+#include "lib/base/utf8.h"
 #include "mcp/protocol.h"
 
 enum { FOLDED_MAX = 64 }; /* longer than every reserved key */

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/json_scan.h"
+#include "lib/base/json_scan.h"
 
 static const char opaque_tag[] = {'\0', '\xff'};
 

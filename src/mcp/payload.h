@@ -16,8 +16,8 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
-#include "base/cursor.h"
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
 
 /* Limits on decoding. They do not apply to text that stays opaque. */
 enum {

@@ -7,9 +7,9 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 /* MCP protocol versions in order of publication, so they can be compared with < and >. */
 enum mcp_version {

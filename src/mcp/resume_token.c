@@ -9,7 +9,7 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 enum { MAC_BYTES = 16, MAC_HEX_LEN = 2 * MAC_BYTES };
 

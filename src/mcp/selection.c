@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/patterns.h"
+#include "lib/base/patterns.h"
 
 const json_t *selection_patterns(const json_t *selection, enum catalog_kind kind)
 {

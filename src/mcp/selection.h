@@ -1,7 +1,7 @@
 /* What a tool set takes from one upstream (doc/guides/tool-sets.md).
  *
  * A selection is a JSON object with the optional members "tools", "prompts" and "resources", which
- * are lists of patterns (base/patterns.h), "prefix", and "overrides": {TOOL: {"name", "title",
+ * are lists of patterns (lib/base/patterns.h), "prefix", and "overrides": {TOOL: {"name", "title",
  * "description"}}. If it has none of the lists, it selects everything. JSON null selects nothing.
  * NULL stands for an endpoint that is not a tool set, and selects everything. All names are the
  * upstream's own, and all results are borrowed from the selection. */

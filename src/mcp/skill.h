@@ -8,7 +8,7 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 /* The end of a skill's URI. What precedes it is the skill's directory. */
 #define SKILL_URI_SUFFIX "/SKILL.md"

@@ -15,8 +15,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "base/cursor.h"
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
 
 /* Buffer size for a formatted SSE event ID, including the NUL. */
 enum { SSE_EVENT_ID_MAX = 96 };

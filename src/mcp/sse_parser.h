@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 /* Limits on the id, retry and data fields of a received server-sent event. */
 enum {

@@ -5,11 +5,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "api/api.h"
 #include "gateway/audit/audit.h"
+#include "lib/os/atomic_file.h"
+#include "lib/os/regular_file.h"
+#include "node/api/api.h"
 #include "node/node_internal.h"
-#include "os/atomic_file.h"
-#include "os/regular_file.h"
 
 enum { TEXT_MAX = 4096, NOTE_PATH_MAX = CONFIG_PATH_MAX + 32 };
 

@@ -5,14 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/printable.h"
 #include "config/config.h"
-#include "feature/feature.h"
-#include "feature/problems.h"
-#include "net/tls.h"
+#include "lib/base/printable.h"
+#include "lib/net/tls.h"
+#include "node/feature/feature.h"
+#include "node/feature/problems.h"
 #include "node/sandbox_options.h"
-#include "provider/jsonc.h"
 #include "upstream/check.h"
+#include "upstream/provider/jsonc.h"
 
 enum { SYS_CONFIG_LINES_MAX = 100000 };
 

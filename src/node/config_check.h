@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 struct config;
 struct node_config;

@@ -5,15 +5,15 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "api/registry.h"
-#include "metrics/metrics_runbook.h"
+#include "node/api/registry.h"
 #include "node/changes.h"
 #include "node/explain.h"
 #include "node/node_internal.h"
 #include "node/node_metrics.h"
 #include "node/status_json.h"
 #include "node/sync_json.h"
-#include "replica/core_consistency.h"
+#include "replication/replica/core_consistency.h"
+#include "telemetry/metrics/metrics_runbook.h"
 
 /* Same as API_MEMORY_MAX, because a printed term is about as large as the term itself. */
 enum { REPLY_BYTES_MAX = 64 << 20 };

@@ -7,11 +7,11 @@
 #include <sys/statvfs.h>
 
 #include "config/settings.h"
-#include "http/io/server.h"
-#include "net/listener.h"
+#include "lib/http/io/server.h"
+#include "lib/net/listener.h"
 #include "node/explain_json.h"
 #include "node/node_internal.h"
-#include "replica/core_consistency.h"
+#include "replication/replica/core_consistency.h"
 
 /* Temporary inputs for explain_json(), allocated on the heap because of their size. */
 struct explain_scratch {

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 struct core_event;
 struct node;

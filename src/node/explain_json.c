@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/json_text.h"
+#include "lib/base/json_text.h"
 
 static const char *const role_names[] = {"follower", "candidate", "leader"};
 

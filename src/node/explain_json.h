@@ -1,16 +1,16 @@
 /* JSON explanation of a node's cluster state, read by `erlmcp-admin explain`.
  *
- * The format has version 1, and cluster/explain.h lists its causes. Key names include the unit, and
- * unknown values are null. */
+ * The format has version 1, and replication/cluster/explain.h lists its causes. Key names include
+ * the unit, and unknown values are null. */
 #ifndef NODE_EXPLAIN_JSON_H
 #define NODE_EXPLAIN_JSON_H
 
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "cluster/explain.h"
+#include "lib/base/buf.h"
 #include "node/status_json.h"
-#include "replica/core.h"
+#include "replication/cluster/explain.h"
+#include "replication/replica/core.h"
 
 /* A node's most recent cluster state transition and the inputs that caused it. */
 struct explain_transition {

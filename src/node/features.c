@@ -1,7 +1,7 @@
 #include "node/features.h"
 
-#include "feature/feature.h"
-#include "feature/list.h"
+#include "node/feature/feature.h"
+#include "node/feature/list.h"
 
 void node_register_features(void)
 {

@@ -1,7 +1,7 @@
 /* Implements struct api_host, through which the functions in api/ access the node. */
 #include <stdio.h>
 
-#include "base/json_text.h"
+#include "lib/base/json_text.h"
 #include "node/changes.h"
 #include "node/explain.h"
 #include "node/node_internal.h"

@@ -1,6 +1,6 @@
 #include "node/health.h"
 
-#include "base/json_text.h"
+#include "lib/base/json_text.h"
 
 static bool is_draining(const struct health_inputs *v)
 {

@@ -6,8 +6,8 @@
 
 #include <stdbool.h>
 
-#include "base/buf.h"
-#include "cluster/cluster.h"
+#include "lib/base/buf.h"
+#include "replication/cluster/cluster.h"
 
 /* The node conditions from which health_evaluate() determines readiness. All pointers are
  * borrowed. */

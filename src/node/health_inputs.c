@@ -1,7 +1,7 @@
 #include "node/health_inputs.h"
 
 #include "node/node_internal.h"
-#include "replica/core_consistency.h"
+#include "replication/replica/core_consistency.h"
 
 static const char *find_leader_name(const struct raft_view *raft)
 {

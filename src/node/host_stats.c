@@ -11,7 +11,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "os/loop.h"
+#include "lib/os/loop.h"
 
 enum {
 	PROC_TEXT_MAX = 16 * 1024, /* /proc/net/dev has 130 bytes per interface */

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "metrics/metrics_view.h"
+#include "telemetry/metrics/metrics_view.h"
 
 struct loop;
 

@@ -5,10 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/erlang_registry.h"
-#include "base/json_text.h"
-#include "frontend/probes.h"
-#include "net/socket.h"
+#include "gateway/frontend/probes.h"
+#include "lib/base/json_text.h"
+#include "lib/net/socket.h"
+#include "lib/os/host_limits.h"
+#include "node/api/erlang_registry.h"
 #include "node/explain.h"
 #include "node/health.h"
 #include "node/health_inputs.h"
@@ -23,7 +24,6 @@
 #include "node/service_view.h"
 #include "node/status_json.h"
 #include "node/upstream_watch.h"
-#include "os/host_limits.h"
 #include "upstream/upstream.h"
 
 static struct health_inputs collect_health_inputs(struct node *n)

@@ -3,9 +3,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/address.h"
-#include "http/io/server.h"
-#include "net/listener.h"
+#include "lib/base/address.h"
+#include "lib/http/io/server.h"
+#include "lib/net/listener.h"
 #include "node/node_internal.h"
 
 enum { BUSIEST_MAX = 112, REMEDY_MAX = 200 };

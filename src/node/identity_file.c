@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "os/async_writer.h"
-#include "os/atomic_file.h"
+#include "lib/os/async_writer.h"
+#include "lib/os/atomic_file.h"
 
 enum { IDENTITY_PATH_MAX = 1100, IDENTITY_READ_MAX = 16384 };
 

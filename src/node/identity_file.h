@@ -2,8 +2,8 @@
 #ifndef NODE_IDENTITY_FILE_H
 #define NODE_IDENTITY_FILE_H
 
-#include "base/status.h"
-#include "cluster/identity.h"
+#include "lib/base/status.h"
+#include "replication/cluster/identity.h"
 
 /* Read the node's persistent identity, including its cluster ID and Raft ID, from dir/identity into
  * *ret. Returns ST_NOT_FOUND if the file does not exist, or ST_CORRUPT, ST_UNSUPPORTED or ST_IO

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "api/registry.h"
+#include "node/api/registry.h"
 #include "node/node_internal.h"
 
 enum { BADARG_TEXT_MAX = 200 }; /* fits a function name and an expected type */

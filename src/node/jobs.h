@@ -9,10 +9,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "base/cursor.h"
-#include "base/queue.h"
-#include "base/status.h"
 #include "erlang/eval/eval.h"
+#include "lib/base/cursor.h"
+#include "lib/base/queue.h"
+#include "lib/base/status.h"
 
 struct node;
 

@@ -2,9 +2,9 @@
 
 #include <stdio.h>
 
+#include "lib/os/epoll_overflow.h"
+#include "lib/os/host_limits.h"
 #include "node/node_internal.h"
-#include "os/epoll_overflow.h"
-#include "os/host_limits.h"
 
 enum { CHECK_INTERVAL_US = 2000000, CLEAR_DELAY_US = 60000000 };
 

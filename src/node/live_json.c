@@ -4,13 +4,13 @@
 
 #include <jansson.h>
 
-#include "base/json_text.h"
-#include "cluster/explain.h"
+#include "lib/base/json_text.h"
 #include "node/health.h"
 #include "node/node_internal.h"
 #include "node/service_view.h"
 #include "node/status_json.h"
-#include "store/store.h"
+#include "replication/cluster/explain.h"
+#include "replication/store/store.h"
 
 /* Encode the bucket counts of a histogram. The dashboard computes the difference between two
  * samples. */

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 struct health_inputs;
 struct node;

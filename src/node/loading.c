@@ -7,10 +7,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "metrics/metrics_render.h"
+#include "lib/os/loop_thread.h"
 #include "node/host_stats.h"
 #include "node/node_internal.h"
-#include "os/loop_thread.h"
+#include "telemetry/metrics/metrics_render.h"
 
 enum {
 	OPEN_AFTER_TICKS = 3, /* most nodes have loaded by then, and nothing needs to be opened */

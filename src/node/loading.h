@@ -9,9 +9,9 @@
 
 #include <stdint.h>
 
-#include "base/status.h"
-#include "metrics/exposition.h"
+#include "lib/base/status.h"
 #include "node/health.h"
+#include "telemetry/metrics/exposition.h"
 
 struct node;
 

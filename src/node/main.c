@@ -18,7 +18,8 @@
 #include <unistd.h>
 
 #include "config/settings.h"
-#include "consensus/heap.h"
+#include "lib/os/host_limits.h"
+#include "lib/os/lockfile.h"
 #include "node/changes.h"
 #include "node/http_endpoint.h"
 #include "node/identity_file.h"
@@ -29,8 +30,7 @@
 #include "node/offline_recovery.h"
 #include "node/sandbox_cluster.h"
 #include "node/sandbox_options.h"
-#include "os/host_limits.h"
-#include "os/lockfile.h"
+#include "replication/consensus/heap.h"
 
 /* Allocations above the first threshold use mmap() and are returned to the OS when freed. Without a
  * fixed value, the C library raises it after the first large evaluation and retains the memory of
@@ -46,7 +46,7 @@ enum { SNAPSHOT_BYTES_MIN = 8 << 20, SNAPSHOT_BYTES_MAX = 128 << 20 };
 enum { COMMIT_CHECKPOINT_BYTES = 16 << 20 };
 
 /* Size of libuv's thread pool. Only Raft storage may use it, because a hung disk blocks all of its
- * threads. Other work goes through os/worker_pool.h. */
+ * threads. Other work goes through lib/os/worker_pool.h. */
 #define NODE_THREADS "8"
 
 /* The most work that runs on worker threads at once: evaluations, plus one each for a backup, the

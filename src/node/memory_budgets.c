@@ -1,6 +1,6 @@
 #include "node/memory_budgets.h"
 
-#include "store/limits.h"
+#include "replication/store/limits.h"
 
 enum {
 	BUDGET_MIN = 32 << 20,

@@ -5,14 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "consensus/consensus.h"
-#include "metrics/metrics_render.h"
 #include "node/health_inputs.h"
 #include "node/node_internal.h"
 #include "node/node_limits.h"
 #include "node/node_metrics.h"
-#include "replica/core_consistency.h"
-#include "store/store.h"
+#include "replication/consensus/consensus.h"
+#include "replication/replica/core_consistency.h"
+#include "replication/store/store.h"
+#include "telemetry/metrics/metrics_render.h"
 
 static void gather_node(struct node *n, struct metrics_view *v)
 {

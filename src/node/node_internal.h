@@ -5,20 +5,20 @@
 
 #include <stdatomic.h>
 
-#include "api/host.h"
-#include "base/buf.h"
 #include "config/config.h"
 #include "config/limits.h"
 #include "config/log.h"
-#include "consensus/storage.h"
-#include "control/server.h"
 #include "erlang/net/net.h"
-#include "feature/feature.h"
-#include "frontend/frontend.h"
 #include "gateway/catalog/upstream_config.h"
-#include "metrics/metrics.h"
+#include "gateway/frontend/frontend.h"
+#include "lib/base/buf.h"
+#include "lib/control/server.h"
+#include "lib/os/loop.h"
+#include "lib/os/sd_notify.h"
+#include "node/api/host.h"
 #include "node/commit_watch.h"
 #include "node/data_watch.h"
+#include "node/feature/feature.h"
 #include "node/host_stats.h"
 #include "node/http_watch.h"
 #include "node/identity_file.h"
@@ -30,11 +30,11 @@
 #include "node/recorder.h"
 #include "node/rollout_watch.h"
 #include "node/tls_watch.h"
-#include "os/loop.h"
-#include "os/sd_notify.h"
-#include "replica/core.h"
-#include "replica/state.h"
-#include "table/request.h"
+#include "replication/consensus/storage.h"
+#include "replication/replica/core.h"
+#include "replication/replica/state.h"
+#include "replication/table/request.h"
+#include "telemetry/metrics/metrics.h"
 
 struct explain_transition;
 
@@ -182,7 +182,7 @@ bool node_drain(struct node *n, bool draining);
 /* Record the HTTP thread's report of the work that remains while draining. Copies status. */
 void node_on_drain_status(struct node *n, const struct drain_status *status);
 
-/* Initialize n->api, the context on which the functions in src/api operate. */
+/* Initialize n->api, the context on which the functions in src/node/api operate. */
 void node_init_api(struct node *n);
 
 /* Handle a command received on the control socket. id identifies the request for the reply; arg is

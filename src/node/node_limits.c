@@ -4,9 +4,9 @@
 #include <math.h>
 
 #include "node/node_internal.h"
-#include "replica/requests.h"
-#include "store/limits.h"
-#include "store/store.h"
+#include "replication/replica/requests.h"
+#include "replication/store/limits.h"
+#include "replication/store/store.h"
 
 /* Per-object limits, which have no single usage value. A limit of 0 stands for the store's maximum
  * value size. */

@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "metrics/metrics_view.h"
+#include "telemetry/metrics/metrics_view.h"
 
 struct node;
 

@@ -5,9 +5,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "metrics/exposition.h"
-#include "metrics/metrics.h"
+#include "lib/base/buf.h"
+#include "telemetry/metrics/exposition.h"
+#include "telemetry/metrics/metrics.h"
 
 struct core_event;
 struct node;

@@ -12,11 +12,11 @@
 #include <unistd.h>
 
 #include "config/limits.h"
-#include "consensus/copy.h"
+#include "lib/os/atomic_file.h"
 #include "node/identity_file.h"
 #include "node/node_internal.h"
-#include "os/atomic_file.h"
-#include "store/store.h"
+#include "replication/consensus/copy.h"
+#include "replication/store/store.h"
 
 enum { PATH_BYTES = CONFIG_PATH_MAX + 64 };
 

@@ -7,7 +7,7 @@
  * remaining steps are completed by the same command, a rerun of it, or the next node startup. A
  * crash therefore leaves either the old data or the new, never a mixture.
  *
- * The caller must hold the data directory's lock (os/lockfile.h) to change the directory. */
+ * The caller must hold the data directory's lock (lib/os/lockfile.h) to change the directory. */
 #ifndef NODE_OFFLINE_RECOVERY_H
 #define NODE_OFFLINE_RECOVERY_H
 
@@ -15,9 +15,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/status.h"
-#include "cluster/identity.h"
-#include "consensus/storage_offline.h"
+#include "lib/base/status.h"
+#include "replication/cluster/identity.h"
+#include "replication/consensus/storage_offline.h"
 
 struct store;
 

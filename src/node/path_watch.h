@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "cluster/limits.h"
+#include "replication/cluster/limits.h"
 
 struct node;
 

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "cluster/cluster.h"
+#include "replication/cluster/cluster.h"
 
 /* Minimum interval between checks for changes in the peers' cluster states. */
 enum { PEER_STATES_POLL_US = 100000 };

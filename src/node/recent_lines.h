@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 enum { RECENT_LINES_BYTES = 128 << 10 }; /* about 500 events */
 

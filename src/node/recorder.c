@@ -8,9 +8,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/printable.h"
+#include "lib/base/printable.h"
+#include "lib/os/async_writer.h"
 #include "node/recent_lines.h"
-#include "os/async_writer.h"
 
 enum { RECORDER_PATH_MAX = 1100, RECORDER_LINE_MAX = 8192 };
 

@@ -28,8 +28,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
 
 enum { RECORDER_FILE_MAX = 1 << 20 }; /* bytes; the two files hold about 10,000 events */
 

@@ -9,7 +9,7 @@
 
 #include <jansson.h>
 
-#include "metrics/upstream_stats.h"
+#include "telemetry/metrics/upstream_stats.h"
 
 /* What is known about another member. The pointers are borrowed. */
 struct rollout_peer {

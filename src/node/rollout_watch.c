@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/printable.h"
+#include "lib/base/printable.h"
 #include "node/node_internal.h"
 #include "node/service_view.h"
 

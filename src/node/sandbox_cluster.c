@@ -2,9 +2,9 @@
 
 #include <unistd.h>
 
-#include "net/outgoing.h"
+#include "lib/net/outgoing.h"
 #include "node/node_internal.h"
-#include "sandbox/cluster_file.h"
+#include "upstream/sandbox/cluster_file.h"
 
 enum { UPDATE_INTERVAL_US = 50000 };
 

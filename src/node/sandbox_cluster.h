@@ -6,8 +6,8 @@
 
 struct node;
 
-/* Create the file of sandbox/cluster_file.h with this node's ports, and from now on reserve each
- * port of this host to which the process connects. Returns its descriptor, or -1. */
+/* Create the file of upstream/sandbox/cluster_file.h with this node's ports, and from now on
+ * reserve each port of this host to which the process connects. Returns its descriptor, or -1. */
 int sandbox_cluster_open(struct node *n);
 /* Close the file, if there is one. */
 void sandbox_cluster_close(struct node *n);

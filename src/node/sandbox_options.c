@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "sandbox/sandbox.h"
+#include "upstream/sandbox/sandbox.h"
 
 bool sandbox_is_default(const struct node_config *config)
 {

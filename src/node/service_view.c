@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/arena.h"
-#include "base/json_text.h"
 #include "erlang/term/term.h"
 #include "gateway/audit/audit.h"
+#include "lib/base/arena.h"
+#include "lib/base/json_text.h"
 #include "node/node_internal.h"
 
 enum {

@@ -8,8 +8,8 @@
 #include "node/node_internal.h"
 #include "node/node_limits.h"
 #include "node/status_json.h"
-#include "replica/core_consistency.h"
-#include "store/store.h"
+#include "replication/replica/core_consistency.h"
+#include "replication/store/store.h"
 
 /* Working data for one status request, heap-allocated because of its size. */
 struct status_sample {

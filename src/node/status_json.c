@@ -6,14 +6,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/json_text.h"
-#include "cluster/links.h"
-#include "frontend/drain.h"
 #include "gateway/catalog/upstream_config.h"
-#include "metrics/metrics_view.h"
+#include "gateway/frontend/drain.h"
+#include "lib/base/json_text.h"
 #include "node/upstreams_json.h"
-#include "replica/core.h"
-#include "replica/core_consistency.h"
+#include "replication/cluster/links.h"
+#include "replication/replica/core.h"
+#include "replication/replica/core_consistency.h"
+#include "telemetry/metrics/metrics_view.h"
 
 enum { TEXT_MAX = 1024 }; /* fits an alarm or reason message */
 

@@ -10,9 +10,9 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
-#include "cluster/cluster.h"
+#include "lib/base/buf.h"
 #include "node/health.h"
+#include "replication/cluster/cluster.h"
 
 struct node;
 

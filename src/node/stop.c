@@ -1,8 +1,8 @@
 /* Draining and shutdown (doc/operations/draining.md).
  *
  * A draining node transfers leadership, fails /readyz and lets the HTTP thread finish its work
- * (frontend/drain.h). A stopping node drains, and then closes all components in reverse order of
- * opening. It skips the wait if it is fenced or faulty, or after a second stop request. */
+ * (gateway/frontend/drain.h). A stopping node drains, and then closes all components in reverse
+ * order of opening. It skips the wait if it is fenced or faulty, or after a second stop request. */
 #include <assert.h>
 #include <inttypes.h>
 #include <signal.h>

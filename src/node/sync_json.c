@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/json_text.h"
-#include "replica/core_consistency.h"
+#include "lib/base/json_text.h"
+#include "replication/replica/core_consistency.h"
 
 static json_t *uint_json(uint64_t v)
 {

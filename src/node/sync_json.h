@@ -2,7 +2,7 @@
 #ifndef NODE_SYNC_JSON_H
 #define NODE_SYNC_JSON_H
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 struct sync_report;
 

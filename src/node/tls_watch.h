@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "net/tls.h"
+#include "lib/net/tls.h"
 
 struct node;
 

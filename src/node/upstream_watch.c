@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "base/principal.h"
+#include "lib/base/principal.h"
 #include "node/node_internal.h"
 
 enum { ALARM_DELAY_MS = 10000 }; /* allows recovery from a crash or a slow network */

@@ -2,7 +2,7 @@
 
 #include <math.h>
 
-#include "base/json_text.h"
+#include "lib/base/json_text.h"
 
 static json_t *ms_or_null(double seconds)
 {

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "metrics/upstream_stats.h"
+#include "telemetry/metrics/upstream_stats.h"
 
 /* Return a JSON array with the statistics of n upstreams, or NULL if out of memory. The caller owns
  * the reference. The fields are documented in doc/reference/status-json.md. */

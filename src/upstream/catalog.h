@@ -16,7 +16,7 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "mcp/catalog.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/conflicts.h"

@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "upstream/core/options.h"
 #include "upstream/upstream.h"
 

@@ -1,6 +1,6 @@
 #include "upstream/forward_headers.h"
 
-#include "http/head.h"
+#include "lib/http/head.h"
 #include "upstream/config/config.h"
 #include "upstream/config/forward_headers.h"
 #include "upstream/core/state.h"

@@ -1,13 +1,13 @@
 /* The "forwardHeaders" key of an HTTP upstream: the client headers that its calls carry.
  *
- * The entry node copies the headers into the call's context (provider/context.h), and the node that
- * runs the call sends those that its own configuration allows for the upstream. */
+ * The entry node copies the headers into the call's context (upstream/provider/context.h), and the
+ * node that runs the call sends those that its own configuration allows for the upstream. */
 #ifndef UPSTREAM_FORWARD_HEADERS_H
 #define UPSTREAM_FORWARD_HEADERS_H
 
 #include <jansson.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "upstream/core/options.h"
 #include "upstream/upstream.h"
 

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "mcp/catalog.h"
-#include "provider/result.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
@@ -20,6 +19,7 @@
 #include "upstream/instance/state.h"
 #include "upstream/package/package.h"
 #include "upstream/process/pool.h"
+#include "upstream/provider/result.h"
 #include "upstream/transport/stdio.h"
 
 /* Stop the cluster-wide instance immediately, because two instances must never write the same files

@@ -1,5 +1,5 @@
-/* An upstream as a provider (provider/provider.h): the callbacks through which the gateway places
- * its instances and starts calls. */
+/* An upstream as a provider (upstream/provider/provider.h): the callbacks through which the gateway
+ * places its instances and starts calls. */
 #ifndef UPSTREAM_PROVIDER_H
 #define UPSTREAM_PROVIDER_H
 

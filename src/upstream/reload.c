@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "os/file_watch.h"
+#include "lib/os/file_watch.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/conflicts.h"

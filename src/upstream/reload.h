@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "upstream/core/options.h"
 #include "upstream/upstream.h"
 

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "mcp/catalog.h"
-#include "metrics/upstream_stats.h"
+#include "telemetry/metrics/upstream_stats.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/principal.h"
-#include "http/io/pool.h"
+#include "lib/base/principal.h"
+#include "lib/http/io/pool.h"
+#include "lib/os/subprocess_watchdog.h"
 #include "mcp/client/client.h"
-#include "os/subprocess_watchdog.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog.h"
 #include "upstream/catalog/catalog.h"

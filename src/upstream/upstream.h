@@ -3,9 +3,9 @@
  *
  * An upstream's tools, prompts and resources enter the catalog as soon as it lists them. By
  * default, each client session gets its own instance on its first call, so that clients never share
- * upstream state. The instance runs on one node (struct provider_affinity in provider/provider.h).
- * The "state" setting can instead select one instance per node ("shared"), per cluster ("cluster")
- * or per principal ("user").
+ * upstream state. The instance runs on one node (struct provider_affinity in
+ * upstream/provider/provider.h). The "state" setting can instead select one instance per node
+ * ("shared"), per cluster ("cluster") or per principal ("user").
  *
  * Other modules include only the headers in this directory. Its parts, each of which may use the
  * earlier ones, are:
@@ -27,14 +27,14 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
 #include "mcp/catalog.h"
-#include "metrics/upstream_stats.h"
-#include "provider/provider.h"
+#include "telemetry/metrics/upstream_stats.h"
 #include "upstream/core/capacity.h"
 #include "upstream/core/ops.h"
 #include "upstream/core/options.h"
+#include "upstream/provider/provider.h"
 
 struct upstream_set;
 struct uv_loop_s;

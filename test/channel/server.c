@@ -8,9 +8,9 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "base/queue.h"
-#include "net/listener.h"
-#include "net/socket.h"
+#include "lib/base/queue.h"
+#include "lib/net/listener.h"
+#include "lib/net/socket.h"
 
 enum { READ_CHUNK = 256 * 1024, COOKIE_MAX = 512 };
 

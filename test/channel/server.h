@@ -13,8 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/status.h"
 #include "channel/wire.h"
+#include "lib/base/status.h"
 
 struct uv_loop_s;
 struct channel_server;

@@ -6,7 +6,7 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 enum { HEADER_SIZE = 4, SESSION_ID_SIZE = 16, LABEL_SIZE = 16 /* including the NUL */ };
 

@@ -10,7 +10,7 @@
  *    2 proof    32-byte nonce, 32-byte cookie proof             client
  *    3 welcome  32-byte cookie proof                            server
  *    4 refused  text16 reason; the connection is then closed    server
- *   16 write    u64 tag, command (store/command.h)              client
+ *   16 write    u64 tag, command (replication/store/command.h)              client
  *   17 read     u64 tag, 16-byte session ID, key                client
  *   32 done     u64 tag, u8 outcome, result or value            server
  *
@@ -24,8 +24,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
 
 enum {
 	CLIENT_VERSION = 1,

@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "audit/call_record.h"
-#include "audit/redact.h"
-#include "base/address_range.h"
-#include "base/calendar.h"
-#include "base/json_scan.h"
+#include "lib/base/address_range.h"
+#include "lib/base/calendar.h"
+#include "lib/base/json_scan.h"
+#include "telemetry/audit/call_record.h"
+#include "telemetry/audit/redact.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bridge/bridge.h"
 #include "lines.h"
+#include "mcp/bridge/bridge.h"
 #include "mcp/jsonrpc.h"
 
 enum { ITERATIONS_MAX = 10000 };

@@ -3,10 +3,10 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "base/buf.h"
-#include "base/cursor.h"
-#include "cluster/identity.h"
-#include "cluster/wire.h"
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
+#include "replication/cluster/identity.h"
+#include "replication/cluster/wire.h"
 
 enum { FILE_MAX = 64 << 10 };
 

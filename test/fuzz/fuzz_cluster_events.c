@@ -5,10 +5,10 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "base/buf.h"
-#include "base/cursor.h"
-#include "cluster/cluster.h"
-#include "cluster/wire.h"
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
+#include "replication/cluster/cluster.h"
+#include "replication/cluster/wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

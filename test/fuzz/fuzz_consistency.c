@@ -1,7 +1,7 @@
 /* Fuzz consistency check messages: decode the input and pass it to a check in progress. */
 #include <stdlib.h>
 
-#include "replica/consistency.h"
+#include "replication/replica/consistency.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "control/wire.h"
+#include "lib/control/wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,8 +4,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "base/buf.h"
 #include "erlang/dist/epmd.h"
+#include "lib/base/buf.h"
 
 enum { RESPONSE_MAX = 64 << 10 };
 

@@ -2,7 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "oauth_client/grant.h"
+#include "auth/oauth_client/grant.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

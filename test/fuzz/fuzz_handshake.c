@@ -4,8 +4,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "base/buf.h"
 #include "erlang/dist/handshake.h"
+#include "lib/base/buf.h"
 
 enum { OUT_MAX = 64 << 10 };
 

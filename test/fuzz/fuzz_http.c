@@ -2,8 +2,8 @@
 #include <assert.h>
 #include <stdint.h>
 
-#include "http/conn.h"
-#include "http/forwarding.h"
+#include "lib/http/conn.h"
+#include "lib/http/forwarding.h"
 
 enum { BODY_MAX = 1 << 16 };
 

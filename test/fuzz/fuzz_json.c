@@ -2,7 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "base/json_text.h"
+#include "lib/base/json_text.h"
 #include "mcp/apps.h"
 #include "mcp/capabilities.h"
 #include "mcp/jsonrpc.h"

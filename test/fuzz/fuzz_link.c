@@ -5,8 +5,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "base/arena.h"
 #include "erlang/dist/link_in.h"
+#include "lib/base/arena.h"
 
 enum { MEMORY_MAX = 8 << 20 };
 

@@ -3,13 +3,13 @@
 #include <assert.h>
 #include <string.h>
 
+#include "auth/identity/api_key.h"
 #include "gateway/call/journal.h"
-#include "identity/api_key.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/resume_token.h"
 #include "mcp/schema.h"
 #include "mcp/sse.h"
-#include "provider/limit_error.h"
+#include "upstream/provider/limit_error.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,9 +6,9 @@
 
 #include <cjose/cjose.h>
 
-#include "identity/user.h"
-#include "oauth/key_refresh.h"
-#include "oauth/resource.h"
+#include "auth/identity/user.h"
+#include "auth/oauth/key_refresh.h"
+#include "auth/oauth/resource.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

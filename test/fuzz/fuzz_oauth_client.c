@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "oauth_client/authorization.h"
-#include "oauth_client/challenge.h"
-#include "oauth_client/discovery.h"
-#include "oauth_client/registration.h"
+#include "auth/oauth_client/authorization.h"
+#include "auth/oauth_client/challenge.h"
+#include "auth/oauth_client/discovery.h"
+#include "auth/oauth_client/registration.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

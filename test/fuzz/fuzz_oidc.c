@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "identity/browser_session.h"
-#include "oidc/pending.h"
+#include "auth/identity/browser_session.h"
+#include "auth/oidc/pending.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "replica/peer_channel.h"
+#include "replication/replica/peer_channel.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/buf.h"
-#include "consensus/limits.h"
-#include "consensus/wire.h"
-#include "consensus/wire_chunk.h"
+#include "lib/base/buf.h"
+#include "replication/consensus/limits.h"
+#include "replication/consensus/wire.h"
+#include "replication/consensus/wire_chunk.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

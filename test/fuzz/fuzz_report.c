@@ -3,7 +3,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "replica/report.h"
+#include "replication/replica/report.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

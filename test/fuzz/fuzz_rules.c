@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "auth/identity/caller.h"
 #include "gateway/access/rules.h"
-#include "identity/caller.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "sandbox/network.h"
-#include "sandbox/policy.h"
+#include "upstream/sandbox/network.h"
+#include "upstream/sandbox/policy.h"
 
 enum { VARIABLES_MAX = 256 };
 

@@ -2,11 +2,11 @@
  * links and overlapping calls. The first byte selects the protocol options and the read size. */
 #include <stdlib.h>
 
-#include "base/arena.h"
 #include "erlang/dist/control.h"
 #include "erlang/dist/link_in.h"
 #include "erlang/dist/services.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

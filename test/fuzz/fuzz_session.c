@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "support/state.h"
 
 enum { RESULT_MAX = 64 << 10 };

@@ -14,8 +14,8 @@
 
 #include <xxhash.h>
 
-#include "store/chunk.h"
-#include "store/digest_checkpoint.h"
+#include "replication/store/chunk.h"
+#include "replication/store/digest_checkpoint.h"
 #include "support/state.h"
 
 enum { INDEX = 1 << 20 };

@@ -4,9 +4,9 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "consensus/commit_checkpoint_format.h"
-#include "consensus/disk_format.h"
-#include "consensus/metadata_checksum.h"
+#include "replication/consensus/commit_checkpoint_format.h"
+#include "replication/consensus/disk_format.h"
+#include "replication/consensus/metadata_checksum.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

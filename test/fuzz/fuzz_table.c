@@ -4,10 +4,10 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "store/command.h"
+#include "replication/store/command.h"
+#include "replication/table/layout.h"
+#include "replication/table/mirror.h"
 #include "support/state.h"
-#include "table/layout.h"
-#include "table/mirror.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

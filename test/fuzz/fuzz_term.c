@@ -4,9 +4,9 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "base/arena.h"
-#include "base/buf.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
+#include "lib/base/buf.h"
 
 enum { MEMORY_MAX = 8 << 20, TEXT_MAX = 4 << 20 };
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "trace/config.h"
+#include "telemetry/trace/config.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

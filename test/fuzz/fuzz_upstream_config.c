@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "identity/user.h"
+#include "auth/identity/user.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/sandbox.h"

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/arena.h"
 #include "config/config_internal.h"
 #include "config/vmargs.h"
-#include "feature/list.h"
+#include "lib/base/arena.h"
+#include "node/feature/list.h"
 
 enum { MEMORY_MAX = 8 << 20 };
 

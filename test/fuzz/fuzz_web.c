@@ -2,10 +2,10 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "web/cookie.h"
-#include "web/csrf.h"
-#include "web/form.h"
-#include "web/html.h"
+#include "lib/web/cookie.h"
+#include "lib/web/csrf.h"
+#include "lib/web/form.h"
+#include "lib/web/html.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

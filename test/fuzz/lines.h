@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 /* Assert that text consists of newline-terminated lines that each hold one JSON object. */
 static inline void assert_json_lines(struct bytes_view text)

@@ -12,11 +12,11 @@
 #include <string.h>
 #include <uv.h>
 
-#include "base/arena.h"
-#include "base/buf.h"
-#include "base/cursor.h"
 #include "erlang/net/net.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
 
 enum { PING_MS = 10, ARENA_MAX = 64 * 1024 * 1024, MEGABYTE = 1024 * 1024 };
 

@@ -1,6 +1,6 @@
 """A control socket client that, unlike bin/erlmcp, keeps its connection open.
 
-Frames as in src/control/wire.h (version 1, big-endian): u32 length, u8 version,
+Frames as in src/lib/control/wire.h (version 1, big-endian): u32 length, u8 version,
 u8 type; a request is a verb (u16 length) and u16 arguments (u32 length each), a reply is a u8
 exit code, output and error output (u32 length each). A frame with the node's secret comes first.
 """

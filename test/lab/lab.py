@@ -171,7 +171,7 @@ class Log:
 
 
 class Hold:
-    """A hold point of a node, which is armed during a `with` block (src/os/hold_point.h)."""
+    """A hold point of a node, which is armed during a `with` block (src/lib/os/hold_point.h)."""
 
     def __init__(self, node, point):
         self.node = node

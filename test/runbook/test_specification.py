@@ -43,7 +43,7 @@ def test_page():
 
 
 @pytest.mark.parametrize("old, new", [("| Scenario 2 |", "| Other |"), ("<!-- RB-010.script -->", ""),
-                                      ("cluster/quorum.c", "cluster/renamed.c"), ("::test_chaos", "::test_renamed")])
+                                      ("replication/cluster/quorum.c", "cluster/renamed.c"), ("::test_chaos", "::test_renamed")])
 def test_outdated_page(old, new):
     """a missing row or deviation, and a renamed file or test, are each reported"""
     assert len(list(page_errors(PAGE.replace(old, new)))) == 1

@@ -13,7 +13,7 @@
 #include <raft.h>
 #include <uv.h>
 
-#include "consensus/storage.h"
+#include "replication/consensus/storage.h"
 
 enum { SPARE_BYTES = 8192 };
 

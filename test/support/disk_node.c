@@ -9,7 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "store/command.h"
+#include "replication/store/command.h"
 #include "support/state.h"
 
 static int64_t now_us(void *arg)

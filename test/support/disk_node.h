@@ -8,8 +8,8 @@
 
 #include <uv.h>
 
-#include "consensus/consensus.h"
-#include "consensus/storage.h"
+#include "replication/consensus/consensus.h"
+#include "replication/consensus/storage.h"
 
 enum { DISK_NODES_MAX = 3, DISK_DIR_MAX = 128 };
 

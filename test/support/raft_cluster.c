@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/command.h"
-#include "store/store.h"
+#include "replication/store/command.h"
+#include "replication/store/store.h"
 #include "support/state.h"
 
 struct packet {

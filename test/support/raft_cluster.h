@@ -6,9 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/prng.h"
-#include "base/queue.h"
-#include "consensus/consensus.h"
+#include "lib/base/prng.h"
+#include "lib/base/queue.h"
+#include "replication/consensus/consensus.h"
 #include "sim/environment/disk.h"
 
 enum { RC_MAX = 7, RC_TAGS = 4096 };

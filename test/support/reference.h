@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "testing.h"
 
 enum { REFERENCE_BYTES_MAX = 1 << 20 };

@@ -4,8 +4,8 @@
 
 #include <assert.h>
 
-#include "store/archive.h"
-#include "store/internal.h"
+#include "replication/store/archive.h"
+#include "replication/store/internal.h"
 
 /* Create an empty store that is already at the first state version, so that no upgrade command is
  * needed. The caller frees it with store_free(). */

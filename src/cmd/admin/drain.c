@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "cli/cli.h"
-#include "cli/format.h"
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 5000,

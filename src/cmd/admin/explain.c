@@ -4,13 +4,13 @@
 #include <string.h>
 #include <time.h>
 
-#include "cli/cli.h"
-#include "cli/format.h"
-#include "cli/remote.h"
-#include "cli/status.h"
 #include "cmd/admin/timeline/incident.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
+#include "node/cli/remote.h"
+#include "node/cli/status.h"
 #include "node/recorder.h"
 
 enum {

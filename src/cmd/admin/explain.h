@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 struct cli;
 

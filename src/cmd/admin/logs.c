@@ -6,12 +6,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/json_text.h"
-#include "base/printable.h"
-#include "cli/cli.h"
-#include "cli/format.h"
-#include "cli/node_lines.h"
-#include "cli/remote.h"
+#include "lib/base/json_text.h"
+#include "lib/base/printable.h"
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
+#include "node/cli/node_lines.h"
+#include "node/cli/remote.h"
 
 enum {
 	TAIL_MAX = 10000,

@@ -1,14 +1,11 @@
 /* bin/erlmcp-admin: inspects and manages the cluster through the local node.
  *
- * The tables here have the commands of the core. Features add theirs (feature/feature.h). */
+ * The tables here have the commands of the core. Features add theirs (node/feature/feature.h). */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
-#include "cli/cli.h"
-#include "cli/help.h"
-#include "cli/status.h"
 #include "cmd/admin/doctor/doctor.h"
 #include "cmd/admin/drain.h"
 #include "cmd/admin/explain.h"
@@ -21,10 +18,13 @@
 #include "cmd/admin/sync.h"
 #include "cmd/admin/timeline/timeline.h"
 #include "cmd/admin/upstreams.h"
-#include "feature/feature.h"
+#include "node/cli/cli.h"
+#include "node/cli/help.h"
+#include "node/cli/status.h"
+#include "node/feature/feature.h"
 #include "node/features.h"
-#include "sandbox/probe.h"
-#include "sandbox/sandbox.h"
+#include "upstream/sandbox/probe.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum {
 	COMMANDS_MAX = 64,

@@ -6,12 +6,12 @@
 #include <string.h>
 #include <time.h>
 
-#include "cli/cli.h"
-#include "cli/fork_task.h"
-#include "cli/format.h"
-#include "cli/remote.h"
-#include "cli/status.h"
-#include "control/server.h"
+#include "lib/control/server.h"
+#include "node/cli/cli.h"
+#include "node/cli/fork_task.h"
+#include "node/cli/format.h"
+#include "node/cli/remote.h"
+#include "node/cli/status.h"
 #include "node/config_check.h"
 
 enum {

@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 struct cli;
 

@@ -6,8 +6,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/cli.h"
-#include "cli/format.h"
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
 
 enum {
 	COMMAND_TIMEOUT_MS = 15000, /* the node itself waits up to 10 s for the leader */

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/cli.h"
-#include "metrics/metrics_table.h"
+#include "node/cli/cli.h"
+#include "telemetry/metrics/metrics_table.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 5000,

@@ -13,22 +13,22 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/arena.h"
-#include "cli/cli.h"
-#include "cli/remote.h"
+#include "auth/identity/tables.h"
+#include "auth/oauth_client/grant.h"
+#include "auth/oauth_server/login.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
-#include "identity/tables.h"
+#include "lib/base/arena.h"
+#include "lib/os/atomic_file.h"
+#include "lib/os/lockfile.h"
 #include "node/changes.h"
+#include "node/cli/cli.h"
+#include "node/cli/remote.h"
 #include "node/identity_file.h"
 #include "node/offline_recovery.h"
-#include "oauth_client/grant.h"
-#include "oauth_server/login.h"
-#include "os/atomic_file.h"
-#include "os/lockfile.h"
-#include "store/archive.h"
-#include "store/store.h"
-#include "table/discard.h"
+#include "replication/store/archive.h"
+#include "replication/store/store.h"
+#include "replication/table/discard.h"
 
 enum {
 	ERROR_MAX = 512,

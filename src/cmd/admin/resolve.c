@@ -6,13 +6,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/arena.h"
-#include "cli/cli.h"
-#include "cli/remote.h"
-#include "cluster/identity.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
-#include "store/store.h"
+#include "lib/base/arena.h"
+#include "node/cli/cli.h"
+#include "node/cli/remote.h"
+#include "replication/cluster/identity.h"
+#include "replication/store/store.h"
 
 enum {
 	RPC_TIMEOUT_MS = 10000,

@@ -6,8 +6,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/cli.h"
-#include "cli/format.h"
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 5000,

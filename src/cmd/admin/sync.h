@@ -2,7 +2,7 @@
 #ifndef CMD_ADMIN_SYNC_H
 #define CMD_ADMIN_SYNC_H
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 struct cli;
 

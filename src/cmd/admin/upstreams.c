@@ -5,14 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/printable.h"
-#include "cli/cli.h"
-#include "cli/format.h"
-#include "cli/remote.h"
-#include "cli/status.h"
 #include "cmd/admin/upstreams.h"
-#include "control/server.h"
 #include "erlang/term/term.h"
+#include "lib/base/printable.h"
+#include "lib/control/server.h"
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
+#include "node/cli/remote.h"
+#include "node/cli/status.h"
 
 enum { REQUEST_TIMEOUT_MS = 3000, RESPONSE_MAX = 1 << 20, DURATION_TEXT_MAX = 32 };
 enum { DIGEST_TEXT_MAX = 32 };

@@ -15,11 +15,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/address.h"
-#include "base/buf.h"
 #include "erlang/dist/epmd.h"
 #include "erlang/epmd/daemon.h"
-#include "net/socket.h"
+#include "lib/base/address.h"
+#include "lib/base/buf.h"
+#include "lib/net/socket.h"
 
 enum { EPMD_PORT = 4369 };
 

@@ -6,9 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/status.h"
 #include "erlang/eval/eval.h"
 #include "erlang/net/blocking_client.h"
+#include "lib/base/status.h"
 
 /* State used by the built-in functions of bin/erl: node identity, distribution client and exit
  * status. */

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/arena.h"
 #include "erlang/eval/eval.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
 
 enum { FILE_MAX = 64 * 1024, TERMS_MAX = 16 << 20 };
 

@@ -9,11 +9,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "cli/cli.h"
 #include "cmd/erlmcp/local_config.h"
 #include "cmd/erlmcp/supervisor.h"
+#include "lib/os/lockfile.h"
+#include "node/cli/cli.h"
 #include "node/node.h"
-#include "os/lockfile.h"
 
 static int remove_entry(const char *path, const struct stat *info, int type, struct FTW *ftw)
 {

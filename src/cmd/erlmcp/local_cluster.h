@@ -14,7 +14,7 @@
 
 #include <jansson.h>
 
-#include "base/address.h"
+#include "lib/base/address.h"
 
 struct cli;
 

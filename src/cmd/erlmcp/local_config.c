@@ -8,9 +8,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/address.h"
-#include "cli/cli.h"
 #include "cmd/erlmcp/local_cluster.h"
+#include "lib/base/address.h"
+#include "node/cli/cli.h"
 
 enum {
 	OPTION_VALUE_MAX = 48,

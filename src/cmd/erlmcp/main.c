@@ -3,18 +3,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/api_help.h"
-#include "cli/cli.h"
-#include "cli/help.h"
-#include "cli/status.h"
 #include "cmd/erlmcp/main.h"
 #include "cmd/erlmcp/validate.h"
+#include "node/api/api_help.h"
+#include "node/cli/cli.h"
+#include "node/cli/help.h"
+#include "node/cli/status.h"
 #include "node/features.h"
 #include "node/node.h"
-#include "sandbox/disk_monitor.h"
-#include "sandbox/sandbox.h"
 #include "upstream/package/store.h"
 #include "upstream/process/container.h"
+#include "upstream/sandbox/disk_monitor.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum {
 	CONTROL_TIMEOUT_MS = 5000, /* even a fenced node replies within a second */

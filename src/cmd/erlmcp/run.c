@@ -10,20 +10,20 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/cli.h"
-#include "cli/options.h"
-#include "cli/remote.h"
-#include "cli/serve_instance.h"
-#include "cli/status.h"
 #include "cmd/erlmcp/main.h"
 #include "cmd/erlmcp/upstream_command.h"
 #include "config/log.h"
 #include "config/options.h"
-#include "http/io/server.h"
-#include "net/listener.h"
+#include "lib/http/io/server.h"
+#include "lib/net/listener.h"
+#include "lib/os/atomic_file.h"
+#include "lib/os/lockfile.h"
+#include "node/cli/cli.h"
+#include "node/cli/options.h"
+#include "node/cli/remote.h"
+#include "node/cli/serve_instance.h"
+#include "node/cli/status.h"
 #include "node/node.h"
-#include "os/atomic_file.h"
-#include "os/lockfile.h"
 
 /* Files in the data directory. The header of the first is the node's working directory. */
 #define OPTIONS_FILE "start-options"

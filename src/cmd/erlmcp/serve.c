@@ -11,16 +11,16 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/address.h"
-#include "cli/cli.h"
-#include "cli/options.h"
 #include "cmd/erlmcp/local_cluster.h"
 #include "cmd/erlmcp/local_config.h"
 #include "cmd/erlmcp/main.h"
 #include "cmd/erlmcp/serve_nodes.h"
 #include "cmd/erlmcp/upstream_command.h"
 #include "config/options.h"
-#include "net/socket.h"
+#include "lib/base/address.h"
+#include "lib/net/socket.h"
+#include "node/cli/cli.h"
+#include "node/cli/options.h"
 #include "node/node.h"
 
 enum {

@@ -6,11 +6,11 @@
 #include <sys/types.h>
 #include <time.h>
 
-#include "cli/cli.h"
 #include "cmd/erlmcp/local_cluster.h"
-#include "http/io/proxy.h"
-#include "net/listener.h"
-#include "os/loop.h"
+#include "lib/http/io/proxy.h"
+#include "lib/net/listener.h"
+#include "lib/os/loop.h"
+#include "node/cli/cli.h"
 
 enum { POLL_US = 200 * 1000 }; /* interval for checking whether the cluster has exited */
 

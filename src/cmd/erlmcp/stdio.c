@@ -9,17 +9,17 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "bridge/bridge.h"
-#include "cli/cli.h"
-#include "cli/options.h"
 #include "cmd/erlmcp/local_cluster.h"
 #include "cmd/erlmcp/main.h"
-#include "http/io/client.h"
-#include "net/listener.h"
-#include "net/tls.h"
-#include "os/loop.h"
-#include "os/regular_file.h"
-#include "os/stdio_stream.h"
+#include "lib/http/io/client.h"
+#include "lib/net/listener.h"
+#include "lib/net/tls.h"
+#include "lib/os/loop.h"
+#include "lib/os/regular_file.h"
+#include "lib/os/stdio_stream.h"
+#include "mcp/bridge/bridge.h"
+#include "node/cli/cli.h"
+#include "node/cli/options.h"
 
 enum {
 	CONNECT_TIMEOUT_MS = 1500,    /* nodes are assumed to be on a nearby network */

@@ -14,12 +14,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/cli.h"
-#include "cli/serve_instance.h"
 #include "cmd/erlmcp/local_cluster.h"
 #include "cmd/erlmcp/local_config.h"
 #include "cmd/erlmcp/log_filter.h"
 #include "cmd/erlmcp/main.h"
+#include "node/cli/cli.h"
+#include "node/cli/serve_instance.h"
 #include "node/node.h"
 
 enum {

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/cli.h"
-#include "cli/options.h"
+#include "node/cli/cli.h"
+#include "node/cli/options.h"
 
 /* Return true if arg looks like a package or script name, rather than an option or inline code as
  * in "node -e". */

@@ -3,10 +3,10 @@
 #include <fnmatch.h>
 #include <stdio.h>
 
-#include "base/json_text.h"
-#include "base/printable.h"
-#include "cli/cli.h"
-#include "cli/format.h"
+#include "lib/base/json_text.h"
+#include "lib/base/printable.h"
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
 #include "node/config_check.h"
 
 static size_t count_errors(const json_t *problems)

@@ -4,9 +4,9 @@
 #include <assert.h>
 #include <string.h>
 
-#include "base/cursor.h"
 #include "erlang/dist/link_in.h"
 #include "erlang/term/term.h"
+#include "lib/base/cursor.h"
 
 enum {
 	TAG_NEW_PID = 88,

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 static enum status node_decode(struct cursor *c, struct epmd_node *ret)
 {

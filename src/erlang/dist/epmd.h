@@ -13,9 +13,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "base/status.h"
 #include "erlang/dist/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
 
 /* Tag byte of a request or response of the Erlang port mapper (EPMD). ALIVE2 registers a node,
  * PORT2 looks up its port, and NAMES lists all nodes. */

@@ -10,9 +10,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "base/cursor.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
+#include "lib/base/status.h"
 
 /* The atoms listed in a distribution header, indexed by ATOM_CACHE_REF value. The strings are
  * borrowed. */

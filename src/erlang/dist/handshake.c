@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 enum { DIGEST_LEN = 16 };
 

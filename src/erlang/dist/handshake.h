@@ -26,10 +26,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "base/refusal.h"
-#include "base/status.h"
 #include "erlang/dist/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/refusal.h"
+#include "lib/base/status.h"
 
 #define DFLAG_PUBLISHED           ((uint64_t)0x1)
 #define DFLAG_EXTENDED_REFERENCES ((uint64_t)0x4)

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/arena.h"
 #include "erlang/dist/etf.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
 
 enum {
 	VERSION = 131,

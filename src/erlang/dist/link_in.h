@@ -18,10 +18,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "base/cursor.h"
-#include "base/status.h"
 #include "erlang/dist/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
+#include "lib/base/status.h"
 
 struct term;
 struct arena;

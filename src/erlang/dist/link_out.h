@@ -14,9 +14,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/queue.h"
-#include "base/status.h"
 #include "erlang/dist/limits.h"
+#include "lib/base/queue.h"
+#include "lib/base/status.h"
 
 /* Send priority of a message, highest first. Each class has its own queue. */
 enum link_class { LINK_URGENT, LINK_NORMAL, LINK_BULK, LINK_CLASSES };

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/arena.h"
-#include "base/buf.h"
 #include "erlang/dist/limits.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
+#include "lib/base/buf.h"
 
 /* Calling convention of an incoming Erlang RPC, which determines how its result is delivered. */
 enum service_call_kind {

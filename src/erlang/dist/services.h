@@ -16,9 +16,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/status.h"
 #include "erlang/dist/control.h"
 #include "erlang/dist/link_in.h"
+#include "lib/base/status.h"
 
 struct service_call;
 

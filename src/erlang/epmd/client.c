@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <uv.h>
 
-#include "net/outgoing.h"
+#include "lib/net/outgoing.h"
 
 struct epmd_query {
 	uv_tcp_t tcp;

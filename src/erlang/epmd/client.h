@@ -7,9 +7,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/address.h"
-#include "base/status.h"
 #include "erlang/dist/epmd.h"
+#include "lib/base/address.h"
+#include "lib/base/status.h"
 
 struct uv_loop_s;
 struct epmd_query;

@@ -6,7 +6,7 @@
 #include <uv.h>
 
 #include "erlang/epmd/server.h"
-#include "net/listener.h"
+#include "lib/net/listener.h"
 
 enum { N_SIGNALS = 2 };
 

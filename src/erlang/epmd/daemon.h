@@ -2,8 +2,8 @@
 #ifndef ERLANG_EPMD_DAEMON_H
 #define ERLANG_EPMD_DAEMON_H
 
-#include "base/status.h"
 #include "erlang/epmd/server.h"
+#include "lib/base/status.h"
 
 /* Run a standalone Erlang port mapper (EPMD). Blocks until SIGTERM, SIGINT or an accepted
  * KILL request. Returns ST_EXISTS if the port is already in use. */

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <uv.h>
 
-#include "base/address.h"
-#include "base/buf.h"
 #include "erlang/epmd/server.h"
-#include "net/limits.h"
-#include "net/outgoing.h"
+#include "lib/base/address.h"
+#include "lib/base/buf.h"
+#include "lib/net/limits.h"
+#include "lib/net/outgoing.h"
 
 enum register_state {
 	REGISTER_IDLE,    /* waiting for the retry timer */

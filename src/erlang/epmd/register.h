@@ -8,8 +8,8 @@
 
 #include <stdint.h>
 
-#include "base/status.h"
 #include "erlang/dist/epmd.h"
+#include "lib/base/status.h"
 
 struct uv_loop_s;
 struct epmd_register;

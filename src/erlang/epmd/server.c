@@ -7,9 +7,9 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "net/limits.h"
-#include "net/listener.h"
-#include "net/socket.h"
+#include "lib/net/limits.h"
+#include "lib/net/listener.h"
+#include "lib/net/socket.h"
 
 /* Connection ID reserved for the in-process registration. Real connections have higher IDs. */
 enum { IN_PROCESS_CONN_ID = 1 };

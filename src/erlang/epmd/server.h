@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/status.h"
 #include "erlang/dist/epmd.h"
+#include "lib/base/status.h"
 
 struct uv_loop_s;
 struct epmd_service;

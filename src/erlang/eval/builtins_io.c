@@ -2,9 +2,9 @@
  * output is buffered as UTF-8 and returned to the caller of the evaluator. */
 #include <string.h>
 
-#include "base/utf8.h"
 #include "erlang/eval/builtins.h"
 #include "erlang/eval/limits.h"
+#include "lib/base/utf8.h"
 
 /* The state of one call of io:format. */
 struct formatter {

@@ -14,10 +14,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/arena.h"
-#include "base/buf.h"
-#include "base/status.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
 
 /* How a run of the Erlang evaluator ended. A host call is a function call that the evaluator
  * delegates to the embedding code. */

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/utf8.h"
 #include "erlang/eval/limits.h"
+#include "lib/base/utf8.h"
 
 static const char *const keywords[] = {
     "after", "and",    "andalso", "band", "begin", "bnot", "bor", "bsl", "bsr",

@@ -2,9 +2,9 @@
  * bit syntax is not supported. */
 #include <string.h>
 
-#include "base/utf8.h"
 #include "erlang/eval/limits.h"
 #include "erlang/eval/parser_core.h"
+#include "lib/base/utf8.h"
 
 static bool reject_bit_syntax(struct parser *p)
 {

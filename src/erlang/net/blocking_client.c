@@ -6,9 +6,9 @@
 #include <string.h>
 #include <uv.h>
 
-#include "base/arena.h"
-#include "base/buf.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
+#include "lib/base/buf.h"
 
 enum {
 	RESULT_MAX = 64 * 1024 * 1024, /* maximum size of an encoded RPC result in bytes */

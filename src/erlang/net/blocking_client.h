@@ -9,9 +9,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "base/status.h"
 #include "erlang/net/net.h"
-#include "net/tls.h"
+#include "lib/base/status.h"
+#include "lib/net/tls.h"
 
 struct arena;
 struct term;

@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "erlang/net/internal.h"
-#include "net/outgoing.h"
-#include "net/socket.h"
+#include "lib/net/outgoing.h"
+#include "lib/net/socket.h"
 
 #define BIT(n) (1U << (n))
 

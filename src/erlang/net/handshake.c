@@ -10,9 +10,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/cursor.h"
 #include "erlang/net/internal.h"
-#include "net/socket.h"
+#include "lib/base/cursor.h"
+#include "lib/net/socket.h"
 
 /* The largest handshake write consists of two packets: a status and a challenge. */
 enum { HANDSHAKE_WRITE_MAX = 2 * HANDSHAKE_PACKET_MAX };

@@ -8,9 +8,6 @@
 
 #include <uv.h>
 
-#include "base/address.h"
-#include "base/prng.h"
-#include "base/queue.h"
 #include "erlang/dist/backoff.h"
 #include "erlang/dist/handshake.h"
 #include "erlang/dist/link_in.h"
@@ -19,11 +16,14 @@
 #include "erlang/dist/services.h"
 #include "erlang/net/listen.h"
 #include "erlang/net/net.h"
-#include "net/handshake_pacer.h"
-#include "net/limits.h"
-#include "net/listener.h"
-#include "net/log_throttle.h"
-#include "net/tls.h"
+#include "lib/base/address.h"
+#include "lib/base/prng.h"
+#include "lib/base/queue.h"
+#include "lib/net/handshake_pacer.h"
+#include "lib/net/limits.h"
+#include "lib/net/listener.h"
+#include "lib/net/log_throttle.h"
+#include "lib/net/tls.h"
 
 struct arena;
 struct epmd_query;
@@ -202,7 +202,7 @@ void net_wake_at(struct net *n, int64_t at_ms);
 /* Format a diagnostic message and pass it to net_ops.on_trace, if set. */
 void net_trace(struct net *n, const char *fmt, ...) PRINTF(2, 3);
 /* Count a rejected connection and report it to net_ops.on_rejected, subject to rate limiting
- * (net/log_throttle.h). */
+ * (lib/net/log_throttle.h). */
 void net_report_rejection(struct net *n, const char *node, const char *address, const char *reason);
 
 /* Return the peer with the given node name, or NULL if there is none. */

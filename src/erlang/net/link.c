@@ -7,10 +7,10 @@
 #include <assert.h>
 #include <string.h>
 
-#include "base/arena.h"
 #include "erlang/net/internal.h"
 #include "erlang/term/term.h"
-#include "net/socket.h"
+#include "lib/base/arena.h"
+#include "lib/net/socket.h"
 
 /* Return the keep-alive interval: a quarter of the idle timeout for a member (at least 10 ms), or a
  * quarter of net_ticktime for other nodes. */

@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include "erlang/dist/handshake.h"
-#include "net/own_address.h"
-#include "net/resolver.h"
-#include "net/socket.h"
+#include "lib/net/own_address.h"
+#include "lib/net/resolver.h"
+#include "lib/net/socket.h"
 
 enum { ADDRESS_CHECK_INTERVAL_MS = 1000 };
 

@@ -2,14 +2,14 @@
  *
  * A socket that is bound to one address receives nothing once the host has another. So unless the
  * node listens on all addresses or on loopback, it checks its address every second, and moves the
- * socket to the one that net/own_address.h chooses. It never falls back to all addresses.
+ * socket to the one that lib/net/own_address.h chooses. It never falls back to all addresses.
  *
  * All functions and callbacks run on the event loop. */
 #ifndef ERLANG_NET_LISTEN_H
 #define ERLANG_NET_LISTEN_H
 
 #include "erlang/net/net.h"
-#include "net/listener.h"
+#include "lib/net/listener.h"
 
 struct dist_listener;
 

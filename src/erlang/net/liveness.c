@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "erlang/net/internal.h"
-#include "net/socket.h"
+#include "lib/net/socket.h"
 
 enum { LIVENESS_TAG = 'l', DIGEST_LEN = 16, LIVENESS_PACKET_LEN = 1 + DIGEST_LEN };
 

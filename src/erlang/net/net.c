@@ -11,7 +11,7 @@
 #include "erlang/dist/control.h"
 #include "erlang/epmd/register.h"
 #include "erlang/net/internal.h"
-#include "net/socket.h"
+#include "lib/net/socket.h"
 
 enum { HANDSHAKE_TIME_DIVISOR = 5 }; /* incoming TLS handshakes get a fifth of the loop's time */
 

@@ -13,9 +13,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/address.h"
-#include "base/refusal.h"
-#include "base/status.h"
+#include "lib/base/address.h"
+#include "lib/base/refusal.h"
+#include "lib/base/status.h"
 
 struct uv_loop_s;
 struct net;
@@ -96,7 +96,7 @@ struct net_ops {
 	void (*on_foreign_node)(void *arg, const char *node, bool up, const char *reason);
 	/* A connection was rejected, for example for a wrong cookie, malformed data, a duplicate
 	 * name or an unknown protocol. The reason is one line. Reports are rate limited
-	 * (net/log_throttle.h). */
+	 * (lib/net/log_throttle.h). */
 	void (*on_rejected)(void *arg, const char *node, const char *address, const char *reason);
 	void (*on_trace)(void *arg, const char *text);
 	/* Packets of the given size do not reach the node, although smaller ones do. Called at most
@@ -129,7 +129,7 @@ void net_free(struct net *n);
 /* Return the TCP port on which the node accepts Erlang distribution connections. */
 uint16_t net_port(const struct net *n);
 /* Return the address on which it accepts them: "" for all, or 127.0.0.1 while it has found no
- * replacement for net_config.interface (net/own_address.h). Valid until the address changes. */
+ * replacement for net_config.interface (lib/net/own_address.h). Valid until the address changes. */
 const char *net_listen_address(const struct net *n);
 
 /* Queue a copy of bytes for a member. Messages are sent in priority order. Bulk messages are

@@ -12,7 +12,7 @@
 
 #include "erlang/epmd/client.h"
 #include "erlang/net/internal.h"
-#include "net/resolver.h"
+#include "lib/net/resolver.h"
 
 struct net_peer *peer_find(struct net *n, const char *name)
 {

@@ -3,9 +3,9 @@
  * it exits or times out. */
 #include <assert.h>
 
-#include "base/arena.h"
 #include "erlang/net/internal.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
 
 static enum status encode_spawn_call(struct net_request *q, const struct net_spawn_spec *f)
 {

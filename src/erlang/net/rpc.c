@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/arena.h"
 #include "erlang/epmd/client.h"
 #include "erlang/net/internal.h"
 #include "erlang/term/term.h"
-#include "net/resolver.h"
+#include "lib/base/arena.h"
+#include "lib/net/resolver.h"
 
 struct net_request *net_request_new(struct net *n, void *arg)
 {

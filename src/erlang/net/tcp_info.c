@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 
 #include "erlang/dist/send_window.h"
-#include "net/socket.h"
+#include "lib/net/socket.h"
 
 /* Consecutive retransmissions that suggest a path MTU black hole; fewer can be random loss. A total
  * outage is distinguished by the absence of selective acknowledgments for later segments. */

@@ -1,9 +1,9 @@
 #include <assert.h>
 #include <string.h>
 
-#include "base/utf8.h"
 #include "erlang/term/repr.h"
 #include "erlang/term/term.h"
+#include "lib/base/utf8.h"
 
 int64_t term_int_value(const struct term *t)
 {

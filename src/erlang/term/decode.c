@@ -8,13 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/cursor.h"
-#include "base/utf8.h"
 #include "erlang/term/etf.h"
 #include "erlang/term/integer.h"
 #include "erlang/term/limits.h"
 #include "erlang/term/repr.h"
 #include "erlang/term/term.h"
+#include "lib/base/cursor.h"
+#include "lib/base/utf8.h"
 
 /* NOLINTBEGIN(misc-no-recursion,bugprone-sizeof-expression): recursion is bounded by ETF_DEPTH_MAX;
  * arrays of pointers */

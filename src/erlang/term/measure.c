@@ -3,10 +3,10 @@
 
 #include <string.h>
 
-#include "base/utf8.h"
 #include "erlang/term/limits.h"
 #include "erlang/term/print.h"
 #include "erlang/term/repr.h"
+#include "lib/base/utf8.h"
 
 /* NOLINTBEGIN(misc-no-recursion): recursion is bounded by TERM_DEPTH_MAX */
 

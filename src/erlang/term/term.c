@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/utf8.h"
 #include "erlang/term/integer.h"
 #include "erlang/term/repr.h"
+#include "lib/base/utf8.h"
 
 /* NOLINTBEGIN(misc-no-recursion,bugprone-sizeof-expression): recursion is bounded by
  * TERM_DEPTH_MAX; arrays of pointers */

@@ -16,9 +16,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/arena.h"
-#include "base/buf.h"
-#include "base/status.h"
+#include "lib/base/arena.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
 
 /* Limits on terms. ATOM_BYTES_MAX is Erlang's limit of 255 characters, at up to four bytes each.
  * TERM_DEPTH_MAX bounds nesting (not list length), so that printing, comparison and encoding can

@@ -3,8 +3,8 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "base/arena.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
 
 /* --- JSON to terms --------------------------------------------------------------------------- */
 

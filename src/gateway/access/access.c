@@ -7,10 +7,10 @@
 #include "gateway/access/rules.h"
 #include "gateway/core/config_drift.h"
 #include "gateway/core/state.h"
+#include "lib/os/file_watch.h"
 #include "mcp/catalog_view.h"
-#include "os/file_watch.h"
-#include "provider/jsonc.h"
 #include "upstream/catalog.h"
+#include "upstream/provider/jsonc.h"
 
 enum {
 	POLL_INTERVAL_US = 250000,   /* between checks of the file */

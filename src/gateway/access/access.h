@@ -8,7 +8,7 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 struct access;
 struct access_target;

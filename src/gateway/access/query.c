@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/frontend.h"
+#include "auth/identity/caller.h"
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/core/state.h"
-#include "identity/caller.h"
+#include "gateway/frontend/frontend.h"
 #include "upstream/catalog.h"
 
 struct query {

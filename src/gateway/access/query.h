@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 struct gateway;
 
@@ -17,10 +17,10 @@ struct access_answer {
 };
 
 /* Queue a query, whose answer arrives as a FRONTEND_PAGE_ACCESS notification with the same id. text
- * is copied. It is a JSON object with "principal", "identity" (identity/user.h; optional), "kind"
- * (an enum catalog_kind) and "name", as clients of /mcp see it. The answer to {"groups_of": USER}
- * is instead a JSON array of the groups that the rules file gives USER. Returns ST_OK or ST_NOMEM.
- * May be called from any thread. */
+ * is copied. It is a JSON object with "principal", "identity" (auth/identity/user.h; optional),
+ * "kind" (an enum catalog_kind) and "name", as clients of /mcp see it. The answer to {"groups_of":
+ * USER} is instead a JSON array of the groups that the rules file gives USER. Returns ST_OK or
+ * ST_NOMEM. May be called from any thread. */
 CHECKED enum status access_query_submit(struct gateway *gw, uint64_t id, const char *text);
 
 /* Answer the queued queries. Called on every gateway tick. */

@@ -7,9 +7,9 @@
 
 #include <openssl/evp.h>
 
-#include "base/patterns.h"
-#include "base/spelling.h"
-#include "identity/caller.h"
+#include "auth/identity/caller.h"
+#include "lib/base/patterns.h"
+#include "lib/base/spelling.h"
 
 enum rule_key {
 	KEY_NAME,

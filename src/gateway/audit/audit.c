@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "frontend/frontend.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/frontend.h"
 #include "gateway/telemetry/telemetry.h"
 #include "upstream/catalog.h"
 

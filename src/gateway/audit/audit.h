@@ -12,8 +12,8 @@
 
 #include <jansson.h>
 
-#include "audit/call_record.h"
-#include "base/address_range.h"
+#include "lib/base/address_range.h"
+#include "telemetry/audit/call_record.h"
 
 struct audit_log;
 struct catalog_entry;
@@ -67,8 +67,8 @@ struct admin_change {
 /* Add a change to the audit log. No allowance applies. May be called from any thread. */
 void gateway_record_change(struct gateway *gw, const struct admin_change *change);
 
-/* Append this node's recent audit lines that match filter (audit/recent_calls.h) to b. May be
- * called from any thread. */
+/* Append this node's recent audit lines that match filter (telemetry/audit/recent_calls.h) to b.
+ * May be called from any thread. */
 void gateway_find_recent_calls(struct gateway *gw, const json_t *filter, struct buf *b);
 
 /* Return the number of records that were not written to the audit log. May be called from any

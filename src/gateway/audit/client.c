@@ -1,10 +1,10 @@
 /* A proxy may add a header of its own after the client's. */
 #include "gateway/audit/client.h"
 
-#include "frontend/frontend.h"
 #include "gateway/audit/audit.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/frontend.h"
 
 void gateway_client_address(const struct gateway *gw, uint64_t connection,
                             const struct http_head *head, char ret[ADDRESS_TEXT_MAX])

@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/address.h"
 #include "gateway/core/state.h"
+#include "lib/base/address.h"
 
 struct authentication;
 struct call_record;

@@ -10,13 +10,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "audit/redact.h"
-#include "base/principal.h"
 #include "gateway/audit/audit.h"
 #include "gateway/core/state.h"
+#include "lib/base/principal.h"
+#include "lib/os/line_writer.h"
+#include "lib/os/loop_thread.h"
 #include "mcp/payload.h"
-#include "os/line_writer.h"
-#include "os/loop_thread.h"
+#include "telemetry/audit/redact.h"
 #include "upstream/upstream.h"
 
 enum {

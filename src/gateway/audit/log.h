@@ -8,11 +8,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "audit/allowance.h"
-#include "audit/call_record.h"
-#include "audit/recent_calls.h"
-#include "frontend/frontend.h"
 #include "gateway/audit/audit.h"
+#include "gateway/frontend/frontend.h"
+#include "telemetry/audit/allowance.h"
+#include "telemetry/audit/call_record.h"
+#include "telemetry/audit/recent_calls.h"
 
 struct gateway;
 struct line_writer;

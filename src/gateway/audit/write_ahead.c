@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/internal.h"
 #include "gateway/audit/audit.h"
 #include "gateway/audit/log.h"
 #include "gateway/core/state.h"
-#include "os/line_writer.h"
+#include "gateway/frontend/internal.h"
+#include "lib/os/line_writer.h"
 
 enum {
 	/* A key is "SHARD/PROCESS/NUMBER", in hexadecimal. */

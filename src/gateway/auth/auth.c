@@ -12,14 +12,14 @@
 
 #include <openssl/evp.h>
 
-#include "frontend/frontend.h"
+#include "auth/oauth_server/login.h"
 #include "gateway/auth/oauth.h"
 #include "gateway/core/config.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "http/forwarding.h"
-#include "oauth_server/login.h"
-#include "table/mirror.h"
+#include "gateway/frontend/frontend.h"
+#include "lib/http/forwarding.h"
+#include "replication/table/mirror.h"
 
 enum { BASIC_CREDENTIALS_MAX = 1024 }; /* bytes of decoded "user:password" */
 

@@ -18,11 +18,11 @@
 
 #include <jansson.h>
 
-#include "frontend/frontend.h"
+#include "auth/identity/api_key.h"
+#include "auth/identity/caller.h"
+#include "auth/oauth/resource.h"
 #include "gateway/core/session.h"
-#include "identity/api_key.h"
-#include "identity/caller.h"
-#include "oauth/resource.h"
+#include "gateway/frontend/frontend.h"
 
 struct auth_state;
 struct authentication;
@@ -161,7 +161,8 @@ json_t *auth_list_keys(struct gateway *gw, const char *user);
 /* Return whether key, whose public ID is id, has been valid since this node started. */
 bool auth_was_issued(const struct gateway *gw, struct http_text key, const char *id);
 
-/* Return the mirror of logins_table (oauth_server/login.h), which is empty if sign-in is off. */
+/* Return the mirror of logins_table (auth/oauth_server/login.h), which is empty if sign-in is off.
+ */
 const struct table_mirror *auth_logins(const struct gateway *gw);
 
 /* Return whether this node knows of a block of a user's principal. user is its name, or "" if that

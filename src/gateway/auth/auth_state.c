@@ -4,12 +4,12 @@
 #include <string.h>
 #include <strings.h>
 
-#include "frontend/tables.h"
+#include "auth/identity/tables.h"
+#include "auth/oauth_server/login.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "identity/tables.h"
-#include "oauth_server/login.h"
+#include "gateway/frontend/tables.h"
 
 enum {
 	RECHECK_INTERVAL_MS = 1000,

@@ -5,9 +5,9 @@
 
 #include <openssl/hmac.h>
 
-#include "frontend/tables.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/tables.h"
 
 enum { SECRET_WORDS = 4 }; /* 256 bits */
 

@@ -10,15 +10,15 @@
 #include <openssl/err.h>
 #include <openssl/x509_vfy.h>
 
-#include "frontend/internal.h"
+#include "auth/oauth/key_refresh.h"
+#include "auth/oauth/token_cache.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
-#include "http/io/pool.h"
-#include "oauth/key_refresh.h"
-#include "oauth/token_cache.h"
-#include "os/async_writer.h"
-#include "os/atomic_file.h"
-#include "os/regular_file.h"
+#include "gateway/frontend/internal.h"
+#include "lib/http/io/pool.h"
+#include "lib/os/async_writer.h"
+#include "lib/os/atomic_file.h"
+#include "lib/os/regular_file.h"
 #include "upstream/core/ops.h"
 
 enum {

@@ -1,14 +1,14 @@
 /* The gateway as an OAuth resource server (MCP 2025-11-25, Authorization). This file adds I/O to
- * src/oauth: it fetches and stores the provider's keys, and sends metadata and challenges. HTTP
- * thread only, except for oauth_server_new() and oauth_server_free(). */
+ * src/auth/oauth: it fetches and stores the provider's keys, and sends metadata and challenges.
+ * HTTP thread only, except for oauth_server_new() and oauth_server_free(). */
 #ifndef GATEWAY_AUTH_OAUTH_H
 #define GATEWAY_AUTH_OAUTH_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "frontend/frontend.h"
 #include "gateway/auth/auth.h"
+#include "gateway/frontend/frontend.h"
 
 struct buf;
 struct frontend;

@@ -6,9 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/cursor.h"
-#include "base/principal.h"
-#include "base/queue.h"
+#include "lib/base/cursor.h"
+#include "lib/base/principal.h"
+#include "lib/base/queue.h"
 
 struct forwarded_message;
 struct gateway;

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/internal.h"
 #include "gateway/audit/write_ahead.h"
 #include "gateway/call/forward.h"
 #include "gateway/call/forwarded.h"
@@ -14,6 +13,7 @@
 #include "gateway/core/retained.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/internal.h"
 #include "gateway/limits/quota.h"
 #include "gateway/placement/placement.h"
 #include "gateway/telemetry/telemetry.h"

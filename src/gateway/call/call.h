@@ -21,8 +21,6 @@
 
 #include <jansson.h>
 
-#include "audit/call_record.h"
-#include "frontend/frontend.h"
 #include "gateway/call/backlog.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/journal.h"
@@ -30,9 +28,11 @@
 #include "gateway/call/subscriber.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/frontend.h"
 #include "gateway/placement/placement.h"
+#include "lib/os/timer_queue.h"
 #include "mcp/catalog.h"
-#include "os/timer_queue.h"
+#include "telemetry/audit/call_record.h"
 
 struct audit_entry;
 struct placement;

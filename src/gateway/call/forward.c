@@ -2,11 +2,11 @@
 
 #include <string.h>
 
-#include "frontend/internal.h"
 #include "gateway/call/backlog.h"
 #include "gateway/call/call.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/internal.h"
 
 static struct forwarded_message message_for(const struct gateway_call *call, enum forward_type type)
 {

@@ -20,9 +20,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "base/cursor.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
+#include "lib/base/status.h"
 
 /* Type of a forwarded message, sent as its first byte. */
 enum forward_type {

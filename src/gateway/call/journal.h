@@ -33,9 +33,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "base/cursor.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
+#include "lib/base/status.h"
 
 /* Type of an event in a call's journal. The value is stored as the event's first byte and must not
  * change. */
@@ -77,7 +77,7 @@ struct journal_event {
 	 * claims accepted so far, used to reject stale claims. */
 	uint32_t number;
 	struct bytes_view id; /* BEGIN: JSON-encoded request ID */
-	/* BEGIN: the request if retryable, otherwise its record (audit/call_record.h).
+	/* BEGIN: the request if retryable, otherwise its record (telemetry/audit/call_record.h).
 	 * INPUT_REQUEST: a JSON-RPC request. INPUT_RESPONSE, END: a JSON-RPC response. */
 	struct bytes_view payload;
 };

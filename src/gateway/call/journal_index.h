@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "replica/ipc.h"
+#include "replication/replica/ipc.h"
 
 /* Advance to the next journal of an unfinished call whose serialized JSON-RPC ID is id, and store
  * its stream ID in *ret. Returns false if there are no more. */

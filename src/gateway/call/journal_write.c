@@ -26,7 +26,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
-#include "os/hold_point.h"
+#include "lib/os/hold_point.h"
 
 enum {
 	BEGIN_ATTEMPTS_MAX = 50, /* 100 ms apart, enough to outlast an election */

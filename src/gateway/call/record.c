@@ -1,10 +1,10 @@
 #include "gateway/call/record.h"
 
-#include "base/json_scan.h"
 #include "gateway/audit/audit.h"
 #include "gateway/audit/write_ahead.h"
 #include "gateway/call/call.h"
 #include "gateway/core/state.h"
+#include "lib/base/json_scan.h"
 #include "mcp/payload.h"
 
 enum { MESSAGE_BYTES_MAX = 16 << 10 }; /* bounds the work of redacting a reason */

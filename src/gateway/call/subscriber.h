@@ -8,9 +8,9 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
-#include "base/queue.h"
 #include "gateway/core/session.h"
+#include "lib/base/cursor.h"
+#include "lib/base/queue.h"
 
 struct access_target;
 struct gateway_call;

@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/printable.h"
-#include "frontend/probes.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/probes.h"
+#include "lib/base/printable.h"
 #include "mcp/catalog.h"
-#include "provider/provider.h"
+#include "upstream/provider/provider.h"
 
 enum { ADMIN_TOOL_COUNT = 2 };
 

@@ -7,7 +7,7 @@
 #ifndef GATEWAY_CATALOG_ADMIN_TOOLS_H
 #define GATEWAY_CATALOG_ADMIN_TOOLS_H
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 struct admin_tools;
 struct gateway;

@@ -10,7 +10,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
-#include "replica/changes.h"
+#include "replication/replica/changes.h"
 #include "upstream/catalog.h"
 
 struct catalog_changes {

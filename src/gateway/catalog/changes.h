@@ -1,6 +1,6 @@
 /* List and resource change notifications. The node that detects a change publishes it to subscribed
- * clients on all nodes (replica/changes.h). Changes that predate a client's stream are not
- * replayed; the client sees them when it requests the lists.
+ * clients on all nodes (replication/replica/changes.h). Changes that predate a client's stream are
+ * not replayed; the client sees them when it requests the lists.
  *
  * A change is a JSON object with "list", "uri", "resources" (any of them may have been updated), or
  * "method" and "params". If it comes from an upstream, "upstream" is its name. If it comes from a
@@ -16,9 +16,9 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 struct affinity_key;
 struct catalog_changes;

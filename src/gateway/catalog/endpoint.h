@@ -7,7 +7,7 @@
 
 #include <stdbool.h>
 
-#include "store/store.h"
+#include "replication/store/store.h"
 #include "upstream/upstream.h"
 
 struct caller;

@@ -1,24 +1,24 @@
 /* Tools, resources and prompts provided by Erlang nodes.
  *
- * Each Erlang node's registrations are replicated (api/erlang_registry.h) in a session that expires
- * when idle. Every cluster node reads them from there, keeps its own link to each Erlang node, and
- * refreshes the session while the Erlang node responds. The tools are therefore the same on all
- * nodes, survive the failure of the node that they were registered with, and expire when no node
- * can reach the Erlang node. A node that has seen it alive and then learns from its host that it
- * has exited deletes the session immediately. */
+ * Each Erlang node's registrations are replicated (node/api/erlang_registry.h) in a session that
+ * expires when idle. Every cluster node reads them from there, keeps its own link to each Erlang
+ * node, and refreshes the session while the Erlang node responds. The tools are therefore the same
+ * on all nodes, survive the failure of the node that they were registered with, and expire when no
+ * node can reach the Erlang node. A node that has seen it alive and then learns from its host that
+ * it has exited deletes the session immediately. */
 #include "gateway/catalog/erlang_registry.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/probes.h"
 #include "gateway/catalog/changes.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/probes.h"
 #include "mcp/catalog.h"
-#include "provider/erlang.h"
-#include "replica/changes.h"
+#include "replication/replica/changes.h"
+#include "upstream/provider/erlang.h"
 
 enum {
 	/* Interval between probes of each Erlang node, and between registry reloads. */

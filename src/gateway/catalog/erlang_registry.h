@@ -1,15 +1,15 @@
 /* Tools, resources and prompts provided by Erlang nodes.
  *
- * Each Erlang node's registrations are replicated (api/erlang_registry.h) in a session that expires
- * when idle. Every cluster node reads them from there, keeps its own link to each Erlang node, and
- * refreshes the session while the Erlang node responds. The tools are therefore the same on all
- * nodes, survive the failure of the node that they were registered with, and expire when no node
- * can reach the Erlang node. A node that has seen it alive and then learns from its host that it
- * has exited deletes the session immediately. */
+ * Each Erlang node's registrations are replicated (node/api/erlang_registry.h) in a session that
+ * expires when idle. Every cluster node reads them from there, keeps its own link to each Erlang
+ * node, and refreshes the session while the Erlang node responds. The tools are therefore the same
+ * on all nodes, survive the failure of the node that they were registered with, and expire when no
+ * node can reach the Erlang node. A node that has seen it alive and then learns from its host that
+ * it has exited deletes the session immediately. */
 #ifndef GATEWAY_CATALOG_ERLANG_REGISTRY_H
 #define GATEWAY_CATALOG_ERLANG_REGISTRY_H
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 struct gateway;
 struct uv_loop_s;

@@ -7,11 +7,11 @@
 
 #include <stdlib.h>
 
-#include "frontend/frontend.h"
 #include "gateway/catalog/changes.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/frontend.h"
 #include "gateway/placement/placement.h"
 #include "upstream/catalog.h"
 

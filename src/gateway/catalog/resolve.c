@@ -11,7 +11,7 @@
 #include "mcp/capabilities.h"
 #include "mcp/params.h"
 #include "mcp/protocol.h"
-#include "replica/ipc.h"
+#include "replication/replica/ipc.h"
 #include "upstream/catalog.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))

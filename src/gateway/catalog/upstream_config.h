@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 struct gateway;
 struct upstream_config_watch;

@@ -5,9 +5,9 @@
 
 #include <stdint.h>
 
-#include "frontend/frontend.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/session.h"
+#include "gateway/frontend/frontend.h"
 
 struct gateway;
 struct store_reply;

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "frontend/internal.h"
+#include "gateway/frontend/internal.h"
 
 enum {
 	ANNOUNCE_INTERVAL_US = 1000000,

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "frontend/frontend.h"
+#include "gateway/frontend/frontend.h"
 
 enum { CONFIG_DIGEST_BYTES = 32 };
 

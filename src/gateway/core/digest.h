@@ -6,14 +6,14 @@
 
 #include <jansson.h>
 
-#include "provider/provider.h"
+#include "upstream/provider/provider.h"
 
 struct gateway;
 struct mcp_session;
 
 /* Return a keyed digest of a JSON value (HMAC-SHA256, truncated to 64 bits). It is the same on all
  * nodes, so it can identify a retried request. It ignores the parts of a request's context that
- * differ between attempts (provider/context.h). */
+ * differ between attempts (upstream/provider/context.h). */
 uint64_t gateway_json_digest(const struct gateway *gw, json_t *root);
 
 /* Like gateway_json_digest(), but under a key that allows testing guesses of the cookie. The

@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "provider/limit_error.h"
+#include "upstream/provider/limit_error.h"
 
 struct gateway;
 struct quota_account;

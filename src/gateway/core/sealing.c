@@ -2,11 +2,11 @@
 
 #include <string.h>
 
+#include "auth/vault/keyring.h"
 #include "gateway/core/config.h"
 #include "gateway/core/state.h"
 #include "mcp/jsonrpc.h"
-#include "store/store.h"
-#include "vault/keyring.h"
+#include "replication/store/store.h"
 
 static const char prefix[] = "{\"erlmcp/sealed\":\"";
 

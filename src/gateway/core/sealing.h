@@ -4,14 +4,14 @@
  * client unchanged, but must not be readable in the Raft log or a backup. HTTP thread only.
  *
  * A sealed message is a JSON object whose first member, "erlmcp/sealed", has its sealed parts
- * (vault/keyring.h), each followed by a dot. For a JSON-RPC response, the other members are those
- * of an error response with the same ID, which a node that lacks the key delivers instead. */
+ * (auth/vault/keyring.h), each followed by a dot. For a JSON-RPC response, the other members are
+ * those of an error response with the same ID, which a node that lacks the key delivers instead. */
 #ifndef GATEWAY_CORE_SEALING_H
 #define GATEWAY_CORE_SEALING_H
 
 #include <stdbool.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 struct gateway;
 struct session_id;

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "frontend/frontend.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/frontend.h"
 #include "mcp/capabilities.h"
 
 unsigned mcp_log_level_parse(const char *name)

@@ -9,9 +9,9 @@
 
 #include "mcp/jsonrpc.h"
 #include "mcp/protocol.h"
-#include "provider/limit_error.h"
-#include "replica/ipc.h"
-#include "store/limits.h"
+#include "replication/replica/ipc.h"
+#include "replication/store/limits.h"
+#include "upstream/provider/limit_error.h"
 
 struct buf;
 struct gateway;

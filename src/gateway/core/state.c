@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "frontend/internal.h"
+#include "gateway/frontend/internal.h"
 #include "upstream/catalog.h"
 
 struct gateway *gateway_of(const struct frontend *f)

@@ -6,10 +6,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/budget.h"
-#include "base/mailbox.h"
-#include "frontend/frontend.h"
 #include "gateway/core/config.h"
+#include "gateway/frontend/frontend.h"
+#include "lib/base/budget.h"
+#include "lib/base/mailbox.h"
 #include "mcp/resume_token.h"
 
 struct access;

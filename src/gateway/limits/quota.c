@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/principal.h"
-#include "base/queue.h"
+#include "lib/base/principal.h"
+#include "lib/base/queue.h"
 
 enum { TABLE_BUCKETS = 4096, CONNECTION_RESERVE_MIN = 16, NS_PER_MS = 1000000 };
 

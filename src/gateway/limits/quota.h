@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "provider/limit_error.h"
+#include "upstream/provider/limit_error.h"
 
 struct quota_account;
 struct quota_table;

@@ -9,7 +9,7 @@
 
 #include <jansson.h>
 
-#include "replica/ipc.h"
+#include "replication/replica/ipc.h"
 
 struct affinity_key;
 struct gateway;

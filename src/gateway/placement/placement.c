@@ -5,16 +5,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/internal.h"
 #include "gateway/core/append.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/internal.h"
 #include "gateway/placement/instance_record.h"
 #include "gateway/placement/policy.h"
 #include "gateway/placement/watch.h"
-#include "os/subprocess.h"
-#include "os/subprocess_watchdog.h"
+#include "lib/os/subprocess.h"
+#include "lib/os/subprocess_watchdog.h"
 #include "upstream/catalog.h"
 
 enum {

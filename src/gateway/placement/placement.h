@@ -14,7 +14,7 @@
 #include <jansson.h>
 
 #include "gateway/core/session.h"
-#include "provider/provider.h"
+#include "upstream/provider/provider.h"
 
 struct gateway;
 struct placement;

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/internal.h"
+#include "gateway/frontend/internal.h"
 #include "upstream/catalog.h"
 #include "upstream/upstream.h"
 

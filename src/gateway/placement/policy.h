@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 struct frontend;
 struct placement_policy;

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "audit/call_record.h"
-#include "frontend/frontend.h"
 #include "gateway/core/state.h"
-#include "trace/tracer.h"
+#include "gateway/frontend/frontend.h"
+#include "telemetry/audit/call_record.h"
+#include "telemetry/trace/tracer.h"
 #include "upstream/catalog.h"
 
 enum { REPORT_INTERVAL_US = 1000000, FLUSH_MS = 1000, FENCED_FLUSH_MS = 100, NUMBER_SIZE = 24 };

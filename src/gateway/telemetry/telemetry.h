@@ -2,9 +2,9 @@
  * only.
  *
  * The entry node creates a server span for each JSON-RPC request or notification, and makes it the
- * trace context of the call (provider/context.h). Each node that dispatches the call creates a
- * client span below it, and passes that on to the upstream. Names and attributes follow the
- * OpenTelemetry semantic conventions for MCP. */
+ * trace context of the call (upstream/provider/context.h). Each node that dispatches the call
+ * creates a client span below it, and passes that on to the upstream. Names and attributes follow
+ * the OpenTelemetry semantic conventions for MCP. */
 #ifndef GATEWAY_TELEMETRY_TELEMETRY_H
 #define GATEWAY_TELEMETRY_TELEMETRY_H
 
@@ -13,7 +13,7 @@
 #include <jansson.h>
 
 #include "mcp/protocol.h"
-#include "trace/context.h"
+#include "telemetry/trace/context.h"
 
 struct call;
 struct call_record;

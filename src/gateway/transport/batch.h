@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 struct mcp_request;
 struct response_sink;

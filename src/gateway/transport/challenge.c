@@ -7,8 +7,8 @@
 #include "gateway/auth/oauth.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
-#include "http/head.h"
-#include "http/response.h"
+#include "lib/http/head.h"
+#include "lib/http/response.h"
 
 static void send_challenge(struct mcp_request *request, unsigned http_status, const char *challenge,
                            const char *content_type, const char *body)

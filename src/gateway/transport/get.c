@@ -1,9 +1,9 @@
 /* --- Standalone session stream --------------------------------------------------------------- */
 #include "gateway/transport/get.h"
 
-#include "frontend/frontend.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/frontend.h"
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/listener.h"
 #include "gateway/transport/request.h"

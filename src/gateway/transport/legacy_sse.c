@@ -16,8 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/json_scan.h"
-#include "frontend/internal.h"
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/core/append.h"
@@ -26,12 +24,14 @@
 #include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/internal.h"
 #include "gateway/limits/quota.h"
 #include "gateway/placement/placement.h"
 #include "gateway/transport/get.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/subscriber.h"
+#include "lib/base/json_scan.h"
 #include "upstream/catalog.h"
 
 enum {

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 struct http_head;
 struct mcp_request;

@@ -2,9 +2,9 @@
 
 #include <string.h>
 
-#include "frontend/frontend.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/frontend.h"
 #include "gateway/limits/quota.h"
 #include "gateway/transport/post.h"
 #include "gateway/transport/request.h"

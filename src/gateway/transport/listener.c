@@ -3,13 +3,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/frontend.h"
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/catalog/changes.h"
 #include "gateway/catalog/endpoint.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/frontend.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "mcp/selection.h"

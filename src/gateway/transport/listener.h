@@ -7,8 +7,8 @@
 
 #include <jansson.h>
 
-#include "frontend/frontend.h"
 #include "gateway/catalog/changes.h"
+#include "gateway/frontend/frontend.h"
 #include "gateway/transport/request.h"
 
 struct gateway;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "auth/identity/caller.h"
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/catalog/resolve.h"
@@ -10,7 +11,6 @@
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/result.h"
-#include "identity/caller.h"
 #include "mcp/capabilities.h"
 #include "upstream/catalog/catalog.h"
 

@@ -15,13 +15,13 @@
 
 #include <openssl/evp.h>
 
-#include "frontend/frontend.h"
 #include "gateway/access/access.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/catalog/subscribe.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/frontend.h"
 #include "gateway/transport/handshake.h"
 #include "gateway/transport/listener.h"
 #include "gateway/transport/request.h"

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/internal.h"
 #include "gateway/audit/audit.h"
 #include "gateway/audit/client.h"
 #include "gateway/auth/auth.h"
@@ -18,6 +17,7 @@
 #include "gateway/core/retained.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/internal.h"
 #include "gateway/limits/quota.h"
 #include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/challenge.h"
@@ -28,7 +28,7 @@
 #include "gateway/transport/post.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
-#include "os/timer_queue.h"
+#include "lib/os/timer_queue.h"
 #include "upstream/catalog.h"
 #include "upstream/core/state.h"
 #include "upstream/forward_headers.h"

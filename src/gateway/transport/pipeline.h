@@ -9,7 +9,7 @@
 #include <jansson.h>
 
 #include "gateway/core/config.h"
-#include "http/head.h"
+#include "lib/http/head.h"
 
 struct frontend;
 struct gateway;

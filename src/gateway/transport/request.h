@@ -15,17 +15,17 @@
 
 #include <jansson.h>
 
-#include "audit/call_record.h"
-#include "frontend/frontend.h"
+#include "auth/identity/caller.h"
 #include "gateway/auth/auth.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/frontend.h"
 #include "gateway/transport/restart.h"
-#include "identity/caller.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/sse.h"
-#include "trace/context.h"
+#include "telemetry/audit/call_record.h"
+#include "telemetry/trace/context.h"
 #include "upstream/core/options.h"
 
 struct access_target;

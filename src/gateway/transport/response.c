@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/internal.h"
 #include "gateway/call/calls.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/internal.h"
 #include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/request.h"
 

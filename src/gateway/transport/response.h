@@ -9,7 +9,7 @@
 
 #include "gateway/call/subscriber.h"
 #include "gateway/transport/request.h"
-#include "os/timer_queue.h"
+#include "lib/os/timer_queue.h"
 
 struct gateway;
 struct sse_event_id;

@@ -7,10 +7,10 @@
 
 #include <openssl/evp.h>
 
-#include "frontend/frontend.h"
+#include "gateway/frontend/frontend.h"
 #include "gateway/transport/response.h"
 #include "mcp/jsonrpc.h"
-#include "provider/context.h"
+#include "upstream/provider/context.h"
 
 enum {
 	OWNER_DIGITS = 16,

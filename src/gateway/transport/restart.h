@@ -15,8 +15,8 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
 #include "gateway/core/session.h"
+#include "lib/base/buf.h"
 #include "mcp/sse.h"
 
 struct http_head;

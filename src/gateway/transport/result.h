@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 struct buf;
 struct response;

@@ -7,8 +7,8 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
 #include "gateway/transport/response.h"
+#include "lib/base/cursor.h"
 
 struct buf;
 

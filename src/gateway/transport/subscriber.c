@@ -16,8 +16,8 @@
 #include "gateway/transport/result.h"
 #include "gateway/transport/session_tasks.h"
 #include "gateway/transport/tasks.h"
-#include "provider/context.h"
 #include "upstream/catalog.h"
+#include "upstream/provider/context.h"
 
 #define RESUME_DENIED_MESSAGE                                                                    \
 	"Access denied: the access rules no longer allow this call, so its result is withheld. " \

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/buf.h"
-#include "base/queue.h"
+#include "lib/base/buf.h"
+#include "lib/base/queue.h"
 #include "mcp/capabilities.h"
 #include "mcp/client/internal.h"
 #include "mcp/client/lists.h"

@@ -20,11 +20,11 @@
 
 #include <jansson.h>
 
-#include "audit/redact.h"
-#include "base/cursor.h"
-#include "base/status.h"
+#include "lib/base/cursor.h"
+#include "lib/base/status.h"
 #include "mcp/client/message.h"
 #include "mcp/protocol.h"
+#include "telemetry/audit/redact.h"
 
 struct mcp_client;
 

@@ -8,9 +8,9 @@
 #include <string.h>
 #include <strings.h>
 
-#include "base/buf.h"
-#include "base/prng.h"
-#include "base/queue.h"
+#include "lib/base/buf.h"
+#include "lib/base/prng.h"
+#include "lib/base/queue.h"
 #include "mcp/client/client.h"
 #include "mcp/client/http_actions.h"
 #include "mcp/client/http_errors.h"

@@ -19,10 +19,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "audit/redact.h"
-#include "base/cursor.h"
-#include "base/status.h"
+#include "lib/base/cursor.h"
+#include "lib/base/status.h"
 #include "mcp/client/message.h"
+#include "telemetry/audit/redact.h"
 
 struct mcp_http;
 
@@ -57,7 +57,7 @@ enum mcp_http_kind {
 struct mcp_http_session {
 	const char *id;      /* Mcp-Session-Id; NULL if there is no session */
 	const char *version; /* negotiated protocol version */
-	json_t *cookies;     /* its jar (http/io/cookies.h) or NULL; only the caller uses it */
+	json_t *cookies;     /* its jar (lib/http/io/cookies.h) or NULL; only the caller uses it */
 };
 
 /* Settings for an HTTP transport to one MCP server. */

@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 struct queued_action {
 	struct queue link;

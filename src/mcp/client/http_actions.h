@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "base/queue.h"
+#include "lib/base/queue.h"
 #include "mcp/client/http.h"
 
 /* A queue that owns the messages of its actions. Zero it, and call queue_init() on `waiting`. */

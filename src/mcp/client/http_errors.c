@@ -4,7 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "base/printable.h"
+#include "lib/base/printable.h"
 #include "mcp/client/internal.h"
 #include "mcp/jsonrpc.h"
 

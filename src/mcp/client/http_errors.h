@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 #include "mcp/client/http.h"
 
 /* The function of struct mcp_http_config that removes secrets, and its argument. */

@@ -8,9 +8,9 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
-#include "base/prng.h"
-#include "base/queue.h"
+#include "lib/base/buf.h"
+#include "lib/base/prng.h"
+#include "lib/base/queue.h"
 #include "mcp/client/message.h"
 #include "mcp/client/session_check.h"
 #include "mcp/sse_parser.h"

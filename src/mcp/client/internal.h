@@ -3,7 +3,7 @@
 #ifndef MCP_CLIENT_INTERNAL_H
 #define MCP_CLIENT_INTERNAL_H
 
-#include "base/queue.h"
+#include "lib/base/queue.h"
 #include "mcp/client/client.h"
 #include "mcp/client/lists.h"
 #include "mcp/client/tasks.h"

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/outline.h"
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/json_scan.h"
+#include "lib/base/json_scan.h"
 #include "mcp/client/internal.h"
 #include "mcp/protocol.h"
 

@@ -16,7 +16,7 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 
 enum { SESSION_CHECK_TIMEOUT_MS = 3000 /* per request; the session is kept if it expires */ };
 

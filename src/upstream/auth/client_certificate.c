@@ -7,8 +7,8 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 
-#include "base/buf.h"
-#include "os/regular_file.h"
+#include "lib/base/buf.h"
+#include "lib/os/regular_file.h"
 
 enum { PEM_BYTES_MAX = 256 << 10 }; /* of both files */
 

@@ -10,11 +10,11 @@
 #include <jansson.h>
 #include <openssl/evp.h>
 
-#include "http/io/client.h"
-#include "http/io/pool.h"
+#include "lib/http/io/client.h"
+#include "lib/http/io/pool.h"
+#include "lib/os/regular_file.h"
 #include "mcp/headers.h"
 #include "mcp/jsonrpc.h"
-#include "os/regular_file.h"
 #include "upstream/auth/client_certificate.h"
 
 enum { LIFETIME_MAX_S = 366 * 24 * 3600 /* longer lifetimes are treated as unlimited */ };

@@ -9,8 +9,8 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
 
 struct credentials;
 struct http_pool;

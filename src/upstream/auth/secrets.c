@@ -7,10 +7,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "audit/redact.h"
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "mcp/payload.h"
 #include "mcp/protocol.h"
+#include "telemetry/audit/redact.h"
 
 /* Lengths in bytes. */
 enum {

@@ -8,7 +8,7 @@
 
 #include <jansson.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 /* The strings to redact. All members are borrowed and may be NULL. */
 struct secret_set {

@@ -8,7 +8,7 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
 #include "mcp/protocol.h"

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "base/patterns.h"
+#include "lib/base/patterns.h"
 #include "mcp/definition.h"
 #include "mcp/skill.h"
 #include "upstream/config/config.h"

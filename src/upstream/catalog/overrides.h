@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "base/cursor.h"
+#include "lib/base/cursor.h"
 #include "mcp/catalog.h"
 
 struct cached_overrides;

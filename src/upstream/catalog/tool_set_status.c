@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/json_text.h"
+#include "lib/base/json_text.h"
 #include "mcp/catalog_view.h"
 #include "mcp/selection.h"
 #include "upstream/catalog/catalog.h"

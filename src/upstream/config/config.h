@@ -8,8 +8,8 @@
 
 #include <jansson.h>
 
-#include "base/queue.h"
-#include "base/status.h"
+#include "lib/base/queue.h"
+#include "lib/base/status.h"
 #include "mcp/client/http.h"
 #include "upstream/core/ops.h"
 

@@ -5,14 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/json_text.h"
-#include "provider/jsonc.h"
+#include "lib/base/json_text.h"
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/state.h"
+#include "upstream/provider/jsonc.h"
 
 struct upstream_file *upstream_file_new(const struct upstream_set *set, const char *path)
 {

@@ -7,8 +7,8 @@
 
 #include <jansson.h>
 
-#include "base/queue.h"
-#include "base/status.h"
+#include "lib/base/queue.h"
+#include "lib/base/status.h"
 #include "upstream/core/options.h"
 
 struct upstream_set;

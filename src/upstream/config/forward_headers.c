@@ -6,7 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "http/head.h"
+#include "lib/http/head.h"
 #include "upstream/config/config.h"
 #include "upstream/config/http.h"
 

@@ -4,8 +4,8 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
 #include "upstream/core/options.h"
 
 struct http_head;

@@ -6,13 +6,13 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "sandbox/host_network.h"
-#include "sandbox/sandbox.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/state.h"
+#include "upstream/sandbox/host_network.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum { QUOTED_PATH_MAX = 150 }; /* bytes */
 

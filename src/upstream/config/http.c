@@ -4,7 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "base/spelling.h"
+#include "lib/base/spelling.h"
 #include "mcp/headers.h"
 #include "mcp/server_url.h"
 #include "upstream/auth/credentials.h"

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 struct upstream_config;
 

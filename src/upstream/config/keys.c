@@ -7,8 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "base/patterns.h"
-#include "base/spelling.h"
+#include "lib/base/patterns.h"
+#include "lib/base/spelling.h"
 #include "upstream/config/config.h"
 #include "upstream/core/options.h"
 

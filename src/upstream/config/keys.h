@@ -10,7 +10,7 @@
 
 #include <jansson.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "mcp/catalog.h"
 
 struct upstream_config;

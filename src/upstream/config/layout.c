@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/spelling.h"
+#include "lib/base/spelling.h"
 #include "upstream/config/keys.h"
 #include "upstream/config/tool_sets.h"
 

@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "upstream/core/ops.h"
 #include "upstream/core/options.h"
 

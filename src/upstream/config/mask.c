@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "audit/redact.h"
-#include "base/buf.h"
+#include "lib/base/buf.h"
+#include "telemetry/audit/redact.h"
 
 /* Return a new string without the user information of a URL, and without the value of any
  * NAME=VALUE whose name suggests a secret, as in "--token=..." or "?api_key=...". */

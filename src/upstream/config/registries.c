@@ -8,7 +8,7 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "os/regular_file.h"
+#include "lib/os/regular_file.h"
 #include "upstream/config/config.h"
 #include "upstream/config/variables.h"
 

@@ -3,7 +3,7 @@
 #ifndef UPSTREAM_CONFIG_REGISTRIES_H
 #define UPSTREAM_CONFIG_REGISTRIES_H
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 struct upstream_config;
 

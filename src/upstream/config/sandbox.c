@@ -5,12 +5,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "sandbox/network.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/state.h"
+#include "upstream/sandbox/network.h"
 
 enum { PATHS_MAX = 256 /* in "read", and in "write" */ };
 

@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 struct upstream_config;
 struct upstream_file;

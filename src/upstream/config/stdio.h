@@ -2,7 +2,7 @@
 #ifndef UPSTREAM_CONFIG_STDIO_H
 #define UPSTREAM_CONFIG_STDIO_H
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 struct upstream_config;
 

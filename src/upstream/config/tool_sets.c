@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/json_text.h"
-#include "base/patterns.h"
+#include "lib/base/json_text.h"
+#include "lib/base/patterns.h"
 #include "mcp/selection.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/file.h"

@@ -12,7 +12,7 @@
 
 #include <jansson.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 struct upstream_config;
 

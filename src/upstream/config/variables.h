@@ -11,8 +11,8 @@
 
 #include <jansson.h>
 
-#include "base/buf.h"
-#include "base/status.h"
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
 
 struct upstream_config;
 

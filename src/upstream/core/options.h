@@ -35,7 +35,7 @@ struct upstream_sandbox_options {
 	/* The node serves what links below this directory lead to within it, so it must not become
 	 * a link itself. Borrowed; may be NULL. */
 	const char *skills;
-	int cluster_fd;          /* see sandbox/cluster_file.h; borrowed; 0 if there is none */
+	int cluster_fd; /* see upstream/sandbox/cluster_file.h; borrowed; 0 if there is none */
 	json_t *protected_paths; /* the node's data and secrets; the set takes a reference */
 };
 

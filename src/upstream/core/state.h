@@ -8,11 +8,11 @@
 
 #include <jansson.h>
 
-#include "base/queue.h"
-#include "provider/provider.h"
+#include "lib/base/queue.h"
 #include "upstream/core/backoff.h"
 #include "upstream/core/ops.h"
 #include "upstream/core/options.h"
+#include "upstream/provider/provider.h"
 
 struct catalog;
 struct catalog_conflicts;

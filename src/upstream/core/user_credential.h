@@ -5,7 +5,7 @@
 #ifndef UPSTREAM_CORE_USER_CREDENTIAL_H
 #define UPSTREAM_CORE_USER_CREDENTIAL_H
 
-#include "base/status.h"
+#include "lib/base/status.h"
 
 struct call;
 

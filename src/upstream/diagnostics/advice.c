@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "sandbox/sandbox.h"
 #include "upstream/config/config.h"
 #include "upstream/config/grants.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum {
 	EXAMINED_MAX = 4096, /* bytes at the start of an error */

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "sandbox/sandbox.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum { COMPLAINT_DISTANCE_MAX = 10 }; /* lines before the end */
 

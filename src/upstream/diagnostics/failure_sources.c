@@ -1,6 +1,6 @@
 #include "upstream/diagnostics/failure_sources.h"
 
-#include "base/principal.h"
+#include "lib/base/principal.h"
 #include "upstream/diagnostics/call_window.h"
 
 /* One stray error of a second user must not complete the first user's flood. */

@@ -3,11 +3,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/principal.h"
-#include "base/printable.h"
+#include "lib/base/principal.h"
+#include "lib/base/printable.h"
 #include "mcp/catalog.h"
 #include "mcp/protocol.h"
-#include "metrics/upstream_stats.h"
+#include "telemetry/metrics/upstream_stats.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/call_window.h"
@@ -18,7 +18,7 @@ struct list_failure {
 	int64_t since_ms;
 };
 
-/* See metrics/upstream_stats.h for the meaning of most fields. */
+/* See telemetry/metrics/upstream_stats.h for the meaning of most fields. */
 struct health_tracker {
 	char version[64];
 	uint64_t restarts;

@@ -7,15 +7,15 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/principal.h"
-#include "base/printable.h"
-#include "metrics/upstream_stats.h"
-#include "os/subprocess.h"
-#include "sandbox/sandbox.h"
+#include "lib/base/principal.h"
+#include "lib/base/printable.h"
+#include "lib/os/subprocess.h"
+#include "telemetry/metrics/upstream_stats.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/diagnostics/crash_summary.h"
 #include "upstream/diagnostics/output_log.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum {
 	KEPT_LINE_MAX = 2048,     /* bytes */

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/calendar.h"
-#include "base/printable.h"
-#include "base/queue.h"
+#include "lib/base/calendar.h"
+#include "lib/base/printable.h"
+#include "lib/base/queue.h"
 
 enum { RESPONSE_BYTES_MAX = 3 << 20 };
 

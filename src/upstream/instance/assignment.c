@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/principal.h"
+#include "lib/base/principal.h"
 #include "mcp/client/client.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"

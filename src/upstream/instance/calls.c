@@ -11,7 +11,6 @@
 #include "mcp/client/client.h"
 #include "mcp/params.h"
 #include "mcp/protocol.h"
-#include "provider/result.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/links.h"
 #include "upstream/config/config.h"
@@ -24,6 +23,7 @@
 #include "upstream/instance/login.h"
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
+#include "upstream/provider/result.h"
 #include "upstream/transport/transport.h"
 
 /* Longest delay of a result. Clients respond to roots/list immediately or not at all. */

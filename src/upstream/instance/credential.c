@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "provider/result.h"
 #include "upstream/config/config.h"
 #include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
+#include "upstream/provider/result.h"
 
 struct credential_wait {
 	struct queue link; /* in upstream.credential_waits */

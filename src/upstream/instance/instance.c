@@ -5,12 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/principal.h"
+#include "lib/base/principal.h"
+#include "lib/os/subprocess_watchdog.h"
 #include "mcp/client/client.h"
 #include "mcp/params.h"
 #include "mcp/protocol.h"
-#include "os/subprocess_watchdog.h"
-#include "sandbox/sandbox.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
@@ -29,6 +28,7 @@
 #include "upstream/package/package.h"
 #include "upstream/process/confinement.h"
 #include "upstream/process/pool.h"
+#include "upstream/sandbox/sandbox.h"
 #include "upstream/transport/http.h"
 #include "upstream/transport/stdio.h"
 #include "upstream/transport/transport.h"

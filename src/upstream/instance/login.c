@@ -4,12 +4,12 @@
 
 #include "mcp/capabilities.h"
 #include "mcp/catalog.h"
-#include "provider/result.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/state.h"
+#include "upstream/provider/result.h"
 
 #define CONNECT_TOOL "connect"
 

@@ -6,6 +6,7 @@
 
 #include <openssl/evp.h>
 
+#include "auth/vault/keyring.h"
 #include "mcp/client/client.h"
 #include "mcp/headers.h"
 #include "mcp/protocol.h"
@@ -15,7 +16,6 @@
 #include "upstream/instance/state.h"
 #include "upstream/transport/http.h"
 #include "upstream/transport/transport.h"
-#include "vault/keyring.h"
 
 enum {
 	RETRY_MS = 1000,    /* delay before a failed write is repeated */

@@ -7,7 +7,8 @@
  *              settings that it was created with
  *   "lastId"   the highest request ID that any owner so far may use in that session
  *   "lost"     true if the next owner must tell the client that state was lost
- *   "cookies"  the session's cookies, sealed (vault/keyring.h) for that session and its settings
+ *   "cookies"  the session's cookies, sealed (auth/vault/keyring.h) for that session and its
+ * settings
  *
  * Without a key, cookies stay on this node. A load balancer may then send the next owner to another
  * replica, which rejects the session as if it had expired.
@@ -22,7 +23,7 @@
 
 #include <jansson.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "mcp/client/http.h"
 
 struct affinity_key;
@@ -50,7 +51,7 @@ struct remote_session {
 	json_t *session;        /* "session" of the next record, or NULL */
 	uint64_t last_id;       /* "lastId" of the next record */
 	json_t *capabilities;   /* from the latest handshake: the lists that the upstream has */
-	json_t *cookies;        /* jar of the session (http/io/cookies.h) */
+	json_t *cookies;        /* jar of the session (lib/http/io/cookies.h) */
 	json_t *saved_cookies;  /* copy of the jar when it was last sealed, or NULL */
 	int64_t sealed_ms;      /* when that was */
 	json_t *delete_request; /* to send once a record without its session is committed */

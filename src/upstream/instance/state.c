@@ -1,6 +1,6 @@
 #include "upstream/instance/state.h"
 
-#include "base/principal.h"
+#include "lib/base/principal.h"
 #include "upstream/config/config.h"
 #include "upstream/transport/http.h"
 

@@ -8,15 +8,15 @@
 
 #include <jansson.h>
 
-#include "base/queue.h"
-#include "provider/limit_error.h"
-#include "provider/provider.h"
+#include "lib/base/queue.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/core/backoff.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/output.h"
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/token.h"
+#include "upstream/provider/limit_error.h"
+#include "upstream/provider/provider.h"
 
 struct mcp_client;
 struct pool_process;

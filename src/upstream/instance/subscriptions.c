@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "base/principal.h"
+#include "lib/base/principal.h"
 #include "mcp/catalog.h"
 #include "mcp/client/client.h"
 #include "upstream/config/config.h"

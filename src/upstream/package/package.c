@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "metrics/upstream_stats.h"
+#include "telemetry/metrics/upstream_stats.h"
 #include "upstream/diagnostics/output.h"
 #include "upstream/package/recipe.h"
 #include "upstream/package/store.h"

@@ -5,7 +5,7 @@
 
 #include <openssl/evp.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/package/contents.h"

@@ -12,8 +12,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "sandbox/sandbox.h"
 #include "upstream/package/contents.h"
+#include "upstream/sandbox/sandbox.h"
 
 #define DESCRIPTION "description.json"
 #define DISCARDED   "discarded"

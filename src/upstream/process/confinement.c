@@ -11,7 +11,6 @@
 
 #include <openssl/evp.h>
 
-#include "sandbox/sandbox.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/sandbox.h"
@@ -19,6 +18,7 @@
 #include "upstream/process/container.h"
 #include "upstream/process/disk_quota.h"
 #include "upstream/process/pool.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum {
 	HOME_ID_BYTES = 12, /* of the hash */
@@ -279,7 +279,7 @@ static enum status start_launcher(const struct upstream_set *set, struct subproc
 			env[i] = i == 0 ? (char *)policy->base : strchr(env[i - 1], '\0') + 1;
 		config.program = find_own_program(program);
 		config.env = env;
-		config.untrusted = true; /* see sandbox/relay.h */
+		config.untrusted = true; /* see upstream/sandbox/relay.h */
 		config.extra_fd = set->options.sandbox.cluster_fd;
 		st = subprocess_start(set->loop, &config, ops,
 		                      (struct bytes_view){(const uint8_t *)"", 0}, ret, errmsg);

@@ -1,13 +1,13 @@
-/* Starts the processes of stdio upstreams, with the policy that the launcher (sandbox/sandbox.h)
- * applies to them. See doc/guides/sandbox.md. */
+/* Starts the processes of stdio upstreams, with the policy that the launcher
+ * (upstream/sandbox/sandbox.h) applies to them. See doc/guides/sandbox.md. */
 #ifndef UPSTREAM_PROCESS_CONFINEMENT_H
 #define UPSTREAM_PROCESS_CONFINEMENT_H
 
 #include <jansson.h>
 #include <stdint.h>
 
-#include "base/status.h"
-#include "os/subprocess.h"
+#include "lib/base/status.h"
+#include "lib/os/subprocess.h"
 #include "upstream/core/state.h"
 
 struct confinement;

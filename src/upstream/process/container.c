@@ -15,9 +15,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/buf.h"
-#include "os/regular_file.h"
-#include "sandbox/sandbox.h"
+#include "lib/base/buf.h"
+#include "lib/os/regular_file.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum {
 	ENGINE_TIMEOUT_MS = 60000, /* for one command */

@@ -7,11 +7,11 @@
 
 #include <openssl/evp.h>
 
-#include "os/subprocess.h"
-#include "sandbox/disk_monitor.h"
+#include "lib/os/subprocess.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/process/pool.h"
+#include "upstream/sandbox/disk_monitor.h"
 
 enum { RESTART_DELAY_MS = 1000, REPORT_MAX = 1024 /* bytes */ };
 

@@ -1,5 +1,5 @@
-/* Runs the disk monitor (sandbox/disk_monitor.h), and kills the processes of the owners that it
- * reports. HTTP thread only. */
+/* Runs the disk monitor (upstream/sandbox/disk_monitor.h), and kills the processes of the owners
+ * that it reports. HTTP thread only. */
 #ifndef UPSTREAM_PROCESS_DISK_QUOTA_H
 #define UPSTREAM_PROCESS_DISK_QUOTA_H
 

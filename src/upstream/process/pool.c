@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/principal.h"
-#include "metrics/upstream_stats.h"
-#include "os/process_monitor.h"
-#include "os/timer_queue.h"
+#include "lib/base/principal.h"
+#include "lib/os/process_monitor.h"
+#include "lib/os/timer_queue.h"
+#include "telemetry/metrics/upstream_stats.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/process/quotas.h"

@@ -13,7 +13,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "upstream/core/capacity.h"
 
 struct pool_account;

@@ -8,8 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/queue.h"
-#include "os/process_monitor.h"
+#include "lib/base/queue.h"
+#include "lib/os/process_monitor.h"
 #include "upstream/core/options.h"
 
 /* The limit that prevents a start. */

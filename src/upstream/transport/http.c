@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/budget.h"
-#include "http/io/client.h"
-#include "http/io/pool.h"
+#include "lib/base/budget.h"
+#include "lib/http/io/client.h"
+#include "lib/http/io/pool.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/config/config.h"
 

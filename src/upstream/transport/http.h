@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "mcp/client/http.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/core/state.h"

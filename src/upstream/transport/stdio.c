@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/budget.h"
-#include "base/principal.h"
+#include "lib/base/budget.h"
+#include "lib/base/principal.h"
+#include "lib/os/subprocess.h"
 #include "mcp/client/client.h"
-#include "os/subprocess.h"
 #include "upstream/config/config.h"
 #include "upstream/package/package.h"
 #include "upstream/process/confinement.h"

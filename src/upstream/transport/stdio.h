@@ -4,7 +4,7 @@
 
 #include <sys/types.h>
 
-#include "base/status.h"
+#include "lib/base/status.h"
 #include "upstream/core/state.h"
 #include "upstream/transport/transport.h"
 

@@ -8,12 +8,12 @@
 #include <string.h>
 
 #include "channel/server.h"
-#include "feature/feature.h"
-#include "net/socket.h"
+#include "lib/net/socket.h"
+#include "node/feature/feature.h"
 #include "node/node_internal.h"
-#include "store/command.h"
-#include "store/limits.h"
-#include "store/store.h"
+#include "replication/store/command.h"
+#include "replication/store/limits.h"
+#include "replication/store/store.h"
 
 struct channel_settings {
 	uint32_t port;                      /* 0 disables the channel */

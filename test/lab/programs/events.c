@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "feature/feature.h"
-#include "frontend/probes.h"
+#include "gateway/frontend/probes.h"
+#include "node/feature/feature.h"
 
 enum { PATH_LEN = sizeof "/events/" - 1, EVENT_MAX = 1 << 20 };
 

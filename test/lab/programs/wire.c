@@ -43,7 +43,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/prng.h"
+#include "lib/base/prng.h"
 
 enum {
 	PORTS_MAX = 16,        /* hosts and the observer */

@@ -1,9 +1,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/arena.h"
 #include "config/limits.h"
 #include "config/vmargs.h"
+#include "lib/base/arena.h"
 #include "testing.h"
 
 static char printed[4096];

@@ -1,7 +1,8 @@
 gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wall_ms,--wrap=frontend_random',
   '-Wl,--wrap=frontend_read_events,--wrap=frontend_cancel_request,--wrap=append_begin']}
-foreach name : ['access_rules', 'change_queue', 'config_drift', 'eviction', 'forwarded', 'journal', 'quota', 'session']
-  exe = executable('test_' + name, 'test_' + name + '.c',
+foreach name, directory : {'access_rules': 'access', 'change_queue': 'catalog', 'config_drift': 'core', 'eviction': 'call',
+  'forwarded': 'call', 'journal': 'call', 'quota': 'limits', 'session': 'core'}
+  exe = executable('test_' + name, directory / 'test_' + name + '.c',
     dependencies: [gateway_dep, cmocka_dep], include_directories: [src_inc, test_inc],
     link_args: gateway_test_args.get(name, []))
   test(name, exe, suite: ['unit', 'gateway'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "metrics/metrics_view.h"
 #include "node/status_json.h"
-#include "replica/core.h"
+#include "replication/replica/core.h"
+#include "telemetry/metrics/metrics_view.h"
 #include "testing.h"
 
 static struct cluster_status cluster;

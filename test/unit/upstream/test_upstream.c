@@ -7,7 +7,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "base/patterns.h"
+#include "lib/base/patterns.h"
 #include "mcp/capabilities.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog.h"

@@ -12,13 +12,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/fork_task.h"
-#include "cli/format.h"
-#include "cli/remote.h"
-#include "cli/status.h"
 #include "cmd/admin/doctor/internal.h"
 #include "cmd/admin/explain.h"
 #include "erlang/net/blocking_client.h"
+#include "node/cli/fork_task.h"
+#include "node/cli/format.h"
+#include "node/cli/remote.h"
+#include "node/cli/status.h"
 
 enum {
 	FINDING_MAX = 1500,

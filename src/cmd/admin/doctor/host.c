@@ -9,14 +9,14 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/format.h"
-#include "cli/remote.h"
 #include "cmd/admin/doctor/internal.h"
+#include "lib/os/lockfile.h"
+#include "node/cli/format.h"
+#include "node/cli/remote.h"
 #include "node/config_check.h"
 #include "node/sandbox_options.h"
-#include "os/lockfile.h"
-#include "sandbox/probe.h"
-#include "sandbox/sandbox.h"
+#include "upstream/sandbox/probe.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum {
 	COOKIE_MIN_SAFE_LEN = 16, /* 16 random letters provide 75 bits of entropy */

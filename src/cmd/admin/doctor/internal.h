@@ -5,10 +5,10 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
-#include "cli/cli.h"
 #include "cmd/admin/doctor/doctor.h"
+#include "node/cli/cli.h"
 
 struct dist_client;
 

@@ -11,18 +11,18 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/address.h"
-#include "base/arena.h"
-#include "cli/format.h"
-#include "cli/remote.h"
-#include "cluster/quorum.h"
 #include "cmd/admin/doctor/internal.h"
 #include "cmd/admin/doctor/mtu.h"
 #include "config/options.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
-#include "net/socket.h"
-#include "os/lockfile.h"
+#include "lib/base/address.h"
+#include "lib/base/arena.h"
+#include "lib/net/socket.h"
+#include "lib/os/lockfile.h"
+#include "node/cli/format.h"
+#include "node/cli/remote.h"
+#include "replication/cluster/quorum.h"
 
 enum {
 	NAMES_MAX = 64,            /* maximum nodes per host */

@@ -16,8 +16,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "cluster/limits.h"
+#include "lib/base/buf.h"
+#include "replication/cluster/limits.h"
 
 enum {
 	INCIDENT_NODES_MAX = 32,      /* current and former members */

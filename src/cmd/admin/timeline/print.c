@@ -3,10 +3,10 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/json_text.h"
-#include "cli/format.h"
 #include "cmd/admin/timeline/downtime.h"
 #include "cmd/admin/timeline/incident.h"
+#include "lib/base/json_text.h"
+#include "node/cli/format.h"
 
 enum {
 	TIMESTAMP_MAX = 32,

@@ -10,16 +10,16 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "base/arena.h"
-#include "cli/cli.h"
-#include "cli/format.h"
-#include "cli/remote.h"
-#include "cli/since.h"
-#include "cli/status.h"
 #include "cmd/admin/explain.h"
 #include "cmd/admin/timeline/incident.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
+#include "node/cli/remote.h"
+#include "node/cli/since.h"
+#include "node/cli/status.h"
 #include "node/recorder.h"
 
 enum {

@@ -1,5 +1,5 @@
-#include "base/prng.h"
 #include "erlang/dist/backoff.h"
+#include "lib/base/prng.h"
 #include "testing.h"
 
 TEST(backoff_starts_within_50_ms_and_is_capped)

@@ -1,9 +1,9 @@
 #include <string.h>
 
-#include "base/arena.h"
 #include "erlang/dist/control.h"
 #include "erlang/dist/link_in.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
 #include "testing.h"
 
 static const struct dist_identity self = {"a@host", 7};

@@ -1,8 +1,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/cursor.h"
 #include "erlang/dist/handshake.h"
+#include "lib/base/cursor.h"
 #include "testing.h"
 
 static const struct handshake_params start_a = {"a@host",   "secret", "b@host",

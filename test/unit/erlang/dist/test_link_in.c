@@ -1,8 +1,8 @@
 #include <string.h>
 
-#include "base/arena.h"
 #include "erlang/dist/link_in.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
 #include "testing.h"
 
 /* Feed the decoder a string literal, which may contain NUL bytes. */

@@ -1,10 +1,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/prng.h"
 #include "erlang/dist/control.h"
 #include "erlang/dist/link_in.h"
 #include "erlang/dist/link_out.h"
+#include "lib/base/prng.h"
 #include "testing.h"
 
 static const struct dist_identity self = {"a@host", 7};

@@ -1,9 +1,9 @@
 #include <string.h>
 
-#include "base/arena.h"
 #include "erlang/dist/limits.h"
 #include "erlang/dist/services.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
 #include "testing.h"
 
 /* The services of one connection to the peer node p@h. Messages in both directions are Erlang

@@ -4,8 +4,8 @@
 #include <netdb.h>
 #include <sys/socket.h>
 
-#include "base/address.h"
-#include "net/socket.h"
+#include "lib/base/address.h"
+#include "lib/net/socket.h"
 #include "net_fixture.h"
 
 /* Addresses of the host "both". 192.0.2.1 is reserved for documentation (RFC 5737) and is

@@ -3,9 +3,9 @@
 #include <signal.h>
 #include <sys/wait.h>
 
-#include "base/arena.h"
 #include "erlang/net/internal.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
 #include "net_fixture.h"
 
 static void two_members_have_exactly_one_link(void **state)

@@ -13,8 +13,8 @@
 
 #include "channel/server.h"
 #include "erlang/epmd/server.h"
-#include "http/io/server.h"
-#include "net/listener.h"
+#include "lib/http/io/server.h"
+#include "lib/net/listener.h"
 #include "testing.h"
 
 enum {

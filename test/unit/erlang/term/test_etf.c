@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/prng.h"
 #include "erlang/term/term.h"
+#include "lib/base/prng.h"
 #include "testing.h"
 
 static enum status decode_text(const void *bytes, size_t len, char *ret, size_t cap)

@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "base/arena.h"
 #include "erlang/term/term.h"
+#include "lib/base/arena.h"
 #include "testing.h"
 
 static void assert_term(const char *json, enum term_json_style style, const char *expected)

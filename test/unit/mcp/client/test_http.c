@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "mcp/client/session_check.h"
 
 #include "testing.h"

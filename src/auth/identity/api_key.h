@@ -1,0 +1,45 @@
+/* API keys, and the records that represent them in the replicated state.
+ *
+ * A key has the form erlmcp_ID_SECRET, in lowercase hexadecimal. The prefix lets secret scanners
+ * recognize it, and the ID is public. The secret has 256 random bits, so a plain SHA-256 hash of
+ * the key cannot be reversed by guessing. A record is a JSON object with the members of an identity
+ * (auth/identity/user.h), "created_ms", and that hash as "sha256". */
+#ifndef AUTH_IDENTITY_API_KEY_H
+#define AUTH_IDENTITY_API_KEY_H
+
+#include "auth/identity/user.h"
+#include "lib/base/buf.h"
+
+#define API_KEY_PREFIX "erlmcp_"
+
+enum {
+	API_KEY_RANDOM_WORDS = 5, /* one for the ID and four for the secret */
+	API_KEY_ID_SIZE = 13,     /* the following sizes include the NUL */
+	API_KEY_HASH_SIZE = 65,
+	API_KEY_SIZE = sizeof API_KEY_PREFIX - 1 + API_KEY_ID_SIZE + 64 + 1,
+	API_KEY_USER_MAX = 59, /* so that "user:NAME" fits in a principal */
+};
+
+/* Build a key and its public ID from unpredictable values. */
+void api_key_format(const uint64_t random[API_KEY_RANDOM_WORDS], char ret_key[API_KEY_SIZE],
+                    char ret_id[API_KEY_ID_SIZE]);
+
+/* Extract the public ID of a key. Returns false if text does not have the form of a key. */
+bool api_key_parse(const char *text, size_t len, char ret_id[API_KEY_ID_SIZE]);
+
+/* Return the record of a key as a new reference. created_ms is Unix time. Returns NULL if the
+ * identity is invalid or memory runs out. */
+json_t *api_key_record_new(const char *key, const struct user_identity *identity,
+                           int64_t created_ms);
+
+/* Parse a stored record into the identity that it grants, as a new reference, and the key's hash.
+ * Returns NULL if the record is malformed or memory runs out. */
+json_t *api_key_record_parse(struct bytes_view record, char ret_hash[API_KEY_HASH_SIZE]);
+
+/* Store the hash of a key, or of a similar secret, in ret. Returns false if out of memory. */
+bool api_key_hash(const char *text, size_t len, char ret[API_KEY_HASH_SIZE]);
+
+/* Return whether text is the key with the given hash. Takes constant time for a given length. */
+bool api_key_matches(const char *text, size_t len, const char hash[API_KEY_HASH_SIZE]);
+
+#endif

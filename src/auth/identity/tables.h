@@ -1,0 +1,40 @@
+/* The replicated tables of API keys and blocked users. */
+#ifndef AUTH_IDENTITY_TABLES_H
+#define AUTH_IDENTITY_TABLES_H
+
+#include "replication/table/table.h"
+
+enum { IDENTITY_RECORD_MAX = 1024 }; /* bytes in the value of a row */
+
+/* Maps the public ID of a key to its record (auth/identity/api_key.h). The row of an expired key
+ * stays until the key is revoked, so that its holder learns why it is rejected. */
+extern const struct table api_keys_table;
+
+/* Maps the name of a blocked user to a JSON object with "created_ms". A removal adds "removed", and
+ * the "principal" that owned the name, if any. */
+extern const struct table blocked_users_table;
+
+struct table_request;
+
+/* Make a put fail with ST_REFUSED if it would create a row for a blocked user, so that it cannot
+ * outlive `user remove`. Returns request. */
+struct table_request *table_request_unless_blocked(struct table_request *request, const char *user);
+
+/* Return whether a row of blocked_users_table, which may be NULL, comes from `erlmcp-admin user
+ * remove`. */
+bool block_is_removal(const struct table_row *row);
+
+/* Maps the name of a user to the record of their browser sessions
+ * (auth/identity/browser_session.h). Deleting the row signs the user out everywhere. */
+extern const struct table browser_sessions_table;
+
+/* Maps the name of a user who has signed in through the OpenID Connect provider to a JSON object
+ * with the "principal" that owns the name, and the verified "email", "groups" and "signed_in_ms" of
+ * the latest sign-in. Deleting the row frees the name for another account. */
+extern const struct table provider_users_table;
+
+/* The decode and free_decoded callbacks of a mirror whose rows are JSON. */
+void *identity_row_decode(const struct table_row *row);
+void identity_row_free(void *decoded);
+
+#endif

@@ -1,0 +1,27 @@
+/* Responses for browsers: pages, error pages and redirects, with headers that forbid scripts,
+ * framing, caching and cross-origin referrers. HTTP thread only.
+ *
+ * cookies is NULL, or an array of at most BROWSER_COOKIES_MAX cookies to set, followed by {0}. If a
+ * page, cookie or location is invalid or too large, the response is a 500 without any of them. */
+#ifndef GATEWAY_FRONTEND_BROWSER_H
+#define GATEWAY_FRONTEND_BROWSER_H
+
+#include "gateway/frontend/frontend.h"
+#include "lib/web/cookie.h"
+
+enum { BROWSER_COOKIES_MAX = 3 };
+
+/* End a page that was started with page_begin(), send it and close html. */
+void frontend_send_page(struct frontend *f, uint64_t connection, unsigned code, struct buf *html,
+                        const struct cookie *cookies);
+
+/* Send an error page. Both texts are escaped. message should name the problem and the fix. */
+void frontend_send_error_page(struct frontend *f, uint64_t connection, unsigned code,
+                              const char *title, const char *message);
+
+/* Send 303 See Other. The caller must have validated location. NULL, as returned by buf_text()
+ * after an error, results in a 500. */
+void frontend_redirect(struct frontend *f, uint64_t connection, const char *location,
+                       const struct cookie *cookies);
+
+#endif

@@ -1,0 +1,184 @@
+#include "gateway/frontend/drain.h"
+
+#include <stdlib.h>
+
+#include "gateway/frontend/internal.h"
+#include "lib/os/loop_thread.h"
+
+enum {
+	/* A connection that was opened or used this recently may have a request in flight. */
+	SETTLE_US = 50000,
+	/* A load balancer that checks /readyz stops sending requests within this time. */
+	NOTICE_US = 2000000,
+	SLOW_REQUEST_US = 1000000, /* a request this old is at risk of missing the deadline */
+};
+
+/* The client requests in progress. A request is late if it arrived after NOTICE_US. */
+struct request_count {
+	struct frontend *frontend;
+	int64_t now_us;
+	uint64_t total;
+	uint64_t late;
+	uint64_t late_and_slow;
+};
+
+void frontend_drain(struct frontend *f, enum drain_phase phase, int64_t deadline_us)
+{
+	struct ipc_reply *wakeup;
+
+	if (f == NULL || f->stopped)
+		return;
+	atomic_store(&f->drain.requested_deadline_us, deadline_us);
+	atomic_store(&f->drain.requested_phase, phase);
+	atomic_store(&f->drain.requested, true);
+	/* The HTTP thread ignores a reply to no request. Without one, it notices on its next tick.
+	 */
+	wakeup = calloc(1, sizeof *wakeup + 1);
+	if (wakeup == NULL)
+		return;
+	atomic_fetch_add(&f->queued_reply_bytes, sizeof *wakeup);
+	loop_thread_send(f->thread, &wakeup->message);
+}
+
+const struct drain_status *frontend_drain_status(const struct frontend *f)
+{
+	return &f->drain.status;
+}
+
+bool frontend_is_draining(const struct frontend *f)
+{
+	return f->drain.status.phase != DRAIN_OFF;
+}
+
+static void count_request(void *arg, uint64_t connection, int64_t arrived_us)
+{
+	struct request_count *count = arg;
+	const struct frontend_client *client = frontend_find_client(count->frontend, connection);
+	const struct frontend_client *observer =
+	    frontend_find_observer(count->frontend, connection);
+
+	if ((client != NULL && client->listening) || (observer != NULL && observer->listening))
+		return;
+	count->total++;
+	if (arrived_us - count->frontend->drain.since_us < NOTICE_US)
+		return;
+	count->late++;
+	if (count->now_us - arrived_us >= SLOW_REQUEST_US)
+		count->late_and_slow++;
+}
+
+/* Return whether to close the listener while requests are still running. Clients that ignore
+ * /readyz, such as nginx, would otherwise keep the node busy until the deadline cuts their calls. A
+ * refused connection sends them to another node, as it would after the exit. */
+static bool must_stop_accepting(const struct frontend_drain *d, const struct request_count *count)
+{
+	const int64_t halfway_us = d->since_us + (d->status.deadline_us - d->since_us) / 2;
+
+	if (count->late == 0)
+		return false;
+	if (count->late == count->total && d->status.calls <= count->total)
+		return true; /* nothing else delays the exit */
+	return count->late_and_slow > 0 && count->now_us >= halfway_us;
+}
+
+static void set_phase(struct frontend *f, enum drain_phase phase)
+{
+	f->drain.status.phase = phase;
+	for (size_t i = 0; i < f->n_services; i++) {
+		const struct frontend_service *service = &f->config.services[i];
+
+		if (service->ops->on_drain_change != NULL)
+			service->ops->on_drain_change(service->arg);
+	}
+}
+
+/* End the listening streams properly. Clients report a broken connection as an error. */
+static void end_listening_streams(struct frontend *f)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
+		QUEUE_EACH (pos, next, &f->clients[i]) {
+			struct frontend_client *c = CONTAINER_OF(pos, struct frontend_client, link);
+			const uint64_t connection = c->connection;
+
+			if (!c->listening)
+				continue;
+			frontend_abandon_response(f, connection);
+			frontend_end_stream(f, connection);
+		}
+	}
+}
+
+static void close_when_idle(struct frontend *f, const struct request_count *count)
+{
+	struct frontend_drain *d = &f->drain;
+
+	if (count->total > 0 || d->status.calls > 0) {
+		d->busy_us = count->now_us;
+		if (must_stop_accepting(d, count)) {
+			http_server_stop_accepting(f->http);
+			/* Each connection in a proxy's pool could still bring one more call. */
+			http_server_close_idle(f->http);
+		}
+		return;
+	}
+	if (count->now_us - d->busy_us < SETTLE_US &&
+	    http_server_expects_request(f->http, count->now_us - SETTLE_US))
+		return;
+	end_listening_streams(f);
+	http_server_disconnect_all(f->http);
+	set_phase(f, DRAIN_CLOSED);
+}
+
+static bool status_equals(const struct drain_status *a, const struct drain_status *b)
+{
+	return a->phase == b->phase && a->deadline_us == b->deadline_us &&
+	       a->requests == b->requests && a->calls == b->calls && a->instances == b->instances;
+}
+
+void drain_tick(struct frontend *f)
+{
+	struct frontend_drain *d = &f->drain;
+	struct request_count count = {.frontend = f};
+
+	if (d->status.phase == DRAIN_OFF || d->status.phase == DRAIN_CLOSED)
+		return;
+	count.now_us = frontend_now_us(f);
+	http_server_each_long_running(f->http, count_request, &count);
+	d->status.requests = count.total;
+	d->status.calls = d->status.instances = 0;
+	for (size_t i = 0; i < f->n_services; i++) {
+		const struct frontend_service *service = &f->config.services[i];
+
+		if (service->ops->count_work != NULL)
+			service->ops->count_work(service->arg, &d->status);
+	}
+	if (d->status.phase == DRAIN_STOPPING)
+		close_when_idle(f, &count);
+	if (status_equals(&d->status, &d->reported))
+		return;
+	d->reported = d->status;
+	frontend_notify_node(f, FRONTEND_PAGE_DRAIN, &d->status, sizeof d->status);
+}
+
+void drain_apply_request(struct frontend *f)
+{
+	struct frontend_drain *d = &f->drain;
+	enum drain_phase phase;
+	int64_t deadline_us;
+
+	if (!atomic_load(&d->requested) || d->status.phase == DRAIN_CLOSED)
+		return;
+	atomic_store(&d->requested, false);
+	phase = atomic_load(&d->requested_phase);
+	deadline_us = atomic_load(&d->requested_deadline_us);
+	if (deadline_us != d->status.deadline_us)
+		d->since_us = d->busy_us = frontend_now_us(f);
+	if (phase != d->status.phase || deadline_us != d->status.deadline_us) {
+		d->status.deadline_us = deadline_us;
+		set_phase(f, phase);
+	}
+	drain_tick(f);
+}

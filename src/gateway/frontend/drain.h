@@ -1,0 +1,46 @@
+/* The HTTP thread's part of draining (doc/operations/draining.md).
+ *
+ * While a node drains, it serves every request that arrives, but closes the connection after each
+ * response and reports its remaining work to the replica's event loop. A stopping node keeps its
+ * listener open until no work remains, because HAProxy aborts the running requests of a server that
+ * refuses a health check. It then closes the listener and all connections in one step, so that it
+ * never accepts a request that it will not finish. */
+#ifndef GATEWAY_FRONTEND_DRAIN_H
+#define GATEWAY_FRONTEND_DRAIN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct frontend;
+
+/* How far a node has progressed in draining. */
+enum drain_phase {
+	DRAIN_OFF,      /* normal operation */
+	DRAIN_ACTIVE,   /* finishing its work; may return to DRAIN_OFF */
+	DRAIN_STOPPING, /* the same, and will enter DRAIN_CLOSED as soon as no work remains */
+	DRAIN_CLOSED,   /* starts no more work; the process can exit without failing a call */
+};
+
+/* The work that remains on a draining node. It is the payload of FRONTEND_PAGE_DRAIN, which is sent
+ * whenever it changes. */
+struct drain_status {
+	enum drain_phase phase;
+	int64_t deadline_us; /* from frontend_drain(); identifies the drain that is reported on */
+	uint64_t requests;   /* MCP requests on client connections, excluding listening streams */
+	uint64_t calls;      /* calls that this node executes or relays */
+	uint64_t instances;  /* upstream instances that have yet to move to another node */
+};
+
+/* Request phase DRAIN_OFF, DRAIN_ACTIVE or DRAIN_STOPPING. deadline_us is the monotonic time at
+ * which the node will stop waiting. Repeating a request makes the HTTP thread check its work before
+ * the next tick. Has no effect after DRAIN_CLOSED. Call it on the replica's loop. f may be NULL. */
+void frontend_drain(struct frontend *f, enum drain_phase phase, int64_t deadline_us);
+
+/* Return the current phase and deadline, and the work that remained at the last check. The result
+ * points into f. HTTP thread only. */
+const struct drain_status *frontend_drain_status(const struct frontend *f);
+
+/* Return whether the node is in any phase but DRAIN_OFF. HTTP thread only. */
+bool frontend_is_draining(const struct frontend *f);
+
+#endif

@@ -1,0 +1,160 @@
+/* Private declarations of the HTTP frontend. */
+#ifndef GATEWAY_FRONTEND_INTERNAL_H
+#define GATEWAY_FRONTEND_INTERNAL_H
+
+#include <stdatomic.h>
+
+#include "gateway/frontend/frontend.h"
+#include "replication/replica/peer_channel.h"
+#include "replication/table/mirror.h"
+
+struct dashboard;
+struct ipc_server;
+struct loop_thread;
+
+/* Table sizes and flow control limits of the HTTP thread. */
+enum {
+	FRONTEND_BUCKETS =
+	    4096, /* size of the client and request hash tables; a stream uses both */
+	STREAM_READ_BYTES = 64 << 10,      /* event bytes per read; matches a connection's buffer */
+	QUEUED_REPLY_BYTES_MAX = 64 << 20, /* stream reads are deferred above this backlog */
+	/* time limit per batch of messages: a tenth of a heartbeat on the replica's loop, and equal
+	 * to the HTTP thread's time slice for clients */
+	MESSAGE_SLICE_US = 2000,
+	FRONTEND_MIRRORS_MAX = 16,
+};
+
+/* The HTTP thread's state of the channel to other nodes. */
+struct frontend_peers {
+	_Atomic(size_t) queued_bytes; /* messages not yet sent; reduced on the replica's loop */
+	struct peer_route_list list;  /* the latest IPC_PEER_ROUTES */
+	/* Per route, whether a message was rejected with ST_LIMIT and the reset is still due. The
+	 * entry at list.n stands for all processes without a route. */
+	bool rejected[MEMBERS_MAX + 1];
+};
+
+/* What the replica's loop needs in order to report a blocked HTTP thread to other nodes. */
+struct frontend_watchdog {
+	struct peer_route_list peers; /* the latest IPC_PEER_ROUTES */
+	uint64_t ticks;               /* frontend.ticks at the last check */
+	int64_t checked_us;
+	int64_t
+	    blocked_us; /* how long ticks has not changed while the replica's loop was running */
+};
+
+/* The tables that are mirrored on the HTTP thread. The list is complete before that thread starts,
+ * and only the replica's loop writes to this struct. */
+struct frontend_mirrors {
+	struct {
+		const struct table *table;
+		struct table_mirror *mirror; /* belongs to the HTTP thread */
+		struct table_version sent;
+	} list[FRONTEND_MIRRORS_MAX];
+	size_t n;
+	uint64_t revision; /* tables_revision() at the last comparison */
+};
+
+/* Draining state. The replica's loop writes the atomic fields; the rest is the HTTP thread's. */
+struct frontend_drain {
+	_Atomic(bool) requested; /* frontend_drain() was called */
+	_Atomic(enum drain_phase) requested_phase;
+	_Atomic(int64_t) requested_deadline_us;
+	struct drain_status status;
+	struct drain_status reported; /* the status last sent to the node */
+	int64_t since_us;             /* start of the current drain */
+	int64_t busy_us;              /* when work was last seen, or since_us */
+};
+
+/* State of the HTTP thread and of its message channel to the replica's event loop. */
+struct frontend {
+	struct frontend_ops ops;
+	struct frontend_config config;
+	struct loop_thread *thread;
+	struct ipc_server *ipc; /* used on the replica's loop */
+	bool stopped;           /* the HTTP thread has exited; used on the replica's loop */
+	_Atomic(size_t) queued_reply_bytes; /* replies not yet consumed by the HTTP thread */
+	_Atomic(int64_t) due_us; /* next deadline of the replica's loop; 0 while loading */
+	_Atomic(bool) rejecting; /* see frontend_set_rejecting() */
+	_Atomic(bool) disk_hung; /* see frontend_set_disk_hung() */
+	_Atomic(uint64_t) ticks; /* see frontend_ticks() */
+	struct frontend_peers peers;
+	struct frontend_drain drain;
+	struct frontend_mirrors mirrors;
+	struct frontend_watchdog watchdog; /* used on the replica's loop */
+	/* this and the following fields are for the HTTP thread only */
+	struct http_server *http;
+	struct state *state;                     /* forwards writes to the replica */
+	struct queue requests[FRONTEND_BUCKETS]; /* pending requests, hashed by ID */
+	struct queue retry_queue;                /* stream reads to resend after backpressure */
+	struct mailbox_message *deferred_reads;  /* session reads queued while defer_reads is set */
+	bool defer_reads;
+	struct queue status_queries;            /* pending status queries, oldest first */
+	struct queue clients[FRONTEND_BUCKETS]; /* hashed by connection ID */
+	bool alarms[ALARM_COUNT];               /* raised with frontend_set_alarm() */
+	uint64_t stalled_ticks; /* consecutive ticks on which the replica's loop was overdue */
+	uint64_t last_request_id;
+	uint64_t applied_index;   /* see frontend_applied_index() */
+	struct histogram latency; /* of MCP requests */
+	struct frontend_stats stats;
+	struct frontend_stats reported_stats; /* the values last sent to the node */
+	size_t n_services;                    /* entries of config.services that are open */
+};
+
+/* peers.c */
+
+/* Implements ipc_ops.on_peer_dequeued. Runs on the replica's loop; arg is the frontend. */
+void frontend_peers_on_dequeued(void *arg, size_t len);
+/* If the HTTP thread is blocked, report that to other nodes. Runs on the replica's loop. */
+void frontend_peers_report_blocked(struct frontend *f);
+/* Handle a notification from the peer channel (IPC_PEER_MESSAGE and the following outcomes). */
+void frontend_peers_dispatch(struct frontend *f, const struct ipc_reply *reply);
+/* If the send queue has room, report a reset at both ends for each process to which a message was
+ * rejected. Called on every tick. */
+void frontend_peers_resume(struct frontend *f);
+
+/* Return the client attached to a connection, or NULL. */
+struct frontend_client *frontend_find_client(struct frontend *f, uint64_t connection);
+
+/* drain.c */
+
+/* If frontend_drain() was called, enter the phase that it requested and call drain_tick(). */
+void drain_apply_request(struct frontend *f);
+/* While draining, count the remaining work, report it to the node if it has changed, and enter
+ * DRAIN_CLOSED when that is due. Called on every tick. */
+void drain_tick(struct frontend *f);
+
+/* tables.c; these run on the replica's loop */
+
+/* Execute an IPC_TABLE request, and take ownership of it. */
+void frontend_tables_execute(struct frontend *f, struct ipc_request *message);
+/* Send the mirrored tables that have changed. Must precede every reply. */
+void frontend_tables_send_mirrors(struct frontend *f);
+
+/* replica_client.c */
+
+/* Send a request with a copy of payload to the replica's loop. req receives the reply. */
+void replica_client_send(struct frontend *f, struct replica_request *req,
+                         enum ipc_request_type type, struct bytes_view payload);
+/* Pass a reply to the HTTP thread, and take ownership of it. Runs on the replica's loop. */
+void replica_client_deliver(struct frontend *f, struct ipc_reply *reply);
+/* Forward an encoded write command to the replica's loop, and complete call when the reply arrives.
+ * Implements state_send_cb; arg is the frontend. Copies bytes. */
+void replica_client_write(void *arg, struct state_write *call, const uint8_t *bytes, size_t len);
+/* Deliver a list of replica replies to their callbacks and free them, stopping after
+ * MESSAGE_SLICE_US. Returns the unprocessed rest of the list, or NULL. Runs on the HTTP thread; arg
+ * is the frontend. */
+struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbox_message *oldest);
+/* Send the current HTTP statistics to the replica's event loop, as the payload of a request for a
+ * status page (enum probe_page). A request_id of 0 means that no reply is expected. */
+void replica_client_send_stats(struct frontend *f, uint64_t request_id, uint32_t page);
+/* Fail all pending status queries with ST_TIMEOUT if the replica's loop is stalled. Called on every
+ * tick. */
+void replica_client_expire_queries(struct frontend *f);
+
+/* Resend the stream reads that were deferred by backpressure. Called on every tick. */
+void replica_client_retry_reads(struct frontend *f);
+/* Fail all pending replica requests with ST_CLOSED. Returns true if their callbacks submitted new
+ * requests, in which case the caller must call it again. */
+bool replica_client_fail_all(struct frontend *f);
+
+#endif

@@ -1,0 +1,152 @@
+#include "gateway/frontend/probes.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { PAGE_BYTES_MAX = 4 * 1024 * 1024 }; /* a page for 16 members and 64 devices takes 150 KiB */
+
+static const char plain_type[] = "text/plain; charset=utf-8";
+
+/* A health check or metrics request that is waiting for the replica's reply. */
+struct probe {
+	struct frontend_client client;
+	struct replica_request request;
+	enum probe_page page;
+};
+
+static const char *page_content_type(enum probe_page page)
+{
+	switch (page) {
+	case PROBE_METRICS:
+		return "text/plain; version=0.0.4; charset=utf-8";
+	case PROBE_OPENMETRICS:
+		return "application/openmetrics-text; version=1.0.0; charset=utf-8";
+	case PROBE_HEALTH:
+		return "application/json";
+	default:
+		return plain_type;
+	}
+}
+
+static void send_probe_response(struct frontend *f, uint64_t connection, enum probe_page page,
+                                uint64_t code, const struct bytes_view *text)
+{
+	static const struct http_field retry_after[] = {{"Retry-After", "1"}, {NULL, NULL}};
+	static const struct http_field vary[] = {{"Vary", "Accept"}, {NULL, NULL}};
+	const bool metrics = page == PROBE_METRICS || page == PROBE_OPENMETRICS;
+	struct http_response response = {
+	    .code = (unsigned)code,
+	    .content_type = code == 200 || !metrics ? page_content_type(page) : plain_type,
+	    .headers = code != 200 ? retry_after
+	               : metrics   ? vary
+	                           : NULL,
+	    .body = text->at,
+	    .len = text->len};
+
+	frontend_respond(f, connection, &response);
+}
+
+/* Respond to a probe without querying the replica's loop, because it is loading or stalled. */
+static void send_fallback_response(struct frontend *f, uint64_t connection, enum probe_page page)
+{
+	struct bytes_view view;
+	struct buf text;
+	uint64_t code;
+
+	buf_init(&text, PAGE_BYTES_MAX);
+	code = frontend_render_fallback_page(f, page, &text);
+	if (buf_status(&text) != ST_OK) {
+		buf_reset(&text);
+		code = 503;
+	}
+	view = (struct bytes_view){text.base, text.len};
+	send_probe_response(f, connection, page, code, &view);
+	buf_close(&text);
+}
+
+static void on_disconnect(struct frontend_client *c)
+{
+	struct probe *p = CONTAINER_OF(c, struct probe, client);
+
+	frontend_cancel_request(c->frontend, &p->request);
+	free(p);
+}
+
+static void on_status_reply(struct replica_request *req, const struct ipc_reply *reply)
+{
+	struct probe *p = CONTAINER_OF(req, struct probe, request);
+	const struct bytes_view text = {reply->bytes, reply->len};
+	struct frontend *f = p->client.frontend;
+
+	frontend_detach(&p->client);
+	if (reply->outcome == IPC_DONE)
+		send_probe_response(f, p->client.connection, p->page, reply->first, &text);
+	else
+		send_fallback_response(f, p->client.connection, p->page);
+	free(p);
+}
+
+static void start_probe(struct frontend *f, uint64_t connection, enum probe_page page)
+{
+	struct probe *p = NULL;
+
+	if (!frontend_is_loading(f) && frontend_replica_stall_us(f) == 0)
+		p = calloc(1, sizeof *p);
+	if (p == NULL) {
+		send_fallback_response(f, connection, page);
+		return;
+	}
+	p->page = page;
+	p->client.on_disconnect = on_disconnect;
+	p->request.on_reply = on_status_reply;
+	frontend_attach(f, &p->client, connection);
+	frontend_query_status(f, &p->request, page);
+}
+
+void probe_readyz(struct frontend *f, uint64_t connection, const struct http_request *q)
+{
+	(void)q;
+	start_probe(f, connection, PROBE_READYZ);
+}
+
+void probe_health(struct frontend *f, uint64_t connection, const struct http_request *q)
+{
+	(void)q;
+	start_probe(f, connection, PROBE_HEALTH);
+}
+
+/* Use OpenMetrics only if the Accept header names it; the default is the Prometheus text format. */
+void probe_metrics(struct frontend *f, uint64_t connection, const struct http_request *q)
+{
+	static const char type[] = "application/openmetrics-text";
+	const struct http_text *accept = http_header(&q->head, "accept");
+	const bool openmetrics =
+	    accept != NULL && memmem(accept->at, accept->len, type, sizeof type - 1) != NULL;
+
+	start_probe(f, connection, openmetrics ? PROBE_OPENMETRICS : PROBE_METRICS);
+}
+
+/* Supervisors restart the process when this probe fails, so it reports only problems that a restart
+ * can fix. */
+void probe_livez(struct frontend *f, uint64_t connection, const struct http_request *q)
+{
+	const int64_t stall_us = frontend_replica_stall_us(f);
+	const bool hung = stall_us >= frontend_liveness_timeout_us(f);
+	struct bytes_view view;
+	struct buf text;
+
+	(void)q;
+	buf_init(&text, 256);
+	if (stall_us == 0)
+		buf_printf(&text, "alive\n");
+	else
+		buf_printf(&text,
+		           "%s: the node's event loop has been stalled for %.1f s (liveness "
+		           "timeout is %.0f s)\n",
+		           hung ? "hung" : "alive", (double)stall_us / 1e6,
+		           (double)frontend_liveness_timeout_us(f) / 1e6);
+	view = (struct bytes_view){text.base, text.len};
+	send_probe_response(f, connection, PROBE_STATS, hung ? 503 : 200, &view);
+	buf_close(&text);
+}

@@ -1,0 +1,55 @@
+/* Health check and metrics endpoints for load balancers, supervisors and monitoring. See
+ * doc/reference/http.md. */
+#ifndef GATEWAY_FRONTEND_PROBES_H
+#define GATEWAY_FRONTEND_PROBES_H
+
+#include "gateway/frontend/frontend.h"
+
+/* Status pages that the HTTP thread can request from the node. The reply carries the page and,
+ * except for dashboard pages, its HTTP status code. */
+enum probe_page {
+	PROBE_STATS = FRONTEND_PAGE_STATS,
+	PROBE_METRICS,     /* Prometheus text format */
+	PROBE_OPENMETRICS, /* OpenMetrics format */
+	PROBE_READYZ,
+	PROBE_HEALTH,
+	PROBE_STATUS,          /* same as erlmcp-admin cluster status --json */
+	PROBE_EXPLAIN,         /* same as the explain command with --json */
+	PROBE_ERLANG_REGISTRY, /* catalog entries registered by Erlang nodes; see
+	                          node/api/erlang_registry.h */
+	/* all dashboard data; the request payload is the number of the first flight recorder line
+	 * to include */
+	PROBE_DASHBOARD,
+	PROBE_DASHBOARD_UPDATE, /* like PROBE_DASHBOARD, but empty if that line does not exist yet
+	                         */
+};
+
+/* Handle /livez. Responds with 200, or with 503 if the replica's event loop has been stalled for
+ * liveness_stall_timeout. */
+void probe_livez(struct frontend *f, uint64_t connection, const struct http_request *q);
+/* Handle /readyz. Responds with 200 if the node is ready to serve clients, with 404 if
+ * it is draining, and otherwise with 503. */
+void probe_readyz(struct frontend *f, uint64_t connection, const struct http_request *q);
+
+/* Handle /health. Responds with the node's health as JSON, including the cause of any problem and a
+ * suggested fix. */
+void probe_health(struct frontend *f, uint64_t connection, const struct http_request *q);
+
+/* Handle /metrics. Responds in the Prometheus or OpenMetrics format, depending on the Accept
+ * header. */
+void probe_metrics(struct frontend *f, uint64_t connection, const struct http_request *q);
+
+/* Allowed methods and route entries of the probe endpoints, for inclusion in every route table. */
+#define PROBE_METHODS (1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_HEAD)
+#define PROBE_ROUTES                                                                        \
+	{"/metrics", "Prometheus metrics", PROBE_METHODS, {0}, probe_metrics, NULL},        \
+	    {"/livez", "200: the node is alive", PROBE_METHODS, {0}, probe_livez, NULL},    \
+	    {"/readyz",     "200: ready; 404: draining; 503: not ready",                    \
+	     PROBE_METHODS, {0},                                                            \
+	     probe_readyz,  NULL},                                                          \
+	{                                                                                   \
+		"/health", "health status as JSON, with cause and fix", PROBE_METHODS, {0}, \
+		    probe_health, NULL                                                      \
+	}
+
+#endif

@@ -1,0 +1,327 @@
+/* Sends requests from the HTTP thread to the replica's event loop, and dispatches the replies. */
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/frontend/internal.h"
+#include "lib/os/loop_thread.h"
+
+static void send_to_replica(struct frontend *f, struct ipc_request *r)
+{
+	/* As when applying commands, a failed small allocation is fatal: the node could not serve
+	 * anyway. */
+	assert(r != NULL);
+	loop_thread_send_to_parent(f->thread, &r->message);
+}
+
+static void register_request(struct frontend *f, struct replica_request *req)
+{
+	assert(req->id == 0);
+	req->id = ++f->last_request_id;
+	queue_push(&f->requests[req->id % FRONTEND_BUCKETS], &req->link);
+	queue_init(&req->wait_link);
+}
+
+static void unregister_request(struct replica_request *req)
+{
+	queue_remove(&req->link);
+	queue_remove(&req->wait_link);
+	req->id = 0;
+}
+
+void replica_client_send(struct frontend *f, struct replica_request *req,
+                         enum ipc_request_type type, struct bytes_view payload)
+{
+	register_request(f, req);
+	send_to_replica(f, ipc_request_new(type, req->id, payload.at, payload.len));
+}
+
+static void send_stream_read(struct frontend *f, const struct replica_request *req)
+{
+	struct ipc_request *r = ipc_request_new(IPC_FOLLOW, req->id, NULL, 0);
+
+	assert(r != NULL);
+	r->id = req->cursor.session;
+	r->stream = req->cursor.stream;
+	r->after = req->cursor.after;
+	r->max = STREAM_READ_BYTES;
+	r->confirm = req->cursor.confirm;
+	r->owner = req->cursor.owner;
+	r->owner_grace_us = req->cursor.owner_grace_us;
+	r->require_stream = req->cursor.require_stream;
+	r->wait_for_session = req->cursor.await_session;
+	send_to_replica(f, r);
+}
+
+void frontend_read_events(struct frontend *f, struct replica_request *req,
+                          const struct stream_cursor *cursor)
+{
+	register_request(f, req);
+	req->cursor = *cursor;
+	/* Queue behind any deferred reads, which new reads would otherwise starve. */
+	if (queue_empty(&f->retry_queue))
+		send_stream_read(f, req);
+	else
+		queue_push(&f->retry_queue, &req->wait_link);
+}
+
+void replica_client_retry_reads(struct frontend *f)
+{
+	struct queue *entry;
+
+	while ((entry = queue_front(&f->retry_queue)) != NULL) {
+		queue_remove(entry);
+		send_stream_read(f, CONTAINER_OF(entry, struct replica_request, wait_link));
+	}
+}
+
+void frontend_cancel_request(struct frontend *f, struct replica_request *req)
+{
+	if (req->id == 0)
+		return;
+	send_to_replica(f, ipc_request_new(IPC_CANCEL, req->id, NULL, 0));
+	unregister_request(req);
+}
+
+void frontend_read_session(struct frontend *f, struct replica_request *req,
+                           const struct session_id *id, const char *key_prefix, size_t peek_bytes)
+{
+	struct ipc_request *r;
+
+	register_request(f, req);
+	r = ipc_request_new(IPC_SESSION, req->id, (const uint8_t *)key_prefix, strlen(key_prefix));
+	assert(r != NULL);
+	r->id = *id;
+	r->max = peek_bytes;
+	if (f->defer_reads && req->deferrable) {
+		r->message.next = f->deferred_reads;
+		f->deferred_reads = &r->message;
+	} else {
+		send_to_replica(f, r);
+	}
+}
+
+void frontend_defer_session_reads(struct frontend *f, bool defer)
+{
+	f->defer_reads = defer;
+	while (!defer && f->deferred_reads != NULL) {
+		struct ipc_request *r =
+		    CONTAINER_OF(f->deferred_reads, struct ipc_request, message);
+
+		f->deferred_reads = f->deferred_reads->next;
+		send_to_replica(f, r);
+	}
+}
+
+static void send_page_request(struct frontend *f, uint64_t request_id, uint32_t page,
+                              const void *bytes, size_t len)
+{
+	struct ipc_request *r = ipc_request_new(IPC_QUERY, request_id, bytes, len);
+
+	assert(r != NULL);
+	r->stream = page;
+	send_to_replica(f, r);
+}
+
+void replica_client_send_stats(struct frontend *f, uint64_t request_id, uint32_t page)
+{
+	http_server_get_stats(f->http, &f->stats.http);
+	f->stats.services_ready = frontend_services_ready(f);
+	f->reported_stats = f->stats;
+	send_page_request(f, request_id, page, &f->stats, sizeof f->stats);
+}
+
+void frontend_query_status(struct frontend *f, struct replica_request *req, uint32_t page)
+{
+	register_request(f, req);
+	queue_push(&f->status_queries, &req->wait_link);
+	replica_client_send_stats(f, req->id, page);
+}
+
+void frontend_query_status_from(struct frontend *f, struct replica_request *req, uint32_t page,
+                                uint64_t from_line)
+{
+	register_request(f, req);
+	queue_push(&f->status_queries, &req->wait_link);
+	send_page_request(f, req->id, page, &from_line, sizeof from_line);
+}
+
+void frontend_notify_node(struct frontend *f, uint32_t page, const void *bytes, size_t len)
+{
+	send_page_request(f, 0, page, bytes, len);
+}
+
+void frontend_log(struct frontend *f, char level, const char *text)
+{
+	char line[FRONTEND_LOG_MAX];
+
+	(void)snprintf(line, sizeof line, "%c%s", level, text);
+	send_page_request(f, 0, FRONTEND_PAGE_LOG, line, strlen(line) + 1);
+}
+
+void frontend_set_alarm(struct frontend *f, enum alarm alarm, const char *detail)
+{
+	struct frontend_alarm message = {.alarm = alarm};
+
+	if (f->alarms[alarm] == (detail != NULL))
+		return;
+	f->alarms[alarm] = detail != NULL;
+	(void)snprintf(message.detail, sizeof message.detail, "%s", detail == NULL ? "" : detail);
+	send_page_request(f, 0, FRONTEND_PAGE_ALARM, &message, sizeof message);
+}
+
+uint64_t frontend_render_fallback_page(const struct frontend *f, uint32_t page, struct buf *ret)
+{
+	const int64_t late_us = frontend_now_us(f) - atomic_load(&f->due_us);
+
+	return f->ops.render_fallback_page(f->ops.arg, page,
+	                                   frontend_is_loading(f) ? 0
+	                                   : late_us > 0          ? late_us
+	                                                          : 1,
+	                                   ret);
+}
+
+/* A write forwarded to the replica, with the state call to complete when the reply arrives. */
+struct pending_write {
+	struct replica_request request;
+	struct state_write *call;
+};
+
+static void on_write_reply(struct replica_request *req, const struct ipc_reply *reply)
+{
+	struct pending_write *w = CONTAINER_OF(req, struct pending_write, request);
+	struct state_write *call = w->call;
+
+	free(w);
+	/* Without a reply from the replica, the write may still have been applied. */
+	state_write_complete(call, reply->outcome == IPC_DONE ? reply->st : ST_UNKNOWN,
+	                     reply->bytes, reply->len);
+}
+
+void replica_client_write(void *arg, struct state_write *call, const uint8_t *bytes, size_t len)
+{
+	struct frontend *f = arg;
+	struct pending_write *w = calloc(1, sizeof *w);
+
+	if (w == NULL) {
+		state_write_complete(call, ST_BUSY, NULL, 0);
+		return;
+	}
+	w->request.on_reply = on_write_reply;
+	w->call = call;
+	replica_client_send(f, &w->request, IPC_WRITE, (struct bytes_view){bytes, len});
+}
+
+static struct replica_request *find_request(struct frontend *f, uint64_t request_id)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &f->requests[request_id % FRONTEND_BUCKETS]) {
+		struct replica_request *req = CONTAINER_OF(pos, struct replica_request, link);
+
+		if (req->id == request_id)
+			return req;
+	}
+	return NULL;
+}
+
+void replica_client_deliver(struct frontend *f, struct ipc_reply *reply)
+{
+	if (f->stopped) {
+		free(reply);
+		return;
+	}
+	atomic_fetch_add_explicit(&f->queued_reply_bytes, sizeof *reply + reply->len,
+	                          memory_order_relaxed);
+	loop_thread_send(f->thread, &reply->message);
+}
+
+struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbox_message *oldest)
+{
+	struct frontend *f = arg;
+	const int64_t until_us = frontend_now_us(f) + MESSAGE_SLICE_US;
+
+	while (oldest != NULL) {
+		struct ipc_reply *reply = CONTAINER_OF(oldest, struct ipc_reply, message);
+		struct replica_request *req = find_request(f, reply->ticket);
+
+		oldest = oldest->next;
+		if (reply->index > f->applied_index)
+			f->applied_index = reply->index;
+		if (reply->outcome == IPC_MIRROR) {
+			const struct bytes_view rows = {reply->bytes, reply->len};
+
+			table_mirror_update(f->mirrors.list[reply->first].mirror,
+			                    reply->st == ST_OK ? &rows : NULL);
+		} else if (reply->outcome >= IPC_PEER_MESSAGE) {
+			frontend_peers_dispatch(f, reply);
+		} else if (req != NULL && reply->outcome == IPC_RETRY) {
+			/* already confirmed; skip the round on retry */
+			req->cursor.confirm = false;
+			queue_push(&f->retry_queue, &req->wait_link);
+		} else if (req != NULL) {
+			unregister_request(req);
+			req->on_reply(req, reply);
+		}
+		atomic_fetch_sub_explicit(&f->queued_reply_bytes, sizeof *reply + reply->len,
+		                          memory_order_relaxed);
+		free(reply);
+		if (frontend_now_us(f) >= until_us)
+			break;
+	}
+	return oldest;
+}
+
+uint64_t frontend_applied_index(const struct frontend *f)
+{
+	return f->applied_index;
+}
+
+static void fail_request(struct replica_request *req, enum status st)
+{
+	const struct ipc_reply reply = {.outcome = IPC_REJECTED, .st = st};
+
+	unregister_request(req);
+	req->on_reply(req, &reply);
+}
+
+void frontend_reject_deferred_reads(struct frontend *f, enum status st)
+{
+	struct mailbox_message *next = f->deferred_reads;
+
+	f->deferred_reads = NULL;
+	while (next != NULL) {
+		struct ipc_request *read = CONTAINER_OF(next, struct ipc_request, message);
+		struct replica_request *req = find_request(f, read->ticket);
+
+		next = next->next;
+		free(read);
+		if (req != NULL)
+			fail_request(req, st);
+	}
+}
+
+/* Only a stalled loop times out queries. A running loop will reply eventually, and a reply that is
+ * late for another reason says nothing about the node's health. */
+void replica_client_expire_queries(struct frontend *f)
+{
+	struct queue *oldest;
+
+	while (frontend_replica_stall_us(f) > 0 &&
+	       (oldest = queue_front(&f->status_queries)) != NULL)
+		fail_request(CONTAINER_OF(oldest, struct replica_request, wait_link), ST_TIMEOUT);
+}
+
+bool replica_client_fail_all(struct frontend *f)
+{
+	const uint64_t before = f->last_request_id;
+	struct queue *entry;
+
+	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
+		while ((entry = queue_front(&f->requests[i])) != NULL)
+			fail_request(CONTAINER_OF(entry, struct replica_request, link), ST_CLOSED);
+	}
+	return f->last_request_id != before;
+}

@@ -1,0 +1,82 @@
+#include "gateway/frontend/router.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "gateway/frontend/internal.h"
+#include "lib/base/buf.h"
+
+static bool route_matches(const struct route *r, const struct http_text *path)
+{
+	const size_t len = strlen(r->path);
+
+	if (len == 1)
+		return http_text_equals(path, r->path);
+	if (r->path[len - 1] != '/')
+		return (path->len == len || (path->len == len + 1 && path->at[len] == '/')) &&
+		       memcmp(path->at, r->path, len) == 0;
+	return path->len > len && memcmp(path->at, r->path, len) == 0;
+}
+
+const struct route *route_find(const struct frontend *f, const struct http_head *head)
+{
+	const struct route *r = f->config.routes;
+
+	while (r->path != NULL && !route_matches(r, &head->path))
+		r++;
+	return r->path == NULL ? NULL : r;
+}
+
+static void send_text_error(struct frontend *f, uint64_t connection, unsigned code,
+                            struct buf *text, const struct http_field *fields)
+{
+	struct http_response a = {.code = code,
+	                          .content_type = "text/plain; charset=utf-8",
+	                          .headers = fields,
+	                          .body = text->base,
+	                          .len = text->len};
+
+	frontend_respond(f, connection, &a);
+	buf_close(text);
+}
+
+static void send_not_found(struct frontend *f, uint64_t connection)
+{
+	const struct route *r;
+	struct buf text;
+
+	buf_init(&text, 4096);
+	buf_printf(&text, "Not found. Available paths:\n");
+	for (r = f->config.routes; r->path != NULL; r++) {
+		if (r->help != NULL)
+			buf_printf(&text, "  %-9s %s\n", r->path, r->help);
+	}
+	send_text_error(f, connection, 404, &text, NULL);
+}
+
+static void send_method_not_allowed(struct frontend *f, uint64_t connection, const struct route *r)
+{
+	static const char *const names[] = {"GET", "HEAD", "POST", "DELETE", "OPTIONS"};
+	struct http_field allow[] = {{"Allow", ""}, {NULL, NULL}};
+	char list[40] = "";
+	struct buf text;
+	size_t len = 0;
+
+	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+		if (r->methods & 1U << i)
+			len += (size_t)snprintf(list + len, sizeof list - len, "%s%s",
+			                        len == 0 ? "" : ", ", names[i]);
+	}
+	allow[0].value = list;
+	buf_init(&text, 128);
+	buf_printf(&text, "Method not allowed. Allowed methods: %s.\n", list);
+	send_text_error(f, connection, 405, &text, allow);
+}
+
+void route_reject(struct frontend *f, uint64_t connection, const struct route *r)
+{
+	if (r == NULL)
+		send_not_found(f, connection);
+	else
+		send_method_not_allowed(f, connection, r);
+}

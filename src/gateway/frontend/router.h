@@ -1,0 +1,14 @@
+/* HTTP routing: matches requests to routes and sends the 404 and 405 responses. */
+#ifndef GATEWAY_FRONTEND_ROUTER_H
+#define GATEWAY_FRONTEND_ROUTER_H
+
+#include "gateway/frontend/frontend.h"
+
+/* Return the first configured route that matches the request's path, or NULL if none does. A route
+ * whose path ends in "/", other than "/" itself, matches by prefix. The method is not checked. */
+const struct route *route_find(const struct frontend *f, const struct http_head *head);
+/* Reject a request that cannot be routed. If r is NULL, send 404 with a list of the available
+ * paths. Otherwise r does not support the request's method: send 405 with an Allow header. */
+void route_reject(struct frontend *f, uint64_t connection, const struct route *r);
+
+#endif

@@ -1,0 +1,80 @@
+#include "lib/base/json_text.h"
+
+#include "lib/base/utf8.h"
+
+/* Length of the longest prefix of an invalid sequence that could have started a valid one, or 1
+ * (Unicode 15, section 3.9, "maximal subpart"). */
+static size_t invalid_sequence_length(const uint8_t *at, size_t len)
+{
+	uint8_t completed[4] = {at[0], 0x80, 0x80, 0x80};
+	uint32_t code;
+	size_t n = 1;
+
+	for (; n < len && n < 3 && at[0] >= 0xe0; n++) {
+		completed[n] = at[n];
+		if (utf8_read(completed, sizeof completed, &code) == 0)
+			break;
+	}
+	return n;
+}
+
+void utf8_append_sanitized(struct buf *b, struct bytes_view text)
+{
+	size_t copied = 0;
+	size_t at = 0;
+
+	while (at < text.len) {
+		uint32_t code;
+		const size_t n = utf8_read(text.at + at, text.len - at, &code);
+
+		at += n;
+		if (n != 0)
+			continue;
+		buf_bytes(b, text.at + copied, at - copied);
+		buf_bytes(b, UTF8_REPLACEMENT, strlen(UTF8_REPLACEMENT));
+		at += invalid_sequence_length(text.at + at, text.len - at);
+		copied = at;
+	}
+	if (copied < text.len)
+		buf_bytes(b, text.at + copied, text.len - copied);
+}
+
+json_t *json_text(const char *text)
+{
+	json_t *j = json_string(text);
+	struct buf b;
+
+	if (j != NULL)
+		return j;
+	buf_init(&b, SIZE_MAX);
+	utf8_append_sanitized(&b, (struct bytes_view){(const uint8_t *)text, strlen(text)});
+	if (buf_text(&b) != NULL)
+		j = json_stringn((const char *)b.base, b.len);
+	buf_close(&b);
+	return j;
+}
+
+static int dump_cb(const char *bytes, size_t len, void *arg)
+{
+	struct buf *b = arg;
+
+	buf_bytes(b, bytes, len);
+	return b->st == ST_OK ? 0 : -1;
+}
+
+void json_write(struct buf *b, json_t *root)
+{
+	/* With 15 digits, 0.3 is not printed as 0.29999999999999999, and a duration of 30 years
+	 * still has microsecond precision. */
+	const size_t flags = JSON_COMPACT | JSON_REAL_PRECISION(15);
+
+	if ((root == NULL || json_dump_callback(root, dump_cb, b, flags) != 0) && b->st == ST_OK)
+		b->st = ST_NOMEM;
+	json_decref(root);
+}
+
+void json_write_line(struct buf *b, json_t *root)
+{
+	json_write(b, root);
+	buf_u8(b, '\n');
+}

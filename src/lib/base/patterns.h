@@ -1,0 +1,29 @@
+/* Lists of glob patterns, as used by upstream filters and access rules. A list is a JSON array of
+ * strings in the syntax of fnmatch(3), without extensions that would need backtracking. Matching a
+ * given list takes time linear in the length of the name. */
+#ifndef LIB_BASE_PATTERNS_H
+#define LIB_BASE_PATTERNS_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+/* Return whether a pattern is well-formed. fnmatch() takes an unclosed bracket literally and lets a
+ * final backslash match nothing, which would silently disable an exclusion. */
+bool pattern_is_complete(const char *pattern);
+
+/* Match name against a list of patterns. A pattern that starts with "!" excludes names, and a list
+ * of only such patterns matches all other names. An empty or NULL list matches nothing. */
+bool patterns_match(const json_t *patterns, const char *name);
+
+/* Return the first pattern of the list that starts with "!" and excludes name, or NULL. If name is
+ * NULL, any such pattern is returned. The result is borrowed from patterns. */
+const char *patterns_find_exclusion(const json_t *patterns, const char *name);
+
+/* Like patterns_match(), for a URI, which has many spellings. It must match as written and after
+ * each round of percent-decoding, and must have no dot segment (RFC 3986, 5.2.4). It must also
+ * match without its query and fragment. Exclusions ignore case, surrounding spaces, and repeated
+ * and final slashes. Returns false if memory runs out. */
+bool patterns_match_uri(const json_t *patterns, const char *uri);
+
+#endif

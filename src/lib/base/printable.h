@@ -1,0 +1,19 @@
+/* Escaping of untrusted text for logs, terminals and JSON.
+ *
+ * Invalid UTF-8 and control characters are escaped. This includes Unicode controls: terminals
+ * interpret U+009B as ESC [, and bidirectional overrides reorder the following text. All other
+ * characters are preserved, so that text in any language stays readable. */
+#ifndef LIB_BASE_PRINTABLE_H
+#define LIB_BASE_PRINTABLE_H
+
+#include "lib/base/buf.h"
+
+/* Append text to b for display, escaping control characters (\n, \x1b, \u009b) and invalid UTF-8
+ * bytes (\xff). */
+void printable_text(struct buf *b, const char *text);
+/* Append text to b as a quoted JSON string, replacing invalid UTF-8 bytes with U+FFFD. Intended for
+ * log lines, which are latency-sensitive and may be shown on a terminal: jansson takes more than
+ * twice as long and does not escape U+009B. For all other JSON, use lib/base/json_text.h. */
+void printable_json(struct buf *b, const char *text);
+
+#endif

@@ -1,0 +1,818 @@
+#include "lib/http/io/client.h"
+
+#include <fnmatch.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include <curl/curl.h>
+#include <uv.h>
+
+#include "lib/base/address.h"
+#include "lib/base/buf.h"
+#include "lib/base/queue.h"
+#include "lib/net/outgoing.h"
+#include "lib/net/socket.h"
+#include "lib/net/tls.h"
+
+struct http_client {
+	struct http_client_ops ops;
+	struct http_client_config config;
+	char *ca_file; /* owned copy that config.ca_file points to */
+	struct uv_loop_s *loop;
+	CURLM *multi;
+	uv_timer_t timer; /* drives libcurl's timeouts */
+	struct queue transfers;
+	struct queue pending; /* transfers with callbacks to run */
+	size_t decoded;       /* bytes decompressed since callbacks last ran */
+	bool paused;
+	bool draining; /* close after the last transfer finishes */
+};
+
+/* One in-flight HTTP request and its response. */
+struct http_transfer {
+	struct queue link;
+	struct queue pending_link; /* in client->pending, or unlinked */
+	struct http_client *client;
+	void *arg; /* callback argument; NULL disables the callbacks */
+	CURL *easy;
+	uint64_t id;
+	struct curl_slist *headers;
+	struct buf request; /* request body, unless libcurl has its own copy */
+	size_t sent;        /* request body bytes passed to libcurl */
+	bool headers_received;
+	bool headers_delivered;
+	size_t received;        /* response body bytes so far */
+	struct buf body;        /* response data not yet passed to on_body */
+	bool pause_requested;   /* set by http_client_pause() */
+	bool paused;            /* libcurl has paused the transfer */
+	bool compressed;        /* libcurl decodes the response */
+	json_t *cookies;        /* reference to the request's jar, or NULL */
+	json_t *loaded_cookies; /* from cookie_jar_load(); owned */
+	enum cookie_access cookie_access;
+	const struct http_guard *guard; /* NULL if there is none, or its proxy checks addresses */
+	bool client_chose_url;
+	bool address_refused; /* the guard has refused an address */
+	bool socket_opened;   /* the guard has allowed one */
+	bool has_timeout;
+	bool finished;
+	CURLcode result;
+	char error[CURL_ERROR_SIZE];
+	char *ca_file; /* owned; NULL unless the request uses TLS with a configured CA file */
+	char ca_error[TLS_ERROR_MAX]; /* why ca_file cannot be used, or empty */
+	bool has_certificate;         /* a TLS client certificate is configured */
+	/* What this transfer has seen of the server's client authentication. */
+	enum { CERT_NOT_REQUESTED, CERT_REQUESTED, CERT_TOLERATED, CERT_REFUSED } certificate;
+};
+
+/* A socket that the loop polls on behalf of libcurl. */
+struct socket_watcher {
+	uv_poll_t poll;
+	struct http_client *client;
+	curl_socket_t fd;
+};
+
+/* --- Response delivery ----------------------------------------------------------------------- */
+
+static void transfer_free(struct http_transfer *t)
+{
+	(void)curl_multi_remove_handle(t->client->multi, t->easy);
+	curl_easy_cleanup(t->easy);
+	curl_slist_free_all(t->headers);
+	queue_remove(&t->link);
+	queue_remove(&t->pending_link);
+	buf_close(&t->request);
+	buf_close(&t->body);
+	json_decref(t->cookies);
+	json_decref(t->loaded_cookies);
+	free(t->ca_file);
+	free(t);
+}
+
+static void mark_pending(struct http_transfer *t)
+{
+	queue_remove(&t->pending_link);
+	queue_push(&t->client->pending, &t->pending_link);
+}
+
+static struct http_transfer *find_transfer(const struct http_client *c, uint64_t id)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &c->transfers) {
+		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
+
+		if (t->id == id)
+			return t;
+	}
+	return NULL;
+}
+
+static const char *get_response_header(const struct http_transfer *t, const char *name)
+{
+	struct curl_header *h;
+
+	return curl_easy_header(t->easy, name, 0, CURLH_HEADER, -1, &h) == CURLHE_OK ? h->value
+	                                                                             : "";
+}
+
+static long get_info_long(const struct http_transfer *t, CURLINFO what)
+{
+	long n = 0;
+
+	(void)curl_easy_getinfo(t->easy, what, &n);
+	return n;
+}
+
+static void deliver_headers(const struct http_client_ops *ops, const struct http_transfer *t)
+{
+	const struct http_client_head head = {
+	    .code = (unsigned)get_info_long(t, CURLINFO_RESPONSE_CODE),
+	    .type = get_response_header(t, "Content-Type"),
+	    .session = get_response_header(t, "Mcp-Session-Id"),
+	    .location = get_response_header(t, "Location"),
+	    .retry_after = get_response_header(t, "Retry-After"),
+	    .challenge = get_response_header(t, "WWW-Authenticate"),
+	};
+
+	ops->on_headers(t->arg, t->id, &head);
+}
+
+/* In TLS 1.3, the client's handshake ends before the server checks the certificate. A connection
+ * reset then often overtakes the alert, and libcurl reports only a failed read or write. */
+static const char *certificate_failure_text(const struct http_transfer *t)
+{
+	if (t->certificate == CERT_REFUSED)
+		return t->has_certificate ? "the server rejected the TLS client certificate"
+		                          : "TLS client certificate required; for an upstream, set "
+		                            "\"clientCertFile\"";
+	if (t->certificate != CERT_REQUESTED || t->headers_received ||
+	    (t->result != CURLE_SEND_ERROR && t->result != CURLE_RECV_ERROR &&
+	     t->result != CURLE_SSL_CONNECT_ERROR && t->result != CURLE_GOT_NOTHING &&
+	     t->result != CURLE_HTTP2))
+		return NULL;
+	return t->has_certificate
+	           ? "the server closed the connection, probably because it rejected the TLS "
+	             "client certificate"
+	           : "the server requested a certificate and closed the connection: TLS client "
+	             "certificate required; for an upstream, set \"clientCertFile\"";
+}
+
+/* NULL if the transfer succeeded. */
+static const char *failure_text(const struct http_transfer *t)
+{
+	if (t->result == CURLE_OK)
+		return NULL;
+	if (t->address_refused && !t->socket_opened)
+		return "the host has an internal address; to allow it, add it to "
+		       "fetch_allowed_networks";
+	if (t->ca_error[0] != '\0')
+		return t->ca_error;
+	if (certificate_failure_text(t) != NULL)
+		return certificate_failure_text(t);
+	if (t->result == CURLE_WRITE_ERROR && t->compressed)
+		return "the compressed response expands to more than 24 MiB at once";
+	/* A reused connection was lost, and on_upload_seek() kept libcurl from resending the
+	 * request. */
+	if (t->result == CURLE_SEND_FAIL_REWIND)
+		return "the connection was closed before a response arrived";
+	return t->error[0] != '\0' ? t->error : curl_easy_strerror(t->result);
+}
+
+static bool should_pause(const struct http_transfer *t)
+{
+	return (t->client->paused || t->pause_requested) &&
+	       t->received >= HTTP_CLIENT_PAUSE_THRESHOLD;
+}
+
+/* Run the transfer's pending callbacks, and free it if it has finished. */
+static void run_transfer_callbacks(struct http_transfer *t)
+{
+	const struct http_client_ops ops = t->client->ops;
+	struct buf body = t->body;
+
+	buf_init(&t->body, SIZE_MAX);
+	if (t->headers_received && !t->headers_delivered && t->arg != NULL)
+		deliver_headers(&ops, t);
+	t->headers_delivered = t->headers_received;
+	if (body.len > 0 && t->arg != NULL)
+		ops.on_body(t->arg, t->id, body.base, body.len);
+	buf_close(&body);
+	if (t->finished && t->arg != NULL)
+		ops.on_complete(t->arg, t->id, failure_text(t),
+		                get_info_long(t, CURLINFO_REQUEST_SIZE) > 0);
+	if (t->finished) {
+		transfer_free(t);
+	} else if (t->compressed && should_pause(t)) {
+		/* If on_body() paused it, libcurl would buffer all that the rest of a read expands
+		 * to. */
+		t->paused = true;
+		(void)curl_easy_pause(t->easy, CURLPAUSE_RECV);
+	}
+}
+
+/* Collect finished transfers from libcurl and run all pending callbacks. Relies on the per-request
+ * callbacks not starting or canceling transfers. */
+static void run_pending_callbacks(struct http_client *c)
+{
+	struct queue *front;
+	CURLMsg *m;
+	int left;
+
+	while ((m = curl_multi_info_read(c->multi, &left)) != NULL) {
+		struct http_transfer *t;
+		char *private;
+
+		(void)curl_easy_getinfo(m->easy_handle, CURLINFO_PRIVATE, &private);
+		t = (struct http_transfer *)(void *)private;
+		t->finished = true;
+		t->result = m->data.result;
+		mark_pending(t);
+	}
+	while ((front = queue_front(&c->pending)) != NULL) {
+		queue_remove(front);
+		run_transfer_callbacks(CONTAINER_OF(front, struct http_transfer, pending_link));
+	}
+	c->decoded = 0;
+	if (c->draining && queue_empty(&c->transfers))
+		http_client_close(c);
+	else if (c->ops.on_batch_end != NULL)
+		c->ops.on_batch_end(c->ops.batch_arg);
+}
+
+/* Whether a Content-Encoding names a compression, and nothing that is unknown. Misconfigured
+ * servers send values such as "utf-8", which the Fetch Standard ("handle content codings") ignores.
+ */
+static bool is_compression(const char *codings)
+{
+	bool found = false;
+
+	while (*(codings += strspn(codings, ", \t")) != '\0') {
+		const size_t len = strcspn(codings, ", \t");
+		char name[16];
+
+		(void)snprintf(name, sizeof name, "%.*s", (int)len, codings);
+		if (fnmatch("@(gzip|x-gzip|deflate|br|zstd)", name, FNM_EXTMATCH | FNM_CASEFOLD) ==
+		    0)
+			found = true;
+		else if (strcasecmp(name, "identity") != 0)
+			return false;
+		codings += len;
+	}
+	return found;
+}
+
+static size_t on_header(char *bytes, size_t size, size_t len, void *arg)
+{
+	struct http_transfer *t = arg;
+
+	/* An empty line ends the headers, but a 1xx response is followed by another set. */
+	if (size * len <= 2 && (bytes[0] == '\r' || bytes[0] == '\n') &&
+	    get_info_long(t, CURLINFO_RESPONSE_CODE) >= 200) {
+		t->headers_received = true;
+		t->compressed = is_compression(get_response_header(t, "Content-Encoding"));
+		if (!t->compressed)
+			(void)curl_easy_setopt(t->easy, CURLOPT_HTTP_CONTENT_DECODING, 0L);
+		if (t->cookies != NULL && get_response_header(t, "Set-Cookie")[0] != '\0')
+			cookie_jar_update(t->cookies, t->loaded_cookies, t->easy, t->cookie_access);
+		mark_pending(t);
+	}
+	return size * len;
+}
+
+static bool has_text(const char *bytes, size_t len, const char *text)
+{
+	return memmem(bytes, len, text, strlen(text)) != NULL;
+}
+
+/* libcurl exposes the messages of a TLS handshake only in its trace. */
+static int on_trace(CURL *easy, curl_infotype type, char *text, size_t len, void *arg)
+{
+	struct http_transfer *t = arg;
+
+	(void)easy;
+	if (type != CURLINFO_TEXT)
+		return 0;
+	if (has_text(text, len, "(IN), TLS handshake, Request CERT"))
+		t->certificate = CERT_REQUESTED;
+	if (t->certificate != CERT_REQUESTED || t->headers_received)
+		return 0;
+	if (has_text(text, len, "(IN), TLS handshake, Newsession Ticket") ||
+	    has_text(text, len, "TLSv1.2 (IN), TLS handshake, Finished"))
+		t->certificate = CERT_TOLERATED;
+	else if (has_text(text, len, "(IN), TLS alert") && !has_text(text, len, "close notify"))
+		t->certificate = CERT_REFUSED;
+	return 0;
+}
+
+/* nginx completes the handshake, and reports a missing or invalid certificate in an error page. */
+static bool is_certificate_error_page(const struct http_transfer *t, const char *bytes, size_t len)
+{
+	return t->received == 0 && get_info_long(t, CURLINFO_RESPONSE_CODE) >= 400 &&
+	       (has_text(bytes, len, "<title>400 No required SSL certificate") ||
+	        has_text(bytes, len, "<title>400 The SSL certificate error"));
+}
+
+static size_t on_body(char *bytes, size_t size, size_t len, void *arg)
+{
+	struct http_transfer *t = arg;
+
+	if (is_certificate_error_page(t, bytes, size * len)) {
+		t->certificate = CERT_REFUSED;
+		t->headers_received = t->headers_delivered;
+		return 0;
+	}
+	if (t->compressed) {
+		t->client->decoded += size * len;
+		if (t->client->decoded > HTTP_CLIENT_DECODED_MAX)
+			return 0;
+	} else if (should_pause(t)) {
+		t->paused = true;
+		return CURL_WRITEFUNC_PAUSE;
+	}
+	t->received += size * len;
+	buf_bytes(&t->body, bytes, size * len);
+	mark_pending(t);
+	return buf_status(&t->body) == ST_OK ? size * len : 0;
+}
+
+static size_t on_upload_read(char *dest, size_t size, size_t len, void *arg)
+{
+	struct http_transfer *t = arg;
+	const size_t left = t->request.len - t->sent;
+	const size_t n = size * len < left ? size * len : left;
+
+	if (n > 0)
+		memcpy(dest, t->request.base + t->sent, n);
+	t->sent += n;
+	return n;
+}
+
+/* libcurl rewinds the body in order to resend the request. Allow that only if none of the body has
+ * been read. */
+static int on_upload_seek(void *arg, curl_off_t offset, int origin)
+{
+	const struct http_transfer *t = arg;
+
+	(void)offset;
+	(void)origin;
+	return t->sent == 0 ? CURL_SEEKFUNC_OK : CURL_SEEKFUNC_FAIL;
+}
+
+/* --- libcurl sockets and timer --------------------------------------------------------------- */
+
+static void on_socket_ready(uv_poll_t *poll, int status, int events)
+{
+	struct socket_watcher *s = CONTAINER_OF(poll, struct socket_watcher, poll);
+	struct http_client *c = s->client;
+	const int flags = status < 0 ? CURL_CSELECT_ERR
+	                             : ((events & UV_READABLE) != 0 ? CURL_CSELECT_IN : 0) |
+	                                   ((events & UV_WRITABLE) != 0 ? CURL_CSELECT_OUT : 0);
+	int running;
+
+	(void)curl_multi_socket_action(c->multi, s->fd, flags, &running);
+	run_pending_callbacks(c);
+}
+
+static void on_socket_closed(uv_handle_t *handle)
+{
+	free(CONTAINER_OF(handle, struct socket_watcher, poll));
+}
+
+static int on_socket_update(CURL *easy, curl_socket_t fd, int what, void *arg, void *socket_arg)
+{
+	struct http_client *c = arg;
+	struct socket_watcher *s = socket_arg;
+	const int events =
+	    (what & CURL_POLL_IN ? UV_READABLE : 0) | (what & CURL_POLL_OUT ? UV_WRITABLE : 0);
+
+	(void)easy;
+	if (what == CURL_POLL_REMOVE) {
+		if (s != NULL)
+			uv_close((uv_handle_t *)&s->poll, on_socket_closed);
+		(void)curl_multi_assign(c->multi, fd, NULL);
+		return 0;
+	}
+	if (s == NULL) {
+		s = calloc(1, sizeof *s);
+		if (s == NULL || uv_poll_init(c->loop, &s->poll, fd) != 0) {
+			free(s);
+			return -1;
+		}
+		s->client = c;
+		s->fd = fd;
+		(void)curl_multi_assign(c->multi, fd, s);
+	}
+	return uv_poll_start(&s->poll, events, on_socket_ready) == 0 ? 0 : -1;
+}
+
+static void on_timeout(uv_timer_t *timer)
+{
+	struct http_client *c = timer->data;
+	int running;
+
+	(void)curl_multi_socket_action(c->multi, CURL_SOCKET_TIMEOUT, 0, &running);
+	run_pending_callbacks(c);
+}
+
+static int on_timer_update(CURLM *multi, long wait_ms, void *arg)
+{
+	struct http_client *c = arg;
+
+	(void)multi;
+	if (wait_ms < 0)
+		(void)uv_timer_stop(&c->timer);
+	else
+		(void)uv_timer_start(&c->timer, on_timeout, (uint64_t)wait_ms, 0);
+	return 0;
+}
+
+/* --- Requests -------------------------------------------------------------------------------- */
+
+/* Convert newline-separated headers to a libcurl list, except that the values of Cookie headers are
+ * joined in `cookies`. Returns NULL if out of memory. */
+static struct curl_slist *build_header_list(const char *headers, struct buf *cookies)
+{
+	static const char cookie[] = "Cookie: ";
+	/* Disable "Expect: 100-continue", which would delay large bodies. */
+	struct curl_slist *list = curl_slist_append(NULL, "Expect:");
+
+	while (list != NULL && *headers != '\0') {
+		const size_t len = strcspn(headers, "\n");
+		char *line = strndup(headers, len);
+		struct curl_slist *appended = line == NULL ? NULL : list;
+
+		if (line != NULL && strncasecmp(line, cookie, strlen(cookie)) == 0)
+			buf_printf(cookies, "%s%s", cookies->len > 0 ? "; " : "",
+			           line + strlen(cookie));
+		else if (line != NULL)
+			appended = curl_slist_append(list, line);
+		if (appended == NULL)
+			curl_slist_free_all(list);
+		list = appended;
+		free(line);
+		headers += len + (headers[len] == '\n' ? 1 : 0);
+	}
+	return list;
+}
+
+/* Return true if url has a loopback host. Such requests bypass any proxy set in the environment. */
+static bool is_loopback_url(const char *url)
+{
+	CURLU *parts = curl_url();
+	char *host = NULL;
+	bool loopback = false;
+	union address address;
+
+	if (parts != NULL && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
+	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK)
+		loopback = strcmp(host, "localhost") == 0 ||
+		           (address_parse(host, 0, &address) && address_is_loopback(&address)) ||
+		           strcmp(host, "[::1]") == 0;
+	curl_free(host);
+	curl_url_cleanup(parts);
+	return loopback;
+}
+
+/* Set the POST body. An at-most-once request on a shared connection uses read and seek callbacks,
+ * so that libcurl cannot resend it. */
+static void set_body_options(struct http_transfer *t, const struct http_client_request *q)
+{
+	CURL *e = t->easy;
+
+	(void)curl_easy_setopt(e, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)q->body.len);
+	if (!q->at_most_once || !t->client->config.multiplex) {
+		(void)curl_easy_setopt(e, CURLOPT_COPYPOSTFIELDS, q->body.at);
+		return;
+	}
+	buf_bytes(&t->request, q->body.at, q->body.len);
+	(void)curl_easy_setopt(e, CURLOPT_POST, 1L);
+	(void)curl_easy_setopt(e, CURLOPT_READFUNCTION, on_upload_read);
+	(void)curl_easy_setopt(e, CURLOPT_READDATA, t);
+	(void)curl_easy_setopt(e, CURLOPT_SEEKFUNCTION, on_upload_seek);
+	(void)curl_easy_setopt(e, CURLOPT_SEEKDATA, t);
+}
+
+/* libcurl calls this for each address that it tries, of the server or of a proxy. */
+static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *peer)
+{
+	struct http_transfer *t = arg;
+	const union address address = address_from_sockaddr(&peer->addr);
+	int fd;
+
+	(void)purpose;
+	if (t->guard != NULL && !address_is_public(&address) &&
+	    !address_ranges_contain(&t->guard->allowed, &address)) {
+		t->address_refused = true;
+		return CURL_SOCKET_BAD;
+	}
+	t->socket_opened = true;
+	if (t->guard == NULL || !t->client_chose_url)
+		outgoing_report(&address);
+	fd = socket(peer->family, peer->socktype | SOCK_CLOEXEC, peer->protocol);
+	if (fd < 0 || outgoing_mark(fd, peer->family))
+		return fd;
+	(void)close(fd);
+	return CURL_SOCKET_BAD;
+}
+
+static int on_socket_created(void *arg, curl_socket_t fd, curlsocktype purpose)
+{
+	struct http_transfer *t = arg;
+
+	(void)purpose;
+	/* After either host has changed its address, the kernel would retransmit for a quarter of
+	 * an hour, while libcurl keeps sending requests on a shared connection. */
+	net_socket_tune_clients(fd);
+	/* libcurl reads the CA file on the event loop, for each new connection. */
+	return t->ca_file == NULL || tls_check_file(t->ca_file, t->ca_error) ? CURL_SOCKOPT_OK
+	                                                                     : CURL_SOCKOPT_ERROR;
+}
+
+static bool uses_tls(const struct http_client_request *q)
+{
+	return strncasecmp(q->url, "https:", strlen("https:")) == 0;
+}
+
+/* Returns false if out of memory. */
+static bool set_ca_options(struct http_transfer *t, const struct http_client_request *q)
+{
+	const char *path = q->ca_file != NULL ? q->ca_file : t->client->config.ca_file;
+
+	if (path == NULL)
+		return true;
+	(void)curl_easy_setopt(t->easy, CURLOPT_CAINFO, path);
+	if (q->ca_file != NULL)
+		(void)curl_easy_setopt(t->easy, CURLOPT_CAPATH, NULL);
+	if (!uses_tls(q))
+		return true;
+	t->ca_file = strdup(path);
+	return t->ca_file != NULL;
+}
+
+/* libcurl reuses a connection or TLS session only for the same blob. With a path instead, a
+ * replaced certificate would stay in use. */
+static void set_certificate_options(struct http_transfer *t, const struct http_client_request *q)
+{
+	struct curl_blob pem = {.flags = CURL_BLOB_COPY};
+
+	(void)curl_easy_setopt(t->easy, CURLOPT_DEBUGFUNCTION, on_trace);
+	(void)curl_easy_setopt(t->easy, CURLOPT_DEBUGDATA, t);
+	(void)curl_easy_setopt(t->easy, CURLOPT_VERBOSE, 1L);
+	if (q->client_pem == NULL)
+		return;
+	t->has_certificate = true;
+	memcpy((void *)&pem.data, (const void *)&q->client_pem, sizeof pem.data); /* drops const */
+	pem.len = strlen(q->client_pem);
+	(void)curl_easy_setopt(t->easy, CURLOPT_SSLCERT_BLOB, &pem);
+	(void)curl_easy_setopt(t->easy, CURLOPT_SSLKEY_BLOB, &pem);
+}
+
+static void set_connection_options(struct http_transfer *t, const struct http_client_request *q)
+{
+	const struct http_client_config *config = &t->client->config;
+	CURL *e = t->easy;
+
+	(void)curl_easy_setopt(e, CURLOPT_PROTOCOLS_STR, "http,https");
+	(void)curl_easy_setopt(
+	    e, CURLOPT_HTTP_VERSION,
+	    (long)(config->multiplex ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_1_1));
+	/* Only a TLS handshake tells libcurl early whether a new connection can be shared. Without
+	 * one, a request would wait for another to finish, which a GET stream never does. */
+	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, config->multiplex && uses_tls(q) ? 1L : 0L);
+	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT,
+	                       q->at_most_once && !config->multiplex ? 1L : 0L);
+	(void)curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, (long)config->connect_timeout_ms);
+	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETFUNCTION, open_socket);
+	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETDATA, t);
+	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTFUNCTION, on_socket_created);
+	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTDATA, t);
+	if (uses_tls(q))
+		set_certificate_options(t, q);
+	if (is_loopback_url(q->url))
+		(void)curl_easy_setopt(e, CURLOPT_PROXY, "");
+}
+
+/* Returns false if the guard is not in effect, for lack of memory. */
+static bool set_guard_options(struct http_transfer *t, const struct http_client_request *q)
+{
+	CURL *e = t->easy;
+
+	if (q->guard == NULL)
+		return true;
+	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, 0L);
+	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT, 1L);
+	(void)curl_easy_setopt(e, CURLOPT_FORBID_REUSE, 1L);
+	if (q->guard->proxy != NULL && !is_loopback_url(q->url))
+		return curl_easy_setopt(e, CURLOPT_PROXY, q->guard->proxy) == CURLE_OK &&
+		       curl_easy_setopt(e, CURLOPT_NOPROXY, "") == CURLE_OK;
+	t->guard = q->guard;
+	t->client_chose_url = q->client_chose_url;
+	return curl_easy_setopt(e, CURLOPT_PROXY, "") == CURLE_OK;
+}
+
+/* A request may have only one Cookie header, so libcurl must merge the caller's with the jar.
+ * Returns false if out of memory. */
+static bool set_header_options(struct http_transfer *t, const struct http_client_request *q)
+{
+	struct buf cookies;
+	bool ok;
+
+	buf_init(&cookies, SIZE_MAX);
+	t->headers = build_header_list(q->headers, &cookies);
+	(void)curl_easy_setopt(t->easy, CURLOPT_HTTPHEADER, t->headers);
+	if (cookies.len > 0)
+		(void)curl_easy_setopt(t->easy, CURLOPT_COOKIE, buf_text(&cookies));
+	ok = t->headers != NULL && buf_status(&cookies) == ST_OK;
+	buf_close(&cookies);
+	if (q->cookies == NULL)
+		return ok;
+	t->cookies = json_incref(q->cookies);
+	t->cookie_access = q->cookie_access;
+	t->loaded_cookies = cookie_jar_load(q->cookies, t->easy);
+	return ok && t->loaded_cookies != NULL;
+}
+
+static void set_request_options(struct http_transfer *t, const struct http_client_request *q)
+{
+	CURL *e = t->easy;
+
+	/* These calls can only fail for lack of memory, which then shows up as a failed request. */
+	(void)curl_easy_setopt(e, CURLOPT_PRIVATE, t);
+	(void)curl_easy_setopt(e, CURLOPT_ERRORBUFFER, t->error);
+	(void)curl_easy_setopt(e, CURLOPT_URL, q->url);
+	(void)curl_easy_setopt(e, CURLOPT_ACCEPT_ENCODING, "identity");
+	(void)curl_easy_setopt(e, CURLOPT_HEADERFUNCTION, on_header);
+	(void)curl_easy_setopt(e, CURLOPT_HEADERDATA, t);
+	(void)curl_easy_setopt(e, CURLOPT_WRITEFUNCTION, on_body);
+	(void)curl_easy_setopt(e, CURLOPT_WRITEDATA, t);
+	(void)curl_easy_setopt(e, CURLOPT_NOSIGNAL, 1L);
+#if LIBCURL_VERSION_NUM >= 0x075700
+	/* Otherwise a timeout or cancellation blocks the loop until a name lookup has finished. */
+	(void)curl_easy_setopt(e, CURLOPT_QUICK_EXIT, 1L);
+#endif
+	(void)curl_easy_setopt(e, CURLOPT_TIMEOUT_MS, (long)q->timeout_ms);
+	set_connection_options(t, q);
+	if (strcmp(q->method, "POST") == 0)
+		set_body_options(t, q);
+	else if (strcmp(q->method, "GET") != 0)
+		(void)curl_easy_setopt(e, CURLOPT_CUSTOMREQUEST, q->method);
+}
+
+enum status http_client_send(struct http_client *c, const struct http_client_request *request)
+{
+	struct http_transfer *t = calloc(1, sizeof *t);
+
+	if (t == NULL)
+		return ST_NOMEM;
+	t->client = c;
+	t->arg = request->arg;
+	t->id = request->id;
+	t->has_timeout = request->timeout_ms > 0;
+	t->easy = curl_easy_init();
+	buf_init(&t->request, SIZE_MAX);
+	buf_init(&t->body, SIZE_MAX);
+	queue_init(&t->pending_link);
+	queue_push(&c->transfers, &t->link);
+	if (t->easy != NULL && set_header_options(t, request)) {
+		set_request_options(t, request);
+		if (set_ca_options(t, request) && set_guard_options(t, request) &&
+		    buf_status(&t->request) == ST_OK &&
+		    curl_multi_add_handle(c->multi, t->easy) == CURLM_OK)
+			return ST_OK;
+	}
+	transfer_free(t);
+	return ST_NOMEM;
+}
+
+void http_client_cancel(struct http_client *c, uint64_t request_id)
+{
+	struct http_transfer *t = find_transfer(c, request_id);
+
+	if (t != NULL)
+		transfer_free(t);
+}
+
+void http_client_cancel_by_arg(struct http_client *c, const void *arg)
+{
+	struct queue *after;
+	struct queue *pos;
+
+	QUEUE_EACH (pos, after, &c->transfers) {
+		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
+
+		if (t->arg == arg)
+			transfer_free(t);
+	}
+}
+
+void http_client_pause(struct http_client *c, const void *arg, bool pause)
+{
+	struct queue *after;
+	struct queue *pos;
+
+	if (arg == NULL && c->paused == pause)
+		return;
+	if (arg == NULL)
+		c->paused = pause;
+	QUEUE_EACH (pos, after, &c->transfers) {
+		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
+
+		if (arg != NULL && t->arg == arg)
+			t->pause_requested = pause;
+		if (c->paused || t->pause_requested || !t->paused)
+			continue;
+		t->paused = false;
+		(void)curl_easy_pause(t->easy, CURLPAUSE_CONT);
+	}
+	/* Resuming may have buffered data. Deliver it from the event loop. */
+	if (!pause)
+		(void)uv_timer_start(&c->timer, on_timeout, 0, 0);
+}
+
+/* --- Lifecycle ------------------------------------------------------------------------------- */
+
+static void client_free(struct http_client *c)
+{
+	free(c->ca_file);
+	free(c);
+}
+
+enum status http_client_open(struct uv_loop_s *loop, const struct http_client_config *config,
+                             const struct http_client_ops *ops, struct http_client **ret)
+{
+	struct http_client *c = calloc(1, sizeof *c);
+
+	if (c == NULL)
+		return ST_NOMEM;
+	c->config = *config;
+	if (config->ca_file != NULL) {
+		c->ca_file = strdup(config->ca_file);
+		c->config.ca_file = c->ca_file;
+		if (c->ca_file == NULL)
+			goto err_client;
+	}
+	if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
+		goto err_client;
+	c->multi = curl_multi_init();
+	if (c->multi == NULL)
+		goto err_global;
+	c->ops = *ops;
+	c->loop = loop;
+	queue_init(&c->transfers);
+	queue_init(&c->pending);
+	(void)uv_timer_init(loop, &c->timer);
+	c->timer.data = c;
+	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETFUNCTION, on_socket_update);
+	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETDATA, c);
+	(void)curl_multi_setopt(c->multi, CURLMOPT_TIMERFUNCTION, on_timer_update);
+	(void)curl_multi_setopt(c->multi, CURLMOPT_TIMERDATA, c);
+	*ret = c;
+	return ST_OK;
+err_global:
+	curl_global_cleanup();
+err_client:
+	client_free(c);
+	return ST_NOMEM;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+	client_free(handle->data);
+}
+
+void http_client_close(struct http_client *c)
+{
+	struct queue *front;
+
+	if (c == NULL)
+		return;
+	while ((front = queue_front(&c->transfers)) != NULL)
+		transfer_free(CONTAINER_OF(front, struct http_transfer, link));
+	(void)curl_multi_cleanup(c->multi);
+	curl_global_cleanup();
+	uv_close((uv_handle_t *)&c->timer, on_closed);
+}
+
+void http_client_close_gracefully(struct http_client *c)
+{
+	struct queue *after;
+	struct queue *pos;
+
+	if (c == NULL)
+		return;
+	c->ops.on_batch_end = NULL;
+	c->draining = true;
+	QUEUE_EACH (pos, after, &c->transfers) {
+		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
+
+		t->arg = NULL;
+		if (!t->has_timeout)
+			transfer_free(t);
+	}
+	if (queue_empty(&c->transfers))
+		http_client_close(c);
+}

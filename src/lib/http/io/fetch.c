@@ -1,0 +1,80 @@
+#include "lib/http/io/fetch.h"
+
+#include <stdio.h>
+
+static void on_headers(struct http_pool_user *user, uint64_t request_id,
+                       const struct http_client_head *head)
+{
+	struct http_fetch *fetch = CONTAINER_OF(user, struct http_fetch, user);
+
+	(void)request_id;
+	fetch->code = head->code;
+	(void)snprintf(fetch->challenge, sizeof fetch->challenge, "%s", head->challenge);
+}
+
+static void on_complete(struct http_pool_user *user, uint64_t request_id, const char *failure,
+                        bool sent)
+{
+	struct http_fetch *fetch = CONTAINER_OF(user, struct http_fetch, user);
+
+	(void)request_id;
+	fetch->complete = true;
+	fetch->sent = sent;
+	if (failure != NULL)
+		(void)snprintf(fetch->failure, sizeof fetch->failure, "%s", failure);
+}
+
+static void on_body(struct http_pool_user *user, uint64_t request_id, const void *bytes, size_t len)
+{
+	struct http_fetch *fetch = CONTAINER_OF(user, struct http_fetch, user);
+
+	buf_bytes(&fetch->body, bytes, len);
+	if (buf_status(&fetch->body) != ST_OK)
+		on_complete(user, request_id, "the response is too large", true);
+}
+
+static void detach(struct http_fetch *fetch)
+{
+	if (fetch->user.pool != NULL)
+		http_pool_detach(&fetch->user);
+	fetch->user.pool = NULL;
+}
+
+static void on_process(struct http_pool_user *user)
+{
+	struct http_fetch *fetch = CONTAINER_OF(user, struct http_fetch, user);
+
+	if (!fetch->complete)
+		return;
+	detach(fetch);
+	fetch->on_done(fetch);
+}
+
+enum status http_fetch_start(struct http_fetch *fetch, struct http_pool *pool,
+                             const struct http_client_request *request, size_t body_max,
+                             void (*on_done)(struct http_fetch *fetch))
+{
+	static const struct http_pool_user_ops ops = {.on_headers = on_headers,
+	                                              .on_body = on_body,
+	                                              .on_complete = on_complete,
+	                                              .on_process = on_process};
+	struct http_client_request bounded = *request;
+
+	http_fetch_close(fetch);
+	*fetch = (struct http_fetch){.on_done = on_done};
+	buf_init(&fetch->body, body_max);
+	bounded.id = http_pool_attach(pool, &fetch->user, &ops) + 1;
+	if (bounded.timeout_ms <= 0)
+		bounded.timeout_ms = HTTP_FETCH_TIMEOUT_MS;
+	http_pool_send(&fetch->user, &bounded);
+	if (!fetch->complete)
+		return ST_OK;
+	detach(fetch);
+	return ST_NOMEM;
+}
+
+void http_fetch_close(struct http_fetch *fetch)
+{
+	detach(fetch);
+	buf_close(&fetch->body);
+}

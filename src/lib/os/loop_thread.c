@@ -1,0 +1,253 @@
+#include "lib/os/loop_thread.h"
+
+#include <assert.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+#include <uv.h>
+
+#include "lib/os/thread.h"
+
+/* Wakes an event loop from another thread. uv_async_t is avoided because in libuv 1.44 the woken
+ * thread spins until the sender returns, which the sender cannot do while both share a CPU. */
+struct waker {
+	uv_poll_t poll;
+	int fd; /* an eventfd */
+};
+
+struct loop_thread {
+	struct loop_thread_ops ops;
+	pthread_t id;
+	uv_loop_t loop;
+	struct waker waker;        /* wakes the thread for messages or shutdown */
+	struct waker parent_waker; /* wakes the parent loop */
+	uv_timer_t timer;          /* calls ops.on_tick, and at the end ops.drain */
+	unsigned drain_polls;
+	struct mailbox inbox; /* messages to the thread */
+	struct mailbox outbox;
+	struct mailbox_message *in_backlog;  /* deferred messages to the thread */
+	struct mailbox_message *out_backlog; /* deferred messages to the parent */
+	atomic_bool stopping;
+};
+
+static bool waker_init(struct waker *w, uv_loop_t *loop, struct loop_thread *t, uv_poll_cb cb)
+{
+	w->fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+	if (w->fd < 0 || uv_poll_init(loop, &w->poll, w->fd) != 0)
+		return false;
+	w->poll.data = t;
+	(void)uv_poll_start(&w->poll, UV_READABLE, cb); /* fails only on invalid arguments */
+	return true;
+}
+
+static void waker_wake(const struct waker *w)
+{
+	(void)eventfd_write(w->fd, 1);
+}
+
+/* Clear the pending wakeup. Call this before reading the mailbox, so that a later message triggers
+ * a new one. */
+static void waker_reset(const struct waker *w)
+{
+	eventfd_t count;
+
+	(void)eventfd_read(w->fd, &count);
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+	const struct loop_thread *t = timer->data;
+
+	t->ops.on_tick(t->ops.arg);
+}
+
+/* Pass the backlog, or else the mailbox's messages, to handler. Returns true if another call is
+ * needed. That is always so after processing a backlog, because this call may have consumed the
+ * wakeup for new messages without reading the mailbox. */
+static bool deliver_messages(struct mailbox *m, struct mailbox_message **backlog,
+                             struct mailbox_message *(*handler)(void *arg,
+                                                                struct mailbox_message *oldest),
+                             void *arg)
+{
+	const bool had_backlog = *backlog != NULL;
+
+	if (!had_backlog)
+		*backlog = mailbox_drain(m);
+	if (*backlog != NULL)
+		*backlog = handler(arg, *backlog);
+	return had_backlog || *backlog != NULL;
+}
+
+static void drain_and_close(uv_timer_t *timer)
+{
+	struct loop_thread *t = timer->data;
+
+	if (t->ops.drain != NULL && !t->ops.drain(t->ops.arg) &&
+	    t->drain_polls++ < LOOP_THREAD_DRAIN_POLLS) {
+		(void)uv_timer_start(timer, drain_and_close, LOOP_THREAD_DRAIN_POLL_MS, 0);
+		return;
+	}
+	t->ops.close(t->ops.arg);
+	uv_close((uv_handle_t *)timer, NULL);
+}
+
+static void on_thread_wake(uv_poll_t *poll, int status, int events)
+{
+	struct loop_thread *t = poll->data;
+	bool stopping;
+	bool more;
+
+	(void)status;
+	(void)events;
+	waker_reset(&t->waker);
+	stopping = atomic_load(&t->stopping); /* no messages are sent once this is set */
+	more = deliver_messages(&t->inbox, &t->in_backlog, t->ops.on_thread_messages, t->ops.arg);
+	if (!stopping) {
+		if (more)
+			waker_wake(&t->waker);
+		return;
+	}
+	while (more)
+		more = deliver_messages(&t->inbox, &t->in_backlog, t->ops.on_thread_messages,
+		                        t->ops.arg);
+	uv_close((uv_handle_t *)&t->waker.poll, NULL);
+	drain_and_close(&t->timer);
+}
+
+static void on_parent_wake(uv_poll_t *poll, int status, int events)
+{
+	struct loop_thread *t = poll->data;
+
+	(void)status;
+	(void)events;
+	waker_reset(&t->parent_waker);
+	if (deliver_messages(&t->outbox, &t->out_backlog, t->ops.on_parent_messages, t->ops.arg))
+		waker_wake(&t->parent_waker);
+}
+
+static void *thread_main(void *arg)
+{
+	struct loop_thread *t = arg;
+
+	(void)uv_run(&t->loop, UV_RUN_DEFAULT);
+	return NULL;
+}
+
+static void free_messages(struct mailbox_message *msg)
+{
+	while (msg != NULL) {
+		struct mailbox_message *next = msg->next;
+
+		free(msg);
+		msg = next;
+	}
+}
+
+static void thread_free(struct loop_thread *t)
+{
+	if (t->waker.fd >= 0)
+		(void)close(t->waker.fd);
+	if (t->parent_waker.fd >= 0)
+		(void)close(t->parent_waker.fd);
+	free(t);
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+	thread_free(handle->data);
+}
+
+static void close_loop(struct loop_thread *t)
+{
+	const int rv = uv_loop_close(&t->loop);
+
+	assert(rv == 0); /* the owner has closed all handles */
+	(void)rv;
+}
+
+/* Close the thread's internal handles and its loop, which must not be running. */
+static void close_handles(struct loop_thread *t)
+{
+	uv_close((uv_handle_t *)&t->waker.poll, NULL);
+	uv_close((uv_handle_t *)&t->timer, NULL);
+	(void)uv_run(&t->loop, UV_RUN_DEFAULT);
+	close_loop(t);
+}
+
+enum status loop_thread_start(struct uv_loop_s *loop, const struct loop_thread_ops *ops,
+                              struct loop_thread **ret)
+{
+	struct loop_thread *t = calloc(1, sizeof *t);
+	enum status st = ST_NOMEM;
+
+	if (t == NULL)
+		return st;
+	t->ops = *ops;
+	t->waker.fd = t->parent_waker.fd = -1;
+	mailbox_init(&t->inbox);
+	mailbox_init(&t->outbox);
+	if (uv_loop_init(&t->loop) != 0)
+		goto err_thread;
+	if (!waker_init(&t->waker, &t->loop, t, on_thread_wake))
+		goto err_loop;
+	(void)uv_timer_init(&t->loop, &t->timer); /* these two calls cannot fail */
+	(void)uv_timer_start(&t->timer, on_tick, LOOP_THREAD_TICK_MS, LOOP_THREAD_TICK_MS);
+	t->timer.data = t;
+	st = t->ops.open(t->ops.arg, &t->loop);
+	if (st != ST_OK)
+		goto err_handles;
+	st = ST_NOMEM;
+	if (!waker_init(&t->parent_waker, loop, t, on_parent_wake))
+		goto err_open;
+	*ret = t;
+	if (pthread_create(&t->id, NULL, thread_main, t) != 0)
+		goto err_back;
+	(void)pthread_setname_np(t->id, "erlmcp-loop");
+	return ST_OK;
+err_back:
+	*ret = NULL;
+	t->ops.close(t->ops.arg);
+	close_handles(t);
+	uv_close((uv_handle_t *)&t->parent_waker.poll, on_closed); /* frees t */
+	return st;
+err_open:
+	t->ops.close(t->ops.arg);
+err_handles:
+	close_handles(t);
+	goto err_thread;
+err_loop:
+	close_loop(t);
+err_thread:
+	thread_free(t);
+	return st;
+}
+
+void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg)
+{
+	if (mailbox_push(&t->inbox, msg))
+		waker_wake(&t->waker);
+}
+
+void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg)
+{
+	if (mailbox_push(&t->outbox, msg))
+		waker_wake(&t->parent_waker);
+}
+
+bool loop_thread_stop(struct loop_thread *t)
+{
+	if (t == NULL)
+		return true;
+	atomic_store(&t->stopping, true);
+	waker_wake(&t->waker);
+	if (!thread_join_within(t->id, LOOP_THREAD_STOP_MS))
+		return false;
+	close_loop(t);
+	free_messages(mailbox_drain(&t->inbox));
+	free_messages(mailbox_drain(&t->outbox));
+	free_messages(t->out_backlog);
+	t->out_backlog = NULL;
+	uv_close((uv_handle_t *)&t->parent_waker.poll, on_closed);
+	return true;
+}

@@ -1,0 +1,23 @@
+/* Reading files that an operator names, such as configuration files and secrets.
+ *
+ * Opening or reading a FIFO, terminal or other device can block indefinitely, which would stall an
+ * event loop. These functions therefore accept only regular files, and /dev/null as an empty one.
+ * They follow symbolic links, and still block on disk I/O. */
+#ifndef LIB_OS_REGULAR_FILE_H
+#define LIB_OS_REGULAR_FILE_H
+
+#include "lib/base/buf.h"
+#include "lib/base/status.h"
+
+/* The cause that is reported for a FIFO, socket or device. */
+#define REGULAR_FILE_WRONG_TYPE "not a regular file"
+
+/* Check the type of a file before a library opens it. Returns NULL if it is acceptable, or else a
+ * static description of the cause. */
+const char *regular_file_check(const char *path);
+
+/* Append the contents of a file to b. Returns ST_OK, ST_NOT_FOUND, ST_LIMIT if it does not fit in
+ * b, ST_NOMEM or ST_IO. *ret_cause is a static description of the failure, or NULL on success. */
+CHECKED enum status regular_file_read(const char *path, struct buf *b, const char **ret_cause);
+
+#endif

@@ -1,0 +1,83 @@
+#include "lib/os/timer_queue.h"
+
+#include <stdlib.h>
+#include <uv.h>
+
+struct timer_queue {
+	uv_timer_t timer;
+	uint64_t delay_ms;
+	struct queue entries; /* ordered by deadline, earliest first */
+};
+
+static void on_timer(uv_timer_t *timer);
+
+static void arm_timer(struct timer_queue *timers)
+{
+	struct queue *front = queue_front(&timers->entries);
+	uint64_t now_ms;
+	uint64_t deadline_ms;
+
+	if (front == NULL)
+		return;
+	now_ms = uv_now(timers->timer.loop);
+	deadline_ms = CONTAINER_OF(front, struct timer_queue_entry, link)->deadline_ms;
+	(void)uv_timer_start(&timers->timer, on_timer,
+	                     deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+	struct timer_queue *timers = timer->data;
+	const uint64_t now_ms = uv_now(timer->loop);
+	struct queue *front;
+
+	while ((front = queue_front(&timers->entries)) != NULL) {
+		struct timer_queue_entry *entry =
+		    CONTAINER_OF(front, struct timer_queue_entry, link);
+
+		if (entry->deadline_ms > now_ms)
+			break;
+		queue_remove(front);
+		entry->on_expire(entry);
+	}
+	arm_timer(timers);
+}
+
+enum status timer_queue_open(struct uv_loop_s *loop, uint64_t delay_ms, struct timer_queue **ret)
+{
+	struct timer_queue *timers = malloc(sizeof *timers);
+
+	if (timers == NULL)
+		return ST_NOMEM;
+	timers->delay_ms = delay_ms;
+	queue_init(&timers->entries);
+	(void)uv_timer_init(loop, &timers->timer);
+	timers->timer.data = timers;
+	*ret = timers;
+	return ST_OK;
+}
+
+void timer_queue_add(struct timer_queue *timers, struct timer_queue_entry *entry)
+{
+	queue_remove(&entry->link);
+	entry->deadline_ms = uv_now(timers->timer.loop) + timers->delay_ms;
+	queue_push(&timers->entries, &entry->link);
+	if (!uv_is_active((uv_handle_t *)&timers->timer))
+		arm_timer(timers);
+}
+
+void timer_queue_cancel(struct timer_queue_entry *entry)
+{
+	queue_remove(&entry->link);
+}
+
+static void on_closed(uv_handle_t *timer)
+{
+	free(timer->data);
+}
+
+void timer_queue_close(struct timer_queue *timers)
+{
+	if (timers != NULL)
+		uv_close((uv_handle_t *)&timers->timer, on_closed);
+}

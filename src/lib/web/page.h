@@ -1,0 +1,30 @@
+/* The frame, style and security policy of server-rendered pages. They run no scripts and load
+ * nothing, so they work under any path prefix. gateway/frontend/browser.h sends them.
+ *
+ * The style covers plain elements, and these classes:
+ *   section          a card; start it with h2
+ *   .muted           secondary text
+ *   .notice, .error  a highlighted paragraph
+ *   .row             a line whose children are spread out, and wrap on a phone
+ *   .item            an entry of a list, below a line; .entry in it is a field with its button
+ *   button.primary   the main action; a.button is a link that looks like a button */
+#ifndef LIB_WEB_PAGE_H
+#define LIB_WEB_PAGE_H
+
+#include "lib/base/buf.h"
+
+enum { PAGE_BYTES_MAX = 4 * 1024 * 1024 };
+
+/* Initialize html and start a page, with title as its heading. Continue with html_printf(). The
+ * caller must close the buffer, which frontend_send_page() does. */
+void page_begin(struct buf *html, const char *title);
+
+/* Append the end of a page. */
+void page_end(struct buf *html);
+
+/* Append the value of the Content-Security-Policy header, which allows only the page's own style
+ * and forbids framing. It has no form-action, because browsers apply that to redirects too, and
+ * forms lead to identity providers and clients. */
+void page_security_policy(struct buf *header);
+
+#endif

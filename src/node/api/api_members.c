@@ -1,0 +1,223 @@
+/* erlmcp_cluster_membership: membership commands, and the membership view resets used by runbook
+ * RB-010. */
+#include <assert.h>
+#include <ctype.h>
+#include <string.h>
+
+#include "node/api/api.h"
+#include "node/api/functions.h"
+#include "node/api/host.h"
+
+/* Reply with {ok, Text} if the command succeeded or was already in effect, and otherwise with
+ * {error, {Reason, Text}}. */
+static void on_command_done(void *arg, enum status st, const char *text)
+{
+	struct api_call *call = arg;
+	struct arena *a = &call->arena;
+	const struct term *message = term_binary(a, text, strlen(text));
+	char reason[32];
+	size_t i;
+
+	if (st == ST_OK || st == ST_EXISTS) {
+		api_reply(call, term_tuple2(a, term_atom(a, "ok"), message));
+		return;
+	}
+	for (i = 0; status_name(st)[i] != '\0' && i + 1 < sizeof reason; i++)
+		reason[i] = (char)tolower((unsigned char)status_name(st)[i]);
+	reason[i] = '\0';
+	api_error(call, term_tuple2(a, term_atom(a, reason), message));
+}
+
+static bool parse_node_name(const struct term *t, char ret[NODE_NAME_MAX])
+{
+	size_t len;
+
+	return term_text(t, ret, NODE_NAME_MAX, &len) == ST_OK && strlen(ret) == len &&
+	       strchr(ret, '@') != NULL;
+}
+
+/* Maps each API function to its membership command and the positions of its node arguments. */
+static const struct command_spec {
+	const char *function;
+	unsigned arity;
+	enum membership_command_type type;
+	enum plan_kind kind;
+	int target_arg;   /* index of the target node; -1 defaults to this node */
+	int replaced_arg; /* index of the node to replace, or -1 */
+} command_specs[] = {
+    {"join", 1, MEMBERSHIP_CMD_PLAN, PLAN_JOIN, 0, -1},
+    {"join", 2, MEMBERSHIP_CMD_PLAN, PLAN_JOIN, 0, -1},
+    {"leave", 1, MEMBERSHIP_CMD_PLAN, PLAN_LEAVE, 0, -1},
+    {"leave", 0, MEMBERSHIP_CMD_PLAN, PLAN_LEAVE, -1, -1},
+    {"replace", 2, MEMBERSHIP_CMD_PLAN, PLAN_REPLACE, 1, 0},
+    {"promote", 1, MEMBERSHIP_CMD_PLAN, PLAN_PROMOTE, 0, -1},
+    {"demote", 1, MEMBERSHIP_CMD_PLAN, PLAN_DEMOTE, 0, -1},
+    {"transfer_leader", 1, MEMBERSHIP_CMD_TRANSFER, PLAN_NONE, 0, -1},
+    {"cancel", 0, MEMBERSHIP_CMD_CANCEL, PLAN_NONE, -1, -1},
+};
+
+static const struct command_spec *find_command_spec(const struct api_entry *entry)
+{
+	size_t i = 0;
+
+	while (strcmp(command_specs[i].function, entry->function) != 0 ||
+	       command_specs[i].arity != entry->arity) {
+		i++;
+		assert(i < sizeof command_specs / sizeof command_specs[0]);
+	}
+	return &command_specs[i];
+}
+
+/* Parse the Role argument of join/2. Returns false unless it is standby or voter. */
+static bool parse_role(const struct term *t, struct membership_command *command)
+{
+	if (term_is_atom(t, "standby"))
+		command->kind = PLAN_STANDBY;
+	return term_is_atom(t, "standby") || term_is_atom(t, "voter");
+}
+
+static void api_membership_command(struct api_host *host, struct api_call *call)
+{
+	const struct command_spec *spec = find_command_spec(call->entry);
+	struct membership_command command = {.type = spec->type, .kind = spec->kind};
+
+	memcpy(command.subject, host->config->node_name, sizeof command.subject);
+	if ((spec->target_arg >= 0 &&
+	     !parse_node_name(call->args[spec->target_arg], command.subject)) ||
+	    (spec->replaced_arg >= 0 &&
+	     !parse_node_name(call->args[spec->replaced_arg], command.other)) ||
+	    (call->entry->arity == 2 && spec->replaced_arg < 0 &&
+	     !parse_role(call->args[1], &command)))
+		api_badarg(call);
+	else
+		core_change_membership(host->core, &command, on_command_done, call);
+}
+
+static void api_get_membership_change(struct api_host *host, struct api_call *call)
+{
+	struct arena *a = &call->arena;
+	struct cluster_status *status = arena_alloc(a, sizeof *status);
+	struct raft_view raft;
+
+	if (status == NULL) {
+		api_raise(call, NULL);
+		return;
+	}
+	core_status(host->core, status, &raft);
+	api_reply(call, status->change[0] == '\0'
+	                    ? term_atom(a, "none")
+	                    : term_binary(a, status->change, strlen(status->change)));
+}
+
+static void api_bootstrap(struct api_host *host, struct api_call *call)
+{
+	const int64_t n = term_length(call->args[0]);
+	const struct term *rest = call->args[0];
+	char text[CHANGE_TEXT_MAX] = "";
+	char(*names)[NODE_NAME_MAX];
+	int64_t i;
+
+	if (n < 1 || n > MEMBERS_MAX) {
+		api_badarg(call);
+		return;
+	}
+	names = arena_alloc(&call->arena, MEMBERS_MAX * sizeof *names);
+	if (names == NULL) {
+		api_raise(call, NULL);
+		return;
+	}
+	for (i = 0; i < n; i++, rest = term_tail(rest)) {
+		if (!parse_node_name(term_head(rest), names[i])) {
+			api_badarg(call);
+			return;
+		}
+	}
+	on_command_done(
+	    call, core_bootstrap(host->core, (const char(*)[NODE_NAME_MAX])names, (size_t)n, text),
+	    text);
+}
+
+static void reset_membership_view(struct api_host *host)
+{
+	log_line(host->log, LOG_INFO,
+	         "Rebuilding the membership view from the committed configuration; sessions are "
+	         "not affected");
+	core_reset_view(host->core);
+}
+
+static void api_reset_cluster_state(struct api_host *host, struct api_call *call)
+{
+	reset_membership_view(host);
+	api_reply(call, term_atom(&call->arena, "ok"));
+}
+
+static void api_clear_table(struct api_host *host, struct api_call *call)
+{
+	struct arena *a = &call->arena;
+	const struct term *missing;
+
+	if (term_is_atom(call->args[0], "cluster_membership")) {
+		reset_membership_view(host);
+		api_reply(call, term_tuple2(a, term_atom(a, "atomic"), term_atom(a, "ok")));
+		return;
+	}
+	missing = term_tuple2(a, term_atom(a, "no_exists"), call->args[0]);
+	api_reply(call, term_tuple2(a, term_atom(a, "aborted"), missing));
+}
+
+/* clang-format off */
+const struct api_entry api_membership_functions[] = {
+    {"erlmcp_cluster_membership", "join", 1, "Node", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Adds Node as a learner, then promotes it to voter. Only one membership change can run at a time. Returns {ok, Text}.",
+     .details = "The change is rejected, with the quorum calculation, if it would make the cluster unavailable.",
+     .example = "erlmcp_cluster_membership:join('erlmcp@node4')."},
+    {"erlmcp_cluster_membership", "join", 2, "Node, Role", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Like join/1. Role is voter or standby. A standby is a non-voting member that replaces an unreachable voter."},
+    {"erlmcp_cluster_membership", "leave", 1, "Node", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Removes Node from the cluster and stops it. Returns {ok, Text}.",
+     .details = "The change is rejected if the remaining members could not continue to serve requests.",
+     .example = "erlmcp_cluster_membership:leave('erlmcp@node4')."},
+    {"erlmcp_cluster_membership", "leave", 0, "", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Removes this node from the cluster and stops it. Returns {ok, Text}."},
+    {"erlmcp_cluster_membership", "replace", 2, "Old, New", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Adds New, then removes Old. The operation continues across leader changes. Returns {ok, Text}.",
+     .details = "The cluster never drops below its original size.",
+     .example = "erlmcp_cluster_membership:replace('erlmcp@node3', 'erlmcp@node4')."},
+    {"erlmcp_cluster_membership", "promote", 1, "Node", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Promotes a standby to voter. Returns {ok, Text}.",
+     .details = "Waits for the standby to catch up first.",
+     .example = "erlmcp_cluster_membership:promote('erlmcp@node4')."},
+    {"erlmcp_cluster_membership", "demote", 1, "Node", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Demotes a voter to standby. Returns {ok, Text}.",
+     .details = "The node keeps its full copy of the data.",
+     .example = "erlmcp_cluster_membership:demote('erlmcp@node4')."},
+    {"erlmcp_cluster_membership", "transfer_leader", 1, "Node", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Transfers leadership to Node. Returns {ok, Text}.",
+     .details = "The leader releases its lease first, so two leaders never serve at the same time.",
+     .example = "erlmcp_cluster_membership:transfer_leader('erlmcp@node2')."},
+    {"erlmcp_cluster_membership", "cancel", 0, "", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Cancels the membership change in progress. Returns {ok, Text}.",
+     .details = "Completed steps are not rolled back.",
+     .example = "erlmcp_cluster_membership:cancel()."},
+    {"erlmcp_cluster_membership", "change", 0, "", .handler = api_get_membership_change,
+     .doc = "Returns a description of the membership change in progress, or none.",
+     .details = "The description includes the next step or the condition it is waiting for.",
+     .example = "erlmcp_cluster_membership:change()."},
+    {"erlmcp_cluster_membership", "bootstrap", 1, "[Node]", .handler = api_bootstrap, .is_intervention = true,
+     .doc = "Bootstraps the cluster with the given nodes, which must be a majority of the expected members and include this node. Returns {ok, Text}.",
+     .details = "Use this at first startup if some of the expected members will never start.",
+     .example = "erlmcp_cluster_membership:bootstrap(['erlmcp@a','erlmcp@b']).",
+     .runbook = "RB-010, Prerequisites"},
+    {"erlmcp_cluster_coordinator", "reset_cluster_state", 0, "", .handler = api_reset_cluster_state, .is_intervention = true,
+     .doc = "Clears this node's membership view and rebuilds it from the committed configuration. Returns ok.",
+     .details = "Safe to call at any time: sessions, lease promises and the committed configuration are not affected.",
+     .example = "erlmcp_cluster_coordinator:reset_cluster_state().",
+     .runbook = "RB-010, Scenario 2: Split-Brain Detected"},
+    {"mnesia", "clear_table", 1, "Table", .handler = api_clear_table, .is_intervention = true,
+     .doc = "Like reset_cluster_state/0. Table must be cluster_membership. Returns {atomic, ok}.",
+     .details = "erlmcp does not use Mnesia. This function is provided for compatibility with the runbooks.",
+     .example = "mnesia:clear_table(cluster_membership).",
+     .runbook = "RB-010, Scenario 2: Split-Brain Detected"},
+    {0},
+};
+/* clang-format on */

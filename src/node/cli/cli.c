@@ -1,0 +1,437 @@
+#include "node/cli/cli.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/os/lockfile.h"
+#include "node/cli/fork_task.h"
+#include "node/cli/help.h"
+#include "node/cli/serve_instance.h"
+
+enum {
+	LOOKUP_TIMEOUT_MS = 1000, /* for the local host name, which should resolve locally */
+	DISK_TIMEOUT_MS = 1000,   /* for accessing one small file */
+};
+
+extern char **environ;
+
+static bool is_release(const char *root)
+{
+	char path[CLI_PATH_MAX + 16];
+
+	(void)snprintf(path, sizeof path, "%s/releases", root);
+	return access(path, R_OK | X_OK) == 0;
+}
+
+/* Set c->root to the release directory: ERLMCP_ROOT if set, otherwise the release that contains the
+ * executable. */
+static void find_root(struct cli *c)
+{
+	const char *env_root = getenv("ERLMCP_ROOT");
+	ssize_t n;
+
+	if (env_root != NULL && env_root[0] != '\0') {
+		(void)snprintf(c->root, sizeof c->root, "%s", env_root);
+		return;
+	}
+	n = readlink("/proc/self/exe", c->root, sizeof c->root - 1);
+	c->root[n < 0 ? 0 : n] = '\0';
+	for (int up = 0; up < 2; up++) {
+		char *slash = strrchr(c->root, '/');
+
+		if (slash == NULL)
+			break;
+		*slash = '\0';
+	}
+	if (!is_release(c->root))
+		c->root[0] = '\0';
+}
+
+static const char *getenv_nonempty(const char *name)
+{
+	const char *value = getenv(name);
+
+	return value == NULL || value[0] == '\0' ? NULL : value;
+}
+
+void cli_print_diagnostics(const struct cli *c, enum config_severity min_severity)
+{
+	for (size_t i = 0; i < c->config.n_diagnostics; i++) {
+		const struct config_diagnostic *d = &c->config.diagnostics[i];
+
+		if (d->severity >= min_severity)
+			(void)fprintf(stderr, "%s: %s: %s\n", c->program,
+			              config_severity_name(d->severity), d->text);
+	}
+	if (c->config.n_dropped > 0)
+		(void)fprintf(stderr, "%s: and %zu more\n", c->program, c->config.n_dropped);
+}
+
+/* Resolver that returns 127.0.0.1 without a DNS query, for when the host name is only displayed. */
+static bool resolve_stub(void *arg, const char *host, char *ret, size_t cap)
+{
+	(void)arg;
+	(void)host;
+	(void)snprintf(ret, cap, "127.0.0.1");
+	return true;
+}
+
+struct lookup {
+	const char *host;
+	char address[CONFIG_ADDRESS_MAX];
+};
+
+static void resolve_task(void *arg, int fd)
+{
+	struct lookup *l = arg;
+
+	if (config_host_system.resolve(NULL, l->host, l->address, sizeof l->address))
+		(void)dprintf(fd, "%s", l->address);
+}
+
+/* Run work in a child process and return true if it finishes within timeout_ms. Its output is then
+ * in task->out. The caller must call fork_task_close() in either case. */
+static bool run_with_timeout(struct fork_task *task, void (*work)(void *arg, int fd), void *arg,
+                             int64_t timeout_ms)
+{
+	const int64_t deadline_ms = fork_task_now_ms() + timeout_ms;
+
+	if (!fork_task_start(task, work, arg))
+		return false;
+	while (task->fd >= 0 && fork_task_now_ms() < deadline_ms)
+		fork_task_wait(task, 1, (int)(deadline_ms - fork_task_now_ms()));
+	return task->fd < 0;
+}
+
+/* Resolve host with a timeout, so that display commands do not hang when a partition makes DNS
+ * unreachable. */
+static bool resolve_with_timeout(void *arg, const char *host, char *ret, size_t cap)
+{
+	struct lookup l = {.host = host};
+	struct fork_task task;
+	bool found;
+
+	(void)arg;
+	found = run_with_timeout(&task, resolve_task, &l, LOOKUP_TIMEOUT_MS) && task.out.len > 0 &&
+	        task.out.len < cap;
+	if (found)
+		(void)snprintf(ret, cap, "%s", buf_text(&task.out));
+	fork_task_close(&task);
+	return found;
+}
+
+static int load_config(struct cli *c, enum cli_load_mode mode)
+{
+	struct config_host_ops host = config_host_system;
+	struct config_input in = {
+	    .vm_args = getenv_nonempty("ERLMCP_VM_ARGS"),
+	    .sys_config = getenv_nonempty("ERLMCP_SYS_CONFIG"),
+	    .environment = environ,
+	    .options = c->options,
+	    .n_options = c->n_options,
+	    .create_cookie = mode == CLI_LOAD_RUN,
+	    .host = &host,
+	};
+	enum status st;
+
+	find_root(c);
+	in.root = c->root[0] == '\0' ? NULL : c->root;
+	if (mode == CLI_LOAD_CONNECT || mode == CLI_LOAD_OFFLINE)
+		host.resolve = resolve_stub;
+	else if (mode != CLI_LOAD_RUN)
+		host.resolve = resolve_with_timeout;
+	st = config_load(&in, &c->config);
+	if (st == ST_OK || (st == ST_INVALID && mode != CLI_LOAD_RUN && !c->config.bad_options))
+		return CLI_OK;
+	cli_print_diagnostics(c, DIAGNOSTIC_ERROR);
+	if (st != ST_INVALID)
+		(void)fprintf(stderr, "%s: cannot read the configuration: %s\n", c->program,
+		              status_text(st));
+	return CLI_CONFIG;
+}
+
+int cli_load_config(struct cli *c, enum cli_load_mode mode)
+{
+	int code = load_config(c, mode);
+	enum serve_instance_result found;
+
+	if (code != CLI_OK || (mode != CLI_LOAD_CONNECT && mode != CLI_LOAD_DIAGNOSE))
+		return code;
+	found = serve_instance_select(c);
+	if (found != SERVE_INSTANCE_SELECTED)
+		return found == SERVE_INSTANCE_NONE ? CLI_OK : CLI_USAGE;
+	config_close(&c->config);
+	code = load_config(c, mode);
+	c->config.values.local = true;
+	return code;
+}
+
+static void probe_lockfile(void *arg, int fd)
+{
+	pid_t pid;
+
+	(void)dprintf(fd, "%d", lockfile_holder(arg, &pid));
+}
+
+bool cli_disk_is_responsive(const struct cli *c)
+{
+	char dir[CONFIG_PATH_MAX];
+	struct fork_task task;
+	bool responsive;
+
+	(void)snprintf(dir, sizeof dir, "%s", c->config.values.data_dir);
+	responsive = run_with_timeout(&task, probe_lockfile, dir, DISK_TIMEOUT_MS);
+	fork_task_close(&task);
+	return responsive;
+}
+
+/* Report that the node is not running. A node that has ever run leaves an identity file, so a
+ * missing file may mean that the data directory was lost. */
+static void report_not_running(const struct cli *c, const char *socket)
+{
+	const struct node_config *v = &c->config.values;
+	char identity[CONFIG_PATH_MAX + 16];
+	bool empty;
+
+	(void)snprintf(identity, sizeof identity, "%s/identity", v->data_dir);
+	empty = access(identity, F_OK) != 0;
+	(void)fprintf(
+	    stderr,
+	    "%s: node %s is not running%s (no response at %s): start it with `erlmcp start` or "
+	    "`erlmcp foreground`, or set ERLMCP_DATA_DIR to its data directory%s\n",
+	    c->program, v->node_name, empty ? ", or has lost its data directory" : "", socket,
+	    empty ? ". If its process is still running, restart it" : "");
+}
+
+/* Print the cause of a failed control request to stderr, with a suggested fix. */
+static void report_request_failure(const struct cli *c, enum status st, int timeout_ms)
+{
+	const struct node_config *v = &c->config.values;
+	char path[CONFIG_PATH_MAX + 16];
+	pid_t pid = 0;
+	bool held;
+
+	if (!cli_disk_is_responsive(c)) {
+		(void)fprintf(stderr,
+		              "%s: the file system of %s is not responding: check the mount, the "
+		              "file server and the kernel log (dmesg)\n",
+		              c->program, v->data_dir);
+		return;
+	}
+	held = lockfile_holder(v->data_dir, &pid) == ST_OK;
+	(void)snprintf(path, sizeof path, "%s/" CONTROL_SOCKET, v->data_dir);
+	if (st == ST_TIMEOUT)
+		(void)fprintf(stderr,
+		              "%s: node %s (process %ld) did not respond within %d s: it is "
+		              "suspended or overloaded\n",
+		              c->program, v->node_name, (long)pid, timeout_ms / 1000);
+	else if (st == ST_REFUSED && access(path, R_OK | W_OK) != 0)
+		(void)fprintf(stderr,
+		              "%s: permission denied for node %s: %s belongs to another user; run "
+		              "as that user or as root\n",
+		              c->program, v->node_name, path);
+	else if (held && (st == ST_NOT_FOUND || st == ST_REFUSED))
+		(void)fprintf(stderr,
+		              "%s: node %s (process %ld) is starting or stopping: try again\n",
+		              c->program, v->node_name, (long)pid);
+	else if (st == ST_NOT_FOUND || st == ST_REFUSED)
+		report_not_running(c, path);
+	else if (st == ST_CLOSED)
+		(void)fprintf(stderr,
+		              "%s: node %s closed the connection: it is stopping or has too many "
+		              "control connections\n",
+		              c->program, v->node_name);
+	else
+		(void)fprintf(stderr, "%s: request to node %s at %s failed: %s\n", c->program,
+		              v->node_name, path, status_text(st));
+}
+
+int cli_request(struct cli *c, const struct control_request *request, struct control_result *ret)
+{
+	enum status st;
+
+	assert(c->config.values.data_dir[0] != '\0');
+	st = control_call(request, ret);
+	if (st == ST_OK)
+		return CLI_OK;
+	/* A configuration error may have directed the request to the wrong socket. */
+	cli_print_diagnostics(c, DIAGNOSTIC_ERROR);
+	report_request_failure(c, st, request->timeout_ms);
+	return CLI_DOWN;
+}
+
+int cli_relay(struct cli *c, const char *command, const char *const *args, size_t n_args,
+              int timeout_ms)
+{
+	const struct control_request request = {c->config.values.data_dir, command, args, n_args,
+	                                        timeout_ms};
+	struct control_result response;
+	const int code = cli_request(c, &request, &response);
+	int exit_code;
+
+	if (code != CLI_OK)
+		return code;
+	(void)fwrite(response.out.base, 1, response.out.len, stdout);
+	(void)fflush(stdout);
+	(void)fwrite(response.err.base, 1, response.err.len, stderr);
+	exit_code = response.exit_code;
+	buf_close(&response.out);
+	buf_close(&response.err);
+	return exit_code;
+}
+
+bool cli_has_flag(int argc, char **argv, const char *flag)
+{
+	for (int i = 0; i < argc; i++) {
+		if (strcmp(argv[i], flag) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Collect the option at argv[i], given as --key value or --key=value. Returns the number of
+ * arguments consumed, or 0 if argv[i] is not an option. */
+static int parse_option(struct cli *c, int argc, char **argv, int i)
+{
+	const int n = strchr(argv[i], '=') != NULL || i + 1 == argc ? 1 : 2;
+
+	if (strncmp(argv[i], "--", 2) != 0 || argv[i][2] == '\0')
+		return 0;
+	for (int k = 0; k < n && c->n_options < CLI_OPTIONS_MAX; k++)
+		c->options[c->n_options++] = argv[i + k];
+	return n;
+}
+
+static bool is_command_flag(const struct cli_command *cmd, const char *arg)
+{
+	for (size_t i = 0; cmd->flags != NULL && cmd->flags[i] != NULL; i++) {
+		if (strcmp(cmd->flags[i], arg) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Return the number of arguments before "--". The rest belong to another program. */
+static int count_own_args(int argc, char **argv)
+{
+	int n = 0;
+
+	while (n < argc && strcmp(argv[n], "--") != 0)
+		n++;
+	return n;
+}
+
+/* Move configuration options from argv to c->options, and compact the command's arguments and flags
+ * to the front of argv. Returns the new argc and stores the number of positional arguments in
+ * *ret_n. Everything from "--" on is kept but not counted in *ret_n. */
+static int extract_options(struct cli *c, const struct cli_command *cmd, int argc, char **argv,
+                           int *ret_n)
+{
+	const int n_own = count_own_args(argc, argv);
+	int kept = 0;
+	int n = 0;
+
+	for (int i = 0; i < n_own;) {
+		const bool flag = is_command_flag(cmd, argv[i]);
+		const int consumed =
+		    cmd->accepts_options && !flag ? parse_option(c, n_own, argv, i) : 0;
+
+		if (consumed > 0) {
+			i += consumed;
+			continue;
+		}
+		n += flag ? 0 : 1;
+		argv[kept++] = argv[i++];
+	}
+	for (int i = n_own; i < argc; i++)
+		argv[kept++] = argv[i];
+	*ret_n = n;
+	return kept;
+}
+
+/* Copy argv to ret, which has room for 2 * argc entries, and split the command's own flags that are
+ * written as --flag=value in two. Returns the number of entries. */
+static int split_flag_values(const struct cli_command *cmd, int argc, char **argv, char **ret)
+{
+	const int n_own = count_own_args(argc, argv);
+	int n = 0;
+
+	for (int i = 0; i < argc; i++) {
+		char *equals = i < n_own ? strchr(argv[i], '=') : NULL;
+
+		ret[n++] = argv[i];
+		if (equals == NULL)
+			continue;
+		*equals = '\0';
+		if (is_command_flag(cmd, argv[i]))
+			ret[n++] = equals + 1;
+		else
+			*equals = '=';
+	}
+	return n;
+}
+
+static int run_command(struct cli *c, const struct cli_command *cmd, int argc, char **argv)
+{
+	const int n_own = count_own_args(argc, argv);
+	int code = CLI_USAGE;
+	char **args;
+	int kept;
+	int n;
+
+	if (!is_command_flag(cmd, "--help") &&
+	    (cli_has_flag(n_own, argv, "--help") || cli_has_flag(n_own, argv, "-h"))) {
+		(void)printf("usage: %s [--KEY VALUE...] COMMAND [ARGUMENT...]\n\n", c->program);
+		cli_print_command_help(cmd->name, cmd->args, cmd->help);
+		return CLI_OK;
+	}
+	args = calloc((size_t)argc * 2 + 1, sizeof *args);
+	if (args == NULL)
+		return CLI_FAILED;
+	kept = extract_options(c, cmd, split_flag_values(cmd, argc, argv, args), args, &n);
+	args[kept] = NULL;
+	c->command = cmd->name;
+	if (n < cmd->min_args || n > cmd->max_args)
+		cli_print_usage_error(c, cmd);
+	else
+		code = cmd->run(c, kept, args);
+	free(args);
+	return code;
+}
+
+int cli_main(struct cli *c, const struct cli_command *commands, size_t n_commands, int argc,
+             char **argv)
+{
+	char help[] = "help";
+	char version[] = "version";
+	int i = 1;
+
+	/* Accept the conventional flags as aliases for the help and version commands. */
+	if (argc == 2 && (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0))
+		argv[1] = help;
+	if (argc == 2 && strcmp(argv[1], "--version") == 0)
+		argv[1] = version;
+	while (i < argc) {
+		const int consumed = parse_option(c, argc, argv, i);
+
+		if (consumed == 0)
+			break;
+		i += consumed;
+	}
+	for (size_t k = 0; i < argc && k < n_commands; k++) {
+		if (strcmp(argv[i], commands[k].name) == 0)
+			return run_command(c, &commands[k], argc - i - 1, argv + i + 1);
+	}
+	if (i < argc)
+		(void)fprintf(stderr,
+		              "%s: unknown command \"%s\"; run `%s help` for a list of commands\n",
+		              c->program, argv[i], c->program);
+	else
+		(void)fprintf(stderr,
+		              "%s: no command given; run `%s help` for a list of commands\n",
+		              c->program, c->program);
+	return CLI_USAGE;
+}

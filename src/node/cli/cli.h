@@ -1,0 +1,89 @@
+/* Code shared by the command-line programs: command dispatch, locating the release, loading the
+ * configuration and sending requests to the running node. */
+#ifndef NODE_CLI_CLI_H
+#define NODE_CLI_CLI_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "config/config.h"
+#include "lib/control/server.h"
+
+/* Exit codes of the command-line programs. */
+enum cli_exit {
+	CLI_OK = 0,
+	/* the node rejected the request, or the expression raised an exception */
+	CLI_FAILED = 1,
+	CLI_DOWN = 2, /* the node is not responding */
+	CLI_USAGE = 64,
+	CLI_CONFIG = 78,
+};
+
+enum { CLI_OPTIONS_MAX = 128, CLI_PATH_MAX = 1024 };
+
+struct cli_help;
+
+/* Options and configuration for one invocation of a command-line program. */
+struct cli {
+	const char *program;            /* program name, such as "erlmcp" */
+	const char *command;            /* name of the command that is running */
+	const struct cli_help *help;    /* source for help, man page and completion */
+	char root[CLI_PATH_MAX];        /* release directory, or "" if there is none */
+	char *options[CLI_OPTIONS_MAX]; /* --key VALUE pairs, borrowed from argv */
+	size_t n_options;
+	struct config config;
+};
+
+/* An entry in a program's command table, which drives both dispatch and help output. */
+struct cli_command {
+	const char *name;
+	const char *args; /* argument synopsis for help, or "" */
+	const char *help; /* one-sentence description */
+	int min_args;     /* excluding options and flags */
+	int max_args;
+	const char *const *flags; /* NULL-terminated list of its own flags; may be NULL */
+	bool accepts_options;     /* configuration options may also follow the command */
+	int (*run)(struct cli *c, int argc, char **argv);
+};
+
+/* Look up the command named in argv, collect configuration options, check the argument count and
+ * run the command. Returns the process exit code. */
+int cli_main(struct cli *c, const struct cli_command *commands, size_t n_commands, int argc,
+             char **argv);
+
+/* Return true if flag appears in argv. */
+bool cli_has_flag(int argc, char **argv, const char *flag);
+
+/* The purpose for which the configuration is loaded, which determines how errors are handled. */
+enum cli_load_mode {
+	CLI_LOAD_RUN,  /* run a node: all errors are fatal and a missing cookie is generated */
+	CLI_LOAD_SHOW, /* display the configuration: the caller prints validation errors */
+	/* contact the running node, even if the files are broken: only invalid options are fatal,
+	 * and DNS is skipped because it can block during a partition */
+	CLI_LOAD_CONNECT,
+	/* like CLI_LOAD_CONNECT, but never redirected to a running `erlmcp serve` */
+	CLI_LOAD_OFFLINE,
+	CLI_LOAD_DIAGNOSE, /* like CLI_LOAD_SHOW, but redirected (see serve_instance.h) */
+};
+
+/* Load the configuration into c->config. Returns CLI_OK, or another exit code after printing the
+ * errors to stderr. The caller must call config_close() in either case. */
+int cli_load_config(struct cli *c, enum cli_load_mode mode);
+
+/* Print the configuration diagnostics of min_severity or higher to stderr. */
+void cli_print_diagnostics(const struct cli *c, enum config_severity min_severity);
+
+/* Send a request to the local node over its control socket. On CLI_OK, the caller must close the
+ * buffers in *ret. On failure, prints the cause to stderr and returns CLI_DOWN. */
+int cli_request(struct cli *c, const struct control_request *request, struct control_result *ret);
+
+/* Probe the data directory from a child process. Returns false if the probe does not finish within
+ * one second, in which case accessing the directory may block indefinitely. */
+bool cli_disk_is_responsive(const struct cli *c);
+
+/* Run a control command on the local node and copy its output to stdout and stderr. Returns the
+ * command's exit code, or CLI_DOWN if the node is unreachable. */
+int cli_relay(struct cli *c, const char *command, const char *const *args, size_t n_args,
+              int timeout_ms);
+
+#endif

@@ -1,0 +1,102 @@
+#include "node/cli/format.h"
+
+#include <stdio.h>
+#include <string.h>
+
+const char *json_get_str(const json_t *j, const char *key)
+{
+	const char *s = json_string_value(json_object_get(j, key));
+
+	return s == NULL ? "" : s;
+}
+
+long long json_get_int(const json_t *j, const char *key)
+{
+	return (long long)json_integer_value(json_object_get(j, key));
+}
+
+bool json_get_bool(const json_t *j, const char *key)
+{
+	return json_is_true(json_object_get(j, key));
+}
+
+const char *format_duration_ms(double ms, char *ret, size_t cap)
+{
+	if (ms < 10)
+		(void)snprintf(ret, cap, "%.1f ms", ms);
+	else if (ms < 1000)
+		(void)snprintf(ret, cap, "%.0f ms", ms);
+	else if (ms < 60000)
+		(void)snprintf(ret, cap, "%.1f s", ms / 1000);
+	else if (ms < 3600000)
+		(void)snprintf(ret, cap, "%.0f min", ms / 60000);
+	else if (ms < 172800000)
+		(void)snprintf(ret, cap, "%.1f h", ms / 3600000);
+	else
+		(void)snprintf(ret, cap, "%.1f d", ms / 86400000);
+	return ret;
+}
+
+const char *format_disk_size(double bytes, char *ret, size_t cap)
+{
+	static const char *const units[] = {"kB", "MB", "GB", "TB", "PB"};
+	size_t unit = 0;
+
+	for (bytes /= 1000; bytes >= 1000 && unit < sizeof units / sizeof units[0] - 1; unit++)
+		bytes /= 1000;
+	(void)snprintf(ret, cap, bytes < 10 ? "%.1f %s" : "%.0f %s", bytes, units[unit]);
+	return ret;
+}
+
+const char *format_duration_field(const json_t *j, const char *key, char *ret, size_t cap)
+{
+	const json_t *v = json_object_get(j, key);
+
+	if (json_is_number(v))
+		return format_duration_ms(json_number_value(v), ret, cap);
+	(void)snprintf(ret, cap, "-");
+	return ret;
+}
+
+void format_colored(const struct formatter *p, const char *code, const char *s)
+{
+	if (p->color)
+		buf_printf(p->out, "\x1b[%sm%s\x1b[0m", code, s);
+	else
+		buf_printf(p->out, "%s", s);
+}
+
+void format_wrapped(const struct formatter *p, const char *s, int indent, int used)
+{
+	while (*s != '\0') {
+		const size_t width = (size_t)(FORMAT_WIDTH - indent - used);
+		size_t len = strlen(s);
+
+		if (len > width) {
+			len = width;
+			while (len > 0 && s[len] != ' ')
+				len--;
+			if (len == 0)
+				len = strcspn(s, " ");
+		}
+		buf_printf(p->out, "%*s%.*s\n", used > 0 ? 1 : indent, "", (int)len, s);
+		used = 0;
+		for (s += len; *s == ' '; s++)
+			;
+	}
+}
+
+const char *format_state_color(const char *state)
+{
+	static const struct {
+		const char *state;
+		const char *code;
+	} colors[] = {{"serving", "32;1"}, {"degraded", "33;1"}, {"fenced", "31;1"},
+	              {"stopped", "31;1"}, {"stalled", "31;1"},  {"not storing", "31;1"}};
+
+	for (size_t i = 0; i < sizeof colors / sizeof colors[0]; i++) {
+		if (strcmp(state, colors[i].state) == 0)
+			return colors[i].code;
+	}
+	return "36;1";
+}

@@ -1,0 +1,286 @@
+#include "node/feature/access/can_i.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "auth/identity/user.h"
+#include "mcp/catalog.h"
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
+#include "node/cli/node_lines.h"
+#include "node/feature/audit/query.h"
+#include "telemetry/audit/line_filter.h"
+
+enum { REQUEST_TIMEOUT_MS = 15000 };
+
+/* The command line. Strings are borrowed from argv, and NULL if absent. */
+struct question {
+	const char *user;
+	const char *principal; /* instead of user: "anonymous" or "token" */
+	const char *groups;    /* comma-separated */
+	const char *scopes;
+	const char *tool_set;
+	const char *name;
+	enum catalog_kind kind;
+};
+
+static bool parse_arguments(int argc, char **argv, struct question *q)
+{
+	const char *positional[3] = {NULL};
+	size_t n = 0;
+
+	for (int i = 0; i < argc && n < 3; i++) {
+		const bool groups = strcmp(argv[i], "--groups") == 0;
+
+		if (groups || strcmp(argv[i], "--scopes") == 0) {
+			if (++i == argc)
+				return false;
+			*(groups ? &q->groups : &q->scopes) = argv[i];
+		} else if (strcmp(argv[i], "--tool-set") == 0) {
+			if (++i == argc)
+				return false;
+			q->tool_set = argv[i];
+		} else if (strcmp(argv[i], "--prompt") == 0) {
+			q->kind = CATALOG_PROMPT;
+		} else if (strcmp(argv[i], "--resource") == 0) {
+			q->kind = CATALOG_RESOURCE;
+		} else if (strcmp(argv[i], "--anonymous") == 0 || strcmp(argv[i], "--token") == 0) {
+			q->principal = argv[i] + 2;
+		} else {
+			positional[n++] = argv[i];
+		}
+	}
+	q->user = q->principal == NULL ? positional[0] : NULL;
+	q->name = positional[q->principal == NULL ? 1 : 0];
+	if (q->principal != NULL)
+		return n == 1 && q->groups == NULL && q->scopes == NULL;
+	return n == 2 && user_name_is_valid(q->user);
+}
+
+/* Return the items of a comma-separated list, which may be NULL, as a new array. */
+static json_t *split_list(const char *text)
+{
+	json_t *items = json_array();
+
+	while (text != NULL && *text != '\0') {
+		const size_t len = strcspn(text, ",");
+
+		if (len > 0)
+			(void)json_array_append_new(items, json_stringn(text, len));
+		text += len + (text[len] == ',');
+	}
+	return items;
+}
+
+static void print_list(const char *label, const json_t *items)
+{
+	for (size_t i = 0; i < json_array_size(items); i++)
+		(void)printf("%s%s", i == 0 ? label : ",",
+		             json_string_value(json_array_get(items, i)));
+}
+
+static void print_answer(const struct question *q, const struct user_identity *identity,
+                         const struct control_result *response)
+{
+	const bool allowed = response->exit_code == CLI_OK;
+
+	(void)printf("%s: %s", allowed ? "yes" : "no",
+	             q->user != NULL                      ? q->user
+	             : strcmp(q->principal, "token") == 0 ? "the shared token"
+	                                                  : "an anonymous caller");
+	if (identity->key_id != NULL)
+		(void)printf(" with key %s", identity->key_id);
+	print_list(" in groups ", identity->groups);
+	print_list(" with scopes ", identity->scopes);
+	(void)printf(" may%s use %s\n", allowed ? "" : " not", q->name);
+	(void)fwrite(response->out.base, 1, response->out.len, stdout);
+}
+
+/* Ask the node about one credential and print its answer. Returns an exit code. */
+static int ask(struct cli *c, const struct question *q, const struct user_identity *identity)
+{
+	json_t *query = json_pack("{s:s, s:o*, s:i, s:s, s:s*}", "principal",
+	                          q->principal == NULL ? "user" : q->principal, "identity",
+	                          q->user == NULL ? NULL : user_identity_encode(identity), "kind",
+	                          (int)q->kind, "name", q->name, "tool_set", q->tool_set);
+	char *text = json_dumps(query, JSON_COMPACT);
+	const struct control_request request = {c->config.values.data_dir, "can-i",
+	                                        (const char *const[]){text}, 1, REQUEST_TIMEOUT_MS};
+	struct control_result response;
+	int code = CLI_USAGE;
+
+	if (text == NULL || (q->user != NULL && json_object_get(query, "identity") == NULL))
+		(void)fprintf(stderr, "%s: can-i: the arguments must be UTF-8\n", c->program);
+	else
+		code = cli_request(c, &request, &response);
+	free(text);
+	json_decref(query);
+	if (code != CLI_OK)
+		return code;
+	code = response.out.len == 0 ? CLI_DOWN : response.exit_code;
+	if (response.out.len > 0)
+		print_answer(q, identity, &response);
+	else
+		(void)fprintf(stderr, "%s: %s", c->program, buf_text(&response.err));
+	buf_close(&response.out);
+	buf_close(&response.err);
+	return code;
+}
+
+/* Return the array that an `auth` function of the node lists, or NULL after printing the error. */
+static json_t *fetch_list(struct cli *c, const char *function)
+{
+	const struct control_request request = {c->config.values.data_dir, "auth", &function, 1,
+	                                        REQUEST_TIMEOUT_MS};
+	struct control_result response;
+	json_t *list;
+
+	if (cli_request(c, &request, &response) != CLI_OK)
+		return NULL;
+	list = json_loadb((const char *)response.out.base, response.out.len, 0, NULL);
+	if (list == NULL)
+		(void)fprintf(stderr, "%s: cannot look up the user: %s", c->program,
+		              buf_text(&response.err));
+	buf_close(&response.out);
+	buf_close(&response.err);
+	return list;
+}
+
+static bool is_current_key_of(const json_t *key, const char *user)
+{
+	const long long expires_ms = json_get_int(key, "expires_ms");
+
+	return strcmp(json_get_str(key, "user"), user) == 0 &&
+	       (expires_ms == 0 || expires_ms / 1000 >= time(NULL));
+}
+
+static int ask_with_given_groups(struct cli *c, const struct question *q)
+{
+	const struct user_identity identity = {
+	    .user = q->user, .groups = split_list(q->groups), .scopes = split_list(q->scopes)};
+	const int code = ask(c, q, &identity);
+
+	json_decref(identity.groups);
+	json_decref(identity.scopes);
+	return code;
+}
+
+/* Return the audit record of the latest OAuth login of a user on any node, or NULL. */
+static json_t *fetch_latest_login(struct cli *c, const char *user)
+{
+	json_t *filter = json_pack("{s:s, s:s, s:i, s:b}", "user", user, "method",
+	                           RECORD_METHOD_LOGIN, "limit", 1, "files", true);
+	struct node_lines list;
+	json_t *login = NULL;
+
+	node_lines_init(&list, "erlmcp_calls", "recent");
+	query_members(&list, c, filter);
+	for (size_t i = node_lines_sort(&list, SIZE_MAX) ? list.n : 0; login == NULL && i > 0;
+	     i--) {
+		if (audit_line_has(audit_line_fields(list.lines[i - 1]), "method",
+		                   RECORD_METHOD_LOGIN))
+			login = audit_line_parse(list.lines[i - 1]);
+	}
+	node_lines_close(&list);
+	json_decref(filter);
+	return login;
+}
+
+static int ask_for_latest_token(struct cli *c, const struct question *q)
+{
+	json_t *login = fetch_latest_login(c, q->user);
+	const struct user_identity identity = {.user = q->user,
+	                                       .groups = json_object_get(login, "groups"),
+	                                       .scopes = json_object_get(login, "scopes")};
+	const int code = ask(c, q, &identity);
+
+	if (login == NULL)
+		(void)printf("  %s has no valid API key or recorded OAuth login: pass --groups and "
+		             "--scopes\n",
+		             q->user);
+	else
+		(void)printf("  according to the OAuth token of %s, which has %zu group(s)\n",
+		             json_get_str(login, "time"), json_array_size(identity.groups));
+	json_decref(login);
+	return code;
+}
+
+static int ask_for_each_key(struct cli *c, const struct question *q)
+{
+	json_t *keys = fetch_list(c, "list_keys");
+	int code = keys == NULL ? CLI_DOWN : CLI_FAILED;
+	bool found = false;
+
+	for (size_t i = 0; code <= CLI_FAILED && i < json_array_size(keys); i++) {
+		const json_t *key = json_array_get(keys, i);
+		const struct user_identity identity = {.user = q->user,
+		                                       .groups = json_object_get(key, "groups"),
+		                                       .scopes = json_object_get(key, "scopes"),
+		                                       .key_id = json_get_str(key, "id")};
+		int result;
+
+		if (!is_current_key_of(key, q->user))
+			continue;
+		found = true;
+		result = ask(c, q, &identity);
+		code = result == CLI_FAILED ? code : result;
+	}
+	if (keys != NULL && !found)
+		code = ask_for_latest_token(c, q);
+	json_decref(keys);
+	return code;
+}
+
+static int ask_for_user(struct cli *c, const struct question *q)
+{
+	json_t *users = fetch_list(c, "list_users");
+	bool blocked = false;
+
+	if (users == NULL)
+		return CLI_DOWN;
+	for (size_t i = 0; !blocked && i < json_array_size(users); i++)
+		blocked = strcmp(json_get_str(json_array_get(users, i), "user"), q->user) == 0 &&
+		          json_get_bool(json_array_get(users, i), "blocked");
+	json_decref(users);
+	if (blocked) {
+		(void)printf("no: %s is blocked, whatever the rules grant\n", q->user);
+		return CLI_FAILED;
+	}
+	return q->groups != NULL || q->scopes != NULL ? ask_with_given_groups(c, q)
+	                                              : ask_for_each_key(c, q);
+}
+
+static int can_i_command(struct cli *c, int argc, char **argv)
+{
+	struct question q = {.kind = CATALOG_TOOL};
+	int code;
+
+	if (!parse_arguments(argc, argv, &q)) {
+		(void)fprintf(stderr,
+		              "usage: %s can-i USER [--prompt|--resource] NAME [--groups A,B] "
+		              "[--scopes A,B] [--tool-set SET]\n"
+		              "       %s can-i --anonymous|--token [--prompt|--resource] NAME\n",
+		              c->program, c->program);
+		return CLI_USAGE;
+	}
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	if (code == CLI_OK)
+		code = q.user == NULL ? ask_with_given_groups(c, &q) : ask_for_user(c, &q);
+	config_close(&c->config);
+	return code;
+}
+
+static const char *const can_i_flags[] = {"--groups",    "--scopes", "--prompt",   "--resource",
+                                          "--anonymous", "--token",  "--tool-set", NULL};
+
+const struct cli_command can_i_commands[] = {
+    {"can-i", "USER [--prompt|--resource] NAME [--groups A,B] [--scopes A,B]",
+     "Check whether the local node lets USER use the tool, prompt or resource NAME, and show which "
+     "access rule grants it or why none does. Groups and scopes default to those of the user's API "
+     "keys or latest OAuth login. --anonymous or --token replaces USER. With --tool-set SET, NAME "
+     "is looked up on /mcp/SET. Exits with 0 for yes and 1 for no.",
+     1, 5, can_i_flags, true, can_i_command},
+    {0},
+};

@@ -1,0 +1,128 @@
+/* Access rules (doc/guides/access-control.md). gateway/access loads and enforces them. */
+#include <stdio.h>
+#include <string.h>
+
+#include "gateway/access/query.h"
+#include "gateway/access/rules.h"
+#include "lib/control/server.h"
+#include "node/feature/access/can_i.h"
+#include "node/feature/list.h"
+#include "node/feature/problems.h"
+#include "upstream/provider/jsonc.h"
+
+struct access_settings {
+	char rules_file[CONFIG_PATH_MAX]; /* access rules, or "" */
+};
+
+#define FIELD(name) offsetof(struct access_settings, name)
+
+/* clang-format off */
+static const struct config_key keys[] = {
+	{ .name = "mcp_rules_file", .type = CONFIG_STRING, .offset = FIELD(rules_file),
+	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_RULES_FILE",
+	  .help = "File of access rules that grant users, groups and scopes the use of upstreams, tools, prompts and resources, and the operator role (doc/guides/access-control.md). Everything else is denied. Must be the same on all members, and is reloaded when it changes. If it is missing or invalid at startup, the node denies everything and raises an alarm. Default: none, which lets every accepted client use all upstreams." },
+	{0},
+};
+/* clang-format on */
+
+_Static_assert((int)ACCESS_ERROR_MAX <= (int)CONFIG_MESSAGE_MAX, "a message fits the parser's");
+
+static enum status load_rules(json_t *file, char *message)
+{
+	struct access_rules *rules = NULL;
+	const enum status st = access_rules_parse(file, &rules, message);
+
+	access_rules_free(rules);
+	return st;
+}
+
+static enum status load_rule(void *arg, json_t *value, char *message)
+{
+	json_t *file = json_pack("{s:[O]}", "rules", value);
+	const enum status st = load_rules(file, message);
+
+	(void)arg;
+	if (st != ST_OK)
+		config_problems_strip_prefix(message, "rule 1: ");
+	json_decref(file);
+	return st;
+}
+
+static void check_rules(json_t *list, const char *rules_file)
+{
+	const struct config_problems p = {list, "mcp_rules_file", rules_file,
+	                                  "see doc/guides/access-control.md"};
+	char message[CONFIG_MESSAGE_MAX];
+	json_t *file = jsonc_load_file(p.file, message, sizeof message);
+	char label[CONFIG_LABEL_MAX];
+	struct config_entry entry = {.label = label, .load = load_rule};
+	size_t i;
+
+	if (file == NULL ||
+	    (load_rules(file, message) != ST_OK && strncmp(message, "rule ", strlen("rule ")) != 0))
+		config_problems_add_for_file(&p, message);
+	json_array_foreach (json_object_get(file, "rules"), i, entry.value) {
+		json_t *path = json_pack("[s, I]", "rules", (json_int_t)i);
+
+		(void)snprintf(label, sizeof label, "rule %zu", i + 1);
+		entry.path = path;
+		config_problems_check_entry(&p, &entry);
+		json_decref(path);
+	}
+	json_decref(file);
+}
+
+static void validate_access(json_t *list, const struct node_config *config, const void *settings)
+{
+	const struct access_settings *access = settings;
+
+	(void)config;
+	if (access->rules_file[0] != '\0')
+		check_rules(list, access->rules_file);
+}
+
+static enum status start_access(struct feature_context *self)
+{
+	const struct access_settings *settings = self->settings;
+
+	self->host->gateway_config.rules_file = settings->rules_file;
+	return ST_OK;
+}
+
+/* Handle `can-i QUERY`. The HTTP thread answers it with a notification. */
+static void on_can_i(struct feature_context *self, uint64_t id, const char *const *args,
+                     size_t n_args)
+{
+	const struct feature_host *host = self->host;
+
+	if (host->frontend == NULL)
+		control_reply_text(host->control, id, CLI_FAILED, "",
+		                   "this node does not serve MCP: its HTTP port is not open\n");
+	else if (n_args != 1 || access_query_submit(host->gateway, id, args[0]) != ST_OK)
+		control_reply_text(host->control, id, CLI_FAILED, "",
+		                   "the query is malformed, or the node is out of memory\n");
+}
+
+static bool on_access_notification(struct feature_context *self, uint32_t page,
+                                   struct bytes_view bytes)
+{
+	struct access_answer answer;
+
+	if (page != FRONTEND_PAGE_ACCESS)
+		return false;
+	memcpy(&answer, bytes.at, sizeof answer);
+	control_reply_text(self->host->control, answer.id, answer.allowed ? CLI_OK : CLI_FAILED,
+	                   (const char *)bytes.at + sizeof answer, NULL);
+	return true;
+}
+
+static const struct feature_control controls[] = {{"can-i", on_can_i}, {0}};
+
+const struct feature access_feature = {
+    .settings = {.keys = keys, .size = sizeof(struct access_settings)},
+    .commands = can_i_commands,
+    .controls = controls,
+    .validate = validate_access,
+    .start = start_access,
+    .on_notification = on_access_notification,
+};

@@ -1,0 +1,263 @@
+#include "node/feature/account/actions.h"
+
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "auth/identity/tables.h"
+#include "gateway/access/access.h"
+#include "gateway/audit/audit.h"
+#include "gateway/audit/client.h"
+#include "gateway/auth/auth.h"
+#include "gateway/frontend/browser.h"
+#include "gateway/frontend/tables.h"
+#include "lib/web/csrf.h"
+#include "lib/web/form.h"
+#include "lib/web/html.h"
+#include "lib/web/page.h"
+#include "node/feature/grants/grants.h"
+#include "node/feature/logins/logins.h"
+#include "node/feature/secrets/personal.h"
+#include "node/feature/sign_in/sign_in.h"
+
+enum { ACTION_NAME_SIZE = 32, TARGET_SIZE = 256 };
+
+/* A change in progress. It is not tied to its connection, so that it is audited even if the browser
+ * disconnects. */
+struct change {
+	struct replica_request write;
+	struct gateway *gateway;
+	uint64_t connection;
+	const struct action *action; /* NULL if the form is invalid */
+	char user[USER_NAME_MAX];
+	char address[ADDRESS_TEXT_MAX];
+	char target[TARGET_SIZE];
+};
+
+struct action {
+	const char *name;
+	const char *notice;
+	/* Start the change, which ends with finish_change(). */
+	void (*start)(struct change *change, const struct caller *caller, struct http_text form);
+};
+
+/* How a change that has not succeeded is reported. */
+struct failure {
+	enum status st;
+	unsigned code;
+	enum call_outcome outcome;
+	const char *message;
+};
+
+static const struct failure *find_failure(enum status st)
+{
+	static const struct failure failures[] = {
+	    {ST_REFUSED, 403, CALL_OUTCOME_FORBIDDEN,
+	     "The form has expired or came from another site. Nothing was changed."},
+	    {ST_MALFORMED, 400, CALL_OUTCOME_INVALID, "The form is invalid. Nothing was changed."},
+	    {ST_INVALID, 400, CALL_OUTCOME_INVALID,
+	     "The token was not saved: it must be one line of up to 4096 ASCII characters."},
+	    {ST_NOT_FOUND, 404, CALL_OUTCOME_INVALID,
+	     "Your account has no such item. It may have been removed already."},
+	    {ST_UNSUPPORTED, 503, CALL_OUTCOME_UNAVAILABLE,
+	     "The token cannot be encrypted. Ask an operator to check the key file."},
+	    {ST_LIMIT, 503, CALL_OUTCOME_UNAVAILABLE,
+	     "The gateway has no room for more tokens. Ask an operator to remove former users."},
+	    {ST_OK, 503, CALL_OUTCOME_UNKNOWN, /* any other status */
+	     "The cluster did not confirm the change. Check your account, and try again."}};
+	const struct failure *failure = failures;
+
+	while (failure->st != st && failure->st != ST_OK)
+		failure++;
+	return failure;
+}
+
+void account_send_error(struct frontend *f, uint64_t connection, unsigned code, const char *message)
+{
+	struct buf html;
+
+	page_begin(&html, "Your account");
+	html_printf(&html,
+	            "<p class=\"error\" role=\"alert\">%s</p>"
+	            "<p><a class=\"button\" href=\"%s" ACCOUNT_PATH
+	            "\">Back to your account</a></p>",
+	            message, sign_in_base_url());
+	frontend_send_page(f, connection, code, &html, NULL);
+}
+
+/* The target of a failed change is arbitrary text, perhaps a secret, so it is not recorded. */
+static void audit_change(const struct change *change, const struct failure *failure)
+{
+	struct gateway *gw = change->gateway;
+	struct call_record record =
+	    gateway_describe_call(gw, NULL, NULL, frontend_now_us(gw->frontend));
+	char id[REQUEST_ID_SIZE];
+
+	gateway_next_request_id(gw, id);
+	record.request_id = id;
+	record.user = change->user;
+	record.address = change->address;
+	record.method = "(PAGE)";
+	record.tool = change->action != NULL ? change->action->name : NULL;
+	record.outcome = failure != NULL ? failure->outcome : CALL_OUTCOME_OK;
+	record.reason = failure != NULL ? failure->message : change->target;
+	record.mutating = true;
+	record.executed =
+	    record.outcome == CALL_OUTCOME_OK || record.outcome == CALL_OUTCOME_UNKNOWN;
+	(void)audit_log_record(gw->audit, &record);
+}
+
+static void send_outcome(const struct change *change, const struct failure *failure)
+{
+	struct frontend *f = change->gateway->frontend;
+	struct buf url;
+
+	if (failure != NULL) {
+		account_send_error(f, change->connection, failure->code, failure->message);
+		return;
+	}
+	buf_init(&url, HTTP_TARGET_MAX);
+	buf_printf(&url, "%s" ACCOUNT_PATH "?done=%s", sign_in_base_url(), change->action->name);
+	frontend_redirect(f, change->connection, buf_text(&url), NULL);
+	buf_close(&url);
+}
+
+/* Audit the outcome of a struct change, respond and free it. */
+static void finish_change(void *arg, enum status st)
+{
+	const struct failure *failure = st == ST_OK ? NULL : find_failure(st);
+
+	audit_change(arg, failure);
+	if (st != ST_CLOSED)
+		send_outcome(arg, failure);
+	free(arg);
+}
+
+static void on_written(struct replica_request *write, const struct ipc_reply *reply)
+{
+	struct table_row row;
+
+	finish_change(CONTAINER_OF(write, struct change, write),
+	              frontend_table_result(reply, &row));
+}
+
+/* --- Actions --------------------------------------------------------------------------------- */
+
+static void save_secret(struct change *change, const struct caller *caller, struct http_text form)
+{
+	char secret[2 * PERSONAL_SECRET_MAX]; /* with room for surrounding white space */
+	enum status st;
+
+	if (form_field(form, "secret", secret, sizeof secret) != ST_OK)
+		st = ST_INVALID;
+	else if (!access_allows_some(change->gateway, caller, change->target))
+		st = ST_NOT_FOUND;
+	else
+		st = personal_secret_put(change->gateway->frontend, &change->write, change->user,
+		                         change->target, secret);
+	OPENSSL_cleanse(secret, sizeof secret);
+	if (st != ST_OK)
+		finish_change(change, st);
+}
+
+static void delete_secret(struct change *change, const struct caller *caller, struct http_text form)
+{
+	(void)caller;
+	(void)form;
+	personal_secret_delete(change->gateway->frontend, &change->write, change->user,
+	                       change->target);
+}
+
+static void disconnect(struct change *change, const struct caller *caller, struct http_text form)
+{
+	(void)caller;
+	(void)form;
+	grants_delete(change->gateway, change->user, change->target, finish_change, change);
+}
+
+static void on_client_revoked(void *arg, enum status st, const char *code)
+{
+	(void)code;
+	finish_change(arg, st);
+}
+
+static void revoke_client(struct change *change, const struct caller *caller, struct http_text form)
+{
+	(void)caller;
+	(void)form;
+	logins_revoke(change->gateway, change->user, change->target, on_client_revoked, change);
+}
+
+/* The ID of a key is random and never reused, so its user cannot change before it is deleted. */
+static void revoke_key(struct change *change, const struct caller *caller, struct http_text form)
+{
+	const struct known_key *key = NULL;
+	enum status st = auth_find_key(change->gateway, change->target, &key);
+
+	(void)form;
+	if (st == ST_OK && (key == NULL || strcmp(user_identity_decode(key->identity).user,
+	                                          caller->identity.user) != 0))
+		st = ST_NOT_FOUND;
+	if (st != ST_OK) {
+		finish_change(change, st);
+		return;
+	}
+	frontend_table_submit(change->gateway->frontend, &change->write,
+	                      &(struct table_request){.table = &api_keys_table,
+	                                              .action = TABLE_DELETE,
+	                                              .key = change->target});
+}
+
+/* Return the action that a field of a form names, or NULL. */
+static const struct action *find_action(struct http_text form, const char *field)
+{
+	static const struct action actions[] = {
+	    {"save_secret", "Your token is saved, and applies from your next call.", save_secret},
+	    {"delete_secret", "Your token is deleted.", delete_secret},
+	    {"disconnect", "The account is disconnected.", disconnect},
+	    {"revoke_client", "The client is signed out.", revoke_client},
+	    {"revoke_key", "The key is revoked.", revoke_key}};
+	char name[ACTION_NAME_SIZE];
+
+	if (form_field(form, field, name, sizeof name) != ST_OK)
+		return NULL;
+	for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
+		if (strcmp(actions[i].name, name) == 0)
+			return &actions[i];
+	}
+	return NULL;
+}
+
+const char *account_find_notice(const struct http_head *head)
+{
+	const struct action *action = find_action(form_of_query(head), "done");
+
+	return action != NULL ? action->notice : NULL;
+}
+
+void account_run_action(struct frontend *f, uint64_t connection, const struct http_request *request,
+                        const struct browser_session *session)
+{
+	const struct http_text form = form_of_body(request);
+	struct change *change = calloc(1, sizeof *change);
+	char token[CSRF_TOKEN_SIZE];
+
+	if (change == NULL) {
+		account_send_error(f, connection, 503, "This node is out of memory. Try again.");
+		return;
+	}
+	change->write.on_reply = on_written;
+	change->gateway = gateway_of(f);
+	change->connection = connection;
+	change->action = find_action(form, "action");
+	(void)snprintf(change->user, sizeof change->user, "%s", session->caller.identity.user);
+	gateway_client_address(change->gateway, connection, &request->head, change->address);
+	csrf_token(session->id, token);
+	if (!csrf_accepts(request, token))
+		finish_change(change, ST_REFUSED);
+	else if (change->action == NULL ||
+	         form_field(form, "target", change->target, sizeof change->target) != ST_OK)
+		finish_change(change, ST_MALFORMED);
+	else
+		change->action->start(change, &session->caller, form);
+}

@@ -1,0 +1,179 @@
+#include "node/feature/account/failure_search.h"
+
+#include "gateway/audit/audit.h"
+#include "gateway/core/state.h"
+#include "lib/base/json_text.h"
+#include "telemetry/audit/line_filter.h"
+
+/* A peer message has its type, the search's ID, and JSON. */
+enum {
+	FAILURES_QUERY = 'F', /* {"user": NAME} */
+	FAILURES_REPLY = 'f', /* an array of records */
+	MESSAGE_BYTES_MAX = 1 << 20,
+	SEARCH_TIMEOUT_US = 1000000,
+};
+
+static const char *record_time(const json_t *record)
+{
+	const char *time = json_string_value(json_object_get(record, "time"));
+
+	return time != NULL ? time : "";
+}
+
+/* Insert a record into an array of the newest ones, unless it is there already. */
+static void keep_newest(json_t *records, json_t *record)
+{
+	size_t position = 0;
+	json_t *other;
+	size_t i;
+
+	json_array_foreach (records, i, other) {
+		if (json_equal(other, record) == 1)
+			return;
+		if (strcmp(record_time(other), record_time(record)) > 0)
+			position = i + 1;
+	}
+	(void)json_array_insert(records, position, record);
+	(void)json_array_remove(records, FAILURES_MAX);
+}
+
+/* Return a new array with this node's records. */
+static json_t *find_local(struct frontend *f, const char *user)
+{
+	json_t *filter =
+	    json_pack("{s:s, s:b, s:i}", "user", user, "unsuccessful", 1, "limit", FAILURES_MAX);
+	json_t *records = json_array();
+	struct buf lines;
+
+	buf_init(&lines, SIZE_MAX);
+	if (filter != NULL) /* NULL would match every user */
+		gateway_find_recent_calls(gateway_of(f), filter, &lines);
+	for (size_t at = 0; at < lines.len;) {
+		const uint8_t *end = memchr(lines.base + at, '\n', lines.len - at);
+		const size_t len = end == NULL ? lines.len - at : (size_t)(end - lines.base) - at;
+		json_t *record = audit_line_parse((struct bytes_view){lines.base + at, len});
+
+		keep_newest(records, record);
+		json_decref(record);
+		at += len + 1;
+	}
+	buf_close(&lines);
+	json_decref(filter);
+	return records;
+}
+
+/* Takes ownership of body. A message that cannot be sent makes its search time out. */
+static void send_message(struct frontend *f, uint64_t process, uint8_t type, uint64_t id,
+                         json_t *body)
+{
+	struct buf message;
+
+	buf_init(&message, MESSAGE_BYTES_MAX);
+	buf_u8(&message, type);
+	buf_u64(&message, id);
+	json_write(&message, body);
+	if (buf_status(&message) == ST_OK)
+		(void)!frontend_peer_send(f, process, buf_view(&message), (struct bytes_view){0});
+	buf_close(&message);
+}
+
+static void finish(struct failure_search *search)
+{
+	queue_remove(&search->link);
+	search->on_done(search);
+}
+
+void failure_search_start(struct frontend *f, struct failure_search *search, const char *user)
+{
+	struct failure_searches *searches = frontend_service_arg(f, failure_search_service.name);
+
+	search->id = frontend_random(f);
+	search->deadline_us = frontend_now_us(f) + SEARCH_TIMEOUT_US;
+	search->records = find_local(f, user);
+	search->n_waiting = frontend_peer_list(f, search->waiting, MEMBERS_MAX);
+	queue_push(&searches->open, &search->link);
+	for (size_t i = 0; i < search->n_waiting; i++)
+		send_message(f, search->waiting[i], FAILURES_QUERY, search->id,
+		             json_pack("{s:s}", "user", user));
+	if (search->n_waiting == 0)
+		finish(search);
+}
+
+void failure_search_close(struct failure_search *search)
+{
+	queue_remove(&search->link);
+	json_decref(search->records);
+}
+
+static void add_reply(struct failure_search *search, uint64_t from, const json_t *records)
+{
+	for (size_t node = 0; node < search->n_waiting; node++) {
+		if (search->waiting[node] != from)
+			continue;
+		for (size_t i = 0; i < json_array_size(records); i++)
+			keep_newest(search->records, json_array_get(records, i));
+		search->waiting[node] = search->waiting[--search->n_waiting];
+		if (search->n_waiting == 0)
+			finish(search);
+		return;
+	}
+}
+
+static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
+{
+	struct failure_searches *searches = arg;
+	struct cursor c = cursor_of(message.at, message.len);
+	struct queue *pos;
+	struct queue *next;
+	const char *user;
+	json_t *body;
+	uint64_t id;
+	uint8_t type;
+
+	if (cursor_u8(&c, &type) != ST_OK || (type != FAILURES_QUERY && type != FAILURES_REPLY) ||
+	    cursor_u64(&c, &id) != ST_OK || message.len > MESSAGE_BYTES_MAX)
+		return;
+	body = json_loadb((const char *)c.at, c.left, 0, NULL);
+	user = json_string_value(json_object_get(body, "user"));
+	if (type == FAILURES_QUERY && user != NULL)
+		send_message(searches->frontend, from, FAILURES_REPLY, id,
+		             find_local(searches->frontend, user));
+	QUEUE_EACH (pos, next, &searches->open) {
+		struct failure_search *search = CONTAINER_OF(pos, struct failure_search, link);
+
+		if (type == FAILURES_REPLY && search->id == id) {
+			add_reply(search, from, body);
+			break;
+		}
+	}
+	json_decref(body);
+}
+
+static void finish_overdue(void *arg)
+{
+	struct failure_searches *searches = arg;
+	struct queue *front;
+
+	while ((front = queue_front(&searches->open)) != NULL) {
+		struct failure_search *oldest = CONTAINER_OF(front, struct failure_search, link);
+
+		if (oldest->deadline_us > frontend_now_us(searches->frontend))
+			return;
+		finish(oldest);
+	}
+}
+
+static enum status open_searches(void *arg, struct frontend *f, struct uv_loop_s *loop)
+{
+	struct failure_searches *searches = arg;
+
+	(void)loop;
+	searches->frontend = f;
+	queue_init(&searches->open);
+	return ST_OK;
+}
+
+const struct frontend_service_ops failure_search_service = {.name = "failure_search",
+                                                            .open = open_searches,
+                                                            .tick = finish_overdue,
+                                                            .on_peer_message = on_peer_message};

@@ -1,0 +1,123 @@
+/* The account page (doc/guides/sign-in.md). A request for it collects the user's failures from all
+ * nodes, then reads the user's own lists of tools, and is rendered when that read is confirmed. */
+#include <stdlib.h>
+
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/digest.h"
+#include "gateway/core/state.h"
+#include "gateway/frontend/browser.h"
+#include "lib/web/csrf.h"
+#include "node/feature/account/actions.h"
+#include "node/feature/account/failure_search.h"
+#include "node/feature/account/view.h"
+#include "node/feature/list.h"
+#include "node/feature/sign_in/sign_in.h"
+
+enum { FORM_BYTES_MAX = 16 << 10 }; /* fits a secret in which every byte is encoded */
+
+/* A GET request that waits for the page's data. */
+struct page_load {
+	struct frontend_client client;
+	struct failure_search failures;
+	struct replica_request read;
+	uint64_t principal; /* gateway_principal_digest() */
+	const char *notice; /* static, or NULL */
+};
+
+static void free_page_load(struct frontend_client *client)
+{
+	struct page_load *load = CONTAINER_OF(client, struct page_load, client);
+
+	frontend_cancel_request(client->frontend, &load->read);
+	failure_search_close(&load->failures);
+	free(load);
+}
+
+static void send_account_page(const struct page_load *load, const struct browser_session *session,
+                              const struct ipc_reply *reply)
+{
+	struct frontend *f = load->client.frontend;
+	char token[CSRF_TOKEN_SIZE];
+	struct ipc_session overrides;
+	struct account_view view = {.gateway = gateway_of(f),
+	                            .caller = &session->caller,
+	                            .failures = &load->failures,
+	                            .csrf_token = token,
+	                            .notice = load->notice};
+	struct buf html;
+
+	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &overrides) == ST_OK)
+		view.overrides = &overrides;
+	csrf_token(session->id, token);
+	account_render(&html, &view);
+	frontend_send_page(f, load->client.connection, 200, &html, NULL);
+}
+
+static void on_overrides_read(struct replica_request *read, const struct ipc_reply *reply)
+{
+	struct page_load *load = CONTAINER_OF(read, struct page_load, read);
+	struct frontend *f = load->client.frontend;
+	const uint64_t connection = load->client.connection;
+	const struct browser_session *session = browser_session_of(f, connection);
+
+	frontend_detach(&load->client);
+	if (reply->outcome == IPC_REJECTED)
+		account_send_error(f, connection, 503,
+		                   "This node cannot reach its cluster. Try again in a moment.");
+	else if (session == NULL)
+		account_send_error(f, connection, 403, "Your session has ended. Sign in again.");
+	else
+		send_account_page(load, session, reply);
+	free_page_load(&load->client);
+}
+
+static void on_failures_found(struct failure_search *search)
+{
+	struct page_load *load = CONTAINER_OF(search, struct page_load, failures);
+	struct session_id id = {{0}};
+
+	memcpy(id.bytes, &load->principal, sizeof load->principal); /* see gateway_affinity_key() */
+	frontend_read_session(load->client.frontend, &load->read, &id, MCP_KEY_LISTS, 0);
+}
+
+static void serve_account(struct frontend *f, uint64_t connection,
+                          const struct http_request *request)
+{
+	const struct browser_session *session = sign_in_require(f, connection, request);
+	struct page_load *load;
+
+	if (session == NULL)
+		return;
+	if (request->head.method == HTTP_METHOD_POST) {
+		account_run_action(f, connection, request, session);
+		return;
+	}
+	load = calloc(1, sizeof *load);
+	if (load == NULL) {
+		account_send_error(f, connection, 503, "This node is out of memory. Try again.");
+		return;
+	}
+	load->client.on_disconnect = free_page_load;
+	load->failures.on_done = on_failures_found;
+	load->read.on_reply = on_overrides_read;
+	load->principal = gateway_principal_digest(gateway_of(f), session->caller.principal);
+	load->notice = account_find_notice(&request->head);
+	frontend_attach(f, &load->client, connection);
+	failure_search_start(f, &load->failures, session->caller.identity.user);
+}
+
+static enum status start_account(struct feature_context *self)
+{
+	self->service = (struct frontend_service){&failure_search_service, self->state};
+	return ST_OK;
+}
+
+static const struct route routes[] = {{.path = ACCOUNT_PATH,
+                                       .methods = 1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_POST,
+                                       .limits = {.body_max = FORM_BYTES_MAX},
+                                       .handler = serve_account,
+                                       .admit = browser_session_admit},
+                                      {0}};
+
+const struct feature account_feature = {
+    .routes = routes, .state_size = sizeof(struct failure_searches), .start = start_account};

@@ -1,0 +1,580 @@
+#include "node/feature/account/view.h"
+
+#include <curl/curl.h>
+#include <stdlib.h>
+
+#include "gateway/access/access.h"
+#include "gateway/auth/auth.h"
+#include "gateway/catalog/endpoint.h"
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/state.h"
+#include "lib/base/calendar.h"
+#include "lib/web/html.h"
+#include "lib/web/page.h"
+#include "mcp/capabilities.h"
+#include "mcp/selection.h"
+#include "node/feature/account/actions.h"
+#include "node/feature/account/failure_search.h"
+#include "node/feature/connections/link.h"
+#include "node/feature/grants/grants.h"
+#include "node/feature/logins/logins.h"
+#include "node/feature/secrets/personal.h"
+#include "node/feature/sign_in/sign_in.h"
+#include "telemetry/audit/call_record.h"
+#include "upstream/catalog.h"
+#include "upstream/login.h"
+
+enum {
+	TOOLS_SHOWN_MAX = 300,   /* per server or tool set */
+	DESCRIPTION_MAX = 160,   /* bytes shown of a tool's description */
+	TOOL_LISTS_MAX = 2 << 20 /* size of the page from which tools are only counted */
+};
+
+static const char *string_member(const json_t *object, const char *name)
+{
+	return json_string_value(json_object_get(object, name));
+}
+
+static int64_t time_member(const json_t *object, const char *name)
+{
+	return json_integer_value(json_object_get(object, name));
+}
+
+/* Append a label and a Unix time, as "2026-01-31 23:59 UTC". */
+static void put_time(struct buf *html, const char *label, int64_t unix_ms)
+{
+	char text[TIMESTAMP_SIZE];
+
+	timestamp_format(unix_ms, text);
+	text[sizeof "2026-01-31" - 1] = ' ';
+	text[sizeof "2026-01-31T23:59" - 1] = '\0';
+	html_printf(html, "%s<time>%s</time> UTC", label, text);
+}
+
+/* Append the URL of a path on the gateway, followed by an encoded name. */
+static void put_url(struct buf *html, const char *path, const char *name)
+{
+	char *encoded = curl_easy_escape(NULL, name, 0);
+
+	html_printf(html, "%s%s%s", sign_in_base_url(), path, encoded);
+	curl_free(encoded);
+}
+
+static void begin_form(struct buf *html, const struct account_view *view, const char *path)
+{
+	struct buf url;
+
+	buf_init(&url, HTTP_TARGET_MAX);
+	buf_printf(&url, "%s%s", sign_in_base_url(), path);
+	html_begin_form(html, buf_text(&url), view->csrf_token);
+	buf_close(&url);
+}
+
+/* Append a form with one button, which applies an action (actions.h) to target. Screen readers
+ * announce the label and the title. */
+static void put_button(struct buf *html, const struct account_view *view, const char *action,
+                       const char *target, const char *label, const char *title)
+{
+	begin_form(html, view, ACCOUNT_PATH);
+	html_hidden_field(html, "action", action);
+	html_hidden_field(html, "target", target);
+	html_printf(html, "<button aria-label=\"%s %s\">%s</button></form>", label, title, label);
+}
+
+static void begin_section(struct buf *html, const char *id, const char *title)
+{
+	html_printf(html, "<section id=\"%s\"><h2>%s</h2>\n", id, title);
+}
+
+/* End a section, with a hint if it has no items. */
+static void end_section(struct buf *html, size_t n_items, const char *hint)
+{
+	if (n_items == 0)
+		html_printf(html, "<p class=\"muted\">%s</p>", hint);
+	html_printf(html, "</section>\n");
+}
+
+/* Start an item of a list. Its details follow, then end_details(), its buttons, and "</div>". */
+static void begin_item(struct buf *html, const char *title)
+{
+	html_printf(html, "<div class=\"row item\"><div><b>%s</b><br><span class=\"muted\">",
+	            title);
+}
+
+static void end_details(struct buf *html)
+{
+	html_printf(html, "</span></div>");
+}
+
+/* --- Identity and client setup --------------------------------------------------------------- */
+
+static void render_identity(struct buf *html, const struct account_view *view)
+{
+	json_t *groups = access_list_groups(view->gateway, &view->caller->identity);
+
+	html_printf(
+	    html, "<div class=\"row\"><div>Signed in as <b>%s</b><br><span class=\"muted\">%s",
+	    view->caller->identity.user, json_array_size(groups) > 0 ? "Groups: " : "No groups");
+	for (size_t i = 0; i < json_array_size(groups); i++)
+		html_printf(html, "%s%s", i > 0 ? ", " : "",
+		            json_string_value(json_array_get(groups, i)));
+	json_decref(groups);
+	end_details(html);
+	begin_form(html, view, SIGN_OUT_PATH);
+	html_printf(html, "<button>Sign out</button></form></div>\n");
+	if (view->notice != NULL)
+		html_printf(html, "<p class=\"notice\" role=\"status\">%s</p>\n", view->notice);
+}
+
+static void render_setup(struct buf *html)
+{
+	static const struct {
+		const char *name, *hint, *before_url, *after_url;
+	} clients[] = {
+	    {"Claude Code", "Run this, then enter /mcp in Claude Code to sign in.",
+	     "claude mcp add --scope user --transport http erlmcp ", ""},
+	    {"Codex", "Run this. To sign in again later, run: codex mcp login erlmcp",
+	     "codex mcp add erlmcp --url ", ""},
+	    {"Gemini CLI", "Run this, then enter /mcp auth erlmcp in Gemini CLI.",
+	     "gemini mcp add --scope user --transport http erlmcp ", ""},
+	    {"Cursor", "Add this to ~/.cursor/mcp.json.",
+	     "{\"mcpServers\": {\"erlmcp\": {\"url\": \"", "\"}}}"},
+	    {"VS Code", "Add this to .vscode/mcp.json.",
+	     "{\"servers\": {\"erlmcp\": {\"type\": \"http\", \"url\": \"", "\"}}}"},
+	    {"claude.ai and ChatGPT",
+	     "Add a custom connector with this URL. It must be reachable from the internet.", "",
+	     ""},
+	};
+
+	begin_section(html, "setup", "Connect a client");
+	html_printf(html,
+	            "<p>Add this URL to your MCP client. It opens a browser for you to sign in.</p>"
+	            "<pre>%s/mcp</pre>\n",
+	            sign_in_base_url());
+	for (size_t i = 0; i < sizeof clients / sizeof clients[0]; i++)
+		html_printf(html,
+		            "<details><summary>%s</summary><p class=\"muted\">%s</p>"
+		            "<pre>%s%s/mcp%s</pre></details>\n",
+		            clients[i].name, clients[i].hint, clients[i].before_url,
+		            sign_in_base_url(), clients[i].after_url);
+	html_printf(html, "</section>\n");
+}
+
+/* --- Connected accounts ---------------------------------------------------------------------- */
+
+static void render_secret(struct buf *html, const struct account_view *view, const json_t *secret,
+                          bool wanted)
+{
+	const char *upstream = string_member(secret, "upstream");
+	const char *state = string_member(secret, "state");
+	const bool exists = strcmp(state, "missing") != 0;
+
+	begin_item(html, upstream);
+	if (!wanted)
+		html_printf(html, "Your token is no longer used.");
+	else if (!exists)
+		html_printf(html, "Needs your personal token.");
+	else if (strcmp(state, "stored") == 0)
+		put_time(html, "Token saved ", time_member(secret, "updated_ms"));
+	else if (strcmp(state, "outdated") == 0)
+		html_printf(html,
+		            "The server's address or command has changed. Paste your token again.");
+	else
+		html_printf(
+		    html, "Your token cannot be decrypted. Ask an operator to check the key file.");
+	end_details(html);
+	if (exists)
+		put_button(html, view, "delete_secret", upstream, "Delete", upstream);
+	if (wanted) {
+		html_printf(html, "<div class=\"entry\">");
+		begin_form(html, view, ACCOUNT_PATH);
+		html_hidden_field(html, "action", "save_secret");
+		html_hidden_field(html, "target", upstream);
+		html_printf(
+		    html,
+		    "<label>%s for %s<input type=\"password\" name=\"secret\" required "
+		    "autocomplete=\"off\"></label><button class=\"%s\">Save</button></form></div>",
+		    exists ? "New token" : "Token", upstream, exists ? "" : "primary");
+	}
+	html_printf(html, "</div>\n");
+}
+
+static size_t render_secrets(struct buf *html, const struct account_view *view)
+{
+	json_t *secrets =
+	    personal_secrets_list(view->gateway->frontend, view->caller->identity.user);
+	size_t shown = 0;
+	json_t *secret;
+	size_t i;
+
+	json_array_foreach (secrets, i, secret) {
+		const bool wanted = json_is_true(json_object_get(secret, "wanted")) &&
+		                    access_allows_some(view->gateway, view->caller,
+		                                       string_member(secret, "upstream"));
+
+		if (wanted || json_object_get(secret, "updated_ms") != NULL) {
+			render_secret(html, view, secret, wanted);
+			shown++;
+		}
+	}
+	json_decref(secrets);
+	return shown;
+}
+
+/* Return whether the user may use an upstream that needs a login, and has yet to connect it. */
+static bool is_unconnected(const struct account_view *view, const struct upstream_login *login)
+{
+	const struct grant_name name = {view->caller->identity.user, login->name, login->url};
+
+	return access_allows_some(view->gateway, view->caller, login->name) &&
+	       !grants_exists(view->gateway, &name);
+}
+
+static void render_unconnected(struct buf *html, const struct account_view *view,
+                               const char *upstream)
+{
+	struct buf url;
+
+	buf_init(&url, HTTP_TARGET_MAX);
+	connect_link_write(&(struct connect_link){view->caller->identity.user, upstream, ""}, &url);
+	begin_item(html, upstream);
+	html_printf(html, "Not connected. %s",
+	            url.len > 0 ? "It needs your own login."
+	                        : "Ask an operator to check the key file.");
+	end_details(html);
+	if (url.len > 0)
+		html_printf(
+		    html,
+		    "<a class=\"button primary\" aria-label=\"Connect %s\" href=\"%s\">Connect</a>",
+		    upstream, buf_text(&url));
+	html_printf(html, "</div>\n");
+	buf_close(&url);
+}
+
+/* A grant that is no longer used is listed too, so that the user can delete it. */
+static size_t render_connections(struct buf *html, const struct account_view *view)
+{
+	const struct upstream_set *upstreams = view->gateway->config.upstreams;
+	json_t *grants = grants_list(view->gateway, view->caller->identity.user);
+	struct upstream_login login;
+	size_t shown = 0;
+	json_t *grant;
+	size_t i;
+
+	for (i = 0; upstream_set_login_at(upstreams, i, &login); i++) {
+		if (!is_unconnected(view, &login))
+			continue;
+		render_unconnected(html, view, login.name);
+		shown++;
+	}
+	json_array_foreach (grants, i, grant) {
+		const char *upstream = string_member(grant, "upstream");
+
+		begin_item(html, upstream);
+		if (upstream_set_find_login(upstreams, upstream, &login) &&
+		    is_unconnected(view, &login))
+			html_printf(html, "For the server's former address. ");
+		put_time(html, "Connected ", time_member(grant, "created_ms"));
+		html_printf(html, " through %s", string_member(grant, "issuer"));
+		end_details(html);
+		put_button(html, view, "disconnect", upstream, "Disconnect", upstream);
+		html_printf(html, "</div>\n");
+		shown++;
+	}
+	json_decref(grants);
+	return shown;
+}
+
+static void render_accounts(struct buf *html, const struct account_view *view)
+{
+	size_t shown;
+
+	begin_section(html, "accounts", "Connected accounts");
+	shown = render_connections(html, view);
+	shown += render_secrets(html, view);
+	end_section(html, shown, "None of your servers needs an account of your own.");
+}
+
+/* --- Servers and tools ----------------------------------------------------------------------- */
+
+static bool is_usable(const struct account_view *view, const struct catalog_item *item)
+{
+	return item->prefix != NULL && !capabilities_tool_is_app_only(item->entry->definition) &&
+	       access_allows(view->gateway, view->caller,
+	                     &(struct access_target){.kind = CATALOG_TOOL,
+	                                             .upstream = item->source->name,
+	                                             .name = item->entry->name});
+}
+
+/* Store the tools of a catalog that the user may call in *ret, which the caller frees. Returns
+ * their number. */
+static size_t find_tools(const struct account_view *view, struct catalog_view *catalog,
+                         struct catalog_item **ret)
+{
+	size_t n_usable = 0;
+	size_t n = 0;
+
+	*ret = NULL;
+	if (catalog_view_items(catalog, CATALOG_TOOL, ret, &n) != ST_OK)
+		return 0;
+	for (size_t i = 0; i < n; i++) {
+		if (is_usable(view, &(*ret)[i]))
+			(*ret)[n_usable++] = (*ret)[i];
+	}
+	return n_usable;
+}
+
+/* Return NULL for a tool that only the user's own instance lists in this form. That instance has
+ * the user's secret, and could quote it. */
+static const char *tool_description(const struct catalog_item *tool)
+{
+	const struct catalog_source *source = tool->source;
+	const char *name = tool->entry->name;
+	const char *replaced =
+	    string_member(selection_override(source->selection, CATALOG_TOOL, name), "description");
+
+	if (replaced != NULL || catalog_find(source->catalog, CATALOG_TOOL, name) != tool->entry)
+		return replaced;
+	return string_member(tool->entry->definition, "description");
+}
+
+static void render_tool(struct buf *html, const struct catalog_item *tool)
+{
+	const char *full = tool_description(tool);
+	char description[DESCRIPTION_MAX + 1] = "";
+	size_t len = 0;
+
+	if (full != NULL) {
+		len = strnlen(full, DESCRIPTION_MAX);
+		while (len > 0 && ((uint8_t)full[len] & 0xc0) == 0x80) /* within a character */
+			len--;
+		memcpy(description, full, len);
+	}
+	html_printf(html, "<dt><code>%s%s</code></dt><dd>%s%s</dd>\n", tool->prefix, tool->name,
+	            description, full != NULL && full[len] != '\0' ? "..." : "");
+}
+
+/* Append a server or tool set with its tools. endpoint is NULL for the node's own providers. */
+static void render_endpoint(struct buf *html, const char *endpoint, const char *kind,
+                            const struct catalog_item *tools, size_t n)
+{
+	size_t shown = 0;
+
+	html_printf(
+	    html, "<details><summary><b>%s</b> <span class=\"muted\">%s%zu tool%s</span></summary>",
+	    endpoint != NULL ? endpoint : "This gateway", kind, n, n == 1 ? "" : "s");
+	if (endpoint != NULL) {
+		html_printf(html, "<p class=\"muted\">To use only this, connect to:</p><pre>");
+		put_url(html, MCP_UPSTREAM_PATH, endpoint);
+		html_printf(html, "</pre>");
+	}
+	html_printf(html, "<dl class=\"tools\">");
+	while (shown < n && shown < TOOLS_SHOWN_MAX && html->len < TOOL_LISTS_MAX)
+		render_tool(html, &tools[shown++]);
+	html_printf(html, "</dl>");
+	if (shown < n)
+		html_printf(html, "<p>Your client lists %zu more.</p>", n - shown);
+	html_printf(html, "</details>\n");
+}
+
+static struct catalog_view open_catalog(const struct account_view *view, const char *tool_set)
+{
+	return catalog_open_view(view->gateway, &(struct catalog_client){.caller = view->caller,
+	                                                                 .user = view->overrides,
+	                                                                 .tool_set = tool_set});
+}
+
+static size_t render_upstreams(struct buf *html, const struct account_view *view)
+{
+	struct catalog_view catalog = open_catalog(view, NULL);
+	struct catalog_item *tools;
+	const size_t n_tools = find_tools(view, &catalog, &tools);
+	size_t shown = 0;
+	size_t end = 0;
+
+	for (size_t i = 0; i < catalog.n; i++) {
+		const char *name = catalog.sources[i].name;
+		const size_t start = end;
+
+		while (end < n_tools && tools[end].source == &catalog.sources[i])
+			end++;
+		if (name != NULL ? endpoint_is_granted(view->gateway, view->caller, name)
+		                 : end > start) {
+			render_endpoint(html, name, "", end > start ? &tools[start] : NULL,
+			                end - start);
+			shown++;
+		}
+	}
+	free(tools);
+	free(catalog.sources);
+	return shown;
+}
+
+static void render_servers(struct buf *html, const struct account_view *view)
+{
+	json_t *tool_sets = upstream_set_tool_sets(view->gateway->config.upstreams);
+	const char *name;
+	json_t *definition;
+	size_t shown;
+
+	begin_section(html, "servers", "Servers and tools");
+	shown = render_upstreams(html, view);
+	json_object_foreach (tool_sets, name, definition) {
+		struct catalog_view catalog;
+		struct catalog_item *tools;
+		size_t n_tools;
+
+		if (!endpoint_is_granted(view->gateway, view->caller, name))
+			continue;
+		catalog = open_catalog(view, name);
+		n_tools = find_tools(view, &catalog, &tools);
+		render_endpoint(html, name, "tool set, ", tools, n_tools);
+		free(tools);
+		free(catalog.sources);
+	}
+	end_section(html, shown, "You have no servers yet. Ask an operator for access.");
+}
+
+/* --- Recent failures ------------------------------------------------------------------------- */
+
+/* Clients cannot distinguish a denied name from an unknown one, and neither must this page. */
+static bool is_denied_or_unknown(const struct call_record *record, const char *reason)
+{
+	static const char *const unknown[] = {"Unknown tool", "Unknown prompt", "Unknown skill",
+	                                      "Resource not found"};
+
+	if (record->outcome == CALL_OUTCOME_FORBIDDEN)
+		return true;
+	for (size_t i = 0; reason != NULL && i < sizeof unknown / sizeof unknown[0]; i++) {
+		if (record->outcome == CALL_OUTCOME_INVALID &&
+		    strncmp(reason, unknown[i], strlen(unknown[i])) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Return whether the record is about a tool or resource that is known to the user. */
+static bool names_own_target(const struct account_view *view, const struct call_record *record)
+{
+	struct access_target target = {
+	    .kind = CATALOG_RESOURCE, .upstream = record->upstream, .name = record->tool};
+
+	if (record->tool == NULL || record->method == NULL)
+		return false;
+	if (strcmp(record->method, "tools/call") == 0)
+		target.kind = CATALOG_TOOL;
+	if (strcmp(record->method, "prompts/get") == 0)
+		target.kind = CATALOG_PROMPT;
+	return (record->upstream != NULL ||
+	        catalog_find(view->gateway->config.catalog, target.kind, target.name) != NULL) &&
+	       access_allows(view->gateway, view->caller, &target);
+}
+
+/* Returns false if the record is not shown. */
+static bool render_failure(struct buf *html, const struct account_view *view, const json_t *json)
+{
+	const char *reason = string_member(json, "reason");
+	struct call_record record;
+	bool hidden;
+
+	if (!call_record_decode(json, &record))
+		return false;
+	hidden = is_denied_or_unknown(&record, reason);
+	if (hidden && record.tool == NULL) /* an unknown endpoint leaves no record */
+		return false;
+	if (hidden)
+		reason = "The name does not exist, or you have no access to it.";
+	html_printf(html, "<div class=\"item\"><b>");
+	if (!hidden && names_own_target(view, &record))
+		html_printf(html, "%s%s%s", record.upstream, record.upstream != NULL ? ": " : "",
+		            record.tool);
+	else
+		html_printf(html, "%s", record.method != NULL ? record.method : "Request");
+	html_printf(html, "</b><br>%s<br><small class=\"muted\">",
+	            reason != NULL ? reason : call_outcome_name(record.outcome));
+	put_time(html, "", record.time_ms);
+	if (record.request_id != NULL &&
+	    (reason == NULL || strstr(reason, record.request_id) == NULL))
+		html_printf(html, ", request ID %s", record.request_id);
+	html_printf(html, "</small></div>\n");
+	return true;
+}
+
+static void render_failures(struct buf *html, const struct account_view *view)
+{
+	size_t shown = 0;
+
+	begin_section(html, "failures", "Recent failures");
+	if (view->failures->n_waiting > 0)
+		html_printf(html,
+		            "<p class=\"error\">A node did not reply, so some may be missing.</p>");
+	for (size_t i = 0; i < json_array_size(view->failures->records); i++)
+		shown += render_failure(html, view, json_array_get(view->failures->records, i));
+	end_section(html, shown, "None of your recent requests failed.");
+}
+
+/* --- Clients and keys ------------------------------------------------------------------------ */
+
+static void render_clients(struct buf *html, const struct account_view *view)
+{
+	json_t *logins = logins_list(view->gateway, view->caller->identity.user);
+	json_t *login;
+	size_t i;
+
+	begin_section(html, "clients", "Signed-in clients");
+	json_array_foreach (logins, i, login) {
+		const char *client = string_member(login, "client");
+
+		begin_item(html, client);
+		put_time(html, "Signed in ", time_member(login, "created_ms"));
+		if (time_member(login, "refreshed_ms") > time_member(login, "created_ms"))
+			put_time(html, ", renewed ", time_member(login, "refreshed_ms"));
+		end_details(html);
+		put_button(html, view, "revoke_client", string_member(login, "id"), "Revoke",
+		           client);
+		html_printf(html, "</div>\n");
+	}
+	end_section(html, json_array_size(logins), "No client has signed in as you.");
+	json_decref(logins);
+}
+
+static void render_keys(struct buf *html, const struct account_view *view)
+{
+	const struct user_identity *own = &view->caller->identity;
+	const int64_t now_ms = frontend_wall_ms(view->gateway->frontend);
+	json_t *keys = auth_list_keys(view->gateway, own->user);
+	json_t *encoded;
+	size_t i;
+
+	begin_section(html, "keys", "API keys");
+	json_array_foreach (keys, i, encoded) {
+		const struct user_identity key = user_identity_decode(encoded);
+
+		begin_item(html, key.key_id);
+		if (key.expires_ms == 0)
+			html_printf(html, "Never expires");
+		else
+			put_time(html, key.expires_ms <= now_ms ? "Expired " : "Expires ",
+			         key.expires_ms);
+		if (own->key_id != NULL && strcmp(own->key_id, key.key_id) == 0)
+			html_printf(html, ". You signed in with this key.");
+		end_details(html);
+		put_button(html, view, "revoke_key", key.key_id, "Revoke", key.key_id);
+		html_printf(html, "</div>\n");
+	}
+	end_section(html, json_array_size(keys),
+	            "You have none. Only an operator can create them.");
+	json_decref(keys);
+}
+
+void account_render(struct buf *html, const struct account_view *view)
+{
+	page_begin(html, "Your account");
+	render_identity(html, view);
+	render_setup(html);
+	render_accounts(html, view);
+	render_servers(html, view);
+	render_failures(html, view);
+	render_clients(html, view);
+	render_keys(html, view);
+}

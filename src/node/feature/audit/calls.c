@@ -1,0 +1,205 @@
+#include "node/feature/audit/calls.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/base/calendar.h"
+#include "lib/base/json_text.h"
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
+#include "node/cli/node_lines.h"
+#include "node/feature/audit/query.h"
+#include "node/feature/audit/usage_command.h"
+#include "telemetry/audit/call_record.h"
+#include "telemetry/audit/line_filter.h"
+
+enum { LIMIT_DEFAULT = 50 };
+
+/* Lines are copied, because arguments may hold JSON that Jansson would reject or change. */
+static void format_json(const struct node_lines *list, struct buf *b)
+{
+	buf_printf(b, "{\"unreachable\":");
+	json_write(b, json_incref(list->unreachable));
+	buf_printf(b, ",\"calls\":[");
+	for (size_t i = list->first; i < list->n; i++) {
+		buf_printf(b, i == list->first ? "\n" : ",\n");
+		buf_bytes(b, list->lines[i].at, list->lines[i].len);
+	}
+	buf_printf(b, "\n]}\n");
+}
+
+/* Add what explains a record: how a change arrived, the groups of a login or denial, the reason. */
+static void add_detail(json_t *row, const json_t *json, const struct call_record *record)
+{
+	const bool with_groups =
+	    record->outcome == CALL_OUTCOME_FORBIDDEN || json_object_get(json, "scopes") != NULL;
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	if (json_object_get(json, "detail") != NULL)
+		buf_printf(&text, "; %s", json_get_str(json, "detail"));
+	if (json_object_get(json, "via") != NULL)
+		buf_printf(&text, "; via %s", json_get_str(json, "via"));
+	if (record->outcome == CALL_OUTCOME_UNAUTHENTICATED && record->key_id != NULL)
+		buf_printf(&text, "; key %s", record->key_id);
+	for (size_t i = 0; with_groups && i < json_array_size(record->groups); i++) {
+		buf_printf(&text, "%s", i == 0 ? "; groups " : ",");
+		if (json_is_string(json_array_get(record->groups, i)))
+			buf_printf(&text, "\"%s\"",
+			           json_string_value(json_array_get(record->groups, i)));
+	}
+	if (record->reason != NULL)
+		buf_printf(&text, "; %s", record->reason);
+	if (text.len > 2 && buf_text(&text) != NULL)
+		query_add_cell(row, buf_text(&text) + 2);
+	buf_close(&text);
+}
+
+static void add_row(json_t *table, const json_t *json, const struct call_record *r)
+{
+	json_t *row = json_array();
+	char time[TIMESTAMP_SIZE];
+	char text[64] = "";
+
+	timestamp_format(r->time_ms, time);
+	query_add_cell(row, time);
+	query_add_cell(row, r->request_id);
+	query_add_cell(row, r->user);
+	query_add_cell(row, r->address);
+	query_add_cell(row, r->node);
+	if (r->duration_us >= 0)
+		(void)snprintf(text, sizeof text, "%.1f ms", (double)r->duration_us / 1000);
+	query_add_cell(row, text);
+	(void)snprintf(text, sizeof text, "%s%s", call_outcome_name(r->outcome),
+	               r->recovered ? " (recovered)" : "");
+	query_add_cell(row, text);
+	query_add_cell(row, r->upstream);
+	query_add_cell(row, r->tool != NULL ? r->tool : r->method);
+	add_detail(row, json, r);
+	(void)json_array_append_new(table, row);
+}
+
+/* The tool and the detail come last, because a client can make them misleading or long. */
+static void format_table(const struct node_lines *list, struct buf *b)
+{
+	json_t *table = json_pack("[[ssssssssss]]", "TIME", "REQUEST ID", "USER", "ADDRESS", "NODE",
+	                          "DURATION", "OUTCOME", "UPSTREAM", "TOOL", "DETAIL");
+
+	for (size_t i = list->first; i < list->n; i++) {
+		json_t *json = audit_line_parse(list->lines[i]);
+		struct call_record record;
+
+		if (call_record_decode(json, &record))
+			add_row(table, json, &record);
+		json_decref(json);
+	}
+	query_format_table(table, b);
+	json_decref(table);
+}
+
+/* Print a line that reports an incomplete search. Returns false if line is not one. */
+static bool warn_if_incomplete(struct bytes_view line)
+{
+	json_t *json = json_loadb((const char *)line.at, line.len, 0, NULL);
+	const bool incomplete = json_object_get(json, "incomplete") != NULL;
+
+	if (incomplete)
+		(void)fprintf(stderr, "erlmcp-admin: older calls of %s may be missing: %s\n",
+		              json_get_str(json, "node"), json_get_str(json, "incomplete"));
+	json_decref(json);
+	return incomplete;
+}
+
+/* Reduce the sorted lines to the latest distinct matches. A node may return a line from both its
+ * memory and its file. Returns false if a search was
+ * incomplete. */
+static bool select_lines(struct node_lines *list, const json_t *filter)
+{
+	const size_t limit = (size_t)json_get_int(filter, "limit");
+	struct line_filter prepared;
+	bool complete = true;
+	size_t n = 0;
+
+	line_filter_init(&prepared, filter);
+	for (size_t i = 0; i < list->n; i++) {
+		const struct bytes_view line = list->lines[i];
+
+		if (!line_filter_matches(&prepared, line))
+			complete = !warn_if_incomplete(line) && complete;
+		else if (n == 0 || line.len != list->lines[n - 1].len ||
+		         memcmp(line.at, list->lines[n - 1].at, line.len) != 0)
+			list->lines[n++] = line;
+	}
+	line_filter_close(&prepared);
+	list->n = n;
+	list->first = n > limit ? n - limit : 0;
+	return complete;
+}
+
+static int print_calls(struct cli *c, const json_t *filter, bool as_json)
+{
+	struct node_lines list;
+	const json_t *node;
+	struct buf out;
+	int code;
+	size_t i;
+
+	node_lines_init(&list, "erlmcp_calls", "recent");
+	buf_init(&out, SIZE_MAX);
+	query_members(&list, c, filter);
+	code = json_array_size(list.unreachable) > 0 ? CLI_FAILED : CLI_OK;
+	if (!node_lines_sort(&list, SIZE_MAX) || !select_lines(&list, filter))
+		code = CLI_FAILED;
+	if (as_json)
+		format_json(&list, &out);
+	else if (list.n > 0)
+		format_table(&list, &out);
+	else if (list.responded > 0)
+		buf_printf(&out, "No recent calls match.\n");
+	if (buf_text(&out) != NULL)
+		(void)fputs(buf_text(&out), stdout);
+	(void)fflush(stdout);
+	json_array_foreach (list.unreachable, i, node)
+		(void)fprintf(stderr,
+		              "erlmcp-admin: %s did not respond, so its calls are missing\n",
+		              json_string_value(node));
+	node_lines_close(&list);
+	buf_close(&out);
+	return list.responded == 0 ? CLI_DOWN : code;
+}
+
+static int calls_show(struct cli *c, int argc, char **argv)
+{
+	json_t *filter = json_pack("{s:i, s:b}", "limit", LIMIT_DEFAULT, "files", true);
+	int code = CLI_USAGE;
+
+	if (query_parse_filter(argc, argv, filter)) {
+		code = cli_load_config(c, CLI_LOAD_CONNECT);
+		if (code == CLI_OK)
+			code = print_calls(c, filter, cli_has_flag(argc, argv, "--json"));
+		config_close(&c->config);
+	}
+	json_decref(filter);
+	return code;
+}
+
+static const char *const calls_flags[] = {"--json",    "--user",       "--upstream", "--tool",
+                                          "--outcome", "--request-id", "--since",    "--until",
+                                          "--admin",   "--limit",      NULL};
+static const char *const usage_flags[] = {"--json",  "--user",  "--upstream", "--tool",
+                                          "--since", "--until", NULL};
+
+const struct cli_command calls_commands[] = {
+    {"calls", "[FILTER...] [--admin] [--limit N] [--json]",
+     "List the latest audit records of all nodes (default: 50). FILTER is --user, --upstream, "
+     "--tool, --outcome, --request-id, --since or --until, followed by a value. --admin selects "
+     "administrative changes. Exits with 1 if a node did not respond.",
+     0, 16, calls_flags, true, calls_show},
+    {"usage", "[FILTER...] [--json]",
+     "Count the calls, errors and denials of all nodes by user, upstream and tool. FILTER is "
+     "--since (default: 7d), --until, --user, --upstream or --tool, followed by a value. Exits "
+     "with "
+     "1 if a node did not respond.",
+     0, 10, usage_flags, true, usage_command},
+    {0},
+};

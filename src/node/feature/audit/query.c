@@ -1,0 +1,105 @@
+#include "node/feature/audit/query.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/base/json_text.h"
+#include "lib/base/printable.h"
+#include "node/cli/node_lines.h"
+#include "node/cli/remote.h"
+#include "node/feature/audit/search.h"
+#include "telemetry/audit/call_record.h"
+#include "telemetry/audit/recent_calls.h"
+
+enum { COLUMNS_MAX = 10, COLUMN_WIDTH_MAX = 48 };
+
+/* Return the value of an option as the filter needs it, or NULL after saying what is expected. */
+static json_t *parse_value(const char *flag, const char *value)
+{
+	if (strcmp(flag, "--since") == 0 || strcmp(flag, "--until") == 0)
+		return node_lines_parse_time(flag, value);
+	if (strcmp(flag, "--limit") == 0)
+		return node_lines_parse_number(flag, value, 1, RECENT_CALLS_LIMIT_MAX);
+	if (strcmp(flag, "--outcome") != 0 || call_outcome_parse(value) != CALL_OUTCOME_COUNT)
+		return json_text(value);
+	(void)fprintf(stderr, "erlmcp-admin: --outcome %s: expected one of", value);
+	for (unsigned i = 0; i < CALL_OUTCOME_COUNT; i++)
+		(void)fprintf(stderr, " %s", call_outcome_name((enum call_outcome)i));
+	(void)fprintf(stderr, "\n");
+	return NULL;
+}
+
+bool query_parse_filter(int argc, char **argv, json_t *filter)
+{
+	for (int i = 0; i < argc; i++) {
+		const char *flag = argv[i];
+		json_t *value;
+
+		if (strcmp(flag, "--json") == 0)
+			continue;
+		if (strcmp(flag, "--admin") == 0) {
+			(void)json_object_set_new(filter, "method",
+			                          json_string(RECORD_METHOD_ADMIN));
+			continue;
+		}
+		if (strncmp(flag, "--", 2) != 0 || ++i == argc) {
+			(void)fprintf(stderr,
+			              "erlmcp-admin: %s: expected an option and its value, such as "
+			              "--user alice\n",
+			              flag);
+			return false;
+		}
+		value = parse_value(flag, argv[i]);
+		if (json_object_set_new(filter,
+		                        strcmp(flag, "--request-id") == 0 ? "request_id" : flag + 2,
+		                        value) != 0)
+			return false;
+	}
+	return true;
+}
+
+void query_members(struct node_lines *list, struct cli *c, const json_t *filter)
+{
+	json_t *status = remote_local_status(c);
+	json_t *nodes = node_lines_members(c, status);
+
+	list->timeout_ms = SEARCH_REPLY_TIMEOUT_MS;
+	for (size_t i = 0; i < json_array_size(nodes); i++)
+		node_lines_query(list, c, json_string_value(json_array_get(nodes, i)), filter);
+	json_decref(nodes);
+	json_decref(status);
+}
+
+void query_add_cell(json_t *row, const char *text)
+{
+	struct buf b;
+
+	buf_init(&b, SIZE_MAX);
+	printable_text(&b, text == NULL || text[0] == '\0' ? "-" : text);
+	(void)json_array_append_new(row, json_text(buf_text(&b) == NULL ? "?" : buf_text(&b)));
+	buf_close(&b);
+}
+
+void query_format_table(const json_t *table, struct buf *b)
+{
+	size_t widths[COLUMNS_MAX] = {0};
+	const json_t *row;
+	size_t i;
+
+	json_array_foreach (table, i, row) {
+		for (size_t k = 0; k < COLUMNS_MAX; k++) {
+			const size_t len = json_string_length(json_array_get(row, k));
+
+			if (len > widths[k] && len <= COLUMN_WIDTH_MAX)
+				widths[k] = len;
+		}
+	}
+	json_array_foreach (table, i, row) {
+		for (size_t k = 0; k < COLUMNS_MAX && k < json_array_size(row); k++) {
+			const bool last = k + 1 == json_array_size(row);
+
+			buf_printf(b, "%-*s%s", last ? 0 : (int)widths[k],
+			           json_string_value(json_array_get(row, k)), last ? "\n" : "  ");
+		}
+	}
+}

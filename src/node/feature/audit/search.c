@@ -1,0 +1,180 @@
+#include "node/feature/audit/search.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "gateway/audit/audit.h"
+#include "lib/os/reverse_lines.h"
+#include "lib/os/thread.h"
+#include "telemetry/audit/call_record.h"
+#include "telemetry/audit/line_filter.h"
+#include "telemetry/audit/recent_calls.h"
+#include "telemetry/audit/usage.h"
+
+enum {
+	LINES_PER_CLOCK_CHECK = 1024,
+	/* Lines are in the order in which calls ended, but have the time at which they began. This
+	 * many consecutive ones that ended too early therefore end the search of a log. */
+	EARLY_LINES_MAX = 10000,
+};
+
+struct search {
+	struct line_filter filter;
+	int64_t since_ms; /* or 0 */
+	int64_t deadline_us;
+	uint64_t lines;
+	unsigned early_lines;
+	char oldest[TIMESTAMP_SIZE]; /* or empty */
+	char incomplete[256];        /* or empty */
+	struct usage *usage;         /* if NULL, matches are appended to `matches` */
+	struct buf *matches;
+	json_int_t wanted; /* further matches from the current log */
+};
+
+static void search_init(struct search *search, const json_t *filter)
+{
+	const char *since = json_string_value(json_object_get(filter, "since"));
+
+	*search = (struct search){0};
+	line_filter_init(&search->filter, filter);
+	if (since == NULL || !timestamp_parse(since, &search->since_ms))
+		search->since_ms = 0;
+}
+
+/* Return whether the call of a line ended before the time range of the search. */
+static bool ended_early(const struct search *search, struct bytes_view line, const char *time)
+{
+	static const char member[] = ",\"duration_ms\":";
+	const uint8_t *at;
+	int64_t duration_ms = 0;
+	int64_t time_ms;
+
+	if (search->since_ms == 0 || !timestamp_parse(time, &time_ms) ||
+	    time_ms >= search->since_ms)
+		return false;
+	at = memmem(line.at, line.len, member, sizeof member - 1);
+	if (at == NULL || at[sizeof member - 1] == 'n')
+		return false; /* a recovered record is written at any later time */
+	for (at += sizeof member - 1; *at >= '0' && *at <= '9' && duration_ms < INT32_MAX; at++)
+		duration_ms = duration_ms * 10 + (*at - '0');
+	return time_ms + duration_ms < search->since_ms;
+}
+
+static bool on_line(void *arg, struct bytes_view line)
+{
+	struct search *search = arg;
+	char time[TIMESTAMP_SIZE];
+
+	if (!audit_line_time(line, time))
+		return true;
+	if (search->oldest[0] == '\0' || strcmp(time, search->oldest) < 0)
+		memcpy(search->oldest, time, sizeof time);
+	if (++search->lines % LINES_PER_CLOCK_CHECK == 0 && thread_now_us() > search->deadline_us) {
+		(void)snprintf(search->incomplete, sizeof search->incomplete,
+		               "the search ran out of time at %s", time);
+		return false;
+	}
+	if (!line_filter_matches(&search->filter, line)) {
+		search->early_lines = ended_early(search, line, time) ? search->early_lines + 1 : 0;
+		return search->early_lines < EARLY_LINES_MAX;
+	}
+	search->early_lines = 0;
+	if (search->usage != NULL) {
+		usage_add(search->usage, line);
+		return true;
+	}
+	buf_bytes(search->matches, line.at, line.len);
+	buf_u8(search->matches, '\n');
+	return --search->wanted > 0;
+}
+
+/* The overflow logs get the time that is left, so a flood cannot hide other users' records. */
+static void search_files(struct search *search, const struct search_request *request,
+                         json_int_t limit)
+{
+	static const char *const suffixes[] = {"", AUDIT_MUTATING_SUFFIX, AUDIT_OVERFLOW_SUFFIX};
+	char path[PATH_MAX];
+
+	search->deadline_us = thread_now_us() + (int64_t)SEARCH_TIME_MAX_MS * 1000;
+	for (size_t i = 0;
+	     i < sizeof suffixes / sizeof suffixes[0] && search->incomplete[0] == '\0'; i++) {
+		int error;
+
+		search->wanted = limit;
+		search->early_lines = 0;
+		(void)snprintf(path, sizeof path, "%s%s", request->path, suffixes[i]);
+		error = reverse_lines_read(path, request->old_files, on_line, search);
+		if (error != 0 && error != ECANCELED)
+			(void)snprintf(search->incomplete, sizeof search->incomplete,
+			               "cannot read %.140s or its rotated files: %s", path,
+			               strerror(error));
+	}
+}
+
+void search_calls(const struct search_request *request, struct buf *b)
+{
+	const json_int_t limit = json_integer_value(json_object_get(request->filter, "limit"));
+	struct search search;
+
+	/* Memory also has the lines that are not written yet, or were dropped. */
+	if (request->gateway != NULL)
+		gateway_find_recent_calls(request->gateway, request->filter, b);
+	if (request->path[0] == '\0')
+		return;
+	search_init(&search, request->filter);
+	search.matches = b;
+	search_files(&search, request,
+	             limit > 0 && limit < RECENT_CALLS_LIMIT_MAX ? limit : RECENT_CALLS_LIMIT_MAX);
+	if (search.incomplete[0] != '\0') {
+		buf_printf(b, "{\"incomplete\":");
+		call_record_put_string(b, search.incomplete);
+		call_record_put_member(b, "node", request->node);
+		buf_printf(b, "}\n");
+	}
+	line_filter_close(&search.filter);
+}
+
+static void search_memory(struct search *search, struct gateway *gateway)
+{
+	struct buf lines;
+	size_t start = 0;
+
+	buf_init(&lines, SIZE_MAX);
+	search->deadline_us = INT64_MAX;
+	gateway_find_recent_calls(gateway, NULL, &lines);
+	for (size_t i = 0; i < lines.len; i++) {
+		if (lines.base[i] != '\n')
+			continue;
+		(void)on_line(search, (struct bytes_view){lines.base + start, i - start});
+		start = i + 1;
+	}
+	buf_close(&lines);
+}
+
+void search_usage(const struct search_request *request, struct buf *b)
+{
+	const bool has_file = request->path[0] != '\0';
+	struct search search;
+	struct usage usage;
+
+	usage_init(&usage);
+	search_init(&search, request->filter);
+	search.usage = &usage;
+	if (has_file)
+		search_files(&search, request, 0);
+	else if (request->gateway != NULL)
+		search_memory(&search, request->gateway);
+	buf_printf(b, "{\"node\":");
+	call_record_put_string(b, request->node);
+	call_record_put_member(b, "source", has_file ? "file" : "memory");
+	call_record_put_member(b, "oldest", search.oldest[0] == '\0' ? NULL : search.oldest);
+	call_record_put_member(b, "incomplete",
+	                       search.incomplete[0] == '\0' ? NULL : search.incomplete);
+	buf_printf(b, ",\"recovered\":%llu,\"rows\":", (unsigned long long)usage.recovered);
+	usage_write(&usage, b);
+	buf_printf(b, "}\n");
+	line_filter_close(&search.filter);
+	usage_close(&usage);
+}

@@ -1,0 +1,42 @@
+/* A search of one node's audit records, in its memory and in its files. */
+#ifndef NODE_FEATURE_AUDIT_SEARCH_H
+#define NODE_FEATURE_AUDIT_SEARCH_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "lib/base/buf.h"
+
+struct gateway;
+
+enum {
+	SEARCH_TIME_MAX_MS = 8000, /* a search then returns what it has found */
+	SEARCH_REPLY_TIMEOUT_MS = SEARCH_TIME_MAX_MS + 4000,
+};
+
+/* What to search. All pointers are borrowed. */
+struct search_request {
+	struct gateway *gateway; /* NULL if the node runs without HTTP */
+	const char *node;        /* its name */
+	const char *path;        /* of the audit log, or "" if it is not a regular file */
+	unsigned old_files;
+	const json_t *filter; /* see telemetry/audit/line_filter.h */
+};
+
+/* Append the latest matching lines to b: at least the filter's "limit" if there are as many, in no
+ * order, and possibly twice. If the files could not be searched completely, a line of the form
+ * {"incomplete": MESSAGE, "node": NAME} follows. Blocks on disk I/O. */
+void search_calls(const struct search_request *request, struct buf *b);
+
+/* Append one line to b, with an object that has these members. Blocks on disk I/O.
+ *
+ *   node        the node's name
+ *   source      "file", or "memory" if the node has only its recent records
+ *   oldest      the time of the oldest record that was read, or null
+ *   incomplete  why there may be more matches in the files, or null
+ *   recovered   see struct usage
+ *   rows        see usage_write() */
+void search_usage(const struct search_request *request, struct buf *b);
+
+#endif

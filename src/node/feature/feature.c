@@ -1,0 +1,145 @@
+#include "node/feature/feature.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/frontend/probes.h"
+#include "node/api/registry.h"
+#include "telemetry/metrics/metrics_table.h"
+
+enum { FEATURES_MAX = 32, ROUTES_MAX = 64 };
+
+static const struct feature *features[FEATURES_MAX];
+static struct feature_context contexts[FEATURES_MAX];
+static size_t n_features;
+static size_t n_open; /* features that have a context */
+
+void feature_register(const struct feature *feature)
+{
+	assert(n_features < FEATURES_MAX);
+	features[n_features++] = feature;
+	if (feature->settings.keys != NULL)
+		config_register(&feature->settings);
+	if (feature->metrics != NULL)
+		metrics_register(feature->metrics);
+	if (feature->functions != NULL)
+		api_register(feature->functions);
+}
+
+const struct feature *feature_at(size_t i)
+{
+	return i < n_features ? features[i] : NULL;
+}
+
+struct feature_context *feature_context(const struct feature *feature)
+{
+	size_t i = 0;
+
+	while (i < n_open && features[i] != feature)
+		i++;
+	assert(i < n_open);
+	return &contexts[i];
+}
+
+static const void *settings_of(const struct feature *feature, const struct node_config *config)
+{
+	return feature->settings.keys == NULL ? NULL
+	                                      : config_section_values(config, &feature->settings);
+}
+
+void features_validate(json_t *list, const struct node_config *config)
+{
+	for (size_t i = 0; i < n_features; i++) {
+		if (features[i]->validate != NULL)
+			features[i]->validate(list, config, settings_of(features[i], config));
+	}
+}
+
+enum status features_open(struct feature_host *host)
+{
+	assert(n_open == 0);
+	for (; n_open < n_features; n_open++) {
+		const struct feature *feature = features[n_open];
+		void *state = feature->state_size == 0 ? NULL : calloc(1, feature->state_size);
+
+		if (state == NULL && feature->state_size > 0)
+			return ST_NOMEM;
+		contexts[n_open] = (struct feature_context){
+		    .host = host, .settings = settings_of(feature, host->config), .state = state};
+	}
+	return ST_OK;
+}
+
+enum status features_start(void)
+{
+	enum status st = ST_OK;
+
+	for (size_t i = 0; st == ST_OK && i < n_open; i++) {
+		if (features[i]->start != NULL)
+			st = features[i]->start(&contexts[i]);
+	}
+	return st;
+}
+
+/* Append table, which may be NULL, to the n entries of all. Returns the new number. */
+static size_t add_routes(struct route all[ROUTES_MAX], size_t n, const struct route *table)
+{
+	for (; table != NULL && table->path != NULL; table++) {
+		assert(n < ROUTES_MAX);
+		all[n++] = *table;
+	}
+	return n;
+}
+
+void features_configure_frontend(struct frontend_config *config)
+{
+	static const struct route probes[] = {PROBE_ROUTES, {0}};
+	static struct route routes[ROUTES_MAX + 1];
+	size_t n_services = 0;
+	size_t n_routes = 0;
+
+	for (size_t i = 0; i < n_open; i++) {
+		n_routes = add_routes(routes, n_routes, features[i]->routes);
+		if (contexts[i].service.ops == NULL)
+			continue;
+		assert(n_services < FRONTEND_SERVICES_MAX);
+		config->services[n_services++] = contexts[i].service;
+	}
+	(void)add_routes(routes, n_routes, probes);
+	config->routes = routes;
+}
+
+bool features_notify(uint32_t page, struct bytes_view bytes)
+{
+	for (size_t i = 0; i < n_open; i++) {
+		if (features[i]->on_notification != NULL &&
+		    features[i]->on_notification(&contexts[i], page, bytes))
+			return true;
+	}
+	return false;
+}
+
+bool features_run_control(const char *name, uint64_t id, const char *const *args, size_t n_args)
+{
+	for (size_t i = 0; i < n_open; i++) {
+		const struct feature_control *control = features[i]->controls;
+
+		for (; control != NULL && control->name != NULL; control++) {
+			if (strcmp(control->name, name) == 0) {
+				control->run(&contexts[i], id, args, n_args);
+				return true;
+			}
+		}
+	}
+	return false;
+}
+
+void features_close(void)
+{
+	for (; n_open > 0; n_open--) {
+		if (features[n_open - 1]->stop != NULL)
+			features[n_open - 1]->stop(&contexts[n_open - 1]);
+		free(contexts[n_open - 1].state);
+	}
+}

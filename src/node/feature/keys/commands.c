@@ -1,0 +1,320 @@
+#include "node/feature/keys/commands.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
+#include "node/feature/keys/offboarding.h"
+
+enum {
+	COMMAND_TIMEOUT_MS = 35000, /* the node waits up to 10 s for each of three steps */
+	CREATE_ARGS_MAX = 8,        /* the function, the user and three options with their values */
+	CELL_MAX = 1024,
+	COLUMNS = 7,
+};
+
+/* Send a command to the local node. If ret is NULL, print its output; otherwise parse it. */
+static int send_command(struct cli *c, const char *command, const char *const *args, size_t n_args,
+                        json_t **ret)
+{
+	const struct control_request request = {c->config.values.data_dir, command, args, n_args,
+	                                        COMMAND_TIMEOUT_MS};
+	struct control_result response;
+	const int code = cli_request(c, &request, &response);
+
+	if (code != CLI_OK)
+		return code;
+	if (ret != NULL)
+		*ret = json_loadb((const char *)response.out.base, response.out.len, 0, NULL);
+	else if (response.out.len > 0)
+		(void)fwrite(response.out.base, 1, response.out.len, stdout);
+	if (response.err.len > 0)
+		(void)fprintf(stderr, "%s: %s", c->program, buf_text(&response.err));
+	buf_close(&response.out);
+	buf_close(&response.err);
+	return response.exit_code;
+}
+
+/* Load the configuration, and send `auth ARGS` with send_command(). */
+static int call_node(struct cli *c, const char *const *args, size_t n_args, json_t **ret)
+{
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+
+	if (code == CLI_OK)
+		code = send_command(c, "auth", args, n_args, ret);
+	config_close(&c->config);
+	return code;
+}
+
+static int key_create_command(struct cli *c, int argc, char **argv)
+{
+	const char *args[CREATE_ARGS_MAX] = {"create_key"};
+	bool valid = argc % 2 == 1;
+	size_t n = 2;
+
+	for (int i = 1; valid && i < argc; i += 2) {
+		valid = strncmp(argv[i], "--", 2) == 0 && strncmp(argv[i + 1], "--", 2) != 0 &&
+		        !cli_has_flag(i, argv, argv[i]);
+		if (valid && strcmp(argv[i], "--user") == 0) {
+			args[1] = argv[i + 1];
+		} else if (valid && n < CREATE_ARGS_MAX) {
+			args[n++] = argv[i] + 2;
+			args[n++] = argv[i + 1];
+		}
+	}
+	if (valid && args[1] != NULL)
+		return call_node(c, args, n, NULL);
+	(void)fprintf(stderr, "usage: erlmcp-admin key create --user NAME [--groups A,B] "
+	                      "[--scopes A,B] [--expires 90d]\n");
+	return CLI_USAGE;
+}
+
+static int access_change_command(struct cli *c, int argc, char **argv)
+{
+	char function[32];
+	const char *args[] = {function, argv[1]};
+
+	(void)snprintf(function, sizeof function, "%s_%s", argv[0],
+	               strcmp(argv[0], "revoke") == 0 ? "key" : "user");
+	if (argc == 2)
+		return call_node(c, args, 2, NULL);
+	(void)fprintf(stderr, "erlmcp-admin: %s takes one argument and no flags\n", argv[0]);
+	return CLI_USAGE;
+}
+
+/* --- Tables ---------------------------------------------------------------------------------- */
+
+struct column {
+	const char *heading; /* NULL ends the list */
+	const char *field;
+};
+
+static void format_status(const json_t *row, char ret[CELL_MAX])
+{
+	const long long expires_ms = json_get_int(row, "expires_ms");
+
+	(void)snprintf(ret, CELL_MAX, "%s",
+	               json_get_bool(row, "blocked")                       ? "blocked"
+	               : expires_ms != 0 && expires_ms / 1000 < time(NULL) ? "expired"
+	                                                                   : "active");
+}
+
+/* A client chooses its own name, which must not control the operator's terminal. */
+static void replace_control_characters(char *text)
+{
+	for (unsigned char *at = (unsigned char *)text; *at != '\0'; at++) {
+		if (at[0] == 0xc2 && at[1] >= 0x80 && at[1] < 0xa0)
+			at[0] = at[1] = '?';
+		if (*at < ' ' || *at == 0x7f)
+			*at = '?';
+	}
+}
+
+static void format_cell(const json_t *row, const char *field, char ret[CELL_MAX])
+{
+	const json_t *value = json_object_get(row, field);
+	const time_t seconds = (time_t)(json_integer_value(value) / 1000);
+	const json_t *item;
+	struct tm utc;
+	size_t len = 0;
+	size_t i;
+
+	(void)snprintf(ret, CELL_MAX, "%s",
+	               json_is_string(value)    ? json_string_value(value)
+	               : json_is_integer(value) ? "never"
+	                                        : "-");
+	if (json_is_boolean(value))
+		format_status(row, ret);
+	if (seconds != 0 && gmtime_r(&seconds, &utc) != NULL)
+		(void)strftime(ret, CELL_MAX, "%Y-%m-%dT%H:%MZ", &utc);
+	json_array_foreach (value, i, item) {
+		if (len < CELL_MAX && json_is_string(item))
+			len += (size_t)snprintf(ret + len, CELL_MAX - len, "%s%s", i > 0 ? "," : "",
+			                        json_string_value(item));
+	}
+	replace_control_characters(ret);
+}
+
+/* Print one row, or the headings if row is NULL. */
+static void print_row(const struct column *columns, const int *widths, const json_t *row)
+{
+	char cell[CELL_MAX];
+
+	for (size_t k = 0; columns[k].heading != NULL; k++) {
+		const bool last = columns[k + 1].heading == NULL;
+
+		format_cell(row, columns[k].field, cell);
+		(void)printf("%-*s%s", last ? 0 : widths[k],
+		             row == NULL ? columns[k].heading : cell, last ? "\n" : "  ");
+	}
+}
+
+static void print_table(const struct column *columns, const json_t *rows)
+{
+	int widths[COLUMNS] = {0};
+	char cell[CELL_MAX];
+	const json_t *row;
+	size_t i;
+
+	for (size_t k = 0; columns[k].heading != NULL; k++) {
+		widths[k] = (int)strlen(columns[k].heading);
+		json_array_foreach (rows, i, row) {
+			format_cell(row, columns[k].field, cell);
+			if ((int)strlen(cell) > widths[k])
+				widths[k] = (int)strlen(cell);
+		}
+	}
+	print_row(columns, widths, NULL);
+	json_array_foreach (rows, i, row)
+		print_row(columns, widths, row);
+}
+
+static int print_listing(struct cli *c, int argc, char **argv, const char *function,
+                         const struct column *columns)
+{
+	const bool json = cli_has_flag(argc, argv, "--json");
+	json_t *rows = NULL;
+	const int code = call_node(c, &function, 1, json ? NULL : &rows);
+
+	if (rows != NULL)
+		print_table(columns, rows);
+	json_decref(rows);
+	return code;
+}
+
+static int key_list_command(struct cli *c, int argc, char **argv)
+{
+	static const struct column columns[COLUMNS + 1] = {{"ID", "id"},
+	                                                   {"USER", "user"},
+	                                                   {"STATUS", "blocked"},
+	                                                   {"GROUPS", "groups"},
+	                                                   {"SCOPES", "scopes"},
+	                                                   {"CREATED", "created_ms"},
+	                                                   {"EXPIRES", "expires_ms"}};
+
+	return print_listing(c, argc, argv, "list_keys", columns);
+}
+
+static int user_list_command(struct cli *c, int argc, char **argv)
+{
+	static const struct column columns[COLUMNS + 1] = {
+	    {"USER", "user"}, {"STATUS", "blocked"}, {"KEYS", "keys"}};
+
+	return print_listing(c, argc, argv, "list_users", columns);
+}
+
+static void print_section(const char *title, const struct column *columns, const json_t *rows)
+{
+	(void)printf("\n%s:%s\n", title, json_array_size(rows) == 0 ? " none" : "");
+	if (json_array_size(rows) > 0)
+		print_table(columns, rows);
+}
+
+/* Add the groups that the node's rules file gives a user to the user's description. */
+static void add_local_groups(struct cli *c, json_t *user)
+{
+	json_t *query = json_pack("{s:s}", "groups_of", json_get_str(user, "user"));
+	char *text = json_dumps(query, JSON_COMPACT);
+	json_t *local = NULL;
+
+	if (text != NULL &&
+	    send_command(c, "can-i", (const char *const[]){text}, 1, &local) == CLI_OK)
+		offboarding_add_groups(json_object_get(user, "groups"), local);
+	else
+		(void)fprintf(stderr, "%s: warning: the groups of the rules file are not shown\n",
+		              c->program);
+	json_decref(local);
+	json_decref(query);
+	free(text);
+}
+
+/* Store a new description of a user in *ret, which is unchanged on failure. Returns an exit code.
+ */
+static int fetch_user(struct cli *c, const char *name, json_t **ret)
+{
+	const char *args[] = {"show_user", name};
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+
+	if (code == CLI_OK)
+		code = send_command(c, "auth", args, 2, ret);
+	if (*ret != NULL)
+		add_local_groups(c, *ret);
+	config_close(&c->config);
+	return code;
+}
+
+static int user_show_command(struct cli *c, int argc, char **argv)
+{
+	static const struct column summary[COLUMNS + 1] = {
+	    {"USER", "user"}, {"STATUS", "blocked"}, {"GROUPS", "groups"}};
+	static const struct column keys[COLUMNS + 1] = {{"ID", "id"},
+	                                                {"GROUPS", "groups"},
+	                                                {"CREATED", "created_ms"},
+	                                                {"EXPIRES", "expires_ms"}};
+	static const struct column clients[COLUMNS + 1] = {{"RESOURCE", "resource"},
+	                                                   {"CREATED", "created_ms"},
+	                                                   {"REFRESHED", "refreshed_ms"},
+	                                                   {"NAME", "client"}};
+	static const struct column upstreams[COLUMNS + 1] = {{"UPSTREAM", "upstream"},
+	                                                     {"CREATED", "created_ms"}};
+	const bool json = cli_has_flag(argc, argv, "--json");
+	json_t *user = NULL;
+	const int code = fetch_user(c, argv[strcmp(argv[1], "--json") == 0 ? argc - 1 : 1], &user);
+	json_t *rows = json_pack("[o]", user);
+
+	if (rows != NULL && json) {
+		(void)json_dumpf(user, stdout, JSON_COMPACT);
+		(void)putchar('\n');
+	} else if (rows != NULL) {
+		print_table(summary, rows);
+		print_section("API keys", keys, json_object_get(user, "keys"));
+		print_section("Clients", clients, json_object_get(user, "clients"));
+		print_section("Connections", upstreams, json_object_get(user, "connections"));
+		print_section("Personal tokens", upstreams, json_object_get(user, "secrets"));
+	}
+	json_decref(rows);
+	return code;
+}
+
+/* --- Commands -------------------------------------------------------------------------------- */
+
+static const char *const key_flags[] = {"--user", "--groups", "--scopes", "--expires",
+                                        "--json", "--help",   NULL};
+static const char *const user_flags[] = {"--json", "--help", NULL};
+
+const struct cli_command key_commands[] = {
+    {"key", "COMMAND", "Create, list and revoke the API keys of MCP clients.", 0, 5, key_flags,
+     true, cli_run_subcommand},
+    {"user", "COMMAND", "List, inspect, block and remove users.", 0, 2, user_flags, true,
+     cli_run_subcommand},
+    {0},
+};
+
+const struct cli_subcommand key_subcommands[] = {
+    {"key", "create", "--user NAME [--groups A,B] [--scopes A,B] [--expires 90d]",
+     "Create an API key and print it. Only its hash is stored, so it cannot be shown again.", 0, 4,
+     key_create_command},
+    {"key", "list", "[--json]", "List the API keys with their IDs, users and expiry.", 0, 0,
+     key_list_command},
+    {"key", "revoke", "ID|KEY",
+     "Revoke an API key. Once this returns, no node serves a request with it, and its streams "
+     "close.",
+     1, 1, access_change_command},
+    {"user", "block", "NAME",
+     "Reject all API keys and OAuth tokens of a user, with the same guarantee as `key revoke`, and "
+     "stop their upstream instances.",
+     1, 1, access_change_command},
+    {"user", "unblock", "NAME", "Accept a blocked user's credentials again.", 1, 1,
+     access_change_command},
+    {"user", "list", "[--json]", "List the users that have API keys or are blocked.", 0, 0,
+     user_list_command},
+    {"user", "show", "NAME [--json]", "List a user's groups, keys, clients and connections.", 1, 1,
+     user_show_command},
+    {"user", "remove", "NAME",
+     "Block a user, delete their keys, clients, connections and secrets, and stop their processes.",
+     1, 1, access_change_command},
+    {0},
+};

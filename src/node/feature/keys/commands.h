@@ -1,0 +1,13 @@
+/* `erlmcp-admin key` and `erlmcp-admin user`: API keys and blocked users. */
+#ifndef NODE_FEATURE_KEYS_COMMANDS_H
+#define NODE_FEATURE_KEYS_COMMANDS_H
+
+#include "node/cli/cli.h"
+#include "node/cli/subcommand.h"
+
+/* The commands `key` and `user`. */
+extern const struct cli_command key_commands[];
+/* Their subcommands. `key create` prints only the new key on stdout. */
+extern const struct cli_subcommand key_subcommands[];
+
+#endif

@@ -1,0 +1,107 @@
+/* API keys and blocked users (doc/guides/authentication.md). gateway/auth enforces them. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/control/server.h"
+#include "node/api/api_state.h"
+#include "node/api/registry.h"
+#include "node/feature/keys/commands.h"
+#include "node/feature/keys/functions.h"
+#include "node/feature/list.h"
+
+struct key_settings {
+	bool enabled;
+};
+
+#define FIELD(name) offsetof(struct key_settings, name)
+
+/* clang-format off */
+static const struct config_key keys[] = {
+	{ .name = "mcp_api_keys", .type = CONFIG_BOOL, .offset = FIELD(enabled),
+	  .default_value = "false", .env = "ERLMCP_MCP_API_KEYS",
+	  .help = "If true, accept the keys made by `erlmcp-admin key create`, and require a credential from every MCP client, including local ones (doc/guides/authentication.md). Set it on every node." },
+	{0},
+};
+/* clang-format on */
+
+static enum status start_keys(struct feature_context *self)
+{
+	const struct key_settings *settings = self->settings;
+
+	self->host->gateway_config.api_keys = settings->enabled;
+	return ST_OK;
+}
+
+/* A control request that is waiting for the result of its function. */
+struct auth_request {
+	struct control_server *control;
+	uint64_t id;
+	bool creates_ignored_key;
+};
+
+static void on_auth_result(void *arg, bool ok, const struct term *value)
+{
+	struct auth_request *request = arg;
+	struct buf text;
+	struct buf other;
+
+	buf_init(&text, API_MEMORY_MAX);
+	buf_init(&other, API_MEMORY_MAX);
+	if (api_describe_result(ok, value, &text)) {
+		if (request->creates_ignored_key)
+			buf_printf(&other,
+			           "warning: this node ignores API keys: set mcp_api_keys to "
+			           "true on every node\n");
+		control_reply(request->control, request->id, CLI_OK, &text, &other);
+	} else {
+		control_reply(request->control, request->id, CLI_FAILED, &other, &text);
+	}
+	buf_close(&text);
+	buf_close(&other);
+	free(request);
+}
+
+/* Handle `auth FUNCTION [ARGUMENT [OPTION VALUE]...]` by calling erlmcp_auth:FUNCTION. */
+static void on_auth(struct feature_context *self, uint64_t id, const char *const *args,
+                    size_t n_args)
+{
+	const struct key_settings *settings = self->settings;
+	const unsigned arity = n_args > 2 ? 2 : n_args == 2;
+	const struct api_entry *entry =
+	    n_args == 0 ? NULL : api_find("erlmcp_auth", args[0], arity);
+	struct auth_request *request = NULL;
+	struct arena arena;
+	struct api_map_builder options = {.arena = &arena};
+	const struct term *terms[2] = {NULL, NULL};
+
+	arena_init(&arena, API_MEMORY_MAX);
+	if (n_args > 1)
+		terms[0] = term_binary(&arena, args[1], strlen(args[1]));
+	for (size_t i = 2; i + 1 < n_args && options.n < API_MAP_FIELDS_MAX; i += 2)
+		api_map_add(&options, args[i],
+		            term_binary(&arena, args[i + 1], strlen(args[i + 1])));
+	terms[1] = api_map_build(&options);
+	if (entry != NULL && terms[1] != NULL && !arena.failed)
+		request = malloc(sizeof *request);
+	if (request == NULL) {
+		control_reply_text(self->host->control, id, CLI_FAILED, "",
+		                   "unknown key or user command\n");
+	} else {
+		*request = (struct auth_request){self->host->control, id,
+		                                 !settings->enabled &&
+		                                     strcmp(entry->function, "create_key") == 0};
+		api_call(self->host->api, entry, terms, NULL, on_auth_result, request);
+	}
+	arena_close(&arena);
+}
+
+static const struct feature_control controls[] = {{"auth", on_auth}, {0}};
+
+const struct feature keys_feature = {
+    .settings = {.keys = keys, .size = sizeof(struct key_settings)},
+    .functions = key_functions,
+    .commands = key_commands,
+    .subcommands = key_subcommands,
+    .controls = controls,
+    .start = start_keys,
+};

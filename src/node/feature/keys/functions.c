@@ -1,0 +1,470 @@
+#include "node/feature/keys/functions.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "auth/identity/api_key.h"
+#include "auth/identity/tables.h"
+#include "lib/base/json_text.h"
+#include "node/api/api_state.h"
+#include "node/api/host.h"
+#include "node/feature/keys/offboarding.h"
+
+enum { MESSAGE_MAX = 512, LIFETIME_MAX_S = 20 * 366 * 86400 };
+
+/* The replies to a change of a table. Allocated in the call's arena. */
+struct table_change {
+	char reply[MESSAGE_MAX];                       /* for success */
+	char missing[MESSAGE_MAX];                     /* if the row to delete does not exist */
+	char subject[sizeof "key " + API_KEY_ID_SIZE]; /* for the audit record */
+	char user[USER_NAME_MAX];                      /* whose block is lifted */
+};
+
+static const struct term *ok_text(struct arena *a, const void *text, size_t len)
+{
+	return api_ok_term(a, term_binary(a, text, len));
+}
+
+/* --- Changing a table ------------------------------------------------------------------------ */
+
+static void on_changed(void *arg, enum status st, const struct table_row *row)
+{
+	struct api_call *call = arg;
+	const struct table_change *change = call->handler_data;
+
+	(void)row;
+	if (st == ST_OK)
+		api_reply(call, ok_text(&call->arena, change->reply, strlen(change->reply)));
+	else if (st == ST_NOT_FOUND)
+		api_reject(call, "not_found", change->missing);
+	else if (st == ST_LIMIT)
+		api_reject(call, "limit",
+		           "the limit of 10000 API keys or 10000 blocked users is reached: revoke "
+		           "unused or expired keys, or unblock users");
+	else if (st == ST_UNKNOWN)
+		api_reject(call, "unknown",
+		           "the change may not have taken effect: repeat it on a serving node");
+	else
+		api_reject_status(call, st);
+}
+
+/* Allocate the change of a call. If out of memory, complete the call and return NULL. */
+static struct table_change *change_new(struct api_call *call)
+{
+	struct table_change *change = arena_alloc(&call->arena, sizeof *change);
+
+	call->handler_data = change;
+	if (change == NULL)
+		api_raise(call, NULL);
+	return change;
+}
+
+static void set_subject(struct api_call *call, const char key_id[API_KEY_ID_SIZE])
+{
+	struct table_change *change = call->handler_data;
+
+	(void)snprintf(change->subject, sizeof change->subject, "key %.12s", key_id);
+	call->subject = change->subject;
+}
+
+static void submit_change(struct api_call *call, const struct table_request *request)
+{
+	const struct api_host *host = call->host;
+
+	table_submit(host->tables, request, host->ops->wall_ms(host->arg), on_changed, call);
+}
+
+static void delete_row(struct api_call *call, const struct table *table, const char *key)
+{
+	submit_change(call,
+	              &(struct table_request){.table = table, .action = TABLE_DELETE, .key = key});
+}
+
+/* Takes ownership of record. */
+static void put_row(struct api_call *call, const struct table *table, const char *key,
+                    json_t *record)
+{
+	char text[IDENTITY_RECORD_MAX];
+	const struct table_request put = {
+	    .table = table,
+	    .action = TABLE_PUT,
+	    .key = key,
+	    .value = {(const uint8_t *)text, json_dumpb(record, text, sizeof text, JSON_COMPACT)}};
+
+	json_decref(record);
+	if (put.value.len == 0)
+		api_raise(call, NULL);
+	else if (put.value.len > sizeof text)
+		api_reject(call, "limit",
+		           "the groups and scopes are too long: together they may have about 750 "
+		           "bytes");
+	else
+		submit_change(call, &put);
+}
+
+/* --- Arguments ------------------------------------------------------------------------------- */
+
+/* Parse the first argument as a user name of fewer than size bytes. On failure, complete the call
+ * and return NULL. */
+static const char *parse_user(struct api_call *call, size_t size)
+{
+	char message[MESSAGE_MAX];
+	struct bytes_view text;
+	const char *name;
+	json_t *utf8;
+
+	if (!api_parse_text(call, call->args[0], &text))
+		return NULL;
+	name = (const char *)text.at;
+	utf8 = json_string(name);
+	json_decref(utf8);
+	if (utf8 != NULL && text.len < size && strlen(name) == text.len && user_name_is_valid(name))
+		return name;
+	(void)snprintf(message, sizeof message,
+	               "invalid user name: it must be 1 to %zu bytes of UTF-8 without control "
+	               "characters",
+	               size - 1);
+	api_reject(call, "invalid", message);
+	return NULL;
+}
+
+/* Split a comma-separated list, which may be absent, into a new array. Returns NULL if an item is
+ * not a valid name. */
+static json_t *split_names(struct bytes_view list)
+{
+	const char *item = list.len == 0 ? NULL : (const char *)list.at;
+	json_t *names = json_array();
+
+	while (item != NULL) {
+		const char *start = item + strspn(item, " ");
+		const char *comma = strchr(start, ',');
+		size_t len = strcspn(start, ",");
+		json_t *name;
+
+		while (len > 0 && start[len - 1] == ' ')
+			len--;
+		name = json_stringn(start, len);
+		if (json_array_append_new(names, name) != 0 ||
+		    !user_name_is_valid(json_string_value(name))) {
+			json_decref(names);
+			return NULL;
+		}
+		item = comma == NULL ? NULL : comma + 1;
+	}
+	return names;
+}
+
+/* Parse a lifetime such as "90d" into milliseconds, or "never" into 0. */
+static bool parse_lifetime(const char *text, int64_t *ret_ms)
+{
+	static const char units[] = "smhdwy";
+	static const int64_t seconds[] = {1, 60, 3600, 86400, 604800, 31536000};
+	const size_t digits = strspn(text, "0123456789");
+	const char *unit = text[digits] == '\0' ? NULL : strchr(units, text[digits]);
+
+	*ret_ms = 0;
+	if (digits == 0 || digits > 9 || unit == NULL || text[digits + 1] != '\0')
+		return strcmp(text, "never") == 0;
+	*ret_ms = strtoll(text, NULL, 10) * seconds[unit - units];
+	if (*ret_ms == 0 || *ret_ms > LIFETIME_MAX_S)
+		return false;
+	*ret_ms *= 1000;
+	return true;
+}
+
+/* Fill in the groups, scopes and expiry of a new key from its options. The caller owns the arrays.
+ * On failure, complete the call and return false. */
+static bool parse_key_options(struct api_call *call, int64_t now_ms, struct user_identity *ret)
+{
+	struct bytes_view groups = {NULL, 0};
+	struct bytes_view scopes = {NULL, 0};
+	struct bytes_view expires = {NULL, 0};
+	const struct term *options;
+	int64_t lifetime_ms = 0;
+	const char *error = NULL;
+
+	if (!api_parse_options(call, 1, &options) ||
+	    !api_option_text(call, options, "groups", &groups) ||
+	    !api_option_text(call, options, "scopes", &scopes) ||
+	    !api_option_text(call, options, "expires", &expires))
+		return false;
+	ret->groups = split_names(groups);
+	ret->scopes = split_names(scopes);
+	if (options != NULL && term_map_size(options) != (size_t)(groups.at != NULL) +
+	                                                     (scopes.at != NULL) +
+	                                                     (expires.at != NULL))
+		error = "unknown option: the options are groups, scopes and expires";
+	else if (ret->groups == NULL || ret->scopes == NULL)
+		error = "invalid groups or scopes: separate nonempty UTF-8 names with commas";
+	else if (expires.at != NULL && !parse_lifetime((const char *)expires.at, &lifetime_ms))
+		error = "invalid expiry: use never, or a number and one of the units s, m, h, d, w "
+		        "and y, such as 90d, up to 20y";
+	ret->expires_ms = lifetime_ms == 0 ? 0 : now_ms + lifetime_ms;
+	if (error != NULL)
+		api_reject(call, "invalid", error);
+	return error == NULL;
+}
+
+/* --- Handlers -------------------------------------------------------------------------------- */
+
+static void api_auth_create_key(struct api_host *host, struct api_call *call)
+{
+	const int64_t now_ms = host->ops->wall_ms(host->arg);
+	char id[API_KEY_ID_SIZE];
+	char key[API_KEY_SIZE];
+	struct user_identity identity = {.user = parse_user(call, API_KEY_USER_MAX), .key_id = id};
+	uint64_t random[API_KEY_RANDOM_WORDS];
+	struct table_change *change = NULL;
+
+	for (size_t i = 0; i < API_KEY_RANDOM_WORDS; i++)
+		random[i] = host->ops->random(host->arg);
+	api_key_format(random, key, id);
+	if (identity.user != NULL && parse_key_options(call, now_ms, &identity))
+		change = change_new(call);
+	if (change != NULL) {
+		memcpy(change->reply, key, sizeof key);
+		set_subject(call, id);
+		put_row(call, &api_keys_table, id, api_key_record_new(key, &identity, now_ms));
+	}
+	json_decref(identity.groups);
+	json_decref(identity.scopes);
+}
+
+static void api_auth_revoke_key(struct api_host *host, struct api_call *call)
+{
+	struct table_change *change;
+	char id[API_KEY_ID_SIZE];
+	struct bytes_view text;
+
+	(void)host;
+	if (!api_parse_text(call, call->args[0], &text))
+		return;
+	if (text.len == sizeof id - 1 &&
+	    strspn((const char *)text.at, "0123456789abcdef") == text.len) {
+		memcpy(id, text.at, sizeof id);
+	} else if (!api_key_parse((const char *)text.at, text.len, id)) {
+		api_reject(call, "invalid",
+		           "expected an API key or its 12-digit ID: `erlmcp-admin key list` shows "
+		           "the IDs");
+		return;
+	}
+	change = change_new(call);
+	if (change == NULL)
+		return;
+	(void)snprintf(change->reply, sizeof change->reply, "revoked key %s", id);
+	(void)snprintf(change->missing, sizeof change->missing,
+	               "there is no key %s: it is misspelled or has already been revoked", id);
+	if (text.len != sizeof id - 1) /* the argument is the key itself, which is redacted */
+		set_subject(call, id);
+	delete_row(call, &api_keys_table, id);
+}
+
+/* Browser sessions are rejected during a block, and deleted first so that they do not resume. */
+static void unblock_after_sessions(void *arg, enum status st, const struct table_row *row)
+{
+	struct api_call *call = arg;
+	const struct table_change *change = call->handler_data;
+
+	if (st == ST_OK || st == ST_NOT_FOUND || st == ST_INVALID)
+		delete_row(call, &blocked_users_table, change->user);
+	else
+		on_changed(call, st, row);
+}
+
+static void on_blocked(void *arg, enum status st, const struct table_row *row)
+{
+	on_changed(arg, st == ST_REFUSED && row->revision != 0 ? ST_OK : st, row);
+}
+
+/* An existing block is kept, because that of a removal names the user's account. */
+static void submit_block(struct api_call *call, const char *user)
+{
+	const int64_t now_ms = call->host->ops->wall_ms(call->host->arg);
+	char record[64];
+	const int len = snprintf(record, sizeof record, "{\"created_ms\":%lld}", (long long)now_ms);
+
+	table_submit(call->host->tables,
+	             &(struct table_request){.table = &blocked_users_table,
+	                                     .action = TABLE_PUT,
+	                                     .key = user,
+	                                     .value = {(const uint8_t *)record, (size_t)len},
+	                                     .conditional = true},
+	             now_ms, on_blocked, call);
+}
+
+static void api_auth_set_blocked(struct api_host *host, struct api_call *call)
+{
+	const bool block = strcmp(call->entry->function, "block_user") == 0;
+	const char *user = parse_user(call, USER_NAME_MAX);
+	struct table_change *change = user == NULL ? NULL : change_new(call);
+
+	if (change == NULL)
+		return;
+	(void)snprintf(change->reply, sizeof change->reply, "%s user %s",
+	               block ? "blocked" : "unblocked", user);
+	(void)snprintf(change->missing, sizeof change->missing, "user %s is not blocked", user);
+	(void)snprintf(change->user, sizeof change->user, "%s", user);
+	if (block)
+		submit_block(call, user);
+	else
+		table_submit(host->tables,
+		             &(struct table_request){.table = &browser_sessions_table,
+		                                     .action = TABLE_DELETE,
+		                                     .key = user},
+		             host->ops->wall_ms(host->arg), unblock_after_sessions, call);
+}
+
+static void api_auth_remove_user(struct api_host *host, struct api_call *call)
+{
+	const char *user = parse_user(call, USER_NAME_MAX);
+
+	(void)host;
+	if (user != NULL)
+		offboarding_remove(call, user);
+}
+
+/* --- Listing --------------------------------------------------------------------------------- */
+
+struct listing {
+	json_t *keys;  /* array */
+	json_t *users; /* object, by name */
+};
+
+static json_t *listed_user(struct listing *l, const char *name)
+{
+	if (json_object_get(l->users, name) == NULL)
+		(void)json_object_set_new(
+		    l->users, name,
+		    json_pack("{s:s, s:b, s:[]}", "user", name, "blocked", false, "keys"));
+	return json_object_get(l->users, name);
+}
+
+static void list_block(void *arg, const struct table_row *row)
+{
+	char name[USER_NAME_MAX];
+
+	(void)snprintf(name, sizeof name, "%.*s", (int)row->key.len, row->key.at);
+	(void)json_object_set_new(listed_user(arg, name), "blocked", json_true());
+}
+
+/* The blocks must have been listed already. */
+static void list_key(void *arg, const struct table_row *row)
+{
+	json_t *record = json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
+	const struct user_identity key = user_identity_decode(record);
+	struct listing *l = arg;
+
+	if (key.user != NULL) {
+		json_t *user = listed_user(l, key.user);
+
+		(void)json_array_append_new(json_object_get(user, "keys"), json_string(key.key_id));
+		(void)json_array_append_new(
+		    l->keys, json_pack("{s:s, s:s, s:O*, s:O*, s:O*, s:I, s:O}", "id", key.key_id,
+		                       "user", key.user, "groups", key.groups, "scopes", key.scopes,
+		                       "created_ms", json_object_get(record, "created_ms"),
+		                       "expires_ms", (json_int_t)key.expires_ms, "blocked",
+		                       json_object_get(user, "blocked")));
+	}
+	json_decref(record);
+}
+
+/* Takes ownership of value. Returns NULL if out of memory. */
+static const struct term *ok_json(struct api_call *call, json_t *value)
+{
+	const struct term *result = NULL;
+	struct buf text;
+
+	buf_init(&text, API_MEMORY_MAX);
+	json_write(&text, value);
+	if (buf_status(&text) == ST_OK)
+		result = ok_text(&call->arena, text.base, text.len);
+	buf_close(&text);
+	return result;
+}
+
+static const struct term *query_listing(struct api_call *call, const struct store *store)
+{
+	const int64_t now_ms = call->host->ops->wall_ms(call->host->arg);
+	struct listing l = {json_array(), json_object()};
+	const char *name;
+	json_t *user;
+
+	table_foreach(store, &blocked_users_table, now_ms, list_block, &l);
+	table_foreach(store, &api_keys_table, now_ms, list_key, &l);
+	if (strcmp(call->entry->function, "list_users") == 0) {
+		(void)json_array_clear(l.keys);
+		json_object_foreach (l.users, name, user)
+			(void)json_array_append(l.keys, user);
+	}
+	json_decref(l.users);
+	return ok_json(call, l.keys);
+}
+
+static const struct term *query_user(struct api_call *call, const struct store *store)
+{
+	return ok_json(call, offboarding_describe(store, call->handler_data,
+	                                          call->host->ops->wall_ms(call->host->arg)));
+}
+
+static void api_auth_show_user(struct api_host *host, struct api_call *call)
+{
+	const char *user = parse_user(call, USER_NAME_MAX);
+
+	(void)host;
+	if (user == NULL)
+		return;
+	call->handler_data = arena_alloc(&call->arena, USER_NAME_MAX);
+	if (call->handler_data == NULL) {
+		api_raise(call, NULL);
+		return;
+	}
+	memcpy(call->handler_data, user, strlen(user) + 1);
+	api_query_store(call, query_user);
+}
+
+static void api_auth_list(struct api_host *host, struct api_call *call)
+{
+	(void)host;
+	api_query_store(call, query_listing);
+}
+
+/* clang-format off */
+const struct api_entry key_functions[] = {
+    {"erlmcp_auth", "create_key", 1, "User", .handler = api_auth_create_key, .is_audited = true,
+     .doc = "Creates an API key. Returns {ok, Key}.",
+     .details = "Only a hash is stored, so the key cannot be shown again.",
+     .example = "erlmcp_auth:create_key(alice)."},
+    {"erlmcp_auth", "create_key", 2, "User, Options", .handler = api_auth_create_key, .is_audited = true,
+     .doc = "Like create_key/1. Options, all text: groups and scopes (comma-separated), expires (such as 90d)."},
+    {"erlmcp_auth", "list_keys", 0, "", .handler = api_auth_list,
+     .doc = "Returns {ok, Text} with the API keys as JSON.",
+     .details = "Equivalent to `erlmcp-admin key list --json`.",
+     .example = "erlmcp_auth:list_keys()."},
+    {"erlmcp_auth", "revoke_key", 1, "Key", .handler = api_auth_revoke_key, .is_audited = true,
+     .doc = "Revokes an API key, given the key or its ID. Returns {ok, Text}.",
+     .details = "Once this returns, no node serves a request with the key.",
+     .example = "erlmcp_auth:revoke_key(<<\"3f9c0a51be72\">>)."},
+    {"erlmcp_auth", "block_user", 1, "User", .handler = api_auth_set_blocked, .is_audited = true,
+     .doc = "Rejects all API keys and OAuth tokens of User. Returns {ok, Text}.",
+     .details = "Once this returns, no node serves a request of the user.",
+     .example = "erlmcp_auth:block_user(mallory)."},
+    {"erlmcp_auth", "unblock_user", 1, "User", .handler = api_auth_set_blocked, .is_audited = true,
+     .doc = "Undoes block_user/1. Returns {ok, Text}.",
+     .details = "The user's keys and sessions work again.",
+     .example = "erlmcp_auth:unblock_user(mallory)."},
+    {"erlmcp_auth", "list_users", 0, "", .handler = api_auth_list,
+     .doc = "Returns {ok, Text} with the users that have keys or are blocked, as JSON.",
+     .details = "Equivalent to `erlmcp-admin user list --json`.",
+     .example = "erlmcp_auth:list_users()."},
+    {"erlmcp_auth", "show_user", 1, "User", .handler = api_auth_show_user, .is_audited = true,
+     .doc = "Returns {ok, Text} with the groups, keys, clients and connections of User, as JSON.",
+     .details = "`erlmcp-admin user show --json` also lists the groups of the rules file.",
+     .example = "erlmcp_auth:show_user(alice)."},
+    {"erlmcp_auth", "remove_user", 1, "User", .handler = api_auth_remove_user, .is_audited = true,
+     .doc = "Blocks User, deletes their credentials and stops their processes. Returns {ok, Text}.",
+     .details = "If it fails, repeat it.",
+     .example = "erlmcp_auth:remove_user(mallory)."},
+    {0},
+};
+/* clang-format on */

@@ -1,0 +1,275 @@
+/* The MCP endpoint: its settings and routes, the tools and skills of the node itself, and the
+ * gateway that serves them. */
+#include <stdio.h>
+#include <string.h>
+
+#include "config/log.h"
+#include "config/units.h"
+#include "gateway/gateway.h"
+#include "gateway/transport/pipeline.h"
+#include "node/feature/list.h"
+#include "node/feature/mcp/operator_tools.h"
+#include "node/feature/problems.h"
+#include "replication/store/limits.h"
+#include "upstream/provider/exec_config.h"
+#include "upstream/provider/jsonc.h"
+#include "upstream/provider/skills.h"
+
+struct mcp_settings {
+	char tools_file[CONFIG_PATH_MAX];    /* tool, resource and prompt definitions, or "" */
+	char skills[CONFIG_PATH_MAX];        /* skills directory, or "" */
+	bool allow_anonymous;                /* accept remote clients without a token */
+	bool prefer_sessions;                /* steer negotiating MCP clients to a session */
+	bool admin_tools;                    /* expose read-only admin tools to MCP clients */
+	bool admin_tools_write;              /* expose admin tools that modify the cluster */
+	char token[CONFIG_COOKIE_MAX];       /* required bearer token, or "" */
+	char allowed_hosts[CONFIG_PATH_MAX]; /* Host and Origin names besides localhost */
+	int64_t session_idle_timeout_ms;     /* 0 means that sessions never expire */
+	int64_t partition_grace_ms;          /* wait for the unreachable owner of a mutating call */
+	int64_t replay_bytes_max;            /* largest replicated result of a mutating call */
+};
+
+#define FIELD(name) offsetof(struct mcp_settings, name)
+
+/* clang-format off */
+static const struct config_key keys[] = {
+	{ .name = "mcp_tools_file", .type = CONFIG_STRING, .offset = FIELD(tools_file),
+	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_TOOLS_FILE",
+	  .help = "File that defines the tools, resources and prompts served at /mcp (doc/guides/custom-tools.md). Must be the same on all members. The node fails to start if it cannot read the file. Default: none." },
+	{ .name = "mcp_skills", .type = CONFIG_STRING, .offset = FIELD(skills),
+	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_SKILLS",
+	  .help = "Directory of skills for MCP clients. Each subdirectory that contains a SKILL.md is one skill (doc/guides/custom-tools.md). Read at startup; must be the same on all members. Default: none." },
+	{ .name = "mcp_allow_anonymous", .type = CONFIG_BOOL, .offset = FIELD(allow_anonymous), .default_value = "false",
+	  .env = "ERLMCP_MCP_ALLOW_ANONYMOUS",
+	  .help = "If true, remote MCP clients may connect without a token. If false, only local clients are accepted or, if mcp_token is set, clients that present the token." },
+	{ .name = "mcp_prefer_sessions", .type = CONFIG_BOOL, .offset = FIELD(prefer_sessions),
+	  .default_value = "true", .env = "ERLMCP_MCP_PREFER_SESSIONS",
+	  .help = "If true, decline server/discover, so that clients that negotiate the protocol version use a session, whose calls survive a node failure. Other sessionless requests are served either way. Set it to false on every node for clients that support only MCP 2026-07-28 (doc/concepts/isolation.md)." },
+	{ .name = "mcp_admin_tools", .type = CONFIG_BOOL, .offset = FIELD(admin_tools),
+	  .default_value = "false", .env = "ERLMCP_MCP_ADMIN_TOOLS",
+	  .help = "If true, expose read-only cluster administration tools to MCP clients, along with the runbooks as a skill for agents (doc/guides/custom-tools.md)." },
+	{ .name = "mcp_admin_tools_write", .type = CONFIG_BOOL, .offset = FIELD(admin_tools_write),
+	  .default_value = "false", .env = "ERLMCP_MCP_ADMIN_TOOLS_WRITE",
+	  .help = "If true, expose administration tools that modify the cluster to MCP clients. Only operators can call them (doc/guides/access-control.md)." },
+	{ .name = "mcp_token", .type = CONFIG_STRING, .offset = FIELD(token),
+	  .max = CONFIG_COOKIE_MAX, .env = "ERLMCP_MCP_TOKEN", .secret = true, .no_option = true,
+	  .help = "Token that every MCP client must send as \"Authorization: Bearer SECRET\". Protect it in transit with http_tls_cert_file or a TLS proxy. Default: none." },
+	{ .name = "mcp_allowed_hosts", .type = CONFIG_STRING, .offset = FIELD(allowed_hosts),
+	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_ALLOWED_HOSTS",
+	  .help = "Comma-separated host names that MCP clients may use in the Host and Origin headers, in addition to localhost. Omit ports, and write addresses as in a URL: 10.0.0.1 or [fd00::1]. If unset, local clients must use localhost and remote clients may use any name. Default: none." },
+	{ .name = "mcp_session_idle_timeout", .type = CONFIG_DURATION, .offset = FIELD(session_idle_timeout_ms),
+	  .min = 600000, .max = 30LL * DAY_MS, .default_value = "24h", .env = "ERLMCP_MCP_SESSION_IDLE_TIMEOUT",
+	  .help = "Idle time after which an MCP session expires. Must be longer than the longest call." },
+	{ .name = "mcp_partition_grace", .type = CONFIG_DURATION, .offset = FIELD(partition_grace_ms),
+	  .min = 1000, .max = 600000, .default_value = "10", .env = "ERLMCP_MCP_PARTITION_GRACE",
+	  .help = "How long a running mutating call waits for an unreachable node to return before it ends with \"Outcome unknown\". There is no wait if the node is known to have exited." },
+	{ .name = "mcp_replay_bytes_max", .type = CONFIG_SIZE, .offset = FIELD(replay_bytes_max),
+	  .min = KIBI, .max = VALUE_BYTES_MAX, .default_value = "256K", .env = "ERLMCP_MCP_REPLAY_BYTES_MAX",
+	  .help = "Largest result of a mutating call that is replicated, so that a client can get it after a failover. Larger results are delivered normally, but only the node that ran the call keeps a copy." },
+	{0},
+};
+/* clang-format on */
+
+/* --- Validation ------------------------------------------------------------------------------ */
+
+_Static_assert((int)EXEC_ERROR_MAX <= (int)CONFIG_MESSAGE_MAX &&
+                   (int)SKILLS_ERROR_MAX <= (int)CONFIG_MESSAGE_MAX,
+               "loaders write their messages to buffers of this size");
+
+/* arg is the entry's path, [SECTION, NAME]. */
+static enum status load_tool(void *arg, json_t *value, char *message)
+{
+	const char *section = json_string_value(json_array_get(arg, 0));
+	const char *name = json_string_value(json_array_get(arg, 1));
+	struct exec_provider *provider = NULL;
+	struct catalog *catalog = NULL;
+	char prefix[2 * CONFIG_LABEL_MAX];
+	enum status st = catalog_new(&catalog);
+
+	(void)snprintf(message, CONFIG_MESSAGE_MAX, "out of memory");
+	if (st == ST_OK)
+		st = exec_provider_new(&provider);
+	if (st == ST_OK)
+		st = exec_provider_add(provider, json_pack("{s:{s:O}}", section, name, value), "",
+		                       catalog, message);
+	(void)snprintf(prefix, sizeof prefix, ": %.64s, %.128s: ", section, name);
+	config_problems_strip_prefix(message, prefix);
+	catalog_free(catalog);
+	exec_provider_free(provider);
+	return st == ST_OK ? ST_OK : ST_INVALID;
+}
+
+static void check_tool_entries(const struct config_problems *p)
+{
+	char unused[CONFIG_MESSAGE_MAX];
+	json_t *file = jsonc_load_file(p->file, unused, sizeof unused);
+	struct config_entry entry = {.load = load_tool};
+	const char *section;
+	json_t *entries;
+
+	json_object_foreach (file, section, entries) {
+		json_object_foreach (entries, entry.label, entry.value) {
+			json_t *path = json_pack("[s, s]", section, entry.label);
+
+			entry.path = entry.arg = path;
+			if (path != NULL)
+				config_problems_check_entry(p, &entry);
+			json_decref(path);
+		}
+	}
+	json_decref(file);
+}
+
+/* The tools and the skills share a catalog, in which their names can conflict. */
+static void validate_mcp(json_t *list, const struct node_config *config, const void *settings)
+{
+	const struct mcp_settings *mcp = settings;
+	const struct config_problems tools = {list, "mcp_tools_file", mcp->tools_file,
+	                                      "see doc/guides/custom-tools.md"};
+	const struct config_problems skill_files = {list, "mcp_skills", mcp->skills,
+	                                            "correct the skill, or unset mcp_skills"};
+	const size_t before = json_array_size(list);
+	char message[CONFIG_MESSAGE_MAX] = "out of memory";
+	struct exec_provider *provider = NULL;
+	struct catalog *catalog = NULL;
+	struct skills *skills = NULL;
+
+	(void)config;
+	if (catalog_new(&catalog) != ST_OK || exec_provider_new(&provider) != ST_OK) {
+		config_problems_add(&tools, PROBLEM_ERROR, 0, message);
+		catalog_free(catalog);
+		return;
+	}
+	if (tools.file[0] != '\0' &&
+	    exec_provider_load(provider, tools.file, catalog, message) != ST_OK) {
+		check_tool_entries(&tools);
+		if (json_array_size(list) == before ||
+		    strstr(message, ": invalid section ") != NULL)
+			config_problems_add_for_file(&tools, message);
+	}
+	if (mcp->skills[0] != '\0' && skills_open(mcp->skills, catalog, &skills, message) != ST_OK)
+		config_problems_add(&skill_files, PROBLEM_ERROR, 0, message);
+	catalog_free(catalog);
+	exec_provider_free(provider);
+	skills_free(skills);
+}
+
+/* --- Lifecycle ------------------------------------------------------------------------------- */
+
+/* Everything here is owned, and may be NULL. */
+struct mcp_state {
+	struct catalog *catalog; /* modified by the HTTP thread */
+	struct exec_provider *commands;
+	struct skills *skills;   /* from the operator's directory */
+	struct skills *runbooks; /* shipped with the release */
+	struct gateway *gateway;
+	json_t *local_entries;
+};
+
+/* Load the configured skills and, if the admin tools are enabled, the runbooks. */
+static enum status open_skills(struct feature_context *self, char error[SKILLS_ERROR_MAX])
+{
+	const struct mcp_settings *settings = self->settings;
+	const char *runbooks_dir = self->host->config->runbooks_dir;
+	struct mcp_state *state = self->state;
+	enum status st = ST_OK;
+
+	if (settings->skills[0] != '\0')
+		st = skills_open(settings->skills, state->catalog, &state->skills, error);
+	if (st != ST_OK || !settings->admin_tools || runbooks_dir[0] == '\0')
+		return st;
+	st = skills_open(runbooks_dir, state->catalog, &state->runbooks, error);
+	if (st != ST_NOT_FOUND)
+		return st;
+	log_line(self->host->log, LOG_WARNING, "Runbooks are not available to MCP clients: %s",
+	         error);
+	return ST_OK;
+}
+
+static enum status open_catalog(struct feature_context *self, char error[CONFIG_MESSAGE_MAX])
+{
+	const struct mcp_settings *settings = self->settings;
+	struct mcp_state *state = self->state;
+	json_t *tools;
+	enum status st = catalog_new(&state->catalog);
+
+	if (st == ST_OK)
+		st = exec_provider_new(&state->commands);
+	if (st == ST_OK && settings->tools_file[0] != '\0')
+		st = exec_provider_load(state->commands, settings->tools_file, state->catalog,
+		                        error);
+	if (st != ST_OK)
+		return st;
+	tools = operator_tools_define(self->host->config, settings->admin_tools,
+	                              settings->admin_tools_write);
+	st = exec_provider_add(state->commands, tools, "erlmcp", state->catalog, error);
+	return st == ST_OK ? open_skills(self, error) : st;
+}
+
+static enum status open_gateway(struct feature_context *self)
+{
+	const struct mcp_settings *settings = self->settings;
+	const struct node_config *node = self->host->config;
+	struct gateway_config *config = &self->host->gateway_config;
+	struct mcp_state *state = self->state;
+
+	config->catalog = state->catalog;
+	config->commands = state->commands;
+	config->admin_tools = settings->admin_tools;
+	config->allow_anonymous = settings->allow_anonymous;
+	config->prefer_sessions = settings->prefer_sessions;
+	config->token = settings->token;
+	config->allowed_hosts = settings->allowed_hosts;
+	config->partition_grace_ms = settings->partition_grace_ms;
+	config->replay_bytes_max = (size_t)settings->replay_bytes_max;
+	config->session_ttl_ms = (uint64_t)settings->session_idle_timeout_ms;
+	config->log_requests = log_enabled(self->host->log, LOG_DEBUG);
+	config->secret = node->cookie;
+	config->previous_secret = node->previous_cookie[0] != '\0' ? node->previous_cookie : NULL;
+	config->secret_is_guessable = true;
+	config->node = node->node_name;
+	config->epmd_port = (uint16_t)node->epmd_port;
+	return gateway_new(config, &state->gateway);
+}
+
+static enum status start_mcp(struct feature_context *self)
+{
+	struct mcp_state *state = self->state;
+	char error[CONFIG_MESSAGE_MAX] = "out of memory";
+	enum status st = open_catalog(self, error);
+
+	if (st == ST_OK)
+		st = open_gateway(self);
+	if (st != ST_OK) {
+		log_line(self->host->log, LOG_ERROR, "Cannot load the MCP catalog: %s", error);
+		return st;
+	}
+	state->local_entries = catalog_names(state->catalog);
+	self->host->local_entries = state->local_entries;
+	self->host->gateway = state->gateway;
+	self->service = (struct frontend_service){&gateway_service, state->gateway};
+	return ST_OK;
+}
+
+static void stop_mcp(struct feature_context *self)
+{
+	struct mcp_state *state = self->state;
+
+	gateway_free(state->gateway);
+	catalog_free(state->catalog);
+	exec_provider_free(state->commands);
+	skills_free(state->skills);
+	skills_free(state->runbooks);
+	json_decref(state->local_entries);
+}
+
+static const struct route routes[] = {MCP_ROUTES, {0}};
+
+const struct feature mcp_feature = {
+    .settings = {.keys = keys, .size = sizeof(struct mcp_settings)},
+    .routes = routes,
+    .state_size = sizeof(struct mcp_state),
+    .validate = validate_mcp,
+    .start = start_mcp,
+    .stop = stop_mcp,
+};

@@ -1,0 +1,192 @@
+/* The key file and personal secrets (doc/guides/sign-in.md). */
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "config/log.h"
+#include "lib/os/atomic_file.h"
+#include "node/cli/cli.h"
+#include "node/cli/subcommand.h"
+#include "node/feature/list.h"
+#include "node/feature/problems.h"
+#include "node/feature/secrets/key_file.h"
+#include "node/feature/secrets/personal.h"
+
+#define INSIDE_DATA_DIR                                                                        \
+	"secrets_key_file is inside data_dir, whose copies would reveal all secrets: move it " \
+	"elsewhere"
+
+struct secrets_settings {
+	char key_file[CONFIG_PATH_MAX];
+};
+
+/* clang-format off */
+static const struct config_key keys[] = {
+	{ .name = "secrets_key_file", .type = CONFIG_STRING, .offset = offsetof(struct secrets_settings, key_file),
+	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_SECRETS_KEY_FILE",
+	  .help = "File with the keys that encrypt personal secrets, logins and upstreams' cookies (doc/guides/sign-in.md). Must be the same on all members and outside data_dir, and is reloaded when it changes. Default: none." },
+	{0},
+};
+/* clang-format on */
+
+static bool is_inside(const char *path, const char *directory)
+{
+	char file[PATH_MAX];
+	char top[PATH_MAX];
+
+	return realpath(path, file) != NULL && realpath(directory, top) != NULL &&
+	       strncmp(file, top, strlen(top)) == 0 && file[strlen(top)] == '/';
+}
+
+static void validate_secrets(json_t *list, const struct node_config *config, const void *settings)
+{
+	const char *path = ((const struct secrets_settings *)settings)->key_file;
+	const struct config_problems p = {
+	    list, "secrets_key_file", path,
+	    "copy it from another node, or run `erlmcp-admin secrets-key create`"};
+	struct keyring keyring;
+	struct stat status;
+	const char *cause;
+	struct buf text;
+
+	if (path[0] == '\0')
+		return;
+	if (key_file_read(path, &text, &keyring, &cause) != ST_OK)
+		config_problems_add(&p, PROBLEM_ERROR, 0, cause);
+	else if (is_inside(path, config->data_dir))
+		config_problems_add(&p, PROBLEM_ERROR, 0, INSIDE_DATA_DIR);
+	else if (stat(path, &status) == 0 && (status.st_mode & S_IRWXO) != 0)
+		config_problems_add(
+		    &(struct config_problems){list, p.setting, path, "run `chmod o= FILE`"},
+		    PROBLEM_WARNING, 0, "all users of this host have access to the keys");
+	key_file_wipe(&text, &keyring);
+}
+
+/* --- Commands -------------------------------------------------------------------------------- */
+
+/* Append a key to text and write it to path, which keeps the owner and mode of `old`, if any.
+ * Returns NULL, or the cause of the failure. */
+static const char *add_key(const char *path, const struct stat *old, struct buf *text,
+                           struct keyring *keyring)
+{
+	const char *cause = NULL;
+	struct stat status;
+	enum status st;
+
+	if (text->len > 0 && text->base[text->len - 1] != '\n')
+		buf_u8(text, '\n');
+	st = keyring_generate(text);
+	if (st != ST_OK)
+		return status_text(st);
+	if (keyring_parse(buf_view(text), keyring, &cause) != ST_OK)
+		return cause;
+	if (atomic_file_replace(path, old == NULL ? 0600 : old->st_mode & 0777, text->base,
+	                        text->len) != ST_OK ||
+	    stat(path, &status) != 0 ||
+	    (old != NULL && (status.st_uid != old->st_uid || status.st_gid != old->st_gid) &&
+	     chown(path, old->st_uid, old->st_gid) != 0))
+		return strerror(errno);
+	return NULL;
+}
+
+static int key_command(struct cli *c, int argc, char **argv)
+{
+	const bool rotate = strcmp(argv[0], "rotate") == 0;
+	char target[PATH_MAX];
+	const char *path = realpath(argv[1], target) != NULL ? target : argv[1];
+	struct keyring keyring = {0};
+	const char *cause = NULL;
+	struct stat old;
+	struct buf text;
+
+	(void)argc;
+	buf_init(&text, SIZE_MAX);
+	if (lstat(path, &old) == 0 && !rotate)
+		cause = "it exists; use `secrets-key rotate` to add a key";
+	else if (!rotate || key_file_read(path, &text, &keyring, &cause) == ST_OK)
+		cause = add_key(path, rotate ? &old : NULL, &text, &keyring);
+	if (cause != NULL)
+		(void)fprintf(stderr, "%s: cannot %s %s: %s\n", c->program, argv[0], argv[1],
+		              cause);
+	else
+		(void)printf("Added key %s. Copy %s to every node, and keep a copy apart from the "
+		             "backups.\n",
+		             keyring.keys[keyring.sealing].id, argv[1]);
+	key_file_wipe(&text, &keyring);
+	return cause == NULL ? CLI_OK : CLI_FAILED;
+}
+
+static const char *const flags[] = {"--help", NULL};
+
+static const struct cli_command commands[] = {
+    {"secrets-key", "COMMAND", "Create or rotate the key that encrypts secrets.", 0, 2, flags, true,
+     cli_run_subcommand},
+    {0},
+};
+
+static const struct cli_subcommand subcommands[] = {
+    {"secrets-key", "create", "FILE", "Create a file for secrets_key_file.", 1, 1, key_command},
+    {"secrets-key", "rotate", "FILE",
+     "Add a key to the file. It is used once every node has the new file.", 1, 1, key_command},
+    {0},
+};
+
+/* --- The service ----------------------------------------------------------------------------- */
+
+static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s *loop)
+{
+	(void)arg;
+	personal_secrets_open(f);
+	return key_file_open(f, loop);
+}
+
+static void tick_service(void *arg)
+{
+	(void)arg;
+	key_file_set_alarm(personal_secrets_tick(key_file_tick()));
+}
+
+static void close_service(void *arg)
+{
+	(void)arg;
+	key_file_stop_watching();
+}
+
+static enum status start_secrets(struct feature_context *self)
+{
+	static const struct frontend_service_ops ops = {
+	    .name = "secrets", .open = open_service, .tick = tick_service, .close = close_service};
+	const char *path = ((const struct secrets_settings *)self->settings)->key_file;
+	struct feature_host *host = self->host;
+
+	if (path[0] == '\0')
+		return ST_OK;
+	if (is_inside(path, host->config->data_dir)) {
+		log_line(host->log, LOG_ERROR, INSIDE_DATA_DIR);
+		return ST_INVALID;
+	}
+	key_file_configure(path, host->config->node_name);
+	host->gateway_config.keyring = secrets_keyring;
+	host->gateway_config.user_credentials[USER_CREDENTIAL_SECRET] = &personal_secret_source;
+	self->service.ops = &ops;
+	return ST_OK;
+}
+
+static void stop_secrets(struct feature_context *self)
+{
+	(void)self;
+	personal_secrets_close();
+	key_file_close();
+}
+
+const struct feature secrets_feature = {
+    .settings = {.keys = keys, .size = sizeof(struct secrets_settings)},
+    .commands = commands,
+    .subcommands = subcommands,
+    .validate = validate_secrets,
+    .start = start_secrets,
+    .stop = stop_secrets,
+};

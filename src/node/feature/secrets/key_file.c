@@ -1,0 +1,222 @@
+#include "node/feature/secrets/key_file.h"
+
+#include <stdio.h>
+
+#include <openssl/crypto.h>
+
+#include "gateway/frontend/tables.h"
+#include "lib/os/file_watch.h"
+#include "lib/os/regular_file.h"
+#include "upstream/core/ops.h"
+
+enum {
+	KEY_FILE_MAX = 16384,
+	/* A node that has been down for this long no longer delays a rotation. */
+	REPORT_LIFETIME_MS = 24 * 3600 * 1000,
+	RETRY_US = 1000000,
+};
+
+/* The row with the empty key has the ID of the key that seals. The row of a node's name has the ID
+ * of the newest key in its file, or "none". */
+static const struct table keys_table = {
+    .name = "secrets_keys", .rows_max = 1000, .bytes_max = 1 << 20};
+
+static struct {
+	const char *path; /* NULL if there is none */
+	const char *node;
+	struct frontend *frontend;
+	struct file_watch *watch;
+	struct keyring keyring;
+	const char *cause; /* why the file is unusable, or NULL */
+	bool wrong;        /* it lacks the key that seals */
+	bool changed;      /* since the last tick */
+	struct table_mirror mirror;
+	struct replica_request write;
+	int64_t retry_us; /* no write before this time */
+	char alarm[ALARM_TEXT_MAX];
+} keys;
+
+enum status key_file_read(const char *path, struct buf *text, struct keyring *ret,
+                          const char **ret_cause)
+{
+	enum status st;
+
+	buf_init(text, KEY_FILE_MAX);
+	st = regular_file_read(path, text, ret_cause);
+	return st == ST_OK ? keyring_parse(buf_view(text), ret, ret_cause) : st;
+}
+
+void key_file_wipe(struct buf *text, struct keyring *keyring)
+{
+	if (text->base != NULL)
+		OPENSSL_cleanse(text->base, text->cap);
+	buf_close(text);
+	if (keyring != NULL)
+		OPENSSL_cleanse(keyring, sizeof *keyring);
+}
+
+bool secrets_are_enabled(void)
+{
+	return keys.path != NULL;
+}
+
+const struct keyring *secrets_keyring(void)
+{
+	return keys.keyring.n_keys > 0 && !keys.wrong ? &keys.keyring : NULL;
+}
+
+static const struct table_row *find_row(const char *key)
+{
+	return table_mirror_find(&keys.mirror, key, frontend_wall_ms(keys.frontend));
+}
+
+/* Until the cluster has chosen, the oldest key is the one that other nodes most likely have. */
+static void select_key(struct table_mirror *mirror)
+{
+	const struct table_row *sealing = find_row("");
+	const int index = sealing == NULL ? -1 : keyring_find(&keys.keyring, sealing->value);
+
+	keys.wrong = mirror->lost || (sealing != NULL && index < 0 &&
+	                              !keyring_is_lost(&keys.keyring, sealing->value));
+	keys.keyring.sealing = index < 0 ? 0 : (size_t)index;
+	keys.changed = true;
+}
+
+static void reload(void)
+{
+	struct buf text;
+
+	if (key_file_read(keys.path, &text, &keys.keyring, &keys.cause) != ST_OK)
+		OPENSSL_cleanse(&keys.keyring, sizeof keys.keyring);
+	key_file_wipe(&text, NULL);
+	select_key(&keys.mirror);
+}
+
+static bool has_id(const struct table_row *row, const char *id)
+{
+	return row != NULL && row->value.len == strlen(id) &&
+	       memcmp(row->value.at, id, row->value.len) == 0;
+}
+
+static bool all_nodes_have(const char *id, int64_t now_ms)
+{
+	for (size_t i = 0; i < keys.mirror.n_rows; i++) {
+		const struct table_row *row = &keys.mirror.rows[i];
+
+		if (row->key.len > 0 && table_row_is_live(row, now_ms) && !has_id(row, id))
+			return false;
+	}
+	return true;
+}
+
+static void on_written(struct replica_request *write, const struct ipc_reply *reply)
+{
+	char text[128];
+	struct table_row row;
+	const enum status st = frontend_table_result(reply, &row);
+
+	(void)write;
+	if (st != ST_OK && st != ST_REFUSED)
+		keys.retry_us = frontend_now_us(keys.frontend) + RETRY_US;
+	if (st != ST_OK || row.expires_ms != 0)
+		return;
+	(void)snprintf(text, sizeof text,
+	               "secrets_key_file: the cluster now encrypts with key %.*s",
+	               (int)row.value.len, (const char *)row.value.at);
+	frontend_log(keys.frontend, '0' + UPSTREAM_LOG_NOTICE, text);
+}
+
+/* Report this node's newest key, and have it seal once every node has reported it. */
+static void update_table(int64_t now_ms)
+{
+	const struct keyring *keyring = &keys.keyring;
+	const char *id = keyring->n_keys == 0 ? "none" : keyring->keys[keyring->n_keys - 1].id;
+	const struct table_row *own = find_row(keys.node);
+	const struct table_row *sealing = find_row("");
+	struct table_request put = {.table = &keys_table, .action = TABLE_PUT, .key = ""};
+
+	if (!has_id(own, id) || own->expires_ms - now_ms < REPORT_LIFETIME_MS * 3 / 4) {
+		put.key = keys.node;
+		put.expires_ms = now_ms + REPORT_LIFETIME_MS;
+	} else if (secrets_keyring() != NULL && !has_id(sealing, id) &&
+	           (sealing == NULL || all_nodes_have(id, now_ms))) {
+		put.conditional = true;
+		put.revision = sealing == NULL ? 0 : sealing->revision;
+		id = sealing == NULL ? keyring->keys[0].id : id;
+	} else {
+		return;
+	}
+	put.value = (struct bytes_view){(const uint8_t *)id, strlen(id)};
+	frontend_table_submit(keys.frontend, &keys.write, &put);
+}
+
+bool key_file_tick(void)
+{
+	bool changed;
+
+	if (file_watch_poll(keys.watch))
+		reload();
+	if (keys.write.id == 0 && frontend_is_serving(keys.frontend) && !keys.mirror.lost &&
+	    frontend_now_us(keys.frontend) >= keys.retry_us)
+		update_table(frontend_wall_ms(keys.frontend));
+	changed = keys.changed;
+	keys.changed = false;
+	return changed;
+}
+
+void key_file_set_alarm(const char *missing_id)
+{
+	const struct table_row *sealing = find_row("");
+	char text[ALARM_TEXT_MAX] = "";
+	char id[KEYRING_ID_LEN + 1];
+
+	if (keys.wrong && sealing != NULL) {
+		(void)snprintf(id, sizeof id, "%.*s", (int)sealing->value.len,
+		               (const char *)sealing->value.at);
+		missing_id = id;
+	}
+	if (keys.cause != NULL)
+		(void)snprintf(text, sizeof text,
+		               "cannot use %.200s: %.100s. Nothing was deleted; copy the file from "
+		               "another node",
+		               keys.path, keys.cause);
+	else if (missing_id != NULL)
+		(void)snprintf(
+		    text, sizeof text,
+		    "%.200s lacks key %.8s. Nothing was deleted; copy the file from another "
+		    "node or, if the key is gone, add the line \"lost %.8s\"",
+		    keys.path, missing_id, missing_id);
+	if (strcmp(text, keys.alarm) != 0)
+		frontend_set_alarm(keys.frontend, ALARM_SECRETS_KEY,
+		                   NULL); /* to replace its text */
+	memcpy(keys.alarm, text, sizeof text);
+	frontend_set_alarm(keys.frontend, ALARM_SECRETS_KEY, text[0] == '\0' ? NULL : text);
+}
+
+void key_file_configure(const char *path, const char *node)
+{
+	keys.path = path;
+	keys.node = node;
+}
+
+enum status key_file_open(struct frontend *f, struct uv_loop_s *loop)
+{
+	keys.frontend = f;
+	keys.write.on_reply = on_written;
+	keys.mirror = (struct table_mirror){.table = &keys_table, .on_change = select_key};
+	frontend_mirror_table(f, &keys.mirror);
+	reload();
+	return file_watch_open(loop, keys.path, &keys.watch);
+}
+
+void key_file_stop_watching(void)
+{
+	file_watch_close(keys.watch);
+	keys.watch = NULL;
+}
+
+void key_file_close(void)
+{
+	table_mirror_close(&keys.mirror);
+	OPENSSL_cleanse(&keys.keyring, sizeof keys.keyring);
+}

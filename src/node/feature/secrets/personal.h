@@ -1,0 +1,50 @@
+/* The secrets that people store for upstreams that use ${user:secret}. HTTP thread only. */
+#ifndef NODE_FEATURE_SECRETS_PERSONAL_H
+#define NODE_FEATURE_SECRETS_PERSONAL_H
+
+#include <jansson.h>
+
+#include "auth/vault/personal_secret.h"
+#include "gateway/frontend/frontend.h"
+#include "upstream/core/user_credential.h"
+
+/* Return a new array with an object for each upstream that asks for a secret or for which the user
+ * has stored one, or NULL if out of memory. It is current after a confirmed read. The caller hides
+ * upstreams that the user may not use.
+ *
+ *   "upstream"    its name
+ *   "wanted"      false if it was removed or no longer asks for a secret
+ *   "state"       "missing", "stored", "outdated" (its URL or command has changed since), or
+ *                 "unreadable" (this node lacks the key)
+ *   "updated_ms"  Unix time of the last change; absent if the secret is missing */
+json_t *personal_secrets_list(struct frontend *f, const char *user);
+
+/* Encrypt and store a user's secret. On ST_OK, write->on_reply receives the outcome, as with
+ * frontend_table_submit(); the caller audits it. Otherwise nothing was submitted:
+ *
+ *   ST_NOT_FOUND    no upstream of that name asks for a secret.
+ *   ST_INVALID      secret is not 1 to PERSONAL_SECRET_MAX printable ASCII characters, after
+ *                   surrounding white space has been removed.
+ *   ST_UNSUPPORTED  the key is missing or wrong.
+ *   ST_NOMEM */
+CHECKED enum status personal_secret_put(struct frontend *f, struct replica_request *write,
+                                        const char *user, const char *upstream, const char *secret);
+
+/* Delete a user's secret. write->on_reply receives the outcome, as with frontend_table_submit(). */
+void personal_secret_delete(struct frontend *f, struct replica_request *write, const char *user,
+                            const char *upstream);
+
+/* --- For this feature ------------------------------------------------------------------------ */
+
+/* Reads the secret for each call, with a confirmed read. */
+extern const struct user_credential_source personal_secret_source;
+
+/* Start mirroring the table, from a service's open callback. */
+void personal_secrets_open(struct frontend *f);
+/* Encrypt one secret that has an older key with the key that seals. Returns the ID of a key that a
+ * secret needs and the key file lacks, valid until the next call, or NULL. */
+const char *personal_secrets_tick(bool keys_changed);
+/* Free the mirror, after the HTTP thread has ended. */
+void personal_secrets_close(void);
+
+#endif

@@ -1,0 +1,445 @@
+#include "node/feature/sign_in/completion.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "auth/identity/tables.h"
+#include "gateway/audit/client.h"
+#include "gateway/core/state.h"
+#include "gateway/frontend/browser.h"
+#include "gateway/frontend/tables.h"
+#include "lib/base/json_text.h"
+#include "lib/web/html.h"
+#include "lib/web/page.h"
+#include "node/feature/sign_in/config.h"
+#include "node/feature/sign_in/provider.h"
+
+enum {
+	EXCHANGE_TIMEOUT_MS = 20000,
+	WRITE_ATTEMPTS_MAX = 16, /* of one row, which the user's other browsers write too */
+	RECORD_MAX = 32 << 10,   /* bytes; has room for 256 groups */
+};
+
+#define UNCONFIRMED "the cluster has no quorum or is overloaded"
+
+struct completion;
+
+/* A change of the user's row in a table, by compare-and-set. */
+struct row_update {
+	const struct table *table;
+	int64_t lifetime_ms; /* 0 for unlimited */
+	/* Return the new value for the current row, or reject the request and return NULL. */
+	json_t *(*compute)(struct completion *completion, const struct table_row *row);
+	void (*on_written)(struct completion *completion);
+};
+
+struct completion {
+	struct frontend_client client;
+	struct pending_sign_in pending;
+	struct idp_call call;
+	char key[API_KEY_SIZE];
+	char key_id[API_KEY_ID_SIZE];
+	struct authentication auth; /* of the user who signs in or out */
+	bool signing_out;
+	char session_id[BROWSER_SESSION_ID_SIZE];
+	struct buf cookie;
+
+	struct replica_request request;
+	const struct row_update *update;
+	unsigned attempts;
+};
+
+static sign_in_client_cb client_callback;
+
+void sign_in_set_client_callback(sign_in_client_cb on_result)
+{
+	client_callback = on_result;
+}
+
+/* --- Responses ------------------------------------------------------------------------------- */
+
+void sign_in_reject(struct frontend *f, uint64_t connection, unsigned code,
+                    const struct user_identity *identity, const char *reason)
+{
+	struct browser_event event = {.action = "sign-in", .reason = reason};
+	struct buf html;
+
+	if (identity != NULL)
+		event.identity = *identity;
+	event.outcome = code == 503                   ? CALL_OUTCOME_UNAVAILABLE
+	                : event.identity.user != NULL ? CALL_OUTCOME_FORBIDDEN
+	                                              : CALL_OUTCOME_UNAUTHENTICATED;
+	browser_record(f, connection, &event);
+	page_begin(&html, "You are not signed in");
+	html_printf(&html, "<p class=\"error\" role=\"alert\">Signing in failed: %s.</p>", reason);
+	if (event.identity.user != NULL)
+		html_printf(&html,
+		            "<p>Your account is %s. An operator of this gateway can help.</p>",
+		            event.identity.user);
+	html_printf(&html,
+	            "<p><a class=\"button\" href=\"%s/sign-in\">Try again</a></p>"
+	            "<p class=\"muted\">If an MCP client sent you here, you can also start again "
+	            "there.</p>",
+	            sign_in_base_url());
+	frontend_send_page(f, connection, code, &html, NULL);
+}
+
+/* Hand the result to the authorization server, or return to the page that needed a session. */
+static void deliver(struct frontend *f, uint64_t connection, const struct pending_sign_in *pending,
+                    struct sign_in_result result)
+{
+	struct buf url;
+
+	result.data = (struct bytes_view){pending->data, pending->len};
+	if (pending->for_client && client_callback != NULL) {
+		client_callback(f, connection, &result);
+		return;
+	}
+	buf_init(&url, OAUTH_SETTING_MAX + SIGN_IN_DATA_MAX);
+	buf_printf(&url, "%s", sign_in_base_url());
+	buf_bytes(&url, pending->data, pending->len);
+	frontend_redirect(f, connection, buf_text(&url), result.cookies);
+	buf_close(&url);
+}
+
+void sign_in_conclude(struct frontend *f, uint64_t connection,
+                      const struct pending_sign_in *pending, const struct caller *caller)
+{
+	static const struct cookie cookies[] = {{.name = PENDING_COOKIE}, {0}};
+
+	if (caller == NULL && !pending->for_client)
+		sign_in_reject(f, connection, 403, NULL,
+		               "it was canceled or denied at the identity provider");
+	else
+		deliver(f, connection, pending,
+		        (struct sign_in_result){.caller = caller, .cookies = cookies});
+}
+
+/* --- Lifecycle ------------------------------------------------------------------------------- */
+
+static void free_completion(struct frontend_client *client)
+{
+	struct completion *completion = CONTAINER_OF(client, struct completion, client);
+
+	frontend_cancel_request(client->frontend, &completion->request);
+	idp_call_close(&completion->call);
+	auth_release(&completion->auth);
+	buf_close(&completion->cookie);
+	free(completion);
+}
+
+/* Returns NULL after responding if out of memory. pending is NULL for a sign-out. */
+static struct completion *new_completion(struct frontend *f, uint64_t connection,
+                                         const struct pending_sign_in *pending)
+{
+	struct completion *completion = calloc(1, sizeof *completion);
+
+	if (completion == NULL) {
+		sign_in_reject(f, connection, 503, NULL, status_text(ST_NOMEM));
+		return NULL;
+	}
+	if (pending != NULL)
+		completion->pending = *pending;
+	completion->signing_out = pending == NULL;
+	buf_init(&completion->cookie, BROWSER_SESSION_COOKIE_SIZE);
+	auth_init(&completion->auth, gateway_of(f), connection, NULL);
+	completion->client.on_disconnect = free_completion;
+	frontend_attach(f, &completion->client, connection);
+	return completion;
+}
+
+/* Respond with an error and free the completion. Returns NULL. */
+static json_t *fail(struct completion *completion, unsigned code, const char *reason)
+{
+	struct frontend *f = completion->client.frontend;
+	const uint64_t connection = completion->auth.connection;
+	struct user_identity identity = completion->auth.caller.identity;
+
+	if (completion->auth.rejected_key_id[0] != '\0')
+		identity.key_id = completion->auth.rejected_key_id;
+	frontend_detach(&completion->client);
+	if (completion->signing_out)
+		frontend_send_error_page(f, connection, code, "You may still be signed in",
+		                         "Signing out failed: " UNCONFIRMED ". Try again shortly.");
+	else
+		sign_in_reject(f, connection, code, &identity, reason);
+	free_completion(&completion->client);
+	return NULL;
+}
+
+/* --- Writing rows ---------------------------------------------------------------------------- */
+
+static void put_row(struct completion *completion, const struct table_row *current)
+{
+	struct frontend *f = completion->client.frontend;
+	const struct row_update *update = completion->update;
+	json_t *value = update->compute(completion, current);
+	struct buf text;
+
+	if (value == NULL)
+		return;
+	buf_init(&text, RECORD_MAX);
+	json_write(&text, value);
+	if (buf_status(&text) != ST_OK)
+		(void)fail(completion, 503, "the user's groups are too long");
+	else
+		frontend_table_submit(
+		    f, &completion->request,
+		    table_request_unless_blocked(
+		        &(struct table_request){.table = update->table,
+		                                .action = TABLE_PUT,
+		                                .key = completion->auth.caller.identity.user,
+		                                .value = buf_view(&text),
+		                                .expires_ms =
+		                                    update->lifetime_ms == 0
+		                                        ? 0
+		                                        : frontend_wall_ms(f) + update->lifetime_ms,
+		                                .conditional = true,
+		                                .revision = current->revision},
+		        completion->auth.caller.identity.user));
+	buf_close(&text);
+}
+
+/* The first reply is to the read. Every reply follows a confirmed read, so the mirrors of keys and
+ * blocks are current. */
+static void on_row_reply(struct replica_request *request, const struct ipc_reply *reply)
+{
+	struct completion *completion = CONTAINER_OF(request, struct completion, request);
+	const bool was_read = completion->attempts++ == 0;
+	struct table_row row;
+	const enum status st = frontend_table_result(reply, &row);
+
+	if (st == ST_OK && !was_read)
+		completion->update->on_written(completion);
+	else if (st == ST_LIMIT)
+		(void)fail(completion, 503, "the cluster's table of users is full");
+	else if ((st != ST_OK && st != ST_NOT_FOUND && st != ST_REFUSED) ||
+	         completion->attempts > WRITE_ATTEMPTS_MAX)
+		(void)fail(completion, 503, UNCONFIRMED);
+	else
+		put_row(completion, st == ST_NOT_FOUND ? &(struct table_row){.revision = 0} : &row);
+}
+
+static void update_row(struct completion *completion, const struct row_update *update)
+{
+	completion->update = update;
+	completion->attempts = 0;
+	completion->request.on_reply = on_row_reply;
+	frontend_table_submit(
+	    completion->client.frontend, &completion->request,
+	    &(struct table_request){.table = update->table,
+	                            .key = completion->auth.caller.identity.user});
+}
+
+/* Reject a user who is blocked, or whose key or name is no longer valid, and return true. */
+static bool reject_lapsed(struct completion *completion)
+{
+	const enum auth_lapse lapse = auth_find_lapse(&completion->auth);
+
+	if (lapse != LAPSE_NONE)
+		(void)fail(completion, lapse == LAPSE_UNVERIFIABLE ? 503 : 403,
+		           completion->auth.reason);
+	return lapse != LAPSE_NONE;
+}
+
+/* --- The session ----------------------------------------------------------------------------- */
+
+static json_t *compute_sessions(struct completion *completion, const struct table_row *row)
+{
+	json_t *sessions;
+
+	if (!completion->signing_out && reject_lapsed(completion))
+		return NULL;
+	sessions = browser_session_update(row->value, completion->session_id,
+	                                  completion->signing_out ? NULL : &completion->auth.caller,
+	                                  frontend_wall_ms(completion->client.frontend));
+	return sessions != NULL ? sessions : fail(completion, 503, status_text(ST_NOMEM));
+}
+
+static void on_sessions_written(struct completion *completion)
+{
+	struct frontend *f = completion->client.frontend;
+	const uint64_t connection = completion->auth.connection;
+	const struct cookie cookies[] = {
+	    {SESSION_COOKIE, completion->signing_out ? NULL : buf_text(&completion->cookie),
+	     BROWSER_SESSION_MS / 1000},
+	    {.name = PENDING_COOKIE},
+	    {0}};
+	struct buf html;
+
+	frontend_detach(&completion->client);
+	browser_record(
+	    f, connection,
+	    &(struct browser_event){.action = completion->signing_out ? "sign-out" : "sign-in",
+	                            .identity = completion->auth.caller.identity});
+	if (completion->signing_out) {
+		page_begin(&html, "You are signed out");
+		html_printf(&html,
+		            "<p>Your MCP clients stay connected.</p>"
+		            "<p><a class=\"button\" href=\"%s/sign-in\">Sign in again</a></p>",
+		            sign_in_base_url());
+		frontend_send_page(f, connection, 200, &html, cookies);
+	} else {
+		deliver(f, connection, &completion->pending,
+		        (struct sign_in_result){.caller = &completion->auth.caller,
+		                                .refresh_token =
+		                                    completion->call.exchange.refresh_token,
+		                                .cookies = cookies});
+	}
+	free_completion(&completion->client);
+}
+
+static const struct row_update sessions_update = {&browser_sessions_table, BROWSER_SESSION_MS,
+                                                  compute_sessions, on_sessions_written};
+
+static void start_session(struct completion *completion)
+{
+	uint64_t random[BROWSER_SESSION_RANDOM_WORDS];
+	char user[USER_NAME_MAX];
+
+	for (size_t i = 0; i < BROWSER_SESSION_RANDOM_WORDS; i++)
+		random[i] = frontend_random(completion->client.frontend);
+	browser_session_format(&completion->cookie, completion->auth.caller.identity.user, random);
+	if (buf_text(&completion->cookie) != NULL &&
+	    browser_session_parse(buf_text(&completion->cookie), user, completion->session_id))
+		update_row(completion, &sessions_update);
+	else
+		(void)fail(completion, 503, status_text(ST_NOMEM));
+}
+
+void sign_out(struct frontend *f, uint64_t connection, const struct browser_session *session)
+{
+	struct completion *completion = new_completion(f, connection, NULL);
+
+	if (completion == NULL)
+		return;
+	auth_set_user(&completion->auth, session->caller.principal, session->caller.encoded);
+	memcpy(completion->session_id, session->id, sizeof session->id);
+	update_row(completion, &sessions_update);
+}
+
+/* --- API keys -------------------------------------------------------------------------------- */
+
+static void on_key_read(struct replica_request *request, const struct ipc_reply *reply)
+{
+	struct completion *completion = CONTAINER_OF(request, struct completion, request);
+	struct table_row row;
+	const enum status st = frontend_table_result(reply, &row);
+	const struct http_text key = {completion->key, strlen(completion->key)};
+
+	completion->auth.confirmed = true;
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		(void)fail(completion, 503, UNCONFIRMED);
+	else if (auth_verify_api_key(&completion->auth, key, completion->key_id) != AUTH_VALID_USER)
+		(void)fail(completion, 403, completion->auth.reason);
+	else
+		start_session(completion);
+}
+
+void sign_in_with_key(struct frontend *f, uint64_t connection,
+                      const struct pending_sign_in *pending, const char *key)
+{
+	struct completion *completion = new_completion(f, connection, pending);
+	const char *start = key + strspn(key, " ");
+
+	if (completion == NULL)
+		return;
+	if (!api_key_parse(start, strcspn(start, " "), completion->key_id)) {
+		(void)fail(completion, 403,
+		           "that is not an API key, which starts with " API_KEY_PREFIX);
+		return;
+	}
+	memcpy(completion->key, start, sizeof completion->key - 1);
+	completion->request.on_reply = on_key_read;
+	frontend_table_submit(
+	    f, &completion->request,
+	    &(struct table_request){.table = &api_keys_table, .key = completion->key_id});
+}
+
+/* --- The provider ---------------------------------------------------------------------------- */
+
+/* Rules, blocks and stored secrets go by name, so a name belongs to the first account that uses it.
+ * A name that an operator has given to API keys also needs proof: it must be the account's verified
+ * address, or be listed in oidc_allow. */
+static const char *check_name(const struct completion *completion, const struct table_row *row)
+{
+	const struct oidc_user *user = &completion->call.exchange.user;
+	json_t *stored = NULL;
+	const char *reason = NULL;
+
+	if (row->revision != 0) {
+		const char *owner;
+
+		stored = identity_row_decode(row);
+		owner = json_string_value(json_object_get(stored, "principal"));
+		if (owner == NULL || strcmp(owner, user->principal) != 0)
+			reason = AUTH_NAME_TAKEN;
+	} else if (strcmp(user->name, user->email) != 0 &&
+	           !oidc_allows(sign_in_settings(), user->name, NULL, NULL)) {
+		stored = auth_list_keys(completion->auth.gateway, user->name);
+		if (stored == NULL || json_array_size(stored) > 0)
+			reason =
+			    "this name belongs to the holder of an API key: if that is the same "
+			    "person, add user:NAME to oidc_allow";
+	}
+	json_decref(stored);
+	return reason;
+}
+
+static json_t *compute_account(struct completion *completion, const struct table_row *row)
+{
+	const struct oidc_user *user = &completion->call.exchange.user;
+	const char *reason = check_name(completion, row);
+	json_t *account;
+
+	if (reason != NULL)
+		return fail(completion, 403, reason);
+	if (reject_lapsed(completion))
+		return NULL;
+	account = json_pack("{s:s, s:s, s:O, s:I}", "principal", user->principal, "email",
+	                    user->email, "groups", user->groups, "signed_in_ms",
+	                    (json_int_t)frontend_wall_ms(completion->client.frontend));
+	return account != NULL ? account : fail(completion, 503, status_text(ST_NOMEM));
+}
+
+static const struct row_update account_update = {&provider_users_table, 0, compute_account,
+                                                 start_session};
+
+static void on_exchanged(struct idp_call *call, enum oidc_step outcome)
+{
+	struct completion *completion = CONTAINER_OF(call, struct completion, call);
+	const struct oidc_user *user = &call->exchange.user;
+	json_t *identity = user_identity_encode(
+	    &(struct user_identity){.user = user->name, .groups = user->groups});
+
+	auth_set_user(&completion->auth, user->principal, identity);
+	if (outcome != OIDC_VERIFIED)
+		(void)fail(completion, outcome == OIDC_REFUSED ? 403 : 503, call->exchange.reason);
+	else if (identity == NULL)
+		(void)fail(completion, 503, status_text(ST_NOMEM));
+	else if (!idp_allows(completion->client.frontend, &completion->auth.caller.identity,
+	                     user->email))
+		(void)fail(completion, 403, IDP_NOT_ALLOWED);
+	else
+		update_row(completion, &account_update);
+	json_decref(identity);
+}
+
+void sign_in_with_code(struct frontend *f, uint64_t connection, const struct http_head *head,
+                       const struct pending_sign_in *pending, const char *code)
+{
+	struct completion *completion = new_completion(f, connection, pending);
+
+	if (completion == NULL)
+		return;
+	completion->call.network = gateway_client_network(gateway_of(f), connection, head);
+	oidc_exchange_init_code(&completion->call.exchange, idp_provider(), &pending->secrets,
+	                        code);
+	/* Leave the code unused, so that a reload can take it to another node. */
+	if (frontend_is_loading(f) || frontend_is_rejecting(f))
+		(void)fail(completion, 503, UNCONFIRMED);
+	else if (!idp_call_start(&completion->call, IDP_SIGN_IN, EXCHANGE_TIMEOUT_MS, on_exchanged))
+		(void)fail(completion, 503,
+		           "too many people are signing in from this address or at this node");
+}

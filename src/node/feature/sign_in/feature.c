@@ -1,0 +1,142 @@
+/* Signing in and browser sessions (doc/guides/sign-in.md). src/auth/oidc has the protocol. */
+#include <string.h>
+
+#include "config/log.h"
+#include "config/units.h"
+#include "gateway/auth/oauth.h"
+#include "node/feature/list.h"
+#include "node/feature/problems.h"
+#include "node/feature/sign_in/provider.h"
+#include "node/feature/sign_in/sign_in.h"
+
+#define FIELD(name) offsetof(struct oidc_settings, name)
+
+/* clang-format off */
+static const struct config_key keys[] = {
+	{ .name = "account_url", .type = CONFIG_STRING, .offset = FIELD(account_url),
+	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_ACCOUNT_URL",
+	  .help = "Public base URL of the gateway, such as https://mcp.example.com. Turns on sign-in (doc/guides/sign-in.md), and needs secrets_key_file and either oidc_issuer or mcp_api_keys. Default: none." },
+	{ .name = "oidc_issuer", .type = CONFIG_STRING, .offset = FIELD(issuer),
+	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OIDC_ISSUER",
+	  .help = "Issuer URL of the OpenID Connect provider. Default: people sign in with API keys." },
+	{ .name = "oidc_client_id", .type = CONFIG_STRING, .offset = FIELD(client_id),
+	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OIDC_CLIENT_ID",
+	  .help = "The gateway's client ID at that provider." },
+	{ .name = "oidc_client_secret", .type = CONFIG_STRING, .offset = FIELD(client_secret),
+	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OIDC_CLIENT_SECRET", .secret = true, .no_option = true,
+	  .help = "That client's secret. Default: none." },
+	{ .name = "oidc_allow", .type = CONFIG_STRING, .offset = FIELD(allow),
+	  .max = OIDC_ALLOW_MAX, .env = "ERLMCP_OIDC_ALLOW",
+	  .help = "Comma-separated domain:NAME, group:NAME and user:NAME entries that may sign in. Required with oidc_issuer." },
+	{ .name = "oidc_scopes", .type = CONFIG_STRING, .offset = FIELD(scopes),
+	  .max = OAUTH_SETTING_MAX, .default_value = "email,profile", .env = "ERLMCP_OIDC_SCOPES",
+	  .help = "Comma-separated scopes to request besides openid." },
+	{ .name = "oidc_user_claim", .type = CONFIG_STRING, .offset = FIELD(user_claim),
+	  .max = OAUTH_SETTING_MAX, .default_value = "email", .env = "ERLMCP_OIDC_USER_CLAIM",
+	  .help = "Claim that holds the user name. Users must not be able to choose its value." },
+	{ .name = "oidc_groups_claim", .type = CONFIG_STRING, .offset = FIELD(groups_claim),
+	  .max = OAUTH_SETTING_MAX, .default_value = "groups", .env = "ERLMCP_OIDC_GROUPS_CLAIM",
+	  .help = "Claim that holds the user's groups. Dots select nested claims." },
+	{ .name = "oidc_ca_file", .type = CONFIG_STRING, .offset = FIELD(ca_file),
+	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OIDC_CA_FILE",
+	  .help = "PEM file with the provider's CA certificates. Default: SSL_CERT_FILE, or the system's trust store." },
+	{ .name = "oidc_login_max_age", .type = CONFIG_DURATION, .offset = FIELD(login_max_age_ms),
+	  .min = 1000, .max = 365LL * DAY_MS, .default_value = "24h", .env = "ERLMCP_OIDC_LOGIN_MAX_AGE",
+	  .help = "How long an MCP client stays logged in if the provider issues no refresh token to recheck the user with." },
+	{0},
+};
+/* clang-format on */
+
+static const char *check_settings(const void *values)
+{
+	return oidc_settings_check(values);
+}
+
+/* Return what is wrong with the other settings and the files that sign-in needs, or NULL. */
+static const char *find_problem(const struct node_config *config,
+                                const struct oidc_settings *settings)
+{
+	if (settings->account_url[0] == '\0')
+		return NULL;
+	if (config_get_text(config, "secrets_key_file")[0] == '\0')
+		return "account_url needs secrets_key_file: create a key file as described in "
+		       "doc/guides/sign-in.md";
+	if (settings->issuer[0] == '\0' && !config_get_bool(config, "mcp_api_keys"))
+		return "account_url is set, but nobody could sign in: set oidc_issuer, or set "
+		       "mcp_api_keys to true";
+	if (settings->issuer[0] == '\0' && config_get_text(config, "oauth_issuer")[0] != '\0')
+		return "account_url with oauth_issuer needs oidc_issuer, or an access token could "
+		       "use the secrets of an API key's holder: set oidc_issuer, or remove "
+		       "oauth_issuer";
+	if (!oauth_ca_file_is_usable(settings->ca_file))
+		return "oidc_ca_file is not a regular file with readable PEM certificates: use the "
+		       "provider's CA certificates";
+	return NULL;
+}
+
+static void validate_sign_in(json_t *list, const struct node_config *config, const void *settings)
+{
+	const struct config_problems problems = {list, "account_url", NULL,
+	                                         "see doc/guides/sign-in.md"};
+	const char *problem = find_problem(config, settings);
+
+	if (problem != NULL)
+		config_problems_add(&problems, PROBLEM_ERROR, 0, problem);
+}
+
+static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s *loop)
+{
+	(void)arg;
+	browser_sessions_open(f);
+	return idp_open(f, loop);
+}
+
+static void tick_service(void *arg)
+{
+	(void)arg;
+	idp_tick();
+}
+
+static void close_service(void *arg)
+{
+	(void)arg;
+	idp_close();
+}
+
+static enum status start_sign_in(struct feature_context *self)
+{
+	static const struct frontend_service_ops service = {
+	    .name = "sign_in", .open = open_service, .tick = tick_service, .close = close_service};
+	const struct oidc_settings *settings = self->settings;
+	const struct node_config *config = self->host->config;
+	const char *problem = find_problem(config, settings);
+
+	if (problem != NULL) {
+		log_line(self->host->log, LOG_ERROR, "Cannot turn on sign-in: %s", problem);
+		return ST_INVALID;
+	}
+	sign_in_configure(settings);
+	self->host->gateway_config.account_url = sign_in_base_url();
+	/* An address in an access token need not be verified, so it proves nothing. */
+	self->host->gateway_config.oauth_shares_names =
+	    strcmp(settings->user_claim, "email") != 0 &&
+	    strcmp(config_get_text(config, "oauth_issuer"), settings->issuer) == 0 &&
+	    strcmp(config_get_text(config, "oauth_user_claim"), settings->user_claim) == 0;
+	if (sign_in_base_url() != NULL)
+		self->service = (struct frontend_service){&service, NULL};
+	return ST_OK;
+}
+
+static void stop_sign_in(struct feature_context *self)
+{
+	(void)self;
+	browser_sessions_free();
+}
+
+const struct feature sign_in_feature = {
+    .settings = {.keys = keys, .size = sizeof(struct oidc_settings), .check = check_settings},
+    .routes = sign_in_routes,
+    .validate = validate_sign_in,
+    .start = start_sign_in,
+    .stop = stop_sign_in,
+};

@@ -1,0 +1,226 @@
+#include "node/feature/sign_in/provider.h"
+
+#include <stdio.h>
+
+#include "gateway/access/access.h"
+#include "gateway/core/state.h"
+#include "node/feature/sign_in/config.h"
+#include "upstream/core/ops.h"
+
+enum {
+	CALLS_MAX = 128,               /* per purpose */
+	SIGN_INS_PER_NETWORK_MAX = 32, /* an office may share one address */
+};
+
+static struct {
+	struct frontend *frontend;
+	struct http_pool *pool; /* NULL without a provider, and once the thread is stopping */
+	struct oidc_provider provider;
+	struct http_fetch discovery_fetch;
+	bool failing; /* a failure of the discovery has been logged */
+	struct queue calls;
+	unsigned n_calls[IDP_PURPOSES];
+} idp;
+
+struct oidc_provider *idp_provider(void)
+{
+	return &idp.provider;
+}
+
+static const char *ca_file(void)
+{
+	return sign_in_settings()->ca_file[0] == '\0' ? NULL : sign_in_settings()->ca_file;
+}
+
+bool idp_allows(struct frontend *f, const struct user_identity *identity, const char *email)
+{
+	json_t *groups = access_list_groups(gateway_of(f), identity);
+	const bool allowed = oidc_allows(sign_in_settings(), identity->user,
+	                                 email[0] == '\0' ? NULL : email, groups);
+
+	json_decref(groups);
+	return allowed;
+}
+
+/* --- Exchanges ------------------------------------------------------------------------------- */
+
+static void stop_call(struct idp_call *call)
+{
+	if (call->on_done == NULL)
+		return;
+	call->on_done = NULL;
+	idp.n_calls[call->purpose]--;
+	queue_remove(&call->link);
+	http_fetch_close(&call->fetch);
+}
+
+static void on_call_response(struct http_fetch *fetch);
+
+/* Returns OIDC_WAIT, or the outcome of the call. */
+static enum oidc_step step_call(struct idp_call *call)
+{
+	struct oidc_exchange *exchange = &call->exchange;
+	const int64_t now_us = frontend_now_us(idp.frontend);
+	enum oidc_step step = oidc_exchange_poll(exchange, now_us, frontend_wall_ms(idp.frontend));
+	const struct http_client_request request = {
+	    .method = exchange->body.len > 0 ? "POST" : "GET",
+	    .url = exchange->url,
+	    .headers = step == OIDC_SEND ? buf_text(&exchange->headers) : NULL,
+	    .body = buf_view(&exchange->body),
+	    .ca_file = ca_file(),
+	    .at_most_once = exchange->body.len > 0};
+
+	if (step != OIDC_WAIT && step != OIDC_SEND)
+		return step;
+	if (now_us < call->deadline_us &&
+	    (step == OIDC_WAIT || http_fetch_start(&call->fetch, idp.pool, &request,
+	                                           OIDC_RESPONSE_MAX, on_call_response) == ST_OK))
+		return OIDC_WAIT;
+	exchange->reason = "the identity provider did not respond in time";
+	return OIDC_UNAVAILABLE;
+}
+
+static void advance_call(struct idp_call *call)
+{
+	void (*on_done)(struct idp_call *, enum oidc_step) = call->on_done;
+	const enum oidc_step step = step_call(call);
+
+	if (step == OIDC_WAIT)
+		return;
+	stop_call(call);
+	on_done(call, step);
+}
+
+static void on_call_response(struct http_fetch *fetch)
+{
+	struct idp_call *call = CONTAINER_OF(fetch, struct idp_call, fetch);
+
+	oidc_exchange_on_response(&call->exchange, fetch->failure[0] == '\0' ? fetch->code : 0,
+	                          buf_view(&fetch->body));
+	advance_call(call);
+}
+
+static unsigned count_sign_ins(uint64_t network)
+{
+	struct queue *pos;
+	struct queue *next;
+	unsigned n = 0;
+
+	QUEUE_EACH (pos, next, &idp.calls) {
+		const struct idp_call *call = CONTAINER_OF(pos, struct idp_call, link);
+
+		if (call->purpose == IDP_SIGN_IN && call->network == network)
+			n++;
+	}
+	return n;
+}
+
+bool idp_call_start(struct idp_call *call, enum idp_purpose purpose, int64_t timeout_ms,
+                    void (*on_done)(struct idp_call *call, enum oidc_step outcome))
+{
+	if (idp.pool == NULL || idp.n_calls[purpose] == CALLS_MAX ||
+	    (purpose == IDP_SIGN_IN && count_sign_ins(call->network) >= SIGN_INS_PER_NETWORK_MAX))
+		return false;
+	call->on_done = on_done;
+	call->purpose = purpose;
+	call->deadline_us = frontend_now_us(idp.frontend) + timeout_ms * 1000;
+	idp.n_calls[purpose]++;
+	queue_init(&call->link);
+	queue_push(&idp.calls, &call->link);
+	if (step_call(call) != OIDC_WAIT) /* the next tick reports the failure */
+		call->deadline_us = 0;
+	return true;
+}
+
+void idp_call_close(struct idp_call *call)
+{
+	stop_call(call);
+	oidc_exchange_close(&call->exchange);
+}
+
+/* A callback may close other calls, so the list is rotated rather than traversed. */
+static void advance_calls(void)
+{
+	for (unsigned n = idp.n_calls[IDP_SIGN_IN] + idp.n_calls[IDP_RECHECK];
+	     n > 0 && !queue_empty(&idp.calls); n--) {
+		struct queue *front = queue_front(&idp.calls);
+
+		queue_remove(front);
+		queue_push(&idp.calls, front);
+		advance_call(CONTAINER_OF(front, struct idp_call, link));
+	}
+}
+
+/* --- Discovery ------------------------------------------------------------------------------- */
+
+static void log_discovery(const struct key_refresh *discovery)
+{
+	char text[FRONTEND_LOG_MAX];
+
+	if (idp.failing == (discovery->failures > 0))
+		return;
+	idp.failing = !idp.failing;
+	(void)snprintf(text, sizeof text, "%s%s",
+	               idp.failing
+	                   ? "Cannot fetch the OpenID Connect provider's metadata and keys: "
+	                   : "The OpenID Connect provider is reachable again",
+	               idp.failing ? discovery->error : "");
+	frontend_log(idp.frontend, (char)('0' + UPSTREAM_LOG_WARNING), text);
+}
+
+static void on_discovery_response(struct http_fetch *fetch)
+{
+	struct key_refresh *discovery = &idp.provider.discovery;
+
+	key_refresh_on_response(
+	    discovery, &(struct key_response){fetch->failure[0] == '\0' ? NULL : fetch->failure,
+	                                      fetch->code, "", buf_view(&fetch->body)});
+	http_fetch_close(fetch);
+	log_discovery(discovery);
+	idp_tick();
+}
+
+void idp_tick(void)
+{
+	struct key_refresh *discovery = &idp.provider.discovery;
+	struct http_client_request request = {.method = "GET",
+	                                      .headers = "Accept: application/json\n"};
+
+	if (idp.pool == NULL)
+		return;
+	advance_calls();
+	request.ca_file = ca_file();
+	request.url =
+	    key_refresh_poll(discovery, frontend_now_us(idp.frontend), &request.timeout_ms);
+	if (request.url != NULL &&
+	    http_fetch_start(&idp.discovery_fetch, idp.pool, &request, KEY_REFRESH_BODY_MAX,
+	                     on_discovery_response) != ST_OK)
+		key_refresh_on_response(discovery,
+		                        &(struct key_response){.failure = status_text(ST_NOMEM)});
+}
+
+enum status idp_open(struct frontend *f, struct uv_loop_s *loop)
+{
+	if (!sign_in_has_provider())
+		return ST_OK;
+	if (http_pool_open(loop, &idp.pool) != ST_OK)
+		return ST_NOMEM;
+	idp.frontend = f;
+	queue_init(&idp.calls);
+	oidc_provider_init(&idp.provider, sign_in_settings(), sign_in_base_url());
+	idp_tick();
+	return ST_OK;
+}
+
+void idp_close(void)
+{
+	if (idp.pool == NULL)
+		return;
+	while (!queue_empty(&idp.calls))
+		stop_call(CONTAINER_OF(queue_front(&idp.calls), struct idp_call, link));
+	http_fetch_close(&idp.discovery_fetch);
+	http_pool_close(idp.pool);
+	idp.pool = NULL;
+	key_refresh_close(&idp.provider.discovery);
+	key_refresh_init(&idp.provider.discovery, &idp.provider.token_settings);
+}

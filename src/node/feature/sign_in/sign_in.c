@@ -1,0 +1,248 @@
+#include "node/feature/sign_in/sign_in.h"
+
+#include <string.h>
+
+#include <openssl/crypto.h>
+
+#include "gateway/frontend/browser.h"
+#include "lib/web/csrf.h"
+#include "lib/web/form.h"
+#include "lib/web/html.h"
+#include "lib/web/page.h"
+#include "node/feature/secrets/key_file.h"
+#include "node/feature/sign_in/provider.h"
+
+#define SIGN_IN_PATH "/sign-in"
+#define LANDING_PATH "/account"
+#define NO_KEY       "this node cannot use secrets_key_file, which an operator must restore"
+
+enum { FORM_MAX = 1024 }; /* bytes */
+
+/* --- Starting -------------------------------------------------------------------------------- */
+
+static void send_key_form(struct frontend *f, uint64_t connection,
+                          const struct pending_sign_in *pending, const struct cookie *cookies)
+{
+	char token[CSRF_TOKEN_SIZE];
+	struct buf html;
+
+	csrf_token(pending->secrets.state, token);
+	page_begin(&html, "Sign in");
+	html_printf(&html, "<section>");
+	html_begin_form(&html, "." SIGN_IN_PATH, token);
+	html_printf(&html, "<p><label for=\"key\">Your API key</label></p>"
+	                   "<p><input id=\"key\" name=\"key\" type=\"password\" required autofocus "
+	                   "autocomplete=\"current-password\"></p>"
+	                   "<button class=\"primary\">Sign in</button></form>"
+	                   "<p class=\"muted\">An operator of this gateway can create a key for "
+	                   "you.</p></section>");
+	frontend_send_page(f, connection, 200, &html, cookies);
+}
+
+/* Set the cookie, and send the browser to the provider or the form. If the request is for the form
+ * already, a redirect would loop in a browser that rejects cookies. */
+static void begin(struct frontend *f, uint64_t connection, struct pending_sign_in *pending,
+                  bool at_form)
+{
+	struct cookie cookies[] = {{PENDING_COOKIE, NULL, PENDING_LIFETIME_MS / 1000}, {0}};
+	struct buf sealed;
+	struct buf url;
+
+	buf_init(&sealed, COOKIE_VALUE_MAX);
+	buf_init(&url, 4 * (size_t)SERVER_URL_MAX);
+	if (pending_sign_in_seal(pending, secrets_keyring(), frontend_wall_ms(f), &sealed) == ST_OK)
+		cookies[0].value = buf_text(&sealed);
+	if (cookies[0].value == NULL) {
+		sign_in_reject(f, connection, 503, NULL, NO_KEY);
+	} else if (!sign_in_has_provider() && at_form) {
+		send_key_form(f, connection, pending, cookies);
+	} else if (!sign_in_has_provider()) {
+		buf_printf(&url, "%s" SIGN_IN_PATH, sign_in_base_url());
+		frontend_redirect(f, connection, buf_text(&url), cookies);
+	} else if (oidc_append_authorization_url(&url, idp_provider(), &pending->secrets,
+	                                         pending->for_client)) {
+		frontend_redirect(f, connection, buf_text(&url), cookies);
+	} else {
+		key_refresh_demand(&idp_provider()->discovery);
+		sign_in_reject(
+		    f, connection, 503, NULL,
+		    "the identity provider's metadata is unavailable or unusable, as the "
+		    "node's log explains");
+	}
+	buf_close(&sealed);
+	buf_close(&url);
+}
+
+static void append_data(struct pending_sign_in *pending, const void *bytes, size_t len)
+{
+	if (len > 0)
+		memcpy(pending->data + pending->len, bytes, len);
+	pending->len += len;
+}
+
+/* The path is appended to account_url, so it cannot lead to another site. */
+void sign_in_and_return(struct frontend *f, uint64_t connection, const struct http_head *head)
+{
+	struct pending_sign_in pending = {.len = 0};
+
+	if (head->path.len + 1 + head->query.len > sizeof pending.data) {
+		sign_in_reject(f, connection, 414, NULL, "the link is too long");
+		return;
+	}
+	append_data(&pending, head->path.at, head->path.len);
+	append_data(&pending, "?", head->query.len > 0);
+	append_data(&pending, head->query.at, head->query.len);
+	begin(f, connection, &pending, false);
+}
+
+const struct browser_session *sign_in_require(struct frontend *f, uint64_t connection,
+                                              const struct http_request *request)
+{
+	const struct browser_session *session = browser_session_of(f, connection);
+
+	if (session == NULL && request->head.method == HTTP_METHOD_GET)
+		sign_in_and_return(f, connection, &request->head);
+	else if (session == NULL)
+		sign_in_reject(f, connection, 403, NULL, "your session has ended");
+	return session;
+}
+
+void sign_in_for_client(struct frontend *f, uint64_t connection, struct bytes_view data)
+{
+	struct pending_sign_in pending = {.for_client = true};
+
+	if (data.len > sizeof pending.data) {
+		sign_in_reject(f, connection, 400, NULL, "the client's request is too long");
+		return;
+	}
+	append_data(&pending, data.at, data.len);
+	begin(f, connection, &pending, false);
+}
+
+/* --- Routes ---------------------------------------------------------------------------------- */
+
+static enum status find_pending(struct frontend *f, const struct http_head *head,
+                                struct pending_sign_in *ret)
+{
+	char cookie[COOKIE_VALUE_MAX + 1];
+	const enum status st = cookie_value(head, PENDING_COOKIE, cookie, sizeof cookie);
+
+	return st != ST_OK
+	           ? st
+	           : pending_sign_in_open(cookie, secrets_keyring(), frontend_wall_ms(f), ret);
+}
+
+static void reject_foreign(struct frontend *f, uint64_t connection)
+{
+	if (secrets_keyring() == NULL)
+		sign_in_reject(f, connection, 503, NULL, NO_KEY);
+	else
+		sign_in_reject(
+		    f, connection, 403, NULL,
+		    "it was not started in this browser, or took more than ten minutes, or "
+		    "a later one has replaced it");
+}
+
+static void serve_key(struct frontend *f, uint64_t connection, const struct http_request *request)
+{
+	struct pending_sign_in pending;
+	char token[CSRF_TOKEN_SIZE] = "";
+	char key[FORM_MAX];
+
+	if (find_pending(f, &request->head, &pending) == ST_OK)
+		csrf_token(pending.secrets.state, token);
+	if (sign_in_has_provider())
+		sign_in_reject(f, connection, 403, NULL,
+		               "this gateway uses an identity provider, not API keys");
+	else if (!csrf_accepts(request, token))
+		reject_foreign(f, connection);
+	else
+		sign_in_with_key(
+		    f, connection, &pending,
+		    form_field(form_of_body(request), "key", key, sizeof key) == ST_OK ? key : "");
+}
+
+/* Continues the browser's sign-in, if it has one, so that a failed attempt can be repeated. */
+static void serve_sign_in(struct frontend *f, uint64_t connection,
+                          const struct http_request *request)
+{
+	const struct browser_session *session = browser_session_of(f, connection);
+	struct pending_sign_in pending;
+	bool started;
+
+	if (request->head.method == HTTP_METHOD_POST) {
+		serve_key(f, connection, request);
+		return;
+	}
+	started = find_pending(f, &request->head, &pending) == ST_OK;
+	if (!started) {
+		pending = (struct pending_sign_in){.len = 0};
+		append_data(&pending, LANDING_PATH, strlen(LANDING_PATH));
+	}
+	if (session != NULL && !(pending.for_client && sign_in_has_provider()))
+		sign_in_conclude(f, connection, &pending, &session->caller);
+	else if (started && !sign_in_has_provider())
+		send_key_form(f, connection, &pending, NULL);
+	else
+		begin(f, connection, &pending, true);
+}
+
+static void serve_callback(struct frontend *f, uint64_t connection,
+                           const struct http_request *request)
+{
+	const struct http_text query = form_of_query(&request->head);
+	struct pending_sign_in pending;
+	char state[OIDC_SECRET_SIZE] = "";
+	char text[OIDC_TOKEN_SIZE];
+	enum status st = form_field(query, "iss", text, sizeof text);
+
+	if (!sign_in_has_provider() || find_pending(f, &request->head, &pending) != ST_OK ||
+	    form_field(query, "state", state, sizeof state) != ST_OK ||
+	    CRYPTO_memcmp(state, pending.secrets.state, sizeof state) != 0)
+		reject_foreign(f, connection);
+	else if ((st != ST_OK && st != ST_NOT_FOUND) ||
+	         !oidc_response_issuer_matches(idp_provider(), text))
+		sign_in_reject(f, connection, 403, NULL,
+		               "the response does not name oidc_issuer in its iss parameter");
+	else if (form_field(query, "code", text, sizeof text) == ST_OK)
+		sign_in_with_code(f, connection, &request->head, &pending, text);
+	else if (form_field(query, "error", text, sizeof text) == ST_OK &&
+	         strcmp(text, "access_denied") == 0)
+		sign_in_conclude(f, connection, &pending, NULL);
+	else
+		sign_in_reject(
+		    f, connection, 503, NULL,
+		    "the identity provider returned an error, which the address bar shows");
+}
+
+static void serve_sign_out(struct frontend *f, uint64_t connection,
+                           const struct http_request *request)
+{
+	const struct browser_session *session = sign_in_require(f, connection, request);
+	char token[CSRF_TOKEN_SIZE];
+
+	if (session == NULL)
+		return;
+	csrf_token(session->id, token);
+	if (csrf_accepts(request, token)) {
+		sign_out(f, connection, session);
+		return;
+	}
+	browser_record(f, connection,
+	               &(struct browser_event){"sign-out", session->caller.identity,
+	                                       CALL_OUTCOME_FORBIDDEN, "the CSRF token is wrong"});
+	frontend_send_error_page(
+	    f, connection, 403, "You are still signed in",
+	    "The form is out of date. Reload your account page and try again.");
+}
+
+enum { GET = 1U << HTTP_METHOD_GET, POST = 1U << HTTP_METHOD_POST };
+
+/* clang-format off */
+const struct route sign_in_routes[] = {
+	{SIGN_IN_PATH, NULL, GET | POST, {.body_max = FORM_MAX}, serve_sign_in, browser_session_admit},
+	{OIDC_CALLBACK_PATH, NULL, GET, {.long_running = true}, serve_callback, browser_session_admit},
+	{SIGN_OUT_PATH, NULL, POST, {.body_max = FORM_MAX}, serve_sign_out, browser_session_admit},
+	{0},
+};
+/* clang-format on */

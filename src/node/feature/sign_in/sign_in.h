@@ -1,0 +1,31 @@
+/* Signing in, through the OpenID Connect provider or, if there is none, with an API key
+ * (doc/internals/sign-in.md). HTTP thread only. */
+#ifndef NODE_FEATURE_SIGN_IN_SIGN_IN_H
+#define NODE_FEATURE_SIGN_IN_SIGN_IN_H
+
+#include "node/feature/sign_in/completion.h"
+#include "node/feature/sign_in/config.h"
+#include "node/feature/sign_in/session.h"
+
+/* The action of a form that signs the user out. It needs the CSRF token of the session's ID. */
+#define SIGN_OUT_PATH "/sign-out"
+
+/* GET and POST /sign-in, GET /sign-in/callback and POST /sign-out. */
+extern const struct route sign_in_routes[];
+
+/* Respond to a request by sending the browser to sign in, and then back to its path and query. */
+void sign_in_and_return(struct frontend *f, uint64_t connection, const struct http_head *head);
+
+/* Return the session of a request, like browser_session_of(). If there is none, respond and return
+ * NULL: a GET request returns to its path and query after signing in, and any other gets 403.
+ * Responding frees the request, so the caller must not use it after NULL. */
+const struct browser_session *sign_in_require(struct frontend *f, uint64_t connection,
+                                              const struct http_request *request);
+
+/* Respond to a request by sending the browser to sign in for an MCP client, once the user has
+ * consented. The user goes to the provider even with a session, so that each login gets a refresh
+ * token of its own. data, of at most SIGN_IN_DATA_MAX bytes, travels in a sealed cookie to the
+ * callback of sign_in_set_client_callback(). This writes nothing to the Raft log. */
+void sign_in_for_client(struct frontend *f, uint64_t connection, struct bytes_view data);
+
+#endif

@@ -1,0 +1,107 @@
+/* The single list of all alarms that a node can raise. */
+#ifndef REPLICATION_CLUSTER_ALARM_KINDS_H
+#define REPLICATION_CLUSTER_ALARM_KINDS_H
+
+/* Alarm table: X(enum suffix, metric label, title that starts the alarm message). */
+#define ALARM_MAP(X)                                                                  \
+	/* A peer is in another cluster that shares our history. */                   \
+	X(FOREIGN, "foreign_cluster", "split brain: foreign cluster id")              \
+	/* A node of an unrelated cluster has a name used in ours. */                 \
+	X(UNRELATED, "unrelated_cluster", "name used by another cluster")             \
+	/* A peer has a different list of bootstrap members. */                       \
+	X(EXPECTED, "expected_members", "different expected members")                 \
+	/* A peer sent a message that cannot be decoded. */                           \
+	X(MALFORMED, "malformed_message", "malformed message")                        \
+	/* The maximum lease promise exceeds the cluster's limit. */                  \
+	X(PROMISE, "promise_bound", "lease promise exceeds the limit")                \
+	/* A node does not support the cluster's state version. */                    \
+	X(VERSION, "state_version", "state version too new")                          \
+	/* Removing a lost incarnation would lose the quorum. */                      \
+	X(LOST_INCARNATION, "lost_incarnation", "lost incarnation cannot be removed") \
+	/* A peer's disk is older than it previously reported. */                     \
+	X(ROLLED_BACK, "rolled_back_disk", "rolled-back disk")                        \
+	/* Link heartbeats and Raft disagree about a peer. */                         \
+	X(DETECTORS, "detectors_disagree", "detectors disagree")                      \
+	/* Two running members cannot reach each other. */                            \
+	X(PARTITION, "link_cut", "network partition between two members")             \
+	/* A peer that was declared dead is still running. */                         \
+	X(WRONGLY_DECLARED_DEAD, "wrongly_declared_dead", "wrongly declared dead")    \
+	/* A member cannot persist entries; see stalled_disk.h. */                    \
+	X(NOT_STORING, "member_not_storing", "member cannot write its log")           \
+	/* A member's wall clock is skewed; see clocks.h. */                          \
+	X(CLOCK, "wall_clock", "wall clock")                                          \
+	/* Full-size packets to a peer are lost; small ones arrive. */                \
+	X(MTU, "large_packets_lost", "large packets lost")                            \
+	/* The Erlang cookies of two nodes differ; see refused.h. */                  \
+	X(COOKIE, "wrong_cookie", "wrong cookie")                                     \
+	/* Another node linked to the peers has this node's name. */                  \
+	X(NAME, "duplicate_name", "duplicate node name")                              \
+	/* Too many voters have lost their disks to form a quorum. */                 \
+	X(DISKS, "majority_of_disks_lost", "majority of disks lost")                  \
+	/* A recovered cluster still has too few voters. */                           \
+	X(RECOVERING, "degraded_after_recovery", "recovered with too few voters")     \
+	/* This node was leader with a slower disk than its peers. */                 \
+	X(SLOW_DISK, "slow_disk", "slow disk")                                        \
+	/* The cluster has two voters and tolerates no failure. */                    \
+	X(TWO_VOTERS, "two_voters", "two voters")                                     \
+	/* This node, or a majority, has no reserve disk space. */                    \
+	X(DISK_FULL, "disk_full", "disk full")                                        \
+	/* The data directory was deleted or moved while in use. */                   \
+	X(DATA_DIR_MISSING, "data_directory_gone", "data directory missing")          \
+	/* An upstream MCP server cannot be started on this node. */                  \
+	X(UPSTREAM, "upstream_down", "upstream down")                                 \
+	/* This node is unready, because an upstream works only on others. */         \
+	X(UPSTREAM_MISSING, "upstream_missing", "held back by an upstream")           \
+	/* The upstream definitions cannot be loaded. */                              \
+	X(UPSTREAMS_INVALID, "upstreams_invalid", "invalid upstream configuration")   \
+	/* Another node has different upstream definitions. */                        \
+	X(UPSTREAMS_DIFFER, "upstreams_differ", "upstreams differ between nodes")     \
+	/* Most recent calls to an upstream failed on this node. */                   \
+	X(UPSTREAM_FAILING, "upstream_failing", "upstream calls failing")             \
+	/* A tool or prompt is omitted from /mcp because another has its name. */     \
+	X(NAME_CONFLICT, "name_conflict", "tool or prompt name conflict")             \
+	/* The access rules file cannot be loaded. */                                 \
+	X(RULES_INVALID, "rules_invalid", "invalid access rules")                     \
+	/* Another node enforces different access rules. */                           \
+	X(RULES_DIFFER, "rules_differ", "access rules differ between nodes")          \
+	/* Writes to the data directory do not complete. */                           \
+	X(DISK_HANGS, "disk_hangs", "disk hangs")                                     \
+	/* The audit log cannot be written. */                                        \
+	X(AUDIT_LOG, "audit_log", "audit log not writable")                           \
+	/* The HTTP server is at its connection limit. */                             \
+	X(HTTP_FULL, "http_connection_limit", "HTTP connection limit reached")        \
+	/* A TLS certificate or its CA expires within tls_expiry_warning. */          \
+	X(TLS_EXPIRY, "certificate_expiring", "certificate expiring")                 \
+	/* Changed certificate files are unusable. */                                 \
+	X(TLS_RELOAD, "certificate_reload_failed", "certificate reload failed")       \
+	/* The identity provider's signing keys cannot be fetched. */                 \
+	X(OAUTH_KEYS, "oauth_keys", "cannot refresh OAuth signing keys")              \
+	/* secrets_key_file is unusable, or lacks a key that the cluster needs. */    \
+	X(SECRETS_KEY, "secrets_key", "missing or wrong secrets key")                 \
+	/* The HTTP thread has stopped processing events. */                          \
+	X(HTTP_STALLED, "http_stalled", "HTTP thread stalled")                        \
+	/* The members' replicated states have diverged. */                           \
+	X(DIVERGENCE, "state_divergence", "state divergence")                         \
+	/* This node's in-memory state is corrupted. */                               \
+	X(MEMORY, "memory_corruption", "memory corruption")                           \
+	/* A kernel limit of the host or the user is exhausted. */                    \
+	X(KERNEL_LIMIT, "kernel_limit", "kernel limit reached")
+
+/* Conditions that a node reports as needing an operator's attention. ALARM_MAP lists and describes
+ * them. */
+enum alarm {
+#define ALARM_ENUM(name, label, title) ALARM_##name,
+	ALARM_MAP(ALARM_ENUM)
+#undef ALARM_ENUM
+	    ALARM_COUNT
+};
+
+/* Return the alarm's identifier for metrics and status JSON, such as "disk_full". The string is
+ * static. */
+const char *alarm_label(enum alarm alarm);
+
+/* Return the human-readable title that starts the alarm's message, such as "disk full". The string
+ * is static. */
+const char *alarm_title(enum alarm alarm);
+
+#endif

@@ -1,0 +1,29 @@
+#include "replication/consensus/commit_checkpoint_format.h"
+
+#include "replication/consensus/limits.h"
+
+#define CHECKPOINT_MAGIC UINT64_C(0x314b52414d524c45) /* "ELRMARK1" */
+
+void commit_checkpoint_encode(const struct crc *c, const struct commit_checkpoint *checkpoint,
+                              uint8_t ret[COMMIT_CHECKPOINT_BYTES])
+{
+	disk_put_u64(ret, CHECKPOINT_MAGIC);
+	disk_put_u64(ret + 8, checkpoint->member_id);
+	disk_put_u64(ret + 16, checkpoint->index);
+	disk_put_u64(ret + 24, checkpoint->term);
+	disk_put_u64(ret + 32, crc_compute(c, ret, 32));
+}
+
+enum status commit_checkpoint_decode(const struct crc *c, const uint8_t *bytes, size_t len,
+                                     struct commit_checkpoint *ret)
+{
+	if (len != COMMIT_CHECKPOINT_BYTES || disk_get_u64(bytes) != CHECKPOINT_MAGIC ||
+	    disk_get_u64(bytes + 32) != crc_compute(c, bytes, 32))
+		return ST_NOT_FOUND;
+	ret->member_id = disk_get_u64(bytes + 8);
+	ret->index = disk_get_u64(bytes + 16);
+	ret->term = disk_get_u64(bytes + 24);
+	if (ret->index == 0 || ret->index > INDEX_MAX || ret->term == 0 || ret->term > TERM_MAX)
+		return ST_NOT_FOUND;
+	return ST_OK;
+}

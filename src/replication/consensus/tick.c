@@ -1,0 +1,82 @@
+/* The functions of consensus.h that drive its timers. timer.c chooses the election timeouts. */
+#include <assert.h>
+
+#include "replication/consensus/internal.h"
+
+void consensus_on_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t term)
+{
+	struct raft *r = &c->raft;
+
+	assert(c->depth == 0);
+	if (!c->started || c->closing || c->failed || r->state != RAFT_FOLLOWER ||
+	    r->current_term != term || consensus_leader_id(c) != leader_id)
+		return;
+	libraft_enter(c);
+	c->dead_leader_term = term;
+	c->dead_leader_id = leader_id;
+	/* Clear the leader: libraft rejects vote requests while it has one. */
+	raft_free(r->follower_state.current_leader.address);
+	r->follower_state.current_leader.address = NULL;
+	r->follower_state.current_leader.id = 0;
+	libraft_leave(c);
+}
+
+void consensus_set_election_timeout(struct consensus *c, unsigned election_ms)
+{
+	unsigned max = c->config.election_max_ms / 2;
+
+	assert(c->depth == 0);
+	if (election_ms > max)
+		election_ms = max;
+	if (election_ms < c->config.election_ms)
+		election_ms = c->config.election_ms;
+	/* libraft treats 150 ms with a 15 ms heartbeat as a test setting and triples it. */
+	if (election_ms == 150)
+		election_ms++;
+	if (!c->started || c->closing || election_ms == c->raft.election_timeout)
+		return;
+	libraft_enter(c);
+	raft_set_election_timeout(&c->raft, election_ms);
+	libraft_leave(c);
+}
+
+int64_t consensus_deadline_us(const struct consensus *c)
+{
+	const int64_t batch_us = batch_deadline_us(c);
+	int64_t due_us;
+	int64_t due_ms;
+
+	if (!c->started || c->closing || c->failed)
+		return INT64_MAX;
+	due_ms = snapshotter_deadline_ms(c);
+	if (fetch_deadline_ms(c) < due_ms)
+		due_ms = fetch_deadline_ms(c);
+	if (send_window_deadline_ms(c) < due_ms)
+		due_ms = send_window_deadline_ms(c);
+	if (due_ms <= c->last_ms)
+		return 0;
+	if ((int64_t)raft_timeout(&c->raft) < due_ms)
+		due_ms = (int64_t)raft_timeout(&c->raft);
+	due_us = due_ms * 1000;
+	if (due_us < c->last_tick_us + 1000)
+		due_us = c->last_tick_us + 1000;
+	return batch_us < due_us ? batch_us : due_us;
+}
+
+void consensus_tick(struct consensus *c)
+{
+	assert(c->depth == 0);
+	if (!c->started || c->closing || c->failed)
+		return;
+	consensus_flush(c);
+	snapshotter_step(c);
+	fetch_step(c);
+	send_window_flush_all(c);
+	c->last_tick_us = c->ops.now_us(c->ops.arg);
+	if (consensus_now_ms(c) < (int64_t)raft_timeout(&c->raft))
+		return;
+	libraft_enter(c);
+	election_timer_before_tick(c);
+	c->tick_cb(&c->io);
+	libraft_leave(c);
+}

@@ -1,0 +1,167 @@
+/* Requests from local clients: queues them and sends them to the leader, or rejects them if this
+ * node cannot serve. The leader's side is in core_serve.c. */
+#include <assert.h>
+
+#include "replication/replica/core_internal.h"
+#include "replication/store/command.h"
+#include "replication/store/watch.h"
+
+enum {
+	PENDING_POLL_US = 20000, /* interval between checks of pending requests */
+	/* election timeouts to wait for a leader before rejecting requests */
+	LEADER_WAIT_TIMEOUTS = 4,
+};
+
+/* Queue a request, failing it if this node cannot serve. Returns NULL if it cannot be queued. */
+static struct request *submit_request(struct core *c, bool read, const uint8_t *bytes, size_t len,
+                                      core_done_cb cb, void *arg)
+{
+	const int64_t now_us = c->ops.now_us(c->ops.arg);
+	struct request *q = requests_add(&c->requests, read, bytes, len,
+	                                 now_us + c->config.request_timeout_us, cb, arg);
+	enum status reason;
+
+	if (q != NULL && core_rejects_requests(c, &reason))
+		requests_finish(&c->requests, q, reason, NULL, 0);
+	return q;
+}
+
+enum status core_write(struct core *c, const uint8_t *bytes, size_t len, core_done_cb cb, void *arg)
+{
+	struct request *q = submit_request(c, false, bytes, len, cb, arg);
+	const struct command_origin origin = {c->origin, ++c->seq};
+
+	if (q == NULL)
+		return ST_BUSY;
+	if (q->state != REQUEST_DONE)
+		command_stamp_origin(q->bytes, &origin);
+	return ST_OK;
+}
+
+enum status core_read(struct core *c, core_done_cb cb, void *arg)
+{
+	return submit_request(c, true, NULL, 0, cb, arg) == NULL ? ST_BUSY : ST_OK;
+}
+
+/* Client writes stay queued until the members of a new cluster have agreed on a state version. */
+void core_send_writes(struct core *c, int64_t now_us)
+{
+	const bool has_version = core_has_state_version(c);
+	const char *leader = core_leader_name(c);
+	struct queue *pos;
+	struct queue *next;
+
+	if (leader == NULL)
+		return;
+	QUEUE_EACH (pos, next, &c->requests.queued) {
+		struct request *q = CONTAINER_OF(pos, struct request, link);
+		const struct requester self = {.local = true, .request_id = q->id};
+
+		if (!has_version && command_type_of(q->bytes) != COMMAND_UPGRADE)
+			continue;
+
+		requests_mark_sent(&c->requests, q, &c->view, now_us);
+		if (c->view.role == ROLE_LEADER) {
+			core_propose(c, &self, q->bytes, q->len);
+			if (q->state == REQUEST_QUEUED)
+				/* too many proposals in flight; retry in the next iteration */
+				return;
+		} else {
+			struct forward_message f = {.type = FORWARD_WRITE,
+			                            .request_id = q->id,
+			                            .bytes = q->bytes,
+			                            .len = q->len};
+
+			core_forward(c, leader, &f, TRAFFIC_NORMAL);
+		}
+	}
+}
+
+void core_send_reads(struct core *c, int64_t now_us)
+{
+	const char *leader = core_leader_name(c);
+	struct forward_message f = {.type = FORWARD_READ};
+	struct read_batch *b;
+
+	if (leader == NULL)
+		return;
+	/* A read request also confirms its recipient's leadership (see handle_read_request()), so
+	 * it must not reach another incarnation with the same name. */
+	if (c->view.role != ROLE_LEADER && cluster_peer_id(c->cluster, leader) != c->view.leader_id)
+		return;
+	b = requests_open_batch(&c->requests, &c->view, now_us);
+	if (b == NULL)
+		return;
+	f.request_id = b->id;
+	if (c->view.role == ROLE_LEADER) {
+		const struct requester self = {.local = true, .request_id = b->id};
+
+		core_queue_read(c, &self);
+	} else {
+		core_forward(c, leader, &f, TRAFFIC_URGENT);
+	}
+}
+
+bool core_has_state_version(const struct core *c)
+{
+	return store_version(c->store) != STATE_VERSION_NONE;
+}
+
+bool core_rejects_requests(const struct core *c, enum status *ret_reason)
+{
+	if (c->closing) {
+		*ret_reason = ST_CLOSED;
+		return true;
+	}
+	if (c->consistency.stats.corrupt) {
+		*ret_reason = ST_FENCED;
+		return true;
+	}
+	switch (cluster_state(c->cluster)) {
+	case CLUSTER_FENCED:
+		/* If a majority is reachable, an election is in progress: requests wait for it and
+		 * are then confirmed as usual. If it takes too long, assume that there is a leader
+		 * which this node cannot reach. */
+		/* a stalled disk cannot persist a new term */
+		*ret_reason = c->disk_stalled ? ST_DISK_STALLED : ST_FENCED;
+		return cluster_in_minority(c->cluster, &c->view) ||
+		       c->ops.now_us(c->ops.arg) -
+		               cluster_election_possible_us(c->cluster, &c->view) >
+		           LEADER_WAIT_TIMEOUTS *
+		               failure_detector_election_us(&c->failure_detector);
+	case CLUSTER_FORMING:
+		*ret_reason = ST_NO_LEADER;
+		return true;
+	case CLUSTER_STOPPED:
+		*ret_reason = ST_CLOSED;
+		return true;
+	default:
+		if (!cluster_log_is_stalled(c->cluster))
+			return false;
+		*ret_reason = ST_DISK_STALLED;
+		return true;
+	}
+}
+
+void core_poll_requests(struct core *c, int64_t now_us)
+{
+	enum status reason;
+	const bool rejecting = core_rejects_requests(c, &reason);
+
+	/* Wake all watchers, which would otherwise wait for updates that only other nodes
+	 * receive. */
+	if (rejecting && !c->rejecting)
+		watch_table_mark_changed(c->watches, NULL);
+	c->rejecting = rejecting;
+	if (rejecting) {
+		requests_fail_all(&c->requests, reason);
+		return;
+	}
+	if (c->view.leader_id == c->polled_leader && c->view.term == c->polled_term &&
+	    now_us < c->next_poll_us)
+		return;
+	c->polled_leader = c->view.leader_id;
+	c->polled_term = c->view.term;
+	c->next_poll_us = now_us + PENDING_POLL_US;
+	requests_retry_or_expire(&c->requests, &c->view, now_us);
+}

@@ -1,0 +1,100 @@
+/* The event streams of a session, which a client can replay after reconnecting.
+ *
+ * A stream is a short log of opaque events, numbered from 1 in command order. An event ID (stream
+ * and number) is unique for the lifetime of the session: a new stream starts above every number
+ * used by a closed stream, regardless of its ID. A client that resumes a closed stream therefore
+ * cannot mistake another stream's events for its own.
+ *
+ * Only commands remove events. Each append specifies how many of the newest events to retain, and
+ * replaying removed events fails with ST_NOT_FOUND.
+ *
+ * The streams are a session part (see part.h). */
+#ifndef REPLICATION_STORE_STREAM_H
+#define REPLICATION_STORE_STREAM_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/base/status.h"
+#include "replication/store/part.h"
+
+struct streams;
+
+/* The range and size of the events retained in one stream, a stored log that a client can replay
+ * after reconnecting. */
+struct stream_view {
+	uint32_t id;    /* stream ID, shared by client and server */
+	uint64_t first; /* number of the oldest retained event; equals next if empty */
+	uint64_t next;  /* number to assign to the next event */
+	size_t bytes;   /* total size of the retained events */
+};
+
+/* Read-only view of one event in a session's stream. */
+struct event_view {
+	uint64_t number;      /* sequence number within the stream, at least 1 */
+	uint64_t revision;    /* log index of the append command */
+	const uint8_t *bytes; /* valid until the streams are next modified */
+	size_t len;
+};
+
+/* Allocate an empty set of event streams, the stored replay logs of one session. Free it with
+ * streams_ops.free(). Returns ST_OK or ST_NOMEM. */
+CHECKED enum status streams_new(struct streams **ret);
+
+/* The limit that caused streams_append() to fail: event size, events per stream or streams per
+ * session. */
+enum stream_limit {
+	STREAM_LIMIT_NONE,
+	STREAM_LIMIT_LENGTH,
+	STREAM_LIMIT_EVENTS,
+	STREAM_LIMIT_STREAMS
+};
+
+/* Parameters for appending one event to a stream. */
+struct stream_append_args {
+	uint32_t stream;
+	uint32_t keep;     /* number of newest events to retain; 0 retains all */
+	uint64_t revision; /* log index of the command */
+	const uint8_t *bytes;
+	size_t len;
+};
+
+/* Append an event, creating the stream if necessary, then trim the stream to its newest a->keep
+ * events (unless that is 0). Returns ST_OK with the event's number in *ret_number, ST_LIMIT with
+ * the exceeded limit in *ret_limit, or ST_NOMEM. */
+CHECKED enum status streams_append(struct streams *s, const struct stream_append_args *a,
+                                   uint64_t *ret_number, enum stream_limit *ret_limit);
+/* Return the net change in quota bytes that an append would cause. It can be negative if a->keep
+ * evicts events. s may be NULL. */
+int64_t streams_append_cost(const struct streams *s, const struct stream_append_args *a);
+
+/* Remove a stream's events up to and including number last. Returns ST_NOT_FOUND if the stream does
+ * not exist. */
+CHECKED enum status streams_trim(struct streams *s, uint32_t stream, uint64_t last);
+
+/* Remove a stream and its events. Streams created later start above its event numbers. Returns
+ * ST_NOT_FOUND if the stream does not exist. */
+CHECKED enum status streams_remove(struct streams *s, uint32_t stream);
+
+/* Fill *ret with the event number range and size of one stored event stream (replay log). Returns
+ * ST_OK or ST_NOT_FOUND. */
+CHECKED enum status streams_get(const struct streams *s, uint32_t stream, struct stream_view *ret);
+
+/* Return the number of event streams stored in s. A stream is a session's replay log of events, not
+ * a live connection. */
+size_t streams_count(const struct streams *s);
+/* Fill *ret with the ID, event number range and size of a session's i-th stored event stream, in ID
+ * order. i must be less than streams_count(). */
+void streams_at(const struct streams *s, size_t i, struct stream_view *ret);
+
+/* Called by streams_replay() for each event. Return false to stop the replay. */
+typedef bool (*stream_event_cb)(void *arg, const struct event_view *event);
+
+/* Call cb, in order, for each event whose number is greater than after. Returns ST_NOT_FOUND if
+ * some of those events were already removed (*ret_first is the oldest retained number) or the
+ * stream does not exist (*ret_first is 0). */
+CHECKED enum status streams_replay(const struct streams *s, uint32_t stream, uint64_t after,
+                                   stream_event_cb cb, void *arg, uint64_t *ret_first);
+
+#endif

@@ -1,0 +1,63 @@
+#include "replication/table/discard.h"
+
+#include <string.h>
+
+#include "replication/store/command.h"
+#include "replication/table/layout.h"
+
+static void append_key(void *keys, const struct table_row *row)
+{
+	buf_bytes(keys, row->key.at, row->key.len);
+	buf_u8(keys, '\0');
+}
+
+static enum status delete_row(struct store *store, const struct table *table, uint64_t index,
+                              const char *key)
+{
+	const int64_t now_ms = store_time_ms(store);
+	const struct command_header header = {.now_ms = now_ms,
+	                                      .wall_ms = store_wall_ms(store, now_ms)};
+	const struct session_id id = tables_session();
+	char name[SESSION_KEY_MAX + 1];
+	struct store_reply reply;
+	struct buf command;
+	struct buf result;
+	enum status st;
+
+	if (!layout_entry_name(table, key, name))
+		return ST_INVALID;
+	buf_init(&command, COMMAND_MAX);
+	buf_init(&result, STORE_RESULT_MAX);
+	command_unset(&command, &header, &id,
+	              &(struct command_key){.bytes = (const uint8_t *)name, .len = strlen(name)});
+	st = buf_status(&command);
+	if (st == ST_OK)
+		st = store_apply(store, index, command.base, command.len, &result);
+	if (st == ST_OK)
+		st = store_result_decode(result.base, result.len, &reply);
+	buf_close(&command);
+	buf_close(&result);
+	return st == ST_OK ? store_result_status(reply.result) : st;
+}
+
+enum status table_discard(struct store *store, const struct table *table, uint64_t index,
+                          size_t *ret_rows)
+{
+	struct buf keys;
+	size_t n_rows = 0;
+	enum status st;
+
+	buf_init(&keys, SIZE_MAX);
+	layout_foreach(store, table, append_key, &keys);
+	st = buf_status(&keys);
+	for (size_t at = 0; st == ST_OK && at < keys.len; n_rows++) {
+		const char *key = (const char *)keys.base + at;
+
+		st = delete_row(store, table, index, key);
+		at += strlen(key) + 1;
+	}
+	buf_close(&keys);
+	if (st == ST_OK)
+		*ret_rows = n_rows;
+	return st;
+}

@@ -1,0 +1,13 @@
+/* Emptying a table in a store that no node is running, such as one loaded from a backup. */
+#ifndef REPLICATION_TABLE_DISCARD_H
+#define REPLICATION_TABLE_DISCARD_H
+
+#include "replication/table/table.h"
+
+/* Delete all rows of a table by applying commands at a log index, which must not be below
+ * store_index(). Stores their number in *ret_rows. Returns ST_OK, ST_NOMEM, or the error of a
+ * command; some rows may then remain. */
+CHECKED enum status table_discard(struct store *store, const struct table *table, uint64_t index,
+                                  size_t *ret_rows);
+
+#endif

@@ -1,0 +1,110 @@
+#include "telemetry/audit/recent_calls.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "telemetry/audit/call_record.h"
+#include "telemetry/audit/line_filter.h"
+
+struct recent_line {
+	struct queue link;
+	size_t len;
+	uint8_t text[];
+};
+
+void recent_calls_init(struct recent_calls *calls)
+{
+	for (size_t i = 0; i < RECENT_BUFFERS; i++) {
+		queue_init(&calls->lines[i]);
+		calls->bytes[i] = 0;
+	}
+}
+
+static void evict(struct recent_calls *calls, size_t class, size_t bytes_max)
+{
+	while (calls->bytes[class] > bytes_max) {
+		struct recent_line *oldest =
+		    CONTAINER_OF(queue_front(&calls->lines[class]), struct recent_line, link);
+
+		calls->bytes[class] -= sizeof *oldest + oldest->len;
+		queue_remove(&oldest->link);
+		free(oldest);
+	}
+}
+
+void recent_calls_close(struct recent_calls *calls)
+{
+	for (size_t i = 0; i < RECENT_BUFFERS; i++)
+		evict(calls, i, 0);
+}
+
+/* Append a line that consists of text and suffix to a buffer. */
+static void append(struct recent_calls *calls, size_t buffer, struct bytes_view text,
+                   const char *suffix)
+{
+	const size_t suffix_len = strlen(suffix);
+	struct recent_line *copy = malloc(sizeof *copy + text.len + suffix_len + 1);
+
+	if (copy == NULL)
+		return;
+	copy->len = text.len + suffix_len;
+	memcpy(copy->text, text.at, text.len);
+	memcpy(copy->text + text.len, suffix, suffix_len + 1);
+	queue_push(&calls->lines[buffer], &copy->link);
+	calls->bytes[buffer] += sizeof *copy + copy->len;
+	evict(calls, buffer,
+	      buffer < RECORD_CLASSES ? RECENT_CALLS_BYTES_MAX : RECENT_FAILURES_BYTES_MAX);
+}
+
+void recent_calls_add(struct recent_calls *calls, enum record_class class, struct bytes_view line)
+{
+	const struct bytes_view fields = audit_line_fields(line);
+	const enum call_outcome outcome = audit_line_outcome(fields);
+
+	append(calls, class, line, "");
+	if (outcome == CALL_OUTCOME_OK || audit_line_has(fields, "method", RECORD_METHOD_ADMIN))
+		return;
+	if (outcome == CALL_OUTCOME_TOOL_ERROR)
+		append(calls, RECENT_TOOL_ERRORS, fields, "}\n");
+	else if (outcome == CALL_OUTCOME_ERROR || outcome == CALL_OUTCOME_UNKNOWN ||
+	         outcome == CALL_OUTCOME_UNAVAILABLE)
+		append(calls, RECENT_ERRORS, fields, "}\n");
+}
+
+/* The methods of records that are not about an MCP request are in parentheses. */
+static bool is_unsuccessful_request(struct bytes_view fields)
+{
+	const enum call_outcome outcome = audit_line_outcome(fields);
+
+	return outcome != CALL_OUTCOME_OK && outcome != CALL_OUTCOME_CANCELED &&
+	       audit_line_string(fields, "method").at[1] != '(';
+}
+
+void recent_calls_find(const struct recent_calls *calls, const json_t *filter, struct buf *b)
+{
+	const json_t *limit = json_object_get(filter, "limit");
+	const bool failures = json_is_true(json_object_get(filter, "failures"));
+	const bool unsuccessful = json_is_true(json_object_get(filter, "unsuccessful"));
+	const size_t end = failures || unsuccessful ? RECENT_BUFFERS : RECORD_CLASSES;
+	struct line_filter prepared;
+
+	line_filter_init(&prepared, filter);
+	for (size_t i = failures ? RECENT_ERRORS : 0; i < end; i++) {
+		const struct queue *lines = &calls->lines[i];
+		json_int_t left =
+		    limit == NULL ? RECENT_CALLS_LIMIT_MAX : json_integer_value(limit);
+
+		for (struct queue *pos = lines->prev; pos != lines && left > 0; pos = pos->prev) {
+			const struct recent_line *line =
+			    CONTAINER_OF(pos, struct recent_line, link);
+			const struct bytes_view text = {line->text, line->len};
+
+			if (!line_filter_matches(&prepared, text) ||
+			    (unsuccessful && !is_unsuccessful_request(audit_line_fields(text))))
+				continue;
+			buf_bytes(b, line->text, line->len);
+			left--;
+		}
+	}
+	line_filter_close(&prepared);
+}

@@ -1,0 +1,22 @@
+/* Parser for hand-edited JSON files (JSONC), which may contain comments, trailing commas and a byte
+ * order mark (U+FEFF). */
+#ifndef UPSTREAM_PROVIDER_JSONC_H
+#define UPSTREAM_PROVIDER_JSONC_H
+
+#include <stddef.h>
+
+#include <jansson.h>
+
+enum { JSONC_FILE_MAX = 16 << 20 /* bytes */ };
+
+/* Parse a JSON file that may contain comments and trailing commas. Returns a new reference, or NULL
+ * with a message such as "PATH, line 3: ..." in errbuf (cap bytes). The message never quotes the
+ * file, which may contain secrets. */
+json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap);
+
+/* Return the 1-based line of a value in such a file. keys is an array of member names and array
+ * indexes that lead to it. If they lead nowhere, the result is the line of the last that exists. It
+ * is 0 if the file cannot be read. */
+unsigned jsonc_find_line(const char *path, const json_t *keys);
+
+#endif

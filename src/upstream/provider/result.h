@@ -1,0 +1,40 @@
+/* Converts the output of a command or Erlang function to an MCP result. Performs no I/O. */
+#ifndef UPSTREAM_PROVIDER_RESULT_H
+#define UPSTREAM_PROVIDER_RESULT_H
+
+#include <stdbool.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
+#include "mcp/catalog.h"
+
+/* For each kind of catalog entry, the name of the array that identifies a JSON object as a complete
+ * MCP result: "content", "contents" or "messages". */
+extern const char *const provider_result_keys[CATALOG_KINDS];
+
+/* Append the MCP result for a call to entry to b. Output that is already a result (JSON with
+ * content, contents or messages) is passed through; other output is wrapped as text. failure is
+ * NULL on success, or an error message that replaces empty output. uri is used only for
+ * resources. */
+void provider_result_encode(struct buf *b, const struct catalog_entry *entry, const char *uri,
+                            struct bytes_view output, const char *failure);
+
+struct call;
+
+/* Finish a call with the output of a command or Erlang function, converted to an MCP result or a
+ * JSON-RPC error. failure is NULL on success, or an error message. A failed tool yields a result
+ * with isError; any other failure yields a JSON-RPC error. */
+void provider_result_send(struct call *c, struct bytes_view output, const char *failure);
+
+/* Parse a line of a command's stderr as one of these control messages:
+ *
+ *   {"progress": 3, "total": 10, "message": "..."}
+ *   {"log": any, "level": "warning"}
+ *   {"ask": method, "params": {...}}
+ *   {"changed": "tools"}
+ *   {"later": true}
+ *
+ * Returns a new reference, or NULL if the line is plain text. */
+json_t *provider_parse_control_line(const char *line, size_t len);
+
+#endif

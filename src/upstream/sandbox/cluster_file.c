@@ -1,0 +1,64 @@
+#include "upstream/sandbox/cluster_file.h"
+
+#include <poll.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+enum { READ_ATTEMPTS = 100 }; /* one per millisecond */
+
+/* One byte for each port follows this in the file. It is 1 if the port is reserved. */
+struct contents {
+	uint64_t checksum; /* detects a read that overlaps a write */
+	struct network_cluster cluster;
+};
+
+/* FNV-1a */
+static uint64_t checksum(const struct network_cluster *cluster)
+{
+	const uint8_t *bytes = (const uint8_t *)cluster;
+	uint64_t hash = 0xcbf29ce484222325U;
+
+	for (size_t i = 0; i < sizeof *cluster; i++)
+		hash = (hash ^ bytes[i]) * 0x100000001b3U;
+	return hash;
+}
+
+int cluster_file_create(void)
+{
+	return memfd_create("erlmcp-cluster", MFD_CLOEXEC);
+}
+
+void cluster_file_write(int fd, const struct network_cluster *cluster)
+{
+	struct contents contents = {.cluster = *cluster};
+
+	contents.checksum = checksum(&contents.cluster);
+	(void)!pwrite(fd, &contents, sizeof contents, 0);
+}
+
+bool cluster_file_read(int fd, struct network_cluster *ret)
+{
+	struct contents contents;
+
+	for (int attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
+		if (pread(fd, &contents, sizeof contents, 0) == (ssize_t)sizeof contents &&
+		    contents.checksum == checksum(&contents.cluster)) {
+			*ret = contents.cluster;
+			return true;
+		}
+		(void)poll(NULL, 0, 1);
+	}
+	return false;
+}
+
+void cluster_file_reserve_port(int fd, uint16_t port)
+{
+	(void)!pwrite(fd, &(uint8_t){1}, 1, (off_t)sizeof(struct contents) + port);
+}
+
+bool cluster_file_is_reserved(int fd, uint16_t port)
+{
+	uint8_t reserved = 0;
+
+	return pread(fd, &reserved, 1, (off_t)sizeof(struct contents) + port) == 1 && reserved != 0;
+}

@@ -1,0 +1,393 @@
+/* The launcher: reads the policy, confines itself and executes the command. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "upstream/sandbox/host_network.h"
+#include "upstream/sandbox/internal.h"
+#include "upstream/sandbox/package_home.h"
+#include "upstream/sandbox/policy.h"
+#include "upstream/sandbox/supervisor.h"
+
+enum { EXIT_CANNOT_EXECUTE = 126, EXIT_NOT_FOUND = 127 }; /* as in the shell */
+
+#define DEFAULT_PATH "/bin:/usr/bin"
+
+void launcher_fail(const char *fmt, ...)
+{
+	va_list args;
+
+	va_start(args, fmt);
+	(void)fputs("sandbox: ", stderr);
+	(void)vfprintf(stderr, fmt, args);
+	(void)fputc('\n', stderr);
+	va_end(args);
+	_exit(EXIT_CANNOT_EXECUTE);
+}
+
+char *launcher_format(const char *fmt, ...)
+{
+	va_list args;
+	char *text;
+	int len;
+
+	va_start(args, fmt);
+	len = vasprintf(&text, fmt, args);
+	va_end(args);
+	if (len < 0)
+		launcher_fail("out of memory");
+	return text;
+}
+
+void string_list_add(struct string_list *list, char *item)
+{
+	list->items = (char **)reallocarray((void *)list->items, list->n + 2, sizeof *list->items);
+	if (list->items == NULL)
+		launcher_fail("out of memory");
+	list->items[list->n++] = item;
+	list->items[list->n] = NULL;
+}
+
+/* --- Policy ---------------------------------------------------------------------------------- */
+
+static struct string_list policy_values(const struct sandbox_policy *policy, enum sandbox_item item)
+{
+	struct string_list values = {0};
+	size_t position = 0;
+	char *value;
+
+	while ((value = sandbox_policy_next(policy, item, &position)) != NULL)
+		string_list_add(&values, value);
+	return values;
+}
+
+static const char *find_variable(const struct string_list *env, const char *name)
+{
+	const size_t len = strlen(name);
+
+	for (size_t i = 0; i < env->n; i++) {
+		if (strncmp(env->items[i], name, len) == 0 && env->items[i][len] == '=')
+			return env->items[i] + len + 1;
+	}
+	return NULL;
+}
+
+static void set_default(struct string_list *env, const char *name, const char *value)
+{
+	if (find_variable(env, name) == NULL)
+		string_list_add(env, launcher_format("%s=%s", name, value));
+}
+
+static struct string_list command_environment(const struct sandbox_policy *policy)
+{
+	const struct string_list per_user = policy_values(policy, SANDBOX_USER_VARIABLE);
+	struct string_list env = policy_values(policy, SANDBOX_VARIABLE);
+
+	for (size_t i = 0; i < per_user.n; i++)
+		string_list_add(&env, per_user.items[i]);
+	return env;
+}
+
+static void exclude_all(struct string_list *list, const struct sandbox_policy *policy,
+                        enum sandbox_item item)
+{
+	const struct string_list paths = policy_values(policy, item);
+
+	for (size_t i = 0; i < paths.n; i++)
+		ruleset_exclude(list, paths.items[i]);
+}
+
+static void grant_all(struct ruleset *r, const struct sandbox_policy *policy,
+                      enum sandbox_item item, enum grant_kind kind)
+{
+	const struct string_list paths = policy_values(policy, item);
+
+	for (size_t i = 0; i < paths.n; i++) {
+		if (!ruleset_grant(r, paths.items[i], kind))
+			launcher_fail(
+			    "%s is protected because it holds the node's data or secrets; "
+			    "remove it from \"sandbox\"",
+			    paths.items[i]);
+		if (access(paths.items[i], F_OK) != 0)
+			(void)fprintf(stderr, "sandbox: cannot grant access to %s: %s\n",
+			              paths.items[i], strerror(errno));
+	}
+}
+
+/* Add the paths of an item to list and to the untrusted ones. A path with an untrusted link is not
+ * granted to anyone, and its target is a user's choice. */
+static void add_write_paths(struct ruleset *r, const struct sandbox_policy *policy,
+                            enum sandbox_item item, struct string_list *list)
+{
+	const struct string_list paths = policy_values(policy, item);
+
+	for (size_t i = 0; i < paths.n; i++) {
+		const char *link;
+		char *canonical = ruleset_resolve(r, paths.items[i], &link);
+
+		if (link != NULL)
+			continue;
+		string_list_add(list, canonical);
+		string_list_add(&r->foreign, canonical);
+		if (item == SANDBOX_WRITE)
+			home_record_write_path(policy->homes, canonical);
+	}
+}
+
+/* What users have left in a path stays there after a reload or restart has withdrawn it. */
+static void find_untrusted_paths(struct ruleset *r, const struct sandbox_policy *policy)
+{
+	r->foreign = home_read_write_paths(policy->homes);
+	ruleset_exclude(&r->foreign, policy->homes);
+	add_write_paths(r, policy, SANDBOX_HIDE, &r->hidden);
+	add_write_paths(r, policy, SANDBOX_WRITE, &r->writable);
+}
+
+static void hide_foreign_paths(struct ruleset *r, const struct sandbox_policy *policy)
+{
+	const struct string_list paths = policy_values(policy, SANDBOX_FOREIGN);
+
+	for (size_t i = 0; i < paths.n; i++)
+		installation_hide_foreign(r, paths.items[i]);
+}
+
+static struct destinations *read_destinations(const struct sandbox_policy *policy)
+{
+	static struct destinations destinations;
+	const struct string_list env = policy_values(policy, SANDBOX_VARIABLE);
+	size_t position = 0;
+	const char *rule;
+
+	while ((rule = sandbox_policy_next(policy, SANDBOX_NETWORK, &position)) != NULL) {
+		if (!network_policy_add_rule(&destinations.policy, rule))
+			launcher_fail("the network rule %s is invalid", rule);
+	}
+	if (destinations.policy.n_rules == 0)
+		destinations.policy.has_default = !destinations.policy.offline;
+	if (env.n > 0)
+		host_network_add_proxies(&destinations.policy, env.items);
+	destinations.cluster_fd = policy->cluster_fd == 0 ? -1 : policy->cluster_fd;
+	if (policy->cluster_fd != 0 && fcntl(policy->cluster_fd, F_SETFD, FD_CLOEXEC) != 0)
+		launcher_fail("cannot read the cluster's addresses: %s", strerror(errno));
+	return &destinations;
+}
+
+/* --- Execution ------------------------------------------------------------------------------- */
+
+static bool uses_relative_path(char *const *argv)
+{
+	if (argv[0][0] != '/' && strchr(argv[0], '/') != NULL)
+		return true;
+	for (argv++; *argv != NULL; argv++) {
+		if ((*argv)[0] != '/' && access(*argv, F_OK) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Relative paths start here, so a link would redirect the grants for them too. The last check
+ * detects one that was put in place after the first. */
+static void enter_configured_directory(struct ruleset *r, const char *dir, const char *command)
+{
+	const char *link;
+	const char *canonical = ruleset_resolve(r, dir, &link);
+	char entered[PATH_MAX];
+
+	if (link != NULL)
+		launcher_fail("cannot enter the working directory %s: " UNTRUSTED_LINK
+		              "; set \"cwd\" to its target instead",
+		              dir, link);
+	(void)ruleset_grant(r, canonical, GRANT_IMPLICIT);
+	if (chdir(canonical) != 0 || getcwd(entered, sizeof entered) == NULL)
+		launcher_fail("%s: cannot enter the working directory: %s", command,
+		              strerror(errno));
+	if (strcmp(entered, canonical) != 0)
+		launcher_fail("the working directory %s was replaced during the start", dir);
+}
+
+/* The node's own working directory is not readable, and many tools fail on the files they find
+ * there. It is kept only if the command line refers to it. */
+static void enter_directory(struct ruleset *r, const char *dir, char *const *argv, const char *home)
+{
+	if (dir != NULL)
+		enter_configured_directory(r, dir, argv[0]);
+	else if (!uses_relative_path(argv) && chdir(home) != 0)
+		launcher_fail("%s: cannot enter the working directory: %s", argv[0],
+		              strerror(errno));
+}
+
+static void grant_command(struct ruleset *r, const struct sandbox_policy *policy,
+                          const char *program, char *const *argv)
+{
+	const struct string_list env = policy_values(policy, SANDBOX_VARIABLE);
+	const struct string_list implicit = policy_values(policy, SANDBOX_IMPLICIT);
+	const struct string_list trusted = policy_values(policy, SANDBOX_TRUST);
+	const char *search_path = find_variable(&env, "PATH");
+
+	installation_grant(r, program, argv + 1, search_path == NULL ? DEFAULT_PATH : search_path);
+	for (size_t i = 0; i < implicit.n; i++)
+		(void)ruleset_grant(r, implicit.items[i], GRANT_IMPLICIT);
+	for (size_t i = 0; i < trusted.n; i++)
+		installation_grant_certificates(r, trusted.items[i]);
+}
+
+/* Many servers report a directory that they cannot read as missing or invalid. */
+static void report_denied_arguments(const struct ruleset *r, char *const *args)
+{
+	for (; *args != NULL; args++) {
+		const char *path = (*args)[0] == '-' ? strchr(*args, '=') : NULL;
+		int fd;
+
+		path = path == NULL ? *args : path + 1;
+		if (path[0] != '/' || access(path, R_OK) != 0)
+			continue;
+		fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+		if (fd >= 0)
+			(void)close(fd);
+		else if (errno == EACCES)
+			(void)fprintf(
+			    stderr, SANDBOX_DENIAL "access to the argument %s; %s\n", path,
+			    ruleset_protects(r, path) ? SANDBOX_PROTECTED_ADVICE
+			                              : "to allow it, add it to sandbox.read or "
+			                                "sandbox.write, which all users share");
+	}
+}
+
+/* A limit on the size of files would also apply in the paths that the upstream can write. */
+static void limit_resources(const struct sandbox_policy *policy, const struct private_dirs *dirs)
+{
+	if (policy->tasks_max > 0)
+		(void)setrlimit(RLIMIT_NPROC,
+		                &(struct rlimit){policy->tasks_max, policy->tasks_max});
+	if (policy_values(policy, SANDBOX_WRITE).n == 0)
+		home_limit_file_size(dirs);
+}
+
+static void grant_package(struct ruleset *r, const struct sandbox_policy *policy)
+{
+	if (policy->package == NULL)
+		return;
+	ruleset_grant_private(r, policy->package, policy->package_executable == NULL);
+	if (policy->package_executable == NULL)
+		string_list_add(&r->writable, launcher_format("%s", policy->package));
+}
+
+/* Make an installed package's executable the command, with its directory first in PATH, and return
+ * it. Call after the grants, which must not follow the links or "#!" lines of a package. */
+static const char *use_executable(const char *executable, char **argv, struct string_list *env)
+{
+	const int directory_len = (int)(basename(executable) - executable - 1);
+
+	set_default(env, "PATH", DEFAULT_PATH);
+	for (size_t i = 0; i < env->n; i++) {
+		if (strncmp(env->items[i], "PATH=", 5) == 0)
+			env->items[i] = launcher_format("PATH=%.*s:%s", directory_len, executable,
+			                                env->items[i] + 5);
+	}
+	argv[0] = launcher_format("%s", executable);
+	return argv[0];
+}
+
+/* Java ignores HOME and TMPDIR. The entry's own options come last, and so take precedence. A
+ * container, to which the variable may be passed on, has other paths. */
+static void set_java_directories(struct string_list *env, const char *command)
+{
+	static const char name[] = "JAVA_TOOL_OPTIONS=";
+	const char *home = find_variable(env, "HOME");
+	const char *tmp = find_variable(env, "TMPDIR");
+
+	if (home == NULL || tmp == NULL || strchr(home, '"') != NULL || strchr(tmp, '"') != NULL ||
+	    strcmp(basename(command), "docker") == 0 || strcmp(basename(command), "podman") == 0)
+		return;
+	set_default(env, "JAVA_TOOL_OPTIONS", "");
+	for (size_t i = 0; i < env->n; i++) {
+		if (strncmp(env->items[i], name, strlen(name)) == 0)
+			env->items[i] =
+			    launcher_format("%s-Djava.io.tmpdir=\"%s\" -Duser.home=\"%s\" %s", name,
+			                    tmp, home, env->items[i] + strlen(name));
+	}
+}
+
+static _Noreturn void execute(const char *program, char *const *argv, char *const *env,
+                              rlim_t memory)
+{
+	if (memory > 0)
+		(void)setrlimit(RLIMIT_DATA, &(struct rlimit){memory, memory});
+	(void)execve(program, argv, env);
+	if (errno != ENOENT)
+		launcher_fail("%s: cannot execute: %s", argv[0], strerror(errno));
+	(void)fprintf(stderr, "%s: the program or its interpreter does not exist\n", argv[0]);
+	_exit(EXIT_NOT_FOUND);
+}
+
+static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *policy, char **argv)
+{
+	struct private_dirs dirs = home_open(policy->homes, policy->home_id);
+	struct string_list env = command_environment(policy);
+	const char *search_path = getenv("PATH");
+	const char *program;
+
+	home_set_owner(&dirs, policy->owner_id);
+	find_untrusted_paths(r, policy);
+	if (ruleset_is_untrusted(r, dirs.tmp_alias)) /* another user could redirect it */
+		dirs.tmp_alias = dirs.tmp;
+	if (policy->package != NULL && policy->package_executable == NULL)
+		set_default(&env, "HOME",
+		            launcher_format("%s/" SANDBOX_PACKAGE_HOME, policy->package));
+	set_default(&env, "HOME", dirs.home);
+	set_default(&env, "TMPDIR", dirs.tmp_alias);
+	set_java_directories(&env, argv[0]);
+	ruleset_exclude(&r->secret, policy->homes);
+	exclude_all(&r->secret, policy, SANDBOX_PROTECT);
+	exclude_all(&r->pinned, policy, SANDBOX_PIN);
+	if (getenv("HOME") != NULL)
+		ruleset_exclude(&r->hidden, getenv("HOME"));
+	hide_foreign_paths(r, policy);
+	string_list_add(&r->writable, dirs.home);
+	string_list_add(&r->writable, dirs.tmp);
+	grant_all(r, policy, SANDBOX_READ, GRANT_READ);
+	grant_all(r, policy, SANDBOX_WRITE, GRANT_WRITE);
+	ruleset_grant_private(r, dirs.home, true);
+	ruleset_grant_private(r, dirs.tmp, true);
+	grant_package(r, policy);
+	enter_directory(r, policy->directory, argv, dirs.home);
+	program =
+	    installation_find_program(argv[0], search_path == NULL ? DEFAULT_PATH : search_path);
+	if (program == NULL) {
+		(void)fprintf(stderr, "%s: no such program in this node's PATH\n", argv[0]);
+		_exit(EXIT_NOT_FOUND);
+	}
+	grant_command(r, policy, program, argv);
+	if (policy->package_executable != NULL)
+		program = use_executable(policy->package_executable, argv, &env);
+	supervisor_start(r, read_destinations(policy), argv);
+	home_prepare(&dirs);
+	package_home_update(dirs.home, policy->package_executable == NULL ? NULL : policy->package);
+	report_denied_arguments(r, argv + 1);
+	limit_resources(policy, &dirs);
+	execute(program, argv, env.items, policy->memory_max);
+}
+
+void sandbox_launcher_main(char **argv)
+{
+	struct sandbox_policy policy;
+	const char *problem = sandbox_policy_parse(environ, &policy);
+	struct ruleset r;
+
+	if (problem == NULL && argv[1] != NULL && policy.home_id == NULL)
+		problem = "it has no home directory";
+	if (problem != NULL)
+		launcher_fail("the policy is invalid: %s; only a node can start the launcher",
+		              problem);
+	ruleset_open(&r, policy.abi);
+	if (argv[1] != NULL)
+		launch(&r, &policy, argv + 1);
+	home_sweep(&r, policy.homes);
+	_exit(0);
+}

@@ -1,0 +1,160 @@
+#include "upstream/sandbox/package_home.h"
+
+#include <fcntl.h>
+#include <fts.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "upstream/sandbox/internal.h"
+
+enum {
+	DIRECTORY_LEVELS = 3,       /* as in .local/share/NAME; deeper directories are links */
+	DIRECTORY_ENTRIES_MAX = 64, /* a larger directory is a link, to spare the user's quota */
+	COPY_BYTES_MAX = 64 * 1024,
+	COPY_MTIME_S = 86400, /* identifies a copy that has not been written since */
+};
+
+/* A link in the home to the tree that it shows. It is created last. */
+#define SOURCE_LINK ".erlmcp-package"
+
+static FTS *open_tree(const char *path)
+{
+	char *roots[] = {launcher_format("%s", path), NULL};
+
+	return fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
+}
+
+/* ret is "" if path is not a link. */
+static void read_link(const char *path, char ret[PATH_MAX])
+{
+	const ssize_t len = readlink(path, ret, PATH_MAX - 1);
+
+	ret[len < 0 ? 0 : len] = '\0';
+}
+
+static bool is_from_package(const FTSENT *entry)
+{
+	char target[PATH_MAX];
+
+	if (entry->fts_info == FTS_F)
+		return entry->fts_statp->st_mtime == COPY_MTIME_S;
+	read_link(entry->fts_path, target);
+	return strstr(target, "/" SANDBOX_PACKAGES "/") != NULL;
+}
+
+/* Installers take an existing directory for a finished download, so emptied ones go too. */
+static void remove_package_files(const char *home)
+{
+	FTS *tree = open_tree(home);
+	FTSENT *entry;
+
+	while (tree != NULL && (entry = fts_read(tree)) != NULL) {
+		if (entry->fts_level == 0)
+			continue;
+		if (entry->fts_info == FTS_D && entry->fts_level > DIRECTORY_LEVELS)
+			(void)fts_set(tree, entry, FTS_SKIP);
+		else if (entry->fts_info == FTS_DP ? entry->fts_number != 0
+		                                   : is_from_package(entry))
+			entry->fts_parent->fts_number |= remove(entry->fts_path) == 0;
+	}
+	if (tree != NULL)
+		(void)fts_close(tree);
+}
+
+static void copy_file(const char *from, const char *to)
+{
+	static const struct timespec times[2] = {{.tv_sec = COPY_MTIME_S},
+	                                         {.tv_sec = COPY_MTIME_S}};
+	static char data[COPY_BYTES_MAX];
+	const int in = open(from, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+	const ssize_t len = in < 0 ? -1 : read(in, data, sizeof data);
+	const int out =
+	    len < 0 ? -1 : open(to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+
+	if (out >= 0) {
+		if (write(out, data, (size_t)len) != len || futimens(out, times) != 0)
+			(void)unlink(to);
+		(void)close(out);
+	}
+	if (in >= 0)
+		(void)close(in);
+}
+
+static bool is_small_directory(FTS *tree)
+{
+	unsigned n = 0;
+
+	for (const FTSENT *child = fts_children(tree, 0); child != NULL; child = child->fts_link)
+		n++;
+	return n <= DIRECTORY_ENTRIES_MAX;
+}
+
+/* Programs are links, so that they find their libraries beside their real location. */
+static void add_package_files(const char *home, const char *source)
+{
+	FTS *tree = open_tree(source);
+	FTSENT *entry;
+
+	while (tree != NULL && (entry = fts_read(tree)) != NULL) {
+		const struct stat *st = entry->fts_statp;
+		const char *to = launcher_format("%s%s", home, entry->fts_path + strlen(source));
+
+		if (entry->fts_level == 0 || entry->fts_info == FTS_DP)
+			continue;
+		if (entry->fts_info == FTS_D && entry->fts_level <= DIRECTORY_LEVELS &&
+		    is_small_directory(tree)) {
+			(void)mkdir(to, S_IRWXU);
+		} else if (entry->fts_info == FTS_F && st->st_size <= COPY_BYTES_MAX &&
+		           (st->st_mode & S_IXUSR) == 0) {
+			copy_file(entry->fts_path, to);
+		} else {
+			(void)!symlink(entry->fts_path, to);
+			(void)fts_set(tree, entry, FTS_SKIP);
+		}
+	}
+	if (tree != NULL)
+		(void)fts_close(tree);
+}
+
+static bool has_files(const char *path)
+{
+	FTS *tree = open_tree(path);
+	const bool found = tree != NULL && fts_read(tree) != NULL && fts_children(tree, 0) != NULL;
+
+	if (tree != NULL)
+		(void)fts_close(tree);
+	return found;
+}
+
+void package_home_update(const char *home, const char *package)
+{
+	const char *link = launcher_format("%s/" SOURCE_LINK, home);
+	const char *source =
+	    package == NULL ? "" : launcher_format("%s/" SANDBOX_PACKAGE_HOME, package);
+	char shown[PATH_MAX];
+	int lock;
+
+	if (package != NULL && !has_files(source))
+		source = "";
+	read_link(link, shown);
+	if (strcmp(shown, source) == 0)
+		return;
+	/* Several sessions of one user can start at once. */
+	lock = open(home, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (lock < 0)
+		return;
+	(void)flock(lock, LOCK_EX);
+	read_link(link, shown);
+	if (strcmp(shown, source) != 0) {
+		remove_package_files(home);
+		if (source[0] != '\0') {
+			add_package_files(home, source);
+			(void)!symlink(source, link);
+		}
+	}
+	(void)close(lock);
+}

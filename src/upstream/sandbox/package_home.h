@@ -1,0 +1,17 @@
+/* Gives an instance the files that its package's install scripts left in their HOME, such as a
+ * downloaded browser. Part of the launcher (internal.h).
+ *
+ * The files stay in the read-only installation. The instance's home gets directories of its own for
+ * the upper levels, so that the server can add files there, copies of small data files, which it
+ * may rewrite, and symbolic links for the rest. What the user has created or changed is never
+ * replaced.
+ */
+#ifndef UPSTREAM_SANDBOX_PACKAGE_HOME_H
+#define UPSTREAM_SANDBOX_PACKAGE_HOME_H
+
+/* Make the directory home show the SANDBOX_PACKAGE_HOME of the directory package, and remove what
+ * it has from any other installation. package is NULL if the command has none. Failures leave files
+ * missing. Call only inside the sandbox, because both trees are untrusted. */
+void package_home_update(const char *home, const char *package);
+
+#endif

@@ -1,0 +1,101 @@
+/* The sandbox for upstream processes. See doc/guides/sandbox.md.
+ *
+ * The node does not confine a child between fork and exec. It executes its own program again as a
+ * launcher, which restricts itself, forks the upstream's command and stays as its supervisor
+ * (supervisor.h). The file system work therefore never blocks an event loop. Whoever starts the
+ * launcher must kill its process group when it exits, as lib/os/subprocess.h does.
+ *
+ * The launcher's arguments are SANDBOX_LAUNCHER followed by the command line. Its environment is
+ * the policy: a list of "T=VALUE" strings, where T is an enum sandbox_item. The upstream's own
+ * variables are wrapped in the same way, so that one such as LD_PRELOAD cannot affect the launcher
+ * while it is still unconfined. */
+#ifndef UPSTREAM_SANDBOX_SANDBOX_H
+#define UPSTREAM_SANDBOX_SANDBOX_H
+
+/* argv[0] of the launcher. */
+#define SANDBOX_LAUNCHER "erlmcp-sandbox"
+
+/* How a line begins that the supervisor writes to stderr about something that is usually
+ * harmless. */
+#define SANDBOX_NOTICE "sandbox: note: "
+/* How a line begins that the supervisor writes to stderr when it denies something. */
+#define SANDBOX_DENIAL "sandbox: denied "
+/* How such a line ends if no setting would allow the access. */
+#define SANDBOX_PROTECTED_ADVICE "the path is protected and cannot be granted"
+/* How it ends if the path is in an installed package. */
+#define SANDBOX_PACKAGE_ADVICE                                                                   \
+	"all users share the installed package; set \"install\": false to give each a writable " \
+	"copy"
+
+/* The entry of SANDBOX_HOMES that holds the installed packages. The sweep skips hidden names. */
+#define SANDBOX_PACKAGES ".packages"
+/* The subdirectory of a SANDBOX_PACKAGE that was its installer's HOME (package_home.h). */
+#define SANDBOX_PACKAGE_HOME "home"
+
+/* Landlock ABI versions that change what is enforced (landlock(7)). */
+enum {
+	SANDBOX_ABI_RENAME = 2,   /* Linux 5.19: files can be moved between directories */
+	SANDBOX_ABI_TRUNCATE = 3, /* Linux 6.2 */
+	SANDBOX_ABI_IOCTL = 5,    /* Linux 6.10 */
+	SANDBOX_ABI_SCOPES = 6,   /* Linux 6.12: signals and abstract Unix sockets */
+	SANDBOX_ABI_SOCKETS = 9,  /* Unix sockets in the file system */
+};
+
+/* A home directory is deleted after no process has used it for this many days. */
+enum { SANDBOX_HOME_RETENTION_DAYS = 7 };
+
+/* A symbolic link in each entry of SANDBOX_HOMES, whose target is the SANDBOX_OWNER_ID. */
+#define SANDBOX_OWNER_LINK "owner"
+
+/* A file in SANDBOX_HOMES with one line for each SANDBOX_WRITE path that has ever been granted. */
+#define SANDBOX_WRITE_PATHS_FILE ".write-paths"
+
+/* The items of a policy. Relative paths start at the node's working directory. */
+enum sandbox_item {
+	SANDBOX_ABI = 'a',     /* Landlock ABI version to use, at least 1 */
+	SANDBOX_READ = 'r',    /* path that can be read and executed; repeatable */
+	SANDBOX_WRITE = 'w',   /* path that can also be modified; repeatable */
+	SANDBOX_PROTECT = 'p', /* path that no grant includes; repeatable */
+	SANDBOX_HIDE = 'x',    /* path that only an explicit grant includes; repeatable */
+	SANDBOX_FOREIGN = 'f', /* path that another upstream can read; repeatable */
+	SANDBOX_PIN = 'P',     /* directory that no grant allows to be replaced; optional */
+	SANDBOX_TRUST = 'c',   /* file or directory of CA certificates; repeatable */
+	SANDBOX_IMPLICIT =
+	    'b',             /* path that is granted like the command's installation; repeatable */
+	SANDBOX_TASKS = 'T', /* RLIMIT_NPROC; optional */
+	SANDBOX_OWNER_ID =
+	    'O', /* whose disk quota the private directories count toward; optional */
+	SANDBOX_VARIABLE = 'e',      /* NAME=VALUE for the command; repeatable */
+	SANDBOX_USER_VARIABLE = 'U', /* likewise, but per user, so nothing is derived from it */
+	SANDBOX_DIRECTORY = 'd',     /* working directory; optional */
+	SANDBOX_MEMORY = 'm',        /* RLIMIT_DATA in bytes; optional */
+	SANDBOX_NETWORK = 'n',       /* rule as in network.h; repeatable; the default if absent */
+	SANDBOX_CLUSTER = 'g',       /* descriptor of the file in cluster_file.h; optional */
+	SANDBOX_HOMES = 'o',         /* directory that holds all private directories */
+	SANDBOX_HOME_ID = 'i',       /* name of this process's entry in it */
+	/* Optional: the canonical directory of a package in SANDBOX_HOMES, and its executable. That
+	 * runs in place of the command, and can only read the directory. Without one, the command
+	 * is an installer and can write it. */
+	SANDBOX_PACKAGE = 'k',
+	SANDBOX_PACKAGE_EXECUTABLE = 'K',
+};
+
+/* Return the Landlock ABI version that this process can use, but at most limit. Returns 0 if the
+ * kernel lacks Landlock or seccomp filters, or if a system call filter denies them. */
+unsigned sandbox_abi(unsigned limit);
+
+/* Return NULL if this host can enforce the sandbox, or else a static text with the cause and its
+ * fix. abi is the result of sandbox_abi(). */
+const char *sandbox_host_problem(unsigned abi);
+
+/* Move path, which is on the same file system, into an expired entry of the directory homes, so
+ * that the next sweep deletes it from inside a sandbox. Does nothing on failure. Blocks on disk
+ * I/O. */
+void sandbox_discard(const char *homes, const char *path);
+
+/* Run as the launcher: apply the policy in the environment, and execute argv[1] with the arguments
+ * that follow. On failure, writes the cause to stderr and exits with code 126 or 127. Without
+ * argv[1], deletes the expired entries of SANDBOX_HOMES and exits. */
+_Noreturn void sandbox_launcher_main(char **argv);
+
+#endif

@@ -1,0 +1,17 @@
+/* What the IP sockets of a sandbox never receive. The kernel applies these filters to every packet,
+ * so they hold however and whenever a socket got its port. The sandbox cannot change them. */
+#ifndef UPSTREAM_SANDBOX_SOCKET_FILTER_H
+#define UPSTREAM_SANDBOX_SOCKET_FILTER_H
+
+#include <stdbool.h>
+
+#include "upstream/sandbox/network.h"
+
+/* Make a TCP socket discard the packets of nodes' outgoing connections (lib/base/hop_limit.h).
+ * Returns false on failure. */
+bool socket_filter_tcp(int fd, int family);
+/* Make a new UDP socket discard what is sent to the single local port of one of the policy's rules
+ * and, without a network, what comes from another host. Returns false on failure. */
+bool socket_filter_udp(int fd, const struct network_policy *policy);
+
+#endif

@@ -1,0 +1,174 @@
+/* Key files, sealed values and the rows of personal secrets. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "auth/vault/base64url.h"
+#include "auth/vault/personal_secret.h"
+
+#define OLD_KEY "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+#define NEW_KEY "BBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBA"
+
+static struct buf sealed;
+static struct buf plain;
+
+static struct bytes_view view(const char *text)
+{
+	return (struct bytes_view){(const uint8_t *)text, strlen(text)};
+}
+
+static struct keyring parse(const char *text)
+{
+	struct keyring keyring;
+	const char *cause;
+
+	assert_int_equal(keyring_parse(view(text), &keyring, &cause), ST_OK);
+	buf_reset(&sealed);
+	buf_reset(&plain);
+	return keyring;
+}
+
+static void test_invalid_key_files(void **state)
+{
+	static const char *const files[] = {
+	    "",          "# only\n",     "lost 12345678\n",    "short",
+	    OLD_KEY "=", OLD_KEY "AAAA", OLD_KEY "\nnot a key"};
+	struct keyring keyring = parse("# comment\r\n\n" OLD_KEY " \r\nlost 12345678\n" NEW_KEY);
+	const char *cause;
+
+	(void)state;
+	assert_true(keyring.n_keys == 2 && keyring.sealing == 1);
+	assert_true(keyring_is_lost(&keyring, view("12345678rest")));
+	assert_false(keyring_is_lost(&keyring, view(keyring.keys[0].id)));
+	for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
+		assert_int_equal(keyring_parse(view(files[i]), &keyring, &cause), ST_MALFORMED);
+	for (size_t i = 0; i <= KEYRING_KEYS_MAX; i++) {
+		assert_int_equal(keyring_generate(&plain), ST_OK);
+		assert_int_equal(keyring_parse(buf_view(&plain), &keyring, &cause),
+		                 i < KEYRING_KEYS_MAX ? ST_OK : ST_MALFORMED);
+	}
+}
+
+static void test_base64url_is_canonical(void **state)
+{
+	static const char *const invalid[] = {"A", "QR", "QQ==", "QQ ", " QQ", "+/8", "Q\nQ"};
+
+	(void)state;
+	buf_reset(&plain);
+	assert_int_equal(base64url_decode(view("-_8"), &plain), ST_OK);
+	assert_string_equal(buf_text(&plain), "\xfb\xff");
+	for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
+		assert_int_equal(base64url_decode(view(invalid[i]), &plain), ST_MALFORMED);
+}
+
+static enum status unseal(const struct keyring *keyring, const char *const *binding)
+{
+	return keyring_unseal(keyring, binding, buf_view(&sealed), &plain);
+}
+
+static void test_sealed_values(void **state)
+{
+	const char *const *binding = KEYRING_BINDING("a", "bc");
+	const struct keyring other = parse(NEW_KEY);
+	const struct keyring rotated = parse(OLD_KEY "\n" NEW_KEY);
+	const struct keyring keyring = parse(OLD_KEY);
+
+	(void)state;
+	assert_int_equal(keyring_seal(NULL, binding, view("text"), &sealed), ST_UNSUPPORTED);
+	assert_int_equal(keyring_seal(&keyring, binding, view("text"), &sealed), ST_OK);
+	assert_int_equal(sealed.len, KEYRING_SEALED_LEN(4));
+	assert_int_equal(unseal(&keyring, KEYRING_BINDING("ab", "c")), ST_MALFORMED);
+	assert_int_equal(unseal(&keyring, KEYRING_BINDING("a", "bc", "")), ST_MALFORMED);
+	assert_int_equal(unseal(&other, binding), ST_UNSUPPORTED);
+	assert_int_equal(unseal(NULL, binding), ST_UNSUPPORTED);
+	for (size_t bit = 0; bit < 8 * sealed.len; bit++) {
+		sealed.base[bit / 8] ^= (uint8_t)(1U << bit % 8);
+		assert_int_not_equal(unseal(&keyring, binding), ST_OK);
+		sealed.base[bit / 8] ^= (uint8_t)(1U << bit % 8);
+	}
+	assert_int_equal(unseal(&rotated, binding), ST_OK);
+	assert_string_equal(buf_text(&plain), "text");
+
+	buf_reset(&plain);
+	assert_int_equal(keyring_seal(&keyring, binding, view("text"), &plain), ST_OK);
+	assert_string_not_equal(buf_text(&plain), buf_text(&sealed));
+}
+
+/* Values in existing clusters and backups must stay readable. This one was made with another
+ * implementation. */
+static void test_stored_format(void **state)
+{
+	const struct keyring keyring = parse(OLD_KEY);
+
+	(void)state;
+	buf_printf(&sealed, "pwVoKwqZAAECAwQFBgcICQoLDA0ODxAREhMUFRYXxSXmVT3t_4iGlj6ftBJRxgK7aQ4");
+	assert_int_equal(unseal(&keyring, KEYRING_BINDING("a", "bc")), ST_OK);
+	assert_string_equal(buf_text(&plain), "text");
+}
+
+static enum status open_as(const struct keyring *keyring, const json_t *record, const char *user,
+                           const char *upstream, const char *url)
+{
+	return personal_secret_open(keyring, &(struct personal_secret_name){user, upstream, url},
+	                            record, &plain);
+}
+
+static void test_personal_secrets(void **state)
+{
+	static const char *const invalid[] = {"", " \r\n", "a\r\nX-Injected: 1", "clich\xc3\xa9"};
+	const struct personal_secret_name name = {"alice", "web", "https://a"};
+	const struct keyring newest = parse(NEW_KEY);
+	const struct keyring rotated = parse(OLD_KEY "\n" NEW_KEY);
+	const struct keyring keyring = parse(OLD_KEY);
+	json_t *forged;
+	json_t *record;
+
+	(void)state;
+	for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
+		assert_int_equal(personal_secret_encode(&keyring, &name, invalid[i], 1, &sealed),
+		                 ST_INVALID);
+	assert_int_equal(personal_secret_encode(&keyring, &name, " hush hush\n", 1, &sealed),
+	                 ST_OK);
+	record = personal_secret_parse(buf_view(&sealed));
+	assert_int_equal(open_as(&keyring, record, "bob", "web", "https://a"), ST_MALFORMED);
+	assert_int_equal(open_as(&keyring, record, "alice", "other", "https://a"), ST_MALFORMED);
+	assert_int_equal(open_as(&keyring, record, "alice", "web", "https://b"), ST_REFUSED);
+
+	buf_reset(&sealed);
+	assert_int_equal(personal_secret_encode(
+	                     &keyring, &(struct personal_secret_name){"alice", "web", "https://b"},
+	                     "x", 1, &sealed),
+	                 ST_OK);
+	forged = personal_secret_parse(buf_view(&sealed));
+	assert_int_equal(json_object_set(forged, "sealed", json_object_get(record, "sealed")), 0);
+	assert_int_equal(open_as(&keyring, forged, "alice", "web", "https://b"), ST_MALFORMED);
+	json_decref(forged);
+
+	buf_reset(&sealed);
+	assert_int_equal(personal_secret_reseal(&rotated, record, &sealed), ST_OK);
+	json_decref(record);
+	record = personal_secret_parse(buf_view(&sealed));
+	assert_int_equal(open_as(&newest, record, "alice", "web", "https://a"), ST_OK);
+	assert_string_equal(buf_text(&plain), "hush hush");
+	json_decref(record);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(test_invalid_key_files), cmocka_unit_test(test_base64url_is_canonical),
+	    cmocka_unit_test(test_sealed_values),     cmocka_unit_test(test_stored_format),
+	    cmocka_unit_test(test_personal_secrets),
+	};
+	int failed;
+
+	buf_init(&sealed, SIZE_MAX);
+	buf_init(&plain, SIZE_MAX);
+	failed = cmocka_run_group_tests(tests, NULL, NULL);
+	buf_close(&sealed);
+	buf_close(&plain);
+	return failed;
+}

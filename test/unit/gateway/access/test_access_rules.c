@@ -1,0 +1,236 @@
+/* Parsing of access rules, and decisions under them. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "auth/identity/caller.h"
+#include "gateway/access/rules.h"
+
+/* Parse JSON that is written with apostrophes for quotation marks. */
+static json_t *load(const char *format, const char *text)
+{
+	char json[1024];
+
+	(void)snprintf(json, sizeof json, format[0] == '\0' ? "%s" : "{'rules': [%s]}", text);
+	for (char *at = strchr(json, '\''); at != NULL; at = strchr(at, '\''))
+		*at = '"';
+	return json_loads(json, 0, NULL);
+}
+
+static struct access_rules *parse(const char *text, char error[ACCESS_ERROR_MAX])
+{
+	json_t *file = load("rules", text);
+	struct access_rules *rules = NULL;
+
+	assert_non_null(file);
+	(void)!access_rules_parse(file, &rules, error);
+	json_decref(file);
+	return rules;
+}
+
+/* who is an identity, or the principal of a caller without one. text is NULL for no rules. */
+static bool allows(const char *text, const char *who, struct access_target target)
+{
+	char error[ACCESS_ERROR_MAX];
+	struct access_rules *rules = text == NULL ? NULL : parse(text, error);
+	json_t *identity = who[0] == '{' ? load("", who) : NULL;
+	const struct caller caller = caller_of(who, identity);
+	const bool allowed = access_rules_allow(rules, &caller, &target);
+
+	assert_true(text == NULL || rules != NULL);
+	access_rules_free(rules);
+	json_decref(identity);
+	return allowed;
+}
+
+static const char alice[] = "{'user': 'alice', 'groups': ['dev'], 'scopes': ['read']}";
+
+static void invalid_rules_are_explained(void **state)
+{
+	static const char *const cases[][2] = {
+	    {"7", "rule 1: must be an object"},
+	    {"{'users': ['a'], 'upstreams': ['*'], 'tool': ['x']}", "did you mean \"tools\""},
+	    {"{'users': ['a'], 'upstreams': ['*'], 'deny': ['x']}", "unknown key \"deny\""},
+	    {"{'upstreams': ['*']}", "applies to nobody"},
+	    {"{'token': false, 'upstreams': ['*']}", "applies to nobody"},
+	    {"{'users': ['a'], 'operator': true, 'tools': ['x']}", "\"upstreams\" is missing"},
+	    {"{'users': 'a', 'upstreams': ['*']}", "must be an array"},
+	    {"{'users': ['a'], 'upstreams': ['*'], 'tools': false}", "must be an array"},
+	    {"{'users': ['a'], 'upstreams': ['*'], 'tools': null}", "must be an array"},
+	    {"{'users': [''], 'upstreams': ['*']}", "item 1 of \"users\""},
+	    {"{'groups': ['!a'], 'upstreams': ['*']}", "exact names"},
+	    {"{'scopes': [], 'upstreams': ['*']}", "is empty"},
+	    {"{'scopes': ['a'], 'token': true, 'upstreams': ['*']}", "rule of their own"},
+	    {"{'users': ['a'], 'upstreams': ['![a']}", "not a complete pattern"},
+	    {"{'users': ['a'], 'operator': 'false'}", "true or false"},
+	};
+	char error[ACCESS_ERROR_MAX];
+
+	(void)state;
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		assert_null(parse(cases[i][0], error));
+		assert_non_null(strstr(error, cases[i][1]));
+	}
+}
+
+static void callers_are_matched(void **state)
+{
+	static const struct {
+		const char *keys;
+		const char *who;
+		bool allowed;
+	} cases[] = {
+	    {"'users': ['a*']", alice, true},
+	    {"'users': ['*']", "anonymous", false},
+	    {"'users': ['*']", "token", false},
+	    {"'users': []", alice, false},
+	    {"'token': true", "token", true},
+	    {"'token': true", "anonymous", false},
+	    {"'token': true", "{'user': 'token'}", false},
+	    {"'anonymous': true", "anonymous", true},
+	    {"'users': ['bob'], 'groups': ['x', 'dev']", alice, true},
+	    {"'users': ['!alice'], 'groups': ['dev']", alice, false},
+	    {"'users': ['!bob'], 'groups': ['sre']", alice, false},
+	    {"'scopes': ['read']", alice, true},
+	    {"'scopes': ['read'], 'groups': ['sre']", alice, false},
+	    {"'scopes': ['read', 'write'], 'groups': ['dev']", alice, false},
+	};
+	char rule[256];
+
+	(void)state;
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		(void)snprintf(rule, sizeof rule, "{%s, 'upstreams': ['*']}", cases[i].keys);
+		assert_int_equal(
+		    allows(rule, cases[i].who, (struct access_target){CATALOG_TOOL, "u", "t", ""}),
+		    cases[i].allowed);
+	}
+}
+
+static void targets_are_matched(void **state)
+{
+	static const char rule[] =
+	    "{'users': ['*'], 'upstreams': ['u'], 'tools': ['!rm', '!u_mv'], "
+	    "'resources': ['file:///pub/*', '!file:///pub/secret/*']}";
+	static const char *const denied_uris[] = {
+	    "file:///etc/x",          "file:///pub/../etc/x",
+	    "file:///pub/%2e%2e/x",   "file:///pub/%252e%252e/x",
+	    "file:///pub/..%5cx",     "file:///pub/%73ecret/x",
+	    "file:///pub//secret/x",  "file:///pub/SECRET/x",
+	    "file:///pub/./secret/x", "file:///pub/sec%09ret/x"};
+
+	(void)state;
+	assert_true(allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "ls", "u_"}));
+	assert_false(allows(rule, alice, (struct access_target){CATALOG_TOOL, "v", "ls", "v_"}));
+	assert_false(allows(rule, alice, (struct access_target){CATALOG_TOOL, NULL, "ls", NULL}));
+	assert_false(allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "rm", "u_"}));
+	assert_false(allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "mv", "u_"}));
+	assert_false(allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", NULL, "u_"}));
+	assert_false(allows(rule, alice, (struct access_target){CATALOG_PROMPT, "u", "p", "u_"}));
+	assert_false(allows(rule, alice, (struct access_target){CATALOG_METHOD, "u", "x/y", "u_"}));
+	assert_false(allows(rule, alice,
+	                    (struct access_target){CATALOG_TEMPLATE, "u", "file:///pub/{x}", ""}));
+	assert_true(allows(rule, alice,
+	                   (struct access_target){CATALOG_RESOURCE, "u", "file:///pub/a%20b", ""}));
+	for (size_t i = 0; i < sizeof denied_uris / sizeof denied_uris[0]; i++)
+		assert_false(
+		    allows(rule, alice,
+		           (struct access_target){CATALOG_RESOURCE, "u", denied_uris[i], ""}));
+}
+
+static void query_and_fragment_do_not_evade_patterns(void **state)
+{
+	static const char rule[] =
+	    "{'users': ['*'], 'upstreams': ['u'], 'resources': ['f:///docs/*.md', 'f:///e?/*.txt', "
+	    "'f:///srv/*', '!*/.env', 'find://items?q=*', 'doc://a#intro']}";
+	static const char *const allowed[] = {"f:///docs/a.md",   "f:///docs/a%23b.md",
+	                                      "f:///srv/a?x=1#y", "f:///srv/dir/",
+	                                      "find://items?q=a", "doc://a#intro"};
+	static const char *const denied[] = {
+	    "f:///docs/key#.md", "f:///docs/key?.md", "f:///en/key?.txt", "f:///srv/.env#",
+	    "f:///srv/%2Eenv?x", "f:///srv/.env ",    "f:///srv/.env/"};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof allowed / sizeof allowed[0]; i++)
+		assert_true(allows(rule, alice,
+		                   (struct access_target){CATALOG_RESOURCE, "u", allowed[i], ""}));
+	for (size_t i = 0; i < sizeof denied / sizeof denied[0]; i++)
+		assert_false(allows(rule, alice,
+		                    (struct access_target){CATALOG_RESOURCE, "u", denied[i], ""}));
+}
+
+static void admin_tools_need_the_operator_role(void **state)
+{
+	const struct access_target status = {CATALOG_TOOL, NULL, "erlmcp_status", NULL};
+	const struct access_target own = {CATALOG_TOOL, NULL, "deploy", NULL};
+
+	(void)state;
+	assert_true(allows(NULL, "anonymous", status));
+	assert_true(allows(NULL, "token", status));
+	assert_false(allows(NULL, alice, status));
+	assert_true(allows(NULL, alice, own));
+	assert_false(allows("", "token", status));
+	assert_false(allows("{'users': ['*'], 'upstreams': ['*']}", alice, status));
+	assert_true(allows("{'users': ['*'], 'upstreams': ['@node']}", alice, own));
+	assert_true(allows("{'groups': ['dev'], 'operator': true}", alice, status));
+	assert_false(allows("{'groups': ['dev'], 'operator': true}", alice, own));
+}
+
+static void digest_depends_on_content_only(void **state)
+{
+	char error[ACCESS_ERROR_MAX];
+	struct access_rules *a = parse("{'users': ['a'], 'upstreams': ['*']}", error);
+	struct access_rules *b = parse("{'upstreams':['*'],\n'users':['\\u0061']}", error);
+	struct access_rules *c = parse("{'users': ['b'], 'upstreams': ['*']}", error);
+
+	(void)state;
+	assert_memory_equal(access_rules_digest(a), access_rules_digest(b), ACCESS_DIGEST_BYTES);
+	assert_memory_not_equal(access_rules_digest(a), access_rules_digest(c),
+	                        ACCESS_DIGEST_BYTES);
+	access_rules_free(a);
+	access_rules_free(b);
+	access_rules_free(c);
+}
+
+static void file_defines_groups(void **state)
+{
+	json_t *bad = load("", "{'groups': {'dev': 'a*'}, 'rules': []}");
+	json_t *file = load("", "{'groups': {'dev': ['a*'], 'sre': ['a*', '!amy'], 'none': []},"
+	                        " 'rules': [{'groups': ['sre'], 'operator': true}]}");
+	json_t *identity = load("", alice);
+	json_t *expected = load("", "['dev', 'sre']");
+	struct caller caller = caller_of("user", identity);
+	char error[ACCESS_ERROR_MAX];
+	struct access_rules *rules;
+	json_t *groups;
+
+	(void)state;
+	assert_int_equal(access_rules_parse(bad, &rules, error), ST_INVALID);
+	assert_non_null(strstr(error, "group \"dev\""));
+	assert_int_equal(access_rules_parse(file, &rules, error), ST_OK);
+	groups = access_rules_list_groups(rules, &caller.identity);
+	assert_true(json_equal(groups, expected) && access_rules_is_operator(rules, &caller));
+	caller.identity.user = "amy";
+	assert_false(access_rules_is_operator(rules, &caller));
+	access_rules_free(rules);
+	json_decref(json_pack("[ooooo]", bad, file, identity, expected, groups));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(invalid_rules_are_explained),
+	    cmocka_unit_test(callers_are_matched),
+	    cmocka_unit_test(file_defines_groups),
+	    cmocka_unit_test(targets_are_matched),
+	    cmocka_unit_test(query_and_fragment_do_not_evade_patterns),
+	    cmocka_unit_test(admin_tools_need_the_operator_role),
+	    cmocka_unit_test(digest_depends_on_content_only),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

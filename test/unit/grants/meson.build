@@ -1,3 +1,0 @@
-test('grants', executable('test_grants', 'test_grants.c', dependencies: [oauth_client_dep, cmocka_dep],
-  include_directories: [src_inc, test_inc]), suite: ['unit', 'oauth'], protocol: 'tap',
-  env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

@@ -1,0 +1,392 @@
+/* Tests for the HTTP client against a scripted server: partial responses, connection failures and
+ * at-most-once requests. */
+#include "lib/http/io/client.h"
+
+#include <arpa/inet.h>
+#include <netinet/tcp.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <uv.h>
+
+#include "lib/net/limits.h"
+#include "testing.h"
+
+enum { CONNECTIONS = 2 };
+
+/* A scripted HTTP server. The nth request on each connection gets responses[n]; a NULL entry closes
+ * the connection instead. */
+struct scripted_server {
+	int fd;
+	char url[64];
+	pthread_t threads[CONNECTIONS]; /* each serves one connection at a time */
+	const char *const *responses;
+	atomic_uint requests; /* number of requests received */
+};
+
+struct fixture {
+	uv_loop_t loop;
+	struct http_client *client;
+	char trace[4096]; /* log of client callbacks, truncated to fit */
+	unsigned completed;
+};
+
+#define OK_RESPONSE                                                                            \
+	"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nMcp-Session-Id: s\r\nContent-Length: " \
+	"2\r\n\r\nhi"
+
+/* Read a request through the end of its headers. Returns false if the peer disconnected. */
+static bool read_request(int fd)
+{
+	char text[4096] = "";
+	size_t len = 0;
+
+	while (strstr(text, "\r\n\r\n") == NULL) {
+		const ssize_t n = recv(fd, text + len, sizeof text - 1 - len, 0);
+
+		if (n <= 0)
+			return false;
+		len += (size_t)n;
+	}
+	return true;
+}
+
+static void *serve(void *arg)
+{
+	struct scripted_server *s = arg;
+	int fd;
+
+	while ((fd = accept(s->fd, NULL, NULL)) >= 0) {
+		for (size_t i = 0; read_request(fd); i++) {
+			s->requests++;
+			if (s->responses[i] == NULL)
+				break;
+			assert_int_equal(send(fd, s->responses[i], strlen(s->responses[i]), 0),
+			                 strlen(s->responses[i]));
+		}
+		close(fd);
+	}
+	return NULL;
+}
+
+static void start_server(struct scripted_server *s, const char *const *responses)
+{
+	struct sockaddr_in address = {.sin_family = AF_INET,
+	                              .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	socklen_t len = sizeof address;
+
+	memset(s, 0, sizeof *s);
+	s->responses = responses;
+	s->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	assert_int_equal(bind(s->fd, (struct sockaddr *)&address, sizeof address), 0);
+	assert_int_equal(listen(s->fd, 8), 0);
+	assert_int_equal(getsockname(s->fd, (struct sockaddr *)&address, &len), 0);
+	(void)snprintf(s->url, sizeof s->url, "http://127.0.0.1:%u/", ntohs(address.sin_port));
+	for (size_t i = 0; i < CONNECTIONS; i++)
+		assert_int_equal(pthread_create(&s->threads[i], NULL, serve, s), 0);
+}
+
+static void stop_server(struct scripted_server *s)
+{
+	(void)shutdown(s->fd, SHUT_RDWR);
+	for (size_t i = 0; i < CONNECTIONS; i++)
+		(void)pthread_join(s->threads[i], NULL);
+	close(s->fd);
+}
+
+static void trace_append(struct fixture *s, const char *text, size_t len)
+{
+	const size_t used = strlen(s->trace);
+
+	/* Keep only the first bytes of a long body. */
+	(void)snprintf(s->trace + used, sizeof s->trace - used, "%.*s", len > 64 ? 64 : (int)len,
+	               text);
+}
+
+static void on_headers(void *arg, uint64_t request_id, const struct http_client_head *h)
+{
+	char text[128];
+
+	(void)snprintf(text, sizeof text, "%u: %u %s %s\n", (unsigned)request_id, h->code, h->type,
+	               h->session);
+	trace_append(arg, text, sizeof text);
+}
+
+static void on_body(void *arg, uint64_t request_id, const void *bytes, size_t len)
+{
+	(void)request_id;
+	trace_append(arg, bytes, len);
+}
+
+static void on_complete(void *arg, uint64_t request_id, const char *failure, bool sent)
+{
+	struct fixture *s = arg;
+	char text[64];
+
+	(void)snprintf(text, sizeof text, "\n%u: %s\n", (unsigned)request_id,
+	               failure == NULL ? "done"
+	               : sent          ? "broke"
+	                               : "never sent");
+	trace_append(s, text, sizeof text);
+	s->completed++;
+}
+
+static void fixture_open(struct fixture *s, bool share_connections)
+{
+	const struct http_client_config config = {.connect_timeout_ms = 1500,
+	                                          .multiplex = share_connections};
+	const struct http_client_ops ops = {
+	    .on_headers = on_headers, .on_body = on_body, .on_complete = on_complete};
+
+	memset(s, 0, sizeof *s);
+	assert_int_equal(uv_loop_init(&s->loop), 0);
+	assert_int_equal(http_client_open(&s->loop, &config, &ops, &s->client), ST_OK);
+}
+
+static void fixture_close(struct fixture *s)
+{
+	http_client_close(s->client);
+	(void)uv_run(&s->loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&s->loop), 0);
+}
+
+static void send_get(struct fixture *s, uint64_t request_id, const char *url, bool once)
+{
+	const struct http_client_request request = {.id = request_id,
+	                                            .arg = s,
+	                                            .method = "GET",
+	                                            .url = url,
+	                                            .headers = "A: b\n",
+	                                            .at_most_once = once};
+
+	assert_int_equal(http_client_send(s->client, &request), ST_OK);
+}
+
+static void run_until_completed(struct fixture *s, unsigned n)
+{
+	while (s->completed < n)
+		(void)uv_run(&s->loop, UV_RUN_ONCE);
+}
+
+TEST(response_is_delivered_to_callbacks)
+{
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+	struct scripted_server server;
+	struct fixture s;
+
+	start_server(&server, responses);
+	fixture_open(&s, false);
+	send_get(&s, 7, server.url, false);
+	run_until_completed(&s, 1);
+	assert_string_equal(s.trace, "7: 200 text/plain s\nhi\n7: done\n");
+	fixture_close(&s);
+	stop_server(&server);
+	assert_int_equal(server.requests, 1);
+}
+
+/* Otherwise a pooled connection from an address that the host has lost would stay in use. */
+TEST(pooled_connection_has_a_retransmission_limit)
+{
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+	struct scripted_server server;
+	unsigned n_limited = 0;
+	struct fixture s;
+
+	start_server(&server, responses);
+	fixture_open(&s, true);
+	send_get(&s, 1, server.url, false);
+	run_until_completed(&s, 1);
+	for (int fd = 0; fd < 256; fd++) {
+		int timeout_ms = 0;
+		socklen_t len = sizeof timeout_ms;
+
+		(void)getsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, &len);
+		n_limited += timeout_ms == NET_CLIENT_USER_TIMEOUT_MS;
+	}
+	fixture_close(&s);
+	stop_server(&server);
+	assert_int_equal(n_limited, 1);
+}
+
+/* A request on a reused connection may be retried if that connection turns out to be closed (RFC
+ * 9110, 9.2.2). This must not happen to at-most-once requests. */
+TEST(at_most_once_request_uses_a_new_connection)
+{
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+
+	for (unsigned once = 0; once < 2; once++) {
+		struct scripted_server server;
+		struct fixture s;
+
+		start_server(&server, responses);
+		fixture_open(&s, false);
+		send_get(&s, 1, server.url, false);
+		run_until_completed(&s, 1);
+		s.trace[0] = '\0';
+		/* The server drops the second request on a connection, but responds on a new
+		 * connection. */
+		send_get(&s, 2, server.url, once);
+		run_until_completed(&s, 2);
+		assert_string_equal(s.trace, "2: 200 text/plain s\nhi\n2: done\n");
+		fixture_close(&s);
+		stop_server(&server);
+		assert_int_equal(server.requests, once ? 2 : 3);
+	}
+}
+
+/* With connection sharing, an at-most-once request reuses a connection too. If that connection
+ * closes, the request fails without a retry. */
+TEST(at_most_once_request_on_shared_connection_is_not_retried)
+{
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+
+	for (unsigned once = 0; once < 2; once++) {
+		struct fixture s;
+		struct http_client_request post = {
+		    .id = 2,
+		    .arg = &s,
+		    .method = "POST",
+		    .headers = "",
+		    .body = {(const uint8_t *)"text", 4},
+		    .at_most_once = once,
+		};
+		struct scripted_server server;
+
+		start_server(&server, responses);
+		post.url = server.url;
+		fixture_open(&s, true);
+		send_get(&s, 1, server.url, false);
+		run_until_completed(&s, 1);
+		s.trace[0] = '\0';
+		assert_int_equal(http_client_send(s.client, &post), ST_OK);
+		run_until_completed(&s, 2);
+		assert_string_equal(s.trace,
+		                    once ? "\n2: broke\n" : "2: 200 text/plain s\nhi\n2: done\n");
+		fixture_close(&s);
+		stop_server(&server);
+		assert_int_equal(server.requests, once ? 2 : 3);
+	}
+}
+
+TEST(request_does_not_wait_for_an_unanswered_one)
+{
+	enum { POLLS_MAX = 20000, POLL_US = 1000 };
+	static const char *const responses[] = {"", NULL};
+	struct scripted_server server;
+	struct fixture s;
+
+	start_server(&server, responses);
+	fixture_open(&s, true);
+	send_get(&s, 1, server.url, false);
+	send_get(&s, 2, server.url, false);
+	for (unsigned i = 0; i < POLLS_MAX && server.requests < 2; i++) {
+		(void)uv_run(&s.loop, UV_RUN_NOWAIT);
+		(void)usleep(POLL_US);
+	}
+	fixture_close(&s);
+	stop_server(&server);
+	assert_int_equal(server.requests, 2);
+}
+
+TEST(graceful_close_sends_pending_request_without_callbacks)
+{
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+	struct scripted_server server;
+	struct fixture s;
+	struct http_client_request last = {
+	    .id = 1, .arg = &s, .method = "DELETE", .headers = "", .timeout_ms = 10000};
+
+	start_server(&server, responses);
+	last.url = server.url;
+	fixture_open(&s, false);
+	assert_int_equal(http_client_send(s.client, &last), ST_OK);
+	http_client_close_gracefully(s.client);
+	(void)uv_run(&s.loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&s.loop), 0);
+	stop_server(&server);
+	assert_int_equal(server.requests, 1);
+	assert_string_equal(s.trace, "");
+}
+
+TEST(failure_reports_whether_the_request_was_sent)
+{
+	static const char *const responses[] = {NULL};
+	struct scripted_server server;
+	struct fixture s;
+
+	start_server(&server, responses);
+	fixture_open(&s, false);
+	send_get(&s, 1, server.url, true);
+	run_until_completed(&s, 1);
+	stop_server(&server);
+	send_get(&s, 2, server.url, true);
+	run_until_completed(&s, 2);
+	assert_string_equal(s.trace, "\n1: broke\n\n2: never sent\n");
+	fixture_close(&s);
+}
+
+TEST(large_response_waits_while_paused)
+{
+	enum { LONG = 8 << 20 };
+	static char text[LONG + 128];
+	static const char *const responses[] = {text, NULL};
+	const int head =
+	    snprintf(text, sizeof text, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n", LONG);
+	struct scripted_server server;
+	struct fixture s;
+
+	memset(text + head, 'x', LONG);
+	start_server(&server, responses);
+	fixture_open(&s, false);
+	http_client_pause(s.client, NULL, true);
+	send_get(&s, 1, server.url, false);
+	send_get(&s, 2, "http://127.0.0.1:1/", false);
+	run_until_completed(&s, 1);
+	assert_non_null(strstr(s.trace, "2: never sent"));
+	http_client_pause(s.client, NULL, false);
+	run_until_completed(&s, 2);
+	assert_non_null(strstr(s.trace, "1: done"));
+	fixture_close(&s);
+	stop_server(&server);
+}
+
+TEST(host_name_starting_with_127_uses_the_proxy)
+{
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+	struct scripted_server proxy;
+	struct fixture s;
+
+	start_server(&proxy, responses);
+	assert_int_equal(setenv("http_proxy", proxy.url, 1), 0);
+	assert_int_equal(setenv("no_proxy", "other.invalid", 1), 0);
+	fixture_open(&s, false);
+	send_get(&s, 1, "http://127.example.invalid/", false);
+	run_until_completed(&s, 1);
+	fixture_close(&s);
+	stop_server(&proxy);
+	assert_int_equal(unsetenv("http_proxy"), 0);
+	assert_int_equal(unsetenv("no_proxy"), 0);
+	assert_int_equal(proxy.requests, 1);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(response_is_delivered_to_callbacks),
+	    cmocka_unit_test(pooled_connection_has_a_retransmission_limit),
+	    cmocka_unit_test(at_most_once_request_uses_a_new_connection),
+	    cmocka_unit_test(at_most_once_request_on_shared_connection_is_not_retried),
+	    cmocka_unit_test(request_does_not_wait_for_an_unanswered_one),
+	    cmocka_unit_test(graceful_close_sends_pending_request_without_callbacks),
+	    cmocka_unit_test(failure_reports_whether_the_request_was_sent),
+	    cmocka_unit_test(large_response_waits_while_paused),
+	    cmocka_unit_test(host_name_starting_with_127_uses_the_proxy),
+	};
+
+	return RUN_TESTS(tests);
+}

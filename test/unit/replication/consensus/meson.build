@@ -1,0 +1,22 @@
+raft_cluster_src = files('../../../support/raft_cluster.c')
+foreach name : ['change', 'commit_index', 'consensus', 'commit_checkpoint', 'snapshots', 'promise', 'validate', 'wire']
+  test(name, executable('test_' + name, 'test_' + name + '.c', raft_cluster_src, dependencies: [disk_dep, consensus_dep, cmocka_dep],
+    include_directories: [src_inc, test_inc]), suite: ['unit', 'consensus'], protocol: 'tap',
+    env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
+endforeach
+foreach name : ['aio_reaper', 'segment', 'storage', 'storage_chunks']
+  test(name, executable('test_' + name, 'test_' + name + '.c', files('../../../support/disk_node.c'),
+    dependencies: [consensus_dep, cmocka_dep], include_directories: [src_inc, test_inc]),
+    suite: ['unit', 'consensus'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
+endforeach
+foreach name : ['damage', 'log_writer']
+  test(name, executable('test_' + name, 'test_' + name + '.c', files('../../../support/disk_node.c', '../../../support/disk_image.c'),
+    dependencies: [consensus_dep, cmocka_dep], include_directories: [src_inc, test_inc]),
+    suite: ['unit', 'consensus'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'], timeout: 180)
+endforeach
+test('offline', executable('test_offline', 'test_offline.c', files('../../../support/disk_node.c'),
+  dependencies: [consensus_dep, cmocka_dep], include_directories: [src_inc, test_inc]),
+  suite: ['unit', 'consensus'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
+test('heap', executable('test_heap', 'test_heap.c', dependencies: [consensus_dep, cmocka_dep],
+  include_directories: [src_inc, test_inc], link_args: ['-Wl,--wrap=malloc', '-Wl,--wrap=free']),
+  suite: ['unit', 'consensus'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

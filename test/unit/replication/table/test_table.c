@@ -1,0 +1,472 @@
+/* Tests for replicated tables. They define tables of their own, which no other file knows. */
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+#include <uv.h>
+
+#include "../replica/core_fixture.h"
+#include "auth/identity/tables.h"
+#include "gateway/frontend/tables.h"
+#include "replication/cluster/internal.h"
+#include "testing.h"
+
+static const struct table codes = {.name = "codes", .rows_max = 3, .bytes_max = 32};
+static const struct table large = {.name = "code", .rows_max = 1000, .bytes_max = 1 << 20};
+
+struct outcome {
+	bool done;
+	enum status st;
+	uint64_t revision;
+	size_t len;
+	char value[64];
+};
+
+static struct core_fixture replica;
+static struct state *client;
+static struct tables tables;
+static int64_t now_ms;
+
+static int open_replica(void **state)
+{
+	(void)state;
+	(void)core_fixture_open(&replica);
+	replica.core->cluster->state = CLUSTER_SERVING;
+	replica.core->seq = steps_seq; /* the fixture has applied commands with the same origin */
+	assert_int_equal(state_new(replica.core, 1, &client), ST_OK);
+	tables_init(&tables, client);
+	now_ms = 1000;
+	return 0;
+}
+
+static int close_replica(void **state)
+{
+	(void)state;
+	core_fixture_close(&replica);
+	state_free(client);
+	return 0;
+}
+
+/* Act as the cluster for one round trip: commit the pending writes as one log entry, and confirm
+ * the pending reads. Returns false if there were none. */
+static bool run_round(void)
+{
+	struct requests *requests = &replica.core->requests;
+	const uint64_t index = store_index(replica.core->store) + 1;
+	const bool busy = requests->n > 0;
+	struct queue *front;
+
+	while ((front = queue_front(&requests->queued)) != NULL) {
+		struct request *write = CONTAINER_OF(front, struct request, link);
+		struct buf result;
+
+		buf_init(&result, STORE_RESULT_MAX);
+		assert_int_equal(
+		    store_apply(replica.core->store, index, write->bytes, write->len, &result),
+		    ST_OK);
+		requests_finish(requests, write, ST_OK, result.base, result.len);
+		buf_close(&result);
+	}
+	while ((front = queue_front(&requests->waiting)) != NULL)
+		requests_finish(requests, CONTAINER_OF(front, struct request, link), ST_OK, NULL,
+		                0);
+	requests_run_callbacks(requests);
+	return busy;
+}
+
+static void settle(void)
+{
+	for (unsigned rounds = 0; run_round(); rounds++)
+		assert_true(rounds < 1000);
+}
+
+static void on_done(void *arg, enum status st, const struct table_row *row)
+{
+	struct outcome *outcome = arg;
+
+	assert_false(outcome->done);
+	*outcome = (struct outcome){true, st, row->revision, row->value.len, ""};
+	if (row->value.len > 0 && row->value.len < sizeof outcome->value)
+		memcpy(outcome->value, row->value.at, row->value.len);
+}
+
+static void submit(struct table_request request, struct outcome *ret)
+{
+	ret->done = false;
+	table_submit(&tables, &request, now_ms, on_done, ret);
+}
+
+static struct outcome run(struct table_request request)
+{
+	struct outcome outcome;
+
+	submit(request, &outcome);
+	settle();
+	assert_true(outcome.done);
+	return outcome;
+}
+
+static struct table_request put(const struct table *table, const char *key, const char *value)
+{
+	return (struct table_request){.table = table,
+	                              .action = TABLE_PUT,
+	                              .key = key,
+	                              .value = {(const uint8_t *)value, strlen(value)}};
+}
+
+static struct table_request get(const struct table *table, const char *key)
+{
+	return (struct table_request){.table = table, .action = TABLE_GET, .key = key};
+}
+
+static struct table_request delete_of(const struct table *table, const char *key)
+{
+	return (struct table_request){.table = table, .action = TABLE_DELETE, .key = key};
+}
+
+static struct table_request if_revision(struct table_request request, uint64_t revision)
+{
+	request.conditional = true;
+	request.revision = revision;
+	return request;
+}
+
+static struct table_request until(struct table_request request, int64_t expires_ms)
+{
+	request.expires_ms = expires_ms;
+	return request;
+}
+
+static size_t stored_entries(void)
+{
+	const struct session_id id = tables_session();
+	struct session_view session;
+
+	assert_int_equal(store_get_session(replica.core->store, &id, &session), ST_OK);
+	return session.n_keys;
+}
+
+static void append_key(void *keys, const struct table_row *row)
+{
+	strncat(keys, (const char *)row->key.at, row->key.len);
+}
+
+static const char *keys_of(const struct table *table)
+{
+	static char keys[64];
+
+	keys[0] = '\0';
+	table_foreach(replica.core->store, table, now_ms, append_key, keys);
+	return keys;
+}
+
+/* --- On the replica's loop ------------------------------------------------------------------- */
+
+TEST(tables_keep_their_rows_apart)
+{
+	const size_t sessions = store_session_count(replica.core->store);
+
+	assert_int_equal(run(get(&codes, "a")).st, ST_NOT_FOUND);
+	assert_int_equal(run(put(&codes, "b", "2")).st, ST_OK);
+	assert_int_equal(run(put(&codes, "a", "1")).st, ST_OK);
+	assert_int_equal(run(put(&large, "s/a", "")).st, ST_OK);
+	assert_string_equal(run(get(&codes, "a")).value, "1");
+	assert_int_equal(run(get(&large, "a")).st, ST_NOT_FOUND);
+	assert_string_equal(keys_of(&codes), "ab");
+	assert_string_equal(keys_of(&large), "s/a");
+	assert_string_equal(run(delete_of(&codes, "a")).value, "1");
+	assert_int_equal(run(delete_of(&codes, "a")).st, ST_NOT_FOUND);
+	assert_int_equal(store_session_count(replica.core->store), sessions);
+}
+
+TEST(failed_condition_returns_the_current_row)
+{
+	const struct outcome first = run(if_revision(put(&codes, "a", "1"), 0));
+	const struct outcome refused = run(if_revision(put(&codes, "a", "2"), 0));
+
+	assert_int_equal(refused.st, ST_REFUSED);
+	assert_string_equal(refused.value, "1");
+	assert_int_equal(refused.revision, first.revision);
+	assert_int_equal(run(if_revision(put(&codes, "a", "3"), first.revision)).st, ST_OK);
+	assert_int_equal(run(if_revision(delete_of(&codes, "a"), first.revision)).st, ST_REFUSED);
+	assert_int_equal(run(if_revision(put(&codes, "b", "1"), first.revision)).st, ST_REFUSED);
+	assert_string_equal(run(get(&codes, "a")).value, "3");
+}
+
+TEST(concurrent_writes_take_effect_one_at_a_time)
+{
+	const uint64_t revision = run(put(&codes, "a", "0")).revision;
+	struct outcome first;
+	struct outcome second;
+
+	submit(if_revision(put(&codes, "a", "1"), revision), &first);
+	submit(if_revision(put(&codes, "a", "2"), revision), &second);
+	settle();
+	assert_true(first.st == ST_OK && second.st == ST_REFUSED);
+	/* Commands of one log entry share its index, but two values must not share a revision. */
+	submit(put(&codes, "a", "3"), &first);
+	submit(put(&codes, "a", "4"), &second);
+	settle();
+	assert_true(first.st == ST_OK && second.st == ST_OK && first.revision < second.revision);
+	submit(delete_of(&codes, "a"), &first);
+	submit(delete_of(&codes, "a"), &second);
+	settle();
+	assert_true(first.st == ST_OK && second.st == ST_NOT_FOUND);
+	assert_string_equal(first.value, "4");
+}
+
+TEST(veto_removes_a_row_that_was_in_flight)
+{
+	struct table_request vetoed = put(&codes, "a", "1");
+	struct outcome outcome;
+	struct outcome block;
+
+	table_request_unless_blocked(&vetoed, "ann");
+	assert_int_equal(run(vetoed).st, ST_OK);
+	assert_int_equal(run(put(&blocked_users_table, "ann", "{}")).st, ST_OK);
+	assert_int_equal(run(vetoed).st, ST_OK); /* an existing row can be replaced */
+	assert_int_equal(run(delete_of(&codes, "a")).st, ST_OK);
+	assert_int_equal(run(vetoed).st, ST_REFUSED);
+	assert_int_equal(run(get(&codes, "a")).st, ST_NOT_FOUND);
+
+	/* Both reads are confirmed before either write is committed. */
+	assert_int_equal(run(delete_of(&blocked_users_table, "ann")).st, ST_OK);
+	submit(put(&blocked_users_table, "ann", "{}"), &block);
+	submit(vetoed, &outcome);
+	settle();
+	assert_int_equal(outcome.st, ST_REFUSED);
+	assert_string_equal(outcome.value, "1");
+	assert_int_equal(run(get(&codes, "a")).st, ST_NOT_FOUND);
+}
+
+TEST(expired_row_is_absent)
+{
+	const uint64_t revision = run(until(put(&codes, "a", "1"), 2000)).revision;
+
+	now_ms = 1999;
+	assert_string_equal(keys_of(&codes), "a");
+	now_ms = 2000;
+	assert_string_equal(keys_of(&codes), "");
+	assert_int_equal(run(get(&codes, "a")).st, ST_NOT_FOUND);
+	assert_int_equal(run(delete_of(&codes, "a")).st, ST_NOT_FOUND);
+	assert_int_equal(run(if_revision(put(&codes, "a", "2"), revision)).st, ST_REFUSED);
+	assert_int_equal(run(if_revision(put(&codes, "a", "3"), 0)).st, ST_OK);
+	assert_string_equal(run(get(&codes, "a")).value, "3");
+}
+
+TEST(put_deletes_expired_rows)
+{
+	char key[16];
+
+	for (size_t i = 0; i < large.rows_max; i++) {
+		(void)snprintf(key, sizeof key, "%zu", i);
+		assert_int_equal(run(until(put(&large, key, ""), i == 0 ? 0 : 2000)).st, ST_OK);
+	}
+	assert_int_equal(run(put(&api_keys_table, "id", "record without an expiry")).st, ST_OK);
+	assert_int_equal(run(put(&large, "new", "")).st, ST_LIMIT);
+	now_ms = INT64_MAX;
+	assert_int_equal(run(put(&large, "new", "")).st, ST_OK);
+	assert_int_equal(stored_entries(), 3);
+}
+
+TEST(limits_count_puts_in_flight)
+{
+	static const char *const keys[] = {"a", "b", "c", "d"};
+	struct outcome outcomes[4];
+
+	for (size_t i = 0; i < 4; i++)
+		submit(put(&codes, keys[i], "1234567"), &outcomes[i]);
+	settle();
+	assert_int_equal(outcomes[3].st, ST_LIMIT);
+	assert_string_equal(keys_of(&codes), "abc");
+	submit(put(&codes, "a", "123456789012345"), &outcomes[0]); /* now 32 bytes */
+	submit(put(&codes, "b", "12345678"), &outcomes[1]);
+	settle();
+	assert_true(outcomes[0].st == ST_OK && outcomes[1].st == ST_LIMIT);
+	assert_int_equal(run(put(&codes, "b", "7654321")).st, ST_OK);
+}
+
+TEST(flood_of_puts_does_not_delay_other_tables)
+{
+	static struct outcome outcomes[TABLE_PUTS_MAX + 1];
+	char key[16];
+
+	for (unsigned i = 0; i <= TABLE_PUTS_MAX; i++) {
+		(void)snprintf(key, sizeof key, "%u", i);
+		submit(put(&large, key, ""), &outcomes[i]);
+	}
+	assert_int_equal(outcomes[TABLE_PUTS_MAX].st, ST_BUSY);
+	assert_int_equal(run(put(&codes, "a", "")).st, ST_OK);
+	assert_int_equal(stored_entries(), TABLE_PUTS_MAX + 1);
+}
+
+TEST(values_can_be_large_but_keys_cannot)
+{
+	static char text[3 * INLINE_VALUE_MAX];
+
+	memset(text, 'x', sizeof text - 1);
+	assert_int_equal(run(put(&large, "a", text)).st, ST_OK);
+	assert_int_equal(run(get(&large, "a")).len, sizeof text - 1);
+	text[254 - strlen(large.name) + 1] = '\0';
+	assert_int_equal(run(put(&large, text, "")).st, ST_INVALID);
+	assert_int_equal(run(put(&large, text + 1, "")).st, ST_OK);
+}
+
+TEST(requests_fail_without_a_quorum)
+{
+	struct outcome outcome;
+
+	assert_int_equal(run(put(&codes, "a", "1")).st, ST_OK);
+	submit(get(&codes, "a"), &outcome);
+	requests_fail_all(&replica.core->requests, ST_FENCED);
+	settle();
+	assert_true(outcome.st == ST_FENCED && outcome.revision == 0);
+}
+
+static void assert_entry(const char *name, const char *value)
+{
+	const struct session_id id = {"credentials"};
+	struct value_view entry;
+
+	assert_int_equal(store_get_value_view(replica.core->store, &id, (const uint8_t *)name,
+	                                      strlen(name), &entry),
+	                 ST_OK);
+	assert_int_equal(entry.len, strlen(value));
+	assert_memory_equal(entry.bytes, value, entry.len);
+}
+
+TEST(keys_and_blocks_are_stored_as_in_0_3_0)
+{
+	assert_int_equal(run(put(&api_keys_table, "id", "{}")).st, ST_OK);
+	assert_int_equal(run(put(&blocked_users_table, "mallory", "[]")).st, ST_OK);
+	assert_entry("key/id", "{}");
+	assert_entry("!mallory", "[]");
+	assert_int_equal(run(until(put(&api_keys_table, "id", "{}"), 2000)).st, ST_INVALID);
+}
+
+/* --- On the HTTP thread ---------------------------------------------------------------------- */
+
+enum { HTTP_STEPS = 4 };
+
+/* A service that makes one request after another, and records what its mirror holds at each reply.
+ * The test reads it after the thread has exited. */
+static struct {
+	struct frontend *frontend;
+	struct table_mirror mirror;
+	struct replica_request request;
+	atomic_uint step;
+	unsigned updates;
+	struct outcome outcomes[HTTP_STEPS];
+	uint64_t mirrored[HTTP_STEPS]; /* the revision of the row "a" */
+	bool hides_expired_row;
+} service;
+
+static void on_mirror_change(struct table_mirror *mirror)
+{
+	service.updates++;
+	if (mirror->n_rows > 0)
+		service.hides_expired_row = table_mirror_find(mirror, "a", 2000) == NULL;
+}
+
+static void submit_next(void *arg)
+{
+	const struct table_request steps[HTTP_STEPS] = {until(put(&codes, "a", "1"), 2000),
+	                                                put(&large, "a", "2"), get(&codes, "a"),
+	                                                delete_of(&codes, "a")};
+
+	(void)arg;
+	if (service.request.id == 0 && service.step < HTTP_STEPS)
+		frontend_table_submit(service.frontend, &service.request, &steps[service.step]);
+}
+
+static void on_reply(struct replica_request *request, const struct ipc_reply *reply)
+{
+	const struct table_row *mirrored = table_mirror_find(&service.mirror, "a", 0);
+	struct table_row row;
+	const enum status st = frontend_table_result(reply, &row);
+
+	(void)request;
+	on_done(&service.outcomes[service.step], st, &row);
+	service.mirrored[service.step] = mirrored == NULL ? 0 : mirrored->revision;
+	service.step++;
+	submit_next(NULL);
+}
+
+static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s *loop)
+{
+	(void)arg;
+	(void)loop;
+	service.frontend = f;
+	service.request.on_reply = on_reply;
+	service.mirror = (struct table_mirror){.table = &codes, .on_change = on_mirror_change};
+	frontend_mirror_table(f, &service.mirror);
+	return ST_OK;
+}
+
+static int64_t zero_clock(void *arg)
+{
+	(void)arg;
+	return 0;
+}
+
+TEST(mirror_is_updated_before_the_reply)
+{
+	static const struct frontend_service_ops service_ops = {.open = open_service,
+	                                                        .tick = submit_next};
+	const struct frontend_ops ops = {.now_us = zero_clock, .wall_ms = zero_clock};
+	const struct frontend_config config = {
+	    .http = {.interface = "127.0.0.1", .max_connections = 1},
+	    .tables = &tables,
+	    .routes = &(struct route){.path = NULL},
+	    .services = {{&service_ops, NULL}}};
+	struct frontend *frontend;
+	uv_loop_t loop;
+
+	assert_int_equal(uv_loop_init(&loop), 0);
+	assert_int_equal(frontend_open(&loop, &config, &ops, client, &frontend), ST_OK);
+	while (service.step < HTTP_STEPS) {
+		(void)uv_run(&loop, UV_RUN_NOWAIT);
+		settle();
+	}
+	assert_true(frontend_close(frontend));
+	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	frontend_free(frontend);
+	table_mirror_close(&service.mirror);
+	for (unsigned i = 0; i < HTTP_STEPS; i++) {
+		assert_int_equal(service.outcomes[i].st, ST_OK);
+		assert_string_equal(service.outcomes[i].value, i == 1 ? "2" : "1");
+		assert_int_equal(service.mirrored[i], i < 3 ? service.outcomes[0].revision : 0);
+	}
+	assert_int_equal(service.updates, 2); /* none for the other table */
+	assert_true(service.hides_expired_row);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test_setup_teardown(tables_keep_their_rows_apart, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(failed_condition_returns_the_current_row, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(concurrent_writes_take_effect_one_at_a_time,
+	                                    open_replica, close_replica),
+	    cmocka_unit_test_setup_teardown(veto_removes_a_row_that_was_in_flight, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(expired_row_is_absent, open_replica, close_replica),
+	    cmocka_unit_test_setup_teardown(put_deletes_expired_rows, open_replica, close_replica),
+	    cmocka_unit_test_setup_teardown(limits_count_puts_in_flight, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(flood_of_puts_does_not_delay_other_tables, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(values_can_be_large_but_keys_cannot, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(requests_fail_without_a_quorum, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(keys_and_blocks_are_stored_as_in_0_3_0, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(mirror_is_updated_before_the_reply, open_replica,
+	                                    close_replica),
+	};
+
+	return RUN_TESTS(tests);
+}

@@ -1,0 +1,96 @@
+/* Tests for substituting tool arguments into a command's argv. */
+#include <signal.h>
+#include <string.h>
+
+#include <uv.h>
+
+#include "upstream/provider/exec_config.h"
+#include "upstream/provider/provider.h"
+
+#include "call_fixture.h"
+
+/* Register command, a JSON argv array, as a tool and call it with the given JSON arguments. Stores
+ * the result in ret. */
+static void call_command_tool(const char *command, const char *arguments, char ret[256])
+{
+	json_t *argv = json_loads(command, 0, NULL);
+	json_t *params =
+	    json_pack("{s:o}", "arguments", json_loads(arguments, JSON_ALLOW_NUL, NULL));
+	struct test_call a = {.call = {.ops = &test_call_ops, .params = params}};
+	char reason[EXEC_ERROR_MAX] = "";
+	struct exec_provider *p;
+	struct catalog *c;
+	uv_loop_t loop;
+
+	assert_int_equal(uv_loop_init(&loop), 0);
+	assert_int_equal(catalog_new(&c), ST_OK);
+	assert_int_equal(exec_provider_new(&p), ST_OK);
+	exec_provider_set_loop(p, &loop, NULL);
+	assert_int_equal(
+	    exec_provider_add(p,
+	                      json_pack("{s:{s:{s:o, s:{s:s}}}}", "tools", "say", "command", argv,
+	                                "inputSchema", "type", "object"),
+	                      "test", c, reason),
+	    ST_OK);
+	a.call.entry = catalog_find(c, CATALOG_TOOL, "say");
+	a.call.entry->provider->start(a.call.entry->provider, &a.call);
+	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	memcpy(ret, a.result, sizeof a.result);
+	json_decref(params);
+	catalog_free(c);
+	exec_provider_free(p);
+}
+
+TEST(arguments_are_substituted_without_word_splitting)
+{
+	static const char command[] =
+	    "[\"printf\", \"<%s>\", \"{{a}}\", \"--b={{b}}\", \"{{c}}\", \"{{d}}{{a}}\"]";
+	char result[256];
+
+	call_command_tool(command, "{\"a\": \"x y; $HOME\", \"b\": 2.5, \"c\": [true]}", result);
+	assert_string_equal(result, "{\"content\":[{\"type\":\"text\",\"text\":"
+	                            "\"<x y; $HOME><--b=2.5><[true]>\"}]}");
+	call_command_tool(command, "{\"a\": \"{{b}}\", \"b\": \"\"}", result);
+	assert_string_equal(result,
+	                    "{\"content\":[{\"type\":\"text\",\"text\":\"<{{b}}><--b=>\"}]}");
+}
+
+TEST(argument_containing_nul_is_rejected)
+{
+	char result[256];
+
+	call_command_tool("[\"echo\", \"{{a}}\"]", "{\"a\": \"safe\\u0000.txt\"}", result);
+	assert_non_null(strstr(result, "echo: arguments must not contain NUL bytes"));
+	assert_non_null(strstr(result, "\"isError\":true"));
+}
+
+TEST(executable_cannot_depend_on_an_argument)
+{
+	char reason[EXEC_ERROR_MAX] = "";
+	struct exec_provider *p;
+	struct catalog *c;
+
+	assert_int_equal(catalog_new(&c), ST_OK);
+	assert_int_equal(exec_provider_new(&p), ST_OK);
+	assert_int_equal(
+	    exec_provider_add(p, json_pack("{s:{s:{s:[s]}}}", "tools", "any", "command", "{{a}}"),
+	                      "test", c, reason),
+	    ST_INVALID);
+	assert_string_equal(
+	    reason, "test: tools, any: the executable name must not contain a {{placeholder}}");
+	catalog_free(c);
+	exec_provider_free(p);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(arguments_are_substituted_without_word_splitting),
+	    cmocka_unit_test(argument_containing_nul_is_rejected),
+	    cmocka_unit_test(executable_cannot_depend_on_an_argument),
+	};
+
+	(void)signal(SIGPIPE, SIG_IGN); /* as in a node: some commands do not read stdin */
+	return RUN_TESTS(tests);
+}
