@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "auth/oauth_client/grant_refresh.h"
+#include "auth/upstream_oauth/grant_refresh.h"
 #include "sim/environment/process.h"
 #include "sim/environment/system.h"
 

@@ -1,4 +1,4 @@
-/* Nodes that compete to refresh one grant (auth/oauth_client/grant_refresh.h), a provider that
+/* Nodes that compete to refresh one grant (auth/upstream_oauth/grant_refresh.h), a provider that
  * revokes the grant when a refresh token is reused, and the checker of their guarantees. */
 #ifndef SIM_WORKLOADS_GRANT_USER_H
 #define SIM_WORKLOADS_GRANT_USER_H

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "auth/oauth_server/exchange.h"
+#include "auth/authorization_server/exchange.h"
 #include "sim/environment/process.h"
 
 enum {

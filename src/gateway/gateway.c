@@ -11,7 +11,7 @@
 #include "gateway/audit/write_ahead.h"
 #include "gateway/auth/auth.h"
 #include "gateway/auth/digest_key.h"
-#include "gateway/auth/oauth.h"
+#include "gateway/auth/resource_server.h"
 #include "gateway/call/calls.h"
 #include "gateway/catalog/admin_tools.h"
 #include "gateway/catalog/changes.h"
@@ -280,10 +280,10 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	if (calls_open(gw, loop) != ST_OK)
 		return ST_NOMEM;
 	if (pipeline_open(gw, loop) == ST_OK &&
-	    oauth_server_open(gw->config.oauth, f, loop) == ST_OK &&
+	    resource_server_open(gw->config.oauth, f, loop) == ST_OK &&
 	    telemetry_open(gw, loop) == ST_OK && erlang_registry_open(gw, loop) == ST_OK)
 		return ST_OK;
-	oauth_server_close(gw->config.oauth);
+	resource_server_close(gw->config.oauth);
 	telemetry_close(gw);
 	pipeline_close(gw);
 	calls_close(gw);
@@ -315,7 +315,7 @@ static void gateway_tick(void *arg)
 	}
 	access_query_tick(gw);
 	erlang_registry_tick(gw);
-	oauth_server_tick(gw->config.oauth);
+	resource_server_tick(gw->config.oauth);
 	telemetry_tick(gw);
 	if (gw->config.upstreams != NULL) {
 		if (auth_take_block_change(gw))
@@ -403,7 +403,7 @@ static void gateway_close(void *arg)
 	pipeline_close(gw);
 	erlang_registry_close(gw);
 	access_close(gw);
-	oauth_server_close(gw->config.oauth);
+	resource_server_close(gw->config.oauth);
 	if (gw->config.upstreams != NULL)
 		upstream_set_close(gw->config.upstreams);
 	telemetry_close(gw);

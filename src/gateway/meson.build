@@ -10,7 +10,7 @@ gateway_src = files(
   'auth/auth.c',
   'auth/auth_state.c',
   'auth/digest_key.c',
-  'auth/oauth.c',
+  'auth/resource_server.c',
   'call/authorize.c',
   'call/backlog.c',
   'call/call.c',
@@ -82,7 +82,7 @@ gateway_src = files(
   'transport/subscriber.c',
   'transport/tasks.c',
 )
-gateway_deps = [base_dep, os_dep, store_dep, replica_dep, mcp_dep, oauth_dep, oauth_server_dep, provider_dep, upstream_dep,
+gateway_deps = [base_dep, os_dep, store_dep, replica_dep, mcp_dep, resource_server_dep, authorization_server_dep, provider_dep, upstream_dep,
   frontend_dep, metrics_dep, trace_dep, crypto_dep]
 gateway_lib = static_library('erlmcp_gateway', gateway_src, dependencies: gateway_deps,
   c_args: hold_point_args, kwargs: module_args)

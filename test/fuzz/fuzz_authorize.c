@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "auth/oauth_server/authorize.h"
+#include "auth/authorization_server/authorize.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

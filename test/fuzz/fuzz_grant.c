@@ -2,7 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "auth/oauth_client/grant.h"
+#include "auth/upstream_oauth/grant.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "auth/oauth_server/token_form.h"
+#include "auth/authorization_server/token_form.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

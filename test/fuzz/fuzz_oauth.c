@@ -7,17 +7,18 @@
 #include <cjose/cjose.h>
 
 #include "auth/identity/user.h"
-#include "auth/oauth/key_refresh.h"
-#include "auth/oauth/resource.h"
+#include "auth/resource_server/key_refresh.h"
+#include "auth/resource_server/resource.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const struct oauth_settings settings = {.issuer = "https://idp",
-                                               .resource = "https://gw/a/mcp",
-                                               .algorithms = "RS256,PS256,ES256,ES384,ES512",
-                                               .user_claim = "email",
-                                               .groups_claim = "realm_access.roles",
-                                               .required_scopes = "mcp"};
+static const struct resource_server_settings settings = {.issuer = "https://idp",
+                                                         .resource = "https://gw/a/mcp",
+                                                         .algorithms =
+                                                             "RS256,PS256,ES256,ES384,ES512",
+                                                         .user_claim = "email",
+                                                         .groups_claim = "realm_access.roles",
+                                                         .required_scopes = "mcp"};
 
 static struct bytes_view next_line(struct bytes_view *input)
 {

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "auth/oauth_client/authorization.h"
-#include "auth/oauth_client/challenge.h"
-#include "auth/oauth_client/discovery.h"
-#include "auth/oauth_client/registration.h"
+#include "auth/upstream_oauth/authorization.h"
+#include "auth/upstream_oauth/challenge.h"
+#include "auth/upstream_oauth/discovery.h"
+#include "auth/upstream_oauth/registration.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,18 +5,18 @@
 #include <string.h>
 
 #include "auth/identity/browser_session.h"
-#include "auth/oidc/pending.h"
+#include "auth/sign_in/pending.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { METADATA, TOKENS, USERINFO, ALLOW, COOKIE, LINES };
 
-static struct oidc_settings settings = {.account_url = "https://gw",
-                                        .issuer = "https://idp",
-                                        .client_id = "id",
-                                        .client_secret = "secret",
-                                        .user_claim = "email",
-                                        .groups_claim = "groups"};
+static struct sign_in_settings settings = {.account_url = "https://gw",
+                                           .issuer = "https://idp",
+                                           .client_id = "id",
+                                           .client_secret = "secret",
+                                           .user_claim = "email",
+                                           .groups_claim = "groups"};
 static char lines[LINES][OIDC_ALLOW_MAX];
 
 static struct bytes_view view_of(const char *text)
@@ -27,24 +27,24 @@ static struct bytes_view view_of(const char *text)
 static void run_refresh(struct oidc_provider *provider)
 {
 	char principal[OAUTH_PRINCIPAL_SIZE] = "";
-	struct oidc_exchange exchange;
-	const struct oidc_user *user = &exchange.user;
-	enum oidc_step step;
+	struct sign_in_exchange exchange;
+	const struct sign_in_user *user = &exchange.user;
+	enum sign_in_step step;
 	size_t line = TOKENS;
 
 	(void)oauth_principal_of(settings.issuer, "ann", principal);
-	oidc_exchange_init_refresh(&exchange, provider, principal, "token");
-	while ((step = oidc_exchange_poll(&exchange, 1, 1)) == OIDC_SEND) {
+	sign_in_exchange_init_refresh(&exchange, provider, principal, "token");
+	while ((step = sign_in_exchange_poll(&exchange, 1, 1)) == OIDC_SEND) {
 		assert(line <= USERINFO && oauth_url_is_secure(exchange.url));
 		assert(strchr(buf_text(&exchange.headers), '\r') == NULL);
-		oidc_exchange_on_response(&exchange, 200, view_of(lines[line++]));
+		sign_in_exchange_on_response(&exchange, 200, view_of(lines[line++]));
 	}
 	if (step == OIDC_VERIFIED && !exchange.without_claims) {
 		assert(user_name_is_valid(user->name) && strcmp(user->name, user->email) == 0);
 		(void)oidc_allows(&settings, user->name, user->email, user->groups);
 	}
 	assert(exchange.reason == NULL || strpbrk(exchange.reason, "\"\\") == NULL);
-	oidc_exchange_close(&exchange);
+	sign_in_exchange_close(&exchange);
 }
 
 static void check_cookies(const char *cookie)
@@ -73,11 +73,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		lines[i][len] = '\0';
 	}
 	memcpy(settings.allow, lines[ALLOW], sizeof settings.allow);
-	(void)oidc_settings_check(&settings);
+	(void)sign_in_settings_check(&settings);
 	oidc_provider_init(&provider, &settings, settings.account_url);
 	provider.discovery.metadata = json_loads(lines[METADATA], 0, NULL);
 	buf_init(&url, SIZE_MAX);
-	if (oidc_append_authorization_url(&url, &provider, &(struct oidc_secrets){"s", "n", "v"},
+	if (oidc_append_authorization_url(&url, &provider, &(struct sign_in_secrets){"s", "n", "v"},
 	                                  true))
 		assert(strpbrk(buf_text(&url), "\r\n#") == NULL);
 	buf_close(&url);

@@ -18,12 +18,13 @@ enum { USER_NAME_MAX = 256 };
 
 /* A decoded identity. All pointers are borrowed, and NULL if absent. */
 struct user_identity {
-	const char *user;     /* satisfies user_name_is_valid(); NULL if there is no identity */
-	json_t *groups;       /* array of strings */
-	json_t *scopes;       /* array of OAuth scopes (RFC 6749, 3.3) */
-	const char *key_id;   /* public ID of the API key; NULL for an OAuth access token */
-	const char *login_id; /* of the login that issued the token (auth/oauth_server/login.h) */
-	int64_t expires_ms;   /* Unix time at which the credential expires; 0 for never */
+	const char *user;   /* satisfies user_name_is_valid(); NULL if there is no identity */
+	json_t *groups;     /* array of strings */
+	json_t *scopes;     /* array of OAuth scopes (RFC 6749, 3.3) */
+	const char *key_id; /* public ID of the API key; NULL for an OAuth access token */
+	const char
+	    *login_id; /* of the login that issued the token (auth/authorization_server/login.h) */
+	int64_t expires_ms; /* Unix time at which the credential expires; 0 for never */
 };
 
 /* Return whether name has 1 to USER_NAME_MAX - 1 bytes and no ASCII control characters. A valid

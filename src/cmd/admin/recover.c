@@ -13,9 +13,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "auth/authorization_server/login.h"
 #include "auth/identity/tables.h"
-#include "auth/oauth_client/grant.h"
-#include "auth/oauth_server/login.h"
+#include "auth/upstream_oauth/grant.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"

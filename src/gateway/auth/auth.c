@@ -12,8 +12,8 @@
 
 #include <openssl/evp.h>
 
-#include "auth/oauth_server/login.h"
-#include "gateway/auth/oauth.h"
+#include "auth/authorization_server/login.h"
+#include "gateway/auth/resource_server.h"
 #include "gateway/core/config.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"

@@ -20,7 +20,7 @@
 
 #include "auth/identity/api_key.h"
 #include "auth/identity/caller.h"
-#include "auth/oauth/resource.h"
+#include "auth/resource_server/resource.h"
 #include "gateway/core/session.h"
 #include "gateway/frontend/frontend.h"
 
@@ -161,7 +161,8 @@ json_t *auth_list_keys(struct gateway *gw, const char *user);
 /* Return whether key, whose public ID is id, has been valid since this node started. */
 bool auth_was_issued(const struct gateway *gw, struct http_text key, const char *id);
 
-/* Return the mirror of logins_table (auth/oauth_server/login.h), which is empty if sign-in is off.
+/* Return the mirror of logins_table (auth/authorization_server/login.h), which is empty if sign-in
+ * is off.
  */
 const struct table_mirror *auth_logins(const struct gateway *gw);
 

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "auth/authorization_server/login.h"
 #include "auth/identity/tables.h"
-#include "auth/oauth_server/login.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"

@@ -12,8 +12,8 @@
 struct catalog;
 struct exec_provider;
 struct keyring;
-struct oauth_server;
-struct oauth_settings;
+struct resource_server;
+struct resource_server_settings;
 struct trace_config;
 struct upstream_set;
 
@@ -23,7 +23,7 @@ struct gateway_config {
 	struct exec_provider *commands; /* tools backed by commands, or NULL */
 	struct upstream_set *upstreams; /* upstream MCP servers, or NULL */
 	const char *rules_file;         /* path of the access rules; NULL or "" for none */
-	struct oauth_server *oauth;     /* verifies OAuth access tokens, or NULL */
+	struct resource_server *oauth;  /* verifies OAuth access tokens, or NULL */
 	const char *account_url;        /* external base URL if sign-in is on, or NULL */
 	bool oauth_shares_names; /* access tokens have the issuer and user claim of sign-in */
 	bool admin_tools;        /* expose this node's status as MCP tools */
@@ -51,7 +51,7 @@ struct gateway_config {
 	uint64_t session_ttl_ms;    /* session idle timeout; 0 disables expiry */
 	/* What the metadata and challenges of the endpoints say: the external authorization server
 	 * or the built-in one. NULL if there is neither. */
-	const struct oauth_settings *protected_resource;
+	const struct resource_server_settings *protected_resource;
 	const struct keyring *(*keyring)(void); /* secrets_keyring(), or NULL without a key file */
 	/* By kind; NULL if its feature is off. */
 	const struct user_credential_source *user_credentials[USER_CREDENTIAL_KINDS];

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "gateway/auth/auth.h"
-#include "gateway/auth/oauth.h"
+#include "gateway/auth/resource_server.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
 #include "lib/http/head.h"

@@ -7,22 +7,22 @@
 /* X(NAME) stands for the descriptor NAME_feature. Features start in this order and stop in reverse.
  * mcp creates the gateway, so a feature that configures the gateway precedes it, and one that uses
  * the gateway at startup follows it. */
-#define FEATURE_LIST(X)  \
-	X(fetch)         \
-	X(secrets)       \
-	X(grants)        \
-	X(keys)          \
-	X(sign_in)       \
-	X(oauth)         \
-	X(authorization) \
-	X(access)        \
-	X(limits)        \
-	X(telemetry)     \
-	X(account)       \
-	X(dashboard)     \
-	X(mcp)           \
-	X(logins)        \
-	X(connections)   \
+#define FEATURE_LIST(X)         \
+	X(fetch)                \
+	X(secrets)              \
+	X(grants)               \
+	X(keys)                 \
+	X(sign_in)              \
+	X(resource_server)      \
+	X(authorization_server) \
+	X(access)               \
+	X(limits)               \
+	X(telemetry)            \
+	X(account)              \
+	X(dashboard)            \
+	X(mcp)                  \
+	X(logins)               \
+	X(upstream_oauth)       \
 	X(audit)
 
 #define FEATURE_DECLARE(name) extern const struct feature name##_feature;

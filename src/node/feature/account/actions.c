@@ -15,10 +15,10 @@
 #include "lib/web/form.h"
 #include "lib/web/html.h"
 #include "lib/web/page.h"
-#include "node/feature/grants/grants.h"
-#include "node/feature/logins/logins.h"
+#include "node/feature/authorization_server/logins.h"
 #include "node/feature/secrets/personal.h"
 #include "node/feature/sign_in/sign_in.h"
+#include "node/feature/upstream_oauth/grants.h"
 
 enum { ACTION_NAME_SIZE = 32, TARGET_SIZE = 256 };
 

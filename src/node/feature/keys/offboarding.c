@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "auth/authorization_server/login.h"
 #include "auth/identity/tables.h"
 #include "auth/identity/user.h"
-#include "auth/oauth_client/grant.h"
-#include "auth/oauth_server/login.h"
+#include "auth/upstream_oauth/grant.h"
 #include "auth/vault/personal_secret.h"
 #include "node/api/api_state.h"
 #include "node/api/host.h"

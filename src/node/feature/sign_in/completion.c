@@ -364,7 +364,7 @@ void sign_in_with_key(struct frontend *f, uint64_t connection,
  * address, or be listed in oidc_allow. */
 static const char *check_name(const struct completion *completion, const struct table_row *row)
 {
-	const struct oidc_user *user = &completion->call.exchange.user;
+	const struct sign_in_user *user = &completion->call.exchange.user;
 	json_t *stored = NULL;
 	const char *reason = NULL;
 
@@ -389,7 +389,7 @@ static const char *check_name(const struct completion *completion, const struct 
 
 static json_t *compute_account(struct completion *completion, const struct table_row *row)
 {
-	const struct oidc_user *user = &completion->call.exchange.user;
+	const struct sign_in_user *user = &completion->call.exchange.user;
 	const char *reason = check_name(completion, row);
 	json_t *account;
 
@@ -406,10 +406,10 @@ static json_t *compute_account(struct completion *completion, const struct table
 static const struct row_update account_update = {&provider_users_table, 0, compute_account,
                                                  start_session};
 
-static void on_exchanged(struct idp_call *call, enum oidc_step outcome)
+static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 {
 	struct completion *completion = CONTAINER_OF(call, struct completion, call);
-	const struct oidc_user *user = &call->exchange.user;
+	const struct sign_in_user *user = &call->exchange.user;
 	json_t *identity = user_identity_encode(
 	    &(struct user_identity){.user = user->name, .groups = user->groups});
 
@@ -434,8 +434,8 @@ void sign_in_with_code(struct frontend *f, uint64_t connection, const struct htt
 	if (completion == NULL)
 		return;
 	completion->call.network = gateway_client_network(gateway_of(f), connection, head);
-	oidc_exchange_init_code(&completion->call.exchange, idp_provider(), &pending->secrets,
-	                        code);
+	sign_in_exchange_init_code(&completion->call.exchange, idp_provider(), &pending->secrets,
+	                           code);
 	/* Leave the code unused, so that a reload can take it to another node. */
 	if (frontend_is_loading(f) || frontend_is_rejecting(f))
 		(void)fail(completion, 503, UNCONFIRMED);

@@ -3,7 +3,7 @@
 #ifndef NODE_FEATURE_SIGN_IN_COMPLETION_H
 #define NODE_FEATURE_SIGN_IN_COMPLETION_H
 
-#include "auth/oidc/pending.h"
+#include "auth/sign_in/pending.h"
 #include "lib/web/cookie.h"
 #include "node/feature/sign_in/session.h"
 
@@ -16,7 +16,7 @@ struct sign_in_result {
 	/* NULL if the user canceled at the provider. A user who may not sign in gets an error page
 	 * instead. identity.expires_ms is that of the API key, or 0. */
 	const struct caller *caller;
-	const char *refresh_token; /* the provider's, for oidc_recheck_start(), or NULL */
+	const char *refresh_token; /* the provider's, for sign_in_recheck_start(), or NULL */
 	const struct cookie
 	    *cookies; /* that the response must set; see gateway/frontend/browser.h */
 };

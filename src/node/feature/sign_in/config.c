@@ -2,10 +2,10 @@
 
 #include <string.h>
 
-static const struct oidc_settings *current;
+static const struct sign_in_settings *current;
 static char base_url[OAUTH_SETTING_MAX];
 
-void sign_in_configure(const struct oidc_settings *settings)
+void sign_in_configure(const struct sign_in_settings *settings)
 {
 	current = settings;
 	memcpy(base_url, settings->account_url, sizeof base_url);
@@ -13,7 +13,7 @@ void sign_in_configure(const struct oidc_settings *settings)
 		base_url[len - 1] = '\0';
 }
 
-const struct oidc_settings *sign_in_settings(void)
+const struct sign_in_settings *sign_in_settings(void)
 {
 	return current;
 }

@@ -2,13 +2,13 @@
 #ifndef NODE_FEATURE_SIGN_IN_CONFIG_H
 #define NODE_FEATURE_SIGN_IN_CONFIG_H
 
-#include "auth/oidc/settings.h"
+#include "auth/sign_in/settings.h"
 
 /* Set the settings, which must be valid and outlive the HTTP thread. */
-void sign_in_configure(const struct oidc_settings *settings);
+void sign_in_configure(const struct sign_in_settings *settings);
 
 /* Return the settings. */
-const struct oidc_settings *sign_in_settings(void);
+const struct sign_in_settings *sign_in_settings(void);
 
 /* Return account_url, the gateway's external base URL without a trailing slash, or NULL if sign-in
  * is off. Build every link and redirect from it, as it may have a path prefix.

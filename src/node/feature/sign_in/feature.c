@@ -1,15 +1,15 @@
-/* Signing in and browser sessions (doc/guides/sign-in.md). src/auth/oidc has the protocol. */
+/* Signing in and browser sessions (doc/guides/sign-in.md). src/auth/sign_in has the protocol. */
 #include <string.h>
 
 #include "config/log.h"
 #include "config/units.h"
-#include "gateway/auth/oauth.h"
+#include "gateway/auth/resource_server.h"
 #include "node/feature/list.h"
 #include "node/feature/problems.h"
 #include "node/feature/sign_in/provider.h"
 #include "node/feature/sign_in/sign_in.h"
 
-#define FIELD(name) offsetof(struct oidc_settings, name)
+#define FIELD(name) offsetof(struct sign_in_settings, name)
 
 /* clang-format off */
 static const struct config_key keys[] = {
@@ -49,12 +49,12 @@ static const struct config_key keys[] = {
 
 static const char *check_settings(const void *values)
 {
-	return oidc_settings_check(values);
+	return sign_in_settings_check(values);
 }
 
 /* Return what is wrong with the other settings and the files that sign-in needs, or NULL. */
 static const char *find_problem(const struct node_config *config,
-                                const struct oidc_settings *settings)
+                                const struct sign_in_settings *settings)
 {
 	if (settings->account_url[0] == '\0')
 		return NULL;
@@ -107,7 +107,7 @@ static enum status start_sign_in(struct feature_context *self)
 {
 	static const struct frontend_service_ops service = {
 	    .name = "sign_in", .open = open_service, .tick = tick_service, .close = close_service};
-	const struct oidc_settings *settings = self->settings;
+	const struct sign_in_settings *settings = self->settings;
 	const struct node_config *config = self->host->config;
 	const char *problem = find_problem(config, settings);
 
@@ -134,7 +134,7 @@ static void stop_sign_in(struct feature_context *self)
 }
 
 const struct feature sign_in_feature = {
-    .settings = {.keys = keys, .size = sizeof(struct oidc_settings), .check = check_settings},
+    .settings = {.keys = keys, .size = sizeof(struct sign_in_settings), .check = check_settings},
     .routes = sign_in_routes,
     .validate = validate_sign_in,
     .start = start_sign_in,

@@ -57,11 +57,12 @@ static void stop_call(struct idp_call *call)
 static void on_call_response(struct http_fetch *fetch);
 
 /* Returns OIDC_WAIT, or the outcome of the call. */
-static enum oidc_step step_call(struct idp_call *call)
+static enum sign_in_step step_call(struct idp_call *call)
 {
-	struct oidc_exchange *exchange = &call->exchange;
+	struct sign_in_exchange *exchange = &call->exchange;
 	const int64_t now_us = frontend_now_us(idp.frontend);
-	enum oidc_step step = oidc_exchange_poll(exchange, now_us, frontend_wall_ms(idp.frontend));
+	enum sign_in_step step =
+	    sign_in_exchange_poll(exchange, now_us, frontend_wall_ms(idp.frontend));
 	const struct http_client_request request = {
 	    .method = exchange->body.len > 0 ? "POST" : "GET",
 	    .url = exchange->url,
@@ -82,8 +83,8 @@ static enum oidc_step step_call(struct idp_call *call)
 
 static void advance_call(struct idp_call *call)
 {
-	void (*on_done)(struct idp_call *, enum oidc_step) = call->on_done;
-	const enum oidc_step step = step_call(call);
+	void (*on_done)(struct idp_call *, enum sign_in_step) = call->on_done;
+	const enum sign_in_step step = step_call(call);
 
 	if (step == OIDC_WAIT)
 		return;
@@ -95,8 +96,8 @@ static void on_call_response(struct http_fetch *fetch)
 {
 	struct idp_call *call = CONTAINER_OF(fetch, struct idp_call, fetch);
 
-	oidc_exchange_on_response(&call->exchange, fetch->failure[0] == '\0' ? fetch->code : 0,
-	                          buf_view(&fetch->body));
+	sign_in_exchange_on_response(&call->exchange, fetch->failure[0] == '\0' ? fetch->code : 0,
+	                             buf_view(&fetch->body));
 	advance_call(call);
 }
 
@@ -116,7 +117,7 @@ static unsigned count_sign_ins(uint64_t network)
 }
 
 bool idp_call_start(struct idp_call *call, enum idp_purpose purpose, int64_t timeout_ms,
-                    void (*on_done)(struct idp_call *call, enum oidc_step outcome))
+                    void (*on_done)(struct idp_call *call, enum sign_in_step outcome))
 {
 	if (idp.pool == NULL || idp.n_calls[purpose] == CALLS_MAX ||
 	    (purpose == IDP_SIGN_IN && count_sign_ins(call->network) >= SIGN_INS_PER_NETWORK_MAX))
@@ -135,7 +136,7 @@ bool idp_call_start(struct idp_call *call, enum idp_purpose purpose, int64_t tim
 void idp_call_close(struct idp_call *call)
 {
 	stop_call(call);
-	oidc_exchange_close(&call->exchange);
+	sign_in_exchange_close(&call->exchange);
 }
 
 /* A callback may close other calls, so the list is rotated rather than traversed. */

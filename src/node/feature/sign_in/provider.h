@@ -1,10 +1,10 @@
-/* Adds I/O to src/auth/oidc: keeps the provider's metadata and keys current, and runs exchanges
+/* Adds I/O to src/auth/sign_in: keeps the provider's metadata and keys current, and runs exchanges
  * with it. HTTP thread only. */
 #ifndef NODE_FEATURE_SIGN_IN_PROVIDER_H
 #define NODE_FEATURE_SIGN_IN_PROVIDER_H
 
 #include "auth/identity/user.h"
-#include "auth/oidc/exchange.h"
+#include "auth/sign_in/exchange.h"
 #include "gateway/frontend/frontend.h"
 #include "lib/http/io/fetch.h"
 
@@ -13,10 +13,10 @@ enum idp_purpose { IDP_SIGN_IN, IDP_RECHECK, IDP_PURPOSES };
 
 /* An exchange in progress. Embed it, zero-initialized, and initialize its exchange. */
 struct idp_call {
-	struct oidc_exchange exchange;
+	struct sign_in_exchange exchange;
 	uint64_t network; /* of a sign-in: address_network() of the browser */
 	/* Private. */
-	void (*on_done)(struct idp_call *call, enum oidc_step outcome);
+	void (*on_done)(struct idp_call *call, enum sign_in_step outcome);
 	enum idp_purpose purpose;
 	int64_t deadline_us;
 	struct http_fetch fetch;
@@ -38,7 +38,7 @@ struct oidc_provider *idp_provider(void);
  * many calls are running, in all or as sign-ins from its network, or the thread is stopping. Close
  * the call in either case. */
 bool idp_call_start(struct idp_call *call, enum idp_purpose purpose, int64_t timeout_ms,
-                    void (*on_done)(struct idp_call *call, enum oidc_step outcome));
+                    void (*on_done)(struct idp_call *call, enum sign_in_step outcome));
 
 /* Cancel a call if it is running, and free what it owns. Accepts a zeroed one. */
 void idp_call_close(struct idp_call *call);

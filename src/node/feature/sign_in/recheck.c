@@ -6,7 +6,7 @@
 #include "node/feature/sign_in/config.h"
 #include "node/feature/sign_in/provider.h"
 
-struct oidc_recheck {
+struct sign_in_recheck {
 	struct frontend *frontend;
 	struct idp_call call;
 	json_t *identity; /* of the user, before the recheck */
@@ -16,9 +16,10 @@ struct oidc_recheck {
 
 /* Return why a user whom the provider still accepts must be refused, or NULL. Sets the groups of
  * identity to the current ones. */
-static const char *apply_claims(const struct oidc_recheck *recheck, struct user_identity *identity)
+static const char *apply_claims(const struct sign_in_recheck *recheck,
+                                struct user_identity *identity)
 {
-	const struct oidc_exchange *exchange = &recheck->call.exchange;
+	const struct sign_in_exchange *exchange = &recheck->call.exchange;
 	const char *email = exchange->user.email;
 
 	if (exchange->without_claims)
@@ -30,9 +31,9 @@ static const char *apply_claims(const struct oidc_recheck *recheck, struct user_
 	return idp_allows(recheck->frontend, identity, email) ? NULL : IDP_NOT_ALLOWED;
 }
 
-static void on_exchanged(struct idp_call *call, enum oidc_step outcome)
+static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 {
-	struct oidc_recheck *recheck = CONTAINER_OF(call, struct oidc_recheck, call);
+	struct sign_in_recheck *recheck = CONTAINER_OF(call, struct sign_in_recheck, call);
 	const struct user_identity before = user_identity_decode(recheck->identity);
 	struct user_identity identity = {.user = before.user, .groups = before.groups};
 	struct recheck_result result = {
@@ -48,29 +49,30 @@ static void on_exchanged(struct idp_call *call, enum oidc_step outcome)
 	}
 	recheck->on_done(recheck->arg, &result);
 	json_decref(result.identity);
-	oidc_recheck_cancel(recheck);
+	sign_in_recheck_cancel(recheck);
 }
 
-struct oidc_recheck *oidc_recheck_start(struct frontend *f, const struct caller *caller,
-                                        const char *refresh_token, recheck_cb on_done, void *arg)
+struct sign_in_recheck *sign_in_recheck_start(struct frontend *f, const struct caller *caller,
+                                              const char *refresh_token, recheck_cb on_done,
+                                              void *arg)
 {
-	struct oidc_recheck *recheck = sign_in_has_provider() ? malloc(sizeof *recheck) : NULL;
+	struct sign_in_recheck *recheck = sign_in_has_provider() ? malloc(sizeof *recheck) : NULL;
 
 	if (recheck == NULL)
 		return NULL;
-	*recheck = (struct oidc_recheck){.frontend = f,
-	                                 .identity = json_incref(caller->encoded),
-	                                 .on_done = on_done,
-	                                 .arg = arg};
-	oidc_exchange_init_refresh(&recheck->call.exchange, idp_provider(), caller->principal,
-	                           refresh_token);
+	*recheck = (struct sign_in_recheck){.frontend = f,
+	                                    .identity = json_incref(caller->encoded),
+	                                    .on_done = on_done,
+	                                    .arg = arg};
+	sign_in_exchange_init_refresh(&recheck->call.exchange, idp_provider(), caller->principal,
+	                              refresh_token);
 	if (idp_call_start(&recheck->call, IDP_RECHECK, RECHECK_TIMEOUT_MS, on_exchanged))
 		return recheck;
-	oidc_recheck_cancel(recheck);
+	sign_in_recheck_cancel(recheck);
 	return NULL;
 }
 
-void oidc_recheck_cancel(struct oidc_recheck *recheck)
+void sign_in_recheck_cancel(struct sign_in_recheck *recheck)
 {
 	idp_call_close(&recheck->call);
 	json_decref(recheck->identity);

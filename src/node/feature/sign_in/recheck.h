@@ -10,7 +10,7 @@
 #include "auth/identity/caller.h"
 
 struct frontend;
-struct oidc_recheck;
+struct sign_in_recheck;
 
 enum { RECHECK_TIMEOUT_MS = 7000 }; /* for a whole recheck */
 
@@ -37,10 +37,11 @@ typedef void (*recheck_cb)(void *arg, const struct recheck_result *result);
 /* Start a recheck of caller, which is copied like refresh_token. on_done is called once, later,
  * unless the HTTP thread stops first; the recheck is freed afterward. Returns NULL, without calling
  * it, if there is no provider, too many requests to it are in progress, or memory runs out. */
-struct oidc_recheck *oidc_recheck_start(struct frontend *f, const struct caller *caller,
-                                        const char *refresh_token, recheck_cb on_done, void *arg);
+struct sign_in_recheck *sign_in_recheck_start(struct frontend *f, const struct caller *caller,
+                                              const char *refresh_token, recheck_cb on_done,
+                                              void *arg);
 
 /* Free a recheck that has not finished, without calling on_done. A rotated token is then lost. */
-void oidc_recheck_cancel(struct oidc_recheck *recheck);
+void sign_in_recheck_cancel(struct sign_in_recheck *recheck);
 
 #endif

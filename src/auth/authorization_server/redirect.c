@@ -1,0 +1,95 @@
+#include "auth/authorization_server/redirect.h"
+
+#include <fnmatch.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <curl/curl.h>
+
+#include "auth/resource_server/settings.h"
+#include "mcp/server_url.h"
+
+/* MCP allows only https and loopback URIs, but Cursor has versions that use no other. */
+static const char cursor_uri[] = "cursor://anysphere.cursor-mcp/oauth/callback";
+
+/* Store the host of a URL that starts with prefix, such as "https://". Browsers and libcurl
+ * disagree about unusual URLs, so the host must be spelled exactly as libcurl reports it. */
+static bool get_host(const char *url, const char *prefix, char ret[CLIENT_URL_SIZE])
+{
+	const size_t origin = url_origin_length(url);
+	const size_t start = strlen(prefix);
+	char *host = NULL;
+	CURLU *parts;
+	bool ok;
+
+	if (origin == 0 || strlen(url) >= CLIENT_URL_SIZE || strncmp(url, prefix, start) != 0 ||
+	    strpbrk(url, "#\"<>\\") != NULL || memchr(url, '@', origin) != NULL ||
+	    memchr(url, '%', origin) != NULL)
+		return false;
+	parts = curl_url();
+	ok = parts != NULL && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
+	     curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
+	     strncmp(url + start, host, strlen(host)) == 0 &&
+	     strchr(":/?", url[start + strlen(host)]) != NULL;
+	if (ok)
+		(void)snprintf(ret, CLIENT_URL_SIZE, "%s", host);
+	curl_free(host);
+	curl_url_cleanup(parts);
+	return ok;
+}
+
+static bool get_loopback_host(const char *uri, char ret[CLIENT_URL_SIZE])
+{
+	return get_host(uri, "http://", ret) &&
+	       oauth_list_contains("localhost,127.0.0.1,[::1]", ret, strlen(ret));
+}
+
+static bool is_on_allowed_host(const char *url, const char *hosts)
+{
+	char host[CLIENT_URL_SIZE];
+	char pattern[CLIENT_URL_SIZE];
+
+	if (!get_host(url, "https://", host) || strcmp(hosts, "none") == 0)
+		return false;
+	for (size_t n; (n = oauth_list_next(&hosts)) > 0; hosts += n) {
+		(void)snprintf(pattern, sizeof pattern, "%.*s", (int)n, hosts);
+		if (fnmatch(pattern, host, FNM_CASEFOLD) == 0)
+			return true;
+	}
+	return false;
+}
+
+bool redirect_is_loopback(const char *uri)
+{
+	char host[CLIENT_URL_SIZE];
+
+	return get_loopback_host(uri, host);
+}
+
+bool redirect_is_allowed(const char *uri, const char *hosts)
+{
+	return redirect_is_loopback(uri) || strcmp(uri, cursor_uri) == 0 ||
+	       is_on_allowed_host(uri, hosts);
+}
+
+bool redirect_matches(const char *registered, const char *requested)
+{
+	char registered_host[CLIENT_URL_SIZE];
+	char requested_host[CLIENT_URL_SIZE];
+
+	if (!get_loopback_host(registered, registered_host) ||
+	    !get_loopback_host(requested, requested_host))
+		return strcmp(registered, requested) == 0;
+	return strcmp(registered_host, requested_host) == 0 &&
+	       strcmp(registered + url_origin_length(registered),
+	              requested + url_origin_length(requested)) == 0;
+}
+
+bool client_url_is_allowed(const char *url, const char *hosts)
+{
+	const char *path = url + url_origin_length(url);
+
+	return is_on_allowed_host(url, hosts) && path[0] == '/' && path[1] != '\0' &&
+	       fnmatch("*/@(.|..|%2e|%2e%2e|.%2e|%2e.)?([/?]*)", path,
+	               FNM_EXTMATCH | FNM_CASEFOLD) == FNM_NOMATCH;
+}

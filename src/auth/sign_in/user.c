@@ -1,0 +1,111 @@
+#include "auth/sign_in/user.h"
+
+#include <ctype.h>
+#include <string.h>
+#include <strings.h>
+
+#include "auth/identity/user.h"
+
+/* Some providers send booleans as strings. */
+static bool is_true(const json_t *claim)
+{
+	const char *text = json_string_value(claim);
+
+	return json_is_true(claim) ||
+	       (text != NULL && (strcmp(text, "true") == 0 || strcmp(text, "1") == 0));
+}
+
+/* Microsoft Entra ID has no email_verified. Its optional claim xms_edov says that the owner of the
+ * address's domain has been verified. */
+static const json_t *find_verification(const json_t *claims)
+{
+	const json_t *standard = json_object_get(claims, "email_verified");
+
+	return standard != NULL ? standard : json_object_get(claims, "xms_edov");
+}
+
+/* Anyone can create a personal Google account with a company's address, and keep it after leaving.
+ * Only the accounts that the company manages have its domain in "hd". */
+static bool is_managed_domain(const struct sign_in_settings *settings, const json_t *claims,
+                              const char *domain)
+{
+	const char *hosted = json_string_value(json_object_get(claims, "hd"));
+
+	if (hosted != NULL)
+		return strcasecmp(hosted, domain) == 0;
+	return strcmp(settings->issuer, OIDC_GOOGLE_ISSUER) != 0 ||
+	       strcasecmp(domain, "gmail.com") == 0;
+}
+
+static void read_email(const struct sign_in_settings *settings, const json_t *claims,
+                       char ret[OIDC_NAME_SIZE])
+{
+	const char *email = json_string_value(json_object_get(claims, "email"));
+	const char *at_sign = email == NULL ? NULL : strchr(email, '@');
+
+	if (at_sign == NULL || at_sign == email || strchr(at_sign + 1, '@') != NULL ||
+	    strlen(email) >= OIDC_NAME_SIZE || !is_true(find_verification(claims)) ||
+	    !is_managed_domain(settings, claims, at_sign + 1))
+		return;
+	for (size_t i = 0; email[i] != '\0'; i++)
+		ret[i] = (char)tolower((unsigned char)email[i]);
+}
+
+/* Entra replaces a long list of groups with a reference to Microsoft Graph, or with a flag. */
+static bool has_group_overage(const struct sign_in_settings *settings, const json_t *claims)
+{
+	return json_object_get(json_object_get(claims, "_claim_names"), settings->groups_claim) !=
+	           NULL ||
+	       (strcmp(settings->groups_claim, "groups") == 0 &&
+	        is_true(json_object_get(claims, "hasgroups")));
+}
+
+bool oidc_claims_are_incomplete(const struct sign_in_settings *settings, json_t *claims)
+{
+	return oauth_find_claim(claims, settings->user_claim) == NULL ||
+	       find_verification(claims) == NULL ||
+	       (settings->groups_claim[0] != '\0' &&
+	        oauth_find_claim(claims, settings->groups_claim) == NULL);
+}
+
+bool oidc_claims_merge(json_t *claims, json_t *userinfo)
+{
+	static const char *const email_claims[] = {"email", "email_verified", "xms_edov"};
+	const bool keep_own =
+	    json_object_get(claims, "email") != NULL && find_verification(claims) != NULL;
+
+	/* An address and its verification must come from the same source. */
+	for (size_t i = 0; i < sizeof email_claims / sizeof email_claims[0]; i++)
+		(void)json_object_del(keep_own ? userinfo : claims, email_claims[i]);
+	return json_object_update_missing(claims, userinfo) == 0;
+}
+
+const char *sign_in_user_read(const struct sign_in_settings *settings, json_t *claims,
+                              struct sign_in_user *ret)
+{
+	const char *name = json_string_value(oauth_find_claim(claims, settings->user_claim));
+
+	read_email(settings, claims, ret->email);
+	if (strcmp(settings->user_claim, "email") == 0) {
+		if (ret->email[0] == '\0')
+			return "the provider sent no verified email address of a company account "
+			       "(Microsoft Entra ID needs the optional claims email and xms_edov)";
+		name = ret->email;
+	}
+	if (name == NULL || !user_name_is_valid(name) || strlen(name) >= OIDC_NAME_SIZE)
+		return "the claim that oidc_user_claim names is missing, or is not a string of 1 "
+		       "to "
+		       "200 bytes without control characters";
+	memcpy(ret->name, name, strlen(name) + 1);
+	if (has_group_overage(settings, claims))
+		return "the provider omitted the groups, as there are too many: limit the groups "
+		       "that it includes, or use app roles and set oidc_groups_claim to roles";
+	ret->groups = oauth_claim_strings(settings->groups_claim[0] == '\0'
+	                                      ? NULL
+	                                      : oauth_find_claim(claims, settings->groups_claim),
+	                                  "");
+	if (ret->groups == NULL)
+		return "the claim that oidc_groups_claim names must be a string or an array of at "
+		       "most 256 strings";
+	return NULL;
+}

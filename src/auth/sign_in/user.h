@@ -1,0 +1,33 @@
+/* The user that an OpenID Connect provider's claims describe. */
+#ifndef AUTH_SIGN_IN_USER_H
+#define AUTH_SIGN_IN_USER_H
+
+#include "auth/resource_server/token.h"
+#include "auth/sign_in/settings.h"
+
+#define OIDC_GOOGLE_ISSUER "https://accounts.google.com"
+
+enum { OIDC_NAME_SIZE = 201 }; /* of a name or address with its NUL; fits in the key of a row */
+
+/* A user of the provider. */
+struct sign_in_user {
+	/* As for an access token of the same issuer and subject, so both share sessions and limits.
+	 */
+	char principal[OAUTH_PRINCIPAL_SIZE];
+	char name[OIDC_NAME_SIZE];  /* the claim that oidc_user_claim names */
+	char email[OIDC_NAME_SIZE]; /* in lowercase; "" unless it is verified */
+	json_t *groups;             /* array of strings; owned, also after a failure */
+};
+
+/* Return whether the userinfo endpoint might add something to the claims of an ID token. */
+bool oidc_claims_are_incomplete(const struct sign_in_settings *settings, json_t *claims);
+
+/* Add the claims from the userinfo endpoint that claims lacks. Returns false if out of memory. */
+bool oidc_claims_merge(json_t *claims, json_t *userinfo);
+
+/* Fill in *ret, which must be zero, from verified claims that have a subject. This does not apply
+ * oidc_allow. Returns NULL, or a static message that says why the user cannot sign in. */
+const char *sign_in_user_read(const struct sign_in_settings *settings, json_t *claims,
+                              struct sign_in_user *ret);
+
+#endif

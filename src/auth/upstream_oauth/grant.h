@@ -1,0 +1,101 @@
+/* A grant: the tokens with which the gateway calls one upstream for one user, and what it needs to
+ * refresh and revoke them (RFC 6749, 6; RFC 7009). No I/O. */
+#ifndef AUTH_UPSTREAM_OAUTH_GRANT_H
+#define AUTH_UPSTREAM_OAUTH_GRANT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "lib/base/buf.h"
+#include "replication/table/table.h"
+
+struct keyring;
+
+enum {
+	GRANT_RESPONSE_MAX = 48 << 10, /* bytes in a token response */
+	GRANT_TOKEN_MAX = 16 << 10,    /* bytes in one token */
+	GRANT_KEY_SIZE = 200,          /* of a row's key, including the NUL */
+	GRANT_DIGEST_SIZE = 65,        /* including the NUL */
+};
+
+/* Maps grant_key() to an encoded struct grant_row. */
+extern const struct table grants_table;
+
+/* Where a grant comes from. The strings are borrowed. */
+struct grant_origin {
+	const char *issuer;
+	const char *token_endpoint;
+	const char *revocation_endpoint; /* or NULL */
+	const char *resource;            /* the resource indicator (RFC 8707), or NULL */
+	const char *client_id;
+	const char *client_secret; /* NULL for a public client */
+	bool secret_in_body;       /* client_secret_post rather than client_secret_basic */
+};
+
+/* The value of a row. The strings are borrowed. */
+struct grant_row {
+	uint64_t claim;         /* random ID of the claim to refresh it, or 0 */
+	uint64_t generation;    /* random ID of these tokens; not 0 */
+	int64_t renew_ms;       /* Unix time from which to refresh; INT64_MAX for never */
+	int64_t expires_ms;     /* Unix time at which the access token expires, or INT64_MAX */
+	int64_t created_ms;     /* Unix time at which the user connected */
+	const char *url_digest; /* of the upstream's URL, which may contain a secret */
+	const char *issuer;
+	const char *sealed; /* the JSON of grant_new(), bound to user, URL and issuer */
+};
+
+/* Store the key of a user's grant for an upstream in ret. With the upstream "", it is the prefix of
+ * all of the user's keys, which the upstream's name follows. Returns false if it is too long. */
+bool grant_key(const char *user, const char *upstream, char ret[GRANT_KEY_SIZE]);
+
+/* Store the SHA-256 digest of text in ret, in hexadecimal. */
+void grant_digest(const char *text, char ret[GRANT_DIGEST_SIZE]);
+
+/* Append the value of a row to out. */
+void grant_row_encode(struct buf *out, const struct grant_row *row);
+/* Decode the value of a row. *ret points into it. Returns false if it is malformed. */
+bool grant_row_decode(struct bytes_view value, struct grant_row *ret);
+
+/* Return the secret part of a grant without tokens, as a new object, or NULL if out of memory. */
+json_t *grant_new(const struct grant_origin *origin);
+/* Return the access token of such an object, borrowed, or NULL. */
+const char *grant_access_token(const json_t *grant);
+/* Return whether it has a refresh token. */
+bool grant_is_refreshable(const json_t *grant);
+
+/* Encrypt such an object for the row with this key, and append it to out. Returns as
+ * keyring_seal(). */
+CHECKED enum status grant_seal(const struct keyring *keyring, const char *key,
+                               const struct grant_row *row, const json_t *grant, struct buf *out);
+/* Return a new object from row->sealed, or NULL if keyring cannot decrypt it, or if it was sealed
+ * for another user, upstream, URL or issuer. */
+json_t *grant_unseal(const struct keyring *keyring, const char *key, const struct grant_row *row);
+
+/* What a token endpoint's response means for a grant. */
+enum grant_outcome {
+	GRANT_ISSUED,    /* it has new tokens */
+	GRANT_REFUSED,   /* the provider no longer accepts it */
+	GRANT_FAILED,    /* the request has ended without a verdict */
+	GRANT_UNCERTAIN, /* the provider may still be processing the request */
+};
+
+/* Interpret a complete response of a token endpoint (RFC 6749, 5.1 and 5.2) at the Unix time
+ * now_ms. For GRANT_ISSUED, store its tokens in grant, and set row->renew_ms and row->expires_ms.
+ */
+enum grant_outcome grant_apply_response(json_t *grant, unsigned http_status, struct bytes_view body,
+                                        int64_t now_ms, struct grant_row *row);
+
+/* Complete a form that is posted to the origin's server, with the header lines and the client's
+ * credentials (RFC 6749, 2.3.1). Returns false if out of memory. */
+bool grant_authenticate(const struct grant_origin *origin, struct buf *headers, struct buf *form);
+
+enum grant_request { GRANT_REFRESH, GRANT_REVOKE };
+
+/* Append the header lines and the body of a POST request to headers and form. Returns its URL,
+ * borrowed from grant, or NULL if the grant does not allow the request or memory runs out. */
+const char *grant_encode_request(const json_t *grant, enum grant_request request,
+                                 struct buf *headers, struct buf *form);
+
+#endif

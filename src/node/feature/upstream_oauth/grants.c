@@ -1,0 +1,785 @@
+#include "node/feature/upstream_oauth/grants.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <openssl/crypto.h>
+
+#include "auth/identity/tables.h"
+#include "auth/identity/user.h"
+#include "auth/upstream_oauth/grant_refresh.h"
+#include "auth/vault/keyring.h"
+#include "gateway/audit/audit.h"
+#include "gateway/core/state.h"
+#include "gateway/frontend/tables.h"
+#include "lib/http/io/fetch.h"
+#include "node/feature/fetch/guard.h"
+#include "node/feature/list.h"
+#include "node/feature/secrets/key_file.h"
+#include "upstream/core/ops.h"
+#include "upstream/core/user_credential.h"
+
+enum {
+	WAIT_MS = 30000, /* a call outwaits one lost claim and the request that follows it */
+	REVOKE_TIMEOUT_MS = 5000,
+	MESSAGE_SIZE = 768,
+};
+
+static const struct grant_timing timing = {
+    .send_ms = 3000, .request_ms = 10000, .claim_ms = 15000, .retry_ms = 1000};
+
+/* The feature's state. */
+struct grants {
+	struct frontend *frontend;
+	struct http_pool *pool; /* NULL once the service has closed */
+	uint64_t revocations;   /* sent so far */
+	struct table_mirror mirror;
+	struct table_mirror blocks;
+	struct queue refreshers;
+	struct queue lookups;
+	struct queue changes;
+
+	/* Key rotation. */
+	struct replica_request reseal;
+	char sealing_id[KEYRING_ID_LEN + 1]; /* of the last scan; emptied to repeat it */
+	bool has_old_rows;
+};
+
+/* Runs the state machine of a grant that is claimed, or that this node has tried to refresh. */
+struct refresher {
+	struct queue link;
+	struct grant_refresh machine;
+	struct replica_request table_request;
+	struct http_fetch fetch;
+	json_t *grant;          /* decrypted, from the request on; owned */
+	struct keyring keyring; /* seals the response, even if the key file is gone by then */
+	enum grant_outcome outcome;
+	int64_t used_ms;
+	char key[GRANT_KEY_SIZE];
+	char subject[MESSAGE_SIZE / 2]; /* for logs and audit records */
+};
+
+/* A request for an access token. */
+struct lookup {
+	struct queue link;
+	struct user_credential_request *request;
+	struct replica_request read;
+	struct refresher *awaited; /* or NULL */
+	uint64_t stale;            /* the generation for which it has waited, or 0 */
+	enum status refreshed;     /* the outcome of that wait */
+	int64_t deadline_ms;
+	char key[GRANT_KEY_SIZE];
+};
+
+/* A grants_store() or grants_delete() in progress. */
+struct change {
+	struct queue link;
+	struct replica_request write;
+	bool is_delete;
+	grants_done_cb done;
+	void *arg;
+	char key[GRANT_KEY_SIZE];
+	char subject[MESSAGE_SIZE / 2];
+};
+
+static struct grants *state(void)
+{
+	return feature_context(&grants_feature)->state;
+}
+
+static int64_t monotonic_ms(void)
+{
+	return frontend_now_us(state()->frontend) / 1000;
+}
+
+static void audit(const char *action, const char *via, const char *subject, const char *reason)
+{
+	gateway_record_change(gateway_of(state()->frontend),
+	                      &(struct admin_change){.time_ms = frontend_wall_ms(state()->frontend),
+	                                             .action = action,
+	                                             .via = via,
+	                                             .detail = subject,
+	                                             .reason = reason,
+	                                             .outcome = reason != NULL ? CALL_OUTCOME_ERROR
+	                                                                       : CALL_OUTCOME_OK});
+}
+
+static struct bytes_view sealed_of(const struct grant_row *row)
+{
+	return (struct bytes_view){(const uint8_t *)row->sealed, strlen(row->sealed)};
+}
+
+/* A grant whose key is merely missing still counts, because the key may return. */
+static bool is_usable(const struct grant_row *row, const char *url)
+{
+	char digest[GRANT_DIGEST_SIZE];
+
+	grant_digest(url, digest);
+	return strcmp(digest, row->url_digest) == 0 &&
+	       (secrets_keyring() == NULL || !keyring_is_lost(secrets_keyring(), sealed_of(row)));
+}
+
+/* Send a request for a grant, which may be NULL. Without a fetch, the response is ignored. */
+static bool post(const json_t *grant, enum grant_request kind, struct http_fetch *fetch,
+                 void (*on_done)(struct http_fetch *fetch))
+{
+	struct http_client_request request = {
+	    .method = "POST",
+	    .timeout_ms = kind == GRANT_REFRESH ? timing.request_ms : REVOKE_TIMEOUT_MS,
+	    .at_most_once = true,
+	    .guard = fetch_guard()};
+	struct http_pool *pool = state()->pool;
+	struct buf headers;
+	struct buf form;
+	bool started;
+
+	buf_init(&headers, SIZE_MAX);
+	buf_init(&form, SIZE_MAX);
+	request.url = grant_encode_request(grant, kind, &headers, &form);
+	request.headers = buf_text(&headers);
+	request.body = buf_view(&form);
+	started = request.url != NULL && pool != NULL;
+	if (started && fetch != NULL) {
+		started =
+		    http_fetch_start(fetch, pool, &request, GRANT_RESPONSE_MAX, on_done) == ST_OK;
+	} else if (started) {
+		request.id = ++state()->revocations;
+		http_pool_send_oneway(pool, &request);
+	}
+	buf_close(&headers);
+	buf_close(&form);
+	return started;
+}
+
+/* --- Refreshing ------------------------------------------------------------------------------ */
+
+static void on_response(struct http_fetch *fetch);
+
+static void read_grant(struct lookup *lookup)
+{
+	lookup->awaited = NULL;
+	frontend_table_submit(state()->frontend, &lookup->read,
+	                      &(struct table_request){
+	                          .table = &grants_table, .action = TABLE_GET, .key = lookup->key});
+}
+
+static void finish_refresh(struct refresher *refresher)
+{
+	const enum status st = refresher->machine.status;
+	struct queue *pos;
+	struct queue *next;
+
+	if (refresher->grant != NULL && st == ST_NOT_FOUND && refresher->outcome == GRANT_ISSUED)
+		(void)post(refresher->grant, GRANT_REVOKE, NULL, NULL); /* disconnected meanwhile */
+	if (refresher->grant != NULL && st == ST_NOT_FOUND && refresher->outcome == GRANT_REFUSED)
+		audit("disconnect_account", "refresh", refresher->subject, NULL);
+	json_decref(refresher->grant);
+	refresher->grant = NULL;
+	QUEUE_EACH (pos, next, &state()->lookups) {
+		struct lookup *lookup = CONTAINER_OF(pos, struct lookup, link);
+
+		if (lookup->awaited == refresher) {
+			lookup->refreshed = st;
+			read_grant(lookup);
+		}
+	}
+}
+
+static void perform(struct refresher *refresher, enum grant_action action)
+{
+	struct grant_refresh *machine = &refresher->machine;
+
+	if (action == GRANT_DO_SEND) {
+		refresher->outcome = GRANT_FAILED;
+		refresher->grant = grant_unseal(secrets_keyring(), refresher->key, &machine->row);
+		if (refresher->grant != NULL)
+			refresher->keyring = *secrets_keyring();
+		if (!post(refresher->grant, GRANT_REFRESH, &refresher->fetch, on_response))
+			action =
+			    grant_refresh_on_response(machine, GRANT_FAILED, NULL, monotonic_ms());
+	}
+	if (action == GRANT_DO_SUBMIT) {
+		struct table_request request = machine->request;
+
+		request.key = refresher->key;
+		frontend_table_submit(state()->frontend, &refresher->table_request, &request);
+	}
+	if (action == GRANT_DO_FINISH)
+		finish_refresh(refresher);
+	if (action != GRANT_DO_NOTHING)
+		refresher->used_ms = monotonic_ms();
+}
+
+/* The body is never quoted, as it could contain a token. */
+static void log_failure(const struct refresher *refresher)
+{
+	const struct http_fetch *fetch = &refresher->fetch;
+	char status[32];
+	char line[FRONTEND_LOG_MAX];
+
+	(void)snprintf(status, sizeof status, "HTTP %u", fetch->code);
+	(void)snprintf(line, sizeof line, "cannot refresh the login of %s: %s; %s",
+	               refresher->subject, fetch->failure[0] != '\0' ? fetch->failure : status,
+	               refresher->outcome == GRANT_REFUSED
+	                   ? "the provider refuses it, so the user must connect again"
+	                   : "it is kept, and the next call tries again");
+	frontend_log(state()->frontend, '0' + UPSTREAM_LOG_WARNING, line);
+}
+
+static void on_response(struct http_fetch *fetch)
+{
+	struct refresher *refresher = CONTAINER_OF(fetch, struct refresher, fetch);
+	struct grant_row row = refresher->machine.row;
+	enum grant_outcome outcome = fetch->sent ? GRANT_UNCERTAIN : GRANT_FAILED;
+	struct buf sealed;
+
+	buf_init(&sealed, SIZE_MAX);
+	if (fetch->failure[0] == '\0')
+		outcome =
+		    grant_apply_response(refresher->grant, fetch->code, buf_view(&fetch->body),
+		                         frontend_wall_ms(state()->frontend), &row);
+	if (outcome == GRANT_ISSUED && grant_seal(&refresher->keyring, refresher->key, &row,
+	                                          refresher->grant, &sealed) != ST_OK)
+		outcome = GRANT_FAILED;
+	row.sealed = buf_text(&sealed);
+	refresher->outcome = outcome;
+	if (outcome != GRANT_ISSUED)
+		log_failure(refresher);
+	http_fetch_close(fetch);
+	perform(refresher,
+	        grant_refresh_on_response(&refresher->machine, outcome, &row, monotonic_ms()));
+	buf_close(&sealed);
+}
+
+static void on_table_reply(struct replica_request *request, const struct ipc_reply *reply)
+{
+	struct refresher *refresher = CONTAINER_OF(request, struct refresher, table_request);
+	struct table_row stored;
+	const enum status st = frontend_table_result(reply, &stored);
+
+	if (st != ST_CLOSED)
+		perform(refresher,
+		        grant_refresh_on_row(&refresher->machine, st, &stored, monotonic_ms()));
+}
+
+/* Return the refresher of the row with this key, or NULL if out of memory. */
+static struct refresher *get_refresher(struct bytes_view key)
+{
+	struct queue *refreshers = &state()->refreshers;
+	struct refresher *refresher;
+
+	for (struct queue *pos = refreshers->next; pos != refreshers; pos = pos->next) {
+		refresher = CONTAINER_OF(pos, struct refresher, link);
+		if (strlen(refresher->key) == key.len &&
+		    memcmp(refresher->key, key.at, key.len) == 0)
+			return refresher;
+	}
+	refresher = key.len < GRANT_KEY_SIZE ? calloc(1, sizeof *refresher) : NULL;
+	if (refresher == NULL)
+		return NULL;
+	memcpy(refresher->key, key.at, key.len);
+	refresher->machine.timing = &timing;
+	refresher->machine.random.state = frontend_random(state()->frontend);
+	refresher->table_request.on_reply = on_table_reply;
+	refresher->used_ms = monotonic_ms();
+	queue_push(refreshers, &refresher->link);
+	return refresher;
+}
+
+static void refresher_free(struct refresher *refresher)
+{
+	queue_remove(&refresher->link);
+	frontend_cancel_request(state()->frontend, &refresher->table_request);
+	http_fetch_close(&refresher->fetch);
+	grant_refresh_close(&refresher->machine);
+	json_decref(refresher->grant);
+	OPENSSL_cleanse(&refresher->keyring, sizeof refresher->keyring);
+	free(refresher);
+}
+
+/* Start timing each claim at once, so that no call waits for one that was abandoned long ago. */
+static void on_grants_changed(struct table_mirror *mirror)
+{
+	state()->sealing_id[0] = '\0';
+	for (size_t i = 0; i < mirror->n_rows && state()->pool != NULL; i++) {
+		struct refresher *refresher = NULL;
+		struct grant_row row;
+
+		if (grant_row_decode(mirror->rows[i].value, &row) && row.claim != 0)
+			refresher = get_refresher(mirror->rows[i].key);
+		if (refresher != NULL)
+			grant_refresh_observe(&refresher->machine, &mirror->rows[i],
+			                      monotonic_ms());
+	}
+}
+
+static bool find_row(const char *key, struct grant_row *ret)
+{
+	const struct table_row *stored = table_mirror_find(&state()->mirror, key, 0);
+
+	return stored != NULL && grant_row_decode(stored->value, ret);
+}
+
+static bool is_obsolete(const struct refresher *refresher)
+{
+	struct grant_row row;
+
+	return refresher->machine.state == GRANT_IDLE &&
+	       monotonic_ms() - refresher->used_ms > timing.retry_ms &&
+	       (!find_row(refresher->key, &row) || row.claim == 0);
+}
+
+/* --- Access tokens for calls ----------------------------------------------------------------- */
+
+static void cancel_lookup(struct user_credential_request *request)
+{
+	struct lookup *lookup = request->source_data;
+
+	frontend_cancel_request(state()->frontend, &lookup->read);
+	queue_remove(&lookup->link);
+	free(lookup);
+}
+
+static void complete_lookup(struct lookup *lookup, enum status st, const char *text)
+{
+	struct user_credential_request *request = lookup->request;
+
+	cancel_lookup(request);
+	request->done(request, st, text);
+}
+
+static void fail_lookup(struct lookup *lookup, enum status st)
+{
+	char text[MESSAGE_SIZE];
+
+	if (st == ST_NOT_FOUND)
+		(void)snprintf(text, sizeof text, "connect your account on the account page");
+	else
+		(void)snprintf(text, sizeof text,
+		               "cannot obtain your access token: %s. Your account is still "
+		               "connected. The call did not run; retry later",
+		               st == ST_IO ? "the server's login provider is unavailable"
+		               : st == ST_UNSUPPORTED
+		                   ? "secrets_key_file lacks the key to decrypt it"
+		                   : status_text(st));
+	complete_lookup(lookup, st == ST_CLOSED ? ST_BUSY : st, text);
+}
+
+static void await_refresh(struct lookup *lookup, uint64_t generation)
+{
+	struct refresher *refresher =
+	    get_refresher((struct bytes_view){(const uint8_t *)lookup->key, strlen(lookup->key)});
+
+	if (refresher == NULL) {
+		fail_lookup(lookup, ST_NOMEM);
+		return;
+	}
+	(void)snprintf(refresher->subject, sizeof refresher->subject, "%s at %s",
+	               lookup->request->user, lookup->request->upstream);
+	lookup->awaited = refresher;
+	lookup->stale = generation;
+	perform(refresher, grant_refresh_start(&refresher->machine, generation, monotonic_ms()));
+}
+
+/* Tokens that are newer than those that a lookup has waited for are used whatever this node's wall
+ * clock says, so each lookup causes at most one refresh. */
+static void use_grant(struct lookup *lookup, const struct grant_row *row, const json_t *grant)
+{
+	const int64_t wall_ms = frontend_wall_ms(state()->frontend);
+	const char *token = grant_access_token(grant);
+	const char *rejected = lookup->request->rejected;
+	const bool is_rejected = rejected != NULL && strcmp(rejected, token) == 0;
+	const bool is_renewed = lookup->stale != 0 && lookup->stale != row->generation;
+	const bool has_failed = lookup->stale == row->generation && lookup->refreshed != ST_OK &&
+	                        lookup->refreshed != ST_NOT_FOUND;
+
+	if (is_renewed ||
+	    (!is_rejected && wall_ms < (has_failed ? row->expires_ms : row->renew_ms)))
+		complete_lookup(lookup, ST_OK, token);
+	else if (has_failed)
+		fail_lookup(lookup, lookup->refreshed);
+	else if (!grant_is_refreshable(grant))
+		fail_lookup(lookup, ST_NOT_FOUND); /* it is kept, as a 401 can have other causes */
+	else
+		await_refresh(lookup, row->generation);
+}
+
+static void on_grant_read(struct replica_request *read, const struct ipc_reply *reply)
+{
+	struct lookup *lookup = CONTAINER_OF(read, struct lookup, read);
+	struct table_row stored;
+	enum status st = frontend_table_result(reply, &stored);
+	struct grant_row row;
+	json_t *grant;
+
+	if (st == ST_OK && (!grant_row_decode(stored.value, &row) ||
+	                    !is_usable(&row, lookup->request->destination)))
+		st = ST_NOT_FOUND;
+	if (st != ST_OK) {
+		fail_lookup(lookup, st);
+		return;
+	}
+	grant = grant_unseal(secrets_keyring(), lookup->key, &row);
+	if (grant_access_token(grant) != NULL)
+		use_grant(lookup, &row, grant);
+	else
+		fail_lookup(lookup, ST_UNSUPPORTED);
+	json_decref(grant);
+}
+
+/* Each call has its own confirmed read, so a disconnect takes effect on the next call. */
+static void start_lookup(struct user_credential_request *request)
+{
+	struct lookup *lookup = calloc(1, sizeof *lookup);
+
+	if (lookup == NULL) {
+		request->done(request, ST_NOMEM, status_text(ST_NOMEM));
+		return;
+	}
+	request->source_data = lookup;
+	lookup->request = request;
+	lookup->read.on_reply = on_grant_read;
+	lookup->deadline_ms = monotonic_ms() + WAIT_MS;
+	queue_push(&state()->lookups, &lookup->link);
+	if (state()->pool == NULL)
+		fail_lookup(lookup, ST_CLOSED);
+	else if (!grant_key(request->user, request->upstream, lookup->key))
+		fail_lookup(lookup, ST_INVALID);
+	else
+		read_grant(lookup);
+}
+
+/* --- Storing, deleting and listing ----------------------------------------------------------- */
+
+static void revoke_at_provider(const char *key, const struct table_row *stored)
+{
+	struct grant_row row;
+
+	if (grant_row_decode(stored->value, &row)) {
+		json_t *grant = grant_unseal(secrets_keyring(), key, &row);
+
+		(void)post(grant, GRANT_REVOKE, NULL, NULL);
+		json_decref(grant);
+	}
+}
+
+/* `user remove` deletes a user's grants after it has blocked them, so the mirror still has them.
+ * Every node sends the revocations, which are idempotent. */
+static void on_blocks_changed(struct table_mirror *blocks)
+{
+	const struct table_mirror *grants = &state()->mirror;
+
+	for (size_t i = 0; i < blocks->n_rows; i++) {
+		const struct bytes_view name = blocks->rows[i].key;
+		char user[USER_NAME_MAX];
+		char key[GRANT_KEY_SIZE];
+		size_t prefix_len;
+
+		(void)snprintf(user, sizeof user, "%.*s", (int)name.len, name.at);
+		if (!block_is_removal(&blocks->rows[i]) || !grant_key(user, "", key))
+			continue;
+		prefix_len = strlen(key);
+		for (size_t k = 0; k < grants->n_rows; k++) {
+			const struct bytes_view other = grants->rows[k].key;
+
+			if (other.len <= prefix_len || memcmp(other.at, key, prefix_len) != 0)
+				continue;
+			(void)snprintf(key, sizeof key, "%.*s", (int)other.len, other.at);
+			revoke_at_provider(key, &grants->rows[k]);
+		}
+	}
+}
+
+static void on_changed(struct replica_request *write, const struct ipc_reply *reply)
+{
+	struct change *change = CONTAINER_OF(write, struct change, write);
+	struct table_row stored;
+	const enum status st = frontend_table_result(reply, &stored);
+
+	if (st == (change->is_delete ? ST_OK : ST_REFUSED)) /* or its user was just blocked */
+		revoke_at_provider(change->key, &stored);
+	if (st != ST_NOT_FOUND)
+		audit(change->is_delete ? "disconnect_account" : "connect_account", "http",
+		      change->subject, st == ST_OK ? NULL : status_text(st));
+	queue_remove(&change->link);
+	if (change->done != NULL)
+		change->done(change->arg, st);
+	free(change);
+}
+
+static enum status submit_change(const struct grant_name *name, const struct table_request *request,
+                                 grants_done_cb done, void *arg)
+{
+	struct change *change = state()->pool == NULL ? NULL : malloc(sizeof *change);
+
+	if (change == NULL)
+		return state()->pool == NULL ? ST_CLOSED : ST_NOMEM;
+	*change = (struct change){.write = {.on_reply = on_changed},
+	                          .is_delete = request->action == TABLE_DELETE,
+	                          .done = done,
+	                          .arg = arg};
+	(void)snprintf(change->key, sizeof change->key, "%s", request->key);
+	(void)snprintf(change->subject, sizeof change->subject, "%s at %s", name->user,
+	               name->upstream);
+	queue_push(&state()->changes, &change->link);
+	frontend_table_submit(state()->frontend, &change->write, request);
+	return ST_OK;
+}
+
+void grants_store(struct gateway *gw, const struct grant_name *name,
+                  const struct grant_origin *origin, struct bytes_view response,
+                  grants_done_cb done, void *arg)
+{
+	char url_digest[GRANT_DIGEST_SIZE];
+	char key[GRANT_KEY_SIZE];
+	struct grant_row row = {.generation = frontend_random(gw->frontend) | 1U,
+	                        .created_ms = frontend_wall_ms(gw->frontend),
+	                        .url_digest = url_digest,
+	                        .issuer = origin->issuer};
+	json_t *grant = grant_new(origin);
+	enum status st = grant_key(name->user, name->upstream, key) ? ST_OK : ST_INVALID;
+	struct buf sealed;
+	struct buf value;
+
+	buf_init(&sealed, SIZE_MAX);
+	buf_init(&value, SIZE_MAX);
+	grant_digest(name->url, url_digest);
+	if (st == ST_OK &&
+	    grant_apply_response(grant, 200, response, row.created_ms, &row) != GRANT_ISSUED)
+		st = ST_MALFORMED;
+	if (st == ST_OK)
+		st = grant_seal(secrets_keyring(), key, &row, grant, &sealed);
+	if (st == ST_OK) {
+		row.sealed = buf_text(&sealed);
+		grant_row_encode(&value, &row);
+		st = buf_status(&value);
+	}
+	if (st == ST_OK)
+		st = submit_change(
+		    name,
+		    table_request_unless_blocked(&(struct table_request){.table = &grants_table,
+		                                                         .action = TABLE_PUT,
+		                                                         .key = key,
+		                                                         .value = buf_view(&value)},
+		                                 name->user),
+		    done, arg);
+	buf_close(&sealed);
+	buf_close(&value);
+	json_decref(grant);
+	if (st != ST_OK)
+		done(arg, st);
+}
+
+void grants_delete(struct gateway *gw, const char *user, const char *upstream, grants_done_cb done,
+                   void *arg)
+{
+	char key[GRANT_KEY_SIZE];
+	const struct table_request request = {
+	    .table = &grants_table, .action = TABLE_DELETE, .key = key};
+	const enum status st =
+	    grant_key(user, upstream, key)
+	        ? submit_change(&(struct grant_name){user, upstream, NULL}, &request, done, arg)
+	        : ST_NOT_FOUND;
+
+	(void)gw;
+	if (st != ST_OK && done != NULL)
+		done(arg, st);
+}
+
+bool grants_exists(struct gateway *gw, const struct grant_name *name)
+{
+	char key[GRANT_KEY_SIZE];
+	struct grant_row row;
+
+	(void)gw;
+	return grant_key(name->user, name->upstream, key) && find_row(key, &row) &&
+	       is_usable(&row, name->url);
+}
+
+json_t *grants_list(struct gateway *gw, const char *user)
+{
+	const struct table_mirror *mirror = &state()->mirror;
+	char prefix[GRANT_KEY_SIZE];
+	const size_t prefix_len = grant_key(user, "", prefix) ? strlen(prefix) : SIZE_MAX;
+	json_t *list = json_array();
+
+	(void)gw;
+	for (size_t i = 0; i < mirror->n_rows; i++) {
+		const struct bytes_view key = mirror->rows[i].key;
+		struct grant_row row;
+
+		if (key.len > prefix_len && memcmp(key.at, prefix, prefix_len) == 0 &&
+		    grant_row_decode(mirror->rows[i].value, &row))
+			(void)json_array_append_new(
+			    list, json_pack("{s:s%, s:s, s:I}", "upstream", key.at + prefix_len,
+			                    key.len - prefix_len, "issuer", row.issuer,
+			                    "created_ms", (json_int_t)row.created_ms));
+	}
+	return list;
+}
+
+/* --- Key rotation ---------------------------------------------------------------------------- */
+
+static void on_resealed(struct replica_request *reseal, const struct ipc_reply *reply)
+{
+	(void)reseal;
+	(void)reply;
+	state()->sealing_id[0] = '\0';
+}
+
+/* Any claim stays in the row, so that its holder can still commit its result. */
+static void reseal_row(const struct keyring *keyring, const struct table_row *stored,
+                       struct grant_row row)
+{
+	char key[GRANT_KEY_SIZE];
+	struct buf sealed;
+	struct buf value;
+	json_t *grant;
+
+	(void)snprintf(key, sizeof key, "%.*s", (int)stored->key.len, (const char *)stored->key.at);
+	grant = grant_unseal(keyring, key, &row);
+	buf_init(&sealed, SIZE_MAX);
+	buf_init(&value, SIZE_MAX);
+	if (grant != NULL && grant_seal(keyring, key, &row, grant, &sealed) == ST_OK) {
+		row.sealed = buf_text(&sealed);
+		grant_row_encode(&value, &row);
+	}
+	if (value.len > 0 && buf_status(&value) == ST_OK)
+		frontend_table_submit(state()->frontend, &state()->reseal,
+		                      &(struct table_request){.table = &grants_table,
+		                                              .action = TABLE_PUT,
+		                                              .key = key,
+		                                              .value = buf_view(&value),
+		                                              .conditional = true,
+		                                              .revision = stored->revision});
+	buf_close(&sealed);
+	buf_close(&value);
+	json_decref(grant);
+}
+
+/* Seal one of the grants that have an older key again. */
+static void advance_rotation(struct grants *grants, const struct keyring *keyring)
+{
+	const bool had_old_rows = grants->has_old_rows;
+
+	if (keyring == NULL || grants->reseal.id != 0 || !frontend_is_serving(grants->frontend) ||
+	    strcmp(grants->sealing_id, keyring->keys[keyring->sealing].id) == 0)
+		return;
+	memcpy(grants->sealing_id, keyring->keys[keyring->sealing].id, sizeof grants->sealing_id);
+	grants->has_old_rows = false;
+	for (size_t i = 0; i < grants->mirror.n_rows && grants->reseal.id == 0; i++) {
+		struct grant_row row;
+		const int key = grant_row_decode(grants->mirror.rows[i].value, &row)
+		                    ? keyring_find(keyring, sealed_of(&row))
+		                    : -1;
+
+		if (key >= 0 && (size_t)key < keyring->sealing) {
+			grants->has_old_rows = true;
+			reseal_row(keyring, &grants->mirror.rows[i], row);
+		}
+	}
+	if (had_old_rows && !grants->has_old_rows)
+		frontend_log(grants->frontend, '0' + UPSTREAM_LOG_NOTICE,
+		             "secrets_key_file: all connected accounts use the new key");
+}
+
+/* --- Lifecycle ------------------------------------------------------------------------------- */
+
+static enum status open_grants(void *arg, struct frontend *f, struct uv_loop_s *loop)
+{
+	struct grants *grants = arg;
+
+	grants->frontend = f;
+	frontend_mirror_table(f, &grants->mirror);
+	frontend_mirror_table(f, &grants->blocks);
+	return http_pool_open(loop, &grants->pool);
+}
+
+static void tick_grants(void *arg)
+{
+	struct grants *grants = arg;
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &grants->refreshers) {
+		struct refresher *refresher = CONTAINER_OF(pos, struct refresher, link);
+
+		if (is_obsolete(refresher))
+			refresher_free(refresher);
+		else
+			perform(refresher, grant_refresh_tick(&refresher->machine));
+	}
+	advance_rotation(grants, secrets_keyring());
+	/* The oldest is first. Failing it may cancel others. */
+	while ((pos = queue_front(&grants->lookups)) != NULL &&
+	       CONTAINER_OF(pos, struct lookup, link)->deadline_ms <= monotonic_ms())
+		fail_lookup(CONTAINER_OF(pos, struct lookup, link), ST_TIMEOUT);
+}
+
+/* Exiting before a new refresh token is committed would lose the grant. */
+static void count_refreshes(void *arg, struct drain_status *status)
+{
+	const struct queue *refreshers = &((struct grants *)arg)->refreshers;
+
+	for (struct queue *pos = refreshers->next; pos != refreshers; pos = pos->next) {
+		if (status->calls == 0 &&
+		    CONTAINER_OF(pos, struct refresher, link)->machine.state >= GRANT_CLAIMING)
+			status->calls = 1;
+	}
+}
+
+static void close_grants(void *arg)
+{
+	struct grants *grants = arg;
+	struct http_pool *pool = grants->pool;
+	struct queue *pos;
+	struct queue *next;
+
+	grants->pool = NULL;
+	while ((pos = queue_front(&grants->lookups)) != NULL)
+		fail_lookup(CONTAINER_OF(pos, struct lookup, link), ST_CLOSED);
+	QUEUE_EACH (pos, next, &grants->changes) {
+		struct replica_request *write = &CONTAINER_OF(pos, struct change, link)->write;
+
+		frontend_cancel_request(grants->frontend, write);
+		on_changed(write, &(struct ipc_reply){.st = ST_CLOSED});
+	}
+	QUEUE_EACH (pos, next, &grants->refreshers)
+		refresher_free(CONTAINER_OF(pos, struct refresher, link));
+	http_pool_close(pool);
+}
+
+static enum status start_grants(struct feature_context *self)
+{
+	static const struct user_credential_source source = {start_lookup, cancel_lookup};
+	static const struct frontend_service_ops service = {.name = "grants",
+	                                                    .open = open_grants,
+	                                                    .tick = tick_grants,
+	                                                    .count_work = count_refreshes,
+	                                                    .close = close_grants};
+	struct grants *grants = self->state;
+
+	grants->mirror =
+	    (struct table_mirror){.table = &grants_table, .on_change = on_grants_changed};
+	grants->blocks =
+	    (struct table_mirror){.table = &blocked_users_table, .on_change = on_blocks_changed};
+	grants->reseal.on_reply = on_resealed;
+	queue_init(&grants->refreshers);
+	queue_init(&grants->lookups);
+	queue_init(&grants->changes);
+	if (secrets_are_enabled()) {
+		self->host->gateway_config.user_credentials[USER_CREDENTIAL_TOKEN] = &source;
+		self->service = (struct frontend_service){&service, grants};
+	}
+	return ST_OK;
+}
+
+static void stop_grants(struct feature_context *self)
+{
+	table_mirror_close(&((struct grants *)self->state)->mirror);
+	table_mirror_close(&((struct grants *)self->state)->blocks);
+}
+
+const struct feature grants_feature = {
+    .state_size = sizeof(struct grants), .start = start_grants, .stop = stop_grants};

@@ -1,0 +1,52 @@
+/* The users' grants for upstreams that need a login (auth/upstream_oauth/grant.h). HTTP thread
+ * only.
+ *
+ * A user is named by user_identity.user, and an upstream by its name and its configured URL. A
+ * grant for another URL is treated as absent.
+ *
+ * This feature is also the source of USER_CREDENTIAL_TOKEN (upstream/core/user_credential.h), with
+ * ST_NOT_FOUND if the user must connect the upstream. */
+#ifndef NODE_FEATURE_UPSTREAM_OAUTH_GRANTS_H
+#define NODE_FEATURE_UPSTREAM_OAUTH_GRANTS_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "auth/upstream_oauth/grant.h"
+
+struct gateway;
+
+/* Whose grant, and for what. The strings are borrowed. */
+struct grant_name {
+	const char *user;
+	const char *upstream;
+	const char *url;
+};
+
+/* Receives the outcome of a change exactly once, possibly before the function that started it
+ * returns. It cannot be canceled. ST_CLOSED means that the node is shutting down. */
+typedef void (*grants_done_cb)(void *arg, enum status st);
+
+/* Seal and store the grant in the body of a successful token response, replacing any earlier one,
+ * and audit that. The arguments are copied. done receives ST_MALFORMED if the response has no
+ * bearer token, ST_UNSUPPORTED if there is no key to seal it with, or a status of table_done_cb. */
+void grants_store(struct gateway *gw, const struct grant_name *name,
+                  const struct grant_origin *origin, struct bytes_view response,
+                  grants_done_cb done, void *arg);
+
+/* Delete a user's grant for an upstream, audit that, and ask the provider to revoke it, without
+ * waiting for its answer. done may be NULL, and receives a status of table_done_cb. */
+void grants_delete(struct gateway *gw, const char *user, const char *upstream, grants_done_cb done,
+                   void *arg);
+
+/* The next two functions read this node's mirror, which is current after any confirmed read. */
+
+/* Return whether the user has connected the upstream. */
+bool grants_exists(struct gateway *gw, const struct grant_name *name);
+
+/* Return a new array with {"upstream", "issuer", "created_ms"} for each of a user's grants, or NULL
+ * if out of memory. */
+json_t *grants_list(struct gateway *gw, const char *user);
+
+#endif

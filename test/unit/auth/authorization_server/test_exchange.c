@@ -1,0 +1,358 @@
+/* Logins and the token endpoint, on a table of one row and with a clock that the tests set. */
+#include <stdio.h>
+#include <string.h>
+
+#include "auth/authorization_server/token_form.h"
+#include "support/testing.h"
+
+enum { MAX_AGE_MS = 7200000 };
+
+/* The example of RFC 7636, appendix B. */
+#define VERIFIER  "dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk"
+#define CHALLENGE "E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM"
+
+static const struct provider_verdict allowed = {.identity = "{\"user\":\"alice\"}",
+                                                .provider_token = {(const uint8_t *)"second", 6}};
+
+static struct table_row row;
+static uint8_t stored[LOGIN_RECORD_MAX];
+static int64_t now_ms;
+static uint64_t counter;
+static struct login_token code;
+
+static void store_row(struct bytes_view value, int64_t expires_ms)
+{
+	memcpy(stored, value.at, value.len);
+	row = (struct table_row){{(const uint8_t *)code.id, LOGIN_ID_SIZE - 1},
+	                         {stored, value.len},
+	                         ++counter,
+	                         expires_ms};
+}
+
+static void create_login(const char *sealed)
+{
+	const struct caller caller = caller_of("user:alice", json_pack("{s:s}", "user", "alice"));
+	const struct login_grant grant = {&caller,   "client", "Client", "https://c/",
+	                                  CHALLENGE, "/mcp/a", NULL};
+	struct buf value;
+
+	now_ms = 1000000;
+	code = login_code_new((const uint64_t[]){1, 2, 3, 4, 5});
+	buf_init(&value, LOGIN_RECORD_MAX);
+	assert_int_equal(login_create(&grant, &code,
+	                              (struct bytes_view){(const uint8_t *)sealed, strlen(sealed)},
+	                              now_ms, MAX_AGE_MS, &value),
+	                 ST_OK);
+	store_row(buf_view(&value), now_ms + LOGIN_CODE_LIFETIME_MS);
+	buf_close(&value);
+	json_decref(caller.encoded);
+}
+
+static enum status execute(const struct table_request *request)
+{
+	if (!table_row_is_live(&row, now_ms))
+		row = (struct table_row){.revision = 0};
+	if (request->conditional && request->revision != row.revision)
+		return ST_REFUSED;
+	if (request->action == TABLE_PUT)
+		store_row(request->value, request->expires_ms);
+	else if (row.revision == 0)
+		return ST_NOT_FOUND;
+	else if (request->action == TABLE_DELETE)
+		row.revision = 0;
+	return ST_OK;
+}
+
+static enum exchange_action run(struct exchange *exchange, enum exchange_action action)
+{
+	while (action == EXCHANGE_SUBMIT)
+		action = exchange_on_row(exchange, execute(&exchange->submit), &row, NULL, now_ms);
+	return action;
+}
+
+static struct token_request request_with(struct login_token token)
+{
+	return (struct token_request){token, false, "client", "https://c/", VERIFIER, "/mcp/a"};
+}
+
+static enum exchange_action start(struct exchange *exchange, struct token_request request)
+{
+	counter += 2;
+	exchange_init(exchange, &request, (const uint64_t[]){counter, counter, counter}, now_ms);
+	return run(exchange, exchange_read(exchange));
+}
+
+/* Run a request that needs no provider. Its tokens stay readable. */
+static struct exchange expect(struct token_request request, enum exchange_outcome outcome)
+{
+	struct exchange exchange;
+
+	assert_int_equal(start(&exchange, request), EXCHANGE_DONE);
+	assert_int_equal(exchange.outcome, outcome);
+	exchange_close(&exchange);
+	return exchange;
+}
+
+static struct login_token next_token(struct login_token token)
+{
+	return expect(request_with(token), OUTCOME_ISSUED).tokens.refresh;
+}
+
+static struct login current_login(void)
+{
+	struct login login;
+
+	assert_true(row.revision != 0);
+	assert_true(login_decode(row.value, &login));
+	return login;
+}
+
+/* Return when an access token expires, or 0 if it is not accepted. */
+static int64_t expiry_of(struct login_token token)
+{
+	const struct login login = current_login();
+	json_t *identity = NULL;
+	const int64_t expires_ms = login_identify(&login, &token, &identity) == ST_OK
+	                               ? user_identity_decode(identity).expires_ms
+	                               : 0;
+
+	json_decref(identity);
+	return expires_ms;
+}
+
+TEST(code_is_bound_to_its_request_and_expires)
+{
+	struct token_request wrong[6];
+	uint64_t revision;
+
+	create_login("");
+	revision = row.revision;
+	for (size_t i = 0; i < 6; i++)
+		wrong[i] = request_with(code);
+	wrong[0].token.secret[31] ^= 1;
+	wrong[1].client_id = "other";
+	wrong[2].redirect_uri = "https://c/other";
+	wrong[3].code_verifier = CHALLENGE;
+	wrong[4].code_verifier = "";
+	wrong[5].resource = "/mcp";
+	for (size_t i = 0; i < 6; i++)
+		(void)expect(wrong[i], i == 5 ? OUTCOME_INVALID_TARGET : OUTCOME_INVALID_GRANT);
+	assert_int_equal(row.revision, revision);
+	now_ms += LOGIN_CODE_LIFETIME_MS;
+	(void)expect(request_with(code), OUTCOME_INVALID_GRANT);
+}
+
+TEST(only_an_access_token_identifies_and_none_is_stored)
+{
+	struct exchange issued;
+
+	create_login("");
+	issued = expect(request_with(code), OUTCOME_ISSUED);
+	assert_int_equal(expiry_of(issued.tokens.access), now_ms + LOGIN_ACCESS_LIFETIME_MS);
+	assert_null(memmem(stored, row.value.len, issued.tokens.access.secret, 8));
+	assert_null(memmem(stored, row.value.len, issued.tokens.refresh.secret, 8));
+	assert_null(memmem(stored, row.value.len, code.secret, 16));
+	issued.tokens.refresh.kind = code.kind = LOGIN_ACCESS_TOKEN;
+	assert_int_equal(expiry_of(issued.tokens.refresh), 0);
+	assert_int_equal(expiry_of(code), 0);
+	issued.tokens.access.kind = LOGIN_REFRESH_TOKEN;
+	(void)expect(request_with(issued.tokens.access), OUTCOME_INVALID_GRANT);
+}
+
+TEST(repeated_refresh_gets_the_newest_tokens_until_it_counts_as_reuse)
+{
+	struct login_token first;
+	struct login_token third;
+	struct login_token forged;
+
+	create_login("");
+	forged = first = next_token(code);
+	now_ms += 600000;
+	third = next_token(next_token(first));
+	now_ms += EXCHANGE_GRACE_MS;
+	assert_memory_equal(next_token(first).secret, third.secret, LOGIN_SECRET_LEN);
+	now_ms++;
+	forged.secret[0] ^= 1;
+	(void)expect(request_with(forged), OUTCOME_INVALID_GRANT);
+	assert_int_not_equal(row.revision, 0);
+	(void)expect(request_with(first), OUTCOME_INVALID_GRANT);
+	(void)expect(request_with(third), OUTCOME_INVALID_GRANT);
+}
+
+TEST(refresh_that_was_committed_but_not_answered_can_be_repeated_later)
+{
+	struct token_request request;
+	struct exchange lost;
+
+	create_login("");
+	request = request_with(next_token(code));
+	exchange_init(&lost, &request, (const uint64_t[]){7, 8, 9}, now_ms);
+	(void)exchange_read(&lost);
+	assert_int_equal(exchange_on_row(&lost, ST_OK, &row, NULL, now_ms), EXCHANGE_SUBMIT);
+	assert_int_equal(execute(&lost.submit), ST_OK);
+	assert_int_equal(exchange_on_row(&lost, ST_UNKNOWN, &row, NULL, now_ms), EXCHANGE_DONE);
+	assert_int_equal(lost.outcome, OUTCOME_UNAVAILABLE);
+	exchange_close(&lost);
+	now_ms += 600000;
+	(void)expect(request, OUTCOME_ISSUED);
+	now_ms += EXCHANGE_GRACE_MS + 1;
+	(void)expect(request, OUTCOME_INVALID_GRANT);
+}
+
+TEST(login_without_a_provider_has_a_maximum_age)
+{
+	struct exchange last;
+
+	create_login("");
+	last = expect(request_with(code), OUTCOME_ISSUED);
+	now_ms += MAX_AGE_MS - 1000;
+	last = expect(request_with(last.tokens.refresh), OUTCOME_ISSUED);
+	assert_int_equal(expiry_of(last.tokens.access), now_ms + 1000);
+	now_ms += 1000;
+	(void)expect(request_with(last.tokens.refresh), OUTCOME_INVALID_GRANT);
+}
+
+TEST(rapid_refreshes_are_delayed_and_old_generations_are_dropped)
+{
+	struct login_token token;
+	struct login_token first;
+
+	create_login("");
+	token = first = next_token(code);
+	for (int i = 1; i < LOGIN_GENERATIONS_MAX; i++)
+		token = next_token(token);
+	(void)expect(request_with(token), OUTCOME_UNAVAILABLE);
+	now_ms += LOGIN_ACCESS_LIFETIME_MS;
+	(void)next_token(token);
+	assert_int_equal(current_login().n_generations, 2);
+	(void)expect(request_with(first), OUTCOME_INVALID_GRANT);
+	assert_int_equal(row.revision, 0);
+}
+
+TEST(claim_of_a_failed_node_is_taken_over_when_it_ends)
+{
+	struct token_request request;
+	struct exchange failed;
+	struct exchange other;
+
+	create_login("first");
+	request = request_with(next_token(code));
+	now_ms += MAX_AGE_MS;
+	assert_int_equal(start(&failed, request), EXCHANGE_RECHECK);
+	assert_int_equal(start(&other, request), EXCHANGE_WAIT);
+	now_ms += EXCHANGE_CLAIM_MS - 1;
+	assert_int_equal(run(&other, exchange_read(&other)), EXCHANGE_DONE);
+	assert_int_equal(other.outcome, OUTCOME_UNAVAILABLE);
+	assert_int_equal(start(&other, request), EXCHANGE_WAIT);
+	now_ms++;
+	assert_int_equal(run(&other, exchange_read(&other)), EXCHANGE_RECHECK);
+	(void)run(&failed, exchange_on_recheck(&failed, &(struct provider_verdict){
+	                                                    .st = ST_REFUSED, .reason = "late"}));
+	assert_int_equal(failed.outcome, OUTCOME_UNAVAILABLE);
+	(void)run(&other, exchange_on_recheck(&other, &allowed));
+	assert_int_equal(other.outcome, OUTCOME_ISSUED);
+	exchange_close(&failed);
+	exchange_close(&other);
+}
+
+TEST(provider_token_survives_a_lost_quorum_or_client_and_the_client_keeps_its_token)
+{
+	for (int disconnects = 0; disconnects < 2; disconnects++) {
+		struct exchange exchange;
+
+		create_login("first");
+		assert_int_equal(start(&exchange, request_with(next_token(code))),
+		                 EXCHANGE_RECHECK);
+		assert_int_equal(exchange_on_recheck(&exchange, &allowed), EXCHANGE_SUBMIT);
+		if (disconnects)
+			exchange_abandon(&exchange);
+		else
+			assert_int_equal(exchange_on_row(&exchange, ST_FENCED, &row, NULL, now_ms),
+			                 EXCHANGE_WAIT);
+		assert_int_equal(exchange.outcome, OUTCOME_UNAVAILABLE);
+		now_ms += 120000;
+		assert_int_equal(run(&exchange, exchange_read(&exchange)), EXCHANGE_DONE);
+		assert_memory_equal(current_login().provider_token.at, "second", 6);
+		assert_int_equal(current_login().n_generations, 1);
+		assert_int_equal(current_login().claim_id, 0);
+		exchange_close(&exchange);
+	}
+}
+
+static void count_excess(void *count, const struct table_row *excess)
+{
+	assert_true(excess->revision <= 2);
+	++*(int *)count;
+}
+
+TEST(oldest_logins_of_a_user_are_excess)
+{
+	struct table_row rows[LOGINS_PER_USER_MAX + 2];
+	int count = 0;
+
+	create_login("");
+	for (size_t i = 0; i < LOGINS_PER_USER_MAX + 2; i++)
+		rows[i] = (struct table_row){row.key, row.value, i + 1, 0};
+	logins_foreach_excess(rows, LOGINS_PER_USER_MAX + 2, "bob", now_ms, count_excess, &count);
+	logins_foreach_excess(rows, LOGIN_CODES_PER_USER_MAX + 1, "alice", now_ms, count_excess,
+	                      &count);
+	assert_int_equal(count, 1);
+	(void)next_token(code);
+	for (size_t i = 0; i < LOGINS_PER_USER_MAX + 2; i++)
+		rows[i].value = row.value;
+	logins_foreach_excess(rows, LOGINS_PER_USER_MAX + 2, "alice", now_ms, count_excess, &count);
+	assert_int_equal(count, 3);
+}
+
+TEST(forms_are_validated)
+{
+	static const char *const cases[][2] = {
+	    {"grant_type=authorization_code&client_id=c&resource=https://gw/a/mcp/x/&code=", ""},
+	    {"grant_type=authorization_code&client_id=c&resource=https://gw/a&code=", ""},
+	    {"grant_type=authorization_code&client_id=c&resource=https://gw/ab/mcp&code=",
+	     "invalid_target"},
+	    {"grant_type=authorization_code&client_id=c&resource=https://other/a/mcp&code=",
+	     "invalid_target"},
+	    {"grant_type=authorization_code&client_id=c&code=x&code=", "invalid_request"},
+	    {"grant_type=authorization_code&client_id=c&resource=https://GW/a/mcp&code=", ""},
+	    {"grant_type=authorization_code&client_id=c&resource=https://gw/A/mcp&code=",
+	     "invalid_target"},
+	    {"grant_type=authorization_code&code=", "invalid_request"},
+	    {"grant_type=authorization_code&client_id=c&code=x", "invalid_grant"},
+	    {"grant_type=refresh_token&client_id=c&refresh_token=", "invalid_grant"},
+	    {"grant_type=urn:ietf:params:oauth:grant-type:jwt-bearer&code=",
+	     "unsupported_grant_type"},
+	    {"code=", "invalid_request"}};
+	static struct token_form form;
+	char text[LOGIN_TOKEN_SIZE];
+
+	create_login("");
+	login_token_format(&code, text);
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		char body[512];
+		const int len = snprintf(body, sizeof body, "%s%s", cases[i][0], text);
+		const struct token_error error = token_form_parse(
+		    (struct http_text){body, (size_t)len}, false, "https://gw/a", &form);
+
+		assert_string_equal(error.code == NULL ? "" : error.code, cases[i][1]);
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(code_is_bound_to_its_request_and_expires),
+	    cmocka_unit_test(only_an_access_token_identifies_and_none_is_stored),
+	    cmocka_unit_test(repeated_refresh_gets_the_newest_tokens_until_it_counts_as_reuse),
+	    cmocka_unit_test(refresh_that_was_committed_but_not_answered_can_be_repeated_later),
+	    cmocka_unit_test(login_without_a_provider_has_a_maximum_age),
+	    cmocka_unit_test(rapid_refreshes_are_delayed_and_old_generations_are_dropped),
+	    cmocka_unit_test(claim_of_a_failed_node_is_taken_over_when_it_ends),
+	    cmocka_unit_test(
+	        provider_token_survives_a_lost_quorum_or_client_and_the_client_keeps_its_token),
+	    cmocka_unit_test(oldest_logins_of_a_user_are_excess),
+	    cmocka_unit_test(forms_are_validated),
+	};
+
+	return RUN_TESTS(tests);
+}

@@ -1,3 +1,0 @@
-test('oauth', executable('test_oauth', 'test_oauth.c', dependencies: [oauth_dep, cmocka_dep],
-  include_directories: [src_inc, test_inc]), suite: ['unit', 'oauth'], protocol: 'tap',
-  env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

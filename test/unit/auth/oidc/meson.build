@@ -1,3 +1,0 @@
-test('oidc', executable('test_oidc', 'test_oidc.c', dependencies: [oidc_dep, cmocka_dep],
-  include_directories: [src_inc, test_inc]), suite: ['unit', 'oidc'], protocol: 'tap',
-  env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

@@ -1,0 +1,254 @@
+/* Token responses, the binding of sealed grants, and the steps of a refresh. */
+#include "auth/upstream_oauth/grant_refresh.h"
+#include "auth/vault/keyring.h"
+#include "testing.h"
+
+enum { GENERATION = 7, OTHER_CLAIM = 9 };
+
+static const struct grant_timing timing = {
+    .send_ms = 3, .request_ms = 10, .claim_ms = 15, .retry_ms = 100};
+static const struct grant_origin origin = {.token_endpoint = "https://as/token",
+                                           .revocation_endpoint = "https://as/revoke",
+                                           .resource = "https://mcp",
+                                           .client_id = "a:b",
+                                           .client_secret = "c d"};
+static const struct table_row no_row;
+
+static struct grant_refresh refresh;
+static struct buf value;
+static struct table_row stored;
+
+static enum grant_outcome apply(json_t *grant, unsigned status, const char *body,
+                                struct grant_row *row)
+{
+	return grant_apply_response(
+	    grant, status, (struct bytes_view){(const uint8_t *)body, strlen(body)}, 1000, row);
+}
+
+TEST(only_a_refusal_ends_a_grant)
+{
+	static const struct {
+		const char *body;
+		unsigned status;
+		enum grant_outcome outcome;
+	} cases[] = {
+	    {"{\"error\":\"invalid_grant\"}", 400, GRANT_REFUSED},
+	    {"{\"error\":\"invalid_client\"}", 401, GRANT_REFUSED},
+	    {"{\"error\":\"bad_refresh_token\"}", 200, GRANT_REFUSED},
+	    {"{\"error\":\"invalid_grant\"}", 500, GRANT_FAILED},
+	    {"{\"error\":\"invalid_grant\"}", 429, GRANT_FAILED},
+	    {"{\"error\":\"temporarily_unavailable\"}", 400, GRANT_FAILED},
+	    {"<h1>Forbidden</h1>", 403, GRANT_FAILED},
+	    {"{\"access_token\":\"a\\r\\nCookie: b\"}", 200, GRANT_FAILED},
+	    {"{\"access_token\":\"a\"}", 302, GRANT_FAILED},
+	    {"", 504, GRANT_UNCERTAIN},
+	};
+	json_t *grant = grant_new(&origin);
+	struct grant_row row;
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+		assert_int_equal(apply(grant, cases[i].status, cases[i].body, &row),
+		                 cases[i].outcome);
+	assert_null(grant_access_token(grant));
+	json_decref(grant);
+}
+
+TEST(response_without_refresh_token_keeps_the_old_one)
+{
+	json_t *grant = grant_new(&origin);
+	struct grant_row row;
+	struct buf headers;
+
+	assert_int_equal(apply(grant, 200, "{\"access_token\":\"a\",\"expires_in\":9}", &row),
+	                 GRANT_ISSUED);
+	assert_true(row.renew_ms == INT64_MAX);
+	(void)apply(grant, 200, "{\"access_token\":\"a\",\"refresh_token\":\"r&\"}", &row);
+	(void)apply(grant, 200, "{\"access_token\":\"b\",\"expires_in\":\"3600\"}", &row);
+	assert_string_equal(grant_access_token(grant), "b");
+	assert_int_equal(row.renew_ms, 1000 + 3540000);
+	buf_init(&headers, SIZE_MAX);
+	assert_string_equal(grant_encode_request(grant, GRANT_REFRESH, &headers, &value),
+	                    origin.token_endpoint);
+	assert_string_equal(
+	    buf_text(&value),
+	    "grant_type=refresh_token&refresh_token=r%26&resource=https%3A%2F%2Fmcp");
+	assert_non_null(strstr(buf_text(&headers), "Authorization: Basic YSUzQWI6YyUyMGQ=\n"));
+	buf_close(&headers);
+	json_decref(grant);
+}
+
+TEST(grant_is_bound_to_user_url_and_issuer)
+{
+	struct grant_row row = {.url_digest = "url", .issuer = "issuer"};
+	json_t *grant = grant_new(&origin);
+	char key[GRANT_KEY_SIZE];
+	struct keyring keyring;
+	const char *cause;
+	json_t *unsealed;
+
+	assert_int_equal(keyring_generate(&value), ST_OK);
+	assert_int_equal(keyring_parse(buf_view(&value), &keyring, &cause), ST_OK);
+	buf_reset(&value);
+	assert_true(grant_key("alice", "notes", key));
+	assert_int_equal(grant_seal(&keyring, key, &row, grant, &value), ST_OK);
+	row.sealed = buf_text(&value);
+	unsealed = grant_unseal(&keyring, key, &row);
+	assert_true(json_equal(unsealed, grant));
+	row.url_digest = "other";
+	assert_null(grant_unseal(&keyring, key, &row));
+	row.url_digest = "url";
+	row.issuer = "other";
+	assert_null(grant_unseal(&keyring, key, &row));
+	row.issuer = "issuer";
+	assert_true(grant_key("bob", "notes", key));
+	assert_null(grant_unseal(&keyring, key, &row));
+	json_decref(unsealed);
+	json_decref(grant);
+}
+
+/* Give the row a new revision with this claim. */
+static const struct table_row *store(uint64_t claim)
+{
+	buf_reset(&value);
+	grant_row_encode(&value, &(struct grant_row){.claim = claim,
+	                                             .generation = GENERATION,
+	                                             .url_digest = "",
+	                                             .issuer = "",
+	                                             .sealed = "old"});
+	stored = (struct table_row){.value = buf_view(&value), .revision = stored.revision + 1};
+	return &stored;
+}
+
+/* Apply the pending write, and report its success. */
+static enum grant_action commit(int64_t now_ms)
+{
+	assert_true(refresh.request.conditional);
+	assert_int_equal(refresh.request.revision, stored.revision);
+	if (refresh.request.action == TABLE_PUT) {
+		buf_reset(&value);
+		buf_bytes(&value, refresh.request.value.at, refresh.request.value.len);
+		stored =
+		    (struct table_row){.value = buf_view(&value), .revision = stored.revision + 1};
+	}
+	return grant_refresh_on_row(&refresh, ST_OK, &stored, now_ms);
+}
+
+static enum grant_action read_again(int64_t now_ms)
+{
+	assert_int_equal(grant_refresh_tick(&refresh), GRANT_DO_SUBMIT);
+	return grant_refresh_on_row(&refresh, ST_OK, &stored, now_ms);
+}
+
+static void propose_claim(void)
+{
+	assert_int_equal(grant_refresh_start(&refresh, GENERATION, 0), GRANT_DO_SUBMIT);
+	assert_int_equal(grant_refresh_on_row(&refresh, ST_OK, store(0), 0), GRANT_DO_SUBMIT);
+}
+
+static enum grant_action respond(enum grant_outcome outcome)
+{
+	propose_claim();
+	assert_int_equal(commit(1), GRANT_DO_SEND);
+	return grant_refresh_on_response(&refresh, outcome, &refresh.row, 2);
+}
+
+TEST(claim_is_taken_over_only_after_it_expires)
+{
+	grant_refresh_observe(&refresh, store(OTHER_CLAIM), 100);
+	(void)grant_refresh_start(&refresh, GENERATION, 110);
+	assert_int_equal(grant_refresh_on_row(&refresh, ST_OK, &stored, 110), GRANT_DO_NOTHING);
+	assert_int_equal(read_again(114), GRANT_DO_NOTHING);
+	assert_int_equal(read_again(115), GRANT_DO_SUBMIT);
+	/* A third node wins, and gets its full time. */
+	assert_int_equal(grant_refresh_on_row(&refresh, ST_REFUSED, store(OTHER_CLAIM + 2), 116),
+	                 GRANT_DO_NOTHING);
+	assert_int_equal(read_again(130), GRANT_DO_NOTHING);
+	assert_int_equal(read_again(131), GRANT_DO_SUBMIT);
+	assert_int_equal(commit(132), GRANT_DO_SEND);
+}
+
+TEST(slow_claim_is_renewed_before_the_request)
+{
+	propose_claim();
+	assert_int_equal(commit(4), GRANT_DO_NOTHING);
+	assert_int_equal(read_again(5), GRANT_DO_SUBMIT);
+	assert_int_equal(commit(8), GRANT_DO_SEND);
+}
+
+TEST(result_is_written_until_it_is_committed)
+{
+	assert_int_equal(respond(GRANT_ISSUED), GRANT_DO_SUBMIT);
+	assert_int_equal(grant_refresh_on_row(&refresh, ST_FENCED, &no_row, 3), GRANT_DO_NOTHING);
+	assert_int_equal(grant_refresh_tick(&refresh), GRANT_DO_SUBMIT);
+	/* The row has changed, but still has the claim. */
+	assert_int_equal(grant_refresh_on_row(&refresh, ST_REFUSED, store(refresh.row.claim), 99),
+	                 GRANT_DO_SUBMIT);
+	assert_int_equal(commit(99), GRANT_DO_FINISH);
+	assert_int_equal(refresh.status, ST_OK);
+}
+
+TEST(result_does_not_undo_a_disconnect)
+{
+	(void)respond(GRANT_ISSUED);
+	assert_int_equal(grant_refresh_on_row(&refresh, ST_REFUSED, &no_row, 3), GRANT_DO_FINISH);
+	assert_int_equal(refresh.status, ST_NOT_FOUND);
+}
+
+TEST(refusal_does_not_delete_another_nodes_row)
+{
+	assert_int_equal(respond(GRANT_REFUSED), GRANT_DO_SUBMIT);
+	assert_true(refresh.request.action == TABLE_DELETE && refresh.request.conditional);
+	assert_int_equal(grant_refresh_on_row(&refresh, ST_REFUSED, store(OTHER_CLAIM), 3),
+	                 GRANT_DO_FINISH);
+	assert_int_equal(refresh.status, ST_IO);
+}
+
+TEST(failure_releases_the_claim_and_delays_the_next_request)
+{
+	struct grant_row row;
+
+	(void)respond(GRANT_FAILED);
+	assert_int_equal(commit(3), GRANT_DO_FINISH);
+	assert_true(grant_row_decode(stored.value, &row) && row.claim == 0);
+	assert_string_equal(row.sealed, "old");
+	assert_int_equal(grant_refresh_start(&refresh, GENERATION, 101), GRANT_DO_FINISH);
+	assert_int_equal(refresh.status, ST_IO);
+	assert_int_equal(grant_refresh_start(&refresh, GENERATION, 102), GRANT_DO_SUBMIT);
+}
+
+TEST(uncertain_request_keeps_its_claim)
+{
+	assert_int_equal(respond(GRANT_UNCERTAIN), GRANT_DO_FINISH);
+	refresh.retry_at_ms = 0;
+	(void)grant_refresh_start(&refresh, GENERATION, 3);
+	assert_int_equal(grant_refresh_on_row(&refresh, ST_OK, &stored, 3), GRANT_DO_NOTHING);
+}
+
+static int reset(void **state)
+{
+	(void)state;
+	grant_refresh_close(&refresh);
+	refresh = (struct grant_refresh){.timing = &timing};
+	buf_close(&value);
+	buf_init(&value, SIZE_MAX);
+	return 0;
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test_teardown(only_a_refusal_ends_a_grant, reset),
+	    cmocka_unit_test_teardown(response_without_refresh_token_keeps_the_old_one, reset),
+	    cmocka_unit_test_teardown(grant_is_bound_to_user_url_and_issuer, reset),
+	    cmocka_unit_test_teardown(claim_is_taken_over_only_after_it_expires, reset),
+	    cmocka_unit_test_teardown(slow_claim_is_renewed_before_the_request, reset),
+	    cmocka_unit_test_teardown(result_is_written_until_it_is_committed, reset),
+	    cmocka_unit_test_teardown(result_does_not_undo_a_disconnect, reset),
+	    cmocka_unit_test_teardown(refusal_does_not_delete_another_nodes_row, reset),
+	    cmocka_unit_test_teardown(failure_releases_the_claim_and_delays_the_next_request,
+	                              reset),
+	    cmocka_unit_test_teardown(uncertain_request_keeps_its_claim, reset),
+	};
+
+	return cmocka_run_group_tests(tests, reset, NULL);
+}
