@@ -1,4 +1,4 @@
-"""Calls do not wait for heartbeats. unit/consensus/test_commit_index.c covers this in virtual time."""
+"""Calls do not wait for heartbeats. test_commit_index.c covers this in virtual time."""
 
 import contextlib
 import itertools

@@ -1,4 +1,4 @@
-# The OpenID Connect relying party: requests to the provider and the users they yield, without I/O.
+# Sign-in: requests to the OpenID Connect provider and the users they yield, without I/O.
 sign_in_src = files('exchange.c', 'pending.c', 'settings.c', 'user.c')
 sign_in_deps = [resource_server_dep, vault_dep, web_dep]
 sign_in_lib = static_library('erlmcp_sign_in', sign_in_src, dependencies: sign_in_deps, kwargs: module_args)

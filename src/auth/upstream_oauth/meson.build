@@ -1,4 +1,4 @@
-# The gateway as an OAuth client of upstreams, without I/O.
+# Upstream OAuth: the gateway as an OAuth client of upstreams, without I/O.
 upstream_oauth_src = files('authorization.c', 'challenge.c', 'discovery.c', 'grant.c',
   'grant_refresh.c', 'registration.c')
 upstream_oauth_deps = [base_dep, table_dep, vault_dep, web_dep, jansson_dep, crypto_dep, curl_dep]
