@@ -37,12 +37,12 @@ def evaluate(node, expression):
 def unit_test_exists(example):
     """Return whether "FILE: TEST" or "FILE" refers to an existing unit test of the store."""
     file, _, name = example.partition(": ")
-    return f"TEST({name}" in read("test", "unit", "store", file)
+    return f"TEST({name}" in read("test", "unit", "replication", "store", file)
 
 
 def test_no_error_is_missing():
     """the table lists every store error exactly once"""
-    known = re.findall(r"^\tX\((\w+), \d+, \w+, ", read("src", "store", "store.h"), re.MULTILINE)
+    known = re.findall(r"^\tX\((\w+), \d+, \w+, ", read("src", "replication", "store", "store.h"), re.MULTILINE)
     listed = [row[0] for row in rows(5)]
     assert known[0] == "OK" and sorted(known[1:]) == sorted(listed), set(known) ^ set(listed)
 

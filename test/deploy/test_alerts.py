@@ -221,7 +221,7 @@ def test_alert_timing():
 
 def alarm_titles():
     """{label of an alarm: its title}"""
-    with open(os.path.join(TOP, "src", "cluster", "alarm_kinds.h"), encoding="utf-8") as file:
+    with open(os.path.join(TOP, "src", "replication", "cluster", "alarm_kinds.h"), encoding="utf-8") as file:
         text = file.read()
     titles = dict(re.findall(r'X\(\w+,[\s\\]+"(\w+)",[\s\\]+"([^"]+)"\)', text))
     assert len(titles) == len(re.findall(r"^\s+X\(", text, re.M)) > 30, titles
