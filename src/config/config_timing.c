@@ -104,9 +104,8 @@ static uint32_t choose_election_ms(struct config *c)
 	const struct node_config *v = &c->values;
 	const uint32_t needed =
 	    at_least(5 * explicit_or(c, "heartbeat_ms", 0), 2 * v->lease_guard_ms);
-	const uint32_t preferred =
-	    at_least(explicit_or(c, "detection_ms", at_least(v->election_ms, 10 * v->heartbeat_ms)),
-	             4 * v->lease_guard_ms);
+	const uint32_t preferred = at_least(explicit_or(c, "detection_ms", 10 * v->heartbeat_ms),
+	                                    at_least(v->election_ms, 4 * v->lease_guard_ms));
 
 	if (needed > v->election_max_ms && !config_is_set(c, "election_max_ms"))
 		return at_least(preferred, needed);
@@ -131,8 +130,7 @@ static void derive_unset(struct config *c)
 static void report_violation(struct config *c, const struct timing_rule *rule)
 {
 	config_report(c, DIAGNOSTIC_ERROR,
-	              "%s. %s is %u (%s) and %s is %u (%s); set fewer timing settings, so that the "
-	              "others are derived",
+	              "%s. %s is %u (%s) and %s is %u (%s); change or remove one of them",
 	              rule->message, rule->lower, *value_of(c, rule->lower),
 	              config_origin_text(&c->origins[key_index(rule->lower)]), rule->upper,
 	              *value_of(c, rule->upper),

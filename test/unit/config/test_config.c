@@ -614,6 +614,7 @@ TEST(one_timing_setting_derives_the_others)
 	    {ELECTION, {10, 100, 750, 100, 1000, 10}},
 	    {ELECTION, {25, 250, 750, 1000, 1000, 10}}, /* valid in 0.4.0 */
 	    {DETECTION, {25, 3000, 9000, 1000, 1000, 10}},
+	    {DETECTION, {5, 50, 750, 250, 1000, 10}}, /* the lease stays as long */
 	    {HEARTBEAT, {200, 1000, 3000, 1000, 1000, 10}},
 	    {HEARTBEAT, {500, 5000, 15000, 5000, 5000, 10}},
 	    {IDLE, {20, 200, 200, 250, 1000, 10}},
