@@ -10,6 +10,7 @@
 #include "lib/net/tls.h"
 #include "node/feature/feature.h"
 #include "node/feature/problems.h"
+#include "node/identity_file.h"
 #include "node/sandbox_options.h"
 #include "upstream/check.h"
 #include "upstream/provider/jsonc.h"
@@ -122,6 +123,28 @@ static void check_remote_access(json_t *list, const struct node_config *values)
 		config_problems_add(&p, PROBLEM_WARNING, 0,
 		                    "no credential is configured, so remote clients are rejected, "
 		                    "even through a proxy on this host");
+}
+
+/* Leases rely on a limit that is fixed at bootstrap, so a member that exceeds it does not start. */
+static void check_election_limit(json_t *list, const struct config *c)
+{
+	const struct config_problems p = {
+	    .list = list,
+	    .setting = "election_max_ms",
+	    .suggestion =
+	        "lower election_max_ms, or the setting that `erlmcp config` derives it from"};
+	char message[CONFIG_MESSAGE_MAX];
+	struct parse_error fault;
+	struct identity id;
+
+	if (identity_load(c->values.data_dir, &id, &fault) != ST_OK || id.state == IDENTITY_EMPTY ||
+	    c->values.election_max_ms * 2 <= id.promise_max_ms)
+		return;
+	(void)snprintf(
+	    message, sizeof message,
+	    "election_max_ms is %u, but this cluster was bootstrapped with a limit of %u",
+	    c->values.election_max_ms, id.promise_max_ms / 2);
+	config_problems_add(&p, PROBLEM_ERROR, 0, message);
 }
 
 /* --- Upstreams ------------------------------------------------------------------------------- */
@@ -280,6 +303,7 @@ json_t *config_check(const struct config *config)
 	const bool ok = check_settings(list, config) && json_array_extend(list, files) == 0;
 
 	check_remote_access(list, &config->values);
+	check_election_limit(list, config);
 	json_decref(files);
 	if (ok)
 		return list;

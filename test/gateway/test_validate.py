@@ -96,6 +96,17 @@ def test_every_problem_is_located():
         assert errors["servers.json", 7] == 'did you mean "tools"?'
 
 
+def test_election_limit():
+    """validate rejects an election timeout only where the cluster was bootstrapped with a lower limit"""
+    with Gateway() as lab:
+        node = lab.nodes[0]
+        assert node.run("erlmcp", "validate", "--election-ms", "20000").returncode == 0
+        lab.serve()
+        assert node.run("erlmcp", "validate").returncode == 0
+        result = node.run("erlmcp", "validate", "--election-ms", "20000")
+        assert result.returncode == 78 and "bootstrapped with a limit of" in result.stdout, result.stdout
+
+
 def test_unusable_files_are_explained():
     """validate says what is wrong with a file as a whole, and when there is no upstream file to check"""
     with Gateway() as lab:
