@@ -61,7 +61,7 @@ static void report_read_mode(struct config *c, const char *name, const char *val
 		    name, location);
 }
 
-static bool is_retired(const char *name)
+bool config_is_retired(const char *name)
 {
 	char spelled[SPELLING_WORD_MAX + 1];
 
@@ -84,7 +84,7 @@ bool config_report_former_name(struct config *c, const char *name, const char *v
 		report_read_mode(c, name, value, location);
 		return true;
 	}
-	if (is_retired(name)) {
+	if (config_is_retired(name)) {
 		config_report(
 		    c, DIAGNOSTIC_WARNING,
 		    "%s (%s) is ignored, because the client channel no longer exists; remove it",

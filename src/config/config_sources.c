@@ -261,6 +261,8 @@ static void report_unknown_variable(struct config *c, const char *entry)
 	name[equals - entry] = '\0';
 	if (config_find_env(name) >= 0 || is_reserved_variable(name))
 		return;
+	if (equals[1] == '\0' && config_is_retired(name))
+		return;
 	if (equals[1] != '\0' && config_report_former_name(c, name, equals + 1, "environment"))
 		return;
 	suggestion = config_nearest_env(name);

@@ -685,9 +685,12 @@ TEST(timing_is_derived_only_if_needed_and_whenever_possible)
 TEST(empty_variable_is_treated_as_unset)
 {
 	struct config_fixture s = {.environment = {mutable_copy("ERLMCP_QUORUM_SIZE="),
-	                                           mutable_copy("ERLMCP_SEED_NODES=")}};
+	                                           mutable_copy("ERLMCP_SEED_NODES="),
+	                                           mutable_copy("ERLMCP_CLIENT_PORT=")}};
 
 	assert_int_equal(load(&s), ST_OK);
+	for (size_t i = 0; i < s.c.n_diagnostics; i++)
+		assert_null(strstr(s.c.diagnostics[i].text, "ERLMCP_CLIENT_PORT"));
 	assert_true(s.c.values.standalone);
 	teardown(&s);
 }
