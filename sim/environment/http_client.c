@@ -173,8 +173,7 @@ static void serve_request(void *arg, const char *body)
 	}
 }
 
-/* --- lib/http/io/client.h ------------------------------------------------------------------------
- */
+/* --- lib/http/io/client.h --------------------------------------------------------------------- */
 
 enum status http_client_open(struct uv_loop_s *loop, const struct http_client_config *config,
                              const struct http_client_ops *ops, struct http_client **ret)

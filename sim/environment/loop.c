@@ -199,8 +199,7 @@ static void run_expired_timers(const struct timer_queue *l)
 	}
 }
 
-/* --- lib/http/io/server.h ------------------------------------------------------------------------
- */
+/* --- lib/http/io/server.h --------------------------------------------------------------------- */
 
 struct http_server {
 	struct node *node;

@@ -41,8 +41,7 @@ struct subprocess {
 	struct delivery_route to_parent;
 };
 
-/* --- lib/os/subprocess.h -------------------------------------------------------------------------
- */
+/* --- lib/os/subprocess.h ---------------------------------------------------------------------- */
 
 static void deliver_line(void *arg, const char *line)
 {
@@ -167,8 +166,7 @@ void subprocess_stop(struct subprocess *c)
 	              exit_child, c, DELIVERY_EMPTY);
 }
 
-/* --- lib/os/subprocess_watchdog.h ----------------------------------------------------------------
- */
+/* --- lib/os/subprocess_watchdog.h ------------------------------------------------------------- */
 
 enum status subprocess_watchdog_open(struct subprocess_watchdog **ret)
 {
@@ -199,8 +197,7 @@ void subprocess_watchdog_heartbeat(struct subprocess_watchdog *watchdog)
 		watchdog->heartbeat_us = clock_read(watchdog->node, process_now(watchdog->node));
 }
 
-/* --- lib/os/process_monitor.h and lib/os/host_limits.h
- * ----------------------------------------------- */
+/* --- lib/os/process_monitor.h and lib/os/host_limits.h ---------------------------------------- */
 
 struct process_monitor {
 	struct timer_queue *timers;

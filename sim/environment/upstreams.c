@@ -12,8 +12,7 @@
 /* The run whose configuration file regular_file_read() returns, which has no other context. */
 static const struct world *file_world;
 
-/* --- lib/os/regular_file.h and lib/os/file_watch.h
- * --------------------------------------------------- */
+/* --- lib/os/regular_file.h and lib/os/file_watch.h -------------------------------------------- */
 
 static void write_entry(const struct world *w, unsigned i, struct buf *b)
 {

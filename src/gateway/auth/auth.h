@@ -162,8 +162,7 @@ json_t *auth_list_keys(struct gateway *gw, const char *user);
 bool auth_was_issued(const struct gateway *gw, struct http_text key, const char *id);
 
 /* Return the mirror of logins_table (auth/authorization_server/login.h), which is empty if sign-in
- * is off.
- */
+ * is off. */
 const struct table_mirror *auth_logins(const struct gateway *gw);
 
 /* Return whether this node knows of a block of a user's principal. user is its name, or "" if that

@@ -6,7 +6,8 @@
 
 /* X(NAME) stands for the descriptor NAME_feature. Features start in this order and stop in reverse.
  * mcp creates the gateway, so a feature that configures the gateway precedes it, and one that uses
- * the gateway at startup follows it. */
+ * the gateway at startup follows it. For that reason, two directories have a second descriptor:
+ * grants is part of upstream_oauth, and logins of authorization_server. */
 #define FEATURE_LIST(X)         \
 	X(fetch)                \
 	X(secrets)              \

@@ -71,9 +71,7 @@ enum ipc_outcome {
 	IPC_TRIMMED,    /* requested events were discarded; `first` is the oldest one retained */
 	IPC_RETRY,      /* backpressure: retry after a delay, without `confirm` */
 	IPC_REJECTED,   /* this node cannot serve the request; `st` is the reason */
-	IPC_MIRROR,     /* ticket 0: bytes has the new rows of mirror number `first`
-	                 * (gateway/frontend/tables.h)
-	                 */
+	IPC_MIRROR,     /* ticket 0: bytes has the new rows of table mirror number `first` */
 	/* The remaining values are notifications from the peer channel, which have ticket 0. */
 	IPC_PEER_MESSAGE,  /* bytes is a message from the process `first` */
 	IPC_PEER_RESET,    /* messages to or from the process `first` may have been lost */

@@ -7,8 +7,8 @@
  *              settings that it was created with
  *   "lastId"   the highest request ID that any owner so far may use in that session
  *   "lost"     true if the next owner must tell the client that state was lost
- *   "cookies"  the session's cookies, sealed (auth/vault/keyring.h) for that session and its
- * settings
+ *   "cookies"  the session's cookies, sealed (auth/vault/keyring.h) for that session and
+ *              its settings
  *
  * Without a key, cookies stay on this node. A load balancer may then send the next owner to another
  * replica, which rejects the session as if it had expired.

@@ -9,7 +9,6 @@ data:
   tools.json: | {{- toPrettyJson . | nindent 4 }}
   {{- end }}
   {{- if hasKey .Values.auth "rules" }}
-  {{- /* Release 0.3.0 rejects a file with "groups", so it is omitted while empty. */}}
   rules.json: | {{- ternary (pick .Values.auth "rules") (pick .Values.auth "rules" "groups") (empty .Values.auth.groups) | toPrettyJson | nindent 4 }}
   {{- end }}
 ---

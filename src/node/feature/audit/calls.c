@@ -111,8 +111,7 @@ static bool warn_if_incomplete(struct bytes_view line)
 }
 
 /* Reduce the sorted lines to the latest distinct matches. A node may return a line from both its
- * memory and its file. Returns false if a search was
- * incomplete. */
+ * memory and its file. Returns false if a search was incomplete. */
 static bool select_lines(struct node_lines *list, const json_t *filter)
 {
 	const size_t limit = (size_t)json_get_int(filter, "limit");

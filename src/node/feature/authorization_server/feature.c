@@ -1,6 +1,5 @@
-/* The authorization server for MCP clients, apart from its tokens
- * (node/feature/authorization_server): metadata, registration and consent.
- * src/auth/authorization_server has the protocol. */
+/* The authorization server for MCP clients, apart from its tokens (token_endpoint.c): metadata,
+ * registration and consent. src/auth/authorization_server has the protocol. */
 #include <stdio.h>
 
 #include "auth/authorization_server/client.h"

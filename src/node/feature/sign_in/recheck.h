@@ -26,8 +26,7 @@ struct recheck_result {
 	enum recheck_outcome outcome;
 	const char *reason; /* unless allowed; has no secrets and is a valid error_description */
 	/* If allowed, the user's identity with current groups (auth/identity/user.h); it never
-	 * expires.
-	 */
+	 * expires. */
 	json_t *identity;
 	const char *refresh_token; /* replaces the one that was used, or NULL to keep that */
 };
