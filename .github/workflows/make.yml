@@ -53,6 +53,8 @@ jobs:
         run: |
           useradd --create-home "$RUN_AS"
           echo "$RUN_AS ALL=(ALL) NOPASSWD: ALL" >"/etc/sudoers.d/$RUN_AS"
+          # Without a user namespace, the partition tests would be skipped.
+          echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
       - name: make ${{ inputs.target }}
         run: |
           chown -R "$RUN_AS": .
