@@ -74,7 +74,7 @@ test-ci: deps-system ## the system tests that most often catch defects; .ci/run 
 test-system: deps-system ## all system tests, or only AREA="gateway cluster ..." (doc/internals/testing.md)
 	@$(if $(call selected,containers deploy operations),tools/container-deps.sh)
 	@$(if $(call selected,containers deploy),tools/kubernetes-deps.sh)
-	@$(if $(call selected,operations clients),tools/browser-deps.sh)
+	@$(if $(call selected,gateway operations clients),tools/browser-deps.sh)
 	@$(if $(call selected,clients),tools/node-deps.sh test/clients)
 	@$(if $(call selected,popular),tools/deps.sh tools/packages-popular.txt && tools/node-deps.sh test/popular)
 	@$(if $(call selected,gateway cluster operations deploy containers),$(old_releases))

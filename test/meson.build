@@ -62,7 +62,7 @@ lab_env = {'LAB_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '
 # Directory, suite, scheduling, and each NAME of test_NAME.py.
 #
 # 'core' and 'gateway' use the sanitizer build, so tests that measure memory or latency belong in
-# 'load'. Only 'operations', 'clients' and 'popular' install Chromium. A file may run in parallel with others if
+# 'load'. The Makefile says which areas install Chromium. A file may run in parallel with others if
 # it mostly waits and depends on no interval shorter than a few seconds.
 parallel = true
 serial = false
