@@ -7,7 +7,7 @@ import re
 import socket
 
 import team
-from gateway import Gateway, python
+from gateway import Gateway, processes, python
 from lab import wait_until
 from mcp import PORT
 from team import User, admin, last_message
@@ -105,11 +105,13 @@ def test_keys_and_blocks():
 
         streams, legacy_path = open_streams(alice)
         requests = every_request(alice, legacy_path)
+        running = set(processes("mcp_server", lab))
         admin(node, "user", "block", "alice")
         for stream in streams:
             stream.read()
         assert {send().status for send in requests.values()} == {403}
         assert json.loads(admin(node, "user", "list", "--json"))[0] == {"user": "alice", "blocked": True, "keys": [key_id]}
+        wait_until(lambda: running - set(processes("mcp_server", lab)), 30, "the block stops alice's instance")
         admin(node, "user", "unblock", "alice")
         assert "restarted" in str(alice.request("tools/call", name="remember", arguments={"word": "b"}))
 
