@@ -22,6 +22,7 @@ struct append {
 	struct gateway *gateway;
 	struct stream_cursor target; /* session and stream to append to */
 	uint64_t keep;               /* number of newest events to retain; 0 retains all */
+	struct lifetime lifetime;    /* optional */
 	struct retained retained;    /* optional charge for event, released with it */
 	struct buf event;            /* owned */
 	/* If not empty, create target.session for this principal instead; see call/journal_write.c.

@@ -46,9 +46,9 @@ enum { MCP_PRINCIPAL_MAX = 64 };
  * to no call. */
 enum {
 	MCP_STREAM_SESSION = 1,
-	MCP_STREAM_PLACEMENT = 2,       /* notices to the owners of instances (placement.c) */
-	MCP_STREAM_CATALOG = 3,         /* an upstream's catalog (catalog_sync.c) */
-	MCP_STREAM_JOURNAL_BIT = 0x100, /* set in the ID of every journal stream */
+	MCP_STREAM_PLACEMENT = 2, /* notices to the owners of instances (placement.c) */
+	MCP_STREAM_CATALOG = 3,   /* an upstream's catalog (catalog_sync.c) */
+	MCP_STREAM_JOURNAL_BIT = STREAM_JOURNAL_BIT, /* set in the ID of every journal stream */
 };
 
 /* Prefix of the session keys that record which process owns a stateful upstream instance. The

@@ -33,8 +33,11 @@ enum status core_write(struct core *c, const uint8_t *bytes, size_t len, core_do
 
 	if (q == NULL)
 		return ST_BUSY;
-	if (q->state != REQUEST_DONE)
-		command_stamp_origin(q->bytes, &origin);
+	if (q->state == REQUEST_DONE)
+		return ST_OK;
+	command_stamp_origin(q->bytes, &origin);
+	if (store_version(c->store) < STATE_VERSION_LIFETIMES)
+		q->len = command_strip_lifetime(q->bytes, q->len);
 	return ST_OK;
 }
 

@@ -7,6 +7,7 @@
 
 #include "lib/base/cursor.h"
 #include "replication/store/commands.h"
+#include "replication/store/expendable.h"
 #include "replication/store/internal.h"
 #include "replication/store/retry.h"
 
@@ -111,11 +112,29 @@ static bool is_version_unsupported(struct store *s, const struct command *cmd)
 {
 	const uint64_t version = cmd->fields.numbers[0];
 
+	if (cmd->head.lifetime.kind != LIFETIME_NONE)
+		return s->version < STATE_VERSION_LIFETIMES;
 	if (cmd->type != COMMAND_UPGRADE)
 		return s->version == STATE_VERSION_NONE;
 	if (version > s->max_version)
 		store_observe_version(s, version < UINT32_MAX ? (uint32_t)version : UINT32_MAX);
 	return version == STATE_VERSION_NONE || version > s->max_version;
+}
+
+/* A rejected command has no effect, so it can be executed again once there is more room. */
+static enum status execute_making_room(struct store *s, const struct command *cmd,
+                                       struct store_reply *reply)
+{
+	enum status st;
+
+	do {
+		*reply = (struct store_reply){.result = RESULT_OK, .id = cmd->id};
+		st = command_execute(s, cmd, reply);
+		if (st != ST_OK)
+			return st;
+		st = expendable_cut_one(s, cmd, reply->result);
+	} while (st == ST_OK);
+	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 /* Execute a command not yet seen from its origin, unless it is a client retry, and cache the
@@ -130,7 +149,7 @@ static enum status apply_new(struct store *s, struct command *cmd, struct buf *r
 
 	if (!retry_lookup(s, cmd, &reply)) {
 		if (upload.result == RESULT_OK)
-			st = command_execute(s, cmd, &reply);
+			st = execute_making_room(s, cmd, &reply);
 		else
 			reply = upload;
 		s->result_counts[reply.result]++;

@@ -59,6 +59,20 @@ static enum status decode_upload(struct cursor *c, unsigned flags, struct comman
 	return cursor_u64(c, &h->upload_checksum);
 }
 
+static enum status decode_lifetime(struct cursor *c, unsigned flags, struct lifetime *ret)
+{
+	uint8_t kind;
+
+	if ((flags & FLAG_LIFETIME) == 0)
+		return ST_OK;
+	if (cursor_u8(c, &kind) != ST_OK || kind == LIFETIME_NONE || kind >= LIFETIME_KINDS ||
+	    cursor_u64(c, &ret->value) != ST_OK || ret->value == 0 ||
+	    (kind != LIFETIME_EXPENDABLE && ret->value > LIFETIME_MAX_MS))
+		return ST_MALFORMED;
+	ret->kind = (enum lifetime_kind)kind;
+	return ST_OK;
+}
+
 static enum status decode_header(struct cursor *c, struct command_header *h)
 {
 	const unsigned both = FLAG_SEQUENCE | FLAG_REQUEST_ID;
@@ -67,7 +81,7 @@ static enum status decode_header(struct cursor *c, struct command_header *h)
 
 	if (st != ST_OK || cursor_u8(c, &flags) != ST_OK)
 		return ST_MALFORMED;
-	if ((flags & ~(GUARD_EPOCH | GUARD_PRINCIPAL | both | FLAG_UPLOAD)) != 0)
+	if ((flags & ~(GUARD_EPOCH | GUARD_PRINCIPAL | both | FLAG_UPLOAD | FLAG_LIFETIME)) != 0)
 		return ST_UNSUPPORTED;
 	if ((flags & both) == both)
 		return ST_MALFORMED;
@@ -75,7 +89,9 @@ static enum status decode_header(struct cursor *c, struct command_header *h)
 	st = decode_guards(c, h);
 	if (st == ST_OK)
 		st = decode_retry(c, flags, h);
-	return st != ST_OK ? st : decode_upload(c, flags, h);
+	if (st == ST_OK)
+		st = decode_upload(c, flags, h);
+	return st != ST_OK ? st : decode_lifetime(c, flags, &h->lifetime);
 }
 
 static enum status decode_string(struct cursor *c, const uint8_t **ret, size_t *ret_len)
@@ -207,6 +223,14 @@ static bool upload_ref_is_valid(struct command *cmd)
 	return cmd->head.upload_id == NULL || (value != NULL && value->len == 0);
 }
 
+static bool lifetime_is_valid(const struct command *cmd)
+{
+	const enum lifetime_kind kind = cmd->head.lifetime.kind;
+
+	return kind == LIFETIME_NONE || cmd->type == COMMAND_APPEND ||
+	       (cmd->type == COMMAND_PUT && kind == LIFETIME_RENEWABLE);
+}
+
 static enum status decode_body(struct cursor *c, struct command *cmd)
 {
 	struct command_fields *f = &cmd->fields;
@@ -222,7 +246,7 @@ static enum status decode_body(struct cursor *c, struct command *cmd)
 	}
 	if (layouts[cmd->type].body != NULL && layouts[cmd->type].body(c, cmd) != ST_OK)
 		return ST_MALFORMED;
-	return upload_ref_is_valid(cmd) ? ST_OK : ST_MALFORMED;
+	return upload_ref_is_valid(cmd) && lifetime_is_valid(cmd) ? ST_OK : ST_MALFORMED;
 }
 
 static enum status decode_id(struct cursor *c, struct command *cmd)
@@ -286,6 +310,23 @@ enum status command_check(const uint8_t *bytes, size_t len, struct parse_error *
 	struct command cmd;
 
 	return command_decode(bytes, len, &cmd, fault);
+}
+
+/* The lifetime is the last field of the header. */
+size_t command_strip_lifetime(uint8_t *bytes, size_t len)
+{
+	enum { FLAGS_OFFSET = 2 + 4 * 8, LIFETIME_BYTES = 1 + 8 };
+	struct parse_error fault;
+	struct command cmd;
+	size_t body;
+
+	if (command_decode(bytes, len, &cmd, &fault) != ST_OK ||
+	    cmd.head.lifetime.kind == LIFETIME_NONE)
+		return len;
+	body = len - cmd.body.left;
+	memmove(bytes + body - LIFETIME_BYTES, bytes + body, cmd.body.left);
+	bytes[FLAGS_OFFSET] &= (uint8_t)~FLAG_LIFETIME;
+	return len - LIFETIME_BYTES;
 }
 
 uint64_t command_upgrade_version(const uint8_t *bytes, size_t len)

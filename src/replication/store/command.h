@@ -7,7 +7,8 @@
  *             u64 leader's Unix time in ms, u8 flags, the fields that the flags select,
  *             16-byte object ID if command_has_id()
  *   flags     1: u64 epoch; 2: u16 length, principal; 4: u64 client sequence number;
- *             8: u8 length, request ID (excludes 4); 16: 16-byte upload ID, u64 checksum
+ *             8: u8 length, request ID (excludes 4); 16: 16-byte upload ID, u64 checksum;
+ *             32: u8 lifetime kind, u64 value
  *   CREATE    u64 owner, u64 TTL in ms, texts: information, protocol, capabilities, principal
  *   PUT       precondition (u8 0, or u8 1 and u64 revision), key, text value
  *   UNSET     precondition, key
@@ -39,7 +40,7 @@ enum { COMMAND_VERSION = 1 };
 
 /* Command header flags that indicate which optional fields follow. They share a byte with the
  * GUARD_* bits. */
-enum { FLAG_SEQUENCE = 4, FLAG_REQUEST_ID = 8, FLAG_UPLOAD = 16 };
+enum { FLAG_SEQUENCE = 4, FLAG_REQUEST_ID = 8, FLAG_UPLOAD = 16, FLAG_LIFETIME = 32 };
 
 /* Types of replicated store commands. The values are part of the log format; never renumber
  * them. */
@@ -50,7 +51,7 @@ enum command_type {
 	COMMAND_UNSET = 4,      /* remove a key from a session */
 	COMMAND_CLAIM = 5,      /* set a session's owner and start a new epoch */
 	COMMAND_TOUCH = 6,      /* mark sessions as used at the command's time */
-	COMMAND_EXPIRE = 7,     /* delete expired objects, unless used since the proposer's scan */
+	COMMAND_EXPIRE = 7,     /* delete expired objects, or their expired keys and streams */
 	COMMAND_CHECKPOINT = 8, /* record the digests at this log index */
 	COMMAND_UPGRADE = 9,    /* switch to a newer state version that all members support */
 	COMMAND_LIMITS = 10,    /* set the store's capacity limits */
@@ -91,7 +92,7 @@ struct command_key {
 };
 
 /* An entry of an expire command. The object is deleted only if it still has the activity time and
- * revision that the proposer observed. */
+ * revision that the proposer observed. Its keys, streams and events expire regardless. */
 struct expiry {
 	struct session_id id;
 	int64_t active_ms; /* time of last use, on the log clock */

@@ -8,7 +8,8 @@ static uint8_t header_flags(const struct command_header *h)
 {
 	return (uint8_t)(h->guards | (h->sequence != 0 ? FLAG_SEQUENCE : 0) |
 	                 (h->request_id_len > 0 ? FLAG_REQUEST_ID : 0) |
-	                 (h->upload_id != NULL ? FLAG_UPLOAD : 0));
+	                 (h->upload_id != NULL ? FLAG_UPLOAD : 0) |
+	                 (h->lifetime.kind != LIFETIME_NONE ? FLAG_LIFETIME : 0));
 }
 
 static void encode_header(struct buf *b, enum command_type type, const struct command_header *h)
@@ -36,6 +37,10 @@ static void encode_header(struct buf *b, enum command_type type, const struct co
 	if (h->upload_id != NULL) {
 		buf_bytes(b, h->upload_id, SESSION_ID_BYTES);
 		buf_u64(b, h->upload_checksum);
+	}
+	if (h->lifetime.kind != LIFETIME_NONE) {
+		buf_u8(b, (uint8_t)h->lifetime.kind);
+		buf_u64(b, h->lifetime.value);
 	}
 }
 

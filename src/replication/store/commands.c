@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/cursor.h"
+#include "replication/store/lifetime.h"
 
 /* Return whether the configured limits are waived for a command that adds this many bytes. They are
  * for the tables, so that a user who has filled the store can still be blocked. */
@@ -216,8 +217,10 @@ static enum status execute_put(struct store *s, const struct command *cmd,
 		return st;
 	store_begin_change(s, &slot.session->object);
 	st = session_key_put(slot.session, slot.index, slot.old != NULL, entry);
-	if (st == ST_OK)
+	if (st == ST_OK) {
+		session_set_key_expiry(slot.session, entry, lifetime_of_put(s, cmd));
 		record_session_write(s, slot.session, cmd, reply);
+	}
 	store_end_change(s, &slot.session->object);
 	if (st != ST_OK)
 		kv_entry_free(entry);
@@ -348,10 +351,12 @@ static enum status execute_expire(struct store *s, const struct command *cmd,
 		seen.active_ms = (int64_t)read_list_u64(&list);
 		seen.revision = read_list_u64(&list);
 		o = store_find_object(s, &id);
-		if (o == NULL || !should_expire(o, &seen, cmd->head.now_ms))
-			continue;
-		store_drop(s, o);
-		reply->detail++;
+		if (o != NULL && should_expire(o, &seen, cmd->head.now_ms)) {
+			store_drop(s, o);
+			reply->detail++;
+		} else if (o != NULL && o->kind == OBJECT_SESSION) {
+			lifetime_expire(s, session_of(o), cmd->head.now_ms);
+		}
 	}
 	reply->revision = s->index;
 	return ST_OK;
@@ -368,6 +373,9 @@ static enum status execute_checkpoint(struct store *s, const struct command *cmd
 static enum status execute_upgrade(struct store *s, const struct command *cmd,
                                    struct store_reply *reply)
 {
+	if (s->version < STATE_VERSION_LIFETIMES &&
+	    cmd->fields.numbers[0] >= STATE_VERSION_LIFETIMES)
+		lifetime_adopt_all(s, &cmd->head);
 	if (cmd->fields.numbers[0] > s->version) {
 		store_begin_meta_change(s);
 		s->version = (uint32_t)cmd->fields.numbers[0];

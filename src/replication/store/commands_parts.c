@@ -1,5 +1,6 @@
 /* Event stream commands. The server issues them, so they do not extend the session's TTL. */
 #include "replication/store/commands.h"
+#include "replication/store/lifetime.h"
 #include "replication/store/stream.h"
 
 /* Context of a command that modifies a session. */
@@ -110,6 +111,8 @@ static enum status append_event(struct session_change *c)
 		st = streams_append(session_part(c->session, PART_STREAMS), &a, &c->reply->detail,
 		                    &limit);
 	c->reply->result = append_result(limit);
+	if (st == ST_OK)
+		st = lifetime_after_append(c->store, c->session, c->cmd);
 	return st == ST_LIMIT ? ST_OK : st;
 }
 

@@ -21,7 +21,7 @@ static size_t scan_sub_bucket(struct sub_bucket *sub_bucket, struct expiry_scan 
 	for (; scan->pos < sub_bucket->n; scan->pos++) {
 		const struct object *o = sub_bucket->items[scan->pos].object;
 		const struct object_ops *ops = object_ops_of(o->kind);
-		int64_t due = ops->expiry_ms(o);
+		int64_t due = object_due_ms(o);
 
 		due_ms = due < due_ms ? due : due_ms;
 		if (due > now_ms)

@@ -18,9 +18,9 @@ struct expiry_scan {
 	uint32_t pos;        /* item to resume at, if the last scan filled its list */
 };
 
-/* Continue the scan and fill list with up to max objects that expire at or before now_ms on the log
- * clock. Stops after inspecting about `steps` objects and sub-buckets. Returns the number found. s
- * is not const because the cached expiry bounds are updated. */
+/* Continue the scan and fill list with up to max objects that expire, wholly or in part, at or
+ * before now_ms on the log clock. Stops after inspecting about `steps` objects and sub-buckets.
+ * Returns the number found. s is not const because the cached expiry bounds are updated. */
 size_t store_scan_expired(struct store *s, struct expiry_scan *scan, int64_t now_ms, size_t steps,
                           struct expiry *list, size_t max);
 

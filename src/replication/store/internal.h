@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 
+#include "lib/base/queue.h"
 #include "replication/store/bucket.h"
 #include "replication/store/dedup_table.h"
 #include "replication/store/limits.h"
@@ -60,6 +61,9 @@ struct store {
 	size_t n[OBJECT_KINDS];          /* number of objects of each kind */
 	size_t kind_bytes[OBJECT_KINDS]; /* bytes used by each kind */
 	size_t bytes;                    /* bytes used by all objects */
+	size_t expendable_bytes;         /* that cutting all expendable events would free */
+	struct queue expendable;         /* struct expendable, oldest first */
+	uint64_t events_cut;             /* since this node started; not replicated */
 	struct principals principals;    /* session count per principal */
 	struct store_limits limits;      /* all fields are nonzero */
 	/* commands per result since this node started; not replicated */
@@ -98,6 +102,21 @@ uint64_t object_digest(const struct object *o);
 /* Recompute an object's digest from its content. The result differs from object_digest() only if
  * memory is corrupt. */
 uint64_t object_recompute_digest(const struct object *o);
+
+/* Return a lower bound on the time at which an object or any of its content expires, on the log
+ * clock, or INT64_MAX. It is not replicated. */
+int64_t object_due_ms(const struct object *o);
+
+/* Return the time on the log clock that is duration_ms after now_ms, without overflow. */
+static inline int64_t log_time_after(int64_t now_ms, int64_t duration_ms)
+{
+	return now_ms > INT64_MAX - duration_ms ? INT64_MAX : now_ms + duration_ms;
+}
+
+/* Call cb for each session, in ID order. It may change the session, but not add or drop any. */
+void store_foreach_session(struct store *s,
+                           void (*cb)(struct store *s, struct session *session, void *arg),
+                           void *arg);
 
 /* Return the object of any kind with the given ID, or NULL if there is none. */
 struct object *store_find_object(const struct store *s, const struct session_id *id);

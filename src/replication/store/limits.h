@@ -42,6 +42,11 @@ enum {
 	/* events retained per stream; covers a disconnection of several minutes */
 	EVENTS_MAX = 1024,
 	EVENT_OVERHEAD = 32, /* bytes charged per event, in addition to its data */
+	/* Set in the ID of a stream that is the journal of an MCP call. */
+	STREAM_JOURNAL_BIT = 0x100,
+	/* what remains of an expendable event: the type and time of a journal event */
+	EVENT_STUB_BYTES = 9,
+	EXPENDABLE_BYTES_MIN = 1024, /* an event up to this size is not worth cutting */
 	/* buffer size for an encoded result (currently at most 41 bytes) */
 	STORE_RESULT_MAX = 64,
 	/* bytes; fits the largest inline value with its key, IDs and framing */
@@ -77,5 +82,8 @@ enum {
 /* Maximum idle TTL of a session (one year). For a longer lifetime, use a TTL of 0, which disables
  * expiry. */
 #define SESSION_TTL_MAX_MS ((uint64_t)366 * 24 * 3600 * 1000)
+
+/* Maximum lifetime of a key, stream or event. */
+#define LIFETIME_MAX_MS SESSION_TTL_MAX_MS
 
 #endif

@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "replication/store/chunk.h"
+#include "replication/store/expendable.h"
 
 struct snapshot_loader {
 	struct manifest manifest;     /* describes the snapshot being loaded */
@@ -170,6 +171,8 @@ enum status snapshot_load_finish(struct snapshot_loader *l, struct store *s,
 	enum status st = verify_loaded_store(l, fault);
 	unsigned i;
 
+	if (st == ST_OK && expendable_rebuild(l->store) != ST_OK)
+		st = load_fault(fault, ST_NOMEM, 0, "out of memory");
 	if (st != ST_OK) {
 		snapshot_load_abort(l);
 		return st;

@@ -2,7 +2,7 @@
 store_src = files('apply.c', 'archive.c', 'blob.c', 'bucket.c', 'chunk.c', 'command.c',
   'command_encode.c', 'command_stamp.c', 'commands.c', 'commands_parts.c',
   'commands_upload.c', 'content.c', 'dedup_table.c', 'digest_checkpoint.c', 'draft.c', 'expiry.c',
-  'kinds.c', 'load.c', 'manifest.c', 'principals.c',
+  'expendable.c', 'kinds.c', 'lifetime.c', 'load.c', 'manifest.c', 'principals.c',
   'query.c', 'chunk_reader.c', 'release.c', 'result.c', 'retry.c', 'sequence.c', 'session.c',
   'session_id.c', 'session_parts.c', 'session_snapshot.c', 'snapshot.c', 'store.c', 'stream.c',
   'upload.c', 'watch.c')

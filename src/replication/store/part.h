@@ -21,6 +21,33 @@
 #include "replication/store/draft.h"
 #include "replication/store/store.h"
 
+/* Set in an encoded u32 length or count that is followed by a lifetime. A record without one is
+ * encoded as in state version 1. */
+#define ENCODED_HAS_LIFETIME (UINT32_C(1) << 31)
+
+/* Append the length of a value, and the time at which it expires unless that is 0. */
+static inline void encode_length_and_expiry(struct buf *b, size_t len, int64_t expires_ms)
+{
+	buf_u32(b, (uint32_t)len | (expires_ms != 0 ? ENCODED_HAS_LIFETIME : 0));
+	if (expires_ms != 0)
+		buf_u64(b, (uint64_t)expires_ms);
+}
+
+/* Decode what encode_length_and_expiry() wrote. Returns false if it is malformed. */
+static inline bool decode_length_and_expiry(struct cursor *c, size_t *ret_len, int64_t *ret_ms)
+{
+	uint64_t expires_ms = 0;
+	uint32_t len;
+
+	if (cursor_u32(c, &len) != ST_OK ||
+	    ((len & ENCODED_HAS_LIFETIME) != 0 &&
+	     (cursor_u64(c, &expires_ms) != ST_OK || expires_ms == 0 || expires_ms > INT64_MAX)))
+		return false;
+	*ret_len = len & ~ENCODED_HAS_LIFETIME;
+	*ret_ms = (int64_t)expires_ms;
+	return true;
+}
+
 /* Kinds of optional session data. The values are stored in snapshots; never renumber them. */
 enum part_kind { PART_STREAMS, PART_SEQUENCE, PART_KINDS };
 

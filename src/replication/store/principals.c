@@ -58,6 +58,16 @@ static struct payer payer_of(const struct object *o)
 	return payer_of_attrs(&attrs);
 }
 
+bool principals_is_internal_session(const struct session *session)
+{
+	return payer_of(&session->object).is_internal;
+}
+
+bool principals_is_mcp_session(const struct session *session)
+{
+	return principals_is_internal_session(session) || belongs_to_client(&session->object);
+}
+
 /* Return the index of the first item whose hash is >= hash. *ret_found reports an exact match. */
 static uint32_t bucket_lower_bound(const struct principal_bucket *b, uint64_t hash, bool *ret_found)
 {
@@ -131,6 +141,9 @@ void principals_remove(struct principals *p, const struct object *o)
 	p->client_sessions -= belongs_to_client(o);
 	if (item->sessions[false] > 0 || item->sessions[true] > 0)
 		return;
+	if (item->expendable != NULL) /* the session's own marks are unlinked later */
+		queue_remove(item->expendable);
+	free(item->expendable);
 	b->n--;
 	memmove(item, item + 1, (size_t)(&b->items[b->n] - item) * sizeof *item);
 	if (b->n > 0)
@@ -177,9 +190,39 @@ struct principal_usage principals_usage(const struct principals *p, const struct
 	return u;
 }
 
+enum status principals_expendable(struct principals *p, const struct session_attrs *a,
+                                  struct queue **ret)
+{
+	struct principal_bucket *b;
+	struct principal_count *item;
+	uint64_t hash;
+	bool found;
+	uint32_t at;
+
+	if (a->principal_len == 0)
+		return ST_NOT_FOUND;
+	hash = payer_of_attrs(a).hash;
+	b = &p->buckets[hash % PRINCIPAL_BUCKETS];
+	at = bucket_lower_bound(b, hash, &found);
+	if (!found)
+		return ST_NOT_FOUND;
+	item = &b->items[at];
+	if (item->expendable == NULL) {
+		item->expendable = malloc(sizeof *item->expendable);
+		if (item->expendable == NULL)
+			return ST_NOMEM;
+		queue_init(item->expendable);
+	}
+	*ret = item->expendable;
+	return ST_OK;
+}
+
 void principals_close(struct principals *p)
 {
-	for (unsigned i = 0; i < PRINCIPAL_BUCKETS; i++)
+	for (unsigned i = 0; i < PRINCIPAL_BUCKETS; i++) {
+		for (uint32_t k = 0; k < p->buckets[i].n; k++)
+			free(p->buckets[i].items[k].expendable);
 		free(p->buckets[i].items);
+	}
 	memset(p, 0, sizeof *p);
 }

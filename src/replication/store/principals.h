@@ -3,7 +3,7 @@
  * (lib/base/principal.h) adds to the bytes of the principal that it names, but is counted
  * separately.
  *
- * The hash table's buckets are sorted arrays with 24 bytes per principal. Even with a million
+ * The hash table's buckets are sorted arrays with 32 bytes per principal. Even with a million
  * principals, the arrays are short enough that growing one does not delay a command. */
 #ifndef REPLICATION_STORE_PRINCIPALS_H
 #define REPLICATION_STORE_PRINCIPALS_H
@@ -12,9 +12,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/base/queue.h"
 #include "lib/base/status.h"
 
 struct object;
+struct session;
 struct session_attrs;
 
 /* Number of buckets in the hash table of per-principal session counts. */
@@ -24,7 +26,8 @@ enum { PRINCIPAL_BUCKETS = 256 };
 struct principal_count {
 	uint64_t hash; /* hash of the principal's name; the lookup key */
 	uint64_t bytes;
-	uint32_t sessions[2]; /* client and internal sessions; never both 0 */
+	uint32_t sessions[2];     /* client and internal sessions; never both 0 */
+	struct queue *expendable; /* owned; NULL until principals_expendable() */
 };
 
 /* One bucket of the hash table of per-principal session counts. */
@@ -62,6 +65,18 @@ struct principal_usage {
 
 /* Return the usage that a session with these attributes adds to. It is zero without a principal. */
 struct principal_usage principals_usage(const struct principals *p, const struct session_attrs *a);
+
+/* Point *ret at the queue of expendable events (expendable.h) of the principal that a session with
+ * these attributes is charged to. Returns ST_OK, ST_NOT_FOUND if there is no principal or it has no
+ * session, or ST_NOMEM. */
+CHECKED enum status principals_expendable(struct principals *p, const struct session_attrs *a,
+                                          struct queue **ret);
+
+/* Return whether a session is an internal one. */
+bool principals_is_internal_session(const struct session *session);
+
+/* Return whether a session belongs to an MCP client or is an internal one. */
+bool principals_is_mcp_session(const struct session *session);
 
 /* Free the table's memory and leave it empty. Safe on a zeroed struct. */
 void principals_close(struct principals *p);

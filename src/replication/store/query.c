@@ -72,7 +72,8 @@ void store_foreach_prefix(const struct store *s, const struct session_id *id, co
 		if (entry->key_len < len || memcmp(entry->bytes, prefix, len) != 0)
 			break;
 		cb(arg, (struct bytes_view){entry->bytes, entry->key_len},
-		   &(struct value_view){entry->value, entry->value_len, entry->revision});
+		   &(struct value_view){entry->value, entry->value_len, entry->revision,
+		                        entry->expires_ms});
 	}
 }
 
@@ -93,6 +94,7 @@ enum status store_get_value_view(const struct store *s, const struct session_id 
 	ret->bytes = entry->value;
 	ret->len = entry->value_len;
 	ret->revision = entry->revision;
+	ret->expires_ms = entry->expires_ms;
 	return ST_OK;
 }
 
@@ -133,6 +135,8 @@ void store_usage(const struct store *s, struct store_usage *ret)
 	ret->session_bytes = s->kind_bytes[OBJECT_SESSION];
 	ret->uploads = s->n[OBJECT_UPLOAD];
 	ret->upload_bytes = s->kind_bytes[OBJECT_UPLOAD];
+	ret->expendable_bytes = s->expendable_bytes;
+	ret->events_cut = s->events_cut;
 	ret->limits = s->limits;
 }
 

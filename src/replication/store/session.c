@@ -8,6 +8,7 @@
 
 #include "replication/store/blob.h"
 #include "replication/store/internal.h"
+#include "replication/store/stream.h"
 
 static uint64_t session_hash(const struct session *session, uint64_t info_hash, uint64_t attrs_hash)
 {
@@ -32,6 +33,8 @@ static uint64_t entry_hash(const struct session_id *id, const struct kv_entry *e
 
 	hash = XXH64(entry->bytes, entry->key_len, hash);
 	hash = value_hash(entry->value, entry->value_len, hash, recompute);
+	if (entry->expires_ms != 0)
+		hash = XXH64(&entry->expires_ms, sizeof entry->expires_ms, hash);
 	return XXH64(&entry->revision, sizeof entry->revision, hash);
 }
 
@@ -75,6 +78,7 @@ enum status session_new(const struct session_id *id, const struct session_attrs 
 	session->object.id = *id;
 	session->object.kind = OBJECT_SESSION;
 	session->epoch = 1;
+	session->due_ms = INT64_MAX;
 	session->owner = a->owner;
 	session->ttl_ms = a->ttl_ms;
 	session->info_len = (uint16_t)a->info_len;
@@ -223,6 +227,7 @@ enum status kv_entry_new(const struct session_id *id, const struct command_key *
 	entry->key_len = (uint16_t)key->len;
 	entry->value_len = (uint32_t)value->len;
 	entry->revision = revision;
+	entry->expires_ms = 0;
 	memcpy(entry->bytes, key->bytes, key->len);
 	entry->value = value_retain(entry->bytes + key->len, value->at, value->len);
 	entry->hash = entry_hash(id, entry, false);
@@ -309,20 +314,71 @@ enum status session_key_put(struct session *session, uint32_t pos, bool replace,
 	return ST_OK;
 }
 
+static void discard_entry(struct session *session, struct kv_entry *entry)
+{
+	session->keys_digest -= entry->hash;
+	session->bytes -= entry_bytes(entry);
+	kv_entry_free(entry);
+}
+
+static void shorten_keys(struct session *session, uint32_t n)
+{
+	session->n_keys = n;
+	if (n > 0)
+		return;
+	free(session->keys);
+	session->keys = NULL;
+}
+
 void session_key_remove(struct session *session, uint32_t pos)
 {
 	struct kv_entry **at = &session->keys[pos];
 
 	assert(pos < session->n_keys);
-	session->keys_digest -= (*at)->hash;
-	session->bytes -= entry_bytes(*at);
-	kv_entry_free(*at);
-	session->n_keys--;
-	memmove(at, at + 1, (session->n_keys - pos) * sizeof(struct kv_entry *));
-	if (session->n_keys > 0)
+	discard_entry(session, *at);
+	memmove(at, at + 1, (session->n_keys - 1 - pos) * sizeof(struct kv_entry *));
+	shorten_keys(session, session->n_keys - 1);
+}
+
+void session_note_expiry(struct session *session, int64_t expires_ms)
+{
+	if (expires_ms != 0 && expires_ms < session->due_ms)
+		session->due_ms = expires_ms;
+}
+
+void session_set_key_expiry(struct session *session, struct kv_entry *entry, int64_t expires_ms)
+{
+	if (expires_ms == entry->expires_ms)
 		return;
-	free(session->keys);
-	session->keys = NULL;
+	session->keys_digest -= entry->hash;
+	entry->expires_ms = expires_ms;
+	entry->hash = entry_hash(&session->object.id, entry, false);
+	session->keys_digest += entry->hash;
+	session_note_expiry(session, expires_ms);
+}
+
+void session_expire_keys(struct session *session, int64_t now_ms)
+{
+	uint32_t kept = 0;
+
+	for (uint32_t i = 0; i < session->n_keys; i++) {
+		struct kv_entry *entry = session->keys[i];
+
+		if (entry->expires_ms != 0 && entry->expires_ms <= now_ms)
+			discard_entry(session, entry);
+		else
+			session->keys[kept++] = entry;
+	}
+	shorten_keys(session, kept);
+}
+
+void session_update_due(struct session *session)
+{
+	const struct streams *streams = session_part(session, PART_STREAMS);
+
+	session->due_ms = streams == NULL ? INT64_MAX : streams_next_expiry(streams);
+	for (uint32_t i = 0; i < session->n_keys; i++)
+		session_note_expiry(session, session->keys[i]->expires_ms);
 }
 
 const struct object_ops session_ops = {

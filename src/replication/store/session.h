@@ -12,6 +12,7 @@
 struct kv_entry {
 	uint64_t hash;        /* contribution to the session digest */
 	uint64_t revision;    /* log index of the last change */
+	int64_t expires_ms;   /* when it is deleted, on the log clock; 0 for never */
 	const uint8_t *value; /* points into bytes, or holds a blob reference (blob.h) */
 	uint32_t value_len;
 	uint16_t key_len;
@@ -25,12 +26,13 @@ struct session {
 	uint16_t principal_len;
 	uint16_t capabilities_len;
 	uint16_t info_len;
-	int64_t created_ms;     /* creation time, on the leader's wall clock */
-	int64_t active_ms;      /* time of last use, on the log clock */
-	uint64_t epoch;         /* fencing token; increases with each change of owner */
-	uint64_t revision;      /* log index of the last change */
-	uint64_t owner;         /* node that claimed the session, or 0 */
-	uint64_t ttl_ms;        /* idle time before expiry; 0 disables expiry */
+	int64_t created_ms; /* creation time, on the leader's wall clock */
+	int64_t active_ms;  /* time of last use, on the log clock */
+	uint64_t epoch;     /* fencing token; increases with each change of owner */
+	uint64_t revision;  /* log index of the last change */
+	uint64_t owner;     /* node that claimed the session, or 0 */
+	uint64_t ttl_ms;    /* idle time before expiry; 0 disables expiry */
+	int64_t due_ms; /* lower bound on the expiry of any key, stream or event; not replicated */
 	uint64_t info_hash;     /* cached hash of the client info */
 	uint64_t attrs_hash;    /* cached hash of protocol, capabilities and principal */
 	uint64_t keys_digest;   /* sum of the entries' hashes */
@@ -98,10 +100,23 @@ CHECKED enum status session_key_put(struct session *session, uint32_t pos, bool 
 /* Remove and free the key-value entry at index pos. */
 void session_key_remove(struct session *session, uint32_t pos);
 
+/* Set the time on the log clock at which one of the session's entries is deleted, or 0 for
+ * never. */
+void session_set_key_expiry(struct session *session, struct kv_entry *entry, int64_t expires_ms);
+
+/* Remove and free the entries that are due at now_ms on the log clock. */
+void session_expire_keys(struct session *session, int64_t now_ms);
+
+/* Lower session->due_ms for content that expires at expires_ms, unless that is 0. */
+void session_note_expiry(struct session *session, int64_t expires_ms);
+
+/* Make session->due_ms exact, which takes a scan of the session. */
+void session_update_due(struct session *session);
+
 /* Add a decoded key-value pair to a session that is being restored. Returns ST_MALFORMED if the key
  * is a duplicate, its length is invalid or the session exceeds SESSION_BYTES_MAX, or ST_NOMEM. */
 CHECKED enum status session_restore_key(struct session *session, const struct command_key *key,
-                                        const struct bytes_view *value, uint64_t revision);
+                                        const struct value_view *value);
 
 /* Encode a session's body for a snapshot chunk. Implements object_ops.encode. */
 void session_encode(const struct object *o, struct gather_buf *d);

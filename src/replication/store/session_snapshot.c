@@ -4,11 +4,15 @@
  *             lengths: u16 information, u8 protocol, u16 capabilities, u16 principal;
  *             those four strings; u32 n, n * key, in byte order;
  *             u8 n, n * {u8 kind (0 streams, 1 sequence), u32 length, part}
- *   key       u64 revision, u16 key length, u32 value length, key, value
+ *   key       u64 revision, u16 key length, u32 value length, [u64 expiry,] key, value
  *   streams   u16 n, n * stream, by ID; if one was closed, u64 first event number for new ones
- *   stream    u32 ID, u64 oldest event number, u32 n, n * {u64 revision, u32 length, event}
+ *   stream    u32 ID, u64 oldest event number, u32 n, [u64 expiry, u8 1 if it is final,
+ *             u64 expendable event or 0, u64 its order,] n * event
+ *   event     u64 revision, u32 length, [u64 expiry,] data
  *   sequence  u64 highest number, u8 n, then n entries in arrival order, with u64 each:
- *             number, request hash, result, revision, epoch, detail */
+ *             number, request hash, result, revision, epoch, detail
+ *
+ * Fields in brackets are present if the length or count before them has ENCODED_HAS_LIFETIME. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -72,7 +76,7 @@ void session_encode(const struct object *o, struct gather_buf *d)
 
 		buf_u64(b, entry->revision);
 		buf_u16(b, entry->key_len);
-		buf_u32(b, entry->value_len);
+		encode_length_and_expiry(b, entry->value_len, entry->expires_ms);
 		buf_bytes(b, entry->bytes, entry->key_len);
 		gather_buf_add_value(d, entry->value, entry->value_len);
 	}
@@ -132,7 +136,7 @@ static enum status decode_header(const struct session_id *id, struct cursor *c, 
 }
 
 enum status session_restore_key(struct session *session, const struct command_key *key,
-                                const struct bytes_view *value, uint64_t revision)
+                                const struct value_view *value)
 {
 	struct kv_entry *entry;
 	enum status st;
@@ -142,7 +146,8 @@ enum status session_restore_key(struct session *session, const struct command_ke
 	pos = session_key_search(session, key->bytes, key->len, &found);
 	if (found || key->len == 0 || key->len > SESSION_KEY_MAX)
 		return ST_MALFORMED;
-	st = kv_entry_new(&session->object.id, key, value, revision, &entry);
+	st = kv_entry_new(&session->object.id, key, &(struct bytes_view){value->bytes, value->len},
+	                  value->revision, &entry);
 	if (st != ST_OK)
 		return st;
 	st = session_key_put(session, pos, false, entry);
@@ -150,29 +155,27 @@ enum status session_restore_key(struct session *session, const struct command_ke
 		kv_entry_free(entry);
 		return st;
 	}
+	session_set_key_expiry(session, entry, value->expires_ms);
 	return session->bytes > SESSION_BYTES_MAX ? ST_MALFORMED : ST_OK;
 }
 
 static enum status decode_key(struct cursor *c, struct chunk_reader *r, struct session *session)
 {
 	struct command_key key = {.conditional = false};
-	struct bytes_view value;
-	uint64_t revision;
-	uint32_t value_len;
+	struct value_view value;
 	uint16_t key_len;
 	enum status st;
 
-	if (cursor_u64(c, &revision) != ST_OK || cursor_u16(c, &key_len) != ST_OK ||
-	    cursor_u32(c, &value_len) != ST_OK || revision == 0 || revision > r->index ||
-	    cursor_bytes(c, key_len, &key.bytes) != ST_OK)
+	if (cursor_u64(c, &value.revision) != ST_OK || cursor_u16(c, &key_len) != ST_OK ||
+	    !decode_length_and_expiry(c, &value.len, &value.expires_ms) || value.revision == 0 ||
+	    value.revision > r->index || cursor_bytes(c, key_len, &key.bytes) != ST_OK)
 		return ST_MALFORMED;
 	key.len = key_len;
-	value.len = value_len;
-	st = chunk_reader_read_value(r, c, value_len, VALUE_BYTES_MAX, &value.at);
+	st = chunk_reader_read_value(r, c, value.len, VALUE_BYTES_MAX, &value.bytes);
 	if (st != ST_OK)
 		return st;
-	st = session_restore_key(session, &key, &value, revision);
-	value_release(value.at, value.len);
+	st = session_restore_key(session, &key, &value);
+	value_release(value.bytes, value.len);
 	return st;
 }
 
@@ -237,6 +240,7 @@ enum status session_decode(const struct session_id *id, struct cursor *c, struct
 		session_ops.free(&session->object);
 		return st;
 	}
+	session_update_due(session);
 	*ret = &session->object;
 	return ST_OK;
 }

@@ -8,6 +8,7 @@
 
 #include "replication/store/digest_checkpoint.h"
 #include "replication/store/internal.h"
+#include "replication/store/stream.h"
 #include "replication/store/watch.h"
 
 static void buckets_init(struct bucket *buckets)
@@ -31,6 +32,7 @@ enum status store_new(struct store **ret)
 	if (s->buckets == NULL)
 		goto err_store;
 	buckets_init(s->buckets);
+	queue_init(&s->expendable);
 	dedup_init(&s->by_origin, DEDUP_ENTRIES_MAX, SEED_BY_ORIGIN);
 	dedup_init(&s->by_request_id, DEDUP_ENTRIES_MAX, SEED_BY_REQUEST_ID);
 	s->limits = (struct store_limits){.sessions = SESSIONS_MAX,
@@ -129,7 +131,10 @@ void store_replace(struct store *s, struct store *fresh)
 	fresh->unsupported_version = s->unsupported_version;
 	fresh->watches = s->watches;
 	memcpy(fresh->result_counts, s->result_counts, sizeof fresh->result_counts);
+	fresh->events_cut = s->events_cut;
 	*s = *fresh;
+	queue_push(&fresh->expendable, &s->expendable); /* the new head replaces the old one */
+	queue_remove(&fresh->expendable);
 	store_observe_version(s, s->version);
 	free(fresh);
 	watch_table_mark_changed(s->watches, NULL);
@@ -179,19 +184,51 @@ struct session *store_find_session(const struct store *s, const struct session_i
 	return o != NULL && o->kind == OBJECT_SESSION ? session_of(o) : NULL;
 }
 
+void store_foreach_session(struct store *s,
+                           void (*cb)(struct store *s, struct session *session, void *arg),
+                           void *arg)
+{
+	for (unsigned at = 0; at < STORE_BUCKETS * SUB_BUCKETS; at++) {
+		const struct sub_bucket *sub_bucket =
+		    &s->buckets[at / SUB_BUCKETS].sub_buckets[at % SUB_BUCKETS];
+
+		for (uint32_t i = 0; i < sub_bucket->n; i++) {
+			if (sub_bucket->items[i].object->kind == OBJECT_SESSION)
+				cb(s, session_of(sub_bucket->items[i].object), arg);
+		}
+	}
+}
+
+int64_t object_due_ms(const struct object *o)
+{
+	const int64_t expiry_ms = object_ops_of(o->kind)->expiry_ms(o);
+
+	if (o->kind == OBJECT_SESSION && session_of_const(o)->due_ms < expiry_ms)
+		return session_of_const(o)->due_ms;
+	return expiry_ms;
+}
+
+static size_t object_expendable_bytes(const struct object *o)
+{
+	if (o->kind != OBJECT_SESSION)
+		return 0;
+	return streams_expendable_bytes(session_part(session_of_const(o), PART_STREAMS));
+}
+
 /* Add an object to the digests and byte totals, and update its sub-bucket's earliest expiry
  * time. */
 static void account_object(struct store *s, struct bucket *b, const struct object *o)
 {
 	const uint64_t digest = object_digest(o);
 	const size_t bytes = object_ops_of(o->kind)->bytes(o);
-	const int64_t due_ms = object_ops_of(o->kind)->expiry_ms(o);
+	const int64_t due_ms = object_due_ms(o);
 	struct sub_bucket *sub_bucket = &b->sub_buckets[sub_bucket_of(&o->id)];
 
 	b->digest += digest;
 	s->digest += digest;
 	s->kind_bytes[o->kind] += bytes;
 	s->bytes += bytes;
+	s->expendable_bytes += object_expendable_bytes(o);
 	principals_charge(&s->principals, o, (int64_t)bytes);
 	if (due_ms < sub_bucket->due_ms)
 		sub_bucket->due_ms = due_ms;
@@ -206,6 +243,7 @@ static void unaccount_object(struct store *s, struct bucket *b, const struct obj
 	s->digest -= digest;
 	s->kind_bytes[o->kind] -= bytes;
 	s->bytes -= bytes;
+	s->expendable_bytes -= object_expendable_bytes(o);
 	principals_charge(&s->principals, o, -(int64_t)bytes);
 }
 

@@ -51,6 +51,30 @@ struct watch_table;
  * notifications. */
 void store_set_watches(struct store *s, struct watch_table *w);
 
+/* How long what a put or append command writes is kept. The values are part of the log format. */
+enum lifetime_kind {
+	LIFETIME_NONE, /* a key lasts as long as its session; a stream keeps its lifetime */
+	/* The key or the whole stream is deleted `value` ms after this command. */
+	LIFETIME_RENEWABLE,
+	/* The remaining kinds are for appends only. */
+	LIFETIME_AT_LEAST, /* likewise, unless the stream would last longer as it is */
+	LIFETIME_FINAL,    /* like LIFETIME_RENEWABLE, and later appends cannot change that */
+	LIFETIME_EVENT,    /* the event, and any before it, are trimmed after `value` ms */
+	/* The earlier event number `value` may be cut to EVENT_STUB_BYTES when a limit on bytes
+	 * would otherwise reject a write. A stream has at most one such event, and it is larger
+	 * than EXPENDABLE_BYTES_MIN; otherwise this has no effect. */
+	LIFETIME_EXPENDABLE,
+	LIFETIME_KINDS
+};
+
+/* The lifetime of a record, on the log clock. The leader deletes the record a few seconds after
+ * that, and it can be read until then. Before STATE_VERSION_LIFETIMES, core_write() removes the
+ * lifetime from a command; the upgrade then gives one to journals and table rows (lifetime.c). */
+struct lifetime {
+	enum lifetime_kind kind;
+	uint64_t value; /* not 0; a duration is at most LIFETIME_MAX_MS */
+};
+
 /* Header common to all store commands. The command bodies are defined in command.h. */
 struct command_header {
 	struct command_origin origin;
@@ -74,6 +98,7 @@ struct command_header {
 	uint64_t epoch;           /* expected fencing token, with GUARD_EPOCH */
 	const uint8_t *principal; /* expected principal, with GUARD_PRINCIPAL */
 	size_t principal_len;
+	struct lifetime lifetime; /* COMMAND_PUT and COMMAND_APPEND only */
 };
 
 /* Flags for command_header.guards. They make a command conditional on the session's ownership epoch
@@ -85,6 +110,9 @@ void command_stamp_origin(uint8_t *bytes, const struct command_origin *origin);
 /* Overwrite the log clock and wall clock timestamps in an encoded command. The leader calls this
  * when it appends the command to its log. */
 void command_stamp_time(uint8_t *bytes, int64_t now_ms, int64_t wall_ms);
+
+/* Remove the lifetime, if any, from a well-formed encoded command, and return its new length. */
+size_t command_strip_lifetime(uint8_t *bytes, size_t len);
 
 /* Return ST_OK if the buffer holds exactly one well-formed command; otherwise ST_MALFORMED or
  * ST_UNSUPPORTED, with details in *fault. Used before proposing a command, and again on commands
@@ -259,7 +287,8 @@ CHECKED enum status store_get_value(const struct store *s, const struct session_
 struct value_view {
 	const uint8_t *bytes; /* valid until the next store_apply() */
 	size_t len;
-	uint64_t revision; /* log index of the last change */
+	uint64_t revision;  /* log index of the last change */
+	int64_t expires_ms; /* when it is deleted, on the log clock; 0 for never */
 };
 
 /* Get the value and revision of a session's key. Returns ST_NOT_FOUND if the session or the key
@@ -281,7 +310,11 @@ size_t store_bytes(const struct store *s);
 /* The state version is the format version that all members have agreed to support. An empty store
  * has STATE_VERSION_NONE and accepts only an upgrade command. Later upgrades raise the version once
  * every member supports the new one. A release supports all versions up to state_version_newest. */
-enum { STATE_VERSION_NONE = 0, STATE_VERSION_FIRST = 1 };
+enum {
+	STATE_VERSION_NONE = 0,
+	STATE_VERSION_FIRST = 1,
+	STATE_VERSION_LIFETIMES = 2, /* release 0.5.0; adds struct lifetime */
+};
 
 /* The newest format version of the replicated state that this release supports. */
 extern const uint32_t state_version_newest;
@@ -329,6 +362,8 @@ struct store_usage {
 	size_t session_bytes;
 	size_t uploads; /* blob uploads in progress */
 	size_t upload_bytes;
+	size_t expendable_bytes; /* the part of session_bytes that is freed on demand */
+	uint64_t events_cut;     /* expendable events that this process has cut */
 	struct store_limits limits;
 };
 

@@ -14,6 +14,7 @@ enum { SEED_STREAM = 3, SEED_EVENT = 4, SEED_START_NUMBER = 8, FIRST_EVENT_NUMBE
 struct event {
 	uint64_t hash;        /* contribution to the digest */
 	uint64_t revision;    /* log index of the append command */
+	int64_t expires_ms;   /* 0 for never */
 	const uint8_t *bytes; /* points to inline_data, or holds a blob reference (blob.h) */
 	size_t len;
 	uint8_t inline_data[];
@@ -23,27 +24,43 @@ struct event {
  * rarely trimmed. */
 struct stream {
 	uint32_t id;
-	uint64_t first;        /* event number of events[0] */
-	uint64_t next;         /* number to assign to the next event */
-	size_t bytes;          /* total size of the events */
-	struct event **events; /* owned array of (next - first) events */
-	size_t cap;            /* capacity of events */
+	bool is_final;
+	int64_t expires_ms;            /* 0 for never */
+	struct expendable *expendable; /* owned; may be NULL */
+	uint64_t first;                /* event number of events[0] */
+	uint64_t next;                 /* number to assign to the next event */
+	size_t bytes;                  /* total size of the events */
+	struct event **events;         /* owned array of (next - first) events */
+	size_t cap;                    /* capacity of events */
 };
 
 struct streams {
 	struct stream *items; /* sorted by ID; owned */
 	size_t n;
 	size_t cap;
-	size_t bytes;          /* size charged to quotas */
+	size_t bytes; /* size charged to quotas */
+	size_t expendable_bytes;
 	uint64_t start_number; /* first event number for new streams */
 	uint64_t digest;       /* sum of the hashes of the streams, events and start_number */
 };
 
+static bool has_lifetime(const struct stream *st)
+{
+	return st->expires_ms != 0 || st->expendable != NULL;
+}
+
+/* Without a lifetime, hashes are those of state version 1. */
 static uint64_t stream_hash(const struct stream *st)
 {
-	const uint64_t fields[] = {st->id, st->first, st->next};
+	const uint64_t fields[] = {st->id,
+	                           st->first,
+	                           st->next,
+	                           (uint64_t)st->expires_ms,
+	                           st->is_final,
+	                           st->expendable == NULL ? 0 : st->expendable->event,
+	                           st->expendable == NULL ? 0 : st->expendable->order};
 
-	return XXH64(fields, sizeof fields, SEED_STREAM);
+	return XXH64(fields, has_lifetime(st) ? sizeof fields : 3 * sizeof fields[0], SEED_STREAM);
 }
 
 /* Hash the start number. The initial value hashes to 0 so that an empty part has digest 0. */
@@ -54,8 +71,8 @@ static uint64_t start_number_hash(uint64_t start)
 
 static uint64_t event_hash(uint32_t stream, uint64_t number, const struct event *e, bool recompute)
 {
-	const uint64_t fields[] = {stream, number, e->revision};
-	uint64_t seed = XXH64(fields, sizeof fields, SEED_EVENT);
+	const uint64_t fields[] = {stream, number, e->revision, (uint64_t)e->expires_ms};
+	uint64_t seed = XXH64(fields, (e->expires_ms != 0 ? 4 : 3) * sizeof fields[0], SEED_EVENT);
 
 	return value_hash(e->bytes, e->len, seed, recompute);
 }
@@ -82,10 +99,26 @@ enum status streams_new(struct streams **ret)
 	return ST_OK;
 }
 
-static void stream_close(struct stream *st)
+static void unmark_expendable(struct streams *s, struct stream *st)
+{
+	struct expendable *mark = st->expendable;
+
+	if (mark == NULL)
+		return;
+	s->digest -= stream_hash(st);
+	s->expendable_bytes -= st->events[mark->event - st->first]->len - EVENT_STUB_BYTES;
+	queue_remove(&mark->store_link);
+	queue_remove(&mark->principal_link);
+	free(mark);
+	st->expendable = NULL;
+	s->digest += stream_hash(st);
+}
+
+static void stream_close(struct streams *s, struct stream *st)
 {
 	size_t i;
 
+	unmark_expendable(s, st);
 	for (i = 0; i < event_count(st); i++)
 		event_free(st->events[i]); /* NOLINT(clang-analyzer-core.CallAndMessage): set */
 	free(st->events);
@@ -99,7 +132,7 @@ static void streams_free(void *part)
 	if (s == NULL)
 		return;
 	for (i = 0; i < s->n; i++)
-		stream_close(&s->items[i]);
+		stream_close(s, &s->items[i]);
 	free(s->items);
 	free(s);
 }
@@ -168,6 +201,8 @@ static void drop_oldest(struct streams *s, struct stream *st, size_t n)
 
 	if (n == 0)
 		return;
+	if (st->expendable != NULL && st->expendable->event < st->first + n)
+		unmark_expendable(s, st);
 	s->digest -= stream_hash(st);
 	for (i = 0; i < n; i++) {
 		struct event *e = st->events[i];
@@ -219,6 +254,7 @@ static enum status event_new(const struct stream_append_args *a, uint64_t number
 	if (e == NULL)
 		return ST_NOMEM;
 	e->revision = a->revision;
+	e->expires_ms = 0;
 	e->len = a->len;
 	e->bytes = value_retain(e->inline_data, a->bytes, a->len);
 	e->hash = event_hash(a->stream, number, e, false);
@@ -292,21 +328,27 @@ static void raise_start_number(struct streams *s, uint64_t start)
 	s->start_number = start;
 }
 
-enum status streams_remove(struct streams *s, uint32_t stream)
+static void remove_stream(struct streams *s, struct stream *st)
 {
-	struct stream *st = find_stream(s, stream);
 	size_t at;
 
-	if (st == NULL)
-		return ST_NOT_FOUND;
 	drop_oldest(s, st, event_count(st));
 	s->digest -= stream_hash(st);
 	s->bytes -= STREAM_OVERHEAD;
 	raise_start_number(s, st->next);
-	stream_close(st);
+	stream_close(s, st);
 	at = (size_t)(st - s->items);
 	memmove(st, st + 1, (s->n - at - 1) * sizeof *st);
 	s->n--;
+}
+
+enum status streams_remove(struct streams *s, uint32_t stream)
+{
+	struct stream *st = find_stream(s, stream);
+
+	if (st == NULL)
+		return ST_NOT_FOUND;
+	remove_stream(s, st);
 	return ST_OK;
 }
 
@@ -324,6 +366,8 @@ void streams_at(const struct streams *s, size_t i, struct stream_view *ret)
 	ret->first = st->first;
 	ret->next = st->next;
 	ret->bytes = st->bytes;
+	ret->expires_ms = st->expires_ms;
+	ret->is_final = st->is_final;
 }
 
 enum status streams_get(const struct streams *s, uint32_t stream, struct stream_view *ret)
@@ -360,6 +404,125 @@ enum status streams_replay(const struct streams *s, uint32_t stream, uint64_t af
 	return ST_OK;
 }
 
+/* --- Lifetimes ------------------------------------------------------------------------------- */
+
+void streams_set_expiry(struct streams *s, uint32_t stream, int64_t expires_ms, bool is_final)
+{
+	struct stream *st = find_stream(s, stream);
+
+	s->digest -= stream_hash(st);
+	st->expires_ms = expires_ms;
+	st->is_final = is_final;
+	s->digest += stream_hash(st);
+}
+
+void streams_set_event_expiry(struct streams *s, uint32_t stream, int64_t expires_ms)
+{
+	const struct stream *st = find_stream(s, stream);
+	struct event *e = st->events[event_count(st) - 1];
+
+	s->digest -= e->hash;
+	e->expires_ms = expires_ms;
+	e->hash = event_hash(stream, st->next - 1, e, false);
+	s->digest += e->hash;
+}
+
+static int64_t earlier_expiry(int64_t due_ms, int64_t expires_ms)
+{
+	return expires_ms != 0 && expires_ms < due_ms ? expires_ms : due_ms;
+}
+
+int64_t streams_next_expiry(const struct streams *s)
+{
+	int64_t due_ms = INT64_MAX;
+
+	for (size_t i = 0; i < s->n; i++) {
+		const struct stream *st = &s->items[i];
+
+		due_ms = earlier_expiry(due_ms, st->expires_ms);
+		for (size_t k = 0; k < event_count(st); k++)
+			due_ms = earlier_expiry(due_ms, st->events[k]->expires_ms);
+	}
+	return due_ms;
+}
+
+static bool is_due(int64_t expires_ms, int64_t now_ms)
+{
+	return expires_ms != 0 && expires_ms <= now_ms;
+}
+
+void streams_expire(struct streams *s, int64_t now_ms)
+{
+	for (size_t i = s->n; i > 0; i--) {
+		struct stream *st = &s->items[i - 1];
+		size_t n = event_count(st);
+
+		while (n > 0 && !is_due(st->events[n - 1]->expires_ms, now_ms))
+			n--;
+		drop_oldest(s, st, n);
+		if (is_due(st->expires_ms, now_ms))
+			remove_stream(s, st);
+	}
+}
+
+enum status streams_mark_expendable(struct streams *s, uint32_t stream, uint64_t event,
+                                    uint64_t order, struct expendable **ret)
+{
+	struct stream *st = find_stream(s, stream);
+	struct expendable *mark;
+
+	if (st->expendable != NULL || event < st->first || event >= st->next ||
+	    st->events[event - st->first]->len <= EXPENDABLE_BYTES_MIN)
+		return ST_INVALID;
+	mark = malloc(sizeof *mark);
+	if (mark == NULL)
+		return ST_NOMEM;
+	*mark = (struct expendable){.stream = stream, .event = event, .order = order};
+	queue_init(&mark->store_link);
+	queue_init(&mark->principal_link);
+	s->digest -= stream_hash(st);
+	st->expendable = mark;
+	s->digest += stream_hash(st);
+	s->expendable_bytes += st->events[event - st->first]->len - EVENT_STUB_BYTES;
+	*ret = mark;
+	return ST_OK;
+}
+
+struct expendable *streams_expendable_at(const struct streams *s, size_t i)
+{
+	return s->items[i].expendable;
+}
+
+enum status streams_cut_expendable(struct streams *s, uint32_t stream)
+{
+	struct stream *st = find_stream(s, stream);
+	const uint64_t number = st->expendable->event;
+	struct event **slot = &st->events[number - st->first];
+	struct event *whole = *slot;
+	const struct stream_append_args a = {.stream = stream,
+	                                     .revision = whole->revision,
+	                                     .bytes = whole->bytes,
+	                                     .len = EVENT_STUB_BYTES};
+	struct event *stub;
+
+	if (event_new(&a, number, &stub) != ST_OK)
+		return ST_NOMEM;
+	stub->expires_ms = whole->expires_ms;
+	stub->hash = event_hash(stream, number, stub, false);
+	unmark_expendable(s, st);
+	s->digest += stub->hash - whole->hash;
+	s->bytes -= whole->len - stub->len;
+	st->bytes -= whole->len - stub->len;
+	*slot = stub;
+	event_free(whole);
+	return ST_OK;
+}
+
+size_t streams_expendable_bytes(const struct streams *s)
+{
+	return s == NULL ? 0 : s->expendable_bytes;
+}
+
 /* --- Session part operations ----------------------------------------------------------------- */
 
 static size_t part_bytes(const void *part)
@@ -389,9 +552,18 @@ static uint64_t part_recompute_digest(const void *part)
 	return digest;
 }
 
-/* Encode the streams as a u16 count, then for each stream a u32 ID, u64 first event number, u32
- * event count and the events (u64 revision, u32 length, data). If a stream was ever closed, the u64
- * start number for new streams follows. */
+static void encode_count_and_lifetime(struct buf *b, const struct stream *st)
+{
+	buf_u32(b, (uint32_t)event_count(st) | (has_lifetime(st) ? ENCODED_HAS_LIFETIME : 0));
+	if (!has_lifetime(st))
+		return;
+	buf_u64(b, (uint64_t)st->expires_ms);
+	buf_u8(b, st->is_final);
+	buf_u64(b, st->expendable == NULL ? 0 : st->expendable->event);
+	buf_u64(b, st->expendable == NULL ? 0 : st->expendable->order);
+}
+
+/* session_snapshot.c describes the format. */
 static void part_encode(const void *part, struct gather_buf *d)
 {
 	const struct streams *s = part;
@@ -405,10 +577,10 @@ static void part_encode(const void *part, struct gather_buf *d)
 
 		buf_u32(b, st->id);
 		buf_u64(b, st->first);
-		buf_u32(b, (uint32_t)event_count(st));
+		encode_count_and_lifetime(b, st);
 		for (k = 0; k < event_count(st); k++) {
 			buf_u64(b, st->events[k]->revision);
-			buf_u32(b, (uint32_t)st->events[k]->len);
+			encode_length_and_expiry(b, st->events[k]->len, st->events[k]->expires_ms);
 			gather_buf_add_value(d, st->events[k]->bytes, st->events[k]->len);
 		}
 	}
@@ -422,12 +594,12 @@ static enum status decode_event(struct cursor *c, struct chunk_reader *r, struct
 	struct stream_append_args a = {.stream = st->id};
 	struct event *e;
 	enum status status;
-	uint32_t len;
+	int64_t expires_ms;
 
-	if (cursor_u64(c, &a.revision) != ST_OK || cursor_u32(c, &len) != ST_OK)
+	if (cursor_u64(c, &a.revision) != ST_OK ||
+	    !decode_length_and_expiry(c, &a.len, &expires_ms))
 		return ST_MALFORMED;
-	a.len = len;
-	status = chunk_reader_read_value(r, c, len, VALUE_BYTES_MAX, &a.bytes);
+	status = chunk_reader_read_value(r, c, a.len, VALUE_BYTES_MAX, &a.bytes);
 	if (status != ST_OK)
 		return status;
 	status = event_new(&a, st->next, &e);
@@ -437,11 +609,42 @@ static enum status decode_event(struct cursor *c, struct chunk_reader *r, struct
 	status = push_event(s, st, e);
 	if (status != ST_OK)
 		event_free(e);
+	else if (expires_ms != 0)
+		streams_set_event_expiry(s, st->id, expires_ms);
 	return status;
+}
+
+/* The lifetime of a stream in a snapshot. */
+struct encoded_lifetime {
+	uint64_t expires_ms;
+	uint8_t is_final;
+	uint64_t event;
+	uint64_t order;
+};
+
+static bool decode_lifetime(struct cursor *c, struct encoded_lifetime *ret)
+{
+	return cursor_u64(c, &ret->expires_ms) == ST_OK && cursor_u8(c, &ret->is_final) == ST_OK &&
+	       cursor_u64(c, &ret->event) == ST_OK && cursor_u64(c, &ret->order) == ST_OK &&
+	       ret->expires_ms <= INT64_MAX && ret->is_final <= (ret->expires_ms != 0) &&
+	       (ret->event != 0 || (ret->expires_ms != 0 && ret->order == 0));
+}
+
+static enum status restore_lifetime(struct streams *s, uint32_t id,
+                                    const struct encoded_lifetime *lifetime)
+{
+	struct expendable *mark;
+	enum status st = ST_OK;
+
+	streams_set_expiry(s, id, (int64_t)lifetime->expires_ms, lifetime->is_final != 0);
+	if (lifetime->event != 0)
+		st = streams_mark_expendable(s, id, lifetime->event, lifetime->order, &mark);
+	return st == ST_INVALID ? ST_MALFORMED : st;
 }
 
 static enum status decode_stream(struct cursor *c, struct chunk_reader *r, struct streams *s)
 {
+	struct encoded_lifetime lifetime = {.event = 0};
 	struct stream *st;
 	enum status status = ST_OK;
 	uint64_t first;
@@ -450,7 +653,10 @@ static enum status decode_stream(struct cursor *c, struct chunk_reader *r, struc
 
 	if (cursor_u32(c, &id) != ST_OK || cursor_u64(c, &first) != ST_OK ||
 	    cursor_u32(c, &n) != ST_OK || first == 0 || first > UINT64_MAX - EVENTS_MAX ||
-	    n > EVENTS_MAX || (s->n > 0 && s->items[s->n - 1].id >= id))
+	    ((n & ENCODED_HAS_LIFETIME) != 0 && !decode_lifetime(c, &lifetime)))
+		return ST_MALFORMED;
+	n &= ~ENCODED_HAS_LIFETIME;
+	if (n > EVENTS_MAX || (s->n > 0 && s->items[s->n - 1].id >= id))
 		return ST_MALFORMED;
 	if (add_stream(s, id, &st) != ST_OK)
 		return ST_NOMEM;
@@ -460,7 +666,7 @@ static enum status decode_stream(struct cursor *c, struct chunk_reader *r, struc
 	s->digest += stream_hash(st);
 	while (n-- > 0 && status == ST_OK)
 		status = decode_event(c, r, s, st);
-	return status;
+	return status == ST_OK ? restore_lifetime(s, id, &lifetime) : status;
 }
 
 static enum status decode_start_number(struct cursor *c, struct streams *s)

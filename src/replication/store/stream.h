@@ -6,7 +6,8 @@
  * cannot mistake another stream's events for its own.
  *
  * Only commands remove events. Each append specifies how many of the newest events to retain, and
- * replaying removed events fails with ST_NOT_FOUND.
+ * replaying removed events fails with ST_NOT_FOUND. A stream or an event can also have a lifetime
+ * (struct lifetime).
  *
  * The streams are a session part (see part.h). */
 #ifndef REPLICATION_STORE_STREAM_H
@@ -16,18 +17,22 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/base/queue.h"
 #include "lib/base/status.h"
 #include "replication/store/part.h"
 
+struct session;
 struct streams;
 
 /* The range and size of the events retained in one stream, a stored log that a client can replay
  * after reconnecting. */
 struct stream_view {
-	uint32_t id;    /* stream ID, shared by client and server */
-	uint64_t first; /* number of the oldest retained event; equals next if empty */
-	uint64_t next;  /* number to assign to the next event */
-	size_t bytes;   /* total size of the retained events */
+	uint32_t id;        /* stream ID, shared by client and server */
+	uint64_t first;     /* number of the oldest retained event; equals next if empty */
+	uint64_t next;      /* number to assign to the next event */
+	size_t bytes;       /* total size of the retained events */
+	int64_t expires_ms; /* when it is deleted, on the log clock; 0 for never */
+	bool is_final;      /* expires_ms can no longer change */
 };
 
 /* Read-only view of one event in a session's stream. */
@@ -96,5 +101,46 @@ typedef bool (*stream_event_cb)(void *arg, const struct event_view *event);
  * stream does not exist (*ret_first is 0). */
 CHECKED enum status streams_replay(const struct streams *s, uint32_t stream, uint64_t after,
                                    stream_event_cb cb, void *arg, uint64_t *ret_first);
+
+/* --- Lifetimes, as times on the log clock. The stream must exist. ------------------------------
+ */
+
+/* Set when a stream is deleted. */
+void streams_set_expiry(struct streams *s, uint32_t stream, int64_t expires_ms, bool is_final);
+
+/* Set when the newest event of a stream, which must have one, is trimmed. */
+void streams_set_event_expiry(struct streams *s, uint32_t stream, int64_t expires_ms);
+
+/* Return the earliest expiry of any stream or event, or INT64_MAX. */
+int64_t streams_next_expiry(const struct streams *s);
+
+/* Remove the streams that are due at now_ms, and trim the others through their last event that
+ * is. */
+void streams_expire(struct streams *s, int64_t now_ms);
+
+/* The mark of an event that may be cut to EVENT_STUB_BYTES. Its stream owns it, and unlinks it when
+ * the event is cut or removed. expendable.c sets the links and the session. */
+struct expendable {
+	struct queue store_link;
+	struct queue principal_link;
+	struct session *session;
+	uint32_t stream;
+	uint64_t event;
+	uint64_t order; /* unique in the store; the lowest is cut first */
+};
+
+/* Mark an event as expendable, and point *ret at the new mark. Returns ST_OK, ST_NOMEM, or
+ * ST_INVALID if the event does not exist or is too small, or the stream has a mark. */
+CHECKED enum status streams_mark_expendable(struct streams *s, uint32_t stream, uint64_t event,
+                                            uint64_t order, struct expendable **ret);
+
+/* Return the mark of the i-th stream, or NULL. i must be less than streams_count(). */
+struct expendable *streams_expendable_at(const struct streams *s, size_t i);
+
+/* Cut the marked event of a stream, and free the mark. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status streams_cut_expendable(struct streams *s, uint32_t stream);
+
+/* Return the bytes that cutting all marked events would free. s may be NULL. */
+size_t streams_expendable_bytes(const struct streams *s);
 
 #endif

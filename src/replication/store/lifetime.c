@@ -1,0 +1,157 @@
+#include "replication/store/lifetime.h"
+
+#include <string.h>
+
+#include "replication/store/expendable.h"
+#include "replication/store/internal.h"
+#include "replication/store/stream.h"
+
+/* --- Records of state version 1 -------------------------------------------------------------- */
+
+/* A command that was sent just before the upgrade has no lifetime either, so these rules also apply
+ * to later writes. They are part of STATE_VERSION_LIFETIMES. */
+enum { ADOPTED_JOURNAL_MS = 3600 * 1000 };          /* the longest retention, that of a task */
+#define ADOPTED_ROW_MS ((int64_t)31 * 86400 * 1000) /* longer than an unused login lasts */
+
+static bool is_journal(const struct session *session, uint32_t stream)
+{
+	return (stream & STREAM_JOURNAL_BIT) != 0 && principals_is_mcp_session(session);
+}
+
+/* A row that expires is named "/TABLE/KEY", and its value starts with a Unix time
+ * (replication/table/layout.h). The minimum limits what a leader with a wrong clock can do. */
+static int64_t adopted_row_expiry_ms(const struct session_id *id, struct bytes_view key,
+                                     struct bytes_view value, const struct command_header *head)
+{
+	const struct session_id tables = tables_session();
+	struct cursor in = cursor_of(value.at, value.len);
+	uint64_t wall_ms;
+	int64_t left_ms;
+
+	if (memcmp(id, &tables, sizeof tables) != 0 || key.at[0] != '/' ||
+	    cursor_u64(&in, &wall_ms) != ST_OK || wall_ms == 0 || wall_ms > INT64_MAX)
+		return 0;
+	left_ms = (int64_t)wall_ms - head->wall_ms;
+	if (left_ms > (int64_t)LIFETIME_MAX_MS)
+		return 0;
+	return log_time_after(head->now_ms, left_ms > ADOPTED_ROW_MS ? left_ms : ADOPTED_ROW_MS);
+}
+
+/* --- Setting lifetimes ----------------------------------------------------------------------- */
+
+int64_t lifetime_of_put(const struct store *s, const struct command *cmd)
+{
+	const struct command_header *head = &cmd->head;
+
+	if (head->lifetime.kind != LIFETIME_NONE)
+		return log_time_after(head->now_ms, (int64_t)head->lifetime.value);
+	if (s->version < STATE_VERSION_LIFETIMES)
+		return 0;
+	return adopted_row_expiry_ms(&cmd->id, (struct bytes_view){cmd->key.bytes, cmd->key.len},
+	                             cmd->fields.strings[0], head);
+}
+
+/* An internal session exists only for its journal, so it gets the same lifetime. */
+static void set_stream_lifetime(struct session *session, uint32_t stream, struct lifetime lifetime,
+                                int64_t now_ms)
+{
+	const int64_t expires_ms = log_time_after(now_ms, (int64_t)lifetime.value);
+	struct streams *streams = session_part(session, PART_STREAMS);
+	struct stream_view view;
+
+	if (streams_get(streams, stream, &view) != ST_OK || view.is_final ||
+	    (lifetime.kind == LIFETIME_AT_LEAST && view.expires_ms > expires_ms))
+		return;
+	streams_set_expiry(streams, stream, expires_ms, lifetime.kind == LIFETIME_FINAL);
+	session_note_expiry(session, expires_ms);
+	if (principals_is_internal_session(session)) {
+		session->active_ms = now_ms;
+		session->ttl_ms = lifetime.value;
+	}
+}
+
+static void adopt_stream(struct session *session, const struct stream_view *stream, int64_t now_ms)
+{
+	if (stream->expires_ms == 0 && is_journal(session, stream->id))
+		set_stream_lifetime(session, stream->id,
+		                    (struct lifetime){LIFETIME_RENEWABLE, ADOPTED_JOURNAL_MS},
+		                    now_ms);
+}
+
+enum status lifetime_after_append(struct store *s, struct session *session,
+                                  const struct command *cmd)
+{
+	const struct lifetime lifetime = cmd->head.lifetime;
+	const uint32_t id = (uint32_t)cmd->fields.numbers[0];
+	struct streams *streams = session_part(session, PART_STREAMS);
+	const int64_t now_ms = cmd->head.now_ms;
+	struct stream_view stream;
+
+	if (lifetime.kind == LIFETIME_RENEWABLE || lifetime.kind == LIFETIME_AT_LEAST ||
+	    lifetime.kind == LIFETIME_FINAL) {
+		set_stream_lifetime(session, id, lifetime, now_ms);
+	} else if (lifetime.kind == LIFETIME_EVENT) {
+		const int64_t expires_ms = log_time_after(now_ms, (int64_t)lifetime.value);
+
+		streams_set_event_expiry(streams, id, expires_ms);
+		session_note_expiry(session, expires_ms);
+	} else if (s->version >= STATE_VERSION_LIFETIMES &&
+	           streams_get(streams, id, &stream) == ST_OK) {
+		adopt_stream(session, &stream, now_ms);
+	}
+	if (lifetime.kind != LIFETIME_EXPENDABLE)
+		return ST_OK;
+	return expendable_add(s, session, id, lifetime.value);
+}
+
+static void adopt_session(struct store *s, struct session *session, void *arg)
+{
+	const struct command_header *head = arg;
+	const struct streams *streams = session_part(session, PART_STREAMS);
+	const struct session_id tables = tables_session();
+	struct stream_view stream;
+
+	if (streams == NULL && memcmp(&session->object.id, &tables, sizeof tables) != 0)
+		return;
+	store_begin_change(s, &session->object);
+	for (size_t i = 0; streams != NULL && i < streams_count(streams); i++) {
+		streams_at(streams, i, &stream);
+		adopt_stream(session, &stream, head->now_ms);
+	}
+	for (uint32_t i = 0; i < session->n_keys; i++) {
+		struct kv_entry *entry = session->keys[i];
+
+		session_set_key_expiry(
+		    session, entry,
+		    adopted_row_expiry_ms(
+		        &session->object.id, (struct bytes_view){entry->bytes, entry->key_len},
+		        (struct bytes_view){entry->value, entry->value_len}, head));
+	}
+	store_end_change(s, &session->object);
+}
+
+void lifetime_adopt_all(struct store *s, const struct command_header *head)
+{
+	struct command_header copy = *head;
+
+	store_foreach_session(s, adopt_session, &copy);
+}
+
+/* --- Expiry ---------------------------------------------------------------------------------- */
+
+/* session->due_ms is only a lower bound, which differs between replicas, so it must not decide
+ * whether the session changes. */
+void lifetime_expire(struct store *s, struct session *session, int64_t now_ms)
+{
+	session_update_due(session);
+	if (session->due_ms > now_ms)
+		return;
+	store_begin_change(s, &session->object);
+	session_expire_keys(session, now_ms);
+	if (session_part(session, PART_STREAMS) != NULL)
+		streams_expire(session_part(session, PART_STREAMS), now_ms);
+	session_free_empty_parts(session);
+	session_update_due(session);
+	session->revision = s->index;
+	store_end_change(s, &session->object);
+}

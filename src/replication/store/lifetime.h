@@ -1,0 +1,25 @@
+/* Applies the lifetimes (struct lifetime) of keys and streams, and deletes those that are over.
+ * Private to the store. */
+#ifndef REPLICATION_STORE_LIFETIME_H
+#define REPLICATION_STORE_LIFETIME_H
+
+#include "replication/store/command.h"
+#include "replication/store/session.h"
+
+/* Return the time on the log clock at which the key that a put command writes is deleted, or 0 for
+ * never. */
+int64_t lifetime_of_put(const struct store *s, const struct command *cmd);
+
+/* Apply the lifetime of an append command that has just added its event to the session. Call it
+ * before store_end_change(). Returns ST_OK or ST_NOMEM. */
+CHECKED enum status lifetime_after_append(struct store *s, struct session *session,
+                                          const struct command *cmd);
+
+/* Delete the keys, streams and events of a session that are due at now_ms on the log clock. */
+void lifetime_expire(struct store *s, struct session *session, int64_t now_ms);
+
+/* Give a lifetime to the call journals and table rows of state version 1, which had none. head is
+ * that of the upgrade command. */
+void lifetime_adopt_all(struct store *s, const struct command_header *head);
+
+#endif
