@@ -56,8 +56,8 @@ static void add_store_limits(const struct node *n, struct limit_list *l)
 	add_limit(l, "principal_state_bytes", NAN,
 	          (double)store_principal_bytes_max(&u.limits, true),
 	          count_rejections(n, RESULT_PRINCIPAL_BYTES_LIMIT));
-	add_limit(l, "state_bytes", (double)store_bytes(store), (double)u.limits.bytes,
-	          count_rejections(n, RESULT_STORE_LIMIT));
+	add_limit(l, "state_bytes", (double)(store_bytes(store) - u.expendable_bytes),
+	          (double)u.limits.bytes, count_rejections(n, RESULT_STORE_LIMIT));
 	add_limit(l, "uploads", (double)u.uploads, (double)OBJECTS_MAX,
 	          count_rejections(n, RESULT_OBJECTS_LIMIT));
 	add_limit(l, "session_bytes", NAN, (double)u.limits.session_bytes,

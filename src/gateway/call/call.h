@@ -196,12 +196,12 @@ struct call_table {
 	struct queue retries;                    /* calls that continue on the next tick */
 	struct timer_queue *timers;              /* calls waiting for JOURNAL_DELAY_MS */
 	struct timer_queue *late_timers;         /* calls waiting for LATE_JOURNAL_DELAY_MS */
-	struct queue finished;                   /* journals to delete, oldest first (eviction.c) */
 	struct queue evictions;                  /* in flight (eviction.c) */
 	struct backlog backlog;
 	struct result_cache result_cache;
 	uint64_t last_relay_id;
 	int64_t last_tick_us;
+	int64_t no_room_us; /* when the store last had no room, while that is an alarm; else 0 */
 };
 
 /* Return the gateway call in which the provider call c is embedded. */

@@ -108,9 +108,12 @@ void gateway_call_cancel(struct gateway *gw, const struct session_id *session, c
 }
 
 void gateway_call_cancel_journaled(struct gateway *gw, const struct mcp_session *session,
-                                   uint32_t stream, uint64_t principal)
+                                   uint32_t stream, uint64_t principal, bool is_task)
 {
-	gateway_call_cancel_by_client(gateway_call_open(gw, session, stream, principal));
+	struct gateway_call *call = gateway_call_open(gw, session, stream, principal);
+
+	call->is_task = call->is_task || is_task;
+	gateway_call_cancel_by_client(call);
 }
 
 /* --- Other nodes ----------------------------------------------------------------------------- */
@@ -162,7 +165,6 @@ enum status calls_open(struct gateway *gw, struct uv_loop_s *loop)
 	}
 	queue_init(&table->all);
 	queue_init(&table->retries);
-	queue_init(&table->finished);
 	queue_init(&table->evictions);
 	queue_init(&table->backlog.messages);
 	queue_init(&table->result_cache.results);
@@ -221,8 +223,8 @@ void calls_tick(struct gateway *gw)
 	gateway_call_check_deadlines(gw, now_us - gw->calls->last_tick_us);
 	gw->calls->last_tick_us = now_us;
 	continue_waiting_calls(gw);
-	result_cache_expire(gw, now_us - JOURNAL_RETENTION_US);
-	journal_delete_expired(gw, now_us);
+	result_cache_expire(gw, now_us - (int64_t)JOURNAL_RETENTION_MS * 1000);
+	journal_check_room(gw, now_us);
 }
 
 size_t calls_in_flight(const struct gateway *gw)
@@ -250,7 +252,6 @@ void calls_close(struct gateway *gw)
 	gateway_call_for_each(gw, close_call, NULL);
 	backlog_clear(gw);
 	result_cache_expire(gw, INT64_MAX);
-	journal_cancel_deletions(gw);
 	timer_queue_close(gw->calls->timers);
 	timer_queue_close(gw->calls->late_timers);
 }

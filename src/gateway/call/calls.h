@@ -27,8 +27,8 @@ struct uv_loop_s;
 /* Create gw->calls. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status calls_open(struct gateway *gw, struct uv_loop_s *loop);
 
-/* Enforce deadlines, retry failed journal reads and forwarding, and delete expired journals and
- * cached results. Called on every gateway tick. */
+/* Enforce deadlines, retry failed journal reads and forwarding, and delete expired cached results.
+ * Called on every gateway tick. */
 void calls_tick(struct gateway *gw);
 
 /* Stop and release all calls on this node at shutdown. */
@@ -86,8 +86,8 @@ void gateway_call_on_disconnect(struct subscriber *s, bool cancels);
 void gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id);
 
 /* Cancel the call whose journal is the given stream. The write is asynchronous. principal is the
- * gateway_principal_digest() of the caller. */
+ * gateway_principal_digest() of the caller. is_task is true if it is known to be a task. */
 void gateway_call_cancel_journaled(struct gateway *gw, const struct mcp_session *session,
-                                   uint32_t stream, uint64_t principal);
+                                   uint32_t stream, uint64_t principal, bool is_task);
 
 #endif

@@ -101,11 +101,13 @@ static bool is_superseded(const struct gateway_call *call)
 
 /* Nobody will answer a superseded attempt, and its input request may block the other one or even
  * belong to it, because a stdio upstream does not say which call a request is for. The journal gets
- * no outcome, so a client that resumes it after all restarts the call. */
+ * no outcome, so a client that resumes it after all restarts the call, but its retention starts
+ * now. */
 static void wait_for_input(struct gateway_call *call, int64_t elapsed_us)
 {
 	if (is_superseded(call)) {
 		gateway_call_record(call, CALL_OUTCOME_CANCELED, "the client sent the call again");
+		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_DELIVERED});
 		gateway_call_enter(call, CALL_DONE);
 	} else if (call->is_task && !call->client.sessionless) {
 		wait_for_fetch(call, elapsed_us);

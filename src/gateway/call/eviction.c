@@ -1,5 +1,6 @@
 #include "gateway/call/eviction.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,6 +16,7 @@ enum {
 	 * is in flight. It stops a batch lower, so that not every request repeats it. */
 	EVICTION_START_STREAMS = STREAMS_MAX * 3 / 4,
 	EVICTION_STOP_STREAMS = EVICTION_START_STREAMS - 16,
+	NO_ROOM_ALARM_US = 120000000, /* the alarm outlasts the last rejection by this long */
 };
 
 /* The eviction that this node has in flight for a session. Concurrent requests read the same
@@ -68,7 +70,7 @@ static void on_deleted(struct state_write *write, enum status st, const struct s
 {
 	struct deletion *deletion = CONTAINER_OF(write, struct deletion, write);
 
-	(void)st; /* on failure, the journal is evicted later or deleted with its session */
+	(void)st; /* on failure, the journal is evicted later or expires */
 	(void)reply;
 	eviction_unref(deletion->eviction);
 	free(deletion);
@@ -86,10 +88,7 @@ static void start_deletion(struct gateway *gw, const struct session_id *session,
 	deletion->eviction = eviction;
 	if (eviction != NULL)
 		eviction->refs++;
-	if (stream == 0)
-		state_delete(frontend_state(gw->frontend), &deletion->write);
-	else
-		state_close_stream(frontend_state(gw->frontend), &deletion->write, stream);
+	state_close_stream(frontend_state(gw->frontend), &deletion->write, stream);
 }
 
 void journal_delete(struct gateway *gw, const struct session_id *session, uint32_t stream)
@@ -97,87 +96,30 @@ void journal_delete(struct gateway *gw, const struct session_id *session, uint32
 	start_deletion(gw, session, stream, NULL);
 }
 
-struct expiry_check {
-	struct replica_request read;
-	struct gateway *gateway;
-};
+/* --- Alarm ----------------------------------------------------------------------------------- */
 
-static void on_expiry_checked(struct replica_request *read, const struct ipc_reply *reply)
+void journal_report_no_room(struct gateway *gw, enum store_result result)
 {
-	struct expiry_check *check = CONTAINER_OF(read, struct expiry_check, read);
+	const char *setting = result == RESULT_STORE_LIMIT     ? "state_bytes_max"
+	                      : result == RESULT_SESSION_LIMIT ? "session_bytes_max"
+	                                                       : "principal_state_bytes_max";
+	char detail[320];
 
-	if (reply->outcome == IPC_EVENTS)
-		journal_delete(check->gateway, &read->cursor.session, read->cursor.stream);
-	free(check);
+	(void)snprintf(detail, sizeof detail,
+	               "%s, even without the results that were delivered. New calls are rejected, "
+	               "or lose their result if their node fails. Raise %s, or look for clients "
+	               "that do not collect their results",
+	               store_result_text(result), setting);
+	gw->calls->no_room_us = frontend_now_us(gw->frontend);
+	frontend_set_alarm(gw->frontend, ALARM_STATE_FULL, detail);
 }
 
-/* Delete the journal that has the event with this number, if it still exists. After an eviction,
- * its stream may belong to another call, but then starts at a higher event number. */
-static void journal_expire(struct gateway *gw, const struct session_id *session, uint32_t stream,
-                           uint64_t event)
+void journal_check_room(struct gateway *gw, int64_t now_us)
 {
-	const struct stream_cursor cursor = {
-	    .session = *session, .stream = stream, .after = event - 1, .require_stream = true};
-	struct expiry_check *check = calloc(1, sizeof *check);
-
-	if (check == NULL)
+	if (gw->calls->no_room_us == 0 || now_us - gw->calls->no_room_us < NO_ROOM_ALARM_US)
 		return;
-	check->gateway = gw;
-	check->read.on_reply = on_expiry_checked;
-	frontend_read_events(gw->frontend, &check->read, &cursor);
-}
-
-/* A finished call's journal, queued for deletion after the retention period. It may be deleted
- * earlier if its session has too many journals. */
-struct finished_journal {
-	struct queue link;
-	bool delete_session; /* the session was created for this call only */
-	struct session_id session;
-	uint32_t stream;
-	uint64_t event; /* number of its outcome, or 0 if it has none */
-	int64_t delete_at_us;
-};
-
-void journal_schedule_deletion(struct gateway_call *call)
-{
-	struct finished_journal *e = calloc(1, sizeof *e);
-
-	if (e == NULL)
-		return; /* the journal is deleted with its session */
-	e->session = call->session.id;
-	e->stream = call->cursor.stream;
-	e->event = call->appended_outcome;
-	e->delete_session = call->client.sessionless;
-	e->delete_at_us = frontend_now_us(call->gateway->frontend) + JOURNAL_RETENTION_US;
-	queue_push(&call->gateway->calls->finished, &e->link);
-}
-
-void journal_delete_expired(struct gateway *gw, int64_t now_us)
-{
-	struct queue *front;
-
-	while ((front = queue_front(&gw->calls->finished)) != NULL) {
-		struct finished_journal *e = CONTAINER_OF(front, struct finished_journal, link);
-
-		if (e->delete_at_us > now_us)
-			break;
-		if (e->delete_session || e->event == 0)
-			journal_delete(gw, &e->session, e->delete_session ? 0 : e->stream);
-		else
-			journal_expire(gw, &e->session, e->stream, e->event);
-		queue_remove(front);
-		free(e);
-	}
-}
-
-void journal_cancel_deletions(struct gateway *gw)
-{
-	struct queue *front;
-
-	while ((front = queue_front(&gw->calls->finished)) != NULL) {
-		queue_remove(front);
-		free(CONTAINER_OF(front, struct finished_journal, link));
-	}
+	gw->calls->no_room_us = 0;
+	frontend_set_alarm(gw->frontend, ALARM_STATE_FULL, NULL);
 }
 
 /* --- Eviction -------------------------------------------------------------------------------- */
@@ -215,11 +157,20 @@ static void follow_abandoned_call(const struct eviction *eviction, uint32_t stre
 	gateway_call_unref(call);
 }
 
+/* Return whether JOURNAL_RETENTION_MS has passed since a call ended. Only the journals that were
+ * written in state version 1 depend on a wall clock. */
+static bool is_past_retention(const struct gateway *gw, const struct ipc_stream *stream,
+                              const struct journal_event *first, const struct journal_event *last)
+{
+	if (stream->final_ttl_ms == 0)
+		return last->wall_ms <= frontend_wall_ms(gw->frontend) - JOURNAL_RETENTION_MS;
+	return first->task && stream->final_ttl_ms <= TASK_RETENTION_MS - JOURNAL_RETENTION_MS;
+}
+
 /* Return whether a stream may be evicted, and if so describe it in *ret. */
 static bool examine_stream(const struct eviction *eviction, const struct ipc_stream *stream,
                            struct victim *ret)
 {
-	const int64_t now_ms = frontend_wall_ms(eviction->gateway->frontend);
 	struct journal_event first;
 	struct journal_event last;
 
@@ -233,7 +184,7 @@ static bool examine_stream(const struct eviction *eviction, const struct ipc_str
 	if (last.type == JOURNAL_DELIVERED || last.type == JOURNAL_CANCEL)
 		return true;
 	if (last.type == JOURNAL_END || last.type == JOURNAL_COMPLETED) {
-		ret->awaited = last.wall_ms > now_ms - JOURNAL_RETENTION_US / 1000;
+		ret->awaited = !is_past_retention(eviction->gateway, stream, &first, &last);
 		return !ret->awaited || (first.retryable && !first.task);
 	}
 	if (first.type == JOURNAL_BEGIN &&

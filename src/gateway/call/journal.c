@@ -1,5 +1,8 @@
 #include "gateway/call/journal.h"
 
+#include "gateway/core/state.h"
+#include "replication/store/limits.h"
+
 void journal_event_encode(struct buf *b, const struct journal_event *e)
 {
 	buf_u8(b, (uint8_t)e->type);
@@ -22,6 +25,8 @@ void journal_event_encode(struct buf *b, const struct journal_event *e)
 		break;
 	case JOURNAL_COMPLETED:
 		buf_u64(b, e->owner);
+		if (e->no_room)
+			buf_u8(b, 1);
 		break;
 	case JOURNAL_INPUT_REQUEST:
 	case JOURNAL_INPUT_RESPONSE:
@@ -86,6 +91,7 @@ enum status journal_event_decode(struct bytes_view bytes, struct journal_event *
 		break;
 	case JOURNAL_COMPLETED:
 		st = cursor_u64(&c, &e.owner);
+		e.no_room = c.left > 0;
 		break;
 	case JOURNAL_INPUT_REQUEST:
 	case JOURNAL_INPUT_RESPONSE:
@@ -106,6 +112,35 @@ enum status journal_event_decode(struct bytes_view bytes, struct journal_event *
 	return ST_OK;
 }
 
+/* The store cannot tell which events are valid. A losing claim therefore must not shorten the
+ * lifetime, and nothing may change it once the call has ended for good. */
+struct lifetime journal_lifetime(const struct journal_event *e, int64_t duration_ms)
+{
+	const uint64_t retention_ms = e->task ? TASK_RETENTION_MS : JOURNAL_RETENTION_MS;
+	const uint64_t attempt_ms = (uint64_t)duration_ms + retention_ms;
+
+	switch (e->type) {
+	case JOURNAL_BEGIN:
+	case JOURNAL_CLAIM:
+		return (struct lifetime){
+		    LIFETIME_AT_LEAST, attempt_ms < LIFETIME_MAX_MS ? attempt_ms : LIFETIME_MAX_MS};
+	case JOURNAL_END:
+	case JOURNAL_CANCEL:
+		return (struct lifetime){LIFETIME_FINAL, retention_ms};
+	case JOURNAL_COMPLETED:
+		return (struct lifetime){e->retryable ? LIFETIME_RENEWABLE : LIFETIME_FINAL,
+		                         retention_ms};
+	case JOURNAL_DELIVERED:
+		return e->outcome != 0 ? (struct lifetime){LIFETIME_EXPENDABLE, e->outcome}
+		                       : (struct lifetime){LIFETIME_RENEWABLE, retention_ms};
+	case JOURNAL_INPUT_REQUEST:
+	case JOURNAL_INPUT_RESPONSE:
+	case JOURNAL_TASK:
+		break;
+	}
+	return (struct lifetime){LIFETIME_NONE, 0};
+}
+
 /* A late outcome returns the call to its former owner, which invalidates pending claims. */
 static void apply_completed(struct journal *journal, const struct journal_event *e)
 {
@@ -115,6 +150,7 @@ static void apply_completed(struct journal *journal, const struct journal_event 
 		journal->claims++;
 	}
 	journal->completed = true;
+	journal->no_room = e->no_room;
 	journal->ended = !journal->retryable;
 }
 

@@ -13,6 +13,9 @@
  * retryable call can be claimed again after COMPLETED if the response is lost. Every node that
  * replays the journal therefore reaches the same state.
  *
+ * Events set the journal's lifetime in the store (journal_lifetime()), so no node has to remember
+ * to delete it.
+ *
  * Performs no I/O. See also doc/internals/protocol/call-journal.md.
  *
  * Numbers are big-endian. An event starts with a u8 type and the writer's u64 Unix time in ms:
@@ -23,8 +26,8 @@
  *                     u8 1 if it replaces a failed owner
  *   q input_request   u32 number from 1, JSON-RPC request; if sessionless, requests keyed by name
  *   a input_response  u32 number, JSON-RPC response; if sessionless, responses keyed by name
- *   e end             JSON-RPC response
- *   d completed       u64 owner
+ *   e end             JSON-RPC response, or nothing once the store has cut it for lack of room
+ *   d completed       u64 owner, then u8 1 if the store had no room for the response
  *   l task            the task's status message as a JSON string, or nothing
  *   x cancel and t delivered have no payload. */
 #ifndef GATEWAY_CALL_JOURNAL_H
@@ -36,6 +39,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cursor.h"
 #include "lib/base/status.h"
+#include "replication/store/store.h"
 
 /* Type of an event in a call's journal. The value is stored as the event's first byte and must not
  * change. */
@@ -48,7 +52,9 @@ enum journal_event_type {
 	JOURNAL_CANCEL = 'x',
 	JOURNAL_END = 'e',
 	JOURNAL_COMPLETED = 'd', /* the response is not in the journal; fetch it from the owner */
-	JOURNAL_DELIVERED = 't', /* the client has the response; a repeat is a new call */
+	/* The client has the response, or has left this attempt for another; a repeat is a new
+	   call. */
+	JOURNAL_DELIVERED = 't',
 };
 
 /* Maximum length of the prefix of a BEGIN event that identifies its request: the fixed fields plus
@@ -67,6 +73,8 @@ struct journal_event {
 	bool retryable;      /* BEGIN: the call may safely be executed again */
 	bool cluster_wide;   /* BEGIN: it uses an upstream instance that must never run twice */
 	bool failover;       /* CLAIM: the previous owner failed; false for a handoff */
+	bool no_room;        /* COMPLETED: the store has rejected the response */
+	uint64_t outcome;    /* DELIVERED, not stored: number of the outcome event, or 0 if none */
 	uint64_t owner;      /* BEGIN, CLAIM, COMPLETED: node process that executes the call */
 	uint64_t execution;  /* BEGIN, CLAIM: random ID by which the writer recognizes its event */
 	uint64_t prev_owner; /* CLAIM: the owner being replaced */
@@ -88,6 +96,11 @@ void journal_event_encode(struct buf *b, const struct journal_event *e);
  * the encoding is invalid. */
 CHECKED enum status journal_event_decode(struct bytes_view bytes, struct journal_event *ret);
 
+/* Return the lifetime with which to append an event. It depends on e->task and e->retryable,
+ * whatever the type. For BEGIN and CLAIM, duration_ms is the longest time that the attempt can
+ * take. */
+struct lifetime journal_lifetime(const struct journal_event *e, int64_t duration_ms);
+
 /* State of a call, built by applying its journal events in order with journal_apply(). Starts out
  * zeroed. */
 struct journal {
@@ -103,6 +116,7 @@ struct journal {
 	uint32_t failovers;      /* claims that replaced a failed owner, i.e. failed attempts */
 	uint32_t input_requests; /* number issued so far */
 	bool completed;          /* the owner holds the response; see JOURNAL_COMPLETED */
+	bool no_room;            /* with completed: because the store rejected it */
 	bool ended;              /* the state is final: no further event is accepted */
 };
 

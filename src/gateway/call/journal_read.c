@@ -21,6 +21,10 @@
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
 
+#define UNAVAILABLE_MESSAGE(cause)                                                              \
+	"The call completed, but its result is unavailable: " cause ". Do not repeat the call " \
+	"unless it is safe to run twice."
+
 /* --- Applying events ------------------------------------------------------------------------- */
 
 /* Learn the request from the BEGIN event, as far as it is journaled. */
@@ -147,6 +151,13 @@ static bool cache_unsealed(struct gateway_call *call, struct journal_event e)
 		usable = message_unseal(call->gateway, &call->cursor.session, e.payload, &plain) ||
 		         plain.len > 0;
 		e.payload = buf_view(&plain);
+	} else if (e.type == JOURNAL_END && e.payload.len == 0) {
+		gateway_call_put_tool_error(
+		    call,
+		    UNAVAILABLE_MESSAGE("it was sent once, and has since been discarded to make "
+		                        "room for newer results"),
+		    &plain);
+		e.payload = buf_view(&plain);
 	}
 	gateway_call_cache_event(call, &e, call->cursor.after);
 	buf_close(&plain);
@@ -259,12 +270,15 @@ static void deliver_completed(struct gateway_call *call)
 		gateway_call_respond(call, call->outcome_event, cached);
 	else if (call->retryable)
 		gateway_call_claim(call, call->journal.owner, call->journal.claims, true);
+	else if (call->journal.no_room)
+		gateway_call_respond_tool_error(
+		    call, UNAVAILABLE_MESSAGE("the cluster had no room to store it, and the node "
+		                              "that ran the call no longer has it"));
 	else
 		gateway_call_respond_tool_error(
 		    call,
-		    "The call completed, but its result is unavailable: it was too large to "
-		    "replicate, and the node that ran the call no longer has it. Do not repeat "
-		    "the call unless it is safe to run twice.");
+		    UNAVAILABLE_MESSAGE("it was too large to replicate, and the node that ran "
+		                        "the call no longer has it"));
 }
 
 /* A relay delivers the owner's notifications before its response, so it is preferred to the
@@ -385,7 +399,8 @@ static bool has_committed_outcome(const struct gateway_call *call)
 	       (call->retryable || call->appended_outcome == call->cursor.after + 1);
 }
 
-/* The journal was evicted, which happens only after the call has an outcome. This node may not have
+/* The journal was evicted or has expired, which happens only after the call has an outcome or has
+ * passed its deadline. This node may not have
  * read any of it. */
 static void on_journal_deleted(struct gateway_call *call)
 {

@@ -34,7 +34,8 @@ enum {
 	BEGIN_STALL_MAX_US = 60000000,
 	STATUS_UPDATES_MAX = 200,  /* per attempt of a task; a stream holds EVENTS_MAX events */
 	STATUS_MESSAGE_MAX = 1024, /* bytes of JSON; a longer message is omitted */
-	SMALL_EVENT_MAX = 1024,    /* bytes; every error that the gateway generates is smaller */
+	/* Every error that the gateway generates is smaller, so the store cuts only results. */
+	SMALL_EVENT_MAX = EXPENDABLE_BYTES_MIN,
 };
 
 /* An in-flight append of one event to a call's journal. */
@@ -68,6 +69,15 @@ static bool needs_sealing(const struct gateway_call *call, enum journal_event_ty
 	       (type == JOURNAL_INPUT_REQUEST || (type == JOURNAL_END && call->provider_response));
 }
 
+static struct lifetime lifetime_of(const struct gateway_call *call, struct journal_event e)
+{
+	const bool starts_attempt = e.type == JOURNAL_BEGIN || e.type == JOURNAL_CLAIM;
+
+	e.task = call->is_task;
+	e.retryable = call->retryable;
+	return journal_lifetime(&e, starts_attempt ? gateway_call_duration_max_ms(call) : 0);
+}
+
 void gateway_call_append(struct gateway_call *call, const struct journal_event *e)
 {
 	struct journal_write *w = journal_write_new(call);
@@ -78,6 +88,7 @@ void gateway_call_append(struct gateway_call *call, const struct journal_event *
 	w->type = e->type;
 	w->failover = e->type == JOURNAL_CLAIM && e->failover;
 	w->append.target = call->cursor;
+	w->append.lifetime = lifetime_of(call, *e);
 	w->append.done = on_appended;
 	if (e->type == JOURNAL_BEGIN)
 		memcpy(w->append.request_id, call->begin.id, sizeof call->begin.id);
@@ -305,6 +316,8 @@ static void on_request_session_created(struct state_write *write, enum status st
 
 	gateway_call_ref(call);
 	call->pending_writes--;
+	if (st == ST_OK && reply->result == RESULT_STORE_LIMIT)
+		journal_report_no_room(call->gateway, reply->result);
 	/* RESULT_EXISTS means that another node received the same request and created the session.
 	 * Both nodes then write to the same journal. */
 	if (st == ST_OK && (reply->result == RESULT_OK || reply->result == RESULT_EXISTS))
@@ -449,11 +462,12 @@ static void on_begin_committed(struct gateway_call *call, bool appended)
 /* --- Outcomes -------------------------------------------------------------------------------- */
 
 /* The cache is filled first, so that the response is available when a node reads the event. */
-static void append_completed_event(struct gateway_call *call)
+static void append_completed_event(struct gateway_call *call, bool no_room)
 {
 	result_cache_put(call->gateway, &call->session.id, call->cursor.stream, call->group,
 	                 buf_view(&call->response));
 	gateway_call_append(call, &(struct journal_event){.type = JOURNAL_COMPLETED,
+	                                                  .no_room = no_room,
 	                                                  .owner = call->gateway->process});
 }
 
@@ -488,7 +502,7 @@ void gateway_call_journal_response(struct gateway_call *call)
 	if (should_replicate_response(call))
 		gateway_call_append(call, &e);
 	else
-		append_completed_event(call);
+		append_completed_event(call, false);
 }
 
 void gateway_call_journal_task(struct gateway_call *call)
@@ -509,7 +523,8 @@ void gateway_call_journal_task(struct gateway_call *call)
 
 /* --- Results of appends ---------------------------------------------------------------------- */
 
-static void on_outcome_rejected(struct gateway_call *call, const struct journal_write *w)
+static void on_outcome_rejected(struct gateway_call *call, const struct journal_write *w,
+                                bool no_room)
 {
 	if (call->state != CALL_COMPLETING)
 		return;
@@ -520,18 +535,19 @@ static void on_outcome_rejected(struct gateway_call *call, const struct journal_
 		return;
 	}
 	if (!call->is_task)
-		append_completed_event(call);
+		append_completed_event(call, no_room);
 	else
-		gateway_call_finish_tool_error(call,
-		                               "The call completed, but its result was too long "
-		                               "to be kept for later delivery.");
+		gateway_call_finish_tool_error(
+		    call, no_room
+		              ? "The call completed, but the cluster had no room to keep its "
+		                "result for later delivery."
+		              : "The call completed, but its result was too long to be kept for "
+		                "later delivery.");
 }
 
 static void on_outcome_appended(struct gateway_call *call, uint64_t event)
 {
 	call->appended_outcome = event;
-	if (!call->is_task) /* tasks instead expire once they are no longer polled */
-		journal_schedule_deletion(call);
 	/* A replica that lags can apply the whole journal and its eviction at once. A reader that
 	 * waits for the first event would not notice. */
 	if (call->cursor.after == 0) {
@@ -564,8 +580,12 @@ static void on_claim_rejected(struct gateway_call *call)
 static void on_append_rejected(struct gateway_call *call, const struct journal_write *w,
                                enum store_result result)
 {
+	const bool no_room = result == RESULT_STORE_LIMIT || result == RESULT_SESSION_LIMIT ||
+	                     result == RESULT_PRINCIPAL_BYTES_LIMIT;
 	char reason[160];
 
+	if (result == RESULT_STORE_LIMIT || (no_room && w->type == JOURNAL_END))
+		journal_report_no_room(call->gateway, result);
 	(void)snprintf(reason, sizeof reason, "cannot store this request in the cluster: %s",
 	               store_result_text(result));
 	if (w->type == JOURNAL_BEGIN && result == RESULT_REUSED) {
@@ -575,7 +595,7 @@ static void on_append_rejected(struct gateway_call *call, const struct journal_w
 	} else if (result == RESULT_NOT_FOUND) {
 		gateway_call_end_without_session(call);
 	} else if (w->type == JOURNAL_END || w->type == JOURNAL_COMPLETED) {
-		on_outcome_rejected(call, w);
+		on_outcome_rejected(call, w, no_room);
 	} else if (w->type == JOURNAL_DELIVERED && result == RESULT_SESSION_LIMIT &&
 	           !call->client.sessionless) {
 		/* Without this event, the journal could not be evicted. */
@@ -616,8 +636,6 @@ static bool handle_failed_attempt(const struct journal_write *w, enum status st)
 		return false;
 	if (w->call->state == CALL_BEGINNING)
 		on_begin_stalled(w->call);
-	else if (w->call->state != CALL_DONE)
-		journal_schedule_deletion(w->call); /* no client has learned of this journal */
 	return w->call->state == CALL_BEGINNING || w->call->state == CALL_DONE;
 }
 

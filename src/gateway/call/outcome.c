@@ -24,7 +24,8 @@ void gateway_call_respond(struct gateway_call *call, uint64_t event, struct byte
 	if (event != 0 && (!call->retryable || !call->client.sessionless) &&
 	    (!call->is_task || call->cursor.after <= event) && !call->journal_deleted &&
 	    !queue_empty(&call->subscribers))
-		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_DELIVERED});
+		gateway_call_append(
+		    call, &(struct journal_event){.type = JOURNAL_DELIVERED, .outcome = event});
 	relay_send(call, FORWARD_RESPONSE, event, text);
 	while ((s = gateway_call_take_subscriber(&call->subscribers)) != NULL)
 		s->ops->respond(s, call->id, &outcome, text);
@@ -102,7 +103,8 @@ void gateway_call_fail_exhausted(struct gateway_call *call)
 	gateway_call_fail(call, RPC_INTERNAL_ERROR, message);
 }
 
-static void set_tool_error(struct gateway_call *call, const char *message)
+void gateway_call_put_tool_error(const struct gateway_call *call, const char *message,
+                                 struct buf *out)
 {
 	struct buf quoted;
 	const char *text;
@@ -115,15 +117,20 @@ static void set_tool_error(struct gateway_call *call, const char *message)
 	                   "isError", true);
 	buf_init(&b, SIZE_MAX);
 	rpc_put_value(&b, result);
-	buf_reset(&call->response);
 	/* The client of a method that is only passed on would take any result for success. */
 	if (call->invocation.entry != NULL && call->invocation.entry->kind == CATALOG_METHOD)
-		rpc_put_error(&call->response, call->id, RPC_INTERNAL_ERROR, text, NULL);
+		rpc_put_error(out, call->id, RPC_INTERNAL_ERROR, text, NULL);
 	else
-		rpc_put_result(&call->response, call->id, buf_view(&b));
+		rpc_put_result(out, call->id, buf_view(&b));
 	buf_close(&b);
 	buf_close(&quoted);
 	json_decref(result);
+}
+
+static void set_tool_error(struct gateway_call *call, const char *message)
+{
+	buf_reset(&call->response);
+	gateway_call_put_tool_error(call, message, &call->response);
 }
 
 void gateway_call_finish_tool_error(struct gateway_call *call, const char *text)

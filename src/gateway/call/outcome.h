@@ -27,6 +27,10 @@ void gateway_call_fail_exhausted(struct gateway_call *call);
  * clients would keep requesting further events. */
 void gateway_call_finish_tool_error(struct gateway_call *call, const char *text);
 
+/* Append to out the response with which gateway_call_finish_tool_error() would end the call. */
+void gateway_call_put_tool_error(const struct gateway_call *call, const char *message,
+                                 struct buf *out);
+
 /* Like gateway_call_respond(), with an unjournaled tool result that has isError set. */
 void gateway_call_respond_tool_error(struct gateway_call *call, const char *text);
 

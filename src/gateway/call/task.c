@@ -68,7 +68,8 @@ static json_t *describe_failure(const json_t *response)
 	return NULL;
 }
 
-/* The TTL counts from the task's creation. It grows, because retention starts at the outcome. */
+/* The TTL counts from the task's creation. It grows, because retention starts at the outcome. A
+ * session that needs the room keeps a task no longer than other calls. */
 json_t *task_describe(const struct gateway *gw, const struct task_status *status)
 {
 	const json_t *result = json_object_get(status->response, "result");
@@ -91,7 +92,7 @@ json_t *task_describe(const struct gateway *gw, const struct task_status *status
 	                 task_id_new(gw, &status->journal), "status", name, "statusMessage",
 	                 message, "createdAt", task_timestamp(status->started_ms), "lastUpdatedAt",
 	                 task_timestamp(status->updated_ms), "ttl",
-	                 (json_int_t)age_ms + JOURNAL_RETENTION_US / 1000, "pollInterval",
+	                 (json_int_t)age_ms + JOURNAL_RETENTION_MS, "pollInterval",
 	                 TASK_POLL_INTERVAL_MS);
 }
 

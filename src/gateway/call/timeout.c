@@ -5,6 +5,7 @@
 #include "gateway/call/journal_cache.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/state.h"
+#include "mcp/client/client.h"
 
 enum { GRACE_MIN_US = 5000000 }; /* outlasts an election */
 
@@ -27,6 +28,17 @@ static int64_t timeout_us(const struct gateway_call *call)
 	if (entry == NULL || entry->provider->timeout_ms == NULL)
 		return (int64_t)PROVIDER_TIMEOUT_DEFAULT_MS * 1000;
 	return entry->provider->timeout_ms(entry) * 1000;
+}
+
+int64_t gateway_call_duration_max_ms(const struct gateway_call *call)
+{
+	enum { SLOT_WAIT_MIN_MS = 60000 };
+	const int64_t timeout_ms = timeout_us(call) / 1000;
+	const int64_t grace_ms = gateway_call_grace_us(call) / 1000;
+	const int64_t node_ms = timeout_ms > grace_ms ? timeout_ms : grace_ms;
+	const int64_t slot_ms = timeout_ms > SLOT_WAIT_MIN_MS ? timeout_ms : SLOT_WAIT_MIN_MS;
+
+	return node_ms + slot_ms + (1 + MCP_CLIENT_TIMEOUT_FACTOR_MAX) * timeout_ms + grace_ms;
 }
 
 bool gateway_call_routing_is_overdue(const struct gateway_call *call)

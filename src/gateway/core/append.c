@@ -23,10 +23,11 @@ static void submit_append(struct append *a)
 	a->call.id = a->target.session;
 	a->call.head.request_id = (const uint8_t *)a->request_id;
 	a->call.head.request_id_len = sizeof a->request_id;
+	a->call.head.lifetime = a->lifetime;
 	a->call.done = on_appended;
 	if (a->marker_principal[0] != '\0')
 		gateway_create_internal_session(a->gateway, &a->call, a->marker_principal, NULL,
-		                                JOURNAL_RETENTION_US / 1000);
+		                                JOURNAL_RETENTION_MS);
 	else
 		state_append(frontend_state(a->gateway->frontend), &a->call, a->target.stream,
 		             a->keep, buf_view(&a->event));

@@ -32,14 +32,14 @@ struct upstream_config_watch;
 enum {
 	/* How long a completed journal is retained. Clients resume within seconds, or after a
 	 * laptop wakes from sleep. */
-	JOURNAL_RETENTION_US = 300000000,
+	JOURNAL_RETENTION_MS = 300000,
+	TASK_RETENTION_MS = 3600000, /* the same for a task, whose client may poll much later */
 	/* How long an owner may be unreachable before a mutating call, or any call to a
 	 * cluster-wide upstream, moves its instance. Exceeds SUBPROCESS_WATCHDOG_STALL_MS, after
 	 * which a stalled node's cluster-wide instance is killed. */
 	INSTANCE_GRACE_US = 2000000,
-	INTERNAL_SESSION_TTL_MS =
-	    3600000, /* Idle timeout of internal sessions. It limits how long a sessionless client
-	                can take to respond to an input request. */
+	/* Idle timeout of an internal session, until it takes on the lifetime of a journal. */
+	INTERNAL_SESSION_TTL_MS = 3600000,
 	GATEWAY_BUCKETS = 1024, /* Number of buckets in each of the gateway's hash tables. */
 };
 

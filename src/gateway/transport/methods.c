@@ -145,7 +145,7 @@ static void handle_cancellation(struct mcp_request *request)
 		while (journal_next_by_request_id(&journals, buf_view(&text), &stream))
 			gateway_call_cancel_journaled(
 			    gw, &request->session, stream,
-			    gateway_principal_digest(gw, request->caller->principal));
+			    gateway_principal_digest(gw, request->caller->principal), false);
 	} else {
 		acknowledge(request);
 	}

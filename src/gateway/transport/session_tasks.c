@@ -158,7 +158,7 @@ static void cancel_task(struct response *response, uint32_t stream)
 		return;
 	}
 	gateway_call_cancel_journaled(response->gateway, &request->session, stream,
-	                              response->principal);
+	                              response->principal, true);
 	query(response, stream, UINT64_MAX);
 }
 

@@ -340,6 +340,7 @@ void append_client_event(struct mcp_request *request, const struct session_id *s
 	stamped.wall_ms = frontend_wall_ms(request->gateway->frontend);
 	buf_init(&event, SIZE_MAX);
 	journal_event_encode(&event, &stamped);
+	w->call.head.lifetime = journal_lifetime(e, 0);
 	state_append(frontend_state(request->gateway->frontend), &w->call, stream, 0,
 	             (struct bytes_view){event.base, event.len});
 	buf_close(&event);

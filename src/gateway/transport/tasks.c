@@ -42,8 +42,8 @@ static json_t *task_to_json(const struct response *response, const struct journa
 	resume_token_format(&token, response->principal, response->gateway->digest_key, id);
 	return json_pack("{s:s, s:s, s:o, s:o, s:i, s:i}", "taskId", id, "status", status,
 	                 "createdAt", task_timestamp(created_ms), "lastUpdatedAt",
-	                 task_timestamp(updated_ms), "ttlMs", INTERNAL_SESSION_TTL_MS,
-	                 "pollIntervalMs", TASK_POLL_INTERVAL_MS);
+	                 task_timestamp(updated_ms), "ttlMs", TASK_RETENTION_MS, "pollIntervalMs",
+	                 TASK_POLL_INTERVAL_MS);
 }
 
 void tasks_send_created(struct response *response, const struct journal_position *journal)
@@ -126,8 +126,8 @@ static void handle_task_cancel(struct response *response, const struct task_stat
 	}
 	id = json_incref(response->id);
 	append_client_event(response_detach(response), &status->journal.session,
-	                    status->journal.stream, &(struct journal_event){.type = JOURNAL_CANCEL},
-	                    id);
+	                    status->journal.stream,
+	                    &(struct journal_event){.type = JOURNAL_CANCEL, .task = true}, id);
 	json_decref(id);
 }
 

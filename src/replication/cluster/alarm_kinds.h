@@ -78,6 +78,8 @@
 	X(OAUTH_KEYS, "oauth_keys", "cannot refresh OAuth signing keys")              \
 	/* secrets_key_file is unusable, or lacks a key that the cluster needs. */    \
 	X(SECRETS_KEY, "secrets_key", "missing or wrong secrets key")                 \
+	/* The replicated state has no room for a call or its result. */              \
+	X(STATE_FULL, "state_full", "replicated state full")                          \
 	/* The HTTP thread has stopped processing events. */                          \
 	X(HTTP_STALLED, "http_stalled", "HTTP thread stalled")                        \
 	/* The members' replicated states have diverged. */                           \

@@ -513,6 +513,15 @@ static bool encode_last_event(void *arg, const struct event_view *event)
 	return false;
 }
 
+static uint64_t final_ttl_ms(const struct session_read *r, const struct stream_view *s)
+{
+	const int64_t now_ms = store_time_ms(state_store(r->server->state));
+
+	if (!s->is_final)
+		return 0;
+	return s->expires_ms > now_ms ? (uint64_t)(s->expires_ms - now_ms) : 1;
+}
+
 static void encode_stream(struct session_read *r, const struct streams *streams, size_t i)
 {
 	struct stream_view s;
@@ -524,6 +533,7 @@ static void encode_stream(struct session_read *r, const struct streams *streams,
 	buf_u32(&r->payload, s.id);
 	buf_u64(&r->payload, s.next);
 	buf_u64(&r->payload, s.bytes);
+	buf_u64(&r->payload, final_ttl_ms(r, &s));
 	if (streams_replay(streams, s.id, s.first - 1, encode_first_event, r, &unused) != ST_OK ||
 	    streams_replay(streams, s.id, s.next - 2, encode_last_event, r, &unused) != ST_OK)
 		r->payload.st = ST_CORRUPT;
@@ -642,6 +652,7 @@ bool ipc_next_stream(struct ipc_session *s, struct ipc_stream *ret)
 	return cursor_u32(&s->streams, &ret->id) == ST_OK &&
 	       cursor_u64(&s->streams, &ret->next) == ST_OK &&
 	       cursor_u64(&s->streams, &ret->bytes) == ST_OK &&
+	       cursor_u64(&s->streams, &ret->final_ttl_ms) == ST_OK &&
 	       decode_bytes(&s->streams, &ret->first) == ST_OK &&
 	       decode_bytes(&s->streams, &ret->last) == ST_OK;
 }

@@ -125,8 +125,11 @@ bool ipc_next_key(struct ipc_session *s, struct ipc_key *ret);
 /* Summary of one non-empty event stream in an IPC_SESSION reply. */
 struct ipc_stream {
 	uint32_t id;
-	uint64_t next;           /* sequence number of the next event to be appended */
-	uint64_t bytes;          /* total size of the events */
+	uint64_t next;  /* sequence number of the next event to be appended */
+	uint64_t bytes; /* total size of the events */
+	/* Time left on the log clock if the stream's lifetime is final (LIFETIME_FINAL); at
+	 * least 1. Otherwise 0. */
+	uint64_t final_ttl_ms;
 	struct bytes_view first; /* oldest event, truncated to the request's `max` bytes */
 	struct bytes_view last;  /* newest event, truncated to 24 bytes */
 };

@@ -300,6 +300,14 @@ static bool parse_target(json_t *json, struct target *ret)
 	                   "hears", &ret->reports_progress, "timeout", &ret->timeout) == 0;
 }
 
+static int64_t entry_timeout_ms(const struct catalog_entry *entry)
+{
+	struct target target;
+
+	return parse_target(entry->target, &target) ? target.timeout * 1000
+	                                            : PROVIDER_TIMEOUT_DEFAULT_MS;
+}
+
 static void start_call(struct provider *provider, struct call *c)
 {
 	struct erlang_call *r = calloc(1, sizeof *r);
@@ -364,7 +372,8 @@ enum status erlang_provider_open(struct uv_loop_s *loop,
 
 	if (e == NULL)
 		return ST_NOMEM;
-	e->provider = (struct provider){.start = start_call, .cancel = cancel_call};
+	e->provider = (struct provider){
+	    .start = start_call, .cancel = cancel_call, .timeout_ms = entry_timeout_ms};
 	e->config = *config;
 	ops.arg = e;
 	(void)snprintf(net.name, sizeof net.name, "%.*s-mcp%s", name_len, config->node,
