@@ -57,7 +57,10 @@ static void gather_links(struct node *n, struct metrics_view *v)
 static void gather_store(struct node *n, struct metrics_view *v)
 {
 	const struct store *store = core_store(n->core);
+	struct store_usage usage;
 
+	store_usage(store, &usage);
+	v->results_discarded = (double)usage.events_cut;
 	v->sessions = (double)store_client_session_count(store);
 	v->state_index = (double)store_index(store);
 }

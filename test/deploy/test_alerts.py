@@ -106,6 +106,8 @@ CASES = {
                            f'erlmcp_denials_total{{{A}, reason="limited"}}': "0+1x60"}, "10m", "12m", {"reason": "forbidden"}),
     "ErlmcpSpansDropped": ({f'erlmcp_spans_dropped_total{{{A}, reason="queue_full"}}': "0+1x60"}, "10m", "11m",
                            {"instance": "a:8080", "reason": "queue_full"}),
+    "ErlmcpStateFull": ({f'erlmcp_alarm_active{{{A}, alarm="state_full"}}': "0 1x40"}, "1m", "2m",
+                        {"instance": "a:8080", "alarm": "state_full"}),
     "ErlmcpUpstreamsInvalid": ({f'erlmcp_alarm_active{{{A}, alarm="upstreams_invalid"}}': "0 1x40"}, "1m", "2m",
                                {"instance": "a:8080", "alarm": "upstreams_invalid"}),
     "ErlmcpUpstreamsDiffer": ({f'erlmcp_alarm_active{{{A}, alarm="upstreams_differ"}}': "0 1x40"}, "5m", "6m",

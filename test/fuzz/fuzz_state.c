@@ -166,7 +166,7 @@ static void check_snapshot_round_trip(struct store *s)
 	assert(st == ST_NOT_FOUND);
 	*m = *snapshot_manifest(snapshot);
 	snapshot_end(snapshot);
-	st = snapshot_load_begin(m, STATE_VERSION_FIRST, &l);
+	st = snapshot_load_begin(m, state_version_newest, &l);
 	assert(st == ST_OK);
 	for (i = 0; i < SNAPSHOT_CHUNKS; i++) {
 		if (m->chunks[i].len == 0)

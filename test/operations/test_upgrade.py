@@ -1,7 +1,7 @@
 """Rolling upgrades and rollbacks.
 
-tools/release-before.sh builds the previous release from its commit. Only one state version exists,
-so erlmcp-next simulates a future release that supports version 2 (next_release.c).
+tools/release-before.sh builds the previous release from its commit. erlmcp-next simulates a future
+release that supports one more state version (next_release.c).
 """
 
 import collections
@@ -27,7 +27,7 @@ from recovery import files_of
 from sign_in_cluster import SignInCluster
 from store import State
 
-CURRENT, NEXT = 1, 2
+PREVIOUS, CURRENT, NEXT = 1, 2, 3  # the newest state version of each release
 HOLD = "ERLMCP_STATE_VERSION_MAX"
 RELEASES = {CURRENT: "erlmcp", NEXT: "../../test/lab/erlmcp-next"}
 
@@ -43,6 +43,19 @@ def install(c, node, release):
     node.release = RELEASES[release]
     node.start()
     c.wait_fully_connected(timeout=60)
+
+
+def raise_version(c):
+    """Remove the pin that allows a rollback, node by node."""
+    for node in c.nodes:
+        node.settings[HOLD] = str(CURRENT)
+        install(c, node, CURRENT)
+    wait_version(c, CURRENT)
+
+
+def wait_version(c, wanted):
+    wait_until(lambda: all(f"state_version => {wanted}" in " ".join(node.eval("erlmcp_cluster_sync:get_sync_status().").split())
+                           for node in c.nodes), 60, f"the cluster has state version {wanted}")
 
 
 def wait_consistent(c):
@@ -187,21 +200,12 @@ def test_upgrade_from_previous_release():
                 check_keys(lab, statuses)
                 install(lab, node, CURRENT)
                 check_notifications(lab, key)
+            wait_version(lab, CURRENT)
             traffic.cover()
         assert not traffic.failures, "\n".join(traffic.failures)
         check_keys(lab, statuses)
         executions = busy.effects(lab) + collections.Counter(web.effects)
         assert executions == collections.Counter(traffic.acknowledged), executions.most_common(3)
-        wait_consistent(lab)
-        # A node can still be rolled back.
-        last.stop(timeout=60)
-        last.release = release
-        last.start()
-        holder = team.User(last, "alice", key)
-        lab.wait_fully_connected(timeout=60)
-        wait_until(lambda: holder.post("initialize", protocolVersion="2025-11-25", capabilities={}).status == 200, 60,
-                   f"{last} serves clients")
-        check_keys(lab, statuses)
         wait_consistent(lab)
 
 
@@ -224,7 +228,7 @@ def test_cluster_created_by_0_3_0():
     """a cluster of 0.3.0 keeps its sessions, keys and blocks on the way through 0.4.0, which it cannot skip"""
     oldest, between = previous_release(version="0.3.0"), previous_release(version="0.4.0")
     with Gateway(3, session=busy.upstream(state="session", prefix="")) as lab:
-        lab.settings.update(team.SETTINGS, ERLMCP_CLIENT_PORT="9200")
+        lab.settings.update(team.SETTINGS, ERLMCP_CLIENT_PORT="9200", **{HOLD: str(PREVIOUS)})
         first, _, last = lab.nodes
         for node in lab.nodes:
             node.release = oldest
@@ -291,15 +295,16 @@ class Account:
 
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_upgrade_keeps_accounts():
-    """logins, secrets and connections from before and during an upgrade work on every node, also after a rollback"""
+    """keys, logins, secrets and connections from before and during an upgrade work on every node, also after a rollback
+    and with the new state version"""
     release = previous_release()
     tracker = {"command": "python3", "args": [server_path("env_server.py")], "state": "user",
                "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"}}
     with ProtectedUpstream() as notes, SignInCluster(3, notes={"url": notes.url}, tracker=tracker) as lab:
         for node in lab.nodes:
-            node.release = release
+            node.release, node.settings[HOLD] = release, str(PREVIOUS)
         lab.serve()
-        accounts = []
+        accounts, statuses = [], {}
         for node, program in [*((node, RELEASES[CURRENT]) for node in lab.nodes), (lab.nodes[-1], release)]:
             wait_until(lambda: all(other.log.grep("each user must connect") for other in lab.nodes), WAIT_TIMEOUT_S,
                        "every node knows that the upstream needs a login")
@@ -311,6 +316,14 @@ def test_upgrade_keeps_accounts():
             wait_until(lambda: accounts[0].client.statuses() == {200}, WAIT_TIMEOUT_S, f"{node} serves clients")
             for account in accounts:
                 account.check()
+            if not statuses:
+                statuses = change_credentials(lab.nodes[0], lab.nodes[-1], "mixed")
+            check_keys(lab, statuses)
+        wait_consistent(lab)
+        raise_version(lab)
+        wait_until(lambda: accounts[0].client.statuses() == {200}, WAIT_TIMEOUT_S, "all nodes serve clients")
+        for account in accounts:
+            account.check()
         wait_consistent(lab)
 
 

@@ -116,6 +116,7 @@ struct metrics_view {
 	double data_disk_size_bytes;
 	double sessions;
 	double state_index;
+	double results_discarded;
 	double consistency_rounds;
 	double consistency_failures;
 	double consistency_mismatches;

@@ -191,6 +191,7 @@ const ALARM_SECTIONS = {
 	detectors_disagree: "RB-010, Step 1: Check Network Connectivity",
 	two_voters: "RB-002, Scaling",
 	http_connection_limit: "RB-001, Connection limit",
+	state_full: "RB-001, Rejected writes",
 	wrong_cookie: "RB-001, Rejected nodes",
 	duplicate_name: "RB-001, Rejected nodes",
 	state_version: "RB-002, Rolling upgrade",

@@ -13,7 +13,7 @@ static const struct session_attrs default_attrs;
 
 TEST(new_store_rejects_commands_until_version_is_set)
 {
-	const uint32_t next = STATE_VERSION_FIRST + 1; /* simulates a future release */
+	const uint32_t next = state_version_newest + 1; /* simulates a future release */
 	const struct command_key key = make_key("k");
 	struct command_header h = header_at(1);
 	uint64_t index;

@@ -295,6 +295,16 @@ groups:
           description: "{{ $labels.instance }} is rejecting requests because of the limit {{ $labels.limit }}."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md
           escalation: next working day
+      - alert: ErlmcpStateFull
+        expr: erlmcp_alarm_active{alarm="state_full"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The replicated state has no room for calls"
+          description: "{{ $labels.instance }} rejects calls, or cannot protect their results against its failure. `erlmcp-admin status` names the limit."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#rejected-writes
+          escalation: network engineer, 1 hour
       - alert: ErlmcpUpstreamsInvalid
         expr: erlmcp_alarm_active{alarm="upstreams_invalid"} == 1
         for: 1m

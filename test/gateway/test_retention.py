@@ -1,0 +1,153 @@
+"""How long the replicated state keeps the data of calls, and what it gives up when it is full.
+
+The cluster has no secrets key, so that a backup shows what is stored. The simulator checks the retention periods on every
+commit; the cases that wait for them in real time need LAB_THOROUGH=1.
+"""
+
+import pathlib
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import busy
+import team
+from busy import Caller
+from diagnostics import alarms
+from gateway import Gateway
+from lab import THOROUGH, WAIT_TIMEOUT_S, server_path, wait_until
+
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+
+VERSION = "2025-11-25"
+RESULT_BYTES = 100000
+RETENTION_S = 300
+
+
+def cluster(budget, **servers):
+    lab = Gateway(3, busy=busy.upstream(prefix="", state="user", timeout=8), **servers)
+    lab.settings.update(team.SETTINGS, ERLMCP_STATE_BYTES_MAX=budget, ERLMCP_MCP_PARTITION_GRACE="5")
+    return lab
+
+
+def stored(lab, *texts):
+    """Return those of the texts that a new backup contains."""
+    backup = pathlib.Path(lab.directory, uuid.uuid4().hex)
+    team.admin(lab.nodes[1], "backup", str(backup))
+    content = backup.read_bytes()
+    backup.unlink()
+    return {text for text in texts if text.encode() in content}
+
+
+def call(client, tag, tool="write", **arguments):
+    return client.message("tools/call", name=tool, arguments={"tag": tag, **arguments})
+
+
+def refusals(node):
+    connection = node.lab.connect(node.lab.fabric.address(node.host), busy.PORT)
+    connection.request("GET", "/metrics")
+    text = connection.getresponse().read().decode()
+    return {name: float(value) for name, value in (line.rsplit(" ", 1) for line in text.splitlines() if line.startswith(
+        ("erlmcp_limit_refusals_total", "erlmcp_results_discarded_total"))) if float(value) > 0}
+
+
+@pytest.mark.parametrize("version, users", [(VERSION, 8), (team.SESSIONLESS, 8), (team.SESSIONLESS, 1)])
+def test_full_budget(version, users):
+    """results of several times the budget, or a user's share of it, are all protected at the expense of delivered ones"""
+    budget, calls = ("256M", 12000) if THOROUGH else ("16M", 320)  # ten minutes at 20 calls per second
+    with cluster(budget) as lab:
+        first, second, _ = lab.serve("busy").nodes
+        keys = [team.create_key(first, f"user{number}") for number in range(users)]
+        clients = [Caller(first, version, key=key) for key in keys for _ in range(4 if THOROUGH else 1)]
+        started = time.monotonic()
+
+        def write(number):
+            client, tag = clients[number % len(clients)], f"tag{number}"
+            message = call(client, tag, bytes=RESULT_BYTES)
+            time.sleep(max(0, started + number / 20 - time.monotonic()) if THOROUGH else 0)
+            assert client.send(first, message, tag) == (200, tag)
+            return client, message, tag
+
+        with ThreadPoolExecutor(4) as pool:
+            sent = list(pool.map(write, range(calls)))
+        assert list(refusals(second)) == ["erlmcp_results_discarded_total"]
+        assert not [node for node in lab.nodes if "state_full" in alarms(node)]
+
+        first.kill()
+        lab.wait_states(lab.nodes[1:], ("degraded",))
+        for client, message, tag in sent[-8:]:
+            assert client.send(second, message, tag) == (200, tag)
+        client, message, tag = sent[-3000 if THOROUGH else 0]
+        assert "was sent once, and has since been discarded" in client.send(second, message, tag)[1]
+        assert set(busy.effects(lab).values()) == {1}
+
+
+def test_undelivered_results():
+    """results that nobody has collected are kept; when they fill the budget, there is an alarm and a truthful error"""
+    with cluster("8M") as lab:
+        lab.settings["ERLMCP_PRINCIPAL_STATE_BYTES_MAX"] = "64M"
+        first, second, _ = lab.serve("busy").nodes
+        client = Caller(first, VERSION, key=team.create_key(first, "alice"))
+        hold = pathlib.Path(lab.directory, "hold")
+
+        def abandon(tags):
+            hold.touch()
+            messages = [call(client, tag, bytes=5 * RESULT_BYTES) for tag in tags]
+            for message in messages:
+                with client.open(first, message) as response:
+                    assert response.readline().startswith(b"id: ")
+            hold.unlink()
+            return messages
+
+        oldest, = abandon(["the-oldest"])
+        wait_until(lambda: stored(lab, "the-oldest"), WAIT_TIMEOUT_S, "the result is stored")
+        assert "state_full" not in alarms(first)
+        others = abandon([f"tag{number}" for number in range(30)])
+        wait_until(lambda: "state_bytes_max" in alarms(first).get("state_full", "") or
+                   "session_bytes_max" in alarms(first).get("state_full", ""), WAIT_TIMEOUT_S, "the alarm is raised")
+        assert first.stop(timeout=60) == 0  # waits until all calls have an outcome
+
+        assert client.send(second, oldest) == (200, "the-oldest")
+        answers = [client.send(second, message)[1] for message in others]
+        lost = [answer for answer in answers if not answer.startswith("tag")]
+        assert lost and all("The call completed" in answer and "had no room" in answer for answer in lost), lost[:1]
+        assert set(busy.effects(lab).values()) == {1}
+
+
+@pytest.mark.thorough
+def test_expiry():
+    """the data of a call is deleted after its retention, however it ended and whatever became of its node"""
+    tasks = {"command": "python3", "args": [server_path("task_server.py"), "session"], "prefix": "", "state": "user"}
+    with cluster("256M", tasks=tasks) as lab:
+        first, second, third = lab.serve("busy", "tasks").nodes
+        alice, bob = (team.create_key(first, name) for name in ("alice", "bob"))
+        staying, restarted, sessionless = (Caller(node, version, key=key) for node, version, key in (
+            (first, VERSION, alice), (third, VERSION, bob), (third, team.SESSIONLESS, bob)))
+
+        def start_slow_read(node, client, tag):
+            message = call(client, tag, "read", ms=600000, padding=" " * 2000)
+            response = client.open(node, message)
+            wait_until(lambda: stored(lab, tag), WAIT_TIMEOUT_S, "the arguments are stored")
+            return message, response
+
+        for node, client, tag in (first, staying, "ORDINARY"), (third, restarted, "RESTARTED"), (third, sessionless, "SESSIONLESS"):
+            assert client.send(node, call(client, tag)) == (200, tag)
+        user = team.User(first, "alice", alice).initialize()
+        task = user.request("tools/call", name="job", arguments={"name": "OF-A-TASK"}, task={})["result"]["task"]
+        assert "OF-A-TASK" in str(user.request("tasks/result", taskId=task["taskId"]))
+        message, response = start_slow_read(first, staying, "CANCELED")
+        staying.send(second, {"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": message["id"]}})
+        response.close()
+        _, response = start_slow_read(third, restarted, "ORPHANED")
+        response.close()
+        third.kill()
+        third.start()
+        ended = {"ORDINARY", "RESTARTED", "SESSIONLESS", "CANCELED"}
+
+        time.sleep(RETENTION_S - 90)
+        assert stored(lab, *ended, "ORPHANED") == {*ended, "ORPHANED"}
+        wait_until(lambda: time.sleep(5) or not stored(lab, *ended), 180, "the finished calls are deleted")
+        assert stored(lab, "ORPHANED"), "retention has started before the call's deadline"
+        wait_until(lambda: time.sleep(5) or not stored(lab, "ORPHANED"), 240, "the unfinished call is deleted")
+        assert "OF-A-TASK" in str(user.request("tasks/result", taskId=task["taskId"]))
