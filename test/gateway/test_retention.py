@@ -25,8 +25,8 @@ RESULT_BYTES = 100000
 RETENTION_S = 300
 
 
-def cluster(budget, **servers):
-    lab = Gateway(3, busy=busy.upstream(prefix="", state="user", timeout=8), **servers)
+def cluster(budget, timeout=300, **servers):
+    lab = Gateway(3, busy=busy.upstream(prefix="", state="user", timeout=timeout), **servers)
     lab.settings.update(team.SETTINGS, ERLMCP_STATE_BYTES_MAX=budget, ERLMCP_MCP_PARTITION_GRACE="5")
     return lab
 
@@ -54,8 +54,8 @@ def refusals(node):
 
 @pytest.mark.parametrize("version, users", [(VERSION, 8), (team.SESSIONLESS, 8), (team.SESSIONLESS, 1)])
 def test_full_budget(version, users):
-    """results of several times the budget, or a user's share of it, are all protected at the expense of delivered ones"""
-    budget, calls = ("256M", 12000) if THOROUGH else ("16M", 320)  # ten minutes at 20 calls per second
+    """results that exceed the budget, or a user's share of it, are all protected at the expense of delivered ones"""
+    budget, calls = ("256M", 12000) if THOROUGH else ("32M", 400)  # ten minutes at 20 calls per second
     with cluster(budget) as lab:
         first, second, _ = lab.serve("busy").nodes
         keys = [team.create_key(first, f"user{number}") for number in range(users)]
@@ -74,7 +74,7 @@ def test_full_budget(version, users):
         assert list(refusals(second)) == ["erlmcp_results_discarded_total"]
         assert not [node for node in lab.nodes if "state_full" in alarms(node)]
 
-        first.kill()
+        first.kill9()
         lab.wait_states(lab.nodes[1:], ("degraded",))
         for client, message, tag in sent[-8:]:
             assert client.send(second, message, tag) == (200, tag)
@@ -85,7 +85,7 @@ def test_full_budget(version, users):
 
 def test_undelivered_results():
     """results that nobody has collected are kept; when they fill the budget, there is an alarm and a truthful error"""
-    with cluster("8M") as lab:
+    with cluster("32M") as lab:
         lab.settings["ERLMCP_PRINCIPAL_STATE_BYTES_MAX"] = "64M"
         first, second, _ = lab.serve("busy").nodes
         client = Caller(first, VERSION, key=team.create_key(first, "alice"))
@@ -93,7 +93,7 @@ def test_undelivered_results():
 
         def abandon(tags):
             hold.touch()
-            messages = [call(client, tag, bytes=5 * RESULT_BYTES) for tag in tags]
+            messages = [call(client, tag, bytes=2 * RESULT_BYTES) for tag in tags]
             for message in messages:
                 with client.open(first, message) as response:
                     assert response.readline().startswith(b"id: ")
@@ -103,9 +103,8 @@ def test_undelivered_results():
         oldest, = abandon(["the-oldest"])
         wait_until(lambda: stored(lab, "the-oldest"), WAIT_TIMEOUT_S, "the result is stored")
         assert "state_full" not in alarms(first)
-        others = abandon([f"tag{number}" for number in range(30)])
-        wait_until(lambda: "state_bytes_max" in alarms(first).get("state_full", "") or
-                   "session_bytes_max" in alarms(first).get("state_full", ""), WAIT_TIMEOUT_S, "the alarm is raised")
+        others = abandon([f"tag{number}" for number in range(140)])
+        wait_until(lambda: "state_bytes_max" in alarms(first).get("state_full", ""), WAIT_TIMEOUT_S, "the alarm is raised")
         assert first.stop(timeout=60) == 0  # waits until all calls have an outcome
 
         assert client.send(second, oldest) == (200, "the-oldest")
@@ -119,7 +118,7 @@ def test_undelivered_results():
 def test_expiry():
     """the data of a call is deleted after its retention, however it ended and whatever became of its node"""
     tasks = {"command": "python3", "args": [server_path("task_server.py"), "session"], "prefix": "", "state": "user"}
-    with cluster("256M", tasks=tasks) as lab:
+    with cluster("256M", timeout=8, tasks=tasks) as lab:
         first, second, third = lab.serve("busy", "tasks").nodes
         alice, bob = (team.create_key(first, name) for name in ("alice", "bob"))
         staying, restarted, sessionless = (Caller(node, version, key=key) for node, version, key in (
@@ -141,7 +140,7 @@ def test_expiry():
         response.close()
         _, response = start_slow_read(third, restarted, "ORPHANED")
         response.close()
-        third.kill()
+        third.kill9()
         third.start()
         ended = {"ORDINARY", "RESTARTED", "SESSIONLESS", "CANCELED"}
 

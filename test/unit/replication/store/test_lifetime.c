@@ -7,7 +7,7 @@
 #include "support/state.h"
 #include "testing.h"
 
-enum { JOURNAL = STREAM_JOURNAL_BIT, RESULT_BYTES = 60000, HOUR_MS = 3600000 };
+enum { JOURNAL = STREAM_JOURNAL_BIT, LARGE_BYTES = 60000, HOUR_MS = 3600000 };
 
 static struct store *store;
 
@@ -50,7 +50,7 @@ static struct store_reply run(struct buf *command)
 static void encode_append(struct buf *b, unsigned number, uint32_t stream, size_t len,
                           struct lifetime lifetime)
 {
-	static const uint8_t zeros[RESULT_BYTES];
+	static const uint8_t zeros[LARGE_BYTES];
 	const struct command_fields fields = {.numbers = {stream}, .strings = {{zeros, len}}};
 	const struct session_id id = make_id(number);
 	struct command_header head = header_at(0);
@@ -233,7 +233,7 @@ static void set_limits(struct store_limits limits)
 
 static void add_result(unsigned number, uint32_t stream, bool delivered)
 {
-	const struct store_reply reply = append(number, stream, RESULT_BYTES, LIFETIME_FINAL, 1000);
+	const struct store_reply reply = append(number, stream, LARGE_BYTES, LIFETIME_FINAL, 1000);
 
 	assert_int_equal(reply.result, RESULT_OK);
 	if (delivered)
@@ -250,7 +250,7 @@ TEST(full_store_cuts_the_oldest_delivered_result)
 {
 	struct store_usage usage;
 
-	set_limits((struct store_limits){.bytes = 4 * RESULT_BYTES + 10000});
+	set_limits((struct store_limits){.bytes = 4 * LARGE_BYTES + 10000});
 	for (unsigned number = 1; number <= 7; number++)
 		create_for(number, "token", 0);
 	add_result(1, JOURNAL, false);
@@ -263,9 +263,9 @@ TEST(full_store_cuts_the_oldest_delivered_result)
 	add_result(6, JOURNAL, false);
 	assert_true(is_cut(2, JOURNAL));
 	assert_int_equal(store_result_count(store, RESULT_STORE_LIMIT), 0);
-	assert_int_equal(append(7, JOURNAL, RESULT_BYTES, LIFETIME_FINAL, 1000).result,
+	assert_int_equal(append(7, JOURNAL, LARGE_BYTES, LIFETIME_FINAL, 1000).result,
 	                 RESULT_STORE_LIMIT);
-	assert_int_equal(stream_of(1, JOURNAL).bytes, RESULT_BYTES);
+	assert_int_equal(stream_of(1, JOURNAL).bytes, LARGE_BYTES);
 	store_usage(store, &usage);
 	assert_true(usage.expendable_bytes == 0 && usage.events_cut == 2);
 	reload();
@@ -273,7 +273,7 @@ TEST(full_store_cuts_the_oldest_delivered_result)
 
 TEST(principal_at_its_limit_gives_up_only_its_own_results)
 {
-	set_limits((struct store_limits){.principal_bytes = (uint64_t)3 * RESULT_BYTES});
+	set_limits((struct store_limits){.principal_bytes = (uint64_t)3 * LARGE_BYTES});
 	create_for(1, "other", 0);
 	create_for(2, "token", 0);
 	create_for(3, "internal:token", 0);
