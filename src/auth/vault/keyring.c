@@ -1,6 +1,7 @@
 #include "auth/vault/keyring.h"
 
 #include <ctype.h>
+#include <limits.h>
 
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
@@ -128,22 +129,22 @@ bool keyring_is_lost(const struct keyring *keyring, struct bytes_view text)
 	return false;
 }
 
-/* Encrypt or decrypt box in place. It holds the salt, the text and the tag. */
+/* Encrypt or decrypt `in` to out, which has the same length. Encryption sets tag, and decryption
+ * checks it. */
 static enum status transform(const struct keyring_key *key, const char *const *binding,
-                             struct buf *box, int encrypt)
+                             const uint8_t *salt, struct bytes_view in, uint8_t *out,
+                             uint8_t tag[TAG_SIZE], int encrypt)
 {
 	static const uint8_t nonce[NONCE_SIZE]; /* each AES key encrypts one value */
-	uint8_t *text = box->base + SALT_SIZE;
-	uint8_t *tag = box->base + box->len - TAG_SIZE;
 	EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
 	uint8_t aes_key[KEYRING_KEY_SIZE];
 	enum status st = ST_NOMEM;
 	int len;
 
-	if (cipher != NULL &&
-	    hash_binding(key, DOMAIN_SEAL, box->base, binding, aes_key) == ST_OK &&
+	if (cipher != NULL && in.len <= INT_MAX &&
+	    hash_binding(key, DOMAIN_SEAL, salt, binding, aes_key) == ST_OK &&
 	    EVP_CipherInit_ex(cipher, EVP_aes_256_gcm(), NULL, aes_key, nonce, encrypt) == 1 &&
-	    EVP_CipherUpdate(cipher, text, &len, text, (int)(tag - text)) == 1 &&
+	    (in.len == 0 || EVP_CipherUpdate(cipher, out, &len, in.at, (int)in.len) == 1) &&
 	    (encrypt || EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_SET_TAG, TAG_SIZE, tag) == 1))
 		st = EVP_CipherFinal_ex(cipher, tag, &len) == 1 ? ST_OK : ST_MALFORMED;
 	if (st == ST_OK && encrypt &&
@@ -154,54 +155,92 @@ static enum status transform(const struct keyring_key *key, const char *const *b
 	return st;
 }
 
-enum status keyring_seal(const struct keyring *keyring, const char *const *binding,
-                         struct bytes_view plain, struct buf *out)
+enum status keyring_seal_binary(const struct keyring *keyring, const char *const *binding,
+                                struct bytes_view plain, struct buf *out)
 {
+	const size_t start = out->len;
 	enum status st = ST_NOMEM;
-	struct buf box;
+	uint8_t *salt;
 
 	if (keyring == NULL)
 		return ST_UNSUPPORTED;
-	if (plain.len > KEYRING_PLAIN_MAX)
+	buf_bytes(out, keyring->keys[keyring->sealing].id, KEYRING_ID_LEN);
+	salt = buf_extend(out, SALT_SIZE + plain.len + TAG_SIZE);
+	if (salt == NULL)
+		st = buf_status(out);
+	else if (RAND_bytes(salt, SALT_SIZE) == 1)
+		st = transform(&keyring->keys[keyring->sealing], binding, salt, plain,
+		               salt + SALT_SIZE, salt + SALT_SIZE + plain.len, 1);
+	if (st != ST_OK)
+		out->len = start;
+	return st;
+}
+
+enum status keyring_unseal_binary(const struct keyring *keyring, const char *const *binding,
+                                  struct bytes_view sealed, struct buf *out)
+{
+	const int index = keyring_find(keyring, sealed);
+	struct bytes_view text;
+	uint8_t tag[TAG_SIZE];
+	uint8_t *plain;
+	enum status st;
+
+	if (sealed.len < KEYRING_OVERHEAD)
+		return ST_MALFORMED;
+	if (index < 0)
+		return ST_UNSUPPORTED;
+	text = (struct bytes_view){sealed.at + KEYRING_ID_LEN + SALT_SIZE,
+	                           sealed.len - KEYRING_OVERHEAD};
+	memcpy(tag, text.at + text.len, TAG_SIZE);
+	plain = text.len == 0 ? NULL : buf_extend(out, text.len);
+	if (buf_status(out) != ST_OK)
+		return buf_status(out);
+	st = transform(&keyring->keys[index], binding, sealed.at + KEYRING_ID_LEN, text, plain, tag,
+	               0);
+	if (st != ST_OK && plain != NULL) {
+		OPENSSL_cleanse(plain, text.len);
+		out->len -= text.len;
+	}
+	return st;
+}
+
+enum status keyring_seal(const struct keyring *keyring, const char *const *binding,
+                         struct bytes_view plain, struct buf *out)
+{
+	struct buf box;
+	enum status st;
+
+	if (keyring != NULL && plain.len > KEYRING_PLAIN_MAX)
 		return ST_LIMIT;
 	buf_init(&box, SIZE_MAX);
-	if (buf_extend(&box, SALT_SIZE + plain.len + TAG_SIZE) != NULL &&
-	    RAND_bytes(box.base, SALT_SIZE) == 1) {
-		if (plain.len > 0)
-			memcpy(box.base + SALT_SIZE, plain.at, plain.len);
-		st = transform(&keyring->keys[keyring->sealing], binding, &box, 1);
-	}
+	st = keyring_seal_binary(keyring, binding, plain, &box);
 	if (st == ST_OK) {
-		buf_bytes(out, keyring->keys[keyring->sealing].id, KEYRING_ID_LEN);
-		base64url_encode(out, box.base, box.len);
+		buf_bytes(out, box.base, KEYRING_ID_LEN);
+		base64url_encode(out, box.base + KEYRING_ID_LEN, box.len - KEYRING_ID_LEN);
 		st = buf_status(out);
 	}
-	wipe(&box);
+	buf_close(&box);
 	return st;
 }
 
 enum status keyring_unseal(const struct keyring *keyring, const char *const *binding,
                            struct bytes_view sealed, struct buf *out)
 {
-	const int index = keyring_find(keyring, sealed);
 	struct buf box;
 	enum status st;
 
 	if (sealed.len < KEYRING_SEALED_LEN(0) ||
 	    sealed.len > KEYRING_SEALED_LEN(KEYRING_PLAIN_MAX))
 		return ST_MALFORMED;
-	if (index < 0)
+	if (keyring_find(keyring, sealed) < 0)
 		return ST_UNSUPPORTED;
 	buf_init(&box, SIZE_MAX);
+	buf_bytes(&box, sealed.at, KEYRING_ID_LEN);
 	st = base64url_decode(
 	    (struct bytes_view){sealed.at + KEYRING_ID_LEN, sealed.len - KEYRING_ID_LEN}, &box);
 	if (st == ST_OK)
-		st = transform(&keyring->keys[index], binding, &box, 0);
-	if (st == ST_OK) {
-		buf_bytes(out, box.base + SALT_SIZE, box.len - SALT_SIZE - TAG_SIZE);
-		st = buf_status(out);
-	}
-	wipe(&box);
+		st = keyring_unseal_binary(keyring, binding, buf_view(&box), out);
+	buf_close(&box);
 	return st;
 }
 

@@ -15,7 +15,8 @@ enum {
 	KEYRING_KEYS_MAX = 16,
 	KEYRING_KEY_SIZE = 32,         /* bytes of a key, and of the result of keyring_derive() */
 	KEYRING_ID_LEN = 8,            /* characters of a key's ID, which starts a sealed value */
-	KEYRING_PLAIN_MAX = 64 * 1024, /* bytes that can be sealed */
+	KEYRING_PLAIN_MAX = 64 * 1024, /* bytes that can be sealed as text */
+	KEYRING_OVERHEAD = 48,         /* bytes that keyring_seal_binary() adds */
 };
 
 /* The length of the text that seals len bytes. */
@@ -70,6 +71,13 @@ CHECKED enum status keyring_seal(const struct keyring *keyring, const char *cons
  * or ST_NOMEM or the error of out. Nothing is appended on failure. */
 CHECKED enum status keyring_unseal(const struct keyring *keyring, const char *const *binding,
                                    struct bytes_view sealed, struct buf *out);
+
+/* Like keyring_seal() and keyring_unseal(), but without base64url or a limit on the length. The
+ * input must not point into out. */
+CHECKED enum status keyring_seal_binary(const struct keyring *keyring, const char *const *binding,
+                                        struct bytes_view plain, struct buf *out);
+CHECKED enum status keyring_unseal_binary(const struct keyring *keyring, const char *const *binding,
+                                          struct bytes_view sealed, struct buf *out);
 
 /* Compute a keyed hash of binding with the key at index, which is below n_keys. Create values with
  * keyring->sealing, and check them against every key, so that they survive a rotation. Returns

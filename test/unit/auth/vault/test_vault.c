@@ -109,6 +109,35 @@ static void test_stored_format(void **state)
 	assert_string_equal(buf_text(&plain), "text");
 }
 
+static void test_binary_format(void **state)
+{
+	static const uint8_t large[KEYRING_PLAIN_MAX + 1] = {1};
+	const struct keyring keyring = parse(OLD_KEY);
+	const struct keyring other = parse(NEW_KEY);
+	const char *const *binding = KEYRING_BINDING("a");
+
+	(void)state;
+	assert_int_equal(keyring_seal_binary(&keyring, binding,
+	                                     (struct bytes_view){large, sizeof large}, &sealed),
+	                 ST_OK);
+	assert_int_equal(sealed.len, sizeof large + KEYRING_OVERHEAD);
+	assert_int_equal(keyring_unseal_binary(&other, binding, buf_view(&sealed), &plain),
+	                 ST_UNSUPPORTED);
+	assert_int_equal(
+	    keyring_unseal_binary(&keyring, KEYRING_BINDING("b"), buf_view(&sealed), &plain),
+	    ST_MALFORMED);
+	for (size_t len = 0; len <= KEYRING_OVERHEAD + 1; len++)
+		assert_int_equal(keyring_unseal_binary(&keyring, binding,
+		                                       (struct bytes_view){sealed.base, len},
+		                                       &plain),
+		                 ST_MALFORMED);
+	assert_int_equal(plain.len, 0);
+	assert_int_equal(keyring_unseal_binary(&keyring, binding, buf_view(&sealed), &plain),
+	                 ST_OK);
+	assert_int_equal(plain.len, sizeof large);
+	assert_memory_equal(plain.base, large, sizeof large);
+}
+
 static enum status open_as(const struct keyring *keyring, const json_t *record, const char *user,
                            const char *upstream, const char *url)
 {
@@ -161,7 +190,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(test_invalid_key_files), cmocka_unit_test(test_base64url_is_canonical),
 	    cmocka_unit_test(test_sealed_values),     cmocka_unit_test(test_stored_format),
-	    cmocka_unit_test(test_personal_secrets),
+	    cmocka_unit_test(test_personal_secrets),  cmocka_unit_test(test_binary_format),
 	};
 	int failed;
 
