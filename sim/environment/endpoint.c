@@ -4,6 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <openssl/rand.h>
+
+#include "auth/vault/keyring.h"
+#include "gateway/core/sealing.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/frontend/probes.h"
 #include "gateway/gateway.h"
@@ -55,6 +59,20 @@ static uint64_t on_status_query_stalled(void *arg, uint32_t page, int64_t stall_
 	return 503;
 }
 
+/* Replaces OpenSSL's, so that sealed messages, and with them the state, depend only on the seed. */
+int RAND_bytes(unsigned char *buf, int num)
+{
+	memset(buf, 0, (size_t)num);
+	return 1;
+}
+
+static struct sealing_keys sealing_keys(void)
+{
+	static const struct keyring keyring = {.keys = {{.id = "sim-key1"}}, .n_keys = 1};
+
+	return (struct sealing_keys){.required = true, .usable = true, .keyring = &keyring};
+}
+
 void endpoint_open(struct node *node)
 {
 	static const struct route routes[] = {MCP_ROUTES, PROBE_ROUTES, {.path = NULL}};
@@ -69,6 +87,7 @@ void endpoint_open(struct node *node)
 	                                 .owner = core_origin(node->core),
 	                                 .secret = prng_next(&node->random)};
 	const bool authenticates = plan_has_credentials(&node->world->plan);
+	const bool has_key = node->world->plan.seed % 8 == 6;
 	struct endpoint *e = calloc(1, sizeof *e);
 	enum status st;
 
@@ -89,6 +108,7 @@ void endpoint_open(struct node *node)
 		                             .api_keys = authenticates,
 		                             .token = authenticates ? SIM_SHARED_TOKEN : "",
 		                             .allowed_hosts = "",
+		                             .sealing_keys = has_key ? sealing_keys : NULL,
 		                             .secret = "of all nodes"},
 		    &e->mcp);
 	config.routes = routes;

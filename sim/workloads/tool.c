@@ -466,7 +466,7 @@ void tools_register(struct node *node, struct catalog *catalog)
 	struct tool_provider *builtin = &node->world->tools->providers[node->index];
 	char error[SCHEMA_REASON_MAX] = "";
 
-	*builtin = (struct tool_provider){{builtin_start, builtin_cancel, NULL, NULL}, node};
+	*builtin = (struct tool_provider){{.start = builtin_start, .cancel = builtin_cancel}, node};
 	for (const struct tool *t = tools_all; t->name != NULL; t++) {
 		struct catalog_entry_spec spec = {.kind = CATALOG_TOOL,
 		                                  .task_deferred = t->promotes_to_task,

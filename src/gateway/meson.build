@@ -24,6 +24,7 @@ gateway_src = files(
   'call/journal.c',
   'call/journal_cache.c',
   'call/journal_index.c',
+  'call/journal_payload.c',
   'call/journal_read.c',
   'call/journal_write.c',
   'call/listeners.c',

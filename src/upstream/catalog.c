@@ -58,12 +58,6 @@ const char *upstream_name(const struct provider *provider)
 	return ((const struct upstream *)provider)->config->name;
 }
 
-bool upstream_has_user_values(const struct provider *provider)
-{
-	return provider != NULL && provider_is_upstream(provider) &&
-	       ((const struct upstream *)provider)->config->user_templates != NULL;
-}
-
 const char *upstream_prefix(const struct provider *provider)
 {
 	return ((const struct upstream *)provider)->config->prefix;

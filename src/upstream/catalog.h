@@ -37,10 +37,6 @@ json_t *upstream_set_secret_destinations(const struct upstream_set *set);
 /* Return the upstream's name, which stays valid as long as its set. */
 const char *upstream_name(const struct provider *provider);
 
-/* Return whether provider, which may be NULL, is an upstream that receives each user's own values,
- * such as a secret or a token. */
-bool upstream_has_user_values(const struct provider *provider);
-
 /* Return the prefix of the upstream's tool and prompt names on /mcp. It is valid until the
  * configuration is reloaded. */
 const char *upstream_prefix(const struct provider *provider);

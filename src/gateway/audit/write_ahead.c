@@ -8,6 +8,7 @@
 
 #include "gateway/audit/audit.h"
 #include "gateway/audit/log.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "lib/os/line_writer.h"
@@ -180,17 +181,34 @@ static void submit(struct audit_entry *e)
 
 /* --- This process's calls -------------------------------------------------------------------- */
 
+/* The stored value is the record's line. If arguments must be sealed, that line lacks them, and is
+ * followed by the sealed line that has them. Release 0.4.0 would not recover such a value. */
+static void put_value(struct audit_log *log, struct call_record record, struct buf *out)
+{
+	const struct gateway *gw = log->gateway;
+	const bool seals = log->config.arguments && sealing_is_required(gw);
+	struct call_record readable = record;
+	struct bytes_view line;
+
+	if (seals)
+		readable.request = NULL;
+	line = audit_log_format(log, &readable);
+	buf_bytes(out, line.at, line.len);
+	if (seals && frontend_state_version(gw->frontend) >= STATE_VERSION_LIFETIMES &&
+	    !message_seal(gw, &session, 0, audit_log_format(log, &record), out))
+		return; /* the record is still worth recovering */
+}
+
 struct audit_entry *write_ahead_begin(struct audit_log *log, const struct call_record *record,
                                       write_ahead_cb done, void *arg)
 {
 	const uint64_t number = ++log->write_ahead.last_number;
-	const struct bytes_view line = audit_log_format(log, record);
 	struct audit_entry *e = entry_new(log);
 
 	(void)snprintf(e->key, sizeof e->key, "%x/%016" PRIx64 "/%016" PRIx64,
 	               (unsigned)(number % SHARDS), frontend_process_id(log->gateway->frontend),
 	               number);
-	buf_bytes(&e->line, line.at, line.len);
+	put_value(log, *record, &e->line);
 	assert(e->line.len > 0); /* see entry_new() */
 	e->done = done;
 	e->arg = arg;
@@ -298,8 +316,24 @@ static bool is_abandoned(struct scan *s, const struct write_ahead *wa, uint64_t 
 static bool is_record(const struct ipc_key *key)
 {
 	return key->name.len == KEY_SIZE - 1 && memchr(key->name.at, 0, key->name.len) == NULL &&
-	       key->value.len > 0 &&
-	       memchr(key->value.at, '\n', key->value.len) == key->value.at + key->value.len - 1;
+	       key->value.len > 0 && memchr(key->value.at, '\n', key->value.len) != NULL;
+}
+
+/* Add a stored record to the log, with its arguments if this node can unseal them. */
+static bool add_stored_record(struct audit_log *log, struct bytes_view value)
+{
+	const uint8_t *end = (const uint8_t *)memchr(value.at, '\n', value.len) + 1;
+	struct bytes_view line = {value.at, (size_t)(end - value.at)};
+	const struct bytes_view rest = {end, value.len - line.len};
+	struct buf plain;
+	bool added;
+
+	buf_init(&plain, SIZE_MAX);
+	if (message_is_sealed(rest, 0) && message_unseal(log->gateway, &session, rest, &plain))
+		line = buf_view(&plain);
+	added = audit_log_add(log, AUDIT_MAIN, RECORD_MUTATING, line);
+	buf_close(&plain);
+	return added;
 }
 
 static void recover_records(struct audit_log *log, struct ipc_session stored)
@@ -318,7 +352,7 @@ static void recover_records(struct audit_log *log, struct ipc_session stored)
 		memcpy(name, key.name.at, key.name.len);
 		if (!is_abandoned(&s, wa, strtoull(name + KEY_PROCESS_OFFSET, NULL, 16)) ||
 		    wa->recovering == RECOVERY_BATCH_MAX || !audit_log_is_writable(log) ||
-		    !audit_log_add(log, AUDIT_MAIN, RECORD_MUTATING, key.value))
+		    !add_stored_record(log, key.value))
 			continue;
 		e = entry_new(log);
 		memcpy(e->key, name, sizeof e->key);

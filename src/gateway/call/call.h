@@ -164,7 +164,7 @@ struct gateway_call {
 	int64_t claim_rejected_us; /* since when the store has had no room for a CLAIM, or 0 */
 	bool undispatched;         /* no provider on any node has started the call */
 	struct buf response;       /* serialized JSON-RPC response, while COMPLETING */
-	bool may_echo_secrets;     /* see gateway/core/sealing.h */
+	bool unsealed;             /* this node started it while the cluster had no key */
 	bool provider_response;    /* the provider, not the gateway, produced the response */
 	struct buf notifications;  /* buffered until they can be sent */
 	double progress;           /* last progress value reported; negative if none */
@@ -186,6 +186,7 @@ struct gateway_call {
 	uint64_t outcome_event;        /* number of the latest END or COMPLETED event read */
 	uint64_t appended_outcome;     /* number of the one that this object has written, or 0 */
 	bool journal_deleted;          /* it was evicted before the call was done here */
+	bool undecryptable;            /* this node could not unseal its response or input */
 	unsigned pending_writes;       /* journal appends in flight */
 };
 

@@ -125,7 +125,6 @@ void gateway_call_dispatch(struct gateway_call *call)
 	assert(!gateway_call_needs_write_ahead(call) && !write_ahead_is_pending(call->audit.entry));
 	gateway_call_enter(call, CALL_RUNNING);
 	call->audit.recorded = false;
-	call->may_echo_secrets = upstream_has_user_values(entry->provider);
 	call->progress = -1;
 	call->inputs_completed = 0;
 	call->invocation = (struct call){

@@ -5,6 +5,7 @@
 #include "gateway/call/backlog.h"
 #include "gateway/call/call.h"
 #include "gateway/call/forwarded.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 
@@ -84,7 +85,8 @@ bool forward_send_request(struct gateway_call *call)
 	                    (call->is_task ? FORWARD_IS_TASK : 0) |
 	                    (call->replication == CALL_JOURNALED ? FORWARD_HANDOFF : 0) |
 	                    (call->late_journal ? FORWARD_LATE_JOURNAL : 0) |
-	                    (call->second_attempt ? FORWARD_SECOND_ATTEMPT : 0));
+	                    (call->second_attempt ? FORWARD_SECOND_ATTEMPT : 0) |
+	                    (sealing_is_complete(call->gateway) ? FORWARD_SEALED : 0));
 	f.epoch = call->owner.epoch;
 	f.claims = call->journal.claims;
 	memcpy(f.begin_id, call->begin.id, sizeof f.begin_id);

@@ -71,8 +71,8 @@ enum status forwarded_message_decode(struct bytes_view bytes, struct forwarded_m
 	uint8_t type;
 
 	if (cursor_u8(&c, &type) != ST_OK || cursor_u8(&c, &f.flags) != ST_OK ||
-	    f.flags > FORWARD_ALL_FLAGS || cursor_u64(&c, &f.relay) != ST_OK ||
-	    !read_id(&c, f.session) || cursor_u32(&c, &f.stream) != ST_OK)
+	    cursor_u64(&c, &f.relay) != ST_OK || !read_id(&c, f.session) ||
+	    cursor_u32(&c, &f.stream) != ST_OK)
 		return ST_MALFORMED;
 	f.type = (enum forward_type)type;
 	if (!read_type_fields(&c, &f))

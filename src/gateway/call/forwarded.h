@@ -54,7 +54,9 @@ enum forward_flag {
 	/* REQUEST: see the fields of struct gateway_call. */
 	FORWARD_LATE_JOURNAL = 32,
 	FORWARD_SECOND_ATTEMPT = 64,
-	FORWARD_ALL_FLAGS = 127,
+	/* REQUEST: sealing_is_complete() at the sender, which has read the state with a quorum. A
+	 * receiver whose replica does not show that yet declines. */
+	FORWARD_SEALED = 128,
 };
 
 enum { FORWARD_ID_BYTES = 16 }; /* size of a session ID and of an attempt ID */

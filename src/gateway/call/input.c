@@ -236,6 +236,10 @@ void gateway_call_request_input(struct call *c, json_t *requests, call_input_cb 
 	json_decref(requests);
 	if (json_object_size(call->input_requests) == 0)
 		gateway_call_deliver_input(call);
+	else if (!gateway_call_can_store(call) || call->undecryptable)
+		gateway_call_fail(call, RPC_INTERNAL_ERROR,
+		                  "cannot ask the client for input: this node lacks a key of "
+		                  "secrets_key_file. Send the request again");
 	else if (call->replication == CALL_JOURNALED)
 		gateway_call_journal_input_requests(call);
 	else
@@ -410,6 +414,7 @@ static struct task_status status_of(const struct gateway_call *call)
 	                             .started_ms = call->journal.started_ms,
 	                             .updated_ms = call->journal.updated_ms,
 	                             .ended = call->journal.ended,
+	                             .sealed = call->journal.sealed,
 	                             .response = end == NULL ? NULL : load_members(end),
 	                             .message = status_message(call),
 	                             .input_number = inputs};

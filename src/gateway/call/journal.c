@@ -9,7 +9,8 @@ void journal_event_encode(struct buf *b, const struct journal_event *e)
 	buf_u64(b, (uint64_t)e->wall_ms);
 	switch (e->type) {
 	case JOURNAL_BEGIN:
-		buf_u8(b, (uint8_t)(e->retryable | e->task << 1 | e->cluster_wide << 2));
+		buf_u8(b, (uint8_t)(e->retryable | e->task << 1 | e->cluster_wide << 2 |
+		                    e->sealed << 3));
 		buf_u64(b, e->owner);
 		buf_u64(b, e->execution);
 		buf_u64(b, e->digest);
@@ -46,11 +47,12 @@ static enum status decode_begin(struct cursor *c, struct journal_event *e)
 	uint8_t flags;
 	uint16_t len;
 
-	if (cursor_u8(c, &flags) != ST_OK || flags > 7)
+	if (cursor_u8(c, &flags) != ST_OK || flags > 15)
 		return ST_MALFORMED;
 	e->retryable = (flags & 1) != 0;
 	e->task = (flags & 2) != 0;
 	e->cluster_wide = (flags & 4) != 0;
+	e->sealed = (flags & 8) != 0;
 	if (cursor_u64(c, &e->owner) != ST_OK || cursor_u64(c, &e->execution) != ST_OK ||
 	    cursor_u64(c, &e->digest) != ST_OK || cursor_u16(c, &len) != ST_OK)
 		return ST_MALFORMED;
@@ -166,6 +168,7 @@ bool journal_apply(struct journal *journal, const struct journal_event *e)
 		journal->retryable = e->retryable;
 		journal->task = e->task;
 		journal->cluster_wide = e->cluster_wide;
+		journal->sealed = e->sealed;
 		journal->failovers = e->retryable && e->digest != 0;
 		journal->started_ms = e->wall_ms;
 		journal->owner = e->owner;

@@ -29,7 +29,10 @@
  *   e end             JSON-RPC response, or nothing once the store has cut it for lack of room
  *   d completed       u64 owner, then u8 1 if the store had no room for the response
  *   l task            the task's status message as a JSON string, or nothing
- *   x cancel and t delivered have no payload. */
+ *   x cancel and t delivered have no payload.
+ *
+ * With secrets_key_file, requests, responses and status messages are sealed (journal_payload.h).
+ * A node without a key stores a retryable BEGIN without its request. */
 #ifndef GATEWAY_CALL_JOURNAL_H
 #define GATEWAY_CALL_JOURNAL_H
 
@@ -72,6 +75,7 @@ struct journal_event {
 	bool task;           /* BEGIN: the call is a task that the client polls */
 	bool retryable;      /* BEGIN: the call may safely be executed again */
 	bool cluster_wide;   /* BEGIN: it uses an upstream instance that must never run twice */
+	bool sealed;         /* BEGIN; not stored in others: input responses must be sealed */
 	bool failover;       /* CLAIM: the previous owner failed; false for a handoff */
 	bool no_room;        /* COMPLETED: the store has rejected the response */
 	uint64_t outcome;    /* DELIVERED, not stored: number of the outcome event, or 0 if none */
@@ -108,6 +112,7 @@ struct journal {
 	bool retryable;
 	bool task;
 	bool cluster_wide;
+	bool sealed;
 	int64_t started_ms;      /* Unix time of the BEGIN event */
 	int64_t updated_ms;      /* Unix time of the last accepted event */
 	uint64_t owner;          /* node process that executes the call */

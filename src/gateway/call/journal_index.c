@@ -48,12 +48,12 @@ bool journal_next_by_request_id(struct ipc_session *session, struct bytes_view i
 	return false;
 }
 
-bool journal_stream_is_active(struct ipc_session session, uint32_t stream)
+bool journal_stream_is_active(struct ipc_session session, uint32_t stream,
+                              struct journal_event *ret_begin)
 {
-	struct journal_event begin;
 	struct ipc_stream s;
 
-	while (next_active_journal(&session, &s, &begin)) {
+	while (next_active_journal(&session, &s, ret_begin)) {
 		if (s.id == stream)
 			return true;
 	}

@@ -7,13 +7,18 @@
 
 #include "replication/replica/ipc.h"
 
+struct journal_event;
+
 /* Advance to the next journal of an unfinished call whose serialized JSON-RPC ID is id, and store
  * its stream ID in *ret. Returns false if there are no more. */
 bool journal_next_by_request_id(struct ipc_session *session, struct bytes_view id, uint32_t *ret);
 
 /* Return whether the session's stored event stream with this ID is the journal (replicated event
- * log) of a call that has not finished. */
-bool journal_stream_is_active(struct ipc_session session, uint32_t stream);
+ * log) of a call that has not finished. If so, *ret_begin is its BEGIN event, as far as it was
+ * read.
+ */
+bool journal_stream_is_active(struct ipc_session session, uint32_t stream,
+                              struct journal_event *ret_begin);
 
 /* Select the journal stream for a mutating call from its request digest, and store its ID in *ret.
  * Returns true if the stream already holds this call's journal, meaning that the request is a

@@ -9,6 +9,7 @@
 #include "gateway/call/input.h"
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_cache.h"
+#include "gateway/call/journal_payload.h"
 #include "gateway/call/journal_write.h"
 #include "gateway/call/listeners.h"
 #include "gateway/call/outcome.h"
@@ -139,29 +140,71 @@ static void apply_event(struct gateway_call *call, const struct journal_event *e
 	}
 }
 
-/* Cache an event with its original payload. Returns false if the call cannot continue here. */
-static bool cache_unsealed(struct gateway_call *call, struct journal_event e)
+/* Send the call's clients to a node that can decrypt its journal. */
+static void turn_clients_away(struct gateway_call *call)
 {
-	bool usable = true;
+	static const char message[] = SEALING_UNAVAILABLE_MESSAGE ": try another node";
+
+	gateway_call_abort_queue(call, &call->status_waiters, ABORT_UNAVAILABLE, message);
+	gateway_call_abort_subscribers(call, ABORT_NODE_UNAVAILABLE, message);
+	gateway_call_enter(call, CALL_DONE);
+}
+
+/* Handle an event whose payload cannot be unsealed, and return whether to apply it without one. If
+ * this node's key file is usable, the event's key has been removed, and no other node has it. */
+static bool on_undecryptable(struct gateway_call *call, const struct journal_event *e)
+{
+	const bool is_input = e->type == JOURNAL_INPUT_REQUEST || e->type == JOURNAL_INPUT_RESPONSE;
+	/* A relay can still deliver the response; see deliver_end(). */
+	const bool is_relayed = e->type == JOURNAL_END && call->forward.relay != 0 &&
+	                        queue_empty(&call->status_waiters);
+
+	call->undecryptable = call->undecryptable || is_input || e->type == JOURNAL_END;
+	if (is_input && call->state == CALL_RUNNING)
+		gateway_call_finish_tool_error(
+		    call, "Outcome unknown: the node executing this call cannot decrypt the "
+		          "client's input; see secrets_key_file.");
+	else if (e->type != JOURNAL_TASK && !is_relayed && !sealing_is_available(call->gateway))
+		turn_clients_away(call);
+	return !is_input && call->state != CALL_DONE;
+}
+
+/* Cache and apply an event other than BEGIN. plain is its unsealed payload, if it has one. */
+static void apply_later_event(struct gateway_call *call, struct journal_event e, bool unsealed,
+                              struct buf *plain)
+{
+	if (e.type == JOURNAL_END && e.payload.len == 0) {
+		gateway_call_put_tool_error(
+		    call,
+		    !unsealed
+		        ? UNDECRYPTABLE_MESSAGE
+		        : UNAVAILABLE_MESSAGE("it was sent once, and has since been discarded "
+		                              "to make room for newer results"),
+		    plain);
+		e.payload = buf_view(plain);
+	}
+	gateway_call_cache_event(call, &e, call->cursor.after);
+	if (call->is_task && !call->client.sessionless && owns_journal(call))
+		gateway_call_notify_status(call);
+	apply_event(call, &e, call->cursor.after);
+}
+
+static void unseal_and_apply(struct gateway_call *call, struct journal_event e,
+                             uint64_t request_id_floor)
+{
+	bool unsealed = true;
 	struct buf plain;
 
 	buf_init(&plain, SIZE_MAX);
-	if ((e.type == JOURNAL_END || e.type == JOURNAL_INPUT_REQUEST) &&
-	    message_is_sealed(e.payload)) {
-		usable = message_unseal(call->gateway, &call->cursor.session, e.payload, &plain) ||
-		         plain.len > 0;
-		e.payload = buf_view(&plain);
-	} else if (e.type == JOURNAL_END && e.payload.len == 0) {
-		gateway_call_put_tool_error(
-		    call,
-		    UNAVAILABLE_MESSAGE("it was sent once, and has since been discarded to make "
-		                        "room for newer results"),
-		    &plain);
-		e.payload = buf_view(&plain);
+	if (e.type != JOURNAL_BEGIN || call->request == NULL)
+		unsealed = journal_event_unseal(call->gateway, &call->cursor.session, &e, &plain);
+	if (unsealed || on_undecryptable(call, &e)) {
+		if (e.type == JOURNAL_BEGIN)
+			apply_begin_event(call, &e, request_id_floor);
+		else
+			apply_later_event(call, e, unsealed, &plain);
 	}
-	gateway_call_cache_event(call, &e, call->cursor.after);
 	buf_close(&plain);
-	return usable;
 }
 
 static void apply_events(struct gateway_call *call, const struct ipc_reply *reply)
@@ -173,20 +216,11 @@ static void apply_events(struct gateway_call *call, const struct ipc_reply *repl
 	while (call->state != CALL_DONE && ipc_next_event(&c, &call->cursor.after, &bytes)) {
 		if (journal_event_decode(bytes, &e) != ST_OK || !journal_apply(&call->journal, &e))
 			continue;
-		if (e.type == JOURNAL_BEGIN && is_collision(call, &e)) {
+		if (e.type == JOURNAL_BEGIN && is_collision(call, &e))
 			gateway_call_respond_tool_error(
 			    call, "Outcome unknown: another call uses the journal of this call.");
-		} else if (e.type == JOURNAL_BEGIN) {
-			apply_begin_event(call, &e, reply->request_id_floor);
-		} else if (!cache_unsealed(call, e)) {
-			gateway_call_respond_tool_error(
-			    call, "Outcome unknown: this node cannot decrypt the journal of this "
-			          "call; see secrets_key_file.");
-		} else {
-			if (call->is_task && !call->client.sessionless && owns_journal(call))
-				gateway_call_notify_status(call);
-			apply_event(call, &e, call->cursor.after);
-		}
+		else
+			unseal_and_apply(call, e, reply->request_id_floor);
 	}
 }
 
@@ -217,6 +251,10 @@ static void take_over_call(struct gateway_call *call)
 		    call,
 		    "Outcome unknown: the node executing this call failed. The call may have taken "
 		    "effect, or may still do so. Check before retrying.");
+	else if (call->request == NULL)
+		gateway_call_fail(call, RPC_REJECTED,
+		                  "the node executing this call failed, and its request was not "
+		                  "stored with a key of secrets_key_file: send it again");
 	/* Checked before the request is resolved, which may be what stopped the other nodes. */
 	else if (call->journal.failovers >= JOURNAL_ATTEMPTS_MAX)
 		gateway_call_fail_exhausted(call);
@@ -291,7 +329,10 @@ static void deliver_end(struct gateway_call *call)
 	if (call->state == CALL_FOLLOWING && call->forward.relay != 0 &&
 	    call->forward.target == call->journal.owner)
 		return;
-	gateway_call_respond(call, end->event, (struct bytes_view){end->text, end->len});
+	if (call->undecryptable && !sealing_is_available(call->gateway))
+		turn_clients_away(call);
+	else
+		gateway_call_respond(call, end->event, (struct bytes_view){end->text, end->len});
 }
 
 /* Do what the journal, as read so far, requires of this node. */

@@ -10,6 +10,7 @@
 #include "gateway/call/forwarded.h"
 #include "gateway/call/input.h"
 #include "gateway/call/journal.h"
+#include "gateway/call/journal_payload.h"
 #include "gateway/call/journal_read.h"
 #include "gateway/call/listeners.h"
 #include "gateway/call/notify.h"
@@ -62,11 +63,25 @@ static struct journal_write *journal_write_new(struct gateway_call *call)
 	return w;
 }
 
-/* The status messages of tasks are not sealed, because they are redacted. */
-static bool needs_sealing(const struct gateway_call *call, enum journal_event_type type)
+/* A node without a key finishes the calls that it started before another node got the first one. */
+static bool is_confidential(const struct gateway_call *call)
 {
-	return call->may_echo_secrets &&
-	       (type == JOURNAL_INPUT_REQUEST || (type == JOURNAL_END && call->provider_response));
+	return !call->unsealed && sealing_is_required(call->gateway);
+}
+
+bool gateway_call_can_store(const struct gateway_call *call)
+{
+	return !is_confidential(call) || sealing_has_key(call->gateway);
+}
+
+/* The record of a mutating call and the gateway's own errors hold no arguments or results. */
+static bool needs_sealing(const struct gateway_call *call, const struct journal_event *e)
+{
+	if (e->type == JOURNAL_BEGIN)
+		return e->sealed && e->retryable;
+	if (e->type == JOURNAL_INPUT_RESPONSE)
+		return call->journal.sealed;
+	return is_confidential(call) && (e->type != JOURNAL_END || call->provider_response);
 }
 
 static struct lifetime lifetime_of(const struct gateway_call *call, struct journal_event e)
@@ -81,7 +96,6 @@ static struct lifetime lifetime_of(const struct gateway_call *call, struct journ
 void gateway_call_append(struct gateway_call *call, const struct journal_event *e)
 {
 	struct journal_write *w = journal_write_new(call);
-	const bool seals = needs_sealing(call, e->type);
 	struct journal_event stamped = *e;
 
 	stamped.wall_ms = frontend_wall_ms(call->gateway->frontend);
@@ -92,11 +106,10 @@ void gateway_call_append(struct gateway_call *call, const struct journal_event *
 	w->append.done = on_appended;
 	if (e->type == JOURNAL_BEGIN)
 		memcpy(w->append.request_id, call->begin.id, sizeof call->begin.id);
-	if (seals)
-		stamped.payload.len = 0; /* the payload ends the event */
-	journal_event_encode(&w->append.event, &stamped);
-	if (seals)
-		message_seal(call->gateway, &call->cursor.session, e->payload, &w->append.event);
+	if (e->type == JOURNAL_BEGIN)
+		stamped.sealed = !call->unsealed && sealing_is_complete(call->gateway);
+	(void)journal_event_store(call->gateway, &call->cursor.session, &stamped,
+	                          needs_sealing(call, &stamped), &w->append.event);
 	append_begin(&w->append);
 }
 
@@ -499,8 +512,13 @@ void gateway_call_journal_response(struct gateway_call *call)
 		timer_queue_add(call->gateway->calls->timers, &call->timer);
 		return;
 	}
-	if (should_replicate_response(call))
+	if (should_replicate_response(call) &&
+	    (!call->provider_response || gateway_call_can_store(call)))
 		gateway_call_append(call, &e);
+	else if (call->is_task)
+		gateway_call_finish_tool_error(
+		    call, "The call completed, but its result cannot be kept for later "
+		          "delivery: " SEALING_UNAVAILABLE_MESSAGE ".");
 	else
 		append_completed_event(call, false);
 }

@@ -8,6 +8,10 @@
  * of memory. */
 void gateway_call_append(struct gateway_call *call, const struct journal_event *e);
 
+/* Return false if the call's messages must be sealed and this node has no key. An event would then
+ * be appended without its payload. */
+bool gateway_call_can_store(const struct gateway_call *call);
+
 /* Send the call's clients and entry nodes elsewhere, because this node cannot write its journal. A
  * call in state CALL_BEGINNING is not dispatched afterward unless a resend would be recognized. */
 void gateway_call_on_write_stalled(struct gateway_call *call);

@@ -16,6 +16,7 @@
 #include "gateway/call/route.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/call/timeout.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
@@ -108,6 +109,13 @@ static void accept_new_call(struct gateway_call *call, uint64_t from,
 		gateway_call_route(call);
 }
 
+/* A forwarded call follows no confirmed read on this node, whose replica may lag. */
+static bool knows_how_to_store(const struct gateway *gw, const struct forwarded_message *f)
+{
+	return frontend_state_version(gw->frontend) != STATE_VERSION_NONE &&
+	       ((f->flags & FORWARD_SEALED) == 0 || sealing_is_complete(gw));
+}
+
 static void on_request(struct gateway *gw, uint64_t from, const struct forwarded_message *f)
 {
 	const struct mcp_session s = {.id = session_of(f),
@@ -122,7 +130,8 @@ static void on_request(struct gateway *gw, uint64_t from, const struct forwarded
 
 	gw->process = frontend_process_id(gw->frontend);
 	if (rpc_decode(root, &message, &reason) == ST_OK && message.kind == RPC_REQUEST &&
-	    f->stream != 0 && gateway_catalog_ready(gw) && gw->digest_key_known)
+	    f->stream != 0 && gateway_catalog_ready(gw) && gw->digest_key_known &&
+	    knows_how_to_store(gw, f))
 		call = handoff ? gateway_call_open(gw, &s, f->stream, f->principal)
 		               : gateway_call_new(gw, &s);
 	if (call == NULL) {

@@ -19,6 +19,7 @@
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/retained.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
@@ -90,8 +91,40 @@ static bool write_ahead(struct gateway_call *call)
 	return true;
 }
 
+static void reject(struct gateway_call *call, int code, const char *message);
+
+/* Return whether this node must not start the call, because it could not encrypt its outcome. */
+static bool lacks_key(const struct gateway_call *call)
+{
+	return gateway_call_needs_journal(call) && !sealing_is_available(call->gateway);
+}
+
+/* Without any key, a read-only call could neither ask for input nor be restarted elsewhere. */
+static bool prefers_node_with_key(const struct gateway_call *call)
+{
+	return lacks_key(call) ||
+	       (!sealing_is_available(call->gateway) && !sealing_has_key(call->gateway) &&
+	        !call->invocation.entry->provider->describes_node);
+}
+
+/* If no other node has seen the call, nothing is stored, so a retry can run elsewhere. */
+static void refuse_without_key(struct gateway_call *call)
+{
+	if (call->replication != CALL_LOCAL || call->begin.after != 0) {
+		reject(call, RPC_REJECTED, SEALING_REFUSAL_MESSAGE);
+		return;
+	}
+	gateway_call_enter(call, CALL_DONE);
+	gateway_call_abort_subscribers(call, ABORT_RESEND, SEALING_REFUSAL_MESSAGE);
+}
+
 static void execute_here(struct gateway_call *call)
 {
+	if (lacks_key(call)) {
+		refuse_without_key(call);
+		return;
+	}
+	call->unsealed = !sealing_is_required(call->gateway);
 	/* The write-ahead record is submitted together with BEGIN, so both share a log entry. After
 	 * a handoff, the journal exists already. */
 	if ((call->replication == CALL_LOCAL && gateway_call_needs_journal(call)) ||
@@ -148,7 +181,7 @@ static void send_to_peer(struct gateway_call *call)
 }
 
 /* Any node can run a call without affinity. This one does, unless it cannot start the call's shared
- * upstream or is about to exit, and another node is better suited. */
+ * upstream, is about to exit or cannot encrypt, and another node is better suited. */
 static void route_without_affinity(struct gateway_call *call)
 {
 	struct gateway *gw = call->gateway;
@@ -156,9 +189,10 @@ static void route_without_affinity(struct gateway_call *call)
 	const uint64_t self = frontend_process_id(gw->frontend);
 	uint64_t process = self;
 
-	if (provider_is_upstream(provider) &&
-	    (upstream_capacity_is_failing(upstream_get_capacity(provider)) ||
-	     frontend_drain_status(gw->frontend)->phase == DRAIN_CLOSED))
+	if (prefers_node_with_key(call) ||
+	    (provider_is_upstream(provider) &&
+	     (upstream_capacity_is_failing(upstream_get_capacity(provider)) ||
+	      frontend_drain_status(gw->frontend)->phase == DRAIN_CLOSED)))
 		process = placement_policy_choose(placement_policy_of(gw), provider,
 		                                  call->failed_owner.process);
 	if (process == self) {
@@ -177,7 +211,8 @@ static bool send_to_owner(struct gateway_call *call)
 	const struct placement_key key = placement_key_of(call);
 
 	if (call->owner.process == call->gateway->process) {
-		call->admission = placement_admit(call->gateway, &key, call->owner.epoch);
+		call->admission = placement_admit(call->gateway, &key, call->owner.epoch,
+		                                  prefers_node_with_key(call));
 		if (call->admission == NULL)
 			return false;
 		execute_here(call);
@@ -237,6 +272,10 @@ void gateway_call_route(struct gateway_call *call)
 		reject(call, RPC_REJECTED,
 		       "this attempt was not executed: no node could take it within the upstream's "
 		       "timeout. Retry later, or ask an operator to check `erlmcp-admin status`");
+	else if (lacks_key(call) &&
+	         placement_policy_choose_other(placement_policy_of(call->gateway),
+	                                       call->invocation.entry->provider) == 0)
+		refuse_without_key(call);
 	else if (call->invocation.entry->provider->affinity == NULL)
 		route_without_affinity(call);
 	else if (call->owner.process == 0 || !send_to_owner(call))

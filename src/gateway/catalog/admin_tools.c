@@ -137,7 +137,8 @@ enum status admin_tools_open(struct gateway *gw, struct admin_tools **ret)
 	if (admin == NULL)
 		return st;
 	admin->gateway = gw;
-	admin->provider = (struct provider){.start = begin_call, .cancel = cancel_call};
+	admin->provider =
+	    (struct provider){.describes_node = true, .start = begin_call, .cancel = cancel_call};
 	for (size_t i = 0; st == ST_OK && i < ADMIN_TOOL_COUNT; i++) {
 		struct catalog_entry_spec spec = {.kind = CATALOG_TOOL,
 		                                  .provider = &admin->provider};

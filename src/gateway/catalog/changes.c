@@ -19,8 +19,8 @@ struct catalog_changes {
 	struct replica_request read; /* follows the cluster-wide stream */
 	struct stream_cursor cursor;
 	struct change_queue pending;
-	bool may_echo_secrets; /* of a pending change; see gateway/core/sealing.h */
-	bool publishing;       /* an append is in flight */
+	bool has_content; /* a pending change is a notification, which must be sealed */
+	bool publishing;  /* an append is in flight */
 };
 
 enum status catalog_changes_new(struct gateway *gw, const struct change_observer *observer)
@@ -81,15 +81,17 @@ static void take_pending(struct gateway *gw, struct buf *event)
 	struct buf plain;
 
 	buf_init(&plain, SIZE_MAX);
-	if (changes->may_echo_secrets) {
+	if (changes->has_content && sealing_is_required(gw)) {
 		change_queue_take(&changes->pending, &plain);
-		message_seal(gw, &changes_session, buf_view(&plain), event);
+		/* Without a key, readers only learn that they have missed something. */
+		if (!message_seal(gw, &changes_session, SEAL_COMPATIBLE, buf_view(&plain), event))
+			buf_printf(event, SEALED_PLACEHOLDER);
 	} else {
 		change_queue_take(&changes->pending, event);
 	}
 	buf_close(&plain);
 	if (change_queue_is_empty(&changes->pending))
-		changes->may_echo_secrets = false;
+		changes->has_content = false;
 }
 
 static void publish_next(struct gateway *gw)
@@ -124,8 +126,8 @@ void catalog_change_publish(struct gateway *gw, const struct provider *upstream,
 		complete =
 		    json_object_set_new(change, owner->is_principal ? "principal" : "session",
 		                        json_integer(catalog_change_recipient(owner->id))) == 0;
-	if (upstream_has_user_values(upstream) && json_object_get(change, "list") == NULL)
-		gw->changes->may_echo_secrets = true;
+	if (json_object_get(change, "list") == NULL)
+		gw->changes->has_content = true;
 	if (complete)
 		change_queue_add(&gw->changes->pending, change);
 	else
@@ -208,7 +210,7 @@ static void apply_stored_event(struct gateway *gw, struct bytes_view stored)
 	struct buf plain;
 
 	buf_init(&plain, SIZE_MAX);
-	if (!message_is_sealed(stored))
+	if (!message_is_sealed(stored, SEAL_COMPATIBLE))
 		apply_event(gw, stored);
 	else if (message_unseal(gw, &changes_session, stored, &plain))
 		apply_event(gw, buf_view(&plain));

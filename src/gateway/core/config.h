@@ -14,6 +14,7 @@ struct exec_provider;
 struct keyring;
 struct resource_server;
 struct resource_server_settings;
+struct sealing_keys;
 struct trace_config;
 struct upstream_set;
 
@@ -53,6 +54,7 @@ struct gateway_config {
 	 * or the built-in one. NULL if there is neither. */
 	const struct resource_server_settings *protected_resource;
 	const struct keyring *(*keyring)(void); /* secrets_keyring(), or NULL without a key file */
+	struct sealing_keys (*sealing_keys)(void); /* NULL if nothing is ever sealed */
 	/* By kind; NULL if its feature is off. */
 	const struct user_credential_source *user_credentials[USER_CREDENTIAL_KINDS];
 };

@@ -8,92 +8,180 @@
 #include "mcp/jsonrpc.h"
 #include "replication/store/store.h"
 
+enum { BINARY_MARKER = 0xff }; /* starts no UTF-8 text */
+
 static const char prefix[] = "{\"erlmcp/sealed\":\"";
 
-static const struct keyring *keyring_of(const struct gateway *gw)
+static struct sealing_keys keys_of(const struct gateway *gw)
 {
-	return gw->config.keyring == NULL ? NULL : gw->config.keyring();
+	return gw->config.sealing_keys == NULL ? (struct sealing_keys){.required = false}
+	                                       : gw->config.sealing_keys();
 }
 
-/* Append the members that follow the sealed one, and the closing brace. */
-static void put_fallback(struct buf *out, struct bytes_view message)
+bool sealing_is_required(const struct gateway *gw)
 {
-	json_t *envelope = rpc_parse_envelope(message.at, message.len);
-	const size_t start = out->len;
-	struct rpc_message decoded;
-	const char *reason;
-
-	if (rpc_decode(envelope, &decoded, &reason) == ST_OK && decoded.kind == RPC_RESPONSE) {
-		rpc_put_error(
-		    out, decoded.id, RPC_INTERNAL_ERROR,
-		    "the request completed, but this node cannot decrypt its response: see "
-		    "secrets_key_file. Do not repeat it unless it is safe to run twice",
-		    NULL);
-		if (buf_status(out) == ST_OK)
-			out->base[start] = ','; /* in place of the opening brace */
-	} else {
-		buf_u8(out, '}');
-	}
-	json_decref(envelope);
+	return keys_of(gw).required;
 }
 
-void message_seal(const struct gateway *gw, const struct session_id *session,
-                  struct bytes_view message, struct buf *out)
+bool sealing_is_complete(const struct gateway *gw)
 {
-	const struct keyring *keyring = keyring_of(gw);
-	char id[SESSION_ID_STR_SIZE];
-	enum status st = ST_OK;
+	return sealing_is_required(gw) &&
+	       frontend_state_version(gw->frontend) != STATE_VERSION_FIRST;
+}
 
-	if (keyring == NULL) {
-		buf_bytes(out, message.at, message.len);
-		return;
-	}
-	session_id_format(session, id);
+bool sealing_is_available(const struct gateway *gw)
+{
+	const struct sealing_keys keys = keys_of(gw);
+
+	return !keys.required || keys.usable;
+}
+
+bool sealing_has_key(const struct gateway *gw)
+{
+	return keys_of(gw).keyring != NULL;
+}
+
+/* --- The text format ------------------------------------------------------------------------- */
+
+static bool seal_text(const struct keyring *keyring, const char *session, const json_t *id,
+                      struct bytes_view message, struct buf *out)
+{
+	size_t brace;
+
 	buf_bytes(out, prefix, sizeof prefix - 1);
-	for (size_t at = 0; st == ST_OK && at < message.len; at += KEYRING_PLAIN_MAX) {
+	for (size_t at = 0; at < message.len; at += KEYRING_PLAIN_MAX) {
 		const size_t left = message.len - at;
 		const struct bytes_view part = {
 		    message.at + at, left < KEYRING_PLAIN_MAX ? left : KEYRING_PLAIN_MAX};
 
-		st = keyring_seal(keyring, KEYRING_BINDING("message", id), part, out);
-		buf_u8(out, '.'); /* after a failure, this ends a part that cannot be unsealed */
+		if (keyring_seal(keyring, KEYRING_BINDING("message", session), part, out) != ST_OK)
+			return false;
+		buf_u8(out, '.');
 	}
 	buf_u8(out, '"');
-	put_fallback(out, message);
+	brace = out->len;
+	if (id == NULL)
+		buf_u8(out, '}');
+	else /* what release 0.4.0 delivers if it lacks the key */
+		rpc_put_error(out, id, RPC_INTERNAL_ERROR, UNDECRYPTABLE_MESSAGE, NULL);
+	if (id != NULL && buf_status(out) == ST_OK)
+		out->base[brace] = ',';
+	return buf_status(out) == ST_OK;
 }
 
-bool message_is_sealed(struct bytes_view stored)
+static bool unseal_text(const struct keyring *keyring, const char *session,
+                        struct bytes_view stored, struct buf *out)
 {
-	return stored.len >= sizeof prefix && memcmp(stored.at, prefix, sizeof prefix - 1) == 0;
+	const uint8_t *at = stored.at + sizeof prefix - 1;
+	const uint8_t *quote = memchr(at, '"', stored.len - (sizeof prefix - 1));
+
+	while (quote != NULL && at < quote) {
+		const uint8_t *dot = memchr(at, '.', (size_t)(quote - at));
+
+		if (dot == NULL ||
+		    keyring_unseal(keyring, KEYRING_BINDING("message", session),
+		                   (struct bytes_view){at, (size_t)(dot - at)}, out) != ST_OK)
+			return false;
+		at = dot + 1;
+	}
+	return quote != NULL;
+}
+
+/* --- The binary format ----------------------------------------------------------------------- */
+
+static bool seal_binary(const struct keyring *keyring, const char *session, const json_t *id,
+                        struct bytes_view message, struct buf *out)
+{
+	struct buf text;
+
+	buf_init(&text, UINT16_MAX);
+	if (id != NULL)
+		rpc_put_value(&text, id);
+	buf_u8(out, BINARY_MARKER);
+	buf_u16(out, (uint16_t)text.len);
+	buf_bytes(out, text.base, text.len);
+	buf_close(&text);
+	return keyring_seal_binary(keyring, KEYRING_BINDING("message", session), message, out) ==
+	       ST_OK;
+}
+
+/* Returns false if stored is not in the binary format. */
+static bool split_binary(struct bytes_view stored, struct bytes_view *ret_id,
+                         struct bytes_view *ret_sealed)
+{
+	struct cursor c = cursor_of(stored.at, stored.len);
+	uint8_t marker;
+	uint16_t len;
+
+	if (cursor_u8(&c, &marker) != ST_OK || marker != BINARY_MARKER ||
+	    cursor_u16(&c, &len) != ST_OK || cursor_bytes(&c, len, &ret_id->at) != ST_OK)
+		return false;
+	ret_id->len = len;
+	*ret_sealed = (struct bytes_view){c.at, c.left};
+	return true;
+}
+
+/* --- Messages -------------------------------------------------------------------------------- */
+
+bool message_seal(const struct gateway *gw, const struct session_id *session, unsigned flags,
+                  struct bytes_view message, struct buf *out)
+{
+	const bool as_text = (flags & SEAL_COMPATIBLE) != 0 && !sealing_is_complete(gw);
+	json_t *id = as_text || (flags & SEAL_WITH_ID) != 0 ? message_response_id(message) : NULL;
+	const size_t start = out->len;
+	char name[SESSION_ID_STR_SIZE];
+	bool sealed;
+
+	session_id_format(session, name);
+	sealed = (as_text ? seal_text : seal_binary)(keys_of(gw).keyring, name, id, message, out);
+	json_decref(id);
+	if (!sealed)
+		out->len = start;
+	return sealed;
+}
+
+bool message_is_sealed(struct bytes_view stored, unsigned flags)
+{
+	return (stored.len > 0 && stored.at[0] == BINARY_MARKER) ||
+	       ((flags & SEAL_COMPATIBLE) != 0 && stored.len >= sizeof prefix &&
+	        memcmp(stored.at, prefix, sizeof prefix - 1) == 0);
 }
 
 bool message_unseal(const struct gateway *gw, const struct session_id *session,
                     struct bytes_view stored, struct buf *out)
 {
-	const uint8_t *end = stored.at + stored.len;
-	const uint8_t *at = stored.at + sizeof prefix - 1;
-	const uint8_t *quote = memchr(at, '"', (size_t)(end - at));
+	const struct keyring *keyring = keys_of(gw).keyring;
 	const size_t start = out->len;
-	char id[SESSION_ID_STR_SIZE];
+	char name[SESSION_ID_STR_SIZE];
+	struct bytes_view sealed;
+	struct bytes_view id;
+	bool unsealed;
 
-	if (quote == NULL)
-		return false;
-	session_id_format(session, id);
-	while (at < quote) {
-		const uint8_t *dot = memchr(at, '.', (size_t)(quote - at));
+	session_id_format(session, name);
+	if (split_binary(stored, &id, &sealed))
+		unsealed = keyring_unseal_binary(keyring, KEYRING_BINDING("message", name), sealed,
+		                                 out) == ST_OK;
+	else
+		unsealed = stored.at[0] == '{' && unseal_text(keyring, name, stored, out);
+	if (!unsealed)
+		out->len = start;
+	return unsealed;
+}
 
-		if (dot == NULL ||
-		    keyring_unseal(keyring_of(gw), KEYRING_BINDING("message", id),
-		                   (struct bytes_view){at, (size_t)(dot - at)}, out) != ST_OK)
-			break;
-		at = dot + 1;
-	}
-	if (at == quote)
-		return true;
-	out->len = start;
-	if (end - quote > 2) {
-		buf_u8(out, '{');
-		buf_bytes(out, quote + 2, (size_t)(end - quote - 2));
-	}
-	return false;
+json_t *message_response_id(struct bytes_view stored)
+{
+	struct rpc_message decoded;
+	struct bytes_view sealed;
+	struct bytes_view text;
+	const char *reason;
+	json_t *envelope;
+	json_t *id = NULL;
+
+	if (split_binary(stored, &text, &sealed))
+		return text.len == 0 ? NULL : rpc_load(text.at, text.len);
+	envelope = rpc_parse_envelope(stored.at, stored.len);
+	if (rpc_decode(envelope, &decoded, &reason) == ST_OK && decoded.kind == RPC_RESPONSE)
+		id = json_incref(json_object_get(envelope, "id"));
+	json_decref(envelope);
+	return id;
 }

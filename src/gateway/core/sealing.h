@@ -1,32 +1,83 @@
-/* Encrypts the messages of upstreams with per-user values before they enter the replicated state.
+/* Encrypts arguments, results and notifications before they enter the replicated state, so that
+ * they are not readable in the Raft log or a backup. HTTP thread only.
  *
- * Such an upstream may echo a user's secret in any form. Its results and notifications reach the
- * client unchanged, but must not be readable in the Raft log or a backup. HTTP thread only.
+ * A sealed message has one of two formats, both of which are always readable:
  *
- * A sealed message is a JSON object whose first member, "erlmcp/sealed", has its sealed parts
- * (auth/vault/keyring.h), each followed by a dot. For a JSON-RPC response, the other members are
- * those of an error response with the same ID, which a node that lacks the key delivers instead. */
+ *   binary  u8 0xff, u16 length, a JSON-RPC ID (empty unless SEAL_WITH_ID), then the output of
+ *           keyring_seal_binary().
+ *   text    A JSON object whose first member, "erlmcp/sealed", has outputs of keyring_seal(), each
+ *           followed by a dot. For a response, the other members are those of an error response.
+ *           Release 0.4.0 reads only this format, and only in some places. */
 #ifndef GATEWAY_CORE_SEALING_H
 #define GATEWAY_CORE_SEALING_H
 
 #include <stdbool.h>
 
+#include <jansson.h>
+
 #include "lib/base/buf.h"
 
 struct gateway;
+struct keyring;
 struct session_id;
 
-/* Append message to out, sealed for the session in which it will be stored. Without a usable
- * secrets_key_file, it is appended as it is. Errors are recorded in the status of out. */
-void message_seal(const struct gateway *gw, const struct session_id *session,
-                  struct bytes_view message, struct buf *out);
+/* Why a node for which sealing_is_available() is false turns a request away. */
+#define SEALING_UNAVAILABLE_MESSAGE \
+	"this node cannot use the cluster's secrets_key_file (alarm secrets_key)"
+#define SEALING_REFUSAL_MESSAGE \
+	SEALING_UNAVAILABLE_MESSAGE "; this attempt was not executed: try another node"
 
-/* Return whether a stored message is sealed. */
-bool message_is_sealed(struct bytes_view stored);
+/* What a client gets instead of a response that cannot be unsealed. */
+#define UNDECRYPTABLE_MESSAGE                                                                \
+	"The call completed, but its result is unavailable: secrets_key_file lacks the key " \
+	"that encrypted it. Do not repeat the call unless it is safe to run twice."
 
-/* Append the original of a sealed message to out, and return true. If that is impossible, return
- * false after appending the error response or, for any other kind of message, nothing. */
-bool message_unseal(const struct gateway *gw, const struct session_id *session,
-                    struct bytes_view stored, struct buf *out);
+/* A sealed message that no node can unseal. */
+#define SEALED_PLACEHOLDER "{\"erlmcp/sealed\":\".\"}"
+
+/* What a node knows about the keys; see gateway_config.sealing_keys. */
+struct sealing_keys {
+	bool required; /* this node or another one has a secrets_key_file */
+	bool usable;   /* this node's file has the key that the cluster uses */
+	/* The file's keys or, if it is no longer usable, its earlier ones, with which the calls in
+	 * flight finish. NULL if neither has the cluster's key. Valid during the callback. */
+	const struct keyring *keyring;
+};
+
+/* Return whether new messages must be sealed. */
+bool sealing_is_required(const struct gateway *gw);
+
+/* Return whether they must be, and the cluster has agreed on a state version in which every kind of
+ * message can be. Until then, those that 0.4.0 needs and cannot unseal are stored as they are. */
+bool sealing_is_complete(const struct gateway *gw);
+
+/* Return whether this node may start work that has to be stored: it needs no key, or its file is
+ * usable. Otherwise it has raised ALARM_SECRETS_KEY. */
+bool sealing_is_available(const struct gateway *gw);
+
+/* Return whether this node has a key for message_seal(), even if its file is no longer usable. */
+bool sealing_has_key(const struct gateway *gw);
+
+enum seal_flag {
+	SEAL_COMPATIBLE = 1, /* use the text format at state version 1 */
+	SEAL_WITH_ID = 2,    /* keep the ID of a response readable for message_response_id() */
+};
+
+/* Append message to out, sealed for the session in which it will be stored. flags has bits of enum
+ * seal_flag. Returns false, having appended nothing, if this node has no key or memory ran out. */
+CHECKED bool message_seal(const struct gateway *gw, const struct session_id *session,
+                          unsigned flags, struct bytes_view message, struct buf *out);
+
+/* Return whether a stored message is sealed. flags are those with which it would have been. */
+bool message_is_sealed(struct bytes_view stored, unsigned flags);
+
+/* Append the original of a sealed message to out. Returns false, having appended nothing, if this
+ * node lacks the key or the message is damaged. */
+CHECKED bool message_unseal(const struct gateway *gw, const struct session_id *session,
+                            struct bytes_view stored, struct buf *out);
+
+/* Return a new reference to the ID of a JSON-RPC response, which is plain or was sealed with
+ * SEAL_WITH_ID. Returns NULL for any other message. */
+json_t *message_response_id(struct bytes_view stored);
 
 #endif

@@ -351,6 +351,11 @@ uint64_t frontend_process_id(const struct frontend *f);
 /* Return the log index that the replica had applied when it sent its latest reply. */
 uint64_t frontend_applied_index(const struct frontend *f);
 
+/* Return the store_version() of the replica when it sent its latest reply or peer message. This is
+ * the gateway's only source of what other nodes can read: the cluster raises it once every member
+ * has announced its support. STATE_VERSION_NONE means unknown, not old. */
+uint32_t frontend_state_version(const struct frontend *f);
+
 /* Return whether the connection's client is on the local host. */
 bool frontend_is_local(const struct frontend *f, uint64_t connection);
 

@@ -94,6 +94,7 @@ struct frontend {
 	uint64_t stalled_ticks; /* consecutive ticks on which the replica's loop was overdue */
 	uint64_t last_request_id;
 	uint64_t applied_index;   /* see frontend_applied_index() */
+	uint32_t state_version;   /* see frontend_state_version() */
 	struct histogram latency; /* of MCP requests */
 	struct frontend_stats stats;
 	struct frontend_stats reported_stats; /* the values last sent to the node */

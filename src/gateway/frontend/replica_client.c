@@ -250,6 +250,8 @@ struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbo
 		oldest = oldest->next;
 		if (reply->index > f->applied_index)
 			f->applied_index = reply->index;
+		if (reply->state_version > f->state_version)
+			f->state_version = reply->state_version;
 		if (reply->outcome == IPC_MIRROR) {
 			const struct bytes_view rows = {reply->bytes, reply->len};
 
@@ -277,6 +279,11 @@ struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbo
 uint64_t frontend_applied_index(const struct frontend *f)
 {
 	return f->applied_index;
+}
+
+uint32_t frontend_state_version(const struct frontend *f)
+{
+	return f->state_version;
 }
 
 static void fail_request(struct replica_request *req, enum status st)

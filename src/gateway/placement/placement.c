@@ -7,6 +7,7 @@
 
 #include "gateway/core/append.h"
 #include "gateway/core/digest.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
@@ -54,6 +55,7 @@ struct placement {
 	bool busy;                    /* a read or write of the key is in progress */
 	bool backoff;                 /* an operation failed; wait for the next tick */
 	bool claim_unverified;        /* this node may be the owner; the key must be reread */
+	bool needs_key;               /* see placement_admit() */
 	struct failed_owner failed_owner;
 	uint64_t assigned_to; /* remote owner that this node assigned and has yet to notify */
 	uint64_t epoch;       /* if local: revision of the placement key */
@@ -318,6 +320,7 @@ static void attach_instance(struct placement *p, struct ipc_session session,
 	               (const char *)session.principal.at);
 	p->cursor.after = 0;
 	p->is_local = true;
+	p->needs_key = false;
 	p->capabilities = mcp_session_capabilities(session);
 	p->record.value = find_record(p, session, record);
 	affinity_of(p)->attach(p->key.provider, &p->key.affinity, state_lost);
@@ -552,10 +555,16 @@ static bool replace_owner(struct placement *p, uint64_t process, uint64_t revisi
 
 /* Draining */
 
-/* Return the process to which a draining node should move this instance, or 0 if it stays. */
+/* An instance is moved only for a call, so that it keeps its state while a key file is replaced. */
+static bool waits_for_key(const struct placement *p)
+{
+	return p->needs_key && !sealing_is_available(p->gateway);
+}
+
+/* Return the process to which this node should move its instance, or 0 if it stays. */
 static uint64_t find_successor(const struct placement *p)
 {
-	if (!frontend_is_draining(p->gateway->frontend))
+	if (!frontend_is_draining(p->gateway->frontend) && !waits_for_key(p))
 		return 0;
 	return placement_policy_choose_other(p->gateway->placements->policy, p->key.provider);
 }
@@ -569,8 +578,8 @@ static bool holds_calls(const struct placement *p)
 
 	if (drain->phase == DRAIN_CLOSED)
 		return true;
-	return find_successor(p) != 0 &&
-	       (drain->phase == DRAIN_STOPPING || frontend_now_us(f) < drain->deadline_us);
+	return find_successor(p) != 0 && (waits_for_key(p) || drain->phase == DRAIN_STOPPING ||
+	                                  frontend_now_us(f) < drain->deadline_us);
 }
 
 /* Take the next step in moving an instance away from this node, which record names. Returns
@@ -666,12 +675,15 @@ bool placement_is_attached(const struct placement *p, uint64_t epoch)
 }
 
 struct placement *placement_admit(struct gateway *gw, const struct placement_key *key,
-                                  uint64_t epoch)
+                                  uint64_t epoch, bool needs_key)
 {
 	const struct session_id session_id = placement_session_id(gw, key);
 	struct placement *p = find_entry(gw, key, &session_id);
 
-	if (p == NULL || !placement_is_attached(p, epoch) || holds_calls(p))
+	if (p == NULL || !placement_is_attached(p, epoch))
+		return NULL;
+	p->needs_key = needs_key || waits_for_key(p);
+	if (holds_calls(p))
 		return NULL;
 	p->admitted++;
 	return p;

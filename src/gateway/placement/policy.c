@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/core/sealing.h"
+#include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "upstream/catalog.h"
 #include "upstream/upstream.h"
@@ -131,10 +133,12 @@ static void update_peers(struct placement_policy *policy)
 	}
 }
 
-/* provider must have affinity or be an upstream. */
+/* A built-in provider without affinity has the entry without a name, which always has room. */
 static const char *name_of(const struct provider *provider)
 {
-	return provider->affinity != NULL ? provider->affinity->name : upstream_name(provider);
+	if (provider->affinity != NULL)
+		return provider->affinity->name;
+	return provider_is_upstream(provider) ? upstream_name(provider) : "";
 }
 
 void placement_policy_add_upstream(struct placement_policy *policy, const struct provider *provider)
@@ -161,7 +165,9 @@ void placement_policy_tick(struct placement_policy *policy)
 /* A node whose disk hangs may keep serving for a while, but can fail its calls at any time. */
 static bool is_in_service(const struct placement_policy *policy)
 {
-	return !frontend_is_draining(policy->frontend) && !frontend_disk_is_hung(policy->frontend);
+	return !frontend_is_draining(policy->frontend) &&
+	       !frontend_disk_is_hung(policy->frontend) &&
+	       sealing_is_available(gateway_of(policy->frontend));
 }
 
 void placement_policy_update_accepting(struct placement_policy *policy, bool catalog_ready)

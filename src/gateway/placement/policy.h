@@ -34,7 +34,7 @@ void placement_policy_add_upstream(struct placement_policy *policy,
 void placement_policy_tick(struct placement_policy *policy);
 
 /* Determine whether this node accepts new instances, and advertise a change immediately. It does
- * not until its catalog is loaded, nor while it drains or its disk hangs. */
+ * not until its catalog is loaded, nor while it drains, its disk hangs or it cannot encrypt. */
 void placement_policy_update_accepting(struct placement_policy *policy, bool catalog_ready);
 
 /* Store the advertisement of the process `from`, which starts with PLACEMENT_ADVERTISEMENT. Copies
@@ -45,8 +45,8 @@ void placement_policy_receive(struct placement_policy *policy, uint64_t from,
 /* Send the advertisement to a process again, after a reset of the peer channel. */
 void placement_policy_on_reset(struct placement_policy *policy, uint64_t process);
 
-/* Return the process that should own a new instance of provider, or run a call to it if it is a
- * shared upstream. Other providers must have affinity. In order of preference, that is a node with
+/* Return the process that should own a new instance of provider, or run a call to it if it has
+ * no affinity. In order of preference, that is a node with
  * room, a node that must stop an idle instance, a node that may retry a cluster-wide upstream, a
  * draining node, a full node, and a node where the upstream fails to start. This node wins ties;
  * ties between other nodes are broken at random. `avoid` is another process that must not be

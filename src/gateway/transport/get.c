@@ -23,8 +23,12 @@ static void on_stream_events(struct replica_request *follow, const struct ipc_re
 	if (reply->outcome == IPC_TRIMMED) {
 		position.number = reply->first - 1;
 	} else if (reply->outcome == IPC_EVENTS) {
-		while (ipc_next_event(&events, &position.number, &event))
-			legacy_sse_deliver(response, uses_event_ids ? &position : NULL, event);
+		while (ipc_next_event(&events, &position.number, &event)) {
+			if (legacy_sse_deliver(response, uses_event_ids ? &position : NULL, event))
+				continue;
+			response_close(response); /* the client resumes at another node */
+			return;
+		}
 	} else {
 		/* An event ID and a delay make the client resume on another node. */
 		if (reply->outcome == IPC_REJECTED && mcp_supports_priming(response->version))

@@ -32,7 +32,6 @@
 #include "gateway/transport/response.h"
 #include "gateway/transport/subscriber.h"
 #include "lib/base/json_scan.h"
-#include "upstream/catalog.h"
 
 enum {
 	/* reconnect delay: short because other nodes are available, but nonzero to avoid a busy
@@ -41,7 +40,8 @@ enum {
 	UNAVAILABLE_RETRY_MS = 1000, /* reconnect delay while the cluster is unavailable */
 	RETAINED_EVENTS = 128,       /* most recent messages kept for resumption */
 	SMALL_MESSAGE_MAX = 4096,    /* bytes; every error that the gateway generates is smaller */
-	APPEND_ATTEMPTS_MAX = 50     /* 100 ms apart, enough to outlast an election */
+	SEAL_FLAGS = SEAL_COMPATIBLE | SEAL_WITH_ID,
+	APPEND_ATTEMPTS_MAX = 50 /* 100 ms apart, enough to outlast an election */
 };
 static const char endpoint_prefix[] = "/sse/"; /* POST endpoint; the session ID is appended */
 
@@ -53,21 +53,17 @@ struct legacy_sink {
 	struct session_id session;
 	struct quota_account *account; /* of the session's principal; holds a reference */
 	struct buf labels;             /* precede each message */
-	bool seals;                    /* see gateway/core/sealing.h */
+	bool seals;                    /* the cluster had a key when the request arrived */
 };
 
 static void legacy_sink_label(struct response_sink *base, enum access_label type,
                               const struct access_target *target)
 {
 	struct legacy_sink *sink = CONTAINER_OF(base, struct legacy_sink, base);
-	const struct upstream_set *upstreams = sink->gateway->config.upstreams;
 	struct buf *labels = &sink->labels;
 	const char *upstream = target->upstream == NULL ? "" : target->upstream;
 	const char *name = target->name == NULL ? "" : target->name;
 
-	if (type == ACCESS_LABEL_TARGET && upstreams != NULL &&
-	    upstream_has_user_values(upstream_set_find(upstreams, upstream, strlen(upstream))))
-		sink->seals = true;
 	buf_u8(labels, (uint8_t)type);
 	buf_u8(labels, (uint8_t)target->kind);
 	buf_bytes(labels, upstream, strlen(upstream) + 1);
@@ -117,15 +113,11 @@ static struct bytes_view message_of(struct bytes_view event)
 }
 
 /* Replace the event of a with an error response that gives the cause, so that the client does not
- * wait forever. Returns false if the event is not a response, or is no larger than an error. */
+ * wait forever. Returns false if message, which may be sealed, is not a response. */
 static bool replace_with_error(struct append *a, struct bytes_view message, const char *cause)
 {
-	json_t *envelope =
-	    message.len > SMALL_MESSAGE_MAX ? rpc_parse_envelope(message.at, message.len) : NULL;
-	struct rpc_message decoded;
-	const char *error;
-	const bool ok =
-	    rpc_decode(envelope, &decoded, &error) == ST_OK && decoded.kind == RPC_RESPONSE;
+	json_t *id = message_response_id(message);
+	const bool ok = id != NULL;
 	char reason[256];
 
 	if (ok) {
@@ -136,11 +128,11 @@ static bool replace_with_error(struct append *a, struct bytes_view message, cons
 		    cause);
 		buf_close(&a->event);
 		buf_init(&a->event, SIZE_MAX);
-		rpc_put_error(&a->event, decoded.id, RPC_INTERNAL_ERROR, reason, NULL);
+		rpc_put_error(&a->event, id, RPC_INTERNAL_ERROR, reason, NULL);
 		retained_charge_bytes(&a->retained, a->gateway, a->event.len);
 		a->request_id[0] = a->request_id[1] = 0;
 	}
-	json_decref(envelope);
+	json_decref(id);
 	return ok;
 }
 
@@ -151,6 +143,7 @@ static void on_appended(struct append *a, enum status st, const struct store_rep
 	if (st != ST_OK && st != ST_CLOSED && st != ST_INVALID && a->attempts < APPEND_ATTEMPTS_MAX)
 		append_retry(a);
 	else if (st == ST_OK && reply->result != RESULT_OK && reply->result != RESULT_NOT_FOUND &&
+	         message_of(buf_view(&a->event)).len > SMALL_MESSAGE_MAX &&
 	         replace_with_error(a, message_of(buf_view(&a->event)),
 	                            store_result_text(reply->result)))
 		append_begin(a);
@@ -161,6 +154,7 @@ static void on_appended(struct append *a, enum status st, const struct store_rep
 static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 {
 	const struct legacy_sink *sink = CONTAINER_OF(o, struct legacy_sink, base);
+	const char *failure = NULL;
 	struct append *a;
 
 	if (message.len == 0 || buf_status(&sink->labels) != ST_OK || sink->gateway->closing)
@@ -180,12 +174,15 @@ static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 	    (retained_exceeded_limit(&a->retained) == PRINCIPAL_LIMIT_NONE &&
 	     retained_fits(&a->retained))) {
 		buf_bytes(&a->event, sink->labels.base, sink->labels.len);
-		if (sink->seals)
-			message_seal(sink->gateway, &sink->session, message, &a->event);
-		else
+		if (!sink->seals)
 			buf_bytes(&a->event, message.at, message.len);
-	} else if (!replace_with_error(
-	               a, message, "the node's memory limit (mcp_request_bytes_max) is reached")) {
+		else if (!message_seal(sink->gateway, &sink->session, SEAL_FLAGS, message,
+		                       &a->event))
+			failure = SEALING_UNAVAILABLE_MESSAGE;
+	} else {
+		failure = "the node's memory limit (mcp_request_bytes_max) is reached";
+	}
+	if (failure != NULL && !replace_with_error(a, message, failure)) {
 		queue_init(&a->retry_link);
 		append_free(a);
 		return;
@@ -212,6 +209,7 @@ struct response_sink *legacy_sse_open_sink(const struct mcp_request *request)
 	    .label = legacy_sink_label, .send = legacy_sink_send, .end = legacy_sink_end};
 	sink->gateway = request->gateway;
 	sink->session = request->session.id;
+	sink->seals = sealing_is_required(request->gateway);
 	sink->account = quota_ref(request->limit.account);
 	buf_init(&sink->labels, SIZE_MAX);
 	return &sink->base;
@@ -332,23 +330,32 @@ static void deliver_plain(struct response *response, const struct sse_event_id *
 	buf_close(&text);
 }
 
-void legacy_sse_deliver(struct response *response, const struct sse_event_id *position,
+bool legacy_sse_deliver(struct response *response, const struct sse_event_id *position,
                         struct bytes_view event)
 {
 	const struct bytes_view message = message_of(event);
 	const size_t labels_len = event.len - message.len;
+	bool handled = true;
+	json_t *id = NULL;
 	struct buf plain;
 
-	if (!message_is_sealed(message)) {
+	if (!message_is_sealed(message, SEAL_FLAGS)) {
 		deliver_plain(response, position, event);
-		return;
+		return true;
 	}
 	buf_init(&plain, SIZE_MAX);
 	buf_bytes(&plain, event.at, labels_len);
-	(void)message_unseal(response->gateway, &response->request->session.id, message, &plain);
+	if (!message_unseal(response->gateway, &response->request->session.id, message, &plain)) {
+		handled = sealing_is_available(response->gateway);
+		id = handled ? message_response_id(message) : NULL;
+	}
+	if (id != NULL)
+		rpc_put_error(&plain, id, RPC_INTERNAL_ERROR, UNDECRYPTABLE_MESSAGE, NULL);
 	if (buf_status(&plain) == ST_OK && plain.len > labels_len)
 		deliver_plain(response, position, buf_view(&plain));
+	json_decref(id);
 	buf_close(&plain);
+	return handled;
 }
 
 void legacy_sse_send_endpoint(struct response *response, const struct sse_event_id *position)
@@ -449,9 +456,11 @@ void handle_legacy_get(struct mcp_request *request)
 	/* A relative reference (RFC 3986, 4.2) keeps a path prefix that a proxy has removed. */
 	request->legacy_endpoint =
 	    http_text_equals(&request->head->path, LEGACY_SSE_PATH) ? "sse/" : "./";
-	if (session != NULL && sse_event_id_parse(last->at, last->len, &request->last_event) &&
-	    session_id_parse(session + 1, (size_t)(last->at + last->len - session - 1),
-	                     &request->session.id) == ST_OK)
+	if (!sealing_is_available(request->gateway))
+		send_reconnect(request);
+	else if (session != NULL && sse_event_id_parse(last->at, last->len, &request->last_event) &&
+	         session_id_parse(session + 1, (size_t)(last->at + last->len - session - 1),
+	                          &request->session.id) == ST_OK)
 		get_open_stream(request);
 	else
 		create_session(request);

@@ -31,9 +31,9 @@ struct response_sink *legacy_sse_open_sink(const struct mcp_request *request);
 /* Send the response an event of its session's stream, with the SSE event ID position, which may be
  * NULL. List entries and instructions that the current access rules deny the response's caller are
  * removed. If they deny the event's target, a response is replaced with an error and any other
- * message is dropped. */
-void legacy_sse_deliver(struct response *response, const struct sse_event_id *position,
-                        struct bytes_view event);
+ * message is dropped. Returns false if only another node can decrypt the event. */
+CHECKED bool legacy_sse_deliver(struct response *response, const struct sse_event_id *position,
+                                struct bytes_view event);
 
 /* Send the "endpoint" event, which gives a legacy SSE client the URL to POST its messages to. */
 void legacy_sse_send_endpoint(struct response *response, const struct sse_event_id *position);

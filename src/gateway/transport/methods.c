@@ -8,6 +8,7 @@
 #include "gateway/call/journal_index.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/digest.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/placement/placement.h"
 #include "gateway/transport/batch.h"
@@ -166,17 +167,19 @@ static void handle_input_response(struct mcp_request *request)
 	const char *id = json_string_value(request->message.id);
 	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE};
 	struct sse_event_id position;
+	struct journal_event begin;
 	struct buf text;
 
 	if (id == NULL || !sse_event_id_parse(id, strlen(id), &position) ||
 	    position.number > UINT32_MAX ||
-	    !journal_stream_is_active(*request->stored, position.stream)) {
+	    !journal_stream_is_active(*request->stored, position.stream, &begin)) {
 		acknowledge(request);
 		return;
 	}
 	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, request->root);
 	e.number = (uint32_t)position.number;
+	e.sealed = begin.sealed;
 	e.payload = buf_view(&text);
 	append_client_event(request, &request->session.id, position.stream, &e, NULL);
 	buf_close(&text);
@@ -205,8 +208,14 @@ static void handle_batch(struct mcp_request *request)
 /* Accept the POST, and send the response on the session's SSE stream. */
 static void handle_legacy_post(struct mcp_request *request)
 {
-	struct response_sink *sink = legacy_sse_open_sink(request);
+	struct response_sink *sink;
 
+	/* A notification needs no response, and the response to anything else is stored. */
+	if (request->message.kind != RPC_NOTIFICATION && !sealing_is_available(request->gateway)) {
+		request_send_keyless(request, request->message.id);
+		return;
+	}
+	sink = legacy_sse_open_sink(request);
 	if (sink == NULL) {
 		request_send_unavailable(request, NULL, ST_NOMEM);
 		return;

@@ -7,6 +7,7 @@
 #include "gateway/access/rules.h"
 #include "gateway/audit/audit.h"
 #include "gateway/audit/client.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/telemetry/telemetry.h"
@@ -185,6 +186,11 @@ void request_send_unavailable(struct mcp_request *request, const json_t *id, enu
 	(void)snprintf(reason, sizeof reason, "%s; this attempt was not executed: try another node",
 	               status_text(st));
 	request_send_error(request, 503, id, RPC_REJECTED, reason);
+}
+
+void request_send_keyless(struct mcp_request *request, const json_t *id)
+{
+	request_send_error(request, 503, id, RPC_REJECTED, SEALING_REFUSAL_MESSAGE);
 }
 
 void request_note_limited(struct mcp_request *request, enum principal_limit limit)

@@ -339,6 +339,9 @@ void request_send_error(struct mcp_request *request, unsigned http_status, const
  * executed and advises trying another node. */
 void request_send_unavailable(struct mcp_request *request, const json_t *id, enum status st);
 
+/* Send 503 because this node cannot encrypt what the request would store. id may be NULL. */
+void request_send_keyless(struct mcp_request *request, const json_t *id);
+
 /* Count a rejection by a per-principal limit, and mark the request as denied. Sends nothing. */
 void request_note_limited(struct mcp_request *request, enum principal_limit limit);
 

@@ -152,7 +152,8 @@ static void cancel_task(struct response *response, uint32_t stream)
 {
 	const struct mcp_request *request = response->request;
 
-	if (!journal_stream_is_active(*request->stored, stream)) {
+	if (!journal_stream_is_active(*request->stored, stream,
+	                              &(struct journal_event){.task = true})) {
 		response_send_error(response, 200, response->task_request_id, RPC_INVALID_PARAMS,
 		                    ended_message);
 		return;

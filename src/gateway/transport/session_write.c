@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gateway/call/journal.h"
+#include "gateway/call/journal_payload.h"
 #include "gateway/catalog/endpoint.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/catalog/subscribe.h"
@@ -325,21 +326,25 @@ void handle_subscribe(struct mcp_request *request)
 void append_client_event(struct mcp_request *request, const struct session_id *session,
                          uint32_t stream, const struct journal_event *e, const json_t *id)
 {
-	struct session_write *w = session_write_new(request, session, id);
-	json_t *result = mcp_add_result_meta(json_object());
 	struct journal_event stamped = *e;
+	struct session_write *w = NULL;
 	struct buf event;
+	json_t *result;
 
+	stamped.wall_ms = frontend_wall_ms(request->gateway->frontend);
+	buf_init(&event, SIZE_MAX);
+	if (journal_event_store(request->gateway, session, &stamped, e->sealed, &event))
+		w = session_write_new(request, session, id);
+	else
+		request_send_keyless(request, id);
 	if (w == NULL) {
-		json_decref(result);
+		buf_close(&event);
 		return;
 	}
+	result = mcp_add_result_meta(json_object());
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
 	json_decref(result);
-	stamped.wall_ms = frontend_wall_ms(request->gateway->frontend);
-	buf_init(&event, SIZE_MAX);
-	journal_event_encode(&event, &stamped);
 	w->call.head.lifetime = journal_lifetime(e, 0);
 	state_append(frontend_state(request->gateway->frontend), &w->call, stream, 0,
 	             (struct bytes_view){event.base, event.len});

@@ -26,7 +26,8 @@ void handle_set_level(struct mcp_request *request);
 void handle_subscribe(struct mcp_request *request);
 
 /* Append e to a call's journal on behalf of a client. Once it is committed, respond with an empty
- * result for JSON-RPC request id, or with 202 if id is NULL. */
+ * result for JSON-RPC request id, or with 202 if id is NULL. If e->sealed is set and this node has
+ * no key, respond with 503 instead. */
 void append_client_event(struct mcp_request *request, const struct session_id *session,
                          uint32_t stream, const struct journal_event *e, const json_t *id);
 

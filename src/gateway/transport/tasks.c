@@ -88,7 +88,9 @@ static void handle_task_get(struct response *response, const struct task_status 
 static void handle_task_update(struct response *response, const struct task_status *status)
 {
 	json_t *responses = json_object();
-	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE, .number = status->input_number};
+	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE,
+	                          .number = status->input_number,
+	                          .sealed = status->sealed};
 	const char *name;
 	json_t *input;
 	struct buf text;

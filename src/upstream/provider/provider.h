@@ -64,6 +64,7 @@ struct provider {
 	/* Return how long a call of the entry may run without progress, in milliseconds. The
 	 * provider enforces that itself. NULL means PROVIDER_TIMEOUT_DEFAULT_MS. */
 	int64_t (*timeout_ms)(const struct catalog_entry *entry);
+	bool describes_node; /* its results are about this node, so no other may run its calls */
 };
 
 /* Callback that receives the client's responses to call_request_input(), keyed by the names of the

@@ -27,7 +27,7 @@ struct secrets_settings {
 static const struct config_key keys[] = {
 	{ .name = "secrets_key_file", .type = CONFIG_STRING, .offset = offsetof(struct secrets_settings, key_file),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_SECRETS_KEY_FILE",
-	  .help = "File with the keys that encrypt personal secrets, logins and upstreams' cookies (doc/guides/sign-in.md). Must be the same on all members and outside data_dir, and is reloaded when it changes. Default: none." },
+	  .help = "File with the keys that encrypt stored arguments and results, personal secrets, logins and upstreams' cookies (doc/guides/sign-in.md). Must be the same on all members and outside data_dir, and is reloaded when it changes. Default: none." },
 	{0},
 };
 /* clang-format on */
@@ -139,14 +139,17 @@ static const struct cli_subcommand subcommands[] = {
 static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s *loop)
 {
 	(void)arg;
-	personal_secrets_open(f);
+	if (secrets_are_enabled())
+		personal_secrets_open(f);
 	return key_file_open(f, loop);
 }
 
 static void tick_service(void *arg)
 {
+	const bool changed = key_file_tick();
+
 	(void)arg;
-	key_file_set_alarm(personal_secrets_tick(key_file_tick()));
+	key_file_set_alarm(secrets_are_enabled() ? personal_secrets_tick(changed) : NULL);
 }
 
 static void close_service(void *arg)
@@ -162,16 +165,17 @@ static enum status start_secrets(struct feature_context *self)
 	const char *path = ((const struct secrets_settings *)self->settings)->key_file;
 	struct feature_host *host = self->host;
 
+	key_file_configure(path[0] == '\0' ? NULL : path, host->config->node_name);
+	host->gateway_config.sealing_keys = secrets_sealing_keys;
+	self->service.ops = &ops;
 	if (path[0] == '\0')
 		return ST_OK;
 	if (is_inside(path, host->config->data_dir)) {
 		log_line(host->log, LOG_ERROR, INSIDE_DATA_DIR);
 		return ST_INVALID;
 	}
-	key_file_configure(path, host->config->node_name);
 	host->gateway_config.keyring = secrets_keyring;
 	host->gateway_config.user_credentials[USER_CREDENTIAL_SECRET] = &personal_secret_source;
-	self->service.ops = &ops;
 	return ST_OK;
 }
 

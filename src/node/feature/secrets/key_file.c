@@ -27,9 +27,10 @@ static struct {
 	struct frontend *frontend;
 	struct file_watch *watch;
 	struct keyring keyring;
-	const char *cause; /* why the file is unusable, or NULL */
-	bool wrong;        /* it lacks the key that seals */
-	bool changed;      /* since the last tick */
+	struct keyring previous; /* the last usable one, while it has the key that seals */
+	const char *cause;       /* why the file is unusable, or NULL */
+	bool wrong;              /* it lacks the key that seals */
+	bool changed;            /* since the last tick */
 	struct table_mirror mirror;
 	struct replica_request write;
 	int64_t retry_us; /* no write before this time */
@@ -70,6 +71,27 @@ static const struct table_row *find_row(const char *key)
 	return table_mirror_find(&keys.mirror, key, frontend_wall_ms(keys.frontend));
 }
 
+/* Return the report of another node that has secrets_key_file, or NULL. */
+static const struct table_row *find_other_report(void)
+{
+	for (size_t i = 0; i < keys.mirror.n_rows; i++) {
+		const struct table_row *row = &keys.mirror.rows[i];
+
+		if (row->key.len > 0 && row != find_row(keys.node) &&
+		    table_row_is_live(row, frontend_wall_ms(keys.frontend)))
+			return row;
+	}
+	return NULL;
+}
+
+struct sealing_keys secrets_sealing_keys(void)
+{
+	return (struct sealing_keys){.required = keys.path != NULL || keys.mirror.lost ||
+	                                         find_other_report() != NULL,
+	                             .usable = secrets_keyring() != NULL,
+	                             .keyring = keys.previous.n_keys > 0 ? &keys.previous : NULL};
+}
+
 /* Until the cluster has chosen, the oldest key is the one that other nodes most likely have. */
 static void select_key(struct table_mirror *mirror)
 {
@@ -80,6 +102,10 @@ static void select_key(struct table_mirror *mirror)
 	                              !keyring_is_lost(&keys.keyring, sealing->value));
 	keys.keyring.sealing = index < 0 ? 0 : (size_t)index;
 	keys.changed = true;
+	if (secrets_keyring() != NULL)
+		keys.previous = keys.keyring;
+	else if (sealing != NULL && keyring_find(&keys.previous, sealing->value) < 0)
+		OPENSSL_cleanse(&keys.previous, sizeof keys.previous);
 }
 
 static void reload(void)
@@ -118,7 +144,7 @@ static void on_written(struct replica_request *write, const struct ipc_reply *re
 	(void)write;
 	if (st != ST_OK && st != ST_REFUSED)
 		keys.retry_us = frontend_now_us(keys.frontend) + RETRY_US;
-	if (st != ST_OK || row.expires_ms != 0)
+	if (st != ST_OK || row.expires_ms != 0 || keys.path == NULL)
 		return;
 	(void)snprintf(text, sizeof text,
 	               "secrets_key_file: the cluster now encrypts with key %.*s",
@@ -135,7 +161,13 @@ static void update_table(int64_t now_ms)
 	const struct table_row *sealing = find_row("");
 	struct table_request put = {.table = &keys_table, .action = TABLE_PUT, .key = ""};
 
-	if (!has_id(own, id) || own->expires_ms - now_ms < REPORT_LIFETIME_MS * 3 / 4) {
+	if (keys.path == NULL) {
+		if (own == NULL)
+			return;
+		put.action = TABLE_DELETE;
+		put.key = keys.node;
+		id = "";
+	} else if (!has_id(own, id) || own->expires_ms - now_ms < REPORT_LIFETIME_MS * 3 / 4) {
 		put.key = keys.node;
 		put.expires_ms = now_ms + REPORT_LIFETIME_MS;
 	} else if (secrets_keyring() != NULL && !has_id(sealing, id) &&
@@ -154,7 +186,7 @@ bool key_file_tick(void)
 {
 	bool changed;
 
-	if (file_watch_poll(keys.watch))
+	if (keys.path != NULL && file_watch_poll(keys.watch))
 		reload();
 	if (keys.write.id == 0 && frontend_is_serving(keys.frontend) && !keys.mirror.lost &&
 	    frontend_now_us(keys.frontend) >= keys.retry_us)
@@ -167,6 +199,7 @@ bool key_file_tick(void)
 void key_file_set_alarm(const char *missing_id)
 {
 	const struct table_row *sealing = find_row("");
+	const struct table_row *other = keys.path == NULL ? find_other_report() : NULL;
 	char text[ALARM_TEXT_MAX] = "";
 	char id[KEYRING_ID_LEN + 1];
 
@@ -175,12 +208,19 @@ void key_file_set_alarm(const char *missing_id)
 		               (const char *)sealing->value.at);
 		missing_id = id;
 	}
-	if (keys.cause != NULL)
+	if (other != NULL)
+		(void)snprintf(
+		    text, sizeof text,
+		    "secrets_key_file is set on %.*s but not on this node, which therefore "
+		    "runs no mutating calls. Copy the file, set it and restart this node",
+		    (int)(other->key.len < 200 ? other->key.len : 200),
+		    (const char *)other->key.at);
+	else if (keys.cause != NULL)
 		(void)snprintf(text, sizeof text,
 		               "cannot use %.200s: %.100s. Nothing was deleted; copy the file from "
 		               "another node",
 		               keys.path, keys.cause);
-	else if (missing_id != NULL)
+	else if (missing_id != NULL && keys.path != NULL)
 		(void)snprintf(
 		    text, sizeof text,
 		    "%.200s lacks key %.8s. Nothing was deleted; copy the file from another "
@@ -205,6 +245,8 @@ enum status key_file_open(struct frontend *f, struct uv_loop_s *loop)
 	keys.write.on_reply = on_written;
 	keys.mirror = (struct table_mirror){.table = &keys_table, .on_change = select_key};
 	frontend_mirror_table(f, &keys.mirror);
+	if (keys.path == NULL)
+		return ST_OK;
 	reload();
 	return file_watch_open(loop, keys.path, &keys.watch);
 }
@@ -218,5 +260,6 @@ void key_file_stop_watching(void)
 void key_file_close(void)
 {
 	table_mirror_close(&keys.mirror);
+	OPENSSL_cleanse(&keys.previous, sizeof keys.previous);
 	OPENSSL_cleanse(&keys.keyring, sizeof keys.keyring);
 }

@@ -1,13 +1,17 @@
 /* The node's copy of secrets_key_file, and the cluster's choice of the key that seals.
  *
  * Each node reports its newest key in a replicated table. That key starts to seal once all nodes
- * have reported it. A file that lacks the key that seals is wrong, and is not used at all. */
+ * have reported it. A file that lacks the key that seals is wrong, and is not used at all.
+ *
+ * A node without the setting withdraws its report. It must not store plaintext while another node
+ * has one, so encryption starts with the first node that has a key and ends with the last. */
 #ifndef NODE_FEATURE_SECRETS_KEY_FILE_H
 #define NODE_FEATURE_SECRETS_KEY_FILE_H
 
 #include <stdbool.h>
 
 #include "auth/vault/keyring.h"
+#include "gateway/core/sealing.h"
 
 struct frontend;
 struct uv_loop_s;
@@ -20,6 +24,9 @@ bool secrets_are_enabled(void);
  * key gets status 503. keyring_seal() and keyring_unseal() accept NULL. HTTP thread only. */
 const struct keyring *secrets_keyring(void);
 
+/* Implement gateway_config.sealing_keys. HTTP thread only. */
+struct sealing_keys secrets_sealing_keys(void);
+
 /* --- For this feature ------------------------------------------------------------------------ */
 
 /* Read a key file into text, which this initializes, and parse it. On failure, *ret_cause is a
@@ -29,7 +36,8 @@ CHECKED enum status key_file_read(const char *path, struct buf *text, struct key
 /* Erase and free text, and erase keyring unless it is NULL. */
 void key_file_wipe(struct buf *text, struct keyring *keyring);
 
-/* Set the file's path and this node's name, both borrowed, before the HTTP thread starts. */
+/* Set the file's path, or NULL, and this node's name, both borrowed, before the HTTP thread starts.
+ */
 void key_file_configure(const char *path, const char *node);
 /* Load the file from a service's open callback. Returns ST_OK, even if it is unusable, or ST_NOMEM.
  */

@@ -73,7 +73,6 @@ TEST(malformed_message_is_rejected)
 		assert_int_equal(forwarded_message_decode((struct bytes_view){b.base, len}, &f),
 		                 ST_MALFORMED);
 	assert_rejected_with_byte(&b, 0, 'z');        /* type */
-	assert_rejected_with_byte(&b, 1, 0x80);       /* flags */
 	assert_rejected_with_byte(&b, b.len - 3, 99); /* protocol version */
 	buf_close(&b);
 }
