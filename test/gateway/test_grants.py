@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import json
 import os
 import re
 import threading
@@ -167,7 +168,8 @@ def test_key_file_vanishes_during_refresh(site):
         wait_until(lambda: all(node.log.grep("Nothing was deleted") for node in lab.nodes), 30, "the alarm is raised")
     os.rename(lab.key_file + ".away", lab.key_file)
     for user in site.users:
-        wait_until(lambda user=user: user.call("notes_whoami") == "alice", 10, "the grant works again")
+        wait_until(lambda user=user: '"text": "alice"' in json.dumps(user.request("tools/call", name="notes_whoami")), 10,
+                   "the grant works again")
     assert site.notes.counts == {"refresh_token": 1}
 
 

@@ -1,4 +1,4 @@
-"""Personal secrets, the key file and upstreams' cookies. See doc/guides/sign-in.md."""
+"""Personal secrets, the key file, upstreams' cookies and stored calls. See doc/guides/sign-in.md."""
 
 import base64
 import concurrent.futures
@@ -12,10 +12,12 @@ import uuid
 
 import pytest
 
+import busy
 import sanitizers
 import team
 from diagnostics import alarms
-from gateway import processes, rewrite
+from gateway import Gateway, processes, rewrite
+from host import previous_release
 from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, Log, server_path, wait_until
 from sign_in_cluster import SignInCluster, new_key_line, write_private
@@ -256,10 +258,10 @@ def test_key_file(lab):
     done = first.run("erlmcp", "validate")
     assert done.returncode != 0 and "secrets.key" in done.stdout + done.stderr, done
     wait_for_alarm(lab, "cannot use")
-    assert "alarm secrets_key" in erin.call("local_env")
+    assert "alarm secrets_key" in erin.request("tools/call", name="local_env")["error"]["message"]
     write_private(lab.key_file, old)
     wait_for_alarm(lab, f'add the line "lost {key_id}"')
-    assert "alarm secrets_key" in erin.call("local_env")
+    assert "alarm secrets_key" in erin.request("tools/call", name="local_env")["error"]["message"]
     write_private(lab.key_file, new)
     wait_for_alarm(lab, "no alarm")
     assert all(erin.call_on(node, "local_env") == f"erin {secret.upper()}" for node in lab.nodes)
@@ -297,3 +299,221 @@ def test_cookies_follow_their_session(lab):
     for text in *lab.pasted, *(cookie.partition("=")[2] for cookie in lab.web.cookies.values()), key:
         assert text.encode() not in stored, text
     assert base64.urlsafe_b64decode(key + "=") not in stored
+
+
+KEY_FILE = "ERLMCP_SECRETS_KEY_FILE"
+KINDS = {"argument", "audited", "question", "answer", "result", "notification", "status", "legacy"}
+
+
+def keyed_cluster(n_nodes, **states):
+    """Return a cluster whose nodes each have a copy of one key file, and an upstream of busy_server.py per state."""
+    confidential = {"command": "python3", "args": [server_path("confidential_server.py")], "prefix": ""}
+    lab = Gateway(n_nodes, confidential=confidential,
+                  **{name: busy.upstream(state=state, prefix=f"{name}_") for name, state in states.items()})
+    lab.settings.update(RELAXED_TIMEOUTS, **team.SETTINGS, ERLMCP_AUDIT_LOG_ARGUMENTS="true")
+    lab.key = new_key_line()
+    for node in lab.nodes:
+        node.key_file = write_private(os.path.join(lab.directory, f"key{node.host}"), lab.key)
+        node.settings.update({KEY_FILE: node.key_file, "ERLMCP_AUDIT_LOG": os.path.join(lab.directory, f"audit{node.host}")})
+    return lab
+
+
+def state_of(lab):
+    """Return the bytes of a backup and of all Raft files."""
+    backup = pathlib.Path(lab.directory, "state.backup")
+    backup.unlink(missing_ok=True)
+    team.admin(lab.nodes[0], "backup", str(backup))
+    files = [path for node in lab.nodes for path in pathlib.Path(node.data, "raft").rglob("*") if path.is_file()]
+    return b"".join(path.read_bytes() for path in (backup, *files))
+
+
+def wait_for_version(lab, version):
+    wait_until(lambda: all(f"state_version => {version}" in node.eval("erlmcp_cluster_sync:get_sync_status().")
+                           for node in lab.nodes), WAIT_TIMEOUT_S, f"the state version is {version}")
+
+
+def wait_listed(user, lab, *tools):
+    for user.node in lab.nodes:
+        wait_until(lambda: all(f"'{tool}'" in str(user.request("tools/list")) for tool in tools), WAIT_TIMEOUT_S, "tools are listed")
+
+
+def readable_kinds(lab, key):
+    """Store each kind of message, passing it between nodes, and return the KINDS that are stored in plaintext."""
+    tag, (first, second, third) = uuid.uuid4().hex, (lab.nodes * 3)[:3]
+    user = team.User(first, "alice", key).initialize(elicitation={})
+    wait_listed(user, lab, "job")
+    with user.send("GET") as notifications:
+        for tool, kind in ("write", "audited"), ("read", "argument"):
+            user.node = first
+            with user.post("tools/call", name=tool, arguments={"tag": tag, "note": f"{kind}-{tag}"}) as stream:
+                question = json.loads(read_until(stream, f"question-{tag}")[6:])
+                user.node = second
+                answer = {"action": "accept", "content": {"answer": f"answer-{tag}"}}
+                assert user.send("POST", {"jsonrpc": "2.0", "id": question["id"], "result": answer}).status == 202
+                read_until(stream, f"result-{tag} answer-{tag}")
+            read_until(notifications, f"notification-{tag}")
+    task = user.request("tools/call", name="job", arguments={"tag": tag}, task={})["result"]["task"]["taskId"]
+    user.node = first
+    wait_until(lambda: f"status-{tag}" in str(user.request("tasks/get", taskId=task)), WAIT_TIMEOUT_S, "the status is stored")
+
+    legacy = team.User(third, "alice", key)
+    with legacy.send("GET", path="/sse") as stream:
+        endpoint, legacy.node = "/" + read_until(stream, "data: ").split()[1], first
+        for message in (legacy.message("initialize", protocolVersion="2024-11-05", capabilities={}),
+                        legacy.message("tools/call", name="own_read", arguments={"tag": f"legacy-{tag}"})):
+            assert legacy.send("POST", message, endpoint).status == 202
+            response = read_until(stream, '"result"')
+        assert f"legacy-{tag}" in response
+    state = state_of(lab)
+    return {kind for kind in KINDS if f"{kind}-{tag}".encode() in state}
+
+
+def test_control_without_key():
+    """without a key, the search finds each kind of message"""
+    with keyed_cluster(1, own="session") as lab:
+        node, = lab.nodes
+        node.settings[KEY_FILE] = ""
+        lab.serve("confidential", "own")
+        assert readable_kinds(lab, team.create_key(node, "alice")) == KINDS
+
+
+def test_stored_calls_are_sealed():
+    """beside 0.4.0, all that it can do without is encrypted; after the upgrade, everything is, without base64"""
+    release = previous_release(version="0.4.0")
+    with keyed_cluster(3, own="session") as lab:
+        first, _, last = lab.nodes
+        current, last.release = last.release, release
+        lab.serve("confidential", "own")
+        key = team.create_key(first, "alice")
+        assert readable_kinds(lab, key) == {"argument", "answer"}
+        client = busy.Caller(first, "2025-11-25", key=key)
+        message = client.message("tools/call", name="own_write", arguments={"tag": "before"})
+        assert [client.send(node, message, "once") for node in lab.nodes] == [(200, "before")] * 3
+
+        last.stop()
+        last.release = current
+        last.start()
+        lab.wait_fully_connected()
+        wait_for_version(lab, 2)
+        assert not readable_kinds(lab, key)
+        assert client.send(last, message, "once") == (200, "before") and busy.effects(lab) == {"before": 1}
+        before = len(pathlib.Path(lab.directory, "state.backup").read_bytes())
+        assert client.send(first, client.message("tools/call", name="own_write", arguments={"tag": "a", "bytes": 200000})) == (200, "a")
+        state_of(lab)
+        assert 190000 < len(pathlib.Path(lab.directory, "state.backup").read_bytes()) - before < 210000
+
+        pathlib.Path(lab.directory, "hold").touch()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            pool.submit(client.send, first, client.message("tools/call", name="own_write", arguments={"tag": "interrupted"}))
+            try:
+                wait_until(lambda: busy.effects(lab)["interrupted"], WAIT_TIMEOUT_S, "the call runs")
+            finally:
+                first.kill9()
+        logs = [Log(node.settings["ERLMCP_AUDIT_LOG"]) for node in lab.others(first)]
+        wait_until(lambda: any(log.grep('"recovered":true.*"arguments".*interrupted') for log in logs), WAIT_TIMEOUT_S,
+                   "another node recovers the audit record with its arguments")
+
+
+def wait_for_alarms(lab, *texts):
+    wait_until(lambda: all(text in alarms(node).get("secrets_key", "none") for node, text in zip(lab.nodes, texts)),
+               WAIT_TIMEOUT_S, f"the alarms are {texts}")
+
+
+def check_sent_elsewhere(key, keyless, keyed):
+    """Check that a client whose prompt or HTTP+SSE stream reaches a node without a key can continue at another."""
+    user, tag = team.User(keyless, "alice", key).initialize(elicitation={}), uuid.uuid4().hex
+    event_id = re.findall(r"^id: (\S+)", user.post("tools/call", name="write", arguments={"tag": tag}).read().decode(), re.M)[-1]
+    user.node = keyed
+    with user.send("GET", headers={"Last-Event-ID": event_id}) as stream:
+        question = json.loads(read_until(stream, f"question-{tag}")[6:])
+        answer = {"jsonrpc": "2.0", "id": question["id"], "result": {"action": "accept", "content": {"answer": "yes"}}}
+        for user.node, status in (keyless, 503), (keyed, 202):
+            assert user.send("POST", answer).status == status
+        read_until(stream, f"result-{tag} yes")
+    legacy = team.User(keyed, "alice", key)
+    with legacy.send("GET", path="/sse") as stream:
+        endpoint, legacy.node = "/" + read_until(stream, "data: ").split()[1], keyless
+        assert legacy.send("POST", legacy.message("ping"), endpoint).status == 503
+        assert legacy.send("POST", {"jsonrpc": "2.0", "method": "notifications/initialized"}, endpoint).status == 202
+    assert legacy.send("GET", path="/sse").read().startswith(b"retry: ")
+    return tag
+
+
+def test_node_without_key():
+    """a node without the key passes calls on, none runs unprotected, and the key can be turned on and off node by node"""
+    with keyed_cluster(3, own="session", shared="shared") as lab:
+        first, second, last = lab.nodes
+        for node in lab.nodes:
+            node.settings[KEY_FILE] = ""
+        lab.serve("own", "shared")
+        wait_for_version(lab, 2)
+        user = team.User(first, "alice").initialize()
+        wait_listed(user, lab, "own_write", "shared_write", "write")
+        client, tags = busy.Caller(first, "2025-11-25", key=user.key), []
+
+        def message(tool, **arguments):
+            tags.append(f"{tool}-{uuid.uuid4().hex}")
+            return client.message("tools/call", name=tool, arguments={"tag": tags[-1], **arguments})
+
+        def call_everywhere():
+            for node in reversed(lab.nodes):
+                for tool in "own_write", "shared_write", "shared_read":
+                    status, text = client.send(node, message(tool, ms=30))
+                    assert status == 200 and text == tags[-1], (node, text)
+
+        def restart(node, key_file):
+            node.stop()
+            node.settings[KEY_FILE] = key_file
+            node.start()
+            lab.wait_fully_connected()
+            wait_listed(user, lab, "own_write", "shared_write")
+
+        call_everywhere()
+        assert tags[0].encode() in state_of(lab)
+        tags.clear()
+        restart(first, first.key_file)
+        wait_for_alarms(lab, "none", "but not on this node", "but not on this node")
+        call_everywhere()
+        tags.append(check_sent_elsewhere(user.key, last, first))
+        stored = message("own_write")
+        assert client.send(first, stored, "stored") == (200, tags[-1])
+        assert client.send(last, stored, "stored")[1] != tags[-1] and busy.effects(lab)[tags[-1]] == 1
+        assert client.send(first, stored, "stored") == (200, tags[-1])
+        restart(second, second.key_file)
+        call_everywhere()
+
+        hold = pathlib.Path(lab.directory, "hold")
+        hold.touch()
+        running = message("shared_write")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            held = pool.submit(client.send, first, running, "held")
+            try:
+                wait_until(lambda: busy.effects(lab)[tags[-1]], WAIT_TIMEOUT_S, "the call runs")
+                os.unlink(first.key_file)
+                wait_for_alarms(lab, "cannot use")
+            finally:
+                hold.unlink()
+            assert held.result() == client.send(second, running, "held") == (200, tags[-1])
+        call_everywhere()
+
+        write_private(second.key_file, new_key_line())
+        wait_for_alarms(lab, "cannot use", "lacks key", "but not on this node")
+        refused = message("own_write")
+        for node in lab.nodes:
+            status, text = client.send(node, refused, "refused")
+            assert status == 503 and "not executed" in text and "secrets_key_file" in text, text
+        assert not busy.effects(lab)[tags[-1]]
+        for node in first, last:  # with and without earlier keys
+            assert client.send(node, message("shared_read", ms=1200)) == (200, tags[-1])
+        write_private(first.key_file, lab.key)
+        wait_for_alarms(lab, "none")
+        assert client.send(first, refused, "refused") == (200, refused["params"]["arguments"]["tag"])
+        state = state_of(lab)
+        assert not [tag for tag in tags if tag.encode() in state]
+
+        for node in second, first:
+            restart(node, "")
+        wait_for_alarms(lab, "none", "none", "none")
+        call_everywhere()
+        assert "lacks the key that encrypted it" in client.send(last, running, "held")[1]
+        assert set(busy.effects(lab).values()) == {1}

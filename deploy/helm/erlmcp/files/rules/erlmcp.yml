@@ -374,7 +374,7 @@ groups:
           severity: warning
         annotations:
           summary: "The secrets key is missing or wrong"
-          description: "{{ $labels.instance }} cannot decrypt personal secrets or logins. Copy secrets_key_file from another node."
+          description: "{{ $labels.instance }} runs no mutating calls, and cannot decrypt secrets or logins. Copy secrets_key_file from another node."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: network engineer, 1 hour
       - alert: ErlmcpCertificateExpiring
