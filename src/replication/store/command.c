@@ -228,7 +228,8 @@ static bool lifetime_is_valid(const struct command *cmd)
 	const enum lifetime_kind kind = cmd->head.lifetime.kind;
 
 	return kind == LIFETIME_NONE || cmd->type == COMMAND_APPEND ||
-	       (cmd->type == COMMAND_PUT && kind == LIFETIME_RENEWABLE);
+	       (cmd->type == COMMAND_PUT &&
+	        (kind == LIFETIME_RENEWABLE || kind == LIFETIME_AT_LEAST));
 }
 
 static enum status decode_body(struct cursor *c, struct command *cmd)

@@ -11,9 +11,7 @@
  * for the tables, so that a user who has filled the store can still be blocked. */
 static bool is_exempt(const struct store *s, const struct command *cmd, size_t bytes)
 {
-	const struct session_id tables = tables_session();
-
-	return memcmp(&cmd->id, &tables, sizeof tables) == 0 && s->bytes + bytes <= STORE_BYTES_MAX;
+	return is_tables_session(&cmd->id) && s->bytes + bytes <= STORE_BYTES_MAX;
 }
 
 /* Return the limit that creating this session would exceed, or RESULT_OK. */
@@ -205,6 +203,8 @@ static enum status execute_put(struct store *s, const struct command *cmd,
 {
 	struct kv_entry *entry;
 	struct key_slot slot;
+	int64_t expires_ms;
+	int32_t old_len;
 	enum status st;
 
 	if (!find_key_slot(s, cmd, &slot, reply))
@@ -215,10 +215,14 @@ static enum status execute_put(struct store *s, const struct command *cmd,
 	st = kv_entry_new(&cmd->id, &cmd->key, &cmd->fields.strings[0], s->index, &entry);
 	if (st != ST_OK)
 		return st;
+	expires_ms = lifetime_of_put(s, cmd, slot.old == NULL ? 0 : slot.old->expires_ms);
+	old_len = slot.old == NULL ? -1 : (int32_t)slot.old->value_len;
 	store_begin_change(s, &slot.session->object);
 	st = session_key_put(slot.session, slot.index, slot.old != NULL, entry);
 	if (st == ST_OK) {
-		session_set_key_expiry(slot.session, entry, lifetime_of_put(s, cmd));
+		session_set_key_expiry(slot.session, entry, expires_ms);
+		table_changes_add(s, &cmd->id, (struct bytes_view){cmd->key.bytes, cmd->key.len},
+		                  old_len, (int32_t)entry->value_len);
 		record_session_write(s, slot.session, cmd, reply);
 	}
 	store_end_change(s, &slot.session->object);
@@ -238,6 +242,8 @@ static enum status execute_unset(struct store *s, const struct command *cmd,
 		reply->result = RESULT_NO_KEY;
 		return ST_OK;
 	}
+	table_changes_add(s, &cmd->id, (struct bytes_view){cmd->key.bytes, cmd->key.len},
+	                  (int32_t)slot.old->value_len, -1);
 	store_begin_change(s, &slot.session->object);
 	session_key_remove(slot.session, slot.index);
 	record_session_write(s, slot.session, cmd, reply);

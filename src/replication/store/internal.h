@@ -4,6 +4,7 @@
 #define REPLICATION_STORE_INTERNAL_H
 
 #include <stdbool.h>
+#include <string.h>
 
 #include "lib/base/queue.h"
 #include "replication/store/bucket.h"
@@ -14,6 +15,7 @@
 #include "replication/store/session.h"
 #include "replication/store/snapshot.h"
 #include "replication/store/store.h"
+#include "replication/store/table_changes.h"
 
 /* Hash seeds that provide domain separation between the components of the store digest. */
 enum {
@@ -75,7 +77,17 @@ struct store {
 	struct store_snapshot
 	    *snapshots[ACTIVE_SNAPSHOTS_MAX]; /* snapshots in progress; borrowed */
 	unsigned n_snapshots;                 /* number of snapshots in progress */
+	struct table_change *table_changes;   /* ring of TABLE_CHANGES_MAX, or NULL; owned */
+	uint64_t table_position;              /* of the next change; see table_changes.h */
 };
+
+/* Return whether id is that of tables_session(). */
+static inline bool is_tables_session(const struct session_id *id)
+{
+	const struct session_id tables = tables_session();
+
+	return memcmp(id, &tables, sizeof tables) == 0;
+}
 
 /* Return the contribution to the store digest of o, the deduplication record of one node process
  * that submits commands. */

@@ -10,41 +10,47 @@
 
 /* A command that was sent just before the upgrade has no lifetime either, so these rules also apply
  * to later writes. They are part of STATE_VERSION_LIFETIMES. */
-enum { ADOPTED_JOURNAL_MS = 3600 * 1000 };          /* the longest retention, that of a task */
-#define ADOPTED_ROW_MS ((int64_t)31 * 86400 * 1000) /* longer than an unused login lasts */
+enum { ADOPTED_JOURNAL_MS = 3600 * 1000 }; /* the longest retention, that of a task */
+#define DAY_MS ((int64_t)86400 * 1000)
 
 static bool is_journal(const struct session *session, uint32_t stream)
 {
 	return (stream & STREAM_JOURNAL_BIT) != 0 && principals_is_mcp_session(session);
 }
 
-/* A row that expires is named "/TABLE/KEY", and its value starts with a Unix time
- * (replication/table/layout.h). The minimum limits what a leader with a wrong clock can do. */
+static bool starts_with(struct bytes_view key, const char *prefix)
+{
+	return key.len >= strlen(prefix) && memcmp(key.at, prefix, strlen(prefix)) == 0;
+}
+
+/* A row that expires is named "/TABLE/KEY", and its value starts with a Unix time other than 0
+ * (replication/table/layout.h). The leader's wall clock may be wrong, so the row gets the longest
+ * lifetime that its table has in 0.4.0. */
 static int64_t adopted_row_expiry_ms(const struct session_id *id, struct bytes_view key,
                                      struct bytes_view value, const struct command_header *head)
 {
-	const struct session_id tables = tables_session();
 	struct cursor in = cursor_of(value.at, value.len);
 	uint64_t wall_ms;
-	int64_t left_ms;
 
-	if (memcmp(id, &tables, sizeof tables) != 0 || key.at[0] != '/' ||
-	    cursor_u64(&in, &wall_ms) != ST_OK || wall_ms == 0 || wall_ms > INT64_MAX)
+	if (!is_tables_session(id) || key.at[0] != '/' || cursor_u64(&in, &wall_ms) != ST_OK ||
+	    wall_ms == 0)
 		return 0;
-	left_ms = (int64_t)wall_ms - head->wall_ms;
-	if (left_ms > (int64_t)LIFETIME_MAX_MS)
-		return 0;
-	return log_time_after(head->now_ms, left_ms > ADOPTED_ROW_MS ? left_ms : ADOPTED_ROW_MS);
+	return log_time_after(head->now_ms, starts_with(key, "/browser_sessions/") ? DAY_MS / 3
+	                                    : starts_with(key, "/secrets_keys/")   ? DAY_MS
+	                                                                           : 30 * DAY_MS);
 }
 
 /* --- Setting lifetimes ----------------------------------------------------------------------- */
 
-int64_t lifetime_of_put(const struct store *s, const struct command *cmd)
+int64_t lifetime_of_put(const struct store *s, const struct command *cmd, int64_t old_ms)
 {
 	const struct command_header *head = &cmd->head;
+	const int64_t expires_ms = log_time_after(head->now_ms, (int64_t)head->lifetime.value);
 
+	if (head->lifetime.kind == LIFETIME_AT_LEAST && old_ms > expires_ms)
+		return old_ms;
 	if (head->lifetime.kind != LIFETIME_NONE)
-		return log_time_after(head->now_ms, (int64_t)head->lifetime.value);
+		return expires_ms;
 	if (s->version < STATE_VERSION_LIFETIMES)
 		return 0;
 	return adopted_row_expiry_ms(&cmd->id, (struct bytes_view){cmd->key.bytes, cmd->key.len},
@@ -108,10 +114,9 @@ static void adopt_session(struct store *s, struct session *session, void *arg)
 {
 	const struct command_header *head = arg;
 	const struct streams *streams = session_part(session, PART_STREAMS);
-	const struct session_id tables = tables_session();
 	struct stream_view stream;
 
-	if (streams == NULL && memcmp(&session->object.id, &tables, sizeof tables) != 0)
+	if (streams == NULL && !is_tables_session(&session->object.id))
 		return;
 	store_begin_change(s, &session->object);
 	for (size_t i = 0; streams != NULL && i < streams_count(streams); i++) {
@@ -147,6 +152,14 @@ void lifetime_expire(struct store *s, struct session *session, int64_t now_ms)
 	if (session->due_ms > now_ms)
 		return;
 	store_begin_change(s, &session->object);
+	for (uint32_t i = 0; i < session->n_keys; i++) {
+		const struct kv_entry *entry = session->keys[i];
+
+		if (entry->expires_ms != 0 && entry->expires_ms <= now_ms)
+			table_changes_add(s, &session->object.id,
+			                  (struct bytes_view){entry->bytes, entry->key_len},
+			                  (int32_t)entry->value_len, -1);
+	}
 	session_expire_keys(session, now_ms);
 	if (session_part(session, PART_STREAMS) != NULL)
 		streams_expire(session_part(session, PART_STREAMS), now_ms);

@@ -7,8 +7,8 @@
 #include "replication/store/session.h"
 
 /* Return the time on the log clock at which the key that a put command writes is deleted, or 0 for
- * never. */
-int64_t lifetime_of_put(const struct store *s, const struct command *cmd);
+ * never. old_ms is that time for the key that it replaces, or 0. */
+int64_t lifetime_of_put(const struct store *s, const struct command *cmd, int64_t old_ms);
 
 /* Apply the lifetime of an append command that has just added its event to the session. Call it
  * before store_end_change(). Returns ST_OK or ST_NOMEM. */

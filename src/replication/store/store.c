@@ -42,6 +42,7 @@ enum status store_new(struct store **ret)
 	                                  .principal_sessions = PRINCIPAL_SESSIONS_DEFAULT,
 	                                  .principal_bytes = PRINCIPAL_BYTES_AUTO};
 	s->max_version = state_version_newest;
+	table_changes_forget(s);
 	*ret = s;
 	return ST_OK;
 err_store:
@@ -105,6 +106,7 @@ static void store_close(struct store *s)
 	dedup_close(&s->by_request_id);
 	principals_close(&s->principals);
 	free(s->checkpoints);
+	free(s->table_changes);
 }
 
 void store_free(struct store *s)
@@ -132,6 +134,8 @@ void store_replace(struct store *s, struct store *fresh)
 	fresh->watches = s->watches;
 	memcpy(fresh->result_counts, s->result_counts, sizeof fresh->result_counts);
 	fresh->events_cut = s->events_cut;
+	fresh->table_position = s->table_position;
+	table_changes_forget(fresh);
 	*s = *fresh;
 	queue_push(&fresh->expendable, &s->expendable); /* the new head replaces the old one */
 	queue_remove(&fresh->expendable);
@@ -294,6 +298,8 @@ void store_drop(struct store *s, struct object *o)
 	struct bucket *b = prepare_bucket_write(s, &o->id, o);
 
 	watch_table_mark_changed(s->watches, &o->id);
+	if (is_tables_session(&o->id))
+		table_changes_forget(s);
 	unaccount_object(s, b, o);
 	bucket_remove(b, o);
 	principals_remove(&s->principals, o);

@@ -56,10 +56,10 @@ enum lifetime_kind {
 	LIFETIME_NONE, /* a key lasts as long as its session; a stream keeps its lifetime */
 	/* The key or the whole stream is deleted `value` ms after this command. */
 	LIFETIME_RENEWABLE,
+	LIFETIME_AT_LEAST, /* likewise, unless it is already due to be deleted later */
 	/* The remaining kinds are for appends only. */
-	LIFETIME_AT_LEAST, /* likewise, unless the stream would last longer as it is */
-	LIFETIME_FINAL,    /* like LIFETIME_RENEWABLE, and later appends cannot change that */
-	LIFETIME_EVENT,    /* the event, and any before it, are trimmed after `value` ms */
+	LIFETIME_FINAL, /* like LIFETIME_RENEWABLE, and later appends cannot change that */
+	LIFETIME_EVENT, /* the event, and any before it, are trimmed after `value` ms */
 	/* The earlier event number `value` may be cut to EVENT_STUB_BYTES when a limit on bytes
 	 * would otherwise reject a write. A stream has at most one such event, and it is larger
 	 * than EXPENDABLE_BYTES_MIN; otherwise this has no effect. */
