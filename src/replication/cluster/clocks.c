@@ -127,9 +127,17 @@ void clocks_advance(struct cluster *c)
 		return;
 	detect_local_jump(c);
 	if (!median_offset(c, &median_us)) {
+		c->agreed_wall_offset_us = 0;
 		check_split_clocks(c);
 		return;
 	}
+	c->agreed_wall_offset_us =
+	    c->wall_offset_us + (abs_i64(median_us) > CLOCK_SKEW_MAX_US ? median_us : 0);
 	for (size_t i = 0; i < c->n_members; i++)
 		check_member_clock(c, &c->members[i], median_us);
+}
+
+int64_t clocks_agreed_wall_offset_us(const struct cluster *c)
+{
+	return c->agreed_wall_offset_us;
 }

@@ -23,4 +23,8 @@ void clocks_advance(struct cluster *c);
 struct clock_offset clocks_wall_offset(const struct cluster *c, const struct member *m,
                                        int64_t now_us);
 
+/* Return what to add to this node's monotonic time to get the Unix time of the median clock among
+ * the members that it reaches, in microseconds, or 0 if their clocks are evenly split. */
+int64_t clocks_agreed_wall_offset_us(const struct cluster *c);
+
 #endif

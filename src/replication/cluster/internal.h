@@ -165,18 +165,19 @@ struct cluster {
 	bool sole_voter;    /* this node is the only voter in the latest configuration */
 	bool bootstrap_committed; /* the first commit after bootstrap is known to have happened */
 
-	const struct raft_view *raft; /* Raft state for the current step; NULL between steps */
-	int64_t now_us;               /* time of the current or last step */
-	int64_t paused_us;            /* duration of the last stall between steps */
-	int64_t resumed_us;           /* when that stall ended, or 0 if there was none */
-	int64_t wall_us;              /* wall clock time at now_us; 0 if not supplied */
-	int64_t wall_offset_us;       /* wall_us - now_us at the previous check; initially 0 */
-	int64_t wall_jump_us;         /* size of the last wall clock jump */
-	int64_t wall_jumped_us;       /* when that jump occurred, or 0 */
-	uint64_t random;              /* random value supplied for the current step */
-	uint64_t term;                /* Raft term in the latest sample */
-	bool has_initial_stored;      /* Raft has started, so initial_stored is valid */
-	uint64_t initial_stored;      /* last stored index when Raft started */
+	const struct raft_view *raft;  /* Raft state for the current step; NULL between steps */
+	int64_t now_us;                /* time of the current or last step */
+	int64_t paused_us;             /* duration of the last stall between steps */
+	int64_t resumed_us;            /* when that stall ended, or 0 if there was none */
+	int64_t wall_us;               /* wall clock time at now_us; 0 if not supplied */
+	int64_t wall_offset_us;        /* wall_us - now_us at the previous check; initially 0 */
+	int64_t agreed_wall_offset_us; /* see clocks_agreed_wall_offset_us() */
+	int64_t wall_jump_us;          /* size of the last wall clock jump */
+	int64_t wall_jumped_us;        /* when that jump occurred, or 0 */
+	uint64_t random;               /* random value supplied for the current step */
+	uint64_t term;                 /* Raft term in the latest sample */
+	bool has_initial_stored;       /* Raft has started, so initial_stored is valid */
+	uint64_t initial_stored;       /* last stored index when Raft started */
 
 	size_t n_members;
 	size_t self; /* index of this node in members */

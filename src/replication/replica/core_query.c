@@ -3,7 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "replication/cluster/clocks.h"
 #include "replication/cluster/explain.h"
+#include "replication/replica/core_clock.h"
 #include "replication/replica/core_internal.h"
 
 void core_status(const struct core *c, struct cluster_status *status, struct raft_view *raft)
@@ -134,4 +136,9 @@ out:
 uint64_t core_rejected_count(const struct core *c)
 {
 	return c->requests.rejected;
+}
+
+int64_t core_agreed_wall_offset_us(const struct core *c)
+{
+	return clocks_agreed_wall_offset_us(c->cluster);
 }
