@@ -13,9 +13,14 @@ enum {
 	REQUEST_PERCENT = 50, /* chance per tick that all idle users send the same request */
 	CODE_TTL_MAX_MS = 600,
 	NUMBERS_MAX = 4096, /* counter values and codes per run */
+	WATCHED_MAX = 64,   /* rows whose deletion is checked, per run */
+	WATCHED_TTL_MAX_MS = 4000,
+	SWEEP_MAX_MS = 20000, /* on the log clock, from a row's time of deletion until it is gone */
 };
 
-static const struct table table = {.name = "simulated", .rows_max = 4, .bytes_max = 1024};
+static const struct table table = {.name = "simulated", .rows_max = 32, .bytes_max = 1024};
+static const struct table watched_table = {
+    .name = "watched", .rows_max = WATCHED_MAX, .bytes_max = 1024};
 
 enum step { READ_COUNTER, WRITE_COUNTER, ISSUE_CODE, REDEEM_CODE };
 
@@ -29,6 +34,19 @@ struct table_user {
 	int64_t sent_ms;   /* on the node's wall clock */
 };
 
+/* A row that is written, then rewritten with the same expiry through any node, and never deleted by
+ * a user. The times are on the log clock. */
+struct watched_row {
+	struct node *node; /* with the pending request, or NULL */
+	uint64_t revision; /* of the first put; 0 until that is acknowledged */
+	bool rewritten;
+	int64_t expires_ms; /* on the wall clock of the first put's node */
+	int64_t lifetime_ms;
+	int64_t earliest_ms; /* bounds on when it is to be deleted */
+	int64_t latest_ms;   /* 0 until a node has applied the first put */
+	char key[8];
+};
+
 struct table_users {
 	struct prng random;
 	uint64_t counter; /* the highest that was acknowledged or read */
@@ -36,6 +54,8 @@ struct table_users {
 	bool counted[NUMBERS_MAX];
 	bool redeemed[NUMBERS_MAX];
 	struct table_user list[USERS];
+	struct watched_row watched[WATCHED_MAX];
+	unsigned n_watched;
 };
 
 static void check_counter_read(struct table_user *user, const struct table_row *row)
@@ -87,6 +107,12 @@ static void on_done(void *arg, enum status st, const struct table_row *row)
 	user->node = NULL;
 }
 
+static bool is_running(const struct node *node)
+{
+	return node->state == PROCESS_UP && !node->paused && !node->is_foreign &&
+	       !process_is_stalled(node);
+}
+
 static void start_request(struct table_user *user, enum step step)
 {
 	struct world *w = user->world;
@@ -99,8 +125,7 @@ static void start_request(struct table_user *user, enum step step)
 	    .key = key,
 	    .value = {(const uint8_t *)&user->number, sizeof(uint64_t)}};
 
-	if (node->state != PROCESS_UP || node->paused || node->is_foreign ||
-	    process_is_stalled(node) || all->last_code == NUMBERS_MAX - 1)
+	if (!is_running(node) || all->last_code == NUMBERS_MAX - 1)
 		return;
 	user->node = node;
 	user->step = user->has_counter ? WRITE_COUNTER : step;
@@ -114,12 +139,93 @@ static void start_request(struct table_user *user, enum step step)
 		user->number = all->counter;
 	} else {
 		request.action = step == ISSUE_CODE ? TABLE_PUT : TABLE_DELETE;
-		request.expires_ms = user->sent_ms + prng_range(&all->random, 1, CODE_TTL_MAX_MS);
+		request.lifetime_ms = prng_range(&all->random, 1, CODE_TTL_MAX_MS);
+		request.expires_ms = user->sent_ms + request.lifetime_ms;
 		user->number = all->last_code += step == ISSUE_CODE;
 		(void)snprintf(key, sizeof key, "%" PRIu64, user->number);
 	}
 	table_submit(&node->tables, &request, user->sent_ms, on_done, user);
 	process_wake(node);
+}
+
+static void on_watched_written(void *arg, enum status st, const struct table_row *written)
+{
+	struct watched_row *row = arg;
+
+	if (st == ST_OK && !row->node->dead && row->revision == 0)
+		row->revision = written->revision;
+	row->node = NULL;
+}
+
+/* Rewrite the newest watched row, or add one. */
+static void write_watched_row(struct world *w, struct node *node)
+{
+	struct table_users *all = w->table_users;
+	struct watched_row *row = &all->watched[all->n_watched > 0 ? all->n_watched - 1 : 0];
+	const int64_t wall_ms = system_core_ops(node).wall_ms(node);
+	const struct store *store = state_store(node->clients);
+	struct table_request request = {.table = &watched_table,
+	                                .action = TABLE_PUT,
+	                                .value = {(const uint8_t *)"v", 1},
+	                                .conditional = true};
+
+	if (row->revision != 0 && !row->rewritten) {
+		row->rewritten = true;
+	} else if (all->n_watched < WATCHED_MAX &&
+	           store_version(store) >= STATE_VERSION_LIFETIMES) {
+		row = &all->watched[all->n_watched];
+		(void)snprintf(row->key, sizeof row->key, "%u", all->n_watched++ % WATCHED_MAX);
+		row->lifetime_ms = prng_range(&all->random, 1, WATCHED_TTL_MAX_MS);
+		row->expires_ms = wall_ms + row->lifetime_ms;
+		row->earliest_ms = store_time_ms(store) + row->lifetime_ms;
+		request.lifetime_ms = row->lifetime_ms;
+	} else {
+		return;
+	}
+	row->node = node;
+	request.key = row->key;
+	request.expires_ms = row->expires_ms;
+	request.revision = row->revision;
+	table_submit(&node->tables, &request, wall_ms, on_watched_written, row);
+	process_wake(node);
+}
+
+/* The log clock of a node that has applied a put is at least that of the put. A rewrite may come
+ * after the row's time, which it then postpones by a millisecond. */
+static void check_watched_row(struct world *w, const struct node *node, struct watched_row *row)
+{
+	const struct store *store = state_store(node->clients);
+	const struct session_id id = tables_session();
+	const int64_t now_ms = store_time_ms(store);
+	struct value_view entry;
+	char name[24];
+
+	if (row->revision == 0 || store_index(store) < row->revision)
+		return;
+	if (row->latest_ms == 0)
+		row->latest_ms = now_ms + row->lifetime_ms;
+	(void)snprintf(name, sizeof name, "/watched/%s", row->key);
+	if (store_get_value_view(store, &id, (const uint8_t *)name, strlen(name), &entry) != ST_OK)
+		entry.expires_ms = now_ms;
+	else if (entry.expires_ms == 0 || now_ms > entry.expires_ms + SWEEP_MAX_MS ||
+	         (entry.expires_ms > row->latest_ms && entry.expires_ms > now_ms + 1))
+		world_fail(w, CHECK_TABLE, "row %s outlives its lifetime on %s", name, node->name);
+	if (entry.expires_ms < row->earliest_ms)
+		world_fail(w, CHECK_TABLE, "row %s is deleted %" PRId64 " ms early on %s", name,
+		           row->earliest_ms - entry.expires_ms, node->name);
+}
+
+static void watch_rows(struct world *w)
+{
+	struct table_users *all = w->table_users;
+	struct node *node = &w->nodes[prng_next(&all->random) % w->n];
+
+	if (!is_running(node))
+		return;
+	for (unsigned i = 0; i < all->n_watched && !w->failed; i++)
+		check_watched_row(w, node, &all->watched[i]);
+	if (world_chance(&all->random, REQUEST_PERCENT))
+		write_watched_row(w, node);
 }
 
 void table_users_tick(struct world *w)
@@ -130,6 +236,7 @@ void table_users_tick(struct world *w)
 
 	if (!w->plan.keys || !world_chance(&all->random, REQUEST_PERCENT))
 		return;
+	watch_rows(w);
 	step = steps[prng_next(&all->random) % (sizeof steps / sizeof steps[0])];
 	for (unsigned i = 0; i < USERS; i++) {
 		if (all->list[i].node == NULL)

@@ -1,7 +1,8 @@
 /* Users of a replicated table, and the checker of its guarantees.
  *
  * Through random nodes, they increment a counter with compare-and-set, and issue codes that expire
- * and that several of them try to redeem at once. */
+ * and that several of them try to redeem at once. Other rows are left to expire, and must be
+ * deleted when their lifetime is over and no sooner, whatever the wall clocks say. */
 #ifndef SIM_WORKLOADS_TABLE_USER_H
 #define SIM_WORKLOADS_TABLE_USER_H
 

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "config/settings.h"
+#include "gateway/frontend/tables.h"
 #include "lib/os/host_limits.h"
 #include "lib/os/lockfile.h"
 #include "node/changes.h"
@@ -31,6 +32,7 @@
 #include "node/sandbox_cluster.h"
 #include "node/sandbox_options.h"
 #include "replication/consensus/heap.h"
+#include "replication/replica/core_clock.h"
 
 /* Allocations above the first threshold use mmap() and are returned to the OS when freed. Without a
  * fixed value, the C library raises it after the first large evaluation and retains the memory of
@@ -410,6 +412,7 @@ static void on_loop_iteration(void *arg)
 	node_record_peer_states(n, start_us);
 	frontend_set_rejecting(n->frontend, core_rejects_requests(n->core, &reason));
 	frontend_set_disk_hung(n->frontend, n->data_watch.disk_stalled);
+	frontend_set_agreed_clock(n->frontend, core_agreed_wall_offset_us(n->core));
 	frontend_replica_tick(n->frontend, n->metrics.due_us);
 }
 

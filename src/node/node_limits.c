@@ -89,6 +89,21 @@ static void add_principal_limits(const struct node *n, struct limit_list *l)
 	          n->http_stats.limited[PRINCIPAL_LIMIT_PROCESSES]);
 }
 
+static void add_table_limits(struct tables *tables, struct limit_list *l)
+{
+	for (size_t i = 0; i < tables->n_tables; i++) {
+		const struct table *table = tables->usage[i].table;
+		const struct table_usage *usage = tables_usage(tables, table);
+
+		add_limit(l, usage->rows.name, (double)usage->rows.stored, (double)table->rows_max,
+		          usage->rows.refusals);
+		add_limit(l, usage->bytes.name, (double)usage->bytes.stored,
+		          (double)table->bytes_max, usage->bytes.refusals);
+	}
+	add_limit(l, "table_writes", NAN, TABLE_PUTS_MAX, tables->put_refusals);
+	add_limit(l, "principal_table_writes", NAN, TABLE_USER_PUTS_MAX, tables->user_put_refusals);
+}
+
 size_t node_collect_limits(struct node *n, struct metrics_limit ret[METRICS_LIMITS_MAX])
 {
 	const struct http_server_stats http = n->http_stats.http;
@@ -96,6 +111,7 @@ size_t node_collect_limits(struct node *n, struct metrics_limit ret[METRICS_LIMI
 
 	add_store_limits(n, &l);
 	add_principal_limits(n, &l);
+	add_table_limits(&n->tables, &l);
 	add_limit(&l, "requests", (double)core_pending_count(n->core), REQUESTS_MAX,
 	          core_rejected_count(n->core));
 	add_limit(&l, "http_connections", (double)http.connections, (double)http.max_connections,

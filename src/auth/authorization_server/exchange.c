@@ -62,13 +62,20 @@ static enum exchange_action revoke_login(struct exchange *exchange, const char *
 static enum exchange_action write_login(struct exchange *exchange, const struct table_row *row)
 {
 	const struct login *login = &exchange->login;
-	const int64_t idle_ms = login_refreshed_ms(login) + idle_max_ms;
+	const int64_t refreshed_ms = login_refreshed_ms(login);
+	const int64_t left_ms = login->ends_ms - refreshed_ms;
+	int64_t idle_ms = refreshed_ms + idle_max_ms;
 
 	buf_reset(&exchange->value);
 	login_encode(login, &exchange->value);
 	if (buf_status(&exchange->value) != ST_OK)
 		return finish_without_memory(exchange);
 	prepare_request(exchange, TABLE_PUT);
+	(void)snprintf(exchange->submit.user, sizeof exchange->submit.user, "%s", login->user);
+	if (exchange->step == STEP_ISSUE)
+		exchange->submit.lifetime_ms = left_ms < idle_max_ms ? left_ms : idle_max_ms;
+	if (idle_ms < row->expires_ms) /* a clock that is behind must not end the login */
+		idle_ms = row->expires_ms;
 	exchange->submit.value = buf_view(&exchange->value);
 	exchange->submit.expires_ms = idle_ms < login->ends_ms ? idle_ms : login->ends_ms;
 	exchange->submit.conditional = true;
@@ -284,7 +291,7 @@ static enum exchange_action decide(struct exchange *exchange, const struct table
 
 	if (!hash_request(request, &hashes))
 		return finish_without_memory(exchange);
-	if (row->revision == 0 || !login_decode(row->value, login) ||
+	if (!table_row_is_live(row, now_ms) || !login_decode(row->value, login) ||
 	    !is_genuine(login, request->token.kind, &hashes))
 		return finish(exchange, OUTCOME_INVALID_GRANT,
 		              "the code or token is wrong, expired or revoked: sign in again");
@@ -319,6 +326,11 @@ static enum exchange_action decide(struct exchange *exchange, const struct table
 static enum exchange_action handle_failure(struct exchange *exchange, enum status st,
                                            int64_t now_ms)
 {
+	/* The user's other requests may hold all of their write slots. */
+	if (st == ST_BUSY && exchange->submit.action == TABLE_PUT &&
+	    exchange->outcome == OUTCOME_UNDECIDED &&
+	    now_ms - exchange->started_ms < EXCHANGE_WAIT_MS)
+		return EXCHANGE_WAIT;
 	exchange->has_claimed |= exchange->step == STEP_CLAIM && st == ST_UNKNOWN;
 	(void)finish(exchange, OUTCOME_UNAVAILABLE, status_text(st));
 	return exchange->has_claimed && st != ST_CLOSED &&

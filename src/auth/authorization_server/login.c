@@ -9,7 +9,7 @@
 
 enum { FORMAT = 1 };
 
-const struct table logins_table = {.name = "logins", .rows_max = 10000, .bytes_max = 32 << 20};
+const struct table logins_table = {.name = "logins", .rows_max = 20000, .bytes_max = 32 << 20};
 
 /* --- Encoding -------------------------------------------------------------------------------- */
 
@@ -280,8 +280,8 @@ static const struct table_row *keep_newest(struct newest_rows *kept, const struc
 	return row;
 }
 
-void logins_foreach_excess(const struct table_row *rows, size_t n_rows, const char *user,
-                           int64_t now_ms, table_row_cb cb, void *arg)
+void logins_foreach_excess(const struct table_row *const *rows, size_t n_rows, table_row_cb cb,
+                           void *arg)
 {
 	struct newest_rows pending = {.max = LOGIN_CODES_PER_USER_MAX};
 	struct newest_rows redeemed = {.max = LOGINS_PER_USER_MAX};
@@ -290,9 +290,9 @@ void logins_foreach_excess(const struct table_row *rows, size_t n_rows, const ch
 		const struct table_row *excess = NULL;
 		struct login login;
 
-		if (table_row_is_live(&rows[i], now_ms) && decode_if_owned(&rows[i], user, &login))
+		if (login_decode(rows[i]->value, &login))
 			excess =
-			    keep_newest(login.n_generations == 0 ? &pending : &redeemed, &rows[i]);
+			    keep_newest(login.n_generations == 0 ? &pending : &redeemed, rows[i]);
 		if (excess != NULL)
 			cb(arg, excess);
 	}

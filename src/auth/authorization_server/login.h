@@ -120,9 +120,9 @@ CHECKED enum status login_identify(const struct login *login, const struct login
  * Unix times "created_ms", "refreshed_ms" and "expires_ms". */
 json_t *login_describe(const struct table_row *row, const char *user);
 
-/* Find the logins of user that exceed LOGINS_PER_USER_MAX or LOGIN_CODES_PER_USER_MAX among rows,
- * and call cb for each. */
-void logins_foreach_excess(const struct table_row *rows, size_t n_rows, const char *user,
-                           int64_t now_ms, table_row_cb cb, void *arg);
+/* Among the rows of one user, call cb for each that exceeds LOGINS_PER_USER_MAX or
+ * LOGIN_CODES_PER_USER_MAX. Expired rows count until they are deleted, so no clock is involved. */
+void logins_foreach_excess(const struct table_row *const *rows, size_t n_rows, table_row_cb cb,
+                           void *arg);
 
 #endif

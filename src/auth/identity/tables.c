@@ -6,7 +6,7 @@
 
 #include "replication/table/request.h"
 
-const struct table api_keys_table = {.name = "api_keys", .rows_max = 10000, .bytes_max = 16 << 20};
+const struct table api_keys_table = {.name = "api_keys", .rows_max = 10000, .bytes_max = 11 << 20};
 
 const struct table blocked_users_table = {
     .name = "blocked_users", .rows_max = 10000, .bytes_max = 4 << 20};
@@ -20,7 +20,7 @@ const struct table provider_users_table = {
 struct table_request *table_request_unless_blocked(struct table_request *request, const char *user)
 {
 	request->veto_table = &blocked_users_table;
-	(void)snprintf(request->veto_key, sizeof request->veto_key, "%s", user);
+	(void)snprintf(request->user, sizeof request->user, "%s", user);
 	return request;
 }
 

@@ -16,8 +16,8 @@ extern const struct table blocked_users_table;
 
 struct table_request;
 
-/* Make a put fail with ST_REFUSED if it would create a row for a blocked user, so that it cannot
- * outlive `user remove`. Returns request. */
+/* Count a put among those of a user. Make it fail with ST_REFUSED if it would create a row while
+ * the user is blocked, so that it cannot outlive `user remove`. Returns request. */
 struct table_request *table_request_unless_blocked(struct table_request *request, const char *user);
 
 /* Return whether a row of blocked_users_table, which may be NULL, comes from `erlmcp-admin user

@@ -16,7 +16,7 @@ enum {
 	LIFETIME_MAX_S = 366 * 24 * 3600, /* longer lifetimes are treated as unlimited */
 };
 
-const struct table grants_table = {.name = "grants", .rows_max = 10000, .bytes_max = 32 << 20};
+const struct table grants_table = {.name = "grants", .rows_max = 30000, .bytes_max = 40 << 20};
 
 /* --- Rows ------------------------------------------------------------------------------------ */
 

@@ -29,6 +29,7 @@ struct authentication;
 struct gateway;
 struct http_head;
 struct table_mirror;
+struct table_row;
 
 /* Result of the access check for a protected HTTP endpoint. The values after AUTH_PENDING are
  * denials. */
@@ -164,6 +165,11 @@ bool auth_was_issued(const struct gateway *gw, struct http_text key, const char 
 /* Return the mirror of logins_table (auth/authorization_server/login.h), which is empty if sign-in
  * is off. */
 const struct table_mirror *auth_logins(const struct gateway *gw);
+
+/* Store up to max of a user's rows of auth_logins() in ret, including expired ones, and return
+ * their number. */
+size_t auth_find_logins(const struct gateway *gw, const char *user, const struct table_row **ret,
+                        size_t max);
 
 /* Return whether this node knows of a block of a user's principal. user is its name, or "" if that
  * is not known. */

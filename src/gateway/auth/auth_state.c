@@ -1,8 +1,8 @@
 /* Requests that wait to be authenticated, and revocation of open requests. See auth.h. */
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "auth/authorization_server/login.h"
 #include "auth/identity/tables.h"
@@ -24,6 +24,10 @@ struct auth_state {
 	struct table_mirror blocks;
 	struct table_mirror logins;
 	struct table_mirror provider_users;
+	json_t *keys_by_user;     /* see index_row() */
+	json_t *logins_by_user;   /* likewise */
+	json_t *blocked_accounts; /* see find_blocked_accounts(); NULL if it is out of date */
+	bool must_recheck;        /* the update in progress may end an open request */
 	json_t *issued;      /* the records of all keys that `keys` has held, as strings by ID */
 	bool blocks_changed; /* see auth_take_block_change() */
 	struct queue open;   /* authenticated requests that have an identity */
@@ -165,43 +169,63 @@ static bool is_name_of_key_holder(const struct authentication *a)
 	const struct user_identity *caller = &a->caller.identity;
 	const bool is_jwt =
 	    caller->key_id == NULL && caller->login_id == NULL && caller->expires_ms != 0;
-	json_t *keys;
-	bool has_keys;
 
-	if (!is_jwt || a->gateway->config.account_url == NULL ||
-	    auth_find_provider_user(a->gateway, caller->user) != NULL)
-		return false;
-	keys = auth_list_keys(a->gateway, caller->user);
-	has_keys = keys == NULL || json_array_size(keys) > 0;
-	json_decref(keys);
-	return has_keys;
+	return is_jwt && a->gateway->config.account_url != NULL &&
+	       json_object_get(a->gateway->auth->keys_by_user, caller->user) != NULL &&
+	       auth_find_provider_user(a->gateway, caller->user) == NULL;
 }
 
-/* Return whether an account at the provider is blocked under any name that it has had, or under its
- * address in another case. */
-static bool is_account_blocked(const struct gateway *gw, const char *principal, const char *user)
+static void lowercase_name(struct bytes_view name, char ret[USER_NAME_MAX])
+{
+	(void)snprintf(ret, USER_NAME_MAX, "%.*s", (int)name.len, name.at);
+	for (char *c = ret; *c != '\0'; c++)
+		*c = (char)tolower((unsigned char)*c);
+}
+
+/* Return a new object in which each blocked principal is true, and each blocked address is false
+ * and in lowercase, or NULL if out of memory. */
+static json_t *find_blocked_accounts(const struct gateway *gw)
 {
 	struct table_mirror *blocks = &gw->auth->blocks;
+	json_t *accounts = json_object();
+	bool ok = accounts != NULL;
 
-	if (gw->config.account_url == NULL)
-		return false;
-	for (size_t i = 0; i < blocks->n_rows; i++) {
+	for (size_t i = 0; ok && i < blocks->n_rows; i++) {
 		const struct table_row *row = &blocks->rows[i];
 		char name[USER_NAME_MAX];
 		const json_t *record;
 		const char *owner;
 
 		(void)snprintf(name, sizeof name, "%.*s", (int)row->key.len, row->key.at);
-		if (strchr(name, '@') != NULL && strcasecmp(name, user) == 0)
-			return true;
 		record = auth_find_provider_user(gw, name);
 		if (record == NULL)
 			record = table_mirror_decoded(blocks, row);
 		owner = json_string_value(json_object_get(record, "principal"));
-		if (owner != NULL && strcmp(owner, principal) == 0)
-			return true;
+		lowercase_name(row->key, name);
+		ok = (owner == NULL || json_object_set_new(accounts, owner, json_true()) == 0) &&
+		     (strchr(name, '@') == NULL ||
+		      json_object_set_new_nocheck(accounts, name, json_false()) == 0);
 	}
-	return false;
+	if (!ok)
+		json_decref(accounts);
+	return ok ? accounts : NULL;
+}
+
+/* Return whether an account at the provider is blocked under any name that it has had, or under its
+ * address in another case. */
+static bool is_account_blocked(const struct gateway *gw, const char *principal, const char *user)
+{
+	struct auth_state *s = gw->auth;
+	char address[USER_NAME_MAX];
+
+	if (gw->config.account_url == NULL || s->blocks.n_rows == 0)
+		return false;
+	if (s->blocked_accounts == NULL)
+		s->blocked_accounts = find_blocked_accounts(gw);
+	lowercase_name((struct bytes_view){(const uint8_t *)user, strlen(user)}, address);
+	return s->blocked_accounts == NULL ||
+	       json_is_true(json_object_get(s->blocked_accounts, principal)) ||
+	       json_is_false(json_object_get(s->blocked_accounts, address));
 }
 
 static bool is_blocked(const struct gateway *gw, const char *principal, const char *user,
@@ -336,11 +360,14 @@ json_t *auth_list_keys(struct gateway *gw, const char *user)
 {
 	struct table_mirror *keys = &gw->auth->keys;
 	json_t *list = json_array();
+	const char *id;
+	json_t *unused;
 
-	for (size_t i = 0; i < keys->n_rows; i++) {
-		const struct known_key *key = table_mirror_decoded(keys, &keys->rows[i]);
+	json_object_foreach (json_object_get(gw->auth->keys_by_user, user), id, unused) {
+		const struct known_key *key =
+		    table_mirror_decoded(keys, table_mirror_find(keys, id, 0));
 
-		if (key != NULL && strcmp(user_identity_decode(key->identity).user, user) == 0)
+		if (key != NULL)
 			(void)json_array_append(list, key->identity);
 	}
 	return list;
@@ -364,28 +391,57 @@ bool auth_was_issued(const struct gateway *gw, struct http_text key, const char 
 	return api_key_matches(key.at, key.len, hash);
 }
 
-/* Without memory, a key is not remembered, and then counts as wrong once it is revoked. */
-static void remember_keys(struct auth_state *s)
+/* An index maps the name of each user who has rows in a table to an object with their keys. Returns
+ * false if out of memory. */
+static bool index_row(json_t *index, const char *user, const struct table_row *row, bool add)
 {
-	if (json_object_size(s->issued) > s->keys.n_rows + REVOKED_KEYS_MAX)
-		(void)json_object_clear(s->issued);
-	for (size_t i = 0; i < s->keys.n_rows; i++) {
-		const struct table_row *row = &s->keys.rows[i];
-		const char *id = (const char *)row->key.at;
+	json_t *ids = json_object_get(index, user);
 
-		if (json_object_getn(s->issued, id, row->key.len) == NULL)
-			(void)json_object_setn_new(
-			    s->issued, id, row->key.len,
-			    json_stringn((const char *)row->value.at, row->value.len));
+	if (!add) {
+		(void)json_object_deln(ids, (const char *)row->key.at, row->key.len);
+		if (json_object_size(ids) == 0)
+			(void)json_object_del(index, user);
+		return true;
 	}
+	if (ids == NULL && json_object_set_new_nocheck(index, user, json_object()) != 0)
+		return false;
+	return json_object_setn_new_nocheck(json_object_get(index, user), (const char *)row->key.at,
+	                                    row->key.len, json_null()) == 0;
+}
+
+static bool index_key(struct auth_state *s, const struct table_row *row, bool add)
+{
+	char hash[API_KEY_HASH_SIZE];
+	json_t *identity = row == NULL ? NULL : api_key_record_parse(row->value, hash);
+	const bool ok = identity == NULL ||
+	                index_row(s->keys_by_user, user_identity_decode(identity).user, row, add);
+
+	json_decref(identity);
+	return ok;
+}
+
+/* Without memory, a key is not remembered, and then counts as wrong once it is revoked. A key is
+ * remembered again when it is revoked, in case it has been forgotten. */
+static void remember_key(struct auth_state *s, const struct table_row *row)
+{
+	if (json_object_size(s->issued) > api_keys_table.rows_max + REVOKED_KEYS_MAX)
+		(void)json_object_clear(s->issued);
+	(void)json_object_setn_new(s->issued, (const char *)row->key.at, row->key.len,
+	                           json_stringn((const char *)row->value.at, row->value.len));
+}
+
+static bool on_key_row(struct table_mirror *keys, const struct table_row *old,
+                       const struct table_row *row)
+{
+	struct auth_state *s = CONTAINER_OF(keys, struct auth_state, keys);
+
+	remember_key(s, row != NULL ? row : old);
+	return index_key(s, old, false) && index_key(s, row, true);
 }
 
 static void on_keys_changed(struct table_mirror *keys)
 {
-	struct auth_state *s = CONTAINER_OF(keys, struct auth_state, keys);
-
-	remember_keys(s);
-	recheck_open_requests(s->gateway);
+	recheck_open_requests(CONTAINER_OF(keys, struct auth_state, keys)->gateway);
 }
 
 bool auth_is_blocked(const struct gateway *gw, const char *principal, const char *user)
@@ -403,17 +459,44 @@ bool auth_take_block_change(struct gateway *gw)
 	return changed;
 }
 
-static void on_blocks_changed(struct table_mirror *blocks)
+static void recheck_blocks(struct auth_state *s)
 {
-	struct auth_state *s = CONTAINER_OF(blocks, struct auth_state, blocks);
-
+	json_decref(s->blocked_accounts);
+	s->blocked_accounts = NULL;
 	s->blocks_changed = true;
 	recheck_open_requests(s->gateway);
 }
 
+static void on_blocks_changed(struct table_mirror *blocks)
+{
+	recheck_blocks(CONTAINER_OF(blocks, struct auth_state, blocks));
+}
+
+static bool index_login(struct auth_state *s, const struct table_row *row, bool add)
+{
+	struct login login;
+
+	return row == NULL || !login_decode(row->value, &login) ||
+	       index_row(s->logins_by_user, login.user, row, add);
+}
+
+/* A refresh ends no request, so it does not cost a check of everyone's. */
+static bool on_login_row(struct table_mirror *logins, const struct table_row *old,
+                         const struct table_row *row)
+{
+	struct auth_state *s = CONTAINER_OF(logins, struct auth_state, logins);
+
+	s->must_recheck |= row == NULL;
+	return index_login(s, old, false) && index_login(s, row, true);
+}
+
 static void on_logins_changed(struct table_mirror *logins)
 {
-	recheck_open_requests(CONTAINER_OF(logins, struct auth_state, logins)->gateway);
+	struct auth_state *s = CONTAINER_OF(logins, struct auth_state, logins);
+
+	if (s->must_recheck || logins->lost)
+		recheck_open_requests(s->gateway);
+	s->must_recheck = false;
 }
 
 const struct table_mirror *auth_logins(const struct gateway *gw)
@@ -421,12 +504,43 @@ const struct table_mirror *auth_logins(const struct gateway *gw)
 	return &gw->auth->logins;
 }
 
+size_t auth_find_logins(const struct gateway *gw, const char *user, const struct table_row **ret,
+                        size_t max)
+{
+	const char *id;
+	json_t *unused;
+	size_t n = 0;
+
+	json_object_foreach (json_object_get(gw->auth->logins_by_user, user), id, unused) {
+		const struct table_row *row = table_mirror_find(&gw->auth->logins, id, INT64_MIN);
+
+		if (row != NULL && n < max)
+			ret[n++] = row;
+	}
+	return n;
+}
+
+/* Only the owner of a name matters to open requests, and another sign-in does not change it. */
+static bool on_provider_user_row(struct table_mirror *users, const struct table_row *old,
+                                 const struct table_row *row)
+{
+	json_t *before = old == NULL ? NULL : identity_row_decode(old);
+	json_t *after = row == NULL ? NULL : identity_row_decode(row);
+
+	if (!json_equal(json_object_get(before, "principal"), json_object_get(after, "principal")))
+		CONTAINER_OF(users, struct auth_state, provider_users)->must_recheck = true;
+	json_decref(before);
+	json_decref(after);
+	return true;
+}
+
 static void on_provider_users_changed(struct table_mirror *users)
 {
 	struct auth_state *s = CONTAINER_OF(users, struct auth_state, provider_users);
 
-	s->blocks_changed = true;
-	recheck_open_requests(s->gateway);
+	if (s->must_recheck || users->lost)
+		recheck_blocks(s);
+	s->must_recheck = false;
 }
 
 enum status auth_state_open(struct gateway *gw)
@@ -438,12 +552,15 @@ enum status auth_state_open(struct gateway *gw)
 	gw->auth = s;
 	s->gateway = gw;
 	s->issued = json_object();
+	s->keys_by_user = json_object();
+	s->logins_by_user = json_object();
 	queue_init(&s->open);
 	queue_init(&s->confirming);
 	queue_init(&s->next_read);
 	s->recheck_ms = INT64_MAX;
 	s->read.on_reply = on_table_read;
 	s->keys = (struct table_mirror){.table = &api_keys_table,
+	                                .on_row = on_key_row,
 	                                .on_change = on_keys_changed,
 	                                .decode = decode_key,
 	                                .free_decoded = free_key};
@@ -453,8 +570,10 @@ enum status auth_state_open(struct gateway *gw)
 	                                  .free_decoded = identity_row_free};
 	frontend_mirror_table(gw->frontend, &s->keys);
 	frontend_mirror_table(gw->frontend, &s->blocks);
-	s->logins = (struct table_mirror){.table = &logins_table, .on_change = on_logins_changed};
+	s->logins = (struct table_mirror){
+	    .table = &logins_table, .on_row = on_login_row, .on_change = on_logins_changed};
 	s->provider_users = (struct table_mirror){.table = &provider_users_table,
+	                                          .on_row = on_provider_user_row,
 	                                          .on_change = on_provider_users_changed,
 	                                          .decode = identity_row_decode,
 	                                          .free_decoded = identity_row_free};
@@ -474,6 +593,9 @@ void auth_state_free(struct auth_state *s)
 	table_mirror_close(&s->logins);
 	table_mirror_close(&s->provider_users);
 	json_decref(s->issued);
+	json_decref(s->keys_by_user);
+	json_decref(s->logins_by_user);
+	json_decref(s->blocked_accounts);
 	free(s);
 }
 

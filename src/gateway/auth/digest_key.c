@@ -24,7 +24,7 @@ struct digest_key_loader {
 	struct queue waiting;         /* struct authentication */
 };
 
-static const struct table key_table = {.name = "digest_secret", .rows_max = 2, .bytes_max = 128};
+static const struct table key_table = {.name = "digest_secret", .rows_max = 8, .bytes_max = 512};
 
 static const struct table_row *find_row(const struct gateway *gw, const char *key)
 {

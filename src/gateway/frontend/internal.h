@@ -43,15 +43,16 @@ struct frontend_watchdog {
 };
 
 /* The tables that are mirrored on the HTTP thread. The list is complete before that thread starts,
- * and only the replica's loop writes to this struct. */
+ * and belongs to the replica's loop. */
 struct frontend_mirrors {
 	struct {
 		const struct table *table;
 		struct table_mirror *mirror; /* belongs to the HTTP thread */
-		struct table_version sent;
+		uint64_t position;           /* see table_encode_update() */
 	} list[FRONTEND_MIRRORS_MAX];
 	size_t n;
-	uint64_t revision; /* tables_revision() at the last comparison */
+	uint64_t position;     /* tables_position() at the last updates */
+	_Atomic(bool) is_lost; /* set by the HTTP thread, to be sent all rows again */
 };
 
 /* Draining state. The replica's loop writes the atomic fields; the rest is the HTTP thread's. */
@@ -76,7 +77,8 @@ struct frontend {
 	_Atomic(int64_t) due_us; /* next deadline of the replica's loop; 0 while loading */
 	_Atomic(bool) rejecting; /* see frontend_set_rejecting() */
 	_Atomic(bool) disk_hung; /* see frontend_set_disk_hung() */
-	_Atomic(uint64_t) ticks; /* see frontend_ticks() */
+	_Atomic(int64_t) agreed_offset_us; /* see frontend_set_agreed_clock() */
+	_Atomic(uint64_t) ticks;           /* see frontend_ticks() */
 	struct frontend_peers peers;
 	struct frontend_drain drain;
 	struct frontend_mirrors mirrors;
@@ -130,6 +132,8 @@ void drain_tick(struct frontend *f);
 void frontend_tables_execute(struct frontend *f, struct ipc_request *message);
 /* Send the mirrored tables that have changed. Must precede every reply. */
 void frontend_tables_send_mirrors(struct frontend *f);
+/* Apply a reply with the outcome IPC_MIRROR. HTTP thread only. */
+void frontend_tables_update_mirror(struct frontend *f, const struct ipc_reply *reply);
 
 /* replica_client.c */
 

@@ -253,10 +253,7 @@ struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbo
 		if (reply->state_version > f->state_version)
 			f->state_version = reply->state_version;
 		if (reply->outcome == IPC_MIRROR) {
-			const struct bytes_view rows = {reply->bytes, reply->len};
-
-			table_mirror_update(f->mirrors.list[reply->first].mirror,
-			                    reply->st == ST_OK ? &rows : NULL);
+			frontend_tables_update_mirror(f, reply);
 		} else if (reply->outcome >= IPC_PEER_MESSAGE) {
 			frontend_peers_dispatch(f, reply);
 		} else if (req != NULL && reply->outcome == IPC_RETRY) {

@@ -39,23 +39,51 @@ void frontend_mirror_table(struct frontend *f, struct table_mirror *mirror)
 	f->mirrors.list[f->mirrors.n++].mirror = mirror;
 }
 
+void frontend_tables_update_mirror(struct frontend *f, const struct ipc_reply *reply)
+{
+	struct table_mirror *mirror = f->mirrors.list[reply->first].mirror;
+	const struct bytes_view update = {reply->bytes, reply->len};
+
+	table_mirror_update(mirror, reply->st == ST_OK ? &update : NULL);
+	if (mirror->lost)
+		atomic_store(&f->mirrors.is_lost, true);
+}
+
+int64_t frontend_agreed_wall_ms(const struct frontend *f)
+{
+	const int64_t offset_us = atomic_load_explicit(&f->agreed_offset_us, memory_order_relaxed);
+
+	return offset_us == 0 ? frontend_wall_ms(f) : (frontend_now_us(f) + offset_us) / 1000;
+}
+
+bool frontend_clocks_agree(const struct frontend *f)
+{
+	return atomic_load_explicit(&f->agreed_offset_us, memory_order_relaxed) != 0;
+}
+
 /* --- Replica's loop -------------------------------------------------------------------------- */
 
-/* Returns whether the rows could be sent. */
-static bool send_mirror(struct frontend *f, size_t index, const struct store *store)
+void frontend_set_agreed_clock(struct frontend *f, int64_t offset_us)
 {
-	struct ipc_reply *update;
-	struct buf rows;
-	bool sent;
+	if (f != NULL)
+		atomic_store_explicit(&f->agreed_offset_us, offset_us, memory_order_relaxed);
+}
 
-	buf_init(&rows, SIZE_MAX);
-	table_encode(store, f->mirrors.list[index].table, &rows);
-	update = ipc_reply_of(0, IPC_MIRROR, &rows);
-	buf_close(&rows);
-	update->first = index;
-	sent = update->st == ST_OK;
-	replica_client_deliver(f, update);
-	return sent;
+static void send_update(struct frontend *f, size_t index, const struct store *store)
+{
+	const struct table *table = f->mirrors.list[index].table;
+	struct buf update;
+
+	buf_init(&update, SIZE_MAX);
+	table_encode_update(store, table, &f->mirrors.list[index].position, &update);
+	if (update.len > 0 || buf_status(&update) != ST_OK) {
+		struct ipc_reply *reply = ipc_reply_of(0, IPC_MIRROR, &update);
+
+		reply->first = index;
+		replica_client_deliver(f, reply);
+	}
+	buf_close(&update);
+	(void)tables_usage(f->config.tables, table); /* so that metrics have it */
 }
 
 void frontend_tables_send_mirrors(struct frontend *f)
@@ -65,19 +93,16 @@ void frontend_tables_send_mirrors(struct frontend *f)
 	if (f->mirrors.n == 0 || f->stopped)
 		return;
 	store = state_store(f->config.tables->state);
-	if (f->mirrors.revision == tables_revision(store))
+	if (f->mirrors.position == tables_position(store) &&
+	    !atomic_load_explicit(&f->mirrors.is_lost, memory_order_relaxed))
 		return;
-	f->mirrors.revision = tables_revision(store);
-	for (size_t i = 0; i < f->mirrors.n; i++) {
-		const struct table_version version = table_version(store, f->mirrors.list[i].table);
-		struct table_version *sent = &f->mirrors.list[i].sent;
-
-		if (sent->revision == version.revision && sent->rows == version.rows)
-			continue;
-		*sent = version;
-		if (!send_mirror(f, i, store)) /* try again with the next reply */
-			f->mirrors.revision = sent->revision = UINT64_MAX;
+	f->mirrors.position = tables_position(store);
+	if (atomic_exchange(&f->mirrors.is_lost, false)) {
+		for (size_t i = 0; i < f->mirrors.n; i++)
+			f->mirrors.list[i].position = 0;
 	}
+	for (size_t i = 0; i < f->mirrors.n; i++)
+		send_update(f, i, store);
 }
 
 struct table_reply {

@@ -19,8 +19,18 @@ CHECKED enum status frontend_table_result(const struct ipc_reply *reply, struct 
  * callback, and close the mirror after the thread has ended.
  *
  * The mirror is updated before any reply from the replica that reflects the change or later state.
- * After any confirmed read, it therefore has every write that completed before the read began. Each
- * change copies the whole table, so mirror only tables that rarely change. */
+ * After any confirmed read, it therefore has every write that completed before the read began. */
 void frontend_mirror_table(struct frontend *f, struct table_mirror *mirror);
+
+/* Return the Unix time in milliseconds on which most of the reachable members agree, or this node's
+ * if frontend_clocks_agree() is false. Use it for times that are stored in a row, and for decisions
+ * to change or delete one, so that a single wrong clock does no lasting harm. */
+int64_t frontend_agreed_wall_ms(const struct frontend *f);
+
+/* Return false if the wall clocks of the reachable members are evenly split. */
+bool frontend_clocks_agree(const struct frontend *f);
+
+/* Report core_agreed_wall_offset_us(). Call it on the replica's loop. f may be NULL. */
+void frontend_set_agreed_clock(struct frontend *f, int64_t offset_us);
 
 #endif

@@ -3,11 +3,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "replication/store/table_changes.h"
 #include "replication/table/compat.h"
 
 static bool stores_expiry(const struct table *table)
 {
-	return table == NULL || compat_key_prefix(table) == NULL;
+	return compat_key_prefix(table) == NULL;
 }
 
 bool layout_entry_name(const struct table *table, const char *key, char ret[SESSION_KEY_MAX + 1])
@@ -75,9 +76,54 @@ void layout_foreach(const struct store *store, const struct table *table, table_
 {
 	const struct session_id id = tables_session();
 	struct row_visitor visitor = {.has_expiry = stores_expiry(table), .cb = cb, .arg = arg};
-	char prefix[SESSION_KEY_MAX + 1] = "/";
+	char prefix[SESSION_KEY_MAX + 1];
 
-	if (table != NULL && layout_entry_name(table, "", prefix))
-		visitor.prefix_len = strlen(prefix);
+	(void)layout_entry_name(table, "", prefix);
+	visitor.prefix_len = strlen(prefix);
 	store_foreach_prefix(store, &id, prefix, visit_entry, &visitor);
+}
+
+struct change_visitor {
+	const struct table *table;
+	void (*cb)(void *arg, const struct row_change *change);
+	void *arg;
+	char prefix[SESSION_KEY_MAX + 1]; /* empty until there is a change */
+};
+
+/* Return the size of the key and value of a row whose entry has entry_len bytes, or is absent. */
+static int64_t row_size(const struct table *table, size_t key_len, int32_t entry_len)
+{
+	const int32_t header = stores_expiry(table) && entry_len >= 8 ? 8 : 0;
+
+	return entry_len < 0 ? 0 : (int64_t)key_len + entry_len - header;
+}
+
+static void visit_change(void *arg, const struct table_change *change)
+{
+	struct change_visitor *visitor = arg;
+	const struct table *table = visitor->table;
+	char key[SESSION_KEY_MAX + 1];
+	size_t prefix_len;
+	size_t key_len;
+
+	if (visitor->prefix[0] == '\0')
+		(void)layout_entry_name(table, "", visitor->prefix);
+	prefix_len = strlen(visitor->prefix);
+	if (change->name_len < prefix_len || memcmp(change->name, visitor->prefix, prefix_len) != 0)
+		return;
+	key_len = change->name_len - prefix_len;
+	memcpy(key, change->name + prefix_len, key_len);
+	key[key_len] = '\0';
+	visitor->cb(visitor->arg,
+	            &(struct row_change){key, (change->new_len >= 0) - (change->old_len >= 0),
+	                                 row_size(table, key_len, change->new_len) -
+	                                     row_size(table, key_len, change->old_len)});
+}
+
+bool layout_read_changes(const struct store *store, const struct table *table, uint64_t *position,
+                         void (*cb)(void *arg, const struct row_change *change), void *arg)
+{
+	struct change_visitor visitor = {.table = table, .cb = cb, .arg = arg};
+
+	return table_changes_read(store, position, visit_change, &visitor);
 }

@@ -20,8 +20,18 @@ bool layout_encode_value(const struct table *table, const struct table_row *row,
  * valid until the next store_apply(), and borrows key. */
 struct table_row layout_find(const struct store *store, const struct table *table, const char *key);
 
-/* Call cb for each row of a table, including those that have expired, in bytewise key order. If
- * table is NULL, visit all tables whose rows can expire, and pass the entry's name as the key. */
+/* A row was written or deleted. */
+struct row_change {
+	const char *key;
+	int rows;      /* the growth of its table: -1, 0 or 1 */
+	int64_t bytes; /* likewise, of keys and values */
+};
+
+/* Call cb for each change to a table since *position, and return as table_changes_read(). */
+bool layout_read_changes(const struct store *store, const struct table *table, uint64_t *position,
+                         void (*cb)(void *arg, const struct row_change *change), void *arg);
+
+/* Call cb for each row of a table, including those that have expired, in bytewise key order. */
 void layout_foreach(const struct store *store, const struct table *table, table_row_cb cb,
                     void *arg);
 

@@ -1,5 +1,7 @@
 #include "replication/table/request.h"
 
+#include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,7 +9,7 @@
 
 enum {
 	ATTEMPTS_MAX = 32, /* a write starts over only if another write to its row has succeeded */
-	PURGE_BATCH = 256,
+	RECOUNT_MS = 1000, /* between scans of a full table for expired rows */
 };
 
 /* A request in progress. */
@@ -21,6 +23,7 @@ struct operation {
 	struct queue link;    /* in tables.puts, if it is a put */
 	bool adds_row;        /* reserved in the table while the put is in flight */
 	size_t added_bytes;   /* likewise */
+	bool creates;         /* the put in flight replaces no live row */
 	bool created;         /* the put is committed, and its veto is being checked again */
 	struct table_row row; /* the result of the write in flight */
 	struct buf value;     /* the entry to put, or the value being deleted */
@@ -29,73 +32,7 @@ struct operation {
 	char name[SESSION_KEY_MAX + 1];
 };
 
-/* --- Deleting expired rows ------------------------------------------------------------------- */
-
-struct purge {
-	struct state_write write;
-	struct tables *tables;
-};
-
-static void read_nothing(struct state_query *read, const struct store *store)
-{
-	(void)read;
-	(void)store; /* the done callback reads a state that is at least as recent */
-}
-
-/* Each batch follows a confirmed read, or a follower would find the same rows again. */
-static void start_purge(struct tables *tables)
-{
-	tables->purging = 1;
-	tables->purge_failed = false;
-	state_read(tables->state, &tables->purge_read);
-}
-
-static void on_purged(struct state_write *write, enum status st, const struct store_reply *reply)
-{
-	struct purge *purge = CONTAINER_OF(write, struct purge, write);
-	struct tables *tables = purge->tables;
-
-	if (st != ST_OK || (reply->result != RESULT_OK && reply->result != RESULT_CONFLICT))
-		tables->purge_failed = true;
-	free(purge);
-	if (--tables->purging == 0 && !tables->purge_failed)
-		start_purge(tables);
-}
-
-static void purge_if_expired(void *arg, const struct table_row *row)
-{
-	const struct command_key unchanged = {row->key.at, row->key.len, true, row->revision};
-	struct tables *tables = arg;
-	struct purge *purge;
-
-	if (table_row_is_live(row, tables->purge_ms) || tables->purging == PURGE_BATCH ||
-	    tables->purge_failed)
-		return;
-	purge = malloc(sizeof *purge);
-	if (purge == NULL)
-		return;
-	*purge = (struct purge){{.id = tables_session(), .done = on_purged}, tables};
-	tables->purging++;
-	state_unset(tables->state, &purge->write, &unchanged);
-}
-
-static void purge_batch(struct state_query *read, enum status st)
-{
-	struct tables *tables = CONTAINER_OF(read, struct tables, purge_read);
-
-	tables->purging = 0;
-	if (st == ST_OK)
-		layout_foreach(state_store(tables->state), NULL, purge_if_expired, tables);
-}
-
 /* --- Limits ---------------------------------------------------------------------------------- */
-
-struct usage {
-	int64_t now_ms;
-	size_t rows;
-	size_t bytes;
-	bool has_expired_rows;
-};
 
 static size_t row_bytes(const struct table_row *row)
 {
@@ -104,55 +41,115 @@ static size_t row_bytes(const struct table_row *row)
 
 static void count_row(void *arg, const struct table_row *row)
 {
-	struct usage *usage = arg;
+	struct table_usage *usage = arg;
 
-	if (table_row_is_live(row, usage->now_ms)) {
-		usage->rows++;
-		usage->bytes += row_bytes(row);
-	} else {
-		usage->has_expired_rows = true;
+	usage->rows.stored++;
+	usage->bytes.stored += row_bytes(row);
+	if (!table_row_is_live(row, usage->counted_ms)) {
+		usage->rows.expired++;
+		usage->bytes.expired += row_bytes(row);
 	}
 }
 
-static size_t count_puts(const struct tables *tables, const struct table *table,
-                         struct usage *reserved)
+static void count_all_rows(struct tables *tables, struct table_usage *usage, int64_t now_ms)
 {
+	usage->rows.stored = usage->rows.expired = 0;
+	usage->bytes.stored = usage->bytes.expired = 0;
+	usage->counted_ms = now_ms;
+	layout_foreach(state_store(tables->state), usage->table, count_row, usage);
+}
+
+static void count_change(void *arg, const struct row_change *change)
+{
+	struct table_usage *usage = arg;
+
+	usage->rows.stored += (size_t)change->rows;
+	usage->bytes.stored += (size_t)change->bytes;
+	if (change->rows < 0 && usage->rows.expired > 0)
+		usage->counted_ms = 0;
+}
+
+struct table_usage *tables_usage(struct tables *tables, const struct table *table)
+{
+	struct table_usage *usage = tables->usage;
+
+	while (usage < tables->usage + tables->n_tables && usage->table != table)
+		usage++;
+	if (usage == tables->usage + tables->n_tables) {
+		assert(tables->n_tables < TABLES_MAX);
+		tables->n_tables++;
+		usage->table = table;
+		(void)snprintf(usage->rows.name, TABLE_LIMIT_NAME_SIZE, "table_%s_rows",
+		               table->name);
+		(void)snprintf(usage->bytes.name, TABLE_LIMIT_NAME_SIZE, "table_%s_bytes",
+		               table->name);
+	}
+	if (!layout_read_changes(state_store(tables->state), table, &usage->position, count_change,
+	                         usage))
+		count_all_rows(tables, usage, 0);
+	return usage;
+}
+
+/* The puts to one table that are in progress on this node. */
+struct reserved {
+	size_t puts;
+	size_t user_puts;
+	size_t rows;
+	size_t bytes;
+};
+
+static struct reserved count_puts(const struct tables *tables, const struct table_request *request)
+{
+	struct reserved reserved = {.puts = 0};
 	struct queue *pos;
 	struct queue *next;
-	size_t n = 0;
 
 	QUEUE_EACH (pos, next, &tables->puts) {
 		const struct operation *put = CONTAINER_OF(pos, struct operation, link);
 
-		if (put->request.table != table)
+		if (put->request.table != request->table)
 			continue;
-		reserved->rows += put->adds_row;
-		reserved->bytes += put->added_bytes;
-		n++;
+		reserved.puts++;
+		if (request->user[0] != '\0' && strcmp(put->request.user, request->user) == 0)
+			reserved.user_puts++;
+		reserved.rows += put->adds_row;
+		reserved.bytes += put->added_bytes;
 	}
-	return n;
+	return reserved;
 }
 
-/* Reserve room for a put that replaces the row `current`, and return whether there is enough. A put
+/* Expired rows remain after an outage and at state version 1, and must not keep new ones out. They
+ * count beyond a second `limit`, because only this node's clock says that they have expired. */
+static bool check_limit(struct table_amount *amount, size_t reserved, size_t limit)
+{
+	const bool fits = amount->stored + reserved <=
+	                  limit + (amount->expired < limit ? amount->expired : limit);
+
+	amount->refusals += !fits;
+	return fits;
+}
+
+/* Reserve room for a put that replaces the row `stored`, and return whether there is enough. A put
  * that does not grow the table always fits. */
-static bool reserve_room(struct operation *op, const struct table_row *current)
+static bool reserve_room(struct operation *op, const struct table_row *stored)
 {
 	const struct table *table = op->request.table;
 	const size_t bytes = op->row.key.len + op->row.value.len;
-	struct usage usage = {.now_ms = op->now_ms};
-	struct tables *tables = op->tables;
+	struct table_usage *usage = tables_usage(op->tables, table);
+	struct reserved reserved;
 
-	op->adds_row = current->revision == 0;
-	op->added_bytes = bytes > row_bytes(current) ? bytes - row_bytes(current) : 0;
-	layout_foreach(state_store(tables->state), table, count_row, &usage);
-	(void)count_puts(tables, table, &usage);
-	if (usage.has_expired_rows) {
-		tables->purge_ms = op->now_ms;
-		if (tables->purging == 0)
-			start_purge(tables);
-	}
-	return (!op->adds_row || usage.rows <= table->rows_max) &&
-	       (op->added_bytes == 0 || usage.bytes <= table->bytes_max);
+	op->adds_row = stored->revision == 0;
+	op->added_bytes = bytes > row_bytes(stored) ? bytes - row_bytes(stored) : 0;
+	if (!op->adds_row && op->added_bytes == 0)
+		return true;
+	reserved = count_puts(op->tables, &op->request);
+	if ((usage->rows.stored + reserved.rows > table->rows_max ||
+	     usage->bytes.stored + reserved.bytes > table->bytes_max) &&
+	    (usage->counted_ms == 0 || llabs(op->now_ms - usage->counted_ms) >= RECOUNT_MS))
+		count_all_rows(op->tables, usage, op->now_ms);
+	return (!op->adds_row || check_limit(&usage->rows, reserved.rows, table->rows_max)) &&
+	       (op->added_bytes == 0 ||
+	        check_limit(&usage->bytes, reserved.bytes, table->bytes_max));
 }
 
 /* --- Requests -------------------------------------------------------------------------------- */
@@ -185,16 +182,19 @@ static void on_written(struct state_write *write, enum status st, const struct s
 		start_attempt(op);
 	} else if (reply->result != RESULT_OK) {
 		finish(op, store_result_status(reply->result), NULL);
-	} else if (op->created || (op->adds_row && op->request.veto_table != NULL)) {
+	} else if (op->created || (op->creates && op->request.veto_table != NULL)) {
 		if (!op->created)
 			op->row.revision = reply->revision;
 		op->created = true;
 		op->attempts = 0;
 		start_attempt(op);
-	} else {
-		if (op->request.action == TABLE_PUT)
-			op->row.revision = reply->revision;
+	} else if (op->request.action == TABLE_PUT) {
+		op->row.revision = reply->revision;
 		finish(op, ST_OK, &op->row);
+	} else if (table_row_is_live(&op->row, op->now_ms)) {
+		finish(op, ST_OK, &op->row);
+	} else {
+		finish(op, ST_NOT_FOUND, NULL);
 	}
 }
 
@@ -211,7 +211,17 @@ static void on_session_created(struct state_write *write, enum status st,
 		finish(op, st == ST_UNKNOWN ? ST_NO_LEADER : st, NULL);
 }
 
-static void propose_put(struct operation *op, const struct table_row *current,
+static struct lifetime lifetime_of_request(const struct table_request *request)
+{
+	const uint64_t lifetime_ms = request->lifetime_ms < 1 ? 1 : (uint64_t)request->lifetime_ms;
+
+	if (request->expires_ms == 0)
+		return (struct lifetime){.kind = LIFETIME_NONE};
+	return (struct lifetime){LIFETIME_AT_LEAST,
+	                         lifetime_ms < LIFETIME_MAX_MS ? lifetime_ms : LIFETIME_MAX_MS};
+}
+
+static void propose_put(struct operation *op, const struct table_row *stored,
                         const struct command_key *unchanged)
 {
 	/* No client can have this principal, so none can access the session. */
@@ -224,19 +234,21 @@ static void propose_put(struct operation *op, const struct table_row *current,
 	if (store_get_session(state_store(state), &op->write.id, &session) != ST_OK) {
 		op->write.done = on_session_created;
 		state_create(state, &op->write, &attrs);
-	} else if (reserve_room(op, current)) {
+	} else if (reserve_room(op, stored)) {
+		op->creates = !table_row_is_live(stored, op->now_ms);
+		op->write.head.lifetime = lifetime_of_request(&op->request);
 		state_put(state, &op->write, unchanged, buf_view(&op->value));
 	} else {
 		finish(op, ST_LIMIT, NULL);
 	}
 }
 
-static void propose_delete(struct operation *op, const struct table_row *current,
+static void propose_delete(struct operation *op, const struct table_row *stored,
                            const struct command_key *unchanged)
 {
 	buf_reset(&op->value);
-	buf_bytes(&op->value, current->value.at, current->value.len);
-	op->row = *current;
+	buf_bytes(&op->value, stored->value.at, stored->value.len);
+	op->row = *stored;
 	op->row.value = buf_view(&op->value);
 	if (buf_status(&op->value) == ST_OK)
 		state_unset(op->tables->state, &op->write, unchanged);
@@ -249,7 +261,7 @@ static bool is_vetoed(const struct operation *op)
 	const struct table_request *request = &op->request;
 
 	return request->veto_table != NULL &&
-	       layout_find(state_store(op->tables->state), request->veto_table, request->veto_key)
+	       layout_find(state_store(op->tables->state), request->veto_table, request->user)
 	               .revision != 0;
 }
 
@@ -270,14 +282,19 @@ static void recheck_veto(struct operation *op, enum status st, const struct comm
 		reject_vetoed(op);
 }
 
+static void read_nothing(struct state_query *read, const struct store *store)
+{
+	(void)read;
+	(void)store; /* the done callback reads a state that is at least as recent */
+}
+
 static void on_confirmed(struct state_query *read, enum status st)
 {
 	struct operation *op = CONTAINER_OF(read, struct operation, read);
 	const struct table_request *request = &op->request;
 	const struct table_row stored =
 	    layout_find(state_store(op->tables->state), request->table, request->key);
-	const struct table_row current =
-	    table_row_is_live(&stored, op->now_ms) ? stored : (struct table_row){.revision = 0};
+	const bool is_live = table_row_is_live(&stored, op->now_ms);
 	const struct command_key unchanged = {(const uint8_t *)op->name, strlen(op->name), true,
 	                                      stored.revision};
 
@@ -286,28 +303,36 @@ static void on_confirmed(struct state_query *read, enum status st)
 		recheck_veto(op, st, &unchanged);
 	else if (st != ST_OK)
 		finish(op, st, NULL);
-	else if (request->action != TABLE_PUT && current.revision == 0)
+	else if (request->action == TABLE_GET
+	             ? !is_live
+	             : request->action == TABLE_DELETE && stored.revision == 0)
 		finish(op, ST_NOT_FOUND, NULL);
-	else if (current.revision == 0 && is_vetoed(op))
+	else if (!is_live && is_vetoed(op))
 		reject_vetoed(op);
-	else if (request->conditional && request->revision != current.revision)
-		finish(op, ST_REFUSED, &current);
+	else if (request->conditional && request->revision != stored.revision)
+		finish(op, ST_REFUSED, stored.revision == 0 ? NULL : &stored);
 	else if (request->action == TABLE_PUT)
-		propose_put(op, &current, &unchanged);
+		propose_put(op, &stored, &unchanged);
 	else if (request->action == TABLE_DELETE)
-		propose_delete(op, &current, &unchanged);
+		propose_delete(op, &stored, &unchanged);
 	else
-		finish(op, ST_OK, &current);
+		finish(op, ST_OK, &stored);
 }
 
 /* Copy the row of a put, and count it among the puts in progress. */
 static enum status prepare_put(struct operation *op)
 {
 	const struct table_request *request = &op->request;
-	struct usage reserved = {.rows = 0};
+	const struct reserved reserved = count_puts(op->tables, request);
 
-	if (count_puts(op->tables, request->table, &reserved) >= TABLE_PUTS_MAX)
+	if (reserved.user_puts >= TABLE_USER_PUTS_MAX) {
+		op->tables->user_put_refusals++;
 		return ST_BUSY;
+	}
+	if (reserved.puts >= TABLE_PUTS_MAX) {
+		op->tables->put_refusals++;
+		return ST_BUSY;
+	}
 	op->row = (struct table_row){.key = {(const uint8_t *)request->key, strlen(request->key)},
 	                             .value = request->value,
 	                             .expires_ms = request->expires_ms};
@@ -323,8 +348,7 @@ static enum status prepare_put(struct operation *op)
 
 void tables_init(struct tables *tables, struct state *state)
 {
-	*tables = (struct tables){.state = state,
-	                          .purge_read = {.on_read = read_nothing, .done = purge_batch}};
+	*tables = (struct tables){.state = state};
 	queue_init(&tables->puts);
 }
 

@@ -15,9 +15,9 @@ struct store;
 
 /* The definition of a table. It must have static storage duration.
  *
- * The limits apply to the rows that have not expired, in place of the store's quotas. They do not
- * count puts that are in flight on other nodes, at most TABLE_PUTS_MAX on each. All tables together
- * cannot exceed SESSION_BYTES_MAX. */
+ * The limits apply to the rows that have not expired, in place of the store's quotas. With the
+ * expired rows that await deletion, a table can hold twice as much. The limits do not count puts in
+ * flight on other nodes. All tables together cannot exceed SESSION_BYTES_MAX. */
 struct table {
 	const char *name; /* unique, without a slash; part of the stored format */
 	size_t rows_max;

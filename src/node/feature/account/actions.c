@@ -63,6 +63,8 @@ static const struct failure *find_failure(enum status st)
 	     "The token cannot be encrypted. Ask an operator to check the key file."},
 	    {ST_LIMIT, 503, CALL_OUTCOME_UNAVAILABLE,
 	     "The gateway has no room for more tokens. Ask an operator to remove former users."},
+	    {ST_BUSY, 503, CALL_OUTCOME_UNAVAILABLE,
+	     "Too many changes are in progress. Nothing was changed; try again."},
 	    {ST_OK, 503, CALL_OUTCOME_UNKNOWN, /* any other status */
 	     "The cluster did not confirm the change. Check your account, and try again."}};
 	const struct failure *failure = failures;

@@ -12,6 +12,9 @@
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/sign_in/sign_in.h"
 
+/* More than a user can have, even with logins in flight on every node. */
+enum { USER_ROWS_MAX = 512 };
+
 /* A write to logins_table in progress. */
 struct login_change {
 	struct replica_request write;
@@ -77,7 +80,7 @@ static void submit_change(struct gateway *gw, const struct table_request *reques
 void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logins_done_cb done,
                        void *arg)
 {
-	const int64_t now_ms = frontend_wall_ms(gw->frontend);
+	const int64_t now_ms = frontend_agreed_wall_ms(gw->frontend);
 	uint64_t random[LOGIN_CODE_RANDOM_WORDS];
 	enum status st = ST_OK;
 	struct login_token code;
@@ -104,6 +107,7 @@ void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logi
 		                                .key = code.id,
 		                                .value = buf_view(&value),
 		                                .expires_ms = now_ms + LOGIN_CODE_LIFETIME_MS,
+		                                .lifetime_ms = LOGIN_CODE_LIFETIME_MS,
 		                                .conditional = true},
 		        grant->caller->identity.user),
 		    &code, done, arg);
@@ -115,12 +119,13 @@ void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logi
 
 json_t *logins_list(struct gateway *gw, const char *user)
 {
-	const struct table_mirror *mirror = auth_logins(gw);
+	const struct table_row *rows[USER_ROWS_MAX];
+	const size_t n_rows = auth_find_logins(gw, user, rows, USER_ROWS_MAX);
 	const int64_t now_ms = frontend_wall_ms(gw->frontend);
-	json_t *list = mirror->lost ? NULL : json_array();
+	json_t *list = auth_logins(gw)->lost ? NULL : json_array();
 
-	for (size_t i = 0; i < mirror->n_rows; i++) {
-		const struct table_row *row = &mirror->rows[i];
+	for (size_t i = 0; i < n_rows; i++) {
+		const struct table_row *row = rows[i];
 		json_t *login = table_row_is_live(row, now_ms) ? login_describe(row, user) : NULL;
 
 		if (json_is_false(json_object_get(login, "pending")))
@@ -160,8 +165,8 @@ static void revoke_if_unchanged(void *gw, const struct table_row *row)
 
 void logins_revoke_excess(struct gateway *gw, const char *user)
 {
-	const struct table_mirror *mirror = auth_logins(gw);
+	const struct table_row *rows[USER_ROWS_MAX];
 
-	logins_foreach_excess(mirror->rows, mirror->n_rows, user, frontend_wall_ms(gw->frontend),
+	logins_foreach_excess(rows, auth_find_logins(gw, user, rows, USER_ROWS_MAX),
 	                      revoke_if_unchanged, gw);
 }

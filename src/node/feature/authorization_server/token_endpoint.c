@@ -16,7 +16,7 @@
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/sign_in/recheck.h"
 
-enum { CALLS_MAX = 1024, RESEAL_SCAN_US = 1000000 };
+enum { CALLS_MAX = 1024, RESEAL_SCAN_US = 1000000, RESEAL_SCAN_ROWS = 1024 };
 
 _Static_assert((int)RECHECK_TIMEOUT_MS <= (int)EXCHANGE_RECHECK_MS, "a claim outlasts a recheck");
 
@@ -26,6 +26,7 @@ struct logins {
 	size_t n_calls;
 	struct replica_request reseal;
 	int64_t reseal_scan_us; /* when to look for the next login to reseal */
+	size_t reseal_row;      /* where in the mirror */
 };
 
 /* A request to one of the endpoints. It may outlive its response. */
@@ -108,7 +109,7 @@ static void report_outcome(struct token_call *call, struct token_error error)
 	call->connected = false;
 	frontend_detach(&call->client);
 	send_json(f, call->client.connection, token_response_status(error, revoke),
-	          token_response_body(error, revoke, &call->exchange, frontend_wall_ms(f)));
+	          token_response_body(error, revoke, &call->exchange, frontend_agreed_wall_ms(f)));
 }
 
 static void free_call(struct token_call *call)
@@ -223,7 +224,8 @@ static void on_row(struct replica_request *table, const struct ipc_reply *reply)
 
 	if (!find_denial(gw, &row, &denial))
 		st = ST_NOMEM;
-	action = exchange_on_row(&call->exchange, st, &row, denial, frontend_wall_ms(gw->frontend));
+	action = exchange_on_row(&call->exchange, st, &row, denial,
+	                         frontend_agreed_wall_ms(gw->frontend));
 	if (call->exchange.outcome == OUTCOME_ISSUED && call->form.request.token.kind == LOGIN_CODE)
 		logins_revoke_excess(gw, call->exchange.user);
 	if (action == EXCHANGE_RECHECK)
@@ -254,7 +256,7 @@ static void start_call(struct token_call *call, const struct http_request *reque
 	}
 	for (size_t i = 0; i < EXCHANGE_RANDOM_WORDS; i++)
 		random[i] = frontend_random(f);
-	exchange_init(&call->exchange, &call->form.request, random, frontend_wall_ms(f));
+	exchange_init(&call->exchange, &call->form.request, random, frontend_agreed_wall_ms(f));
 	perform(call, exchange_read(&call->exchange));
 }
 
@@ -310,7 +312,7 @@ static void serve_revocation(struct frontend *f, uint64_t connection,
 static void reseal_next_login(struct logins *logins)
 {
 	const struct table_mirror *mirror = auth_logins(gateway_of(logins->frontend));
-	const int64_t now_ms = frontend_wall_ms(logins->frontend);
+	const int64_t now_ms = frontend_agreed_wall_ms(logins->frontend);
 	const struct keyring *keyring = secrets_keyring();
 	char id[LOGIN_ID_SIZE];
 	struct buf value;
@@ -319,8 +321,9 @@ static void reseal_next_login(struct logins *logins)
 	if (keyring == NULL || keyring->sealing == 0)
 		return;
 	buf_init(&value, SIZE_MAX);
-	for (size_t i = 0; i < mirror->n_rows && logins->reseal.id == 0; i++) {
-		const struct table_row *row = &mirror->rows[i];
+	for (size_t i = 0; i < mirror->n_rows && i < RESEAL_SCAN_ROWS && logins->reseal.id == 0;
+	     i++) {
+		const struct table_row *row = &mirror->rows[logins->reseal_row++ % mirror->n_rows];
 
 		buf_reset(&value);
 		if (table_row_is_live(row, now_ms) && login_reseal(keyring, row, id, &value))

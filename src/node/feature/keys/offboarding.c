@@ -308,8 +308,8 @@ static void search_tables(struct state_query *search, const struct store *store)
 	find_principal(removal, store, &owners);
 	for (size_t i = 0; i < USER_TABLES; i++) {
 		json_decref(removal->rows[i]);
-		removal->rows[i] =
-		    find_rows(store, &user_tables[i], removal->user, wall_ms(removal));
+		/* Rows that have expired by this node's clock may be live on the others. */
+		removal->rows[i] = find_rows(store, &user_tables[i], removal->user, INT64_MIN);
 	}
 }
 

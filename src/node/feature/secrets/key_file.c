@@ -34,6 +34,7 @@ static struct {
 	struct table_mirror mirror;
 	struct replica_request write;
 	int64_t retry_us; /* no write before this time */
+	int64_t renew_us; /* when to write this node's report again */
 	char alarm[ALARM_TEXT_MAX];
 } keys;
 
@@ -68,7 +69,14 @@ const struct keyring *secrets_keyring(void)
 
 static const struct table_row *find_row(const char *key)
 {
-	return table_mirror_find(&keys.mirror, key, frontend_wall_ms(keys.frontend));
+	return table_mirror_find(&keys.mirror, key, INT64_MIN);
+}
+
+/* Without a majority of clocks, an expired report counts until the store deletes it. */
+static bool is_current_report(const struct table_row *row)
+{
+	return row->key.len > 0 && (!frontend_clocks_agree(keys.frontend) ||
+	                            table_row_is_live(row, frontend_agreed_wall_ms(keys.frontend)));
 }
 
 /* Return the report of another node that has secrets_key_file, or NULL. */
@@ -77,8 +85,7 @@ static const struct table_row *find_other_report(void)
 	for (size_t i = 0; i < keys.mirror.n_rows; i++) {
 		const struct table_row *row = &keys.mirror.rows[i];
 
-		if (row->key.len > 0 && row != find_row(keys.node) &&
-		    table_row_is_live(row, frontend_wall_ms(keys.frontend)))
+		if (is_current_report(row) && row != find_row(keys.node))
 			return row;
 	}
 	return NULL;
@@ -124,12 +131,12 @@ static bool has_id(const struct table_row *row, const char *id)
 	       memcmp(row->value.at, id, row->value.len) == 0;
 }
 
-static bool all_nodes_have(const char *id, int64_t now_ms)
+static bool all_nodes_have(const char *id)
 {
 	for (size_t i = 0; i < keys.mirror.n_rows; i++) {
 		const struct table_row *row = &keys.mirror.rows[i];
 
-		if (row->key.len > 0 && table_row_is_live(row, now_ms) && !has_id(row, id))
+		if (is_current_report(row) && !has_id(row, id))
 			return false;
 	}
 	return true;
@@ -144,6 +151,9 @@ static void on_written(struct replica_request *write, const struct ipc_reply *re
 	(void)write;
 	if (st != ST_OK && st != ST_REFUSED)
 		keys.retry_us = frontend_now_us(keys.frontend) + RETRY_US;
+	if (st == ST_OK && row.expires_ms != 0)
+		keys.renew_us =
+		    frontend_now_us(keys.frontend) + (int64_t)REPORT_LIFETIME_MS * 1000 / 4;
 	if (st != ST_OK || row.expires_ms != 0 || keys.path == NULL)
 		return;
 	(void)snprintf(text, sizeof text,
@@ -153,10 +163,11 @@ static void on_written(struct replica_request *write, const struct ipc_reply *re
 }
 
 /* Report this node's newest key, and have it seal once every node has reported it. */
-static void update_table(int64_t now_ms)
+static void update_table(void)
 {
 	const struct keyring *keyring = &keys.keyring;
 	const char *id = keyring->n_keys == 0 ? "none" : keyring->keys[keyring->n_keys - 1].id;
+	const int64_t now_ms = frontend_agreed_wall_ms(keys.frontend);
 	const struct table_row *own = find_row(keys.node);
 	const struct table_row *sealing = find_row("");
 	struct table_request put = {.table = &keys_table, .action = TABLE_PUT, .key = ""};
@@ -167,11 +178,14 @@ static void update_table(int64_t now_ms)
 		put.action = TABLE_DELETE;
 		put.key = keys.node;
 		id = "";
-	} else if (!has_id(own, id) || own->expires_ms - now_ms < REPORT_LIFETIME_MS * 3 / 4) {
+	} else if (!has_id(own, id) || frontend_now_us(keys.frontend) >= keys.renew_us ||
+	           (frontend_clocks_agree(keys.frontend) &&
+	            own->expires_ms - now_ms < REPORT_LIFETIME_MS / 2)) {
 		put.key = keys.node;
 		put.expires_ms = now_ms + REPORT_LIFETIME_MS;
+		put.lifetime_ms = REPORT_LIFETIME_MS;
 	} else if (secrets_keyring() != NULL && !has_id(sealing, id) &&
-	           (sealing == NULL || all_nodes_have(id, now_ms))) {
+	           (sealing == NULL || all_nodes_have(id))) {
 		put.conditional = true;
 		put.revision = sealing == NULL ? 0 : sealing->revision;
 		id = sealing == NULL ? keyring->keys[0].id : id;
@@ -190,7 +204,7 @@ bool key_file_tick(void)
 		reload();
 	if (keys.write.id == 0 && frontend_is_serving(keys.frontend) && !keys.mirror.lost &&
 	    frontend_now_us(keys.frontend) >= keys.retry_us)
-		update_table(frontend_wall_ms(keys.frontend));
+		update_table();
 	changed = keys.changed;
 	keys.changed = false;
 	return changed;

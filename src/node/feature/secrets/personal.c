@@ -30,10 +30,22 @@ static void free_row(void *record)
 	json_decref(record);
 }
 
-static void on_change(struct table_mirror *mirror)
+/* A row that has the current key calls for no scan, unless it may have replaced one that has not.
+ */
+static bool on_row(struct table_mirror *mirror, const struct table_row *old,
+                   const struct table_row *row)
 {
+	const struct keyring *keyring = secrets_keyring();
+	json_t *record = row == NULL ? NULL : personal_secret_parse(row->value);
+
 	(void)mirror;
-	secrets.changed = true;
+	(void)old;
+	if (keyring == NULL || secrets.has_old_rows || secrets.unknown_id[0] != '\0' ||
+	    (row != NULL &&
+	     keyring_find(keyring, personal_secret_sealed(record)) != (int)keyring->sealing))
+		secrets.changed = true;
+	json_decref(record);
+	return true;
 }
 
 /* Return a new object with the destination of each upstream that asks for a secret, or NULL. */
@@ -66,16 +78,13 @@ json_t *personal_secrets_list(struct frontend *f, const char *user)
 	bool ok = wanted != NULL && list != NULL && !secrets.mirror.lost;
 	const char *upstream;
 	json_t *destination;
+	size_t at;
 
 	personal_secret_key(user, "", prefix);
-	for (size_t i = 0; ok && i < secrets.mirror.n_rows; i++) {
-		const struct table_row *row = &secrets.mirror.rows[i];
+	for (size_t n = table_mirror_range(&secrets.mirror, prefix, &at); ok && n > 0; n--) {
+		json_t *record = table_mirror_decoded(&secrets.mirror, &secrets.mirror.rows[at++]);
 		struct personal_secret_name name = {.user = user};
-		json_t *record = NULL;
 
-		if (row->key.len > strlen(prefix) &&
-		    memcmp(row->key.at, prefix, strlen(prefix)) == 0)
-			record = table_mirror_decoded(&secrets.mirror, row);
 		if (record == NULL)
 			continue;
 		name.upstream = json_string_value(json_object_get(record, "upstream"));
@@ -304,7 +313,7 @@ void personal_secrets_open(struct frontend *f)
 	secrets.frontend = f;
 	secrets.reseal.on_reply = on_resealed;
 	secrets.mirror = (struct table_mirror){.table = &personal_secrets_table,
-	                                       .on_change = on_change,
+	                                       .on_row = on_row,
 	                                       .decode = decode_row,
 	                                       .free_decoded = free_row};
 	frontend_mirror_table(f, &secrets.mirror);

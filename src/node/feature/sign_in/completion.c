@@ -175,10 +175,13 @@ static void put_row(struct completion *completion, const struct table_row *curre
 	struct frontend *f = completion->client.frontend;
 	const struct row_update *update = completion->update;
 	json_t *value = update->compute(completion, current);
+	int64_t expires_ms = frontend_agreed_wall_ms(f) + update->lifetime_ms;
 	struct buf text;
 
 	if (value == NULL)
 		return;
+	if (expires_ms < current->expires_ms) /* a clock that is behind must not end sessions */
+		expires_ms = current->expires_ms;
 	buf_init(&text, RECORD_MAX);
 	json_write(&text, value);
 	if (buf_status(&text) != ST_OK)
@@ -192,9 +195,8 @@ static void put_row(struct completion *completion, const struct table_row *curre
 		                                .key = completion->auth.caller.identity.user,
 		                                .value = buf_view(&text),
 		                                .expires_ms =
-		                                    update->lifetime_ms == 0
-		                                        ? 0
-		                                        : frontend_wall_ms(f) + update->lifetime_ms,
+		                                    update->lifetime_ms == 0 ? 0 : expires_ms,
+		                                .lifetime_ms = update->lifetime_ms,
 		                                .conditional = true,
 		                                .revision = current->revision},
 		        completion->auth.caller.identity.user));
@@ -202,7 +204,7 @@ static void put_row(struct completion *completion, const struct table_row *curre
 }
 
 /* The first reply is to the read. Every reply follows a confirmed read, so the mirrors of keys and
- * blocks are current. */
+ * blocks are current. A row that looks expired is returned by the first put, and then updated. */
 static void on_row_reply(struct replica_request *request, const struct ipc_reply *reply)
 {
 	struct completion *completion = CONTAINER_OF(request, struct completion, request);
@@ -253,7 +255,7 @@ static json_t *compute_sessions(struct completion *completion, const struct tabl
 		return NULL;
 	sessions = browser_session_update(row->value, completion->session_id,
 	                                  completion->signing_out ? NULL : &completion->auth.caller,
-	                                  frontend_wall_ms(completion->client.frontend));
+	                                  frontend_agreed_wall_ms(completion->client.frontend));
 	return sessions != NULL ? sessions : fail(completion, 503, status_text(ST_NOMEM));
 }
 

@@ -4,6 +4,7 @@
 
 #include "gateway/access/access.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/tables.h"
 #include "node/feature/sign_in/config.h"
 #include "upstream/core/ops.h"
 
@@ -62,7 +63,7 @@ static enum sign_in_step step_call(struct idp_call *call)
 	struct sign_in_exchange *exchange = &call->exchange;
 	const int64_t now_us = frontend_now_us(idp.frontend);
 	enum sign_in_step step =
-	    sign_in_exchange_poll(exchange, now_us, frontend_wall_ms(idp.frontend));
+	    sign_in_exchange_poll(exchange, now_us, frontend_agreed_wall_ms(idp.frontend));
 	const struct http_client_request request = {
 	    .method = exchange->body.len > 0 ? "POST" : "GET",
 	    .url = exchange->url,

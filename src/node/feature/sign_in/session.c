@@ -24,16 +24,9 @@ static struct table_mirror sessions;
 
 /* --- The table ------------------------------------------------------------------------------- */
 
-/* Pages look at the mirror whenever they need a session. */
-static void ignore_change(struct table_mirror *mirror)
-{
-	(void)mirror;
-}
-
 void browser_sessions_open(struct frontend *f)
 {
 	sessions = (struct table_mirror){.table = &browser_sessions_table,
-	                                 .on_change = ignore_change,
 	                                 .decode = identity_row_decode,
 	                                 .free_decoded = identity_row_free};
 	frontend_mirror_table(f, &sessions);

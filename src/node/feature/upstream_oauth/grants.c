@@ -203,6 +203,7 @@ static void perform(struct refresher *refresher, enum grant_action action)
 		struct table_request request = machine->request;
 
 		request.key = refresher->key;
+		memcpy(request.user, refresher->key, GRANT_DIGEST_SIZE - 1);
 		frontend_table_submit(state()->frontend, &refresher->table_request, &request);
 	}
 	if (action == GRANT_DO_FINISH)
@@ -238,7 +239,7 @@ static void on_response(struct http_fetch *fetch)
 	if (fetch->failure[0] == '\0')
 		outcome =
 		    grant_apply_response(refresher->grant, fetch->code, buf_view(&fetch->body),
-		                         frontend_wall_ms(state()->frontend), &row);
+		                         frontend_agreed_wall_ms(state()->frontend), &row);
 	if (outcome == GRANT_ISSUED && grant_seal(&refresher->keyring, refresher->key, &row,
 	                                          refresher->grant, &sealed) != ST_OK)
 		outcome = GRANT_FAILED;
@@ -299,19 +300,24 @@ static void refresher_free(struct refresher *refresher)
 }
 
 /* Start timing each claim at once, so that no call waits for one that was abandoned long ago. */
-static void on_grants_changed(struct table_mirror *mirror)
+static bool on_grant_row(struct table_mirror *mirror, const struct table_row *old,
+                         const struct table_row *stored)
 {
-	state()->sealing_id[0] = '\0';
-	for (size_t i = 0; i < mirror->n_rows && state()->pool != NULL; i++) {
-		struct refresher *refresher = NULL;
-		struct grant_row row;
+	const struct keyring *keyring = secrets_keyring();
+	struct refresher *refresher = NULL;
+	struct grant_row row;
+	const bool exists = stored != NULL && grant_row_decode(stored->value, &row);
 
-		if (grant_row_decode(mirror->rows[i].value, &row) && row.claim != 0)
-			refresher = get_refresher(mirror->rows[i].key);
-		if (refresher != NULL)
-			grant_refresh_observe(&refresher->machine, &mirror->rows[i],
-			                      monotonic_ms());
-	}
+	(void)mirror;
+	(void)old;
+	if (keyring == NULL || state()->has_old_rows ||
+	    (exists && keyring_find(keyring, sealed_of(&row)) != (int)keyring->sealing))
+		state()->sealing_id[0] = '\0';
+	if (exists && row.claim != 0 && state()->pool != NULL)
+		refresher = get_refresher(stored->key);
+	if (refresher != NULL)
+		grant_refresh_observe(&refresher->machine, stored, monotonic_ms());
+	return true;
 }
 
 static bool find_row(const char *key, struct grant_row *ret)
@@ -386,7 +392,7 @@ static void await_refresh(struct lookup *lookup, uint64_t generation)
  * clock says, so each lookup causes at most one refresh. */
 static void use_grant(struct lookup *lookup, const struct grant_row *row, const json_t *grant)
 {
-	const int64_t wall_ms = frontend_wall_ms(state()->frontend);
+	const int64_t wall_ms = frontend_agreed_wall_ms(state()->frontend);
 	const char *token = grant_access_token(grant);
 	const char *rejected = lookup->request->rejected;
 	const bool is_rejected = rejected != NULL && strcmp(rejected, token) == 0;
@@ -466,29 +472,28 @@ static void revoke_at_provider(const char *key, const struct table_row *stored)
 
 /* `user remove` deletes a user's grants after it has blocked them, so the mirror still has them.
  * Every node sends the revocations, which are idempotent. */
-static void on_blocks_changed(struct table_mirror *blocks)
+static bool on_block_row(struct table_mirror *blocks, const struct table_row *old,
+                         const struct table_row *block)
 {
 	const struct table_mirror *grants = &state()->mirror;
+	char user[USER_NAME_MAX];
+	char key[GRANT_KEY_SIZE];
+	size_t at;
 
-	for (size_t i = 0; i < blocks->n_rows; i++) {
-		const struct bytes_view name = blocks->rows[i].key;
-		char user[USER_NAME_MAX];
-		char key[GRANT_KEY_SIZE];
-		size_t prefix_len;
+	(void)blocks;
+	(void)old;
+	if (!block_is_removal(block))
+		return true;
+	(void)snprintf(user, sizeof user, "%.*s", (int)block->key.len, block->key.at);
+	if (!grant_key(user, "", key))
+		return true;
+	for (size_t n = table_mirror_range(grants, key, &at); n > 0; n--) {
+		const struct table_row *stored = &grants->rows[at++];
 
-		(void)snprintf(user, sizeof user, "%.*s", (int)name.len, name.at);
-		if (!block_is_removal(&blocks->rows[i]) || !grant_key(user, "", key))
-			continue;
-		prefix_len = strlen(key);
-		for (size_t k = 0; k < grants->n_rows; k++) {
-			const struct bytes_view other = grants->rows[k].key;
-
-			if (other.len <= prefix_len || memcmp(other.at, key, prefix_len) != 0)
-				continue;
-			(void)snprintf(key, sizeof key, "%.*s", (int)other.len, other.at);
-			revoke_at_provider(key, &grants->rows[k]);
-		}
+		(void)snprintf(key, sizeof key, "%.*s", (int)stored->key.len, stored->key.at);
+		revoke_at_provider(key, stored);
 	}
+	return true;
 }
 
 static void on_changed(struct replica_request *write, const struct ipc_reply *reply)
@@ -534,7 +539,7 @@ void grants_store(struct gateway *gw, const struct grant_name *name,
 	char url_digest[GRANT_DIGEST_SIZE];
 	char key[GRANT_KEY_SIZE];
 	struct grant_row row = {.generation = frontend_random(gw->frontend) | 1U,
-	                        .created_ms = frontend_wall_ms(gw->frontend),
+	                        .created_ms = frontend_agreed_wall_ms(gw->frontend),
 	                        .url_digest = url_digest,
 	                        .issuer = origin->issuer};
 	json_t *grant = grant_new(origin);
@@ -601,16 +606,18 @@ json_t *grants_list(struct gateway *gw, const char *user)
 {
 	const struct table_mirror *mirror = &state()->mirror;
 	char prefix[GRANT_KEY_SIZE];
-	const size_t prefix_len = grant_key(user, "", prefix) ? strlen(prefix) : SIZE_MAX;
+	size_t first = 0;
+	const size_t n =
+	    grant_key(user, "", prefix) ? table_mirror_range(mirror, prefix, &first) : 0;
+	const size_t prefix_len = strlen(prefix);
 	json_t *list = json_array();
 
 	(void)gw;
-	for (size_t i = 0; i < mirror->n_rows; i++) {
+	for (size_t i = first; i < first + n; i++) {
 		const struct bytes_view key = mirror->rows[i].key;
 		struct grant_row row;
 
-		if (key.len > prefix_len && memcmp(key.at, prefix, prefix_len) == 0 &&
-		    grant_row_decode(mirror->rows[i].value, &row))
+		if (grant_row_decode(mirror->rows[i].value, &row))
 			(void)json_array_append_new(
 			    list, json_pack("{s:s%, s:s, s:I}", "upstream", key.at + prefix_len,
 			                    key.len - prefix_len, "issuer", row.issuer,
@@ -760,10 +767,9 @@ static enum status start_grants(struct feature_context *self)
 	                                                    .close = close_grants};
 	struct grants *grants = self->state;
 
-	grants->mirror =
-	    (struct table_mirror){.table = &grants_table, .on_change = on_grants_changed};
+	grants->mirror = (struct table_mirror){.table = &grants_table, .on_row = on_grant_row};
 	grants->blocks =
-	    (struct table_mirror){.table = &blocked_users_table, .on_change = on_blocks_changed};
+	    (struct table_mirror){.table = &blocked_users_table, .on_row = on_block_row};
 	grants->reseal.on_reply = on_resealed;
 	queue_init(&grants->refreshers);
 	queue_init(&grants->lookups);

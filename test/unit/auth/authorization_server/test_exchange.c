@@ -288,19 +288,20 @@ static void count_excess(void *count, const struct table_row *excess)
 TEST(oldest_logins_of_a_user_are_excess)
 {
 	struct table_row rows[LOGINS_PER_USER_MAX + 2];
+	const struct table_row *list[LOGINS_PER_USER_MAX + 2];
 	int count = 0;
 
 	create_login("");
-	for (size_t i = 0; i < LOGINS_PER_USER_MAX + 2; i++)
+	for (size_t i = 0; i < LOGINS_PER_USER_MAX + 2; i++) {
 		rows[i] = (struct table_row){row.key, row.value, i + 1, 0};
-	logins_foreach_excess(rows, LOGINS_PER_USER_MAX + 2, "bob", now_ms, count_excess, &count);
-	logins_foreach_excess(rows, LOGIN_CODES_PER_USER_MAX + 1, "alice", now_ms, count_excess,
-	                      &count);
+		list[i] = &rows[i];
+	}
+	logins_foreach_excess(list, LOGIN_CODES_PER_USER_MAX + 1, count_excess, &count);
 	assert_int_equal(count, 1);
 	(void)next_token(code);
 	for (size_t i = 0; i < LOGINS_PER_USER_MAX + 2; i++)
 		rows[i].value = row.value;
-	logins_foreach_excess(rows, LOGINS_PER_USER_MAX + 2, "alice", now_ms, count_excess, &count);
+	logins_foreach_excess(list, LOGINS_PER_USER_MAX + 2, count_excess, &count);
 	assert_int_equal(count, 3);
 }
 

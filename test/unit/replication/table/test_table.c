@@ -8,6 +8,7 @@
 #include "auth/identity/tables.h"
 #include "gateway/frontend/tables.h"
 #include "replication/cluster/internal.h"
+#include "replication/store/table_changes.h"
 #include "testing.h"
 
 static const struct table codes = {.name = "codes", .rows_max = 3, .bytes_max = 32};
@@ -133,6 +134,7 @@ static struct table_request if_revision(struct table_request request, uint64_t r
 static struct table_request until(struct table_request request, int64_t expires_ms)
 {
 	request.expires_ms = expires_ms;
+	request.lifetime_ms = expires_ms - now_ms;
 	return request;
 }
 
@@ -247,25 +249,162 @@ TEST(expired_row_is_absent)
 	now_ms = 2000;
 	assert_string_equal(keys_of(&codes), "");
 	assert_int_equal(run(get(&codes, "a")).st, ST_NOT_FOUND);
+	/* The clock may be wrong, so the row is replaced only by a writer who has seen it. */
+	assert_string_equal(run(if_revision(put(&codes, "a", "2"), 0)).value, "1");
+	assert_int_equal(run(if_revision(until(put(&codes, "a", "3"), 2000), revision)).st, ST_OK);
 	assert_int_equal(run(delete_of(&codes, "a")).st, ST_NOT_FOUND);
-	assert_int_equal(run(if_revision(put(&codes, "a", "2"), revision)).st, ST_REFUSED);
-	assert_int_equal(run(if_revision(put(&codes, "a", "3"), 0)).st, ST_OK);
-	assert_string_equal(run(get(&codes, "a")).value, "3");
+	assert_int_equal(stored_entries(), 0);
 }
 
-TEST(put_deletes_expired_rows)
+/* Have the leader delete what is due at a time on the log clock. */
+static void sweep_at(int64_t log_ms)
 {
+	const struct command_header head = header_at(log_ms);
+	struct buf command;
+
+	buf_init(&command, COMMAND_MAX);
+	command_expire(&command, &head, &(struct expiry){.id = tables_session()}, 1);
+	assert_int_equal(apply(replica.core->store, &command).result, RESULT_OK);
+	buf_close(&command);
+}
+
+static void use_lifetimes(void)
+{
+	steps_seq = replica.core->seq + 100000; /* out of the way of the core's commands */
+	assert_int_equal(upgrade(replica.core->store, STATE_VERSION_LIFETIMES).result, RESULT_OK);
+}
+
+static int64_t deletion_ms(const char *name)
+{
+	const struct session_id id = tables_session();
+	struct value_view entry;
+
+	assert_int_equal(store_get_value_view(replica.core->store, &id, (const uint8_t *)name,
+	                                      strlen(name), &entry),
+	                 ST_OK);
+	return entry.expires_ms;
+}
+
+TEST(only_the_log_clock_deletes_rows)
+{
+	struct table_request rewrite = until(put(&codes, "a", "2"), 61000);
+	int64_t due_ms;
+
+	use_lifetimes();
+	assert_int_equal(run(until(put(&codes, "a", "1"), 61000)).st, ST_OK);
+	due_ms = deletion_ms("/codes/a");
+	assert_int_equal(due_ms, store_time_ms(replica.core->store) + 60000);
+	sweep_at(due_ms - 1);
+	now_ms = INT64_MAX / 2;
+	rewrite.lifetime_ms = 0;
+	assert_int_equal(run(rewrite).st, ST_OK);
+	assert_int_equal(run(put(&codes, "b", "")).st, ST_OK);
+	assert_int_equal(deletion_ms("/codes/a"), due_ms);
+	sweep_at(due_ms);
+	assert_int_equal(stored_entries(), 1);
+	assert_int_equal(tables_usage(&tables, &codes)->rows.stored, 1);
+	assert_int_equal(tables_usage(&tables, &codes)->bytes.stored, 1);
+}
+
+TEST(upgrade_gives_rows_the_longest_lifetime_of_their_table)
+{
+	const int64_t hour_ms = 3600000;
+	int64_t upgraded_ms;
+
+	assert_int_equal(run(until(put(&codes, "past", ""), 1)).st, ST_OK);
+	assert_int_equal(run(put(&codes, "never", "")).st, ST_OK);
+	assert_int_equal(run(until(put(&browser_sessions_table, "ann", ""), INT64_MAX)).st, ST_OK);
+	assert_int_equal(deletion_ms("/codes/past"), 0);
+	use_lifetimes();
+	upgraded_ms = deletion_ms("/browser_sessions/ann") - 8 * hour_ms;
+	assert_in_range(upgraded_ms, 0, store_time_ms(replica.core->store));
+	assert_int_equal(deletion_ms("/codes/past"), upgraded_ms + hour_ms * 24 * 30);
+	assert_int_equal(deletion_ms("/codes/never"), 0);
+}
+
+TEST(expired_rows_leave_room_within_a_bound)
+{
+	static const char *const keys[] = {"a", "b", "c", "d", "e", "f"};
+
+	for (size_t i = 0; i < 6; i++) {
+		assert_int_equal(run(until(put(&codes, keys[i], ""), now_ms + 1000)).st, ST_OK);
+		if (i % 3 == 2) {
+			assert_int_equal(run(put(&codes, "new", "")).st, ST_LIMIT);
+			now_ms += 1000;
+		}
+	}
+	assert_int_equal(run(put(&codes, "new", "")).st, ST_LIMIT);
+	assert_int_equal(stored_entries(), 6);
+	assert_int_equal(tables_usage(&tables, &codes)->rows.refusals, 3);
+}
+
+/* Return the size of the update. */
+static size_t update_mirror(struct table_mirror *mirror, uint64_t *position)
+{
+	struct bytes_view view;
+	struct buf update;
+
+	buf_init(&update, SIZE_MAX);
+	table_encode_update(replica.core->store, mirror->table, position, &update);
+	view = buf_view(&update);
+	if (view.len > 0)
+		table_mirror_update(mirror, &view);
+	buf_close(&update);
+	return view.len;
+}
+
+TEST(mirror_gets_changes_or_starts_over)
+{
+	struct table_mirror mirror = {.table = &large};
+	uint64_t position = 0;
+	size_t first;
 	char key[16];
 
-	for (size_t i = 0; i < large.rows_max; i++) {
-		(void)snprintf(key, sizeof key, "%zu", i);
-		assert_int_equal(run(until(put(&large, key, ""), i == 0 ? 0 : 2000)).st, ST_OK);
+	use_lifetimes();
+	assert_int_equal(run(put(&large, "gone", "")).st, ST_OK);
+	(void)update_mirror(&mirror, &position);
+	assert_int_equal(run(delete_of(&large, "gone")).st, ST_OK);
+	for (unsigned i = 0; i < TABLE_CHANGES_MAX; i++) { /* the deletion is no longer retained */
+		(void)snprintf(key, sizeof key, "%u", i % 200);
+		assert_int_equal(run(put(&large, key, "")).st, ST_OK);
 	}
-	assert_int_equal(run(put(&api_keys_table, "id", "record without an expiry")).st, ST_OK);
-	assert_int_equal(run(put(&large, "new", "")).st, ST_LIMIT);
-	now_ms = INT64_MAX;
-	assert_int_equal(run(put(&large, "new", "")).st, ST_OK);
-	assert_int_equal(stored_entries(), 3);
+	(void)update_mirror(&mirror, &position);
+	assert_int_equal(mirror.n_rows, 200);
+	assert_int_equal(table_mirror_range(&mirror, "19", &first), 11);
+	assert_ptr_equal(&mirror.rows[first], table_mirror_find(&mirror, "19", 0));
+
+	assert_int_equal(run(until(put(&large, "100x", "new"), 2000)).st, ST_OK);
+	assert_int_equal(run(delete_of(&large, "19")).st, ST_OK);
+	assert_in_range(update_mirror(&mirror, &position), 1, 64);
+	assert_memory_equal(table_mirror_find(&mirror, "100x", 0)->value.at, "new", 3);
+	assert_null(table_mirror_find(&mirror, "19", 0));
+	sweep_at(deletion_ms("/code/100x"));
+	assert_in_range(update_mirror(&mirror, &position), 1, 64);
+	assert_int_equal(mirror.n_rows, 199);
+
+	table_mirror_update(&mirror, NULL);
+	assert_int_equal(run(put(&large, "19", "")).st, ST_OK);
+	(void)update_mirror(&mirror, &position);
+	assert_true(mirror.lost && mirror.n_rows == 0);
+	(void)update_mirror(&mirror, &(uint64_t){0});
+	assert_true(!mirror.lost && mirror.n_rows == 200);
+	table_mirror_close(&mirror);
+}
+
+TEST(one_user_cannot_take_the_write_slots)
+{
+	static struct outcome outcomes[TABLE_PUTS_MAX];
+	struct table_request request = put(&large, "a", "");
+	char key[16];
+
+	table_request_unless_blocked(&request, "mallory")->key = key;
+	for (unsigned i = 0; i < TABLE_PUTS_MAX; i++) {
+		(void)snprintf(key, sizeof key, "%u", i);
+		submit(request, &outcomes[i]);
+	}
+	assert_int_equal(outcomes[TABLE_USER_PUTS_MAX].st, ST_BUSY);
+	assert_int_equal(run(*table_request_unless_blocked(&request, "alice")).st, ST_OK);
+	assert_int_equal(stored_entries(), TABLE_USER_PUTS_MAX + 1);
 }
 
 TEST(limits_count_puts_in_flight)
@@ -453,7 +592,16 @@ int main(void)
 	    cmocka_unit_test_setup_teardown(veto_removes_a_row_that_was_in_flight, open_replica,
 	                                    close_replica),
 	    cmocka_unit_test_setup_teardown(expired_row_is_absent, open_replica, close_replica),
-	    cmocka_unit_test_setup_teardown(put_deletes_expired_rows, open_replica, close_replica),
+	    cmocka_unit_test_setup_teardown(only_the_log_clock_deletes_rows, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(upgrade_gives_rows_the_longest_lifetime_of_their_table,
+	                                    open_replica, close_replica),
+	    cmocka_unit_test_setup_teardown(expired_rows_leave_room_within_a_bound, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(mirror_gets_changes_or_starts_over, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(one_user_cannot_take_the_write_slots, open_replica,
+	                                    close_replica),
 	    cmocka_unit_test_setup_teardown(limits_count_puts_in_flight, open_replica,
 	                                    close_replica),
 	    cmocka_unit_test_setup_teardown(flood_of_puts_does_not_delay_other_tables, open_replica,

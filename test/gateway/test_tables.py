@@ -1,0 +1,105 @@
+"""Replicated tables under a wrong wall clock and a flood of writes. See decision 0021."""
+
+import concurrent.futures
+import os
+import urllib.parse
+
+import pytest
+
+import stalls
+import team
+from gateway import python
+from lab import WAIT_TIMEOUT_S, wait_until
+from login_client import Client
+from mcp import PORT
+from scrape import Metrics
+from sign_in_cluster import SignInCluster, write_private
+
+DAY_S = 86400
+
+
+class Cluster(SignInCluster):
+    """The last node's wall clock can be changed at run time (wallclock.c)."""
+
+    def __init__(self):
+        super().__init__(3, words=python("words", state="user", env={"TOKEN": "${user:secret}"}))
+        self.healthy, self.wrong = self.nodes[0], self.nodes[2]
+        self.clock = write_private(os.path.join(self.directory, "clock"), "0")
+        self.wrong.settings.update(LD_PRELOAD=os.path.join(self.build, "test/lab/libwallclock.so"), WALLCLOCK=self.clock)
+
+    def set_clock(self, seconds):
+        """Return once the node has noticed."""
+        write_private(self.clock, str(seconds))
+        wait_until(lambda: seconds == 0 or any(
+            f"of {self.wrong.name} is" in alarm["text"] and ("ahead" in alarm["text"]) == (seconds > 0)
+            for alarm in self.wrong.wait_status()["alarms"]), WAIT_TIMEOUT_S, "the node knows that its clock is wrong")
+
+    def rows(self, table):
+        return Metrics(self.healthy).value("erlmcp_limit_in_use", limit=f"table_{table}_rows")
+
+
+@pytest.fixture(name="cluster", scope="module")
+def cluster_fixture():
+    with stalls.relaxed_timeouts(), Cluster() as cluster:
+        yield cluster.serve()
+
+
+@pytest.fixture(name="lab")
+def lab_fixture(cluster):
+    yield cluster
+    cluster.set_clock(0)
+
+
+def test_clock_ahead_deletes_nothing(lab):
+    """a node that is a month ahead refuses logins, but deletes and overwrites nobody's"""
+    clients, browser = [Client(lab, f"user{i}").redeem() for i in range(3)], lab.sign_in("alice")
+    other, leaver = Client(lab, "alice"), Client(lab, "leaver").redeem()
+    lab.set_clock(31 * DAY_S)
+    assert clients[0].user(lab.wrong).post("tools/list").status == 401 and clients[0].try_refresh(lab.wrong).status == 400
+    other.browser.open("/sign-in", node=lab.wrong)  # writes the row of alice's browser sessions, which looks expired
+    before = lab.rows("logins")
+    team.admin(lab.wrong, "user", "remove", "leaver@example.com")
+    wait_until(lambda: lab.rows("logins") == before - 1, WAIT_TIMEOUT_S, "the removed user's login is deleted")
+    lab.set_clock(0)
+    assert [client.try_refresh(lab.healthy).status for client in (*clients, leaver)] == [200, 200, 200, 400]
+    assert all(each.open("/account", node=lab.healthy, follow=False).status == 200 for each in (browser, other.browser))
+
+
+@pytest.mark.parametrize("seconds", [2 * DAY_S, -31 * DAY_S])
+def test_refresh_through_a_wrong_clock(lab, seconds):
+    """a refresh and its repetition succeed at a node with a wrong clock, and the other nodes accept the tokens"""
+    client = Client(lab, "bob").redeem()
+    assert client.try_refresh(lab.healthy).status == 200  # this response is lost
+    lab.set_clock(seconds)
+    client.keep(client.try_refresh(lab.wrong))
+    assert client.try_refresh(lab.wrong).status == 200  # and so is this one
+    client.keep(client.try_refresh(lab.healthy))
+    assert client.user(lab.healthy).initialize() and client.try_refresh(lab.healthy).status == 200
+
+
+def test_one_user_cannot_take_the_write_slots(lab):
+    """a user's token is saved while another has more forms in flight than the table has slots"""
+    alice, mallory, node = lab.sign_in("carol"), lab.sign_in("mallory"), lab.healthy
+    page = alice.open("/account")
+    form = urllib.parse.urlencode({"csrf": mallory.open("/account").forms[0]["fields"]["csrf"], "action": "save_secret",
+                                   "target": "words", "secret": "x" * 4000})
+    headers = {"Host": urllib.parse.urlsplit(lab.public_url).netloc, "Origin": mallory.origin,
+               "Cookie": "; ".join(map("=".join, mallory.cookies.items())), "Content-Type": "application/x-www-form-urlencoded"}
+    connections = [lab.connect(lab.fabric.address(node.host), PORT) for _ in range(300)]
+    for connection in connections:
+        connection.connect()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        node.pause()  # so that the forms arrive together
+        for connection in connections:
+            connection.request("POST", "/account", form, headers)
+        saved = pool.submit(alice.submit, page, "Save", node=node, follow=False, secret="token")
+        node.cont()
+        statuses = {connection.getresponse().status for connection in connections}
+    for connection in connections:
+        connection.close()
+    metrics = Metrics(node)
+    assert saved.result().status == 303 and statuses == {303, 503}
+    assert metrics.value("erlmcp_limit_refusals_total", limit="principal_table_writes") > 0
+    assert metrics.value("erlmcp_limit_refusals_total", limit="table_writes") == 0
+    wait_until(lambda: lab.rows("personal_secrets") == 2, WAIT_TIMEOUT_S, "the metrics count both tokens")
+    assert 4000 < Metrics(node).value("erlmcp_limit_in_use", limit="table_personal_secrets_bytes") < 8000
