@@ -4,6 +4,7 @@
 #   tools/bench.sh sessions|nodes [options]     measure scaling (bench/scale.py)
 #   tools/bench.sh mcp [options]                compare with other gateways (bench/compare_gateways.py)
 #   tools/bench.sh users [options]              measure the cost of a new user (bench/users.py)
+#   tools/bench.sh signed-in [options]          measure the cost of many users (bench/signed_in.py)
 #   tools/bench.sh streams [STREAMS [SECONDS]]  measure the cost of event streams (bench/streams.c)
 set -eu
 cd "$(dirname "$0")/.."
@@ -15,6 +16,11 @@ if [ "${1:-}" = streams ]; then
 	tools/build.sh release
 	ninja -C "$build/release" --quiet bench/erlmcp-streams
 	exec "$build/release/bench/erlmcp-streams" "$@"
+fi
+if [ "${1:-}" = signed-in ]; then
+	shift
+	tools/build.sh release
+	LAB_BUILD=$build/release exec python3 bench/signed_in.py "$@"
 fi
 if [ "${1:-}" = users ]; then
 	shift
