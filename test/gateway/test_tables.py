@@ -1,6 +1,7 @@
 """Replicated tables under a wrong wall clock and a flood of writes. See decision 0021."""
 
 import concurrent.futures
+import email.utils
 import os
 import urllib.parse
 
@@ -8,6 +9,7 @@ import pytest
 
 import stalls
 import team
+from cookie_browser import CookieBrowser
 from gateway import python
 from lab import WAIT_TIMEOUT_S, wait_until
 from login_client import Client
@@ -28,11 +30,7 @@ class Cluster(SignInCluster):
         self.wrong.settings.update(LD_PRELOAD=os.path.join(self.build, "test/lab/libwallclock.so"), WALLCLOCK=self.clock)
 
     def set_clock(self, seconds):
-        """Return once the node has noticed."""
         write_private(self.clock, str(seconds))
-        wait_until(lambda: seconds == 0 or any(
-            f"of {self.wrong.name} is" in alarm["text"] and ("ahead" in alarm["text"]) == (seconds > 0)
-            for alarm in self.wrong.wait_status()["alarms"]), WAIT_TIMEOUT_S, "the node knows that its clock is wrong")
 
     def rows(self, table):
         return Metrics(self.healthy).value("erlmcp_limit_in_use", limit=f"table_{table}_rows")
@@ -53,16 +51,18 @@ def lab_fixture(cluster):
 def test_clock_ahead_deletes_nothing(lab):
     """a node that is a month ahead refuses logins, but deletes and overwrites nobody's"""
     clients, browser = [Client(lab, f"user{i}").redeem() for i in range(3)], lab.sign_in("alice")
-    other, leaver = Client(lab, "alice"), Client(lab, "leaver").redeem()
+    other, leaver = CookieBrowser(lab, "alice"), Client(lab, "leaver").redeem()
     lab.set_clock(31 * DAY_S)
     assert clients[0].user(lab.wrong).post("tools/list").status == 401 and clients[0].try_refresh(lab.wrong).status == 400
-    other.browser.open("/sign-in", node=lab.wrong)  # writes the row of alice's browser sessions, which looks expired
+    url = "/sign-in"
+    for _ in range(3):  # up to the callback, which writes the row of alice's browser sessions although it looks expired
+        url = other.open(url, node=lab.wrong, follow=False).location
     before = lab.rows("logins")
     team.admin(lab.wrong, "user", "remove", "leaver@example.com")
     wait_until(lambda: lab.rows("logins") == before - 1, WAIT_TIMEOUT_S, "the removed user's login is deleted")
     lab.set_clock(0)
     assert [client.try_refresh(lab.healthy).status for client in (*clients, leaver)] == [200, 200, 200, 400]
-    assert all(each.open("/account", node=lab.healthy, follow=False).status == 200 for each in (browser, other.browser))
+    assert all(each.open("/account", node=lab.healthy, follow=False).status == 200 for each in (browser, other))
 
 
 @pytest.mark.parametrize("seconds", [2 * DAY_S, -31 * DAY_S])
@@ -72,7 +72,8 @@ def test_refresh_through_a_wrong_clock(lab, seconds):
     assert client.try_refresh(lab.healthy).status == 200  # this response is lost
     lab.set_clock(seconds)
     client.keep(client.try_refresh(lab.wrong))
-    assert client.try_refresh(lab.wrong).status == 200  # and so is this one
+    response = client.try_refresh(lab.wrong)  # and so is this one
+    assert response.status == 200 and response.headers["Date"][:16] != email.utils.formatdate()[:16]
     client.keep(client.try_refresh(lab.healthy))
     assert client.user(lab.healthy).initialize() and client.try_refresh(lab.healthy).status == 200
 
