@@ -68,22 +68,34 @@ static void check_in_mirror(void *mirror, const struct table_row *row)
 	       memcmp(copy->value.at, row->value.at, row->value.len) == 0);
 }
 
+static void count_row(void *count, const struct table_row *row)
+{
+	(void)row;
+	++*(size_t *)count;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct table_mirror mirror = {.table = &table, .on_change = on_change};
-	struct bytes_view encoded = {data, size};
+	struct bytes_view encoded;
 	static struct store *store; /* reused, because creating one takes long */
+	size_t n_rows = 0;
 	struct buf rows;
 
 	if (store == NULL && test_store_new(&store) != ST_OK)
 		abort();
-	table_mirror_update(&mirror, &encoded);
-	store_entries(store, &mirror);
 	buf_init(&rows, SIZE_MAX);
-	table_encode(store, &table, &rows);
+	buf_u8(&rows, 0); /* an update with changes only */
+	buf_bytes(&rows, data, size);
 	encoded = buf_view(&rows);
 	table_mirror_update(&mirror, &encoded);
-	assert(mirror.n_rows == table_version(store, &table).rows);
+	store_entries(store, &mirror);
+	buf_reset(&rows);
+	table_encode_update(store, &table, &(uint64_t){0}, &rows);
+	encoded = buf_view(&rows);
+	table_mirror_update(&mirror, &encoded);
+	layout_foreach(store, &table, count_row, &n_rows);
+	assert(mirror.n_rows == n_rows);
 	table_foreach(store, &table, 1, check_in_mirror, &mirror);
 	table_mirror_close(&mirror);
 	buf_close(&rows);
