@@ -200,7 +200,8 @@ static void check_watched_row(struct world *w, const struct node *node, struct w
 	struct value_view entry;
 	char name[24];
 
-	if (row->revision == 0 || store_index(store) < row->revision)
+	if (row->revision == 0 || store_index(store) < row->revision ||
+	    store_unsupported_version(store) != 0)
 		return;
 	if (row->latest_ms == 0)
 		row->latest_ms = now_ms + row->lifetime_ms;
