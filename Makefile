@@ -116,7 +116,7 @@ soak: build ## MINUTES=10 of 5 % loss and 20 ms jitter under load; fails if a no
 soak-files: deps-system build ## kill a node at each of several hundred system calls (several minutes)
 	@LAB_THOROUGH=1 $(pytest) test/storage/test_files.py
 
-bench: ## ROUNDS=3 against etcd and Redis, then scaling: build/bench (40 minutes, root)
+bench: ## ROUNDS=3 against etcd and Redis, then scaling: build/bench (35 minutes, root)
 	@tools/bench.sh --rounds "$(ROUNDS)"
 	@tools/bench.sh nodes
 	@tools/bench.sh sessions

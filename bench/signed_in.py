@@ -2,7 +2,7 @@
 
 Two three-node clusters with the Helm chart's state budget hold 50 and 2,000 users, each with 20
 groups, three logins and five connected accounts. The clusters take turns, because the host's load
-varies. CPU time is that of all three nodes. Signing everyone in takes about ten minutes.
+varies. CPU time is that of all three nodes. Signing everyone in takes about four minutes.
 Exits with 1 if a target is missed.
 """
 
