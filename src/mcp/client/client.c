@@ -174,7 +174,7 @@ void client_write_request(struct mcp_client *c, struct request *r, json_t *param
 /* The request's pending input requests are discarded with it. */
 void client_free_request(struct mcp_client *c, struct request *r)
 {
-	for (size_t i = 0; i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++) {
+	for (size_t i = 0; i < c->input_slots; i++) {
 		struct client_input_request *q = &c->input_requests[i];
 
 		if (q->handle == 0 || q->request != r)
@@ -303,16 +303,18 @@ struct request *client_find_request_by_id(struct mcp_client *c, uint64_t id)
 	return NULL;
 }
 
+static size_t count_calls(const struct mcp_client *c)
+{
+	size_t calls = 0;
+
+	for (struct queue *pos = c->requests.next; pos != &c->requests; pos = pos->next)
+		calls += CONTAINER_OF(pos, struct request, link)->kind == REQUEST_CALL;
+	return calls;
+}
+
 bool client_has_pending_call(const struct mcp_client *c)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &c->requests) {
-		if (CONTAINER_OF(pos, struct request, link)->kind == REQUEST_CALL)
-			return true;
-	}
-	return false;
+	return count_calls(c) > 0;
 }
 
 uint64_t mcp_client_call(struct mcp_client *c, const struct mcp_client_call *call)
@@ -633,10 +635,51 @@ static bool is_forwarded_to_client(const struct mcp_client *c, const char *metho
 	       strcmp(method, "elicitation/create") == 0;
 }
 
+static size_t count_input_requests(const struct mcp_client *c, const struct request *r)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < c->input_slots; i++)
+		count += c->input_requests[i].handle != 0 && c->input_requests[i].request == r;
+	return count;
+}
+
+/* The limit grows with the calls, so that unanswered input requests do not exclude later ones. */
+struct client_input_request *client_claim_input_slot(struct mcp_client *c, struct request *r)
+{
+	const size_t pending = count_input_requests(c, r);
+	size_t i = 0;
+
+	if (pending >= MCP_CLIENT_INPUT_REQUESTS_MAX && (r != NULL || pending >= count_calls(c)))
+		return NULL;
+	while (i < c->input_slots && c->input_requests[i].handle != 0)
+		i++;
+	if (i == c->input_slots) {
+		struct client_input_request *grown =
+		    reallocarray(c->input_requests, i + 1, sizeof *grown);
+
+		if (grown == NULL)
+			return NULL;
+		c->input_requests = grown;
+		c->input_slots++;
+	}
+	c->input_requests[i] = (struct client_input_request){.handle = ++c->last_id, .request = r};
+	return &c->input_requests[i];
+}
+
+static struct client_input_request *find_input_request(const struct mcp_client *c, uint64_t handle)
+{
+	for (size_t i = 0; i < c->input_slots && handle != 0; i++) {
+		if (c->input_requests[i].handle == handle)
+			return &c->input_requests[i];
+	}
+	return NULL;
+}
+
 static void handle_request(struct mcp_client *c, const struct rpc_message *m)
 {
 	static const struct bytes_view empty = {(const uint8_t *)"{}", 2};
-	struct client_input_request *q = c->input_requests;
+	struct client_input_request *q;
 
 	if (strcmp(m->method, "ping") == 0) {
 		send_result(c, m->id, empty);
@@ -646,13 +689,12 @@ static void handle_request(struct mcp_client *c, const struct rpc_message *m)
 		client_send_error(c, m->id, RPC_METHOD_NOT_FOUND, "Method not found");
 		return;
 	}
-	while (q < c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX && q->handle != 0)
-		q++;
-	if (q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX) {
+	q = client_claim_input_slot(c, NULL);
+	if (q == NULL) {
 		client_send_error(c, m->id, RPC_REJECTED, "too many pending input requests");
 		return;
 	}
-	*q = (struct client_input_request){.handle = ++c->last_id, .id = json_incref(m->id)};
+	q->id = json_incref(m->id);
 	client_emit_event(c, CLIENT_EV_INPUT_REQUEST,
 	                  json_pack("{s:s, s:o}", "method", m->method, "params",
 	                            m->params == NULL ? json_object() : json_incref(m->params)))
@@ -661,23 +703,17 @@ static void handle_request(struct mcp_client *c, const struct rpc_message *m)
 
 bool mcp_client_input_pending(const struct mcp_client *c, uint64_t input_request)
 {
-	for (size_t i = 0; i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++) {
-		if (input_request != 0 && c->input_requests[i].handle == input_request)
-			return true;
-	}
-	return false;
+	return find_input_request(c, input_request) != NULL;
 }
 
 /* Send the result or, if that is NULL, the error. */
 static void answer_input_request(struct mcp_client *c, uint64_t handle, json_t *result,
                                  const json_t *error)
 {
-	struct client_input_request *q = c->input_requests;
+	struct client_input_request *q = find_input_request(c, handle);
 	struct buf text;
 
-	while (q < c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX && q->handle != handle)
-		q++;
-	if (handle == 0 || q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX)
+	if (q == NULL)
 		return;
 	if (q->request != NULL) {
 		client_modern_provide_input(c, q, result);
@@ -706,17 +742,14 @@ void mcp_client_provide_input(struct mcp_client *c, uint64_t input_request, json
 
 void mcp_client_refuse_input(struct mcp_client *c, uint64_t input_request, const char *capability)
 {
+	const struct client_input_request *q = find_input_request(c, input_request);
 	char reason[MCP_CLIENT_REASON_MAX];
 	json_t *error;
 
 	(void)snprintf(reason, sizeof reason,
 	               "the client of this call did not declare the capability \"%s\"", capability);
-	for (size_t i = 0; i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++) {
-		const struct client_input_request *q = &c->input_requests[i];
-
-		if (q->handle == input_request && q->request != NULL)
-			client_modern_fail_request(c, q->request, reason);
-	}
+	if (q != NULL && q->request != NULL)
+		client_modern_fail_request(c, q->request, reason);
 	error = rpc_error_new(RPC_METHOD_NOT_FOUND, reason, NULL);
 	answer_input_request(c, input_request, NULL, error);
 	json_decref(error);
@@ -852,6 +885,17 @@ static void send_ping(struct mcp_client *c, int64_t now_ms)
 	                         json_object(), now_ms + MCP_CLIENT_PING_TIMEOUT_MS) != 0;
 }
 
+uint64_t mcp_client_ping(struct mcp_client *c, int64_t now_ms)
+{
+	return client_start_request(c, REQUEST_PROBE_PING, "ping", json_object(),
+	                            now_ms + c->config.timeout_ms);
+}
+
+bool mcp_client_request_pending(struct mcp_client *c, uint64_t request)
+{
+	return client_find_request(c, request) != NULL;
+}
+
 /* Handle the timeout of a request that the client made itself. Many servers process requests
  * serially, so a late list suggests a hang only if no call is in progress. */
 static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct request *r)
@@ -867,8 +911,10 @@ static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct
 		cancel_request(c, r);
 	} else if (r->kind == REQUEST_PING) {
 		client_free_request(c, r);
-		if (c->ping_pending)
+		/* A serial server reads nothing else while it waits for input. */
+		if (c->ping_pending && count_input_requests(c, NULL) == 0)
 			client_fail(c, "server is unresponsive: ping timed out", "");
+		c->ping_pending = false;
 	} else if (r->kind == REQUEST_LIST) {
 		complete_request(c, now_ms, r, NULL, NULL);
 		if (!client_has_pending_call(c))
@@ -989,8 +1035,9 @@ void mcp_client_free(struct mcp_client *c)
 		event_free(CONTAINER_OF(front, struct queued_event, link));
 	}
 	event_free(c->current_event);
-	for (size_t i = 0; i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++)
+	for (size_t i = 0; i < c->input_slots; i++)
 		json_decref(c->input_requests[i].id);
+	free(c->input_requests);
 	json_decref(c->config.capabilities);
 	json_decref(c->initialize_result);
 	json_decref(c->last_notification_params);

@@ -34,9 +34,11 @@ enum {
 	MCP_CLIENT_INVALID_LINES_MAX = 1000, /* lines that are not JSON-RPC, before the handshake */
 	MCP_CLIENT_TIMEOUT_FACTOR_MAX = 10,  /* progress extends a call to this many timeouts */
 	MCP_CLIENT_REJECTION_DELAY_MS = 500, /* see mcp_client_feed_message() */
-	MCP_CLIENT_INPUT_REQUESTS_MAX = 16,  /* pending at one time */
-	MCP_CLIENT_PING_TIMEOUT_MS = 10000,  /* for the ping sent after a call times out */
-	MCP_CLIENT_PROBE_TIMEOUT_MS = 5000,  /* see enum mcp_probe */
+	/* Pending input requests of one 2026-07-28 call. Those of a session have the same limit
+	 * in total, or one for each call if that is more. */
+	MCP_CLIENT_INPUT_REQUESTS_MAX = 16,
+	MCP_CLIENT_PING_TIMEOUT_MS = 10000, /* for the ping sent after a call times out */
+	MCP_CLIENT_PROBE_TIMEOUT_MS = 5000, /* see enum mcp_probe */
 	MCP_CLIENT_PROBE_GRACE_MS = 250,
 	MCP_CLIENT_REASON_MAX = 512,
 };
@@ -73,7 +75,9 @@ struct mcp_client_event {
 	const struct mcp_outgoing *message; /* its request_id is the JSON-RPC ID */
 	char reason[MCP_CLIENT_REASON_MAX];
 	bool not_executed; /* the server is known not to have started the request */
-	bool modern;       /* the lists are those for 2026-07-28 clients of a dual server */
+	/* The lists are those for 2026-07-28 clients of a dual server, or the input request was
+	 * part of a result, so the server is not waiting for it. */
+	bool modern;
 };
 
 /* How a client learns whether a server that has accepted initialize is dual. It sends
@@ -209,6 +213,10 @@ json_t *mcp_client_input_round(const struct mcp_client *c, uint64_t input_reques
 /* Return true if the server is still waiting for a response to the given input request
  * (elicitation, sampling or roots). */
 bool mcp_client_input_pending(const struct mcp_client *c, uint64_t input_request);
+/* Send a ping whose outcome has no consequences, and return its handle, or 0 if out of memory. */
+uint64_t mcp_client_ping(struct mcp_client *c, int64_t now_ms);
+/* Return whether the request with this handle has neither been answered nor timed out. */
+bool mcp_client_request_pending(struct mcp_client *c, uint64_t request);
 /* Schedule a refresh of the server's tool, prompt and resource lists. Needed for servers that
  * cannot send list_changed notifications. */
 void mcp_client_refresh_lists(struct mcp_client *c);

@@ -16,7 +16,7 @@ enum request_kind {
 	REQUEST_LIST,
 	REQUEST_LISTEN,     /* long-lived subscriptions/listen request */
 	REQUEST_PROBE,      /* checks whether the server also supports MCP 2026-07-28 */
-	REQUEST_PROBE_PING, /* shows that the probe has not hung the server */
+	REQUEST_PROBE_PING, /* shows whether the server is responsive; may go unanswered */
 	REQUEST_PING,       /* liveness check; any message from the server satisfies it */
 	REQUEST_TASK,       /* polls, updates or cancels the task of a call (tasks.h) */
 };
@@ -87,7 +87,8 @@ struct mcp_client {
 	uint64_t origin;
 	int64_t tick_ms; /* time of the last tick */
 	struct queue requests;
-	struct client_input_request input_requests[MCP_CLIENT_INPUT_REQUESTS_MAX];
+	struct client_input_request *input_requests; /* owned; see client_claim_input_slot() */
+	size_t input_slots;
 	unsigned invalid_lines;        /* consecutive lines that were not valid JSON-RPC */
 	size_t unattributed_responses; /* malformed responses without a readable ID */
 	bool ping_pending;             /* a ping was sent and nothing has been received since */
@@ -134,6 +135,10 @@ struct request *client_find_request_by_id(struct mcp_client *c, uint64_t id);
 bool client_has_pending_call(const struct mcp_client *c);
 /* Fail the request with this JSON-RPC ID, if it is pending, because its response is unusable. */
 void client_reject_response(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason);
+/* Return a slot with a new handle for an input request in the result of `r` or, if that is NULL,
+ * for a JSON-RPC request of the server. Returns NULL if too many are pending, or if out of memory.
+ * Invalidates pointers to other slots. */
+struct client_input_request *client_claim_input_slot(struct mcp_client *c, struct request *r);
 /* Respond with an error to the server's request `id`, which is borrowed. */
 void client_send_error(struct mcp_client *c, const json_t *id, int code, const char *message);
 

@@ -174,22 +174,20 @@ static void resend_with_inputs(struct mcp_client *c, struct request *r)
 static bool add_input_request(struct mcp_client *c, struct request *r, const char *name,
                               json_t *input)
 {
-	struct client_input_request *q = c->input_requests;
+	struct client_input_request *q =
+	    json_is_string(json_object_get(input, "method")) ? client_claim_input_slot(c, r) : NULL;
 	struct mcp_client_event *event;
 
-	while (q < c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX && q->handle != 0)
-		q++;
-	if (q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX ||
-	    !json_is_string(json_object_get(input, "method")))
+	if (q == NULL)
 		return false;
-	*q = (struct client_input_request){
-	    .handle = ++c->last_id, .request = r, .name = strdup(name)};
+	q->name = strdup(name);
 	r->pending_inputs++;
 	if (json_object_get(input, "params") == NULL)
 		(void)json_object_set_new(input, "params", json_object());
 	event = client_emit_event(c, CLIENT_EV_INPUT_REQUEST, json_incref(input));
 	event->request = q->handle;
 	event->origin = r->handle;
+	event->modern = true;
 	return true;
 }
 
@@ -262,10 +260,10 @@ json_t *mcp_client_input_round(const struct mcp_client *c, uint64_t input_reques
 	const struct request *r = NULL;
 	json_t *round;
 
-	for (size_t i = 0; i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++)
+	for (size_t i = 0; i < c->input_slots; i++)
 		r = all[i].handle == input_request ? all[i].request : r;
 	round = r == NULL ? NULL : json_object();
-	for (size_t i = 0; round != NULL && i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++) {
+	for (size_t i = 0; round != NULL && i < c->input_slots; i++) {
 		if (all[i].request == r)
 			(void)json_object_set_new_nocheck(round, all[i].name,
 			                                  json_integer((json_int_t)all[i].handle));
