@@ -247,7 +247,7 @@ static void check_gateway_error(const struct tool_call *t, const char *text)
 	if (!unknown && !called_tool(t)->read_only && !t->resent && t->conn.attempts == 1)
 		tools_report_not_run(w, t->number);
 	w->stats.calls[SIM_CALL_UNKNOWN] += unknown;
-	if (strstr(text, "no response within") != NULL)
+	if (strstr(text, "no response within") != NULL || strstr(text, "the timeout of") != NULL)
 		check_timed_out(t);
 	else if (unknown)
 		check_outcome_unknown(t);

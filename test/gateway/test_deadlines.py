@@ -122,4 +122,4 @@ def test_unanswered_elicitation_after_two_failures():
             lab.wait_count("ask", attempt)
             lab.crash()
             call.resume()
-        assert "no response within 5 s" in text_of(call.next_message())
+        assert "asked the user for input and got no answer within the timeout of 5 s" in text_of(call.next_message())

@@ -6,8 +6,8 @@
 #include "gateway/call/input.h"
 #include "gateway/call/journal_read.h"
 #include "gateway/call/journal_write.h"
-#include "gateway/call/record.h"
-#include "gateway/call/relay.h"
+#include "gateway/call/listeners.h"
+#include "gateway/call/outcome.h"
 #include "gateway/call/route.h"
 #include "gateway/call/timeout.h"
 #include "gateway/core/state.h"
@@ -74,40 +74,31 @@ static void wait_for_fetch(struct gateway_call *call, int64_t elapsed_us)
 		gateway_call_push_input(call);
 }
 
-static bool is_awaited(const struct gateway_call *call)
-{
-	return !queue_empty(&call->subscribers) || relay_any_is_available(call);
-}
-
 /* Return whether the client has left this attempt of a read-only call for another one, which runs
  * on this node too. That happens if its connection breaks before it learns of the journal. */
 static bool is_superseded(const struct gateway_call *call)
 {
 	const struct queue *all = &call->gateway->calls->all;
 
-	if (gateway_call_needs_journal(call) || call->replication != CALL_JOURNALED ||
-	    call->client.sessionless || is_awaited(call))
+	if (call->client.sessionless || !gateway_call_can_drop_attempt(call))
 		return false;
 	for (struct queue *pos = all->next; pos != all; pos = pos->next) {
 		const struct gateway_call *other = CONTAINER_OF(pos, struct gateway_call, link);
 
 		if (other->state == CALL_RUNNING &&
 		    memcmp(&other->session.id, &call->session.id, sizeof call->session.id) == 0 &&
-		    json_equal(other->id, call->id) == 1 && is_awaited(other))
+		    json_equal(other->id, call->id) == 1 && gateway_call_is_awaited(other))
 			return true;
 	}
 	return false;
 }
 
 /* Nobody will answer a superseded attempt, and its input request may block the other one or even
- * belong to it, because a stdio upstream does not say which call a request is for. The journal gets
- * no outcome, so a client that resumes it after all restarts the call, but its retention starts
- * now. */
+ * belong to it, because a stdio upstream does not say which call a request is for. */
 static void wait_for_input(struct gateway_call *call, int64_t elapsed_us)
 {
 	if (is_superseded(call)) {
-		gateway_call_record(call, CALL_OUTCOME_CANCELED, "the client sent the call again");
-		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_DELIVERED});
+		gateway_call_drop_attempt(call, "the client sent the call again");
 		gateway_call_enter(call, CALL_DONE);
 	} else if (call->is_task && !call->client.sessionless) {
 		wait_for_fetch(call, elapsed_us);

@@ -7,6 +7,7 @@
 #include "gateway/call/call.h"
 #include "gateway/call/input.h"
 #include "gateway/call/journal_write.h"
+#include "gateway/call/listeners.h"
 #include "gateway/call/notify.h"
 #include "gateway/call/outcome.h"
 #include "gateway/call/record.h"
@@ -15,6 +16,7 @@
 #include "gateway/catalog/changes.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/internal.h"
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
 #include "gateway/telemetry/telemetry.h"
@@ -108,6 +110,19 @@ static bool on_reroute(struct call *c, enum reroute_cause cause)
 	return true;
 }
 
+/* A node that cannot serve closes its clients' streams, which is no sign that they have left. */
+static enum client_presence get_presence(struct call *c)
+{
+	const struct gateway_call *call = gateway_call_of(c);
+
+	if (frontend_is_rejecting(call->gateway->frontend))
+		return CLIENT_CONNECTED;
+	if (gateway_call_is_awaited(call))
+		return call->session.version == MCP_2024_11_05 ? CLIENT_SESSION_STREAM
+		                                               : CLIENT_CONNECTED;
+	return call->client.sessionless || call->is_task ? CLIENT_DETACHED : CLIENT_DISCONNECTED;
+}
+
 static const struct call_ops call_ops = {.complete = on_result,
                                          .fail = on_fail,
                                          .progress = on_progress,
@@ -115,7 +130,8 @@ static const struct call_ops call_ops = {.complete = on_result,
                                          .request_input = gateway_call_request_input,
                                          .notify_changed = on_changed,
                                          .promote_to_task = on_promote_to_task,
-                                         .reroute = on_reroute};
+                                         .reroute = on_reroute,
+                                         .presence = get_presence};
 
 void gateway_call_dispatch(struct gateway_call *call)
 {

@@ -30,6 +30,11 @@ struct subscriber *gateway_call_take_subscriber(struct queue *subscribers)
 	return s;
 }
 
+bool gateway_call_is_awaited(const struct gateway_call *call)
+{
+	return !queue_empty(&call->subscribers) || relay_any_is_available(call);
+}
+
 struct journal_position gateway_call_position(const struct gateway_call *call, uint64_t event)
 {
 	return (struct journal_position){call->session.id, call->cursor.stream, event};

@@ -42,4 +42,8 @@ void gateway_call_end_without_session(struct gateway_call *call);
 /* Detach and return the first subscriber in a queue of a call, or NULL if it is empty. */
 struct subscriber *gateway_call_take_subscriber(struct queue *subscribers);
 
+/* Return whether a client waits for the call, on this node or on one that is known to be serving.
+ */
+bool gateway_call_is_awaited(const struct gateway_call *call);
+
 #endif

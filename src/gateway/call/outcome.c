@@ -50,13 +50,31 @@ static void complete_with_error(struct gateway_call *call)
 	complete_call(call);
 }
 
+bool gateway_call_can_drop_attempt(const struct gateway_call *call)
+{
+	return !gateway_call_needs_journal(call) && call->replication == CALL_JOURNALED &&
+	       !gateway_call_is_awaited(call);
+}
+
+void gateway_call_drop_attempt(struct gateway_call *call, const char *reason)
+{
+	gateway_call_record(call, CALL_OUTCOME_CANCELED, reason);
+	gateway_call_append(call, &(struct journal_event){.type = JOURNAL_DELIVERED});
+}
+
 void gateway_call_complete(struct gateway_call *call)
 {
 	gateway_call_ref(call);
-	call->provider_response = true;
-	gateway_call_record_response(call);
-	gateway_call_set_state(call, CALL_COMPLETING);
-	complete_call(call);
+	if (call->invocation.input_withdrawn && gateway_call_can_drop_attempt(call)) {
+		gateway_call_drop_attempt(call, "the client did not answer the server's input "
+		                                "request, and another call was waiting");
+		gateway_call_set_state(call, CALL_DONE);
+	} else {
+		call->provider_response = true;
+		gateway_call_record_response(call);
+		gateway_call_set_state(call, CALL_COMPLETING);
+		complete_call(call);
+	}
 	gateway_call_unref(call);
 }
 

@@ -37,6 +37,14 @@ void gateway_call_respond_tool_error(struct gateway_call *call, const char *text
 /* Cancel a call on behalf of its client, recording that in the journal if there is one. */
 void gateway_call_cancel_by_client(struct gateway_call *call);
 
+/* Return whether the running attempt of a call can end without an outcome: it is read-only, no
+ * client waits for it, and one that returns restarts it from its journal. */
+bool gateway_call_can_drop_attempt(const struct gateway_call *call);
+
+/* Record such an attempt as canceled, and start its journal's retention. The caller enters
+ * CALL_DONE. */
+void gateway_call_drop_attempt(struct gateway_call *call, const char *reason);
+
 /* Cancel the session's unjournaled calls with this JSON-RPC ID on this node. */
 void gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
                                const json_t *id);

@@ -42,6 +42,7 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, c
 	record.outcome = call->audit.denial != CALL_OUTCOME_OK ? call->audit.denial : outcome;
 	record.reason = reason;
 	record.timed_out = call->invocation.timed_out;
+	record.unanswered = call->invocation.unanswered;
 	record.executed = !call->undispatched;
 	logged = gateway_record_call(call->gateway, &record);
 	if (call->audit.entry != NULL && call->state == CALL_RUNNING) {

@@ -117,11 +117,13 @@ static const char *known_call_method(const char *method, const char *otherwise)
 void telemetry_count_call(struct gateway *gw, const struct call_record *record)
 {
 	struct telemetry *t = gw->telemetry;
-	struct call_labels labels = {
-	    .server = record->upstream == NULL ? "" : record->upstream,
-	    .method = known_call_method(record->method, CALL_LABEL_OTHER),
-	    .tool = "",
-	    .outcome = record->timed_out ? "timeout" : call_outcome_name(record->outcome)};
+	struct call_labels labels = {.server = record->upstream == NULL ? "" : record->upstream,
+	                             .method = known_call_method(record->method, CALL_LABEL_OTHER),
+	                             .tool = "",
+	                             .outcome = record->unanswered ? "unanswered"
+	                                        : record->timed_out
+	                                            ? "timeout"
+	                                            : call_outcome_name(record->outcome)};
 
 	if (t == NULL || record->recovered)
 		return;

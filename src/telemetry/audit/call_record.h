@@ -70,6 +70,7 @@ struct call_record {
 	bool listed;      /* the target is in the catalog */
 	bool key_revoked; /* the caller has a key that was valid; not part of the JSON form */
 	bool timed_out;   /* the provider gave up waiting; not part of the JSON form */
+	bool unanswered;  /* that was for lack of a client's input; likewise */
 	bool mutating;    /* the target is not known to be read-only */
 	bool executed; /* a provider has or may have started the call; not part of the JSON form */
 	/* Restored from the write-ahead copy after its node failed. There may be another record of

@@ -29,6 +29,22 @@
 /* Longest delay of a result. Clients respond to roots/list immediately or not at all. */
 enum { HOLD_MS = 2000 };
 
+/* Withdrawal of input requests. */
+enum {
+	STALL_MS = 1000,      /* silence of a call or a ping that suggests a blocked upstream */
+	LOST_INPUT_MS = 3000, /* time to answer for a client that has disconnected or has retried */
+	DETACHED_INPUT_MS = 15000, /* and for one that may be showing the request to its user */
+	/* If the upstream answers pings, the other call may only be slow. It waits this many times
+	 * as long. */
+	RESPONSIVE_FACTOR = 4,
+	WIND_DOWN_MS = 1000, /* for the response to a call whose input request was withdrawn */
+	WIND_DOWN_REPEATS_MAX = 4,
+};
+
+#define WITHDRAWN_REASON                                                                         \
+	"the server asked the client for input and got no answer, so the request was withdrawn " \
+	"to let another call run"
+
 /* --- Call completion ------------------------------------------------------------------------- */
 
 static int64_t now_us(const struct instance *inst)
@@ -36,6 +52,59 @@ static int64_t now_us(const struct instance *inst)
 	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
 
 	return ops->now_us(ops->arg);
+}
+
+static uint64_t queued_number(const json_t *queued, const char *key)
+{
+	return (uint64_t)json_integer_value(json_object_get(queued, key));
+}
+
+/* A call cannot have caused an input request that arrived before it was sent. */
+static bool may_relay(const struct upstream_call *pending, uint64_t client, uint64_t input_id)
+{
+	return pending->client == client && pending->request_id < input_id &&
+	       !pending->wait.is_stale && !pending->call->input_withdrawn;
+}
+
+/* Return whether another call may have caused the input request that this one carries. With
+ * must_be_present, only calls whose client has not disconnected count. */
+static bool may_belong_to_another_call(const struct upstream_call *pending, bool must_be_present)
+{
+	const struct queue *calls = &pending->instance->calls;
+
+	if (pending->input_is_roots || !pending->wait.blocks ||
+	    queued_number(pending->input_request, "origin") == pending->request_id)
+		return false;
+	for (struct queue *pos = calls->next; pos != calls; pos = pos->next) {
+		const struct upstream_call *other = CONTAINER_OF(pos, struct upstream_call, link);
+
+		if (other != pending && may_relay(other, pending->client, pending->input_id) &&
+		    (!must_be_present || call_presence(other->call) != CLIENT_DISCONNECTED))
+			return true;
+	}
+	return false;
+}
+
+/* Return whether the call has a request for the user or a model that was not answered. Whatever
+ * error it ends with, such as the upstream's own timeout, is then not the upstream's failure. */
+static bool lacks_input(const struct upstream_call *pending)
+{
+	return (pending->input_id != 0 && !pending->input_is_roots) ||
+	       pending->call->input_withdrawn;
+}
+
+/* A call that stands at its own input request gets an error for it, and does not go on. */
+void upstream_call_abandon(const struct upstream_call *pending)
+{
+	if (!upstream_call_stands_at_input(pending) ||
+	    (pending->input_id != 0 && may_belong_to_another_call(pending, false)))
+		upstream_call_mark_abandoned(pending);
+}
+
+void upstream_call_note_activity(struct upstream_call *pending)
+{
+	pending->wait.active_ms = upstream_set_now_ms(pending->instance->upstream->set);
+	pending->wait.total_ms = 0;
 }
 
 /* Release the unanswered input request of a finished call. Another call may have caused the
@@ -46,8 +115,8 @@ static void release_input_request(struct upstream_call *pending)
 
 	if (pending->input_id == 0 || inst->client == NULL)
 		return;
-	if (!pending->input_is_roots && pending->input_round == NULL &&
-	    !queue_empty(&inst->calls) && mcp_client_input_pending(inst->client, pending->input_id))
+	if (may_belong_to_another_call(pending, false) &&
+	    mcp_client_input_pending(inst->client, pending->input_id))
 		(void)json_array_insert(inst->input_requests, 0, pending->input_request);
 	else
 		mcp_client_provide_input(inst->client, pending->input_id, NULL);
@@ -91,7 +160,10 @@ static void abort_call(struct upstream_call *pending, const char *reason, enum r
 	        ? ""
 	        : ". Outcome unknown: the call may have taken effect. Check before retrying");
 	call->limited = not_executed && limit != PRINCIPAL_LIMIT_NONE;
-	if (!call->limited && cause != REROUTE_MOVED)
+	if (call->unanswered)
+		upstream_log(pending->instance->upstream->config, UPSTREAM_LOG_INFO, "%s", reason);
+	else if (!call->limited && cause != REROUTE_MOVED &&
+	         (call->timed_out || !lacks_input(pending)))
 		upstream_count_failure(pending->instance->upstream, call, reason,
 		                       is_upstream_at_fault(pending));
 	upstream_call_free(pending);
@@ -131,19 +203,25 @@ void upstream_call_relocate(struct upstream_call *pending, const char *reason)
 	abort_call(pending, reason, REROUTE_MOVED);
 }
 
-/* Return a new reference to the result. If a stateful upstream was restarted, it has a one-time
- * notice appended to its content. */
-static json_t *with_restart_notice(struct instance *inst, const struct call *call, json_t *result)
+/* Return a new reference to the result. If its input request was withdrawn, or once after a
+ * stateful upstream was restarted, it has a notice appended to its content. */
+static json_t *with_notice(struct instance *inst, const struct call *call, json_t *result)
 {
-	json_t *content = inst->state_lost && call->entry->kind == CATALOG_TOOL
-	                      ? payload_member(result, "content")
-	                      : NULL;
+	json_t *content =
+	    (inst->state_lost || call->input_withdrawn) && call->entry->kind == CATALOG_TOOL
+	        ? payload_member(result, "content")
+	        : NULL;
 	json_t *items = payload_expand(content, 1);
 
 	json_decref(content);
 	if (!json_is_array(items)) {
 		json_decref(items);
 		return json_incref(result);
+	}
+	if (call->input_withdrawn) {
+		(void)json_array_append_new(items, json_pack("{s:s, s:s}", "type", "text", "text",
+		                                             "Note: " WITHDRAWN_REASON "."));
+		return payload_patched(result, json_pack("{s:o}", "content", items));
 	}
 	inst->state_lost = false;
 	(void)json_array_append_new(
@@ -202,8 +280,9 @@ void upstream_call_handle_result(struct upstream_call *pending, json_t *result)
 
 	inst->has_state = transport_has_state(inst->transport);
 	inst->backoff.failures = 0;
-	upstream_count_result(inst->upstream, pending->call, result);
-	pending->result = with_restart_notice(inst, pending->call, qualified);
+	if (!lacks_input(pending))
+		upstream_count_result(inst->upstream, pending->call, result);
+	pending->result = with_notice(inst, pending->call, qualified);
 	json_decref(qualified);
 	json_decref(readable);
 	pending->held_since_ms = upstream_set_now_ms(inst->upstream->set);
@@ -244,31 +323,58 @@ static json_t *adapt_error(const struct upstream_call *pending, json_t *error)
 	return json_incref(error);
 }
 
+/* An upstream must answer the polls of a task that needs input, unless it is blocked by that. */
+static bool timeout_runs_for_input(const struct upstream_call *pending)
+{
+	return pending->input_id != 0 && (pending->wait.blocks || !pending->is_task);
+}
+
+static void handle_timeout(struct upstream_call *pending)
+{
+	struct call *call = pending->call;
+	const int64_t timeout_ms = pending->instance->upstream->config->timeout_ms;
+	const int64_t timeout_s = timeout_ms / 1000;
+	char reason[192];
+
+	call->timed_out = true;
+	call->unanswered = timeout_runs_for_input(pending) || call->input_withdrawn ||
+	                   pending->wait.total_ms >= timeout_ms / 2;
+	if (timeout_runs_for_input(pending) || call->input_withdrawn)
+		(void)snprintf(
+		    reason, sizeof reason,
+		    "the server asked %s and got no answer within the timeout of %" PRId64 " s",
+		    pending->wait.asked, timeout_s);
+	else if (call->unanswered)
+		(void)snprintf(reason, sizeof reason,
+		               "the server spent most of the timeout of %" PRId64
+		               " s waiting for the user or client to answer an input request",
+		               timeout_s);
+	else if (pending->is_task)
+		(void)snprintf(reason, sizeof reason,
+		               "no status or result of its task within %" PRId64 " s", timeout_s);
+	else if (pending->made_progress)
+		(void)snprintf(reason, sizeof reason,
+		               "no response within %" PRId64 " s of the last progress, or %" PRId64
+		               " s in total",
+		               timeout_s, MCP_CLIENT_TIMEOUT_FACTOR_MAX * timeout_s);
+	else
+		(void)snprintf(reason, sizeof reason, "no response within %" PRId64 " s",
+		               timeout_s);
+	upstream_call_abandon(pending);
+	upstream_call_abort(pending, reason);
+}
+
 void upstream_call_handle_error(struct upstream_call *pending, json_t *error)
 {
 	struct call *call = pending->call;
-	const int64_t timeout_s = pending->instance->upstream->config->timeout_ms / 1000;
-	char reason[128];
 
 	if (error == NULL) {
-		if (pending->is_task)
-			(void)snprintf(reason, sizeof reason,
-			               "no status or result of its task within %" PRId64 " s",
-			               timeout_s);
-		else if (pending->made_progress)
-			(void)snprintf(reason, sizeof reason,
-			               "no response within %" PRId64
-			               " s of the last progress, or %" PRId64 " s in total",
-			               timeout_s, MCP_CLIENT_TIMEOUT_FACTOR_MAX * timeout_s);
-		else
-			(void)snprintf(reason, sizeof reason, "no response within %" PRId64 " s",
-			               timeout_s);
-		call->timed_out = true;
-		upstream_call_mark_abandoned(pending);
-		upstream_call_abort(pending, reason);
+		handle_timeout(pending);
 		return;
 	}
-	upstream_count_error(pending->instance->upstream, call, error);
+	call->unanswered = lacks_input(pending);
+	if (!call->unanswered)
+		upstream_count_error(pending->instance->upstream, call, error);
 	error = adapt_error(pending, error);
 	upstream_call_free(pending);
 	call_relay_error(call, error);
@@ -376,6 +482,7 @@ bool upstream_call_send(struct upstream_call *pending)
 
 	pending->request_id = 0;
 	pending->is_task = false;
+	upstream_call_note_activity(pending);
 	pending->not_executed =
 	    !instance_is_running(pending->instance) || remote_session_holds_call(pending->instance);
 	if (pending->not_executed)
@@ -465,7 +572,7 @@ void instance_cancel_call(struct call *call)
 	struct instance *inst = pending->instance;
 
 	if (instance_is_ready(inst) && pending->result == NULL)
-		upstream_call_mark_abandoned(pending);
+		upstream_call_abandon(pending);
 	if (pending->request_id != 0)
 		mcp_client_cancel(inst->client, pending->request_id);
 	upstream_call_free(pending);
@@ -486,13 +593,38 @@ static void send_input_response(struct instance *inst, uint64_t input_id, bool r
 	json_decref(empty_roots);
 }
 
+/* request is {"method", "params"}. */
+static void begin_input_wait(struct upstream_call *pending, uint64_t input_id,
+                             const json_t *request, bool blocks)
+{
+	const char *method = json_string_value(json_object_get(request, "method"));
+
+	pending->input_id = input_id;
+	pending->wait.asked = "the user for input";
+	if (method != NULL && strcmp(method, "roots/list") == 0)
+		pending->wait.asked = "the client for input (roots)";
+	else if (method != NULL && strcmp(method, "sampling/createMessage") == 0)
+		pending->wait.asked = "the client for input (sampling)";
+	pending->wait.blocks = blocks;
+	pending->wait.ping = 0;
+	pending->wait.active_ms = pending->wait.attended_ms =
+	    upstream_set_now_ms(pending->instance->upstream->set);
+}
+
+static void end_input_wait(struct upstream_call *pending)
+{
+	pending->input_id = 0;
+	pending->wait.is_stale = false;
+	pending->wait.active_ms = upstream_set_now_ms(pending->instance->upstream->set);
+}
+
 static void on_input_response(struct call *call, json_t *responses)
 {
 	struct upstream_call *pending = call->provider_data;
 	struct instance *inst = pending->instance;
 	const uint64_t input_id = pending->input_id;
 
-	pending->input_id = 0;
+	end_input_wait(pending);
 	if (payload_is_object(call->input_error) && !pending->input_is_roots)
 		mcp_client_reject_input(inst->client, input_id, call->input_error);
 	else
@@ -503,28 +635,37 @@ static void on_input_response(struct call *call, json_t *responses)
 	instance_process_events(inst);
 }
 
-/* Return the client's newest call that can carry an input request, or NULL. Older calls are more
- * likely to have lost their connection, and the client of a task is not waiting. The input of a
- * task goes only to that task, which `origin` names. *ret_active is set if the client has any call
- * in flight. */
-static struct upstream_call *find_relay_call(struct instance *inst, uint64_t client,
-                                             uint64_t origin, bool *ret_active)
+/* Of several calls that may have caused an input request, prefer one whose client is waiting. */
+static int relay_preference(const struct upstream_call *pending)
 {
+	return call_presence(pending->call) == CLIENT_DISCONNECTED ? 0 : pending->is_task ? 1 : 2;
+}
+
+/* Return the call that carries a queued input request, or NULL: the one that caused it if that is
+ * known, and otherwise the client's newest, since older ones are more likely to have lost their
+ * connection. Any call can carry roots/list. *ret_active is set if a call may become free for it.
+ */
+static struct upstream_call *find_relay_call(struct instance *inst, const json_t *queued,
+                                             bool roots, bool *ret_active)
+{
+	const uint64_t client = queued_number(queued, "client");
+	const uint64_t origin = queued_number(queued, "origin");
+	const uint64_t input_id = roots ? UINT64_MAX : queued_number(queued, "number");
 	struct upstream_call *found = NULL;
-	struct queue *pos;
-	struct queue *next;
 
 	*ret_active = false;
-	QUEUE_EACH (pos, next, &inst->calls) {
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
 		struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
+		const bool eligible = may_relay(pending, client, input_id);
+		const bool is_free = eligible && pending->input_id == 0 && pending->result == NULL;
 
-		if (pending->client != client)
-			continue;
-		*ret_active = true;
-		if (pending->is_task && pending->request_id == origin)
-			return pending->input_id == 0 && pending->result == NULL ? pending : NULL;
-		if (pending->input_id == 0 && pending->result == NULL &&
-		    (found == NULL || found->is_task || !pending->is_task))
+		if (origin != 0 && pending->request_id == origin) {
+			*ret_active = eligible;
+			return is_free ? pending : NULL;
+		}
+		*ret_active = *ret_active || eligible;
+		if (is_free &&
+		    (found == NULL || relay_preference(pending) >= relay_preference(found)))
 			found = pending;
 	}
 	return found;
@@ -553,7 +694,7 @@ static void on_round_response(struct call *call, json_t *responses)
 	const char *name;
 	json_t *handle;
 
-	pending->input_id = 0;
+	end_input_wait(pending);
 	json_object_foreach (pending->input_round, name, handle)
 		send_input_response(pending->instance, (uint64_t)json_integer_value(handle), false,
 		                    json_object_get(responses, name));
@@ -608,28 +749,42 @@ static bool relay_input_round(struct upstream_call *pending, uint64_t input_id)
 			return true;
 		}
 	}
-	pending->input_id = input_id;
+	begin_input_wait(pending, input_id, json_object_iter_value(json_object_iter(requests)),
+	                 false);
 	pending->input_is_roots = false;
 	call_request_input(pending->call, requests, on_round_response);
 	return true;
 }
 
+/* Return whether a queued input request may come from a call whose earlier one was withdrawn. It
+ * does not if the response to that call follows. */
+static bool may_follow_withdrawal(const struct instance *inst, const json_t *queued)
+{
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
+		const struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
+
+		if (pending->call->input_withdrawn && pending->result == NULL)
+			return queued_number(queued, "origin") == 0;
+	}
+	return false;
+}
+
 /* Deliver or reject a queued input request. Returns false if it has to wait: all calls of its
- * client carry other input requests, or it is a roots/list for a session with no call in flight. */
+ * client carry other input requests, it is a roots/list for a session with no call in flight, or
+ * its cause is not known yet. */
 static bool dispatch_input_request(struct instance *inst, size_t index)
 {
 	json_t *queued = json_incref(json_array_get(inst->input_requests, index));
-	const uint64_t client = (uint64_t)json_integer_value(json_object_get(queued, "client"));
-	bool active;
-	struct upstream_call *pending = find_relay_call(
-	    inst, client, (uint64_t)json_integer_value(json_object_get(queued, "origin")), &active);
-	const uint64_t input_id = (uint64_t)json_integer_value(json_object_get(queued, "number"));
+	const uint64_t input_id = queued_number(queued, "number");
 	json_t *request = json_object_get(queued, "asked");
 	const char *method = json_string_value(json_object_get(request, "method"));
 	const bool roots = method != NULL && strcmp(method, "roots/list") == 0;
+	bool active;
+	struct upstream_call *pending = find_relay_call(inst, queued, roots, &active);
 	char name[32];
 
-	if (pending == NULL && (active || (roots && client == CLIENT_OWNER))) {
+	if (pending == NULL ? active || (roots && queued_number(queued, "client") == CLIENT_OWNER)
+	                    : may_follow_withdrawal(inst, queued)) {
 		json_decref(queued);
 		return false;
 	}
@@ -641,7 +796,8 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 	if (pending == NULL) {
 		send_input_response(inst, input_id, roots, NULL);
 	} else if (!reject_unsupported_input(pending, input_id, request)) {
-		pending->input_id = input_id;
+		begin_input_wait(pending, input_id, request,
+		                 json_is_true(json_object_get(queued, "blocks")));
 		json_decref(pending->input_request);
 		pending->input_request = json_incref(queued);
 		pending->input_is_roots = roots;
@@ -663,4 +819,155 @@ bool instance_dispatch_input_request(struct instance *inst)
 			return true;
 	}
 	return false;
+}
+
+/* --- Unanswered input requests --------------------------------------------------------------- */
+
+static bool is_blocking(const struct upstream_call *pending)
+{
+	return pending->input_id != 0 && pending->wait.blocks && pending->result == NULL;
+}
+
+/* Return whether a client waits for the upstream to work on the call. */
+static bool awaits_upstream(const struct upstream_call *pending)
+{
+	return pending->request_id != 0 && pending->input_id == 0 && pending->result == NULL &&
+	       !pending->is_task && !pending->call->input_withdrawn &&
+	       call_presence(pending->call) != CLIENT_DISCONNECTED;
+}
+
+static bool same_member(const struct call *a, const struct call *b, const char *key)
+{
+	const json_t *first = json_object_get(a->params, key);
+	const json_t *second = json_object_get(b->params, key);
+
+	return first == second || json_equal(first, second) == 1;
+}
+
+/* Return whether `later` was sent after the input request of `asking`, and repeats that call. */
+static bool is_retry(const struct upstream_call *later, const struct upstream_call *asking)
+{
+	return later->request_id > asking->input_id &&
+	       strcmp(later->call->method, asking->call->method) == 0 &&
+	       same_member(later->call, asking->call, "name") &&
+	       same_member(later->call, asking->call, "uri") &&
+	       same_member(later->call, asking->call, "arguments");
+}
+
+/* Return whether the input request of `asking` must give way to the call `waiting`. Nothing in MCP
+ * says whether a server can work on other calls meanwhile, so this may send a ping to find out. */
+static bool must_give_way(struct upstream_call *asking, const struct upstream_call *waiting,
+                          int64_t now_ms)
+{
+	struct instance *inst = asking->instance;
+	struct input_wait *wait = &asking->wait;
+	const enum client_presence presence = call_presence(asking->call);
+	const int64_t silent_ms = now_ms - waiting->wait.active_ms;
+	const int64_t limit_ms = inst->upstream->config->timeout_ms / 2;
+	const int64_t patience_ms = presence == CLIENT_DISCONNECTED || is_retry(waiting, asking)
+	                                ? LOST_INPUT_MS
+	                                : DETACHED_INPUT_MS;
+
+	/* An HTTP+SSE client that makes calls is reading its stream. */
+	if (presence == CLIENT_CONNECTED || silent_ms < STALL_MS ||
+	    (presence == CLIENT_SESSION_STREAM && waiting->client == asking->client))
+		return false;
+	if (wait->ping == 0) {
+		wait->ping = mcp_client_ping(inst->client, now_ms);
+		wait->ping_ms = now_ms;
+	}
+	if (now_ms - wait->attended_ms < (patience_ms < limit_ms ? patience_ms : limit_ms))
+		return false;
+	if (mcp_client_request_pending(inst->client, wait->ping))
+		return now_ms - wait->ping_ms >= STALL_MS;
+	return silent_ms >= RESPONSIVE_FACTOR * patience_ms || silent_ms >= limit_ms;
+}
+
+/* The call is not canceled yet: a mutating one can still get its own result, and the response shows
+ * that later input requests are not its own. */
+static void withdraw_input_request(struct upstream_call *pending, int64_t now_ms)
+{
+	struct instance *inst = pending->instance;
+
+	if (may_belong_to_another_call(pending, true)) {
+		(void)json_array_insert(inst->input_requests, 0, pending->input_request);
+	} else {
+		json_t *error = rpc_error_new(RPC_REJECTED, WITHDRAWN_REASON, NULL);
+
+		mcp_client_reject_input(inst->client, pending->input_id, error);
+		json_decref(error);
+		upstream_log(inst->upstream->config, UPSTREAM_LOG_INFO, WITHDRAWN_REASON);
+		pending->call->input_withdrawn = true;
+		pending->wait.respond_by_ms = now_ms + WIND_DOWN_MS;
+	}
+	pending->input_id = 0;
+	pending->wait.is_stale = true;
+}
+
+/* The upstream has not responded after a withdrawal. Either it has asked again, or it is canceled.
+ * Returns true if pending has been freed. */
+static bool wind_down(struct upstream_call *pending, int64_t now_ms)
+{
+	struct instance *inst = pending->instance;
+	bool repeated = false;
+
+	for (size_t i = json_array_size(inst->input_requests); i-- > 0;) {
+		const json_t *queued = json_array_get(inst->input_requests, i);
+
+		if (!may_follow_withdrawal(inst, queued))
+			continue;
+		mcp_client_provide_input(inst->client, queued_number(queued, "number"), NULL);
+		(void)json_array_remove(inst->input_requests, i);
+		repeated = true;
+	}
+	pending->wait.respond_by_ms = now_ms + WIND_DOWN_MS;
+	if (repeated && pending->wait.repeats++ < WIND_DOWN_REPEATS_MAX)
+		return false;
+	mcp_client_cancel(inst->client, pending->request_id);
+	pending->call->unanswered = true;
+	upstream_call_abort(pending, WITHDRAWN_REASON);
+	return true;
+}
+
+static void watch_blocking_call(struct upstream_call *asking, int64_t now_ms)
+{
+	const struct queue *calls = &asking->instance->calls;
+
+	if (call_presence(asking->call) == CLIENT_CONNECTED) {
+		asking->wait.attended_ms = now_ms;
+		return;
+	}
+	for (struct queue *pos = calls->next; pos != calls; pos = pos->next) {
+		const struct upstream_call *other = CONTAINER_OF(pos, struct upstream_call, link);
+
+		if (awaits_upstream(other) && must_give_way(asking, other, now_ms)) {
+			withdraw_input_request(asking, now_ms);
+			return;
+		}
+	}
+}
+
+void instance_watch_input(struct instance *inst, int64_t now_ms)
+{
+	const int64_t elapsed_ms = now_ms - inst->input_watched_ms;
+	bool blocked = false;
+
+	inst->input_watched_ms = now_ms;
+	if (!instance_is_ready(inst))
+		return;
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next)
+		blocked = blocked || is_blocking(CONTAINER_OF(pos, struct upstream_call, link));
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
+		struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
+
+		if (blocked || timeout_runs_for_input(pending))
+			pending->wait.total_ms += elapsed_ms < STALL_MS ? elapsed_ms : STALL_MS;
+		else if (pending->is_task) /* its polls restart the timeout */
+			pending->wait.total_ms = 0;
+		if (is_blocking(pending))
+			watch_blocking_call(pending, now_ms);
+		else if (pending->call->input_withdrawn && pending->result == NULL &&
+		         now_ms >= pending->wait.respond_by_ms && wind_down(pending, now_ms))
+			return; /* ending a call can end others */
+	}
 }

@@ -47,5 +47,14 @@ void instance_flush_held_results(struct instance *inst, int64_t now_ms);
 /* Relay to a client, or reject, one queued input request (elicitation, sampling or roots). Returns
  * false if the queue is empty or all requests have to wait. */
 bool instance_dispatch_input_request(struct instance *inst);
+/* Record that the upstream has shown that it is working on the call. */
+void upstream_call_note_activity(struct upstream_call *pending);
+/* Record that the call ends without a response, so the upstream may still be running it. */
+void upstream_call_abandon(const struct upstream_call *pending);
+/* Account for the time that calls wait for input, and withdraw an input request that no client
+ * attends to if it holds up another call ("Unanswered input requests" in
+ * doc/guides/timeouts-and-retries.md). Call it on every tick of a running instance, and process the
+ * instance's events afterward. */
+void instance_watch_input(struct instance *inst, int64_t now_ms);
 
 #endif

@@ -774,7 +774,9 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 	inst->notifications = 0;
 	instance_store_overrides(inst, now_ms);
 	instance_flush_held_results(inst, now_ms);
-	mcp_client_tick(inst->client, now_ms);
+	instance_watch_input(inst, now_ms);
+	if (inst->client != NULL)
+		mcp_client_tick(inst->client, now_ms);
 	instance_process_events(inst);
 	if (inst->transport != NULL)
 		transport_tick(inst->transport);
@@ -806,18 +808,19 @@ static void forward_log_message(struct instance *inst, const struct mcp_client_e
 /* The recipient is fixed on arrival, because the calls in flight may change while it is queued. */
 static void queue_input_request(struct instance *inst, const struct mcp_client_event *event)
 {
-	const uint64_t client = instance_find_respondent(inst, event->origin);
 	const char *method = json_string_value(json_object_get(event->value, "method"));
+	const uint64_t client =
+	    instance_find_respondent(inst, event->origin, strcmp(method, "roots/list") == 0);
 
 	if (client == CLIENT_UNKNOWN && !queue_empty(&inst->calls))
 		log_output(inst->upstream,
 		           "rejected a request that cannot be attributed to one client: ", method,
 		           strnlen(method, LOGGED_LINE_MAX));
-	(void)json_array_append_new(inst->input_requests,
-	                            json_pack("{s:I, s:I, s:I, s:O}", "number",
-	                                      (json_int_t)event->request, "origin",
-	                                      (json_int_t)event->origin, "client",
-	                                      (json_int_t)client, "asked", event->value));
+	(void)json_array_append_new(
+	    inst->input_requests,
+	    json_pack("{s:I, s:I, s:I, s:O, s:b}", "number", (json_int_t)event->request, "origin",
+	              (json_int_t)event->origin, "client", (json_int_t)client, "asked",
+	              event->value, "blocks", !event->modern));
 }
 
 /* Notifications reach a session's stream through the Raft log, so their size and rate are limited.
@@ -886,6 +889,7 @@ static void handle_call_event(struct upstream_call *pending, const struct mcp_cl
 		return;
 	pending->made_progress = pending->made_progress || event->type == CLIENT_EV_PROGRESS;
 	if (event->type == CLIENT_EV_PROGRESS) {
+		upstream_call_note_activity(pending);
 		call_relay_progress(pending->call, json_incref(event->value));
 		return;
 	}
@@ -938,7 +942,7 @@ static void handle_lost_request(struct upstream_call *pending, const struct mcp_
 	redact(pending->instance, reason, sizeof reason);
 	pending->not_executed = event->not_executed;
 	if (!event->not_executed)
-		upstream_call_mark_abandoned(pending);
+		upstream_call_abandon(pending);
 	if (event->not_executed || !retry_call(pending, pending->input_id != 0))
 		upstream_call_abort(pending, reason);
 }

@@ -75,7 +75,28 @@ void upstream_call_mark_abandoned(const struct upstream_call *pending)
 	    upstream_set_now_ms(inst->upstream->set) + inst->upstream->config->timeout_ms;
 }
 
-static uint64_t find_only_active_client(const struct instance *inst)
+enum message_kind { MESSAGE_LOG, MESSAGE_ROOTS, MESSAGE_PROMPT };
+
+/* Servers also list roots in the background, so a call may go on while it carries such a request,
+ * which a client answers at once. */
+bool upstream_call_stands_at_input(const struct upstream_call *pending)
+{
+	enum { ROOTS_ANSWER_MS = 2000 };
+	const int64_t now_ms = upstream_set_now_ms(pending->instance->upstream->set);
+
+	if (pending->input_id == 0)
+		return pending->call->input_withdrawn;
+	return !pending->input_is_roots || now_ms - pending->wait.active_ms >= ROOTS_ANSWER_MS;
+}
+
+static bool may_have_caused(const struct upstream_call *pending, enum message_kind kind)
+{
+	if (kind == MESSAGE_ROOTS && pending->input_id != 0)
+		return false;
+	return kind == MESSAGE_LOG || !upstream_call_stands_at_input(pending);
+}
+
+static uint64_t find_only_active_client(const struct instance *inst, enum message_kind kind)
 {
 	uint64_t client = CLIENT_UNKNOWN;
 	struct queue *pos;
@@ -84,6 +105,8 @@ static uint64_t find_only_active_client(const struct instance *inst)
 	QUEUE_EACH (pos, next, &inst->calls) {
 		const struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
 
+		if (!may_have_caused(pending, kind))
+			continue;
 		if (client != CLIENT_UNKNOWN && pending->client != client)
 			return CLIENT_UNKNOWN;
 		client = pending->client;
@@ -105,15 +128,21 @@ uint64_t instance_find_recipient(struct instance *inst, uint64_t origin)
 	}
 	/* The message could also come from background work of a finished call. That is acceptable
 	 * among the clients of one user, but not among unrelated sessionless clients. */
-	return inst->upstream->config->per_user ? find_only_active_client(inst) : CLIENT_UNKNOWN;
+	return inst->upstream->config->per_user ? find_only_active_client(inst, MESSAGE_LOG)
+	                                        : CLIENT_UNKNOWN;
 }
 
-uint64_t instance_find_respondent(struct instance *inst, uint64_t origin)
+uint64_t instance_find_respondent(struct instance *inst, uint64_t origin, bool is_roots)
 {
 	const struct upstream_call *pending =
 	    inst->upstream->config->shared && origin != 0 ? instance_find_call(inst, origin) : NULL;
+	const uint64_t client =
+	    pending != NULL ? pending->client : instance_find_recipient(inst, origin);
 
-	return pending != NULL ? pending->client : instance_find_recipient(inst, origin);
+	if (client != CLIENT_UNKNOWN || origin != 0 || !inst->assigned ||
+	    !inst->upstream->config->per_user)
+		return client;
+	return find_only_active_client(inst, is_roots ? MESSAGE_ROOTS : MESSAGE_PROMPT);
 }
 
 void upstream_call_note_elicitation(const struct upstream_call *pending, const json_t *params)

@@ -43,13 +43,16 @@ bool instance_would_share_session(const struct instance *inst, const struct affi
 uint64_t instance_identify_client(struct instance *inst, const struct call *call);
 /* Record that a call ends without a response, so the upstream may still be running it. */
 void upstream_call_mark_abandoned(const struct upstream_call *pending);
+/* Return whether the upstream has got as far as the call's input request, and no answer. */
+bool upstream_call_stands_at_input(const struct upstream_call *pending);
 /* Return the ID (from instance_identify_client()) of the client that should receive a request or
  * log message from the upstream, or CLIENT_UNKNOWN if that cannot be determined. origin is the
  * request that caused the message, or 0 if the transport cannot tell. */
 uint64_t instance_find_recipient(struct instance *inst, uint64_t origin);
-/* The same for an input request. A shared instance accepts only those that are part of a call's
+/* The same for an input request, which is_roots if it is roots/list. Calls that already wait for
+ * input are not taken for its cause. A shared instance accepts only those that are part of a call's
  * result (MCP 2026-07-28), so they have a client too. */
-uint64_t instance_find_respondent(struct instance *inst, uint64_t origin);
+uint64_t instance_find_respondent(struct instance *inst, uint64_t origin, bool is_roots);
 /* Record that the call's client receives an elicitation with these params, which may be opaque.
  * Only the most recent ones that have an elicitationId are kept. */
 void upstream_call_note_elicitation(const struct upstream_call *pending, const json_t *params);

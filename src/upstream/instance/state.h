@@ -112,6 +112,25 @@ struct instance {
 	uint64_t abandoned_client;  /* client whose calls may still run upstream; CLIENT_UNKNOWN if
 	                               several */
 	int64_t abandoned_until_ms; /* when those calls are assumed to have stopped */
+	int64_t input_watched_ms;   /* last call of instance_watch_input() */
+};
+
+/* What is known about a call's wait for input, its own or another call's. */
+struct input_wait {
+	const char *asked;   /* whom the upstream asked for what, for messages; static */
+	bool blocks;         /* the upstream waits for it; false in MCP 2026-07-28 */
+	int64_t attended_ms; /* when it was relayed, or its client was last connected */
+	uint64_t ping;   /* handle of the ping that tests whether it blocks the upstream, or 0 */
+	int64_t ping_ms; /* when that was sent */
+	bool is_stale;   /* the client's answer is no longer wanted, and has not arrived */
+	/* After a withdrawal: when the upstream must have responded, and how often it has asked
+	 * again instead. */
+	int64_t respond_by_ms;
+	unsigned repeats;
+	/* When the call was sent, made progress or received input; and how much of its current
+	 * timeout has been spent waiting for a client. */
+	int64_t active_ms;
+	int64_t total_ms;
 };
 
 /* State of one in-flight call to an upstream instance. */
@@ -134,6 +153,7 @@ struct upstream_call {
 	json_t *result;        /* held; see upstream_call_handle_result(); owned */
 	int64_t held_since_ms; /* when the result arrived */
 	int64_t started_us;
+	struct input_wait wait;
 	enum principal_limit limit; /* the limit of its principal for which it is being aborted */
 };
 

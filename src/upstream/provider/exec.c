@@ -41,6 +41,7 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 	char message[2 * STDERR_LINE_MAX];
 	long long value = end->code;
 
+	c->unanswered = end->reason == SUBPROCESS_TIMED_OUT && r->input_pending;
 	if (end->reason == SUBPROCESS_TIMED_OUT)
 		value = r->entry->timeout_ms / 1000;
 	else if (end->reason == SUBPROCESS_OUTPUT_LIMIT)
@@ -48,8 +49,10 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 	else if (end->reason == SUBPROCESS_INPUT_LOST || end->reason == SUBPROCESS_EVICTED)
 		value = SIGKILL;
 	(void)snprintf(message, sizeof message, "%s: %s %lld%s%s", r->entry->argv[0],
-	               causes[end->reason], value, r->last_stderr[0] == '\0' ? "" : ": ",
-	               r->last_stderr);
+	               c->unanswered ? "asked the client for input and got no answer, limit in "
+	                               "seconds is"
+	                             : causes[end->reason],
+	               value, r->last_stderr[0] == '\0' ? "" : ": ", r->last_stderr);
 	free(r);
 	c->timed_out = end->reason == SUBPROCESS_TIMED_OUT;
 	c->outcome_unknown = !c->entry->read_only && end->reason != SUBPROCESS_EXITED;

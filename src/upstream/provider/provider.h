@@ -78,6 +78,15 @@ enum reroute_cause {
 	REROUTE_MOVED,        /* the instance has been detached from this node */
 };
 
+/* Whether the client of a call is there to receive its messages. */
+enum client_presence {
+	CLIENT_CONNECTED,
+	CLIENT_DISCONNECTED, /* it has lost the call's stream, and may resume it */
+	CLIENT_DETACHED,     /* it needs no connection: it is sessionless, or the call is a task */
+	/* The call's messages go to the stream of an HTTP+SSE session, which may have no reader. */
+	CLIENT_SESSION_STREAM,
+};
+
 /* Callbacks through which a call's initiator receives its result, notifications and input requests.
  * Providers invoke them through wrappers such as call_complete(). */
 struct call_ops {
@@ -90,6 +99,7 @@ struct call_ops {
 	void (*notify_changed)(struct call *c, const char *list, const char *uri);
 	void (*promote_to_task)(struct call *c, json_t *message);
 	bool (*reroute)(struct call *c, enum reroute_cause cause); /* may be NULL */
+	enum client_presence (*presence)(struct call *c);          /* NULL means CLIENT_CONNECTED */
 };
 
 /* Identifies the client that a call belongs to. State that an upstream keeps for one key is never
@@ -117,10 +127,14 @@ struct call {
 	 * input request, or NULL. Borrowed. */
 	const json_t *input_error;
 	/* For the call's record. The provider may set these before it finishes the call. */
-	bool failed;                /* the result reports the provider's failure, not the tool's */
-	bool limited;               /* it was rejected by a limit of its principal */
-	bool timed_out;             /* the provider gave up waiting for the result */
-	bool outcome_unknown;       /* the call is mutating, and may or may not have taken effect */
+	bool failed;          /* the result reports the provider's failure, not the tool's */
+	bool limited;         /* it was rejected by a limit of its principal */
+	bool timed_out;       /* the provider gave up waiting for the result */
+	bool outcome_unknown; /* the call is mutating, and may or may not have taken effect */
+	bool unanswered;      /* it gave up because a client did not provide input */
+	/* It did not wait for the client's input, so the result may not be what the client wants.
+	 */
+	bool input_withdrawn;
 	const struct call_ops *ops; /* private: use the functions below */
 	void *provider_data;        /* per-call state owned by the provider */
 };
@@ -178,6 +192,12 @@ static inline void call_relay_log(struct call *c, json_t *params)
 static inline void call_request_input(struct call *c, json_t *requests, call_input_cb on_response)
 {
 	c->ops->request_input(c, requests, on_response);
+}
+
+/* Return whether the call's client is there to receive its messages. */
+static inline enum client_presence call_presence(struct call *c)
+{
+	return c->ops->presence == NULL ? CLIENT_CONNECTED : c->ops->presence(c);
 }
 
 /* Give back a call that is read-only or has provably not run, so that it is routed again. For

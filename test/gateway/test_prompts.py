@@ -1,0 +1,189 @@
+"""Input requests that are lost or left open: "Unanswered input requests" in doc/guides/timeouts-and-retries.md."""
+
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import sys
+from urllib.parse import urljoin, urlsplit
+
+import pytest
+
+from audit import Audited
+from gateway import Gateway
+from isolation import CLIENT_INFO, META, SESSION, SESSIONLESS, serve
+from lab import server_path, wait_until
+from scrape import Metrics
+
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+
+SERVER = server_path("prompt_server.py")
+SSE = "2024-11-05"
+CAPABILITIES = {"elicitation": {}, "sampling": {}, "roots": {}}
+ANSWER = {"action": "accept", "content": {"name": "yes"}}
+
+
+class Client:
+    """A client of any protocol version. Its sockets time out long before a call with the default timeout."""
+
+    def __init__(self, url, version):
+        self.url, self.version, self.number, self.events = url, version, 0, None
+        self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream",
+                        "Mcp-Protocol-Version": version}
+        if version == SSE:
+            self.events = self.send("GET", urljoin(url, "/sse"))
+            self.url = urljoin(url, next(line for line in self.events if line.startswith(b"data:"))[5:].decode().strip())
+        if version != SESSIONLESS:
+            stream = self.request("initialize", protocolVersion=version, capabilities=CAPABILITIES, clientInfo=CLIENT_INFO)
+            if version != SSE:
+                self.headers["Mcp-Session-Id"] = stream.headers["Mcp-Session-Id"]
+            next_message(stream)
+
+    def send(self, method, url, body=None, headers=None):
+        connection = http.client.HTTPConnection(urlsplit(url).netloc, timeout=60)
+        connection.request(method, urlsplit(url).path, body, {**self.headers, "Connection": "close", **(headers or {})})
+        return connection.getresponse()
+
+    def post(self, headers=None, **message):
+        return self.send("POST", self.url, json.dumps({"jsonrpc": "2.0", **message}), headers)
+
+    def request(self, method, /, **params):
+        self.number += 1
+        headers = {}
+        if self.version == SESSIONLESS:
+            params["_meta"] = {**META, "io.modelcontextprotocol/clientCapabilities": CAPABILITIES}
+            headers = {"Mcp-Method": method, "Mcp-Name": params["name"]}
+        response = self.post(headers, id=self.number, method=method, params=params)
+        return self.events or response
+
+    def call(self, tool, **arguments):
+        return text_of(next_message(self.request("tools/call", name=tool, arguments=arguments)))
+
+
+class Prompt:
+    """A call that has got as far as its own input request."""
+
+    def __init__(self, client, tool, name, **arguments):
+        self.client, self.params = client, {"name": tool, "arguments": {"name": name, **arguments}}
+        self.stream = client.request("tools/call", **self.params)
+        self.number = client.number
+        self.message = next_message(self.stream)
+        requests = self.message.get("result", {}).get("inputRequests", {"": self.message})
+        assert [request.get("params", {}).get("message") for request in requests.values()] == [name], self.message
+
+    def lose(self):
+        self.stream.close()
+        return self
+
+    def answer(self):
+        if self.client.version == SESSIONLESS:
+            result = self.message["result"]
+            self.stream = self.client.request("tools/call", **self.params, requestState=result["requestState"],
+                                              inputResponses=dict.fromkeys(result["inputRequests"], ANSWER))
+        else:
+            self.client.post(id=self.message["id"], result=ANSWER).close()
+        return self.outcome()
+
+    def outcome(self):
+        return text_of(next_message(self.stream))
+
+
+def next_message(stream):
+    for line in stream:
+        line = line.removeprefix(b"data: ")
+        if line.startswith(b"{") and (message := json.loads(line)).get("method") != "ping":
+            return message
+    raise AssertionError("the stream ended")
+
+
+def text_of(message):
+    assert "content" in message.get("result", {}), message
+    return " ".join(part["text"] for part in message["result"]["content"])
+
+
+def serve_prompts(mode, state, *options):
+    return serve("--state", state, *options, "--", sys.executable, SERVER, mode)
+
+
+@pytest.mark.parametrize("version, state, mode, method", [
+    (SESSION, "session", "serial", "elicitation/create"), ("2025-03-26", "user", "serial", "sampling/createMessage"),
+    (SESSIONLESS, "user", "serial", "roots/list"), (SSE, "user", "serial", "elicitation/create"),
+    (SESSION, "user", "locked", "elicitation/create")])
+def test_retry_after_a_lost_prompt(version, state, mode, method):
+    """a retry gets its own prompt, although the server insists on an answer to the lost one"""
+    with serve_prompts(mode, state) as url:
+        client = Client(url, version)
+        Prompt(client, "write", "a", method=method, tries=2).lose()
+        client = Client(url, version) if version == SSE else client
+        assert Prompt(client, "write", "a", method=method, tries=2).answer() == "a: yes"
+        assert client.call("runs") == "a a"
+
+
+def test_retry_after_an_abandoned_task():
+    """a task whose prompt nobody fetches gives way, and keeps its own result"""
+    with serve_prompts("serial", "session") as url:
+        client = Client(url, SESSION)
+        task = next_message(client.request("tools/call", name="write", arguments={"name": "a"}, task={}))["result"]["task"]["taskId"]
+        wait_until(lambda: next_message(client.request("tasks/get", taskId=task))["result"]["status"] == "input_required",
+                   30, "the task asks for input")
+        assert Prompt(client, "write", "a").answer() == "a: yes"
+        assert text_of(next_message(client.request("tasks/result", taskId=task))).startswith("a: rejected Note:")
+
+
+def test_late_answers_to_withdrawn_prompts():
+    """a different call displaces a prompt; a mutating call then reports that, and a read-only one runs again"""
+    with serve_prompts("serial", "user", "--nodes", "3") as url:
+        client = Client(url, SESSIONLESS)
+        write = Prompt(client, "write", "a")
+        read = Prompt(client, "read", "b")
+        assert Prompt(client, "read", "b").answer() == "b: yes"
+        assert read.answer() == "b: yes"
+        assert write.answer().startswith("a: rejected Note: the server asked the client for input and got no answer")
+        assert client.call("runs") == "a b b b"
+
+
+def test_open_prompts_are_kept():
+    """a prompt stays open while its client is connected, or while the server works on other calls"""
+    with contextlib.ExitStack() as stack:
+        serial, parallel = (stack.enter_context(serve_prompts(mode, "user")) for mode in ("serial", "concurrent"))
+        connected, detached = Prompt(Client(serial, SESSION), "write", "a"), Prompt(Client(parallel, SESSIONLESS), "write", "a")
+        queued = stack.enter_context(concurrent.futures.ThreadPoolExecutor()).submit(Client(serial, SESSION).call, "runs")
+        assert Client(parallel, SESSIONLESS).call("sleep", seconds=5) == "a"
+        assert (connected.answer(), detached.answer(), queued.result()) == ("a: yes", "a: yes", "a")
+
+
+@pytest.mark.parametrize("mode, state", [("concurrent", "user"), ("modern", "shared")])
+def test_open_prompts_do_not_exclude_later_ones(mode, state):
+    """any number of open prompts, and a canceled one, leave later calls their own"""
+    with serve_prompts(mode, state) as url:
+        client = Client(url, SESSION)
+        canceled = Prompt(client, "write", "canceled")
+        client.post(method="notifications/cancelled", params={"requestId": canceled.number}).close()
+        canceled.stream.read()
+        prompts = [Prompt(Client(url, SESSIONLESS), "write", str(number)) for number in range(20)]
+        assert [prompt.answer() for prompt in reversed(prompts)] == [f"{number}: yes" for number in reversed(range(20))]
+
+
+class AuditedGateway(Audited, Gateway):
+    pass
+
+
+def test_unanswered_prompt_is_not_a_failure():
+    """the error names who was waiting, and only a server that is silent by itself has a failure"""
+    servers = {mode: {"command": "python3", "args": [SERVER, mode], "timeout": 3} for mode in ("serial", "concurrent", "modern")}
+    with AuditedGateway(**servers).enable_audit().serve(*servers) as lab:
+        node, client = lab.nodes[0], Client(lab.url, SESSION)
+        prompts = [Prompt(client, f"{server}_write", "a") for server in servers]
+        queued = client.request("tools/call", name="serial_sleep", arguments={"seconds": 3})
+        assert Prompt(client, "concurrent_write", "b", wait=1).outcome() == "gave up"
+        reason = "the server asked the user for input and got no answer within the timeout of 3 s"
+        for server, prompt in zip(servers, prompts):
+            assert prompt.outcome().startswith(f"{server}: {reason}")
+            assert reason in lab.wait_record(upstream=server, outcome="unknown")["reason"]
+        assert "waiting for the user or client" in text_of(next_message(queued))
+        wait_until(lambda: lab.log.grep(reason), 30, "the reason is logged")
+        assert "no response within 3 s" in client.call("concurrent_sleep", seconds=60)
+        wait_until(lambda: Metrics(node).value("erlmcp_upstream_call_failures_total", server="concurrent"), 30, "it is counted")
+        metrics = Metrics(node)
+        assert [metrics.value("erlmcp_upstream_call_failures_total", server=server) for server in servers] == [0, 1, 0]
+        assert metrics.value("erlmcp_calls_total", server="modern", method="tools/call", tool="write", outcome="unanswered") == 1
