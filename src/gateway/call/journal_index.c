@@ -6,13 +6,15 @@
 #include "gateway/call/journal.h"
 #include "gateway/core/session.h"
 
-/* Return whether the call was delivered or canceled, so that no client waits for it. */
+/* Return whether the call was delivered or canceled, so that no client waits for it. A
+ * dropped attempt (gateway/call/outcome.h) still accepts the client's input responses. */
 static bool is_settled(const struct ipc_stream *s)
 {
 	struct journal_event last;
 
 	return journal_event_decode(s->last, &last) == ST_OK &&
-	       (last.type == JOURNAL_DELIVERED || last.type == JOURNAL_CANCEL);
+	       ((last.type == JOURNAL_DELIVERED && last.payload.len == 0) ||
+	        last.type == JOURNAL_CANCEL);
 }
 
 static bool has_ended(const struct ipc_stream *s)

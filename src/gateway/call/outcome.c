@@ -58,8 +58,12 @@ bool gateway_call_can_drop_attempt(const struct gateway_call *call)
 
 void gateway_call_drop_attempt(struct gateway_call *call, const char *reason)
 {
+	/* The payload tells this event from the delivery of a response. */
+	const struct journal_event e = {.type = JOURNAL_DELIVERED,
+	                                .payload = {(const uint8_t *)"dropped", 7}};
+
 	gateway_call_record(call, CALL_OUTCOME_CANCELED, reason);
-	gateway_call_append(call, &(struct journal_event){.type = JOURNAL_DELIVERED});
+	gateway_call_append(call, &e);
 }
 
 void gateway_call_complete(struct gateway_call *call)
