@@ -68,7 +68,7 @@ parallel = true
 serial = false
 python_tests = [
   ['core', 'area-core', serial, ['gateway', 'mcp_failures']],
-  ['gateway', 'area-gateway', parallel, ['apps', 'audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
+  ['gateway', 'area-gateway', parallel, ['apps', 'notices', 'audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
     'gateway_config', 'gateway_http', 'generations', 'http_recovery', 'http_sessions', 'isolation', 'keys', 'access_rules', 'catalog',
     'tool_sets', 'grants', 'offboarding', 'logins', 'sandbox_trust',
     'capabilities', 'account',

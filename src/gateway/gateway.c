@@ -57,6 +57,7 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 	                                       : SIZE_MAX);
 	mailbox_init(&gw->access_queries);
 	queue_init(&gw->append_retry_queue);
+	queue_init(&gw->notice_outboxes);
 	queue_init(&gw->catalog_syncs);
 	gw->quotas = quota_table_new(&config->quotas);
 	if (gw->quotas == NULL ||
@@ -270,7 +271,7 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	if (auth_state_open(gw) != ST_OK || digest_key_open(gw) != ST_OK ||
 	    upstream_config_open(gw) != ST_OK || access_open(gw, loop) != ST_OK)
 		return ST_NOMEM;
-	if (placement_open(gw) != ST_OK)
+	if (placement_open(gw, catalog_change_request_subscriptions) != ST_OK)
 		return ST_NOMEM;
 	frontend_defer_session_reads(f, is_loading_catalog(gw));
 	if (gw->config.commands != NULL)

@@ -293,6 +293,14 @@ void upstream_subscribe(struct provider *provider, const struct affinity_key *ke
 		instance_process_events(inst);
 }
 
+json_t *upstream_subscriptions(struct provider *provider, const struct affinity_key *key,
+                               const char *principal)
+{
+	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
+
+	return inst == NULL ? NULL : json_object_get(inst->subscribers, principal);
+}
+
 void upstream_roots_changed(struct provider *provider, const struct affinity_key *key)
 {
 	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);

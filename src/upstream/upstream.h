@@ -87,6 +87,10 @@ enum upstream_sessions upstream_set_requires_sessions(const struct upstream_set 
  * the upstream's filter denies uri, or if the instance cannot be started for this client. */
 void upstream_subscribe(struct provider *provider, const struct affinity_key *key,
                         const char *principal, const char *uri, bool subscribe);
+/* Return an object whose keys are the URIs to which principal has subscribed on the instance for
+ * key, or NULL if there are none. It is borrowed, and changes with upstream_subscribe(). */
+json_t *upstream_subscriptions(struct provider *provider, const struct affinity_key *key,
+                               const char *principal);
 /* Send notifications/roots/list_changed to the instance of the upstream that belongs to key. Does
  * nothing if it is not running, or if the upstream does not have "forwardRoots". */
 void upstream_roots_changed(struct provider *provider, const struct affinity_key *key);

@@ -3,6 +3,8 @@
 `write` (unannotated) and `read` (read-only) take `ms` milliseconds and return their `tag`, padded with
 spaces to `bytes`. `write` first appends the tag to $LAB/effects.txt. No call ends while $LAB/hold
 exists. `update` reports all subscribed resources as updated, `rounds` times at ten rounds per second.
+A call first sends `progress` notifications. With $RECORD, $LAB/subscriptions.txt gets a line for
+each change of subscriptions or roots.
 """
 
 import json
@@ -13,6 +15,7 @@ import time
 
 TOOLS = [{"name": "write", "inputSchema": {"type": "object"}}, {"name": "update", "inputSchema": {"type": "object"}},
          {"name": "read", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}}]
+RECORDED = ("resources/subscribe", "resources/unsubscribe", "notifications/roots/list_changed")
 output_lock = threading.Lock()
 subscribed = []
 
@@ -31,8 +34,11 @@ def call(request):
         time.sleep(0.2)
     for number in range(arguments.get("rounds", 0)):
         time.sleep(0.1 if number else 0)
-        for uri in subscribed:
+        for uri in list(subscribed):
             send(method="notifications/resources/updated", params={"uri": uri})
+    for number in range(arguments.get("progress", 0)):
+        send(method="notifications/progress", params={"progressToken": request["params"]["_meta"]["progressToken"],
+                                                      "progress": number + 1})
     time.sleep(arguments.get("ms", 0) / 1000)
     send(id=request["id"], result={"content": [{"type": "text", "text": arguments["tag"].ljust(arguments.get("bytes", 0))}]})
 
@@ -40,6 +46,9 @@ def call(request):
 def serve():
     for message in map(json.loads, sys.stdin):
         method = message.get("method")
+        if "RECORD" in os.environ and method in RECORDED:
+            with open(os.path.join(os.environ["LAB"], "subscriptions.txt"), "a", encoding="utf-8") as file:
+                print(method, message.get("params", {}).get("uri"), file=file)
         if method == "initialize":
             send(id=message["id"], result={"protocolVersion": message["params"]["protocolVersion"],
                                            "capabilities": {"tools": {}, "resources": {"subscribe": True}},
@@ -52,6 +61,9 @@ def serve():
             send(id=message["id"], result={"resourceTemplates": [{"name": "any", "uriTemplate": "busy://{number}"}]})
         elif method == "resources/subscribe":
             subscribed.append(message["params"]["uri"])
+            send(id=message["id"], result={})
+        elif method == "resources/unsubscribe":
+            subscribed[:] = [uri for uri in subscribed if uri != message["params"]["uri"]]
             send(id=message["id"], result={})
         elif method == "tools/call":
             threading.Thread(target=call, args=(message,), daemon=True).start()

@@ -450,9 +450,6 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 	case IPC_OWNER_LOST:
 		on_owner_lost(call, a->cursor.owner, FORWARD_TARGET_UNREACHABLE);
 		break;
-	case IPC_TRIMMED:
-		call->cursor.after = reply->first - 1;
-		break;
 	case IPC_REJECTED:
 		gateway_call_abort_subscribers(call, ABORT_NODE_UNAVAILABLE,
 		                               status_text(reply->st));
@@ -468,6 +465,18 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 	}
 	if (reply->outcome != IPC_REJECTED)
 		gateway_call_continue(call);
+	gateway_call_unref(call);
+}
+
+/* A journal is deleted only as a whole, so nothing was missed: its first event is not number 1. */
+static void on_journal_gap(struct replica_request *follow, uint64_t after)
+{
+	struct gateway_call *call = CONTAINER_OF(follow, struct gateway_call, follow);
+
+	gateway_call_ref(call);
+	call->cursor.confirm = false;
+	call->cursor.after = after;
+	gateway_call_continue(call);
 	gateway_call_unref(call);
 }
 
@@ -539,6 +548,7 @@ void gateway_call_follow_journal(struct gateway_call *call)
 		return;
 	frontend_cancel_request(call->gateway->frontend, &call->follow);
 	call->follow.on_reply = on_journal_reply;
+	call->follow.on_gap = on_journal_gap;
 	frontend_read_events(call->gateway->frontend, &call->follow, &cursor);
 }
 

@@ -105,6 +105,7 @@ static void publish_next(struct gateway *gw)
 	append->target =
 	    (struct stream_cursor){.session = changes_session, .stream = CHANGES_STREAM};
 	append->keep = CHANGES_RETAINED;
+	append->lifetime = (struct lifetime){LIFETIME_EVENT, JOURNAL_RETENTION_MS};
 	append->done = on_published;
 	buf_init(&append->event, SIZE_MAX);
 	take_pending(gw, &append->event);
@@ -152,6 +153,13 @@ void catalog_change_broadcast(struct gateway *gw, const char *list, const char *
 	                                   : json_pack("{s:s}", "uri", uri));
 }
 
+void catalog_change_request_subscriptions(struct gateway *gw, const struct provider *upstream,
+                                          const struct affinity_key *owner)
+{
+	catalog_change_publish(gw, upstream, owner,
+	                       json_pack("{s:s}", "list", CHANGE_SUBSCRIPTIONS_LOST));
+}
+
 /* --- Notifying this node's clients ------------------------------------------------------------ */
 
 void catalog_change_notify_local(struct gateway *gw, const json_t *change)
@@ -180,7 +188,8 @@ void catalog_change_notify_all_lists(struct gateway *gw, const char *tool_set)
 /* This node has missed changes, so report everything as changed. */
 static void on_changes_lost(struct gateway *gw)
 {
-	json_t *change = json_pack("{s:b, s:b}", "resources", true, "all", true);
+	json_t *change = json_pack("{s:b, s:s, s:b}", "resources", true, "list",
+	                           CHANGE_SUBSCRIPTIONS_LOST, "all", true);
 
 	catalog_change_notify_local(gw, change);
 	json_decref(change);
@@ -223,17 +232,21 @@ static void on_change(struct replica_request *a, const struct ipc_reply *reply)
 	struct cursor c = cursor_of(reply->bytes, reply->len);
 	struct bytes_view event;
 
-	if (reply->outcome == IPC_TRIMMED) {
-		gw->changes->cursor.after = reply->first - 1;
-		on_changes_lost(gw);
-	} else if (reply->outcome == IPC_EVENTS) {
-		while (ipc_next_event(&c, &gw->changes->cursor.after, &event))
-			apply_stored_event(gw, event);
-		gw->changes->observer->flush(gw);
-	} else {
+	if (reply->outcome != IPC_EVENTS)
 		return; /* catalog_changes_tick() restarts the read */
-	}
-	frontend_read_events(gw->frontend, &gw->changes->read, &gw->changes->cursor);
+	while (ipc_next_event(&c, &gw->changes->cursor.after, &event))
+		apply_stored_event(gw, event);
+	gw->changes->observer->flush(gw);
+	frontend_read_events(gw->frontend, a, &gw->changes->cursor);
+}
+
+static void on_change_gap(struct replica_request *a, uint64_t after)
+{
+	struct gateway *gw = CONTAINER_OF(a, struct catalog_changes, read)->gateway;
+
+	gw->changes->cursor.after = after;
+	on_changes_lost(gw);
+	frontend_read_events(gw->frontend, a, &gw->changes->cursor);
 }
 
 /* Follow the change stream. The first read starts at its end, since listeners already have the
@@ -249,12 +262,13 @@ static void on_change_session_read(struct replica_request *a, const struct ipc_r
 		end = ipc_next_stream(&from, &s) ? s.next - 1 : 0;
 	else if (reply->outcome != IPC_NO_SESSION) /* no change has been published yet */
 		return;
-	if (gw->changes->cursor.stream == 0 || gw->changes->cursor.after > end)
+	if (gw->changes->cursor.stream == 0)
 		gw->changes->cursor.after = end;
 	gw->changes->cursor.session = changes_session;
 	gw->changes->cursor.stream = CHANGES_STREAM;
 	gw->changes->cursor.await_session = true;
 	gw->changes->read.on_reply = on_change;
+	gw->changes->read.on_gap = on_change_gap;
 	frontend_read_events(gw->frontend, &gw->changes->read, &gw->changes->cursor);
 	erlang_registry_reload(gw);
 }

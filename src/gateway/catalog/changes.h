@@ -27,6 +27,9 @@ struct gateway;
 struct session_id;
 struct provider;
 
+/* The "list" of a change that asks listeners to send their subscriptions again. */
+#define CHANGE_SUBSCRIPTIONS_LOST "subscriptions"
+
 /* The receiver of the changes that concern this node's clients. */
 struct change_observer {
 	void (*on_change)(struct gateway *gw, const json_t *change); /* change is borrowed */
@@ -52,6 +55,11 @@ void catalog_change_broadcast(struct gateway *gw, const char *list, const char *
  * NULL. owner is the only recipient, or NULL for all clients. Takes ownership of change. */
 void catalog_change_publish(struct gateway *gw, const struct provider *upstream,
                             const struct affinity_key *owner, json_t *change);
+
+/* Ask the listeners on all nodes to restore their subscriptions, because an instance of upstream
+ * may lack some. owner is the instance's user, or NULL if it serves the whole cluster. */
+void catalog_change_request_subscriptions(struct gateway *gw, const struct provider *upstream,
+                                          const struct affinity_key *owner);
 
 /* Send a list-changed or resource-updated notification to the subscribed clients of this node only.
  * change is {"list": NAME} or {"uri": RESOURCE_URI}. */

@@ -1,6 +1,7 @@
 #include "gateway/catalog/subscribe.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
@@ -8,8 +9,8 @@
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/placement/outbox.h"
 #include "gateway/placement/placement.h"
-#include "gateway/placement/watch.h"
 #include "upstream/catalog.h"
 
 enum {
@@ -18,81 +19,74 @@ enum {
 	SUBSCRIPTION_LIST_BYTES = 16 << 10,
 };
 
-/* Where a subscription goes. */
-struct subscription_route {
-	struct provider *upstream; /* NULL if no upstream serves the URI */
-	const char *uri;           /* the upstream's; borrowed from the client's */
-	bool denied;
-};
+/* --- Routing --------------------------------------------------------------------------------- */
 
-/* Also appends the subscription's target to ret_target. A denied URI gets the target of an unknown
- * URI. */
-static struct subscription_route route_subscription(const struct gateway *gw,
-                                                    const struct catalog_client *client,
-                                                    const char *uri, struct buf *ret_target)
+/* Return the target of one URI as a new string, or NULL if out of memory. */
+static json_t *route_subscription(const struct gateway *gw, const struct catalog_client *client,
+                                  const char *uri, json_t *denied)
 {
 	struct catalog_view view = catalog_open_view(gw, client);
 	const struct catalog_route found = catalog_view_find(&view, CATALOG_RESOURCE, uri);
-	struct subscription_route route = {.uri = found.name};
+	const struct provider *upstream = found.source == NULL ? NULL : found.source->provider;
+	const char *name = upstream == NULL ? NULL : upstream_name(upstream);
+	struct buf text;
+	json_t *target;
 
-	if (found.source != NULL) {
-		route.upstream = found.source->provider;
-		route.denied =
-		    !access_allows(gw, client->caller,
-		                   &(struct access_target){.kind = CATALOG_RESOURCE,
-		                                           .upstream = found.source->name,
-		                                           .name = found.name});
+	if (found.source != NULL &&
+	    !access_allows(gw, client->caller,
+	                   &(struct access_target){.kind = CATALOG_RESOURCE,
+	                                           .upstream = found.source->name,
+	                                           .name = found.name})) {
+		(void)json_object_set_new(denied, name == NULL ? "" : name, json_true());
+		name = NULL;
 	}
+	buf_init(&text, SIZE_MAX);
+	subscriptions_put_target(&text, name, name == NULL ? uri : found.name);
+	target = buf_status(&text) == ST_OK
+	             ? json_stringn_nocheck((const char *)text.base, text.len)
+	             : NULL;
+	buf_close(&text);
 	free(view.sources);
-	if (route.upstream == NULL || route.denied)
-		subscriptions_put_target(ret_target, NULL, uri);
-	else
-		subscriptions_put_target(ret_target, upstream_name(route.upstream), route.uri);
-	return route;
+	return target;
 }
+
+json_t *catalog_route_subscriptions(const struct gateway *gw, const struct catalog_client *client,
+                                    const json_t *uris, json_t *denied)
+{
+	json_t *targets = json_object();
+
+	for (size_t i = 0; i < json_array_size(uris); i++) {
+		const char *uri = json_string_value(json_array_get(uris, i));
+
+		if (uri != NULL)
+			(void)json_object_set_new(targets, uri,
+			                          route_subscription(gw, client, uri, denied));
+	}
+	return targets;
+}
+
+/* --- Sending --------------------------------------------------------------------------------- */
 
 /* The subscriptions of one request to one upstream. */
 struct subscription_batch {
-	struct provider *upstream; /* NULL for the node's own providers */
-	struct buf list;           /* see placement/watch.h; empty if there is nothing to send */
-	bool denied;               /* the access rules deny at least one URI */
+	struct provider *upstream;
+	struct buf list; /* see placement/notice.h; empty if there is nothing to send */
 };
-
-static void batch_add(struct subscription_batch *batch, const char *principal,
-                      const struct subscription_route *route)
-{
-	batch->denied = batch->denied || route->denied;
-	if (route->denied || route->upstream == NULL)
-		return;
-	if (batch->list.len == 0)
-		subscription_list_add(&batch->list, principal);
-	subscription_list_add(&batch->list, route->uri);
-}
 
 static void batch_send(struct gateway *gw, struct subscription_batch *batch,
                        const struct subscription_request *request)
 {
-	if (batch->list.len > 0 && buf_status(&batch->list) == ST_OK)
-		placement_set_subscriptions(
-		    gw,
-		    &(struct placement_key){batch->upstream, *request->session,
-		                            gateway_affinity_key(batch->upstream, request->session,
-		                                                 request->principal)},
-		    buf_view(&batch->list), request->subscribe);
+	const struct placement_key key = {
+	    batch->upstream, request->session,
+	    gateway_affinity_key(batch->upstream, &request->session,
+	                         gateway_principal_digest(gw, request->principal))};
+
+	if (buf_status(&batch->list) != ST_OK)
+		request->notices->st = ST_NOMEM;
+	else if (batch->list.len > 0)
+		outbox_send_subscriptions(gw, request->notices, &key, request->type,
+		                          buf_view(&batch->list));
 	buf_reset(&batch->list);
-}
-
-void catalog_set_subscription(struct gateway *gw, const struct catalog_client *client,
-                              const struct subscription_request *request, struct buf *ret_target)
-{
-	const struct subscription_route route =
-	    route_subscription(gw, client, request->uri, ret_target);
-	struct subscription_batch batch = {.upstream = route.upstream};
-
-	buf_init(&batch.list, SIZE_MAX);
-	batch_add(&batch, client->caller->principal, &route);
-	batch_send(gw, &batch, request);
-	buf_close(&batch.list);
 }
 
 /* Return the upstream's batch among the first *n, adding it if necessary. */
@@ -108,45 +102,41 @@ static struct subscription_batch *batch_of(struct subscription_batch *batches, s
 	return &batches[(*n)++];
 }
 
-json_t *catalog_listen(struct gateway *gw, const struct catalog_client *client,
-                       const struct subscription_request *request, const json_t *uris,
-                       json_t *denied)
+void catalog_send_subscriptions(struct gateway *gw, const struct subscription_request *request,
+                                json_t *targets)
 {
-	json_t *targets = json_object();
-	struct subscription_batch *batches = calloc(json_array_size(uris) + 1, sizeof *batches);
-	struct buf target;
+	struct subscription_batch *batches = calloc(json_object_size(targets) + 1, sizeof *batches);
+	const char *client_uri;
+	json_t *target;
 	size_t n = 0;
 
-	buf_init(&target, SIZE_MAX);
-	for (size_t i = 0; batches != NULL && i < json_array_size(uris); i++) {
-		const char *uri = json_string_value(json_array_get(uris, i));
+	if (batches == NULL) {
+		request->notices->st = ST_NOMEM;
+		return;
+	}
+	json_object_foreach (targets, client_uri, target) {
+		const char *name = json_string_value(target);
+		const size_t len = strlen(name);
+		struct provider *upstream =
+		    gw->config.upstreams == NULL
+		        ? NULL
+		        : upstream_set_find(gw->config.upstreams, name, len);
 		struct subscription_batch *batch;
-		struct subscription_route route;
 
-		if (uri == NULL)
+		if (upstream == NULL || len == json_string_length(target))
 			continue;
-		buf_reset(&target);
-		route = route_subscription(gw, client, uri, &target);
-		(void)json_object_set_new(targets, uri,
-		                          json_stringn((const char *)target.base, target.len));
-		batch = batch_of(batches, &n, route.upstream);
-		batch_add(batch, client->caller->principal, &route);
+		batch = batch_of(batches, &n, upstream);
+		if (batch->list.len == 0)
+			buf_bytes(&batch->list, request->principal, strlen(request->principal) + 1);
+		buf_bytes(&batch->list, name + len + 1, strlen(name + len + 1) + 1);
 		if (batch->list.len >= SUBSCRIPTION_LIST_BYTES)
 			batch_send(gw, batch, request);
 	}
 	for (size_t i = 0; i < n; i++) {
-		const struct provider *upstream = batches[i].upstream;
-
 		batch_send(gw, &batches[i], request);
 		buf_close(&batches[i].list);
-		if (batches[i].denied)
-			(void)json_array_append_new(
-			    denied,
-			    upstream == NULL ? json_null() : json_string(upstream_name(upstream)));
 	}
-	buf_close(&target);
 	free(batches);
-	return targets;
 }
 
 /* Every subscription costs a template lookup and a request to its upstream. */

@@ -7,30 +7,32 @@
 
 #include <jansson.h>
 
-struct buf;
+#include "gateway/core/session.h"
+#include "gateway/placement/notice.h"
+
 struct catalog_client;
 struct gateway;
-struct mcp_session;
+struct notice_group;
 
-/* A client's request to start or stop receiving the updates of a resource. */
+/* Return a new object that maps each string in the array uris to its target, in the format of
+ * subscriptions_put_target(). A denied URI gets the target of an unknown one, and its upstream's
+ * name, or "" for the node's own providers, becomes a key of the object `denied` unless that is
+ * NULL. If out of memory, entries are missing. */
+json_t *catalog_route_subscriptions(const struct gateway *gw, const struct catalog_client *client,
+                                    const json_t *uris, json_t *denied);
+
+/* A client's request to start or stop receiving the updates of resources. */
 struct subscription_request {
-	const struct mcp_session *session;
-	uint64_t principal; /* from gateway_principal_digest() */
-	const char *uri;    /* as the client sent it */
-	bool subscribe;
+	struct mcp_session session; /* only the ID and the version are used */
+	const char *principal;
+	enum notice_type type;        /* NOTICE_SUBSCRIBE, NOTICE_UNSUBSCRIBE or NOTICE_RESTORE */
+	struct notice_group *notices; /* receives the notices, and any failure */
 };
 
-/* Pass a subscription on to the upstream that serves its URI, if any. Appends the target of the
- * subscription to ret_target, in the format of subscriptions_put_target(). */
-void catalog_set_subscription(struct gateway *gw, const struct catalog_client *client,
-                              const struct subscription_request *request, struct buf *ret_target);
-
-/* Like catalog_set_subscription() for the strings in the array uris; request->uri is ignored.
- * Returns a new object with the target of each URI. The name of each upstream that has a denied URI
- * is appended to the array `denied`, with null for the node's own providers. */
-json_t *catalog_listen(struct gateway *gw, const struct catalog_client *client,
-                       const struct subscription_request *request, const json_t *uris,
-                       json_t *denied);
+/* Pass a request on to the upstreams of targets, an object like the result of
+ * catalog_route_subscriptions(). A session must have stored the change already. */
+void catalog_send_subscriptions(struct gateway *gw, const struct subscription_request *request,
+                                json_t *targets);
 
 /* Return whether the array of URIs of one subscriptions/listen request is small enough to route. */
 bool catalog_subscriptions_within_limits(const struct gateway *gw,

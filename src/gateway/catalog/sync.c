@@ -34,6 +34,7 @@ struct catalog_sync {
 	struct replica_request follow;  /* waits for catalog updates */
 	struct stream_cursor cursor;    /* position in the catalog stream */
 	struct placement_lookup lookup; /* finds the cluster-wide instance; sets cursor.owner */
+	uint64_t published;             /* event number of this node's last update, or 0 */
 	bool publishing;                /* an update is being written */
 	json_t *next_update;            /* to publish after that one; owned; may be NULL */
 };
@@ -85,15 +86,22 @@ static void on_catalog_events(struct replica_request *a, const struct ipc_reply 
 {
 	struct catalog_sync *cs = CONTAINER_OF(a, struct catalog_sync, follow);
 
-	if (reply->outcome == IPC_EVENTS)
+	if (reply->outcome == IPC_EVENTS) {
 		apply_catalog_events(cs, reply);
-	else if (reply->outcome == IPC_TRIMMED)
-		cs->cursor.after = reply->first - 1;
-	if (reply->outcome == IPC_EVENTS || reply->outcome == IPC_TRIMMED)
 		follow_catalog(cs);
-	else if (reply->outcome == IPC_OWNER_LOST)
+	} else if (reply->outcome == IPC_OWNER_LOST) {
 		find_owner(cs,
 		           (struct failed_owner){.process = cs->cursor.owner, .unreachable = true});
+	}
+}
+
+/* Each event has the whole catalog, so the next one replaces all that were missed. */
+static void on_catalog_gap(struct replica_request *a, uint64_t after)
+{
+	struct catalog_sync *cs = CONTAINER_OF(a, struct catalog_sync, follow);
+
+	cs->cursor.after = after;
+	follow_catalog(cs);
 }
 
 static void follow_catalog(struct catalog_sync *cs)
@@ -103,8 +111,11 @@ static void follow_catalog(struct catalog_sync *cs)
 	cs->cursor.session = cs->session;
 	cs->cursor.stream = MCP_STREAM_CATALOG;
 	cs->cursor.await_session = true;
+	/* This node may not have applied its own update yet. */
+	cs->cursor.confirm = cs->cursor.after != 0 && cs->cursor.after == cs->published;
 	cs->cursor.owner_grace_us = INSTANCE_GRACE_US;
 	cs->follow.on_reply = on_catalog_events;
+	cs->follow.on_gap = on_catalog_gap;
 	frontend_read_events(cs->gateway->frontend, &cs->follow, &cs->cursor);
 }
 
@@ -257,7 +268,7 @@ static void on_published(struct append *a, enum status st, const struct store_re
 		append_retry(a);
 	} else {
 		if (st == ST_OK && reply->result == RESULT_OK)
-			cs->cursor.after = reply->detail;
+			cs->cursor.after = cs->published = reply->detail;
 		else
 			gateway_log_warning(cs->gateway, cs->provider,
 			                    "cannot replicate the catalog",

@@ -48,6 +48,11 @@ void append_retry(struct append *a)
 	queue_push(&a->gateway->append_retry_queue, &a->retry_link);
 }
 
+size_t append_backlog(const struct gateway *gw, const struct session_id *session, uint32_t stream)
+{
+	return state_count_appends(frontend_state(gw->frontend), session, stream);
+}
+
 void append_free(struct append *a)
 {
 	queue_remove(&a->retry_link);

@@ -41,6 +41,12 @@ void append_begin(struct append *a);
  * request ID, so the event is written at most once. */
 void append_retry(struct append *a);
 
+/* The append_backlog() at which work that would add to it is rejected or dropped. */
+enum { APPEND_BACKLOG_MAX = 256 };
+
+/* Return the number of this node's events that wait to be appended to a stream. */
+size_t append_backlog(const struct gateway *gw, const struct session_id *session, uint32_t stream);
+
 /* Free a stream append request, its event and the struct that embeds it. No attempt may be in
  * flight. */
 void append_free(struct append *a);

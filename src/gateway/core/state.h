@@ -75,6 +75,7 @@ struct gateway {
 	struct telemetry *telemetry; /* NULL if disabled or closed */
 	struct audit_log *audit;
 	struct placement_table *placements;
+	struct queue notice_outboxes;
 	struct queue catalog_syncs;
 	struct catalog_changes *changes;
 	struct upstream_config_watch *upstream_config;

@@ -266,7 +266,8 @@ struct stream_cursor {
 	int64_t owner_grace_us;
 	/* Report IPC_CLOSED instead of waiting if the stream does not exist. */
 	bool require_stream;
-	/* Wait for the session if it does not exist yet. */
+	/* Wait for the session if it does not exist yet. It may also be deleted and created again,
+	 * which is a gap, so the reader must not be ahead of this node unless it sets confirm. */
 	bool await_session;
 	/* The process expected to write the events, whose loss is reported; 0 for any process. */
 	uint64_t owner;
@@ -279,6 +280,10 @@ struct replica_request {
 	 * IPC_REJECTED with ST_CLOSED means that the frontend is shutting down; do not send further
 	 * requests. */
 	void (*on_reply)(struct replica_request *req, const struct ipc_reply *reply);
+	/* Required by frontend_read_events(). Called instead of on_reply if the events that follow
+	 * the cursor are gone. The reader must make up for them, and can continue behind event
+	 * number `after`. */
+	void (*on_gap)(struct replica_request *req, uint64_t after);
 	bool deferrable;        /* subject to frontend_defer_session_reads() */
 	struct queue link;      /* this and the following fields are private */
 	struct queue wait_link; /* entry in the status query queue or the retry queue */

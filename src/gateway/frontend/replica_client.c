@@ -57,6 +57,7 @@ static void send_stream_read(struct frontend *f, const struct replica_request *r
 void frontend_read_events(struct frontend *f, struct replica_request *req,
                           const struct stream_cursor *cursor)
 {
+	assert(req->on_gap != NULL);
 	register_request(f, req);
 	req->cursor = *cursor;
 	/* Queue behind any deferred reads, which new reads would otherwise starve. */
@@ -261,6 +262,9 @@ struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbo
 			/* already confirmed; skip the round on retry */
 			req->cursor.confirm = false;
 			queue_push(&f->retry_queue, &req->wait_link);
+		} else if (req != NULL && reply->outcome == IPC_TRIMMED) {
+			unregister_request(req);
+			req->on_gap(req, reply->first - 1);
 		} else if (req != NULL) {
 			unregister_request(req);
 			req->on_reply(req, reply);

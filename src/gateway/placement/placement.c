@@ -11,8 +11,8 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "gateway/placement/instance_record.h"
+#include "gateway/placement/notice.h"
 #include "gateway/placement/policy.h"
-#include "gateway/placement/watch.h"
 #include "lib/os/subprocess.h"
 #include "lib/os/subprocess_watchdog.h"
 #include "upstream/catalog.h"
@@ -21,7 +21,6 @@ enum {
 	RELEASES_PER_TICK = 256, /* idle instances that a draining node starts to move per tick */
 	/* longest wait for the process of a cluster-wide instance, which has been killed by then */
 	EXIT_WAIT_US = 4 * SUBPROCESS_GRACE_MS * 1000,
-	NOTICES_RETAINED = 64,    /* per session; the owner reads them immediately */
 	PLACEMENT_NAME_MAX = 128, /* bytes in an upstream name */
 	/* A placement key holds the owner's process ID, followed by enum placement_flag bits. */
 	PLACEMENT_VALUE_BYTES = sizeof(uint64_t) + 1,
@@ -32,17 +31,7 @@ enum placement_flag {
 	/* The instance record, even a missing one, accounts for all earlier owners, and this owner
 	 * keeps it up to date. Keys that 0.3.0 wrote lack this flag. */
 	PLACEMENT_RECORDED = 2,
-};
-
-/* An event of MCP_STREAM_PLACEMENT is a u8 type, a u64 number, the upstream's name with a u8
- * length, and any subscription list (watch.h). The number is the new epoch for
- * NOTICE_MOVED, and otherwise the process that the notice is meant for. NOTICE_ROOTS is for all of
- * the session's instances, and consists of the type alone. */
-enum notice_type {
-	NOTICE_MOVED = 'm',
-	NOTICE_SUBSCRIBE = 's',
-	NOTICE_UNSUBSCRIBE = 'u',
-	NOTICE_ROOTS = 'r'
+	PLACEMENT_REASSIGNED = 4, /* there was an earlier owner, even if it had no instance */
 };
 
 struct placement {
@@ -54,6 +43,7 @@ struct placement {
 	bool busy;                    /* a read or write of the key is in progress */
 	bool backoff;                 /* an operation failed; wait for the next tick */
 	bool claim_unverified;        /* this node may be the owner; the key must be reread */
+	bool missed_notices;          /* if local: the session must be reread */
 	struct failed_owner failed_owner;
 	uint64_t assigned_to; /* remote owner that this node assigned and has yet to notify */
 	uint64_t epoch;       /* if local: revision of the placement key */
@@ -75,6 +65,7 @@ struct placement_table {
 	struct placement_policy *policy;       /* owned */
 	size_t unmoved;                        /* see placement_count_unmoved() */
 	int64_t last_tick_us;
+	subscriptions_lost_cb on_subscriptions_lost;
 };
 
 static const struct provider_affinity *affinity_of(const struct placement *p)
@@ -84,13 +75,10 @@ static const struct provider_affinity *affinity_of(const struct placement *p)
 
 static void read_placement(struct placement *p);
 static void follow_notices(struct placement *p);
-static void send_notice(struct gateway *gw, const struct placement_key *key, enum notice_type type,
-                        uint64_t number, struct bytes_view list);
 
 /* --- Placement table ------------------------------------------------------------------------- */
 
-/* Return whether the placement is stored in an internal session rather than the client's. */
-static bool uses_internal_session(const struct placement_key *key)
+bool placement_has_several_clients(const struct placement_key *key)
 {
 	return key->provider->affinity->cluster_wide || key->affinity.is_principal;
 }
@@ -118,16 +106,13 @@ struct provider *placement_find_provider(const struct gateway *gw, const char *n
 	return p;
 }
 
-/* Return the session that stores a placement: the client's own, or an internal session for the
- * principal or for the whole upstream. */
-static struct session_id placement_session_id(const struct gateway *gw,
-                                              const struct placement_key *key)
+struct session_id placement_session_id(const struct gateway *gw, const struct placement_key *key)
 {
 	struct session_id session_id = key->session.id;
 
 	if (key->provider->affinity->cluster_wide)
 		return upstream_session_id(gw, key->provider->affinity->name);
-	if (uses_internal_session(key))
+	if (placement_has_several_clients(key))
 		memcpy(session_id.bytes, key->affinity.id, sizeof session_id.bytes);
 	return session_id;
 }
@@ -202,7 +187,7 @@ static void detach_instance(struct placement *p)
 
 	if (!p->is_local)
 		return;
-	p->is_local = false;
+	p->is_local = p->missed_notices = false;
 	p->detached_us = frontend_now_us(p->gateway->frontend);
 	json_decref(p->capabilities);
 	p->capabilities = NULL;
@@ -213,28 +198,60 @@ static void detach_instance(struct placement *p)
 	p->busy = was_busy;
 }
 
+/* Notices */
+
+void placement_apply_subscriptions(const struct placement_key *key, const struct notice *notice)
+{
+	const struct bytes_view list = notice->list;
+	const char *principal = (const char *)list.at;
+
+	if (!provider_is_upstream(key->provider) || list.len == 0 || list.at[list.len - 1] != '\0')
+		return;
+	for (const char *uri = principal + strlen(principal) + 1; uri < principal + list.len;
+	     uri += strlen(uri) + 1) {
+		const json_t *held =
+		    upstream_subscriptions(key->provider, &key->affinity, principal);
+
+		if (notice->type == NOTICE_UNSUBSCRIBE)
+			upstream_subscribe(key->provider, &key->affinity, principal, uri, false);
+		else if (notice->type == NOTICE_SUBSCRIBE ||
+		         (notice->type == NOTICE_RESTORE && json_object_get(held, uri) == NULL))
+			upstream_subscribe(key->provider, &key->affinity, principal, uri, true);
+	}
+}
+
+static void notify_roots_changed(const struct placement *p)
+{
+	if (provider_is_upstream(p->key.provider) && !placement_has_several_clients(&p->key))
+		upstream_roots_changed(p->key.provider, &p->key.affinity);
+}
+
+static void report_lost_subscriptions(const struct placement *p)
+{
+	if (provider_is_upstream(p->key.provider) && placement_has_several_clients(&p->key))
+		p->gateway->placements->on_subscriptions_lost(
+		    p->gateway, p->key.provider,
+		    affinity_of(p)->cluster_wide ? NULL : &p->key.affinity);
+}
+
 static void handle_notice(struct placement *p, struct bytes_view event)
 {
 	const char *name = affinity_of(p)->name;
-	struct cursor c = cursor_of(event.at, event.len);
-	const uint8_t *upstream;
-	uint64_t number;
-	uint8_t type;
-	uint8_t len;
+	struct notice notice;
 
-	if (event.len == 1 && event.at[0] == NOTICE_ROOTS && provider_is_upstream(p->key.provider))
-		upstream_roots_changed(p->key.provider, &p->key.affinity);
-	if (cursor_u8(&c, &type) != ST_OK || cursor_u64(&c, &number) != ST_OK ||
-	    cursor_u8(&c, &len) != ST_OK || cursor_bytes(&c, len, &upstream) != ST_OK ||
-	    len != strlen(name) || memcmp(upstream, name, len) != 0)
+	if (!notice_decode(event, &notice))
 		return;
-	if (type == NOTICE_MOVED) {
-		if (number > p->epoch)
-			detach_instance(p);
-	} else if (number == p->gateway->process && provider_is_upstream(p->key.provider)) {
-		placement_subscribe_locally(&p->key, (struct bytes_view){c.at, c.left},
-		                            type == NOTICE_SUBSCRIBE);
+	if (notice.type == NOTICE_ROOTS) {
+		notify_roots_changed(p);
+		return;
 	}
+	if (notice.upstream.len != strlen(name) ||
+	    memcmp(notice.upstream.at, name, notice.upstream.len) != 0)
+		return;
+	if (notice.type == NOTICE_MOVED && notice.number > p->epoch)
+		detach_instance(p);
+	else if (notice.type != NOTICE_MOVED && notice.number == p->gateway->process)
+		placement_apply_subscriptions(&p->key, &notice);
 }
 
 static void on_notices(struct replica_request *a, const struct ipc_reply *reply)
@@ -246,39 +263,75 @@ static void on_notices(struct replica_request *a, const struct ipc_reply *reply)
 	if (reply->outcome == IPC_EVENTS) {
 		while (p->is_local && ipc_next_event(&c, &p->cursor.after, &event))
 			handle_notice(p, event);
-	} else if (reply->outcome == IPC_TRIMMED) {
-		p->cursor.after = reply->first - 1;
 	} else if (reply->outcome == IPC_REJECTED) {
 		/* Another node may soon take over a cluster-wide instance, so detach it. A
 		 * per-client instance can stay: it receives no calls until its placement is
 		 * confirmed again. */
 		if (affinity_of(p)->cluster_wide)
 			detach_instance(p);
-	} else if (reply->outcome != IPC_RETRY) {
+	} else {
 		if (reply->outcome == IPC_NO_SESSION && p->is_local)
 			upstream_end_session(p->key.provider, &p->key.affinity);
 		detach_instance(p); /* the session no longer exists */
+		report_lost_subscriptions(p);
 	}
 	if (p->is_local && reply->outcome != IPC_REJECTED) /* otherwise retry on the next tick */
 		follow_notices(p);
 	free_if_unused(p);
 }
 
+/* The instance may have moved, so find out whether to resynchronize() or to detach it. */
+static void on_notices_missed(struct replica_request *a, uint64_t after)
+{
+	struct placement *p = CONTAINER_OF(a, struct placement, follow);
+
+	p->cursor.after = after;
+	p->missed_notices = true;
+	follow_notices(p);
+	if (!p->busy && !p->backoff)
+		read_placement(p);
+}
+
+/* After a gap, later notices must not be overwritten by an older read of the session. The owner of
+ * a cluster-wide instance keeps following, because that is how it learns that it is fenced. */
 static void follow_notices(struct placement *p)
 {
+	if (p->missed_notices && !affinity_of(p)->cluster_wide)
+		return;
 	p->cursor.session = p->session_id;
 	p->cursor.stream = MCP_STREAM_PLACEMENT;
 	p->follow.on_reply = on_notices;
+	p->follow.on_gap = on_notices_missed;
 	frontend_read_events(p->gateway->frontend, &p->follow, &p->cursor);
 }
 
-/* Replay the resource subscriptions stored in the session to the upstream instance. */
+static struct ipc_stream find_notices(struct ipc_session session)
+{
+	struct ipc_stream stream;
+
+	while (ipc_next_stream(&session, &stream)) {
+		if (stream.id == MCP_STREAM_PLACEMENT)
+			return stream;
+	}
+	return (struct ipc_stream){.start = 1, .next = 1};
+}
+
+/* Give a session's own instance exactly the subscriptions that the session stores. Each is stored
+ * before its notice, so this makes up for all notices so far. */
 static void restore_subscriptions(struct placement *p, struct ipc_session session)
 {
 	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
+	struct provider *provider = p->key.provider;
+	json_t *surplus;
+	const char *held;
+	json_t *value;
 	struct ipc_key key;
 
-	while (provider_is_upstream(p->key.provider) && ipc_next_key(&session, &key)) {
+	if (!provider_is_upstream(provider) || placement_has_several_clients(&p->key))
+		return;
+	p->cursor.after = find_notices(session).next - 1;
+	surplus = json_copy(upstream_subscriptions(provider, &p->key.affinity, p->principal));
+	while (ipc_next_key(&session, &key)) {
 		struct bytes_view target;
 		char uri[SESSION_KEY_MAX];
 
@@ -286,9 +339,50 @@ static void restore_subscriptions(struct placement *p, struct ipc_session sessio
 		    !subscriptions_parse_target(key.value, affinity_of(p)->name, &target))
 			continue;
 		(void)snprintf(uri, sizeof uri, "%.*s", (int)target.len, (const char *)target.at);
-		upstream_subscribe(p->key.provider, &p->key.affinity, p->principal, uri, true);
+		if (json_object_del(surplus, uri) != 0)
+			upstream_subscribe(provider, &p->key.affinity, p->principal, uri, true);
 	}
+	json_object_foreach (surplus, held, value)
+		upstream_subscribe(provider, &p->key.affinity, p->principal, held, false);
+	json_decref(surplus);
 }
+
+/* Make up for missed notices, after session has shown that the instance is still here. */
+static void resynchronize(struct placement *p, struct ipc_session session)
+{
+	if (find_notices(session).next <= p->cursor.after)
+		return; /* the read began before the gap, so the next tick repeats it */
+	p->missed_notices = false;
+	restore_subscriptions(p, session);
+	report_lost_subscriptions(p);
+	notify_roots_changed(p);
+}
+
+/* Retry until the notice is stored. If its session no longer exists, it is obsolete. */
+static void on_move_announced(struct append *a, enum status st, const struct store_reply *reply)
+{
+	(void)reply;
+	if (st != ST_OK && st != ST_CLOSED && st != ST_INVALID)
+		append_retry(a);
+	else
+		append_free(a);
+}
+
+static void announce_move(const struct placement *p)
+{
+	const char *name = affinity_of(p)->name;
+	const struct notice notice = {.type = NOTICE_MOVED,
+	                              .number = p->epoch,
+	                              .upstream = {(const uint8_t *)name, strlen(name)}};
+	struct append *a = calloc(1, sizeof *a);
+
+	assert(a != NULL); /* out of memory is fatal; see gateway_call_append() */
+	notice_prepare_append(a, p->gateway, &p->session_id, &notice);
+	a->done = on_move_announced;
+	append_begin(a);
+}
+
+/* Attaching */
 
 static bool has_flag(const struct ipc_key *key, enum placement_flag flag)
 {
@@ -316,15 +410,17 @@ static void attach_instance(struct placement *p, struct ipc_session session,
 	p->epoch = record->revision;
 	(void)snprintf(p->principal, sizeof p->principal, "%.*s", (int)session.principal.len,
 	               (const char *)session.principal.at);
-	p->cursor.after = 0;
+	p->cursor.after = find_notices(session).start - 1;
 	p->is_local = true;
 	p->capabilities = mcp_session_capabilities(session);
 	p->record.value = find_record(p, session, record);
 	affinity_of(p)->attach(p->key.provider, &p->key.affinity, state_lost);
 	restore_subscriptions(p, session);
 	if (state_lost)
-		send_notice(p->gateway, &p->key, NOTICE_MOVED, p->epoch,
-		            (struct bytes_view){NULL, 0});
+		announce_move(p);
+	/* Subscriptions may have gone to an earlier owner, or have been trimmed already. */
+	if (state_lost || has_flag(record, PLACEMENT_REASSIGNED) || p->cursor.after > 0)
+		report_lost_subscriptions(p);
 	follow_notices(p);
 }
 
@@ -395,6 +491,8 @@ static void claim_instance(struct placement *p, uint64_t revision, uint64_t proc
 	value[sizeof process] = state_lost ? PLACEMENT_REPLACES : 0;
 	if (p->recorded)
 		value[sizeof process] |= PLACEMENT_RECORDED;
+	if (revision != 0)
+		value[sizeof process] |= PLACEMENT_REASSIGNED;
 	p->assigned_to = process == p->gateway->process ? 0 : process;
 	/* Other nodes will forward calls here even if all local lookups are canceled. */
 	p->busy = p->claim_unverified = true;
@@ -630,10 +728,12 @@ static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
 		p->claim_unverified = true; /* try again on the next tick */
 		return;
 	}
+	if (p->missed_notices)
+		resynchronize(p, session);
 	if (process == p->gateway->process && !p->is_local)
 		attach_instance(p, session, &key);
 	else if (p->is_local && p->follow.id == 0)
-		follow_notices(p); /* this node was fenced and serves again */
+		follow_notices(p); /* after a gap, or this node was fenced and serves again */
 	complete_lookups(p, (struct placement_owner){process, key.revision}, ST_OK);
 }
 
@@ -642,10 +742,11 @@ static void on_session_read(struct replica_request *a, const struct ipc_reply *r
 	struct placement *p = CONTAINER_OF(a, struct placement, read);
 
 	p->busy = false;
-	p->claim_unverified = p->claim_unverified && reply->outcome != IPC_NO_SESSION;
+	if (reply->outcome == IPC_NO_SESSION) /* following the notices then detaches the instance */
+		p->claim_unverified = p->missed_notices = false;
 	if (reply->outcome == IPC_DONE)
 		reconcile_owner(p, reply);
-	else if (reply->outcome == IPC_NO_SESSION && uses_internal_session(&p->key) &&
+	else if (reply->outcome == IPC_NO_SESSION && placement_has_several_clients(&p->key) &&
 	         !queue_empty(&p->lookups))
 		create_internal_session(p);
 	else
@@ -656,7 +757,7 @@ static void read_placement(struct placement *p)
 {
 	p->busy = true;
 	p->read.on_reply = on_session_read;
-	frontend_read_session(p->gateway->frontend, &p->read, &p->session_id, MCP_KEY_PREFIX, 0);
+	frontend_read_session(p->gateway->frontend, &p->read, &p->session_id, MCP_KEY_PREFIX, 1);
 }
 
 /* A fenced node cannot follow the notices, so it would not learn that the instance has moved. */
@@ -731,6 +832,7 @@ void placement_find(struct gateway *gw, const struct placement_key *key, struct 
 
 	if (failed.process != 0)
 		p->failed_owner = failed;
+	lookup->may_be_stale = p->busy;
 	queue_push(&p->lookups, &lookup->link);
 	if (!p->busy && !p->backoff)
 		read_placement(p);
@@ -747,61 +849,9 @@ void placement_lookup_cancel(struct placement_lookup *lookup)
 		queue_remove(&lookup->link);
 }
 
-/* Notices */
-
-/* Retry until the message is stored. If its session no longer exists, the message is obsolete. */
-static void on_notice_written(struct append *a, enum status st, const struct store_reply *reply)
-{
-	(void)reply;
-	if (st != ST_OK && st != ST_CLOSED && st != ST_INVALID)
-		append_retry(a);
-	else
-		append_free(a);
-}
-
-static struct append *notice_new(struct gateway *gw, struct session_id session,
-                                 enum notice_type type)
-{
-	struct append *a = calloc(1, sizeof *a);
-
-	assert(a != NULL); /* out of memory is fatal; see gateway_call_append() */
-	a->gateway = gw;
-	a->target.session = session;
-	a->target.stream = MCP_STREAM_PLACEMENT;
-	a->keep = NOTICES_RETAINED;
-	a->done = on_notice_written;
-	buf_init(&a->event, SIZE_MAX);
-	buf_u8(&a->event, (uint8_t)type);
-	return a;
-}
-
-static void send_notice(struct gateway *gw, const struct placement_key *key, enum notice_type type,
-                        uint64_t number, struct bytes_view list)
-{
-	const char *name = key->provider->affinity->name;
-	struct append *a = notice_new(gw, placement_session_id(gw, key), type);
-
-	buf_u64(&a->event, number);
-	buf_u8(&a->event, (uint8_t)strlen(name));
-	buf_printf(&a->event, "%s", name);
-	buf_bytes(&a->event, list.at, list.len);
-	append_begin(a);
-}
-
-void placement_send_subscriptions(struct gateway *gw, const struct placement_key *key,
-                                  uint64_t process, struct bytes_view list, bool subscribe)
-{
-	send_notice(gw, key, subscribe ? NOTICE_SUBSCRIBE : NOTICE_UNSUBSCRIBE, process, list);
-}
-
-void placement_send_roots_changed(struct gateway *gw, const struct session_id *session)
-{
-	append_begin(notice_new(gw, *session, NOTICE_ROOTS));
-}
-
 /* Lifecycle */
 
-enum status placement_open(struct gateway *gw)
+enum status placement_open(struct gateway *gw, subscriptions_lost_cb on_subscriptions_lost)
 {
 	struct placement_table *table = calloc(1, sizeof *table);
 
@@ -811,6 +861,7 @@ enum status placement_open(struct gateway *gw)
 	}
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
 		queue_init(&table->buckets[i]);
+	table->on_subscriptions_lost = on_subscriptions_lost;
 	gw->placements = table;
 	return ST_OK;
 }
@@ -836,7 +887,7 @@ static void tick_placement(struct placement *p)
 	p->backoff = false;
 	if (p->is_local && p->follow.id == 0)
 		follow_notices(p);
-	if (!p->busy && (p->claim_unverified || !queue_empty(&p->lookups)))
+	if (!p->busy && (p->claim_unverified || p->missed_notices || !queue_empty(&p->lookups)))
 		read_placement(p);
 	else
 		free_if_unused(p);

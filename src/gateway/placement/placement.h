@@ -4,7 +4,7 @@
  * A session key holds the owner's process ID. It is updated by compare-and-set, so two nodes cannot
  * both win a claim. If the owner fails, the next node that needs the instance assigns it again, as
  * policy.h chooses. The owner follows the session's MCP_STREAM_PLACEMENT stream, from
- * which it learns of subscription changes and that the instance has moved. */
+ * which it learns of subscription changes and that the instance has moved (notice.h). */
 #ifndef GATEWAY_PLACEMENT_PLACEMENT_H
 #define GATEWAY_PLACEMENT_PLACEMENT_H
 
@@ -17,6 +17,7 @@
 #include "upstream/provider/provider.h"
 
 struct gateway;
+struct notice;
 struct placement;
 struct placement_policy;
 struct placement_table;
@@ -49,7 +50,10 @@ struct placement_lookup {
 	/* Called with the owner's process ID, which may have just been assigned. On failure,
 	 * process is 0 and the status gives the cause. The callback may start another lookup. */
 	void (*on_complete)(struct placement_lookup *p, uint64_t process, enum status st);
-	uint64_t epoch;    /* the owner's placement epoch; set before on_complete is called */
+	uint64_t epoch; /* the owner's placement epoch; set before on_complete is called */
+	/* It shares a read that began before placement_find(). A lookup that is started from
+	 * on_complete never does, whatever this says. */
+	bool may_be_stale;
 	struct queue link; /* private */
 };
 
@@ -88,9 +92,17 @@ void placement_leave(struct placement *p);
 struct placement_owner placement_stored_owner(struct ipc_session session,
                                               const struct provider *provider);
 
-/* Tell the session's own upstream instances, on whichever nodes they run, that the client's roots
- * have changed. Failures are not reported. */
-void placement_send_roots_changed(struct gateway *gw, const struct session_id *session);
+/* Return whether an instance of a stateful provider serves a user or the whole cluster, rather than
+ * one session. */
+bool placement_has_several_clients(const struct placement_key *key);
+
+/* Return the session that stores a placement: the client's own, or an internal session for the
+ * principal or for the whole upstream. */
+struct session_id placement_session_id(const struct gateway *gw, const struct placement_key *key);
+
+/* Apply a notice with a subscription list to the instance for key, which this node owns. Any other
+ * notice is ignored. */
+void placement_apply_subscriptions(const struct placement_key *key, const struct notice *notice);
 
 /* Return the key of the instance of p that belongs to a session or principal. Of its session, only
  * the ID is set: that of the stored session that holds the placement. */
@@ -120,8 +132,13 @@ struct provider *placement_find_provider(const struct gateway *gw, const char *n
  * placement. The ID is the same on all nodes. */
 struct session_id upstream_session_id(const struct gateway *gw, const char *name);
 
+/* Called when an instance with several clients may lack subscriptions, which only the nodes of
+ * those clients know. owner is the instance's user, or NULL if it is cluster-wide. */
+typedef void (*subscriptions_lost_cb)(struct gateway *gw, const struct provider *upstream,
+                                      const struct affinity_key *owner);
+
 /* Create gw->placements. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status placement_open(struct gateway *gw);
+CHECKED enum status placement_open(struct gateway *gw, subscriptions_lost_cb on_subscriptions_lost);
 
 /* Return the policy that chooses the nodes for new instances (policy.h). */
 struct placement_policy *placement_policy_of(const struct gateway *gw);

@@ -20,9 +20,7 @@ static void on_stream_events(struct replica_request *follow, const struct ipc_re
 	struct sse_event_id position = {0, listener->cursor.after, -1};
 	struct bytes_view event;
 
-	if (reply->outcome == IPC_TRIMMED) {
-		position.number = reply->first - 1;
-	} else if (reply->outcome == IPC_EVENTS) {
+	if (reply->outcome == IPC_EVENTS) {
 		while (ipc_next_event(&events, &position.number, &event))
 			legacy_sse_deliver(response, uses_event_ids ? &position : NULL, event);
 	} else {
@@ -34,12 +32,34 @@ static void on_stream_events(struct replica_request *follow, const struct ipc_re
 		return;
 	}
 	listener->cursor.after = position.number;
+	listener->delivered_bytes += reply->len;
+	frontend_read_events(response->gateway->frontend, follow, &listener->cursor);
+}
+
+/* The messages cannot be recovered, and nothing records which requests they answered, so tell the
+ * client. With Streamable HTTP, the gateway itself stores nothing in this stream. */
+static void on_stream_gap(struct replica_request *follow, uint64_t after)
+{
+	static const char message[] =
+	    "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/message\",\"params\":{"
+	    "\"level\":\"error\",\"logger\":\"erlmcp\",\"data\":\"messages on this stream were "
+	    "discarded before they could be delivered: a request that is still unanswered may have "
+	    "completed\"}}";
+	struct change_listener *listener = CONTAINER_OF(follow, struct change_listener, follow);
+	struct response *response = listener->response;
+	const struct sse_event_id position = {0, after, -1};
+
+	if (response->names_session)
+		response_send_event(
+		    response, &position, -1,
+		    (struct bytes_view){(const uint8_t *)message, sizeof message - 1});
+	listener->cursor.after = after;
 	frontend_read_events(response->gateway->frontend, follow, &listener->cursor);
 }
 
 /* A session has one such stream on a node. The client has disconnected from the previous one, or no
  * longer needs it. */
-static void open_session_stream(struct response *response)
+static void open_session_stream(struct response *response, struct ipc_session stored)
 {
 	const struct mcp_request *request = response->request;
 	const struct sse_event_id position = {0, request->last_event.number, -1};
@@ -60,7 +80,9 @@ static void open_session_stream(struct response *response)
 	listener->cursor.stream = MCP_STREAM_SESSION;
 	listener->cursor.after = position.number;
 	listener->follow.on_reply = on_stream_events;
+	listener->follow.on_gap = on_stream_gap;
 	frontend_read_events(response->gateway->frontend, &listener->follow, &listener->cursor);
+	change_listener_restore(listener, stored);
 }
 
 /* --- GET ------------------------------------------------------------------------------------- */
@@ -91,7 +113,7 @@ static void send_reconnect(struct mcp_request *request)
 	response_close(response);
 }
 
-static void start_stream(struct mcp_request *request)
+static void start_stream(struct mcp_request *request, struct ipc_session stored)
 {
 	/* Resuming can end the request. */
 	const struct mcp_session session = request->session;
@@ -102,7 +124,7 @@ static void start_stream(struct mcp_request *request)
 		response_start_sse(response);
 		response_resume_call(response, &session, &last, NULL);
 	} else if (response != NULL) {
-		open_session_stream(response);
+		open_session_stream(response, stored);
 	}
 }
 
@@ -125,7 +147,7 @@ static void on_session_lookup(struct replica_request *lookup, const struct ipc_r
 		request_respond(request, &(struct http_response){.code = 405, .headers = allow});
 	} else {
 		request->gateway->process = reply->first;
-		start_stream(request);
+		start_stream(request, stored);
 	}
 }
 

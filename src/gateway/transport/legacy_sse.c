@@ -158,12 +158,24 @@ static void on_appended(struct append *a, enum status st, const struct store_rep
 		append_free(a);
 }
 
+/* An upstream can send progress and log messages faster than they are committed. They leave room
+ * for new requests. */
+static bool is_excess_notification(const struct legacy_sink *sink, struct bytes_view message)
+{
+	struct bytes_view id;
+
+	return append_backlog(sink->gateway, &sink->session, MCP_STREAM_SESSION) >=
+	           APPEND_BACKLOG_MAX / 2 &&
+	       !payload_find(message, "id", &id);
+}
+
 static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 {
 	const struct legacy_sink *sink = CONTAINER_OF(o, struct legacy_sink, base);
 	struct append *a;
 
-	if (message.len == 0 || buf_status(&sink->labels) != ST_OK || sink->gateway->closing)
+	if (message.len == 0 || buf_status(&sink->labels) != ST_OK || sink->gateway->closing ||
+	    is_excess_notification(sink, message))
 		return;
 	a = calloc(1, sizeof *a);
 	if (a == NULL)
@@ -172,6 +184,7 @@ static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 	a->target.session = sink->session;
 	a->target.stream = MCP_STREAM_SESSION;
 	a->keep = RETAINED_EVENTS;
+	a->lifetime = (struct lifetime){LIFETIME_EVENT, JOURNAL_RETENTION_MS};
 	a->done = on_appended;
 	buf_init(&a->event, SIZE_MAX);
 	retained_charge_bytes(&a->retained, a->gateway, sink->labels.len + message.len);
@@ -202,12 +215,25 @@ static void legacy_sink_end(struct response_sink *o)
 	free(sink);
 }
 
-struct response_sink *legacy_sse_open_sink(const struct mcp_request *request)
+struct response_sink *legacy_sse_open_sink(struct mcp_request *request)
 {
-	struct legacy_sink *sink = calloc(1, sizeof *sink);
+	struct legacy_sink *sink;
 
-	if (sink == NULL)
+	if (request->message.kind == RPC_REQUEST &&
+	    append_backlog(request->gateway, &request->session.id, MCP_STREAM_SESSION) >=
+	        APPEND_BACKLOG_MAX) {
+		request->overloaded = true;
+		request_send_error(
+		    request, 429, request->message.id, RPC_REJECTED,
+		    "this attempt was not executed: too many of the session's responses "
+		    "wait to be replicated; send requests more slowly");
 		return NULL;
+	}
+	sink = calloc(1, sizeof *sink);
+	if (sink == NULL) {
+		request_send_unavailable(request, NULL, ST_NOMEM);
+		return NULL;
+	}
 	sink->base = (struct response_sink){
 	    .label = legacy_sink_label, .send = legacy_sink_send, .end = legacy_sink_end};
 	sink->gateway = request->gateway;

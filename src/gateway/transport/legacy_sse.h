@@ -24,9 +24,10 @@ bool legacy_sse_matches_path(const struct http_head *head);
  * the path contains none. */
 bool legacy_sse_parse_session(const struct http_head *head, struct session_id *ret);
 
-/* Return a sink whose messages are delivered on the SSE stream of the request's session, or NULL if
- * out of memory. They are charged to the caller until they are stored. */
-struct response_sink *legacy_sse_open_sink(const struct mcp_request *request);
+/* Return a sink whose messages are delivered on the SSE stream of the request's session. They are
+ * charged to the caller until they are stored. If too many of the session's messages wait for that
+ * already, or if out of memory, reject the request and return NULL. */
+struct response_sink *legacy_sse_open_sink(struct mcp_request *request);
 
 /* Send the response an event of its session's stream, with the SSE event ID position, which may be
  * NULL. List entries and instructions that the current access rules deny the response's caller are

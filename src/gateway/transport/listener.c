@@ -7,6 +7,7 @@
 #include "gateway/access/rules.h"
 #include "gateway/catalog/changes.h"
 #include "gateway/catalog/endpoint.h"
+#include "gateway/catalog/subscribe.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
@@ -18,12 +19,14 @@
 enum {
 	SESSION_REFRESH_US = 300000000, /* how often an open stream renews its session's TTL */
 	REFRESH_SCAN_US = 15000000,
+	RESTORE_RETRY_US = 1000000,
+	TRIM_BYTES_MIN = 64 << 10, /* less is not worth a write */
 };
 
 struct listeners {
 	struct queue all;
 	struct queue by_session[GATEWAY_BUCKETS]; /* those without a filter */
-	bool unread; /* a listener could not read its session's subscriptions */
+	bool unflushed; /* a listener has yet to read or restore its subscriptions */
 	int64_t scanned_us;
 };
 
@@ -59,6 +62,101 @@ static bool may_use(const struct change_listener *listener, const char *upstream
 	        endpoint_selects_resource(listener->gateway, tool_set, upstream, name));
 }
 
+/* Like may_use(), for the result of subscriptions_put_target(). */
+static bool may_use_target(const struct change_listener *listener, struct bytes_view target)
+{
+	const char *upstream;
+	struct buf names;
+	bool allowed;
+
+	buf_init(&names, SIZE_MAX);
+	buf_bytes(&names, target.at, target.len);
+	buf_u16(&names, 0);
+	upstream = (const char *)names.base;
+	allowed = buf_status(&names) == ST_OK &&
+	          may_use(listener, upstream[0] == '\0' ? NULL : upstream, CATALOG_RESOURCE,
+	                  upstream + strlen(upstream) + 1);
+	buf_close(&names);
+	return allowed;
+}
+
+static struct bytes_view view_of_target(const json_t *target)
+{
+	return (struct bytes_view){(const uint8_t *)json_string_value(target),
+	                           json_string_length(target)};
+}
+
+/* --- Sending subscriptions to instances ------------------------------------------------------ */
+
+static void schedule_restore(struct change_listener *listener, int64_t delay_us)
+{
+	listener->restore_us = frontend_now_us(listener->gateway->frontend) + delay_us;
+	listener->gateway->listeners->unflushed = true;
+}
+
+static void on_subscriptions_sent(struct notice_group *notices, enum status st)
+{
+	if (st != ST_OK)
+		schedule_restore(CONTAINER_OF(notices, struct change_listener, notices),
+		                 RESTORE_RETRY_US);
+}
+
+/* targets supersedes whatever the listener has yet to send. */
+static void send_subscriptions(struct change_listener *listener, enum notice_type type,
+                               json_t *targets)
+{
+	const struct subscription_request request = {
+	    .session = {.id = listener->cursor.session,
+	                .version = listener->filter != NULL ? MCP_2026_07_28
+	                                                    : listener->response->version},
+	    .principal = listener->response->request->caller->principal,
+	    .type = type,
+	    .notices = &listener->notices};
+
+	notice_group_cancel(&listener->notices);
+	catalog_send_subscriptions(listener->gateway, &request, targets);
+	notice_group_wait(&listener->notices, on_subscriptions_sent);
+}
+
+void change_listener_subscribe(struct change_listener *listener, json_t *targets)
+{
+	listener->targets = targets;
+	send_subscriptions(listener, NOTICE_SUBSCRIBE, targets);
+}
+
+/* Takes ownership of targets. */
+static void restore_targets(struct change_listener *listener, json_t *targets)
+{
+	const char *uri;
+	json_t *target;
+	void *next;
+
+	json_object_foreach_safe(targets, next, uri, target)
+	{
+		if (!may_use_target(listener, view_of_target(target)))
+			(void)json_object_del(targets, uri);
+	}
+	send_subscriptions(listener, NOTICE_RESTORE, targets);
+	json_decref(targets);
+}
+
+void change_listener_restore(struct change_listener *listener, struct ipc_session session)
+{
+	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
+	json_t *targets = json_object();
+	struct ipc_key key;
+
+	while (ipc_next_key(&session, &key)) {
+		if (key.name.len > skip && memcmp(key.name.at, MCP_KEY_RESOURCE, skip) == 0)
+			(void)json_object_setn_new_nocheck(
+			    targets, (const char *)key.name.at + skip, key.name.len - skip,
+			    json_stringn_nocheck((const char *)key.value.at, key.value.len));
+	}
+	restore_targets(listener, targets);
+}
+
+/* --- Resource updates ------------------------------------------------------------------------ */
+
 /* The key in listener.changed_uris that matches every target. Other keys contain a NUL. */
 #define ANY_TARGET "*"
 
@@ -66,22 +164,12 @@ static bool may_use(const struct change_listener *listener, const char *upstream
 static void notify_subscription(struct change_listener *listener, struct bytes_view uri,
                                 struct bytes_view target)
 {
-	const char *upstream;
-	struct buf names;
-
 	if (json_object_getn(listener->changed_uris, (const char *)target.at, target.len) == NULL &&
 	    json_object_get(listener->changed_uris, ANY_TARGET) == NULL)
 		return;
-	buf_init(&names, SIZE_MAX);
-	buf_bytes(&names, target.at, target.len);
-	buf_u16(&names, 0);
-	upstream = (const char *)names.base;
-	if (buf_status(&names) == ST_OK &&
-	    may_use(listener, upstream[0] == '\0' ? NULL : upstream, CATALOG_RESOURCE,
-	            upstream + strlen(upstream) + 1))
+	if (may_use_target(listener, target))
 		send_notification(listener, "notifications/resources/updated",
 		                  json_pack("{s:s%}", "uri", (const char *)uri.at, uri.len));
-	buf_close(&names);
 }
 
 static void forget_changed_uris(struct change_listener *listener)
@@ -96,14 +184,20 @@ static void on_subscriptions(struct replica_request *a, const struct ipc_reply *
 {
 	struct change_listener *listener = CONTAINER_OF(a, struct change_listener, session_read);
 	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
+	const bool restoring = listener->restoring;
 	struct ipc_session from;
 	struct ipc_key key;
 
+	listener->restoring = false;
 	if (reply->outcome == IPC_REJECTED) {
-		listener->gateway->listeners->unread = true;
+		if (restoring)
+			schedule_restore(listener, 0);
+		listener->gateway->listeners->unflushed = true;
 		return;
 	}
 	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &from) == ST_OK) {
+		if (restoring)
+			change_listener_restore(listener, from);
 		while (ipc_next_key(&from, &key))
 			notify_subscription(
 			    listener, (struct bytes_view){key.name.at + skip, key.name.len - skip},
@@ -121,18 +215,36 @@ static void read_subscriptions(struct change_listener *listener)
 	                      &listener->cursor.session, MCP_KEY_RESOURCE, 0);
 }
 
-/* Send the resource updates that the listeners have collected. */
-static void flush_changed_uris(struct gateway *gw)
+static void restore_if_due(struct change_listener *listener)
+{
+	if (listener->restore_us == 0)
+		return;
+	if (listener->restore_us > frontend_now_us(listener->gateway->frontend) ||
+	    listener->session_read.id != 0) {
+		listener->gateway->listeners->unflushed = true;
+		return;
+	}
+	listener->restore_us = 0;
+	listener->restoring = listener->filter == NULL;
+	if (listener->restoring)
+		read_subscriptions(listener);
+	else
+		restore_targets(listener, json_copy(listener->targets));
+}
+
+/* Restore subscriptions, and send the resource updates that the listeners have collected. */
+static void flush_listeners(struct gateway *gw)
 {
 	struct queue *after;
 	struct queue *pos;
 
-	gw->listeners->unread = false;
+	gw->listeners->unflushed = false;
 	QUEUE_EACH (pos, after, &gw->listeners->all) {
 		struct change_listener *listener = CONTAINER_OF(pos, struct change_listener, link);
 		const char *uri;
 		json_t *target;
 
+		restore_if_due(listener);
 		if (listener->changed_uris == NULL)
 			continue;
 		if (listener->filter == NULL) {
@@ -140,15 +252,14 @@ static void flush_changed_uris(struct gateway *gw)
 			continue;
 		}
 		json_object_foreach (listener->targets, uri, target)
-			notify_subscription(
-			    listener, (struct bytes_view){(const uint8_t *)uri, strlen(uri)},
-			    (struct bytes_view){(const uint8_t *)json_string_value(target),
-			                        json_string_length(target)});
+			notify_subscription(listener,
+			                    (struct bytes_view){(const uint8_t *)uri, strlen(uri)},
+			                    view_of_target(target));
 		forget_changed_uris(listener);
 	}
 }
 
-/* Note an update of a resource, or of any if uri is NULL, for flush_changed_uris(). */
+/* Note an update of a resource, or of any if uri is NULL, for flush_listeners(). */
 static void collect_changed_uri(struct change_listener *listener, const char *upstream,
                                 const char *uri)
 {
@@ -260,6 +371,8 @@ static void notify_client(struct change_listener *listener, const json_t *change
 	}
 	if (!is_recipient(listener, change))
 		return;
+	if (list != NULL && strcmp(list, CHANGE_SUBSCRIPTIONS_LOST) == 0)
+		schedule_restore(listener, 0);
 	/* On /mcp, the client could not tell which upstream an unknown notification is from. */
 	if (method != NULL && listener->filter == NULL && may_receive_unknown(listener, change) &&
 	    (listener->response->request->endpoint != NULL ||
@@ -292,7 +405,7 @@ static void notify_clients(struct gateway *gw, const json_t *change)
 		              change);
 }
 
-const struct change_observer listeners_observer = {notify_clients, flush_changed_uris};
+const struct change_observer listeners_observer = {notify_clients, flush_listeners};
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
@@ -307,6 +420,33 @@ enum status listeners_new(struct gateway *gw)
 	return ST_OK;
 }
 
+static void on_trimmed(struct state_write *write, enum status st, const struct store_reply *reply)
+{
+	(void)st; /* on failure, the events expire */
+	(void)reply;
+	free(write);
+}
+
+/* HTTP+SSE responses are stored so that any node can deliver them, and would otherwise take the
+ * room of new calls for minutes. Those that were sent before the previous scan are removed, since
+ * the connection has outlasted them. */
+static void trim_delivered(struct change_listener *listener)
+{
+	struct state_write *write = listener->trim_through == 0 ? NULL : calloc(1, sizeof *write);
+
+	if (write != NULL) {
+		write->id = listener->cursor.session;
+		write->done = on_trimmed;
+		state_trim(frontend_state(listener->gateway->frontend), write, MCP_STREAM_SESSION,
+		           listener->trim_through);
+	}
+	listener->trim_through = 0;
+	if (listener->response->names_session && listener->delivered_bytes >= TRIM_BYTES_MIN) {
+		listener->trim_through = listener->cursor.after;
+		listener->delivered_bytes = 0;
+	}
+}
+
 /* Reading a session renews its TTL. */
 static void refresh_sessions(struct gateway *gw, int64_t now_us)
 {
@@ -317,6 +457,7 @@ static void refresh_sessions(struct gateway *gw, int64_t now_us)
 	QUEUE_EACH (pos, after, &gw->listeners->all) {
 		struct change_listener *listener = CONTAINER_OF(pos, struct change_listener, link);
 
+		trim_delivered(listener);
 		if (listener->filter != NULL ||
 		    now_us - listener->refreshed_us < SESSION_REFRESH_US)
 			continue;
@@ -329,8 +470,8 @@ void listeners_tick(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
 
-	if (gw->listeners->unread)
-		flush_changed_uris(gw);
+	if (gw->listeners->unflushed)
+		flush_listeners(gw);
 	if (now_us - gw->listeners->scanned_us >= REFRESH_SCAN_US)
 		refresh_sessions(gw, now_us);
 }
@@ -343,6 +484,7 @@ static void free_listener(struct cleanup *cleanup)
 	queue_remove(&listener->session_link);
 	frontend_cancel_request(listener->gateway->frontend, &listener->follow);
 	frontend_cancel_request(listener->gateway->frontend, &listener->session_read);
+	notice_group_cancel(&listener->notices);
 	json_decref(listener->filter);
 	json_decref(listener->changed_uris);
 	json_decref(listener->targets);
@@ -370,6 +512,7 @@ struct change_listener *change_listener_open(struct response *response, json_t *
 	listener->cursor.session = response->request->session.id;
 	listener->refreshed_us = frontend_now_us(response->gateway->frontend);
 	listener->cleanup.run = free_listener;
+	notice_group_init(&listener->notices);
 	response->source = &listener->cleanup;
 	response->request->client.listening = true;
 	queue_push(&response->gateway->listeners->all, &listener->link);

@@ -9,6 +9,7 @@
 
 #include "gateway/catalog/changes.h"
 #include "gateway/frontend/frontend.h"
+#include "gateway/placement/outbox.h"
 #include "gateway/transport/request.h"
 
 struct gateway;
@@ -20,10 +21,10 @@ struct session_id;
 struct change_listener {
 	struct response *response;
 	struct gateway *gateway;
-	json_t *filter;  /* notifications to deliver; owned; NULL for a session's stream */
-	json_t *targets; /* subscriptions_put_target() of each URI in filter; owned; may be NULL */
+	json_t *filter; /* notifications to deliver; owned; NULL for a session's stream */
 	struct replica_request follow; /* waits for events on the session's stream (get.c) */
 	struct stream_cursor cursor;   /* of that stream */
+	size_t delivered_bytes;        /* of that stream, that no trim is planned for */
 
 	/* Private: */
 	struct cleanup cleanup;
@@ -32,6 +33,11 @@ struct change_listener {
 	json_t *changed_uris;                /* set of changed targets to report; may be NULL */
 	struct replica_request session_read; /* keeps the session alive; reads subscriptions */
 	int64_t refreshed_us;
+	uint64_t trim_through; /* last event to trim at the next scan, or 0 */
+	json_t *targets; /* subscriptions_put_target() of each URI in filter; owned; may be NULL */
+	struct notice_group notices; /* subscriptions on their way to instances */
+	int64_t restore_us;          /* when to send the subscriptions again, or 0 */
+	bool restoring;              /* session_read is for that purpose */
 };
 
 /* Set gw->listeners, which must be passed to free() after the loop has stopped. Returns ST_OK or
@@ -49,6 +55,14 @@ void listeners_tick(struct gateway *gw);
  * {"toolsListChanged": true}, which gets another reference. NULL selects all list changes and the
  * resource subscriptions of the request's session. If out of memory, send 503 and return NULL. */
 struct change_listener *change_listener_open(struct response *response, json_t *filter);
+
+/* Subscribe a listener that has a filter to the result of catalog_route_subscriptions(). Takes
+ * ownership of targets. */
+void change_listener_subscribe(struct change_listener *listener, json_t *targets);
+
+/* Send the subscriptions of a stored session to the instances that it shares with other clients.
+ * They may have lost some while the session had no listener that could have been asked. */
+void change_listener_restore(struct change_listener *listener, struct ipc_session session);
 
 /* Return the session's stream on this node, or NULL. */
 struct change_listener *change_listener_of_session(const struct gateway *gw,

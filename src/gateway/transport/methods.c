@@ -9,7 +9,6 @@
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
-#include "gateway/placement/placement.h"
 #include "gateway/transport/batch.h"
 #include "gateway/transport/get.h"
 #include "gateway/transport/legacy_sse.h"
@@ -152,13 +151,6 @@ static void handle_cancellation(struct mcp_request *request)
 	buf_close(&text);
 }
 
-static void handle_roots_changed(struct mcp_request *request)
-{
-	if ((request->session.capabilities & CLIENT_CAP_ROOTS) != 0)
-		placement_send_roots_changed(request->gateway, &request->session.id);
-	acknowledge(request);
-}
-
 /* Journal the client's response to an input request, which any node may have sent. Its ID has the
  * form "STREAM-NUMBER". Late responses and unknown IDs are ignored. */
 static void handle_input_response(struct mcp_request *request)
@@ -207,10 +199,8 @@ static void handle_legacy_post(struct mcp_request *request)
 {
 	struct response_sink *sink = legacy_sse_open_sink(request);
 
-	if (sink == NULL) {
-		request_send_unavailable(request, NULL, ST_NOMEM);
+	if (sink == NULL)
 		return;
-	}
 	acknowledge(request);
 	request_start_subrequest(request, sink, request->root);
 }

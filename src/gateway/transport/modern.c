@@ -401,18 +401,17 @@ static bool admit_subscriptions(struct response *response, size_t n)
 static void start_listening(struct response *response, json_t *filter, const json_t *uris)
 {
 	const struct mcp_request *request = response->request;
-	const struct mcp_session session = mcp_session_from_meta(&request->message);
 	const struct catalog_client client = request_catalog_client(request);
-	const struct subscription_request subscription = {&session, response->principal, NULL,
-	                                                  true};
 	struct change_listener *listener = change_listener_open(response, filter);
-	json_t *denied = json_array();
+	json_t *denied = json_object();
+	const char *upstream;
+	json_t *value;
 
 	if (listener != NULL)
-		listener->targets =
-		    catalog_listen(response->gateway, &client, &subscription, uris, denied);
-	for (size_t i = 0; i < json_array_size(denied); i++)
-		request_record_denial(request, json_string_value(json_array_get(denied, i)), NULL);
+		change_listener_subscribe(listener, catalog_route_subscriptions(
+		                                        response->gateway, &client, uris, denied));
+	json_object_foreach (denied, upstream, value)
+		request_record_denial(request, upstream[0] == '\0' ? NULL : upstream, NULL);
 	json_decref(denied);
 }
 

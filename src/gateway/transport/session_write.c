@@ -8,11 +8,12 @@
 #include "gateway/catalog/endpoint.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/catalog/subscribe.h"
+#include "gateway/core/append.h"
 #include "gateway/core/config.h"
-#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/instance_record.h"
+#include "gateway/placement/outbox.h"
 #include "gateway/transport/handshake.h"
 #include "gateway/transport/request.h"
 
@@ -30,7 +31,21 @@ struct session_write {
 	struct replica_request read;
 	char principal[MCP_PRINCIPAL_MAX];
 	json_t *orphans; /* from instance_record_find_orphans(); owned */
+
+	/* A change of subscriptions is then passed on to the instance. */
+	json_t *targets; /* from catalog_route_subscriptions(); owned; may be NULL */
+	struct notice_group notices;
 };
+
+static void session_write_free(struct session_write *w)
+{
+	notice_group_cancel(&w->notices);
+	json_decref(w->targets);
+	json_decref(w->orphans);
+	json_decref(w->id);
+	buf_close(&w->result);
+	free(w);
+}
 
 static void on_abandoned(struct cleanup *cleanup)
 {
@@ -58,10 +73,52 @@ static void send_success(struct session_write *w)
 	request_send_buf(w->request, 200, w->is_create ? &field : NULL, &text);
 }
 
+static void on_abandoned_while_notifying(struct cleanup *cleanup)
+{
+	session_write_free(CONTAINER_OF(cleanup, struct session_write, cleanup));
+}
+
+static void on_notified(struct notice_group *notices, enum status st)
+{
+	struct session_write *w = CONTAINER_OF(notices, struct session_write, notices);
+
+	w->request->cleanup = NULL;
+	if (st == ST_OK)
+		send_success(w);
+	else
+		request_send_unavailable(w->request, w->id, st);
+	session_write_free(w);
+}
+
+/* Respond when the owners of the instances are sure to learn of the change. */
+static void await_notices(struct session_write *w)
+{
+	w->cleanup.run = on_abandoned_while_notifying;
+	notice_group_wait(&w->notices, on_notified);
+}
+
+static void send_subscription(struct session_write *w)
+{
+	const struct mcp_request *request = w->request;
+	const struct subscription_request change = {
+	    .session = request->session,
+	    .principal = request->caller->principal,
+	    .type = request->method->variant != 0 ? NOTICE_SUBSCRIBE : NOTICE_UNSUBSCRIBE,
+	    .notices = &w->notices};
+
+	catalog_send_subscriptions(w->gateway, &change, w->targets);
+	await_notices(w);
+}
+
 static void on_written(struct state_write *c, enum status st, const struct store_reply *a)
 {
 	struct session_write *w = CONTAINER_OF(c, struct session_write, call);
 
+	if (w->request != NULL && w->targets != NULL && st == ST_OK &&
+	    (a->result == RESULT_OK || a->result == RESULT_NO_KEY)) {
+		send_subscription(w);
+		return;
+	}
 	if (w->request != NULL) {
 		w->request->cleanup = NULL;
 		if (st != ST_OK)
@@ -76,10 +133,7 @@ static void on_written(struct state_write *c, enum status st, const struct store
 	}
 	if (st == ST_OK && a->result == RESULT_OK)
 		instance_record_end_orphans(w->gateway, w->orphans);
-	json_decref(w->orphans);
-	json_decref(w->id);
-	buf_close(&w->result);
-	free(w);
+	session_write_free(w);
 }
 
 /* If out of memory, send 503 and return NULL. */
@@ -99,6 +153,7 @@ static struct session_write *session_write_new(struct mcp_request *request,
 	w->call.done = on_written;
 	buf_init(&w->result, SIZE_MAX);
 	buf_printf(&w->result, "{}");
+	notice_group_init(&w->notices);
 	w->cleanup.run = on_abandoned;
 	request->cleanup = &w->cleanup;
 	return w;
@@ -293,47 +348,65 @@ void handle_initialize(struct mcp_request *request)
 void handle_subscribe(struct mcp_request *request)
 {
 	const struct catalog_client client = request_catalog_client(request);
-	const struct subscription_request change = {
-	    .session = &request->session,
-	    .principal = gateway_principal_digest(request->gateway, request->caller->principal),
-	    .uri = json_string_value(json_object_get(request->message.params, "uri")),
-	    .subscribe = request->method->variant != 0};
+	const char *uri = json_string_value(json_object_get(request->message.params, "uri"));
+	struct state *state = frontend_state(request->gateway->frontend);
 	char name[SESSION_KEY_MAX];
 	struct command_key key = {.bytes = (const uint8_t *)name};
 	struct session_write *w;
-	struct buf target;
+	const json_t *target;
+	json_t *uris;
 
-	if (change.uri == NULL || strlen(change.uri) > sizeof name - sizeof MCP_KEY_RESOURCE) {
+	if (uri == NULL || strlen(uri) > sizeof name - sizeof MCP_KEY_RESOURCE) {
 		(void)request_reject(request, 200, RPC_INVALID_PARAMS,
 		                     "uri must be a string of at most 240 bytes");
 		return;
 	}
-	key.len = (size_t)snprintf(name, sizeof name, "%s%s", MCP_KEY_RESOURCE, change.uri);
+	key.len = (size_t)snprintf(name, sizeof name, "%s%s", MCP_KEY_RESOURCE, uri);
 	w = session_write_new(request, &request->session.id, request->message.id);
 	if (w == NULL)
 		return;
-	buf_init(&target, SIZE_MAX);
-	catalog_set_subscription(request->gateway, &client, &change, &target);
-	if (change.subscribe)
-		state_put(frontend_state(request->gateway->frontend), &w->call, &key,
-		          buf_view(&target));
+	uris = json_pack("[s]", uri);
+	w->targets = catalog_route_subscriptions(request->gateway, &client, uris, NULL);
+	json_decref(uris);
+	target = json_object_get(w->targets, uri);
+	if (target == NULL)
+		on_notified(&w->notices, ST_NOMEM);
+	else if (request->method->variant != 0)
+		state_put(state, &w->call, &key,
+		          (struct bytes_view){(const uint8_t *)json_string_value(target),
+		                              json_string_length(target)});
 	else
-		state_unset(frontend_state(request->gateway->frontend), &w->call, &key);
-	buf_close(&target);
+		state_unset(state, &w->call, &key);
+}
+
+void handle_roots_changed(struct mcp_request *request)
+{
+	struct session_write *w = session_write_new(request, &request->session.id, NULL);
+
+	if (w == NULL)
+		return;
+	if ((request->session.capabilities & CLIENT_CAP_ROOTS) != 0)
+		outbox_send_roots_changed(w->gateway, &w->notices, &request->session.id);
+	await_notices(w);
 }
 
 void append_client_event(struct mcp_request *request, const struct session_id *session,
                          uint32_t stream, const struct journal_event *e, const json_t *id)
 {
-	struct session_write *w = session_write_new(request, session, id);
-	json_t *result = mcp_add_result_meta(json_object());
 	struct journal_event stamped = *e;
+	struct session_write *w;
 	struct buf event;
+	json_t *result;
 
-	if (w == NULL) {
-		json_decref(result);
+	/* A write outlives its request, so a client that disconnects is not charged for it. */
+	if (append_backlog(request->gateway, session, stream) >= APPEND_BACKLOG_MAX) {
+		request_send_unavailable(request, id, ST_BUSY);
 		return;
 	}
+	w = session_write_new(request, session, id);
+	if (w == NULL)
+		return;
+	result = mcp_add_result_meta(json_object());
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
 	json_decref(result);

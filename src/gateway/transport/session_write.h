@@ -25,6 +25,9 @@ void handle_set_level(struct mcp_request *request);
 /* Handle resources/subscribe or resources/unsubscribe, which also updates the upstream. */
 void handle_subscribe(struct mcp_request *request);
 
+/* Handle notifications/roots/list_changed by passing it on to the session's own instances. */
+void handle_roots_changed(struct mcp_request *request);
+
 /* Append e to a call's journal on behalf of a client. Once it is committed, respond with an empty
  * result for JSON-RPC request id, or with 202 if id is NULL. */
 void append_client_event(struct mcp_request *request, const struct session_id *session,

@@ -195,6 +195,21 @@ static bool has_capacity(const struct ipc_server *server)
 	return server->ops.has_capacity == NULL || server->ops.has_capacity(server->ops.arg);
 }
 
+/* Return whether the events that a reader has seen belong to a deleted stream. If so, set f->first
+ * to the beginning of its successor. */
+static bool has_restarted(struct ipc_follow *f, const struct store *store)
+{
+	const struct streams *streams = store_streams(store, &f->watch.id);
+	struct stream_view stream;
+
+	if (streams == NULL || streams_get(streams, f->stream, &stream) != ST_OK)
+		stream = (struct stream_view){.first = 1, .next = 1};
+	if (f->after < stream.next)
+		return false;
+	f->first = stream.first;
+	return true;
+}
+
 /* Collect the events now available to a reader and set its outcome. IPC_EVENTS with an empty buffer
  * means that it must wait. */
 static void collect_events(struct ipc_follow *f, const struct store *store)
@@ -206,6 +221,9 @@ static void collect_events(struct ipc_follow *f, const struct store *store)
 	f->first = 0;
 	f->outcome = IPC_RETRY;
 	if (!has_capacity(f->server))
+		return;
+	f->outcome = IPC_TRIMMED;
+	if (f->wait_for_session && has_restarted(f, store))
 		return;
 	f->outcome = f->wait_for_session ? IPC_EVENTS : IPC_NO_SESSION;
 	if (store_get_session(store, &f->watch.id, &session) != ST_OK)
@@ -528,15 +546,22 @@ static void encode_stream(struct session_read *r, const struct streams *streams,
 	uint64_t unused;
 
 	streams_at(streams, i, &s);
-	if (s.first == s.next)
-		return; /* omit streams whose events have all been trimmed */
+	if (s.first == s.next && (s.id & STREAM_JOURNAL_BIT) != 0)
+		return;
 	buf_u32(&r->payload, s.id);
+	buf_u64(&r->payload, s.first);
 	buf_u64(&r->payload, s.next);
 	buf_u64(&r->payload, s.bytes);
 	buf_u64(&r->payload, final_ttl_ms(r, &s));
-	if (streams_replay(streams, s.id, s.first - 1, encode_first_event, r, &unused) != ST_OK ||
-	    streams_replay(streams, s.id, s.next - 2, encode_last_event, r, &unused) != ST_OK)
+	if (s.first == s.next) {
+		buf_u32(&r->payload, 0); /* the lengths of the first and the last event */
+		buf_u32(&r->payload, 0);
+	} else if (streams_replay(streams, s.id, s.first - 1, encode_first_event, r, &unused) !=
+	               ST_OK ||
+	           streams_replay(streams, s.id, s.next - 2, encode_last_event, r, &unused) !=
+	               ST_OK) {
 		r->payload.st = ST_CORRUPT;
+	}
 }
 
 static void encode_session(struct state_query *op, const struct store *store)
@@ -650,6 +675,7 @@ bool ipc_next_key(struct ipc_session *s, struct ipc_key *ret)
 bool ipc_next_stream(struct ipc_session *s, struct ipc_stream *ret)
 {
 	return cursor_u32(&s->streams, &ret->id) == ST_OK &&
+	       cursor_u64(&s->streams, &ret->start) == ST_OK &&
 	       cursor_u64(&s->streams, &ret->next) == ST_OK &&
 	       cursor_u64(&s->streams, &ret->bytes) == ST_OK &&
 	       cursor_u64(&s->streams, &ret->final_ttl_ms) == ST_OK &&

@@ -54,7 +54,7 @@ struct ipc_request {
 	uint64_t owner;
 	int64_t owner_grace_us;
 	bool require_stream;   /* IPC_FOLLOW: reply with IPC_CLOSED if the stream does not exist */
-	bool wait_for_session; /* IPC_FOLLOW: keep waiting if the session does not exist yet */
+	bool wait_for_session; /* IPC_FOLLOW: wait for it; a restarted stream is IPC_TRIMMED */
 	size_t len;
 	uint8_t bytes[];
 };
@@ -122,9 +122,10 @@ struct ipc_key {
 /* Decode the next key-value pair of a session. Returns false if there are no more. */
 bool ipc_next_key(struct ipc_session *s, struct ipc_key *ret);
 
-/* Summary of one non-empty event stream in an IPC_SESSION reply. */
+/* Summary of one event stream in an IPC_SESSION reply. Journals without events are omitted. */
 struct ipc_stream {
 	uint32_t id;
+	uint64_t start; /* sequence number of the oldest event; equals next if there is none */
 	uint64_t next;  /* sequence number of the next event to be appended */
 	uint64_t bytes; /* total size of the events */
 	/* Time left on the log clock if the stream's lifetime is final (LIFETIME_FINAL); at

@@ -66,6 +66,22 @@ void state_free(struct state *s)
 
 /* --- Writes ---------------------------------------------------------------------------------- */
 
+static uint64_t hash_stream_id(const struct session_id *id, uint64_t stream)
+{
+	return XXH64(id->bytes, sizeof id->bytes, stream) | 1;
+}
+
+size_t state_count_appends(struct state *s, const struct session_id *id, uint64_t stream)
+{
+	const uint64_t hash = hash_stream_id(id, stream);
+	struct queue *bucket = &s->streams[hash % STREAM_BUCKETS];
+	size_t n = 0;
+
+	for (struct queue *pos = bucket->next; pos != bucket; pos = pos->next)
+		n += CONTAINER_OF(pos, struct state_write, link)->stream_hash == hash;
+	return n;
+}
+
 /* Return the oldest pending append with the given stream hash, or NULL. */
 static struct state_write *oldest_append(struct state *s, uint64_t stream)
 {
@@ -202,9 +218,7 @@ static bool defer_command(struct state_write *c, const uint8_t *bytes, size_t le
 /* Return the nonzero stream hash of an append, or 0 for a command that needs no ordering. */
 static uint64_t hash_stream(const struct command *cmd)
 {
-	if (cmd->type != COMMAND_APPEND)
-		return 0;
-	return XXH64(cmd->id.bytes, sizeof cmd->id.bytes, cmd->fields.numbers[0]) | 1;
+	return cmd->type == COMMAND_APPEND ? hash_stream_id(&cmd->id, cmd->fields.numbers[0]) : 0;
 }
 
 void state_submit(struct state *s, struct state_write *c, const uint8_t *bytes, size_t len)

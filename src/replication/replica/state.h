@@ -119,6 +119,9 @@ void state_claim(struct state *s, struct state_write *c);
 void state_append(struct state *s, struct state_write *c, uint64_t stream, uint64_t keep,
                   struct bytes_view event);
 
+/* Return the number of incomplete appends to a stream. They are committed one at a time. */
+size_t state_count_appends(struct state *s, const struct session_id *id, uint64_t stream);
+
 /* Remove the events numbered up to `last` from a stream of session c->id and call c->done(). */
 void state_trim(struct state *s, struct state_write *c, uint64_t stream, uint64_t last);
 

@@ -89,6 +89,14 @@ static void format_sse_event(struct buf *b, uint64_t number, const struct bytes_
 	buf_printf(b, "\n\n");
 }
 
+static void on_gap(struct replica_request *a, uint64_t after)
+{
+	struct reader *r = CONTAINER_OF(a, struct reader, request);
+
+	r->cursor.after = after;
+	request_events(&r->client);
+}
+
 static void on_events(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct reader *r = CONTAINER_OF(a, struct reader, request);
@@ -97,11 +105,6 @@ static void on_events(struct replica_request *a, const struct ipc_reply *reply)
 	struct cursor c;
 	struct buf text;
 
-	if (reply->outcome == IPC_TRIMMED) {
-		r->cursor.after = reply->first - 1;
-		request_events(&r->client);
-		return;
-	}
 	if (reply->outcome != IPC_EVENTS) {
 		finish_reader(r, reply);
 		return;
@@ -140,6 +143,7 @@ static void handle_get(struct frontend *f, uint64_t connection, const struct htt
 	r->client.on_drain = request_events;
 	r->client.listening = true;
 	r->request.on_reply = on_events;
+	r->request.on_gap = on_gap;
 	frontend_attach(f, &r->client, connection);
 	request_events(&r->client);
 }

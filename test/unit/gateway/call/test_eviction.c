@@ -84,13 +84,16 @@ void __wrap_append_begin(struct append *a)
 
 static void reply_to_read(enum ipc_outcome outcome)
 {
-	const struct ipc_reply reply = {.outcome = outcome, .first = BEGIN_EVENT};
+	const struct ipc_reply reply = {.outcome = outcome};
 	struct replica_request *read = fixture.read;
 
 	assert_non_null(read);
 	fixture.read = NULL;
 	read->id = 0;
-	read->on_reply(read, &reply);
+	if (outcome == IPC_TRIMMED)
+		read->on_gap(read, BEGIN_EVENT - 1);
+	else
+		read->on_reply(read, &reply);
 }
 
 /* As in the replica, a reader at position 0 keeps waiting unless it requires the stream. */
