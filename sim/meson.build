@@ -13,7 +13,8 @@ sim_src = files('checkers/call.c', 'checkers/check.c', 'checkers/client.c', 'che
   'workloads/tool_call.c', 'workloads/tool_call_modern.c', 'world.c')
 # Upstream servers, and the I/O below upstream/.
 sim_src += files('checkers/upstream.c', 'environment/delivery.c', 'environment/http_client.c',
-  'environment/subprocess.c', 'environment/upstreams.c', 'workloads/mcp_server.c')
+  'environment/subprocess.c', 'environment/upstreams.c', 'workloads/mcp_server.c',
+  'workloads/subscriber.c')
 sim_inc = include_directories('..')
 # In-memory storage for libraft, shared with the consensus unit tests.
 disk_lib = static_library('erlmcp_sim_disk', 'environment/chunks.c', 'environment/disk.c', 'environment/disk_image.c', 'environment/disk_shadow.c',

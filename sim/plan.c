@@ -447,6 +447,14 @@ static void add_drains(uint64_t seed, struct plan *plan)
 	}
 }
 
+/* In one run with upstreams out of three, let clients subscribe to resources. */
+static void add_resources(uint64_t seed, struct plan *plan)
+{
+	struct prng p = world_derive_prng(seed, 140);
+
+	plan->resources = plan->n_upstreams > 0 && prng_next(&p) % 3 == 0;
+}
+
 bool plan_is_rolling_restart(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
@@ -494,6 +502,7 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_flapping(seed, ret);
 	add_drains(seed, ret);
 	add_upstreams(seed, ret);
+	add_resources(seed, ret);
 	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }
 
@@ -511,6 +520,8 @@ void plan_print(const struct plan *p, FILE *out)
 	for (unsigned i = 0; i < p->n_upstreams; i++)
 		fprintf(out, "upstream %s %s\n", plan_state_name(p->upstreams[i].state),
 		        p->upstreams[i].http ? "http" : "stdio");
+	if (p->resources)
+		fprintf(out, "resources 1\n");
 	if (p->grants)
 		fprintf(out, "grants 1\n");
 	if (p->keys)
@@ -596,6 +607,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		else if (sscanf(text, "framed %u", &framed) == 1)
 			p.framed = framed != 0;
 		else if (sscanf(text, "mcp %u", &p.mcp) == 1 ||
+		         sscanf(text, "resources %u", &p.resources) == 1 ||
 		         sscanf(text, "grants %u", &p.grants) == 1 ||
 		         sscanf(text, "keys %u", &p.keys) == 1 ||
 		         sscanf(text, "logins %u", &p.logins) == 1)

@@ -153,6 +153,8 @@ struct plan {
 	unsigned mcp;
 	unsigned n_upstreams; /* nonzero if and only if mcp is at least 2 */
 	struct plan_upstream upstreams[SIM_UPSTREAMS_MAX];
+	/* Nonzero if the upstreams have resources, and clients subscribe to them. */
+	unsigned resources;
 	unsigned grants;   /* nonzero if the nodes compete to refresh a grant */
 	unsigned keys;     /* nonzero if users with API keys join the MCP clients */
 	unsigned logins;   /* nonzero if clients redeem codes and refresh tokens */

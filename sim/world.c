@@ -20,6 +20,7 @@
 #include "sim/workloads/object.h"
 #include "sim/workloads/operator.h"
 #include "sim/workloads/reader.h"
+#include "sim/workloads/subscriber.h"
 #include "sim/workloads/table_user.h"
 
 enum {
@@ -322,6 +323,7 @@ static void run_tick(struct world *w)
 	sim_http_tick(w);
 	sim_processes_tick(w);
 	callers_tick(w);
+	sim_subscribers_tick(w);
 	grant_users_tick(w);
 	key_holders_tick(w);
 	table_users_tick(w);
@@ -395,7 +397,8 @@ static bool is_finished(const struct world *w)
 {
 	if (w->settled_us == 0)
 		return w->now_us > w->plan.length_us + SIM_HEAL_US + SIM_SERVING_US + SIM_QUIET_US;
-	return w->now_us >= w->settled_us + SIM_QUIET_US && !callers_are_waiting(w);
+	return w->now_us >= w->settled_us + SIM_QUIET_US && !callers_are_waiting(w) &&
+	       !sim_subscribers_are_waiting(w);
 }
 
 bool world_run(struct world *w)
@@ -453,6 +456,7 @@ struct world *world_new(const struct sim_options *options, const struct plan *pl
 	w->tools = tools_new(w);
 	w->upstreams = sim_upstreams_new(w);
 	w->mcp_clients = callers_new(w);
+	w->subscribers = sim_subscribers_new(w);
 	w->grant_users = grant_users_new(w);
 	w->key_holders = key_holders_new(w);
 	w->table_users = table_users_new(w);
@@ -470,6 +474,7 @@ void world_free(struct world *w)
 	for (unsigned i = 0; i < w->n; i++)
 		process_free(&w->nodes[i]);
 	callers_free(w->mcp_clients);
+	sim_subscribers_free(w->subscribers);
 	key_holders_free(w->key_holders);
 	grant_users_free(w->grant_users);
 	free(w->table_users);

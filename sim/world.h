@@ -40,6 +40,7 @@ struct callers;
 struct grant_users;
 struct key_holders;
 struct login_clients;
+struct sim_subscribers;
 struct table_users;
 struct uv_loop_s;
 
@@ -218,6 +219,7 @@ struct sim_options {
 	X(GRANT_REFRESH, "grants refreshed")                    \
 	X(KEY_ACCEPTED, "requests served with an API key")      \
 	X(KEY_REJECTED, "requests rejected after a revocation") \
+	X(SUBSCRIPTION, "changes of resource subscriptions")    \
 	X(TOKENS_ISSUED, "tokens issued")                       \
 	X(TABLE_WRITE, "increments and redemptions in a table") \
 	X(TASK, "tasks")
@@ -293,6 +295,7 @@ struct world {
 	struct key_holders *key_holders;     /* owned */
 	struct table_users *table_users;     /* owned */
 	struct login_clients *login_clients; /* owned */
+	struct sim_subscribers *subscribers; /* owned */
 	bool healed;                         /* the fault phase has ended */
 	int64_t healed_us;
 	int64_t settled_us;    /* when stable service resumed after healing, or 0 */

@@ -100,6 +100,9 @@
 	  "an upstream receives the ID of a request in progress; or an HTTP session is deleted "   \
 	  "or "                                                                                    \
 	  "replaced without cause, or its ID reaches a client")                                    \
+	X(SUBSCRIPTION, "subscription",                                                            \
+	  "an acknowledged change of a subscription does not reach the instance, or its updates "  \
+	  "do not reach the client")                                                               \
 	X(GRANT, "grant", "nodes race for a refresh token, or a grant is lost without a refusal")  \
 	X(REVOKED, "revoked",                                                                      \
 	  "a revoked key or blocked user is served or keeps a stream, or a valid key is rejected") \

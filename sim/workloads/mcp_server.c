@@ -150,6 +150,42 @@ static void handle_input_response(struct sim_server *server, const json_t *messa
 	}
 }
 
+/* --- Resources ------------------------------------------------------------------------------- */
+
+static json_t *read_resource(const struct sim_server *server, const char *uri,
+                             struct server_output *output)
+{
+	const char *subscribed;
+	json_t *value;
+
+	json_object_foreach (server->subscriptions, subscribed, value)
+		send_message(output, json_pack("{s:s, s:{s:s}}", "method",
+		                               "notifications/resources/updated", "params", "uri",
+		                               subscribed));
+	return json_pack("{s:[{s:s, s:o}]}", "contents", "uri", uri, "text",
+	                 json_sprintf(SIM_RESOURCE_TEXT "%" PRIu64, server->id));
+}
+
+static json_t *handle_resource_request(struct sim_server *server, const char *method,
+                                       const json_t *params, struct server_output *output)
+{
+	const char *uri = json_string_value(json_object_get(params, "uri"));
+
+	if (strcmp(method, "resources/read") == 0)
+		return read_resource(server, uri, output);
+	if (strcmp(method, "resources/list") == 0)
+		return json_pack("{s:[]}", "resources");
+	if (strcmp(method, "resources/templates/list") == 0)
+		return json_pack("{s:[{s:s, s:o}]}", "resourceTemplates", "name", "any",
+		                 "uriTemplate",
+		                 json_sprintf(SIM_RESOURCE_SCHEME "%u://{name}", server->upstream));
+	if (strcmp(method, "resources/subscribe") == 0)
+		(void)json_object_set_new(server->subscriptions, uri, json_true());
+	else
+		(void)json_object_del(server->subscriptions, uri);
+	return json_object();
+}
+
 /* --- Messages -------------------------------------------------------------------------------- */
 
 static json_t *result_of(const char *method)
@@ -174,17 +210,24 @@ static void handle_request(struct sim_server *server, json_t *id, const char *me
                            const json_t *params, struct server_output *output)
 {
 	const struct server_call *other = find_call(server, id);
+	json_t *result;
 
 	if (other != NULL)
 		world_fail(server->world, CHECK_UPSTREAM_SESSION,
 		           "server %" PRIu64 " received %s with the request ID of call %" PRIu64
 		           ", which is in progress",
 		           server->id, method, other->number);
-	if (strcmp(method, "tools/call") == 0)
+	if (strcmp(method, "tools/call") == 0) {
 		start_call(server, id, params, output);
-	else
-		send_message(output,
-		             json_pack("{s:O, s:o}", "id", id, "result", result_of(method)));
+		return;
+	}
+	result = strncmp(method, "resources/", strlen("resources/")) == 0
+	             ? handle_resource_request(server, method, params, output)
+	             : result_of(method);
+	if (server->world->plan.resources != 0 && strcmp(method, "initialize") == 0)
+		(void)json_object_set_new(json_object_get(result, "capabilities"), "resources",
+		                          json_pack("{s:b}", "subscribe", true));
+	send_message(output, json_pack("{s:O, s:o}", "id", id, "result", result));
 }
 
 bool sim_server_receive(struct sim_server *server, const char *text, struct server_output *output)
@@ -219,6 +262,7 @@ struct sim_server *sim_server_new(struct node *node, unsigned upstream)
 	                              .id = ++w->upstreams->last_server_id,
 	                              .upstream = upstream,
 	                              .started_us = w->now_us};
+	server->subscriptions = json_object();
 	queue_init(&server->calls);
 	queue_push(&w->upstreams->servers, &server->link);
 	world_trace(w, node, "server", "%" PRIu64 " of u%u started", server->id, upstream + 1);
@@ -269,6 +313,7 @@ void sim_servers_free(struct sim_upstreams *all)
 		struct sim_server *server = CONTAINER_OF(pos, struct sim_server, link);
 
 		sim_server_stop(server);
+		json_decref(server->subscriptions);
 		free(server);
 	}
 }

@@ -5,8 +5,15 @@
 #ifndef SIM_WORKLOADS_MCP_SERVER_H
 #define SIM_WORKLOADS_MCP_SERVER_H
 
+#include <jansson.h>
+
 #include "lib/base/cursor.h"
 #include "sim/world.h"
+
+/* If the plan has resources, their URIs start with this scheme, followed by the upstream's index.
+ * Reading any of them returns SIM_RESOURCE_TEXT and the server's ID, and updates all of them. */
+#define SIM_RESOURCE_SCHEME "sim"
+#define SIM_RESOURCE_TEXT   "read from server "
 
 /* Where a server writes the messages that belong to a request: stdout, or an HTTP response. */
 struct server_output {
@@ -21,6 +28,7 @@ struct sim_server {
 	unsigned upstream;      /* index in plan.upstreams */
 	int64_t started_us;     /* when it was created */
 	bool stopped;           /* the process has exited, or the session has ended */
+	json_t *subscriptions;  /* set of resource URIs; owned */
 	struct queue calls;     /* tool calls in progress */
 	uint64_t last_input_id; /* JSON-RPC ID of its latest elicitation */
 	unsigned results;       /* number of tool results that it has returned */

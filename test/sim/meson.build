@@ -24,6 +24,7 @@ test('kept tools-diverge', sim_exe, args: ['--plan', files('kept/tools-diverge.p
 test('kept grants', sim_exe, args: ['--plan', files('kept/grants.plan'), '--seeds', '2'], suite: kept_suite, timeout: 120)
 test('kept rolling-restart', sim_exe, args: ['--plan', files('kept/rolling-restart.plan'), '--seeds', '2'],
   suite: kept_suite, timeout: 240)
+test('kept subscriptions', sim_exe, args: ['--plan', files('kept/subscriptions.plan')], suite: kept_suite, timeout: 240)
 test('same seed, same run', find_program('same.sh'), args: sim_exe, suite: 'sim', timeout: 120)
 # Seeds 1 to 40 run with sanitizers, and 101 to 200 without. To keep `make test` short, it runs
 # only the first 16. Each range is: first seed, count, suite.
