@@ -178,7 +178,7 @@ static struct gateway_call *start_read_only_call(void)
 	struct gateway_call *call = gateway_call_new(&fixture.gateway, &session);
 
 	assert_non_null(call);
-	call->request = json_pack("{s:i}", "id", 7);
+	call->request = json_pack("{s:i, s:s}", "id", 7, "method", "ping");
 	call->id = json_object_get(call->request, "id");
 	call->retryable = true;
 	gateway_call_subscribe(call, &fixture.client);
