@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gateway/call/journal.h"
+#include "gateway/call/journal_payload.h"
 #include "gateway/catalog/endpoint.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/catalog/subscribe.h"
@@ -394,7 +395,7 @@ void append_client_event(struct mcp_request *request, const struct session_id *s
                          uint32_t stream, const struct journal_event *e, const json_t *id)
 {
 	struct journal_event stamped = *e;
-	struct session_write *w;
+	struct session_write *w = NULL;
 	struct buf event;
 	json_t *result;
 
@@ -403,16 +404,20 @@ void append_client_event(struct mcp_request *request, const struct session_id *s
 		request_send_unavailable(request, id, ST_BUSY);
 		return;
 	}
-	w = session_write_new(request, session, id);
-	if (w == NULL)
+	stamped.wall_ms = frontend_wall_ms(request->gateway->frontend);
+	buf_init(&event, SIZE_MAX);
+	if (journal_event_store(request->gateway, session, &stamped, e->sealed, &event))
+		w = session_write_new(request, session, id);
+	else
+		request_send_keyless(request, id);
+	if (w == NULL) {
+		buf_close(&event);
 		return;
+	}
 	result = mcp_add_result_meta(json_object());
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
 	json_decref(result);
-	stamped.wall_ms = frontend_wall_ms(request->gateway->frontend);
-	buf_init(&event, SIZE_MAX);
-	journal_event_encode(&event, &stamped);
 	w->call.head.lifetime = journal_lifetime(e, 0);
 	state_append(frontend_state(request->gateway->frontend), &w->call, stream, 0,
 	             (struct bytes_view){event.base, event.len});
