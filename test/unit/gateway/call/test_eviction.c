@@ -84,13 +84,16 @@ void __wrap_append_begin(struct append *a)
 
 static void reply_to_read(enum ipc_outcome outcome)
 {
-	const struct ipc_reply reply = {.outcome = outcome, .first = BEGIN_EVENT};
+	const struct ipc_reply reply = {.outcome = outcome};
 	struct replica_request *read = fixture.read;
 
 	assert_non_null(read);
 	fixture.read = NULL;
 	read->id = 0;
-	read->on_reply(read, &reply);
+	if (outcome == IPC_TRIMMED)
+		read->on_gap(read, BEGIN_EVENT - 1);
+	else
+		read->on_reply(read, &reply);
 }
 
 /* As in the replica, a reader at position 0 keeps waiting unless it requires the stream. */
@@ -175,7 +178,7 @@ static struct gateway_call *start_read_only_call(void)
 	struct gateway_call *call = gateway_call_new(&fixture.gateway, &session);
 
 	assert_non_null(call);
-	call->request = json_pack("{s:i}", "id", 7);
+	call->request = json_pack("{s:i, s:s}", "id", 7, "method", "ping");
 	call->id = json_object_get(call->request, "id");
 	call->retryable = true;
 	gateway_call_subscribe(call, &fixture.client);
