@@ -64,9 +64,22 @@ static void end_span(struct gateway_call *call)
 	call->dispatched_us = 0;
 }
 
+/* What must hold for a call that enters a state, in addition to the table of transitions. */
+static bool may_enter(const struct gateway_call *call, enum call_state next)
+{
+	if (next != CALL_BEGINNING && next != CALL_RUNNING)
+		return true;
+	if (call->request == NULL)
+		return false;
+	/* A mutating call is dispatched once, and only after its BEGIN event is committed. */
+	return call->retryable || (call->undispatched &&
+	                           (next == CALL_BEGINNING || call->replication == CALL_JOURNALED));
+}
+
 void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 {
 	assert((transitions[call->state] & 1U << next) != 0);
+	assert(may_enter(call, next));
 	if (next != call->state)
 		call->waits.commit_us = 0;
 	call->state = next;

@@ -92,14 +92,15 @@ struct call_forward {
 	unsigned lost_owners; /* owners that failed before the call had a journal */
 };
 
-/* How long a call has been waiting for something other than its provider, in microseconds
- * (deadline.c). */
+/* How long a call has been waiting, in microseconds (deadline.c). */
 struct call_waits {
 	int64_t owner_us;    /* for a node to accept it, in total */
 	int64_t commit_us;   /* for the commit of a journal event, since its last change of state */
 	int64_t executor_us; /* for its owner, which has declined to relay it */
 	int64_t fetch_us;    /* for the client of a task to fetch an input request */
 	int64_t input_us;    /* for input, before its last attempt */
+	int64_t running_us;  /* for its provider, while it has a journal */
+	int64_t renewed_us;  /* running_us at its latest RENEW event */
 };
 
 /* What is needed to record a call (record.c). */

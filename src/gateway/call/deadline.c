@@ -105,12 +105,24 @@ static void wait_for_input(struct gateway_call *call, int64_t elapsed_us)
 	}
 }
 
+/* A task of an upstream has no deadline, even if the client sees an ordinary call. */
+static void keep_journal(struct gateway_call *call, int64_t elapsed_us)
+{
+	call->waits.running_us += elapsed_us;
+	if (!gateway_call_renewal_is_due(call))
+		return;
+	call->waits.renewed_us = call->waits.running_us;
+	gateway_call_append(call, &(struct journal_event){.type = JOURNAL_RENEW});
+}
+
 static void check_call(struct gateway_call *call, void *arg)
 {
 	const int64_t elapsed_us = *(const int64_t *)arg;
 
 	if (call->state != CALL_FOLLOWING || !call->forward.orphaned)
 		call->waits.executor_us = 0;
+	if (call->state == CALL_RUNNING && call->replication == CALL_JOURNALED)
+		keep_journal(call, elapsed_us);
 	if (call->state == CALL_ROUTING ||
 	    (call->state == CALL_FORWARDED && call->forward.relay == 0))
 		wait_for_owner(call, elapsed_us);

@@ -447,9 +447,8 @@ void gateway_call_send_status(struct gateway_call *call, struct subscriber *s)
 {
 	const struct task_status status = status_of(call);
 
-	/* Without a session, the status includes the result. */
-	if (call->client.sessionless && status.response != NULL &&
-	    s->event <= call->outcome_event && !call->journal_deleted)
+	if (s->collects_result && status.response != NULL && s->event <= call->outcome_event &&
+	    !call->journal_deleted)
 		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_DELIVERED,
 		                                                  .outcome = call->outcome_event});
 	gateway_call_unsubscribe(s);

@@ -34,6 +34,7 @@ void journal_event_encode(struct buf *b, const struct journal_event *e)
 		buf_u32(b, e->number);
 		break;
 	case JOURNAL_TASK:
+	case JOURNAL_RENEW:
 	case JOURNAL_CANCEL:
 	case JOURNAL_END:
 	case JOURNAL_DELIVERED:
@@ -100,6 +101,7 @@ enum status journal_event_decode(struct bytes_view bytes, struct journal_event *
 		st = cursor_u32(&c, &e.number);
 		break;
 	case JOURNAL_TASK:
+	case JOURNAL_RENEW:
 	case JOURNAL_CANCEL:
 	case JOURNAL_END:
 	case JOURNAL_DELIVERED:
@@ -124,6 +126,8 @@ struct lifetime journal_lifetime(const struct journal_event *e, int64_t duration
 	switch (e->type) {
 	case JOURNAL_BEGIN:
 	case JOURNAL_CLAIM:
+	case JOURNAL_TASK:
+	case JOURNAL_RENEW:
 		return (struct lifetime){
 		    LIFETIME_AT_LEAST, attempt_ms < LIFETIME_MAX_MS ? attempt_ms : LIFETIME_MAX_MS};
 	case JOURNAL_END:
@@ -137,10 +141,10 @@ struct lifetime journal_lifetime(const struct journal_event *e, int64_t duration
 		                       : (struct lifetime){LIFETIME_RENEWABLE, retention_ms};
 	case JOURNAL_INPUT_REQUEST:
 	case JOURNAL_INPUT_RESPONSE:
-	case JOURNAL_TASK:
 		break;
 	}
-	return (struct lifetime){LIFETIME_NONE, 0};
+	/* An append that arrives after the journal was deleted creates its stream again. */
+	return (struct lifetime){LIFETIME_AT_LEAST, retention_ms};
 }
 
 /* A late outcome returns the call to its former owner, which invalidates pending claims. */
@@ -203,8 +207,9 @@ bool journal_apply(struct journal *journal, const struct journal_event *e)
 		journal->completed = false;
 		journal->ended = true;
 		break;
-	case JOURNAL_DELIVERED:
-		return false; /* the call has not ended, so there is no response to deliver */
+	case JOURNAL_RENEW:
+	case JOURNAL_DELIVERED: /* the call has not ended, so there is no response to deliver */
+		return false;
 	}
 	journal->updated_ms = e->wall_ms;
 	return true;

@@ -1,7 +1,8 @@
 /* The journal of a call: a replicated event stream in its session, from which any node can resume
  * the call. Events follow this grammar:
  *
- *   begin (claim | input_request | input_response | task | completed)* (end | cancel)? delivered?
+ *   begin (claim | input_request | input_response | task | renew | completed)* (end | cancel)?
+ *   delivered?
  *
  * The owner of a call writes BEGIN, which contains the request if the call is retryable. Another
  * node takes the call over, or accepts a handoff (gateway/call/forwarded.h), by appending a CLAIM.
@@ -29,7 +30,7 @@
  *   e end             JSON-RPC response, or nothing once the store has cut it for lack of room
  *   d completed       u64 owner, then u8 1 if the store had no room for the response
  *   l task            the task's status message as a JSON string, or nothing
- *   x cancel and t delivered have no payload.
+ *   x cancel, r renew and t delivered have no payload.
  *
  * With secrets_key_file, requests, responses and status messages are sealed (journal_payload.h).
  * A node without a key stores a retryable BEGIN without its request. */
@@ -51,7 +52,8 @@ enum journal_event_type {
 	JOURNAL_CLAIM = 'c',
 	JOURNAL_INPUT_REQUEST = 'q',
 	JOURNAL_INPUT_RESPONSE = 'a',
-	JOURNAL_TASK = 'l', /* the call became a task; the client no longer waits for it */
+	JOURNAL_TASK = 'l',  /* the call became a task; the client no longer waits for it */
+	JOURNAL_RENEW = 'r', /* only extends the lifetime; 0.4.0 skips it */
 	JOURNAL_CANCEL = 'x',
 	JOURNAL_END = 'e',
 	JOURNAL_COMPLETED = 'd', /* the response is not in the journal; fetch it from the owner */
@@ -101,8 +103,8 @@ void journal_event_encode(struct buf *b, const struct journal_event *e);
 CHECKED enum status journal_event_decode(struct bytes_view bytes, struct journal_event *ret);
 
 /* Return the lifetime with which to append an event. It depends on e->task and e->retryable,
- * whatever the type. For BEGIN and CLAIM, duration_ms is the longest time that the attempt can
- * take. */
+ * whatever the type. For BEGIN, CLAIM, TASK and RENEW, duration_ms is how long the call may go on
+ * without another of them. */
 struct lifetime journal_lifetime(const struct journal_event *e, int64_t duration_ms);
 
 /* State of a call, built by applying its journal events in order with journal_apply(). Starts out

@@ -37,13 +37,15 @@ static bool next_active_journal(struct ipc_session *session, struct ipc_stream *
 	return false;
 }
 
-bool journal_next_by_request_id(struct ipc_session *session, struct bytes_view id, uint32_t *ret)
+bool journal_next_by_request_id(struct ipc_session *session, struct bytes_view id, uint32_t *ret,
+                                bool *ret_is_task)
 {
 	struct journal_event begin;
 	struct ipc_stream s;
 
 	while (next_active_journal(session, &s, &begin)) {
 		*ret = s.id;
+		*ret_is_task = begin.task;
 		if (begin.id.len == id.len && memcmp(begin.id.at, id.at, id.len) == 0)
 			return true;
 	}

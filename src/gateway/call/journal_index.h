@@ -10,8 +10,10 @@
 struct journal_event;
 
 /* Advance to the next journal of an unfinished call whose serialized JSON-RPC ID is id, and store
- * its stream ID in *ret. Returns false if there are no more. */
-bool journal_next_by_request_id(struct ipc_session *session, struct bytes_view id, uint32_t *ret);
+ * its stream ID in *ret and whether it is a task in *ret_is_task. Returns false if there are no
+ * more. */
+bool journal_next_by_request_id(struct ipc_session *session, struct bytes_view id, uint32_t *ret,
+                                bool *ret_is_task);
 
 /* Return whether the session's stored event stream with this ID is the journal (replicated event
  * log) of a call that has not finished. If so, *ret_begin is its BEGIN event, as far as it was

@@ -135,6 +135,7 @@ static void apply_event(struct gateway_call *call, const struct journal_event *e
 		call->outcome_event = event;
 		break;
 	case JOURNAL_BEGIN:
+	case JOURNAL_RENEW:
 	case JOURNAL_DELIVERED:
 		break;
 	}

@@ -86,11 +86,12 @@ static bool needs_sealing(const struct gateway_call *call, const struct journal_
 
 static struct lifetime lifetime_of(const struct gateway_call *call, struct journal_event e)
 {
-	const bool starts_attempt = e.type == JOURNAL_BEGIN || e.type == JOURNAL_CLAIM;
+	const bool has_duration = e.type == JOURNAL_BEGIN || e.type == JOURNAL_CLAIM ||
+	                          e.type == JOURNAL_TASK || e.type == JOURNAL_RENEW;
 
 	e.task = call->is_task;
 	e.retryable = call->retryable;
-	return journal_lifetime(&e, starts_attempt ? gateway_call_duration_max_ms(call) : 0);
+	return journal_lifetime(&e, has_duration ? gateway_call_duration_max_ms(call) : 0);
 }
 
 void gateway_call_append(struct gateway_call *call, const struct journal_event *e)

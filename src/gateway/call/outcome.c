@@ -13,15 +13,18 @@
 #include "gateway/call/relay.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/core/state.h"
+#include "replication/store/limits.h"
 
 void gateway_call_respond(struct gateway_call *call, uint64_t event, struct bytes_view text)
 {
 	const struct journal_position outcome = gateway_call_position(call, event);
 	struct subscriber *s;
 
-	/* A read-only call needs this event only so that its journal is evicted first. The
-	 * result of a task can be fetched many times. */
-	if (event != 0 && (!call->retryable || !call->client.sessionless) &&
+	/* A read-only call needs this event only so that its journal is evicted first, or its
+	 * stored result can be cut. The result of a task can be fetched many times. */
+	if (event != 0 &&
+	    (!call->retryable || !call->client.sessionless ||
+	     (!call->journal.completed && text.len >= EXPENDABLE_BYTES_MIN - EVENT_STUB_BYTES)) &&
 	    (!call->is_task || call->cursor.after <= event) && !call->journal_deleted &&
 	    !queue_empty(&call->subscribers))
 		gateway_call_append(

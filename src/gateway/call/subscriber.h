@@ -88,13 +88,14 @@ struct subscriber_ops {
  * a function of calls.h. */
 struct subscriber {
 	const struct subscriber_ops *ops;
-	uint64_t principal;  /* gateway_principal_digest() of the caller */
-	bool accepts_task;   /* the client supports tasks */
-	bool starts_task;    /* the call is a task even before its provider promotes it */
-	bool awaits_result;  /* it has the task already, and waits for its input requests and
-	                        response */
-	bool can_restart;    /* it can repeat a read-only call whose response is interrupted */
-	bool second_attempt; /* it is doing so, and the owner of the first attempt has failed */
+	uint64_t principal;   /* gateway_principal_digest() of the caller */
+	bool accepts_task;    /* the client supports tasks */
+	bool starts_task;     /* the call is a task even before its provider promotes it */
+	bool awaits_result;   /* it has the task already, and waits for its input requests and
+	                         response */
+	bool collects_result; /* the answer to its status query includes the task's result */
+	bool can_restart;     /* it can repeat a read-only call whose response is interrupted */
+	bool second_attempt;  /* it is doing so, and the owner of the first attempt has failed */
 	/* Responses that a sessionless client sent for an input request; borrowed; may be NULL. */
 	const json_t *input_responses;
 	uint32_t input_number;

@@ -7,7 +7,10 @@
 #include "gateway/core/state.h"
 #include "mcp/client/client.h"
 
-enum { GRACE_MIN_US = 5000000 }; /* outlasts an election */
+enum {
+	GRACE_MIN_US = 5000000, /* outlasts an election */
+	SLOT_WAIT_MIN_MS = 60000,
+};
 
 int64_t gateway_call_grace_us(const struct gateway_call *call)
 {
@@ -32,13 +35,23 @@ static int64_t timeout_us(const struct gateway_call *call)
 
 int64_t gateway_call_duration_max_ms(const struct gateway_call *call)
 {
-	enum { SLOT_WAIT_MIN_MS = 60000 };
 	const int64_t timeout_ms = timeout_us(call) / 1000;
 	const int64_t grace_ms = gateway_call_grace_us(call) / 1000;
 	const int64_t node_ms = timeout_ms > grace_ms ? timeout_ms : grace_ms;
 	const int64_t slot_ms = timeout_ms > SLOT_WAIT_MIN_MS ? timeout_ms : SLOT_WAIT_MIN_MS;
 
-	return node_ms + slot_ms + (1 + MCP_CLIENT_TIMEOUT_FACTOR_MAX) * timeout_ms + grace_ms;
+	/* The last term keeps the number of renewals logarithmic, and thus below EVENTS_MAX. */
+	return node_ms + slot_ms + (1 + MCP_CLIENT_TIMEOUT_FACTOR_MAX) * timeout_ms + grace_ms +
+	       call->waits.renewed_us / 1000 / 8;
+}
+
+bool gateway_call_renewal_is_due(const struct gateway_call *call)
+{
+	const int64_t since_ms = (call->waits.running_us - call->waits.renewed_us) / 1000;
+
+	/* The first comparison spares short calls the lookup of their timeout. */
+	return since_ms >= SLOT_WAIT_MIN_MS / 2 &&
+	       since_ms >= gateway_call_duration_max_ms(call) / 2;
 }
 
 bool gateway_call_routing_is_overdue(const struct gateway_call *call)

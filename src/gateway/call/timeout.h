@@ -19,8 +19,13 @@ bool gateway_call_commit_is_overdue(const struct gateway_call *call);
 bool gateway_call_defers_last_attempt(const struct gateway_call *call);
 
 /* Return the longest time that an attempt of the call can take, in milliseconds: the sum of the
- * limits in doc/guides/timeouts-and-retries.md, "Deadlines", and the partition grace. */
+ * limits in doc/guides/timeouts-and-retries.md, "Deadlines", and the partition grace. Only a task
+ * of an upstream can take longer, because each of its statuses restarts the timeout. */
 int64_t gateway_call_duration_max_ms(const struct gateway_call *call);
+
+/* Return whether a running call has used up half of that time since its journal was last
+ * renewed. */
+bool gateway_call_renewal_is_due(const struct gateway_call *call);
 
 /* Return how long a call waits for the cluster, in microseconds: at least the partition grace. */
 int64_t gateway_call_grace_us(const struct gateway_call *call);

@@ -132,6 +132,7 @@ static void handle_cancellation(struct mcp_request *request)
 	struct ipc_session journals = *request->stored;
 	uint32_t stream;
 	struct buf text;
+	bool is_task;
 
 	if (id == NULL) {
 		acknowledge(request);
@@ -140,13 +141,14 @@ static void handle_cancellation(struct mcp_request *request)
 	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, id);
 	gateway_call_cancel(gw, &request->session.id, id);
-	if (journal_next_by_request_id(&journals, buf_view(&text), &stream)) {
-		append_client_event(request, &request->session.id, stream,
-		                    &(struct journal_event){.type = JOURNAL_CANCEL}, NULL);
-		while (journal_next_by_request_id(&journals, buf_view(&text), &stream))
+	if (journal_next_by_request_id(&journals, buf_view(&text), &stream, &is_task)) {
+		append_client_event(
+		    request, &request->session.id, stream,
+		    &(struct journal_event){.type = JOURNAL_CANCEL, .task = is_task}, NULL);
+		while (journal_next_by_request_id(&journals, buf_view(&text), &stream, &is_task))
 			gateway_call_cancel_journaled(
 			    gw, &request->session, stream,
-			    gateway_principal_digest(gw, request->caller->principal), false);
+			    gateway_principal_digest(gw, request->caller->principal), is_task);
 	} else {
 		acknowledge(request);
 	}

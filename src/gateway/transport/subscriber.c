@@ -383,6 +383,7 @@ struct subscriber *response_subscriber(struct response *response)
 	    .principal = response->principal,
 	    .accepts_task = response->task == TASKS_CREATE,
 	    .awaits_result = response->task == TASKS_RESULT,
+	    .collects_result = response->task == TASKS_GET && response->id != NULL,
 	    .can_restart = response->task != TASKS_RESULT && can_restart(response->request),
 	    .second_attempt = has_lost_owner(response->request),
 	    .input_responses = response->input_responses,

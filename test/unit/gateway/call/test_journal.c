@@ -38,6 +38,7 @@ TEST(event_round_trips)
 	    {.type = JOURNAL_INPUT_REQUEST, .number = 2, .payload = view_of("{\"q\":1}")},
 	    {.type = JOURNAL_INPUT_RESPONSE, .number = 1, .payload = view_of("{\"a\":1}")},
 	    {.type = JOURNAL_TASK},
+	    {.type = JOURNAL_RENEW},
 	    {.type = JOURNAL_CANCEL},
 	    {.type = JOURNAL_END, .payload = view_of("{\"result\":{}}")},
 	};
