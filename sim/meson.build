@@ -14,6 +14,8 @@ sim_src = files('checkers/call.c', 'checkers/check.c', 'checkers/client.c', 'che
 # Upstream servers, and the I/O below upstream/.
 sim_src += files('checkers/upstream.c', 'environment/delivery.c', 'environment/http_client.c',
   'environment/subprocess.c', 'environment/upstreams.c', 'workloads/mcp_server.c')
+# Retention of call journals, tasks in sessions, and a full store.
+sim_src += files('checkers/retention.c', 'environment/budget.c', 'workloads/session_task.c')
 sim_inc = include_directories('..')
 # In-memory storage for libraft, shared with the consensus unit tests.
 disk_lib = static_library('erlmcp_sim_disk', 'environment/chunks.c', 'environment/disk.c', 'environment/disk_image.c', 'environment/disk_shadow.c',

@@ -447,6 +447,16 @@ static void add_drains(uint64_t seed, struct plan *plan)
 	}
 }
 
+/* In half of the runs with MCP clients, leave journals behind. Half of those have a full store. */
+static void add_retention(uint64_t seed, struct plan *plan)
+{
+	struct prng p = world_derive_prng(seed, 97);
+
+	plan->retention = plan->mcp != 0 && prng_next(&p) % 2 == 0;
+	if (plan->retention && prng_next(&p) % 2 == 0)
+		plan->budget = prng_next(&p) % 3 == 0 ? PLAN_BUDGET_PRINCIPAL : PLAN_BUDGET_STORE;
+}
+
 bool plan_is_rolling_restart(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
@@ -491,6 +501,7 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_flood(seed, ret);
 	add_disk_hang(seed, ret);
 	add_mcp(seed, ret);
+	add_retention(seed, ret);
 	add_flapping(seed, ret);
 	add_drains(seed, ret);
 	add_upstreams(seed, ret);
@@ -511,6 +522,10 @@ void plan_print(const struct plan *p, FILE *out)
 	for (unsigned i = 0; i < p->n_upstreams; i++)
 		fprintf(out, "upstream %s %s\n", plan_state_name(p->upstreams[i].state),
 		        p->upstreams[i].http ? "http" : "stdio");
+	if (p->retention)
+		fprintf(out, "retention 1\n");
+	if (p->budget != PLAN_BUDGET_AMPLE)
+		fprintf(out, "budget %u\n", p->budget);
 	if (p->grants)
 		fprintf(out, "grants 1\n");
 	if (p->keys)
@@ -596,6 +611,8 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		else if (sscanf(text, "framed %u", &framed) == 1)
 			p.framed = framed != 0;
 		else if (sscanf(text, "mcp %u", &p.mcp) == 1 ||
+		         sscanf(text, "retention %u", &p.retention) == 1 ||
+		         sscanf(text, "budget %u", &p.budget) == 1 ||
 		         sscanf(text, "grants %u", &p.grants) == 1 ||
 		         sscanf(text, "keys %u", &p.keys) == 1 ||
 		         sscanf(text, "logins %u", &p.logins) == 1)
@@ -604,7 +621,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 			return ST_MALFORMED;
 	}
 	if (p.nodes < 1 || p.nodes > SIM_VOTERS_MAX || p.standbys > SIM_STANDBYS_MAX ||
-	    p.length_us <= 0 || (p.mcp >= 2) != (p.n_upstreams > 0))
+	    p.budget >= PLAN_BUDGETS || p.length_us <= 0 || (p.mcp >= 2) != (p.n_upstreams > 0))
 		return ST_MALFORMED;
 	*ret = p;
 	return ST_OK;

@@ -139,6 +139,16 @@ struct plan_upstream {
 	bool http; /* Streamable HTTP instead of stdio */
 };
 
+/* The limit of the store that results exceed (environment/budget.h). The numbers appear in
+ * schedules. */
+enum plan_budget {
+	PLAN_BUDGET_AMPLE,
+	PLAN_BUDGET_STORE,
+	PLAN_BUDGET_PRINCIPAL,
+	PLAN_BUDGET_SESSION, /* never generated, because it takes megabytes of state */
+	PLAN_BUDGETS
+};
+
 /* The cluster size, workloads and fault schedule of one simulation run. */
 struct plan {
 	uint64_t seed;
@@ -149,13 +159,18 @@ struct plan {
 	                              none */
 	/* MCP workload level: 1 enables MCP clients, 2 adds the tools of upstreams, 3 adds
 	 * nondeterministic and failing tools, and 4 adds slow tools and clients that return late.
+	 * Level 5, which is never generated, adds a tool that outlasts its deadline.
 	 * New tools need a new level, so that saved schedules replay unchanged. */
 	unsigned mcp;
 	unsigned n_upstreams; /* nonzero if and only if mcp is at least 2 */
 	struct plan_upstream upstreams[SIM_UPSTREAMS_MAX];
-	unsigned grants;   /* nonzero if the nodes compete to refresh a grant */
-	unsigned keys;     /* nonzero if users with API keys join the MCP clients */
-	unsigned logins;   /* nonzero if clients redeem codes and refresh tokens */
+	unsigned grants; /* nonzero if the nodes compete to refresh a grant */
+	unsigned keys;   /* nonzero if users with API keys join the MCP clients */
+	unsigned logins; /* nonzero if clients redeem codes and refresh tokens */
+	/* Nonzero if MCP clients start tasks in sessions, resend calls that were answered, and
+	 * abandon their sessions instead of deleting them. */
+	unsigned retention;
+	unsigned budget;   /* enum plan_budget */
 	int64_t length_us; /* length of the fault phase, after which all faults heal */
 	size_t n;
 	struct plan_fault faults[SIM_PLAN_MAX]; /* sorted by start time */

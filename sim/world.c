@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "sim/checkers/check.h"
+#include "sim/environment/budget.h"
 #include "sim/environment/delivery.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/network.h"
@@ -318,6 +319,7 @@ static void run_tick(struct world *w)
 {
 	network_tick(w);
 	operator_tick(w);
+	sim_budget_tick(w);
 	check_tick(w);
 	sim_http_tick(w);
 	sim_processes_tick(w);

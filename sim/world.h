@@ -211,6 +211,11 @@ struct sim_options {
 	X(TIMED_OUT, "upstream timed out")                      \
 	X(NOT_RUN, "reported as not run")                       \
 	X(RESENT, "resent with the same key")                   \
+	X(DISCARDED, "told that the result was discarded")      \
+	X(RESULT_CUT, "delivered results cut")                  \
+	X(JOURNAL_EVICTED, "journals evicted")                  \
+	X(JOURNAL_EXPIRED, "journals expired on time")          \
+	X(SESSION_TASK, "tasks in sessions")                    \
 	X(CANCELLED, "cancelled")                               \
 	X(RESTARTED, "tool executions restarted")               \
 	X(RESUMED, "streams resumed")                           \

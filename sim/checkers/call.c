@@ -109,7 +109,7 @@ static void check_success(const struct tool_call *t, const char *text, const jso
 		world_fail(w, CHECK_CALL_RESULT,
 		           "call %" PRIu64 " of %s received result \"%s\", which it did not return",
 		           t->number, d->name, text);
-	} else if (d->tool->upstream) {
+	} else if (d->tool->upstream && !t->replayed) {
 		w->stats.calls[SIM_CALL_UPSTREAM_RESULT]++;
 		check_upstream_result(t, result);
 	}
@@ -162,10 +162,26 @@ static void check_result_unavailable(const struct tool_call *t)
 		           t->number);
 }
 
+/* Only a full store discards a result, and only after a node has sent it. */
+static void check_result_discarded(const struct tool_call *t)
+{
+	struct world *w = t->caller->world;
+
+	w->stats.calls[SIM_CALL_DISCARDED]++;
+	if (w->stats.calls[SIM_CALL_RESULT_CUT] == 0 ||
+	    tools_ledger_entry(w, t->number)->completed_variants == 0 ||
+	    (!t->resent && !t->resuming && was_fault_free(t)))
+		world_fail(w, CHECK_ROOM,
+		           "call %" PRIu64 " reported a discarded result without cause", t->number);
+}
+
 static void check_outcome_unknown(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
 
+	/* After an eviction, only the dispatch marker is left. */
+	if (t->resent && w->stats.calls[SIM_CALL_JOURNAL_EVICTED] > 0)
+		return;
 	check_not_caused_by_drain(t, "outcome unknown");
 	if (called_tool(t)->read_only)
 		world_fail(w, CHECK_CALL_UNKNOWN,
@@ -261,7 +277,9 @@ void check_call_ended(const struct tool_call *t, const char *text, const json_t 
 {
 	struct sim_stats *stats = &t->caller->world->stats;
 
-	if (strstr(text, "its result is unavailable") != NULL) {
+	if (strstr(text, "has since been discarded") != NULL) {
+		check_result_discarded(t);
+	} else if (strstr(text, "its result is unavailable") != NULL) {
 		stats->calls[SIM_CALL_UNAVAILABLE]++;
 		check_result_unavailable(t);
 	} else if (strstr(text, "failed after 3 attempts") != NULL) {

@@ -6,6 +6,7 @@
 
 #include "replication/replica/forward.h"
 #include "sim/checkers/objects.h"
+#include "sim/checkers/retention.h"
 #include "sim/environment/member.h"
 #include "sim/environment/process.h"
 #include "sim/workloads/foreign_node.h"
@@ -41,8 +42,8 @@ struct checks *checks_new(struct world *w)
 	struct checks *k = calloc(1, sizeof *k);
 	enum status st;
 
-	(void)w;
 	assert(k != NULL);
+	k->retention = w->plan.mcp ? retention_new(w) : NULL;
 	k->leaders = calloc(SIM_TERMS_MAX, sizeof *k->leaders);
 	k->transfer_targets = calloc(SIM_TERMS_MAX, sizeof *k->transfer_targets);
 	k->leader_processes = calloc(SIM_TERMS_MAX, sizeof *k->leader_processes);
@@ -62,6 +63,7 @@ void checks_free(struct checks *k)
 {
 	if (k == NULL)
 		return;
+	retention_free(k->retention);
 	free(k->slots);
 	free(k->leaders);
 	free(k->transfer_targets);
@@ -190,6 +192,7 @@ void check_after_iteration(struct node *node)
 	check_config(node);
 	release_check_node(node);
 	log_check_node(node);
+	retention_follow_log(node->world->checks->retention);
 	member_track_config(node);
 	snapshot_check_node(node);
 	lease_check_node(node);

@@ -90,6 +90,13 @@
 	  "a call fails or has an unknown outcome during a rolling restart with draining")         \
 	X(CALL_STREAM, "call-stream",                                                              \
 	  "an MCP client receives a message twice, out of order, late, or for another's call")     \
+	X(OUTLIVED, "outlived",                                                                    \
+	  "a call journal, its internal session or a dispatch marker outlives its retention")      \
+	X(RETAINED, "retained",                                                                    \
+	  "a call journal or dispatch marker expires or is evicted while it is still needed")      \
+	X(ROOM, "room",                                                                            \
+	  "a full store cuts a result that is undelivered or not the oldest, or rejects a write "  \
+	  "although it could cut one; or a client is told of a cut that has no cause")             \
 	X(CALL_RELEASED, "call-released", "a call is freed while its provider still points to it") \
 	X(CALL_MEMORY, "call-memory",                                                              \
 	  "a call uses upstream state that has been replaced; or lost state is not reported, or "  \

@@ -22,8 +22,7 @@ enum {
 
 /* --- Log access ------------------------------------------------------------------------------ */
 
-/* Return the committed entry at index from any node's disk, or NULL if no disk still has it. */
-static const struct disk_entry *find_committed_entry(struct world *w, uint64_t index)
+const struct disk_entry *check_find_committed_entry(struct world *w, uint64_t index)
 {
 	uint64_t chain = check_get_log_slot(w, index)->committed.chain;
 
@@ -92,7 +91,7 @@ static bool expire_lists_id(const struct command *cmd, const struct session_id *
  * false if it is not found. */
 static bool find_op_timestamp(struct world *w, const struct op *op, int64_t *ret)
 {
-	const struct disk_entry *e = find_committed_entry(w, op->revision);
+	const struct disk_entry *e = check_find_committed_entry(w, op->revision);
 	struct command_iter commands;
 	struct command cmd;
 
@@ -195,7 +194,7 @@ void expiry_on_removed(struct world *w, uint64_t number, uint64_t before, uint64
 	struct expiry_evidence scan = {.complete = true};
 
 	for (uint64_t at = before + 1; at <= index; at++) {
-		const struct disk_entry *e = find_committed_entry(w, at);
+		const struct disk_entry *e = check_find_committed_entry(w, at);
 
 		if (e != NULL)
 			scan_entry(e, object, active_ms, &scan);

@@ -138,6 +138,7 @@ struct checks {
 	struct object_tracker *objects; /* owned; by object number, starting at 1 */
 	uint64_t first_object;          /* objects with lower numbers no longer exist */
 	uint64_t objects_index;         /* highest applied index at which objects were checked */
+	struct retention *retention;    /* owned; NULL in a run without MCP clients */
 	int64_t objects_check_us;       /* time of the next periodic object check */
 };
 
@@ -223,6 +224,8 @@ void session_check_backup(struct node *node);
 /* Verify that a node's store holds only sessions that clients created. others is the number
  * expected in addition to the register sessions. */
 void session_check_count(struct node *node, size_t others);
+/* Return the committed entry at index from any node's disk, or NULL if no disk still has it. */
+const struct disk_entry *check_find_committed_entry(struct world *w, uint64_t index);
 /* Record the invocation of an operation on a workload object. */
 void object_check_on_invoke(struct world *w, const struct op *op);
 

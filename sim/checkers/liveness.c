@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "sim/checkers/internal.h"
+#include "sim/checkers/retention.h"
 #include "sim/environment/member.h"
 #include "sim/environment/network.h"
 #include "sim/environment/process.h"
@@ -282,5 +283,6 @@ void check_end_of_run(struct world *w)
 	}
 	member_check_final(w);
 	snapshot_check_final(w);
+	retention_check_final(w->checks->retention);
 	history_check_linearizable(w);
 }

@@ -13,6 +13,7 @@
 #include "gateway/gateway.h"
 #include "gateway/transport/pipeline.h"
 #include "mcp/catalog.h"
+#include "sim/environment/budget.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/system.h"
 #include "sim/environment/upstreams.h"
@@ -100,16 +101,17 @@ void endpoint_open(struct node *node)
 		tools_register(node, e->catalog);
 	if (st == ST_OK)
 		st = gateway_new(
-		    &(struct gateway_config){.catalog = e->catalog,
-		                             .upstreams = e->upstreams,
-		                             .admin_tools = true,
-		                             .partition_grace_ms = TOOL_PARTITION_GRACE_MS,
-		                             .replay_bytes_max = TOOL_REPLAY_BYTES_MAX,
-		                             .api_keys = authenticates,
-		                             .token = authenticates ? SIM_SHARED_TOKEN : "",
-		                             .allowed_hosts = "",
-		                             .sealing_keys = has_key ? sealing_keys : NULL,
-		                             .secret = "of all nodes"},
+		    &(struct gateway_config){
+		        .catalog = e->catalog,
+		        .upstreams = e->upstreams,
+		        .admin_tools = true,
+		        .partition_grace_ms = TOOL_PARTITION_GRACE_MS,
+		        .replay_bytes_max = (size_t)sim_budget_replay_bytes(&node->world->plan),
+		        .api_keys = authenticates,
+		        .token = authenticates ? SIM_SHARED_TOKEN : "",
+		        .allowed_hosts = "",
+		        .sealing_keys = has_key ? sealing_keys : NULL,
+		        .secret = "of all nodes"},
 		    &e->mcp);
 	config.routes = routes;
 	config.services[0] = (struct frontend_service){&gateway_service, e->mcp};

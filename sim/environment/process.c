@@ -198,10 +198,8 @@ void process_start(struct node *node)
 	world_trace(w, node, "start", "boot %llu, log %llu..%llu", (unsigned long long)id.boot,
 	            (unsigned long long)node->disk.image.start,
 	            (unsigned long long)(node->disk.image.start + node->disk.image.n - 1));
-	/* Only one state version exists, so simulate a future release that supports a second
-	 * one. */
 	node->max_state_version =
-	    is_version_pinned(node) ? STATE_VERSION_FIRST : STATE_VERSION_FIRST + 1;
+	    is_version_pinned(node) ? STATE_VERSION_FIRST : state_version_newest;
 	node->config.cluster.max_state_version = node->max_state_version;
 	st = core_new(&node->config, &ops, &id, &disks, &fault, &node->core);
 	if (st != ST_OK) {

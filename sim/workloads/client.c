@@ -364,7 +364,8 @@ static void start_op(struct world *w, unsigned index)
 		c->latest_write[op->session] = op->id;
 		op->sequence = ++c->writes[op->session];
 	}
-	op->is_blob = op_supports_blob(op->kind) && world_chance(&c->random, BLOB_PERCENT);
+	op->is_blob = op_supports_blob(op->kind) && world_chance(&c->random, BLOB_PERCENT) &&
+	              w->plan.budget == PLAN_BUDGET_AMPLE;
 	client->op = op->id;
 	check_on_invoke(w, op);
 	send_attempt(w, op, node);

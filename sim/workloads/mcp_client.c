@@ -180,6 +180,10 @@ static void on_session_timer(struct mcp_caller *c)
 		send_initialize(c);
 	} else if (c->calls_left > 0 || is_busy(c)) {
 		set_session_timer(c, RETRY_US);
+	} else if (c->world->plan.retention) {
+		caller_stream_stop(&c->stream);
+		c->session[0] = '\0';
+		set_session_timer(c, 0);
 	} else {
 		c->deleting = true;
 		caller_stream_stop(&c->stream);

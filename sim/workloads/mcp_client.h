@@ -75,6 +75,10 @@ struct tool_call {
 	uint64_t previous_server;   /* caller.servers for its upstream at the start */
 	char key[24];               /* Idempotency-Key, or empty if the client sends none */
 	bool resent;                /* the request has been sent again with that key */
+	bool succeeded;             /* the final response was the tool's result */
+	bool replayed;              /* the request has been sent again after that */
+	bool wants_task;            /* 2025-11-25: the request has the `task` parameter */
+	bool fetching;              /* 2025-11-25: the current request is tasks/result */
 	uint64_t watched_attempt;   /* sim_http_live_attempt() at the last tick */
 	int64_t watched_us;         /* since when it has had that value */
 	bool resuming;              /* the current request is a GET that resumes the stream */
@@ -92,7 +96,7 @@ struct tool_call {
 	double progress;  /* latest progress value received */
 	int64_t retry_us;
 	char last_event_id[SSE_PARSER_ID_MAX]; /* empty if none was received */
-	char resume_token[CALLER_TOKEN_MAX];   /* 2026-07-28: requestState, task ID or empty */
+	char resume_token[CALLER_TOKEN_MAX];   /* requestState, task ID or empty */
 	bool is_task;                          /* resume_token is a task ID */
 };
 
@@ -207,6 +211,8 @@ void tool_call_tick(struct tool_call *t);
 void tool_call_close(struct tool_call *t);
 /* Schedule tool_call_on_timer() after delay_us, replacing the previous deadline. */
 void tool_call_set_timer(struct tool_call *t, int64_t delay_us);
+/* Send notifications/cancelled for the call's latest request. */
+void tool_call_send_cancel(struct tool_call *t);
 /* Record the call's final JSON-RPC response and, unless the call was canceled, validate it. */
 void tool_call_complete(struct tool_call *t, const json_t *message);
 /* Abandon the call without a response and schedule the next one. Unless it was canceled, check that
@@ -230,6 +236,16 @@ void modern_call_on_error(struct tool_call *t, unsigned code);
 /* Continue a sessionless call: resend it with the requested input, or poll, update or occasionally
  * cancel its task. */
 void modern_call_continue(struct tool_call *t);
+
+/* --- Tasks in a session, MCP 2025-11-25 (session_task.c) ------------------------------------- */
+
+/* Handle the JSON-RPC response to a tools/call with the `task` parameter, or to a request about its
+ * task. */
+void session_task_on_response(struct tool_call *t, const json_t *message);
+/* Handle a request about a task that ended without a response, by scheduling the next poll. */
+void session_task_on_error(struct tool_call *t);
+/* Poll the call's task, fetch its result, or occasionally cancel it. */
+void session_task_continue(struct tool_call *t);
 
 /* Checkers (checkers/call.c) */
 

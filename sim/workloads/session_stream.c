@@ -82,6 +82,13 @@ static void on_notification(struct caller_stream *stream, const char *text)
 	const json_t *params = json_object_get(message, "params");
 	const uint64_t number = (uint64_t)json_integer_value(json_object_get(params, "number"));
 
+	/* The client learns about its tasks by polling. */
+	if (stream->caller->world->plan.retention &&
+	    (strstr(text, "notifications/tasks/") != NULL ||
+	     strstr(text, "related-task") != NULL)) {
+		json_decref(message);
+		return;
+	}
 	if (number != stream->received + 1)
 		world_fail(stream->caller->world, CHECK_CALL_STREAM,
 		           "client of session %s received event %" PRIu64

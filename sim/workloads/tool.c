@@ -9,6 +9,7 @@
 #include "mcp/client/client.h"
 #include "mcp/jsonrpc.h"
 #include "sim/checkers/check.h"
+#include "sim/environment/budget.h"
 #include "sim/environment/process.h"
 #include "sim/environment/upstreams.h"
 
@@ -18,6 +19,7 @@ enum {
 	TOOL_TEXT_MAX = 96,
 	VARIANTS = 3, /* few, so that some reruns match the first run */
 	FAIL_PERCENT = 50,
+	MARATHON_STEPS = 850, /* longer than the deadline plus the retention */
 	STALL_POLL_US = 5000, /* polling interval while the node is paused or stalled */
 	OUTLIVE_PERCENT = 50, /* chance that a canceled run still takes effect */
 };
@@ -48,6 +50,7 @@ const struct tool tools_all[] = {
     {"build", false, 2, 2000000, 0, NULL, false, true, TOOL_SILENT},
     {"ponder", true, 2, 2000000, 0, NULL, false, true, TOOL_SILENT},
     {"watch", false, 1, 1000000, 0, NULL, false, true, TOOL_ENDLESS},
+    {"marathon", false, 1, 1000000, 0, NULL, false, false, TOOL_SLOW},
     {.name = NULL},
 };
 
@@ -82,8 +85,16 @@ struct tools {
 	struct tool_provider providers[SIM_NODES_MAX];
 };
 
+/* Like the task of an upstream, this tool goes on for as long as it reports progress. */
+static bool outlasts_deadline(const struct tool *tool)
+{
+	return tool->behavior == TOOL_SLOW && !tool->upstream;
+}
+
 static unsigned plan_level(const struct tool *tool)
 {
+	if (outlasts_deadline(tool))
+		return 5;
 	if (tool->behavior != TOOL_DETERMINISTIC)
 		return tool->behavior >= TOOL_SLOW ? 4 : 3;
 	return tool->upstream ? 2 : 1;
@@ -96,6 +107,13 @@ unsigned tools_up_to_level(unsigned level)
 	while (tools_all[n].name != NULL && plan_level(&tools_all[n]) <= level)
 		n++;
 	return n;
+}
+
+/* A mutating call has a journal before it runs, so only its TASK event tells what it has become. */
+bool tools_promotes_to_task(const struct plan *plan, const struct tool *tool)
+{
+	return tool->promotes_to_task || (plan->retention && tool->task_support != NULL &&
+	                                  !tool->read_only && tool->behavior == TOOL_DETERMINISTIC);
 }
 
 json_t *tools_definition(const struct tool *tool)
@@ -265,7 +283,9 @@ static void finish_run(struct world *w, struct tool_run *run)
 	entry->completed_variants |= 1U << run->variant;
 	run_free(run);
 	ended.ops->on_result(ended.arg, text,
-	                     tools_result_is_large(ended.number) ? TOOL_REPLAY_BYTES_MAX : 0);
+	                     tools_result_is_large(ended.number)
+	                         ? sim_budget_replay_bytes(&w->plan)
+	                         : sim_budget_result_bytes(&w->plan));
 }
 
 void tools_provide_input(struct world *w, struct tool_run *run, const json_t *response)
@@ -323,12 +343,13 @@ static void complete_step(struct world *w, struct tool_run *run)
 	struct ledger_entry *entry = ledger_at(w, run->number);
 
 	run->done++;
-	if (entry->tool->promotes_to_task && run->done == 1)
+	if (tools_promotes_to_task(&w->plan, entry->tool) && run->done == 1)
 		call_promote_to_task(run->arg, NULL);
 	if (run->steps > 1 && entry->tool->behavior != TOOL_SILENT) {
 		/* Later progress no longer extends the timeout. */
-		if (w->now_us - run->started_us <
-		    (int64_t)(MCP_CLIENT_TIMEOUT_FACTOR_MAX - 1) * SIM_UPSTREAM_TIMEOUT_US)
+		if (outlasts_deadline(entry->tool) ||
+		    w->now_us - run->started_us <
+		        (int64_t)(MCP_CLIENT_TIMEOUT_FACTOR_MAX - 1) * SIM_UPSTREAM_TIMEOUT_US)
 			entry->active_us = w->now_us;
 		run->ops->on_progress(run->arg, run->done, run->steps);
 	}
@@ -386,6 +407,8 @@ struct tool_run *tools_start_run(struct world *w, struct node *node, uint64_t ca
 	run->steps = 1 + (unsigned)((call_random(call, 0) + run->variant) % entry->tool->steps_max);
 	if (entry->tool->behavior == TOOL_ENDLESS)
 		run->steps = INT32_MAX;
+	if (outlasts_deadline(entry->tool))
+		run->steps = MARATHON_STEPS;
 	entry->runs++;
 	entry->active_us = w->now_us;
 	world_hash_event(w, 440, call, entry->runs);
@@ -431,7 +454,7 @@ static void builtin_on_result(void *arg, const char *text, int padding)
 {
 	struct buf result;
 
-	buf_init(&result, 4096);
+	buf_init(&result, SIZE_MAX);
 	buf_printf(&result, "{\"content\":[{\"type\":\"text\",\"text\":\"%s\"}]%*s}", text, padding,
 	           "");
 	call_complete(arg, buf_view(&result));
@@ -461,19 +484,33 @@ static void builtin_cancel(struct provider *p, struct call *c)
 	                 c->provider_data);
 }
 
+int64_t tools_builtin_timeout_ms(const struct plan *plan)
+{
+	return plan->mcp >= 5 ? SIM_UPSTREAM_TIMEOUT_US / 1000 : PROVIDER_TIMEOUT_DEFAULT_MS;
+}
+
+static int64_t builtin_timeout_ms(const struct catalog_entry *entry)
+{
+	return tools_builtin_timeout_ms(
+	    &CONTAINER_OF(entry->provider, struct tool_provider, provider)->node->world->plan);
+}
+
 void tools_register(struct node *node, struct catalog *catalog)
 {
 	struct tool_provider *builtin = &node->world->tools->providers[node->index];
 	char error[SCHEMA_REASON_MAX] = "";
 
-	*builtin = (struct tool_provider){{.start = builtin_start, .cancel = builtin_cancel}, node};
+	*builtin = (struct tool_provider){
+	    {.start = builtin_start, .cancel = builtin_cancel, .timeout_ms = builtin_timeout_ms},
+	    node};
 	for (const struct tool *t = tools_all; t->name != NULL; t++) {
 		struct catalog_entry_spec spec = {.kind = CATALOG_TOOL,
-		                                  .task_deferred = t->promotes_to_task,
+		                                  .task_deferred =
+		                                      tools_promotes_to_task(&node->world->plan, t),
 		                                  .provider = &builtin->provider};
 		enum status st;
 
-		if (t->upstream)
+		if (t->upstream || (outlasts_deadline(t) && node->world->plan.mcp < 5))
 			continue;
 		spec.definition = tools_definition(t);
 		st = catalog_add(catalog, &spec, error);

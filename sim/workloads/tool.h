@@ -44,6 +44,8 @@ struct tool {
 extern const struct tool tools_all[];
 /* The number of leading entries of tools_all that an `mcp` level of a plan enables. */
 unsigned tools_up_to_level(unsigned level);
+/* Return whether the tool requests promotion to a task after its first step, under this plan. */
+bool tools_promotes_to_task(const struct plan *plan, const struct tool *tool);
 /* Return a new object with the tool's definition for tools/list. */
 json_t *tools_definition(const struct tool *tool);
 
@@ -116,6 +118,8 @@ struct tools *tools_new(struct world *w);
 
 /* Free the ledger and all unfinished tool runs. */
 void tools_free(struct tools *t);
+/* Return the timeout that built-in tools declare, but do not enforce. */
+int64_t tools_builtin_timeout_ms(const struct plan *plan);
 /* Add the built-in tools to the catalog of a starting node. */
 void tools_register(struct node *node, struct catalog *catalog);
 /* Execute the next step of the tool run with the given ID (EVENT_TOOL). Does nothing if the run has
@@ -123,9 +127,10 @@ void tools_register(struct node *node, struct catalog *catalog);
 void tools_on_timer(struct world *w, uint64_t id);
 
 /* Gateway settings of the simulated nodes. */
-enum { TOOL_PARTITION_GRACE_MS = 4000, TOOL_REPLAY_BYTES_MAX = 1024 };
+enum { TOOL_PARTITION_GRACE_MS = 4000 };
 
-/* Return whether the call's result exceeds TOOL_REPLAY_BYTES_MAX, so that it is not replicated. */
+/* Return whether the call's result exceeds sim_budget_replay_bytes(), so that it is not replicated.
+ */
 bool tools_result_is_large(uint64_t call);
 
 #endif

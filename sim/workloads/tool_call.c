@@ -20,8 +20,10 @@ enum {
 	LATE_PERCENT = 30,    /* chance of going offline when a connection breaks */
 	ENDLESS_PERCENT = 15, /* chance of keeping the choice of a tool that never ends */
 	CANCEL_PERCENT = 4,
-	REPEAT_PERCENT = 10,        /* chance of repeating the previous request verbatim */
-	REPEAT_DELAY_US = 100000,   /* time for the cluster to learn that a call has ended */
+	TASK_PERCENT = 70,        /* chance of asking for a task if the tool allows it */
+	REPLAY_PERCENT = 50,      /* chance of resending a call that has succeeded, with its key */
+	REPEAT_PERCENT = 10,      /* chance of repeating the previous request verbatim */
+	REPEAT_DELAY_US = 100000, /* time for the cluster to learn that a call has ended */
 	CANCEL_LINGER_US = 3000000, /* the connection is closed this long after canceling */
 	BODY_MAX = 4096,
 };
@@ -36,8 +38,27 @@ void tool_call_set_timer(struct tool_call *t, int64_t delay_us)
 	caller_set_timer(t->caller, (unsigned)(t - t->caller->calls), delay_us);
 }
 
+/* Send the request again after a while, as a client does that has mislaid the response. */
+static void schedule_replay(struct tool_call *t)
+{
+	const int64_t delay_us = prng_range(caller_prng(t), OFFLINE_MIN_US, OFFLINE_MAX_US);
+
+	sim_http_close(&t->conn);
+	t->state = TOOL_CALL_WAITING;
+	t->replayed = true;
+	t->ended = false;
+	t->last_event_id[0] = '\0';
+	t->timeout_base_us = t->caller->world->now_us + delay_us;
+	tool_call_set_timer(t, delay_us);
+}
+
 static void become_idle(struct tool_call *t)
 {
+	if (t->caller->world->plan.retention && t->succeeded && t->key[0] != '\0' && !t->replayed &&
+	    world_chance(caller_prng(t), REPLAY_PERCENT)) {
+		schedule_replay(t);
+		return;
+	}
 	t->state = TOOL_CALL_IDLE;
 	sim_http_close(&t->conn);
 	sim_http_close(&t->side_conn);
@@ -75,6 +96,7 @@ void tool_call_complete(struct tool_call *t, const json_t *message)
 		world_fail(w, CHECK_CALL_STREAM, "call %" PRIu64 " received two responses",
 		           t->number);
 	t->ended = true;
+	t->succeeded = !t->cancelled && text != NULL && tools_returned(w, t->number, text);
 	t->ended_us = w->now_us;
 	world_hash_event(w, 451, t->number, result == NULL);
 	world_trace(w, NULL, "call+", "c%u: %s %" PRIu64 ": %s", t->caller->index + 1,
@@ -108,7 +130,9 @@ static void send_call(struct tool_call *t)
 	           "{\"name\":\"%s\",\"arguments\":{\"call\":%" PRIu64 "}",
 	           t->id, tools_ledger_entry(w, t->number)->name, t->number);
 	/* A resent request must be identical. */
-	if (t->key[0] != '\0' ? t->number % 4 != 0 : world_chance(caller_prng(t), 70))
+	if (t->wants_task)
+		buf_printf(&body, ",\"task\":{}");
+	else if (t->key[0] != '\0' ? t->number % 4 != 0 : world_chance(caller_prng(t), 70))
 		buf_printf(&body, ",\"_meta\":{\"progressToken\":%" PRIu64 "}", t->id);
 	buf_printf(&body, "}}");
 	(void)buf_text(&body);
@@ -116,7 +140,7 @@ static void send_call(struct tool_call *t)
 	buf_close(&body);
 }
 
-static void send_cancel(struct tool_call *t)
+void tool_call_send_cancel(struct tool_call *t)
 {
 	struct buf body;
 
@@ -136,8 +160,8 @@ static void send_cancel(struct tool_call *t)
 	tool_call_set_timer(t, CANCEL_LINGER_US);
 }
 
-/* Return true if `params` is the call's next elicitation. A sessionless client may also receive the
- * previous one again, until its response has been recorded. */
+/* Return true if `params` is the call's next elicitation. A sessionless client or that of a task
+ * may also receive the previous one again, until its response has been recorded. */
 static bool is_expected_elicitation(const struct tool_call *t, const json_t *params)
 {
 	const json_int_t n = json_integer_value(json_object_get(params, "question"));
@@ -150,8 +174,8 @@ static bool is_expected_elicitation(const struct tool_call *t, const json_t *par
 		return asking->tool->upstream && asking->upstream == own->upstream &&
 		       asking->owner == own->owner;
 	return call == t->number &&
-	       (n == t->elicitations + 1 ||
-	        (n > 0 && n == t->elicitations && t->caller->version == MCP_2026_07_28));
+	       (n == t->elicitations + 1 || (n > 0 && n == t->elicitations &&
+	                                     (t->caller->version == MCP_2026_07_28 || t->is_task)));
 }
 
 uint64_t tool_call_on_elicitation(struct tool_call *t, const json_t *request)
@@ -246,6 +270,8 @@ static void handle_message(struct tool_call *t, const char *text)
 		           "call %" PRIu64 " received the response to another request", t->number);
 	else if (t->caller->version == MCP_2026_07_28)
 		modern_call_on_response(t, message);
+	else if (t->wants_task)
+		session_task_on_response(t, message);
 	else
 		tool_call_complete(t, message);
 	json_decref(message);
@@ -322,6 +348,8 @@ static void handle_disconnect(struct tool_call *t, bool broken)
 		become_idle(t);
 	} else if (t->caller->version == MCP_2026_07_28) {
 		modern_call_on_error(t, 0);
+	} else if (t->is_task) {
+		session_task_on_error(t);
 	} else if (t->key[0] != '\0' && !t->resent) {
 		t->last_event_id[0] = '\0'; /* resend instead of resuming */
 		go_offline(t, prng_range(caller_prng(t), 0, OFFLINE_MAX_US));
@@ -351,6 +379,8 @@ static void handle_http_response(struct tool_call *t, const struct sim_http_part
 		modern_call_on_error(t, p->code);
 	} else if (p->code == 404) {
 		tool_call_fail(t, "unknown session (HTTP 404)");
+	} else if (t->is_task && p->code != 200) {
+		session_task_on_error(t);
 	} else if (t->resuming && p->code == 405) {
 		tool_call_fail(t, "stream can no longer be resumed (HTTP 405)");
 	} else if (t->resuming) {
@@ -387,7 +417,7 @@ static bool should_repeat_call(const struct tool_call *t)
 {
 	const struct mcp_caller *c = t->caller;
 
-	if (!t->ended || t->cancelled || c->version == MCP_2026_07_28 ||
+	if (!t->ended || t->cancelled || t->wants_task || c->version == MCP_2026_07_28 ||
 	    c->world->now_us - t->ended_us < REPEAT_DELAY_US ||
 	    !world_chance(caller_prng(t), REPEAT_PERCENT))
 		return false;
@@ -446,6 +476,8 @@ static void choose_call(struct tool_call *t)
 	t->number = tools_new_call(w, tool, upstream,
 	                           owner_of_state(t->caller, w->plan.upstreams[upstream].state));
 	t->id = t->caller->next_id++;
+	t->wants_task = w->plan.retention && t->caller->version == MCP_2025_11_25 &&
+	                tool->task_support != NULL && world_chance(caller_prng(t), TASK_PERCENT);
 }
 
 /* A resent call would receive its elicitations again, so such calls are not resent. */
@@ -455,8 +487,9 @@ static void choose_key(struct tool_call *t)
 	const struct tool *tool = tools_ledger_entry(c->world, t->number)->tool;
 
 	t->key[0] = '\0';
-	if (c->world->plan.mcp >= 4 && c->version != MCP_2026_07_28 && !tool->read_only &&
-	    tool->elicitations == 0 && prng_next(caller_prng(t)) & 1)
+	if ((c->world->plan.mcp >= 4 || c->world->plan.retention) && !t->wants_task &&
+	    c->version != MCP_2026_07_28 && !tool->read_only && tool->elicitations == 0 &&
+	    (c->world->plan.budget != PLAN_BUDGET_AMPLE || prng_next(caller_prng(t)) & 1))
 		(void)snprintf(t->key, sizeof t->key, "%016" PRIx64, prng_next(caller_prng(t)));
 }
 
@@ -473,6 +506,7 @@ static void start_call(struct tool_call *t)
 	t->previous_server = c->servers[tools_ledger_entry(w, t->number)->upstream];
 	t->resuming = t->streaming = t->ended = t->is_task = t->resent = false;
 	t->cancelled = t->side_post_failed = t->input_ready = false;
+	t->succeeded = t->replayed = t->fetching = false;
 	t->failure_reason = NULL;
 	t->rejections = t->elicitations = 0;
 	t->progress = -1;
@@ -507,7 +541,7 @@ static void interrupt_call(struct tool_call *t)
 	} else if (t->streaming && t->last_event_id[0] != '\0' && prng_next(caller_prng(t)) & 1) {
 		go_offline(t, offline_us);
 	} else {
-		send_cancel(t);
+		tool_call_send_cancel(t);
 	}
 }
 
@@ -519,6 +553,8 @@ void tool_call_on_timer(struct tool_call *t)
 		interrupt_call(t);
 	else if (t->state == TOOL_CALL_WAITING && c->version == MCP_2026_07_28)
 		modern_call_continue(t);
+	else if (t->state == TOOL_CALL_WAITING && t->is_task)
+		session_task_continue(t);
 	else if (t->state == TOOL_CALL_WAITING && t->last_event_id[0] == '\0')
 		resend_call(t);
 	else if (t->state == TOOL_CALL_WAITING)

@@ -22,6 +22,9 @@ endforeach
 # Several seeds, because any change in timing affects which of them restart a call during an elicitation.
 test('kept tools-diverge', sim_exe, args: ['--plan', files('kept/tools-diverge.plan'), '--seed', '13', '--seeds', '4'],
   suite: kept_suite, timeout: 240)
+foreach name : ['budget-principal', 'budget-session', 'budget-store', 'journals-left', 'long-calls']
+  test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 300)
+endforeach
 test('kept grants', sim_exe, args: ['--plan', files('kept/grants.plan'), '--seeds', '2'], suite: kept_suite, timeout: 120)
 test('kept rolling-restart', sim_exe, args: ['--plan', files('kept/rolling-restart.plan'), '--seeds', '2'],
   suite: kept_suite, timeout: 240)

@@ -11,6 +11,7 @@ static void assert_plans_equal(const struct plan *x, const struct plan *y)
 	assert_true(x->seed == y->seed && x->nodes == y->nodes && x->standbys == y->standbys &&
 	            x->framed == y->framed && x->old_release_node == y->old_release_node &&
 	            x->length_us == y->length_us && x->n == y->n);
+	assert_true(x->retention == y->retention && x->budget == y->budget);
 	for (size_t i = 0; i < x->n; i++) {
 		const struct plan_fault *a = &x->faults[i];
 		const struct plan_fault *b = &y->faults[i];
