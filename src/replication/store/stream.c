@@ -11,6 +11,10 @@
 
 enum { SEED_STREAM = 3, SEED_EVENT = 4, SEED_START_NUMBER = 8, FIRST_EVENT_NUMBER = 1 };
 
+/* A larger event is kept in a blob even if it is stored and hashed as an inline value. A snapshot
+ * can then share it, instead of copying all results of a session on the session's next call. */
+enum { EVENT_COPY_MAX = 1024 };
+
 struct event {
 	uint64_t hash;        /* contribution to the digest */
 	uint64_t revision;    /* log index of the append command */
@@ -79,8 +83,14 @@ static uint64_t event_hash(uint32_t stream, uint64_t number, const struct event 
 
 static void event_free(struct event *e)
 {
-	value_release(e->bytes, e->len);
+	if (e->len > EVENT_COPY_MAX)
+		blob_unref(e->bytes);
 	free(e);
+}
+
+static bool is_shared_inline_value(size_t len)
+{
+	return len > EVENT_COPY_MAX && !is_blob_size(len);
 }
 
 static size_t event_count(const struct stream *st)
@@ -249,14 +259,20 @@ static enum stream_limit check_append_limits(const struct streams *s,
 static enum status event_new(const struct stream_append_args *a, uint64_t number,
                              struct event **ret)
 {
-	struct event *e = malloc(sizeof *e + value_inline_size(a->len));
+	struct event *e = malloc(sizeof *e + (a->len > EVENT_COPY_MAX ? 0 : a->len));
+	uint8_t *copy;
 
 	if (e == NULL)
 		return ST_NOMEM;
+	copy = is_shared_inline_value(a->len) ? blob_new(a->len) : e->inline_data;
+	if (copy == NULL) {
+		free(e);
+		return ST_NOMEM;
+	}
 	e->revision = a->revision;
 	e->expires_ms = 0;
 	e->len = a->len;
-	e->bytes = value_retain(e->inline_data, a->bytes, a->len);
+	e->bytes = value_retain(copy, a->bytes, a->len);
 	e->hash = event_hash(a->stream, number, e, false);
 	*ret = e;
 	return ST_OK;
@@ -563,6 +579,14 @@ static void encode_count_and_lifetime(struct buf *b, const struct stream *st)
 	buf_u64(b, st->expendable == NULL ? 0 : st->expendable->order);
 }
 
+static void encode_event_value(struct gather_buf *d, const struct event *e)
+{
+	if (is_shared_inline_value(e->len))
+		gather_buf_add_blob(d, e->bytes, e->bytes, e->len);
+	else
+		gather_buf_add_value(d, e->bytes, e->len);
+}
+
 /* session_snapshot.c describes the format. */
 static void part_encode(const void *part, struct gather_buf *d)
 {
@@ -581,7 +605,7 @@ static void part_encode(const void *part, struct gather_buf *d)
 		for (k = 0; k < event_count(st); k++) {
 			buf_u64(b, st->events[k]->revision);
 			encode_length_and_expiry(b, st->events[k]->len, st->events[k]->expires_ms);
-			gather_buf_add_value(d, st->events[k]->bytes, st->events[k]->len);
+			encode_event_value(d, st->events[k]);
 		}
 	}
 	if (s->start_number != FIRST_EVENT_NUMBER)

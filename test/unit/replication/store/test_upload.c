@@ -415,6 +415,32 @@ static struct store *load_store(struct store_snapshot *snap, struct buf *b, size
 	return s;
 }
 
+TEST(snapshot_shares_large_inline_events)
+{
+	uint8_t *value = make_blob(INLINE_VALUE_MAX, 1);
+	const struct command_fields f = {.numbers = {1}, .strings = {{value, INLINE_VALUE_MAX}}};
+	struct store *s = new_store();
+	struct store_snapshot *snap;
+	struct command_header h;
+	size_t steps = 0;
+	struct buf b;
+
+	assert_int_equal(create(s, 1, &default_attrs).result, RESULT_OK);
+	h = header_at(1000);
+	assert_int_equal(run_with_header(s, &h, COMMAND_APPEND, 1, &f).result, RESULT_OK);
+	assert_int_equal(snapshot_begin(s, &snap), ST_OK);
+	h = header_at(2000);
+	assert_int_equal(run_with_header(s, &h, COMMAND_CLOSE, 1, &f).result, RESULT_OK);
+	assert_in_range(snapshot_cow_bytes(snap), 1, INLINE_VALUE_MAX / 8);
+	buf_init(&b, SIZE_MAX);
+	store_free(load_store(snap, &b, &steps)); /* which verifies the digest */
+	assert_true(b.len > INLINE_VALUE_MAX);
+	snapshot_end(snap);
+	buf_close(&b);
+	store_free(s);
+	free(value);
+}
+
 TEST(snapshot_preserves_blobs_in_every_field)
 {
 	const struct session_id id = make_id(1);
@@ -521,6 +547,7 @@ int main(void)
 	    cmocka_unit_test(abandoned_upload_is_removed),
 	    cmocka_unit_test(blob_counts_toward_limits_once_from_first_part),
 	    cmocka_unit_test(session_holds_twenty_base64_encoded_1_mib_values),
+	    cmocka_unit_test(snapshot_shares_large_inline_events),
 	    cmocka_unit_test(snapshot_preserves_blobs_in_every_field),
 	    cmocka_unit_test(blob_with_wrong_checksum_is_not_loaded),
 	    cmocka_unit_test(only_command_without_inline_value_may_reference_upload),
