@@ -11,6 +11,7 @@ import glob
 import itertools
 import json
 import os
+import secrets
 import shlex
 import subprocess
 import sys
@@ -24,7 +25,7 @@ import fabric
 import gateway_report
 import team
 from compare import machine
-from gateway_report import PATHS, ROUTES, SUITES
+from gateway_report import HEAVY_MUTATING, PATHS, ROUTES, SUITES
 from lab import build_directory, wait_until
 from systems import Erlmcp, Servers, load
 
@@ -35,7 +36,8 @@ NODES = 3
 CELL_TIMEOUT_S = 45  # in addition to the warm-up and the measurement
 MIN_REQUESTS = 15  # per warm-up and measurement; with more clients than this, one for each
 INSTANT_S = 1.5  # per cell
-TYPICAL_S = {"read": 10, "write": 30}  # mutating calls must span several snapshots
+TYPICAL_S = {"read": 10, "write": 30}
+HEAVY_S = 200  # spans two snapshots of the full state, which follow up to 1 GiB of log
 WARM_UP_SHARE = 0.2
 JIT_WARM_UP_S = 6
 # The nodes share their processors with the load, and a stall must not fence them. Heartbeats keep their rate.
@@ -124,10 +126,18 @@ def secured_settings(directory):
             "ERLMCP_PRINCIPAL_RATE_MAX": "1000000"}
 
 
+def write_key_file(directory):
+    descriptor, path = tempfile.mkstemp(dir=directory)
+    with open(descriptor, "w", encoding="ascii") as file:
+        print(secrets.token_urlsafe(32), file=file)
+    return path
+
+
 class Cluster(Erlmcp):
     """Three erlmcp nodes. The HTTP upstream runs on the clients' host.
 
-    If secured, they use HTTPS, mutual TLS, an API key, access rules and an audit log.
+    If secured, they use HTTPS, mutual TLS, an API key, access rules and an audit log. If encrypted, they have
+    a secrets_key_file.
     """
 
     protocol = "mcp-gateway"
@@ -135,7 +145,7 @@ class Cluster(Erlmcp):
     release = "erlmcp"
     environment = {}
 
-    def __init__(self, build, transport, program, secured=False):
+    def __init__(self, build, transport, program, secured=False, encrypted=False):
         self.resources = contextlib.ExitStack()
         address = fabric.NET + str(fabric.OBSERVER)
         upstream = ({"command": program, "args": ["--mcp-upstream"]} if transport == "stdio"
@@ -144,6 +154,8 @@ class Cluster(Erlmcp):
         with open(path, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": {"bench": {**upstream, "prefix": ""}}}, file)
         access = secured_settings(os.path.dirname(path)) if secured else {"ERLMCP_MCP_ALLOW_ANONYMOUS": "true"}
+        if encrypted:
+            access["ERLMCP_SECRETS_KEY_FILE"] = write_key_file(os.path.dirname(path))
         super().__init__(NODES, build, ERLMCP_MCP_SERVERS_FILE=path, no_proxy="*", **SLOW_DETECTION, **access)
         if secured:
             self.options += ("--tls", self.lab.authority.ca_file, "--token", team.create_key(self.leader, "bench", groups="dev"))
@@ -182,7 +194,7 @@ def run_cell(system, program, cell, seconds):
     if done["read"]["n"] == 0:
         return {"failure": "every call failed: " + ", ".join(done["reasons"])}
     return {"calls": done["read"]["n"], "p50_us": done["read"]["p50_us"], "p99_us": done["read"]["p99_us"],
-            **{key: done[key] for key in ("per_s", "cpu_us", "disk_bytes", "errors", "reasons") if key in done}}
+            **{key: done[key] for key in ("per_s", "cpu_us", "disk_bytes", "rss_max", "errors", "reasons") if key in done}}
 
 
 def warm_up_system(system, program, cell):
@@ -202,13 +214,20 @@ def warm_up_system(system, program, cell):
         run_cell(system, program, cell._replace(clients=4), JIT_WARM_UP_S)
 
 
+def duration_s(cell, options):
+    if options.seconds:
+        return options.seconds
+    if cell._replace(path=HEAVY_MUTATING.path) == HEAVY_MUTATING and not options.quick:
+        return HEAVY_S
+    return TYPICAL_S[cell.tool] if cell.rate else INSTANT_S
+
+
 def measure_cells(system, cells, options, result):
     """Remove cells from the list and measure them, until one fails."""
     warm_up_system(system, options.program, cells[0])
     while cells:
         cell = cells.pop(0)
-        seconds = options.seconds or (TYPICAL_S[cell.tool] if cell.rate else INSTANT_S)
-        values = run_cell(system, options.program, cell, seconds)
+        values = run_cell(system, options.program, cell, duration_s(cell, options))
         result["cells"].append({**cell._asdict(), **values})
         log(" ".join(f"{name}={value}" for name, value in result["cells"][-1].items()))
         if "failure" in values:
@@ -223,8 +242,9 @@ def start_system(transport, path, options, versions):
             os.mkdir(os.path.join(build, "src"))
             os.symlink(os.path.dirname(os.path.abspath(options.baseline)), os.path.join(build, "src", "cmd"))
             system = Cluster(build, transport, options.program)
-        elif path in (*ROUTES, "secured"):
-            system = Cluster(options.build, transport, options.program, secured=path == "secured")
+        elif path in (*ROUTES, "secured", "encrypted"):
+            system = Cluster(options.build, transport, options.program, secured=path == "secured",
+                             encrypted=path == "encrypted")
         else:
             system = Proxy(path, transport, options.program)
         with system:
@@ -260,7 +280,8 @@ def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", help="build directory (default: build/release)")
     parser.add_argument("--out", default="build/bench", help="output directory")
-    parser.add_argument("--quick", action="store_true", help="one round of the typical suite (two minutes)")
+    parser.add_argument("--quick", action="store_true",
+                        help="one round of the typical suite (three minutes), too short to include large snapshots")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, help="duration of every cell")
     parser.add_argument("--baseline", metavar="ERLMCP",
@@ -270,6 +291,8 @@ def parse_options():
     for name, choices in (("suites", SUITES), ("paths", PATHS)):
         parser.add_argument("--" + name, type=subset_of(choices), default=list(choices), metavar=",".join(choices))
     options = parser.parse_args()
+    if options.quick and options.publish:
+        parser.error("--quick understates disk writes: publish with --rounds 1 --suites typical instead")
     if options.quick:
         options.rounds, options.suites = 1, ["typical"]
     options.paths = [path for path in options.paths if path != "baseline" or options.baseline]

@@ -2,6 +2,7 @@
 
 import collections
 import itertools
+import operator
 import os
 import re
 import statistics
@@ -11,7 +12,8 @@ import report
 
 Path = collections.namedtuple("Path", "title transports color")
 BOTH = ("stdio", "http")
-# "secured" and "baseline" use round robin. supergateway and mcp-proxy cannot serve an HTTP upstream over HTTP.
+# "encrypted", "secured" and "baseline" use round robin. supergateway and mcp-proxy cannot serve an HTTP upstream
+# over HTTP. A path without transports is not part of the instant suite.
 PATHS = {"direct": Path("direct", BOTH, "#999999"),
          "haproxy": Path("HAProxy", ("http",), "#3a9a5c"),
          "supergateway": Path("supergateway", ("stdio",), "#c0504d"),
@@ -20,6 +22,7 @@ PATHS = {"direct": Path("direct", BOTH, "#999999"),
          "owner": Path("erlmcp, owner", BOTH, "#7fb2e5"),
          "forwarded": Path("erlmcp, forwarded", BOTH, "#111133"),
          "round-robin": Path("erlmcp, round robin", BOTH, "#1f6fd0"),
+         "encrypted": Path("erlmcp, encrypted", (), "#16a0a0"),
          "secured": Path("erlmcp, secured", ("stdio",), "#16a0a0")}
 ROUTES = ("owner", "forwarded", "round-robin")
 TRANSPORTS = {"stdio": "stdio", "http": "HTTP"}
@@ -32,13 +35,16 @@ CLIENTS = (1, 64)
 Cell = collections.namedtuple("Cell", "transport path tool size clients delay_ms rate", defaults=(0, 0))
 TYPICAL = Cell("stdio", "round-robin", "read", 100, clients=200, delay_ms=150, rate=500)
 TYPICAL_INSTANT = TYPICAL._replace(delay_ms=0)
-TYPICAL_MUTATING = TYPICAL._replace(tool="write", size=20_000)
+TYPICAL_MUTATING = TYPICAL._replace(tool="write", size=4000, rate=200)
+HEAVY_MUTATING = TYPICAL._replace(path="encrypted", tool="write", size=20_000)
 SLOW_CPU_RATIO_MAX = 1.5
-MUTATING_DISK_BYTES_MAX = 100_000
+WRITE_AMPLIFICATION_MAX = 6
+ADDED_P99_MS_MAX = 100
 SUITES = {
     "typical": [*(cell._replace(path=path) for path in ("round-robin", "baseline") for cell in (TYPICAL_INSTANT, TYPICAL)),
                 *(TYPICAL._replace(path=path, rate=200) for path in ("round-robin", "supergateway")),
-                *(TYPICAL_MUTATING._replace(path=path) for path in ("round-robin", "baseline"))],
+                *(TYPICAL_MUTATING._replace(path=path) for path in ("round-robin", "baseline", "supergateway")),
+                *(HEAVY_MUTATING._replace(path=path) for path in ("encrypted", "baseline"))],
     "instant": [Cell(transport, path, tool, size, clients)
                 for transport, tool, clients, size, path in itertools.product(TRANSPORTS, TOOLS, CLIENTS, SIZES, PATHS)
                 if transport in PATHS[path].transports]}
@@ -104,19 +110,28 @@ class Report:
         return table(["Call", "Path", "Calls/s", "p50 ms", "p99 ms", "CPU µs/call", "Disk kB/call", "Errors"],
                      map(row, self.measured(suite)))
 
-    def target_lines(self):
-        slow, instant = (self.median(cell, "cpu_us") for cell in (TYPICAL, TYPICAL_INSTANT))
-        disk = self.median(TYPICAL_MUTATING, "disk_bytes")
-        if None in (slow, instant, disk):
-            return []
+    def target_row(self, title, limit, value_of, *measures):
+        """Return a table row for value_of(the median of each (cell, name)), or None if one was not measured."""
+        medians = [self.median(cell, name) for cell, name in measures]
+        if None in medians:
+            return None
+        value = value_of(*medians)
+        if limit is None:
+            return [title, "", number(value, 2), ""]
+        met = value <= limit and not any(self.errors(cell) for cell, _ in measures)
+        return [title, str(limit), number(value, 2), "met" if met else "**missed**"]
 
-        def verdict(met, *cells):
-            return "met" if met and not any(map(self.errors, cells)) else "**missed**"
-        return table(["Target", "Limit", "Measured", "Result"], [
-            ["CPU of a slow read-only call, relative to an instant one", str(SLOW_CPU_RATIO_MAX), number(slow / instant, 2),
-             verdict(slow <= SLOW_CPU_RATIO_MAX * instant, TYPICAL, TYPICAL_INSTANT)],
-            ["Disk writes of a mutating call, kB", number(MUTATING_DISK_BYTES_MAX / 1000), number(disk / 1000),
-             verdict(disk <= MUTATING_DISK_BYTES_MAX, TYPICAL_MUTATING)]])
+    def target_lines(self):
+        heavy = HEAVY_MUTATING
+        rows = [self.target_row("CPU of a slow read-only call, relative to an instant one", SLOW_CPU_RATIO_MAX,
+                                operator.truediv, (TYPICAL, "cpu_us"), (TYPICAL_INSTANT, "cpu_us")),
+                self.target_row("CPU of a mutating call of 4 kB, relative to supergateway", None, operator.truediv,
+                                (TYPICAL_MUTATING, "cpu_us"), (TYPICAL_MUTATING._replace(path="supergateway"), "cpu_us")),
+                self.target_row("Writes to three disks, relative to results of 20 kB", WRITE_AMPLIFICATION_MAX,
+                                lambda disk: disk / heavy.size, (heavy, "disk_bytes")),
+                self.target_row("p99 of those calls above the tool's time, ms", ADDED_P99_MS_MAX,
+                                lambda p99_us: p99_us / 1000 - heavy.delay_ms, (heavy, "p99_us"))]
+        return table(["Target", "Limit", "Measured", "Result"], filter(None, rows)) if any(rows) else []
 
     def typical_lines(self):
         return [*self.setup_lines(), *self.cell_lines("typical"), *self.target_lines()]
