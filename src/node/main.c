@@ -43,6 +43,8 @@ enum { MMAP_THRESHOLD_BYTES = 4 << 20, TRIM_THRESHOLD_BYTES = 16 << 20 };
 /* Bounds on the bytes of commands between snapshots. The minimum is one log segment, the unit of
  * compaction. The maximum is what a node can replay in one second at startup. */
 enum { SNAPSHOT_BYTES_MIN = 8 << 20, SNAPSHOT_BYTES_MAX = 128 << 20 };
+/* The same maximum for a state that is so large that its snapshots are deferred. */
+enum { LOG_BYTES_MAX = 1 << 30 };
 /* Bytes of commands between commit checkpoints. Limits what a restarted node applies in one loop
  * iteration to about 100 ms of work. */
 enum { COMMIT_CHECKPOINT_BYTES = 16 << 20 };
@@ -127,10 +129,10 @@ static void ops_reset(void *arg, const char *reason)
 	node_stop(n, EXIT_STOPPED, reason);
 }
 
-/* Return how many bytes the log may grow between snapshots: one eighth of the disk, within fixed
- * bounds. Together with trailing entries, reserved space and two snapshots of that size, usage
- * stays below half of the disk. */
-static uint64_t snapshot_interval_bytes(const char *data_dir)
+/* Return how many bytes the log may grow between snapshots: one eighth of the disk, up to max.
+ * Together with trailing entries, reserved space and two snapshots of that size, usage stays below
+ * half of the disk. */
+static uint64_t snapshot_interval_bytes(const char *data_dir, uint64_t max)
 {
 	struct statvfs disk;
 	uint64_t bytes;
@@ -140,7 +142,7 @@ static uint64_t snapshot_interval_bytes(const char *data_dir)
 	bytes = (uint64_t)disk.f_blocks * disk.f_frsize / 8;
 	if (bytes < SNAPSHOT_BYTES_MIN)
 		return SNAPSHOT_BYTES_MIN;
-	return bytes < SNAPSHOT_BYTES_MAX ? bytes : SNAPSHOT_BYTES_MAX;
+	return bytes < max ? bytes : max;
 }
 
 static struct core_config build_replica_config(const struct node_config *from,
@@ -153,7 +155,9 @@ static struct core_config build_replica_config(const struct node_config *from,
 	    .heartbeat_ms = from->heartbeat_ms,
 	    .snapshot_threshold = from->snapshot_threshold,
 	    .snapshot_trailing = from->snapshot_trailing,
-	    .snapshot_bytes = snapshot_interval_bytes(from->data_dir),
+	    .snapshot_bytes = snapshot_interval_bytes(from->data_dir, SNAPSHOT_BYTES_MAX),
+	    .log_budget = {.bytes = snapshot_interval_bytes(from->data_dir, LOG_BYTES_MAX),
+	                   .with_store_bytes = budgets.raft_log + budgets.store},
 	    .checkpoint_bytes = COMMIT_CHECKPOINT_BYTES,
 	    .trace = log_enabled(log, LOG_DEBUG),
 	    .request_timeout_us = (int64_t)from->request_timeout_ms * 1000,

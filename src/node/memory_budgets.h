@@ -13,7 +13,9 @@ struct memory_budgets {
 	uint64_t
 	    upstream_buffers; /* incomplete output and unread input of upstreams and commands */
 	uint64_t store;       /* the replicated state, while this node is the leader */
-	uint64_t raft_log;    /* log entries between snapshots, which stay in memory */
+	/* Log entries between snapshots, which stay in memory. They may also use what the state
+	 * leaves of its budget. */
+	uint64_t raft_log;
 };
 
 /* Return the configured budgets. Those set to 0 are derived from memory, the bytes available to the

@@ -108,6 +108,22 @@ def test_resent_batch():
             assert sorted(lab.written()) == list(written), lab.written()
 
 
+def test_repeat_after_response():
+    """an identical request right after the response is a new call, unless it has an Idempotency-Key"""
+    with Cluster(3) as c:
+        payments = pathlib.Path(c.directory, "payments")
+        c.serve({"pay": {"inputSchema": {"type": "object"}, "command": ["sh", "-c", f"echo paid | tee -a {payments}"]}})
+        c.wait_serving()
+        for c.first in c.nodes:
+            wait_until(lambda: c.send("GET", "/readyz").status == 200, 60, "readiness")
+            for headers, runs in ({}, 20), ({"Idempotency-Key": str(c.first.host)}, 1):
+                payments.write_bytes(b"")
+                for _ in range(20):
+                    response = c.post("tools/call", {"name": "pay"}, headers={"Mcp-Session-Id": c.session, **headers})
+                    assert b"paid" in response.read()
+                assert payments.read_bytes() == b"paid\n" * runs
+
+
 def test_resend_after_eviction():
     """a resent call does not run again after later calls evicted its record, by size or by count"""
     with Cluster() as c:

@@ -20,6 +20,10 @@ bool journal_next_by_request_id(struct ipc_session *session, struct bytes_view i
 bool journal_stream_is_active(struct ipc_session session, uint32_t stream,
                               struct journal_event *ret_begin);
 
+/* Return whether a call whose serialized JSON-RPC ID is id has an outcome, but no record of its
+ * delivery. */
+bool journal_awaits_delivery(struct ipc_session session, struct bytes_view id);
+
 /* Select the journal stream for a mutating call from its request digest, and store its ID in *ret.
  * Returns true if the stream already holds this call's journal, meaning that the request is a
  * retry. Delivered and canceled calls match only if the client sent an idempotency key

@@ -285,6 +285,7 @@ struct replica_request {
 	 * number `after`. */
 	void (*on_gap)(struct replica_request *req, uint64_t after);
 	bool deferrable;        /* subject to frontend_defer_session_reads() */
+	bool barrier;           /* for frontend_read_session(); see ipc_request.barrier */
 	struct queue link;      /* this and the following fields are private */
 	struct queue wait_link; /* entry in the status query queue or the retry queue */
 	struct stream_cursor cursor;

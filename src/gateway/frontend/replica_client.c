@@ -95,6 +95,7 @@ void frontend_read_session(struct frontend *f, struct replica_request *req,
 	assert(r != NULL);
 	r->id = *id;
 	r->max = peek_bytes;
+	r->barrier = req->barrier;
 	if (f->defer_reads && req->deferrable) {
 		r->message.next = f->deferred_reads;
 		f->deferred_reads = &r->message;

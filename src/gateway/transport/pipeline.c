@@ -257,7 +257,8 @@ static bool route(struct mcp_request *request)
 	 * request repeats its read, so it fails if the quorum is lost again. */
 	if (request->read && !gateway_catalog_ready(request->gateway))
 		return park(request);
-	return true;
+	return !request->read || request->protocol->repeat_read == NULL ||
+	       !request->protocol->repeat_read(request);
 }
 
 /* Tools and prompts are logged with their prefix. A requested URI may hold a secret, so only what

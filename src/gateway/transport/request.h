@@ -103,6 +103,9 @@ struct protocol_ops {
 	/* PHASE_ROUTE: start the linearizable read with request->lookup. Unlike the other
 	 * functions, it returns false if the request needs no read. */
 	bool (*start_read)(struct mcp_request *request);
+	/* PHASE_ROUTE, once request->read is set: start another read and return true if that one is
+	 * not conclusive. May be NULL. */
+	bool (*repeat_read)(struct mcp_request *request);
 	/* PHASE_DISPATCH: fill in the fields of a new response that this version uses, or NULL. */
 	void (*init_response)(const struct mcp_request *request, struct response *response);
 	/* PHASE_DISPATCH: respond to a request whose target is not in the catalog. */

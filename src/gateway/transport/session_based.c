@@ -102,6 +102,25 @@ static bool start_read(struct mcp_request *request)
 	return true;
 }
 
+/* A mutating request that matches an undelivered call is a resend, unless the record of that
+ * delivery is still on its way into the log. A read after a barrier tells the two apart. */
+static bool repeat_read(struct mcp_request *request)
+{
+	struct buf id;
+	bool matches;
+
+	if (request->lookup.barrier || request->entry == NULL || request->entry->read_only ||
+	    request->stored == NULL || json_object_get(request->root, MCP_IDEMPOTENCY_KEY) != NULL)
+		return false;
+	buf_init(&id, SIZE_MAX);
+	rpc_put_value(&id, request->message.id);
+	matches =
+	    buf_status(&id) == ST_OK && journal_awaits_delivery(*request->stored, buf_view(&id));
+	buf_close(&id);
+	request->lookup.barrier = matches;
+	return matches && start_read(request);
+}
+
 static void send_unresolved(const struct mcp_request *request, struct response *response)
 {
 	response_send_error(response, 200, request->message.id, request->unresolved_code,
@@ -134,6 +153,7 @@ const struct protocol_ops session_based_ops = {
     .check_envelope = check_envelope,
     .authorize = authorize,
     .start_read = start_read,
+    .repeat_read = repeat_read,
     .send_unresolved = send_unresolved,
     .prepare_call = prepare_call,
 };

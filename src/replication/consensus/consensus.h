@@ -66,6 +66,13 @@ struct consensus_ops {
 	void (*trace)(void *arg, int level, const char *text);
 };
 
+/* How far the log may grow, in bytes of commands, while the snapshot of a large store is deferred.
+ * It may always reach a quarter of the store's size, which is all that zeros allow. */
+struct log_budget {
+	uint64_t bytes;            /* bounds disk usage and the time to restart */
+	uint64_t with_store_bytes; /* for the log and the store together; bounds memory */
+};
+
 /* Identity, timeouts and snapshot policy of a Raft node. */
 struct consensus_config {
 	uint64_t raft_id;
@@ -79,6 +86,7 @@ struct consensus_config {
 	/* command bytes between snapshots, of which at most a quarter is retained; 0 disables this
 	 * limit */
 	uint64_t snapshot_bytes;
+	struct log_budget log_budget;
 	/* command bytes applied between commit checkpoints; 0 for no minimum */
 	uint64_t checkpoint_bytes;
 	uint32_t block_bytes; /* chunk bytes fetched per message; 0 means BLOCK_MAX */
@@ -141,6 +149,10 @@ CHECKED enum status consensus_receive(struct consensus *c, uint64_t from_id, con
  * ST_NOT_LEADER, ST_BUSY (too many proposals in flight) and ST_NO_SPACE. */
 CHECKED enum status consensus_propose(struct consensus *c, uint64_t tag, const uint8_t *bytes,
                                       size_t len, uint8_t **ret);
+
+/* Let the command that consensus_propose() has just accepted wait up to DEFERRED_DELAY_MAX_US for
+ * another one, so that they share a commit. Later commands still follow it in the log. */
+void consensus_defer_proposal(struct consensus *c);
 
 /* Submit the pending batch of proposed commands, if any, to Raft as one log entry. */
 void consensus_flush(struct consensus *c);

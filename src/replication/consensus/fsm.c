@@ -186,6 +186,12 @@ static struct inflight_entry *find_inflight(struct consensus *c, raft_index inde
 	return f->index == index && f->n == n && is_leader_in_entry_term(c, f) ? f : NULL;
 }
 
+/* Return the number of commands in the batch that clients are waiting for. */
+static size_t count_awaited(const struct command_batch *b)
+{
+	return b->n == 0 ? 0 : b->n - b->n_deferred;
+}
+
 /* Update the group commit state after f commits, before its clients receive replies. Pipelining
  * clients keep sending during a commit, so waiting for them gains nothing; if that happens
  * repeatedly, suspend waiting for a while. */
@@ -193,11 +199,12 @@ static void group_commit_update(struct consensus *c, const struct inflight_entry
 {
 	struct group_commit *g = &c->group_commit;
 	const int64_t now_us = c->ops.now_us(c->ops.arg);
+	const size_t waiting = count_awaited(&c->batch);
 	int64_t wait_us = now_us - f->submitted_us;
 
 	g->expected = 0;
 	if (f->grouped)
-		g->misses = c->batch.n > f->n / GROUP_COMMIT_MISS_DIVISOR ? g->misses + 1 : 0;
+		g->misses = waiting > f->n_awaited / GROUP_COMMIT_MISS_DIVISOR ? g->misses + 1 : 0;
 	if (g->misses == GROUP_COMMIT_MISSES_MAX) {
 		g->misses = 0;
 		g->cooldown = GROUP_COMMIT_COOLDOWN;
@@ -208,7 +215,7 @@ static void group_commit_update(struct consensus *c, const struct inflight_entry
 	}
 	if (wait_us > GROUP_COMMIT_DELAY_MAX_US)
 		wait_us = GROUP_COMMIT_DELAY_MAX_US;
-	g->expected = f->n + c->batch.n;
+	g->expected = f->n_awaited + waiting;
 	g->deadline_us = now_us + wait_us;
 }
 
@@ -424,6 +431,7 @@ enum status consensus_propose(struct consensus *c, uint64_t tag, const uint8_t *
 	}
 	if (b->n == 0) {
 		b->started_us = c->ops.now_us(c->ops.arg);
+		b->n_deferred = 0;
 		buf_reset(&b->bytes);
 		buf_u32(&b->bytes, (uint32_t)BATCH_VERSION << 24);
 	}
@@ -439,6 +447,12 @@ enum status consensus_propose(struct consensus *c, uint64_t tag, const uint8_t *
 	b->tags[b->n++] = tag;
 	*ret = b->bytes.base + b->bytes.len - len;
 	return ST_OK;
+}
+
+void consensus_defer_proposal(struct consensus *c)
+{
+	assert(count_awaited(&c->batch) > 0);
+	c->batch.n_deferred++;
 }
 
 /* Encode the batch as one log entry, allocated with raft_malloc(). */
@@ -486,6 +500,7 @@ static enum status batch_submit(struct consensus *c)
 	f->grouped = c->group_commit.expected > 0;
 	c->group_commit.expected = 0;
 	f->n = b->n;
+	f->n_awaited = count_awaited(b);
 	memcpy(f->tags, b->tags, b->n * sizeof f->tags[0]);
 	queue_push(&c->inflights, &f->link);
 	c->n_inflight++;
@@ -527,8 +542,11 @@ int64_t batch_deadline_us(const struct consensus *c)
 		return INT64_MAX;
 	if (c->raft.state != RAFT_LEADER)
 		return 0;
+	if (count_awaited(b) == 0)
+		return b->started_us + DEFERRED_DELAY_MAX_US;
 	if (c->n_inflight < GROUP_COMMIT_INFLIGHT)
-		return b->n < c->group_commit.expected ? c->group_commit.deadline_us : 0;
+		return count_awaited(b) < c->group_commit.expected ? c->group_commit.deadline_us
+		                                                   : 0;
 	return b->started_us + GROUP_COMMIT_DELAY_MAX_US;
 }
 

@@ -71,9 +71,10 @@ struct inflight_entry {
 	raft_term term;
 	size_t size; /* entry size in bytes */
 	int64_t submitted_us;
-	bool grouped;    /* group commit was active for this entry */
-	size_t n;        /* number of commands */
-	uint64_t tags[]; /* proposal tag of each command, in order */
+	bool grouped;     /* group commit was active for this entry */
+	size_t n;         /* number of commands */
+	size_t n_awaited; /* those that were not deferred */
+	uint64_t tags[];  /* proposal tag of each command, in order */
 };
 
 /* The outcome of a proposal, queued for delivery after libraft returns. */
@@ -98,6 +99,7 @@ struct command_batch {
 	struct buf bytes;   /* length-prefixed commands; see fsm.c */
 	uint64_t *tags;     /* owned array of BATCH_COMMANDS_MAX proposal tags */
 	size_t n;           /* number of commands */
+	size_t n_deferred;  /* of those; see consensus_defer_proposal() */
 	int64_t started_us; /* time at which the first command was added */
 };
 

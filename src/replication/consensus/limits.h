@@ -24,6 +24,8 @@ enum {
 	GROUP_COMMIT_INFLIGHT = 1,
 	/* Maximum batching delay, so that distant followers do not hold up the next entry. */
 	GROUP_COMMIT_DELAY_MAX_US = 1000,
+	/* How long deferred commands wait for another one. Far below REQUEST_RETRY_US. */
+	DEFERRED_DELAY_MAX_US = 10000,
 	/* Suspend the batching delay after this many consecutive misses, which show that clients
 	 * submit without waiting for replies. */
 	GROUP_COMMIT_MISSES_MAX = 3,
@@ -70,6 +72,10 @@ enum {
 	SNAPSHOTTER_FETCH_GRACE_MS = 5000,
 	/* A snapshot is deferred for at most this multiple of snapshot_threshold entries. */
 	SNAPSHOTTER_DEFER_FACTOR = 16,
+	/* A snapshot waits for a log of this many times the store's size, within its budget. */
+	SNAPSHOTTER_LOG_FACTOR = 2,
+	/* A smaller store is cheap to write, and its deleted data should leave the log early. */
+	SNAPSHOTTER_SMALL_STORE_BYTES = 16 * 1024 * 1024,
 	FETCH_PARTS = 8, /* chunks fetched concurrently */
 	/* Initial time without progress after which a block request is resent. */
 	FETCH_RETRY_MS = 1000,

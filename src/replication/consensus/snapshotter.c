@@ -18,9 +18,26 @@ struct chunk_name manifest_chunk_name(const struct manifest *m, unsigned chunk)
 	return name;
 }
 
-/* The cost of a snapshot grows with the store, so defer it until the log has grown by a quarter of
- * the store size, and while a peer is fetching the current one. The deferral is bounded because it
- * delays log compaction. */
+/* Return the bytes of commands that justify writing the store again. Calls change most chunks, so
+ * a snapshot adds (store size / this amount) to each byte of the log. The log stays in memory,
+ * where it may use what the store leaves of their common budget. */
+static uint64_t deferral_bytes(const struct consensus *c)
+{
+	const uint64_t store = store_bytes(c->store);
+	const struct log_budget *budget = &c->config.log_budget;
+	uint64_t bytes = store * SNAPSHOTTER_LOG_FACTOR;
+
+	if (store < SNAPSHOTTER_SMALL_STORE_BYTES || store >= budget->with_store_bytes)
+		return store / 4;
+	if (bytes > budget->with_store_bytes - store)
+		bytes = budget->with_store_bytes - store;
+	if (bytes > budget->bytes)
+		bytes = budget->bytes;
+	return bytes > store / 4 ? bytes : store / 4;
+}
+
+/* Defer a snapshot until it is worth its cost, and while a peer is fetching the current one. The
+ * deferral is bounded because it delays log compaction. */
 static bool should_snapshot(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
@@ -31,7 +48,7 @@ static bool should_snapshot(struct consensus *c)
 		return true;
 	if (p->last_request_ms != 0 && now_ms - p->last_request_ms < SNAPSHOTTER_FETCH_GRACE_MS)
 		return false;
-	return p->applied_bytes >= store_bytes(c->store) / 4;
+	return p->applied_bytes >= deferral_bytes(c);
 }
 
 /* Return the number of log entries to retain after a snapshot: about a quarter of snapshot_bytes at

@@ -182,6 +182,7 @@ enum status core_start_consensus(struct core *c, bool bootstrap, const char **re
 	    .snapshot_threshold = c->config.snapshot_threshold,
 	    .snapshot_trailing = c->config.snapshot_trailing,
 	    .snapshot_bytes = c->config.snapshot_bytes,
+	    .log_budget = c->config.log_budget,
 	    .checkpoint_bytes = c->config.checkpoint_bytes,
 	    .block_bytes = c->config.block_bytes,
 	    .seed = c->ops.random(c->ops.arg),

@@ -108,8 +108,9 @@ struct core_config {
 	unsigned snapshot_trailing;
 	uint64_t snapshot_bytes;   /* command bytes between snapshots; 0 to count only entries */
 	uint64_t checkpoint_bytes; /* command bytes between commit checkpoints */
-	uint32_t block_bytes;      /* snapshot bytes fetched per message; 0 for the maximum */
-	bool trace; /* emit Raft trace events, at the cost of formatting each message */
+	struct log_budget log_budget;
+	uint32_t block_bytes; /* snapshot bytes fetched per message; 0 for the maximum */
+	bool trace;           /* emit Raft trace events, at the cost of formatting each message */
 	int64_t request_timeout_us;
 	int64_t consistency_interval_us; /* time between checks; 0 for on demand only */
 	int64_t scrub_period_us;         /* time to scrub the whole store; 0 disables it */

@@ -70,9 +70,12 @@ static enum status propose_with_timestamp(struct core *c, const struct proposal 
 		consensus_flush(c->consensus); /* a digest checkpoint must start a log entry, so
 		                                  that the preceding state has an index */
 	st = consensus_propose(c->consensus, (uint64_t)(uintptr_t)p, bytes, len, &proposed);
-	if (st == ST_OK)
-		command_stamp_time(proposed, core_log_ms(c), c->ops.wall_ms(c->ops.arg));
-	return st;
+	if (st != ST_OK)
+		return st;
+	command_stamp_time(proposed, core_log_ms(c), c->ops.wall_ms(c->ops.arg));
+	if (command_is_deferrable(bytes, len))
+		consensus_defer_proposal(c->consensus);
+	return ST_OK;
 }
 
 void core_propose(struct core *c, const struct requester *from, const uint8_t *bytes, size_t len)

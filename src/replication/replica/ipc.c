@@ -484,6 +484,7 @@ void ipc_server_free(struct ipc_server *server)
 enum { SESSION_REPLY_MAX = 16 << 20 }; /* reply size limit, including the requested keys */
 
 struct session_read {
+	struct state_write barrier;
 	struct state_query read;
 	struct ipc_server *server;
 	struct ipc_request *request; /* owned */
@@ -613,6 +614,17 @@ static void on_read_done(struct state_query *op, enum status st)
 	free(r);
 }
 
+/* The read is valid even if the write has failed, as it does on a full disk. */
+static void on_barrier_done(struct state_write *write, enum status st,
+                            const struct store_reply *reply)
+{
+	struct session_read *r = CONTAINER_OF(write, struct session_read, barrier);
+
+	(void)st;
+	(void)reply;
+	state_read(r->server->state, &r->read);
+}
+
 static void ipc_handle_session(struct ipc_server *server, struct ipc_request *request)
 {
 	struct session_read *r = calloc(1, sizeof *r);
@@ -626,8 +638,13 @@ static void ipc_handle_session(struct ipc_server *server, struct ipc_request *re
 	r->request = request;
 	r->read.on_read = encode_session;
 	r->read.done = on_read_done;
+	r->barrier.id = request->id;
+	r->barrier.done = on_barrier_done;
 	buf_init(&r->payload, SESSION_REPLY_MAX);
-	state_read(server->state, &r->read);
+	if (request->barrier)
+		state_barrier(server->state, &r->barrier);
+	else
+		state_read(server->state, &r->read);
 }
 
 /* --- Decoding -------------------------------------------------------------------------------- */

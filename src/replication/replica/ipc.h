@@ -53,6 +53,7 @@ struct ipc_request {
 	 * owner more time; see state_process_is_alive(). */
 	uint64_t owner;
 	int64_t owner_grace_us;
+	bool barrier;          /* IPC_SESSION: read after a state_barrier(), which costs a commit */
 	bool require_stream;   /* IPC_FOLLOW: reply with IPC_CLOSED if the stream does not exist */
 	bool wait_for_session; /* IPC_FOLLOW: wait for it; a restarted stream is IPC_TRIMMED */
 	size_t len;

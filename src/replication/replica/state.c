@@ -346,6 +346,12 @@ void state_claim(struct state *s, struct state_write *c)
 	submit_command(c);
 }
 
+void state_barrier(struct state *s, struct state_write *c)
+{
+	command_touch(begin_command(s, c), &c->head, &c->id, 1);
+	submit_command(c);
+}
+
 void state_append(struct state *s, struct state_write *c, uint64_t stream, uint64_t keep,
                   struct bytes_view event)
 {

@@ -114,6 +114,10 @@ void state_delete(struct state *s, struct state_write *c);
  * epoch, which fences the previous owner. */
 void state_claim(struct state *s, struct state_write *c);
 
+/* Mark session c->id as used, with a command of its own. When c->done() reports ST_OK, the writes
+ * that the leader received earlier are committed too, including deferrable ones. */
+void state_barrier(struct state *s, struct state_write *c);
+
 /* Append an event to a stream of session c->id, retaining only the newest `keep` events, or all if
  * keep is 0. The result passed to c->done() has the event's number in its detail field. */
 void state_append(struct state *s, struct state_write *c, uint64_t stream, uint64_t keep,

@@ -330,6 +330,15 @@ size_t command_strip_lifetime(uint8_t *bytes, size_t len)
 	return len - LIFETIME_BYTES;
 }
 
+bool command_is_deferrable(const uint8_t *bytes, size_t len)
+{
+	struct parse_error fault;
+	struct command cmd;
+
+	return command_decode(bytes, len, &cmd, &fault) == ST_OK &&
+	       cmd.head.lifetime.kind == LIFETIME_EXPENDABLE;
+}
+
 uint64_t command_upgrade_version(const uint8_t *bytes, size_t len)
 {
 	struct command cmd;

@@ -579,6 +579,39 @@ TEST(group_commit_waits_at_most_one_commit_latency)
 	rc_close(&rc);
 }
 
+static uint64_t propose_deferred(unsigned leader)
+{
+	enum status st;
+	const uint64_t tag = rc_create_session(&rc, leader, 0, &st);
+
+	assert_int_equal(st, ST_OK);
+	consensus_defer_proposal(rc.nodes[leader].consensus);
+	consensus_flush_if_due(rc.nodes[leader].consensus);
+	return tag;
+}
+
+TEST(deferred_command_shares_next_commit_or_commits_alone)
+{
+	const unsigned leader = start_three_nodes(40);
+	const struct consensus *c = rc.nodes[leader].consensus;
+	uint64_t deferred = propose_deferred(leader);
+	uint64_t next;
+
+	rc.now_us += GROUP_COMMIT_DELAY_MAX_US;
+	consensus_flush_if_due(rc.nodes[leader].consensus);
+	next = propose_batch(leader, 1);
+	run_until_completed(next);
+	assert_true(index_of(deferred) == index_of(next));
+
+	/* Group commit expects no follow-up for the deferred command. */
+	next = propose_batch(leader, 1);
+	deferred = propose_deferred(leader);
+	assert_true(consensus_deadline_us(c) <= rc.now_us + DEFERRED_DELAY_MAX_US);
+	run_until_completed(deferred);
+	assert_true(index_of(deferred) > index_of(next));
+	rc_close(&rc);
+}
+
 /* Open-loop load: commands arrive at a fixed rate per commit, so delaying a flush never makes the
  * batch larger. */
 TEST(group_commit_stops_waiting_under_open_loop_load)
@@ -621,6 +654,7 @@ int main(void)
 	    cmocka_unit_test(commands_are_batched_briefly_while_entry_is_in_flight),
 	    cmocka_unit_test(group_commit_waits_for_follow_up_commands),
 	    cmocka_unit_test(group_commit_waits_at_most_one_commit_latency),
+	    cmocka_unit_test(deferred_command_shares_next_commit_or_commits_alone),
 	    cmocka_unit_test(group_commit_stops_waiting_under_open_loop_load),
 	    cmocka_unit_test(leader_failover_time_is_bounded),
 	    cmocka_unit_test(failover_time_is_bounded_on_slow_links),

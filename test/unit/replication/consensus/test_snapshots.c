@@ -6,6 +6,7 @@
 #include "replication/consensus/limits.h"
 #include "replication/consensus/wire.h"
 #include "replication/consensus/wire_chunk.h"
+#include "replication/store/command.h"
 #include "replication/store/snapshot.h"
 #include "replication/store/store.h"
 #include "testing.h"
@@ -422,6 +423,65 @@ TEST(fast_log_growth_speeds_up_snapshot)
 	rc_close(&rc);
 }
 
+enum { MIB = 1 << 20, LARGE_KEYS = 320, LARGE_STORE_MIB = LARGE_KEYS * INLINE_VALUE_MAX / MIB };
+
+/* Write one of LARGE_KEYS values in session 1 of a single node. */
+static void put_large_value(struct raft_cluster *rc, unsigned number)
+{
+	static const uint8_t value[INLINE_VALUE_MAX];
+	const struct command_header head = {.origin = {77, number + 1}, .now_ms = 1};
+	const struct session_id id = rc_session_id(1);
+	const unsigned name = number % LARGE_KEYS;
+	const struct command_key key = {.bytes = (const uint8_t *)&name, .len = sizeof name};
+	const uint64_t tag = rc->next_tag++;
+	uint8_t *proposed;
+	struct buf b;
+
+	buf_init(&b, COMMAND_MAX);
+	command_put(&b, &head, &id, &key, value, sizeof value);
+	memset(&rc->outcomes[tag % RC_TAGS], 0, sizeof rc->outcomes[0]);
+	assert_int_equal(consensus_propose(rc->nodes[0].consensus, tag, b.base, b.len, &proposed),
+	                 ST_OK);
+	buf_close(&b);
+	assert_true(rc_wait(rc, tag, 2000));
+}
+
+/* Return the MiB of commands between two snapshots of a store of LARGE_STORE_MIB. */
+static uint64_t snapshot_interval_mib(uint64_t log_mib, uint64_t with_store_mib)
+{
+	const struct consensus_snapshot_stats *stats;
+	struct raft_cluster rc;
+	uint64_t previous = 0;
+	uint64_t entries;
+	unsigned n = 0;
+
+	rc_init(&rc, 1, 10);
+	rc.config.snapshot_threshold = 64;
+	rc.config.snapshot_trailing = 5;
+	rc.config.log_budget = (struct log_budget){log_mib * MIB, with_store_mib * MIB};
+	rc_start_all(&rc);
+	assert_true(rc_run_until(&rc, rc_has_leader, 0, 5000));
+	create_sessions(&rc, 1, 1);
+	stats = consensus_get_snapshot_stats(rc.nodes[0].consensus);
+	while (previous <= LARGE_KEYS || stats->index == previous) {
+		assert_true(n < 8 * LARGE_KEYS);
+		previous = stats->index;
+		put_large_value(&rc, n++);
+		rc_run_ms(&rc, 10);
+	}
+	entries = stats->index - previous;
+	rc_close(&rc);
+	return entries * INLINE_VALUE_MAX / MIB;
+}
+
+TEST(snapshot_of_large_store_is_deferred_within_log_budget)
+{
+	assert_int_equal(snapshot_interval_mib(100, 100), SNAPSHOTTER_LOG_FACTOR * LARGE_STORE_MIB);
+	assert_in_range(snapshot_interval_mib(12, 100), 11, 12);
+	assert_in_range(snapshot_interval_mib(100, LARGE_STORE_MIB + 10), 9, 10);
+	assert_int_equal(snapshot_interval_mib(100, LARGE_STORE_MIB - 1), LARGE_STORE_MIB / 4);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -439,6 +499,7 @@ int main(void)
 	    cmocka_unit_test(invalid_chunk_ranges_are_rejected),
 	    cmocka_unit_test(snapshot_writes_are_throttled),
 	    cmocka_unit_test(fast_log_growth_speeds_up_snapshot),
+	    cmocka_unit_test(snapshot_of_large_store_is_deferred_within_log_budget),
 	};
 
 	return RUN_TESTS(tests);
