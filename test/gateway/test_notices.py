@@ -212,4 +212,4 @@ def test_legacy_sse_is_bounded():
             return node.eval(f'case erlmcp_session:replay(<<"{client.session}">>, 1, {len(messages) - 1}) of '
                              '{ok, _} -> stored; {error, _} -> gone end.')
         assert "stored" in replay()
-        wait_until(lambda: "gone" in replay(), WAIT_TIMEOUT_S, "the response is trimmed")
+        wait_until(lambda: "gone" in replay(), 75 + WAIT_TIMEOUT_S, "the response is trimmed")

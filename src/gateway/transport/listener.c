@@ -13,6 +13,7 @@
 #include "gateway/frontend/frontend.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "lib/net/limits.h"
 #include "mcp/selection.h"
 #include "upstream/catalog.h"
 
@@ -428,21 +429,25 @@ static void on_trimmed(struct state_write *write, enum status st, const struct s
 }
 
 /* HTTP+SSE responses are stored so that any node can deliver them, and would otherwise take the
- * room of new calls for minutes. Those that were sent before the previous scan are removed, since
- * the connection has outlasted them. */
+ * room of new calls for minutes. They are removed once the connection has outlasted them by more
+ * than it takes to detect a dead client. */
 static void trim_delivered(struct change_listener *listener)
 {
-	struct state_write *write = listener->trim_through == 0 ? NULL : calloc(1, sizeof *write);
+	enum { SCANS = sizeof listener->trim_through / sizeof listener->trim_through[0] };
+	uint64_t *through = listener->trim_through;
+	struct state_write *write = through[0] == 0 ? NULL : calloc(1, sizeof *write);
 
+	_Static_assert(SCANS * (REFRESH_SCAN_US / 1000) > NET_CLIENT_USER_TIMEOUT_MS, "see above");
 	if (write != NULL) {
 		write->id = listener->cursor.session;
 		write->done = on_trimmed;
 		state_trim(frontend_state(listener->gateway->frontend), write, MCP_STREAM_SESSION,
-		           listener->trim_through);
+		           through[0]);
 	}
-	listener->trim_through = 0;
+	memmove(through, through + 1, (SCANS - 1) * sizeof *through);
+	through[SCANS - 1] = 0;
 	if (listener->response->names_session && listener->delivered_bytes >= TRIM_BYTES_MIN) {
-		listener->trim_through = listener->cursor.after;
+		through[SCANS - 1] = listener->cursor.after;
 		listener->delivered_bytes = 0;
 	}
 }

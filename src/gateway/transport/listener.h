@@ -33,7 +33,8 @@ struct change_listener {
 	json_t *changed_uris;                /* set of changed targets to report; may be NULL */
 	struct replica_request session_read; /* keeps the session alive; reads subscriptions */
 	int64_t refreshed_us;
-	uint64_t trim_through; /* last event to trim at the next scan, or 0 */
+	/* The last event to trim at each of the next scans, or 0. */
+	uint64_t trim_through[4];
 	json_t *targets; /* subscriptions_put_target() of each URI in filter; owned; may be NULL */
 	struct notice_group notices; /* subscriptions on their way to instances */
 	int64_t restore_us;          /* when to send the subscriptions again, or 0 */
