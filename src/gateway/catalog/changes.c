@@ -13,14 +13,17 @@
 #include "replication/replica/changes.h"
 #include "upstream/catalog.h"
 
+enum { PLACEHOLDER_INTERVAL_US = 5000000 };
+
 struct catalog_changes {
 	struct gateway *gateway;
 	const struct change_observer *observer;
 	struct replica_request read; /* follows the cluster-wide stream */
 	struct stream_cursor cursor;
 	struct change_queue pending;
-	bool has_content; /* a pending change is a notification, which must be sealed */
-	bool publishing;  /* an append is in flight */
+	bool has_content;  /* a pending change is a notification, which must be sealed */
+	bool publishing;   /* an append is in flight */
+	int64_t resume_us; /* monotonic time before which nothing is published */
 };
 
 enum status catalog_changes_new(struct gateway *gw, const struct change_observer *observer)
@@ -83,9 +86,13 @@ static void take_pending(struct gateway *gw, struct buf *event)
 	buf_init(&plain, SIZE_MAX);
 	if (changes->has_content && sealing_is_required(gw)) {
 		change_queue_take(&changes->pending, &plain);
-		/* Without a key, readers only learn that they have missed something. */
-		if (!message_seal(gw, &changes_session, SEAL_COMPATIBLE, buf_view(&plain), event))
+		/* Without a key, readers only learn that they have missed something. That makes all
+		 * of them resynchronize, so it must be rare. */
+		if (!message_seal(gw, &changes_session, SEAL_COMPATIBLE, buf_view(&plain), event)) {
 			buf_printf(event, SEALED_PLACEHOLDER);
+			changes->resume_us =
+			    frontend_now_us(gw->frontend) + PLACEHOLDER_INTERVAL_US;
+		}
 	} else {
 		change_queue_take(&changes->pending, event);
 	}
@@ -98,7 +105,9 @@ static void publish_next(struct gateway *gw)
 {
 	struct append *append;
 
-	if (gw->changes->publishing || gw->closing || change_queue_is_empty(&gw->changes->pending))
+	if (gw->changes->publishing || gw->closing ||
+	    change_queue_is_empty(&gw->changes->pending) ||
+	    frontend_now_us(gw->frontend) < gw->changes->resume_us)
 		return;
 	append = calloc(1, sizeof *append);
 	if (append == NULL)
