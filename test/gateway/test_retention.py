@@ -23,6 +23,7 @@ pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 VERSION = "2025-11-25"
 RESULT_BYTES = 100000
 RETENTION_S = 300
+TASKS = {"command": "python3", "args": [server_path("task_server.py"), "session"], "prefix": "", "state": "user"}
 
 
 def cluster(budget, timeout=300, **servers):
@@ -114,11 +115,24 @@ def test_undelivered_results():
         assert set(busy.effects(lab).values()) == {1}
 
 
+def test_discarded_task_result():
+    """a task stays completed after its fetched result has made room for others"""
+    with cluster("32M", tasks=TASKS) as lab:
+        lab.settings["ERLMCP_PRINCIPAL_STATE_BYTES_MAX"] = "1M"
+        user = team.User(lab.serve("busy", "tasks").nodes[0], "alice").initialize()
+        name = "a" * RESULT_BYTES
+        task = user.request("tools/call", name="job", arguments={"name": name}, task={})["result"]["task"]["taskId"]
+        assert name in str(user.request("tasks/result", taskId=task))
+        for number in range(12):
+            user.call("write", tag=f"tag{number}", bytes=RESULT_BYTES)
+        assert "has since been discarded" in str(user.request("tasks/result", taskId=task))
+        assert user.request("tasks/get", taskId=task)["result"]["status"] == "completed"
+
+
 @pytest.mark.thorough
 def test_expiry():
     """the data of a call is deleted after its retention, however it ended and whatever became of its node"""
-    tasks = {"command": "python3", "args": [server_path("task_server.py"), "session"], "prefix": "", "state": "user"}
-    with cluster("256M", timeout=8, tasks=tasks) as lab:
+    with cluster("256M", timeout=8, tasks=TASKS) as lab:
         first, second, third = lab.serve("busy", "tasks").nodes
         alice, bob = (team.create_key(first, name) for name in ("alice", "bob"))
         staying, restarted, sessionless = (Caller(node, version, key=key) for node, version, key in (

@@ -187,6 +187,7 @@ struct gateway_call {
 	uint64_t outcome_event;        /* number of the latest END or COMPLETED event read */
 	uint64_t appended_outcome;     /* number of the one that this object has written, or 0 */
 	bool journal_deleted;          /* it was evicted before the call was done here */
+	bool result_discarded;         /* the store has cut its response for lack of room */
 	bool undecryptable;            /* this node could not unseal its response or input */
 	unsigned pending_writes;       /* journal appends in flight */
 };

@@ -414,6 +414,7 @@ static struct task_status status_of(const struct gateway_call *call)
 	                             .started_ms = call->journal.started_ms,
 	                             .updated_ms = call->journal.updated_ms,
 	                             .ended = call->journal.ended,
+	                             .discarded = call->result_discarded,
 	                             .sealed = call->journal.sealed,
 	                             .response = end == NULL ? NULL : load_members(end),
 	                             .message = status_message(call),

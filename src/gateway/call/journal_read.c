@@ -175,6 +175,7 @@ static void apply_later_event(struct gateway_call *call, struct journal_event e,
                               struct buf *plain)
 {
 	if (e.type == JOURNAL_END && e.payload.len == 0) {
+		call->result_discarded = unsealed;
 		gateway_call_put_tool_error(
 		    call,
 		    !unsealed

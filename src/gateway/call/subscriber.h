@@ -41,6 +41,7 @@ struct task_status {
 	int64_t started_ms;     /* Unix time */
 	int64_t updated_ms;     /* Unix time */
 	bool ended;             /* it has a response, or was canceled */
+	bool discarded;         /* the response only says that the result is no longer stored */
 	bool sealed;            /* input responses must be sealed */
 	json_t *response;       /* JSON-RPC response, or NULL */
 	json_t *message;        /* the provider's description of the status, or NULL */

@@ -79,7 +79,7 @@ json_t *task_describe(const struct gateway *gw, const struct task_status *status
 	const char *name = status->awaits_input ? "input_required" : "working";
 	json_t *message = NULL;
 
-	if (status->response != NULL &&
+	if (status->response != NULL && !status->discarded &&
 	    (result == NULL || mcp_result_is_error(payload_bytes(result)))) {
 		name = "failed";
 		message = describe_failure(status->response);
