@@ -7,6 +7,7 @@
 #include "node/node_internal.h"
 #include "node/status_json.h"
 #include "node/upstreams_json.h"
+#include "replication/replica/core_clock.h"
 #include "upstream/upstream.h"
 
 static void on_stop(void *arg, const char *reason)
@@ -60,11 +61,18 @@ static uint64_t on_update_upstream(void *arg, const char *name)
 	return n->upstream_set == NULL ? 0 : upstream_set_request_update(n->upstream_set, name);
 }
 
+static int64_t agreed_wall_ms(void *arg)
+{
+	const int64_t offset_us = core_agreed_wall_offset_us(((const struct node *)arg)->core);
+
+	return offset_us == 0 ? node_wall_ms(NULL) : (node_now_us(NULL) + offset_us) / 1000;
+}
+
 void node_init_api(struct node *n)
 {
 	static const struct api_host_ops ops = {
 	    .now_us = node_now_us,
-	    .wall_ms = node_wall_ms,
+	    .wall_ms = agreed_wall_ms,
 	    .random = node_random,
 	    .stop = on_stop,
 	    .abandon_cluster = on_abandon_cluster,

@@ -21,16 +21,19 @@ DAY_S = 86400
 
 
 class Cluster(SignInCluster):
-    """The last node's wall clock can be changed at run time (wallclock.c)."""
+    """The wall clock of the last node, and that of the others, can be changed at run time (wallclock.c)."""
 
     def __init__(self):
         super().__init__(3, words=python("words", state="user", env={"TOKEN": "${user:secret}"}))
         self.healthy, self.wrong = self.nodes[0], self.nodes[2]
-        self.clock = write_private(os.path.join(self.directory, "clock"), "0")
-        self.wrong.settings.update(LD_PRELOAD=os.path.join(self.build, "test/lab/libwallclock.so"), WALLCLOCK=self.clock)
+        self.set_clock(0)
+        for node in self.nodes:
+            node.settings.update(LD_PRELOAD=os.path.join(self.build, "test/lab/libwallclock.so"),
+                                 WALLCLOCK=os.path.join(self.directory, "clock" if node is self.wrong else "clocks"))
 
-    def set_clock(self, seconds):
-        write_private(self.clock, str(seconds))
+    def set_clock(self, seconds, others=0):
+        write_private(os.path.join(self.directory, "clock"), str(seconds))
+        write_private(os.path.join(self.directory, "clocks"), str(others))
 
     def rows(self, table):
         return Metrics(self.healthy).value("erlmcp_limit_in_use", limit=f"table_{table}_rows")
@@ -49,11 +52,13 @@ def lab_fixture(cluster):
 
 
 def test_clock_ahead_deletes_nothing(lab):
-    """a node that is a month ahead refuses logins, but deletes and overwrites nobody's"""
+    """a node that is a month ahead accepts logins and codes, and deletes and overwrites nobody's"""
     clients, browser = [Client(lab, f"user{i}").redeem() for i in range(3)], lab.sign_in("alice")
     other, leaver = CookieBrowser(lab, "alice"), Client(lab, "leaver").redeem()
+    pending = Client(lab, "pending")
     lab.set_clock(31 * DAY_S)
-    assert clients[0].user(lab.wrong).post("tools/list").status == 401 and clients[0].try_refresh(lab.wrong).status == 400
+    assert clients[0].user(lab.wrong).initialize() and clients[0].keep(clients[0].try_refresh(lab.wrong))
+    assert pending.try_redeem(lab.wrong).status == 200
     url = "/sign-in"
     for _ in range(3):  # up to the callback, which writes the row of alice's browser sessions although it looks expired
         url = other.open(url, node=lab.wrong, follow=False).location
@@ -76,6 +81,45 @@ def test_refresh_through_a_wrong_clock(lab, seconds):
     assert response.status == 200 and response.headers["Date"][:16] != email.utils.formatdate()[:16]
     client.keep(client.try_refresh(lab.healthy))
     assert client.user(lab.healthy).initialize() and client.try_refresh(lab.healthy).status == 200
+
+
+def test_clock_behind_accepts_nothing_that_has_expired(lab):
+    """credentials expire by the majority's clock, also at a node that is behind, and that deletes nothing"""
+    client, browser = Client(lab, "dave").redeem(), lab.sign_in("dave")
+    key = team.create_key(lab.healthy, "robot", expires="1d")
+
+    def statuses():
+        return [client.user(lab.wrong).post("tools/list").status, client.user(lab.wrong, key).post("tools/list").status,
+                browser.open("/account", node=lab.wrong, follow=False).status]
+
+    valid = statuses()
+    assert 401 not in valid and valid[2] == 200
+    lab.set_clock(0, others=31 * DAY_S)
+    wait_until(lambda: statuses() == [401, 401, 303], WAIT_TIMEOUT_S, "the node refuses all three")
+    assert client.try_refresh(lab.wrong).status == 400
+    lab.set_clock(0)
+    wait_until(lambda: statuses() == valid, WAIT_TIMEOUT_S, "the node accepts them again")
+
+
+def test_split_clocks(lab):
+    """with evenly split clocks, a node keeps the time that was last agreed, or responds with 503 if it has none"""
+    client = Client(lab, "erin").redeem()
+    lab.nodes[1].kill9()
+    wait_until(lambda: Metrics(lab.wrong).value("erlmcp_reachable_members") == 2, WAIT_TIMEOUT_S, "two clocks are left")
+    lab.wait_serving(lab.healthy, lab.wrong)
+    lab.set_clock(20 * DAY_S)
+    client.keep(client.try_refresh(lab.wrong))
+    lab.wrong.kill9()
+    lab.wrong.start()
+    lab.wait_serving(lab.healthy, lab.wrong)
+    assert client.try_refresh(lab.wrong).status == 503 and client.user(lab.wrong).post("tools/list").status == 503
+    assert client.user(lab.healthy).initialize()
+    lab.nodes[1].start()
+    lab.wait_serving()
+    lab.set_clock(7200, others=7200)
+    wait_until(lambda: client.statuses() == {401}, WAIT_TIMEOUT_S, "the access token has expired after two hours")
+    lab.set_clock(0)
+    wait_until(lambda: not client.statuses() & {401, 503}, WAIT_TIMEOUT_S, "every node has the right time")
 
 
 def test_one_user_cannot_take_the_write_slots(lab):

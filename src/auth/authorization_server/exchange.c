@@ -298,6 +298,10 @@ static enum exchange_action decide(struct exchange *exchange, const struct table
 	(void)snprintf(exchange->user, sizeof exchange->user, "%s", login->user);
 	if (login->claim_id == exchange->claim_id)
 		return settle_claim(exchange, row, now_ms);
+	/* Repeat STEP_CONFIRM, unless a later refresh has started the grace period. */
+	if (exchange->outcome == OUTCOME_ISSUED &&
+	    exchange->tokens.expires_ms == login_access_expiry(login, newest_generation(login)))
+		return send_tokens(exchange, row, now_ms);
 	if (exchange->outcome != OUTCOME_UNDECIDED)
 		return EXCHANGE_DONE;
 	mismatch = find_mismatch(login, request, &hashes);
@@ -330,6 +334,9 @@ static enum exchange_action handle_failure(struct exchange *exchange, enum statu
 	if (st == ST_BUSY && exchange->submit.action == TABLE_PUT &&
 	    exchange->outcome == OUTCOME_UNDECIDED &&
 	    now_ms - exchange->started_ms < EXCHANGE_WAIT_MS)
+		return EXCHANGE_WAIT;
+	if (st == ST_BUSY && exchange->outcome == OUTCOME_ISSUED &&
+	    now_ms - exchange->started_ms < SETTLE_MAX_MS)
 		return EXCHANGE_WAIT;
 	exchange->has_claimed |= exchange->step == STEP_CLAIM && st == ST_UNKNOWN;
 	(void)finish(exchange, OUTCOME_UNAVAILABLE, status_text(st));

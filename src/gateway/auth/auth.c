@@ -18,6 +18,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
+#include "gateway/frontend/tables.h"
 #include "lib/http/forwarding.h"
 #include "replication/table/mirror.h"
 
@@ -231,7 +232,7 @@ static enum auth_result verify_login_token(struct authentication *a,
 {
 	const struct table_mirror *logins = auth_logins(a->gateway);
 	const struct table_row *row =
-	    table_mirror_find(logins, token->id, frontend_wall_ms(a->gateway->frontend));
+	    table_mirror_find(logins, token->id, frontend_agreed_wall_ms(a->gateway->frontend));
 	enum status st = logins->lost ? ST_NOMEM : ST_REFUSED;
 	struct login login;
 	json_t *identity;

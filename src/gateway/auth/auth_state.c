@@ -142,8 +142,8 @@ const json_t *auth_find_provider_user(const struct gateway *gw, const char *user
 {
 	struct table_mirror *users = &gw->auth->provider_users;
 
-	return table_mirror_decoded(users,
-	                            table_mirror_find(users, user, frontend_wall_ms(gw->frontend)));
+	return table_mirror_decoded(
+	    users, table_mirror_find(users, user, frontend_agreed_wall_ms(gw->frontend)));
 }
 
 /* Stored secrets go by name, so a token from another issuer or for another subject must not carry
@@ -155,8 +155,8 @@ static bool is_name_taken(const struct authentication *a)
 	const char *owner;
 
 	if (a->caller.identity.key_id != NULL || gw->config.oauth_shares_names ||
-	    table_mirror_find(&gw->auth->provider_users, user, frontend_wall_ms(gw->frontend)) ==
-	        NULL)
+	    table_mirror_find(&gw->auth->provider_users, user,
+	                      frontend_agreed_wall_ms(gw->frontend)) == NULL)
 		return false;
 	owner = json_string_value(json_object_get(auth_find_provider_user(gw, user), "principal"));
 	return owner == NULL || strcmp(owner, a->caller.principal) != 0;
@@ -231,7 +231,8 @@ static bool is_account_blocked(const struct gateway *gw, const char *principal, 
 static bool is_blocked(const struct gateway *gw, const char *principal, const char *user,
                        bool has_key)
 {
-	return table_mirror_find(&gw->auth->blocks, user, frontend_wall_ms(gw->frontend)) != NULL ||
+	return table_mirror_find(&gw->auth->blocks, user, frontend_agreed_wall_ms(gw->frontend)) !=
+	           NULL ||
 	       (!has_key && is_account_blocked(gw, principal, user));
 }
 
@@ -239,11 +240,15 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 {
 	const struct auth_state *s = a->gateway->auth;
 	const struct user_identity caller = a->caller.identity;
-	const int64_t now_ms = frontend_wall_ms(a->gateway->frontend);
+	const int64_t now_ms = frontend_agreed_wall_ms(a->gateway->frontend);
 
 	if (s->keys.lost || s->blocks.lost || s->provider_users.lost ||
 	    (caller.login_id != NULL && s->logins.lost)) {
 		a->reason = status_text(ST_NOMEM);
+		return LAPSE_UNVERIFIABLE;
+	}
+	if (caller.expires_ms != 0 && !frontend_clocks_agree(a->gateway->frontend)) {
+		a->reason = "the members have not agreed on the time: check their clocks";
 		return LAPSE_UNVERIFIABLE;
 	}
 	if (caller.key_id != NULL && table_mirror_find(&s->keys, caller.key_id, now_ms) == NULL) {
@@ -296,7 +301,7 @@ static bool is_unverifiable(const struct gateway *gw)
 /* Ending one request may end others, so the list is consumed rather than traversed. */
 static void recheck_open_requests(struct gateway *gw)
 {
-	const int64_t earliest_ms = frontend_wall_ms(gw->frontend) + RECHECK_INTERVAL_MS;
+	const int64_t earliest_ms = frontend_agreed_wall_ms(gw->frontend) + RECHECK_INTERVAL_MS;
 	const bool unverifiable = is_unverifiable(gw);
 	struct auth_state *s = gw->auth;
 	struct queue unchecked;
@@ -351,8 +356,8 @@ enum status auth_find_key(struct gateway *gw, const char *id, const struct known
 
 	if (keys->lost)
 		return ST_NOMEM;
-	*ret =
-	    table_mirror_decoded(keys, table_mirror_find(keys, id, frontend_wall_ms(gw->frontend)));
+	*ret = table_mirror_decoded(
+	    keys, table_mirror_find(keys, id, frontend_agreed_wall_ms(gw->frontend)));
 	return ST_OK;
 }
 
@@ -604,6 +609,6 @@ void auth_state_tick(struct gateway *gw)
 	if (frontend_is_serving(gw->frontend))
 		gw->auth->serving_us = frontend_now_us(gw->frontend);
 	if (!queue_empty(&gw->auth->open) &&
-	    (frontend_wall_ms(gw->frontend) >= gw->auth->recheck_ms || is_unverifiable(gw)))
+	    (frontend_agreed_wall_ms(gw->frontend) >= gw->auth->recheck_ms || is_unverifiable(gw)))
 		recheck_open_requests(gw);
 }

@@ -15,6 +15,7 @@
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
+#include "gateway/frontend/tables.h"
 #include "lib/http/io/pool.h"
 #include "lib/os/async_writer.h"
 #include "lib/os/atomic_file.h"
@@ -337,7 +338,7 @@ enum auth_result oauth_verify(struct authentication *a, struct http_text token)
 {
 	struct resource_server *s = a->gateway->config.oauth;
 	const struct token_context context = {s->settings, s->refresh.keys,
-	                                      frontend_wall_ms(s->frontend)};
+	                                      frontend_agreed_wall_ms(s->frontend)};
 	const struct bytes_view text = {(const uint8_t *)token.at, token.len};
 	const struct oauth_token *valid;
 	const enum status st = token_cache_validate(s->tokens, &context, text, &valid, &a->reason);

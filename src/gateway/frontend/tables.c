@@ -140,7 +140,7 @@ void frontend_tables_execute(struct frontend *f, struct ipc_request *message)
 	request.key = (const char *)message->bytes + sizeof request;
 	request.value.at = (const uint8_t *)request.key + strlen(request.key) + 1;
 	*pending = (struct table_reply){f, message->ticket, request.action != TABLE_GET};
-	table_submit(f->config.tables, &request, f->ops.wall_ms(f->ops.arg), on_request_done,
+	table_submit(f->config.tables, &request, frontend_agreed_wall_ms(f), on_request_done,
 	             pending);
 	free(message);
 }

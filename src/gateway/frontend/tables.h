@@ -22,12 +22,12 @@ CHECKED enum status frontend_table_result(const struct ipc_reply *reply, struct 
  * After any confirmed read, it therefore has every write that completed before the read began. */
 void frontend_mirror_table(struct frontend *f, struct table_mirror *mirror);
 
-/* Return the Unix time in milliseconds on which most of the reachable members agree, or this node's
- * if frontend_clocks_agree() is false. Use it for times that are stored in a row, and for decisions
- * to change or delete one, so that a single wrong clock does no lasting harm. */
+/* Return the Unix time in milliseconds on which the members agree (replication/cluster/clocks.h),
+ * or this node's if frontend_clocks_agree() is false. Use it for every time that is stored in or
+ * compared with a row or a credential, so that a single wrong clock does no harm. */
 int64_t frontend_agreed_wall_ms(const struct frontend *f);
 
-/* Return false if the wall clocks of the reachable members are evenly split. */
+/* Return false until the members first agree on the time. No expiry can be judged before that. */
 bool frontend_clocks_agree(const struct frontend *f);
 
 /* Report core_agreed_wall_offset_us(). Call it on the replica's loop. f may be NULL. */

@@ -6,6 +6,8 @@
 #include "replication/cluster/internal.h"
 #include "replication/cluster/view.h"
 
+enum { SPLIT_TOLERANCE_US = 30000000 }; /* for the first agreed time; half a refresh's grace */
+
 static int64_t abs_i64(int64_t v)
 {
 	return v < 0 ? -v : v;
@@ -54,9 +56,9 @@ static int compare_i64(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Store the median wall clock offset in *ret. Returns false if the clocks are evenly split, so that
- * there is no majority to compare against. */
-static bool median_offset(const struct cluster *c, int64_t *ret)
+/* Store the lower median of the wall clock offsets in *ret, and its distance from the upper median
+ * in *ret_split_us. Returns the number of clocks, which includes this node's. */
+static size_t median_offset(const struct cluster *c, int64_t *ret, int64_t *ret_split_us)
 {
 	int64_t offsets[MEMBERS_MAX];
 	size_t n = 0;
@@ -65,7 +67,8 @@ static bool median_offset(const struct cluster *c, int64_t *ret)
 		n += get_precise_offset(c, &c->members[i], &offsets[n]);
 	qsort(offsets, n, sizeof offsets[0], compare_i64);
 	*ret = offsets[(n - 1) / 2];
-	return offsets[n / 2] - *ret <= CLOCK_SKEW_MAX_US;
+	*ret_split_us = offsets[n / 2] - *ret;
+	return n;
 }
 
 /* With evenly split clocks, raise alarms for the members that differ from this node. If a clock
@@ -121,18 +124,23 @@ static void check_member_clock(struct cluster *c, struct member *m, int64_t medi
 
 void clocks_advance(struct cluster *c)
 {
+	const int64_t tolerance_us =
+	    c->agreed_wall_offset_us == 0 ? SPLIT_TOLERANCE_US : CLOCK_SKEW_MAX_US;
 	int64_t median_us;
+	int64_t split_us;
+	size_t n_clocks;
 
 	if (c->wall_us == 0)
 		return;
 	detect_local_jump(c);
-	if (!median_offset(c, &median_us)) {
-		c->agreed_wall_offset_us = 0;
+	n_clocks = median_offset(c, &median_us, &split_us);
+	if (c->raft->n_voters > 0 && n_clocks > c->raft->n_voters / 2 && split_us <= tolerance_us)
+		c->agreed_wall_offset_us =
+		    c->wall_offset_us + (abs_i64(median_us) > CLOCK_SKEW_MAX_US ? median_us : 0);
+	if (split_us > CLOCK_SKEW_MAX_US) {
 		check_split_clocks(c);
 		return;
 	}
-	c->agreed_wall_offset_us =
-	    c->wall_offset_us + (abs_i64(median_us) > CLOCK_SKEW_MAX_US ? median_us : 0);
 	for (size_t i = 0; i < c->n_members; i++)
 		check_member_clock(c, &c->members[i], median_us);
 }

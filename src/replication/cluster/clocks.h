@@ -24,7 +24,7 @@ struct clock_offset clocks_wall_offset(const struct cluster *c, const struct mem
                                        int64_t now_us);
 
 /* Return what to add to this node's monotonic time to get the Unix time of the median clock among
- * the members that it reaches, in microseconds, or 0 if their clocks are evenly split. */
+ * a majority of members, in microseconds, or 0 until known. It is kept while there is no median. */
 int64_t clocks_agreed_wall_offset_us(const struct cluster *c);
 
 #endif

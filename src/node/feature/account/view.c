@@ -8,6 +8,7 @@
 #include "gateway/catalog/endpoint.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/tables.h"
 #include "lib/base/calendar.h"
 #include "lib/web/html.h"
 #include "lib/web/page.h"
@@ -541,7 +542,7 @@ static void render_clients(struct buf *html, const struct account_view *view)
 static void render_keys(struct buf *html, const struct account_view *view)
 {
 	const struct user_identity *own = &view->caller->identity;
-	const int64_t now_ms = frontend_wall_ms(view->gateway->frontend);
+	const int64_t now_ms = frontend_agreed_wall_ms(view->gateway->frontend);
 	json_t *keys = auth_list_keys(view->gateway, own->user);
 	json_t *encoded;
 	size_t i;

@@ -8,6 +8,7 @@
 #include "auth/authorization_server/authorize.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/browser.h"
+#include "gateway/frontend/tables.h"
 #include "lib/web/csrf.h"
 #include "lib/web/form.h"
 #include "lib/web/html.h"
@@ -114,7 +115,7 @@ static void send_consent_page(struct frontend *f, uint64_t connection, const str
 		               frontend_random(f));
 	buf_init(&sealed, SEALED_SIZE);
 	st = seal_request(authorization, nonce,
-	                  frontend_wall_ms(f) + (int64_t)CONSENT_LIFETIME_S * 1000, &sealed);
+	                  frontend_agreed_wall_ms(f) + (int64_t)CONSENT_LIFETIME_S * 1000, &sealed);
 	if (st == ST_OK) {
 		csrf_token(nonce, token);
 		page_begin(&html, "Allow access?");
@@ -196,7 +197,7 @@ void consent_submit(struct frontend *f, uint64_t connection, const struct http_r
 	}
 	if (st == ST_UNSUPPORTED && secrets_keyring() == NULL) {
 		reject(f, connection, 503, no_key);
-	} else if ((int64_t)be64toh(expires_ms) < frontend_wall_ms(f) ||
+	} else if ((int64_t)be64toh(expires_ms) < frontend_agreed_wall_ms(f) ||
 	           !authorization_decode(encoded, &authorization)) {
 		reject(f, connection, 403,
 		       "the consent form has expired or belongs to another browser; start again "

@@ -121,7 +121,7 @@ json_t *logins_list(struct gateway *gw, const char *user)
 {
 	const struct table_row *rows[USER_ROWS_MAX];
 	const size_t n_rows = auth_find_logins(gw, user, rows, USER_ROWS_MAX);
-	const int64_t now_ms = frontend_wall_ms(gw->frontend);
+	const int64_t now_ms = frontend_agreed_wall_ms(gw->frontend);
 	json_t *list = auth_logins(gw)->lost ? NULL : json_array();
 
 	for (size_t i = 0; i < n_rows; i++) {
@@ -139,7 +139,8 @@ void logins_revoke(struct gateway *gw, const char *user, const char *id, logins_
                    void *arg)
 {
 	const struct table_mirror *mirror = auth_logins(gw);
-	const struct table_row *row = table_mirror_find(mirror, id, frontend_wall_ms(gw->frontend));
+	const struct table_row *row =
+	    table_mirror_find(mirror, id, frontend_agreed_wall_ms(gw->frontend));
 	const struct table_request request = {
 	    .table = &logins_table, .action = TABLE_DELETE, .key = id};
 	struct login login;

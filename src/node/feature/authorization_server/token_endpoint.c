@@ -264,7 +264,8 @@ static void start_call(struct token_call *call, const struct http_request *reque
 static void serve_endpoint(struct frontend *f, uint64_t connection,
                            const struct http_request *request, bool revoke)
 {
-	static const struct token_error busy = {TOKEN_UNAVAILABLE, "this node is starting or busy"};
+	static const struct token_error busy = {
+	    TOKEN_UNAVAILABLE, "this node is starting, busy or unsure of the time"};
 	static const struct token_error off = {"invalid_request",
 	                                       "sign-in is off, because account_url is not set"};
 	struct logins *logins = logins_state();
@@ -278,7 +279,7 @@ static void serve_endpoint(struct frontend *f, uint64_t connection,
 		send_json(f, connection, 200, json_object());
 		return;
 	}
-	if (logins->n_calls < CALLS_MAX && !frontend_is_loading(f))
+	if (logins->n_calls < CALLS_MAX && !frontend_is_loading(f) && frontend_clocks_agree(f))
 		call = calloc(1, sizeof *call);
 	if (call == NULL) {
 		send_json(f, connection, 503, token_response_body(busy, false, NULL, 0));

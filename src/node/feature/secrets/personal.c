@@ -120,8 +120,8 @@ enum status personal_secret_put(struct frontend *f, struct replica_request *writ
 	buf_init(&value, SIZE_MAX);
 	personal_secret_key(user, upstream, key);
 	if (name.destination != NULL)
-		st = personal_secret_encode(secrets_keyring(), &name, secret, frontend_wall_ms(f),
-		                            &value);
+		st = personal_secret_encode(secrets_keyring(), &name, secret,
+		                            frontend_agreed_wall_ms(f), &value);
 	if (st == ST_OK)
 		frontend_table_submit(f, write,
 		                      table_request_unless_blocked(

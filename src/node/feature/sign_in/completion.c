@@ -251,6 +251,8 @@ static json_t *compute_sessions(struct completion *completion, const struct tabl
 {
 	json_t *sessions;
 
+	if (!frontend_clocks_agree(completion->client.frontend))
+		return fail(completion, 503, "the members have not agreed on the time");
 	if (!completion->signing_out && reject_lapsed(completion))
 		return NULL;
 	sessions = browser_session_update(row->value, completion->session_id,
@@ -401,7 +403,7 @@ static json_t *compute_account(struct completion *completion, const struct table
 		return NULL;
 	account = json_pack("{s:s, s:s, s:O, s:I}", "principal", user->principal, "email",
 	                    user->email, "groups", user->groups, "signed_in_ms",
-	                    (json_int_t)frontend_wall_ms(completion->client.frontend));
+	                    (json_int_t)frontend_agreed_wall_ms(completion->client.frontend));
 	return account != NULL ? account : fail(completion, 503, status_text(ST_NOMEM));
 }
 

@@ -39,7 +39,7 @@ void browser_sessions_free(void)
 
 static const json_t *find_session(const struct gateway *gw, const char *user, const char *id)
 {
-	const int64_t now_ms = frontend_wall_ms(gw->frontend);
+	const int64_t now_ms = frontend_agreed_wall_ms(gw->frontend);
 
 	return browser_session_find(
 	    table_mirror_decoded(&sessions, table_mirror_find(&sessions, user, now_ms)), id,
@@ -96,7 +96,7 @@ enum auth_result browser_session_check(struct authentication *a, const struct ht
 		return AUTH_BAD_TOKEN;
 	if (!a->confirmed)
 		return auth_wait_for_table(a);
-	if (sessions.lost)
+	if (sessions.lost || !frontend_clocks_agree(a->gateway->frontend))
 		return AUTH_UNAVAILABLE;
 	session = find_session(a->gateway, user, ret_id);
 	credential = json_string_value(
@@ -173,7 +173,7 @@ bool browser_session_admit(struct frontend *f, uint64_t connection, const struct
 		frontend_send_error_page(
 		    f, connection, 503, "Temporarily unavailable",
 		    "The gateway cannot confirm your session, because this node "
-		    "has no quorum or is overloaded. Reload the page shortly.");
+		    "has no quorum, is overloaded or is unsure of the time. Try again shortly.");
 	return result != AUTH_UNAVAILABLE && result != AUTH_PENDING;
 }
 

@@ -5,6 +5,7 @@
 #include <openssl/crypto.h>
 
 #include "gateway/frontend/browser.h"
+#include "gateway/frontend/tables.h"
 #include "lib/web/csrf.h"
 #include "lib/web/form.h"
 #include "lib/web/html.h"
@@ -50,7 +51,8 @@ static void begin(struct frontend *f, uint64_t connection, struct pending_sign_i
 
 	buf_init(&sealed, COOKIE_VALUE_MAX);
 	buf_init(&url, 4 * (size_t)SERVER_URL_MAX);
-	if (pending_sign_in_seal(pending, secrets_keyring(), frontend_wall_ms(f), &sealed) == ST_OK)
+	if (pending_sign_in_seal(pending, secrets_keyring(), frontend_agreed_wall_ms(f), &sealed) ==
+	    ST_OK)
 		cookies[0].value = buf_text(&sealed);
 	if (cookies[0].value == NULL) {
 		sign_in_reject(f, connection, 503, NULL, NO_KEY);
@@ -127,9 +129,9 @@ static enum status find_pending(struct frontend *f, const struct http_head *head
 	char cookie[COOKIE_VALUE_MAX + 1];
 	const enum status st = cookie_value(head, PENDING_COOKIE, cookie, sizeof cookie);
 
-	return st != ST_OK
-	           ? st
-	           : pending_sign_in_open(cookie, secrets_keyring(), frontend_wall_ms(f), ret);
+	return st != ST_OK ? st
+	                   : pending_sign_in_open(cookie, secrets_keyring(),
+	                                          frontend_agreed_wall_ms(f), ret);
 }
 
 static void reject_foreign(struct frontend *f, uint64_t connection)

@@ -12,6 +12,7 @@
 #include "gateway/audit/audit.h"
 #include "gateway/audit/client.h"
 #include "gateway/frontend/browser.h"
+#include "gateway/frontend/tables.h"
 #include "lib/http/io/fetch.h"
 #include "lib/web/form.h"
 #include "lib/web/html.h"
@@ -260,7 +261,7 @@ static void redirect_to_server(struct attempt *attempt, const struct browser_ses
 	                                                  buf_text(&attempt->redirect_uri),
 	                                              .scope = requested_scope(attempt),
 	                                              .random = random,
-	                                              .now_ms = frontend_wall_ms(f)};
+	                                              .now_ms = frontend_agreed_wall_ms(f)};
 	struct buf sealed;
 	struct buf url;
 	enum status st;
@@ -509,7 +510,7 @@ void connect_complete(struct connect_attempts *attempts, const struct connect_re
 		return;
 	attempt->pending = unseal_pending(attempt, request);
 	problem = authorization_read_response(attempt->pending, form_of_query(request->head),
-	                                      frontend_wall_ms(attempts->frontend), code);
+	                                      frontend_agreed_wall_ms(attempts->frontend), code);
 	if (problem != NULL) {
 		attempt_fail(attempt, 403, problem);
 		return;

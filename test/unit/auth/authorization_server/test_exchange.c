@@ -199,6 +199,26 @@ TEST(refresh_that_was_committed_but_not_answered_can_be_repeated_later)
 	(void)expect(request, OUTCOME_INVALID_GRANT);
 }
 
+TEST(grace_period_starts_although_the_write_slots_were_taken)
+{
+	struct token_request request;
+	struct exchange busy;
+
+	create_login("");
+	request = request_with(next_token(code));
+	exchange_init(&busy, &request, (const uint64_t[]){7, 8, 9}, now_ms);
+	(void)exchange_read(&busy);
+	while (busy.outcome != OUTCOME_ISSUED)
+		assert_int_equal(exchange_on_row(&busy, execute(&busy.submit), &row, NULL, now_ms),
+		                 EXCHANGE_SUBMIT);
+	now_ms += EXCHANGE_WAIT_MS;
+	assert_int_equal(exchange_on_row(&busy, ST_BUSY, &row, NULL, now_ms), EXCHANGE_WAIT);
+	assert_int_equal(run(&busy, exchange_read(&busy)), EXCHANGE_DONE);
+	exchange_close(&busy);
+	now_ms += EXCHANGE_GRACE_MS + 1;
+	(void)expect(request, OUTCOME_INVALID_GRANT);
+}
+
 TEST(login_without_a_provider_has_a_maximum_age)
 {
 	struct exchange last;
@@ -346,6 +366,7 @@ int main(void)
 	    cmocka_unit_test(only_an_access_token_identifies_and_none_is_stored),
 	    cmocka_unit_test(repeated_refresh_gets_the_newest_tokens_until_it_counts_as_reuse),
 	    cmocka_unit_test(refresh_that_was_committed_but_not_answered_can_be_repeated_later),
+	    cmocka_unit_test(grace_period_starts_although_the_write_slots_were_taken),
 	    cmocka_unit_test(login_without_a_provider_has_a_maximum_age),
 	    cmocka_unit_test(rapid_refreshes_are_delayed_and_old_generations_are_dropped),
 	    cmocka_unit_test(claim_of_a_failed_node_is_taken_over_when_it_ends),
