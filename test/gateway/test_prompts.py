@@ -11,6 +11,7 @@ import pytest
 
 from audit import Audited
 from gateway import Gateway
+from http_upstream import free_port, running
 from isolation import CLIENT_INFO, META, SESSION, SESSIONLESS, serve
 from lab import server_path, wait_until
 from scrape import Metrics
@@ -74,6 +75,10 @@ class Prompt:
     def lose(self):
         self.stream.close()
         return self
+
+    def cancel(self):
+        self.client.post(method="notifications/cancelled", params={"requestId": self.number}).close()
+        self.stream.read()
 
     def answer(self):
         if self.client.version == SESSIONLESS:
@@ -156,12 +161,33 @@ def test_open_prompts_are_kept():
 def test_open_prompts_do_not_exclude_later_ones(mode, state):
     """any number of open prompts, and a canceled one, leave later calls their own"""
     with serve_prompts(mode, state) as url:
-        client = Client(url, SESSION)
-        canceled = Prompt(client, "write", "canceled")
-        client.post(method="notifications/cancelled", params={"requestId": canceled.number}).close()
-        canceled.stream.read()
+        Prompt(Client(url, SESSION), "write", "canceled").cancel()
         prompts = [Prompt(Client(url, SESSIONLESS), "write", str(number)) for number in range(20)]
         assert [prompt.answer() for prompt in reversed(prompts)] == [f"{number}: yes" for number in reversed(range(20))]
+
+
+@pytest.mark.parametrize("state", ["user", "session"])
+def test_prompt_of_a_canceled_call_reaches_no_other(state):
+    """a canceled call that asks again prompts neither a call in flight nor a retry, which gets its own prompt"""
+    with serve_prompts("concurrent", state) as url, concurrent.futures.ThreadPoolExecutor() as pool:
+        client = Client(url, SESSION)
+        other = Client(url, SESSION) if state == "user" else client
+        prompt = Prompt(client, "write", "a", tries=2)
+        sleeping = pool.submit(other.call, "sleep", seconds=3, names=["b"])
+        wait_until(lambda: other.number > 1 + (other is client), 30, "the other call has its ID")
+        wait_until(lambda: client.call("runs") == "a b", 30, "the other call runs")
+        prompt.cancel()
+        assert sleeping.result() == "a b"
+        Prompt(client, "write", "c", tries=12, pause=0.1).cancel()
+        assert Prompt(client, "write", "d").answer() == "d: yes"
+
+
+@pytest.mark.parametrize("insistence", [{"tries": 20}, {"tries": 2, "pause": 3}])
+def test_prompt_of_a_withdrawn_call_reaches_no_other(insistence):
+    """a call that goes on asking after its withdrawal does not prompt the next one, which gets its own prompt"""
+    with serve_prompts("serial", "user") as url:
+        Prompt(Client(url, SESSION), "write", "a", **insistence).lose()
+        assert Prompt(Client(url, SESSION), "write", "b").answer() == "b: yes"
 
 
 class AuditedGateway(Audited, Gateway):
@@ -187,3 +213,19 @@ def test_unanswered_prompt_is_not_a_failure():
         metrics = Metrics(node)
         assert [metrics.value("erlmcp_upstream_call_failures_total", server=server) for server in servers] == [0, 1, 0]
         assert metrics.value("erlmcp_calls_total", server="modern", method="tools/call", tool="write", outcome="unanswered") == 1
+
+
+def test_unanswered_prompt_of_an_http_upstream(tmp_path):
+    """the call times out for lack of an answer, and the next one gets its own prompt"""
+    port = free_port()
+    entry = {"url": f"http://127.0.0.1:{port}/mcp", "prefix": "", "timeout": 3}
+    with running([sys.executable, server_path("isolation_server.py"), str(tmp_path), str(port)], port), \
+            Gateway(web=entry).serve("web") as lab:
+        client = Client(lab.url, SESSION)
+        for gate in ("a", "b"):
+            (tmp_path / gate).touch()
+            stream = client.request("tools/call", name="hold", arguments={"gate": gate, "ask": True})
+            while (message := next_message(stream)).get("method") == "notifications/message":
+                pass
+            assert message["params"]["message"] == gate
+            assert "the server asked the user for input and got no answer" in text_of(next_message(stream))

@@ -9,8 +9,10 @@ It ignores cancellation. The tools "read" and "write" return "NAME: ANSWER". The
   name    the text of the input request
   method  its method; the default is elicitation/create
   tries   how often to ask, if the answer is an error
+  pause   seconds between an error and the next try
   wait    seconds after which the server gives up with a tool error
-"sleep" returns after that many `seconds`, and "runs" returns the names of the calls so far.
+"runs" returns the names of the calls so far. "sleep" adds its `names`, and does the same after that
+many `seconds`.
 """
 
 import contextlib
@@ -37,7 +39,7 @@ def text(value, **more):
     return {"content": [{"type": "text", "text": value}], **more}
 
 
-def ask(responses, name, method="elicitation/create", tries=1, wait=None):
+def ask(responses, name, method="elicitation/create", tries=1, pause=0, wait=None):
     request = {"method": method, "params": {"message": name, "requestedSchema": {"type": "object", "properties": {}}}}
     if MODE == "modern" and not responses:
         return {"resultType": "input_required", "inputRequests": {"question": request}}
@@ -53,12 +55,14 @@ def ask(responses, name, method="elicitation/create", tries=1, wait=None):
             return text("gave up", isError=True)
         if "result" in answer:
             break
+        time.sleep(pause)
     return text(f"{name}: {answer['result']['content']['name'] if 'result' in answer else 'rejected'}")
 
 
 def call(params):
     with call_lock:
         if params["name"] == "sleep":
+            runs.extend(params["arguments"].get("names", []))
             time.sleep(params["arguments"]["seconds"])
         if params["name"] in ("sleep", "runs"):
             return text(" ".join(runs))

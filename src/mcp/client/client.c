@@ -550,6 +550,8 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 	struct request *r = client_find_request_by_id(c, client_read_own_id(m->id));
 	json_t *result;
 
+	if (r == NULL && m->result != NULL)
+		c->late_result = client_read_own_id(m->id);
 	if (r == NULL)
 		return;
 	client_modern_note_response(c, now_ms, r->id);
@@ -894,6 +896,11 @@ uint64_t mcp_client_ping(struct mcp_client *c, int64_t now_ms)
 bool mcp_client_request_pending(struct mcp_client *c, uint64_t request)
 {
 	return client_find_request(c, request) != NULL;
+}
+
+uint64_t mcp_client_late_result(const struct mcp_client *c)
+{
+	return c->late_result;
 }
 
 /* Handle the timeout of a request that the client made itself. Many servers process requests

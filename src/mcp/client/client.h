@@ -217,6 +217,8 @@ bool mcp_client_input_pending(const struct mcp_client *c, uint64_t input_request
 uint64_t mcp_client_ping(struct mcp_client *c, int64_t now_ms);
 /* Return whether the request with this handle has neither been answered nor timed out. */
 bool mcp_client_request_pending(struct mcp_client *c, uint64_t request);
+/* Return the JSON-RPC ID of the latest result for a canceled or timed-out request, or 0. */
+uint64_t mcp_client_late_result(const struct mcp_client *c);
 /* Schedule a refresh of the server's tool, prompt and resource lists. Needed for servers that
  * cannot send list_changed notifications. */
 void mcp_client_refresh_lists(struct mcp_client *c);

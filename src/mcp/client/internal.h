@@ -89,6 +89,7 @@ struct mcp_client {
 	struct queue requests;
 	struct client_input_request *input_requests; /* owned; see client_claim_input_slot() */
 	size_t input_slots;
+	uint64_t late_result;          /* see mcp_client_late_result() */
 	unsigned invalid_lines;        /* consecutive lines that were not valid JSON-RPC */
 	size_t unattributed_responses; /* malformed responses without a readable ID */
 	bool ping_pending;             /* a ping was sent and nothing has been received since */

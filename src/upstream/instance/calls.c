@@ -63,6 +63,7 @@ static uint64_t queued_number(const json_t *queued, const char *key)
 static bool may_relay(const struct upstream_call *pending, uint64_t client, uint64_t input_id)
 {
 	return pending->client == client && pending->request_id < input_id &&
+	       (pending->request_id != 0 || input_id == UINT64_MAX /* roots/list */) &&
 	       !pending->wait.is_stale && !pending->call->input_withdrawn;
 }
 
@@ -93,12 +94,27 @@ static bool lacks_input(const struct upstream_call *pending)
 	       pending->call->input_withdrawn;
 }
 
-/* A call that stands at its own input request gets an error for it, and does not go on. */
+/* A call that stands at its own input request gets an error for it, and then ends or asks again.
+ * If it is read-only, it can do no harm with an answer from its own client. */
 void upstream_call_abandon(const struct upstream_call *pending)
 {
+	struct instance *inst = pending->instance;
+	const int64_t now_ms = upstream_set_now_ms(inst->upstream->set);
+	const bool settled = now_ms >= inst->settling_until_ms;
+
+	if (pending->request_id == 0)
+		return;
+	inst->settling_request = UINT64_MAX;
 	if (!upstream_call_stands_at_input(pending) ||
-	    (pending->input_id != 0 && may_belong_to_another_call(pending, false)))
+	    (pending->input_id != 0 && may_belong_to_another_call(pending, false))) {
 		upstream_call_mark_abandoned(pending);
+	} else if (pending->wait.blocks) {
+		if (settled && now_ms >= inst->abandoned_until_ms)
+			inst->settling_request = pending->request_id;
+		inst->settling_client =
+		    settled && pending->call->entry->read_only ? pending->client : CLIENT_UNKNOWN;
+		inst->settling_until_ms = now_ms + WIND_DOWN_MS;
+	}
 }
 
 void upstream_call_note_activity(struct upstream_call *pending)
@@ -464,6 +480,15 @@ static void set_task_mode(struct mcp_client_call *request, const struct upstream
 		request->task_options = options != NULL ? json_incref(options) : json_object();
 }
 
+/* Delay a new call, so that its own input request is not taken for that of an abandoned one. */
+static bool waits_for_settling(const struct upstream_call *pending)
+{
+	const int64_t now_ms = now_us(pending->instance) / 1000;
+
+	return now_ms < pending->instance->settling_until_ms &&
+	       now_ms - pending->started_us / 1000 < LOST_INPUT_MS;
+}
+
 bool upstream_call_send(struct upstream_call *pending)
 {
 	const struct call *call = pending->call;
@@ -483,8 +508,11 @@ bool upstream_call_send(struct upstream_call *pending)
 	pending->request_id = 0;
 	pending->is_task = false;
 	upstream_call_note_activity(pending);
-	pending->not_executed =
-	    !instance_is_running(pending->instance) || remote_session_holds_call(pending->instance);
+	pending->not_executed = !instance_is_running(pending->instance) ||
+	                        remote_session_holds_call(pending->instance) ||
+	                        waits_for_settling(pending);
+	pending->instance->remote.has_waiting |=
+	    pending->not_executed && instance_is_ready(pending->instance);
 	if (pending->not_executed)
 		return true; /* it is sent later, and its timeout starts then */
 	buf_init(&headers, SIZE_MAX);
@@ -522,6 +550,8 @@ bool instance_resolve_waiting_call(struct instance *inst)
 	if (pending == NULL)
 		return false;
 	if (!remote_session_is_pending(inst)) {
+		if (waits_for_settling(pending))
+			return false;
 		if (!upstream_call_send(pending))
 			upstream_call_abort(pending, status_text(ST_NOMEM));
 	} else if (instance_is_released(inst)) {
@@ -781,10 +811,15 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 	const bool roots = method != NULL && strcmp(method, "roots/list") == 0;
 	bool active;
 	struct upstream_call *pending = find_relay_call(inst, queued, roots, &active);
+	const uint64_t client = queued_number(queued, "client");
+	const bool own_roots = roots && client == CLIENT_OWNER;
 	char name[32];
 
-	if (pending == NULL ? active || (roots && queued_number(queued, "client") == CLIENT_OWNER)
-	                    : may_follow_withdrawal(inst, queued)) {
+	if (now_us(inst) / 1000 < inst->settling_until_ms && queued_number(queued, "origin") == 0 &&
+	    !own_roots && (pending == NULL || client != inst->settling_client)) {
+		inst->settling_until_ms = now_us(inst) / 1000 + WIND_DOWN_MS;
+		pending = NULL; /* it may come from the abandoned call */
+	} else if (pending == NULL ? active || own_roots : may_follow_withdrawal(inst, queued)) {
 		json_decref(queued);
 		return false;
 	}
@@ -923,6 +958,9 @@ static bool wind_down(struct upstream_call *pending, int64_t now_ms)
 	pending->wait.respond_by_ms = now_ms + WIND_DOWN_MS;
 	if (repeated && pending->wait.repeats++ < WIND_DOWN_REPEATS_MAX)
 		return false;
+	upstream_call_abandon(pending);
+	if (!repeated) /* it is still working, and may ask at any time */
+		upstream_call_mark_abandoned(pending);
 	mcp_client_cancel(inst->client, pending->request_id);
 	pending->call->unanswered = true;
 	upstream_call_abort(pending, WITHDRAWN_REASON);

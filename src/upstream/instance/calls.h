@@ -22,7 +22,7 @@ void instance_cancel_call(struct call *call);
 /* Queue the call's JSON-RPC request for the upstream, with a new ID and deadline. Returns false if
  * out of memory. */
 CHECKED bool upstream_call_send(struct upstream_call *pending);
-/* Send or end the oldest call that waits for the instance's session (instance/remote_session.h).
+/* Send or end the oldest call that waits for a session (remote_session.h) or an abandoned call.
  * Returns false if it keeps waiting, or if there is none. inst->processing must be set. */
 bool instance_resolve_waiting_call(struct instance *inst);
 

@@ -106,7 +106,7 @@ void instance_stop(struct instance *inst)
 	json_array_clear(inst->input_requests);
 	inst->transport = NULL;
 	inst->client = NULL;
-	inst->abandoned_until_ms = 0;
+	inst->abandoned_until_ms = inst->settling_until_ms = 0;
 	inst->lists.received = inst->lists.modern_received = 0;
 	if (inst->has_state && !keeps_state) {
 		inst->state_lost = inst->state_lost || !inst->upstream->config->shared;
@@ -1016,6 +1016,8 @@ void instance_process_events(struct instance *inst)
 		return;
 	inst->processing = true;
 	while (inst->client != NULL) {
+		if (mcp_client_late_result(inst->client) == inst->settling_request)
+			inst->abandoned_until_ms = inst->settling_until_ms = 0;
 		if (mcp_client_next_event(inst->client, &event))
 			handle_event(inst, &event);
 		else if (!instance_dispatch_input_request(inst) && !remote_session_advance(inst) &&

@@ -112,7 +112,11 @@ struct instance {
 	uint64_t abandoned_client;  /* client whose calls may still run upstream; CLIENT_UNKNOWN if
 	                               several */
 	int64_t abandoned_until_ms; /* when those calls are assumed to have stopped */
-	int64_t input_watched_ms;   /* last call of instance_watch_input() */
+	int64_t settling_until_ms;  /* while a call that was abandoned at input may ask again */
+	uint64_t settling_client;   /* still gets input requests meanwhile; or CLIENT_UNKNOWN */
+	uint64_t
+	    settling_request;     /* its result ends both periods; UINT64_MAX if there are others */
+	int64_t input_watched_ms; /* last call of instance_watch_input() */
 };
 
 /* What is known about a call's wait for input, its own or another call's. */
