@@ -114,8 +114,11 @@ static void check_success(const struct tool_call *t, const char *text, const jso
 		check_upstream_result(t, result);
 	}
 	/* A request that the client sends again is a new call, unless the record of the first
-	 * call's completion was lost. */
-	if (!d->tool->read_only && d->effects != d->requested &&
+	 * call's completion was lost. An earlier one with an unknown outcome need not have had an
+	 * effect. */
+	if (!d->tool->read_only &&
+	    (d->effects == 0 || d->effects > d->requested ||
+	     d->effects + d->unknown < d->requested) &&
 	    (d->effects == 0 || (was_fault_free(t) && !may_have_been_cut_short(t))))
 		world_fail(w, CHECK_CALL_ONCE,
 		           "a client issued %u requests for mutating call %" PRIu64
@@ -262,6 +265,8 @@ static void check_gateway_error(const struct tool_call *t, const char *text)
 
 	if (!unknown && !called_tool(t)->read_only && !t->resent && t->conn.attempts == 1)
 		tools_report_not_run(w, t->number);
+	if (unknown)
+		tools_report_unknown(w, t->number);
 	w->stats.calls[SIM_CALL_UNKNOWN] += unknown;
 	if (strstr(text, "no response within") != NULL || strstr(text, "the timeout of") != NULL)
 		check_timed_out(t);

@@ -170,6 +170,11 @@ static void check_runs(struct world *w, uint64_t call)
 		           entry->name);
 }
 
+void tools_report_unknown(struct world *w, uint64_t call)
+{
+	ledger_at(w, call)->unknown++;
+}
+
 void tools_report_not_run(struct world *w, uint64_t call)
 {
 	w->stats.calls[SIM_CALL_NOT_RUN]++;

@@ -57,6 +57,7 @@ struct ledger_entry {
 	unsigned upstream;        /* for a tool of upstreams: index in plan.upstreams */
 	uint64_t owner;     /* session or user that has the upstream's state to itself, or 0 */
 	unsigned not_run;   /* requests whose error implied that they were not executed */
+	unsigned unknown;   /* requests that ended with an unknown outcome */
 	unsigned requested; /* times the client intentionally issued this identical call */
 	unsigned runs;      /* executions started */
 	unsigned effects;   /* side effects performed by a mutating tool */
@@ -70,6 +71,8 @@ struct ledger_entry {
  * tool arguments {"call": NUMBER}. upstream and owner are as in struct ledger_entry. */
 uint64_t tools_new_call(struct world *w, const struct tool *tool, unsigned upstream,
                         uint64_t owner);
+/* Record that a request was reported to have an unknown outcome. */
+void tools_report_unknown(struct world *w, uint64_t call);
 /* Record that a request for a mutating call was reported as not executed, and fail the run if it
  * was or will be. */
 void tools_report_not_run(struct world *w, uint64_t call);
