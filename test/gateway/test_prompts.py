@@ -229,3 +229,28 @@ def test_unanswered_prompt_of_an_http_upstream(tmp_path):
                 pass
             assert message["params"]["message"] == gate
             assert "the server asked the user for input and got no answer" in text_of(next_message(stream))
+
+
+def test_prompt_of_an_upstream_task():
+    """a call does not wait forever for a client that has left, although polling the task restarts its timeout"""
+    entry = {"command": "python3", "args": [server_path("task_server.py"), "session"], "prefix": "", "timeout": 2}
+    with Gateway(tasks=entry) as lab:
+        lab.settings["ERLMCP_MCP_PARTITION_GRACE"] = "1"
+        client = Client(lab.serve("tasks").url, SESSION)
+        stream = client.request("tools/call", name="job", arguments={"name": "a", "ask": 1})
+        assert (message := next_message(stream)).get("method") == "elicitation/create", message
+        assert "the server asked the user for input and got no answer" in text_of(next_message(stream))
+        wait_until(lambda: "canceled" in client.call("log", name="a"), 60, "the upstream's task is canceled")
+
+
+def test_lost_prompt_of_an_http_upstream(tmp_path):
+    """the request is withdrawn although no call of its instance waits, because other instances use the same server"""
+    port = free_port()
+    entry = {"url": f"http://127.0.0.1:{port}/mcp", "prefix": "", "timeout": 8}
+    with running([sys.executable, server_path("isolation_server.py"), str(tmp_path), str(port)], port), \
+            Gateway(web=entry).serve("web") as lab:
+        (tmp_path / "a").touch()
+        with Client(lab.url, SESSION).request("tools/call", name="hold", arguments={"gate": "a", "ask": True}) as stream:
+            while next_message(stream).get("method") == "notifications/message":
+                pass
+        wait_until(lambda: lab.nodes[0].log.grep("the request was withdrawn"), 60, "the request is withdrawn")

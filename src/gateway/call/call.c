@@ -45,6 +45,7 @@ bool gateway_call_is_executor(const struct gateway_call *call)
 void gateway_call_clear_input(struct gateway_call *call)
 {
 	call->on_input = NULL;
+	call->waits.answer_us = 0;
 	json_decref(call->input_requests);
 	json_decref(call->input_responses);
 	json_decref(call->input_error);

@@ -20,6 +20,8 @@ enum {
 	INPUT_FETCH_US = 2000000, /* four polling intervals */
 };
 
+#define UNANSWERED_MESSAGE "the server asked the user for input and got no answer in time"
+
 /* The call is held by a drain, or declined by each node that it is sent to. In that case it is
  * about to be routed again anyway. */
 static void wait_for_owner(struct gateway_call *call, int64_t elapsed_us)
@@ -94,10 +96,18 @@ static bool is_superseded(const struct gateway_call *call)
 }
 
 /* Nobody will answer a superseded attempt, and its input request may block the other one or even
- * belong to it, because a stdio upstream does not say which call a request is for. */
+ * belong to it, because a stdio upstream does not say which call a request is for. An upstream's
+ * task has no timeout of its own, and would otherwise wait forever for a client that has left. */
 static void wait_for_input(struct gateway_call *call, int64_t elapsed_us)
 {
-	if (is_superseded(call)) {
+	call->waits.answer_us += elapsed_us;
+	if (gateway_call_answer_is_overdue(call)) {
+		call->invocation.timed_out = call->invocation.unanswered = true;
+		gateway_call_finish_tool_error(call, call->retryable ? UNANSWERED_MESSAGE
+		                                                     : UNANSWERED_MESSAGE
+		                                         ". Outcome unknown: the call may have "
+		                                         "taken effect. Check before retrying");
+	} else if (is_superseded(call)) {
 		gateway_call_drop_attempt(call, "the client sent the call again");
 		gateway_call_enter(call, CALL_DONE);
 	} else if (call->is_task && !call->client.sessionless) {

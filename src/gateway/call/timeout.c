@@ -74,6 +74,14 @@ bool gateway_call_start_is_overdue(const struct gateway_call *call)
 	        call->journal.started_ms <= frontend_wall_ms(frontend) - limit_us / 1000);
 }
 
+bool gateway_call_answer_is_overdue(const struct gateway_call *call)
+{
+	const int64_t timeouts = call->progress >= 0 ? MCP_CLIENT_TIMEOUT_FACTOR_MAX : 1;
+
+	return call->waits.answer_us >= timeouts * timeout_us(call) + gateway_call_grace_us(call) &&
+	       (!call->is_task || call->waits.answer_us >= (int64_t)TASK_RETENTION_MS * 1000);
+}
+
 bool gateway_call_commit_is_overdue(const struct gateway_call *call)
 {
 	return call->waits.commit_us >= gateway_call_grace_us(call);

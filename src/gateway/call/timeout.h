@@ -11,6 +11,10 @@ bool gateway_call_routing_is_overdue(const struct gateway_call *call);
  * deadline. */
 bool gateway_call_start_is_overdue(const struct gateway_call *call);
 
+/* Return whether an input request has been unanswered for longer than a provider with a deadline
+ * would wait. A task waits at least for its retention period. */
+bool gateway_call_answer_is_overdue(const struct gateway_call *call);
+
 /* Return whether this node has failed to commit an event of the call for the partition grace. */
 bool gateway_call_commit_is_overdue(const struct gateway_call *call);
 

@@ -33,7 +33,8 @@ enum { HOLD_MS = 2000 };
 enum {
 	STALL_MS = 1000,      /* silence of a call or a ping that suggests a blocked upstream */
 	LOST_INPUT_MS = 3000, /* time to answer for a client that has disconnected or has retried */
-	DETACHED_INPUT_MS = 15000, /* and for one that may be showing the request to its user */
+	DETACHED_INPUT_MS = 15000,  /* and for one that may be showing the request to its user */
+	LOST_HTTP_INPUT_MS = 30000, /* and for one of an HTTP upstream, even if no call waits */
 	/* If the upstream answers pings, the other call may only be slow. It waits this many times
 	 * as long. */
 	RESPONSIVE_FACTOR = 4,
@@ -967,6 +968,16 @@ static bool wind_down(struct upstream_call *pending, int64_t now_ms)
 	return true;
 }
 
+/* Other instances, on any node, use the same HTTP server, and their calls are not known here. */
+static bool may_block_other_instances(const struct upstream_call *asking, int64_t now_ms)
+{
+	const struct upstream_config *config = asking->instance->upstream->config;
+	const int64_t absent_ms = now_ms - asking->wait.attended_ms;
+
+	return config->url != NULL && call_presence(asking->call) == CLIENT_DISCONNECTED &&
+	       (absent_ms >= LOST_HTTP_INPUT_MS || absent_ms >= config->timeout_ms / 2);
+}
+
 static void watch_blocking_call(struct upstream_call *asking, int64_t now_ms)
 {
 	const struct queue *calls = &asking->instance->calls;
@@ -983,6 +994,8 @@ static void watch_blocking_call(struct upstream_call *asking, int64_t now_ms)
 			return;
 		}
 	}
+	if (may_block_other_instances(asking, now_ms))
+		withdraw_input_request(asking, now_ms);
 }
 
 void instance_watch_input(struct instance *inst, int64_t now_ms)
