@@ -33,15 +33,16 @@ struct record {
 	int64_t gone_by_ms;    /* it must have expired by this; 0 in state version 1 */
 	int64_t ended_ms;      /* when the call ended for good, or 0 */
 	struct journal journal;
-	int64_t timeout_ms; /* of its tool */
-	bool is_sealed;     /* its tool is unknown, and timeout_ms only a lower bound */
-	bool may_be_task;   /* its owner may know that it is a task before the journal does */
-	bool was_task;      /* it began as a task */
-	bool has_outcome;   /* an attempt has had one */
-	bool evictable;     /* no client needs it any more, or its call can run again */
-	uint64_t result;    /* number of its valid END event, or 0 */
-	size_t result_len;  /* size of that event in the store */
-	uint64_t delivery;  /* position among all deliveries of a result, from 1; or 0 */
+	int64_t timeout_ms;   /* of its tool */
+	bool is_sealed;       /* its tool is unknown, and timeout_ms only a lower bound */
+	bool may_be_task;     /* its owner may know that it is a task before the journal does */
+	bool was_task;        /* it began as a task */
+	bool has_outcome;     /* an attempt has had one */
+	bool ends_in_outcome; /* or in a cancellation, apart from DELIVERED events */
+	bool evictable;       /* no client needs it any more, or its call can run again */
+	uint64_t result;      /* number of its valid END event, or 0 */
+	size_t result_len;    /* size of that event in the store */
+	uint64_t delivery;    /* position among all deliveries of a result, from 1; or 0 */
 };
 
 struct retention {
@@ -274,8 +275,11 @@ static void note_event(struct retention *r, struct record *record, const struct 
 	if (e->type == JOURNAL_DELIVERED || e->type == JOURNAL_CANCEL ||
 	    (is_outcome && (is_old || (record->journal.retryable && !record->was_task))))
 		record->evictable = true;
-	if (e->type == JOURNAL_DELIVERED && record->result != 0 && record->delivery == 0 && !is_old)
-		record->delivery = ++r->deliveries;
+	if (e->type == JOURNAL_DELIVERED && record->result != 0 && record->delivery == 0 &&
+	    (!is_old || !has_lifetimes(r)))
+		record->delivery = is_old ? 1 : ++r->deliveries + 1; /* old ones have no order */
+	if (e->type != JOURNAL_DELIVERED)
+		record->ends_in_outcome = is_outcome || e->type == JOURNAL_CANCEL;
 }
 
 /* An internal session is needed only for its journal. */
@@ -347,7 +351,12 @@ static void on_upgraded(struct retention *r)
 	for (struct record *record = r->items; record < r->items + r->n; record++) {
 		if (record->stream == 0)
 			continue;
-		record->keep_until_ms = record->gone_by_ms = r->upgraded_ms + TASK_MS;
+		record->keep_until_ms =
+		    r->upgraded_ms +
+		    (record->ends_in_outcome && !record->journal.task ? CALL_MS : TASK_MS);
+		record->gone_by_ms =
+		    r->upgraded_ms +
+		    (record->ends_in_outcome ? longest_retention_ms(record) : TASK_MS);
 		update_session(r, record);
 	}
 }
@@ -496,6 +505,21 @@ static bool was_cut(const struct retention *r, const struct record *record)
 	        len != record->result_len);
 }
 
+/* To make room, the store deletes the whole journal of a delivered read-only call. */
+static void check_disposals(struct retention *r)
+{
+	for (size_t i = r->n; i > 0; i--) {
+		const struct record *record = &r->items[i - 1];
+
+		if (exists(r, record))
+			continue;
+		if (!record->journal.retryable || record->journal.task || !record->evictable)
+			fail_record(r, record, CHECK_ROOM, "was deleted to make room",
+			            record->keep_until_ms);
+		r->items[i - 1] = r->items[--r->n];
+	}
+}
+
 /* One command can cut several results, so each is compared with the oldest that remains. */
 static void check_cuts(const struct retention *r, const struct command *cmd)
 {
@@ -593,8 +617,10 @@ static void apply_command(struct retention *r, struct bytes_view bytes)
 	buf_close(&result);
 	if (!is_new)
 		return;
-	if (count_cuts(r) != cuts)
+	if (count_cuts(r) != cuts) {
+		check_disposals(r);
 		check_cuts(r, &cmd);
+	}
 	on_executed(r, &cmd, &reply);
 	if (version == STATE_VERSION_FIRST && has_lifetimes(r))
 		on_upgraded(r);

@@ -94,8 +94,13 @@ def check_connections_and_sessions(user, nodes):
 
 
 def check_stored_bytes(user):
-    """The journals of sessionless calls are charged to their user, who can still read."""
+    """A result that was not collected is charged to its user, who can still read. A delivered one makes room."""
     assert len(user.call("all__write", size=51000)) == 51000
+    with team.User(user.node, user.name, user.key).initialize().post(
+            "tools/call", name="all__write", arguments={"size": 51000, "seconds": 2}) as response:
+        assert response.readline().startswith(b"id: ")
+    wait_until(lambda: any(limit["name"] == "state_bytes" and limit["in_use"] > 51000
+                           for limit in user.node.wait_status()["limits"]), 30, "the result is stored")
     assert_limited(user.post("tools/call", name="all__write"), "principal_state_bytes")
     assert_limited(user.post("initialize", protocolVersion="2025-11-25", capabilities={}), "principal_state_bytes")
     assert user.call("all__echo", seconds=0.1) == "x"

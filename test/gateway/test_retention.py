@@ -115,6 +115,17 @@ def test_undelivered_results():
         assert set(busy.effects(lab).values()) == {1}
 
 
+def test_requests_of_read_only_calls():
+    """the stored requests of read-only calls that were answered make room too"""
+    with cluster("32M") as lab:
+        lab.settings["ERLMCP_PRINCIPAL_STATE_BYTES_MAX"] = "1M"
+        node = lab.serve("busy").nodes[0]
+        client = Caller(node, VERSION, key=team.create_key(node, "alice"))
+        for tool in ["read"] * 12 + ["write"]:
+            assert client.send(node, call(client, tool, tool, ms=150, padding=" " * RESULT_BYTES, bytes=RESULT_BYTES)) == (200, tool)
+        assert list(refusals(node)) == ["erlmcp_results_discarded_total"]
+
+
 def test_discarded_task_result():
     """a task stays completed after its fetched result has made room for others"""
     with cluster("32M", tasks=TASKS) as lab:

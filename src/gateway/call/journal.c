@@ -137,8 +137,12 @@ struct lifetime journal_lifetime(const struct journal_event *e, int64_t duration
 		return (struct lifetime){e->retryable ? LIFETIME_RENEWABLE : LIFETIME_FINAL,
 		                         retention_ms};
 	case JOURNAL_DELIVERED:
-		return e->outcome != 0 ? (struct lifetime){LIFETIME_EXPENDABLE, e->outcome}
-		                       : (struct lifetime){LIFETIME_RENEWABLE, retention_ms};
+		if (e->outcome == 0)
+			return (struct lifetime){LIFETIME_RENEWABLE, retention_ms};
+		/* A read-only call can run again, so its stored request can go too. */
+		return (struct lifetime){e->retryable && !e->task ? LIFETIME_DISPOSABLE
+		                                                  : LIFETIME_EXPENDABLE,
+		                         e->outcome};
 	case JOURNAL_INPUT_REQUEST:
 	case JOURNAL_INPUT_RESPONSE:
 		break;

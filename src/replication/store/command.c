@@ -67,7 +67,7 @@ static enum status decode_lifetime(struct cursor *c, unsigned flags, struct life
 		return ST_OK;
 	if (cursor_u8(c, &kind) != ST_OK || kind == LIFETIME_NONE || kind >= LIFETIME_KINDS ||
 	    cursor_u64(c, &ret->value) != ST_OK || ret->value == 0 ||
-	    (kind != LIFETIME_EXPENDABLE && ret->value > LIFETIME_MAX_MS))
+	    (kind < LIFETIME_EXPENDABLE && ret->value > LIFETIME_MAX_MS))
 		return ST_MALFORMED;
 	ret->kind = (enum lifetime_kind)kind;
 	return ST_OK;
@@ -336,7 +336,7 @@ bool command_is_deferrable(const uint8_t *bytes, size_t len)
 	struct command cmd;
 
 	return command_decode(bytes, len, &cmd, &fault) == ST_OK &&
-	       cmd.head.lifetime.kind == LIFETIME_EXPENDABLE;
+	       cmd.head.lifetime.kind >= LIFETIME_EXPENDABLE;
 }
 
 uint64_t command_upgrade_version(const uint8_t *bytes, size_t len)

@@ -182,8 +182,8 @@ uint64_t command_value_checksum(const uint8_t *value, size_t len);
 uint64_t command_upgrade_version(const uint8_t *bytes, size_t len);
 
 /* Return true if an encoded command may wait briefly for a later commit. That holds for an append
- * with LIFETIME_EXPENDABLE, which records that a result has been delivered. A reader that depends
- * on such a command sets ipc_request.barrier. */
+ * with LIFETIME_EXPENDABLE or LIFETIME_DISPOSABLE, which records that a result has been delivered.
+ * A reader that depends on such a command sets ipc_request.barrier. */
 bool command_is_deferrable(const uint8_t *bytes, size_t len);
 
 /* Decode one command into *ret, whose pointers will refer to bytes. Returns ST_OK, ST_UNSUPPORTED

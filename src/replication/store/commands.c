@@ -380,8 +380,9 @@ static enum status execute_upgrade(struct store *s, const struct command *cmd,
                                    struct store_reply *reply)
 {
 	if (s->version < STATE_VERSION_LIFETIMES &&
-	    cmd->fields.numbers[0] >= STATE_VERSION_LIFETIMES)
-		lifetime_adopt_all(s, &cmd->head);
+	    cmd->fields.numbers[0] >= STATE_VERSION_LIFETIMES &&
+	    lifetime_adopt_all(s, &cmd->head) != ST_OK)
+		return ST_NOMEM;
 	if (cmd->fields.numbers[0] > s->version) {
 		store_begin_meta_change(s);
 		s->version = (uint32_t)cmd->fields.numbers[0];

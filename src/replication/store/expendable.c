@@ -1,6 +1,7 @@
 #include "replication/store/expendable.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "replication/store/internal.h"
 #include "replication/store/stream.h"
@@ -22,12 +23,21 @@ static enum status enqueue(struct store *s, struct expendable *mark)
 }
 
 enum status expendable_add(struct store *s, struct session *session, uint32_t stream,
-                           uint64_t event)
+                           struct lifetime lifetime)
 {
+	struct streams *streams = session_part(session, PART_STREAMS);
+	const uint64_t order = store_new_epoch(s);
+	enum status st = ST_INVALID;
+	struct stream_view view;
 	struct expendable *mark;
-	const enum status st = streams_mark_expendable(session_part(session, PART_STREAMS), stream,
-	                                               event, store_new_epoch(s), &mark);
 
+	/* A late command may be about an earlier stream with this ID. */
+	if (streams_get(streams, stream, &view) != ST_OK || lifetime.value <= view.first)
+		return ST_OK;
+	if (lifetime.kind == LIFETIME_DISPOSABLE)
+		st = streams_mark_expendable(streams, stream, view.first, order, &mark);
+	if (st == ST_INVALID)
+		st = streams_mark_expendable(streams, stream, lifetime.value, order, &mark);
 	if (st != ST_OK)
 		return st == ST_NOMEM ? st : ST_OK;
 	mark->session = session;
@@ -89,6 +99,7 @@ enum status expendable_cut_one(struct store *s, const struct command *cmd, enum 
 	session = mark->session;
 	store_begin_change(s, &session->object);
 	st = streams_cut_expendable(session_part(session, PART_STREAMS), mark->stream);
+	session_free_empty_parts(session);
 	session->revision = s->index;
 	store_end_change(s, &session->object);
 	s->events_cut++;
@@ -120,12 +131,17 @@ static void collect_marks(struct store *s, struct session *session, void *arg)
 	}
 }
 
+/* The marks that an upgrade has made share their order. */
 static int compare_marks(const void *left, const void *right)
 {
-	const uint64_t a = (*(struct expendable *const *)left)->order;
-	const uint64_t b = (*(struct expendable *const *)right)->order;
+	const struct expendable *a = *(struct expendable *const *)left;
+	const struct expendable *b = *(struct expendable *const *)right;
 
-	return (a > b) - (a < b);
+	if (a->order != b->order)
+		return a->order < b->order ? -1 : 1;
+	if (a->session != b->session)
+		return memcmp(&a->session->object.id, &b->session->object.id, SESSION_ID_BYTES);
+	return (a->stream > b->stream) - (a->stream < b->stream);
 }
 
 enum status expendable_rebuild(struct store *s)

@@ -10,11 +10,12 @@
 #include "replication/store/command.h"
 #include "replication/store/session.h"
 
-/* Mark an event of a session's stream as expendable. Does nothing if the event does not exist or is
- * too small, or if the stream has such an event. Call it between store_begin_change()
- * and store_end_change(). Returns ST_OK or ST_NOMEM. */
+/* Apply LIFETIME_EXPENDABLE or LIFETIME_DISPOSABLE to a session's stream. Does nothing if the event
+ * does not exist or is too small, or if the stream has a mark. One command must mark streams in the
+ * order of their session's and their own IDs. Call it between store_begin_change() and
+ * store_end_change(). Returns ST_OK or ST_NOMEM. */
 CHECKED enum status expendable_add(struct store *s, struct session *session, uint32_t stream,
-                                   uint64_t event);
+                                   struct lifetime lifetime);
 
 /* Cut the oldest expendable event that counts toward the limit for which cmd was rejected with
  * result. Returns ST_OK, ST_NOT_FOUND if there is none or the result is not about a limit on bytes,

@@ -10,7 +10,10 @@
 
 /* A command that was sent just before the upgrade has no lifetime either, so these rules also apply
  * to later writes. They are part of STATE_VERSION_LIFETIMES. */
-enum { ADOPTED_JOURNAL_MS = 3600 * 1000 }; /* the longest retention, that of a task */
+enum {
+	ADOPTED_JOURNAL_MS = 3600 * 1000, /* the longest retention, that of a task */
+	ADOPTED_ENDED_MS = 300 * 1000,    /* that of other calls and of messages */
+};
 #define DAY_MS ((int64_t)86400 * 1000)
 
 static bool is_journal(const struct session *session, uint32_t stream)
@@ -105,23 +108,99 @@ enum status lifetime_after_append(struct store *s, struct session *session,
 	           streams_get(streams, id, &stream) == ST_OK) {
 		adopt_stream(session, &stream, now_ms);
 	}
-	if (lifetime.kind != LIFETIME_EXPENDABLE)
-		return ST_OK;
-	return expendable_add(s, session, id, lifetime.value);
+	return lifetime.kind >= LIFETIME_EXPENDABLE ? expendable_add(s, session, id, lifetime)
+	                                            : ST_OK;
 }
+
+/* What the events of a journal say about its call (gateway/call/journal.h). */
+struct journal_summary {
+	bool retryable;
+	bool task;
+	bool ended;
+	uint64_t outcome; /* number of its first END event, else of the last COMPLETED; or 0 */
+	bool has_result;  /* that is an END event */
+	bool delivered;
+};
+
+static bool summarize_event(void *arg, const struct event_view *event)
+{
+	enum { FLAGS_OFFSET = 9 };
+	const uint8_t type = event->len > 0 ? event->bytes[0] : 0;
+	const uint8_t flags =
+	    type == 'b' && event->len > FLAGS_OFFSET ? event->bytes[FLAGS_OFFSET] : 0;
+	struct journal_summary *summary = arg;
+
+	summary->retryable = summary->retryable || (flags & 1) != 0;
+	summary->task = summary->task || (flags & 2) != 0 || type == 'l';
+	if (type == 't')
+		summary->delivered = summary->outcome != 0;
+	else
+		summary->ended = type == 'e' || type == 'd' || type == 'x';
+	if ((type == 'e' || type == 'd') && !summary->has_result) {
+		summary->outcome = event->number;
+		summary->has_result = type == 'e';
+	}
+	return true;
+}
+
+/* A busy cluster arrives with a full store, so its delivered results must be able to make room. */
+static enum status adopt_journal(struct store *s, struct session *session,
+                                 const struct stream_view *stream, int64_t now_ms)
+{
+	struct journal_summary summary = {.outcome = 0};
+	uint64_t first;
+
+	if (streams_replay(session_part(session, PART_STREAMS), stream->id, stream->first - 1,
+	                   summarize_event, &summary, &first) != ST_OK)
+		return ST_OK;
+	set_stream_lifetime(session, stream->id,
+	                    (struct lifetime){LIFETIME_RENEWABLE, summary.ended && !summary.task
+	                                                              ? ADOPTED_ENDED_MS
+	                                                              : ADOPTED_JOURNAL_MS},
+	                    now_ms);
+	if (!summary.delivered)
+		return ST_OK;
+	return expendable_add(s, session, stream->id,
+	                      (struct lifetime){summary.retryable && !summary.task && summary.ended
+	                                            ? LIFETIME_DISPOSABLE
+	                                            : LIFETIME_EXPENDABLE,
+	                                        summary.outcome});
+}
+
+/* The other streams of clients, and that of replication/replica/changes.h, hold recent messages. */
+static bool holds_messages(const struct session *session)
+{
+	static const struct session_id changes = {"erlmcp changes."};
+
+	return principals_is_mcp_session(session) ||
+	       memcmp(&session->object.id, &changes, sizeof changes) == 0;
+}
+
+struct adoption {
+	const struct command_header *head;
+	enum status st;
+};
 
 static void adopt_session(struct store *s, struct session *session, void *arg)
 {
-	const struct command_header *head = arg;
-	const struct streams *streams = session_part(session, PART_STREAMS);
+	struct adoption *adoption = arg;
+	const struct command_header *head = adoption->head;
+	const int64_t messages_ms = log_time_after(head->now_ms, ADOPTED_ENDED_MS);
+	struct streams *streams = session_part(session, PART_STREAMS);
 	struct stream_view stream;
 
 	if (streams == NULL && !is_tables_session(&session->object.id))
 		return;
 	store_begin_change(s, &session->object);
-	for (size_t i = 0; streams != NULL && i < streams_count(streams); i++) {
+	for (size_t i = 0; streams != NULL && i < streams_count(streams) && adoption->st == ST_OK;
+	     i++) {
 		streams_at(streams, i, &stream);
-		adopt_stream(session, &stream, head->now_ms);
+		if (is_journal(session, stream.id)) {
+			adoption->st = adopt_journal(s, session, &stream, head->now_ms);
+		} else if (holds_messages(session) && stream.first < stream.next) {
+			streams_set_event_expiry(streams, stream.id, messages_ms);
+			session_note_expiry(session, messages_ms);
+		}
 	}
 	for (uint32_t i = 0; i < session->n_keys; i++) {
 		struct kv_entry *entry = session->keys[i];
@@ -135,11 +214,12 @@ static void adopt_session(struct store *s, struct session *session, void *arg)
 	store_end_change(s, &session->object);
 }
 
-void lifetime_adopt_all(struct store *s, const struct command_header *head)
+enum status lifetime_adopt_all(struct store *s, const struct command_header *head)
 {
-	struct command_header copy = *head;
+	struct adoption adoption = {head, ST_OK};
 
-	store_foreach_session(s, adopt_session, &copy);
+	store_foreach_session(s, adopt_session, &adoption);
+	return adoption.st;
 }
 
 /* --- Expiry ---------------------------------------------------------------------------------- */

@@ -18,8 +18,8 @@ CHECKED enum status lifetime_after_append(struct store *s, struct session *sessi
 /* Delete the keys, streams and events of a session that are due at now_ms on the log clock. */
 void lifetime_expire(struct store *s, struct session *session, int64_t now_ms);
 
-/* Give a lifetime to the call journals and table rows of state version 1, which had none. head is
- * that of the upgrade command. */
-void lifetime_adopt_all(struct store *s, const struct command_header *head);
+/* Give a lifetime to the call journals, messages and table rows of state version 1, which had none.
+ * head is that of the upgrade command. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status lifetime_adopt_all(struct store *s, const struct command_header *head);
 
 #endif

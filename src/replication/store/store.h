@@ -64,6 +64,9 @@ enum lifetime_kind {
 	 * would otherwise reject a write. A stream has at most one such event, and it is larger
 	 * than EXPENDABLE_BYTES_MIN; otherwise this has no effect. */
 	LIFETIME_EXPENDABLE,
+	/* Likewise, but if the stream's first event is that large, the stream is deleted instead.
+	 */
+	LIFETIME_DISPOSABLE,
 	LIFETIME_KINDS
 };
 

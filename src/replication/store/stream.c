@@ -521,6 +521,10 @@ enum status streams_cut_expendable(struct streams *s, uint32_t stream)
 	                                     .len = EVENT_STUB_BYTES};
 	struct event *stub;
 
+	if (number == st->first) {
+		remove_stream(s, st);
+		return ST_OK;
+	}
 	if (event_new(&a, number, &stub) != ST_OK)
 		return ST_NOMEM;
 	stub->expires_ms = whole->expires_ms;

@@ -126,7 +126,7 @@ struct expendable {
 	struct session *session;
 	uint32_t stream;
 	uint64_t event;
-	uint64_t order; /* unique in the store; the lowest is cut first */
+	uint64_t order; /* the lowest is cut first */
 };
 
 /* Mark an event as expendable, and point *ret at the new mark. Returns ST_OK, ST_NOMEM, or
@@ -137,7 +137,8 @@ CHECKED enum status streams_mark_expendable(struct streams *s, uint32_t stream, 
 /* Return the mark of the i-th stream, or NULL. i must be less than streams_count(). */
 struct expendable *streams_expendable_at(const struct streams *s, size_t i);
 
-/* Cut the marked event of a stream, and free the mark. Returns ST_OK or ST_NOMEM. */
+/* Cut the marked event of a stream, and free the mark. If that is its first event, without which
+ * the others mean nothing, remove the stream. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status streams_cut_expendable(struct streams *s, uint32_t stream);
 
 /* Return the bytes that cutting all marked events would free. s may be NULL. */

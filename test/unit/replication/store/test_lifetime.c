@@ -47,11 +47,12 @@ static struct store_reply run(struct buf *command)
 	return reply;
 }
 
+static uint8_t content[LARGE_BYTES]; /* of each event */
+
 static void encode_append(struct buf *b, unsigned number, uint32_t stream, size_t len,
                           struct lifetime lifetime)
 {
-	static const uint8_t zeros[LARGE_BYTES];
-	const struct command_fields fields = {.numbers = {stream}, .strings = {{zeros, len}}};
+	const struct command_fields fields = {.numbers = {stream}, .strings = {{content, len}}};
 	const struct session_id id = make_id(number);
 	struct command_header head = header_at(0);
 
@@ -203,7 +204,7 @@ TEST(version_1_takes_only_commands_without_a_lifetime)
 	assert_int_equal(stream_of(1, JOURNAL).expires_ms, 0);
 }
 
-TEST(upgrade_gives_a_lifetime_to_journals_only)
+TEST(upgrade_leaves_the_streams_of_applications_alone)
 {
 	create_for(1, "token", 0);
 	create_for(2, "application", 0);
@@ -216,7 +217,8 @@ TEST(upgrade_gives_a_lifetime_to_journals_only)
 	assert_true(stream_of(1, JOURNAL).id != 0 && stream_of(1, JOURNAL + 1).id != 0);
 	sweep(2 * (int64_t)HOUR_MS);
 	assert_true(stream_of(1, JOURNAL).id == 0 && stream_of(1, JOURNAL + 1).id == 0);
-	assert_true(stream_of(1, 1).id != 0 && stream_of(2, JOURNAL).id != 0);
+	assert_true(stream_of(1, 1).id != 0 && stream_of(1, 1).bytes == 0);
+	assert_int_equal(stream_of(2, JOURNAL).bytes, 1);
 }
 
 /* --- Expendable events ----------------------------------------------------------------------- */
@@ -233,8 +235,10 @@ static void set_limits(struct store_limits limits)
 
 static void add_result(unsigned number, uint32_t stream, bool delivered)
 {
-	const struct store_reply reply = append(number, stream, LARGE_BYTES, LIFETIME_FINAL, 1000);
+	struct store_reply reply = append(number, stream, 0, LIFETIME_AT_LEAST, 1000);
 
+	assert_int_equal(reply.result, RESULT_OK);
+	reply = append(number, stream, LARGE_BYTES, LIFETIME_FINAL, 1000);
 	assert_int_equal(reply.result, RESULT_OK);
 	if (delivered)
 		assert_int_equal(
@@ -300,10 +304,60 @@ TEST(full_session_gives_up_only_its_own_results)
 TEST(small_or_missing_events_are_not_expendable)
 {
 	create_for(1, "token", 0);
+	(void)append(1, JOURNAL, LARGE_BYTES, LIFETIME_AT_LEAST, 1000);
 	(void)append(1, JOURNAL, EXPENDABLE_BYTES_MIN, LIFETIME_FINAL, 1000);
-	assert_int_equal(append(1, JOURNAL, 1, LIFETIME_EXPENDABLE, 1).result, RESULT_OK);
+	assert_int_equal(append(1, JOURNAL, 1, LIFETIME_EXPENDABLE, 2).result, RESULT_OK);
 	assert_int_equal(append(1, JOURNAL, 1, LIFETIME_EXPENDABLE, 99).result, RESULT_OK);
 	assert_int_equal(store->expendable_bytes, 0);
+}
+
+TEST(large_request_goes_with_its_whole_stream)
+{
+	set_limits((struct store_limits){.bytes = LARGE_BYTES + 10000});
+	create_for(1, "token", 0);
+	create_for(2, "token", 0);
+	(void)append(1, JOURNAL, LARGE_BYTES, LIFETIME_AT_LEAST, 1000);
+	(void)append(1, JOURNAL, 1, LIFETIME_RENEWABLE, 1000);
+	(void)append(1, JOURNAL, 1, LIFETIME_DISPOSABLE, 2);
+	reload();
+	add_result(2, JOURNAL, false);
+	assert_int_equal(stream_of(1, JOURNAL).id, 0);
+	reload();
+}
+
+/* Append an event of each type in types, as release 0.4.0 does. An END event is large. */
+static void add_old_journal(unsigned number, uint32_t stream, const char *types)
+{
+	for (; *types != '\0'; types++) {
+		content[0] = (uint8_t)*types;
+		(void)append(number, stream, *types == 'e' ? LARGE_BYTES : 10, LIFETIME_NONE, 0);
+	}
+	content[0] = 0;
+}
+
+TEST(upgrade_lets_finished_calls_make_room_and_expire)
+{
+	for (unsigned number = 1; number <= 8; number++)
+		create_for(number, "token", 0);
+	add_old_journal(7, JOURNAL, "bet");
+	add_old_journal(1, JOURNAL, "bet");
+	add_old_journal(2, JOURNAL, "be");
+	add_old_journal(3, JOURNAL, "ble");
+	add_old_journal(4, JOURNAL, "b");
+	set_limits((struct store_limits){.bytes = 4 * LARGE_BYTES + 10000});
+	assert_int_equal(upgrade(store, STATE_VERSION_LIFETIMES).result, RESULT_OK);
+	add_result(5, JOURNAL, false);
+	assert_true(stream_of(7, JOURNAL).bytes < LARGE_BYTES); /* the lower session ID */
+	reload();
+	add_result(6, JOURNAL, false);
+	assert_true(stream_of(1, JOURNAL).bytes < LARGE_BYTES);
+	assert_int_equal(append(8, JOURNAL, LARGE_BYTES, LIFETIME_FINAL, 1).result,
+	                 RESULT_STORE_LIMIT);
+	sweep(300000);
+	assert_true(stream_of(2, JOURNAL).id != 0);
+	sweep(301000);
+	assert_true(stream_of(2, JOURNAL).id == 0 && stream_of(1, JOURNAL).id == 0);
+	assert_true(stream_of(3, JOURNAL).id != 0 && stream_of(4, JOURNAL).id != 0);
 }
 
 #define CASE(name)           cmocka_unit_test_setup_teardown(name, setup_upgraded, teardown)
@@ -317,7 +371,9 @@ int main(void)
 	    CASE(events_expire_but_keep_their_numbers),
 	    CASE(internal_session_lasts_as_long_as_its_journal),
 	    VERSION_1_CASE(version_1_takes_only_commands_without_a_lifetime),
-	    VERSION_1_CASE(upgrade_gives_a_lifetime_to_journals_only),
+	    VERSION_1_CASE(upgrade_leaves_the_streams_of_applications_alone),
+	    VERSION_1_CASE(upgrade_lets_finished_calls_make_room_and_expire),
+	    CASE(large_request_goes_with_its_whole_stream),
 	    CASE(full_store_cuts_the_oldest_delivered_result),
 	    CASE(principal_at_its_limit_gives_up_only_its_own_results),
 	    CASE(full_session_gives_up_only_its_own_results),
