@@ -129,18 +129,20 @@ bool keyring_is_lost(const struct keyring *keyring, struct bytes_view text)
 	return false;
 }
 
-/* Encrypt or decrypt `in` to out, which has the same length. Encryption sets tag, and decryption
- * checks it. */
+/* Encrypt or decrypt `in` to out, which has the same length. Encryption writes the tag after out,
+ * and decryption checks the one after `in`. */
 static enum status transform(const struct keyring_key *key, const char *const *binding,
-                             const uint8_t *salt, struct bytes_view in, uint8_t *out,
-                             uint8_t tag[TAG_SIZE], int encrypt)
+                             const uint8_t *salt, struct bytes_view in, uint8_t *out, int encrypt)
 {
 	static const uint8_t nonce[NONCE_SIZE]; /* each AES key encrypts one value */
 	EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
 	uint8_t aes_key[KEYRING_KEY_SIZE];
 	enum status st = ST_NOMEM;
+	uint8_t tag[TAG_SIZE];
 	int len;
 
+	if (!encrypt)
+		memcpy(tag, in.at + in.len, TAG_SIZE);
 	if (cipher != NULL && in.len <= INT_MAX &&
 	    hash_binding(key, DOMAIN_SEAL, salt, binding, aes_key) == ST_OK &&
 	    EVP_CipherInit_ex(cipher, EVP_aes_256_gcm(), NULL, aes_key, nonce, encrypt) == 1 &&
@@ -148,7 +150,7 @@ static enum status transform(const struct keyring_key *key, const char *const *b
 	    (encrypt || EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_SET_TAG, TAG_SIZE, tag) == 1))
 		st = EVP_CipherFinal_ex(cipher, tag, &len) == 1 ? ST_OK : ST_MALFORMED;
 	if (st == ST_OK && encrypt &&
-	    EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, TAG_SIZE, tag) != 1)
+	    EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, TAG_SIZE, out + in.len) != 1)
 		st = ST_NOMEM;
 	EVP_CIPHER_CTX_free(cipher);
 	OPENSSL_cleanse(aes_key, sizeof aes_key);
@@ -170,7 +172,7 @@ enum status keyring_seal_binary(const struct keyring *keyring, const char *const
 		st = buf_status(out);
 	else if (RAND_bytes(salt, SALT_SIZE) == 1)
 		st = transform(&keyring->keys[keyring->sealing], binding, salt, plain,
-		               salt + SALT_SIZE, salt + SALT_SIZE + plain.len, 1);
+		               salt + SALT_SIZE, 1);
 	if (st != ST_OK)
 		out->len = start;
 	return st;
@@ -181,7 +183,6 @@ enum status keyring_unseal_binary(const struct keyring *keyring, const char *con
 {
 	const int index = keyring_find(keyring, sealed);
 	struct bytes_view text;
-	uint8_t tag[TAG_SIZE];
 	uint8_t *plain;
 	enum status st;
 
@@ -191,12 +192,10 @@ enum status keyring_unseal_binary(const struct keyring *keyring, const char *con
 		return ST_UNSUPPORTED;
 	text = (struct bytes_view){sealed.at + KEYRING_ID_LEN + SALT_SIZE,
 	                           sealed.len - KEYRING_OVERHEAD};
-	memcpy(tag, text.at + text.len, TAG_SIZE);
 	plain = text.len == 0 ? NULL : buf_extend(out, text.len);
 	if (buf_status(out) != ST_OK)
 		return buf_status(out);
-	st = transform(&keyring->keys[index], binding, sealed.at + KEYRING_ID_LEN, text, plain, tag,
-	               0);
+	st = transform(&keyring->keys[index], binding, sealed.at + KEYRING_ID_LEN, text, plain, 0);
 	if (st != ST_OK && plain != NULL) {
 		OPENSSL_cleanse(plain, text.len);
 		out->len -= text.len;
