@@ -480,7 +480,7 @@ static const struct record *oldest_expendable(const struct retention *r,
 	const struct record *oldest = NULL;
 
 	for (const struct record *record = r->items; record < r->items + r->n; record++) {
-		if (is_expendable(record) &&
+		if (has_lifetimes(r) && is_expendable(record) &&
 		    (oldest == NULL || record->delivery < oldest->delivery) &&
 		    shares_limit(r, session, &record->session))
 			oldest = record;
