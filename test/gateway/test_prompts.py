@@ -246,11 +246,11 @@ def test_prompt_of_an_upstream_task():
 def test_lost_prompt_of_an_http_upstream(tmp_path):
     """the request is withdrawn although no call of its instance waits, because other instances use the same server"""
     port = free_port()
-    entry = {"url": f"http://127.0.0.1:{port}/mcp", "prefix": "", "timeout": 8}
+    entry = {"url": f"http://127.0.0.1:{port}/mcp", "prefix": ""}
     with running([sys.executable, server_path("isolation_server.py"), str(tmp_path), str(port)], port), \
             Gateway(web=entry).serve("web") as lab:
         (tmp_path / "a").touch()
         with Client(lab.url, SESSION).request("tools/call", name="hold", arguments={"gate": "a", "ask": True}) as stream:
             while next_message(stream).get("method") == "notifications/message":
                 pass
-        wait_until(lambda: lab.nodes[0].log.grep("the request was withdrawn"), 60, "the request is withdrawn")
+        wait_until(lambda: lab.nodes[0].log.grep("the request was withdrawn"), 120, "the request is withdrawn")

@@ -971,11 +971,9 @@ static bool wind_down(struct upstream_call *pending, int64_t now_ms)
 /* Other instances, on any node, use the same HTTP server, and their calls are not known here. */
 static bool may_block_other_instances(const struct upstream_call *asking, int64_t now_ms)
 {
-	const struct upstream_config *config = asking->instance->upstream->config;
-	const int64_t absent_ms = now_ms - asking->wait.attended_ms;
-
-	return config->url != NULL && call_presence(asking->call) == CLIENT_DISCONNECTED &&
-	       (absent_ms >= LOST_HTTP_INPUT_MS || absent_ms >= config->timeout_ms / 2);
+	return asking->instance->upstream->config->url != NULL &&
+	       call_presence(asking->call) == CLIENT_DISCONNECTED &&
+	       now_ms - asking->wait.attended_ms >= LOST_HTTP_INPUT_MS;
 }
 
 static void watch_blocking_call(struct upstream_call *asking, int64_t now_ms)
