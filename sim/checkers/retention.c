@@ -433,9 +433,10 @@ static void check_overdue(const struct retention *r, int64_t delay_ms)
 
 /* --- A full store ---------------------------------------------------------------------------- */
 
-static bool is_expendable(const struct record *record)
+static bool is_expendable(const struct retention *r, const struct record *record)
 {
-	return record->delivery != 0 && record->result_len > EXPENDABLE_BYTES_MIN;
+	return has_lifetimes(r) && record->delivery != 0 &&
+	       record->result_len > EXPENDABLE_BYTES_MIN;
 }
 
 size_t retention_needed_bytes(const struct retention *r)
@@ -443,7 +444,7 @@ size_t retention_needed_bytes(const struct retention *r)
 	size_t bytes = store_bytes(r->store);
 
 	for (const struct record *record = r->items; record < r->items + r->n; record++)
-		bytes -= is_expendable(record) ? record->result_len : 0;
+		bytes -= is_expendable(r, record) ? record->result_len : 0;
 	return bytes;
 }
 
@@ -480,7 +481,7 @@ static const struct record *oldest_expendable(const struct retention *r,
 	const struct record *oldest = NULL;
 
 	for (const struct record *record = r->items; record < r->items + r->n; record++) {
-		if (has_lifetimes(r) && is_expendable(record) &&
+		if (is_expendable(r, record) &&
 		    (oldest == NULL || record->delivery < oldest->delivery) &&
 		    shares_limit(r, session, &record->session))
 			oldest = record;
@@ -530,7 +531,7 @@ static void check_cuts(const struct retention *r, const struct command *cmd)
 		if (!was_cut(r, record))
 			continue;
 		r->world->stats.calls[SIM_CALL_RESULT_CUT]++;
-		if (!is_expendable(record) || !shares_limit(r, &cmd->id, &record->session))
+		if (!is_expendable(r, record) || !shares_limit(r, &cmd->id, &record->session))
 			fail_record(r, record, CHECK_ROOM, "lost a result that had to stay",
 			            record->keep_until_ms);
 		record->result_len = EVENT_STUB_BYTES;
