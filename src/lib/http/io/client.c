@@ -577,6 +577,7 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 	CURL *e = t->easy;
 
 	(void)curl_easy_setopt(e, CURLOPT_PROTOCOLS_STR, "http,https");
+	(void)curl_easy_setopt(e, CURLOPT_USERAGENT, "erlmcp/" ERLMCP_VERSION);
 	(void)curl_easy_setopt(
 	    e, CURLOPT_HTTP_VERSION,
 	    (long)(config->multiplex ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_1_1));
