@@ -1,0 +1,48 @@
+/* An authorization server's metadata (RFC 8414; OpenID Connect Discovery), and access to the other
+ * JSON documents that it sends. */
+#ifndef AUTH_OAUTH_CLIENT_METADATA_H
+#define AUTH_OAUTH_CLIENT_METADATA_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "lib/base/cursor.h"
+#include "mcp/server_url.h"
+
+#define OAUTH_GOOGLE_ISSUER "https://accounts.google.com"
+
+enum { OAUTH_DOCUMENT_MAX = 64 << 10 }; /* bytes in any response */
+
+/* Where metadata can be, in the order of MCP 2025-11-25, "Authorization Server Metadata Discovery".
+ * The last two are the same for an issuer without a path. */
+enum oauth_metadata_location {
+	OAUTH_METADATA_OAUTH,
+	OAUTH_METADATA_OPENID_BEFORE_PATH,
+	OAUTH_METADATA_OPENID,
+	OAUTH_METADATA_LOCATIONS
+};
+
+/* Store the URL of the metadata of issuer, which is a valid URL, in ret. */
+void oauth_metadata_url(const char *issuer, enum oauth_metadata_location location,
+                        char ret[SERVER_URL_MAX]);
+
+/* Return whether two issuers are equal apart from a final slash, which means that they have the
+ * same metadata. Returns false if either is NULL. */
+bool oauth_issuers_match(const char *a, const char *b);
+
+/* Return the JSON object in the body of a response as a new reference, or NULL. Its numbers are
+ * reals, so that none is too large. */
+json_t *oauth_parse_document(struct bytes_view body);
+
+/* Return a string member of an object, borrowed, or NULL. object may be NULL. */
+const char *oauth_text(const json_t *object, const char *member);
+
+/* Return whether a member of an object is this string, or an array that contains it. */
+bool oauth_lists(const json_t *object, const char *member, const char *value);
+
+/* Replace each byte of a provider's text that is not printable ASCII with "?", for logs and JSON.
+ */
+void oauth_sanitize(char *text);
+
+#endif

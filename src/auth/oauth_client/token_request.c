@@ -1,0 +1,253 @@
+#include "auth/oauth_client/token_request.h"
+
+#include <fnmatch.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <curl/curl.h>
+#include <openssl/evp.h>
+
+#include "lib/web/form.h"
+
+enum {
+	RENEW_MARGIN_MS = 60000,          /* renew at most this long before expiry */
+	LIFETIME_MAX_S = 366 * 24 * 3600, /* longer lifetimes are treated as unlimited */
+	SECRET_MIN = 6,                   /* shorter values occur in any text */
+};
+
+static bool matches(const char *pattern, const char *text)
+{
+	return fnmatch(pattern, text, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
+}
+
+void oauth_error_set(struct oauth_error *error, const char *what, const char *code,
+                     const char *description)
+{
+	const bool is_word = code != NULL && code[0] != '\0' && strlen(code) < sizeof error->code &&
+	                     !matches("*[![:alnum:]_-]*", code);
+
+	if (description == NULL || description[0] == '\0')
+		description = is_word ? NULL : code;
+	(void)snprintf(error->code, sizeof error->code, "%s", is_word ? code : "");
+	(void)snprintf(error->summary, sizeof error->summary, "%s%s%s", what, is_word ? ": " : "",
+	               is_word ? code : "");
+	oauth_sanitize(error->summary);
+	memcpy(error->detail, error->summary, sizeof error->summary);
+	if (description != NULL && description[0] != '\0')
+		(void)snprintf(error->detail + strlen(error->detail),
+		               sizeof error->detail - sizeof error->summary, " (%.300s)",
+		               description);
+	oauth_sanitize(error->detail);
+}
+
+/* --- Requests -------------------------------------------------------------------------------- */
+
+enum oauth_method oauth_choose_method(const json_t *metadata, const json_t *options,
+                                      enum oauth_method preferred)
+{
+	const bool is_named = oauth_text(options, "authMethod") != NULL;
+	const json_t *source = is_named ? options : metadata;
+	const char *member = is_named ? "authMethod" : "token_endpoint_auth_methods_supported";
+
+	if (!oauth_lists(source, member, "client_secret_post"))
+		return OAUTH_SECRET_BASIC; /* the default of RFC 8414, 2 */
+	return oauth_lists(source, member, "client_secret_basic") ? preferred : OAUTH_SECRET_POST;
+}
+
+/* Some servers quote the request in their errors, decoded or not. secret may be NULL. */
+static void remember_secret(struct oauth_request *request, const char *secret)
+{
+	char *encoded;
+
+	if (secret == NULL || strlen(secret) < SECRET_MIN)
+		return;
+	encoded = curl_easy_escape(NULL, secret, 0);
+	if (json_array_append_new(request->secrets, json_string_nocheck(secret)) != 0 ||
+	    json_array_append_new(request->secrets, json_string_nocheck(encoded)) != 0)
+		request->body.st = ST_NOMEM;
+	curl_free(encoded);
+}
+
+static void append_basic_header(struct oauth_request *request,
+                                const struct oauth_credentials *client)
+{
+	char *user = curl_easy_escape(NULL, client->client_id, 0);
+	char *password = curl_easy_escape(NULL, client->secret, 0);
+	const bool is_encoded = client->method == OAUTH_SECRET_BASIC;
+	char *pair = NULL;
+	const int len = user == NULL || password == NULL
+	                    ? -1
+	                    : asprintf(&pair, "%s:%s", is_encoded ? user : client->client_id,
+	                               is_encoded ? password : client->secret);
+	char *digits = len < 0 ? NULL : malloc(((size_t)len + 2) / 3 * 4 + 1);
+
+	if (digits != NULL) {
+		(void)EVP_EncodeBlock((uint8_t *)digits, (const uint8_t *)pair, len);
+		buf_printf(&request->headers, "Authorization: Basic %s\n", digits);
+		remember_secret(request, digits);
+	} else {
+		request->headers.st = ST_NOMEM;
+	}
+	free(digits);
+	free(len < 0 ? NULL : pair);
+	curl_free(user);
+	curl_free(password);
+}
+
+bool oauth_request_encode(struct oauth_request *request, const struct oauth_credentials *client,
+                          json_t *parameters, const json_t *options)
+{
+	const bool has_secret = client->secret != NULL && client->secret[0] != '\0';
+	json_t *overrides = json_object_get(options, "tokenParams");
+	const char *name;
+	json_t *value;
+
+	oauth_request_close(request);
+	buf_init(&request->headers, SIZE_MAX);
+	buf_init(&request->body, SIZE_MAX);
+	request->secrets = json_array();
+	if (parameters == NULL ||
+	    (overrides != NULL && json_object_update(parameters, overrides) != 0))
+		request->body.st = ST_NOMEM;
+	json_object_foreach (parameters, name, value) {
+		form_append(&request->body, name, json_string_value(value));
+		if (!matches("@(*_type|*_hint|scope|resource|audience|redirect_uri)", name))
+			remember_secret(request, json_string_value(value));
+	}
+	json_decref(parameters);
+	remember_secret(request, client->secret);
+	buf_printf(&request->headers,
+	           "Content-Type: application/x-www-form-urlencoded\nAccept: application/json\n");
+	if (has_secret && client->method != OAUTH_SECRET_POST) {
+		append_basic_header(request, client);
+	} else {
+		form_append(&request->body, "client_id", client->client_id);
+		form_append(&request->body, "client_secret", has_secret ? client->secret : NULL);
+	}
+	return buf_text(&request->headers) != NULL && buf_status(&request->body) == ST_OK;
+}
+
+void oauth_request_close(struct oauth_request *request)
+{
+	buf_close(&request->headers);
+	buf_close(&request->body);
+	json_decref(request->secrets);
+	*request = (struct oauth_request){0};
+}
+
+/* --- Responses ------------------------------------------------------------------------------- */
+
+/* Return a copy of text, which may be NULL, with each secret overwritten. The caller frees it. */
+static char *redact(const struct oauth_request *request, const char *text)
+{
+	char *copy = text == NULL ? NULL : strdup(text);
+
+	for (size_t i = 0; copy != NULL && request != NULL && i < json_array_size(request->secrets);
+	     i++) {
+		const char *secret = json_string_value(json_array_get(request->secrets, i));
+
+		for (const char *at = text; (at = strstr(at, secret)) != NULL; at += strlen(secret))
+			memset(copy + (at - text), '*', strlen(secret));
+	}
+	return copy;
+}
+
+/* Outside its OAuth handlers, a server uses the error format of its API. */
+static void read_error(const struct oauth_request *request, unsigned http_status,
+                       const json_t *document, struct oauth_error *ret)
+{
+	static const char *const members[] = {"error_description", "errorSummary", "message"};
+	const char *error = oauth_text(document, "error");
+	const char *text = oauth_text(json_object_get(document, "error"), "message");
+	char *code = redact(request, error != NULL ? error : oauth_text(document, "errorCode"));
+	char *description;
+	char what[64];
+
+	for (size_t i = 0; i < sizeof members / sizeof members[0] && text == NULL; i++)
+		text = oauth_text(document, members[i]);
+	description = redact(request, text);
+	(void)snprintf(what, sizeof what, "HTTP %u%s", http_status,
+	               http_status / 100 == 2 && code == NULL ? " without a usable result" : "");
+	oauth_error_set(ret, what, code, description);
+	free(code);
+	free(description);
+}
+
+/* GitHub and Slack have codes of their own, which they send with status 200. Entra sends
+ * interaction_required when its policy needs a new sign-in. Auth0 rejects a client with 401
+ * access_denied, Dex a token with 400 invalid_request, and Glewlwyd with an empty 400. */
+static enum oauth_outcome classify_error(unsigned http_status, const char *code, bool is_page)
+{
+	if (http_status == 502 || http_status == 504) /* a proxy has given up on the server */
+		return OAUTH_UNCERTAIN;
+	if (http_status >= 500 || http_status == 429 ||
+	    matches("@(temporarily_unavailable|server_error|slow_down|too_many_requests)", code))
+		return OAUTH_UNAVAILABLE;
+	if (matches("@(invalid_grant|@(bad|invalid)_refresh_token|bad_verification_code|"
+	            "@(interaction|login|consent)_required)",
+	            code))
+		return http_status == 401 ? OAUTH_REJECTED : OAUTH_REFUSED;
+	if (http_status == 401 || matches("*_client?(_id|_secret|_credentials)", code))
+		return OAUTH_BAD_CLIENT;
+	return (http_status == 400 && !is_page) || matches("@(access_denied|invalid_token)", code)
+	           ? OAUTH_REJECTED
+	           : OAUTH_UNAVAILABLE;
+}
+
+/* A token goes into a header, so only the characters of RFC 6749, A.12 are accepted. */
+static const char *find_token(const json_t *tokens, const char *name)
+{
+	const char *text = oauth_text(tokens, name);
+	size_t len = 0;
+
+	while (text != NULL && text[len] >= ' ' && text[len] <= '~')
+		len++;
+	return len > 0 && text[len] == '\0' ? text : NULL;
+}
+
+static void read_tokens(struct oauth_response *response, json_t *tokens)
+{
+	const json_t *expires_in = json_object_get(tokens, "expires_in");
+	/* Microsoft's v1 endpoints, among others, send a string. */
+	const double seconds = json_is_string(expires_in)
+	                           ? strtod(json_string_value(expires_in), NULL)
+	                           : json_number_value(expires_in);
+	const int64_t lifetime_ms =
+	    seconds > 0 && seconds < LIFETIME_MAX_S ? (int64_t)(seconds * 1000) : 0;
+
+	response->tokens = json_incref(tokens);
+	response->access_token = find_token(tokens, "access_token");
+	response->refresh_token = find_token(tokens, "refresh_token");
+	response->lifetime_ms = lifetime_ms;
+	response->renew_after_ms =
+	    lifetime_ms - (lifetime_ms / 4 < RENEW_MARGIN_MS ? lifetime_ms / 4 : RENEW_MARGIN_MS);
+}
+
+struct oauth_response oauth_response_read(const struct oauth_request *request, unsigned http_status,
+                                          struct bytes_view body)
+{
+	struct oauth_response response = {.outcome = OAUTH_ISSUED};
+	json_t *document = oauth_parse_document(body);
+	/* Slack nests the user's tokens. Any at the top level then belong to a bot. */
+	json_t *nested = json_object_get(document, "authed_user");
+	json_t *tokens = find_token(nested, "access_token") != NULL ? nested : document;
+
+	if (http_status / 100 == 2 && find_token(tokens, "access_token") != NULL) {
+		read_tokens(&response, tokens);
+	} else {
+		read_error(request, http_status, document, &response.error);
+		response.outcome = classify_error(http_status, response.error.code,
+		                                  document == NULL && body.len > 0);
+	}
+	json_decref(document);
+	return response;
+}
+
+struct oauth_response oauth_response_missing(const char *failure, bool sent)
+{
+	struct oauth_response response = {.outcome = sent ? OAUTH_UNCERTAIN : OAUTH_UNAVAILABLE};
+
+	oauth_error_set(&response.error, failure, NULL, NULL);
+	return response;
+}

@@ -1,0 +1,85 @@
+/* Requests to an authorization server's token and revocation endpoints, and what their responses
+ * mean (RFC 6749, 2.3.1, 5.1 and 5.2; RFC 7009). No I/O. */
+#ifndef AUTH_OAUTH_CLIENT_TOKEN_REQUEST_H
+#define AUTH_OAUTH_CLIENT_TOKEN_REQUEST_H
+
+#include "auth/oauth_client/metadata.h"
+#include "lib/base/buf.h"
+
+/* Why a request has failed, in printable ASCII and without the request's secrets. */
+struct oauth_error {
+	char code[64];     /* the provider's "error" if that is one word, or "" */
+	char summary[256]; /* for users, as in "HTTP 400: invalid_grant" */
+	char detail[576];  /* for operators: the summary and the provider's description */
+};
+
+/* Fill in an error. code and description are untrusted, and may be NULL. */
+void oauth_error_set(struct oauth_error *error, const char *what, const char *code,
+                     const char *description);
+
+/* How a client sends its secret. */
+enum oauth_method {
+	OAUTH_SECRET_POST,
+	OAUTH_SECRET_BASIC,
+	OAUTH_SECRET_BASIC_UNENCODED, /* for endpoints that omit the form decoding */
+	OAUTH_METHODS
+};
+
+/* Return the method that the options name, or else one that the metadata lists. Servers hold a
+ * client to the method that it was registered with, so the caller has a preference. */
+enum oauth_method oauth_choose_method(const json_t *metadata, const json_t *options,
+                                      enum oauth_method preferred);
+
+/* The gateway's identity at a server. The strings are borrowed. */
+struct oauth_credentials {
+	const char *client_id;
+	const char *secret; /* NULL or "" for a public client */
+	enum oauth_method method;
+};
+
+/* A POST request. Keep it until its response has been read. */
+struct oauth_request {
+	struct buf headers; /* "Name: value\n" lines */
+	struct buf body;
+	json_t *secrets; /* private */
+};
+
+/* Encode a request, closing the previous one; *request starts zeroed. Takes ownership of
+ * parameters, an object of strings, to which the "tokenParams" of options apply. Returns false if
+ * parameters is NULL or memory runs out. */
+bool oauth_request_encode(struct oauth_request *request, const struct oauth_credentials *client,
+                          json_t *parameters, const json_t *options);
+
+/* Free the members, which leaves the request zeroed. */
+void oauth_request_close(struct oauth_request *request);
+
+/* What a response says about the code or refresh token in the request. */
+enum oauth_outcome {
+	OAUTH_ISSUED,
+	OAUTH_REFUSED,     /* it is no longer valid: the only outcome that justifies deleting it */
+	OAUTH_REJECTED,    /* for an unclear reason: ask the user to log in again, but keep it */
+	OAUTH_BAD_CLIENT,  /* nothing: the server rejects the gateway's own credentials */
+	OAUTH_UNAVAILABLE, /* nothing: an outage, or an unusable response */
+	OAUTH_UNCERTAIN,   /* nothing, and the server may still be processing the request */
+};
+
+/* A response. The caller releases `tokens`, into which the strings point. */
+struct oauth_response {
+	enum oauth_outcome outcome;
+	struct oauth_error error; /* empty for OAUTH_ISSUED */
+	/* For OAUTH_ISSUED, and otherwise zero. */
+	json_t *tokens;
+	const char *access_token;  /* safe in a header */
+	const char *refresh_token; /* or NULL */
+	int64_t lifetime_ms;       /* of the access token, or 0 if it is unknown or unlimited */
+	int64_t renew_after_ms;    /* a little less */
+};
+
+/* Interpret a complete response. request may be NULL, to obtain the error of another endpoint. */
+struct oauth_response oauth_response_read(const struct oauth_request *request, unsigned http_status,
+                                          struct bytes_view body);
+
+/* Describe a request that got no complete response. sent is true if it may have arrived. */
+struct oauth_response oauth_response_missing(const char *failure, bool sent);
+
+#endif
