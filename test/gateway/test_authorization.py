@@ -211,6 +211,18 @@ def test_metadata_document_is_cached_and_fetches_are_limited(lab):
     assert browser.open(url, node).status == 200 and lab.documents.fetched.count("/editor.json") == 1
 
 
+def test_client_with_a_login_is_fetched_during_a_flood(lab):
+    browser, client_id = Browser(lab), lab.documents.publish("/known.json")
+    redeem(lab, client_id, browser.submit(browser.open(authorization_url(client_id), lab.nodes[1]), "Allow"))
+    assert any(browser.open(authorization_url(f"https://127.0.0.9:1/{n}"), lab.nodes[2]).status == 429 for n in range(100))
+    assert browser.open(authorization_url(client_id), lab.nodes[2]).status == 200
+
+
+def test_repeated_resource(lab):
+    assert Browser(lab).open(with_query(new_url(lab), resource=BASE + "/mcp")).status == 200
+    assert Browser(lab).open(with_query(new_url(lab), resource=BASE + "/sse")).query()["error"] == "invalid_target"
+
+
 def test_unacceptable_metadata_documents(lab):
     documents = lab.documents
     for client_id, cause in {
@@ -238,10 +250,13 @@ def test_local_copy_needs_no_fetch(lab):
 
 def test_login_with_an_api_key_and_without_internet_access():
     with SignInCluster(1, provider=False, public_url=ORIGIN) as lab:
-        lab.settings["ERLMCP_ACCOUNT_CLIENT_HOSTS"] = "none"
+        lab.settings["ERLMCP_ACCOUNT_CLIENT_HOSTS"] = "none,vscode://acme.editor,*://any"
         browser = CookieBrowser(lab.serve())
         assert not browser.open("/.well-known/oauth-authorization-server").json()["client_id_metadata_document_supported"]
         assert register(lab, "https://claude.ai/api/mcp/auth_callback").status == 400
+        assert register(lab, "vscode://acme.editor/callback/1").status == 201
+        for uri in ("vscode://acme.editor2/", "vscode://acme.editor@evil/", "vscode://acme.editor/#", "javascript://any", "http://any"):
+            assert register(lab, uri).status == 400, uri
         assert "mcp logout" in browser.open(authorization_url("https://claude.ai/client").replace(BASE, ORIGIN)).text
         url = new_url(lab, resource=None).replace(BASE, ORIGIN)
         page = browser.submit(browser.submit(browser.open(url), "Allow"), "Sign in", key=create_key(lab.nodes[0], "alice"))

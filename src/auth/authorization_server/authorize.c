@@ -43,23 +43,21 @@ static bool read_challenge(struct http_text query, struct authorization *ret)
 	       strspn(ret->code_challenge, alphabet) == sizeof ret->code_challenge - 1;
 }
 
-/* No resource, or the base URL itself, stands for /mcp. */
-static bool select_resource(struct http_text query, const char *base_url, char ret[OAUTH_PATH_SIZE])
+bool authorization_read_resource(struct http_text form, const char *base_url,
+                                 char ret[OAUTH_PATH_SIZE])
 {
 	const size_t origin = url_origin_length(base_url);
 	const size_t base = strlen(base_url);
 	char url[OAUTH_SETTING_MAX + OAUTH_PATH_SIZE];
-	const enum status st = form_field(query, "resource", url, sizeof url);
-	struct bytes_view path = {(const uint8_t *)"", 0};
+	const enum status st = form_repeatable_field(form, "resource", url, sizeof url);
+	struct bytes_view path;
 	struct bytes_view resource;
 
-	if (st != ST_NOT_FOUND) {
-		if (strncasecmp(url, base_url, origin) != 0 ||
-		    strncmp(url + origin, base_url + origin, base - origin) != 0)
-			return false;
-		path = (struct bytes_view){(const uint8_t *)url + base, strlen(url) - base};
-		path.len -= path.len > 0 && path.at[path.len - 1] == '/';
-	}
+	if (strncasecmp(url, base_url, origin) != 0 ||
+	    strncmp(url + origin, base_url + origin, base - origin) != 0)
+		return st == ST_NOT_FOUND;
+	path = (struct bytes_view){(const uint8_t *)url + base, strlen(url) - base};
+	path.len -= path.len > 0 && path.at[path.len - 1] == '/';
 	resource = oauth_resource_of_path(path);
 	(void)snprintf(ret, OAUTH_PATH_SIZE, "%.*s", (int)resource.len, (const char *)resource.at);
 	return path.len == 0 ||
@@ -73,6 +71,7 @@ struct authorization_error authorization_parse(struct http_text query, const jso
 	enum status st;
 
 	memset(ret, 0, sizeof *ret);
+	memcpy(ret->resource, OAUTH_RESOURCE_PATH, sizeof OAUTH_RESOURCE_PATH);
 	(void)snprintf(ret->client_name, sizeof ret->client_name, "%s",
 	               json_string_value(json_object_get(client, "client_name")));
 	st = form_field(query, "state", ret->state, sizeof ret->state);
@@ -88,11 +87,11 @@ struct authorization_error authorization_parse(struct http_text query, const jso
 		                                     "response_type must be code"};
 	else if (!read_challenge(query, ret))
 		error.description = "PKCE is required: send a code_challenge with the method S256";
-	else if (!select_resource(query, base_url, ret->resource))
-		error = (struct authorization_error){
-		    "invalid_target",
-		    "resource must be account_url followed by /mcp, /mcp/NAME or /sse: connect "
-		    "the client to that URL"};
+	else if (!authorization_read_resource(query, base_url, ret->resource))
+		error = (struct authorization_error){"invalid_target",
+		                                     "resource must be one URL, account_url "
+		                                     "followed by /mcp, /mcp/NAME or /sse: connect "
+		                                     "the client to that URL"};
 	else
 		error.code = NULL;
 	return error;

@@ -42,4 +42,9 @@ void authorization_append_response(struct buf *url, const struct authorization *
                                    const char *base_url, const char *code,
                                    struct authorization_error error);
 
+/* If a form has the parameter "resource" (RFC 8707, 2), store its path in ret. base_url itself
+ * stands for /mcp. Returns false if the parameter names anything but one MCP endpoint. */
+bool authorization_read_resource(struct http_text form, const char *base_url,
+                                 char ret[OAUTH_PATH_SIZE]);
+
 #endif

@@ -49,11 +49,31 @@ static bool is_on_allowed_host(const char *url, const char *hosts)
 	char host[CLIENT_URL_SIZE];
 	char pattern[CLIENT_URL_SIZE];
 
-	if (!get_host(url, "https://", host) || strcmp(hosts, "none") == 0)
+	if (!get_host(url, "https://", host) || oauth_list_contains(hosts, "none", 4))
 		return false;
 	for (size_t n; (n = oauth_list_next(&hosts)) > 0; hosts += n) {
 		(void)snprintf(pattern, sizeof pattern, "%.*s", (int)n, hosts);
 		if (fnmatch(pattern, host, FNM_CASEFOLD) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* A private-use scheme (RFC 8252, 7.1) must be spelled out, so that no wildcard admits one. */
+static bool has_allowed_prefix(const char *uri, const char *hosts)
+{
+	const size_t scheme = strspn(uri, "abcdefghijklmnopqrstuvwxyz0123456789+-.");
+	char pattern[CLIENT_URL_SIZE];
+
+	if (strncmp(uri + scheme, ":/", 2) != 0 || strncmp(uri, "http", 4) == 0 ||
+	    strlen(uri) >= CLIENT_URL_SIZE || !oauth_scopes_are_valid(uri) ||
+	    strpbrk(uri, " #<>") != NULL)
+		return false;
+	for (size_t n; (n = oauth_list_next(&hosts)) > 0; hosts += n) {
+		(void)snprintf(pattern, sizeof pattern, "%.*s%s", (int)n, hosts,
+		               hosts[n - 1] == '/' ? "*" : "");
+		if (strncmp(pattern, uri, scheme + 2) == 0 &&
+		    fnmatch(pattern, uri, FNM_LEADING_DIR) == 0)
 			return true;
 	}
 	return false;
@@ -69,7 +89,7 @@ bool redirect_is_loopback(const char *uri)
 bool redirect_is_allowed(const char *uri, const char *hosts)
 {
 	return redirect_is_loopback(uri) || strcmp(uri, cursor_uri) == 0 ||
-	       is_on_allowed_host(uri, hosts);
+	       is_on_allowed_host(uri, hosts) || has_allowed_prefix(uri, hosts);
 }
 
 bool redirect_matches(const char *registered, const char *requested)

@@ -1,5 +1,6 @@
 /* Which URLs of a client are acceptable. hosts is always the value of account_client_hosts: a list
- * of patterns such as "claude.ai" or "*.example.com", separated by commas or spaces. */
+ * of patterns such as "claude.ai", "*.example.com" or "vscode://publisher.extension", separated by
+ * commas or spaces. */
 #ifndef AUTH_AUTHORIZATION_SERVER_REDIRECT_H
 #define AUTH_AUTHORIZATION_SERVER_REDIRECT_H
 
@@ -11,7 +12,7 @@ enum { CLIENT_URL_SIZE = 512 }; /* buffer size for a redirect URI or a document'
 bool redirect_is_loopback(const char *uri);
 
 /* Return whether uri may receive authorization codes: it is a loopback URL, an https URL on one of
- * the hosts, or Cursor's private-use URI. */
+ * the hosts, or a private-use URI that is Cursor's or has a listed prefix. */
 bool redirect_is_allowed(const char *uri, const char *hosts);
 
 /* Return whether the URIs are identical, apart from the port of a loopback URL (RFC 8252, 7.3). */

@@ -1,40 +1,15 @@
 #include "auth/authorization_server/token_form.h"
 
 #include <string.h>
-#include <strings.h>
 
-#include "auth/resource_server/settings.h"
+#include "auth/authorization_server/authorize.h"
 #include "lib/web/form.h"
-#include "mcp/server_url.h"
 
 static bool read_optional(struct http_text body, const char *name, char *ret, size_t cap)
 {
 	const enum status st = form_field(body, name, ret, cap);
 
 	return st == ST_OK || st == ST_NOT_FOUND;
-}
-
-/* Convert the resource parameter, which is optional, to the path of a resource. */
-static bool read_resource(struct http_text body, const char *base_url, char ret[OAUTH_PATH_SIZE])
-{
-	char url[OAUTH_SETTING_MAX + OAUTH_PATH_SIZE];
-	const size_t origin = url_origin_length(base_url);
-	const size_t base = strlen(base_url);
-	struct bytes_view resource;
-	struct bytes_view path;
-
-	ret[0] = '\0';
-	if (!read_optional(body, "resource", url, sizeof url))
-		return false;
-	if (strncasecmp(url, base_url, origin) != 0 ||
-	    strncmp(url + origin, base_url + origin, base - origin) != 0)
-		return url[0] == '\0';
-	path = (struct bytes_view){(const uint8_t *)url + base, strlen(url + base)};
-	path.len -= path.len > 0 && path.at[path.len - 1] == '/';
-	resource = oauth_resource_of_path(path);
-	memcpy(ret, resource.at, resource.len);
-	ret[resource.len] = '\0';
-	return path.len == 0 || (path.len == resource.len && memcmp(path.at, ret, path.len) == 0);
 }
 
 /* A token of another kind than the field's is as wrong as any other text. */
@@ -85,7 +60,7 @@ struct token_error token_form_parse(struct http_text body, bool revoke, const ch
 		                            "use authorization_code or refresh_token"};
 	if (ret->client_id[0] == '\0')
 		return (struct token_error){"invalid_request", "the body has no client_id"};
-	if (!read_resource(body, base_url, ret->resource))
+	if (!authorization_read_resource(body, base_url, ret->resource))
 		return (struct token_error){"invalid_target",
 		                            "resource is not one MCP endpoint of this server"};
 	return strcmp(grant_type, "refresh_token") == 0

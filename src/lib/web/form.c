@@ -62,7 +62,8 @@ static enum status decode_value(struct http_text value, char *ret, size_t cap)
 	return st;
 }
 
-enum status form_field(struct http_text form, const char *name, char *ret, size_t cap)
+static enum status read_field(struct http_text form, const char *name, bool may_repeat, char *ret,
+                              size_t cap)
 {
 	const size_t name_len = strlen(name);
 	struct http_text value = {0};
@@ -75,13 +76,26 @@ enum status form_field(struct http_text form, const char *name, char *ret, size_
 
 		if (len > name_len && field[name_len] == '=' &&
 		    memcmp(field, name, name_len) == 0) {
-			if (value.at != NULL)
+			const struct http_text next = {field + name_len + 1, len - name_len - 1};
+
+			if (value.at != NULL && (!may_repeat || next.len != value.len ||
+			                         memcmp(next.at, value.at, next.len) != 0))
 				return ST_MALFORMED;
-			value = (struct http_text){field + name_len + 1, len - name_len - 1};
+			value = next;
 		}
 		at += len + 1;
 	}
 	return value.len == 0 ? ST_NOT_FOUND : decode_value(value, ret, cap);
+}
+
+enum status form_field(struct http_text form, const char *name, char *ret, size_t cap)
+{
+	return read_field(form, name, false, ret, cap);
+}
+
+enum status form_repeatable_field(struct http_text form, const char *name, char *ret, size_t cap)
+{
+	return read_field(form, name, true, ret, cap);
 }
 
 static void append_field(struct buf *out, const char *separator, const char *name,

@@ -19,6 +19,10 @@ struct http_text form_of_body(const struct http_request *request);
  * ST_NOMEM. Names are compared without decoding. */
 CHECKED enum status form_field(struct http_text form, const char *name, char *ret, size_t cap);
 
+/* Like form_field(), but accept identical repetitions of the field. */
+CHECKED enum status form_repeatable_field(struct http_text form, const char *name, char *ret,
+                                          size_t cap);
+
 /* Append name=value to a form body, with value percent-encoded. Does nothing if value is NULL.
  * Errors are reported by buf_status(). */
 void form_append(struct buf *form, const char *name, const char *value);

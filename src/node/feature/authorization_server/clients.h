@@ -16,9 +16,10 @@ struct http_pool;
 struct client_directory {
 	const char *hosts;      /* account_client_hosts; borrowed */
 	json_t *configured;     /* from client_directory_load(); owned; may be NULL */
-	json_t *cache;          /* {"client", "expires_us"} by URL; owned; may be NULL */
+	json_t *cache;          /* {"client", "fetched_us"} by URL; owned; may be NULL */
 	struct http_pool *pool; /* borrowed */
 	struct allowance fetches;
+	struct queue lookups; /* that wait for a document */
 };
 
 /* The outcome of a lookup. Everything is borrowed for the duration of the callback. */
@@ -42,5 +43,8 @@ json_t *client_directory_load(const char *path, const char **ret_cause);
 void client_directory_find(struct client_directory *directory, struct frontend *f,
                            uint64_t connection, const struct http_request *request,
                            client_result_cb on_result);
+
+/* Cancel the lookups in progress, before the pool is closed. */
+void client_directory_stop(struct client_directory *directory);
 
 #endif

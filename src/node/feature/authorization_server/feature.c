@@ -31,7 +31,7 @@ static const struct config_key keys[] = {
 	{ .name = "account_client_hosts", .type = CONFIG_STRING, .offset = offsetof(struct authorization_server_settings, client_hosts),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_ACCOUNT_CLIENT_HOSTS",
 	  .default_value = "claude.ai,claude.com,chatgpt.com,vscode.dev,insiders.vscode.dev,www.cursor.com",
-	  .help = "Comma-separated hosts, with * as a wildcard, that MCP clients may use for metadata documents and https redirect URIs. With none, clients must register and redirect to loopback, which needs no internet access." },
+	  .help = "Comma-separated hosts, with * as a wildcard, that MCP clients may use for metadata documents and https redirect URIs, and prefixes of other redirect URIs, such as vscode://publisher.extension. With none, clients must register and redirect to loopback, which needs no internet access." },
 	{ .name = "account_clients_file", .type = CONFIG_STRING, .offset = offsetof(struct authorization_server_settings, clients_file),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_ACCOUNT_CLIENTS_FILE",
 	  .help = "JSON array of client metadata documents, read at startup: local copies, or preregistered clients on any host. Default: none." },
@@ -107,7 +107,7 @@ static void append_metadata(struct buf *body, const struct authorization_server 
 	           "\"authorization_response_iss_parameter_supported\":true,"
 	           "\"client_id_metadata_document_supported\":%s}\n",
 	           base, base, base, base, base,
-	           strcmp(server->clients.hosts, "none") == 0 ? "false" : "true");
+	           oauth_list_contains(server->clients.hosts, "none", 4) ? "false" : "true");
 }
 
 /* The issuer's path follows the well-known one (RFC 8414, 3.1), unless a proxy has removed it. */
@@ -170,8 +170,9 @@ static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s 
 
 static void close_service(void *arg)
 {
-	const struct client_directory *clients = arg;
+	struct client_directory *clients = arg;
 
+	client_directory_stop(clients);
 	http_pool_close(clients->pool);
 }
 
@@ -214,6 +215,7 @@ static enum status start_authorization(struct feature_context *self)
 	(void)snprintf(server->resource.resource, OAUTH_SETTING_MAX, "%s" OAUTH_RESOURCE_PATH,
 	               base);
 	server->clients.hosts = settings->client_hosts;
+	queue_init(&server->clients.lookups);
 	server->enabled = true;
 	gateway->protected_resource = &server->resource;
 	self->service = (struct frontend_service){&ops, &server->clients};
