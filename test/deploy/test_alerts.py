@@ -135,6 +135,7 @@ CASES = {
                                 {"instance": "a:8080", "alarm": "large_packets_lost"}),
     "ErlmcpAccessRulesInvalid": (alarm("rules_invalid", A), "1m", "2m", {"instance": "a:8080", "alarm": "rules_invalid"}),
     "ErlmcpAccessRulesDiffer": (alarm("rules_differ", A, B), "5m", "6m", {}),
+    "ErlmcpSignInFailing": (alarm("sign_in", A, B), "5m", "6m", {}),
     "ErlmcpSigningKeysUnavailable": (alarm("oauth_keys", A, B), "5m", "6m", {}),
     "ErlmcpNameConflict": (alarm("name_conflict", A, B), "5m", "6m", {}),
 }

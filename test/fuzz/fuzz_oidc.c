@@ -26,20 +26,20 @@ static struct bytes_view view_of(const char *text)
 
 static void run_refresh(struct oidc_provider *provider)
 {
-	char principal[OAUTH_PRINCIPAL_SIZE] = "";
+	struct sign_in_user ann = {.name = "ann@b", .email = "ann@b"};
 	struct sign_in_exchange exchange;
 	const struct sign_in_user *user = &exchange.user;
 	enum sign_in_step step;
 	size_t line = TOKENS;
 
-	(void)oauth_principal_of(settings.issuer, "ann", principal);
-	sign_in_exchange_init_refresh(&exchange, provider, principal, "token");
+	(void)oauth_principal_of(settings.issuer, "ann", ann.principal);
+	sign_in_exchange_init_refresh(&exchange, provider, &ann, "token");
 	while ((step = sign_in_exchange_poll(&exchange, 1, 1)) == OIDC_SEND) {
 		assert(line <= USERINFO && oauth_url_is_secure(exchange.url));
-		assert(strchr(buf_text(&exchange.headers), '\r') == NULL);
-		sign_in_exchange_on_response(&exchange, 200, view_of(lines[line++]));
+		assert(strchr(buf_text(&exchange.request.headers), '\r') == NULL);
+		sign_in_exchange_on_response(&exchange, "", 200, view_of(lines[line++]));
 	}
-	if (step == OIDC_VERIFIED && !exchange.without_claims) {
+	if (step == OIDC_VERIFIED) {
 		assert(user_name_is_valid(user->name) && strcmp(user->name, user->email) == 0);
 		(void)oidc_allows(&settings, user->name, user->email, user->groups);
 	}
@@ -74,7 +74,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	memcpy(settings.allow, lines[ALLOW], sizeof settings.allow);
 	(void)sign_in_settings_check(&settings);
-	oidc_provider_init(&provider, &settings, settings.account_url);
+	oidc_provider_init(&provider, &settings, NULL, settings.account_url);
 	provider.discovery.metadata = json_loads(lines[METADATA], 0, NULL);
 	buf_init(&url, SIZE_MAX);
 	if (oidc_append_authorization_url(&url, &provider, &(struct sign_in_secrets){"s", "n", "v"},

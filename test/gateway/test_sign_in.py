@@ -74,7 +74,7 @@ def test_status_page(lab):
     """an operator signs in and returns to the page; the cookie is worthless at /mcp, and nothing logs it"""
     browser = CookieBrowser(lab, "alice")
     page = browser.open("/?tab=nodes")
-    assert (page.status, page.url) == (200, lab.public_url + "/?tab=nodes") and list(browser.cookies) == [SESSION]
+    assert (page.status, page.url) == (200, lab.public_url + "/?tab=nodes") and list(browser.cookies) == [SESSION, "__Host-erlmcp-known"]
     request = browser.history[0].query()
     assert request["scope"] == "openid email profile" and len({request["state"], request["nonce"], request["code_challenge"]}) == 3
     assert "Groups: dev, sre" in browser.open("/account").text
@@ -102,8 +102,8 @@ def test_state(lab):
     assert_rejected(victim, victim.open(stolen), "not started in this browser")
     victims, attackers = victim.history[-2].query(), attacker.history[-1].query()
     callback = lab.public_url + "/sign-in/callback"
-    for changed, text in (({"code": attackers["code"]}, "no longer accepts"), ({"iss": "https://other.example"}, "iss parameter"),
-                          ({"iss": None}, "iss parameter"), ({"code": None, "error": "access_denied"}, "canceled")):
+    for changed, text in (({"code": attackers["code"]}, "no longer accepts"), ({"iss": "https://other.example"}, "expected issuer"),
+                          ({"iss": None}, "expected issuer"), ({"code": None, "error": "access_denied"}, "canceled")):
         assert_rejected(victim, victim.open(with_query(callback, **{**victims, **changed})), text)
     pending = dict(victim.cookies)
     assert victim.open(own).status == 200
@@ -115,7 +115,7 @@ def test_state(lab):
 @pytest.mark.parametrize("claims, text", [
     ({"nonce": "other"}, "nonce differs"), ({"nonce": None}, "nonce differs"), ({"aud": "other"}, "another client"),
     ({"aud": ["erlmcp", "other"]}, "another client"), ({"azp": "other"}, "another client"), ({"exp": 1000}, "expired"),
-    ({"iss": "https://other.example"}, "iss claim"), ({"sub": None}, "no sub"), ({"email_verified": False}, "no verified email"),
+    ({"iss": "https://other.example"}, "iss claim"), ({"sub": None}, "no sub"), ({"email_verified": False}, "as unverified"),
     ({"email_verified": None}, "xms_edov"), ({"hd": "example.org"}, "no verified email"),
     ({"email": "eve@notexample.com"}, "oidc_allow"), ({"email": "<b>@example.com.evil.example"}, "<b>@"),
     ({"groups": None, "_claim_names": {"groups": "src1"}}, "app roles")], ids=str)
@@ -160,7 +160,7 @@ def test_provider_changes(lab, monkeypatch):
 
 
 def test_false_codes(lab, monkeypatch):
-    """callbacks from one address occupy at most 32 of a node's slots, and others can still sign in"""
+    """the callbacks of one sign-in occupy only a few of a node's slots, and others can still sign in"""
     attacker, victim, node, released = CookieBrowser(lab, "mallory"), CookieBrowser(lab, "vera"), lab.nodes[0], threading.Event()
     false, own = callback_url(attacker).replace("code=", "code=false"), callback_url(victim)
     monkeypatch.setattr(lab.provider, "on_token", lambda form: form["code"].startswith("false") and released.wait(WAIT_TIMEOUT_S))

@@ -231,7 +231,7 @@ class OAuthHandler(Handler):
                 status, body, headers = self.route(path, parameters)
         except Rejected as error:
             status, body, headers = 400, {"error": str(error)}, {}
-        if path == "/token":
+        if path == "/token" and parameters.get("code") != "erlmcp-health-check":
             self.server.on_token(parameters)
         self.respond(status, body, **headers)
 

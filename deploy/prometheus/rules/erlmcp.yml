@@ -391,6 +391,17 @@ groups:
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: network engineer, 15 minutes
 
+      - alert: ErlmcpSignInFailing
+        expr: max by (job) (erlmcp_alarm_active{alarm="sign_in"} == 1)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Sign-in at the identity provider is failing"
+          description: "Clients of {{ $labels.job }} cannot log in or refresh, and lose access within an hour. `erlmcp-admin doctor` shows the cause."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#sign-in-failures
+          escalation: administrator of the identity provider, 15 minutes
+
       - alert: ErlmcpNameConflict
         expr: max by (job) (erlmcp_alarm_active{alarm="name_conflict"} == 1)
         for: 5m

@@ -259,6 +259,34 @@ static enum exchange_action refresh_login(struct exchange *exchange, const struc
 	                                     : add_generation(exchange, row, now_ms);
 }
 
+static bool has_used_token(const struct exchange *exchange)
+{
+	const struct bytes_view stored = exchange->login.provider_token;
+	struct login_hash hash;
+
+	return login_hash(stored.at, stored.len, &hash) == ST_OK &&
+	       login_hash_equals(&hash, &exchange->used_token);
+}
+
+static enum exchange_action extend_claim(struct exchange *exchange, const struct table_row *row,
+                                         int64_t now_ms)
+{
+	if (exchange->login.claim_id != exchange->claim_id)
+		return EXCHANGE_OVERDUE;
+	exchange->login.claim_ends_ms = now_ms + EXCHANGE_OVERDUE_MS;
+	exchange->step = STEP_EXTEND;
+	return write_login(exchange, row);
+}
+
+/* The claim was taken over, but nobody else has received a token, so only this one is valid. */
+static enum exchange_action store_late_token(struct exchange *exchange, const struct table_row *row)
+{
+	set_reason(exchange, "the cluster is too slow");
+	exchange->login.provider_token = buf_view(&exchange->provider_token);
+	exchange->step = STEP_RELEASE;
+	return write_login(exchange, row);
+}
+
 /* Store the provider's verdict and release the claim. If the client has had its response, it keeps
  * its refresh token, which must stay the newest. */
 static enum exchange_action settle_claim(struct exchange *exchange, const struct table_row *row,
@@ -266,17 +294,20 @@ static enum exchange_action settle_claim(struct exchange *exchange, const struct
 {
 	struct login *login = &exchange->login;
 
-	if (exchange->verdict == ST_REFUSED)
+	if (exchange->verdict == ST_REFUSED && has_used_token(exchange))
 		return revoke_login(exchange, NULL);
+	if (exchange->verdict == ST_INVALID && has_used_token(exchange))
+		(void)finish(exchange, OUTCOME_INVALID_GRANT, NULL);
 	if (exchange->provider_token.len > 0)
 		login->provider_token = buf_view(&exchange->provider_token);
 	if (exchange->verdict == ST_OK)
 		login->identity = buf_text(&exchange->identity);
 	login->claim_id = 0;
 	login->claim_ends_ms = 0;
-	if (exchange->verdict == ST_OK && exchange->outcome == OUTCOME_UNDECIDED)
+	if (exchange->verdict != ST_OK)
+		login->claim_ends_ms = now_ms + RETRY_DELAY_MS;
+	else if (exchange->outcome == OUTCOME_UNDECIDED && !exchange->request.on_behalf)
 		return add_generation(exchange, row, now_ms);
-	login->claim_ends_ms = now_ms + RETRY_DELAY_MS;
 	exchange->step = STEP_RELEASE;
 	return write_login(exchange, row);
 }
@@ -292,18 +323,24 @@ static enum exchange_action decide(struct exchange *exchange, const struct table
 	if (!hash_request(request, &hashes))
 		return finish_without_memory(exchange);
 	if (!table_row_is_live(row, now_ms) || !login_decode(row->value, login) ||
-	    !is_genuine(login, request->token.kind, &hashes))
+	    (!request->on_behalf && !is_genuine(login, request->token.kind, &hashes)))
 		return finish(exchange, OUTCOME_INVALID_GRANT,
 		              "the code or token is wrong, expired or revoked: sign in again");
 	(void)snprintf(exchange->user, sizeof exchange->user, "%s", login->user);
+	if (exchange->is_overdue)
+		return extend_claim(exchange, row, now_ms);
 	if (login->claim_id == exchange->claim_id)
 		return settle_claim(exchange, row, now_ms);
+	if (exchange->provider_token.len > 0 && has_used_token(exchange))
+		return store_late_token(exchange, row);
 	/* Repeat STEP_CONFIRM, unless a later refresh has started the grace period. */
 	if (exchange->outcome == OUTCOME_ISSUED &&
 	    exchange->tokens.expires_ms == login_access_expiry(login, newest_generation(login)))
 		return send_tokens(exchange, row, now_ms);
 	if (exchange->outcome != OUTCOME_UNDECIDED)
 		return EXCHANGE_DONE;
+	if (request->on_behalf)
+		return claim_provider_token(exchange, row, now_ms);
 	mismatch = find_mismatch(login, request, &hashes);
 	if (mismatch != NULL)
 		return finish(exchange, OUTCOME_INVALID_GRANT, mismatch);
@@ -352,6 +389,8 @@ static enum exchange_action start_recheck(struct exchange *exchange, const struc
 {
 	exchange->has_claimed = true;
 	if (login_decode(row->value, &exchange->login) &&
+	    login_hash(exchange->login.provider_token.at, exchange->login.provider_token.len,
+	               &exchange->used_token) == ST_OK &&
 	    exchange->login.claim_ends_ms - now_ms > (EXCHANGE_CLAIM_MS + EXCHANGE_RECHECK_MS) / 2)
 		return EXCHANGE_RECHECK;
 	set_reason(exchange, "the cluster is too slow");
@@ -372,14 +411,25 @@ enum exchange_action exchange_on_row(struct exchange *exchange, enum status st,
 		return decide(exchange, row, denial, now_ms);
 	if (exchange->step == STEP_CLAIM)
 		return start_recheck(exchange, row, now_ms);
+	if (exchange->step == STEP_EXTEND)
+		return EXCHANGE_OVERDUE;
 	if (exchange->step == STEP_ISSUE)
 		return send_tokens(exchange, row, now_ms);
 	return finish(exchange, OUTCOME_UNAVAILABLE, NULL);
 }
 
+enum exchange_action exchange_on_overdue(struct exchange *exchange)
+{
+	(void)finish(exchange, OUTCOME_UNAVAILABLE,
+	             "the identity provider did not respond in time");
+	exchange->is_overdue = true;
+	return exchange_read(exchange);
+}
+
 enum exchange_action exchange_on_recheck(struct exchange *exchange,
                                          const struct provider_verdict *verdict)
 {
+	exchange->is_overdue = false;
 	exchange->verdict = verdict->st;
 	buf_bytes(&exchange->provider_token, verdict->provider_token.at,
 	          verdict->provider_token.len);

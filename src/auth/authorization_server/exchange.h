@@ -18,8 +18,9 @@
 
 enum {
 	EXCHANGE_GRACE_MS = 60000,
-	EXCHANGE_RECHECK_MS = 10000, /* a recheck must time out within this */
+	EXCHANGE_RECHECK_MS = 10000, /* when a recheck is overdue */
 	EXCHANGE_CLAIM_MS = 20000,   /* the rest allows for the commits and for clock skew */
+	EXCHANGE_OVERDUE_MS = 60000, /* the claim of an overdue recheck lasts this much longer */
 	EXCHANGE_WAIT_MS = 8000,     /* for another request's claim */
 	EXCHANGE_RANDOM_WORDS = 3,
 };
@@ -33,12 +34,15 @@ struct token_request {
 	const char *redirect_uri;
 	const char *code_verifier;
 	const char *resource; /* a path, as in struct login_grant */
+	/* Only recheck the login token.id, for another login of its user. No tokens are issued. */
+	bool on_behalf;
 };
 
 /* What the caller must do next. */
 enum exchange_action {
 	EXCHANGE_SUBMIT,  /* execute exchange.submit, and call exchange_on_row() */
 	EXCHANGE_RECHECK, /* ask the provider about exchange.login; call exchange_on_recheck() */
+	EXCHANGE_OVERDUE, /* keep waiting for the provider; call exchange_on_recheck() */
 	EXCHANGE_WAIT,    /* call exchange_read() after a short delay */
 	EXCHANGE_DONE,    /* call exchange_close() */
 };
@@ -55,9 +59,11 @@ enum exchange_outcome {
 
 /* The identity provider's claims about the user. Everything is borrowed. */
 struct provider_verdict {
-	enum status st;       /* ST_OK, ST_REFUSED to end the login, or another for no answer */
-	const char *reason;   /* unless ST_OK */
-	const char *identity; /* with ST_OK, replaces login.identity */
+	/* ST_OK, ST_REFUSED to delete the login, ST_INVALID to keep it but ask the client for a new
+	 * one, or another for no answer. */
+	enum status st;
+	const char *reason;               /* unless ST_OK */
+	const char *identity;             /* with ST_OK, replaces login.identity */
 	struct bytes_view provider_token; /* unless empty, replaces login.provider_token */
 };
 
@@ -77,11 +83,21 @@ struct exchange {
 
 	/* Private. */
 	struct token_request request;
-	enum { STEP_READ, STEP_CLAIM, STEP_ISSUE, STEP_CONFIRM, STEP_RELEASE, STEP_REVOKE } step;
+	enum {
+		STEP_READ,
+		STEP_CLAIM,
+		STEP_EXTEND,
+		STEP_ISSUE,
+		STEP_CONFIRM,
+		STEP_RELEASE,
+		STEP_REVOKE
+	} step;
 	int64_t started_ms;
 	uint64_t claim_id;
 	uint8_t salt[LOGIN_SALT_LEN];
-	bool has_claimed;    /* the login may have this exchange's claim */
+	bool has_claimed;             /* the login may have this exchange's claim */
+	bool is_overdue;              /* between exchange_on_overdue() and the verdict */
+	struct login_hash used_token; /* of the sealed provider token that the recheck used */
 	enum status verdict; /* as in struct provider_verdict, which the buffers are copied from */
 	struct buf identity;
 	struct buf provider_token;
@@ -102,7 +118,12 @@ enum exchange_action exchange_on_row(struct exchange *exchange, enum status st,
                                      const struct table_row *row, const char *denial,
                                      int64_t now_ms);
 
-/* Handle the result of EXCHANGE_RECHECK, which is copied. */
+/* Report that EXCHANGE_RECHECK has taken EXCHANGE_RECHECK_MS. The client gets its response, and the
+ * claim is extended, because the provider may have rotated its token already. */
+enum exchange_action exchange_on_overdue(struct exchange *exchange);
+
+/* Handle the result of EXCHANGE_RECHECK, which is copied. If it was overdue, first cancel the
+ * action in progress. */
 enum exchange_action exchange_on_recheck(struct exchange *exchange,
                                          const struct provider_verdict *verdict);
 

@@ -5,7 +5,10 @@
 #include <string.h>
 #include <strings.h>
 
-enum { METADATA_LOCATIONS = 3, REDIRECTS_MAX = 3 };
+#include "auth/oauth_client/metadata.h"
+#include "auth/oauth_client/options.h"
+
+enum { REDIRECTS_MAX = 3 };
 
 void key_refresh_init(struct key_refresh *r, const struct resource_server_settings *settings)
 {
@@ -25,19 +28,10 @@ void key_refresh_demand(struct key_refresh *r)
 	r->demanded = true;
 }
 
-/* The URLs and their order are those that MCP clients try (MCP 2025-11-25, Authorization,
- * "Authorization Server Metadata Discovery"). */
 static void set_metadata_url(struct key_refresh *r)
 {
-	const char *issuer = r->settings->issuer;
-	const size_t origin = url_origin_length(issuer);
-	const size_t len = strlen(issuer) - (issuer[strlen(issuer) - 1] == '/');
-	const unsigned location = r->is_openid ? 2 : r->location;
-	const size_t split = location == 2 ? len : origin;
-
-	(void)snprintf(r->url, sizeof r->url, "%.*s/.well-known/%s%.*s", (int)split, issuer,
-	               location == 0 ? "oauth-authorization-server" : "openid-configuration",
-	               (int)(len - split), issuer + split);
+	oauth_metadata_url(r->settings->issuer, r->is_openid ? OAUTH_METADATA_OPENID : r->location,
+	                   r->url);
 	r->state = REFRESH_DISCOVERING;
 }
 
@@ -87,12 +81,8 @@ static void finish(struct key_refresh *r, const char *problem)
 	r->failures = problem == NULL ? 0 : r->failures + 1;
 	if (problem == NULL)
 		return;
-	(void)snprintf(r->error, sizeof r->error, "GET %.150s: %.160s", r->url, problem);
-	/* Parts of it come from the network, and it ends up in logs and JSON. */
-	for (char *at = r->error; *at != '\0'; at++) {
-		if ((unsigned char)*at < 0x20 || (unsigned char)*at > 0x7e)
-			*at = '?';
-	}
+	(void)snprintf(r->error, sizeof r->error, "GET %.150s: %.340s", r->url, problem);
+	oauth_sanitize(r->error);
 }
 
 static bool replace_keys(struct key_refresh *r, json_t *document)
@@ -127,22 +117,26 @@ static void on_metadata(struct key_refresh *r, json_t *metadata)
 {
 	const char *issuer = json_string_value(json_object_get(metadata, "issuer"));
 	const char *url = json_string_value(json_object_get(metadata, "jwks_uri"));
+	const char *setting = r->is_openid ? "oidc_issuer" : "oauth_issuer";
 	char problem[KEY_REFRESH_ERROR_MAX];
 
 	if (r->is_openid && (issuer == NULL || url == NULL)) {
-		finish(r, "no metadata with a jwks_uri; correct oidc_issuer");
+		finish(r, "no metadata with a jwks_uri; correct oidc_issuer, or name the endpoints "
+		          "in oidc_options");
 	} else if (issuer == NULL || url == NULL) {
-		r->location = (r->location + 1) % METADATA_LOCATIONS;
-		if (++r->locations_tried < METADATA_LOCATIONS)
+		r->location = (r->location + 1) % OAUTH_METADATA_LOCATIONS;
+		if (++r->locations_tried < OAUTH_METADATA_LOCATIONS)
 			set_metadata_url(r);
 		else
 			finish(r,
 			       "no metadata with a jwks_uri here or at the other well-known URLs; "
 			       "correct oauth_issuer or set oauth_jwks_uri");
-	} else if (strcmp(issuer, r->settings->issuer) != 0) { /* RFC 8414, 3.3 */
-		(void)snprintf(problem, sizeof problem,
-		               "%s must equal the issuer in the metadata, \"%.100s\"",
-		               r->is_openid ? "oidc_issuer" : "oauth_issuer", issuer);
+	} else if (r->is_openid ? !oauth_issuers_match(issuer, r->settings->issuer)
+	                        : strcmp(issuer, r->settings->issuer) != 0) { /* RFC 8414, 3.3 */
+		(void)snprintf(
+		    problem, sizeof problem,
+		    "%s must equal the issuer in the metadata, not \"%.120s\": set %s = %.120s",
+		    setting, r->settings->issuer, setting, issuer);
 		finish(r, problem);
 	} else if (!oauth_key_url_is_allowed(r->settings, url) ||
 	           (!r->settings->allow_http_jwks && strncasecmp(issuer, "https:", 6) == 0 &&
@@ -177,7 +171,8 @@ void key_refresh_on_response(struct key_refresh *r, const struct key_response *r
 	if (response->code / 100 == 3 && r->redirects++ < REDIRECTS_MAX &&
 	    url_resolve_same_origin(r->url, response->location, r->url))
 		return;
-	if (response->code >= 500 || (response->code != 200 && r->state == REFRESH_FETCHING)) {
+	if (response->code >= 500 ||
+	    (response->code != 200 && (r->is_openid || r->state == REFRESH_FETCHING))) {
 		(void)snprintf(problem, sizeof problem, "HTTP status %u%s", response->code,
 		               response->code / 100 == 3
 		                   ? "; only three redirects within the origin are followed"
@@ -186,10 +181,12 @@ void key_refresh_on_response(struct key_refresh *r, const struct key_response *r
 		return;
 	}
 	document = response->code == 200 ? parse(response->body) : NULL;
-	if (r->state == REFRESH_DISCOVERING)
+	if (r->state == REFRESH_DISCOVERING) {
+		oauth_options_override_endpoints(r->options, document);
 		on_metadata(r, document);
-	else
+	} else {
 		on_key_set(r, document);
+	}
 	json_decref(document);
 }
 

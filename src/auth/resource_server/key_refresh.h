@@ -16,18 +16,20 @@ enum {
 	KEY_REFRESH_PAUSE_US = 2000000,    /* minimum time between the starts of two refreshes */
 	KEY_REFRESH_RETRY_US = 10000000,   /* from the start of a failed refresh to the next one */
 	KEY_REFRESH_BODY_MAX = 256 << 10,  /* bytes of one response */
-	KEY_REFRESH_ERROR_MAX = 320,
+	KEY_REFRESH_ERROR_MAX = 512,
 };
 
 /* State of the refresh. The owner may read the fields, but not write them. */
 struct key_refresh {
 	const struct resource_server_settings *settings;
-	/* Use only OpenID Connect Discovery. The owner may set this after key_refresh_init(). */
+	/* For sign-in, which uses only OpenID Connect Discovery, the owner sets these after
+	 * key_refresh_init(). */
 	bool is_openid;
-	json_t *metadata;  /* the provider's, or NULL until it has been discovered */
-	struct jwks *keys; /* NULL until the first key set has arrived */
-	json_t *document;  /* the JWK Set that keys was imported from */
-	uint64_t version;  /* incremented whenever keys is replaced */
+	const json_t *options; /* see auth/oauth_client/options.h; borrowed */
+	json_t *metadata;      /* the provider's, or NULL until it has been discovered */
+	struct jwks *keys;     /* NULL until the first key set has arrived */
+	json_t *document;      /* the JWK Set that keys was imported from */
+	uint64_t version;      /* incremented whenever keys is replaced */
 	/* When the latest finished refresh had started, or INT64_MIN. A key that the provider
 	 * published before then is in keys, unless failures is nonzero. */
 	int64_t checked_us;

@@ -4,13 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include <openssl/evp.h>
-#include <openssl/sha.h>
-
-#include "auth/vault/base64url.h"
-#include "lib/web/form.h"
-
-enum { CLOCK_SKEW_MS = 60000, KEYS_INTERVAL_MS = 300000, REQUEST_MAX = 4 * OIDC_TOKEN_SIZE };
+enum { CLOCK_SKEW_MS = 60000, KEYS_INTERVAL_MS = 300000 };
 
 static const char out_of_memory[] = "the node is out of memory";
 
@@ -21,23 +15,10 @@ static const char *get_text(const json_t *object, const char *name)
 	return text == NULL ? "" : text;
 }
 
-/* Return whether value is this string, or an array that contains it. */
-static bool names(const json_t *value, const char *text)
-{
-	for (size_t i = 0; i == 0 || i < json_array_size(value); i++) {
-		const char *item =
-		    json_string_value(json_is_array(value) ? json_array_get(value, i) : value);
-
-		if (item != NULL && strcmp(item, text) == 0)
-			return true;
-	}
-	return false;
-}
-
 /* --- The provider ---------------------------------------------------------------------------- */
 
 void oidc_provider_init(struct oidc_provider *provider, const struct sign_in_settings *settings,
-                        const char *base_url)
+                        const json_t *options, const char *base_url)
 {
 	*provider = (struct oidc_provider){
 	    .settings = settings,
@@ -49,6 +30,15 @@ void oidc_provider_init(struct oidc_provider *provider, const struct sign_in_set
 	               "%s" OIDC_CALLBACK_PATH, base_url);
 	key_refresh_init(&provider->discovery, &provider->token_settings);
 	provider->discovery.is_openid = true;
+	provider->discovery.options = options;
+	if (oauth_text(options, "authorizationUrl") == NULL ||
+	    oauth_text(options, "tokenUrl") == NULL ||
+	    !oauth_url_is_secure(get_text(options, "jwksUrl")))
+		return;
+	(void)snprintf(provider->token_settings.jwks_uri, OAUTH_SETTING_MAX, "%s",
+	               get_text(options, "jwksUrl"));
+	provider->discovery.metadata = json_pack("{s:s}", "issuer", settings->issuer);
+	oauth_options_override_endpoints(options, provider->discovery.metadata);
 }
 
 /* Return the URL of an endpoint, or NULL if it is missing or less secure than the issuer. */
@@ -63,95 +53,85 @@ static const char *find_endpoint(const struct oidc_provider *provider, const cha
 	           : NULL;
 }
 
-/* Google has a parameter in place of the scope. Providers issue a refresh token only after consent
- * (OpenID Connect Core, 11), except Entra, where asking for it again needs an administrator. */
-static void request_refresh_token(struct buf *url, struct buf *scope, const json_t *metadata)
-{
-	const json_t *supported = json_object_get(metadata, "scopes_supported");
-
-	if (names(supported, "offline_access"))
-		buf_printf(scope, " offline_access");
-	else
-		form_append_query(url, "access_type", "offline");
-	if (json_object_get(metadata, "cloud_instance_name") == NULL)
-		form_append_query(url, "prompt", "consent");
-}
-
 bool oidc_append_authorization_url(struct buf *url, const struct oidc_provider *provider,
                                    const struct sign_in_secrets *secrets, bool offline)
 {
-	const char *endpoint = find_endpoint(provider, "authorization_endpoint");
-	const char *list = provider->settings->scopes;
-	uint8_t digest[SHA256_DIGEST_LENGTH];
+	const char *list = oauth_text(provider->discovery.options, "scope");
 	struct buf scope;
 
-	if (endpoint == NULL || EVP_Digest(secrets->verifier, strlen(secrets->verifier), digest,
-	                                   NULL, EVP_sha256(), NULL) != 1)
+	if (find_endpoint(provider, "authorization_endpoint") == NULL)
 		return false;
-	buf_printf(url, "%s", endpoint);
-	buf_init(&scope, REQUEST_MAX);
+	if (list == NULL)
+		list = provider->settings->scopes;
+	buf_init(&scope, SIZE_MAX);
 	buf_printf(&scope, "openid");
-	for (size_t n; (n = oauth_list_next(&list)) > 0; list += n) {
-		if (!oauth_list_contains("openid", list, n))
-			buf_printf(&scope, " %.*s", (int)n, list);
-	}
-	if (offline)
-		request_refresh_token(url, &scope, provider->discovery.metadata);
-	form_append_query(url, "scope", buf_text(&scope));
+	for (size_t n; (n = oauth_list_next(&list)) > 0; list += n)
+		buf_printf(&scope, " %.*s", (int)n, list);
+	oauth_authorization_write_url(
+	    &(struct oauth_authorization){.metadata = provider->discovery.metadata,
+	                                  .options = provider->discovery.options,
+	                                  .scope = buf_text(&scope),
+	                                  .offline = offline,
+	                                  .client_id = provider->settings->client_id,
+	                                  .redirect_uri = provider->redirect_uri,
+	                                  .state = secrets->state,
+	                                  .verifier = secrets->verifier,
+	                                  .nonce = secrets->nonce},
+	    url);
 	buf_close(&scope);
-	form_append_query(url, "response_type", "code");
-	form_append_query(url, "client_id", provider->settings->client_id);
-	form_append_query(url, "redirect_uri", provider->redirect_uri);
-	form_append_query(url, "state", secrets->state);
-	form_append_query(url, "nonce", secrets->nonce);
-	buf_printf(url, "&code_challenge_method=S256&code_challenge=");
-	base64url_encode(url, digest, sizeof digest);
 	return true;
 }
 
-bool oidc_response_issuer_matches(const struct oidc_provider *provider, const char *issuer)
+bool oidc_read_callback(const struct oidc_provider *provider, struct http_text query,
+                        char ret_code[OIDC_TOKEN_SIZE], struct oauth_error *ret_error)
 {
-	if (issuer[0] != '\0')
-		return strcmp(issuer, provider->settings->issuer) == 0;
-	return !json_is_true(json_object_get(provider->discovery.metadata,
-	                                     "authorization_response_iss_parameter_supported"));
+	const json_t *metadata = provider->discovery.metadata;
+
+	return oauth_authorization_read_response(
+	    query, metadata != NULL ? get_text(metadata, "issuer") : provider->settings->issuer,
+	    json_is_true(
+	        json_object_get(metadata, "authorization_response_iss_parameter_supported")),
+	    ret_code, OIDC_TOKEN_SIZE, ret_error);
 }
 
 /* --- Requests -------------------------------------------------------------------------------- */
 
-static void init_exchange(struct sign_in_exchange *exchange, struct oidc_provider *provider,
-                          const char *grant_type)
-{
-	*exchange = (struct sign_in_exchange){.provider = provider};
-	buf_init(&exchange->headers, REQUEST_MAX);
-	buf_init(&exchange->body, REQUEST_MAX);
-	form_append(&exchange->body, "grant_type", grant_type);
-}
-
 void sign_in_exchange_init_code(struct sign_in_exchange *exchange, struct oidc_provider *provider,
                                 const struct sign_in_secrets *secrets, const char *code)
 {
-	init_exchange(exchange, provider, "authorization_code");
+	*exchange = (struct sign_in_exchange){.provider = provider};
 	memcpy(exchange->nonce, secrets->nonce, sizeof exchange->nonce);
-	form_append(&exchange->body, "code", code);
-	form_append(&exchange->body, "code_verifier", secrets->verifier);
-	form_append(&exchange->body, "redirect_uri", provider->redirect_uri);
+	exchange->parameters =
+	    json_pack("{s:s, s:s, s:s, s:s}", "grant_type", "authorization_code", "code", code,
+	              "code_verifier", secrets->verifier, "redirect_uri", provider->redirect_uri);
 }
 
 void sign_in_exchange_init_refresh(struct sign_in_exchange *exchange,
-                                   struct oidc_provider *provider, const char *principal,
+                                   struct oidc_provider *provider, const struct sign_in_user *user,
                                    const char *refresh_token)
 {
-	init_exchange(exchange, provider, "refresh_token");
-	(void)snprintf(exchange->principal, sizeof exchange->principal, "%s", principal);
-	form_append(&exchange->body, "refresh_token", refresh_token);
+	*exchange = (struct sign_in_exchange){.provider = provider, .user = *user};
+	json_incref(user->groups);
+	memcpy(exchange->principal, user->principal, sizeof exchange->principal);
+	exchange->parameters =
+	    json_pack("{s:s, s:s}", "grant_type", "refresh_token", "refresh_token", refresh_token);
+}
+
+/* A provider authenticates the client before it looks at the code (RFC 6749, 4.1.3). */
+void sign_in_exchange_init_probe(struct sign_in_exchange *exchange, struct oidc_provider *provider)
+{
+	struct sign_in_secrets secrets = {.nonce = "unused"};
+
+	memset(secrets.verifier, 'v', sizeof secrets.verifier - 1);
+	sign_in_exchange_init_code(exchange, provider, &secrets, "erlmcp-health-check");
+	exchange->is_probe = true;
 }
 
 void sign_in_exchange_close(struct sign_in_exchange *exchange)
 {
-	buf_close(&exchange->headers);
-	buf_close(&exchange->body);
-	json_decref(exchange->tokens);
+	oauth_request_close(&exchange->request);
+	json_decref(exchange->parameters);
+	json_decref(exchange->response.tokens);
 	json_decref(exchange->claims);
 	json_decref(exchange->user.groups);
 }
@@ -189,70 +169,43 @@ static bool await_discovery(struct sign_in_exchange *exchange, int64_t now_us)
 	return true;
 }
 
-static enum sign_in_step send_request(struct sign_in_exchange *exchange)
+static enum sign_in_step fail_discovery(struct sign_in_exchange *exchange)
 {
-	buf_printf(&exchange->headers, "Accept: application/json\n");
-	if (buf_text(&exchange->headers) == NULL || buf_status(&exchange->body) != ST_OK)
-		return finish(exchange, OIDC_UNAVAILABLE, out_of_memory);
-	exchange->in_flight = true;
-	return OIDC_SEND;
-}
+	const struct key_refresh *discovery = &exchange->provider->discovery;
 
-/* Both parts are form-encoded first (RFC 6749, 2.3.1). */
-static void append_basic_credentials(struct buf *headers, const struct sign_in_settings *settings)
-{
-	unsigned char encoded[8 * OAUTH_SETTING_MAX + 16];
-	struct buf form;
-	uint8_t *separator;
-
-	buf_init(&form, 6 * (size_t)OAUTH_SETTING_MAX);
-	form_append(&form, "", settings->client_id);
-	form_append(&form, "", settings->client_secret);
-	separator = buf_status(&form) == ST_OK ? memchr(form.base, '&', form.len) : NULL;
-	if (separator != NULL) { /* turn "=ID&=SECRET" into "==ID:SECRET" */
-		memmove(form.base + 1, form.base, (size_t)(separator - form.base));
-		separator[1] = ':';
-		(void)EVP_EncodeBlock(encoded, form.base + 2, (int)form.len - 2);
-		buf_printf(headers, "Authorization: Basic %s\n", (const char *)encoded);
-	}
-	buf_close(&form);
+	(void)snprintf(exchange->error.detail, sizeof exchange->error.detail, "%s",
+	               discovery->failures > 0
+	                   ? discovery->error
+	                   : "the authorization and token endpoints must be https:// URLs");
+	return finish(exchange, OIDC_UNAVAILABLE,
+	              "the identity provider's metadata or signing keys are unavailable");
 }
 
 static enum sign_in_step request_tokens(struct sign_in_exchange *exchange, int64_t now_us)
 {
 	const struct oidc_provider *provider = exchange->provider;
-	const struct sign_in_settings *settings = provider->settings;
-	const json_t *methods =
-	    json_object_get(provider->discovery.metadata, "token_endpoint_auth_methods_supported");
-	const bool has_secret = settings->client_secret[0] != '\0';
+	const struct key_refresh *discovery = &provider->discovery;
+	const struct oauth_credentials client = {
+	    provider->settings->client_id, provider->settings->client_secret,
+	    oauth_choose_method(discovery->metadata, discovery->options, OAUTH_SECRET_BASIC)};
+	json_t *parameters;
 
 	exchange->url = find_endpoint(provider, "token_endpoint");
-	if (exchange->url == NULL)
-		return await_discovery(exchange, now_us)
-		           ? OIDC_WAIT
-		           : finish(exchange, OIDC_UNAVAILABLE,
-		                    "the identity provider's metadata cannot be fetched");
+	if (exchange->url == NULL ||
+	    (exchange->is_probe && (jwks_count(discovery->keys) == 0 ||
+	                            find_endpoint(provider, "authorization_endpoint") == NULL)))
+		return await_discovery(exchange, now_us) ? OIDC_WAIT : fail_discovery(exchange);
 	exchange->discovery_wanted_us = 0;
-	if (has_secret && (methods == NULL || names(methods, "client_secret_basic"))) {
-		append_basic_credentials(&exchange->headers, settings);
-	} else {
-		form_append(&exchange->body, "client_id", settings->client_id);
-		form_append(&exchange->body, "client_secret",
-		            has_secret ? settings->client_secret : NULL);
-	}
-	buf_printf(&exchange->headers, "Content-Type: application/x-www-form-urlencoded\n");
-	return send_request(exchange);
-}
-
-/* Return a token of the response if it is fit for a header or a form, or NULL. */
-static const char *find_token(const json_t *tokens, const char *name)
-{
-	const char *token = get_text(tokens, name);
-	size_t len = 0;
-
-	while (token[len] >= 0x20 && token[len] < 0x7f)
-		len++;
-	return token[len] == '\0' && len > 0 && len < OIDC_TOKEN_SIZE ? token : NULL;
+	/* Entra may reject a malformed code first, but lets a client ask for a token for itself. */
+	if (exchange->is_probe && client.secret[0] != '\0' &&
+	    oauth_text(discovery->metadata, "cloud_instance_name") != NULL)
+		parameters = json_pack("{s:s, s:s+}", "grant_type", "client_credentials", "scope",
+		                       client.client_id, "/.default");
+	else
+		parameters = json_incref(exchange->parameters);
+	exchange->in_flight =
+	    oauth_request_encode(&exchange->request, &client, parameters, discovery->options);
+	return exchange->in_flight ? OIDC_SEND : finish(exchange, OIDC_UNAVAILABLE, out_of_memory);
 }
 
 /* --- Claims ---------------------------------------------------------------------------------- */
@@ -270,24 +223,32 @@ static enum sign_in_step read_user(struct sign_in_exchange *exchange)
 	return finish(exchange, reason == NULL ? OIDC_VERIFIED : OIDC_REFUSED, reason);
 }
 
+/* Many providers omit the groups of a user who has none. That is believed only of a source that
+ * would have them, because the claims of a refresh can be partial. */
+static void forget_groups(struct sign_in_exchange *exchange)
+{
+	json_decref(exchange->user.groups);
+	exchange->user.groups = NULL;
+}
+
 static enum sign_in_step complete_claims(struct sign_in_exchange *exchange)
 {
-	const char *access_token = find_token(exchange->tokens, "access_token");
+	const struct sign_in_settings *settings = exchange->provider->settings;
+	struct buf *headers = &exchange->request.headers;
 
+	if (oauth_find_claim(exchange->claims, settings->user_claim) != NULL)
+		forget_groups(exchange);
 	exchange->url = find_endpoint(exchange->provider, "userinfo_endpoint");
-	if (exchange->url == NULL || access_token == NULL) {
-		exchange->without_claims = exchange->claims == NULL;
-		return exchange->without_claims ? finish(exchange, OIDC_VERIFIED, NULL)
+	if (exchange->url == NULL || !oidc_claims_are_incomplete(settings, exchange->claims))
+		return exchange->claims == NULL ? finish(exchange, OIDC_VERIFIED, NULL)
 		                                : read_user(exchange);
-	}
-	if (exchange->claims != NULL &&
-	    !oidc_claims_are_incomplete(exchange->provider->settings, exchange->claims))
-		return read_user(exchange);
 	exchange->phase = PHASE_USERINFO;
-	buf_reset(&exchange->body);
-	buf_reset(&exchange->headers);
-	buf_printf(&exchange->headers, "Authorization: Bearer %s\n", access_token);
-	return send_request(exchange);
+	buf_reset(&exchange->request.body);
+	buf_reset(headers);
+	buf_printf(headers, "Authorization: Bearer %s\nAccept: application/json\n",
+	           exchange->response.access_token);
+	exchange->in_flight = buf_text(headers) != NULL;
+	return exchange->in_flight ? OIDC_SEND : finish(exchange, OIDC_UNAVAILABLE, out_of_memory);
 }
 
 /* Some providers send null for a claim that has no value. */
@@ -305,7 +266,7 @@ static void drop_null_claims(json_t *claims)
 }
 
 /* The checks of OpenID Connect Core, 3.1.3.7, that access tokens do not share. */
-static const char *check_id_claims(const struct sign_in_exchange *exchange)
+static const char *check_id_claims(struct sign_in_exchange *exchange)
 {
 	const struct sign_in_settings *settings = exchange->provider->settings;
 	const json_t *claims = exchange->claims;
@@ -314,11 +275,16 @@ static const char *check_id_claims(const struct sign_in_exchange *exchange)
 	const char *issuer = get_text(claims, "iss");
 
 	/* Google documents its issuer with and without the scheme. */
-	if (strcmp(issuer, settings->issuer) != 0 &&
-	    (strcmp(settings->issuer, OIDC_GOOGLE_ISSUER) != 0 ||
-	     strcmp(issuer, "accounts.google.com") != 0))
+	if (!oauth_issuers_match(issuer, settings->issuer) &&
+	    (!oauth_issuers_match(settings->issuer, OAUTH_GOOGLE_ISSUER) ||
+	     strcmp(issuer, "accounts.google.com") != 0)) {
+		(void)snprintf(exchange->error.detail, sizeof exchange->error.detail,
+		               "replace %.200s with oidc_issuer = %.200s", settings->issuer,
+		               issuer);
+		oauth_sanitize(exchange->error.detail);
 		return "the iss claim of the ID token differs from oidc_issuer";
-	if (!names(audience, settings->client_id) ||
+	}
+	if (!oauth_lists(claims, "aud", settings->client_id) ||
 	    ((party != NULL || json_array_size(audience) > 1) &&
 	     strcmp(get_text(claims, "azp"), settings->client_id) != 0))
 		return "the ID token is meant for another client than oidc_client_id";
@@ -333,7 +299,7 @@ static enum sign_in_step verify_id_token(struct sign_in_exchange *exchange, int6
                                          int64_t wall_ms)
 {
 	const struct oidc_provider *provider = exchange->provider;
-	const char *token = get_text(exchange->tokens, "id_token");
+	const char *token = get_text(exchange->response.tokens, "id_token");
 	const char *reason;
 	enum status st;
 
@@ -345,8 +311,7 @@ static enum sign_in_step verify_id_token(struct sign_in_exchange *exchange, int6
 	if (st == ST_NOT_FOUND && await_discovery(exchange, now_us))
 		return OIDC_WAIT;
 	if (st == ST_NOT_FOUND && provider->discovery.failures > 0)
-		return finish(exchange, OIDC_UNAVAILABLE,
-		              "the identity provider's signing keys cannot be fetched");
+		return fail_discovery(exchange);
 	drop_null_claims(exchange->claims);
 	if (st == ST_OK)
 		reason = check_id_claims(exchange);
@@ -366,49 +331,75 @@ enum sign_in_step sign_in_exchange_poll(struct sign_in_exchange *exchange, int64
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
-/* Return whether an error is about the user, rather than an outage or the gateway's settings. Entra
- * sends interaction_required when its policy needs a new sign-in, and Glewlwyd an empty 400. */
-static bool is_refusal(unsigned code, const char *error, size_t body_len)
+static void on_token_response(struct sign_in_exchange *exchange, unsigned code)
 {
-	return (code == 400 && body_len == 0) ||
-	       ((code == 400 || code == 401 || code == 403) &&
-	        oauth_list_contains("invalid_grant interaction_required login_required "
-	                            "consent_required access_denied",
-	                            error, strlen(error)));
-}
+	const struct oauth_response *response = &exchange->response;
+	const enum oauth_outcome outcome = response->outcome;
+	/* Glewlwyd answers a wrong code with 403 invalid_code. */
+	const bool is_refusal =
+	    outcome == OAUTH_REFUSED || outcome == OAUTH_REJECTED ||
+	    (code == 403 && response->error.code[0] != '\0' && !is_refresh(exchange));
 
-static void on_token_response(struct sign_in_exchange *exchange, unsigned code, json_t *response,
-                              size_t body_len)
-{
-	const char *error = get_text(response, "error");
-
-	if (code == 200 && find_token(response, "access_token") != NULL) {
-		exchange->tokens = json_incref(response);
-		exchange->refresh_token = find_token(response, "refresh_token");
-		exchange->phase = PHASE_ID_TOKEN;
-	} else if (is_refusal(code, error, body_len)) {
-		(void)finish(exchange, OIDC_REFUSED,
-		             "the identity provider no longer accepts this sign-in");
-	} else if (code == 401 || strcmp(error, "invalid_client") == 0) {
+	exchange->error = response->error;
+	if (response->refresh_token != NULL && strlen(response->refresh_token) < OIDC_TOKEN_SIZE)
+		exchange->refresh_token = response->refresh_token;
+	if (outcome == OAUTH_BAD_CLIENT)
 		(void)finish(exchange, OIDC_UNAVAILABLE,
 		             "the identity provider rejects oidc_client_id or oidc_client_secret");
-	} else {
+	else if (outcome != OAUTH_ISSUED && !is_refusal)
 		(void)finish(exchange, OIDC_UNAVAILABLE,
 		             code == 0 ? "the identity provider cannot be reached"
 		                       : "the identity provider's token endpoint failed");
+	else if (exchange->is_probe)
+		(void)finish(exchange, OIDC_VERIFIED, NULL);
+	else if (outcome == OAUTH_REFUSED)
+		(void)finish(exchange, OIDC_REFUSED,
+		             "the identity provider no longer accepts this sign-in");
+	else if (is_refusal)
+		(void)finish(exchange, OIDC_REJECTED,
+		             "the identity provider rejected this sign-in");
+	else
+		exchange->phase = PHASE_ID_TOKEN;
+}
+
+/* Some userinfo endpoints, such as that of AD FS, reject every token. A rule can exclude a group,
+ * so with rules, unknown groups are not the same as none. */
+static void on_userinfo_failure(struct sign_in_exchange *exchange, const char *failure,
+                                unsigned code)
+{
+	const struct oidc_provider *provider = exchange->provider;
+	const char *groups = provider->settings->groups_claim;
+	char status[sizeof "HTTP 4294967295"];
+
+	if (exchange->claims == NULL && (code == 401 || code == 403) &&
+	    !provider->userinfo_has_groups) {
+		(void)finish(exchange, OIDC_VERIFIED, NULL);
+	} else if (oidc_claims_suffice(provider->settings, exchange->claims) &&
+	           (!provider->has_rules || groups[0] == '\0' ||
+	            oauth_find_claim(exchange->claims, groups) != NULL)) {
+		(void)read_user(exchange);
+	} else {
+		(void)snprintf(status, sizeof status, "HTTP %u", code);
+		oauth_error_set(&exchange->error, code == 0 ? failure : status, NULL, NULL);
+		(void)finish(exchange, OIDC_UNAVAILABLE,
+		             "the ID token lacks the user's name, verified address or groups, and "
+		             "the identity provider's userinfo endpoint failed");
 	}
 }
 
-static void on_userinfo(struct sign_in_exchange *exchange, unsigned code, json_t *userinfo)
+static void on_userinfo(struct sign_in_exchange *exchange, json_t *userinfo)
 {
+	struct oidc_provider *provider = exchange->provider;
 	const char *subject = get_text(userinfo, "sub");
 
+	drop_null_claims(userinfo);
+	provider->userinfo_has_groups |=
+	    oauth_find_claim(userinfo, provider->settings->groups_claim) != NULL;
+	if (provider->userinfo_has_groups)
+		forget_groups(exchange);
 	if (exchange->claims == NULL)
 		exchange->claims = json_pack("{s:s}", "sub", subject);
-	if (code != 200 || subject[0] == '\0')
-		(void)finish(exchange, OIDC_UNAVAILABLE,
-		             "the identity provider's userinfo endpoint failed");
-	else if (strcmp(subject, get_text(exchange->claims, "sub")) != 0) /* Core, 5.3.2 */
+	if (strcmp(subject, get_text(exchange->claims, "sub")) != 0) /* Core, 5.3.2 */
 		(void)reject_tokens(exchange, "the userinfo describes another account");
 	else if (!oidc_claims_merge(exchange->claims, userinfo))
 		(void)finish(exchange, OIDC_UNAVAILABLE, out_of_memory);
@@ -416,18 +407,24 @@ static void on_userinfo(struct sign_in_exchange *exchange, unsigned code, json_t
 		(void)read_user(exchange);
 }
 
-void sign_in_exchange_on_response(struct sign_in_exchange *exchange, unsigned code,
-                                  struct bytes_view body)
+void sign_in_exchange_on_response(struct sign_in_exchange *exchange, const char *failure,
+                                  unsigned code, struct bytes_view body)
 {
-	json_t *response = body.len == 0
-	                       ? NULL
-	                       : json_loadb((const char *)body.at, body.len,
-	                                    JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL, NULL);
+	json_t *userinfo;
 
 	exchange->in_flight = false;
-	if (exchange->phase == PHASE_TOKEN)
-		on_token_response(exchange, code, response, body.len);
+	code = failure[0] == '\0' ? code : 0;
+	if (exchange->phase == PHASE_TOKEN) {
+		exchange->response = code == 0
+		                         ? oauth_response_missing(failure, true)
+		                         : oauth_response_read(&exchange->request, code, body);
+		on_token_response(exchange, code);
+		return;
+	}
+	userinfo = code / 100 == 2 ? oauth_parse_document(body) : NULL;
+	if (get_text(userinfo, "sub")[0] != '\0')
+		on_userinfo(exchange, userinfo);
 	else
-		on_userinfo(exchange, code, response);
-	json_decref(response);
+		on_userinfo_failure(exchange, failure, code);
+	json_decref(userinfo);
 }

@@ -4,6 +4,7 @@
 #ifndef AUTH_SIGN_IN_EXCHANGE_H
 #define AUTH_SIGN_IN_EXCHANGE_H
 
+#include "auth/oauth_client/code_flow.h"
 #include "auth/resource_server/key_refresh.h"
 #include "auth/sign_in/user.h"
 #include "lib/base/buf.h"
@@ -11,9 +12,8 @@
 #define OIDC_CALLBACK_PATH "/sign-in/callback"
 
 enum {
-	OIDC_SECRET_SIZE = 44,        /* 256 random bits in base64url, and a NUL */
-	OIDC_TOKEN_SIZE = 8192,       /* of a code or a refresh token, with its NUL */
-	OIDC_RESPONSE_MAX = 64 << 10, /* bytes */
+	OIDC_SECRET_SIZE = 44,  /* 256 random bits in base64url, and a NUL */
+	OIDC_TOKEN_SIZE = 8192, /* of a code or a refresh token, with its NUL */
 };
 
 /* The provider. It must not be moved. */
@@ -23,12 +23,14 @@ struct oidc_provider {
 	struct resource_server_settings
 	    token_settings; /* for the checks that access tokens share */
 	struct key_refresh discovery;
+	bool has_rules;           /* access rules may depend on groups; set by the owner */
+	bool userinfo_has_groups; /* it has had them for someone */
 };
 
-/* Initialize a provider. settings must outlive it. Release it with key_refresh_close() on its
- * discovery. */
+/* Initialize a provider. settings and options, from oidc_options_parse(), must outlive it. Release
+ * it with key_refresh_close() on its discovery. */
 void oidc_provider_init(struct oidc_provider *provider, const struct sign_in_settings *settings,
-                        const char *base_url);
+                        const json_t *options, const char *base_url);
 
 /* The random values of one sign-in, which only its browser's cookie holds. */
 struct sign_in_secrets {
@@ -42,9 +44,9 @@ struct sign_in_secrets {
 bool oidc_append_authorization_url(struct buf *url, const struct oidc_provider *provider,
                                    const struct sign_in_secrets *secrets, bool offline);
 
-/* Return whether the "iss" parameter of an authorization response, which is "" if it is absent, is
- * acceptable (RFC 9207, 2.4). */
-bool oidc_response_issuer_matches(const struct oidc_provider *provider, const char *issuer);
+/* Read the provider's authorization response, as oauth_authorization_read_response() does. */
+bool oidc_read_callback(const struct oidc_provider *provider, struct http_text query,
+                        char ret_code[OIDC_TOKEN_SIZE], struct oauth_error *ret_error);
 
 /* What an exchange needs next, or how it has ended. */
 enum sign_in_step {
@@ -52,20 +54,20 @@ enum sign_in_step {
 	OIDC_SEND,        /* the request in the exchange, once, and report the response */
 	OIDC_VERIFIED,    /* user is set, but oidc_allow has not been applied */
 	OIDC_REFUSED,     /* the provider rejected the grant, or the claims are unacceptable */
+	OIDC_REJECTED,    /* it rejected the request, perhaps for another reason than the user */
 	OIDC_UNAVAILABLE, /* there was no usable answer, which says nothing about the user */
 };
 
 /* Turns a code or a refresh token into a user. The owner may read the fields up to `phase`. */
 struct sign_in_exchange {
 	struct sign_in_user user;
-	/* A refresh succeeded, but the provider has no way to send claims. user is not set. */
-	bool without_claims;
+	struct oauth_error error;  /* of the provider, if that caused the failure */
 	const char *reason;        /* static explanation of a failure; a valid error_description */
 	const char *refresh_token; /* a new one, whatever the outcome, or NULL */
+	struct oauth_response response; /* of the token endpoint */
 	/* The request of OIDC_SEND. It is a POST if it has a body. */
 	const char *url;
-	struct buf headers;
-	struct buf body;
+	struct oauth_request request;
 
 	enum { PHASE_TOKEN, PHASE_ID_TOKEN, PHASE_USERINFO, PHASE_DONE } phase;
 	enum sign_in_step outcome;
@@ -74,7 +76,8 @@ struct sign_in_exchange {
 	struct oidc_provider *provider;
 	char nonce[OIDC_SECRET_SIZE];         /* "" in a refresh */
 	char principal[OAUTH_PRINCIPAL_SIZE]; /* whose refresh token it is */
-	json_t *tokens;
+	json_t *parameters;                   /* of the token request */
+	bool is_probe;
 	json_t *claims;
 };
 
@@ -82,19 +85,23 @@ struct sign_in_exchange {
 void sign_in_exchange_init_code(struct sign_in_exchange *exchange, struct oidc_provider *provider,
                                 const struct sign_in_secrets *secrets, const char *code);
 
-/* Start redeeming the refresh token of the user with this principal. Copies the arguments. */
+/* Start redeeming the refresh token of a user, as last known. Copies the arguments. */
 void sign_in_exchange_init_refresh(struct sign_in_exchange *exchange,
-                                   struct oidc_provider *provider, const char *principal,
+                                   struct oidc_provider *provider, const struct sign_in_user *user,
                                    const char *refresh_token);
+
+/* Start checking the provider's metadata, keys and token endpoint, and the client secret, without a
+ * user. It ends with OIDC_VERIFIED or OIDC_UNAVAILABLE. */
+void sign_in_exchange_init_probe(struct sign_in_exchange *exchange, struct oidc_provider *provider);
 
 /* Advance the exchange at the monotonic time now_us, which is positive, and the Unix time wall_ms.
  * Call it after starting, after a response, and whenever the discovery has finished a refresh. */
 enum sign_in_step sign_in_exchange_poll(struct sign_in_exchange *exchange, int64_t now_us,
                                         int64_t wall_ms);
 
-/* Process the response to the request in flight. code is 0 if none has arrived. */
-void sign_in_exchange_on_response(struct sign_in_exchange *exchange, unsigned code,
-                                  struct bytes_view body);
+/* Process the response to the request in flight. failure says why none has arrived, or is "". */
+void sign_in_exchange_on_response(struct sign_in_exchange *exchange, const char *failure,
+                                  unsigned code, struct bytes_view body);
 
 /* Free what the exchange owns. Accepts a zeroed one. */
 void sign_in_exchange_close(struct sign_in_exchange *exchange);

@@ -16,6 +16,7 @@ struct pending_sign_in {
 	bool for_client; /* data is the authorization server's, rather than a path to return to */
 	uint8_t data[SIGN_IN_DATA_MAX];
 	size_t len;
+	unsigned slot; /* which of the browser's cookies it came from; not sealed */
 };
 
 /* Give a sign-in new secrets, and append its cookie's value to out. now_ms is Unix time. Returns

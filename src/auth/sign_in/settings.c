@@ -79,6 +79,20 @@ bool oidc_allows(const struct sign_in_settings *settings, const char *name, cons
 	return false;
 }
 
+enum status oidc_options_parse(const struct sign_in_settings *settings,
+                               struct oauth_options_parser *parser, json_t **ret)
+{
+	json_t *value = json_loads(settings->options[0] == '\0' ? "{}" : settings->options,
+	                           JSON_REJECT_DUPLICATES, NULL);
+	enum status st;
+
+	parser->use = OAUTH_SIGN_IN;
+	parser->name = "oidc_options";
+	st = oauth_options_parse(parser, value, ret);
+	json_decref(value);
+	return st;
+}
+
 static bool is_base_url(const char *url)
 {
 	return oauth_url_is_secure(url) && strchr(url, '?') == NULL;
@@ -92,7 +106,8 @@ const char *sign_in_settings_check(const struct sign_in_settings *settings)
 		       "https://mcp.example.com";
 	if (settings->issuer[0] == '\0')
 		return settings->client_id[0] == '\0' && settings->client_secret[0] == '\0' &&
-		               settings->allow[0] == '\0' && settings->ca_file[0] == '\0'
+		               settings->allow[0] == '\0' && settings->ca_file[0] == '\0' &&
+		               settings->options[0] == '\0'
 		           ? NULL
 		           : "OpenID Connect settings are present, but oidc_issuer is not set: set "
 		             "it or remove the other oidc_ settings";

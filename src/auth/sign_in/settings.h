@@ -4,9 +4,10 @@
 
 #include <jansson.h>
 
+#include "auth/oauth_client/options.h"
 #include "auth/resource_server/settings.h"
 
-enum { OIDC_ALLOW_MAX = 4096 }; /* buffer size of oidc_allow, including the NUL */
+enum { OIDC_ALLOW_MAX = 4096, OIDC_OPTIONS_MAX = 4096 }; /* buffer sizes, including the NUL */
 
 /* account_url and the oidc_* settings. An unset text is "". */
 struct sign_in_settings {
@@ -19,12 +20,17 @@ struct sign_in_settings {
 	char user_claim[OAUTH_SETTING_MAX];   /* claim name, or a path with dots */
 	char groups_claim[OAUTH_SETTING_MAX]; /* likewise */
 	char ca_file[OAUTH_SETTING_MAX];
+	char options[OIDC_OPTIONS_MAX]; /* a JSON object */
 	int64_t login_max_age_ms;
 };
 
 /* Check the settings. Returns NULL if they are valid, or a static message that names the setting
  * and the fix. All other functions of this module require valid settings with an issuer. */
 const char *sign_in_settings_check(const struct sign_in_settings *settings);
+
+/* Parse oidc_options as oauth_options_parse() does. The caller sets only the parser's callback. */
+CHECKED enum status oidc_options_parse(const struct sign_in_settings *settings,
+                                       struct oauth_options_parser *parser, json_t **ret);
 
 /* Return whether oidc_allow admits a user. email is the verified address in lowercase, or NULL.
  * groups is an array of strings, or NULL. */

@@ -33,7 +33,7 @@ static bool is_managed_domain(const struct sign_in_settings *settings, const jso
 
 	if (hosted != NULL)
 		return strcasecmp(hosted, domain) == 0;
-	return strcmp(settings->issuer, OIDC_GOOGLE_ISSUER) != 0 ||
+	return !oauth_issuers_match(settings->issuer, OAUTH_GOOGLE_ISSUER) ||
 	       strcasecmp(domain, "gmail.com") == 0;
 }
 
@@ -43,6 +43,9 @@ static void read_email(const struct sign_in_settings *settings, const json_t *cl
 	const char *email = json_string_value(json_object_get(claims, "email"));
 	const char *at_sign = email == NULL ? NULL : strchr(email, '@');
 
+	if (email == NULL || (find_verification(claims) == NULL && strcasecmp(email, ret) == 0))
+		return;
+	memset(ret, 0, OIDC_NAME_SIZE);
 	if (at_sign == NULL || at_sign == email || strchr(at_sign + 1, '@') != NULL ||
 	    strlen(email) >= OIDC_NAME_SIZE || !is_true(find_verification(claims)) ||
 	    !is_managed_domain(settings, claims, at_sign + 1))
@@ -68,6 +71,23 @@ bool oidc_claims_are_incomplete(const struct sign_in_settings *settings, json_t 
 	        oauth_find_claim(claims, settings->groups_claim) == NULL);
 }
 
+bool oidc_claims_suffice(const struct sign_in_settings *settings, json_t *claims)
+{
+	struct sign_in_user user = {.groups = NULL};
+	const bool lacks_email =
+	    find_verification(claims) == NULL && (strstr(settings->allow, "domain:") != NULL ||
+	                                          strstr(settings->allow, "user:") != NULL);
+	const bool lacks_groups = oauth_find_claim(claims, settings->groups_claim) == NULL &&
+	                          settings->groups_claim[0] != '\0' &&
+	                          strstr(settings->allow, "group:") != NULL;
+	const bool suffice = sign_in_user_read(settings, claims, &user) == NULL &&
+	                     ((!lacks_email && !lacks_groups) ||
+	                      oidc_allows(settings, user.name, user.email, user.groups));
+
+	json_decref(user.groups);
+	return suffice;
+}
+
 bool oidc_claims_merge(json_t *claims, json_t *userinfo)
 {
 	static const char *const email_claims[] = {"email", "email_verified", "xms_edov"};
@@ -80,30 +100,46 @@ bool oidc_claims_merge(json_t *claims, json_t *userinfo)
 	return json_object_update_missing(claims, userinfo) == 0;
 }
 
+static const char *explain_missing_email(const json_t *claims)
+{
+	if (find_verification(claims) == NULL || oauth_text(claims, "email") == NULL)
+		return "the provider sent no verified email address: have it send email and "
+		       "email_verified (in Microsoft Entra ID, the optional claims email and "
+		       "xms_edov), or set oidc_user_claim to a claim that users cannot change";
+	if (!is_true(find_verification(claims)))
+		return "the provider marks the email address as unverified: verify it there, or "
+		       "set oidc_user_claim to a claim that users cannot change";
+	return "the provider sent no verified email address of an account that the company manages";
+}
+
 const char *sign_in_user_read(const struct sign_in_settings *settings, json_t *claims,
                               struct sign_in_user *ret)
 {
 	const char *name = json_string_value(oauth_find_claim(claims, settings->user_claim));
+	json_t *groups = settings->groups_claim[0] == '\0'
+	                     ? NULL
+	                     : oauth_find_claim(claims, settings->groups_claim);
 
 	read_email(settings, claims, ret->email);
 	if (strcmp(settings->user_claim, "email") == 0) {
 		if (ret->email[0] == '\0')
-			return "the provider sent no verified email address of a company account "
-			       "(Microsoft Entra ID needs the optional claims email and xms_edov)";
+			return explain_missing_email(claims);
 		name = ret->email;
+	} else if (name == NULL) {
+		name = ret->name;
 	}
-	if (name == NULL || !user_name_is_valid(name) || strlen(name) >= OIDC_NAME_SIZE)
+	if (!user_name_is_valid(name) || strlen(name) >= OIDC_NAME_SIZE)
 		return "the claim that oidc_user_claim names is missing, or is not a string of 1 "
 		       "to "
 		       "200 bytes without control characters";
-	memcpy(ret->name, name, strlen(name) + 1);
+	memmove(ret->name, name, strlen(name) + 1);
 	if (has_group_overage(settings, claims))
 		return "the provider omitted the groups, as there are too many: limit the groups "
 		       "that it includes, or use app roles and set oidc_groups_claim to roles";
-	ret->groups = oauth_claim_strings(settings->groups_claim[0] == '\0'
-	                                      ? NULL
-	                                      : oauth_find_claim(claims, settings->groups_claim),
-	                                  "");
+	if (groups == NULL && ret->groups != NULL)
+		return NULL;
+	json_decref(ret->groups);
+	ret->groups = oauth_claim_strings(groups, "");
 	if (ret->groups == NULL)
 		return "the claim that oidc_groups_claim names must be a string or an array of at "
 		       "most 256 strings";

@@ -2,10 +2,9 @@
 #ifndef AUTH_SIGN_IN_USER_H
 #define AUTH_SIGN_IN_USER_H
 
+#include "auth/oauth_client/metadata.h"
 #include "auth/resource_server/token.h"
 #include "auth/sign_in/settings.h"
-
-#define OIDC_GOOGLE_ISSUER "https://accounts.google.com"
 
 enum { OIDC_NAME_SIZE = 201 }; /* of a name or address with its NUL; fits in the key of a row */
 
@@ -22,11 +21,15 @@ struct sign_in_user {
 /* Return whether the userinfo endpoint might add something to the claims of an ID token. */
 bool oidc_claims_are_incomplete(const struct sign_in_settings *settings, json_t *claims);
 
+/* Return whether claims have all that the user's name and oidc_allow depend on. */
+bool oidc_claims_suffice(const struct sign_in_settings *settings, json_t *claims);
+
 /* Add the claims from the userinfo endpoint that claims lacks. Returns false if out of memory. */
 bool oidc_claims_merge(json_t *claims, json_t *userinfo);
 
-/* Fill in *ret, which must be zero, from verified claims that have a subject. This does not apply
- * oidc_allow. Returns NULL, or a static message that says why the user cannot sign in. */
+/* Update *ret, which is zero or has what was known before, from verified claims. What they omit is
+ * kept. This does not apply oidc_allow. Returns NULL, or a static message that says why the user
+ * cannot sign in. */
 const char *sign_in_user_read(const struct sign_in_settings *settings, json_t *claims,
                               struct sign_in_user *ret);
 

@@ -226,6 +226,18 @@ enum auth_result auth_verify_api_key(struct authentication *a, struct http_text 
 	return AUTH_VALID_USER;
 }
 
+bool auth_update_groups(const struct gateway *gw, const struct login *login, json_t *identity)
+{
+	const json_t *account = auth_find_provider_user(gw, login->user);
+	const char *owner = json_string_value(json_object_get(account, "principal"));
+	const bool was_rechecked = login->provider_token.len > 0 && login->n_generations > 1;
+
+	return owner == NULL || strcmp(owner, login->principal) != 0 ||
+	       json_integer_value(json_object_get(account, "signed_in_ms")) <=
+	           (was_rechecked ? login_refreshed_ms(login) : login->created_ms) ||
+	       json_object_set(identity, "groups", json_object_get(account, "groups")) == 0;
+}
+
 /* A token that this node does not know may have just been issued by another node. */
 static enum auth_result verify_login_token(struct authentication *a,
                                            const struct login_token *token)
@@ -240,6 +252,10 @@ static enum auth_result verify_login_token(struct authentication *a,
 
 	if (row != NULL && login_decode(row->value, &login))
 		st = login_identify(&login, token, &identity);
+	if (st == ST_OK && !auth_update_groups(a->gateway, &login, identity)) {
+		json_decref(identity);
+		st = ST_NOMEM;
+	}
 	if (st == ST_REFUSED && !a->confirmed)
 		return auth_wait_for_table(a);
 	if (st != ST_OK) {

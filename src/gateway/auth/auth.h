@@ -142,6 +142,12 @@ enum auth_result auth_wait_for_table(struct authentication *a);
  * the replica. */
 const json_t *auth_find_provider_user(const struct gateway *gw, const char *user);
 
+struct login;
+
+/* If the user of a login has signed in since it was last rechecked, give identity, which nothing
+ * else may share yet, the groups of that sign-in. Returns false if out of memory. */
+bool auth_update_groups(const struct gateway *gw, const struct login *login, json_t *identity);
+
 /* Why an account is rejected if that row names another principal. */
 #define AUTH_NAME_TAKEN "this name belongs to another account, until an operator removes that user"
 

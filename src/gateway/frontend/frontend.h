@@ -166,6 +166,7 @@ enum {
 	FRONTEND_PAGE_TRACE_WARNING = 0x171,
 	FRONTEND_PAGE_REQUEST_LOG = 0x120, /* notification with a NUL-terminated debug log line */
 	FRONTEND_PAGE_ACCESS = 0x150,      /* notification with a struct access_answer */
+	FRONTEND_PAGE_SIGN_IN = 0x151,     /* notification with the result of a provider probe */
 	FRONTEND_PAGE_DRAIN = 0x110,       /* notification with a struct drain_status */
 	FRONTEND_PAGE_ALARM = 0x111,       /* notification with a struct frontend_alarm */
 	FRONTEND_LOG_MAX = 1280,           /* maximum size of a log line, in bytes */

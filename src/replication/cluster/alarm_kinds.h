@@ -76,6 +76,8 @@
 	X(TLS_RELOAD, "certificate_reload_failed", "certificate reload failed")       \
 	/* The identity provider's signing keys cannot be fetched. */                 \
 	X(OAUTH_KEYS, "oauth_keys", "cannot refresh OAuth signing keys")              \
+	/* The OpenID Connect provider fails, or rejects the gateway's client. */     \
+	X(SIGN_IN, "sign_in", "sign-in is failing")                                   \
 	/* secrets_key_file is unusable, or lacks a key that the cluster needs. */    \
 	X(SECRETS_KEY, "secrets_key", "missing or wrong secrets key")                 \
 	/* The replicated state has no room for a call or its result. */              \

@@ -56,6 +56,12 @@ void allowance_charge(struct allowance *allowance, uint64_t key, uint64_t amount
 	bucket->full_us = full_after(allowance, bucket, amount, now_us);
 }
 
+void allowance_refund(struct allowance *allowance, uint64_t key, uint64_t amount)
+{
+	find_bucket(allowance, key)->full_us -=
+	    full_after(allowance, &(struct allowance_bucket){0}, amount, 0);
+}
+
 bool allowance_is_overdrawn(struct allowance *allowance, uint64_t key, int64_t now_us)
 {
 	return find_bucket(allowance, key)->full_us - now_us > allowance->refill_us;

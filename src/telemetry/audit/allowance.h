@@ -26,6 +26,8 @@ uint64_t allowance_key(const char *user, uint32_t kind);
 bool allowance_take(struct allowance *allowance, uint64_t key, uint64_t amount, int64_t now_us);
 /* Likewise, but overdraw the bucket if it holds less. */
 void allowance_charge(struct allowance *allowance, uint64_t key, uint64_t amount, int64_t now_us);
+/* Put back an amount that was taken from the bucket with this key. */
+void allowance_refund(struct allowance *allowance, uint64_t key, uint64_t amount);
 /* Return whether the bucket has been overdrawn, and has not made up for it by now_us. */
 bool allowance_is_overdrawn(struct allowance *allowance, uint64_t key, int64_t now_us);
 

@@ -25,6 +25,7 @@ enum {
 	SPACE_FAILURE_MIB = 64,   /* too little for snapshots and the log's reserved space */
 	SPACE_WARNING_MIB = 1024, /* several times the growth of a busy log between snapshots */
 	MIB = 1024 * 1024,
+	PROBE_TIMEOUT_MS = 10000, /* longer than any check may take */
 };
 
 /* Returns true if the files have no errors. What is missing from this shell's environment may be
@@ -378,6 +379,25 @@ void doctor_check_alarms(struct doctor *d)
 		doctor_report(d, DOCTOR_OK, NULL, "%s",
 		              d->node_up ? "no active alarms on this node"
 		                         : "this node is not running");
+}
+
+void doctor_check_sign_in(struct doctor *d)
+{
+	const struct control_request request = {d->cli->config.values.data_dir, "probe-sign-in",
+	                                        NULL, 0, PROBE_TIMEOUT_MS};
+	struct control_result result;
+
+	if (!d->node_up || control_call(&request, &result) != ST_OK)
+		return;
+	if (result.out.len > 0)
+		doctor_report(d, DOCTOR_FAILURE, DOCTOR_SIGN_IN_REMEDY, "%.*s", (int)result.out.len,
+		              (const char *)result.out.base);
+	else if (result.exit_code == CLI_OK)
+		doctor_report(
+		    d, DOCTOR_OK, NULL,
+		    "the identity provider responds, and does not reject the client ID or secret");
+	buf_close(&result.out);
+	buf_close(&result.err);
 }
 
 void doctor_check_limits(struct doctor *d)

@@ -79,6 +79,10 @@ void doctor_check_limits(struct doctor *d);
  * d->findings. */
 void doctor_check_sandbox(struct doctor *d);
 
+/* Have the running node check its identity provider and client secret, if it has them. */
+void doctor_check_sign_in(struct doctor *d);
+#define DOCTOR_SIGN_IN_REMEDY "see \"Sign-in failures\" in runbook RB-001"
+
 /* Check that the host name of d->target_node resolves, and warn if the lookup is slow. Adds the
  * results to d->findings. */
 void doctor_check_dns(struct doctor *d);

@@ -205,7 +205,7 @@ void consent_submit(struct frontend *f, uint64_t connection, const struct http_r
 	} else if (form_field(form_of_body(request), "decision", decision, sizeof decision) ==
 	               ST_OK &&
 	           strcmp(decision, "allow") == 0) {
-		sign_in_for_client(f, connection, encoded);
+		sign_in_for_client(f, connection, &request->head, encoded);
 	} else {
 		audit_rejection(f, connection, CALL_OUTCOME_UNAUTHENTICATED, denied.description);
 		return_to_client(f, connection, &authorization, NULL, denied, NULL);

@@ -135,6 +135,30 @@ json_t *logins_list(struct gateway *gw, const char *user)
 	return list;
 }
 
+bool logins_find_newer(struct gateway *gw, const char *id, char ret[LOGIN_ID_SIZE])
+{
+	const int64_t now_ms = frontend_agreed_wall_ms(gw->frontend);
+	const struct table_row *own = table_mirror_find(auth_logins(gw), id, now_ms);
+	const struct table_row *rows[USER_ROWS_MAX];
+	struct login newest;
+	struct login login;
+
+	ret[0] = '\0';
+	if (own == NULL || !login_decode(own->value, &newest))
+		return false;
+	for (size_t i = auth_find_logins(gw, newest.user, rows, USER_ROWS_MAX); i-- > 0;) {
+		if (table_row_is_live(rows[i], now_ms) && login_decode(rows[i]->value, &login) &&
+		    login.created_ms > newest.created_ms && login.n_generations > 0 &&
+		    login.provider_token.len > 0 &&
+		    strcmp(login.principal, newest.principal) == 0) {
+			newest = login;
+			(void)snprintf(ret, LOGIN_ID_SIZE, "%.*s", (int)rows[i]->key.len,
+			               (const char *)rows[i]->key.at);
+		}
+	}
+	return ret[0] != '\0';
+}
+
 void logins_revoke(struct gateway *gw, const char *user, const char *id, logins_done_cb done,
                    void *arg)
 {

@@ -31,6 +31,10 @@ void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logi
  * runs out. It is as recent as the request's confirmed read. */
 json_t *logins_list(struct gateway *gw, const char *user);
 
+/* Store the ID of the newest redeemed login that has a provider token and belongs to the same
+ * account as the login with this ID. Returns false if none is newer than that login. */
+bool logins_find_newer(struct gateway *gw, const char *id, char ret[LOGIN_ID_SIZE]);
+
 /* Revoke the login with this ID, which may be any text, if it belongs to user. The request must
  * have made a confirmed read. After ST_OK, no node serves a request with its tokens. Fails with
  * ST_NOT_FOUND, or with an error after which the login may still exist. The caller audits it. */

@@ -14,11 +14,12 @@
 #include "node/feature/authorization_server/logins.h"
 #include "node/feature/list.h"
 #include "node/feature/secrets/key_file.h"
+#include "node/feature/sign_in/code_limit.h"
 #include "node/feature/sign_in/recheck.h"
 
 enum { CALLS_MAX = 1024, RESEAL_SCAN_US = 1000000, RESEAL_SCAN_ROWS = 1024 };
 
-_Static_assert((int)RECHECK_TIMEOUT_MS <= (int)EXCHANGE_RECHECK_MS, "a claim outlasts a recheck");
+_Static_assert((int)RECHECK_TIMEOUT_MS <= (int)EXCHANGE_OVERDUE_MS, "a claim outlasts a recheck");
 
 struct logins {
 	struct frontend *frontend;
@@ -38,11 +39,16 @@ struct token_call {
 	bool reported;  /* the outcome has been sent and audited */
 	int64_t received_us;
 	char address[ADDRESS_TEXT_MAX];
+	uint64_t network;
 	struct token_form form;
 	struct exchange exchange;
 	enum exchange_action action;
 	struct replica_request table;
 	struct sign_in_recheck *recheck; /* in progress, or NULL */
+	int64_t overdue_us;              /* when it is overdue; 0 until it has started */
+	/* A call that waits for the recheck of a newer login, and the call without a client that
+	 * runs it, point to each other. */
+	struct token_call *partner;
 };
 
 static struct logins *logins_state(void)
@@ -104,6 +110,8 @@ static void report_outcome(struct token_call *call, struct token_error error)
 
 	call->reported = true;
 	audit_outcome(call, error);
+	if (error.code == NULL)
+		code_limit_add_known_network(call->network);
 	if (!call->connected)
 		return;
 	call->connected = false;
@@ -114,6 +122,8 @@ static void report_outcome(struct token_call *call, struct token_error error)
 
 static void free_call(struct token_call *call)
 {
+	if (call->partner != NULL)
+		call->partner->partner = NULL;
 	if (call->connected)
 		frontend_detach(&call->client);
 	if (call->recheck != NULL)
@@ -140,29 +150,83 @@ static void perform(struct token_call *call, enum exchange_action action)
 		free_call(call);
 }
 
+static void deliver_verdict(struct token_call *call, const struct provider_verdict *verdict)
+{
+	frontend_cancel_request(call->gateway->frontend, &call->table);
+	perform(call, exchange_on_recheck(&call->exchange, verdict));
+}
+
+static void on_row(struct replica_request *table, const struct ipc_reply *reply);
+
+/* Returns NULL if the node has too many calls or no memory. */
+static struct token_call *new_call(struct frontend *f)
+{
+	struct logins *logins = logins_state();
+	struct token_call *call = logins->n_calls < CALLS_MAX ? calloc(1, sizeof *call) : NULL;
+
+	if (call == NULL)
+		return NULL;
+	call->gateway = gateway_of(f);
+	call->received_us = frontend_now_us(f);
+	call->table.on_reply = on_row;
+	queue_push(&logins->calls, &call->link);
+	logins->n_calls++;
+	return call;
+}
+
+static void start_exchange(struct token_call *call)
+{
+	struct frontend *f = call->gateway->frontend;
+	uint64_t random[EXCHANGE_RANDOM_WORDS];
+
+	for (size_t i = 0; i < EXCHANGE_RANDOM_WORDS; i++)
+		random[i] = frontend_random(f);
+	exchange_init(&call->exchange, &call->form.request, random, frontend_agreed_wall_ms(f));
+	perform(call, exchange_read(&call->exchange));
+}
+
+/* Some providers, such as Dex, keep only a user's newest refresh token. Start a recheck with that
+ * one, under the claim of the login that has it. Returns false if there is none. */
+static bool recheck_newest_login(struct token_call *call)
+{
+	struct token_request request = {.client_id = "",
+	                                .redirect_uri = "",
+	                                .code_verifier = "",
+	                                .resource = "",
+	                                .on_behalf = true};
+
+	if (call->form.request.on_behalf ||
+	    !logins_find_newer(call->gateway, call->form.request.token.id, request.token.id))
+		return false;
+	call->partner = new_call(call->gateway->frontend);
+	if (call->partner != NULL) {
+		call->partner->partner = call;
+		call->partner->reported = true;
+		call->partner->form.request = request;
+		start_exchange(call->partner);
+	}
+	return true;
+}
+
 static void on_rechecked(void *arg, const struct recheck_result *result)
 {
 	struct token_call *call = arg;
-	char *identity = json_dumps(result->identity, JSON_COMPACT);
 	struct provider_verdict verdict = {
-	    .st = ST_AGAIN, .reason = result->reason, .identity = identity};
+	    .st = result->st, .reason = result->reason, .identity = result->identity};
 	struct buf sealed;
 
 	call->recheck = NULL;
-	if (result->outcome == RECHECK_REFUSED)
-		verdict.st = ST_REFUSED;
-	else if (result->outcome == RECHECK_ALLOWED && identity != NULL)
-		verdict.st = ST_OK;
-	else if (result->outcome == RECHECK_ALLOWED)
-		verdict.reason = status_text(ST_NOMEM);
+	if (result->st == ST_INVALID && recheck_newest_login(call))
+		return;
+	if (call->partner != NULL)
+		deliver_verdict(call->partner, &verdict);
 	buf_init(&sealed, LOGIN_RECORD_MAX);
 	if (result->refresh_token != NULL &&
 	    login_seal(secrets_keyring(), call->form.request.token.id, call->exchange.user,
 	               result->refresh_token, &sealed) == ST_OK)
 		verdict.provider_token = buf_view(&sealed);
-	perform(call, exchange_on_recheck(&call->exchange, &verdict));
+	deliver_verdict(call, &verdict);
 	buf_close(&sealed);
-	free(identity);
 }
 
 static void start_recheck(struct token_call *call)
@@ -170,12 +234,14 @@ static void start_recheck(struct token_call *call)
 	const struct login *login = &call->exchange.login;
 	const struct keyring *keyring = secrets_keyring();
 	json_t *identity = json_loads(login->identity, 0, NULL);
+	const bool is_current = auth_update_groups(call->gateway, login, identity);
 	const struct caller caller = caller_of(login->principal, identity);
 	struct provider_verdict failure = {
 	    .st = ST_AGAIN, .reason = "this node cannot ask the identity provider at present"};
 	struct buf token;
 
 	call->action = EXCHANGE_RECHECK;
+	call->overdue_us = frontend_now_us(call->gateway->frontend) + EXCHANGE_RECHECK_MS * 1000LL;
 	buf_init(&token, LOGIN_RECORD_MAX);
 	if (keyring != NULL && keyring_is_lost(keyring, login->provider_token))
 		failure = (struct provider_verdict){
@@ -183,7 +249,7 @@ static void start_recheck(struct token_call *call)
 		    .reason = "the key of the login has been lost: sign in again"};
 	else if (login_unseal(keyring, call->form.request.token.id, login, &token) != ST_OK)
 		failure.reason = "this node lacks the key of the login: check secrets_key_file";
-	else if (identity != NULL)
+	else if (identity != NULL && is_current)
 		call->recheck = sign_in_recheck_start(call->gateway->frontend, &caller,
 		                                      buf_text(&token), on_rechecked, call);
 	if (call->recheck == NULL)
@@ -244,20 +310,15 @@ static void on_disconnect(struct frontend_client *client)
 
 static void start_call(struct token_call *call, const struct http_request *request, bool revoke)
 {
-	struct frontend *f = call->gateway->frontend;
 	const struct token_error error = token_form_parse(
 	    form_of_body(request), revoke, call->gateway->config.account_url, &call->form);
-	uint64_t random[EXCHANGE_RANDOM_WORDS];
 
 	if (error.code != NULL) {
 		report_outcome(call, error);
 		free_call(call);
-		return;
+	} else {
+		start_exchange(call);
 	}
-	for (size_t i = 0; i < EXCHANGE_RANDOM_WORDS; i++)
-		random[i] = frontend_random(f);
-	exchange_init(&call->exchange, &call->form.request, random, frontend_agreed_wall_ms(f));
-	perform(call, exchange_read(&call->exchange));
 }
 
 /* No cookie is read, so any origin may call the endpoints. */
@@ -279,21 +340,17 @@ static void serve_endpoint(struct frontend *f, uint64_t connection,
 		send_json(f, connection, 200, json_object());
 		return;
 	}
-	if (logins->n_calls < CALLS_MAX && !frontend_is_loading(f) && frontend_clocks_agree(f))
-		call = calloc(1, sizeof *call);
+	if (!frontend_is_loading(f) && frontend_clocks_agree(f))
+		call = new_call(f);
 	if (call == NULL) {
 		send_json(f, connection, 503, token_response_body(busy, false, NULL, 0));
 		return;
 	}
-	call->gateway = gateway_of(f);
-	call->received_us = frontend_now_us(f);
-	call->table.on_reply = on_row;
 	call->client.on_disconnect = on_disconnect;
 	call->connected = true;
 	frontend_attach(f, &call->client, connection);
 	gateway_client_address(call->gateway, connection, &request->head, call->address);
-	queue_push(&logins->calls, &call->link);
-	logins->n_calls++;
+	call->network = gateway_client_network(call->gateway, connection, &request->head);
 	start_call(call, request, revoke);
 }
 
@@ -361,6 +418,8 @@ static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s 
 
 static void tick_service(void *arg)
 {
+	static const struct provider_verdict no_verdict = {
+	    .st = ST_AGAIN, .reason = "the user's newest login cannot be rechecked at present"};
 	struct logins *logins = arg;
 	struct queue *pos;
 	struct queue *next;
@@ -370,10 +429,25 @@ static void tick_service(void *arg)
 
 		if (call->action == EXCHANGE_WAIT)
 			perform(call, exchange_read(&call->exchange));
+		else if (call->action != EXCHANGE_SUBMIT && call->recheck == NULL &&
+		         call->partner == NULL)
+			deliver_verdict(call, &no_verdict);
+		else if (call->action == EXCHANGE_RECHECK &&
+		         frontend_now_us(logins->frontend) >= call->overdue_us)
+			perform(call, exchange_on_overdue(&call->exchange));
 	}
 	if (frontend_now_us(logins->frontend) >= logins->reseal_scan_us &&
 	    frontend_is_serving(logins->frontend))
 		reseal_next_login(logins);
+}
+
+/* A node that stops during a recheck loses the provider's new token. */
+static void count_rechecks(void *arg, struct drain_status *status)
+{
+	const struct queue *calls = &((struct logins *)arg)->calls;
+
+	for (struct queue *pos = calls->next; pos != calls && status->calls == 0; pos = pos->next)
+		status->calls = CONTAINER_OF(pos, struct token_call, link)->overdue_us != 0;
 }
 
 static void close_service(void *arg)
@@ -388,8 +462,11 @@ static void close_service(void *arg)
 
 static enum status start_logins(struct feature_context *self)
 {
-	static const struct frontend_service_ops ops = {
-	    .name = "logins", .open = open_service, .tick = tick_service, .close = close_service};
+	static const struct frontend_service_ops ops = {.name = "logins",
+	                                                .open = open_service,
+	                                                .tick = tick_service,
+	                                                .count_work = count_rechecks,
+	                                                .close = close_service};
 
 	if (self->host->gateway_config.account_url != NULL)
 		self->service = (struct frontend_service){&ops, self->state};

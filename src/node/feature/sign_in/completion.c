@@ -12,16 +12,23 @@
 #include "lib/base/json_text.h"
 #include "lib/web/html.h"
 #include "lib/web/page.h"
+#include "node/feature/secrets/key_file.h"
+#include "node/feature/sign_in/code_limit.h"
 #include "node/feature/sign_in/config.h"
+#include "node/feature/sign_in/monitor.h"
 #include "node/feature/sign_in/provider.h"
 
 enum {
 	EXCHANGE_TIMEOUT_MS = 20000,
 	WRITE_ATTEMPTS_MAX = 16, /* of one row, which the user's other browsers write too */
 	RECORD_MAX = 32 << 10,   /* bytes; has room for 256 groups */
+	KNOWN_COOKIE_S = 365 * 86400,
 };
 
-#define UNCONFIRMED "the cluster has no quorum or is overloaded"
+/* Holds the sealed name of the browser's last user, for code_limit_charge(). It grants no access.
+ */
+#define KNOWN_COOKIE "erlmcp-known"
+#define UNCONFIRMED  "the cluster has no quorum or is overloaded"
 
 struct completion;
 
@@ -38,6 +45,9 @@ struct completion {
 	struct frontend_client client;
 	struct pending_sign_in pending;
 	struct idp_call call;
+	struct code_charge charge;
+	uint64_t network;
+	struct buf known_cookie;
 	char key[API_KEY_SIZE];
 	char key_id[API_KEY_ID_SIZE];
 	struct authentication auth; /* of the user who signs in or out */
@@ -49,6 +59,9 @@ struct completion {
 	const struct row_update *update;
 	unsigned attempts;
 };
+
+const char *const pending_cookies[PENDING_SLOTS] = {"erlmcp-sign-in", "erlmcp-sign-in-1",
+                                                    "erlmcp-sign-in-2", "erlmcp-sign-in-3"};
 
 static sign_in_client_cb client_callback;
 
@@ -71,6 +84,7 @@ void sign_in_reject(struct frontend *f, uint64_t connection, unsigned code,
 	                : event.identity.user != NULL ? CALL_OUTCOME_FORBIDDEN
 	                                              : CALL_OUTCOME_UNAUTHENTICATED;
 	browser_record(f, connection, &event);
+	idp_monitor_count_sign_in(code);
 	page_begin(&html, "You are not signed in");
 	html_printf(&html, "<p class=\"error\" role=\"alert\">Signing in failed: %s.</p>", reason);
 	if (event.identity.user != NULL)
@@ -106,7 +120,7 @@ static void deliver(struct frontend *f, uint64_t connection, const struct pendin
 void sign_in_conclude(struct frontend *f, uint64_t connection,
                       const struct pending_sign_in *pending, const struct caller *caller)
 {
-	static const struct cookie cookies[] = {{.name = PENDING_COOKIE}, {0}};
+	const struct cookie cookies[] = {{.name = pending_cookies[pending->slot]}, {0}};
 
 	if (caller == NULL && !pending->for_client)
 		sign_in_reject(f, connection, 403, NULL,
@@ -126,6 +140,7 @@ static void free_completion(struct frontend_client *client)
 	idp_call_close(&completion->call);
 	auth_release(&completion->auth);
 	buf_close(&completion->cookie);
+	buf_close(&completion->known_cookie);
 	free(completion);
 }
 
@@ -143,6 +158,7 @@ static struct completion *new_completion(struct frontend *f, uint64_t connection
 		completion->pending = *pending;
 	completion->signing_out = pending == NULL;
 	buf_init(&completion->cookie, BROWSER_SESSION_COOKIE_SIZE);
+	buf_init(&completion->known_cookie, COOKIE_VALUE_MAX);
 	auth_init(&completion->auth, gateway_of(f), connection, NULL);
 	completion->client.on_disconnect = free_completion;
 	frontend_attach(f, &completion->client, connection);
@@ -268,7 +284,10 @@ static void on_sessions_written(struct completion *completion)
 	const struct cookie cookies[] = {
 	    {SESSION_COOKIE, completion->signing_out ? NULL : buf_text(&completion->cookie),
 	     BROWSER_SESSION_MS / 1000},
-	    {.name = PENDING_COOKIE},
+	    {.name = pending_cookies[completion->pending.slot]},
+	    {KNOWN_COOKIE,
+	     completion->known_cookie.len == 0 ? NULL : buf_text(&completion->known_cookie),
+	     KNOWN_COOKIE_S},
 	    {0}};
 	struct buf html;
 
@@ -285,6 +304,7 @@ static void on_sessions_written(struct completion *completion)
 		            sign_in_base_url());
 		frontend_send_page(f, connection, 200, &html, cookies);
 	} else {
+		idp_monitor_count_sign_in(200);
 		deliver(f, connection, &completion->pending,
 		        (struct sign_in_result){.caller = &completion->auth.caller,
 		                                .refresh_token =
@@ -407,8 +427,21 @@ static json_t *compute_account(struct completion *completion, const struct table
 	return account != NULL ? account : fail(completion, 503, status_text(ST_NOMEM));
 }
 
+/* The provider may serve anyone, so only a user who may sign in becomes known. */
+static void on_account_written(struct completion *completion)
+{
+	const char *user = completion->auth.caller.identity.user;
+
+	code_limit_add_known_network(completion->network);
+	if (keyring_seal(secrets_keyring(), KEYRING_BINDING("known"),
+	                 (struct bytes_view){(const uint8_t *)user, strlen(user)},
+	                 &completion->known_cookie) != ST_OK)
+		buf_reset(&completion->known_cookie);
+	start_session(completion);
+}
+
 static const struct row_update account_update = {&provider_users_table, 0, compute_account,
-                                                 start_session};
+                                                 on_account_written};
 
 static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 {
@@ -416,18 +449,42 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 	const struct sign_in_user *user = &call->exchange.user;
 	json_t *identity = user_identity_encode(
 	    &(struct user_identity){.user = user->name, .groups = user->groups});
+	char reason[FRONTEND_LOG_MAX];
 
+	idp_monitor_record(call, outcome);
+	if (call->exchange.response.tokens != NULL)
+		code_limit_refund(&completion->charge);
 	auth_set_user(&completion->auth, user->principal, identity);
 	if (outcome != OIDC_VERIFIED)
-		(void)fail(completion, outcome == OIDC_REFUSED ? 403 : 503, call->exchange.reason);
+		(void)fail(completion, outcome == OIDC_UNAVAILABLE ? 503 : 403,
+		           idp_describe(call->exchange.reason, call->exchange.error.code, reason));
 	else if (identity == NULL)
 		(void)fail(completion, 503, status_text(ST_NOMEM));
 	else if (!idp_allows(completion->client.frontend, &completion->auth.caller.identity,
 	                     user->email))
-		(void)fail(completion, 403, IDP_NOT_ALLOWED);
+		(void)fail(completion, 403, idp_explain_refusal(&completion->auth.caller.identity));
 	else
 		update_row(completion, &account_update);
 	json_decref(identity);
+}
+
+static bool charge_code(struct completion *completion, const struct http_head *head)
+{
+	char cookie[KEYRING_SEALED_LEN(USER_NAME_MAX) + 1];
+	struct buf user;
+	bool is_known;
+	bool charged;
+
+	buf_init(&user, USER_NAME_MAX);
+	is_known = cookie_value(head, KNOWN_COOKIE, cookie, sizeof cookie) == ST_OK &&
+	           keyring_unseal(secrets_keyring(), KEYRING_BINDING("known"),
+	                          (struct bytes_view){(const uint8_t *)cookie, strlen(cookie)},
+	                          &user) == ST_OK;
+	charged = code_limit_charge(&completion->charge, completion->pending.secrets.state,
+	                            completion->network, is_known ? buf_text(&user) : NULL,
+	                            frontend_now_us(completion->client.frontend));
+	buf_close(&user);
+	return charged;
 }
 
 void sign_in_with_code(struct frontend *f, uint64_t connection, const struct http_head *head,
@@ -437,13 +494,15 @@ void sign_in_with_code(struct frontend *f, uint64_t connection, const struct htt
 
 	if (completion == NULL)
 		return;
-	completion->call.network = gateway_client_network(gateway_of(f), connection, head);
+	completion->network = gateway_client_network(gateway_of(f), connection, head);
 	sign_in_exchange_init_code(&completion->call.exchange, idp_provider(), &pending->secrets,
 	                           code);
 	/* Leave the code unused, so that a reload can take it to another node. */
 	if (frontend_is_loading(f) || frontend_is_rejecting(f))
 		(void)fail(completion, 503, UNCONFIRMED);
-	else if (!idp_call_start(&completion->call, IDP_SIGN_IN, EXCHANGE_TIMEOUT_MS, on_exchanged))
+	else if (!charge_code(completion, head) ||
+	         !idp_call_start(&completion->call, IDP_SIGN_IN, EXCHANGE_TIMEOUT_MS, on_exchanged))
 		(void)fail(completion, 503,
-		           "too many people are signing in from this address or at this node");
+		           "there are too many attempts from this address or at this node; reload "
+		           "this page in a moment");
 }

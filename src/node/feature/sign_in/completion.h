@@ -7,8 +7,10 @@
 #include "lib/web/cookie.h"
 #include "node/feature/sign_in/session.h"
 
-/* The name of the cookie that holds a struct pending_sign_in. */
-#define PENDING_COOKIE "erlmcp-sign-in"
+enum { PENDING_SLOTS = 4 };
+
+/* The names of the cookies that hold a struct pending_sign_in. The first has the latest. */
+extern const char *const pending_cookies[PENDING_SLOTS];
 
 /* The outcome of sign_in_for_client(). Everything is borrowed for the duration of the callback. */
 struct sign_in_result {

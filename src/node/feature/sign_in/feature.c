@@ -4,10 +4,20 @@
 #include "config/log.h"
 #include "config/units.h"
 #include "gateway/auth/resource_server.h"
+#include "lib/control/server.h"
 #include "node/feature/list.h"
 #include "node/feature/problems.h"
-#include "node/feature/sign_in/provider.h"
+#include "node/feature/sign_in/monitor.h"
 #include "node/feature/sign_in/sign_in.h"
+
+enum { DOCTORS_MAX = 16 };
+
+struct sign_in {
+	json_t *options; /* from oidc_options_parse() */
+	bool has_rules;
+	uint64_t doctors[DOCTORS_MAX]; /* control requests that wait for a probe */
+	size_t n_doctors;
+};
 
 #define FIELD(name) offsetof(struct sign_in_settings, name)
 
@@ -37,6 +47,9 @@ static const struct config_key keys[] = {
 	{ .name = "oidc_groups_claim", .type = CONFIG_STRING, .offset = FIELD(groups_claim),
 	  .max = OAUTH_SETTING_MAX, .default_value = "groups", .env = "ERLMCP_OIDC_GROUPS_CLAIM",
 	  .help = "Claim that holds the user's groups. Dots select nested claims." },
+	{ .name = "oidc_options", .type = CONFIG_STRING, .offset = FIELD(options),
+	  .max = OIDC_OPTIONS_MAX, .env = "ERLMCP_OIDC_OPTIONS",
+	  .help = "JSON object that overrides the provider's endpoints and the request parameters (doc/guides/identity-providers.md). Default: none." },
 	{ .name = "oidc_ca_file", .type = CONFIG_STRING, .offset = FIELD(ca_file),
 	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OIDC_CA_FILE",
 	  .help = "PEM file with the provider's CA certificates. Default: SSL_CERT_FILE, or the system's trust store." },
@@ -74,32 +87,51 @@ static const char *find_problem(const struct node_config *config,
 	return NULL;
 }
 
+static void add_warning(void *problems, const char *message)
+{
+	config_problems_add(problems, PROBLEM_WARNING, 0, message);
+}
+
+static void log_warning(void *log, const char *message)
+{
+	log_line(log, LOG_WARNING, "Sign-in: %s", message);
+}
+
 static void validate_sign_in(json_t *list, const struct node_config *config, const void *settings)
 {
-	const struct config_problems problems = {list, "account_url", NULL,
-	                                         "see doc/guides/sign-in.md"};
+	struct config_problems problems = {list, "account_url", NULL, "see doc/guides/sign-in.md"};
+	struct oauth_options_parser parser = {.warn = add_warning, .arg = &problems};
 	const char *problem = find_problem(config, settings);
+	json_t *options = NULL;
 
 	if (problem != NULL)
 		config_problems_add(&problems, PROBLEM_ERROR, 0, problem);
+	problems.setting = "oidc_options";
+	if (oidc_options_parse(settings, &parser, &options) == ST_INVALID)
+		config_problems_add(&problems, PROBLEM_ERROR, 0, parser.error);
+	json_decref(options);
 }
 
 static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s *loop)
 {
-	(void)arg;
+	const struct sign_in *state = arg;
+
 	browser_sessions_open(f);
-	return idp_open(f, loop);
+	idp_monitor_open(f);
+	return idp_open(f, loop, state->options, state->has_rules);
 }
 
 static void tick_service(void *arg)
 {
 	(void)arg;
+	idp_monitor_tick();
 	idp_tick();
 }
 
 static void close_service(void *arg)
 {
 	(void)arg;
+	idp_monitor_close();
 	idp_close();
 }
 
@@ -110,12 +142,18 @@ static enum status start_sign_in(struct feature_context *self)
 	const struct sign_in_settings *settings = self->settings;
 	const struct node_config *config = self->host->config;
 	const char *problem = find_problem(config, settings);
+	struct oauth_options_parser parser = {
+	    .warn = log_warning, .arg = self->host->log, .error = "out of memory"};
+	struct sign_in *state = self->state;
 
+	if (problem == NULL && oidc_options_parse(settings, &parser, &state->options) != ST_OK)
+		problem = parser.error;
 	if (problem != NULL) {
 		log_line(self->host->log, LOG_ERROR, "Cannot turn on sign-in: %s", problem);
 		return ST_INVALID;
 	}
 	sign_in_configure(settings);
+	state->has_rules = config_get_text(config, "mcp_rules_file")[0] != '\0';
 	self->host->gateway_config.account_url = sign_in_base_url();
 	/* An address in an access token need not be verified, so it proves nothing. */
 	self->host->gateway_config.oauth_shares_names =
@@ -123,19 +161,52 @@ static enum status start_sign_in(struct feature_context *self)
 	    strcmp(config_get_text(config, "oauth_issuer"), settings->issuer) == 0 &&
 	    strcmp(config_get_text(config, "oauth_user_claim"), settings->user_claim) == 0;
 	if (sign_in_base_url() != NULL)
-		self->service = (struct frontend_service){&service, NULL};
+		self->service = (struct frontend_service){&service, state};
 	return ST_OK;
 }
 
 static void stop_sign_in(struct feature_context *self)
 {
-	(void)self;
+	json_decref(((struct sign_in *)self->state)->options);
 	browser_sessions_free();
 }
+
+/* The reply has the exit code 0 and the problem, if any, or the exit code 1 if nothing was probed.
+ */
+static void on_probe_request(struct feature_context *self, uint64_t id, const char *const *args,
+                             size_t n_args)
+{
+	struct sign_in *state = self->state;
+
+	(void)args;
+	(void)n_args;
+	if (!sign_in_has_provider() || state->n_doctors == DOCTORS_MAX) {
+		control_reply_text(self->host->control, id, 1, NULL, NULL);
+		return;
+	}
+	state->doctors[state->n_doctors++] = id;
+	idp_monitor_demand_probe();
+}
+
+static bool on_probe_result(struct feature_context *self, uint32_t page, struct bytes_view bytes)
+{
+	struct sign_in *state = self->state;
+
+	while (page == FRONTEND_PAGE_SIGN_IN && state->n_doctors > 0)
+		control_reply_text(self->host->control, state->doctors[--state->n_doctors], 0,
+		                   (const char *)bytes.at, NULL);
+	return page == FRONTEND_PAGE_SIGN_IN;
+}
+
+static const struct feature_control controls[] = {{"probe-sign-in", on_probe_request}, {0}};
 
 const struct feature sign_in_feature = {
     .settings = {.keys = keys, .size = sizeof(struct sign_in_settings), .check = check_settings},
     .routes = sign_in_routes,
+    .metrics = sign_in_metrics,
+    .controls = controls,
+    .state_size = sizeof(struct sign_in),
+    .on_notification = on_probe_result,
     .validate = validate_sign_in,
     .start = start_sign_in,
     .stop = stop_sign_in,

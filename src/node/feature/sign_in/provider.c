@@ -1,6 +1,7 @@
 #include "node/feature/sign_in/provider.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "gateway/access/access.h"
 #include "gateway/core/state.h"
@@ -9,8 +10,8 @@
 #include "upstream/core/ops.h"
 
 enum {
-	CALLS_MAX = 128,               /* per purpose */
-	SIGN_INS_PER_NETWORK_MAX = 32, /* an office may share one address */
+	CALLS_MAX = 128,            /* per purpose */
+	USERINFO_TIMEOUT_MS = 5000, /* leaves time to continue without it */
 };
 
 static struct {
@@ -43,6 +44,16 @@ bool idp_allows(struct frontend *f, const struct user_identity *identity, const 
 	return allowed;
 }
 
+const char *idp_explain_refusal(const struct user_identity *identity)
+{
+	if (json_array_size(identity->groups) == 0 &&
+	    strstr(sign_in_settings()->allow, "group:") != NULL)
+		return "oidc_allow does not admit this account, and the provider sent no groups "
+		       "for it: check oidc_groups_claim, and for Okta or Dex, add groups to "
+		       "oidc_scopes";
+	return "this account is not among the domains, groups and users in oidc_allow";
+}
+
 /* --- Exchanges ------------------------------------------------------------------------------- */
 
 static void stop_call(struct idp_call *call)
@@ -65,18 +76,20 @@ static enum sign_in_step step_call(struct idp_call *call)
 	enum sign_in_step step =
 	    sign_in_exchange_poll(exchange, now_us, frontend_agreed_wall_ms(idp.frontend));
 	const struct http_client_request request = {
-	    .method = exchange->body.len > 0 ? "POST" : "GET",
+	    .method = exchange->request.body.len > 0 ? "POST" : "GET",
 	    .url = exchange->url,
-	    .headers = step == OIDC_SEND ? buf_text(&exchange->headers) : NULL,
-	    .body = buf_view(&exchange->body),
+	    .headers = step == OIDC_SEND ? buf_text(&exchange->request.headers) : NULL,
+	    .body = buf_view(&exchange->request.body),
 	    .ca_file = ca_file(),
-	    .at_most_once = exchange->body.len > 0};
+	    .timeout_ms = exchange->request.body.len > 0 ? (call->deadline_us - now_us) / 1000 + 1
+	                                                 : USERINFO_TIMEOUT_MS,
+	    .at_most_once = exchange->request.body.len > 0};
 
 	if (step != OIDC_WAIT && step != OIDC_SEND)
 		return step;
 	if (now_us < call->deadline_us &&
 	    (step == OIDC_WAIT || http_fetch_start(&call->fetch, idp.pool, &request,
-	                                           OIDC_RESPONSE_MAX, on_call_response) == ST_OK))
+	                                           OAUTH_DOCUMENT_MAX, on_call_response) == ST_OK))
 		return OIDC_WAIT;
 	exchange->reason = "the identity provider did not respond in time";
 	return OIDC_UNAVAILABLE;
@@ -97,31 +110,15 @@ static void on_call_response(struct http_fetch *fetch)
 {
 	struct idp_call *call = CONTAINER_OF(fetch, struct idp_call, fetch);
 
-	sign_in_exchange_on_response(&call->exchange, fetch->failure[0] == '\0' ? fetch->code : 0,
+	sign_in_exchange_on_response(&call->exchange, fetch->failure, fetch->code,
 	                             buf_view(&fetch->body));
 	advance_call(call);
-}
-
-static unsigned count_sign_ins(uint64_t network)
-{
-	struct queue *pos;
-	struct queue *next;
-	unsigned n = 0;
-
-	QUEUE_EACH (pos, next, &idp.calls) {
-		const struct idp_call *call = CONTAINER_OF(pos, struct idp_call, link);
-
-		if (call->purpose == IDP_SIGN_IN && call->network == network)
-			n++;
-	}
-	return n;
 }
 
 bool idp_call_start(struct idp_call *call, enum idp_purpose purpose, int64_t timeout_ms,
                     void (*on_done)(struct idp_call *call, enum sign_in_step outcome))
 {
-	if (idp.pool == NULL || idp.n_calls[purpose] == CALLS_MAX ||
-	    (purpose == IDP_SIGN_IN && count_sign_ins(call->network) >= SIGN_INS_PER_NETWORK_MAX))
+	if (idp.pool == NULL || idp.n_calls[purpose] == CALLS_MAX)
 		return false;
 	call->on_done = on_done;
 	call->purpose = purpose;
@@ -143,7 +140,8 @@ void idp_call_close(struct idp_call *call)
 /* A callback may close other calls, so the list is rotated rather than traversed. */
 static void advance_calls(void)
 {
-	for (unsigned n = idp.n_calls[IDP_SIGN_IN] + idp.n_calls[IDP_RECHECK];
+	for (unsigned n =
+	         idp.n_calls[IDP_SIGN_IN] + idp.n_calls[IDP_RECHECK] + idp.n_calls[IDP_PROBE];
 	     n > 0 && !queue_empty(&idp.calls); n--) {
 		struct queue *front = queue_front(&idp.calls);
 
@@ -201,7 +199,8 @@ void idp_tick(void)
 		                        &(struct key_response){.failure = status_text(ST_NOMEM)});
 }
 
-enum status idp_open(struct frontend *f, struct uv_loop_s *loop)
+enum status idp_open(struct frontend *f, struct uv_loop_s *loop, const json_t *options,
+                     bool has_rules)
 {
 	if (!sign_in_has_provider())
 		return ST_OK;
@@ -209,7 +208,8 @@ enum status idp_open(struct frontend *f, struct uv_loop_s *loop)
 		return ST_NOMEM;
 	idp.frontend = f;
 	queue_init(&idp.calls);
-	oidc_provider_init(&idp.provider, sign_in_settings(), sign_in_base_url());
+	oidc_provider_init(&idp.provider, sign_in_settings(), options, sign_in_base_url());
+	idp.provider.has_rules = has_rules;
 	idp_tick();
 	return ST_OK;
 }

@@ -1,9 +1,13 @@
 #include "node/feature/sign_in/recheck.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/auth/auth.h"
+#include "gateway/core/state.h"
 #include "node/feature/sign_in/config.h"
+#include "node/feature/sign_in/monitor.h"
 #include "node/feature/sign_in/provider.h"
 
 struct sign_in_recheck {
@@ -14,41 +18,32 @@ struct sign_in_recheck {
 	void *arg;
 };
 
-/* Return why a user whom the provider still accepts must be refused, or NULL. Sets the groups of
- * identity to the current ones. */
-static const char *apply_claims(const struct sign_in_recheck *recheck,
-                                struct user_identity *identity)
-{
-	const struct sign_in_exchange *exchange = &recheck->call.exchange;
-	const char *email = exchange->user.email;
-
-	if (exchange->without_claims)
-		email = strcmp(sign_in_settings()->user_claim, "email") == 0 ? identity->user : "";
-	else if (strcmp(exchange->user.name, identity->user) != 0)
-		return "the user's name at the identity provider has changed";
-	else
-		identity->groups = exchange->user.groups;
-	return idp_allows(recheck->frontend, identity, email) ? NULL : IDP_NOT_ALLOWED;
-}
-
 static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 {
 	struct sign_in_recheck *recheck = CONTAINER_OF(call, struct sign_in_recheck, call);
-	const struct user_identity before = user_identity_decode(recheck->identity);
-	struct user_identity identity = {.user = before.user, .groups = before.groups};
-	struct recheck_result result = {
-	    .outcome = outcome == OIDC_UNAVAILABLE ? RECHECK_UNAVAILABLE : RECHECK_REFUSED,
-	    .reason =
-	        outcome == OIDC_VERIFIED ? apply_claims(recheck, &identity) : call->exchange.reason,
-	    .refresh_token = call->exchange.refresh_token};
+	const struct sign_in_user *user = &call->exchange.user;
+	const struct user_identity identity = {.user = user->name, .groups = user->groups};
+	json_t *encoded = user_identity_encode(&identity);
+	char *text = json_dumps(encoded, JSON_COMPACT);
+	struct recheck_result result = {ST_REFUSED, call->exchange.reason, text,
+	                                call->exchange.refresh_token};
 
-	if (result.reason == NULL) {
-		result.identity = user_identity_encode(&identity);
-		result.outcome = result.identity != NULL ? RECHECK_ALLOWED : RECHECK_UNAVAILABLE;
-		result.reason = result.identity != NULL ? NULL : status_text(ST_NOMEM);
+	idp_monitor_record(call, outcome);
+	if (outcome != OIDC_VERIFIED) {
+		result.st = outcome == OIDC_REFUSED    ? ST_REFUSED
+		            : outcome == OIDC_REJECTED ? ST_INVALID
+		                                       : ST_AGAIN;
+	} else if (strcmp(user->name, user_identity_decode(recheck->identity).user) != 0) {
+		result.reason = "the user's name at the identity provider has changed";
+	} else if (!idp_allows(recheck->frontend, &identity, user->email)) {
+		result.reason = idp_explain_refusal(&identity);
+	} else {
+		result.st = text != NULL ? ST_OK : ST_NOMEM;
+		result.reason = status_text(result.st);
 	}
 	recheck->on_done(recheck->arg, &result);
-	json_decref(result.identity);
+	json_decref(encoded);
+	free(text);
 	sign_in_recheck_cancel(recheck);
 }
 
@@ -57,6 +52,9 @@ struct sign_in_recheck *sign_in_recheck_start(struct frontend *f, const struct c
                                               void *arg)
 {
 	struct sign_in_recheck *recheck = sign_in_has_provider() ? malloc(sizeof *recheck) : NULL;
+	const char *email =
+	    oauth_text(auth_find_provider_user(gateway_of(f), caller->identity.user), "email");
+	struct sign_in_user user = {.groups = caller->identity.groups};
 
 	if (recheck == NULL)
 		return NULL;
@@ -64,7 +62,10 @@ struct sign_in_recheck *sign_in_recheck_start(struct frontend *f, const struct c
 	                                    .identity = json_incref(caller->encoded),
 	                                    .on_done = on_done,
 	                                    .arg = arg};
-	sign_in_exchange_init_refresh(&recheck->call.exchange, idp_provider(), caller->principal,
+	(void)snprintf(user.principal, sizeof user.principal, "%s", caller->principal);
+	(void)snprintf(user.name, sizeof user.name, "%s", caller->identity.user);
+	(void)snprintf(user.email, sizeof user.email, "%s", email != NULL ? email : "");
+	sign_in_exchange_init_refresh(&recheck->call.exchange, idp_provider(), &user,
 	                              refresh_token);
 	if (idp_call_start(&recheck->call, IDP_RECHECK, RECHECK_TIMEOUT_MS, on_exchanged))
 		return recheck;

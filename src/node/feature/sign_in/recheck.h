@@ -2,32 +2,26 @@
  * of that sign-in. HTTP thread only.
  *
  * The provider may rotate the token and punish its reuse, so the caller must not run two rechecks
- * with the same token at once, and must store a new one even if the outcome is RECHECK_UNAVAILABLE.
+ * with the same token at once, and must store a new one even if the recheck fails.
  */
 #ifndef NODE_FEATURE_SIGN_IN_RECHECK_H
 #define NODE_FEATURE_SIGN_IN_RECHECK_H
 
 #include "auth/identity/caller.h"
+#include "lib/base/status.h"
 
 struct frontend;
 struct sign_in_recheck;
 
-enum { RECHECK_TIMEOUT_MS = 7000 }; /* for a whole recheck */
-
-enum recheck_outcome {
-	RECHECK_ALLOWED,
-	RECHECK_REFUSED,     /* by the provider or oidc_allow: end the login */
-	RECHECK_UNAVAILABLE, /* no usable answer, or the gateway is misconfigured: respond with 503
-	                      */
-};
+enum { RECHECK_TIMEOUT_MS = 60000 }; /* for a whole recheck */
 
 /* The result of a recheck. Everything is borrowed for the duration of the callback. */
 struct recheck_result {
-	enum recheck_outcome outcome;
-	const char *reason; /* unless allowed; has no secrets and is a valid error_description */
-	/* If allowed, the user's identity with current groups (auth/identity/user.h); it never
-	 * expires. */
-	json_t *identity;
+	/* ST_OK if allowed, ST_REFUSED by the provider or oidc_allow, ST_INVALID if the provider
+	 * has rejected the token for an unclear reason, or another for no usable answer. */
+	enum status st;
+	const char *reason;   /* unless allowed; has no secrets and is a valid error_description */
+	const char *identity; /* if allowed, user_identity_encode() with current groups, as text */
 	const char *refresh_token; /* replaces the one that was used, or NULL to keep that */
 };
 

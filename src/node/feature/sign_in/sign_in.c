@@ -11,13 +11,17 @@
 #include "lib/web/html.h"
 #include "lib/web/page.h"
 #include "node/feature/secrets/key_file.h"
+#include "node/feature/sign_in/monitor.h"
 #include "node/feature/sign_in/provider.h"
 
 #define SIGN_IN_PATH "/sign-in"
 #define LANDING_PATH "/account"
 #define NO_KEY       "this node cannot use secrets_key_file, which an operator must restore"
 
-enum { FORM_MAX = 1024 }; /* bytes */
+enum {
+	FORM_MAX = 1024,            /* bytes */
+	EARLIER_COOKIE_SIZE = 1400, /* all cookies must fit in the 8 KiB that proxies allow */
+};
 
 /* --- Starting -------------------------------------------------------------------------------- */
 
@@ -40,12 +44,30 @@ static void send_key_form(struct frontend *f, uint64_t connection,
 	frontend_send_page(f, connection, 200, &html, cookies);
 }
 
+/* Return a cookie that keeps the browser's pending sign-in, which another tab may still finish, or
+ * a zero one. The cookie points to value. */
+static struct cookie keep_earlier(const struct http_head *head, char value[EARLIER_COOKIE_SIZE])
+{
+	unsigned slot = 1;
+
+	while (slot < PENDING_SLOTS - 1 &&
+	       cookie_value(head, pending_cookies[slot], value, EARLIER_COOKIE_SIZE) == ST_OK)
+		slot++;
+	if (!sign_in_has_provider() ||
+	    cookie_value(head, pending_cookies[0], value, EARLIER_COOKIE_SIZE) != ST_OK)
+		return (struct cookie){0};
+	return (struct cookie){pending_cookies[slot], value, PENDING_LIFETIME_MS / 1000};
+}
+
 /* Set the cookie, and send the browser to the provider or the form. If the request is for the form
  * already, a redirect would loop in a browser that rejects cookies. */
-static void begin(struct frontend *f, uint64_t connection, struct pending_sign_in *pending,
-                  bool at_form)
+static void begin(struct frontend *f, uint64_t connection, const struct http_head *head,
+                  struct pending_sign_in *pending, bool at_form)
 {
-	struct cookie cookies[] = {{PENDING_COOKIE, NULL, PENDING_LIFETIME_MS / 1000}, {0}};
+	char earlier[EARLIER_COOKIE_SIZE];
+	struct cookie cookies[] = {{pending_cookies[0], NULL, PENDING_LIFETIME_MS / 1000},
+	                           keep_earlier(head, earlier),
+	                           {0}};
 	struct buf sealed;
 	struct buf url;
 
@@ -94,7 +116,7 @@ void sign_in_and_return(struct frontend *f, uint64_t connection, const struct ht
 	append_data(&pending, head->path.at, head->path.len);
 	append_data(&pending, "?", head->query.len > 0);
 	append_data(&pending, head->query.at, head->query.len);
-	begin(f, connection, &pending, false);
+	begin(f, connection, head, &pending, false);
 }
 
 const struct browser_session *sign_in_require(struct frontend *f, uint64_t connection,
@@ -109,7 +131,8 @@ const struct browser_session *sign_in_require(struct frontend *f, uint64_t conne
 	return session;
 }
 
-void sign_in_for_client(struct frontend *f, uint64_t connection, struct bytes_view data)
+void sign_in_for_client(struct frontend *f, uint64_t connection, const struct http_head *head,
+                        struct bytes_view data)
 {
 	struct pending_sign_in pending = {.for_client = true};
 
@@ -118,17 +141,18 @@ void sign_in_for_client(struct frontend *f, uint64_t connection, struct bytes_vi
 		return;
 	}
 	append_data(&pending, data.at, data.len);
-	begin(f, connection, &pending, false);
+	begin(f, connection, head, &pending, false);
 }
 
 /* --- Routes ---------------------------------------------------------------------------------- */
 
-static enum status find_pending(struct frontend *f, const struct http_head *head,
+static enum status find_pending(struct frontend *f, const struct http_head *head, unsigned slot,
                                 struct pending_sign_in *ret)
 {
 	char cookie[COOKIE_VALUE_MAX + 1];
-	const enum status st = cookie_value(head, PENDING_COOKIE, cookie, sizeof cookie);
+	const enum status st = cookie_value(head, pending_cookies[slot], cookie, sizeof cookie);
 
+	ret->slot = slot;
 	return st != ST_OK ? st
 	                   : pending_sign_in_open(cookie, secrets_keyring(),
 	                                          frontend_agreed_wall_ms(f), ret);
@@ -151,7 +175,7 @@ static void serve_key(struct frontend *f, uint64_t connection, const struct http
 	char token[CSRF_TOKEN_SIZE] = "";
 	char key[FORM_MAX];
 
-	if (find_pending(f, &request->head, &pending) == ST_OK)
+	if (find_pending(f, &request->head, 0, &pending) == ST_OK)
 		csrf_token(pending.secrets.state, token);
 	if (sign_in_has_provider())
 		sign_in_reject(f, connection, 403, NULL,
@@ -176,7 +200,7 @@ static void serve_sign_in(struct frontend *f, uint64_t connection,
 		serve_key(f, connection, request);
 		return;
 	}
-	started = find_pending(f, &request->head, &pending) == ST_OK;
+	started = find_pending(f, &request->head, 0, &pending) == ST_OK;
 	if (!started) {
 		pending = (struct pending_sign_in){.len = 0};
 		append_data(&pending, LANDING_PATH, strlen(LANDING_PATH));
@@ -186,7 +210,22 @@ static void serve_sign_in(struct frontend *f, uint64_t connection,
 	else if (started && !sign_in_has_provider())
 		send_key_form(f, connection, &pending, NULL);
 	else
-		begin(f, connection, &pending, true);
+		begin(f, connection, &request->head, &pending, true);
+}
+
+static bool find_by_state(struct frontend *f, const struct http_head *head,
+                          struct pending_sign_in *ret)
+{
+	char state[OIDC_SECRET_SIZE] = "";
+
+	if (form_field(form_of_query(head), "state", state, sizeof state) != ST_OK)
+		return false;
+	for (unsigned slot = 0; slot < PENDING_SLOTS; slot++) {
+		if (find_pending(f, head, slot, ret) == ST_OK &&
+		    CRYPTO_memcmp(state, ret->secrets.state, sizeof state) == 0)
+			return true;
+	}
+	return false;
 }
 
 static void serve_callback(struct frontend *f, uint64_t connection,
@@ -194,27 +233,21 @@ static void serve_callback(struct frontend *f, uint64_t connection,
 {
 	const struct http_text query = form_of_query(&request->head);
 	struct pending_sign_in pending;
-	char state[OIDC_SECRET_SIZE] = "";
-	char text[OIDC_TOKEN_SIZE];
-	enum status st = form_field(query, "iss", text, sizeof text);
+	char code[OIDC_TOKEN_SIZE];
+	struct oauth_error error;
 
-	if (!sign_in_has_provider() || find_pending(f, &request->head, &pending) != ST_OK ||
-	    form_field(query, "state", state, sizeof state) != ST_OK ||
-	    CRYPTO_memcmp(state, pending.secrets.state, sizeof state) != 0)
+	if (!sign_in_has_provider() || !find_by_state(f, &request->head, &pending)) {
 		reject_foreign(f, connection);
-	else if ((st != ST_OK && st != ST_NOT_FOUND) ||
-	         !oidc_response_issuer_matches(idp_provider(), text))
-		sign_in_reject(f, connection, 403, NULL,
-		               "the response does not name oidc_issuer in its iss parameter");
-	else if (form_field(query, "code", text, sizeof text) == ST_OK)
-		sign_in_with_code(f, connection, &request->head, &pending, text);
-	else if (form_field(query, "error", text, sizeof text) == ST_OK &&
-	         strcmp(text, "access_denied") == 0)
-		sign_in_conclude(f, connection, &pending, NULL);
-	else
-		sign_in_reject(
-		    f, connection, 503, NULL,
-		    "the identity provider returned an error, which the address bar shows");
+	} else if (oidc_read_callback(idp_provider(), query, code, &error)) {
+		sign_in_with_code(f, connection, &request->head, &pending, code);
+	} else {
+		idp_monitor_log_callback(&error);
+		if (strcmp(error.code, "access_denied") == 0)
+			sign_in_conclude(f, connection, &pending, NULL);
+		else
+			sign_in_reject(f, connection, error.code[0] == '\0' ? 403 : 503, NULL,
+			               error.summary);
+	}
 }
 
 static void serve_sign_out(struct frontend *f, uint64_t connection,

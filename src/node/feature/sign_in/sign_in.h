@@ -26,6 +26,7 @@ const struct browser_session *sign_in_require(struct frontend *f, uint64_t conne
  * consented. The user goes to the provider even with a session, so that each login gets a refresh
  * token of its own. data, of at most SIGN_IN_DATA_MAX bytes, travels in a sealed cookie to the
  * callback of sign_in_set_client_callback(). This writes nothing to the Raft log. */
-void sign_in_for_client(struct frontend *f, uint64_t connection, struct bytes_view data);
+void sign_in_for_client(struct frontend *f, uint64_t connection, const struct http_head *head,
+                        struct bytes_view data);
 
 #endif

@@ -72,7 +72,8 @@ static enum exchange_action run(struct exchange *exchange, enum exchange_action 
 
 static struct token_request request_with(struct login_token token)
 {
-	return (struct token_request){token, false, "client", "https://c/", VERIFIER, "/mcp/a"};
+	return (struct token_request){token,    false,    "client", "https://c/",
+	                              VERIFIER, "/mcp/a", false};
 }
 
 static enum exchange_action start(struct exchange *exchange, struct token_request request)
@@ -299,6 +300,36 @@ TEST(provider_token_survives_a_lost_quorum_or_client_and_the_client_keeps_its_to
 	}
 }
 
+/* The node that took over has failed, is about to be refused, or has a newer token. */
+TEST(late_provider_token_is_stored_unless_another_has_been)
+{
+	static const struct provider_verdict verdicts[] = {
+	    {.st = ST_AGAIN, .reason = "down"},
+	    {.st = ST_REFUSED, .reason = "used"},
+	    {.identity = "{}", .provider_token = {(const uint8_t *)"newest", 6}}};
+
+	for (size_t i = 0; i < 3; i++) {
+		struct token_request request;
+		struct exchange late;
+		struct exchange other;
+
+		create_login("first");
+		request = request_with(next_token(code));
+		assert_int_equal(start(&late, request), EXCHANGE_RECHECK);
+		now_ms += EXCHANGE_CLAIM_MS;
+		assert_int_equal(start(&other, request), EXCHANGE_RECHECK);
+		if (i != 1)
+			(void)run(&other, exchange_on_recheck(&other, &verdicts[i]));
+		assert_int_equal(run(&late, exchange_on_recheck(&late, &allowed)), EXCHANGE_DONE);
+		if (i == 1)
+			(void)run(&other, exchange_on_recheck(&other, &verdicts[i]));
+		assert_memory_equal(current_login().provider_token.at, i == 2 ? "newest" : "second",
+		                    6);
+		exchange_close(&late);
+		exchange_close(&other);
+	}
+}
+
 static void count_excess(void *count, const struct table_row *excess)
 {
 	assert_true(excess->revision <= 2);
@@ -338,6 +369,9 @@ TEST(forms_are_validated)
 	    {"grant_type=authorization_code&client_id=c&resource=https://GW/a/mcp&code=", ""},
 	    {"grant_type=authorization_code&client_id=c&resource=https://gw/A/mcp&code=",
 	     "invalid_target"},
+	    {"grant_type=authorization_code&client_id=c&resource=https://gw/a&resource=https://gw/"
+	     "a&code=",
+	     ""},
 	    {"grant_type=authorization_code&code=", "invalid_request"},
 	    {"grant_type=authorization_code&client_id=c&code=x", "invalid_grant"},
 	    {"grant_type=refresh_token&client_id=c&refresh_token=", "invalid_grant"},
@@ -372,6 +406,7 @@ int main(void)
 	    cmocka_unit_test(claim_of_a_failed_node_is_taken_over_when_it_ends),
 	    cmocka_unit_test(
 	        provider_token_survives_a_lost_quorum_or_client_and_the_client_keeps_its_token),
+	    cmocka_unit_test(late_provider_token_is_stored_unless_another_has_been),
 	    cmocka_unit_test(oldest_logins_of_a_user_are_excess),
 	    cmocka_unit_test(forms_are_validated),
 	};

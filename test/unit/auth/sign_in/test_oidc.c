@@ -69,7 +69,7 @@ static bool accepts(const char *issuer, const char *id_token, const char *userin
 
 TEST(test_verified_email)
 {
-	const char *google = OIDC_GOOGLE_ISSUER;
+	const char *google = OAUTH_GOOGLE_ISSUER;
 
 	assert_true(accepts(google, "{'email':'a@b.c','email_verified':true,'hd':'b.c'}", "{}"));
 	assert_false(accepts(google, "{'email':'a@b.c','email_verified':true}", "{}"));
@@ -86,7 +86,7 @@ static void expect_offline(const char *metadata, const char *expected)
 	struct oidc_provider provider;
 	struct buf url;
 
-	oidc_provider_init(&provider, &defaults, "https://gw");
+	oidc_provider_init(&provider, &defaults, NULL, "https://gw");
 	provider.discovery.metadata = parse(metadata);
 	buf_init(&url, SIZE_MAX);
 	assert_int_equal(oidc_append_authorization_url(
@@ -100,13 +100,13 @@ static void expect_offline(const char *metadata, const char *expected)
 TEST(test_offline_access)
 {
 	expect_offline("{'authorization_endpoint':'https://a','scopes_supported':['openid']}",
-	               "?access_type=offline&prompt=consent&scope=openid&");
+	               "&scope=openid&access_type=offline&prompt=consent&");
 	expect_offline(
 	    "{'authorization_endpoint':'https://a','scopes_supported':['offline_access']}",
-	    "?prompt=consent&scope=openid%20offline_access&");
+	    "&scope=openid%20offline_access&prompt=consent&");
 	expect_offline("{'authorization_endpoint':'https://a','cloud_instance_name':'m',"
 	               "'scopes_supported':['offline_access']}",
-	               "?scope=openid%20offline_access&");
+	               "&scope=openid%20offline_access&code_");
 	expect_offline("{'authorization_endpoint':'http://localhost/a'}", NULL);
 }
 
@@ -116,7 +116,7 @@ static void respond(struct sign_in_exchange *exchange, unsigned code, const char
 	char encoded[512];
 
 	sign_in_exchange_on_response(
-	    exchange, code,
+	    exchange, code == 0 ? "timeout" : "", code,
 	    (struct bytes_view){(const uint8_t *)encoded,
 	                        json_dumpb(body, encoded, sizeof encoded, 0)});
 	json_decref(body);
@@ -125,18 +125,18 @@ static void respond(struct sign_in_exchange *exchange, unsigned code, const char
 /* Return the outcome of a refresh for the subject "ann". */
 static enum sign_in_step refresh(unsigned code, const char *tokens, const char *userinfo)
 {
-	char principal[OAUTH_PRINCIPAL_SIZE];
+	struct sign_in_user ann = {.name = "ann@b", .email = "ann@b"};
 	struct oidc_provider provider;
 	struct sign_in_exchange exchange;
 	enum sign_in_step step;
 
-	oidc_provider_init(&provider, &defaults, "https://gw");
+	oidc_provider_init(&provider, &defaults, NULL, "https://gw");
 	provider.discovery.metadata =
 	    parse("{'token_endpoint':'https://t','userinfo_endpoint':'https://u'}");
-	assert_true(oauth_principal_of(defaults.issuer, "ann", principal));
-	sign_in_exchange_init_refresh(&exchange, &provider, principal, "old");
+	assert_true(oauth_principal_of(defaults.issuer, "ann", ann.principal));
+	sign_in_exchange_init_refresh(&exchange, &provider, &ann, "old");
 	assert_int_equal(sign_in_exchange_poll(&exchange, 1, 1), OIDC_SEND);
-	assert_non_null(strstr(buf_text(&exchange.headers), "Basic YSUzQWI6YyUyNmQ=\n"));
+	assert_non_null(strstr(buf_text(&exchange.request.headers), "Basic YSUzQWI6YyUyNmQ=\n"));
 	assert_int_equal(sign_in_exchange_poll(&exchange, 1, 1), OIDC_WAIT);
 	respond(&exchange, code, tokens);
 	if (sign_in_exchange_poll(&exchange, 1, 1) == OIDC_SEND) {
@@ -160,8 +160,8 @@ TEST(test_refused_or_unavailable)
 	assert_int_equal(refresh(200, tokens, "{'sub':'ann','email':'a@b'}"), OIDC_REFUSED);
 	assert_int_equal(refresh(400, "{'error':'invalid_grant'}", NULL), OIDC_REFUSED);
 	assert_int_equal(refresh(400, "{'error':'interaction_required'}", NULL), OIDC_REFUSED);
-	assert_int_equal(refresh(400, "", NULL), OIDC_REFUSED);
-	assert_int_equal(refresh(400, "{'error':'invalid_scope'}", NULL), OIDC_UNAVAILABLE);
+	assert_int_equal(refresh(400, "", NULL), OIDC_REJECTED);
+	assert_int_equal(refresh(400, "{'error':'invalid_scope'}", NULL), OIDC_REJECTED);
 	assert_int_equal(refresh(200, tokens, NULL), OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(200, "{'access_token':'a\\nb: c'}", NULL), OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(200, "{'access_token':'a','id_token':'x'}", NULL),

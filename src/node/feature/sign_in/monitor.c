@@ -1,0 +1,181 @@
+#include "node/feature/sign_in/monitor.h"
+
+#include <stdatomic.h>
+#include <stdio.h>
+
+#include "node/feature/sign_in/config.h"
+#include "telemetry/audit/allowance.h"
+#include "telemetry/metrics/exposition.h"
+#include "upstream/core/ops.h"
+
+enum {
+	PROBE_TIMEOUT_MS = 15000,
+	PROBE_INTERVAL_US = 300000000,
+	PROBE_RETRY_US = 5000000,      /* after any failure */
+	PROBE_ALARM_US = 20000000,     /* while probes keep failing */
+	ALARM_PROBES = 2,              /* consecutive failures that raise the alarm */
+	ALARM_RECHECKS = 3,            /* likewise */
+	RECHECK_MEMORY_US = 600000000, /* how long the latter count without another */
+	LOG_BURST = 10,                /* lines of one kind per LOG_WINDOW_US */
+	LOG_WINDOW_US = 60000000,
+};
+
+enum counter { COUNT_OK, COUNT_REFUSED, COUNT_UNAVAILABLE, COUNTERS };
+
+static struct {
+	struct frontend *frontend;
+	struct idp_call probe;
+	int64_t probe_due_us; /* INT64_MAX while one is running */
+	int64_t probed_us;
+	atomic_bool probe_demanded;
+	unsigned failed_probes;
+	unsigned failed_rechecks;
+	int64_t recheck_failed_us;
+	char alarm[FRONTEND_LOG_MAX];
+	struct allowance log_lines;
+	_Atomic uint64_t sign_ins[COUNTERS];
+	_Atomic uint64_t rechecks[COUNTERS];
+} monitor;
+
+const char *idp_describe(const char *reason, const char *error, char ret[FRONTEND_LOG_MAX])
+{
+	(void)snprintf(ret, FRONTEND_LOG_MAX, "%.300s%s%.900s", reason,
+	               error[0] == '\0' ? "" : ": ", error);
+	return ret;
+}
+
+/* Each kind has its own limit, so that false codes do not hide other errors. */
+static void log_failure(const char *what, unsigned kind, const char *problem)
+{
+	char text[FRONTEND_LOG_MAX];
+
+	if (allowance_take(&monitor.log_lines, allowance_key(what, kind), 1,
+	                   frontend_now_us(monitor.frontend)))
+		frontend_log(monitor.frontend, (char)('0' + UPSTREAM_LOG_WARNING),
+		             idp_describe(what, problem, text));
+}
+
+void idp_monitor_log_callback(const struct oauth_error *error)
+{
+	log_failure("A browser returned from the identity provider with an error", 0,
+	            error->detail);
+}
+
+void idp_monitor_count_sign_in(unsigned http_status)
+{
+	monitor.sign_ins[http_status == 200   ? COUNT_OK
+	                 : http_status == 503 ? COUNT_UNAVAILABLE
+	                                      : COUNT_REFUSED]++;
+}
+
+void idp_monitor_record(const struct idp_call *call, enum sign_in_step outcome)
+{
+	const struct sign_in_exchange *exchange = &call->exchange;
+	const bool is_recheck = call->purpose == IDP_RECHECK;
+	const bool is_outage = outcome == OIDC_UNAVAILABLE;
+	char text[FRONTEND_LOG_MAX];
+
+	if (outcome != OIDC_VERIFIED)
+		log_failure(is_recheck ? "Cannot recheck a login" : "A sign-in failed", outcome,
+		            idp_describe(exchange->reason, exchange->error.detail, text));
+	if (is_outage != (monitor.failed_probes > 0) && monitor.probe_due_us != INT64_MAX)
+		monitor.probe_due_us = monitor.probed_us + PROBE_RETRY_US;
+	if (!is_recheck)
+		return;
+	monitor.rechecks[is_outage                  ? COUNT_UNAVAILABLE
+	                 : outcome == OIDC_VERIFIED ? COUNT_OK
+	                                            : COUNT_REFUSED]++;
+	if (outcome == OIDC_VERIFIED) {
+		monitor.failed_rechecks = 0;
+	} else if (is_outage) {
+		monitor.failed_rechecks++;
+		monitor.recheck_failed_us = frontend_now_us(monitor.frontend);
+		(void)idp_describe(exchange->reason, exchange->error.detail, monitor.alarm);
+	}
+}
+
+static void on_probed(struct idp_call *call, enum sign_in_step outcome)
+{
+	const char *problem =
+	    outcome == OIDC_VERIFIED
+	        ? ""
+	        : idp_describe(call->exchange.reason, call->exchange.error.detail, monitor.alarm);
+
+	if (outcome == OIDC_VERIFIED && monitor.failed_probes > 0) /* the outage is over */
+		monitor.failed_rechecks = 0;
+	monitor.failed_probes = outcome == OIDC_VERIFIED ? 0 : monitor.failed_probes + 1;
+	monitor.probed_us = frontend_now_us(monitor.frontend);
+	monitor.probe_due_us =
+	    monitor.probed_us + (monitor.failed_probes == 0             ? PROBE_INTERVAL_US
+	                         : monitor.failed_probes < ALARM_PROBES ? PROBE_RETRY_US
+	                                                                : PROBE_ALARM_US);
+	frontend_notify_node(monitor.frontend, FRONTEND_PAGE_SIGN_IN, problem, strlen(problem) + 1);
+}
+
+void idp_monitor_demand_probe(void)
+{
+	monitor.probe_demanded = true;
+}
+
+void idp_monitor_tick(void)
+{
+	const int64_t now_us = frontend_now_us(monitor.frontend);
+
+	if (sign_in_has_provider() && monitor.probe_due_us != INT64_MAX &&
+	    (atomic_exchange(&monitor.probe_demanded, false) || now_us >= monitor.probe_due_us)) {
+		idp_call_close(&monitor.probe);
+		sign_in_exchange_init_probe(&monitor.probe.exchange, idp_provider());
+		if (idp_call_start(&monitor.probe, IDP_PROBE, PROBE_TIMEOUT_MS, on_probed))
+			monitor.probe_due_us = INT64_MAX;
+	}
+	if (now_us - monitor.recheck_failed_us > RECHECK_MEMORY_US)
+		monitor.failed_rechecks = 0;
+	frontend_set_alarm(monitor.frontend, ALARM_SIGN_IN,
+	                   monitor.failed_probes >= ALARM_PROBES ||
+	                           monitor.failed_rechecks >= ALARM_RECHECKS
+	                       ? monitor.alarm
+	                       : NULL);
+}
+
+void idp_monitor_open(struct frontend *f)
+{
+	monitor.frontend = f;
+	monitor.log_lines.capacity = LOG_BURST;
+	monitor.log_lines.refill_us = LOG_WINDOW_US;
+}
+
+void idp_monitor_close(void)
+{
+	idp_call_close(&monitor.probe);
+	monitor.probe_due_us = INT64_MAX;
+}
+
+static void write_results(struct exposition *x, _Atomic uint64_t counts[COUNTERS])
+{
+	static const char *const names[] = {"ok", "refused", "unavailable"};
+
+	for (size_t i = 0; i < COUNTERS; i++)
+		exposition_write_value(x, "outcome", names[i], (double)counts[i]);
+}
+
+static void write_sign_ins(struct exposition *x)
+{
+	write_results(x, monitor.sign_ins);
+}
+
+static void write_rechecks(struct exposition *x)
+{
+	write_results(x, monitor.rechecks);
+}
+
+/* clang-format off */
+const struct metric sign_in_metrics[] = {
+	FEATURE_METRIC(COUNTER, "erlmcp_sign_ins_total", "", "outcome",
+		"Sign-ins in a browser: ok, refused or unavailable. Anonymous requests can cause failures.",
+		write_sign_ins),
+	FEATURE_METRIC(COUNTER, "erlmcp_login_rechecks_total", "", "outcome",
+		"Refreshes of MCP clients' logins, by the identity provider's answer: ok, refused or unavailable.",
+		write_rechecks),
+	{0},
+};
+/* clang-format on */
