@@ -5,6 +5,7 @@ test_inc = include_directories('support', '.')
 subdir('channel')
 
 subdir('unit/auth/authorization_server')
+subdir('unit/auth/oauth_client')
 subdir('unit/auth/resource_server')
 subdir('unit/auth/sign_in')
 subdir('unit/auth/upstream_oauth')
@@ -74,6 +75,7 @@ python_tests = [
     'capabilities', 'account',
     'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'secrets', 'company_credentials', 'connections', 'sandbox_host', 'sandbox_limits', 'sandbox_recipes',
+    'connection_providers',
     'packages', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults',
     'forwarding', 'gateway_nodes', 'hold_points', 'mcp', 'prompts', 'restart', 'retention', 'retries', 'stdio', 'tasks', 'telemetry']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'mcp_timing', 'quick_start', 'sandbox_node', 'tls']],

@@ -13,6 +13,7 @@ enum {
 	DISCONNECT_PERCENT = 2,  /* of calls, during a refresh or not */
 	UNREACHABLE_PERCENT = 8, /* of requests to the provider */
 	LOST_PERCENT = 8,        /* of its responses */
+	LATE_EVERY = 16, /* one in so many tokens is answered after its claim would expire */
 	TOKENS_MAX = 4096,
 };
 
@@ -40,7 +41,7 @@ struct grant_user {
 	int64_t ends_us;    /* when the node learns its outcome */
 	unsigned presented;
 	unsigned issued;
-	enum grant_outcome outcome;
+	enum oauth_outcome outcome;
 	bool response_lost;
 };
 
@@ -92,7 +93,7 @@ static void send_request(struct grant_user *user)
 		world_fail(w, CHECK_GRANT,
 		           "%s sent refresh token %u after its successor was committed",
 		           user->node->name, user->presented);
-	user->outcome = GRANT_FAILED;
+	user->outcome = OAUTH_UNAVAILABLE;
 	user->response_lost = false;
 	user->ends_us = now_us;
 	if (world_chance(&all->random, UNREACHABLE_PERCENT) || all->n_tokens > TOKENS_MAX - 99)
@@ -101,6 +102,8 @@ static void send_request(struct grant_user *user)
 	user->response_lost = world_chance(&all->random, LOST_PERCENT);
 	user->arrives_us = now_us + prng_range(&all->random, 1, timeout_us / 2);
 	user->ends_us = user->response_lost ? token->busy_us : user->arrives_us;
+	if (user->presented % LATE_EVERY == 0)
+		user->ends_us += 2 * timing.claim_ms * 1000;
 }
 
 static void process_request(struct grant_user *user)
@@ -113,7 +116,7 @@ static void process_request(struct grant_user *user)
 	first->revoked |= token->rotated;
 	first->given_up |= first->revoked;
 	token->rotated = true;
-	user->outcome = first->revoked ? GRANT_REFUSED : GRANT_ISSUED;
+	user->outcome = first->revoked ? OAUTH_REFUSED : OAUTH_ISSUED;
 	if (first->revoked)
 		return;
 	user->issued = ++all->n_tokens;
@@ -151,7 +154,7 @@ static void receive_response(struct grant_user *user)
 	(void)snprintf(sealed, sizeof sealed, "%u", user->issued);
 	row.sealed = sealed;
 	perform(user, grant_refresh_on_response(
-	                  &user->refresh, user->response_lost ? GRANT_UNCERTAIN : user->outcome,
+	                  &user->refresh, user->response_lost ? OAUTH_UNCERTAIN : user->outcome,
 	                  &row, local_ms(user)));
 }
 
@@ -220,6 +223,14 @@ static void on_call_read(void *arg, enum status st, const struct table_row *stor
 		all->tokens[all->tokens[token_of(&row)].first].given_up = user->calling = true;
 		submit(user,
 		       (struct table_request){.action = TABLE_DELETE,
+		                              .conditional = true,
+		                              .revision = stored->revision},
+		       on_changed);
+	} else if (grant_refresh_extends(&user->refresh, stored, local_ms(user))) {
+		user->calling = true;
+		submit(user,
+		       (struct table_request){.action = TABLE_PUT,
+		                              .value = stored->value,
 		                              .conditional = true,
 		                              .revision = stored->revision},
 		       on_changed);

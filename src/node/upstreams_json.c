@@ -42,7 +42,7 @@ static json_t *upstream_json(const struct upstream_stats *u)
 {
 	return json_pack(
 	    "{s:o, s:o, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, "
-	    "s:I, s:I, s:I, s:b, s:o, s:o, s:I, s:I, s:o, s:o, s:o, s:o}",
+	    "s:I, s:I, s:I, s:b, s:o, s:o, s:I, s:I, s:o, s:o, s:o, s:o, s:o}",
 	    "name", json_text(u->name), "version", text_or_null(u->version), "state",
 	    upstream_state_name(u->state), "state_ms", (json_int_t)u->state_age_ms, "tools",
 	    (json_int_t)u->tools, "resources", (json_int_t)u->resources, "prompts",
@@ -60,7 +60,7 @@ static json_t *upstream_json(const struct upstream_stats *u)
 	    (json_int_t)u->recent_failures, "last_denial", text_or_null(u->last_denial),
 	    "list_error", text_or_null(u->list_error), "sandboxed",
 	    u->stdio ? json_boolean(u->sandboxed) : json_null(), "shared_scratch",
-	    text_or_null(u->shared_scratch));
+	    text_or_null(u->shared_scratch), "oauth_error", text_or_null(u->oauth_error));
 }
 
 json_t *upstreams_json(const struct upstream_stats *stats, size_t n)

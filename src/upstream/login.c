@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
@@ -17,15 +18,12 @@ static struct upstream_login describe(struct upstream *up)
 	const struct upstream_config *config = up->config;
 	const char *challenge = json_string_value(json_object_get(up->set->logins, config->name));
 
-	return (struct upstream_login){
-	    .provider = &up->provider,
-	    .name = config->name,
-	    .url = config->url,
-	    .challenge = challenge != NULL ? challenge : "",
-	    .issuer = json_string_value(json_object_get(config->login, "issuer")),
-	    .client_id = json_string_value(json_object_get(config->login, "clientId")),
-	    .client_secret = json_string_value(json_object_get(config->login, "clientSecret")),
-	    .scope = json_string_value(json_object_get(config->login, "scope"))};
+	return (struct upstream_login){.provider = &up->provider,
+	                               .name = config->name,
+	                               .url = config->url,
+	                               .challenge = challenge != NULL ? challenge : "",
+	                               .options = config->login,
+	                               .health = credentials_oauth_health(config->credentials)};
 }
 
 bool upstream_set_login_at(const struct upstream_set *set, size_t i, struct upstream_login *ret)
@@ -51,6 +49,22 @@ bool upstream_set_find_login(const struct upstream_set *set, const char *name,
 			return true;
 	}
 	return false;
+}
+
+void upstream_login_redact(const struct upstream_login *login, char *text, size_t cap)
+{
+	const struct upstream *up = (const struct upstream *)login->provider;
+
+	secrets_redact((struct secret_set){.configured = up->config->secrets}, text, cap);
+}
+
+void upstream_login_log(const struct upstream_login *login, const char *user, const char *problem)
+{
+	struct upstream *up = (struct upstream *)login->provider;
+
+	if (upstream_may_log_output(up->config))
+		upstream_log(up->config, UPSTREAM_LOG_WARNING, "%s cannot connect: %s",
+		             user[0] != '\0' ? user : "users", problem);
 }
 
 void upstream_on_connected(struct provider *provider, const char *token)

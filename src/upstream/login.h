@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "upstream/auth/credentials.h"
 #include "upstream/core/ops.h"
 
 struct provider;
@@ -18,11 +19,8 @@ struct upstream_login {
 	const char *name;
 	const char *url;
 	const char *challenge; /* its WWW-Authenticate for a request without a token, or "" */
-	/* From "oauth" in its entry; each may be NULL. client_id implies issuer. */
-	const char *issuer;
-	const char *client_id;
-	const char *client_secret;
-	const char *scope;
+	json_t *options; /* auth/oauth_client/options.h, or NULL; "clientId" implies "issuer" */
+	struct oauth_health *health;
 };
 
 /* Let upstreams ask for logins. Until then, one that rejects requests without a token has failed.
@@ -35,6 +33,12 @@ bool upstream_set_login_at(const struct upstream_set *set, size_t i, struct upst
 /* Describe the upstream with this name. Returns false if there is none that needs a login. */
 bool upstream_set_find_login(const struct upstream_set *set, const char *name,
                              struct upstream_login *ret);
+
+/* Remove the secrets of the upstream's entry from text, a buffer of cap bytes. */
+void upstream_login_redact(const struct upstream_login *login, char *text, size_t cap);
+
+/* Log why a user, or anyone if that is "", cannot connect the upstream. The rate is limited. */
+void upstream_login_log(const struct upstream_login *login, const char *user, const char *problem);
 
 /* Report that a user has connected the upstream, so that its tools can be listed with the new
  * access token, which is copied. */

@@ -16,7 +16,7 @@ upstream_src = files('catalog.c', 'check.c', 'forward_headers.c', 'provider.c', 
   'auth/client_certificate.c', 'process/container.c',
   'config/registries.c', 'diagnostics/advice.c',
   'config/grants.c', 'process/disk_quota.c', 'transport/http.c', 'transport/stdio.c')
-upstream_deps = [base_dep, identity_dep, os_dep, http_io_dep, metrics_dep, mcp_dep, mcp_client_dep, provider_dep,
+upstream_deps = [base_dep, identity_dep, oauth_client_dep, os_dep, http_io_dep, metrics_dep, mcp_dep, mcp_client_dep, provider_dep,
   sandbox_dep, vault_dep, crypto_dep]
 upstream_lib = static_library('erlmcp_upstream', upstream_src, dependencies: upstream_deps,
   kwargs: module_args)

@@ -8,6 +8,7 @@
 
 #include "mcp/catalog.h"
 #include "telemetry/metrics/upstream_stats.h"
+#include "upstream/auth/credentials.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
@@ -136,6 +137,14 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 	stats->sandboxed = up->config->sandbox != NULL;
 	(void)snprintf(stats->shared_scratch, sizeof stats->shared_scratch, "%s",
 	               scratch == NULL ? "" : scratch);
+	if (up->config->credentials != NULL) {
+		const struct oauth_health *oauth =
+		    credentials_oauth_health(up->config->credentials);
+
+		(void)snprintf(stats->oauth_error, sizeof stats->oauth_error, "%s",
+		               oauth->discovery_problem[0] != '\0' ? oauth->discovery_problem
+		                                                   : oauth->request_problem);
+	}
 	output_history_report(up->output, stats);
 	process_pool_get_stats(up, stats);
 	package_get_stats(up->package, stats);

@@ -9,22 +9,24 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void check_response(struct bytes_view body)
 {
 	json_t *grant = grant_new(&(struct grant_origin){
-	    .token_endpoint = "https://as/token", .client_id = "id", .client_secret = "secret"});
+	    .token_endpoint = "https://as/token", .client = {"id", "secret", OAUTH_SECRET_BASIC}});
+	struct oauth_request request = {0};
 	struct grant_row row = {.claim = 0};
-	struct buf headers;
-	struct buf form;
+	struct oauth_response response;
 
-	buf_init(&headers, SIZE_MAX);
-	buf_init(&form, SIZE_MAX);
-	if (grant_apply_response(grant, 200, body, 1000, &row) == GRANT_ISSUED) {
+	(void)grant_encode_token_request(grant, json_object(), &request);
+	response = oauth_response_read(&request, 200, body);
+	assert(strstr(response.error.detail, "secret") == NULL &&
+	       strchr(response.error.detail, '\n') == NULL);
+	if (grant_set_tokens(grant, &response, 1000, &row)) {
 		assert(strpbrk(grant_access_token(grant), "\r\n") == NULL);
 		assert(1000 <= row.renew_ms && row.renew_ms <= row.expires_ms);
 	} else {
 		assert(grant_access_token(grant) == NULL);
 	}
-	(void)grant_encode_request(grant, GRANT_REFRESH, &headers, &form);
-	buf_close(&headers);
-	buf_close(&form);
+	(void)grant_encode_request(grant, GRANT_REFRESH, &request);
+	oauth_request_close(&request);
+	json_decref(response.tokens);
 	json_decref(grant);
 }
 

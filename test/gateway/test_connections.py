@@ -18,7 +18,7 @@ from oauth_servers import OAuthHandler, ProtectedUpstream
 from sign_in_cluster import SignInCluster
 
 PUBLIC_URL = "https://localhost"
-PROTECTED = ("notes", "registered", "document", "hostile", "hidden", "moved", "private")
+PROTECTED = ("notes", "registered", "document", "hostile", "hidden", "moved", "private", "internal")
 
 
 class Cluster(Audited, SignInCluster):
@@ -90,6 +90,7 @@ def site_fixture():
         site.public = stack.enter_context(HttpUpstream())
         site.entries = {name: {"url": getattr(site, name).url} for name in PROTECTED}
         site.entries["public"] = {"url": site.public.url, "state": "user"}
+        site.entries["internal"]["oauth"] = {"issuer": site.internal.issuer}
         site.entries["private"]["oauth"] = {"shareDescriptions": False}
         site.entries["registered"]["oauth"] = {"issuer": site.registered.issuer, "clientId": "app",
                                                "clientSecret": "secret-of-the-app", "scope": ["read", "write"]}
@@ -169,7 +170,7 @@ def test_only_the_caller_completes_a_link(site):
     assert bob.browser.open(link).status == 403
     assert alice.browser.open(link + "&scope=admin").status == 403
     assert alice.browser.open(link.replace("hostile", "hidden")).status == 404
-    assert not site.hostile.requests and not site.hidden.requests
+    assert not site.hostile.clients and not site.hidden.clients
     site.lab.wait_record(user="bob", upstream="hostile", outcome="forbidden")
 
     callback = alice.callback(link)
@@ -183,16 +184,14 @@ def test_only_the_caller_completes_a_link(site):
     assert "redeeming the code failed" in alice.browser.open(callback).text
 
 
-@pytest.mark.parametrize("member", ["authorization_servers", "registration_endpoint", "token_endpoint"])
+@pytest.mark.parametrize("member", ["registration_endpoint", "token_endpoint"])
 def test_metadata_cannot_reach_internal_addresses(site, member):
-    """an upstream cannot steer discovery, registration or the code to a network that is not allowed"""
-    document = site.hostile.resource_metadata if member == "authorization_servers" else site.hostile.metadata
-    original = document[member]
+    """even a named issuer cannot steer registration or the code to a network that is not allowed"""
+    original = site.internal.metadata[member]
     with HttpUpstream(host="127.0.0.2") as internal:
-        url = internal.url.replace("http:", "https:")
-        document[member] = [url] if member == "authorization_servers" else url
-        page = site.alice.browser.open(site.alice.link("hostile_connect"))
-    document[member] = original
+        site.internal.metadata[member] = internal.url.replace("http:", "https:")
+        page = site.alice.browser.open(site.alice.link("internal_connect"))
+    site.internal.metadata[member] = original
     assert "fetch_allowed_networks" in page.text, page
 
 
@@ -201,10 +200,9 @@ def test_preregistered_client(site):
     upstream, alice = site.registered, site.alice
     upstream.add_client("app", "secret-of-the-app", PUBLIC_URL + "/connect/callback/registered")
     upstream.resource_metadata["authorization_servers"] = [site.hidden.issuer]
-    assert '"issuer"' in alice.browser.open(alice.link("registered_connect")).text and not site.hidden.requests
-    upstream.resource_metadata["authorization_servers"].append(upstream.issuer)
     alice.connect("registered")
     assert (upstream.counts["register"], upstream.grants[0]["scope"]) == (0, "read write")
+    assert all("/.well-known/" in path for path, _ in site.hidden.requests)
 
 
 def test_client_id_metadata_document(site):

@@ -88,8 +88,8 @@ static enum status read_parameter(struct oauth_options_parser *parser, json_t *p
                                   const char *name, json_t *value)
 {
 	static const char reserved[] =
-	    "@(grant_type|client_@(id|secret)|response_type|redirect_uri|"
-	    "state|nonce|code?(_challenge?(_method)|_verifier)|refresh_token)";
+	    "@(grant_type|client_id|client_secret|response_type|redirect_uri|state|nonce|code|"
+	    "code_challenge|code_challenge_method|code_verifier|refresh_token)";
 
 	if (json_object_get(parameters, name) != NULL ||
 	    fnmatch(reserved, name, FNM_EXTMATCH) == 0) {
@@ -97,7 +97,7 @@ static enum status read_parameter(struct oauth_options_parser *parser, json_t *p
 		               "%s already sets the parameter %.64s", parser->name, name);
 		return ST_INVALID;
 	}
-	if (name[0] == '\0' || fnmatch("*[!][:alnum:][._~:-]*", name, 0) == 0)
+	if (name[0] == '\0' || fnmatch("*[!][:alnum:].[_~:-]*", name, 0) == 0)
 		return reject(parser, name, "is not a valid parameter name");
 	if (is_omitted(value))
 		return json_object_set_new(parameters, name, json_null()) == 0 ? ST_OK : ST_NOMEM;

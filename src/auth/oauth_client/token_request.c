@@ -184,8 +184,8 @@ static enum oauth_outcome classify_error(unsigned http_status, const char *code,
 	if (http_status >= 500 || http_status == 429 ||
 	    matches("@(temporarily_unavailable|server_error|slow_down|too_many_requests)", code))
 		return OAUTH_UNAVAILABLE;
-	if (matches("@(invalid_grant|@(bad|invalid)_refresh_token|bad_verification_code|"
-	            "@(interaction|login|consent)_required)",
+	if (matches("@(invalid_grant|bad_refresh_token|invalid_refresh_token|bad_verification_code|"
+	            "interaction_required|login_required|consent_required)",
 	            code))
 		return http_status == 401 ? OAUTH_REJECTED : OAUTH_REFUSED;
 	if (http_status == 401 || matches("*_client?(_id|_secret|_credentials)", code))

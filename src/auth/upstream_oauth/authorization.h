@@ -22,10 +22,10 @@ enum {
 	AUTHORIZATION_CODE_SIZE = 4096, /* including the NUL */
 };
 
-/* Append the scopes to request, without repetitions. configured replaces those that the upstream
- * asks for, and further is added to them; either may be NULL. */
-void authorization_select_scope(const struct discovery *discovery, const char *configured,
-                                const char *further, struct buf *scope);
+/* Append the scopes to request: the configured ones or, if there are none, those that the upstream
+ * asks for and further. */
+void authorization_select_scope(const struct discovery *discovery, const char *further,
+                                struct buf *scope);
 
 /* The inputs of an authorization request. All are borrowed. */
 struct authorization_request {
@@ -41,16 +41,17 @@ struct authorization_request {
 json_t *authorization_begin(const struct authorization_request *request, struct buf *url);
 
 /* Check the query of an authorization response at the Unix time now_ms, and store its code in
- * ret_code. Returns NULL, or a static description of why it must be rejected. */
-const char *authorization_read_response(const json_t *pending, struct http_text query,
-                                        int64_t now_ms, char ret_code[AUTHORIZATION_CODE_SIZE]);
+ * ret_code. Returns false, with the reason in *ret_error, if it must be rejected. */
+bool authorization_read_response(const json_t *pending, struct http_text query, int64_t now_ms,
+                                 char ret_code[AUTHORIZATION_CODE_SIZE],
+                                 struct oauth_error *ret_error);
 
-/* Return the origin of the grant that the flow leads to. The result points into pending. */
-struct grant_origin authorization_get_origin(const json_t *pending);
+/* Return the issuer that the grant is bound to, borrowed from pending. */
+const char *authorization_issuer(const json_t *pending);
 
-/* Append the header lines and the body of the request that redeems code at the token endpoint.
- * Returns false if out of memory. */
-bool authorization_encode_token_request(const json_t *pending, const char *code,
-                                        struct buf *headers, struct buf *form);
+/* Encode the request that redeems code. Returns the new grant that the response belongs to, or NULL
+ * if out of memory. */
+json_t *authorization_redeem(const json_t *pending, const json_t *options, const char *code,
+                             struct oauth_request *request);
 
 #endif

@@ -1,12 +1,15 @@
 #include "auth/upstream_oauth/discovery.h"
 
 #include <ctype.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 #include <curl/curl.h>
 
+#include "auth/oauth_client/options.h"
 #include "auth/upstream_oauth/challenge.h"
+#include "lib/base/buf.h"
 
 /* --- URLs ------------------------------------------------------------------------------------- */
 
@@ -55,7 +58,7 @@ static struct url_parts split_url(const char *text)
 		parts.origin = json_sprintf("%s://%s%s%s", scheme, parts.host,
 		                            port != NULL ? ":" : "", port != NULL ? port : "");
 		parts.is_https = strcmp(scheme, "https") == 0;
-		parts.is_plain = !has_part(url, CURLUPART_USER) && strpbrk(text, "#\\") == NULL;
+		parts.is_plain = !has_part(url, CURLUPART_USER) && strpbrk(text, "#\\\"") == NULL;
 	}
 	curl_free(scheme);
 	curl_free(port);
@@ -78,7 +81,7 @@ static bool is_acceptable_url(const struct discovery *discovery, const char *tex
 	struct url_parts url = split_url(text);
 	const bool acceptable =
 	    url.origin != NULL && upstream.origin != NULL && url.is_plain &&
-	    strlen(text) <= DISCOVERY_URL_MAX &&
+	    strlen(text) <= DISCOVERY_URL_MAX && url_origin_length(text) > 0 &&
 	    (url.is_https || (!upstream.is_https && (strcmp(url.host, upstream.host) == 0 ||
 	                                             strcmp(url.host, "localhost") == 0 ||
 	                                             strcmp(url.host, "127.0.0.1") == 0)));
@@ -104,55 +107,141 @@ static bool covers_upstream(const struct discovery *discovery, const char *resou
 	return covers;
 }
 
-static void add_candidate(struct discovery *discovery, const struct url_parts *url,
-                          const char *before, const char *document, const char *after)
+static bool has_host_of(const char *text, const json_t *other)
 {
-	(void)json_array_append_new(discovery->candidates,
-	                            json_sprintf("%s%s/.well-known/%s%s",
-	                                         json_string_value(url->origin), before, document,
-	                                         after));
+	struct url_parts a = split_url(text);
+	struct url_parts b = split_url(json_string_value(other));
+	const bool same = a.origin != NULL && b.origin != NULL && strcmp(a.host, b.host) == 0;
+
+	free_parts(&a);
+	free_parts(&b);
+	return same;
 }
 
-/* --- Steps ------------------------------------------------------------------------------------ */
+/* --- The authorization server ----------------------------------------------------------------- */
 
-static const char *text_of(const json_t *object, const char *member)
+#define SET_IF_TRUSTED "An operator who trusts it can set "
+
+/* The first error stands. */
+PRINTF(2, 3) static void fail(struct discovery *discovery, const char *format, ...)
 {
-	return json_string_value(json_object_get(object, member));
+	va_list arguments;
+
+	va_start(arguments, format);
+	if (discovery->error[0] == '\0')
+		(void)vsnprintf(discovery->error, sizeof discovery->error, format, arguments);
+	va_end(arguments);
+	oauth_sanitize(discovery->error);
 }
 
-static bool contains(const json_t *array, const char *value)
+static bool is_configured(const struct discovery *discovery, const char *key)
 {
-	for (size_t i = 0; i < json_array_size(array); i++) {
-		const char *item = json_string_value(json_array_get(array, i));
+	return json_object_get(discovery->options, key) != NULL ||
+	       json_object_get(json_object_get(discovery->options, "params"), key) != NULL;
+}
 
-		if (item != NULL && strcmp(item, value) == 0)
-			return true;
+static void require_named_issuer(struct discovery *discovery, const char *what, const char *value)
+{
+	const char *issuer = json_string_value(discovery->issuer);
+
+	if (!is_configured(discovery, "issuer"))
+		fail(discovery,
+		     "the metadata of %.180s %s%.180s. " SET_IF_TRUSTED
+		     "\"issuer\": \"%.180s\" in \"oauth\"",
+		     issuer, what, value, issuer);
+}
+
+static void check_endpoints(struct discovery *discovery, json_t *metadata)
+{
+	static const char *const members[] = {"authorization_endpoint", "token_endpoint",
+	                                      "registration_endpoint", "revocation_endpoint"};
+	const char *authorization;
+
+	oauth_options_override_endpoints(discovery->options, metadata);
+	for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
+		const char *url = oauth_text(metadata, members[i]);
+
+		if (!is_acceptable_url(discovery, url))
+			(void)json_object_del(metadata, members[i]);
+		else if (!has_host_of(url, discovery->issuer))
+			require_named_issuer(discovery, "has an endpoint on another host, ", url);
 	}
-	return false;
+	authorization = oauth_text(metadata, "authorization_endpoint");
+	if (authorization == NULL || oauth_text(metadata, "token_endpoint") == NULL)
+		fail(discovery, "its authorization server has no valid HTTPS endpoints");
+	else if (!is_configured(discovery, "authorizationUrl") &&
+	         !has_host_of(authorization, discovery->issuer))
+		fail(discovery,
+		     "the issuer %.180s sends users to another host. " SET_IF_TRUSTED
+		     "\"authorizationUrl\": \"%.300s\" in \"oauth\"",
+		     json_string_value(discovery->issuer), authorization);
 }
 
-/* Look for the metadata of the configured issuer or, if there is none, of the borrowed one. */
-static void select_issuer(struct discovery *discovery, json_t *issuer)
+/* Entra and Cognito support PKCE without declaring any method. */
+static void read_server_metadata(struct discovery *discovery, json_t *metadata)
 {
-	struct url_parts url;
+	static const char methods[] = "code_challenge_methods_supported";
+	const char *declared = oauth_text(metadata, "issuer");
 
-	if (discovery->issuer == NULL)
-		discovery->issuer = json_incref(issuer);
-	discovery->has_issuer = true;
+	if (declared != NULL &&
+	    !oauth_issuers_match(declared, json_string_value(discovery->issuer)))
+		require_named_issuer(discovery, "names another issuer, ", declared);
+	if (json_array_size(json_object_get(metadata, methods)) > 0 &&
+	    !oauth_lists(metadata, methods, "S256"))
+		require_named_issuer(discovery, "does not list the PKCE method ", "S256");
+	check_endpoints(discovery, metadata);
+	/* A server must not pass off another host's authorization responses as its own. */
+	if (!has_host_of(declared, discovery->issuer) &&
+	    json_object_set(metadata, "issuer", discovery->issuer) != 0)
+		fail(discovery, "%s", status_text(ST_NOMEM));
+	if (discovery->error[0] == '\0')
+		discovery->server = json_incref(metadata);
+}
+
+static void add_candidate(struct discovery *discovery, json_t *url)
+{
+	json_t *candidates = discovery->candidates;
+
+	if (json_equal(url, json_array_get(candidates, json_array_size(candidates) - 1)) != 1)
+		(void)json_array_append(candidates, url);
+	json_decref(url);
+}
+
+/* A server of MCP 2025-03-26 has no resource metadata, and is its own authorization server. */
+static void select_issuer(struct discovery *discovery)
+{
+	json_t *named = json_object_get(discovery->options, "issuer");
+	struct url_parts upstream = split_url(json_string_value(discovery->resource));
+	json_t *selected = discovery->advertised != NULL ? discovery->advertised : upstream.origin;
+	char url[SERVER_URL_MAX];
+	const char *issuer;
+
+	discovery->issuer = json_incref(named != NULL ? named : selected);
+	issuer = json_string_value(discovery->issuer);
 	(void)json_array_clear(discovery->candidates);
-	if (!is_acceptable_url(discovery, json_string_value(discovery->issuer))) {
-		discovery->error = "its authorization server has no valid HTTPS URL";
-		return;
+	if (!is_acceptable_url(discovery, issuer)) {
+		fail(discovery, "its authorization server has no valid HTTPS URL");
+	} else if (named == NULL && !has_host_of(issuer, discovery->resource)) {
+		fail(discovery,
+		     "it is on %.180s, but asks for tokens from a server on another "
+		     "host. " SET_IF_TRUSTED "\"issuer\": \"%.300s\" in \"oauth\"",
+		     upstream.host, issuer);
+	} else if (is_configured(discovery, "authorizationUrl") &&
+	           is_configured(discovery, "tokenUrl")) {
+		json_t *metadata = json_object();
+
+		read_server_metadata(discovery, metadata);
+		json_decref(metadata);
+	} else {
+		for (enum oauth_metadata_location at = 0; at < OAUTH_METADATA_LOCATIONS; at++) {
+			oauth_metadata_url(issuer, at, url);
+			add_candidate(discovery, json_string(url));
+		}
 	}
-	url = split_url(json_string_value(discovery->issuer));
-	if (url.origin != NULL) {
-		add_candidate(discovery, &url, "", "oauth-authorization-server", url.path);
-		add_candidate(discovery, &url, "", "openid-configuration", url.path);
-		if (url.path[0] != '\0')
-			add_candidate(discovery, &url, url.path, "openid-configuration", "");
-	}
-	free_parts(&url);
+	free_parts(&upstream);
 }
+
+/* --- The upstream ----------------------------------------------------------------------------- */
 
 static void join_scopes(struct discovery *discovery, const json_t *scopes)
 {
@@ -167,87 +256,83 @@ static void join_scopes(struct discovery *discovery, const json_t *scopes)
 			                     "%s%s", len == 0 ? "" : " ", scope);
 	}
 	if (len >= sizeof discovery->scope)
-		discovery->error = "it lists too many scopes; set \"scope\" in \"oauth\"";
+		fail(discovery, "it lists too many scopes; set \"scope\" in \"oauth\"");
 }
 
 static void read_resource_metadata(struct discovery *discovery, const json_t *document)
 {
-	const json_t *servers = json_object_get(document, "authorization_servers");
+	json_t *servers = json_object_get(document, "authorization_servers");
+	const char *resource = oauth_text(document, "resource");
+	json_t *chosen = json_array_get(servers, 0);
 
-	if (!covers_upstream(discovery, text_of(document, "resource"))) {
-		discovery->error = "its metadata describes another resource than its URL";
-		return;
+	if (covers_upstream(discovery, resource)) {
+		json_decref(discovery->resource);
+		discovery->resource = json_incref(json_object_get(document, "resource"));
+	} else if (!is_configured(discovery, "resource")) {
+		fail(discovery,
+		     "its metadata describes another resource than its URL, %.180s. " SET_IF_TRUSTED
+		     "\"resource\": \"%.*s\" in \"oauth\"",
+		     json_string_value(discovery->resource), (int)strcspn(resource, "\"\\"),
+		     resource);
 	}
-	if (discovery->issuer != NULL && !contains(servers, json_string_value(discovery->issuer))) {
-		discovery->error =
-		    "it does not name the \"issuer\" in \"oauth\" as its authorization "
-		    "server";
-		return;
+	for (size_t i = json_array_size(servers); i-- > 0;) {
+		if (has_host_of(json_string_value(json_array_get(servers, i)), discovery->resource))
+			chosen = json_array_get(servers, i);
 	}
-	json_decref(discovery->resource);
-	discovery->resource = json_incref(json_object_get(document, "resource"));
-	if (discovery->scope[0] == '\0')
+	discovery->advertised = json_incref(chosen);
+	if (discovery->scope[0] == '\0' && !is_configured(discovery, "scope"))
 		join_scopes(discovery, json_object_get(document, "scopes_supported"));
-	select_issuer(discovery, json_array_get(servers, 0));
-}
-
-static void read_server_metadata(struct discovery *discovery, json_t *document)
-{
-	static const char *const optional[] = {"registration_endpoint", "revocation_endpoint"};
-
-	for (size_t i = 0; i < sizeof optional / sizeof optional[0]; i++) {
-		if (!is_acceptable_url(discovery, text_of(document, optional[i])))
-			(void)json_object_del(document, optional[i]);
-	}
-	if (json_equal(json_object_get(document, "issuer"), discovery->issuer) != 1)
-		discovery->error = "the metadata of its authorization server names another issuer";
-	else if (!is_acceptable_url(discovery, text_of(document, "authorization_endpoint")) ||
-	         !is_acceptable_url(discovery, text_of(document, "token_endpoint")))
-		discovery->error = "its authorization server has no valid HTTPS endpoints";
-	else if (!contains(json_object_get(document, "code_challenge_methods_supported"), "S256"))
-		discovery->error = "its authorization server does not declare PKCE with S256";
-	else
-		discovery->server = json_incref(document);
-}
-
-/* A server of MCP 2025-03-26 has no resource metadata, and is its own authorization server. */
-static void try_next_candidate(struct discovery *discovery)
-{
-	(void)json_array_remove(discovery->candidates, 0);
-	if (json_array_size(discovery->candidates) == 0 && !discovery->has_issuer) {
-		struct url_parts url = split_url(json_string_value(discovery->resource));
-
-		select_issuer(discovery, url.origin);
-		free_parts(&url);
-	}
+	select_issuer(discovery);
 }
 
 static void check_progress(struct discovery *discovery)
 {
-	if (discovery->error == NULL && discovery->server == NULL &&
-	    json_array_size(discovery->candidates) == 0)
-		discovery->error = "it publishes no OAuth metadata, so its entry needs a token in "
-		                   "\"headers\"";
+	const char *advertised = json_string_value(discovery->advertised);
+	const char *issuer;
+
+	if (json_array_size(discovery->candidates) == 0 && discovery->issuer == NULL)
+		select_issuer(discovery);
+	issuer = json_string_value(discovery->issuer);
+	if (json_array_size(discovery->candidates) > 0 || discovery->server != NULL ||
+	    issuer == NULL)
+		return;
+	if (is_acceptable_url(discovery, advertised) && !oauth_issuers_match(advertised, issuer))
+		fail(discovery,
+		     "%.180s has no OAuth metadata, and the upstream names another "
+		     "server. " SET_IF_TRUSTED "\"issuer\": \"%.300s\" in \"oauth\"",
+		     issuer, advertised);
+	else if (discovery->refusal != NULL)
+		fail(discovery, "fetching its OAuth metadata failed: %s",
+		     json_string_value(discovery->refusal));
+	else
+		fail(
+		    discovery,
+		    "%.180s publishes no OAuth metadata. An operator can set \"issuer\", "
+		    "\"authorizationUrl\" and \"tokenUrl\" in \"oauth\", or a token in \"headers\"",
+		    issuer);
 }
 
 void discovery_start(struct discovery *discovery, const char *url, const char *challenge,
-                     const char *issuer)
+                     json_t *options)
 {
+	static const char location[] = "%s/.well-known/oauth-protected-resource%s";
 	struct url_parts parts = split_url(url);
+	const char *origin = json_string_value(parts.origin);
 	char named[DISCOVERY_URL_MAX + 1];
 
-	*discovery = (struct discovery){.issuer = json_string(issuer), .candidates = json_array()};
+	*discovery =
+	    (struct discovery){.options = json_incref(options), .candidates = json_array()};
 	(void)challenge_parameter(challenge, "scope", discovery->scope, sizeof discovery->scope);
-	if (parts.origin != NULL && (issuer == NULL || discovery->issuer != NULL)) {
-		/* The query and the credentials of the URL may be secrets. */
-		discovery->resource =
-		    json_sprintf("%s%s", json_string_value(parts.origin), parts.path);
+	/* The query and the credentials of the URL may be secrets. */
+	discovery->resource = origin == NULL ? NULL : json_sprintf("%s%s", origin, parts.path);
+	if (origin != NULL &&
+	    !(is_configured(discovery, "issuer") && is_configured(discovery, "scope") &&
+	      is_configured(discovery, "resource"))) {
 		if (challenge_parameter(challenge, "resource_metadata", named, sizeof named) &&
 		    is_acceptable_url(discovery, named))
-			(void)json_array_append_new(discovery->candidates, json_string(named));
-		add_candidate(discovery, &parts, "", "oauth-protected-resource", parts.path);
-		if (parts.path[0] != '\0')
-			add_candidate(discovery, &parts, "", "oauth-protected-resource", "");
+			add_candidate(discovery, json_string(named));
+		add_candidate(discovery, json_sprintf(location, origin, parts.path));
+		add_candidate(discovery, json_sprintf(location, origin, ""));
 	}
 	free_parts(&parts);
 	check_progress(discovery);
@@ -255,7 +340,7 @@ void discovery_start(struct discovery *discovery, const char *url, const char *c
 
 const char *discovery_next_url(const struct discovery *discovery)
 {
-	return discovery->error != NULL || discovery->server != NULL
+	return discovery->error[0] != '\0' || discovery->server != NULL
 	           ? NULL
 	           : json_string_value(json_array_get(discovery->candidates, 0));
 }
@@ -263,39 +348,47 @@ const char *discovery_next_url(const struct discovery *discovery)
 void discovery_on_response(struct discovery *discovery, unsigned http_status,
                            struct bytes_view body)
 {
-	json_t *document = http_status != 200 || body.len == 0 || body.len > DISCOVERY_DOCUMENT_MAX
-	                       ? NULL
-	                       : json_loadb((const char *)body.at, body.len, 0, NULL);
+	json_t *document = http_status / 100 == 2 ? oauth_parse_document(body) : NULL;
+	const char *url = discovery_next_url(discovery);
+	/* The first requests contain the upstream's path, which may be a secret. */
+	json_t *outcome =
+	    json_sprintf("HTTP %u from %.*s", http_status, (int)url_origin_length(url), url);
 
+	if (http_status / 100 != 2 && http_status != 404 && discovery->refusal == NULL)
+		discovery->refusal = json_incref(outcome);
 	/* Continuing after an outage could select another authorization server. */
 	if (http_status >= 500 || http_status == 429)
-		discovery->error = "its OAuth metadata is temporarily unavailable";
-	else if (json_object_get(document, discovery->has_issuer ? "issuer" : "resource") == NULL)
-		try_next_candidate(discovery);
-	else if (discovery->has_issuer)
+		fail(discovery, "its OAuth metadata is temporarily unavailable: %s",
+		     outcome != NULL ? json_string_value(outcome) : "");
+	else if (discovery->issuer == NULL && oauth_text(document, "resource") != NULL)
+		read_resource_metadata(discovery, document);
+	else if (discovery->issuer != NULL && (oauth_text(document, "issuer") != NULL ||
+	                                       oauth_text(document, "token_endpoint") != NULL))
 		read_server_metadata(discovery, document);
 	else
-		read_resource_metadata(discovery, document);
+		(void)json_array_remove(discovery->candidates, 0);
+	json_decref(outcome);
 	json_decref(document);
 	check_progress(discovery);
 }
 
-const char *discovery_server_text(const struct discovery *discovery, const char *member)
+const char *discovery_scope_ceiling(const json_t *options)
 {
-	return text_of(discovery->server, member);
-}
+	const json_t *exact = json_object_get(json_object_get(options, "params"), "scope");
 
-bool discovery_server_lists(const struct discovery *discovery, const char *member,
-                            const char *value)
-{
-	return contains(json_object_get(discovery->server, member), value);
+	if (exact == NULL)
+		return oauth_text(options, "scope");
+	return json_is_string(exact) ? json_string_value(exact) : "";
 }
 
 void discovery_close(struct discovery *discovery)
 {
 	json_decref(discovery->server);
-	json_decref(discovery->resource);
 	json_decref(discovery->issuer);
+	json_decref(discovery->resource);
+	json_decref(discovery->options);
+	json_decref(discovery->advertised);
 	json_decref(discovery->candidates);
+	json_decref(discovery->refusal);
 	*discovery = (struct discovery){0};
 }

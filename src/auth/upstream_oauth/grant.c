@@ -4,17 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <curl/curl.h>
-#include <openssl/evp.h>
 #include <openssl/sha.h>
 
+#include "auth/oauth_client/options.h"
 #include "auth/vault/keyring.h"
-#include "lib/web/form.h"
-
-enum {
-	RENEW_MARGIN_MS = 60000,          /* refresh at most this long before expiry */
-	LIFETIME_MAX_S = 366 * 24 * 3600, /* longer lifetimes are treated as unlimited */
-};
 
 const struct table grants_table = {.name = "grants", .rows_max = 30000, .bytes_max = 40 << 20};
 
@@ -81,28 +74,23 @@ bool grant_row_decode(struct bytes_view value, struct grant_row *ret)
 
 /* --- The secret part ------------------------------------------------------------------------- */
 
-static const char *text_of(const json_t *object, const char *name)
-{
-	return json_string_value(json_object_get(object, name));
-}
-
 json_t *grant_new(const struct grant_origin *origin)
 {
 	return json_pack("{s:s, s:s*, s:s*, s:s, s:s*, s:b}", "token_endpoint",
 	                 origin->token_endpoint, "revocation_endpoint", origin->revocation_endpoint,
-	                 "resource", origin->resource, "client_id", origin->client_id,
-	                 "client_secret", origin->client_secret, "secret_in_body",
-	                 origin->secret_in_body);
+	                 "resource", origin->resource, "client_id", origin->client.client_id,
+	                 "client_secret", origin->client.secret, "secret_in_body",
+	                 origin->client.method == OAUTH_SECRET_POST);
 }
 
 const char *grant_access_token(const json_t *grant)
 {
-	return text_of(grant, "access_token");
+	return oauth_text(grant, "access_token");
 }
 
 bool grant_is_refreshable(const json_t *grant)
 {
-	return text_of(grant, "refresh_token") != NULL;
+	return oauth_text(grant, "refresh_token") != NULL;
 }
 
 enum status grant_seal(const struct keyring *keyring, const char *key, const struct grant_row *row,
@@ -133,146 +121,91 @@ json_t *grant_unseal(const struct keyring *keyring, const char *key, const struc
 	return grant;
 }
 
-/* --- Responses ------------------------------------------------------------------------------- */
+/* --- Requests and responses ------------------------------------------------------------------ */
 
-/* An access token goes into a header, so only the characters of RFC 6749, A.12 are accepted. */
-static bool is_token(const char *text)
+static void copy_option(json_t *grant, const char *member, const json_t *options, const char *key)
 {
-	size_t len = 0;
-
-	while (text != NULL && text[len] >= ' ' && text[len] <= '~')
-		len++;
-	return len > 0 && len <= GRANT_TOKEN_MAX && text[len] == '\0';
+	if (json_object_set(grant, member, json_object_get(options, key)) != 0)
+		(void)json_object_del(grant, member);
 }
 
-/* A token without a lifetime, or one that cannot be refreshed, is used until it is rejected. */
-static void set_times(struct grant_row *row, const json_t *expires_in, int64_t now_ms)
+/* A server chooses the IDs that it registers, so an equal ID alone must not release the secret. */
+bool grant_configure(json_t *grant, const char *issuer, const json_t *options)
 {
-	/* Microsoft's v1 endpoints, among others, send a string. */
-	const double seconds = json_is_string(expires_in)
-	                           ? strtod(json_string_value(expires_in), NULL)
-	                           : json_number_value(expires_in);
+	const char *named = oauth_text(options, "issuer");
 
+	if (grant == NULL || (named != NULL && !oauth_issuers_match(named, issuer)))
+		return false;
+	copy_option(grant, "tokenParams", options, "tokenParams");
+	oauth_options_override_endpoints(options, grant);
+	if (json_equal(json_object_get(grant, "client_id"), json_object_get(options, "clientId")) !=
+	    1)
+		return false;
+	copy_option(grant, "client_secret", options, "clientSecret");
+	if (oauth_text(options, "authMethod") != NULL)
+		(void)json_object_set_new(
+		    grant, "secret_in_body",
+		    json_boolean(oauth_lists(options, "authMethod", "client_secret_post")));
+	return true;
+}
+
+static bool set_token(json_t *grant, const char *name, const char *token)
+{
+	return token != NULL && strlen(token) <= GRANT_TOKEN_MAX &&
+	       json_object_set_new(grant, name, json_string(token)) == 0;
+}
+
+bool grant_set_tokens(json_t *grant, const struct oauth_response *response, int64_t now_ms,
+                      struct grant_row *row)
+{
+	if (!set_token(grant, "access_token", response->access_token))
+		return false;
+	(void)set_token(grant, "refresh_token", response->refresh_token); /* or the old one stays */
+	/* A token without a lifetime, or one that cannot be refreshed, is used until it is
+	 * rejected. */
 	row->renew_ms = row->expires_ms = INT64_MAX;
-	if (seconds > 0 && seconds < LIFETIME_MAX_S) {
-		const int64_t lifetime_ms = (int64_t)(seconds * 1000);
-
-		row->expires_ms = now_ms + lifetime_ms;
-		row->renew_ms =
-		    row->expires_ms -
-		    (lifetime_ms / 4 < RENEW_MARGIN_MS ? lifetime_ms / 4 : RENEW_MARGIN_MS);
+	if (response->lifetime_ms > 0 && grant_is_refreshable(grant)) {
+		row->renew_ms = now_ms + response->renew_after_ms;
+		row->expires_ms = now_ms + response->lifetime_ms;
 	}
+	return true;
 }
 
-/* Only an error that names the grant or its client counts, so that a proxy's error page or a rate
- * limit disconnects nobody. GitHub has codes of its own, which it sends with status 200. */
-static bool is_refusal(unsigned http_status, const char *error)
+static struct oauth_credentials credentials_of(const json_t *grant)
 {
-	static const char *const refusals[] = {
-	    "invalid_grant", "invalid_client",    "unauthorized_client",
-	    "invalid_scope", "invalid_target",    "invalid_token",
-	    "access_denied", "bad_refresh_token", "incorrect_client_credentials"};
-
-	if (error == NULL || http_status == 429 || http_status >= 500)
-		return false;
-	for (size_t i = 0; i < sizeof refusals / sizeof refusals[0]; i++) {
-		if (strcmp(error, refusals[i]) == 0)
-			return true;
-	}
-	return false;
+	return (struct oauth_credentials){
+	    .client_id = oauth_text(grant, "client_id"),
+	    .secret = oauth_text(grant, "client_secret"),
+	    .method = json_is_true(json_object_get(grant, "secret_in_body")) ? OAUTH_SECRET_POST
+	                                                                     : OAUTH_SECRET_BASIC};
 }
 
-static bool copy_token(json_t *grant, const json_t *response, const char *name)
+const char *grant_encode_token_request(const json_t *grant, json_t *parameters,
+                                       struct oauth_request *request)
 {
-	return is_token(text_of(response, name)) &&
-	       json_object_set(grant, name, json_object_get(response, name)) == 0;
+	const struct oauth_credentials client = credentials_of(grant);
+
+	(void)json_object_set(parameters, "resource", json_object_get(grant, "resource"));
+	return oauth_request_encode(request, &client, parameters, grant)
+	           ? oauth_text(grant, "token_endpoint")
+	           : NULL;
 }
 
-enum grant_outcome grant_apply_response(json_t *grant, unsigned http_status, struct bytes_view body,
-                                        int64_t now_ms, struct grant_row *row)
+const char *grant_encode_request(const json_t *grant, enum grant_request kind,
+                                 struct oauth_request *request)
 {
-	json_t *response =
-	    body.len == 0 || body.len > GRANT_RESPONSE_MAX
-	        ? NULL
-	        : json_loadb((const char *)body.at, body.len, JSON_DECODE_INT_AS_REAL, NULL);
-	/* These come from a proxy that has given up on the provider. */
-	enum grant_outcome outcome =
-	    http_status == 502 || http_status == 504 ? GRANT_UNCERTAIN : GRANT_FAILED;
+	const struct oauth_credentials client = credentials_of(grant);
+	const char *type = grant_is_refreshable(grant) ? "refresh_token" : "access_token";
+	json_t *parameters;
 
-	if (http_status / 100 == 2 && copy_token(grant, response, "access_token")) {
-		(void)copy_token(grant, response, "refresh_token"); /* or the old one stays valid */
-		set_times(row,
-		          grant_is_refreshable(grant) ? json_object_get(response, "expires_in")
-		                                      : NULL,
-		          now_ms);
-		outcome = GRANT_ISSUED;
-	} else if (is_refusal(http_status, text_of(response, "error"))) {
-		outcome = GRANT_REFUSED;
+	if (kind == GRANT_REFRESH) {
+		parameters = json_pack("{s:s, s:s}", "grant_type", "refresh_token", "refresh_token",
+		                       oauth_text(grant, "refresh_token"));
+		return grant_encode_token_request(grant, parameters, request);
 	}
-	json_decref(response);
-	return outcome;
-}
-
-/* --- Requests -------------------------------------------------------------------------------- */
-
-/* Both parts are form-encoded first (RFC 6749, 2.3.1). */
-static bool append_basic_header(struct buf *headers, const char *client_id, const char *secret)
-{
-	char *user = curl_easy_escape(NULL, client_id, 0);
-	char *password = curl_easy_escape(NULL, secret, 0);
-	uint8_t *digits = NULL;
-	struct buf pair;
-
-	buf_init(&pair, KEYRING_PLAIN_MAX);
-	if (user != NULL && password != NULL)
-		buf_printf(&pair, "%s:%s", user, password);
-	if (pair.len > 0 && buf_status(&pair) == ST_OK) {
-		buf_printf(headers, "Authorization: Basic ");
-		digits = buf_extend(headers, (pair.len + 2) / 3 * 4 + 1);
-	}
-	if (digits != NULL)
-		digits[EVP_EncodeBlock(digits, pair.base, (int)pair.len)] = '\n';
-	buf_close(&pair);
-	curl_free(user);
-	curl_free(password);
-	return digits != NULL;
-}
-
-bool grant_authenticate(const struct grant_origin *origin, struct buf *headers, struct buf *form)
-{
-	buf_printf(headers,
-	           "Content-Type: application/x-www-form-urlencoded\nAccept: application/json\n");
-	if (origin->client_secret == NULL || origin->secret_in_body) {
-		form_append(form, "client_id", origin->client_id);
-		form_append(form, "client_secret", origin->client_secret);
-	} else if (!append_basic_header(headers, origin->client_id, origin->client_secret)) {
-		return false;
-	}
-	return buf_text(headers) != NULL && buf_status(form) == ST_OK;
-}
-
-const char *grant_encode_request(const json_t *grant, enum grant_request request,
-                                 struct buf *headers, struct buf *form)
-{
-	const char *refresh_token = text_of(grant, "refresh_token");
-	const struct grant_origin origin = {
-	    .client_id = text_of(grant, "client_id"),
-	    .client_secret = text_of(grant, "client_secret"),
-	    .secret_in_body = json_is_true(json_object_get(grant, "secret_in_body"))};
-
-	if (origin.client_id == NULL || (request == GRANT_REFRESH && refresh_token == NULL))
-		return NULL;
-	if (request == GRANT_REFRESH) {
-		form_append(form, "grant_type", "refresh_token");
-		form_append(form, "refresh_token", refresh_token);
-		form_append(form, "resource", text_of(grant, "resource"));
-	} else {
-		form_append(form, "token",
-		            refresh_token != NULL ? refresh_token : grant_access_token(grant));
-		form_append(form, "token_type_hint",
-		            refresh_token != NULL ? "refresh_token" : "access_token");
-	}
-	if (!grant_authenticate(&origin, headers, form))
-		return NULL;
-	return text_of(grant, request == GRANT_REFRESH ? "token_endpoint" : "revocation_endpoint");
+	parameters =
+	    json_pack("{s:s, s:s}", "token", oauth_text(grant, type), "token_type_hint", type);
+	return oauth_request_encode(request, &client, parameters, NULL)
+	           ? oauth_text(grant, "revocation_endpoint")
+	           : NULL;
 }

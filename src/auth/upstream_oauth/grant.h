@@ -8,16 +8,15 @@
 
 #include <jansson.h>
 
-#include "lib/base/buf.h"
+#include "auth/oauth_client/token_request.h"
 #include "replication/table/table.h"
 
 struct keyring;
 
 enum {
-	GRANT_RESPONSE_MAX = 48 << 10, /* bytes in a token response */
-	GRANT_TOKEN_MAX = 16 << 10,    /* bytes in one token */
-	GRANT_KEY_SIZE = 200,          /* of a row's key, including the NUL */
-	GRANT_DIGEST_SIZE = 65,        /* including the NUL */
+	GRANT_TOKEN_MAX = 16 << 10, /* bytes in one token */
+	GRANT_KEY_SIZE = 200,       /* of a row's key, including the NUL */
+	GRANT_DIGEST_SIZE = 65,     /* including the NUL */
 };
 
 /* Maps grant_key() to an encoded struct grant_row. */
@@ -25,13 +24,10 @@ extern const struct table grants_table;
 
 /* Where a grant comes from. The strings are borrowed. */
 struct grant_origin {
-	const char *issuer;
 	const char *token_endpoint;
 	const char *revocation_endpoint; /* or NULL */
 	const char *resource;            /* the resource indicator (RFC 8707), or NULL */
-	const char *client_id;
-	const char *client_secret; /* NULL for a public client */
-	bool secret_in_body;       /* client_secret_post rather than client_secret_basic */
+	struct oauth_credentials client;
 };
 
 /* The value of a row. The strings are borrowed. */
@@ -73,29 +69,25 @@ CHECKED enum status grant_seal(const struct keyring *keyring, const char *key,
  * for another user, upstream, URL or issuer. */
 json_t *grant_unseal(const struct keyring *keyring, const char *key, const struct grant_row *row);
 
-/* What a token endpoint's response means for a grant. */
-enum grant_outcome {
-	GRANT_ISSUED,    /* it has new tokens */
-	GRANT_REFUSED,   /* the provider no longer accepts it */
-	GRANT_FAILED,    /* the request has ended without a verdict */
-	GRANT_UNCERTAIN, /* the provider may still be processing the request */
-};
+/* Update a grant from this issuer with the upstream's current options, before each request. Its own
+ * copies serve only once the entry is gone, and nodes of release 0.4.0. Returns whether its client
+ * is the configured one. */
+bool grant_configure(json_t *grant, const char *issuer, const json_t *options);
 
-/* Interpret a complete response of a token endpoint (RFC 6749, 5.1 and 5.2) at the Unix time
- * now_ms. For GRANT_ISSUED, store its tokens in grant, and set row->renew_ms and row->expires_ms.
- */
-enum grant_outcome grant_apply_response(json_t *grant, unsigned http_status, struct bytes_view body,
-                                        int64_t now_ms, struct grant_row *row);
+/* Store the tokens of a response that arrived at the Unix time now_ms in grant, and set
+ * row->renew_ms and row->expires_ms. Returns false if it has none that can be stored. */
+bool grant_set_tokens(json_t *grant, const struct oauth_response *response, int64_t now_ms,
+                      struct grant_row *row);
 
-/* Complete a form that is posted to the origin's server, with the header lines and the client's
- * credentials (RFC 6749, 2.3.1). Returns false if out of memory. */
-bool grant_authenticate(const struct grant_origin *origin, struct buf *headers, struct buf *form);
+/* Encode a request to the token endpoint, taking ownership of parameters. Returns its URL, borrowed
+ * from grant, or NULL if either argument is NULL or memory runs out. */
+const char *grant_encode_token_request(const json_t *grant, json_t *parameters,
+                                       struct oauth_request *request);
 
 enum grant_request { GRANT_REFRESH, GRANT_REVOKE };
 
-/* Append the header lines and the body of a POST request to headers and form. Returns its URL,
- * borrowed from grant, or NULL if the grant does not allow the request or memory runs out. */
-const char *grant_encode_request(const json_t *grant, enum grant_request request,
-                                 struct buf *headers, struct buf *form);
+/* Encode such a request likewise. Also returns NULL if the grant does not allow it. */
+const char *grant_encode_request(const json_t *grant, enum grant_request kind,
+                                 struct oauth_request *request);
 
 #endif

@@ -82,23 +82,31 @@ static enum grant_action on_claimed(struct grant_refresh *refresh, const struct 
 	return GRANT_DO_SEND;
 }
 
+static enum grant_action finish_without_tokens(struct grant_refresh *refresh)
+{
+	return finish(refresh, refresh->outcome == OAUTH_REJECTED ? ST_REFUSED : ST_IO);
+}
+
 static enum grant_action on_committed(struct grant_refresh *refresh, enum status st,
-                                      const struct table_row *stored)
+                                      const struct table_row *stored, int64_t now_ms)
 {
 	struct grant_row row;
 
 	if (st != ST_OK && st != ST_REFUSED && st != ST_NOT_FOUND)
 		return wait_in(refresh, GRANT_UNCOMMITTED);
-	if (stored->revision == 0 || (st == ST_OK && refresh->outcome == GRANT_REFUSED) ||
+	if (stored->revision == 0 || (st == ST_OK && refresh->outcome == OAUTH_REFUSED) ||
 	    !grant_row_decode(stored->value, &row))
 		return finish(refresh, ST_NOT_FOUND);
-	if (row.claim == refresh->row.claim) { /* it was sealed again with a new key */
-		refresh->request.revision = stored->revision;
-		return GRANT_DO_SUBMIT;
-	}
 	if (row.generation != refresh->stale)
 		return finish(refresh, ST_OK);
-	return finish(refresh, ST_IO);
+	/* If the row still has the claim, it was only extended or sealed with a new key. New tokens
+	 * outlive their claim, because they may be the only valid ones. */
+	if (row.claim != refresh->row.claim && refresh->outcome != OAUTH_ISSUED)
+		return finish_without_tokens(refresh);
+	if (row.claim != refresh->row.claim && is_claimed_by_other(refresh, &row, now_ms))
+		return wait_in(refresh, GRANT_UNCOMMITTED);
+	refresh->request.revision = stored->revision;
+	return GRANT_DO_SUBMIT;
 }
 
 void grant_refresh_observe(struct grant_refresh *refresh, const struct table_row *stored,
@@ -116,7 +124,7 @@ enum grant_action grant_refresh_start(struct grant_refresh *refresh, uint64_t ge
 	if (refresh->state != GRANT_IDLE)
 		return GRANT_DO_NOTHING;
 	if (generation == refresh->stale && now_ms < refresh->retry_at_ms)
-		return finish(refresh, ST_IO);
+		return finish_without_tokens(refresh);
 	refresh->stale = generation;
 	refresh->retry_at_ms = 0;
 	return read_row(refresh);
@@ -127,7 +135,7 @@ enum grant_action grant_refresh_on_row(struct grant_refresh *refresh, enum statu
 {
 	grant_refresh_observe(refresh, stored, now_ms);
 	if (refresh->state == GRANT_COMMITTING)
-		return on_committed(refresh, st, stored);
+		return on_committed(refresh, st, stored, now_ms);
 	assert(refresh->state == GRANT_READING || refresh->state == GRANT_CLAIMING);
 	if (refresh->state == GRANT_CLAIMING && st == ST_OK)
 		return on_claimed(refresh, stored, now_ms);
@@ -137,20 +145,33 @@ enum grant_action grant_refresh_on_row(struct grant_refresh *refresh, enum statu
 }
 
 enum grant_action grant_refresh_on_response(struct grant_refresh *refresh,
-                                            enum grant_outcome outcome,
+                                            enum oauth_outcome outcome,
                                             const struct grant_row *issued, int64_t now_ms)
 {
-	struct grant_row row = outcome == GRANT_ISSUED ? *issued : refresh->row;
+	struct grant_row row = outcome == OAUTH_ISSUED ? *issued : refresh->row;
 
 	assert(refresh->state == GRANT_REQUESTING);
 	refresh->outcome = outcome;
 	refresh->retry_at_ms = now_ms + refresh->timing->retry_ms;
-	if (outcome == GRANT_UNCERTAIN) /* the claim stays until it expires */
+	if (outcome == OAUTH_UNCERTAIN) /* the claim stays until it expires */
 		return finish(refresh, ST_IO);
-	if (outcome == GRANT_ISSUED)
+	if (outcome == OAUTH_ISSUED)
 		row.generation = prng_next(&refresh->random) | 1U;
 	row.claim = 0;
-	return write_row(refresh, outcome == GRANT_REFUSED ? NULL : &row, GRANT_COMMITTING);
+	return write_row(refresh, outcome == OAUTH_REFUSED ? NULL : &row, GRANT_COMMITTING);
+}
+
+bool grant_refresh_extends(struct grant_refresh *refresh, const struct table_row *stored,
+                           int64_t now_ms)
+{
+	struct grant_row row;
+
+	if (refresh->state != GRANT_REQUESTING || stored == NULL ||
+	    now_ms - refresh->proposed_ms < refresh->timing->request_ms / 2 ||
+	    !grant_row_decode(stored->value, &row) || row.claim != refresh->row.claim)
+		return false;
+	refresh->proposed_ms = now_ms;
+	return true;
 }
 
 enum grant_action grant_refresh_tick(struct grant_refresh *refresh)

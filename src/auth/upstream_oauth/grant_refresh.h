@@ -8,9 +8,10 @@
  * result. Each of these writes is a compare-and-set. Callers take tokens only from committed rows.
  *
  * No clocks are compared. The holder counts a claim's lifetime from before it proposed it, and the
- * others from when they first saw it, so the holder's request has timed out before one of them
- * takes over. The grant can still be lost: if the holder crashes or is cut off after the provider
- * has rotated the token, the next request presents the old one.
+ * others from when they first saw it, so the holder's request has had request_ms before one of them
+ * takes over. The holder extends its claim while the provider is slower than that. The grant can
+ * still be lost: if the holder crashes or is cut off after the provider has rotated the token, the
+ * next request presents the old one.
  *
  * Each function returns the next action. now_ms is monotonic time. */
 #ifndef AUTH_UPSTREAM_OAUTH_GRANT_REFRESH_H
@@ -23,7 +24,7 @@
 /* Durations in milliseconds. All nodes must use the same ones. */
 struct grant_timing {
 	int64_t send_ms;    /* from proposing a claim to sending the request, at most */
-	int64_t request_ms; /* timeout of the request */
+	int64_t request_ms; /* for which a claim covers the request without being extended */
 	int64_t claim_ms;   /* exceeds the sum of those two by a margin for clock drift */
 	int64_t retry_ms;   /* from a failed request to this node's next one, at least */
 };
@@ -42,7 +43,7 @@ enum grant_action {
 	GRANT_DO_NOTHING,
 	/* Submit `request` with the row's key, and pass the outcome to grant_refresh_on_row(). */
 	GRANT_DO_SUBMIT,
-	/* Send the refresh token in `row` now, at most once and with the timeout request_ms. Pass
+	/* Send the refresh token in `row` now, at most once. Pass
 	 * the outcome to grant_refresh_on_response(). */
 	GRANT_DO_SEND,
 	/* The refresh has ended with `status`. */
@@ -59,7 +60,8 @@ struct grant_refresh {
 	struct table_request request;
 	struct grant_row row;
 	/* ST_OK if the row has newer tokens, ST_NOT_FOUND if there is no grant any more, ST_IO if
-	 * the provider gave no verdict, or the error of a table request. */
+	 * the provider gave no verdict, ST_REFUSED after OAUTH_REJECTED, or the error of a table
+	 * request. */
 	enum status status;
 
 	/* Private. */
@@ -68,7 +70,7 @@ struct grant_refresh {
 	uint64_t stale;     /* the generation to replace */
 	uint64_t claim;     /* this node's claim, which may be in the row, or 0 */
 	int64_t proposed_ms;
-	enum grant_outcome outcome;
+	enum oauth_outcome outcome;
 	int64_t retry_at_ms;
 	uint64_t seen_revision; /* of the latest claimed row that this node has seen, or 0 */
 	int64_t seen_ms;
@@ -86,11 +88,16 @@ enum grant_action grant_refresh_start(struct grant_refresh *refresh, uint64_t ge
 enum grant_action grant_refresh_on_row(struct grant_refresh *refresh, enum status st,
                                        const struct table_row *stored, int64_t now_ms);
 
-/* Handle the outcome of GRANT_DO_SEND. For GRANT_ISSUED, issued is refresh->row with the new tokens
+/* Handle the outcome of GRANT_DO_SEND. For OAUTH_ISSUED, issued is refresh->row with the new tokens
  * and their times; it is copied. */
 enum grant_action grant_refresh_on_response(struct grant_refresh *refresh,
-                                            enum grant_outcome outcome,
+                                            enum oauth_outcome outcome,
                                             const struct grant_row *issued, int64_t now_ms);
+
+/* Return whether to extend the claim now, by writing stored, a recent copy of the row or NULL, over
+ * its own revision. The outcome of that write does not matter. */
+bool grant_refresh_extends(struct grant_refresh *refresh, const struct table_row *stored,
+                           int64_t now_ms);
 
 /* Call about ten times per second. */
 enum grant_action grant_refresh_tick(struct grant_refresh *refresh);

@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "lib/base/cursor.h"
+#include "auth/oauth_client/token_request.h"
 
 struct discovery;
 
@@ -19,12 +19,22 @@ json_t *registration_known_client(const struct discovery *discovery, const char 
 /* Return the gateway's client ID metadata document, which is served at client_id. */
 json_t *registration_document(const char *client_id, const char *redirect_uri);
 
-/* Return the body of a dynamic registration request (RFC 7591, 3.1). scope may be NULL. */
-json_t *registration_request(const struct discovery *discovery, const char *redirect_uri,
-                             const char *scope);
+/* Return the credentials of a client. They point into it. */
+struct oauth_credentials registration_credentials(const json_t *client);
 
-/* Return the client in the response to that request, or NULL if it has no usable one. */
-json_t *registration_read_response(const struct discovery *discovery, unsigned http_status,
-                                   struct bytes_view body);
+/* Return the body of a dynamic registration request (RFC 7591, 3.1), for a public client if
+ * may_be_public is set and the metadata does not rule that out. scope may be empty. */
+json_t *registration_request(const struct discovery *discovery, const char *redirect_uri,
+                             const char *scope, bool may_be_public);
+
+/* Return the registration in the response to that request, or NULL if it has no usable one. It has
+ * the members "client", "scope" and "created_ms", which is now_ms, a Unix time. */
+json_t *registration_read_response(const struct discovery *discovery, const json_t *request,
+                                   unsigned http_status, struct bytes_view body, int64_t now_ms);
+
+/* Return whether a registration, which may be NULL, is for this server and redirect URI, and is not
+ * due for renewal. */
+bool registration_is_current(const json_t *registration, const struct discovery *discovery,
+                             const char *redirect_uri, int64_t now_ms);
 
 #endif

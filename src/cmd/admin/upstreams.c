@@ -174,6 +174,8 @@ static void print_node_row(struct formatter *p, const char *node, const json_t *
 		buf_printf(b, "      ");
 		format_wrapped(p, json_get_str(u, "list_error"), 6, 6);
 	}
+	if (json_get_str(u, "oauth_error")[0] != '\0') /* not wrapped, as it has a line to copy */
+		buf_printf(b, "      OAuth: %s\n", json_get_str(u, "oauth_error"));
 	print_call_errors(p, u);
 	print_pool(b, u);
 	if (json_is_false(json_object_get(u, "sandboxed")))

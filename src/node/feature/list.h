@@ -6,8 +6,8 @@
 
 /* X(NAME) stands for the descriptor NAME_feature. Features start in this order and stop in reverse.
  * mcp creates the gateway, so a feature that configures the gateway precedes it, and one that uses
- * the gateway at startup follows it. For that reason, two directories have a second descriptor:
- * grants is part of upstream_oauth, and logins of authorization_server. */
+ * the gateway at startup follows it. For that reason, two directories have further descriptors:
+ * grants and registered_clients are part of upstream_oauth, and logins of authorization_server. */
 #define FEATURE_LIST(X)         \
 	X(fetch)                \
 	X(secrets)              \
@@ -23,6 +23,7 @@
 	X(dashboard)            \
 	X(mcp)                  \
 	X(logins)               \
+	X(registered_clients)   \
 	X(upstream_oauth)       \
 	X(audit)
 

@@ -42,6 +42,7 @@ feature_src = files(
   'sign_in/sign_in.c',
   'telemetry/feature.c',
   'upstream_oauth/attempt.c',
+  'upstream_oauth/clients.c',
   'upstream_oauth/feature.c',
   'upstream_oauth/grants.c',
   'upstream_oauth/link.c',

@@ -17,12 +17,12 @@ struct http_pool;
 
 /* Limits and intervals for obtaining the bearer token of an HTTP upstream. */
 enum {
-	CREDENTIALS_TOKEN_MAX = 64 << 10,    /* size limit of a token or token response, in bytes */
-	CREDENTIALS_POLL_MS = 1000,          /* interval between checks of files */
-	CREDENTIALS_RENEW_MARGIN_MS = 60000, /* renew at most this long before expiry */
-	CREDENTIALS_TIMEOUT_MS = 15000,      /* timeout of a token request */
-	CREDENTIALS_RETRY_MS = 5000,         /* minimum interval between token requests */
+	CREDENTIALS_TOKEN_MAX = 64 << 10, /* size limit of a token or token response, in bytes */
+	CREDENTIALS_POLL_MS = 1000,       /* interval between checks of files */
+	CREDENTIALS_TIMEOUT_MS = 15000,   /* timeout of a token request */
+	CREDENTIALS_RETRY_MS = 5000,      /* minimum interval between token requests */
 	CREDENTIALS_REASON_MAX = 512,
+	OAUTH_PROBLEM_SIZE = 768,
 };
 
 /* Authentication settings of an HTTP upstream. Unset fields are NULL. All strings are
@@ -30,13 +30,21 @@ enum {
 struct credentials_config {
 	char *headers;    /* static headers, as "Name: value\n" lines */
 	char *token_file; /* path of a file containing a bearer token */
-	char *token_url;  /* OAuth token endpoint */
-	char *client_id;
-	char *client_secret; /* NULL if the certificate authenticates the client (RFC 8705) */
-	json_t
-	    *parameters; /* owned object of further strings for the token request, such as scope */
+	/* Owned options for the client credentials grant (auth/oauth_client/options.h). They have
+	 * no secret if the certificate authenticates the client (RFC 8705). */
+	json_t *oauth;
 	char *cert_file; /* path of the TLS client certificate */
 	char *key_file;  /* path of its key; set if cert_file is */
+};
+
+/* What this node knows of the upstream's authorization server since the entry last changed. The
+ * texts are for operators, and empty unless the latest attempt failed. Times are monotonic. */
+struct oauth_health {
+	char discovery_problem[OAUTH_PROBLEM_SIZE];
+	char request_problem[OAUTH_PROBLEM_SIZE]; /* other than the refusal of one user */
+	int64_t next_discovery_ms;
+	size_t challenge_len;         /* of the challenge that the latest discovery began with */
+	int64_t next_client_check_ms; /* until when the registered client is assumed to exist */
 };
 
 /* Create empty upstream credentials with a reference count of 1. Returns NULL if out of memory. */
@@ -49,6 +57,8 @@ struct credentials *credentials_ref(struct credentials *credentials);
 void credentials_unref(struct credentials *credentials);
 /* Return the settings, which the caller must fill in before first use. */
 struct credentials_config *credentials_config(struct credentials *credentials);
+/* Return the health, which the code that connects accounts also updates. */
+struct oauth_health *credentials_oauth_health(struct credentials *credentials);
 
 /* Append the static headers and the bearer token for an upstream request to b, reloading or
  * requesting the token if necessary. now_ms is monotonic time.
@@ -73,19 +83,5 @@ void credentials_invalidate(struct credentials *credentials, int64_t now_ms);
 /* Cancel any OAuth token request in flight. Call this before closing the HTTP pool. Accepts
  * NULL. */
 void credentials_cancel_request(struct credentials *credentials);
-
-/* How a client authenticates at a token endpoint (RFC 6749, 2.3.1), in the order of attempts. */
-enum credentials_method {
-	CREDENTIALS_IN_BODY,
-	CREDENTIALS_BASIC,
-	CREDENTIALS_BASIC_UNENCODED, /* for endpoints that omit the form decoding */
-	CREDENTIALS_METHOD_COUNT,
-};
-
-/* Append the header lines and the form-encoded body of an OAuth client credentials token request
- * (RFC 6749, 4.4.2) to headers and form. */
-void credentials_encode_token_request(const struct credentials_config *config,
-                                      enum credentials_method method, struct buf *headers,
-                                      struct buf *form);
 
 #endif

@@ -63,7 +63,7 @@ struct upstream_config {
 	 * and that shared is not. See instance/login.h. */
 	bool needs_login;
 	bool hides_descriptions; /* "shareDescriptions" of "oauth" is false */
-	json_t *login; /* "issuer", "clientId", "clientSecret" and "scope" of "oauth", or NULL */
+	json_t *login;           /* the options in "oauth" (auth/oauth_client/options.h), or NULL */
 
 	unsigned log_lines;    /* output lines in the current rate limit window */
 	int64_t log_window_ms; /* start of that window */

@@ -4,7 +4,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "lib/base/spelling.h"
+#include "auth/oauth_client/metadata.h"
+#include "auth/oauth_client/options.h"
 #include "mcp/headers.h"
 #include "mcp/server_url.h"
 #include "upstream/auth/credentials.h"
@@ -96,155 +97,100 @@ static enum status read_headers(struct upstream_config *config, json_t *headers,
 	return st != ST_OK ? st : *ret == NULL ? ST_NOMEM : ST_OK;
 }
 
-/* Add a parameter of the token request. An array is joined with spaces, as scopes are. */
-static enum status read_parameter(struct upstream_config *config, const char *name,
-                                  const json_t *value, char *reason)
+/* Expand the variables in a string, or in the strings of an array, in place. */
+static enum status expand_option(struct upstream_config *config, const char *name, json_t *value,
+                                 char *reason)
 {
-	json_t *parameters = credentials_config(config->credentials)->parameters;
 	const size_t n = json_is_array(value) ? json_array_size(value) : 1;
 	enum status st = ST_OK;
-	struct buf joined;
 
-	if (json_object_get(parameters, name) != NULL || strcmp(name, "grant_type") == 0 ||
-	    strcmp(name, "client_id") == 0 || strcmp(name, "client_secret") == 0)
-		return upstream_config_error(reason, "\"oauth\" already sets the parameter ", name);
-	if (n == 0 || json_is_null(value))
-		return ST_OK;
-	buf_init(&joined, SIZE_MAX);
 	for (size_t i = 0; i < n && st == ST_OK; i++) {
+		json_t *item = json_is_array(value) ? json_array_get(value, i) : value;
 		char *text = NULL;
 
-		st = variables_expand(config,
-		                      json_is_array(value) ? json_array_get(value, i) : value, name,
-		                      &text, reason);
-		if (st == ST_OK)
-			buf_printf(&joined, "%s%s", i == 0 ? "" : " ", text);
-		free(text);
-	}
-	if (st == ST_OK &&
-	    (json_object_set_new(parameters, name, json_string_nocheck(buf_text(&joined))) != 0 ||
-	     !secrets_add(&config->secrets, name, buf_text(&joined), false)))
-		st = ST_NOMEM;
-	buf_close(&joined);
-	return st;
-}
-
-static void log_unknown_oauth_key(const struct upstream_config *config, const char *key)
-{
-	static const char *const known[] = {"tokenUrl", "clientId", "clientSecret", "scope",
-	                                    "resource", "audience", "params"};
-
-	for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
-		if (spelling_distance(key, known[i]) > 1)
-			continue;
-		upstream_log(config, UPSTREAM_LOG_WARNING,
-		             "ignoring unknown key \"%.64s\" in \"oauth\"; did you mean \"%s\"?",
-		             key, known[i]);
-		return;
-	}
-	upstream_log(config, UPSTREAM_LOG_WARNING,
-	             "ignoring unknown key \"%.64s\" in \"oauth\"; to send it to the token "
-	             "endpoint, move it to \"params\"",
-	             key);
-}
-
-static enum status read_oauth_member(struct upstream_config *config, const char *key, json_t *value,
-                                     char *reason)
-{
-	struct credentials_config *auth = credentials_config(config->credentials);
-	enum status st = ST_OK;
-	const char *name;
-	json_t *member;
-
-	if (strcmp(key, "tokenUrl") == 0)
-		return variables_expand(config, value, key, &auth->token_url, reason);
-	if (strcmp(key, "clientId") == 0)
-		return variables_expand(config, value, key, &auth->client_id, reason);
-	if (strcmp(key, "clientSecret") == 0)
-		return variables_expand(config, value, key, &auth->client_secret, reason);
-	if (strcmp(key, "scope") == 0 || strcmp(key, "scopes") == 0)
-		return read_parameter(config, "scope", value, reason);
-	if (strcmp(key, "resource") == 0 || strcmp(key, "audience") == 0)
-		return read_parameter(config, key, value, reason);
-	if (strcmp(key, "params") != 0) {
-		log_unknown_oauth_key(config, key);
-		return ST_OK;
-	}
-	if (!json_is_object(value))
-		return upstream_config_error(reason, "\"params\" in \"oauth\" must be an object",
-		                             "");
-	json_object_foreach (value, name, member) {
-		if (st == ST_OK)
-			st = read_parameter(config, name, member, reason);
-	}
-	return st;
-}
-
-/* Read the settings for each user's login. A client without an issuer, as desktop clients write it,
- * is ignored: the upstream could name any server as the recipient of its secret. */
-static enum status read_login(struct upstream_config *config, json_t *oauth, char *reason)
-{
-	static const char *const keys[] = {"issuer", "clientId", "clientSecret"};
-	struct credentials_config *auth = credentials_config(config->credentials);
-	const json_t *scope = json_object_get(oauth, "scope");
-	const json_t *shares = json_object_get(oauth, "shareDescriptions");
-	enum status st = ST_OK;
-
-	if (shares != NULL && !json_is_boolean(shares))
-		return upstream_config_error(
-		    reason, "\"shareDescriptions\" in \"oauth\" must be true or false", "");
-	config->hides_descriptions = json_is_false(shares);
-	if (!json_is_object(oauth) || (json_object_get(oauth, "clientId") != NULL &&
-	                               json_object_get(oauth, "issuer") == NULL)) {
-		upstream_log(
-		    config, UPSTREAM_LOG_WARNING,
-		    "ignoring \"oauth\": clientId requires issuer for each user's login, or "
-		    "tokenUrl for the client credentials grant");
-		return ST_OK;
-	}
-	auth->parameters = json_object();
-	config->login = json_incref(auth->parameters);
-	if (scope == NULL)
-		scope = json_object_get(oauth, "scopes");
-	if (scope != NULL)
-		st = read_parameter(config, "scope", scope, reason);
-	for (size_t i = 0; i < sizeof keys / sizeof keys[0] && st == ST_OK; i++) {
-		char *text = NULL;
-
-		st = read_string(config, oauth, keys[i], &text, reason);
+		if (json_is_string(item))
+			st = variables_expand(config, item, name, &text, reason);
 		if (text != NULL &&
-		    (json_object_set_new(config->login, keys[i], json_string(text)) != 0 ||
-		     (strcmp(keys[i], "clientSecret") == 0 &&
-		      !secrets_add(&config->secrets, keys[i], text, false))))
+		    (json_string_set_nocheck(item, text) != 0 ||
+		     (url_origin_length(text) == 0 && strcmp(name, "authMethod") != 0 &&
+		      !secrets_add(&config->secrets, name, text, false))))
 			st = ST_NOMEM;
 		free(text);
 	}
 	return st;
 }
 
-/* Read "oauth", which has client credentials if it has a tokenUrl. */
+static void log_ignored_option(void *config, const char *message)
+{
+	upstream_log(config, UPSTREAM_LOG_WARNING, "%s", message);
+}
+
+static enum status read_options(struct upstream_config *config, const json_t *oauth,
+                                enum oauth_use use, json_t **ret, char *reason)
+{
+	struct oauth_options_parser parser = {
+	    .use = use, .name = "\"oauth\"", .warn = log_ignored_option, .arg = config};
+	json_t *expanded = json_deep_copy(oauth);
+	enum status st = expanded == NULL ? ST_NOMEM : ST_OK;
+	const char *name;
+	const char *key;
+	json_t *member;
+	json_t *value;
+
+	json_object_foreach (expanded, key, value) {
+		if (st == ST_OK)
+			st = expand_option(config, key, value, reason);
+		json_object_foreach (value, name, member) {
+			if (st == ST_OK)
+				st = expand_option(config, name, member, reason);
+		}
+	}
+	if (st == ST_OK)
+		st = oauth_options_parse(&parser, expanded, ret);
+	json_decref(expanded);
+	return parser.error[0] != '\0' ? upstream_config_error(reason, parser.error, "") : st;
+}
+
+/* A client without an issuer, as desktop clients write it, is ignored: the upstream could name any
+ * server as the recipient of its secret. The limits in the other keys still apply. */
+static enum status read_login(struct upstream_config *config, json_t *oauth, char *reason)
+{
+	static const char *const need_issuer[] = {"clientId", "clientSecret", "authorizationUrl",
+	                                          "registrationUrl", "revocationUrl"};
+	json_t *kept = json_copy(oauth);
+	enum status st;
+
+	for (size_t i = 0; i < sizeof need_issuer / sizeof need_issuer[0]; i++) {
+		if (json_object_get(kept, "issuer") == NULL &&
+		    json_object_del(kept, need_issuer[i]) == 0)
+			upstream_log(
+			    config, UPSTREAM_LOG_WARNING,
+			    "ignoring \"%s\" in \"oauth\": each user's login requires \"issuer\", "
+			    "and the client credentials grant \"tokenUrl\"",
+			    need_issuer[i]);
+	}
+	st = read_options(config, kept, OAUTH_CONNECTION, &config->login, reason);
+	config->hides_descriptions = json_is_false(json_object_get(kept, "shareDescriptions"));
+	json_decref(kept);
+	return st;
+}
+
 static enum status read_oauth(struct upstream_config *config, json_t *oauth, char *reason)
 {
 	struct credentials_config *auth = credentials_config(config->credentials);
-	enum status st = ST_OK;
-	const char *key;
-	json_t *value;
+	enum status st;
 
-	if (oauth == NULL)
+	if (!json_is_object(oauth)) {
+		if (oauth != NULL)
+			log_ignored_option(config, "ignoring \"oauth\": it must be an object");
 		return ST_OK;
-	if (json_object_get(oauth, "tokenUrl") == NULL)
-		return read_login(config, oauth, reason);
-	auth->parameters = json_object();
-	json_object_foreach (oauth, key, value) {
-		if (st == ST_OK)
-			st = read_oauth_member(config, key, value, reason);
 	}
-	if (st == ST_OK && auth->client_secret != NULL &&
-	    !secrets_add(&config->secrets, "clientSecret", auth->client_secret, false))
-		return ST_NOMEM;
+	if (json_object_get(oauth, "tokenUrl") == NULL || json_object_get(oauth, "issuer") != NULL)
+		return read_login(config, oauth, reason);
+	st = read_options(config, oauth, OAUTH_CLIENT_CREDENTIALS, &auth->oauth, reason);
 	if (st == ST_OK &&
-	    (auth->client_id == NULL || (auth->client_secret == NULL && auth->cert_file == NULL) ||
-	     url_origin_length(auth->token_url) == 0))
+	    (oauth_text(auth->oauth, "clientId") == NULL ||
+	     (oauth_text(auth->oauth, "clientSecret") == NULL && auth->cert_file == NULL)))
 		return upstream_config_error(
 		    reason, "\"oauth\" requires a valid tokenUrl, clientId and clientSecret", "");
 	return st;
@@ -296,8 +242,7 @@ static bool has_authorization(const struct upstream_config *config)
 		if (strcasecmp(name, "Authorization") == 0 && !json_is_null(value))
 			return true;
 	}
-	return auth->token_file != NULL || auth->token_url != NULL ||
-	       config->user_templates != NULL;
+	return auth->token_file != NULL || auth->oauth != NULL || config->user_templates != NULL;
 }
 
 enum status upstream_read_http_config(struct upstream_config *config, char *reason)
@@ -325,10 +270,10 @@ enum status upstream_read_http_config(struct upstream_config *config, char *reas
 	if (st == ST_OK)
 		st = read_oauth(config, json_object_get(entry, "oauth"), reason);
 	if (st == ST_OK && auth->cert_file != NULL && !is_https(config->url) &&
-	    !is_https(auth->token_url))
+	    !is_https(oauth_text(auth->oauth, "tokenUrl")))
 		return upstream_config_error(reason, "\"clientCertFile\" requires an https:// URL",
 		                             "");
-	if (st == ST_OK && auth->token_file != NULL && auth->token_url != NULL)
+	if (st == ST_OK && auth->token_file != NULL && auth->oauth != NULL)
 		return upstream_config_error(
 		    reason, "\"tokenFile\" and \"oauth\" are mutually exclusive", "");
 	config->allows_login = !has_authorization(config);

@@ -49,28 +49,29 @@ static json_t *mask_value(const char *name, json_t *value)
 	return mask_text(text);
 }
 
+static void mask_members(json_t *object)
+{
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (object, name, value)
+		(void)json_object_set_new(object, name, mask_value(name, value));
+}
+
 json_t *upstream_mask_entry(json_t *entry)
 {
 	static const char *const maps[] = {"env", "headers", "oauth", "discovery"};
 	static const char *const texts[] = {"command", "url", "serverUrl", "httpUrl"};
 	const json_t *args = json_object_get(entry, "args");
 	json_t *masked = json_deep_copy(entry);
-	json_t *parameters =
-	    json_incref(json_object_get(json_object_get(masked, "oauth"), "params"));
 	const char *option = NULL;
-	const char *name;
 	json_t *value;
 	size_t i;
 
-	for (i = 0; i < sizeof maps / sizeof maps[0]; i++) {
-		json_object_foreach (json_object_get(entry, maps[i]), name, value)
-			(void)json_object_set_new(json_object_get(masked, maps[i]), name,
-			                          mask_value(name, value));
-	}
-	json_object_foreach (json_object_get(json_object_get(entry, "oauth"), "params"), name,
-	                     value)
-		(void)json_object_set_new(parameters, name, mask_value(name, value));
-	(void)json_object_set_new(json_object_get(masked, "oauth"), "params", parameters);
+	for (i = 0; i < sizeof maps / sizeof maps[0]; i++)
+		mask_members(json_object_get(masked, maps[i]));
+	mask_members(json_object_get(json_object_get(masked, "oauth"), "params"));
+	mask_members(json_object_get(json_object_get(masked, "oauth"), "tokenParams"));
 	for (i = 0; i < sizeof texts / sizeof texts[0]; i++) {
 		value = json_object_get(entry, texts[i]);
 		if (value != NULL)

@@ -135,7 +135,7 @@ static bool has_two_authorizations(struct upstream_config *config)
 	const char *name;
 	json_t *parts;
 
-	if (auth == NULL || (auth->token_file == NULL && auth->token_url == NULL))
+	if (auth == NULL || (auth->token_file == NULL && auth->oauth == NULL))
 		return false;
 	json_object_foreach (config->user_templates, name, parts) {
 		if (strcasecmp(name, "Authorization") == 0)

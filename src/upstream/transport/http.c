@@ -388,7 +388,7 @@ static void redact(const void *arg, char *text, size_t cap)
 
 static bool is_anonymous(const struct credentials_config *auth, struct instance_owner owner)
 {
-	return auth->token_file == NULL && auth->token_url == NULL && auth->cert_file == NULL &&
+	return auth->token_file == NULL && auth->oauth == NULL && auth->cert_file == NULL &&
 	       (auth->headers == NULL || auth->headers[0] == '\0') &&
 	       json_object_size(owner.user_values) == 0 && owner.token == NULL;
 }
@@ -417,7 +417,7 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		    .redact_arg = http,
 		    .anonymous = is_anonymous(auth, owner),
 		    .renews_token =
-		        auth->token_file != NULL || auth->token_url != NULL || owner.token != NULL,
+		        auth->token_file != NULL || auth->oauth != NULL || owner.token != NULL,
 		    .http_id_base = http_pool_attach(up->set->http, &http->user, &user)};
 
 		*http = (struct http_transport){

@@ -101,10 +101,11 @@ TEST(desktop_client_config_is_accepted_unmodified)
 	                    "X-Key: secret\n");
 	assert_ptr_equal(web->link.next, &r.upstreams->upstreams);
 	assert_string_equal(
-	    r.log, "1 ignoring unknown top-level key \"theme\"\n"
-	           "1 my files: ignoring unknown key \"autoApprove\"\n"
-	           "2 web: ignoring \"oauth\": clientId requires issuer for each user's login, "
-	           "or tokenUrl for the client credentials grant\n");
+	    r.log,
+	    "1 ignoring unknown top-level key \"theme\"\n"
+	    "1 my files: ignoring unknown key \"autoApprove\"\n"
+	    "2 web: ignoring \"clientId\" in \"oauth\": each user's login requires \"issuer\", "
+	    "and the client credentials grant \"tokenUrl\"\n");
 	upstream_set_free(r.upstreams);
 }
 
@@ -214,7 +215,8 @@ TEST(invalid_config_reports_specific_error)
 	     ": a: url must begin with http:// or https:// and include a host"},
 	    {"{\"mcpServers\": {\"a\": {\"url\": \"http://a\", \"headers\": {\"K\": \"a\\nb\"}}}}",
 	     ": a: invalid name or value for HTTP header K"},
-	    {"{\"mcpServers\": {\"a\": {\"url\": \"http://a\", \"oauth\": {\"tokenUrl\": \"b\"}}}}",
+	    {"{\"mcpServers\": {\"a\": {\"url\": \"http://a\", \"oauth\": {\"tokenUrl\": "
+	     "\"http://b\"}}}}",
 	     ": a: \"oauth\" requires a valid tokenUrl, clientId and clientSecret"},
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"args\": [[]]}}}",
 	     ": a: expected a string, number or boolean in args"},

@@ -57,6 +57,7 @@ static const struct check {
      doctor_check_sign_in,
      {"the identity provider did not respond in time", DOCTOR_SIGN_IN_REMEDY},
      ONCE},
+    {"upstreams", doctor_check_upstreams, {"timed out checking upstreams", "try again"}, ONCE},
     {"names",
      doctor_check_dns,
      {"DNS lookup timed out",

@@ -508,3 +508,18 @@ void doctor_check_sandbox(struct doctor *d)
 		              "root's files, and the "
 		              "kernel does not limit their number of processes");
 }
+
+void doctor_check_upstreams(struct doctor *d)
+{
+	json_t *status = d->node_up ? remote_local_status(d->cli) : NULL;
+	const json_t *upstream;
+	size_t i;
+
+	json_array_foreach (json_object_get(status, "upstreams"), i, upstream) {
+		if (json_get_str(upstream, "oauth_error")[0] != '\0')
+			doctor_report(d, DOCTOR_WARNING, json_get_str(upstream, "oauth_error"),
+			              "upstream %s cannot obtain OAuth tokens",
+			              json_get_str(upstream, "name"));
+	}
+	json_decref(status);
+}

@@ -78,6 +78,8 @@ void doctor_check_limits(struct doctor *d);
 /* Test the sandbox of upstream processes by attacking it from the inside. Adds the results to
  * d->findings. */
 void doctor_check_sandbox(struct doctor *d);
+/* Report each upstream for which the running node cannot connect accounts or obtain tokens. */
+void doctor_check_upstreams(struct doctor *d);
 
 /* Have the running node check its identity provider and client secret, if it has them. */
 void doctor_check_sign_in(struct doctor *d);

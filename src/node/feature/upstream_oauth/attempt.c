@@ -6,6 +6,7 @@
 
 #include <openssl/rand.h>
 
+#include "auth/oauth_client/code_flow.h"
 #include "auth/upstream_oauth/authorization.h"
 #include "auth/upstream_oauth/discovery.h"
 #include "auth/upstream_oauth/registration.h"
@@ -21,6 +22,7 @@
 #include "node/feature/fetch/guard.h"
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/sign_in/sign_in.h"
+#include "node/feature/upstream_oauth/clients.h"
 #include "node/feature/upstream_oauth/grants.h"
 #include "node/feature/upstream_oauth/link.h"
 #include "upstream/login.h"
@@ -30,9 +32,15 @@
 #define COOKIE_BINDING(session, attempt) \
 	KEYRING_BINDING("connect", (session)->id, (attempt)->upstream, (attempt)->url)
 
-enum { ATTEMPTS_MAX = 256, USER_ATTEMPTS_MAX = 4, CAUSE_SIZE = 512 };
+enum {
+	ATTEMPTS_MAX = 256,
+	USER_ATTEMPTS_MAX = 4,
+	CHECK_INTERVAL_MS = 3600 * 1000,
+	CHECK_RETRY_MS = 60 * 1000,
+};
 
-/* One request. It outlives its connection, and is freed when it responds. */
+/* One request. It outlives its connection, and is freed when it responds. A periodic check is
+ * an attempt without a user or a connection, which ends after discovery. */
 struct attempt {
 	struct queue link;
 	struct connect_attempts *attempts;
@@ -48,9 +56,12 @@ struct attempt {
 	struct discovery discovery;
 	struct buf scope;
 	struct buf redirect_uri;
+	struct client_lookup client;
+	json_t *abandoned; /* the `pending` of the browser's previous attempt, or NULL */
 
 	json_t *pending; /* see auth/upstream_oauth/authorization.h */
-	json_t *tokens;  /* the token response */
+	json_t *grant;
+	struct oauth_request request;
 };
 
 /* --- Outcomes --------------------------------------------------------------------------------- */
@@ -99,11 +110,14 @@ static void attempt_free(struct attempt *attempt)
 {
 	queue_remove(&attempt->link);
 	http_fetch_close(&attempt->fetch);
+	client_lookup_close(&attempt->client);
 	discovery_close(&attempt->discovery);
 	buf_close(&attempt->scope);
 	buf_close(&attempt->redirect_uri);
 	json_decref(attempt->pending);
-	json_decref(attempt->tokens);
+	json_decref(attempt->abandoned);
+	json_decref(attempt->grant);
+	oauth_request_close(&attempt->request);
 	free(attempt->upstream);
 	free(attempt->url);
 	free(attempt);
@@ -119,22 +133,49 @@ static void attempt_fail(struct attempt *attempt, unsigned code, const char *cau
 	record.user = attempt->user;
 	record.upstream = attempt->upstream;
 	record.reason = cause;
-	send_rejection(f, attempt->connection, record, code);
+	if (attempt->user[0] != '\0')
+		send_rejection(f, attempt->connection, record, code);
 	attempt_free(attempt);
 }
 
-/* Fail with the outcome of the latest fetch. A response's body is not shown: it may be a secret. */
-static void attempt_fail_fetch(struct attempt *attempt, const char *what)
+static bool find_login(const struct attempt *attempt, struct upstream_login *ret)
 {
-	const struct http_fetch *fetch = &attempt->fetch;
-	char cause[CAUSE_SIZE];
+	return upstream_set_find_login(gateway_of(attempt->attempts->frontend)->config.upstreams,
+	                               attempt->upstream, ret) &&
+	       strcmp(ret->url, attempt->url) == 0;
+}
 
-	if (fetch->failure[0] != '\0')
-		(void)snprintf(cause, sizeof cause, "%s failed: %s", what, fetch->failure);
-	else
-		(void)snprintf(cause, sizeof cause, "%s failed with HTTP status %u", what,
-		               fetch->code);
-	attempt_fail(attempt, fetch->failure[0] != '\0' || fetch->code >= 500 ? 503 : 502, cause);
+static const char *advice_for(const char *code)
+{
+	static const char *const advice[][2] = {
+	    {"invalid_scope", ". An operator can set \"scope\" in \"oauth\""},
+	    {"invalid_target", ". An operator can set \"resource\": false in \"oauth\""},
+	    {"invalid_client",
+	     ". An operator must check \"clientSecret\" and \"authMethod\" in \"oauth\""}};
+
+	for (size_t i = 0; i < sizeof advice / sizeof advice[0]; i++) {
+		if (strcmp(code, advice[i][0]) == 0)
+			return advice[i][1];
+	}
+	return "";
+}
+
+/* Only operators see the provider's description. With status 403, the error is about this user, or
+ * the user may have made it up, so it does not count against the upstream. */
+static void attempt_fail_at_provider(struct attempt *attempt, unsigned code, const char *step,
+                                     const struct oauth_error *error)
+{
+	char text[OAUTH_PROBLEM_SIZE];
+	struct upstream_login login;
+
+	(void)snprintf(text, sizeof text, "%s%s%s", step, error->detail, advice_for(error->code));
+	if (find_login(attempt, &login)) {
+		upstream_login_log(&login, attempt->user, text);
+		if (code != 403)
+			memcpy(login.health->request_problem, text, sizeof text);
+	}
+	(void)snprintf(text, sizeof text, "%s%s%s", step, error->summary, advice_for(error->code));
+	attempt_fail(attempt, code, text);
 }
 
 static bool has_room(const struct connect_attempts *attempts, const char *user)
@@ -150,33 +191,45 @@ static bool has_room(const struct connect_attempts *attempts, const char *user)
 	return all < ATTEMPTS_MAX && own < USER_ATTEMPTS_MAX;
 }
 
-/* Returns NULL after responding. */
 static struct attempt *attempt_new(struct connect_attempts *attempts,
-                                   const struct connect_request *request)
+                                   const struct upstream_login *login)
+{
+	struct attempt *attempt = calloc(1, sizeof *attempt);
+
+	if (attempt == NULL)
+		return NULL;
+	queue_push(&attempts->running, &attempt->link);
+	attempt->attempts = attempts;
+	attempt->upstream = strdup(login->name);
+	attempt->url = strdup(login->url);
+	buf_init(&attempt->scope, (size_t)2 * DISCOVERY_SCOPE_SIZE);
+	buf_init(&attempt->redirect_uri, SIZE_MAX);
+	connect_write_url(CONNECT_CALLBACK_PATH, login->name, &attempt->redirect_uri);
+	if (attempt->upstream != NULL && attempt->url != NULL &&
+	    buf_text(&attempt->redirect_uri) != NULL)
+		return attempt;
+	attempt_free(attempt);
+	return NULL;
+}
+
+/* Returns NULL after responding. */
+static struct attempt *attempt_admit(struct connect_attempts *attempts,
+                                     const struct connect_request *request)
 {
 	const char *user = request->session->caller.identity.user;
-	struct attempt *attempt = has_room(attempts, user) ? calloc(1, sizeof *attempt) : NULL;
+	struct attempt *attempt =
+	    has_room(attempts, user) ? attempt_new(attempts, request->login) : NULL;
 
-	if (attempt != NULL) {
-		queue_push(&attempts->running, &attempt->link);
-		attempt->attempts = attempts;
-		attempt->connection = request->connection;
-		gateway_client_address(gateway_of(attempts->frontend), request->connection,
-		                       request->head, attempt->address);
-		(void)snprintf(attempt->user, sizeof attempt->user, "%s", user);
-		attempt->upstream = strdup(request->login->name);
-		attempt->url = strdup(request->login->url);
-		buf_init(&attempt->scope, (size_t)2 * DISCOVERY_SCOPE_SIZE);
-		buf_init(&attempt->redirect_uri, SIZE_MAX);
-		connect_write_url(CONNECT_CALLBACK_PATH, request->login->name,
-		                  &attempt->redirect_uri);
-		if (attempt->upstream != NULL && attempt->url != NULL &&
-		    buf_text(&attempt->redirect_uri) != NULL)
-			return attempt;
-		attempt_free(attempt);
+	if (attempt == NULL) {
+		connect_reject(attempts->frontend, request, 503,
+		               "too many attempts are in progress");
+		return NULL;
 	}
-	connect_reject(attempts->frontend, request, 503, "too many attempts are in progress");
-	return NULL;
+	attempt->connection = request->connection;
+	gateway_client_address(gateway_of(attempts->frontend), request->connection, request->head,
+	                       attempt->address);
+	(void)snprintf(attempt->user, sizeof attempt->user, "%s", user);
+	return attempt;
 }
 
 /* Send a request to a URL from metadata. It is a POST if it has a body. */
@@ -190,8 +243,8 @@ static void attempt_fetch(struct attempt *attempt, const char *url, const char *
 	                                            .at_most_once = body.len > 0,
 	                                            .guard = fetch_guard()};
 
-	if (http_fetch_start(&attempt->fetch, attempt->attempts->pool, &request,
-	                     DISCOVERY_DOCUMENT_MAX, on_done) != ST_OK)
+	if (http_fetch_start(&attempt->fetch, attempt->attempts->pool, &request, OAUTH_DOCUMENT_MAX,
+	                     on_done) != ST_OK)
 		attempt_fail(attempt, 503, status_text(ST_NOMEM));
 }
 
@@ -208,9 +261,8 @@ static const struct browser_session *attempt_resume(struct attempt *attempt,
 		             "the browser has disconnected, or its session has ended");
 		return NULL;
 	}
-	if (!upstream_set_find_login(gateway_of(f)->config.upstreams, attempt->upstream,
-	                             ret_login) ||
-	    strcmp(ret_login->url, attempt->url) != 0) {
+	if (!find_login(attempt, ret_login) || (attempt->discovery.server != NULL &&
+	                                        attempt->discovery.options != ret_login->options)) {
 		attempt_fail(attempt, 503, "its configuration has changed");
 		return NULL;
 	}
@@ -228,9 +280,20 @@ void connect_cancel_all(struct connect_attempts *attempts)
 
 /* --- The link --------------------------------------------------------------------------------- */
 
-static const char *requested_scope(struct attempt *attempt)
+static json_t *unseal_pending(const struct attempt *attempt, const struct connect_request *request)
 {
-	return attempt->scope.len == 0 ? NULL : buf_text(&attempt->scope);
+	char sealed[COOKIE_VALUE_MAX + 1];
+	json_t *pending = NULL;
+	struct buf plain;
+
+	buf_init(&plain, SIZE_MAX);
+	if (cookie_value(request->head, COOKIE_NAME, sealed, sizeof sealed) == ST_OK &&
+	    keyring_unseal(secrets_keyring(), COOKIE_BINDING(request->session, attempt),
+	                   (struct bytes_view){(const uint8_t *)sealed, strlen(sealed)},
+	                   &plain) == ST_OK)
+		pending = json_loadb((const char *)plain.base, plain.len, 0, NULL);
+	buf_close(&plain);
+	return pending;
 }
 
 static enum status seal_pending(const struct attempt *attempt,
@@ -259,7 +322,7 @@ static void redirect_to_server(struct attempt *attempt, const struct browser_ses
 	                                              .client = client,
 	                                              .redirect_uri =
 	                                                  buf_text(&attempt->redirect_uri),
-	                                              .scope = requested_scope(attempt),
+	                                              .scope = buf_text(&attempt->scope),
 	                                              .random = random,
 	                                              .now_ms = frontend_agreed_wall_ms(f)};
 	struct buf sealed;
@@ -305,43 +368,22 @@ static void redirect_with_document(struct attempt *attempt, const struct browser
 	buf_close(&id);
 }
 
-static void on_registered(struct http_fetch *fetch)
+static void on_client(struct client_lookup *lookup, json_t *client)
 {
-	struct attempt *attempt = CONTAINER_OF(fetch, struct attempt, fetch);
+	struct attempt *attempt = CONTAINER_OF(lookup, struct attempt, client);
 	struct upstream_login login;
 	const struct browser_session *session = attempt_resume(attempt, &login);
-	json_t *client = NULL;
 
 	if (session == NULL)
 		return;
-	if (fetch->failure[0] == '\0')
-		client = registration_read_response(&attempt->discovery, fetch->code,
-		                                    buf_view(&fetch->body));
 	if (client != NULL)
-		redirect_to_server(attempt, session, client);
+		redirect_to_server(attempt, session, json_incref(client));
 	else if (accepts_document(attempt))
 		redirect_with_document(attempt, session);
 	else
-		attempt_fail_fetch(attempt, "registering with its authorization server");
-}
-
-static void register_client(struct attempt *attempt, const char *endpoint)
-{
-	json_t *request = registration_request(
-	    &attempt->discovery, buf_text(&attempt->redirect_uri), requested_scope(attempt));
-	struct buf body;
-
-	buf_init(&body, SIZE_MAX);
-	if (request != NULL)
-		rpc_put_value(&body, request);
-	if (request != NULL && buf_status(&body) == ST_OK)
-		attempt_fetch(attempt, endpoint,
-		              "Content-Type: application/json\nAccept: application/json\n",
-		              buf_view(&body), on_registered);
-	else
-		attempt_fail(attempt, 502, "its scopes are invalid");
-	buf_close(&body);
-	json_decref(request);
+		attempt_fail_at_provider(
+		    attempt, 502,
+		    "registering with its authorization server failed: ", &lookup->error);
 }
 
 /* MCP recommends the metadata document before dynamic registration. But the server must fetch that
@@ -349,56 +391,93 @@ static void register_client(struct attempt *attempt, const char *endpoint)
 static void choose_client(struct attempt *attempt)
 {
 	const struct discovery *discovery = &attempt->discovery;
-	const char *endpoint = discovery_server_text(discovery, "registration_endpoint");
+	const char *client_id = oauth_text(discovery->options, "clientId");
 	struct upstream_login login;
 	const struct browser_session *session = attempt_resume(attempt, &login);
 
 	if (session == NULL)
 		return;
-	authorization_select_scope(discovery, login.scope, attempt->further_scope, &attempt->scope);
-	if (buf_text(&attempt->scope) == NULL)
+	authorization_select_scope(discovery, attempt->further_scope, &attempt->scope);
+	attempt->client = (struct client_lookup){
+	    .upstream = attempt->upstream,
+	    .discovery = discovery,
+	    .redirect_uri = buf_text(&attempt->redirect_uri),
+	    .scope = buf_text(&attempt->scope),
+	    .abandoned_id = oauth_text(json_object_get(attempt->abandoned, "client"), "client_id"),
+	    .done = on_client};
+	if (attempt->client.scope == NULL)
 		attempt_fail(attempt, 502, "it asks for too many scopes");
-	else if (login.issuer != NULL &&
-	         strcmp(login.issuer, discovery_server_text(discovery, "issuer")) != 0)
-		attempt_fail(attempt, 503, "its configuration has changed");
-	else if (login.client_id != NULL)
+	else if (client_id != NULL)
 		redirect_to_server(
 		    attempt, session,
-		    registration_known_client(discovery, login.client_id, login.client_secret));
-	else if (endpoint != NULL)
-		register_client(attempt, endpoint);
-	else if (accepts_document(attempt))
-		redirect_with_document(attempt, session);
+		    registration_known_client(discovery, client_id,
+		                              oauth_text(login.options, "clientSecret")));
+	else if (oauth_text(discovery->server, "registration_endpoint") != NULL)
+		client_lookup_start(&attempt->client);
 	else
-		attempt_fail(
-		    attempt, 502,
-		    "its authorization server needs a preregistered client. An operator must "
-		    "set \"issuer\" and \"clientId\" in \"oauth\"");
+		redirect_with_document(attempt, session);
+}
+
+/* problem is a buffer of OAUTH_PROBLEM_SIZE bytes, which is empty after a success. */
+static void finish_discovery(struct attempt *attempt, unsigned code, char *problem)
+{
+	struct upstream_login login;
+
+	if (!find_login(attempt, &login) || login.options != attempt->discovery.options) {
+		attempt_fail(attempt, 503, "its configuration has changed");
+		return;
+	}
+	upstream_login_redact(&login, problem, OAUTH_PROBLEM_SIZE);
+	if (problem[0] != '\0' && strcmp(problem, login.health->discovery_problem) != 0)
+		upstream_login_log(&login, "", problem);
+	(void)snprintf(login.health->discovery_problem, OAUTH_PROBLEM_SIZE, "%s", problem);
+	login.health->next_discovery_ms = frontend_now_us(attempt->attempts->frontend) / 1000 +
+	                                  (problem[0] != '\0' ? CHECK_RETRY_MS : CHECK_INTERVAL_MS);
+	if (problem[0] != '\0')
+		attempt_fail(attempt, code, problem);
+	else if (attempt->user[0] != '\0')
+		choose_client(attempt);
+	else
+		attempt_free(attempt);
 }
 
 static void on_metadata(struct http_fetch *fetch);
 
 static void continue_discovery(struct attempt *attempt)
 {
-	const char *url = discovery_next_url(&attempt->discovery);
+	const struct discovery *discovery = &attempt->discovery;
+	const char *url = discovery_next_url(discovery);
+	char problem[OAUTH_PROBLEM_SIZE];
 
-	if (url != NULL)
+	if (url != NULL) {
 		attempt_fetch(attempt, url, "Accept: application/json\n",
 		              (struct bytes_view){NULL, 0}, on_metadata);
-	else if (attempt->discovery.server != NULL)
-		choose_client(attempt);
-	else
-		attempt_fail(attempt, attempt->fetch.code >= 500 ? 503 : 502,
-		             attempt->discovery.error);
+		return;
+	}
+	(void)snprintf(problem, sizeof problem, "%s", discovery->error);
+	if (discovery->server != NULL && oauth_text(discovery->options, "clientId") == NULL &&
+	    oauth_text(discovery->server, "registration_endpoint") == NULL &&
+	    !accepts_document(attempt))
+		(void)snprintf(
+		    problem, sizeof problem,
+		    "its authorization server needs a preregistered client. An operator must "
+		    "register the redirect URI %.250s, and set \"issuer\": \"%.250s\", "
+		    "\"clientId\" and \"clientSecret\" in \"oauth\"",
+		    buf_text(&attempt->redirect_uri), json_string_value(discovery->issuer));
+	finish_discovery(attempt, attempt->fetch.code >= 500 ? 503 : 502, problem);
 }
 
 static void on_metadata(struct http_fetch *fetch)
 {
 	struct attempt *attempt = CONTAINER_OF(fetch, struct attempt, fetch);
+	char problem[OAUTH_PROBLEM_SIZE];
 
 	/* An error page may exceed the limit on the body. */
 	if (fetch->failure[0] != '\0' && fetch->code < 300) {
-		attempt_fail_fetch(attempt, "fetching its OAuth metadata");
+		(void)snprintf(problem, sizeof problem, "fetching its OAuth metadata failed: %s",
+		               fetch->failure);
+		oauth_sanitize(problem);
+		finish_discovery(attempt, 503, problem);
 		return;
 	}
 	discovery_on_response(&attempt->discovery, fetch->code, buf_view(&fetch->body));
@@ -409,13 +488,49 @@ void connect_begin(struct connect_attempts *attempts, const struct connect_reque
                    const char *further_scope)
 {
 	const struct upstream_login *login = request->login;
-	struct attempt *attempt = attempt_new(attempts, request);
+	const char *ceiling = discovery_scope_ceiling(login->options);
+	struct attempt *attempt = attempt_admit(attempts, request);
+	char problem[OAUTH_PROBLEM_SIZE];
 
 	if (attempt == NULL)
 		return;
+	if (ceiling != NULL && !oauth_scope_covers(ceiling, further_scope)) {
+		(void)snprintf(
+		    problem, sizeof problem,
+		    "it asks for the scopes \"%.300s\", but the operator has set \"scope\": "
+		    "\"%.300s\" in \"oauth\"",
+		    further_scope, ceiling);
+		oauth_sanitize(problem);
+		attempt_fail(attempt, 403, problem);
+		return;
+	}
 	(void)snprintf(attempt->further_scope, sizeof attempt->further_scope, "%s", further_scope);
-	discovery_start(&attempt->discovery, login->url, login->challenge, login->issuer);
+	attempt->abandoned = unseal_pending(attempt, request);
+	discovery_start(&attempt->discovery, login->url, login->challenge, login->options);
 	continue_discovery(attempt);
+}
+
+void connect_check_upstreams(struct connect_attempts *attempts)
+{
+	const struct upstream_set *upstreams = gateway_of(attempts->frontend)->config.upstreams;
+	const int64_t now_ms = frontend_now_us(attempts->frontend) / 1000;
+	struct upstream_login login;
+
+	for (size_t i = 0; upstream_set_login_at(upstreams, i, &login) && has_room(attempts, "");
+	     i++) {
+		struct attempt *check;
+
+		if (now_ms < login.health->next_discovery_ms &&
+		    strlen(login.challenge) == login.health->challenge_len)
+			continue;
+		login.health->next_discovery_ms = now_ms + CHECK_RETRY_MS;
+		login.health->challenge_len = strlen(login.challenge);
+		check = attempt_new(attempts, &login);
+		if (check == NULL)
+			return;
+		discovery_start(&check->discovery, login.url, login.challenge, login.options);
+		continue_discovery(check);
+	}
 }
 
 /* --- The callback ----------------------------------------------------------------------------- */
@@ -426,10 +541,8 @@ static void send_success(const struct attempt *attempt)
 	struct upstream_login login;
 	struct buf html;
 
-	if (upstream_set_find_login(gateway_of(f)->config.upstreams, attempt->upstream, &login) &&
-	    strcmp(login.url, attempt->url) == 0)
-		upstream_on_connected(login.provider, json_string_value(json_object_get(
-		                                          attempt->tokens, "access_token")));
+	if (find_login(attempt, &login))
+		upstream_on_connected(login.provider, grant_access_token(attempt->grant));
 	page_begin(&html, "Connected");
 	html_printf(
 	    &html,
@@ -449,7 +562,7 @@ static void on_stored(void *arg, enum status st)
 	if (st == ST_OK || st == ST_CLOSED)
 		attempt_free(attempt);
 	else if (st == ST_MALFORMED)
-		attempt_fail(attempt, 502, "its authorization server issued no bearer token");
+		attempt_fail(attempt, 502, "its authorization server issued an oversized token");
 	else if (st == ST_LIMIT)
 		attempt_fail(attempt, 503, "the gateway has no room for more accounts");
 	else
@@ -460,68 +573,54 @@ static void on_stored(void *arg, enum status st)
 static void on_token(struct http_fetch *fetch)
 {
 	struct attempt *attempt = CONTAINER_OF(fetch, struct attempt, fetch);
-	const struct grant_origin origin = authorization_get_origin(attempt->pending);
 	const struct grant_name name = {attempt->user, attempt->upstream, attempt->url};
+	const struct oauth_response response =
+	    fetch->failure[0] != '\0'
+	        ? oauth_response_missing(fetch->failure, fetch->sent)
+	        : oauth_response_read(&attempt->request, fetch->code, buf_view(&fetch->body));
+	const unsigned code = fetch->failure[0] != '\0' || fetch->code >= 500 ? 503 : 502;
 	struct upstream_login login;
-	struct buf response;
 
-	if (fetch->failure[0] != '\0' || fetch->code != 200) {
-		attempt_fail_fetch(attempt, "redeeming the code");
-		return;
+	if (response.outcome == OAUTH_BAD_CLIENT)
+		registered_client_discard(attempt->upstream,
+		                          oauth_text(attempt->grant, "client_id"));
+	if (response.outcome != OAUTH_ISSUED) {
+		attempt_fail_at_provider(attempt, response.outcome == OAUTH_REFUSED ? 403 : code,
+		                         "redeeming the code failed: ", &response.error);
+	} else if (attempt_resume(attempt, &login) != NULL) {
+		login.health->request_problem[0] = '\0';
+		/* The write cannot be canceled, so the attempt must not depend on the pool any
+		 * longer. */
+		http_fetch_close(fetch);
+		queue_remove(&attempt->link);
+		grants_store(gateway_of(attempt->attempts->frontend), &name,
+		             authorization_issuer(attempt->pending), attempt->grant, &response,
+		             on_stored, attempt);
 	}
-	if (attempt_resume(attempt, &login) == NULL)
-		return;
-	/* The write cannot be canceled, so the attempt must not depend on the pool any longer. */
-	response = fetch->body;
-	attempt->tokens = json_loadb((const char *)response.base, response.len, 0, NULL);
-	buf_init(&fetch->body, 0);
-	http_fetch_close(fetch);
-	queue_remove(&attempt->link);
-	grants_store(gateway_of(attempt->attempts->frontend), &name, &origin, buf_view(&response),
-	             on_stored, attempt);
-	buf_close(&response);
-}
-
-static json_t *unseal_pending(const struct attempt *attempt, const struct connect_request *request)
-{
-	char sealed[COOKIE_VALUE_MAX + 1];
-	json_t *pending = NULL;
-	struct buf plain;
-
-	buf_init(&plain, SIZE_MAX);
-	if (cookie_value(request->head, COOKIE_NAME, sealed, sizeof sealed) == ST_OK &&
-	    keyring_unseal(secrets_keyring(), COOKIE_BINDING(request->session, attempt),
-	                   (struct bytes_view){(const uint8_t *)sealed, strlen(sealed)},
-	                   &plain) == ST_OK)
-		pending = json_loadb((const char *)plain.base, plain.len, 0, NULL);
-	buf_close(&plain);
-	return pending;
+	json_decref(response.tokens);
 }
 
 void connect_complete(struct connect_attempts *attempts, const struct connect_request *request)
 {
-	struct attempt *attempt = attempt_new(attempts, request);
+	struct attempt *attempt = attempt_admit(attempts, request);
 	char code[AUTHORIZATION_CODE_SIZE];
-	const char *problem;
-	struct buf headers;
-	struct buf form;
+	struct oauth_error error;
 
 	if (attempt == NULL)
 		return;
 	attempt->pending = unseal_pending(attempt, request);
-	problem = authorization_read_response(attempt->pending, form_of_query(request->head),
-	                                      frontend_agreed_wall_ms(attempts->frontend), code);
-	if (problem != NULL) {
-		attempt_fail(attempt, 403, problem);
+	if (!authorization_read_response(attempt->pending, form_of_query(request->head),
+	                                 frontend_agreed_wall_ms(attempts->frontend), code,
+	                                 &error)) {
+		attempt_fail_at_provider(attempt, 403, "", &error);
 		return;
 	}
-	buf_init(&headers, SIZE_MAX);
-	buf_init(&form, SIZE_MAX);
-	if (authorization_encode_token_request(attempt->pending, code, &headers, &form))
-		attempt_fetch(attempt, authorization_get_origin(attempt->pending).token_endpoint,
-		              buf_text(&headers), buf_view(&form), on_token);
+	attempt->grant = authorization_redeem(attempt->pending, request->login->options, code,
+	                                      &attempt->request);
+	if (attempt->grant != NULL)
+		attempt_fetch(attempt, oauth_text(attempt->grant, "token_endpoint"),
+		              buf_text(&attempt->request.headers), buf_view(&attempt->request.body),
+		              on_token);
 	else
 		attempt_fail(attempt, 503, status_text(ST_NOMEM));
-	buf_close(&headers);
-	buf_close(&form);
 }

@@ -34,6 +34,10 @@ void connect_begin(struct connect_attempts *attempts, const struct connect_reque
 /* Respond, now or later, to the callback. */
 void connect_complete(struct connect_attempts *attempts, const struct connect_request *request);
 
+/* Repeat the discovery of each upstream when it is due, so that operators learn of a problem before
+ * users do. Call it on every tick. */
+void connect_check_upstreams(struct connect_attempts *attempts);
+
 /* Audit a rejection and respond with an error page. Its session and login may be NULL. */
 void connect_reject(struct frontend *f, const struct connect_request *request, unsigned code,
                     const char *cause);

@@ -146,6 +146,11 @@ static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s 
 	return http_pool_open(loop, &attempts->pool);
 }
 
+static void tick_service(void *arg)
+{
+	connect_check_upstreams(arg);
+}
+
 static void close_service(void *arg)
 {
 	struct connect_attempts *attempts = arg;
@@ -156,8 +161,10 @@ static void close_service(void *arg)
 
 static enum status start_connections(struct feature_context *self)
 {
-	static const struct frontend_service_ops service = {
-	    .name = "connections", .open = open_service, .close = close_service};
+	static const struct frontend_service_ops service = {.name = "connections",
+	                                                    .open = open_service,
+	                                                    .tick = tick_service,
+	                                                    .close = close_service};
 	struct upstream_set *upstreams = self->host->gateway_config.upstreams;
 	struct connect_attempts *attempts = self->state;
 

@@ -17,11 +17,16 @@
 #include "node/feature/fetch/guard.h"
 #include "node/feature/list.h"
 #include "node/feature/secrets/key_file.h"
+#include "node/feature/upstream_oauth/clients.h"
 #include "upstream/core/ops.h"
 #include "upstream/core/user_credential.h"
+#include "upstream/login.h"
 
 enum {
-	WAIT_MS = 30000, /* a call outwaits one lost claim and the request that follows it */
+	REFRESH_WAIT_MS =
+	    27000, /* a call outwaits one lost claim and the request that follows it */
+	WAIT_MS = 30000,
+	REFRESH_TIMEOUT_MS = 60000, /* a late response may have the only valid refresh token */
 	REVOKE_TIMEOUT_MS = 5000,
 	MESSAGE_SIZE = 768,
 };
@@ -51,10 +56,13 @@ struct refresher {
 	struct queue link;
 	struct grant_refresh machine;
 	struct replica_request table_request;
+	struct replica_request extension;
+	struct oauth_request request;
 	struct http_fetch fetch;
 	json_t *grant;          /* decrypted, from the request on; owned */
 	struct keyring keyring; /* seals the response, even if the key file is gone by then */
-	enum grant_outcome outcome;
+	bool has_configured_client;
+	enum oauth_outcome outcome;
 	int64_t used_ms;
 	char key[GRANT_KEY_SIZE];
 	char subject[MESSAGE_SIZE / 2]; /* for logs and audit records */
@@ -68,7 +76,7 @@ struct lookup {
 	struct refresher *awaited; /* or NULL */
 	uint64_t stale;            /* the generation for which it has waited, or 0 */
 	enum status refreshed;     /* the outcome of that wait */
-	int64_t deadline_ms;
+	int64_t started_ms;
 	char key[GRANT_KEY_SIZE];
 };
 
@@ -120,36 +128,48 @@ static bool is_usable(const struct grant_row *row, const char *url)
 	       (secrets_keyring() == NULL || !keyring_is_lost(secrets_keyring(), sealed_of(row)));
 }
 
-/* Send a request for a grant, which may be NULL. Without a fetch, the response is ignored. */
-static bool post(const json_t *grant, enum grant_request kind, struct http_fetch *fetch,
-                 void (*on_done)(struct http_fetch *fetch))
+/* Describe the upstream of the row with this key. Returns false if it is gone or has another URL.
+ */
+static bool find_login(const char *key, const struct grant_row *row, struct upstream_login *ret)
 {
+	return strlen(key) > GRANT_DIGEST_SIZE &&
+	       upstream_set_find_login(gateway_of(state()->frontend)->config.upstreams,
+	                               key + GRANT_DIGEST_SIZE, ret) &&
+	       is_usable(row, ret->url);
+}
+
+/* Apply the current configuration to a row's decrypted grant. Returns as grant_configure(). */
+static bool configure_grant(json_t *grant, const char *key, const struct grant_row *row)
+{
+	struct upstream_login login;
+
+	return find_login(key, row, &login) && grant_configure(grant, row->issuer, login.options);
+}
+
+/* Encode a request for a grant, which may be NULL, and send it. Without a fetch, the response is
+ * ignored. */
+static bool post(const json_t *grant, enum grant_request kind, struct oauth_request *encoded,
+                 struct http_fetch *fetch, void (*on_done)(struct http_fetch *fetch))
+{
+	const char *url = grant_encode_request(grant, kind, encoded);
 	struct http_client_request request = {
 	    .method = "POST",
-	    .timeout_ms = kind == GRANT_REFRESH ? timing.request_ms : REVOKE_TIMEOUT_MS,
+	    .url = url,
+	    .headers = buf_text(&encoded->headers),
+	    .body = buf_view(&encoded->body),
+	    .timeout_ms = kind == GRANT_REFRESH ? REFRESH_TIMEOUT_MS : REVOKE_TIMEOUT_MS,
 	    .at_most_once = true,
 	    .guard = fetch_guard()};
 	struct http_pool *pool = state()->pool;
-	struct buf headers;
-	struct buf form;
-	bool started;
 
-	buf_init(&headers, SIZE_MAX);
-	buf_init(&form, SIZE_MAX);
-	request.url = grant_encode_request(grant, kind, &headers, &form);
-	request.headers = buf_text(&headers);
-	request.body = buf_view(&form);
-	started = request.url != NULL && pool != NULL;
-	if (started && fetch != NULL) {
-		started =
-		    http_fetch_start(fetch, pool, &request, GRANT_RESPONSE_MAX, on_done) == ST_OK;
-	} else if (started) {
-		request.id = ++state()->revocations;
-		http_pool_send_oneway(pool, &request);
-	}
-	buf_close(&headers);
-	buf_close(&form);
-	return started;
+	if (url == NULL || pool == NULL)
+		return false;
+	if (fetch != NULL)
+		return http_fetch_start(fetch, pool, &request, OAUTH_DOCUMENT_MAX, on_done) ==
+		       ST_OK;
+	request.id = ++state()->revocations;
+	http_pool_send_oneway(pool, &request);
+	return true;
 }
 
 /* --- Refreshing ------------------------------------------------------------------------------ */
@@ -170,9 +190,10 @@ static void finish_refresh(struct refresher *refresher)
 	struct queue *pos;
 	struct queue *next;
 
-	if (refresher->grant != NULL && st == ST_NOT_FOUND && refresher->outcome == GRANT_ISSUED)
-		(void)post(refresher->grant, GRANT_REVOKE, NULL, NULL); /* disconnected meanwhile */
-	if (refresher->grant != NULL && st == ST_NOT_FOUND && refresher->outcome == GRANT_REFUSED)
+	if (refresher->grant != NULL && st == ST_NOT_FOUND && refresher->outcome == OAUTH_ISSUED)
+		/* It was disconnected meanwhile. */
+		(void)post(refresher->grant, GRANT_REVOKE, &refresher->request, NULL, NULL);
+	if (refresher->grant != NULL && st == ST_NOT_FOUND && refresher->outcome == OAUTH_REFUSED)
 		audit("disconnect_account", "refresh", refresher->subject, NULL);
 	json_decref(refresher->grant);
 	refresher->grant = NULL;
@@ -191,13 +212,16 @@ static void perform(struct refresher *refresher, enum grant_action action)
 	struct grant_refresh *machine = &refresher->machine;
 
 	if (action == GRANT_DO_SEND) {
-		refresher->outcome = GRANT_FAILED;
+		refresher->outcome = OAUTH_UNAVAILABLE;
 		refresher->grant = grant_unseal(secrets_keyring(), refresher->key, &machine->row);
 		if (refresher->grant != NULL)
 			refresher->keyring = *secrets_keyring();
-		if (!post(refresher->grant, GRANT_REFRESH, &refresher->fetch, on_response))
-			action =
-			    grant_refresh_on_response(machine, GRANT_FAILED, NULL, monotonic_ms());
+		refresher->has_configured_client =
+		    configure_grant(refresher->grant, refresher->key, &machine->row);
+		if (!post(refresher->grant, GRANT_REFRESH, &refresher->request, &refresher->fetch,
+		          on_response))
+			action = grant_refresh_on_response(machine, OAUTH_UNAVAILABLE, NULL,
+			                                   monotonic_ms());
 	}
 	if (action == GRANT_DO_SUBMIT) {
 		struct table_request request = machine->request;
@@ -212,45 +236,84 @@ static void perform(struct refresher *refresher, enum grant_action action)
 		refresher->used_ms = monotonic_ms();
 }
 
-/* The body is never quoted, as it could contain a token. */
-static void log_failure(const struct refresher *refresher)
+static void report_outcome(const struct refresher *refresher, const struct oauth_error *error)
 {
-	const struct http_fetch *fetch = &refresher->fetch;
-	char status[32];
+	const enum oauth_outcome outcome = refresher->outcome;
 	char line[FRONTEND_LOG_MAX];
+	struct upstream_login login;
 
-	(void)snprintf(status, sizeof status, "HTTP %u", fetch->code);
-	(void)snprintf(line, sizeof line, "cannot refresh the login of %s: %s; %s",
-	               refresher->subject, fetch->failure[0] != '\0' ? fetch->failure : status,
-	               refresher->outcome == GRANT_REFUSED
-	                   ? "the provider refuses it, so the user must connect again"
-	                   : "it is kept, and the next call tries again");
+	if (outcome != OAUTH_REFUSED && find_login(refresher->key, &refresher->machine.row, &login))
+		(void)snprintf(
+		    login.health->request_problem, OAUTH_PROBLEM_SIZE, "%s%s",
+		    outcome == OAUTH_ISSUED ? "" : "the latest refresh failed: ", error->detail);
+	if (outcome == OAUTH_ISSUED)
+		return;
+	(void)snprintf(
+	    line, sizeof line, "cannot refresh the login of %s: %s; %s", refresher->subject,
+	    error->detail,
+	    outcome == OAUTH_REFUSED    ? "the provider refuses it, so the user must connect again"
+	    : outcome == OAUTH_REJECTED ? "it is kept, but the user is asked to connect again"
+	                                : "it is kept, and the next call tries again");
 	frontend_log(state()->frontend, '0' + UPSTREAM_LOG_WARNING, line);
 }
 
 static void on_response(struct http_fetch *fetch)
 {
 	struct refresher *refresher = CONTAINER_OF(fetch, struct refresher, fetch);
+	const int64_t wall_ms = frontend_agreed_wall_ms(state()->frontend);
 	struct grant_row row = refresher->machine.row;
-	enum grant_outcome outcome = fetch->sent ? GRANT_UNCERTAIN : GRANT_FAILED;
+	struct oauth_response response =
+	    fetch->failure[0] != '\0'
+	        ? oauth_response_missing(fetch->failure, fetch->sent)
+	        : oauth_response_read(&refresher->request, fetch->code, buf_view(&fetch->body));
 	struct buf sealed;
 
 	buf_init(&sealed, SIZE_MAX);
-	if (fetch->failure[0] == '\0')
-		outcome =
-		    grant_apply_response(refresher->grant, fetch->code, buf_view(&fetch->body),
-		                         frontend_agreed_wall_ms(state()->frontend), &row);
-	if (outcome == GRANT_ISSUED && grant_seal(&refresher->keyring, refresher->key, &row,
-	                                          refresher->grant, &sealed) != ST_OK)
-		outcome = GRANT_FAILED;
+	if (response.outcome == OAUTH_ISSUED &&
+	    (!grant_set_tokens(refresher->grant, &response, wall_ms, &row) ||
+	     grant_seal(&refresher->keyring, refresher->key, &row, refresher->grant, &sealed) !=
+	         ST_OK)) {
+		json_decref(response.tokens);
+		response = oauth_response_missing("the new tokens are too long", false);
+	}
+	/* No operator can repair a client that was registered automatically, or has been replaced.
+	 */
+	if (response.outcome == OAUTH_BAD_CLIENT && !refresher->has_configured_client &&
+	    strstr(response.error.code, "client") != NULL) {
+		registered_client_discard(refresher->key + GRANT_DIGEST_SIZE,
+		                          oauth_text(refresher->grant, "client_id"));
+		response.outcome = OAUTH_REJECTED;
+	}
 	row.sealed = buf_text(&sealed);
-	refresher->outcome = outcome;
-	if (outcome != GRANT_ISSUED)
-		log_failure(refresher);
+	refresher->outcome = response.outcome;
+	report_outcome(refresher, &response.error);
 	http_fetch_close(fetch);
-	perform(refresher,
-	        grant_refresh_on_response(&refresher->machine, outcome, &row, monotonic_ms()));
+	perform(refresher, grant_refresh_on_response(&refresher->machine, response.outcome, &row,
+	                                             monotonic_ms()));
+	json_decref(response.tokens);
 	buf_close(&sealed);
+}
+
+static void on_extended(struct replica_request *request, const struct ipc_reply *reply)
+{
+	(void)request;
+	(void)reply;
+}
+
+static void tick_refresher(struct refresher *refresher)
+{
+	const struct table_row *stored = table_mirror_find(&state()->mirror, refresher->key, 0);
+
+	if (refresher->extension.id == 0 &&
+	    grant_refresh_extends(&refresher->machine, stored, monotonic_ms()))
+		frontend_table_submit(state()->frontend, &refresher->extension,
+		                      &(struct table_request){.table = &grants_table,
+		                                              .action = TABLE_PUT,
+		                                              .key = refresher->key,
+		                                              .value = stored->value,
+		                                              .conditional = true,
+		                                              .revision = stored->revision});
+	perform(refresher, grant_refresh_tick(&refresher->machine));
 }
 
 static void on_table_reply(struct replica_request *request, const struct ipc_reply *reply)
@@ -283,6 +346,7 @@ static struct refresher *get_refresher(struct bytes_view key)
 	refresher->machine.timing = &timing;
 	refresher->machine.random.state = frontend_random(state()->frontend);
 	refresher->table_request.on_reply = on_table_reply;
+	refresher->extension.on_reply = on_extended;
 	refresher->used_ms = monotonic_ms();
 	queue_push(refreshers, &refresher->link);
 	return refresher;
@@ -292,7 +356,9 @@ static void refresher_free(struct refresher *refresher)
 {
 	queue_remove(&refresher->link);
 	frontend_cancel_request(state()->frontend, &refresher->table_request);
+	frontend_cancel_request(state()->frontend, &refresher->extension);
 	http_fetch_close(&refresher->fetch);
+	oauth_request_close(&refresher->request);
 	grant_refresh_close(&refresher->machine);
 	json_decref(refresher->grant);
 	OPENSSL_cleanse(&refresher->keyring, sizeof refresher->keyring);
@@ -400,8 +466,10 @@ static void use_grant(struct lookup *lookup, const struct grant_row *row, const 
 	const bool has_failed = lookup->stale == row->generation && lookup->refreshed != ST_OK &&
 	                        lookup->refreshed != ST_NOT_FOUND;
 
-	if (is_renewed ||
-	    (!is_rejected && wall_ms < (has_failed ? row->expires_ms : row->renew_ms)))
+	if (has_failed && lookup->refreshed == ST_REFUSED)
+		fail_lookup(lookup, ST_NOT_FOUND);
+	else if (is_renewed ||
+	         (!is_rejected && wall_ms < (has_failed ? row->expires_ms : row->renew_ms)))
 		complete_lookup(lookup, ST_OK, token);
 	else if (has_failed)
 		fail_lookup(lookup, lookup->refreshed);
@@ -446,7 +514,7 @@ static void start_lookup(struct user_credential_request *request)
 	request->source_data = lookup;
 	lookup->request = request;
 	lookup->read.on_reply = on_grant_read;
-	lookup->deadline_ms = monotonic_ms() + WAIT_MS;
+	lookup->started_ms = monotonic_ms();
 	queue_push(&state()->lookups, &lookup->link);
 	if (state()->pool == NULL)
 		fail_lookup(lookup, ST_CLOSED);
@@ -464,8 +532,11 @@ static void revoke_at_provider(const char *key, const struct table_row *stored)
 
 	if (grant_row_decode(stored->value, &row)) {
 		json_t *grant = grant_unseal(secrets_keyring(), key, &row);
+		struct oauth_request request = {0};
 
-		(void)post(grant, GRANT_REVOKE, NULL, NULL);
+		(void)configure_grant(grant, key, &row);
+		(void)post(grant, GRANT_REVOKE, &request, NULL, NULL);
+		oauth_request_close(&request);
 		json_decref(grant);
 	}
 }
@@ -532,17 +603,16 @@ static enum status submit_change(const struct grant_name *name, const struct tab
 	return ST_OK;
 }
 
-void grants_store(struct gateway *gw, const struct grant_name *name,
-                  const struct grant_origin *origin, struct bytes_view response,
-                  grants_done_cb done, void *arg)
+void grants_store(struct gateway *gw, const struct grant_name *name, const char *issuer,
+                  json_t *grant, const struct oauth_response *response, grants_done_cb done,
+                  void *arg)
 {
 	char url_digest[GRANT_DIGEST_SIZE];
 	char key[GRANT_KEY_SIZE];
 	struct grant_row row = {.generation = frontend_random(gw->frontend) | 1U,
 	                        .created_ms = frontend_agreed_wall_ms(gw->frontend),
 	                        .url_digest = url_digest,
-	                        .issuer = origin->issuer};
-	json_t *grant = grant_new(origin);
+	                        .issuer = issuer};
 	enum status st = grant_key(name->user, name->upstream, key) ? ST_OK : ST_INVALID;
 	struct buf sealed;
 	struct buf value;
@@ -550,8 +620,7 @@ void grants_store(struct gateway *gw, const struct grant_name *name,
 	buf_init(&sealed, SIZE_MAX);
 	buf_init(&value, SIZE_MAX);
 	grant_digest(name->url, url_digest);
-	if (st == ST_OK &&
-	    grant_apply_response(grant, 200, response, row.created_ms, &row) != GRANT_ISSUED)
+	if (st == ST_OK && !grant_set_tokens(grant, response, row.created_ms, &row))
 		st = ST_MALFORMED;
 	if (st == ST_OK)
 		st = grant_seal(secrets_keyring(), key, &row, grant, &sealed);
@@ -571,7 +640,6 @@ void grants_store(struct gateway *gw, const struct grant_name *name,
 		    done, arg);
 	buf_close(&sealed);
 	buf_close(&value);
-	json_decref(grant);
 	if (st != ST_OK)
 		done(arg, st);
 }
@@ -715,12 +783,21 @@ static void tick_grants(void *arg)
 		if (is_obsolete(refresher))
 			refresher_free(refresher);
 		else
-			perform(refresher, grant_refresh_tick(&refresher->machine));
+			tick_refresher(refresher);
+	}
+	QUEUE_EACH (pos, next, &grants->lookups) {
+		struct lookup *lookup = CONTAINER_OF(pos, struct lookup, link);
+
+		if (lookup->awaited != NULL &&
+		    monotonic_ms() - lookup->started_ms >= REFRESH_WAIT_MS) {
+			lookup->refreshed = ST_IO; /* the old token may still be valid */
+			read_grant(lookup);
+		}
 	}
 	advance_rotation(grants, secrets_keyring());
 	/* The oldest is first. Failing it may cancel others. */
 	while ((pos = queue_front(&grants->lookups)) != NULL &&
-	       CONTAINER_OF(pos, struct lookup, link)->deadline_ms <= monotonic_ms())
+	       CONTAINER_OF(pos, struct lookup, link)->started_ms + WAIT_MS <= monotonic_ms())
 		fail_lookup(CONTAINER_OF(pos, struct lookup, link), ST_TIMEOUT);
 }
 

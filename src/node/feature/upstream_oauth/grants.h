@@ -28,12 +28,12 @@ struct grant_name {
  * returns. It cannot be canceled. ST_CLOSED means that the node is shutting down. */
 typedef void (*grants_done_cb)(void *arg, enum status st);
 
-/* Seal and store the grant in the body of a successful token response, replacing any earlier one,
- * and audit that. The arguments are copied. done receives ST_MALFORMED if the response has no
- * bearer token, ST_UNSUPPORTED if there is no key to seal it with, or a status of table_done_cb. */
-void grants_store(struct gateway *gw, const struct grant_name *name,
-                  const struct grant_origin *origin, struct bytes_view response,
-                  grants_done_cb done, void *arg);
+/* Add the tokens of a successful response to grant, then seal and store it in place of any earlier
+ * one, and audit that. The arguments are borrowed. done receives ST_MALFORMED if the token is too
+ * long, ST_UNSUPPORTED if there is no key to seal it with, or a status of table_done_cb. */
+void grants_store(struct gateway *gw, const struct grant_name *name, const char *issuer,
+                  json_t *grant, const struct oauth_response *response, grants_done_cb done,
+                  void *arg);
 
 /* Delete a user's grant for an upstream, audit that, and ask the provider to revoke it, without
  * waiting for its answer. done may be NULL, and receives a status of table_done_cb. */

@@ -13,13 +13,14 @@
 #include "auth/upstream_oauth/discovery.h"
 #include "auth/upstream_oauth/registration.h"
 
-#define UPSTREAM "https://up.example/team/mcp"
+#define UPSTREAM "https://up/team/mcp"
 #define STATE    "state=AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 #define RESOURCE(resource, issuer) \
 	"{'resource': '" resource "', 'authorization_servers': ['" issuer "']}"
-#define SERVER(more)                                                            \
-	"{'issuer': 'https://as/t', 'authorization_endpoint': 'https://as/a', " \
-	"'token_endpoint': 'https://as/k', 'code_challenge_methods_supported': ['S256']" more "}"
+#define SERVER(more)                                                                            \
+	"{'issuer': 'https://up:9/t', 'authorization_endpoint': 'https://up:9/a', "             \
+	"'token_endpoint': 'https://up:9/k', 'code_challenge_methods_supported': ['S256']" more \
+	"}"
 
 static struct discovery discovery;
 
@@ -36,10 +37,13 @@ static void respond(unsigned status, const char *text)
 
 static void discover(const char *resource, const char *server, const char *issuer)
 {
+	json_t *options = json_pack("{s:s*}", "issuer", issuer);
+
 	discovery_close(&discovery);
-	discovery_start(&discovery, UPSTREAM, "", issuer);
+	discovery_start(&discovery, UPSTREAM, "", options);
+	json_decref(options);
 	respond(200, resource);
-	if (discovery.error == NULL)
+	if (discovery_next_url(&discovery) != NULL)
 		respond(200, server);
 }
 
@@ -65,19 +69,19 @@ static void challenges(void **state)
 static void documents_are_tried_in_order(void **state)
 {
 	static const char *const urls[] = {
-	    "https://up.example/custom",
-	    "https://up.example/.well-known/oauth-protected-resource/team/mcp",
-	    "https://up.example/.well-known/oauth-protected-resource",
-	    "https://as/.well-known/oauth-authorization-server/t",
-	    "https://as/.well-known/openid-configuration/t",
-	    "https://as/t/.well-known/openid-configuration"};
+	    "https://up/custom",
+	    "https://up/.well-known/oauth-protected-resource/team/mcp",
+	    "https://up/.well-known/oauth-protected-resource",
+	    "https://up:9/.well-known/oauth-authorization-server/t",
+	    "https://up:9/.well-known/openid-configuration/t",
+	    "https://up:9/t/.well-known/openid-configuration"};
 
 	(void)state;
-	discovery_start(&discovery, "https://name:secret@UP.example:443/team/mcp?key=secret",
-	                "Bearer resource_metadata=\"https://up.example/custom\"", NULL);
+	discovery_start(&discovery, "https://name:secret@UP:443/team/mcp?key=secret",
+	                "Bearer resource_metadata=\"https://up/custom\"", NULL);
 	for (size_t i = 0; i < sizeof urls / sizeof urls[0]; i++) {
 		assert_string_equal(discovery_next_url(&discovery), urls[i]);
-		respond(i == 2 ? 200 : 404, RESOURCE("https://up.example", "https://as/t"));
+		respond(i == 2 ? 200 : 404, RESOURCE("https://up", "https://up:9/t"));
 	}
 	assert_non_null(strstr(discovery.error, "no OAuth metadata"));
 	discovery_close(&discovery);
@@ -86,7 +90,7 @@ static void documents_are_tried_in_order(void **state)
 	respond(404, "");
 	respond(200, "<html>");
 	assert_string_equal(discovery_next_url(&discovery),
-	                    "https://up.example/.well-known/oauth-authorization-server");
+	                    "https://up/.well-known/oauth-authorization-server");
 	respond(503, "");
 	assert_non_null(strstr(discovery.error, "unavailable"));
 	discovery_close(&discovery);
@@ -94,17 +98,22 @@ static void documents_are_tried_in_order(void **state)
 
 static void hostile_metadata_is_rejected(void **state)
 {
-	static const char good[] = RESOURCE(UPSTREAM, "https://as/t");
+	static const char good[] = RESOURCE(UPSTREAM, "https://up:9/t");
 	static const char *const cases[][3] = {
-	    {RESOURCE("https://other.example/team/mcp", "https://as/t"), "", "another resource"},
-	    {RESOURCE("https://up.example/tea", "https://as/t"), "", "another resource"},
-	    {RESOURCE("https://up.example:8443", "https://as/t"), "", "another resource"},
+	    {RESOURCE("https://other.example/team/mcp", "https://up:9/t"), "", "another resource"},
+	    {RESOURCE("https://up/tea", "https://up:9/t"), "", "another resource"},
+	    {RESOURCE("https://up:8443", "https://up:9/t"), "", "another resource"},
 	    {RESOURCE(UPSTREAM, "http://127.0.0.1"), "", "HTTPS"},
 	    {RESOURCE(UPSTREAM, "file:///etc/passwd"), "", "HTTPS"},
 	    {RESOURCE(UPSTREAM, "https://as@evil"), "", "HTTPS"},
-	    {good, SERVER(", 'issuer': 'https://as/t/'"), "another issuer"},
+	    {good, SERVER(", 'issuer': 'https://up:9'"), "another issuer, https://up:9."},
+	    {RESOURCE(UPSTREAM, "https://as.up"), "", "\"issuer\": \"https://as.up\""},
+	    {good, SERVER(", 'authorization_endpoint': 'https://as/a'"), "another host"},
+	    {good, SERVER(", 'token_endpoint': 'https://as/k'"), "another host"},
+	    {good, SERVER(", 'registration_endpoint': 'https://as/r'"), "another host"},
+	    {good, SERVER(", 'revocation_endpoint': 'https://as/r'"), "another host"},
 	    {good, SERVER(", 'authorization_endpoint': 'javascript:alert(1)'"), "HTTPS"},
-	    {good, SERVER(", 'token_endpoint': 'http://as/k'"), "HTTPS"},
+	    {good, SERVER(", 'token_endpoint': 'http://up:9/k'"), "HTTPS"},
 	    {good, SERVER(", 'code_challenge_methods_supported': ['plain']"), "PKCE"}};
 
 	(void)state;
@@ -114,10 +123,13 @@ static void hostile_metadata_is_rejected(void **state)
 		assert_non_null(strstr(discovery.error, cases[i][2]));
 	}
 	discover(good, SERVER(""), "https://registered");
-	assert_non_null(strstr(discovery.error, "\"issuer\""));
-	discover(good, SERVER(", 'revocation_endpoint': 'http://as/r'"), "https://as/t");
+	assert_non_null(strstr(discovery.error, "\"authorizationUrl\": \"https://up:9/a\""));
+	discover(good, SERVER(", 'issuer': 'https://as', 'token_endpoint': 'https://as/k'"),
+	         "https://up:9/t");
+	assert_string_equal(oauth_text(discovery.server, "issuer"), "https://up:9/t");
+	discover(good, SERVER(", 'revocation_endpoint': 'http://up:9/r'"), "https://up:9/t");
 	assert_non_null(discovery.server);
-	assert_null(discovery_server_text(&discovery, "revocation_endpoint"));
+	assert_null(oauth_text(discovery.server, "revocation_endpoint"));
 	discovery_close(&discovery);
 }
 
@@ -126,21 +138,22 @@ static const char *read_response(const char *server, const char *query, int64_t 
 	static const uint8_t random[AUTHORIZATION_RANDOM_SIZE];
 	struct authorization_request request = {&discovery, NULL, "https://gw/c", NULL, random, 0};
 	char code[AUTHORIZATION_CODE_SIZE];
-	const char *problem;
+	static struct oauth_error error;
+	bool accepted;
 	json_t *pending;
 	struct buf url;
 
-	discover(RESOURCE(UPSTREAM, "https://as/t"), server, NULL);
+	discover(RESOURCE(UPSTREAM, "https://up:9/t"), server, NULL);
 	request.client = registration_known_client(&discovery, "id", NULL);
 	buf_init(&url, SIZE_MAX);
 	pending = authorization_begin(&request, &url);
-	problem = authorization_read_response(pending, (struct http_text){query, strlen(query)},
-	                                      now_ms, code);
+	accepted = authorization_read_response(pending, (struct http_text){query, strlen(query)},
+	                                       now_ms, code, &error);
 	json_decref(pending);
 	json_decref(request.client);
 	buf_close(&url);
 	discovery_close(&discovery);
-	return problem != NULL ? problem : "accepted";
+	return accepted ? "accepted" : error.summary;
 }
 
 static void responses_are_checked(void **state)
@@ -150,10 +163,10 @@ static void responses_are_checked(void **state)
 	    SERVER(", 'authorization_response_iss_parameter_supported': true");
 	static const char *const cases[][3] = {
 	    {plain, STATE "&code=c", "accepted"},
-	    {strict, STATE "&code=c&iss=https://as/t", "accepted"},
+	    {strict, STATE "&code=c&iss=https://up:9/t", "accepted"},
 	    {strict, STATE "&code=c", "issuer"},
-	    {plain, STATE "&code=c&iss=https://AS/t", "issuer"},
-	    {plain, STATE "&code=c&iss=https://as/t&iss=https://as/t", "issuer"},
+	    {plain, STATE "&code=c&iss=https://UP:9/t", "issuer"},
+	    {plain, STATE "&code=c&iss=https://up:9/t&iss=https://up:9/t", "issuer"},
 	    {plain, STATE "&error=access_denied&iss=https://evil", "issuer"},
 	    {plain, STATE "&error=access_denied&code=c", "denied"},
 	    {plain, STATE "A&code=c", "attempt"},

@@ -10,70 +10,56 @@ static const struct grant_timing timing = {
 static const struct grant_origin origin = {.token_endpoint = "https://as/token",
                                            .revocation_endpoint = "https://as/revoke",
                                            .resource = "https://mcp",
-                                           .client_id = "a:b",
-                                           .client_secret = "c d"};
+                                           .client = {"a:b", "c d", OAUTH_SECRET_BASIC}};
 static const struct table_row no_row;
 
 static struct grant_refresh refresh;
 static struct buf value;
 static struct table_row stored;
 
-static enum grant_outcome apply(json_t *grant, unsigned status, const char *body,
-                                struct grant_row *row)
+static void apply(json_t *grant, const char *body, struct grant_row *row)
 {
-	return grant_apply_response(
-	    grant, status, (struct bytes_view){(const uint8_t *)body, strlen(body)}, 1000, row);
+	const struct oauth_response response = oauth_response_read(
+	    NULL, 200, (struct bytes_view){(const uint8_t *)body, strlen(body)});
+
+	assert_true(grant_set_tokens(grant, &response, 1000, row));
+	json_decref(response.tokens);
 }
 
-TEST(only_a_refusal_ends_a_grant)
+TEST(configured_secret_goes_only_to_its_issuer)
 {
-	static const struct {
-		const char *body;
-		unsigned status;
-		enum grant_outcome outcome;
-	} cases[] = {
-	    {"{\"error\":\"invalid_grant\"}", 400, GRANT_REFUSED},
-	    {"{\"error\":\"invalid_client\"}", 401, GRANT_REFUSED},
-	    {"{\"error\":\"bad_refresh_token\"}", 200, GRANT_REFUSED},
-	    {"{\"error\":\"invalid_grant\"}", 500, GRANT_FAILED},
-	    {"{\"error\":\"invalid_grant\"}", 429, GRANT_FAILED},
-	    {"{\"error\":\"temporarily_unavailable\"}", 400, GRANT_FAILED},
-	    {"<h1>Forbidden</h1>", 403, GRANT_FAILED},
-	    {"{\"access_token\":\"a\\r\\nCookie: b\"}", 200, GRANT_FAILED},
-	    {"{\"access_token\":\"a\"}", 302, GRANT_FAILED},
-	    {"", 504, GRANT_UNCERTAIN},
-	};
+	json_t *options = json_pack("{s:s, s:s, s:s}", "issuer", "https://as/", "clientId", "a:b",
+	                            "clientSecret", "rotated");
 	json_t *grant = grant_new(&origin);
-	struct grant_row row;
 
-	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
-		assert_int_equal(apply(grant, cases[i].status, cases[i].body, &row),
-		                 cases[i].outcome);
-	assert_null(grant_access_token(grant));
+	assert_false(grant_configure(grant, "https://as/other", options));
+	assert_string_equal(oauth_text(grant, "client_secret"), "c d");
+	assert_true(grant_configure(grant, "https://as", options));
+	assert_string_equal(oauth_text(grant, "client_secret"), "rotated");
+	json_decref(options);
 	json_decref(grant);
 }
 
 TEST(response_without_refresh_token_keeps_the_old_one)
 {
 	json_t *grant = grant_new(&origin);
+	struct oauth_request request = {0};
 	struct grant_row row;
-	struct buf headers;
 
-	assert_int_equal(apply(grant, 200, "{\"access_token\":\"a\",\"expires_in\":9}", &row),
-	                 GRANT_ISSUED);
+	apply(grant, "{\"access_token\":\"a\",\"expires_in\":9}", &row);
 	assert_true(row.renew_ms == INT64_MAX);
-	(void)apply(grant, 200, "{\"access_token\":\"a\",\"refresh_token\":\"r&\"}", &row);
-	(void)apply(grant, 200, "{\"access_token\":\"b\",\"expires_in\":\"3600\"}", &row);
+	apply(grant, "{\"access_token\":\"a\",\"refresh_token\":\"r&\"}", &row);
+	apply(grant, "{\"access_token\":\"b\",\"expires_in\":\"3600\"}", &row);
 	assert_string_equal(grant_access_token(grant), "b");
 	assert_int_equal(row.renew_ms, 1000 + 3540000);
-	buf_init(&headers, SIZE_MAX);
-	assert_string_equal(grant_encode_request(grant, GRANT_REFRESH, &headers, &value),
+	assert_string_equal(grant_encode_request(grant, GRANT_REFRESH, &request),
 	                    origin.token_endpoint);
 	assert_string_equal(
-	    buf_text(&value),
+	    buf_text(&request.body),
 	    "grant_type=refresh_token&refresh_token=r%26&resource=https%3A%2F%2Fmcp");
-	assert_non_null(strstr(buf_text(&headers), "Authorization: Basic YSUzQWI6YyUyMGQ=\n"));
-	buf_close(&headers);
+	assert_non_null(
+	    strstr(buf_text(&request.headers), "Authorization: Basic YSUzQWI6YyUyMGQ=\n"));
+	oauth_request_close(&request);
 	json_decref(grant);
 }
 
@@ -145,7 +131,7 @@ static void propose_claim(void)
 	assert_int_equal(grant_refresh_on_row(&refresh, ST_OK, store(0), 0), GRANT_DO_SUBMIT);
 }
 
-static enum grant_action respond(enum grant_outcome outcome)
+static enum grant_action respond(enum oauth_outcome outcome)
 {
 	propose_claim();
 	assert_int_equal(commit(1), GRANT_DO_SEND);
@@ -177,7 +163,7 @@ TEST(slow_claim_is_renewed_before_the_request)
 
 TEST(result_is_written_until_it_is_committed)
 {
-	assert_int_equal(respond(GRANT_ISSUED), GRANT_DO_SUBMIT);
+	assert_int_equal(respond(OAUTH_ISSUED), GRANT_DO_SUBMIT);
 	assert_int_equal(grant_refresh_on_row(&refresh, ST_FENCED, &no_row, 3), GRANT_DO_NOTHING);
 	assert_int_equal(grant_refresh_tick(&refresh), GRANT_DO_SUBMIT);
 	/* The row has changed, but still has the claim. */
@@ -187,16 +173,37 @@ TEST(result_is_written_until_it_is_committed)
 	assert_int_equal(refresh.status, ST_OK);
 }
 
+TEST(late_tokens_are_stored_once_no_other_claim_is_live)
+{
+	(void)respond(OAUTH_ISSUED);
+	assert_int_equal(grant_refresh_on_row(&refresh, ST_REFUSED, store(OTHER_CLAIM), 50),
+	                 GRANT_DO_NOTHING);
+	assert_int_equal(grant_refresh_tick(&refresh), GRANT_DO_SUBMIT);
+	assert_int_equal(grant_refresh_on_row(&refresh, ST_REFUSED, store(0), 51), GRANT_DO_SUBMIT);
+	assert_int_equal(commit(52), GRANT_DO_FINISH);
+	assert_int_equal(refresh.status, ST_OK);
+}
+
+TEST(slow_request_extends_only_its_own_claim)
+{
+	propose_claim();
+	assert_int_equal(commit(1), GRANT_DO_SEND);
+	assert_false(grant_refresh_extends(&refresh, &stored, 4));
+	assert_true(grant_refresh_extends(&refresh, &stored, 5));
+	assert_false(grant_refresh_extends(&refresh, &stored, 9));
+	assert_false(grant_refresh_extends(&refresh, store(OTHER_CLAIM), 20));
+}
+
 TEST(result_does_not_undo_a_disconnect)
 {
-	(void)respond(GRANT_ISSUED);
+	(void)respond(OAUTH_ISSUED);
 	assert_int_equal(grant_refresh_on_row(&refresh, ST_REFUSED, &no_row, 3), GRANT_DO_FINISH);
 	assert_int_equal(refresh.status, ST_NOT_FOUND);
 }
 
 TEST(refusal_does_not_delete_another_nodes_row)
 {
-	assert_int_equal(respond(GRANT_REFUSED), GRANT_DO_SUBMIT);
+	assert_int_equal(respond(OAUTH_REFUSED), GRANT_DO_SUBMIT);
 	assert_true(refresh.request.action == TABLE_DELETE && refresh.request.conditional);
 	assert_int_equal(grant_refresh_on_row(&refresh, ST_REFUSED, store(OTHER_CLAIM), 3),
 	                 GRANT_DO_FINISH);
@@ -207,7 +214,7 @@ TEST(failure_releases_the_claim_and_delays_the_next_request)
 {
 	struct grant_row row;
 
-	(void)respond(GRANT_FAILED);
+	(void)respond(OAUTH_UNAVAILABLE);
 	assert_int_equal(commit(3), GRANT_DO_FINISH);
 	assert_true(grant_row_decode(stored.value, &row) && row.claim == 0);
 	assert_string_equal(row.sealed, "old");
@@ -218,7 +225,7 @@ TEST(failure_releases_the_claim_and_delays_the_next_request)
 
 TEST(uncertain_request_keeps_its_claim)
 {
-	assert_int_equal(respond(GRANT_UNCERTAIN), GRANT_DO_FINISH);
+	assert_int_equal(respond(OAUTH_UNCERTAIN), GRANT_DO_FINISH);
 	refresh.retry_at_ms = 0;
 	(void)grant_refresh_start(&refresh, GENERATION, 3);
 	assert_int_equal(grant_refresh_on_row(&refresh, ST_OK, &stored, 3), GRANT_DO_NOTHING);
@@ -237,7 +244,9 @@ static int reset(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test_teardown(only_a_refusal_ends_a_grant, reset),
+	    cmocka_unit_test_teardown(configured_secret_goes_only_to_its_issuer, reset),
+	    cmocka_unit_test_teardown(late_tokens_are_stored_once_no_other_claim_is_live, reset),
+	    cmocka_unit_test_teardown(slow_request_extends_only_its_own_claim, reset),
 	    cmocka_unit_test_teardown(response_without_refresh_token_keeps_the_old_one, reset),
 	    cmocka_unit_test_teardown(grant_is_bound_to_user_url_and_issuer, reset),
 	    cmocka_unit_test_teardown(claim_is_taken_over_only_after_it_expires, reset),

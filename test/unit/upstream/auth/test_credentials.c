@@ -1,5 +1,5 @@
-/* Tests for upstream credentials: static headers, token file rotation and the OAuth token request
- * form. Token renewal is covered by the lab test test_gateway_http.py. */
+/* Tests for upstream credentials: static headers and token file rotation.
+ * Token renewal is covered by the lab test test_gateway_http.py. */
 #include "upstream/auth/credentials.h"
 
 #include <stdio.h>
@@ -117,49 +117,12 @@ TEST(rejected_token_is_reloaded_unless_recently_read)
 	teardown(&s);
 }
 
-TEST(token_request_encodes_the_client_for_each_method)
-{
-	static const char *const expected[][2] = {
-	    {NULL, "&client_id=me%20%26%20you&client_secret=a%2Bb%3D%C3%A4"},
-	    {"Authorization: Basic bWUlMjAlMjYlMjB5b3U6YSUyQmIlM0QlQzMlQTQ=\n", ""},
-	    {"Authorization: Basic bWUgJiB5b3U6YStiPcOk\n", ""},
-	};
-	char id[] = "me & you";
-	char secret[] = "a+b=\xc3\xa4";
-	const struct credentials_config config = {
-	    .client_id = id,
-	    .client_secret = secret,
-	    .parameters = json_pack("{s:s}", "resource", "https://a/mcp")};
-
-	for (enum credentials_method method = 0; method < CREDENTIALS_METHOD_COUNT; method++) {
-		struct buf headers;
-		struct buf form;
-		char text[200];
-
-		buf_init(&headers, SIZE_MAX);
-		buf_init(&form, SIZE_MAX);
-		credentials_encode_token_request(&config, method, &headers, &form);
-		(void)snprintf(text, sizeof text,
-		               "grant_type=client_credentials%s&resource=https%%3A%%2F%%2Fa%%2Fmcp",
-		               expected[method][1]);
-		assert_string_equal(buf_text(&form), text);
-		if (expected[method][0] == NULL)
-			assert_null(strstr(buf_text(&headers), "Authorization"));
-		else
-			assert_non_null(strstr(buf_text(&headers), expected[method][0]));
-		buf_close(&headers);
-		buf_close(&form);
-	}
-	json_decref(config.parameters);
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(token_file_is_reloaded_when_replaced),
 	    cmocka_unit_test(invalid_token_is_never_sent),
 	    cmocka_unit_test(rejected_token_is_reloaded_unless_recently_read),
-	    cmocka_unit_test(token_request_encodes_the_client_for_each_method),
 	};
 
 	return RUN_TESTS(tests);

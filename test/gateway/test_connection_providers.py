@@ -1,0 +1,254 @@
+"""Connecting accounts at authorization servers that deviate, fail, change or lie. See doc/reference/oauth-options.md."""
+
+import concurrent.futures
+import contextlib
+import html
+import json
+import re
+import threading
+import time
+
+import pytest
+
+import stalls
+import team
+from gateway import rewrite
+from lab import wait_until
+from oauth_servers import OAuthHandler, ProtectedUpstream
+from sign_in_cluster import SignInCluster
+
+LINK = "then retry: "
+OUTAGE = "Your account is still connected"
+
+
+class Handler(OAuthHandler):
+    def route(self, path, parameters):
+        if not self.headers["User-Agent"] and path != "/authorize":
+            return 403, None, {}
+        if path in self.server.errors:
+            return *self.server.errors[path], {}
+        status, body, headers = super().route(path, parameters)
+        return *(self.server.shape(body) if path == "/token" else (status, body)), headers
+
+    def call(self, message):
+        if message.get("params", {}).get("name") == "remember":
+            self.respond(403, WWW_Authenticate='Bearer error="insufficient_scope", scope="admin"')
+        else:
+            super().call(message)
+
+
+class Upstream(ProtectedUpstream):
+    """Ignores `resource`, as many servers do. `errors` has a status and a body by path."""
+
+    def __init__(self, **options):
+        super().__init__(**options)
+        self.RequestHandlerClass, self.errors, self.shape = Handler, {}, lambda tokens: (200, tokens)
+        self.socket.listen(64)
+
+    def complete_response(self, response, grant, form):
+        return response
+
+    def last(self, path):
+        return [parameters for requested, parameters in self.requests if requested == path][-1]
+
+
+class Site:
+    """One test's upstream in the shared cluster."""
+
+    def __init__(self, lab, name, upstream):
+        self.lab, self.name, self.upstream, self.links = lab, name, upstream, {}
+        lab.sites.append(upstream.issuer)
+
+    def configure(self, **oauth):
+        def changes(node):
+            return len(node.log.grep(f"{self.name}: (each user must connect|configuration changed)"))
+        before = {node: changes(node) for node in self.lab.nodes}
+        rewrite(self.lab, **{self.name: {"url": self.upstream.url, "state": "session", "oauth": oauth}})
+        wait_until(lambda: all(changes(node) > n for node, n in before.items()), 30, "the entry is loaded")
+
+    def preregister(self, secret="first-secret", **oauth):
+        self.upstream.add_client("app", secret, f"{self.lab.public_url}/connect/callback/{self.name}")
+        self.configure(issuer=self.upstream.issuer, clientId="app", clientSecret=secret, **oauth)
+
+    def open_link(self, browser=None):
+        browser = browser or self.lab.browser
+        if browser not in self.links:
+            self.links[browser] = re.search(rf'href="([^"]*/connect\?upstream={self.name}&[^"]*)"', browser.open("/account").body)[1]
+        return browser.open(html.unescape(self.links[browser]))
+
+    def call(self, tool="whoami", node=0):
+        user = team.User(self.lab.nodes[node], "alice", key=self.lab.key).initialize()
+        return json.dumps(user.request("tools/call", name=f"{self.name}_{tool}"))
+
+    def wait_answer(self, text='"text": "alice"'):
+        wait_until(lambda: text in self.call(), 30, text)
+
+    def connect(self):
+        page = self.open_link()
+        assert "is connected" in page.text, page
+        self.wait_answer()
+
+    def refresh(self):
+        self.upstream.expire_access_tokens()
+        self.wait_answer()
+
+    def report(self, command="upstreams"):
+        return " ".join(self.lab.nodes[0].run("erlmcp-admin", command).stdout.split())
+
+
+@pytest.fixture(name="lab", scope="module")
+def lab_fixture():
+    with stalls.relaxed_timeouts(), ProtectedUpstream() as first, \
+            SignInCluster(3, provider=False, first={"url": first.url}) as lab:
+        lab.serve("first")
+        lab.key = team.create_key(lab.nodes[0], "alice")
+        lab.browser = lab.sign_in("alice", key=lab.key)
+        yield lab
+
+
+@pytest.fixture(name="site")
+def site_fixture(lab):
+    with Upstream() as upstream:
+        yield Site(lab, f"up{len(lab.sites)}", upstream)
+
+
+def test_harmless_deviations(site):
+    """a final slash, undeclared PKCE, status 201 and nested tokens need no setting"""
+    site.upstream.resource_metadata["authorization_servers"] = [site.upstream.issuer + "/"]
+    del site.upstream.metadata["code_challenge_methods_supported"]
+    site.upstream.shape = lambda tokens: (201, {"ok": True, "authed_user": tokens})
+    site.configure()
+    site.connect()
+    site.refresh()
+
+
+def test_mismatch_gives_the_line_that_fixes_it(site):
+    """upstreams and doctor show both issuers before anyone tries, and the suggested line works"""
+    upstream = site.upstream
+    upstream.resource_metadata["authorization_servers"] = [upstream.issuer + "/app"]
+    upstream.documents["/.well-known/oauth-authorization-server/app"] = upstream.metadata
+    site.configure()
+    wait_until(lambda: site.report().count(f"names another issuer, {upstream.issuer}.") == 3, 30, "each node reports it")
+    site.configure(**json.loads("{%s}" % re.search(r'set ("issuer": "\S+")', site.report("doctor"))[1]))
+    site.connect()
+    wait_until(lambda: "OAuth:" not in site.report(), 30, "the report is clean")
+
+
+def test_operator_overrides_discovery_and_parameters(site):
+    """a firewall's status is reported, named endpoints need no metadata, and parameters can be added and omitted"""
+    upstream = site.upstream
+    upstream.errors = {path: (403, None) for path in upstream.documents}
+    site.configure(parms={})
+    assert "HTTP 403" in site.open_link().text
+    assert site.lab.nodes[0].log.grep('unknown key "parms" in "oauth"; did you mean "params"')
+    site.preregister(authorizationUrl=upstream.issuer + "/authorize", tokenUrl=upstream.issuer + "/token", resource=False,
+                     params={"access_type": "offline"}, tokenParams={"tenant": "t"})
+    site.connect()
+    site.refresh()
+    assert (upstream.last("/authorize")["access_type"], upstream.last("/token")["tenant"]) == ("offline", "t")
+    assert not any("resource" in parameters for _, parameters in upstream.requests)
+
+
+@pytest.mark.parametrize("member", ["authorization_servers", "authorization_endpoint", "token_endpoint"])
+def test_upstream_cannot_choose_another_host(site, member):
+    """an upstream obtains nothing from another upstream's authorization server"""
+    with Upstream(host="127.0.0.2") as site.upstream, Upstream() as honest:
+        site.lab.sites += [site.upstream.issuer, honest.issuer]
+        site.configure()
+        site.connect()
+        if member == "authorization_servers":
+            site.upstream.resource_metadata[member] = [honest.issuer]
+        else:
+            site.upstream.metadata[member] = honest.metadata[member]
+        assert "another host" in site.open_link().text
+        site.refresh()
+        assert not honest.requests
+
+
+def test_scope_is_a_ceiling(site):
+    """a challenge cannot add to the configured scope"""
+    site.preregister(scope="read")
+    site.connect()
+    page = site.lab.browser.open(re.search(LINK + r'([^\s"]+)', site.call("remember"))[1])
+    assert 'asks for the scopes "admin"' in page.text
+    assert [grant["scope"] for grant in site.upstream.grants] == ["read"]
+
+
+def test_rotated_secret(site):
+    """a rotated secret is an outage that operators see, and ends when the entry has the new one"""
+    site.preregister()
+    site.connect()
+    site.upstream.clients["app"]["client_secret"] = "second-secret"
+    site.upstream.expire_access_tokens()
+    site.wait_answer(OUTAGE)
+    wait_until(lambda: "HTTP 400: invalid_client" in site.report(), 30, "operators see the error")
+    site.preregister("second-secret")
+    site.wait_answer()
+
+
+def test_errors_that_are_not_about_the_user(site):
+    """they keep the connection, and the log has their description without the token"""
+    site.preregister()
+    site.connect()
+    for status, error, answer in (401, "access_denied", OUTAGE), (429, "invalid_grant", OUTAGE), (400, "invalid_request", LINK):
+        token = site.upstream.grants[0]["refresh_token"]
+        site.upstream.errors["/token"] = status, {"error": error, "error_description": f"token {token} is odd"}
+        site.upstream.expire_access_tokens()
+        assert answer in site.call()
+        pattern = rf"HTTP {status}: {error} \(token \*+ is odd\)"
+        wait_until(lambda pattern=pattern: any(node.log.grep(pattern) for node in site.lab.nodes), 30, pattern)
+        site.upstream.errors.clear()
+        site.wait_answer()
+
+
+def test_slow_provider(site):
+    """a response that outlasts the claim and the calls is still stored, and no node sends the old token meanwhile"""
+    site.configure()
+    site.connect()
+    released = threading.Event()
+    site.upstream.on_token = lambda form: released.wait(60)
+    site.upstream.expire_access_tokens()
+    with concurrent.futures.ThreadPoolExecutor(3) as pool, contextlib.ExitStack() as stack:
+        stack.callback(released.set)
+        assert not any(LINK in answer for answer in pool.map(lambda node: site.call(node=node), range(3)))
+    site.wait_answer()
+    assert site.upstream.counts["refresh_token"] == 1
+
+
+def test_one_public_client(site):
+    """people who connect at once cause at most one registration per node, and later ones none"""
+    site.configure()
+    browsers = [site.lab.sign_in(f"user{i}") for i in range(12)]
+    with concurrent.futures.ThreadPoolExecutor(9) as pool:
+        pages = list(pool.map(site.open_link, browsers[:9]))
+    registered = site.upstream.counts["register"]
+    assert all("is connected" in page.text for page in pages + [site.open_link(browser) for browser in browsers[9:]])
+    assert site.upstream.counts["register"] == registered <= 3
+    assert site.upstream.last("/register")["token_endpoint_auth_method"] == "none"
+
+
+def test_forgotten_client_is_replaced(site):
+    """a refresh or a user's second attempt finds out that the server has lost the registration"""
+    site.configure()
+    site.connect()
+    site.upstream.clients.clear()
+    site.upstream.expire_access_tokens()
+    site.wait_answer(LINK)
+    site.connect()
+    site.upstream.clients.clear()
+    site.open_link()
+    site.connect()
+    assert site.upstream.counts["register"] == 3
+
+
+def test_expiring_client_is_renewed(site):
+    """where clients must have a secret, another is registered before it expires, and earlier connections keep theirs"""
+    upstream, register = site.upstream, site.upstream.register
+    upstream.metadata["token_endpoint_auth_methods_supported"] = ["client_secret_basic"]
+    upstream.register = lambda request: {**register(request), "client_secret_expires_at": int(time.time()) + 4}
+    site.configure()
+    site.connect()
+    bob = site.lab.sign_in("bob")
+    wait_until(lambda: site.open_link(bob) and upstream.counts["register"] > 1, 30, "the client is renewed")
+    site.refresh()
+    assert upstream.last("/token")["client_id"] == "client-0"
