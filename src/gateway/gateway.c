@@ -191,9 +191,9 @@ static void on_upstream_catalog(void *arg, struct provider *p, json_t *lists)
 }
 
 static bool on_upstream_overrides(void *arg, struct provider *p, const struct affinity_key *owner,
-                                  const json_t *overrides)
+                                  bool is_lister, const json_t *overrides)
 {
-	return overrides_store(arg, p, owner, overrides);
+	return overrides_store(arg, p, owner, is_lister, overrides);
 }
 
 static json_t *get_client_capabilities(void *arg, struct provider *p,

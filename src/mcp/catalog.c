@@ -133,6 +133,12 @@ static enum status report_invalid(char *reason, const char *message, const char 
 	return ST_INVALID;
 }
 
+bool catalog_has_read_only_hint(const json_t *definition)
+{
+	return json_is_true(
+	    json_object_get(json_object_get(definition, "annotations"), "readOnlyHint"));
+}
+
 /* Read a tool's task support and read-only hint, and compile its input schema. */
 static enum status parse_tool(struct catalog_entry *entry, char *reason)
 {
@@ -150,8 +156,7 @@ static enum status parse_tool(struct catalog_entry *entry, char *reason)
 	      strcmp(support, "required") != 0)))
 		return report_invalid(
 		    reason, "execution.taskSupport must be forbidden, optional or required", "");
-	entry->read_only = json_is_true(
-	    json_object_get(json_object_get(entry->definition, "annotations"), "readOnlyHint"));
+	entry->read_only = catalog_has_read_only_hint(entry->definition);
 	entry->has_app = apps_tool_has_app(entry->definition);
 	entry->task_required = support != NULL && strcmp(support, "required") == 0;
 	entry->task_supported =
@@ -205,6 +210,24 @@ const struct catalog_entry *catalog_entry_new_unlisted(enum catalog_kind kind, c
 	if (entry != NULL)
 		entry->read_only = read_only;
 	return entry;
+}
+
+const struct catalog_entry *catalog_tool_reclassify(const struct catalog_entry *tool,
+                                                    bool read_only)
+{
+	const struct catalog_entry_spec spec = {.definition = tool->definition,
+	                                        .provider_validates = true,
+	                                        .provider = tool->provider,
+	                                        .target = tool->target};
+	struct catalog_entry *copy = entry_new(&spec);
+	char ignored[SCHEMA_REASON_MAX];
+
+	if (copy == NULL)
+		return NULL;
+	(void)parse_tool(copy, ignored);
+	buf_bytes(&copy->text.json, tool->text.json.base, tool->text.json.len);
+	copy->read_only = read_only;
+	return copy;
 }
 
 /* The offset of the name is found by serializing the members up to it, with an empty name. */

@@ -99,6 +99,14 @@ CHECKED enum status catalog_add(struct catalog *c, const struct catalog_entry_sp
 const struct catalog_entry *catalog_entry_new_unlisted(enum catalog_kind kind, const char *name,
                                                        bool read_only, struct provider *provider);
 
+/* Return a copy of an upstream's tool that belongs to no catalog and has the given read_only, or
+ * NULL if memory runs out. Release it with catalog_entry_unref(). */
+const struct catalog_entry *catalog_tool_reclassify(const struct catalog_entry *tool,
+                                                    bool read_only);
+
+/* Return whether a tool's definition, which may be NULL, has a true readOnlyHint. */
+bool catalog_has_read_only_hint(const json_t *definition);
+
 /* Remove all entries of the given kind that belong to provider. */
 void catalog_remove(struct catalog *c, enum catalog_kind kind, const struct provider *provider);
 

@@ -105,7 +105,7 @@ bool upstream_set_awaits_handshake(const struct upstream_set *set, const char *e
 
 static bool has_user_state(const struct upstream *up)
 {
-	return up->config->per_user;
+	return up->config->per_user || up->config->needs_login;
 }
 
 bool upstream_set_has_user_state(const struct upstream_set *set, const char *endpoint)
@@ -169,13 +169,14 @@ void upstream_import_lists(struct provider *provider, json_t *lists)
 }
 
 void upstream_overrides_stored(struct provider *provider, const struct affinity_key *key,
-                               bool retry)
+                               bool is_lister, bool retry)
 {
 	struct upstream *up = (struct upstream *)provider;
-	struct instance *inst = upstream_find_instance(up, key);
+	struct instance *inst =
+	    is_lister ? upstream_find_lister(up, key) : upstream_find_instance(up, key);
 	const int64_t now_ms = upstream_set_now_ms(up->set);
 
-	if (inst == NULL || !inst->assigned)
+	if (inst == NULL || !(inst->assigned || is_lister))
 		return;
 	instance_overrides_stored(inst, retry, now_ms);
 	instance_flush_held_results(inst, now_ms);

@@ -4,7 +4,8 @@
  * all nodes. Where the lists of a client's own instance differ from it, the differences are that
  * client's overrides: {"tools": {NAME: DEFINITION or null, ...}, "resources": ...}. The gateway
  * stores them in the client's session. Those of a dual upstream's 2026-07-28 lists are under
- * "modern".
+ * "modern". If the upstream needs a login, its catalog has no read-only hints, and the overrides
+ * also have "readOnly": {NAME: BOOLEAN, ...} for all of the client's tools.
  *
  * An endpoint is the NAME of /mcp/NAME, an upstream or a tool set, or NULL for /mcp. Except for
  * upstream_set_view(), set must not be NULL, and a provider must be an upstream. */
@@ -20,6 +21,8 @@
 #include "mcp/catalog.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/conflicts.h"
+#include "upstream/catalog/entries.h"
+#include "upstream/catalog/overrides.h"
 #include "upstream/provider.h"
 #include "upstream/upstream.h"
 
@@ -55,7 +58,7 @@ json_t *upstream_set_tool_sets(const struct upstream_set *set);
 /* Return whether an upstream of the endpoint is still starting and its handshake is not known. */
 bool upstream_set_awaits_handshake(const struct upstream_set *set, const char *endpoint);
 
-/* Return whether an upstream of the endpoint has one instance per user. */
+/* Return whether an upstream of the endpoint has one instance per user, or needs a login. */
 bool upstream_set_has_user_state(const struct upstream_set *set, const char *endpoint);
 
 /* Append the upstreams' MCP "instructions" to b, for the initialize result of /mcp or a tool set.
@@ -73,7 +76,7 @@ void upstream_import_lists(struct provider *provider, json_t *lists);
 /* Report the outcome of upstream_set_ops.store_overrides. If retry is true, they are stored again
  * later. */
 void upstream_overrides_stored(struct provider *provider, const struct affinity_key *key,
-                               bool retry);
+                               bool is_lister, bool retry);
 
 /* Return whether every upstream's lists are either known or have been looked up in the cluster (see
  * upstream_import_lists()). An upstream that a reload adds to a serving node does not count. */

@@ -6,7 +6,7 @@
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
-#include "upstream/instance/login.h"
+#include "upstream/instance/state.h"
 
 void upstream_set_enable_logins(struct upstream_set *set, upstream_link_cb write_link)
 {
@@ -67,11 +67,33 @@ void upstream_login_log(const struct upstream_login *login, const char *user, co
 		             user[0] != '\0' ? user : "users", problem);
 }
 
-void upstream_on_connected(struct provider *provider, const char *token)
+bool upstream_needs_login(const struct provider *provider)
 {
-	struct upstream *up = (struct upstream *)provider;
+	return provider != NULL && ((const struct upstream *)provider)->config->needs_login;
+}
 
-	if (login_lists_only_connect(up))
-		up->lister_ms = 0; /* a lister with the previous token may just have failed */
-	upstream_start_lister(up, token);
+static struct affinity_key key_of_principal(uint64_t principal)
+{
+	struct affinity_key key = {.is_principal = true};
+
+	memcpy(key.id, &principal, sizeof principal);
+	return key;
+}
+
+void upstream_load_tools(struct provider *provider, uint64_t principal, const char *user,
+                         bool has_new_token)
+{
+	const struct affinity_key key = key_of_principal(principal);
+	struct instance *earlier = upstream_find_lister((struct upstream *)provider, &key);
+
+	if (earlier != NULL && has_new_token)
+		earlier->disposal = INSTANCE_DISCARD;
+	upstream_start_lister((struct upstream *)provider, &key, user);
+}
+
+bool upstream_is_loading_tools(const struct provider *provider, uint64_t principal)
+{
+	const struct affinity_key key = key_of_principal(principal);
+
+	return upstream_find_lister((const struct upstream *)provider, &key) != NULL;
 }

@@ -40,8 +40,15 @@ void upstream_login_redact(const struct upstream_login *login, char *text, size_
 /* Log why a user, or anyone if that is "", cannot connect the upstream. The rate is limited. */
 void upstream_login_log(const struct upstream_login *login, const char *user, const char *problem);
 
-/* Report that a user has connected the upstream, so that its tools can be listed with the new
- * access token, which is copied. */
-void upstream_on_connected(struct provider *provider, const char *token);
+/* Return whether a provider, which is an upstream or NULL, needs a login. */
+bool upstream_needs_login(const struct provider *provider);
+
+/* Start loading a user's own lists from an upstream that needs a login, if the user has connected
+ * it. They become the overrides of the principal with this digest. A load in progress is replaced
+ * if has_new_token is true, and is otherwise enough. */
+void upstream_load_tools(struct provider *provider, uint64_t principal, const char *user,
+                         bool has_new_token);
+/* Return whether such a load is in progress on this node. */
+bool upstream_is_loading_tools(const struct provider *provider, uint64_t principal);
 
 #endif

@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "mcp/catalog.h"
 #include "upstream/catalog/catalog.h"
@@ -84,18 +85,30 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 		inst->state_lost = state_lost && (up->config->url == NULL || !up->sessionless);
 }
 
+static void confirm_connection(struct upstream *up, struct call *call)
+{
+	static const char text[] = "Your account is connected. Use the server's other tools; if "
+	                           "they are not listed, reconnect or restart your client.";
+
+	upstream_start_lister(up, &call->affinity_key, call->context.caller.identity.user);
+	if (login_lists_only_connect(up))
+		login_send_link(up, call,
+		                "your account is connected, and the tools should appear in a "
+		                "moment. If they do not, connect it again",
+		                NULL);
+	else
+		provider_result_send(call, (struct bytes_view){(const uint8_t *)text, strlen(text)},
+		                     NULL);
+}
+
 static void start_with_credential(struct upstream *up, struct call *call, const char *credential)
 {
 	char reason[UPSTREAM_REASON_MAX];
 	char text[UPSTREAM_REASON_MAX];
 	struct instance *inst;
 
-	upstream_start_lister(up, credential);
 	if (login_is_connect_call(up, call)) {
-		login_send_link(up, call,
-		                "your account is connected, and the tools should appear in a "
-		                "moment. If they do not, connect it again",
-		                NULL);
+		confirm_connection(up, call);
 		return;
 	}
 	inst = call->session == 0 && companion_serves_calls(up)

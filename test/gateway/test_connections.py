@@ -157,7 +157,7 @@ def test_private_descriptions(site):
         wait_until(lambda: "private_search" in bob.tools(), 30, "the tools are listed")
         assert "project-of" not in visible_to(bob)
     tool, = (tool for tool in bob.request("tools/list")["result"]["tools"] if tool["name"] == "private_search")
-    assert tool["annotations"] == {"readOnlyHint": True}
+    assert tool["annotations"] == {}
     assert tool["inputSchema"] == {"type": "object", "properties": {"project": {"type": "string"}}, "required": ["project"]}
     bob.node = site.lab.nodes[0]
 

@@ -20,6 +20,7 @@ struct override_write {
 	struct state_write write;
 	struct gateway *gateway;
 	struct placement_key key;
+	bool is_lister;
 	json_t *overrides; /* owned */
 	unsigned changed;  /* bit (1 << kind) for each list that differs from the stored one */
 };
@@ -28,7 +29,8 @@ static void finish(struct override_write *w, enum status st)
 {
 	/* At shutdown, instances and their calls are being freed. */
 	if (st != ST_CLOSED && !w->gateway->closing)
-		upstream_overrides_stored(w->key.provider, &w->key.affinity, st != ST_OK);
+		upstream_overrides_stored(w->key.provider, &w->key.affinity, w->is_lister,
+		                          st != ST_OK);
 	json_decref(w->overrides);
 	free(w);
 }
@@ -56,18 +58,30 @@ static void on_written(struct state_write *write, enum status st, const struct s
 	finish(w, st == ST_OK && reply->result == RESULT_CONFLICT ? ST_AGAIN : st);
 }
 
+static bool member_differs(const json_t *a, const json_t *b, const char *key)
+{
+	return json_object_get(a, key) != json_object_get(b, key) &&
+	       json_equal(json_object_get(a, key), json_object_get(b, key)) != 1;
+}
+
+static unsigned compare_generation(const json_t *before, const json_t *after)
+{
+	unsigned changed = member_differs(before, after, OVERRIDES_HINTS) ? 1U << CATALOG_TOOL : 0;
+
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		if (member_differs(before, after, catalog_kind_name(kind)))
+			changed |= 1U << catalog_notified_kind(kind);
+	}
+	return changed;
+}
+
 static unsigned find_changes(const json_t *overrides, struct bytes_view stored_text)
 {
 	json_t *stored = stored_text.len == 0 ? NULL : rpc_load(stored_text.at, stored_text.len);
-	unsigned changed = 0;
+	const unsigned changed = compare_generation(stored, overrides) |
+	                         compare_generation(json_object_get(stored, "modern"),
+	                                            json_object_get(overrides, "modern"));
 
-	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
-		const json_t *before = json_object_get(stored, catalog_kind_name(kind));
-		const json_t *after = json_object_get(overrides, catalog_kind_name(kind));
-
-		if (before != after && json_equal(before, after) != 1)
-			changed |= 1U << catalog_notified_kind(kind);
-	}
 	json_decref(stored);
 	return changed;
 }
@@ -97,19 +111,39 @@ static void write_overrides(struct override_write *w, const struct ipc_key *stor
 	buf_close(&text);
 }
 
+static void on_session_created(struct state_write *write, enum status st,
+                               const struct store_reply *reply)
+{
+	struct override_write *w = CONTAINER_OF(write, struct override_write, write);
+
+	if (st != ST_OK || w->gateway->closing ||
+	    (reply->result != RESULT_OK && reply->result != RESULT_EXISTS)) {
+		finish(w, st);
+		return;
+	}
+	w->write = (struct state_write){.id = w->key.session.id};
+	frontend_read_session(w->gateway->frontend, &w->read, &w->write.id, MCP_KEY_PREFIX, 0);
+}
+
 static void on_read(struct replica_request *read, const struct ipc_reply *reply)
 {
 	struct override_write *w = CONTAINER_OF(read, struct override_write, read);
 	struct ipc_session session;
 	struct ipc_key stored;
 
+	if (reply->outcome == IPC_NO_SESSION && w->is_lister && w->key.affinity.is_principal) {
+		w->write.done = on_session_created;
+		gateway_create_internal_session(w->gateway, &w->write, NULL, NULL,
+		                                INTERNAL_SESSION_TTL_MS);
+		return;
+	}
 	if (reply->outcome != IPC_DONE || ipc_decode_session(reply, &session) != ST_OK) {
 		finish(w, reply->outcome == IPC_REJECTED ? reply->st : ST_OK);
 		return;
 	}
 	stored = upstream_key_find(session, MCP_KEY_LISTS, upstream_name(w->key.provider));
 	/* A former owner must not overwrite the lists of its successor. */
-	if (placement_is_current(w->gateway, &w->key, session))
+	if (w->is_lister || placement_is_current(w->gateway, &w->key, session))
 		w->changed = find_changes(w->overrides, stored.value);
 	if (w->changed != 0)
 		write_overrides(w, &stored);
@@ -118,13 +152,14 @@ static void on_read(struct replica_request *read, const struct ipc_reply *reply)
 }
 
 bool overrides_store(struct gateway *gw, struct provider *p, const struct affinity_key *key,
-                     const json_t *overrides)
+                     bool is_lister, const json_t *overrides)
 {
 	struct override_write *w = gw->closing ? NULL : calloc(1, sizeof *w);
 
 	if (w == NULL)
 		return false;
 	w->gateway = gw;
+	w->is_lister = is_lister;
 	w->key = placement_key_of_instance(p, key);
 	w->overrides = json_deep_copy(overrides);
 	w->write.id = w->key.session.id;

@@ -6,13 +6,17 @@
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
+#include "gateway/catalog/endpoint.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "mcp/capabilities.h"
 #include "mcp/params.h"
 #include "mcp/protocol.h"
+#include "mcp/selection.h"
 #include "replication/replica/ipc.h"
 #include "upstream/catalog.h"
+#include "upstream/login.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -31,6 +35,10 @@ static void apply_overrides(struct catalog_view *view, const struct ipc_session 
 		if (key.name.len <= skip || memcmp(key.name.at, MCP_KEY_LISTS, skip) != 0)
 			continue;
 		for (struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
+			/* A session's own instance knows better than its user's lister. */
+			if (s->overridden != NULL && upstream_needs_login(s->provider) &&
+			    !s->provider->affinity->per_user)
+				continue;
 			if (s->name != NULL && strlen(s->name) == key.name.len - skip &&
 			    memcmp(s->name, key.name.at + skip, key.name.len - skip) == 0)
 				upstream_apply_overrides(s, key.value);
@@ -55,6 +63,26 @@ struct catalog_view catalog_open_view(const struct gateway *gw, const struct cat
 	if (client->caller != NULL)
 		access_apply_to_view(gw, client->caller, &view.access);
 	return view;
+}
+
+bool catalog_load_own_tools(const struct gateway *gw, const struct catalog_client *client,
+                            bool start)
+{
+	const uint64_t principal = gateway_principal_digest(gw, client->caller->principal);
+	const struct catalog_view view = catalog_open_view(gw, client);
+	bool is_loading = false;
+
+	for (const struct catalog_source *s = view.sources; s < view.sources + view.n; s++) {
+		if (!upstream_needs_login(s->provider))
+			continue;
+		if (start && json_object_get(s->overridden, OVERRIDES_HINTS) == NULL &&
+		    endpoint_is_granted(gw, client->caller, s->name))
+			upstream_load_tools(s->provider, principal, client->caller->identity.user,
+			                    false);
+		is_loading = is_loading || upstream_is_loading_tools(s->provider, principal);
+	}
+	free(view.sources);
+	return is_loading;
 }
 
 /* --- Targets --------------------------------------------------------------------------------- */
@@ -135,6 +163,24 @@ static const struct catalog_entry *entry_of(const struct catalog_view *view,
 	return upstream_unlisted_entry(only, kind, route->name, kind != CATALOG_TOOL);
 }
 
+/* Clients repeat a call of "connect" after the login, when it is no longer listed. */
+static void find_connect_tool(const struct catalog_view *view, const char *name,
+                              struct catalog_route *route)
+{
+	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
+		const size_t len = strlen(s->prefix);
+
+		if (route->entry != NULL || !upstream_needs_login(s->provider) ||
+		    strncmp(name, s->prefix, len) != 0 ||
+		    strcmp(name + len, UPSTREAM_CONNECT_TOOL) != 0 ||
+		    !selection_includes(s->selection, CATALOG_TOOL, s->prefix, name + len))
+			continue;
+		route->entry = upstream_unlisted_entry(s->provider, CATALOG_TOOL, name + len, true);
+		route->source = route->entry == NULL ? NULL : s;
+		route->name = name + len;
+	}
+}
+
 /* *ret_found receives the target's source, if it has one, and its name without the prefix. */
 static struct resolution resolve_target(struct catalog_view *view, const struct target *t,
                                         struct catalog_route *ret_found)
@@ -151,6 +197,8 @@ static struct resolution resolve_target(struct catalog_view *view, const struct 
 	if (name != NULL && strlen(name) == json_string_length(t->name) &&
 	    strlen(name) <= CATALOG_URI_MAX) {
 		route = catalog_view_find(view, t->kind, name);
+		if (t->kind == CATALOG_TOOL && route.source == NULL)
+			find_connect_tool(view, name, &route);
 		result.entry = entry_of(view, &route, t->kind);
 	}
 	if (result.entry == NULL && !t->is_completion)
@@ -401,6 +449,8 @@ static const struct catalog_entry *follow_route(const struct gateway *gw, const 
 		upstream_view_select_modern(&view, false);
 	if (view.n == 1 && kind != CATALOG_METHOD)
 		entry = catalog_find(view.sources[0].catalog, kind, route->target);
+	if (entry != NULL && kind == CATALOG_TOOL && entry->read_only != route->read_only)
+		entry = upstream_reclassify_tool(entry, route->read_only);
 	if (view.n == 1 && (entry == NULL || entry->read_only != route->read_only))
 		entry = upstream_unlisted_entry(view.sources[0].provider, kind, route->target,
 		                                route->read_only);

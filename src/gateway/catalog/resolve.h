@@ -66,6 +66,12 @@ const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json
 struct catalog_view catalog_open_view(const struct gateway *gw,
                                       const struct catalog_client *client);
 
+/* Return whether this node is loading the client's own tools from an upstream that needs a login.
+ * If start is true, first start that wherever its overrides lack them. The caller must be a user.
+ */
+bool catalog_load_own_tools(const struct gateway *gw, const struct catalog_client *client,
+                            bool start);
+
 /* Return the node's own prompt or template that the params of completion/complete refer to, or NULL
  * if there is none that the client may use. It is borrowed until the catalog changes. */
 const struct catalog_entry *catalog_find_own_completion(const struct gateway *gw,

@@ -241,8 +241,36 @@ static bool park(struct mcp_request *request)
 	return false;
 }
 
+/* A user's overrides expire when they are not used. A list of tools or a call of an unknown one
+ * loads them, waits briefly, and then reads them again. */
+static bool awaits_own_tools(struct mcp_request *request)
+{
+	enum { WAIT_US = 3000000 };
+	const struct catalog_client client = request_catalog_client(request);
+	const int64_t now_us = frontend_now_us(request->gateway->frontend);
+	const bool start = request->tools_due_us == 0;
+
+	if (request->tools_due_us < 0 || !caller_is_user(request->caller) ||
+	    (start && request->entry != NULL) ||
+	    strncmp(request->method->name, "tools/", strlen("tools/")) != 0)
+		return false;
+	if (start)
+		request->tools_due_us = now_us + WAIT_US;
+	if (now_us < request->tools_due_us &&
+	    catalog_load_own_tools(request->gateway, &client, start))
+		return true;
+	request->tools_due_us = -1;
+	if (!start) {
+		buf_close(&request->user_keys);
+		request->user_state = USER_UNREAD;
+	}
+	return false;
+}
+
 static bool route(struct mcp_request *request)
 {
+	if (request->user_state == USER_READ && awaits_own_tools(request))
+		return park(request);
 	if (needs_user_overrides(request)) {
 		read_user_overrides(request);
 		return false;

@@ -236,6 +236,7 @@ struct mcp_request {
 	/* The overrides in the principal's internal session, which are read first if they matter.
 	 */
 	enum { USER_UNREAD, USER_READING, USER_READ } user_state;
+	int64_t tools_due_us; /* end of the wait for the user's tools; 0 before it, -1 after it */
 	struct buf user_keys;
 	struct ipc_session user; /* points into user_keys */
 	bool confirming;         /* the read only confirms the credential */

@@ -120,9 +120,10 @@ static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 	json_t *item;
 	size_t i;
 
+	override_cache_clear(&up->catalog->override_cache);
 	catalog_remove(entries, kind, &up->provider);
 	json_array_foreach (list, i, item)
-		upstream_add_entry(up, entries, kind, item, quiet ? NULL : &warnings);
+		upstream_add_entry(up, entries, kind, item, false, quiet ? NULL : &warnings);
 	if (warnings > UPSTREAM_WARNINGS_MAX)
 		upstream_log(up->config, UPSTREAM_LOG_WARNING,
 		             "%u more %s entries repaired or omitted",
@@ -380,7 +381,6 @@ void upstream_inherit_lists(struct upstream *up, const struct upstream *from)
 void upstream_rebuild_catalog(struct upstream *up)
 {
 	up->lists_fetched = false;
-	override_cache_clear(&up->catalog->override_cache);
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_t *list = list_of(up->catalog->lists, kind);
 
@@ -595,8 +595,11 @@ enum mcp_generation upstream_call_generation(const struct upstream *up, bool has
 
 void upstream_apply_overrides(struct catalog_source *source, struct bytes_view text)
 {
-	override_cache_apply(&((struct upstream *)source->provider)->catalog->override_cache,
-	                     source, text);
+	struct upstream *up = (struct upstream *)source->provider;
+	const json_t *lists = source->modern ? upstream_modern_lists(up) : upstream_lists(up);
+
+	override_cache_apply(&up->catalog->override_cache, source, list_of(lists, CATALOG_TOOL),
+	                     text);
 }
 
 const struct catalog *upstream_entries(const struct upstream *up)
@@ -650,6 +653,16 @@ const struct catalog_entry *upstream_unlisted_entry(struct provider *provider,
 	catalog_entry_unref(up->catalog->unlisted);
 	up->catalog->unlisted = catalog_entry_new_unlisted(kind, name, read_only, provider);
 	return up->catalog->unlisted;
+}
+
+const struct catalog_entry *upstream_reclassify_tool(const struct catalog_entry *tool,
+                                                     bool read_only)
+{
+	struct upstream_catalog *catalog = ((struct upstream *)tool->provider)->catalog;
+
+	catalog_entry_unref(catalog->unlisted);
+	catalog->unlisted = catalog_tool_reclassify(tool, read_only);
+	return catalog->unlisted;
 }
 
 /* --- Reports --------------------------------------------------------------------------------- */

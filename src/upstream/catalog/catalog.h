@@ -105,5 +105,8 @@ void upstream_apply_overrides(struct catalog_source *source, struct bytes_view t
 const struct catalog_entry *upstream_unlisted_entry(struct provider *provider,
                                                     enum catalog_kind kind, const char *name,
                                                     bool read_only);
+/* Return a tool of an upstream's catalog with the given read_only, borrowed in the same way. */
+const struct catalog_entry *upstream_reclassify_tool(const struct catalog_entry *tool,
+                                                     bool read_only);
 
 #endif

@@ -1,6 +1,7 @@
 #include "upstream/catalog/entries.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "lib/base/patterns.h"
 #include "mcp/definition.h"
@@ -8,6 +9,14 @@
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
 #include "upstream/core/state.h"
+
+bool upstream_is_connect_tool(const json_t *definition)
+{
+	const char *name = json_string_value(json_object_get(definition, "name"));
+
+	return name != NULL && strcmp(name, UPSTREAM_CONNECT_TOOL) == 0 &&
+	       json_object_get(json_object_get(definition, "_meta"), "erlmcp/connect") != NULL;
+}
 
 static void mark_read_only(json_t *tool)
 {
@@ -20,7 +29,7 @@ static void mark_read_only(json_t *tool)
 /* Turn a copy of a list item into the definition that clients see. Returns the first defect that
  * was repaired, or NULL. */
 static const char *adapt_definition(const struct upstream *up, enum catalog_kind kind,
-                                    json_t *definition)
+                                    json_t *definition, bool is_own)
 {
 	json_t *key = json_object_get(definition, catalog_name_key(kind));
 	const char *defect;
@@ -38,12 +47,16 @@ static const char *adapt_definition(const struct upstream *up, enum catalog_kind
 		if (patterns_match(json_object_get(up->config->entry, "readOnly"),
 		                   json_string_value(key)))
 			mark_read_only(definition);
+		else if (up->config->needs_login && !is_own &&
+		         !upstream_is_connect_tool(definition))
+			(void)json_object_del(json_object_get(definition, "annotations"),
+			                      "readOnlyHint");
 	}
 	return defect != NULL ? defect : schema_defect;
 }
 
 void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
-                        json_t *item, unsigned *warnings)
+                        json_t *item, bool is_own, unsigned *warnings)
 {
 	struct catalog_entry_spec spec = {.kind = kind,
 	                                  .provider_validates = true,
@@ -62,8 +75,9 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		(void)snprintf(reason, sizeof reason, "%s", skill_check_entry(item));
 	} else {
 		spec.definition = json_deep_copy(item);
-		defect =
-		    spec.definition == NULL ? NULL : adapt_definition(up, kind, spec.definition);
+		defect = spec.definition == NULL
+		             ? NULL
+		             : adapt_definition(up, kind, spec.definition, is_own);
 		st = spec.definition == NULL ? ST_NOMEM : catalog_add(catalog, &spec, reason);
 		json_decref(spec.definition);
 	}

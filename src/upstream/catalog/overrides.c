@@ -79,6 +79,20 @@ json_t *overrides_diff(const struct upstream *up, enum catalog_kind kind, json_t
 	return diff;
 }
 
+json_t *overrides_hints(const struct upstream *up, json_t *tools)
+{
+	json_t *own = index_list(up, CATALOG_TOOL, tools);
+	json_t *hints = json_object();
+	size_t bytes = 0;
+	const char *name;
+	json_t *tool;
+
+	json_object_foreach (own, name, tool)
+		add_difference(hints, name, json_boolean(catalog_has_read_only_hint(tool)), &bytes);
+	json_decref(own);
+	return hints;
+}
+
 /* --- Entry node ------------------------------------------------------------------------------- */
 
 /* Parsed overrides. Clients with the same capabilities usually have the same ones. */
@@ -103,8 +117,32 @@ void override_cache_clear(struct cached_overrides **cache)
 	}
 }
 
-static struct cached_overrides *parse_overrides(struct upstream *up, struct bytes_view text,
-                                                bool modern)
+/* Make the shared tools that are read-only for the client its own. If the shared list has lost one
+ * of its tools since, remove the hints, so that the client's list counts as not loaded. */
+static void expand_hints(const struct upstream *up, json_t *overrides, json_t *shared_tools)
+{
+	json_t *shared = index_list(up, CATALOG_TOOL, shared_tools);
+	json_t *own = json_object();
+	bool is_complete = true;
+	const char *name;
+	json_t *hint;
+
+	(void)json_object_update(own, json_object_get(overrides, "tools"));
+	json_object_foreach (json_object_get(overrides, OVERRIDES_HINTS), name, hint) {
+		if (json_object_get(own, name) != NULL)
+			continue;
+		is_complete = is_complete && json_object_get(shared, name) != NULL;
+		if (json_is_true(hint))
+			(void)json_object_set(own, name, json_object_get(shared, name));
+	}
+	(void)json_object_set_new(overrides, "tools", own);
+	if (!is_complete)
+		(void)json_object_del(overrides, OVERRIDES_HINTS);
+	json_decref(shared);
+}
+
+static struct cached_overrides *parse_overrides(struct upstream *up, json_t *shared_tools,
+                                                struct bytes_view text, bool modern)
 {
 	struct cached_overrides *cached = calloc(1, sizeof *cached + text.len);
 	json_t *all;
@@ -121,19 +159,21 @@ static struct cached_overrides *parse_overrides(struct upstream *up, struct byte
 		override_cache_clear(&cached);
 		return NULL;
 	}
+	if (up->config->needs_login)
+		expand_hints(up, cached->parsed, shared_tools);
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		const char *name;
 		json_t *item;
 
 		json_object_foreach (json_object_get(cached->parsed, catalog_kind_name(kind)), name,
 		                     item)
-			upstream_add_entry(up, cached->entries, kind, item, NULL);
+			upstream_add_entry(up, cached->entries, kind, item, true, NULL);
 	}
 	return cached;
 }
 
 void override_cache_apply(struct cached_overrides **cache, struct catalog_source *source,
-                          struct bytes_view text)
+                          json_t *shared_tools, struct bytes_view text)
 {
 	enum { OVERHEAD = 4096 }; /* charged per cache entry; also bounds the search */
 	struct upstream *up = (struct upstream *)source->provider;
@@ -155,7 +195,7 @@ void override_cache_apply(struct cached_overrides **cache, struct catalog_source
 	if (cached != NULL)
 		*link = cached->next;
 	else
-		cached = parse_overrides(up, text, source->modern);
+		cached = parse_overrides(up, shared_tools, text, source->modern);
 	if (cached == NULL)
 		return;
 	cached->next = *cache;

@@ -13,15 +13,22 @@ struct cached_overrides;
 struct catalog_source;
 struct upstream;
 
+/* The member of a client's overrides that holds the result of overrides_hints(). */
+#define OVERRIDES_HINTS "readOnly"
+
+/* Return a new object with the readOnlyHint of each tool in a client's borrowed list, by name. */
+json_t *overrides_hints(const struct upstream *up, json_t *tools);
+
 /* Return a new object with the items of a client's list that differ from the upstream's
  * shared_list, by name, and null for those that it lacks. Both lists are borrowed. */
 json_t *overrides_diff(const struct upstream *up, enum catalog_kind kind, json_t *shared_list,
                        json_t *list);
 
 /* Apply serialized overrides to an upstream's source. *cache starts as NULL, and keeps the recently
- * used ones in parsed form. Invalid text is ignored. */
+ * used ones in parsed form. Clear it when shared_tools, the borrowed list of the source, changes.
+ * Invalid text is ignored. */
 void override_cache_apply(struct cached_overrides **cache, struct catalog_source *source,
-                          struct bytes_view text);
+                          json_t *shared_tools, struct bytes_view text);
 /* Free the parsed overrides, and set *cache to NULL. */
 void override_cache_clear(struct cached_overrides **cache);
 

@@ -56,10 +56,10 @@ struct upstream_set_ops {
 	 * borrowed. */
 	void (*publish_lists)(void *arg, struct provider *p, json_t *lists);
 	/* Make the overrides of a client's instance known to all nodes (upstream/catalog.h).
-	 * overrides is borrowed and may be NULL. If this returns true, it must call
-	 * upstream_overrides_stored() later. */
+	 * overrides is borrowed and may be NULL. A lister (upstream/instance/login.h) has no
+	 * placement. If this returns true, it must call upstream_overrides_stored() later. */
 	bool (*store_overrides)(void *arg, struct provider *p, const struct affinity_key *owner,
-	                        const json_t *overrides);
+	                        bool is_lister, const json_t *overrides);
 	/* Return the capabilities that the client of a session's instance declared, borrowed, or
 	 * NULL if they are unknown. */
 	json_t *(*client_capabilities)(void *arg, struct provider *p,

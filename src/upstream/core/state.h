@@ -100,7 +100,7 @@ struct upstream {
 	bool has_listed;       /* one without a client has listed the tools, with these settings */
 	bool program_found;    /* its command was found on this host */
 
-	int64_t lister_ms; /* when a lister (instance/login.h) last started, or 0 */
+	int64_t lister_ms; /* when a lister (instance/login.h) last shared its lists, or 0 */
 
 	enum companion_state companion;
 	int64_t

@@ -23,7 +23,7 @@ struct user_credential_request {
 	const char *user;
 	const char *upstream;    /* its name */
 	const char *destination; /* its URL, or its command and arguments */
-	struct call *call;       /* the call that waits; NULL if a transport renews its token */
+	struct call *call;       /* the call that waits; NULL if an instance needs a token */
 	const char *rejected;    /* a token that the upstream has answered with 401, or NULL */
 	/* The source calls this once, possibly before get() returns. text is borrowed:
 	 *

@@ -357,20 +357,50 @@ struct instance *upstream_start_companion(struct upstream *up, char ret_reason[U
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
 
-void upstream_start_lister(struct upstream *up, const char *token)
+struct instance *upstream_find_lister(const struct upstream *up, const struct affinity_key *key)
 {
-	char reason[UPSTREAM_REASON_MAX];
-	struct instance *inst;
+	for (struct queue *pos = up->instances.next; pos != &up->instances; pos = pos->next) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-	if (token == NULL || !login_wants_lister(up) || !ensure_instance_slot(up))
-		return;
-	inst = instance_new(up);
+		if (inst->is_lister && inst->disposal != INSTANCE_DISCARD &&
+		    memcmp(&inst->owner, key, sizeof *key) == 0)
+			return inst;
+	}
+	return NULL;
+}
+
+static void on_lister_token(struct user_credential_request *request, enum status st,
+                            const char *token)
+{
+	struct instance *inst = CONTAINER_OF(request, struct instance, renewal.request);
+	char ignored[UPSTREAM_REASON_MAX];
+
+	json_decref(inst->renewal.strings);
+	inst->renewal.strings = NULL;
+	if (st == ST_OK && instance_set_token(inst, NULL, token) && instance_start(inst, ignored))
+		inst->shares_lists = login_claim_catalog(inst->upstream);
+}
+
+void upstream_start_lister(struct upstream *up, const struct affinity_key *key, const char *user)
+{
+	struct instance *inst = upstream_find_lister(up, key) == NULL && ensure_instance_slot(up)
+	                            ? instance_new(up)
+	                            : NULL;
+
 	if (inst == NULL)
 		return;
-	up->lister_ms = upstream_set_now_ms(up->set);
 	inst->is_lister = true;
-	if (!instance_set_token(inst, NULL, token) || !instance_start(inst, reason))
-		inst->disposal = INSTANCE_DISCARD;
+	inst->owner = *key;
+	inst->renewal.user = strdup(user);
+	if (inst->renewal.user != NULL)
+		(void)instance_request_token(inst, on_lister_token);
+}
+
+static bool lister_has_finished(const struct instance *inst)
+{
+	if (inst->state == INSTANCE_STOPPED)
+		return inst->renewal.strings == NULL;
+	return instance_has_all_lists(inst) && !inst->lists.unsaved && !inst->lists.storing;
 }
 
 enum { FAILED_LIST_REFRESH_MS = 30000 };
@@ -459,7 +489,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
 		instance_tick(inst, now_ms);
-		if (inst->is_lister && inst->state == INSTANCE_STOPPED) /* as by a reload */
+		if (inst->is_lister && lister_has_finished(inst))
 			inst->disposal = INSTANCE_DISCARD;
 		if (inst->disposal == INSTANCE_DISCARD && instance_is_idle(inst))
 			instance_free(inst);

@@ -48,8 +48,10 @@ void upstream_retire_instances(struct upstream *up);
 /* Stop and free all instances, which must be idle. */
 void upstream_free_instances(struct upstream *up);
 
-/* Fetch the upstream's tools with a user's token, which may be NULL, if they are needed (login.h).
+/* Return the lister (login.h) that is loading the lists of key, or NULL. */
+struct instance *upstream_find_lister(const struct upstream *up, const struct affinity_key *key);
+/* Start that lister with the user's stored token, unless it exists. The upstream must need a login.
  */
-void upstream_start_lister(struct upstream *up, const char *token);
+void upstream_start_lister(struct upstream *up, const struct affinity_key *key, const char *user);
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/patterns.h"
 #include "mcp/capabilities.h"
 #include "mcp/catalog.h"
 #include "mcp/client/client.h"
@@ -13,6 +14,7 @@
 #include "mcp/protocol.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/links.h"
+#include "upstream/catalog/overrides.h"
 #include "upstream/config/config.h"
 #include "upstream/config/forward_headers.h"
 #include "upstream/core/state.h"
@@ -455,18 +457,62 @@ static void write_call_headers(struct buf *b, const struct upstream *up, const s
 		buf_printf(b, "tracestate: %s\n", call->context.tracestate);
 }
 
-/* Let the upstream create a task if the client has asked for one or the tool requires it. A tool
- * that only this instance lists has no definition in its entry. The caller releases
- * request->task_options. */
+/* Return a member of the instance's overrides for the call's tool, borrowed, or NULL. */
+static json_t *find_override(const struct upstream_call *pending, const char *member)
+{
+	const struct instance *inst = pending->instance;
+	const json_t *overrides = inst->lists.overrides;
+
+	if (json_is_object(mcp_client_discovery(inst->client)) &&
+	    upstream_call_generation(inst->upstream, pending->call->session != 0) ==
+	        MCP_GENERATION_MODERN)
+		overrides = json_object_get(overrides, "modern");
+	return json_object_get(json_object_get(overrides, member), pending->call->entry->name);
+}
+
+/* A forwarded call's entry has the catalog's definition, or none. */
+static json_t *tool_definition(const struct upstream_call *pending)
+{
+	json_t *own = find_override(pending, "tools");
+
+	return json_is_object(own) ? own : pending->call->entry->definition;
+}
+
+/* Return whether the call was accepted as repeatable, but its user's own tool is mutating. The
+ * entry node may have used the list of "discovery", or that of an earlier credential. */
+static bool is_misclassified(const struct upstream_call *pending)
+{
+	const struct upstream_config *config = pending->instance->upstream->config;
+	const struct catalog_entry *entry = pending->call->entry;
+	const json_t *own;
+
+	if (config->user_templates == NULL || entry->kind != CATALOG_TOOL || !entry->read_only ||
+	    patterns_match(json_object_get(config->entry, "readOnly"), entry->name))
+		return false;
+	own = find_override(pending, "tools");
+	return json_is_object(own) ? !catalog_has_read_only_hint(own)
+	                           : json_is_false(find_override(pending, OVERRIDES_HINTS));
+}
+
+/* The definition decides on retries, headers and tasks, and only the instance may know it. */
+static bool waits_for_definition(const struct upstream_call *pending)
+{
+	const struct instance *inst = pending->instance;
+	const struct catalog_entry *entry = pending->call->entry;
+
+	return entry->kind == CATALOG_TOOL &&
+	       (inst->upstream->config->user_templates != NULL || entry->text.json.len == 0) &&
+	       instance_awaits_tools(inst);
+}
+
+/* Let the upstream create a task if the client has asked for one or the tool requires it. The
+ * caller releases request->task_options. */
 static void set_task_mode(struct mcp_client_call *request, const struct upstream_call *pending)
 {
 	const struct call *call = pending->call;
 	const json_t *meta = json_object_get(call->params, "_meta");
-	const json_t *own = json_object_get(
-	    json_object_get(pending->instance->lists.overrides, "tools"), call->entry->name);
-	const char *support = json_string_value(json_object_get(
-	    json_object_get(own != NULL ? own : call->entry->definition, "execution"),
-	    "taskSupport"));
+	const char *support = json_string_value(
+	    json_object_get(json_object_get(tool_definition(pending), "execution"), "taskSupport"));
 	json_t *options = json_object_get(call->params, "task");
 
 	if (call->entry->kind != CATALOG_TOOL)
@@ -511,9 +557,10 @@ bool upstream_call_send(struct upstream_call *pending)
 	upstream_call_note_activity(pending);
 	pending->not_executed = !instance_is_running(pending->instance) ||
 	                        remote_session_holds_call(pending->instance) ||
-	                        waits_for_settling(pending);
+	                        waits_for_settling(pending) || waits_for_definition(pending) ||
+	                        is_misclassified(pending);
 	pending->instance->remote.has_waiting |=
-	    pending->not_executed && instance_is_ready(pending->instance);
+	    pending->not_executed && instance_is_running(pending->instance);
 	if (pending->not_executed)
 		return true; /* it is sent later, and its timeout starts then */
 	buf_init(&headers, SIZE_MAX);
@@ -541,6 +588,24 @@ static struct upstream_call *find_waiting_call(const struct instance *inst)
 	return NULL;
 }
 
+/* Store the overrides first, so that the client's next attempt counts as mutating. Returns false
+ * while that is in progress. */
+static bool reject_misclassified(struct upstream_call *pending)
+{
+	struct instance *inst = pending->instance;
+	const int64_t now_ms = upstream_set_now_ms(inst->upstream->set);
+
+	if (pending->held_since_ms == 0) {
+		pending->held_since_ms = now_ms;
+		inst->lists.unsaved = true;
+	}
+	if (instance_lists_are_changing(inst) && now_ms - pending->held_since_ms < HOLD_MS)
+		return false;
+	upstream_call_abort(pending, "the tool was listed as read-only, but can make changes with "
+	                             "your credentials. The call did not run; send it again");
+	return true;
+}
+
 /* A handshake has its own timeout. */
 bool instance_resolve_waiting_call(struct instance *inst)
 {
@@ -551,8 +616,10 @@ bool instance_resolve_waiting_call(struct instance *inst)
 	if (pending == NULL)
 		return false;
 	if (!remote_session_is_pending(inst)) {
-		if (waits_for_settling(pending))
+		if (waits_for_settling(pending) || waits_for_definition(pending))
 			return false;
+		if (is_misclassified(pending))
+			return reject_misclassified(pending);
 		if (!upstream_call_send(pending))
 			upstream_call_abort(pending, status_text(ST_NOMEM));
 	} else if (instance_is_released(inst)) {

@@ -45,7 +45,7 @@ void companion_on_ready(struct instance *inst, const json_t *result)
 	}
 	record(up, inst->is_companion ? COMPANION_FOUND : COMPANION_NONE);
 	discovery = secrets_redact_definitions(inst->secrets, mcp_client_discovery(inst->client));
-	upstream_record_discovery(up, discovery, inst->assigned);
+	upstream_record_discovery(up, discovery, instance_is_private(inst));
 	json_decref(discovery);
 }
 

@@ -107,7 +107,7 @@ void instance_stop(struct instance *inst)
 	inst->transport = NULL;
 	inst->client = NULL;
 	inst->abandoned_until_ms = inst->settling_until_ms = 0;
-	inst->lists.received = inst->lists.modern_received = 0;
+	inst->lists.received = inst->lists.modern_received = inst->lists.current_tools = 0;
 	if (inst->has_state && !keeps_state) {
 		inst->state_lost = inst->state_lost || !inst->upstream->config->shared;
 		inst->has_state = false;
@@ -856,7 +856,7 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 	instance_restore_subscriptions(inst);
 	enter_state(inst, INSTANCE_READY);
 	inst->upstream->has_started = true;
-	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
+	inst->last_used_ms = inst->lists.expected_ms = upstream_set_now_ms(inst->upstream->set);
 	if (inst->process != NULL)
 		process_pool_notify(inst->process);
 	if (inst->modern_only) /* an earlier instance had no session to lose */
@@ -868,11 +868,11 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 	companion_on_ready(inst, init_result);
 	if (remote_session_on_ready(inst, init_result) && !inst->modern_only) {
 		upstream_record_version(inst->upstream, version);
-		upstream_record_handshake(inst->upstream, init_result, inst->assigned);
+		upstream_record_handshake(inst->upstream, init_result, instance_is_private(inst));
 	}
 	if (!has_user_credentials(inst) && !inst->is_companion)
 		inst->upstream->backoff.failures = 0;
-	if (!inst->assigned) {
+	if (!instance_is_private(inst)) {
 		end_probe(inst->upstream);
 		upstream_forget_modern_list_failures(inst->upstream);
 	}
@@ -921,12 +921,10 @@ static void handle_lists(struct instance *inst, const struct mcp_client_event *e
 		return;
 	if (event->reason[0] != '\0' && !inst->assigned && lists == event->value)
 		upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING, "%s", event->reason);
-	if (!inst->assigned)
+	if (!instance_is_private(inst))
 		upstream_record_lists(inst->upstream, lists, event->modern, event->reason);
-	instance_handle_lists(inst, lists, event->modern);
+	instance_handle_lists(inst, event->value, lists, event->modern);
 	json_decref(lists);
-	if (inst->is_lister && instance_has_all_lists(inst))
-		inst->disposal = INSTANCE_DISCARD;
 	instance_flush_held_results(inst, upstream_set_now_ms(inst->upstream->set));
 }
 

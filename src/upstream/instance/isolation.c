@@ -47,7 +47,7 @@ enum mcp_probe instance_choose_probe(const struct instance *inst)
 
 bool instance_would_share_session(const struct instance *inst, const struct affinity_key *owner)
 {
-	return has_session_state(inst->upstream) && owner->is_principal &&
+	return has_session_state(inst->upstream) && owner->is_principal && !inst->is_lister &&
 	       instance_is_running(inst) && transport_has_state(inst->transport);
 }
 

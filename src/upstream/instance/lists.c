@@ -11,6 +11,7 @@
 #include "upstream/transport/transport.h"
 
 enum {
+	TOOLS_WAIT_MS = 10000,
 	STORE_RETRY_MS = 1000,
 	STORE_RETRY_BUSY_MS = 50, /* with calls in flight; less than a tick */
 };
@@ -36,6 +37,11 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 	if (modern && json_object_get(state->overrides, "modern") == NULL)
 		(void)json_object_set_new(state->overrides, "modern", json_object());
 	overrides = modern ? json_object_get(state->overrides, "modern") : state->overrides;
+	if (kind == CATALOG_TOOL && inst->upstream->config->needs_login) {
+		(void)json_object_set_new(overrides, OVERRIDES_HINTS,
+		                          overrides_hints(inst->upstream, list));
+		state->unsaved = true; /* a lister may have stored other hints */
+	}
 	previous = json_object_get(overrides, key);
 	if (json_object_size(previous) + json_object_size(diff) > 0 &&
 	    json_equal(previous, diff) != 1)
@@ -86,7 +92,7 @@ void instance_store_overrides(struct instance *inst, int64_t now_ms)
 		return;
 	state->unsaved = false;
 	state->storing = ops->store_overrides(ops->arg, &inst->upstream->provider, &inst->owner,
-	                                      state->overrides);
+	                                      inst->is_lister, state->overrides);
 }
 
 void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms)
@@ -111,7 +117,17 @@ bool instance_has_all_lists(const struct instance *inst)
 	return received_lists(inst) == (1U << UPSTREAM_LIST_KINDS) - 1;
 }
 
-void instance_handle_lists(struct instance *inst, json_t *lists, bool modern)
+bool instance_awaits_tools(const struct instance *inst)
+{
+	const bool is_dual = json_is_object(mcp_client_discovery(inst->client));
+	const unsigned needed = 1U << is_dual | (inst->modern_only ? 0U : 1U);
+
+	return !instance_is_ready(inst) ||
+	       ((inst->lists.current_tools & needed) != needed &&
+	        upstream_set_now_ms(inst->upstream->set) - inst->lists.expected_ms < TOOLS_WAIT_MS);
+}
+
+void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared, bool modern)
 {
 	unsigned *received = modern ? &inst->lists.modern_received : &inst->lists.received;
 	struct upstream *up = inst->upstream;
@@ -121,19 +137,21 @@ void instance_handle_lists(struct instance *inst, json_t *lists, bool modern)
 	                       up->config->user_templates == NULL;
 	const int64_t now_ms = upstream_set_now_ms(up->set);
 
+	if (!instance_is_private(inst) && upstream_update_lists(up, shared, modern))
+		upstream_recompute_overrides(up);
+	if (json_object_get(lists, "tools") != NULL)
+		inst->lists.current_tools |= 1U << modern;
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_t *list = json_object_get(lists, catalog_kind_name(kind));
 
-		if (inst->assigned && json_is_array(list) && !stateless)
+		if ((inst->assigned || inst->is_lister) && json_is_array(list) && !stateless)
 			update_overrides(inst, kind, list, modern);
 		else if (inst->assigned && json_is_array(list) && (*received & 1U << kind) != 0)
 			check_catalog(up, kind, list, modern);
 		*received |= list == NULL ? 0 : 1U << kind;
 	}
-	if (!inst->assigned) {
+	if (!instance_is_private(inst)) {
 		up->has_listed = up->has_listed || json_is_array(json_object_get(lists, "tools"));
-		if (upstream_update_lists(up, lists, modern))
-			upstream_recompute_overrides(up);
 		if (instance_has_all_lists(inst) && !inst->is_companion)
 			up->lists_fetched = true;
 	}

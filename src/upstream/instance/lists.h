@@ -11,10 +11,13 @@
 struct instance;
 struct upstream;
 
-/* Handle the borrowed value and the flag of CLIENT_EV_LISTS. The lists of an instance without a
- * client update the catalog. Those of any other instance may be private, and become its client's
- * overrides. */
-void instance_handle_lists(struct instance *inst, json_t *lists, bool modern);
+/* Handle the borrowed value and the flag of CLIENT_EV_LISTS. The lists of a client's instance or a
+ * lister become the client's overrides. Unless the instance is private, `shared`, which is the
+ * borrowed part that everyone may see, updates the catalog. */
+void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared, bool modern);
+/* Return whether a running instance has yet to list its tools with its current credentials. This
+ * becomes false after ten seconds, or if the list fails. */
+bool instance_awaits_tools(const struct instance *inst);
 /* Start storing the instance's overrides, if they have changed and an attempt is due. */
 void instance_store_overrides(struct instance *inst, int64_t now_ms);
 /* Record the outcome of that attempt. If retry is true, they are stored again later. */

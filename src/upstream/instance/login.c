@@ -11,12 +11,9 @@
 #include "upstream/instance/state.h"
 #include "upstream/provider/result.h"
 
-#define CONNECT_TOOL "connect"
-
 enum {
 	CHALLENGE_MAX = 2048, /* bytes */
 	RELIST_MS = 24 * 3600 * 1000,
-	LISTER_INTERVAL_MS = 1000, /* least time between listers, which any user can cause */
 };
 
 static json_t *known_challenge(const struct upstream *up)
@@ -42,8 +39,7 @@ bool login_lists_only_connect(const struct upstream *up)
 {
 	const json_t *tools = json_object_get(upstream_lists(up), "tools");
 
-	return json_object_get(json_object_get(json_array_get(tools, 0), "_meta"),
-	                       "erlmcp/connect") != NULL;
+	return upstream_is_connect_tool(json_array_get(tools, 0));
 }
 
 static json_t *placeholder_lists(const struct upstream *up)
@@ -55,7 +51,8 @@ static json_t *placeholder_lists(const struct upstream *up)
 		(void)json_object_set_new(lists, catalog_kind_name(kind), json_array());
 	(void)json_array_append_new(
 	    json_object_get(lists, "tools"),
-	    json_pack("{s:s, s:o, s:{s:s}, s:{s:b}, s:{s:b}}", "name", CONNECT_TOOL, "description",
+	    json_pack("{s:s, s:o, s:{s:s}, s:{s:b}, s:{s:b}}", "name", UPSTREAM_CONNECT_TOOL,
+	              "description",
 	              json_sprintf("Get the link at which the user connects their account at %s. "
 	                           "Its tools appear afterward.",
 	                           up->config->name),
@@ -87,17 +84,16 @@ void login_import(struct upstream *up, const json_t *lists)
 		(void)json_object_set(up->set->logins, up->config->name, challenge);
 }
 
-bool login_wants_lister(const struct upstream *up)
+bool login_claim_catalog(struct upstream *up)
 {
-	const int64_t age_ms = upstream_set_now_ms(up->set) - up->lister_ms;
-
-	if (!up->config->needs_login || up->removed)
-		return false;
-	if (login_lists_only_connect(up))
-		return up->lister_ms == 0 || age_ms >= LISTER_INTERVAL_MS;
+	const int64_t now_ms = upstream_set_now_ms(up->set);
 	/* Without a challenge, the upstream lists its tools to anyone. */
-	return json_string_length(known_challenge(up)) > 0 &&
-	       (up->lister_ms == 0 || age_ms >= RELIST_MS);
+	const bool is_due = json_string_length(known_challenge(up)) > 0 &&
+	                    (up->lister_ms == 0 || now_ms - up->lister_ms >= RELIST_MS);
+
+	if (is_due)
+		up->lister_ms = now_ms;
+	return is_due || login_lists_only_connect(up);
 }
 
 /* --- Instances without a client --------------------------------------------------------------- */
@@ -146,8 +142,10 @@ static json_t *outline_tool(const json_t *tool)
 	json_t *value;
 
 	json_object_foreach (json_object_get(schema, "properties"), name, value)
-		(void)json_object_set_new(
-		    properties, name, json_pack("{s:O*}", "type", json_object_get(value, "type")));
+		(void)json_object_set_new(properties, name,
+		                          json_pack("{s:O*, s:O*}", "type",
+		                                    json_object_get(value, "type"), "x-mcp-header",
+		                                    json_object_get(value, "x-mcp-header")));
 	json_object_foreach (json_object_get(tool, "annotations"), name, value) {
 		if (json_is_boolean(value))
 			(void)json_object_set(hints, name, value);
@@ -184,6 +182,13 @@ json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *rea
 		(void)json_object_set_new(up->set->logins, up->config->name, json_false());
 		publish(up, json_pack("{s:b}", "login", false));
 	}
+	/* Users who have tools still need "connect". */
+	if (json_is_array(tools) && json_array_size(tools) == 0 &&
+	    (inst->is_lister || (up->config->needs_login && up->config->login != NULL))) {
+		shared = json_copy(lists); /* any other lists of this event are empty as well */
+		(void)json_object_del(shared, "tools");
+		return shared;
+	}
 	if (!inst->is_lister && (inst->challenge == NULL || !up->config->needs_login))
 		return json_incref(lists);
 	shared = json_copy(lists);
@@ -202,7 +207,9 @@ bool login_is_connect_call(const struct upstream *up, const struct call *call)
 {
 	return up->config->needs_login && call->entry->kind == CATALOG_TOOL &&
 	       call->context.caller.identity.user != NULL &&
-	       strcmp(call->entry->name, CONNECT_TOOL) == 0 && login_lists_only_connect(up);
+	       strcmp(call->entry->name, UPSTREAM_CONNECT_TOOL) == 0 &&
+	       (upstream_is_connect_tool(call->entry->definition) ||
+	        (call->entry->text.json.len == 0 && call->entry->read_only));
 }
 
 void login_send_link(struct upstream *up, struct call *call, const char *problem,

@@ -4,10 +4,10 @@
  * in upstream_set.logins instead of a failure, and the entry is read again with needs_login. The
  * periodic refresh of the lists repeats the test, so the conclusion can be reversed.
  *
- * Such an upstream lists one tool, "connect", until a lister has fetched its tools. That is an
- * instance with one user's token, which takes no calls and ends when it has the lists. Resources,
- * prompts and skills may be that user's data, so they reach clients only as overrides. So do the
- * descriptions of its tools, if "shareDescriptions" is false. */
+ * A lister is an instance with one user's token, which takes no calls. It stores its lists as that
+ * user's overrides, and ends. The catalog has one tool, "connect", until a lister has found tools
+ * and shared them. Resources, prompts and skills may be that user's data, so they are not shared.
+ * Nor are the descriptions of the tools, if "shareDescriptions" is false. */
 #ifndef UPSTREAM_INSTANCE_LOGIN_H
 #define UPSTREAM_INSTANCE_LOGIN_H
 
@@ -35,8 +35,9 @@ json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *rea
 
 /* Return whether the upstream's only tool is "connect". */
 bool login_lists_only_connect(const struct upstream *up);
-/* Return whether the upstream needs a login, and its tools are unknown or a day old. */
-bool login_wants_lister(const struct upstream *up);
+/* Return whether a new lister is to share its tools, because the catalog's are unknown or a day
+ * old. */
+bool login_claim_catalog(struct upstream *up);
 /* Return whether the call is one of the "connect" tool. */
 bool login_is_connect_call(const struct upstream *up, const struct call *call);
 

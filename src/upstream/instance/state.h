@@ -55,10 +55,12 @@ enum instance_disposal {
 struct instance_lists {
 	unsigned received; /* bit (1 << kind) for each list that this process has sent or failed */
 	unsigned modern_received; /* the same for the 2026-07-28 lists of a dual upstream */
-	json_t *overrides;        /* see upstream/catalog.h; owned; NULL if there are none */
-	bool unsaved;             /* the stored overrides may differ from these */
-	bool storing;             /* store_overrides() is in progress */
-	int64_t failed_ms; /* when the last attempt to store them failed; 0 if it succeeded */
+	unsigned current_tools; /* bit (1 << modern) once they are listed with the current token */
+	int64_t expected_ms;    /* when the handshake or a new token made the tools due */
+	json_t *overrides;      /* see upstream/catalog.h; owned; NULL if there are none */
+	bool unsaved;           /* the stored overrides may differ from these */
+	bool storing;           /* store_overrides() is in progress */
+	int64_t failed_ms;      /* when the last attempt to store them failed; 0 if it succeeded */
 };
 
 /* One process of a stdio upstream, or one session with an HTTP upstream. The struct outlives the
@@ -82,7 +84,8 @@ struct instance {
 	struct remote_session remote;
 	struct token_renewal renewal;
 	bool is_companion; /* see companion.h */
-	bool is_lister;    /* see login.h */
+	bool is_lister;    /* see login.h; owner is set */
+	bool shares_lists; /* a lister that also updates the catalog */
 	json_t *challenge; /* from login_on_challenge(); owned; may be NULL */
 	bool modern_only;  /* it was opened with server/discover, and has no session */
 	bool processing;   /* reentrancy guard for instance_process_events() */
@@ -155,7 +158,7 @@ struct upstream_call {
 	bool retried;          /* the call has already been resent once */
 	bool not_executed;     /* the upstream is known not to have started the call */
 	json_t *result;        /* held; see upstream_call_handle_result(); owned */
-	int64_t held_since_ms; /* when the result arrived */
+	int64_t held_since_ms; /* when the result arrived, or the call was to be rejected */
 	int64_t started_us;
 	struct input_wait wait;
 	enum principal_limit limit; /* the limit of its principal for which it is being aborted */
@@ -184,6 +187,12 @@ static inline bool instance_is_queued(const struct instance *inst)
 static inline bool instance_is_idle(const struct instance *inst)
 {
 	return queue_empty(&inst->calls) && !inst->processing;
+}
+
+/* Return whether the instance's handshake and lists are for its own client only. */
+static inline bool instance_is_private(const struct instance *inst)
+{
+	return inst->assigned || (inst->is_lister && !inst->shares_lists);
 }
 
 /* Return whether the instance no longer belongs on this node. */

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "mcp/client/client.h"
 #include "upstream/config/config.h"
 #include "upstream/instance/state.h"
 #include "upstream/transport/http.h"
@@ -30,6 +31,12 @@ bool instance_set_token(struct instance *inst, const char *user, const char *tok
 		json_decref(header);
 		return true;
 	}
+	if (instance_is_ready(inst) &&
+	    user != NULL) { /* it may have other scopes or another account */
+		inst->lists.current_tools = 0;
+		inst->lists.expected_ms = upstream_set_now_ms(inst->upstream->set);
+		mcp_client_refresh_lists(inst->client);
+	}
 	if (inst->token == NULL)
 		inst->token = json_object();
 	set_failure(&inst->renewal, ST_OK, NULL);
@@ -50,26 +57,33 @@ static void on_renewed(struct user_credential_request *request, enum status st, 
 	transport_http_resume(inst->transport);
 }
 
-void instance_renew_token(struct instance *inst)
+bool instance_request_token(struct instance *inst,
+                            void (*on_done)(struct user_credential_request *request, enum status st,
+                                            const char *text))
 {
 	const struct upstream_config *config = inst->upstream->config;
 	const char *header = json_string_value(json_object_get(inst->token, "Authorization"));
 	struct token_renewal *renewal = &inst->renewal;
 
-	if (renewal->user != NULL && header != NULL)
-		renewal->strings =
-		    json_pack("[s, s, s]", config->name, config->url, header + strlen(BEARER));
-	if (renewal->strings == NULL) {
-		transport_http_resume(inst->transport);
-		return;
-	}
+	renewal->strings = json_pack("[s, s, s?]", config->name, config->url,
+	                             header == NULL ? NULL : header + strlen(BEARER));
+	if (renewal->strings == NULL)
+		return false;
 	renewal->request = (struct user_credential_request){
 	    .user = renewal->user,
 	    .upstream = json_string_value(json_array_get(renewal->strings, 0)),
 	    .destination = json_string_value(json_array_get(renewal->strings, 1)),
 	    .rejected = json_string_value(json_array_get(renewal->strings, 2)),
-	    .done = on_renewed};
+	    .done = on_done};
 	source_of(inst)->get(&renewal->request);
+	return true;
+}
+
+void instance_renew_token(struct instance *inst)
+{
+	if (inst->renewal.user == NULL || json_object_size(inst->token) == 0 ||
+	    !instance_request_token(inst, on_renewed))
+		transport_http_resume(inst->transport);
 }
 
 void instance_cancel_renewal(struct instance *inst)

@@ -16,7 +16,7 @@ struct instance;
 
 /* The replacement of a rejected token. Zero it. */
 struct token_renewal {
-	char *user; /* owned; NULL in a lister, which does not renew its token */
+	char *user; /* owned; NULL until the instance has a user */
 	struct user_credential_request request;
 	json_t *strings;  /* those of request, while it is pending; owned */
 	json_t *failure;  /* why the current token was not replaced, or NULL; owned */
@@ -31,7 +31,14 @@ bool instance_set_token(struct instance *inst, const char *user, const char *tok
  * succeeded or failed, possibly before returning. */
 void instance_renew_token(struct instance *inst);
 
-/* Cancel that request, if it is pending. */
+/* Ask for the token of renewal.user. on_done receives renewal.request, possibly before this
+ * returns, and must release renewal.strings. Returns false, without calling it, if memory runs out.
+ */
+bool instance_request_token(struct instance *inst,
+                            void (*on_done)(struct user_credential_request *request, enum status st,
+                                            const char *text));
+
+/* Cancel either request, if it is pending. */
 void instance_cancel_renewal(struct instance *inst);
 
 #endif

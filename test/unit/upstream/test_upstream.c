@@ -301,10 +301,11 @@ static void on_lists(void *arg, struct provider *p, json_t *lists)
 }
 
 static bool on_store_overrides(void *arg, struct provider *p, const struct affinity_key *owner,
-                               const json_t *overrides)
+                               bool is_lister, const json_t *overrides)
 {
 	struct fixture *w = arg;
 
+	(void)is_lister;
 	(void)p;
 	(void)owner;
 	(void)overrides;
@@ -627,7 +628,7 @@ TEST(overrides_are_retried_promptly_while_a_result_waits)
 	inst = CONTAINER_OF(first_upstream(&w.config)->instances.next, struct instance, link);
 	w.stores_overrides = true;
 	provider->affinity->attach(provider, &client, true);
-	upstream_overrides_stored(provider, &client, true);
+	upstream_overrides_stored(provider, &client, false, true);
 	advance(&w, 100);
 	assert_int_equal(w.store_attempts, 1); /* no call is waiting */
 
@@ -637,12 +638,12 @@ TEST(overrides_are_retried_promptly_while_a_result_waits)
 		assert_int_not_equal(uv_run(&w.loop, UV_RUN_ONCE), 0);
 	advance(&w, 100);
 	assert_int_equal(w.store_attempts, 2);
-	upstream_overrides_stored(provider, &client, true);
+	upstream_overrides_stored(provider, &client, false, true);
 	assert_int_equal(w.store_attempts, 2); /* not in a busy loop */
 	advance(&w, 100);
 	assert_int_equal(w.store_attempts, 3);
 	assert_string_equal(w.result, "");
-	upstream_overrides_stored(provider, &client, false);
+	upstream_overrides_stored(provider, &client, false, false);
 	assert_string_not_equal(w.result, "");
 	teardown(&w);
 }

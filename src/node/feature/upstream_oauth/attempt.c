@@ -12,6 +12,7 @@
 #include "auth/upstream_oauth/registration.h"
 #include "gateway/audit/audit.h"
 #include "gateway/audit/client.h"
+#include "gateway/core/digest.h"
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
 #include "lib/http/io/fetch.h"
@@ -538,11 +539,15 @@ void connect_check_upstreams(struct connect_attempts *attempts)
 static void send_success(const struct attempt *attempt)
 {
 	struct frontend *f = attempt->attempts->frontend;
+	const struct browser_session *session = browser_session_of(f, attempt->connection);
 	struct upstream_login login;
 	struct buf html;
 
-	if (find_login(attempt, &login))
-		upstream_on_connected(login.provider, grant_access_token(attempt->grant));
+	if (session != NULL && find_login(attempt, &login))
+		upstream_load_tools(
+		    login.provider,
+		    gateway_principal_digest(gateway_of(f), session->caller.principal),
+		    attempt->user, true);
 	page_begin(&html, "Connected");
 	html_printf(
 	    &html,

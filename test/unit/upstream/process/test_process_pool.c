@@ -75,8 +75,9 @@ static void ignore_lists(void *arg, struct provider *p, json_t *lists)
 }
 
 static bool ignore_overrides(void *arg, struct provider *p, const struct affinity_key *owner,
-                             const json_t *overrides)
+                             bool is_lister, const json_t *overrides)
 {
+	(void)is_lister;
 	(void)arg, (void)p, (void)owner, (void)overrides;
 	return false;
 }

@@ -1,0 +1,170 @@
+"""Upstreams whose tools depend on the user. See doc/concepts/catalog.md."""
+
+import contextlib
+import re
+import threading
+import types
+
+import pytest
+
+import team
+from audit import Audited
+from http_upstream import Handler, HttpUpstream
+from lab import wait_until
+from oauth_servers import OAuthHandler, ProtectedUpstream
+from sign_in_cluster import SignInCluster
+
+ENTRIES = {"db": {}, "sessions": {"state": "session"}, "outline": {"oauth": {"shareDescriptions": False}},
+           "declared": {"readOnly": ["query"]}, "wiki": {}, "crash": {}}
+
+
+class Cluster(Audited, SignInCluster):
+    pass
+
+
+class RoleHandler(OAuthHandler):
+    """The tool "query" writes for the server's `writers`. The first response for each `tag` is lost."""
+
+    def answer(self, message, result, **headers):
+        if "tools" in result:
+            names = self.server.tools.get(self.user, ["query"])
+            result = {"tools": [{"name": name, "inputSchema": {"type": "object"},
+                                 "annotations": {"readOnlyHint": self.user not in self.server.writers}} for name in names]}
+        Handler.answer(self, message, result, **headers)
+
+    def call(self, message):
+        tag = message.get("params", {}).get("arguments", {}).get("tag")
+        self.server.runs.append(tag)
+        if tag and self.server.runs.count(tag) == 1:
+            self.server.release.wait(60)
+            self.close_connection = True
+        else:
+            self.answer(message, {"content": [{"type": "text", "text": "done"}]})
+
+
+class HeaderHandler(RoleHandler):
+    def serve_mcp(self, serve):
+        self.user = self.headers["X-User"]
+        serve()
+
+
+class Person(team.User):
+    def __init__(self, lab, name):
+        super().__init__(lab.nodes[0], name)
+        self.browser = lab.sign_in(name, key=self.key)
+        self.links = {}
+        self.initialize()
+
+    def hints(self, upstream):
+        return {tool["name"].partition("_")[2]: tool["annotations"].get("readOnlyHint")
+                for tool in self.request("tools/list")["result"]["tools"] if tool["name"].startswith(upstream + "_")}
+
+    def connect(self, upstream):
+        if upstream not in self.links:
+            self.links[upstream] = re.search(r"then retry: (\S+)", self.call(upstream + "_connect"))[1]
+        assert "is connected" in self.browser.open(self.links[upstream]).text
+
+    def wait_hints(self, upstream, **hints):
+        wait_until(lambda: self.hints(upstream) == hints, 30, f"{self.name} lists {hints}")
+
+
+@pytest.fixture(name="site", scope="module")
+def site_fixture():
+    with contextlib.ExitStack() as stack:
+        servers = {name: stack.enter_context(ProtectedUpstream()) for name in ENTRIES}
+        entries = {name: {"url": servers[name].url, **entry} for name, entry in ENTRIES.items()}
+        servers["header"] = stack.enter_context(HttpUpstream())
+        entries["header"] = {"url": servers["header"].url, "headers": {"X-User": "${user:name}"}, "discovery": {"X-User": "alice"}}
+        for name, server in servers.items():
+            server.RequestHandlerClass = HeaderHandler if name == "header" else RoleHandler
+            server.tools, server.writers, server.runs, server.release = {}, {"bob"}, [], threading.Event()
+            server.release.set()
+        lab = stack.enter_context(Cluster(3, provider=False, public_url="https://localhost", **entries))
+        lab.enable_audit(ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32").serve(*entries)
+        wait_until(lambda: all(len(node.log.grep("each user must connect")) == len(ENTRIES) for node in lab.nodes),
+                   30, "every node knows which upstreams need a login")
+        yield types.SimpleNamespace(lab=lab, **servers, **{name: Person(lab, name) for name in ("alice", "bob", "guest")})
+
+
+@pytest.mark.parametrize("name", ["db", "sessions", "outline"])
+def test_only_the_callers_hint_counts(site, name):
+    """on every node, a reader's call is repeated and a writer's is not, although the reader's list is the shared one"""
+    alice, bob, server = site.alice, site.bob, getattr(site, name)
+    alice.connect(name)
+    alice.wait_hints(name, query=True)
+    bob.wait_hints(name, query=None)
+    bob.connect(name)
+    assert "Outcome unknown" in bob.call(name + "_query", tag="first")
+    assert site.lab.wait_record(user="bob", upstream=name, outcome="unknown")["mutating"]
+    assert alice.call(name + "_query") == "done"
+    for i, node in enumerate(reversed(site.lab.nodes)):
+        alice.node = bob.node = node
+        alice.wait_hints(name, query=True)
+        assert alice.call(name + "_query", tag=f"read{i}") == "done"
+        assert "Outcome unknown" in bob.call(name + "_query", tag=f"write{i}")
+        assert [server.runs.count(tag) for tag in ("first", f"write{i}", f"read{i}")] == [1, 1, 2]
+
+    server.writers.add("alice")  # a new login grants more
+    alice.connect(name)
+    wait_until(lambda: "did not run" not in alice.call(name + "_query", tag="promoted"), 30, "the call runs")
+    assert server.runs.count("promoted") == 1
+
+
+def test_operator_declares_read_only(site):
+    """readOnly in the entry applies to everyone"""
+    site.bob.connect("declared")
+    site.guest.wait_hints("declared", query=True)
+    assert site.bob.call("declared_query", tag="a") == "done"
+
+
+def test_discovery_hint_is_checked(site):
+    """a call that only the discovery credentials make read-only does not run as such"""
+    assert site.alice.call("header_query", tag="read") == "done"
+    assert "did not run" in site.bob.call("header_query", tag="write")
+    assert "Outcome unknown" in site.bob.call("header_query", tag="write")
+    assert site.header.runs.count("write") == 1
+
+
+def test_each_user_has_their_tools(site):
+    """earlier users hide no tools, later ones reveal none, and the connect tool can be retried"""
+    alice, bob, guest = site.alice, site.bob, site.guest
+    site.wiki.tools = {"guest": [], "bob": ["query", "purge"]}
+    guest.connect("wiki")
+    guest.wait_hints("wiki")
+    assert alice.hints("wiki") == {"connect": True}
+    alice.connect("wiki")
+    alice.wait_hints("wiki", query=True)
+    result = alice.request("tools/call", name="wiki_connect")["result"]
+    assert "is connected" in result["content"][0]["text"] and not result.get("isError")
+    bob.connect("wiki")
+    bob.wait_hints("wiki", query=False, purge=False)
+    assert team.User(site.lab.nodes[1], "bob", key=bob.key).call("wiki_purge") == "done"
+    assert Person(site.lab, "carol").hints("wiki") == {"query": None}
+
+
+def test_missing_list_is_loaded_on_demand(site):
+    """without a stored list, a call of a tool that only its user has loads one"""
+    dave = Person(site.lab, "dave")
+    site.wiki.tools["dave"] = None  # the handler fails
+    mark = [len(node.log.text()) for node in site.lab.nodes]
+    dave.connect("wiki")
+    wait_until(lambda: any(node.log.grep("cannot list the tools", at) for node, at in zip(site.lab.nodes, mark)), 30, "the list fails")
+    site.wiki.tools["dave"] = ["export"]
+    wait_until(lambda: "result" in dave.request("tools/call", name="wiki_export"), 30, "the tool is found")
+
+
+def test_failover_does_not_repeat_a_write(site):
+    """a writer's first call is not run again when it is resumed after the loss of its node"""
+    bob = site.bob
+    site.alice.connect("crash")
+    bob.wait_hints("crash", query=None)
+    bob.connect("crash")
+    site.crash.release.clear()
+    stream = bob.post("tools/call", name="crash_query", arguments={"tag": "a"})
+    event = next(line for line in stream if line.startswith(b"id:"))[3:].strip()
+    wait_until(lambda: "a" in site.crash.runs, 30, "the call runs")
+    bob.node.kill9()
+    site.crash.release.set()
+    bob.node = site.lab.nodes[1]
+    wait_until(lambda: b"Outcome unknown" in bob.send("GET", headers={"Last-Event-ID": event}).read(), 60, "the outcome is reported")
+    assert site.crash.runs.count("a") == 1
