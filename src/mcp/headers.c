@@ -117,23 +117,29 @@ bool mcp_requires_name_header(const struct rpc_message *message, const char **re
 	return false;
 }
 
+void mcp_header_index_tool(json_t *tools, json_t *tool)
+{
+	const char *name = json_string_value(json_object_get(tool, "name"));
+	json_t *input = json_object_get(tool, "inputSchema");
+	const char *key;
+	json_t *property;
+
+	json_object_foreach (json_object_get(input, "properties"), key, property) {
+		if (json_object_get(property, "x-mcp-header") != NULL &&
+		    json_object_get(tools, name) == NULL)
+			(void)json_object_set(tools, name, tool);
+	}
+}
+
 void mcp_header_index_tools(json_t *tools, const json_t *result)
 {
 	json_t *page = payload_expand(result, PAYLOAD_DEPTH_MAX);
-	const char *key;
 	json_t *tool;
-	json_t *property;
 	size_t i;
 
 	json_array_foreach (json_object_get(page, "tools"), i, tool) {
-		const char *name = json_string_value(json_object_get(tool, "name"));
-		json_t *input = json_object_get(tool, "inputSchema");
-
-		(void)json_object_del(tools, name);
-		json_object_foreach (json_object_get(input, "properties"), key, property) {
-			if (json_object_get(property, "x-mcp-header") != NULL)
-				(void)json_object_set(tools, name, tool);
-		}
+		(void)json_object_del(tools, json_string_value(json_object_get(tool, "name")));
+		mcp_header_index_tool(tools, tool);
 	}
 	json_decref(page);
 }

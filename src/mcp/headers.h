@@ -22,6 +22,8 @@ bool mcp_requires_name_header(const struct rpc_message *message, const char **re
 /* Update tools, the map for mcp_header_append_metadata(), from a tools/list result, which may be
  * opaque or NULL. Only tools with x-mcp-header arguments are kept. */
 void mcp_header_index_tools(json_t *tools, const json_t *result);
+/* Add one borrowed definition in the same way, unless `tools` already has its name. */
+void mcp_header_index_tool(json_t *tools, json_t *tool);
 /* Append the headers that MCP 2026-07-28 requires for a request: MCP-Protocol-Version, Mcp-Method
  * and, where applicable, Mcp-Name and Mcp-Param headers. tools maps tool names to their definitions
  * from tools/list. */

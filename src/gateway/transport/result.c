@@ -67,22 +67,31 @@ static void put_cacheable_result(struct buf *out, const struct gateway *gw,
 	buf_close(&patched);
 }
 
-/* MCP 2026-07-28 requires status 400 for this error. */
-static bool reports_missing_capability(struct bytes_view text)
+static bool has_error_code(struct bytes_view text, int number)
 {
 	char code[16];
-	const int len = snprintf(code, sizeof code, "%d", RPC_MISSING_CAPABILITY);
+	const int len = snprintf(code, sizeof code, "%d", number);
 	struct bytes_view part;
 
 	return payload_find(text, "error", &part) && payload_find(part, "code", &part) &&
 	       part.len == (size_t)len && memcmp(part.at, code, part.len) == 0;
 }
 
+/* Return the HTTP status that MCP 2026-07-28 requires for a provider's error. Some servers report
+ * an unknown tool as an unknown method, but tools/call exists. */
+static unsigned status_of_error(const struct response *response, struct bytes_view text)
+{
+	if (strcmp(response->request->method->name, "tools/call") != 0 &&
+	    has_error_code(text, RPC_METHOD_NOT_FOUND))
+		return 404;
+	return has_error_code(text, RPC_MISSING_CAPABILITY) ? 400 : 200;
+}
+
 void modern_send_response(struct response *response, struct bytes_view text)
 {
 	struct bytes_view part;
 	struct buf out;
-	bool rejected = false;
+	unsigned status = 200;
 
 	buf_init(&out, SIZE_MAX);
 	if (rpc_extract_result(text, &part)) {
@@ -97,10 +106,10 @@ void modern_send_response(struct response *response, struct bytes_view text)
 
 		payload_patch(&out, text, patch);
 		json_decref(patch);
-		rejected = !response->streaming && reports_missing_capability(text);
+		status = response->streaming ? 200 : status_of_error(response, text);
 	}
-	if (buf_status(&out) == ST_OK && rejected)
-		request_send_json(response_detach(response), 400, NULL, buf_view(&out));
+	if (buf_status(&out) == ST_OK && status != 200)
+		request_send_json(response_detach(response), status, NULL, buf_view(&out));
 	else if (buf_status(&out) == ST_OK)
 		response_send_final(response, NULL, buf_view(&out));
 	else

@@ -158,6 +158,7 @@ void client_write_request(struct mcp_client *c, struct request *r, json_t *param
 	                                             .params = params},
 	                                     .request_id = r->id,
 	                                     .read_only = r->read_only,
+	                                     .is_extension = r->is_extension,
 	                                     .headers = r->headers};
 	struct buf text;
 
@@ -228,6 +229,7 @@ uint64_t client_start_call(struct mcp_client *c, enum request_kind kind,
 	r->params = call->params;
 	r->headers = call->headers == NULL ? NULL : strdup(call->headers);
 	r->read_only = call->read_only;
+	r->is_extension = call->is_extension;
 	r->session_based = call->session_based;
 	r->task.options = json_incref(call->task_options);
 	r->task.accepted = call->accepts_task;

@@ -162,7 +162,8 @@ struct mcp_client_call {
 	const char *method;
 	json_t *params; /* an object */
 	int64_t deadline_ms;
-	bool read_only; /* see struct mcp_outgoing */
+	bool read_only;    /* see struct mcp_outgoing */
+	bool is_extension; /* likewise */
 	/* The result is for a client older than 2026-07-28, which requires structuredContent to be
 	 * an object. Any other value from a 2026-07-28 server is removed. */
 	bool session_based;

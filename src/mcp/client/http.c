@@ -272,12 +272,17 @@ void mcp_http_send(struct mcp_http *h, int64_t now_ms, const struct mcp_outgoing
 		classify_message(h, m, message);
 }
 
+void mcp_http_assume_tool(struct mcp_http *h, json_t *tool)
+{
+	mcp_header_index_tool(h->header_tools, tool);
+}
+
 /* --- HTTP requests --------------------------------------------------------------------------- */
 
 static void build_headers(struct mcp_http *h, const struct http_message *m, bool is_post)
 {
 	buf_reset(&h->headers);
-	buf_printf(&h->headers, "User-Agent: erlmcp/" ERLMCP_VERSION "\nAccept: %s\n%s",
+	buf_printf(&h->headers, "Accept: %s\n%s",
 	           is_post ? "application/json, text/event-stream" : "text/event-stream",
 	           is_post ? "Content-Type: application/json\n" : "");
 	if (m != NULL)
@@ -376,10 +381,7 @@ void mcp_http_set_listening(struct mcp_http *h, bool listening)
 
 void mcp_http_skip_backoff(struct mcp_http *h)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &h->messages)
+	for (struct queue *pos = h->messages.next; pos != &h->messages; pos = pos->next)
 		CONTAINER_OF(pos, struct http_message, link)->due_ms = 0;
 }
 

@@ -213,4 +213,7 @@ void mcp_http_forget_session(struct mcp_http *h);
  * it. Returns false if there is no session ID or allocation fails. */
 bool mcp_http_delete_session(struct mcp_http *h, struct mcp_http_action *ret);
 
+/* Use a borrowed tool definition for Mcp-Param headers, unless the server has listed its own. */
+void mcp_http_assume_tool(struct mcp_http *h, json_t *tool);
+
 #endif

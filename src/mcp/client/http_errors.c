@@ -15,9 +15,9 @@ static const char *likely_cause(const struct http_error *error)
 {
 	if (error->code == 401 && error->anonymous)
 		return error->names_login
-		           ? ": the upstream needs an OAuth login; enable sign-in and do not share "
-		             "it, "
-		             "or configure a token or client credentials with " CREDENTIAL_KEYS
+		           ? ": the upstream needs an OAuth login; add \"oauth\": {} to its entry, "
+		             "which requires sign-in and an unshared \"state\", or configure a "
+		             "token with " CREDENTIAL_KEYS
 		           : ": the upstream needs credentials; configure " CREDENTIAL_KEYS;
 	if (error->code == 401)
 		return error->names_login ? ": the upstream rejected the configured credentials; "

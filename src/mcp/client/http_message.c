@@ -52,7 +52,8 @@ void http_message_classify(struct http_message *m, const struct mcp_outgoing *me
 	m->is_tools_list = strcmp(rpc->method, "tools/list") == 0;
 	m->is_discover = strcmp(rpc->method, "server/discover") == 0;
 	m->is_listen = m->modern && strcmp(rpc->method, "subscriptions/listen") == 0;
-	m->is_mutating = strcmp(rpc->method, "tools/call") == 0 && !message->read_only;
+	m->is_mutating = (strcmp(rpc->method, "tools/call") == 0 || message->is_extension) &&
+	                 !message->read_only;
 }
 
 bool http_message_is_handshake(const struct http_message *m)

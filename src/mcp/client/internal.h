@@ -40,6 +40,7 @@ struct request {
 	char *headers;        /* additional HTTP headers, or NULL; owned */
 	json_t *capabilities; /* of the downstream client, or NULL; owned */
 	bool read_only;
+	bool is_extension;
 	enum mcp_generation generation; /* as requested */
 	bool modern;                    /* sent in MCP 2026-07-28 */
 	bool session_based;             /* see struct mcp_client_call */

@@ -19,6 +19,7 @@ struct mcp_outgoing {
 	uint64_t request_id;
 	/* A tools/call without side effects. It may be resent after it reached the server. */
 	bool read_only;
+	bool is_extension; /* its method is unknown, so it counts as mutating */
 	/* Additional HTTP headers, one "Name: value\n" line each, or NULL. Ignored on stdio. */
 	const char *headers;
 };

@@ -1,5 +1,6 @@
 #include "upstream/config/http.h"
 
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -74,6 +75,20 @@ static enum status append_header(struct upstream_config *config, struct buf *b, 
 	return st;
 }
 
+/* Return whether a header must have the gateway's value. Any other replaces the gateway's. */
+static bool is_reserved_header(const struct upstream_config *config, const char *name,
+                               const json_t *value)
+{
+	const json_t *entry = config->entry;
+
+	if (strcasecmp(name, "Authorization") == 0 && !user_values_has_reference(config, value))
+		return json_object_get(entry, "tokenFile") != NULL ||
+		       json_object_get(json_object_get(entry, "oauth"), "tokenUrl") != NULL;
+	return fnmatch("@(accept|content-type|content-length|transfer-encoding|expect|last-event-"
+	               "id|mcp-@(protocol-version|session-id|method|name|param-*))",
+	               name, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
+}
+
 static enum status read_headers(struct upstream_config *config, json_t *headers, char **ret,
                                 char *reason)
 {
@@ -88,7 +103,14 @@ static enum status read_headers(struct upstream_config *config, json_t *headers,
 		return upstream_config_error(reason, "headers must be an object", "");
 	buf_init(&b, SIZE_MAX);
 	json_object_foreach (headers, name, value) {
-		if (st == ST_OK && !json_is_null(value))
+		if (st != ST_OK || json_is_null(value))
+			continue;
+		if (is_reserved_header(config, name, value))
+			upstream_log(config, UPSTREAM_LOG_WARNING,
+			             "ignoring \"%.64s\" in \"headers\": the gateway sets this "
+			             "header itself; remove it",
+			             name);
+		else
 			st = append_header(config, &b, headers, name, reason);
 	}
 	if (st == ST_OK)

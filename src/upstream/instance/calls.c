@@ -26,6 +26,7 @@
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
 #include "upstream/provider/result.h"
+#include "upstream/transport/http.h"
 #include "upstream/transport/transport.h"
 
 /* Longest delay of a result. Clients respond to roots/list immediately or not at all. */
@@ -490,6 +491,8 @@ static bool is_misclassified(const struct upstream_call *pending)
 	    patterns_match(json_object_get(config->entry, "readOnly"), entry->name))
 		return false;
 	own = find_override(pending, "tools");
+	if (json_is_null(own))
+		return config->needs_login;
 	return json_is_object(own) ? !catalog_has_read_only_hint(own)
 	                           : json_is_false(find_override(pending, OVERRIDES_HINTS));
 }
@@ -544,12 +547,14 @@ bool upstream_call_send(struct upstream_call *pending)
 	    .method = call->method,
 	    .deadline_ms = upstream_set_now_ms(up->set) + up->config->timeout_ms,
 	    .read_only = call->entry->read_only,
+	    .is_extension = call->entry->kind == CATALOG_METHOD,
 	    .session_based = call->session != 0,
 	    .input_responses =
 	        call->session != 0 ? NULL : json_object_get(call->params, "inputResponses"),
 	    .generation = upstream_call_generation(up, call->session != 0),
 	    .capabilities = call->client_capabilities,
 	};
+	struct mcp_http *http = transport_http_state(pending->instance->transport);
 	struct buf headers;
 
 	pending->request_id = 0;
@@ -563,6 +568,8 @@ bool upstream_call_send(struct upstream_call *pending)
 	    pending->not_executed && instance_is_running(pending->instance);
 	if (pending->not_executed)
 		return true; /* it is sent later, and its timeout starts then */
+	if (http != NULL && call->entry->kind == CATALOG_TOOL)
+		mcp_http_assume_tool(http, tool_definition(pending));
 	buf_init(&headers, SIZE_MAX);
 	write_call_headers(&headers, up, call);
 	if (buf_status(&headers) == ST_OK) {

@@ -57,6 +57,8 @@ struct http_transfer {
 	bool address_refused; /* the guard has refused an address */
 	bool socket_opened;   /* the guard has allowed one */
 	bool has_timeout;
+	bool at_most_once;
+	bool was_resent; /* see resend_on_new_connection() */
 	bool finished;
 	CURLcode result;
 	char error[CURL_ERROR_SIZE];
@@ -203,7 +205,7 @@ static void run_transfer_callbacks(struct http_transfer *t)
 	buf_close(&body);
 	if (t->finished && t->arg != NULL)
 		ops.on_complete(t->arg, t->id, failure_text(t),
-		                get_info_long(t, CURLINFO_REQUEST_SIZE) > 0);
+		                t->was_resent || get_info_long(t, CURLINFO_REQUEST_SIZE) > 0);
 	if (t->finished) {
 		transfer_free(t);
 	} else if (t->compressed && should_pause(t)) {
@@ -212,6 +214,20 @@ static void run_transfer_callbacks(struct http_transfer *t)
 		t->paused = true;
 		(void)curl_easy_pause(t->easy, CURLPAUSE_RECV);
 	}
+}
+
+/* A firewall or a restarted server can reset all idle connections. libcurl does not retry after a
+ * socket error, and otherwise tries only a few other connections from the pool. */
+static bool resend_on_new_connection(struct http_transfer *t)
+{
+	if (t->at_most_once || t->was_resent ||
+	    (t->result != CURLE_SEND_ERROR && t->result != CURLE_RECV_ERROR) ||
+	    get_info_long(t, CURLINFO_HEADER_SIZE) > 0 || t->socket_opened)
+		return false;
+	(void)curl_multi_remove_handle(t->client->multi, t->easy);
+	(void)curl_easy_setopt(t->easy, CURLOPT_FRESH_CONNECT, 1L);
+	t->was_resent = true;
+	return curl_multi_add_handle(t->client->multi, t->easy) == CURLM_OK;
 }
 
 /* Collect finished transfers from libcurl and run all pending callbacks. Relies on the per-request
@@ -228,8 +244,8 @@ static void run_pending_callbacks(struct http_client *c)
 
 		(void)curl_easy_getinfo(m->easy_handle, CURLINFO_PRIVATE, &private);
 		t = (struct http_transfer *)(void *)private;
-		t->finished = true;
 		t->result = m->data.result;
+		t->finished = !resend_on_new_connection(t);
 		mark_pending(t);
 	}
 	while ((front = queue_front(&c->pending)) != NULL) {
@@ -432,8 +448,16 @@ static int on_timer_update(CURLM *multi, long wait_ms, void *arg)
 
 /* --- Requests -------------------------------------------------------------------------------- */
 
+static bool has_header(const struct curl_slist *list, const char *line)
+{
+	while (list != NULL && strncasecmp(list->data, line, strcspn(line, ":") + 1) != 0)
+		list = list->next;
+	return list != NULL;
+}
+
 /* Convert newline-separated headers to a libcurl list, except that the values of Cookie headers are
- * joined in `cookies`. Returns NULL if out of memory. */
+ * joined in `cookies`. Of other headers with one name, only the first is sent. Returns NULL if out
+ * of memory. */
 static struct curl_slist *build_header_list(const char *headers, struct buf *cookies)
 {
 	static const char cookie[] = "Cookie: ";
@@ -448,7 +472,7 @@ static struct curl_slist *build_header_list(const char *headers, struct buf *coo
 		if (line != NULL && strncasecmp(line, cookie, strlen(cookie)) == 0)
 			buf_printf(cookies, "%s%s", cookies->len > 0 ? "; " : "",
 			           line + strlen(cookie));
-		else if (line != NULL)
+		else if (line != NULL && !has_header(list, line))
 			appended = curl_slist_append(list, line);
 		if (appended == NULL)
 			curl_slist_free_all(list);
@@ -672,6 +696,7 @@ enum status http_client_send(struct http_client *c, const struct http_client_req
 	t->client = c;
 	t->arg = request->arg;
 	t->id = request->id;
+	t->at_most_once = request->at_most_once;
 	t->has_timeout = request->timeout_ms > 0;
 	t->easy = curl_easy_init();
 	buf_init(&t->request, SIZE_MAX);

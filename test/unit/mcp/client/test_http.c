@@ -29,7 +29,7 @@ static void trace_action(struct fixture *s, const struct mcp_http_action *a)
 	                                    [MCP_HTTP_ABORT_REQUEST] = "drops",
 	                                    [MCP_HTTP_UNAUTHORIZED] = "denied",
 	                                    [MCP_HTTP_CLOSED] = "ends"};
-	static const char first[] = "User-Agent: erlmcp/" ERLMCP_VERSION "\n";
+	static const char first[] = "Accept: ";
 
 	if (a->type == MCP_HTTP_START_REQUEST) {
 		assert_memory_equal(a->headers, first, sizeof first - 1);

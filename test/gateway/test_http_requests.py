@@ -1,0 +1,120 @@
+"""The headers, connections and errors of requests to HTTP upstreams."""
+
+import concurrent.futures
+import json
+import socket
+import struct
+import threading
+
+import pytest
+
+import team
+from gateway import Gateway
+from http_upstream import Handler, HttpUpstream
+
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+SCHEMA = {"type": "object", "properties": {"repo": {"type": "string", "x-mcp-header": "repo"}}}
+POOLED = 16
+
+
+class StrictHandler(Handler):
+    """Serves both generations without sessions, and resets the connections in the server's `stale`."""
+
+    def do_POST(self):
+        server = self.server
+        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        method, arguments = message["method"], message.get("params", {}).get("arguments", {})
+        server.received.append((method, self.headers))
+        if self.connection in server.stale or method == "lost/response":
+            self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            self.rfile.close()
+            self.connection.close()
+            self.close_connection = True
+            return
+        if method == "tools/list":
+            server.may_list.wait(60)
+        if "gather" in arguments:
+            server.barrier.wait(60)
+        result = {"initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}}},
+                  "server/discover": {"supportedVersions": [team.SESSIONLESS], "capabilities": {"tools": {}}},
+                  "tools/list": {"tools": [{"name": name, "inputSchema": SCHEMA, "annotations": {"readOnlyHint": name == "read"}}
+                                           for name in ("read", "write")]},
+                  "tools/call": {"content": [{"type": "text", "text": self.headers.get("Mcp-Param-repo", "none")}]}}.get(method)
+        if "id" not in message:
+            self.respond(202)
+        elif "private" in arguments:
+            self.respond(401, WWW_Authenticate=f'Bearer resource_metadata="{server.url}"')
+        elif result:
+            self.answer(message, result)
+        else:
+            self.respond(404, {"jsonrpc": "2.0", "id": message["id"], "error": {"code": -32601, "message": "no such method"}})
+
+
+@pytest.fixture(name="server")
+def server_fixture():
+    with HttpUpstream() as server:
+        server.RequestHandlerClass = StrictHandler
+        server.stale, server.may_list, server.barrier = [], threading.Event(), threading.Barrier(POOLED)
+        server.may_list.set()
+        yield server
+
+
+def test_first_call_mirrors_arguments(server):
+    """a new instance sends Mcp-Param headers before its own list has arrived"""
+    with Gateway(up={"url": server.url}) as lab:
+        lab.serve("up")
+        server.may_list.clear()
+        for name in "alice", "bob", "carol":
+            assert team.User(lab.nodes[0], name).initialize().call("up_write", repo=name) == name
+
+
+def test_configured_headers(server):
+    """every header is sent once, and those of the protocol are reported and ignored"""
+    reserved = ["mcp-protocol-VERSION", "accept", "Content-Type", "Content-Length", "Mcp-Session-Id", "MCP-Method", "Mcp-Name",
+                "Mcp-Param-repo", "Last-Event-ID"]
+    kept = {"user-agent": "mine", "Mcp-Api-Key": "key", "X-Team": "a"}
+    with Gateway(up={"url": server.url, "headers": {**dict.fromkeys(reserved, "1"), **kept, "x-team": "b"}}) as lab:
+        assert team.User(lab.serve("up").nodes[0], "alice").initialize().call("up_read", repo="r") == "r"
+        report = lab.nodes[0].run("erlmcp", "validate")
+        assert all(f'ignoring "{name}"' in report.stdout + report.stderr for name in reserved), report
+    for _, headers in server.received:
+        assert len(headers) == len({name.lower() for name in headers}) and "1" not in headers.values()
+        assert {name: headers[name] for name in kept} == kept
+
+
+def test_reset_connections(server):
+    """when all pooled connections are reset, handshakes and read-only calls are resent, and a mutating call is not"""
+    with Gateway(up={"url": server.url}) as lab, concurrent.futures.ThreadPoolExecutor(POOLED) as pool:
+        alice = team.User(lab.serve("up").nodes[0], "alice").initialize()
+
+        def fill_and_reset():
+            server.stale = []
+            assert set(pool.map(lambda _: alice.call("up_read", gather=True), range(POOLED))) == {"none"}
+            server.stale = list(server.connections)
+            server.received.clear()
+        fill_and_reset()
+        assert alice.call("up_read", repo="r") == "r"
+        fill_and_reset()
+        assert team.User(lab.nodes[0], "bob").initialize().call("up_read", repo="r") == "r"
+        fill_and_reset()
+        assert "Outcome unknown" in alice.call("up_write") and server.times("tools/call") == 1
+
+
+def test_unknown_methods(server):
+    """/mcp/NAME keeps the status of an unknown method, and sends such a request only once"""
+    with Gateway(up={"url": server.url}) as lab:
+        alice = team.User(lab.serve("up").nodes[0], "alice")
+        meta = {"io.modelcontextprotocol/protocolVersion": team.SESSIONLESS, "io.modelcontextprotocol/clientCapabilities": {}}
+
+        def post(method):
+            return alice.send("POST", alice.message(method, _meta=meta), "/mcp/up",
+                              {"Mcp-Protocol-Version": team.SESSIONLESS, "Mcp-Method": method})
+        response = post("no/such")
+        assert (response.status, team.last_message(response)["error"]["code"]) == (404, -32601)
+        assert b"Outcome unknown" in post("lost/response").read() and server.times("lost/response") == 1
+
+
+def test_login_only_for_calls(server):
+    """the error of a server that lists its tools to anyone names the setting that requires a login"""
+    with Gateway(up={"url": server.url}) as lab:
+        assert '"oauth": {}' in team.User(lab.serve("up").nodes[0], "alice").call("up_read", private=True)
