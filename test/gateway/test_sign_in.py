@@ -90,7 +90,7 @@ def test_status_page(lab):
     browser.cookies[SESSION] = cookie[:-2] + ("AA" if cookie[-2:] != "AA" else "BA")
     assert not signed_in(browser)
     guest, _ = attempt(lab, "guest")
-    assert "operator role" in guest.open("/").text
+    assert guest.open("/").url == lab.public_url + "/account" and "operator role" in guest.open("/page/live.html").text
 
 
 def test_state(lab):

@@ -7,9 +7,9 @@
 
 enum { FIXED_HEADERS = 4 };
 
-/* Add the security headers, the cookies and location, which may be NULL, and send the response. */
+/* Add the security headers, the cookies and extra, which may be NULL, and send the response. */
 static void respond(struct frontend *f, uint64_t connection, struct http_response response,
-                    const char *location, const struct cookie *cookies)
+                    const struct http_field *extra, const struct cookie *cookies)
 {
 	static const char failure[] = "The response is invalid or too large. Report this to the "
 	                              "operator of this server.\n";
@@ -31,8 +31,8 @@ static void respond(struct frontend *f, uint64_t connection, struct http_respons
 		cookie_format(&values[1 + i], &cookies[i]);
 		headers[n_headers++] = (struct http_field){"Set-Cookie", buf_text(&values[1 + i])};
 	}
-	if (response.code == 303)
-		headers[n_headers++] = (struct http_field){"Location", location};
+	if (extra != NULL)
+		headers[n_headers++] = *extra;
 	for (size_t i = 0; i < n_headers; i++)
 		complete = complete && headers[i].value != NULL;
 	response.headers = headers;
@@ -46,30 +46,61 @@ static void respond(struct frontend *f, uint64_t connection, struct http_respons
 		buf_close(&values[i]);
 }
 
-void frontend_send_page(struct frontend *f, uint64_t connection, unsigned code, struct buf *html,
-                        const struct cookie *cookies)
+static void send_html(struct frontend *f, uint64_t connection, unsigned code, struct buf *html,
+                      const struct http_field *extra, const struct cookie *cookies)
 {
 	struct http_response response = {.code = code, .content_type = "text/html; charset=utf-8"};
 
 	page_end(html);
 	response.body = buf_text(html);
 	response.len = html->len;
-	respond(f, connection, response, NULL, cookies);
+	respond(f, connection, response, extra, cookies);
 	buf_close(html);
 }
 
-void frontend_send_error_page(struct frontend *f, uint64_t connection, unsigned code,
-                              const char *title, const char *message)
+void frontend_send_page(struct frontend *f, uint64_t connection, unsigned code, struct buf *html,
+                        const struct cookie *cookies)
+{
+	send_html(f, connection, code, html, NULL, cookies);
+}
+
+static void send_error(struct frontend *f, uint64_t connection, unsigned code,
+                       const struct http_field *extra, const char *title, const char *message)
 {
 	struct buf html;
 
 	page_begin(&html, title);
 	html_printf(&html, "<p class=\"error\" role=\"alert\">%s</p>", message);
-	frontend_send_page(f, connection, code, &html, NULL);
+	page_put_account_link(&html);
+	send_html(f, connection, code, &html, extra, NULL);
+}
+
+void frontend_send_error_page(struct frontend *f, uint64_t connection, unsigned code,
+                              const char *title, const char *message)
+{
+	send_error(f, connection, code, NULL, title, message);
+}
+
+bool frontend_wants_page(const struct http_head *head)
+{
+	const struct http_text *accept = http_header(head, "accept");
+
+	return accept != NULL && http_list_contains(accept, "text/html");
+}
+
+void frontend_send_http_error(struct frontend *f, uint64_t connection, unsigned code,
+                              const struct http_field *header, const char *message)
+{
+	send_error(f, connection, code, header,
+	           code >= 500   ? "Temporarily unavailable"
+	           : code >= 404 ? "Page not found"
+	                         : "Access denied",
+	           message);
 }
 
 void frontend_redirect(struct frontend *f, uint64_t connection, const char *location,
                        const struct cookie *cookies)
 {
-	respond(f, connection, (struct http_response){.code = 303, .body = ""}, location, cookies);
+	respond(f, connection, (struct http_response){.code = 303, .body = ""},
+	        &(struct http_field){"Location", location}, cookies);
 }

@@ -19,6 +19,14 @@ void frontend_send_page(struct frontend *f, uint64_t connection, unsigned code, 
 void frontend_send_error_page(struct frontend *f, uint64_t connection, unsigned code,
                               const char *title, const char *message);
 
+/* Return whether a request names HTML in its Accept header, as a browser's navigation does. */
+bool frontend_wants_page(const struct http_head *head);
+
+/* Like frontend_send_error_page(), with a title that follows from code. header is one more header,
+ * such as Allow, or NULL. */
+void frontend_send_http_error(struct frontend *f, uint64_t connection, unsigned code,
+                              const struct http_field *header, const char *message);
+
 /* Send 303 See Other. The caller must have validated location. NULL, as returned by buf_text()
  * after an error, results in a 500. */
 void frontend_redirect(struct frontend *f, uint64_t connection, const char *location,

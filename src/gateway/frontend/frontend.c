@@ -141,7 +141,7 @@ static void on_headers(void *arg, uint64_t connection, const struct http_head *h
 	const struct route *r = route_find(arg, head);
 
 	if (r == NULL || (r->methods & 1U << head->method) == 0)
-		route_reject(arg, connection, r);
+		route_reject(arg, connection, head, r);
 	else if (r->admit == NULL || r->admit(arg, connection, head))
 		*ret = r->limits;
 }

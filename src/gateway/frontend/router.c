@@ -3,8 +3,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "gateway/frontend/browser.h"
 #include "gateway/frontend/internal.h"
 #include "lib/base/buf.h"
+
+static const char no_page[] = "There is no page at this address.";
 
 static bool route_matches(const struct route *r, const struct http_text *path)
 {
@@ -54,7 +57,8 @@ static void send_not_found(struct frontend *f, uint64_t connection)
 	send_text_error(f, connection, 404, &text, NULL);
 }
 
-static void send_method_not_allowed(struct frontend *f, uint64_t connection, const struct route *r)
+static void send_method_not_allowed(struct frontend *f, uint64_t connection,
+                                    const struct http_head *head, const struct route *r)
 {
 	static const char *const names[] = {"GET", "HEAD", "POST", "DELETE", "OPTIONS"};
 	struct http_field allow[] = {{"Allow", ""}, {NULL, NULL}};
@@ -68,15 +72,22 @@ static void send_method_not_allowed(struct frontend *f, uint64_t connection, con
 			                        len == 0 ? "" : ", ", names[i]);
 	}
 	allow[0].value = list;
+	if (frontend_wants_page(head)) {
+		frontend_send_http_error(f, connection, 405, allow, no_page);
+		return;
+	}
 	buf_init(&text, 128);
 	buf_printf(&text, "Method not allowed. Allowed methods: %s.\n", list);
 	send_text_error(f, connection, 405, &text, allow);
 }
 
-void route_reject(struct frontend *f, uint64_t connection, const struct route *r)
+void route_reject(struct frontend *f, uint64_t connection, const struct http_head *head,
+                  const struct route *r)
 {
-	if (r == NULL)
-		send_not_found(f, connection);
+	if (r != NULL)
+		send_method_not_allowed(f, connection, head, r);
+	else if (frontend_wants_page(head))
+		frontend_send_http_error(f, connection, 404, NULL, no_page);
 	else
-		send_method_not_allowed(f, connection, r);
+		send_not_found(f, connection);
 }

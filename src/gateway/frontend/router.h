@@ -8,7 +8,9 @@
  * whose path ends in "/", other than "/" itself, matches by prefix. The method is not checked. */
 const struct route *route_find(const struct frontend *f, const struct http_head *head);
 /* Reject a request that cannot be routed. If r is NULL, send 404 with a list of the available
- * paths. Otherwise r does not support the request's method: send 405 with an Allow header. */
-void route_reject(struct frontend *f, uint64_t connection, const struct route *r);
+ * paths. Otherwise r does not support the request's method: send 405 with an Allow header. A
+ * browser gets an error page. */
+void route_reject(struct frontend *f, uint64_t connection, const struct http_head *head,
+                  const struct route *r);
 
 #endif

@@ -7,6 +7,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/browser.h"
 #include "lib/web/csrf.h"
+#include "lib/web/page.h"
 #include "node/feature/account/actions.h"
 #include "node/feature/account/failure_search.h"
 #include "node/feature/account/view.h"
@@ -14,6 +15,16 @@
 #include "node/feature/sign_in/sign_in.h"
 
 enum { FORM_BYTES_MAX = 16 << 10 }; /* fits a secret in which every byte is encoded */
+
+enum { COMPANY_NAME_SIZE = 128 };
+
+/* clang-format off */
+static const struct config_key keys[] = {
+	{ .name = "company_name", .type = CONFIG_STRING, .max = COMPANY_NAME_SIZE, .env = "ERLMCP_COMPANY_NAME",
+	  .help = "Name at the top of every web page, so that colleagues recognize it. Default: the host of account_url." },
+	{0},
+};
+/* clang-format on */
 
 /* A GET request that waits for the page's data. */
 struct page_load {
@@ -108,6 +119,7 @@ static void serve_account(struct frontend *f, uint64_t connection,
 
 static enum status start_account(struct feature_context *self)
 {
+	page_configure(self->settings, sign_in_base_url());
 	self->service = (struct frontend_service){&failure_search_service, self->state};
 	return ST_OK;
 }
@@ -119,5 +131,7 @@ static const struct route routes[] = {{.path = ACCOUNT_PATH,
                                        .admit = browser_session_admit},
                                       {0}};
 
-const struct feature account_feature = {
-    .routes = routes, .state_size = sizeof(struct failure_searches), .start = start_account};
+const struct feature account_feature = {.settings = {.keys = keys, .size = COMPANY_NAME_SIZE},
+                                        .routes = routes,
+                                        .state_size = sizeof(struct failure_searches),
+                                        .start = start_account};

@@ -77,7 +77,7 @@ static void describe_request(struct buf *html, const struct authorization *autho
 	html_printf(
 	    html,
 	    "<p>Access goes to <strong>%s</strong>: <code>%s</code></p>"
-	    "<p class=\"notice\">Anyone can choose that name. Continue only if you have just "
+	    "<p class=\"warning\">Anyone can choose that name. Continue only if you have just "
 	    "started to connect this application yourself.</p>",
 	    strncmp(uri, "https:", 6) == 0 ? origin : "a program on this computer", uri);
 }

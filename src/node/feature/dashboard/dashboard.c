@@ -14,9 +14,11 @@
 #include "gateway/auth/auth.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/browser.h"
 #include "gateway/frontend/probes.h"
 #include "gateway/gateway.h"
 #include "lib/base/json_text.h"
+#include "lib/web/page.h"
 #include "node/feature/dashboard/web.h"
 #include "node/feature/list.h"
 #include "node/feature/sign_in/sign_in.h"
@@ -60,6 +62,24 @@ static const struct http_field security_headers[] = {
     {NULL, NULL},
 };
 
+/* A request for a page, from the arrival of its headers until its response is complete. */
+struct page_request {
+	struct frontend_client observer;
+	struct authentication auth;
+	char address[ADDRESS_TEXT_MAX]; /* of the client */
+	bool wants_page;                /* errors are sent as HTML */
+	bool lapsed;              /* the credential has lapsed since the headers were checked */
+	char id[REQUEST_ID_SIZE]; /* of the audit record, if the request is denied */
+	char session_id[BROWSER_SESSION_ID_SIZE]; /* of the browser session; empty without one */
+};
+
+static struct page_request *find_page_request(struct frontend *f, uint64_t connection)
+{
+	struct frontend_client *c = frontend_find_observer(f, connection);
+
+	return c == NULL ? NULL : CONTAINER_OF(c, struct page_request, observer);
+}
+
 static void send_error(struct frontend *f, uint64_t connection, unsigned code, const char *text)
 {
 	static const struct http_field basic[] = {
@@ -71,19 +91,13 @@ static void send_error(struct frontend *f, uint64_t connection, unsigned code, c
 	                                 .headers = code == 401 ? basic : security_headers,
 	                                 .body = text,
 	                                 .len = strlen(text)};
+	const struct page_request *p = find_page_request(f, connection);
 
-	frontend_respond(f, connection, &response);
+	if (p != NULL && p->wants_page)
+		frontend_send_http_error(f, connection, code, code == 401 ? basic : NULL, text);
+	else
+		frontend_respond(f, connection, &response);
 }
-
-/* A request for a page, from the arrival of its headers until its response is complete. */
-struct page_request {
-	struct frontend_client observer;
-	struct authentication auth;
-	char address[ADDRESS_TEXT_MAX]; /* of the client */
-	bool lapsed;              /* the credential has lapsed since the headers were checked */
-	char id[REQUEST_ID_SIZE]; /* of the audit record, if the request is denied */
-	char session_id[BROWSER_SESSION_ID_SIZE]; /* of the browser session; empty without one */
-};
 
 /* Record a denial, and send text with the ID of the record. This frees p. */
 static void send_recorded_error(struct page_request *p, bool forbidden, unsigned code,
@@ -126,13 +140,6 @@ static void send_denial(struct page_request *p, struct frontend *f, enum auth_re
 		                    errors[result].code, errors[result].text);
 	else
 		send_error(f, p->auth.connection, errors[result].code, errors[result].text);
-}
-
-static struct page_request *find_page_request(struct frontend *f, uint64_t connection)
-{
-	struct frontend_client *c = frontend_find_observer(f, connection);
-
-	return c == NULL ? NULL : CONTAINER_OF(c, struct page_request, observer);
 }
 
 static void free_page_request(struct frontend_client *c)
@@ -210,6 +217,7 @@ static bool dashboard_admit(struct frontend *f, uint64_t connection, const struc
 		}
 		auth_init(&p->auth, gateway, connection, on_page_lapse);
 		p->auth.is_page = true;
+		p->wants_page = frontend_wants_page(head);
 		if (gateway != NULL)
 			gateway_client_address(gateway, connection, head, p->address);
 		p->observer.on_disconnect = free_page_request;
@@ -253,23 +261,47 @@ static bool check_access(struct frontend *f, uint64_t connection)
 
 /* --- Static files ---------------------------------------------------------------------------- */
 
+/* Send text and close it. */
+static void send_buffer(struct frontend *f, uint64_t connection, const char *type, struct buf *text)
+{
+	struct http_response response = {
+	    .code = 200, .content_type = type, .headers = security_headers};
+
+	response.body = text->base;
+	response.len = text->len;
+	if (buf_status(text) == ST_OK)
+		frontend_respond(f, connection, &response);
+	else
+		send_error(f, connection, 503, "Cannot serve the page: out of memory.\n");
+	buf_close(text);
+}
+
 /* Respond with the MCP catalog as JSON. It rarely changes, so the page fetches it instead of
  * receiving it on the event stream. */
 static void serve_catalog(struct frontend *f, uint64_t connection)
 {
-	struct http_response response = {
-	    .code = 200, .content_type = "application/json", .headers = security_headers};
 	struct buf text;
 
 	buf_init(&text, RESPONSE_MAX);
 	json_write(&text, gateway_catalog_names(gateway_of(f)));
-	response.body = text.base;
-	response.len = text.len;
-	if (buf_status(&text) == ST_OK)
-		frontend_respond(f, connection, &response);
-	else
-		send_error(f, connection, 503, "Cannot list the MCP catalog: out of memory.\n");
-	buf_close(&text);
+	send_buffer(f, connection, "application/json", &text);
+}
+
+/* Send a file. A page gets the company's name at its marker. */
+static void send_file(struct frontend *f, uint64_t connection, const struct web_file *file)
+{
+	static const char marker[] = "<!--brand-->";
+	const char *start = (const char *)file->text;
+	const char *at = memmem(start, file->len, marker, sizeof marker - 1);
+	const size_t before = at == NULL ? 0 : (size_t)(at - start);
+	struct buf text;
+
+	buf_init(&text, RESPONSE_MAX);
+	buf_bytes(&text, start, before);
+	if (at != NULL)
+		page_put_brand(&text);
+	buf_bytes(&text, start + before, file->len - before);
+	send_buffer(f, connection, file->content_type, &text);
 }
 
 static void dashboard_serve_file(struct frontend *f, uint64_t connection,
@@ -278,8 +310,15 @@ static void dashboard_serve_file(struct frontend *f, uint64_t connection,
 	const struct http_text *path = &request->head.path;
 	const size_t prefix_len = sizeof DASHBOARD_PREFIX - 1;
 	const struct web_file *file;
-	struct http_response response = {.code = 200, .headers = security_headers};
+	struct page_request *p = find_page_request(f, connection);
+	char url[HTTP_TARGET_MAX];
 
+	if (http_text_equals(path, "/") && p->session_id[0] != '\0' &&
+	    (p->lapsed || !is_operator(p))) {
+		(void)snprintf(url, sizeof url, "%s/account", sign_in_base_url());
+		frontend_redirect(f, connection, url, NULL);
+		return;
+	}
 	if (!check_access(f, connection))
 		return;
 	if (http_text_equals(path, DASHBOARD_PREFIX "offers")) {
@@ -288,14 +327,10 @@ static void dashboard_serve_file(struct frontend *f, uint64_t connection,
 	}
 	file = path->len > prefix_len ? web_file_find(path->at + prefix_len, path->len - prefix_len)
 	                              : web_file_find("live.html", sizeof "live.html" - 1);
-	if (file == NULL) {
+	if (file == NULL)
 		send_error(f, connection, 404, "File not found.\n");
-		return;
-	}
-	response.content_type = file->content_type;
-	response.body = file->text;
-	response.len = file->len;
-	frontend_respond(f, connection, &response);
+	else
+		send_file(f, connection, file);
 }
 
 /* --- Event stream ---------------------------------------------------------------------------- */

@@ -86,7 +86,7 @@ static void send_rejection(struct frontend *f, uint64_t connection, struct call_
 	html_printf(&html,
 	            "<p class=\"error\" role=\"alert\">Cannot connect %s: %s.</p>"
 	            "<p>Start again from <a href=\"%s/account\">your account</a>. If that does not "
-	            "help, give an operator this request ID: %s</p>",
+	            "help, give an operator this request ID: <code>%s</code></p>",
 	            record.upstream != NULL ? record.upstream : "the server", record.reason,
 	            sign_in_base_url(), id);
 	frontend_send_page(f, connection, code, &html, NULL);
