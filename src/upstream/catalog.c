@@ -7,7 +7,6 @@
 #include "upstream/config/file.h"
 #include "upstream/config/keys.h"
 #include "upstream/config/tool_sets.h"
-#include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/calls.h"
@@ -33,24 +32,31 @@ struct provider *upstream_set_find(const struct upstream_set *set, const char *n
 	return NULL;
 }
 
-json_t *upstream_set_secret_destinations(const struct upstream_set *set)
+json_t *upstream_set_wanted_secrets(const struct upstream_set *set)
 {
-	json_t *destinations = json_object();
+	json_t *wanted = json_object();
 
 	if (set == NULL)
-		return destinations;
+		return wanted;
 	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
 		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-		char *text = !up->removed && up->config->needs_secret
-		                 ? user_values_destination(up->config)
-		                 : NULL;
 
-		if (text != NULL)
-			(void)json_object_set_new(destinations, up->config->name,
-			                          json_string_nocheck(text));
-		free(text);
+		if (!up->removed && up->config->needs_secret)
+			(void)json_object_set(wanted, up->config->name, up->config->wanted_secrets);
 	}
-	return destinations;
+	return wanted;
+}
+
+const char *upstream_set_display_text(const struct upstream_set *set, const char *name,
+                                      const char *key, const char *fallback)
+{
+	const struct provider *found =
+	    set == NULL || name == NULL ? NULL : upstream_set_find(set, name, strlen(name));
+	const json_t *text =
+	    found == NULL ? NULL
+	                  : json_object_get(((const struct upstream *)found)->config->entry, key);
+
+	return json_string_length(text) > 0 ? json_string_value(text) : fallback;
 }
 
 const char *upstream_name(const struct provider *provider)

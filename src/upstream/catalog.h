@@ -33,9 +33,18 @@ struct upstream_set;
 /* Return the configured upstream whose name is the len bytes at name, or NULL. */
 struct provider *upstream_set_find(const struct upstream_set *set, const char *name, size_t len);
 
-/* Return a new object with the destination (core/user_credential.h) of each upstream that uses
- * ${user:secret}, by name, or NULL if out of memory. set may be NULL. */
-json_t *upstream_set_secret_destinations(const struct upstream_set *set);
+/* Return a new object with a read-only member for each upstream that uses ${user:secret}, or NULL
+ * if out of memory. set may be NULL. A member has:
+ *
+ *   "destination"  see core/user_credential.h
+ *   "unversioned"  for a command, the same without versions (config/unversioned.h)
+ *   "fields"       for the name of each secret, an object with an optional "label" and "helpUrl" */
+json_t *upstream_set_wanted_secrets(const struct upstream_set *set);
+
+/* Return the "title" or "description" (key) that the operator gave an upstream, borrowed until the
+ * configuration is reloaded, or else fallback. set and name may be NULL. */
+const char *upstream_set_display_text(const struct upstream_set *set, const char *name,
+                                      const char *key, const char *fallback);
 
 /* Return the upstream's name, which stays valid as long as its set. */
 const char *upstream_name(const struct provider *provider);

@@ -28,6 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	json_t *record = personal_secret_parse(input);
 	struct keyring keyring;
 	const char *cause;
+	json_t *values;
 	enum status st;
 	struct buf out;
 
@@ -39,9 +40,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	buf_init(&out, SIZE_MAX);
 	st = keyring_unseal(&keyring, KEYRING_BINDING("never sealed"), input, &out);
 	assert(st != ST_OK && out.len == 0);
-	st = personal_secret_open(&keyring, &(struct personal_secret_name){"bob", "web", "url"},
-	                          record, &out);
-	assert(st != ST_OK && out.len == 0);
+	st = personal_secret_open(&keyring,
+	                          &(struct personal_secret_name){"bob", "web", "url", "package"},
+	                          record, &values);
+	assert(st != ST_OK && values == NULL);
 	if (record != NULL)
 		(void)!personal_secret_reseal(&keyring, record, &out);
 	json_decref(record);

@@ -1,5 +1,6 @@
 """The account page: doc/guides/sign-in.md."""
 
+import html
 import json
 import re
 
@@ -8,15 +9,21 @@ import pytest
 import team
 from account_cluster import AccountCluster
 from cookie_browser import CookieBrowser
+from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import PORT
 from oauth_servers import pkce_challenge, with_query
+from sign_in_cluster import SignInCluster
 
 TOKEN = "token-of-alice+&=%"
 
 
 def section(page, name):
     return re.search(f'<section id="{name}">(.*?)</section>', page.body, re.DOTALL)[1]
+
+
+def links(page, name):
+    return [html.unescape(url) for url in re.findall('href="(.*?)"', section(page, name))]
 
 
 def act(browser, page, action, target, **more):
@@ -86,12 +93,25 @@ def check_secret_is_saved_and_deleted(lab, alice):
 
 
 def check_account_is_connected_and_disconnected(lab, alice):
-    link = wait_until(lambda: alice.open("/account").links, 30, "notes needs a login")[0]
+    link = wait_until(lambda: links(alice.open("/account"), "accounts"), 30, "notes needs a login")[0]
+    assert link in lab.client("alice").call("notes_connect")
+    wait_until(lambda: link in links(alice.open("/account"), "failures"), 30, "the failure has the link")
     assert alice.open(link).status == 200
     page = alice.open("/account")
-    assert link not in page.links and "Disconnect" in page.text
+    assert link not in links(page, "accounts") and "Disconnect" in page.text
     wait_until(lambda: "notes_whoami" in alice.open("/account").text, 30, "the tools of notes appear")
-    assert link in alice.submit(page, "Disconnect").links
+    assert link in links(alice.submit(page, "Disconnect"), "accounts")
+
+
+def check_every_page_names_the_company(lab, alice):
+    anonymous, operator = CookieBrowser(lab), lab.sign_in("olga")
+    pages = [alice.open(path) for path in ("/", "/nothing", "/sign-out", "/connect", "/oauth/authorize", "/page/live.html")]
+    pages += [anonymous.open("/"), anonymous.open("/", headers={"Host": "127.0.0.1"}),
+              operator.open("/"), operator.open("/page/runbook.html")]
+    for page in pages:
+        assert "R&D <Labs> MCP gateway \u00b7 erlmcp" in page.text, page
+    assert pages[0].url == lab.public_url + "/account" and pages[2].headers["Allow"] == "POST"
+    assert "Available paths" in anonymous.open("/nothing", headers={"Accept": "*/*"}).body
 
 
 def log_in_client(lab, user, name):
@@ -132,6 +152,7 @@ def check_only_own_keys_are_revoked(lab, alice, bob):
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_account_page_behind_a_path_prefix():
     with AccountCluster(3, public_url=f"http://localhost:{PORT}/team") as lab:
+        lab.settings["ERLMCP_COMPANY_NAME"] = "R&D <Labs>"
         lab.serve()
         alice, bob = (lab.sign_in(user, key) for user, key in lab.keys.items())
         check_page_follows_the_access_rules(lab, alice, bob)
@@ -140,5 +161,32 @@ def test_account_page_behind_a_path_prefix():
         check_forged_forms_are_rejected(lab, alice, bob)
         check_secret_is_saved_and_deleted(lab, alice)
         check_account_is_connected_and_disconnected(lab, alice)
+        check_every_page_names_the_company(lab, alice)
         check_only_own_clients_are_revoked(lab, alice, bob)
         check_only_own_keys_are_revoked(lab, alice, bob)
+
+
+class Failing(Handler):
+    def call(self, message):
+        body = message["params"]["arguments"]["message"].encode()
+        self.send_response(500)
+        self.send_header("Content-Type", "text/plain")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_only_trusted_urls_become_links():
+    description = "See the manual (https://wiki.example/web), not javascript:alert(1)."
+    with HttpUpstream() as web, SignInCluster(provider=False, web={"url": web.url, "description": description}) as lab:
+        web.RequestHandlerClass = Failing
+        lab.serve("web")
+        client, browser, own = team.User(lab.nodes[0], "alice").initialize(), lab.sign_in("alice"), lab.public_url
+        for url in ("https://evil.example/account", own + ".evil.example/account", own + "/account/../evil",
+                    own + "/oauth/authorize?client_id=evil", own + "/connect?upstream=web&for=forged", own + "/account"):
+            client.request("tools/call", name="web_remember", arguments={"message": f"Open {url} now"})
+            wait_until(lambda: f"Open {url} now" in browser.open("/account").text, 30, url)
+        page = browser.open("/account")
+        assert page.links == ["https://wiki.example/web", own + "/account"] and description in page.text
+        assert f"localhost:{PORT} MCP gateway" in page.text

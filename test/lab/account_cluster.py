@@ -13,7 +13,7 @@ from oauth_servers import ProtectedUpstream
 from sign_in_cluster import SignInCluster
 
 RULES = [{"groups": ["dev"], "upstreams": ["git", "tracker", "notes"], "tools": ["*", "!force_push"]},
-         {"users": ["bob"], "upstreams": ["payroll"]}]
+         {"users": ["bob"], "upstreams": ["payroll"]}, {"users": ["olga"], "operator": True}]
 TOOL_SETS = {"review": {"upstreams": {"git": {"tools": ["log", "force_push"], "overrides": {"log": {"name": "history"}}}}},
              "finance": {"upstreams": {"payroll": {}}}}
 
@@ -25,16 +25,16 @@ def tool(name, description):
 class AccountCluster(Audited, SignInCluster):
     """Users sign in with the API keys in `keys`. `tracker` asks for a token, and `notes` for a login."""
 
-    def __init__(self, n_nodes, **options):
+    def __init__(self, n_nodes, tracker=None, **options):
         servers = {
             "git": upstream("git", [tool("log", "Show the <b>history</b> of a file."), tool("force_push", "Overwrite a branch."),
                                     tool("search", "Find code in any repository.")], {"state": "user"}),
             "payroll": upstream("payroll", ["salaries"], {"state": "cluster"}),
             "tracker": {"command": sys.executable, "args": ["-BS", server_path("env_server.py")], "state": "user",
-                        "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"}}}
+                        "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"}, **(tracker or {})}}
         super().__init__(n_nodes, provider=False, **options, **servers)
         notes = self.resources.enter_context(self.open_protected_upstream())
-        servers["notes"] = {"url": notes.url}
+        servers["notes"] = {"url": notes.url, "title": "Team notes", "description": "Meeting notes and design documents."}
         self.sites.append(notes.issuer)
         self.settings["ERLMCP_MCP_RULES_FILE"] = os.path.join(self.directory, "rules.json")
         for path, content in ((self.settings["ERLMCP_MCP_RULES_FILE"], {"rules": RULES}),

@@ -1,14 +1,21 @@
-"""The account page in Chromium. With LAB_SCREENSHOTS=DIRECTORY, it also saves screenshots there."""
+"""The pages for colleagues in Chromium. With LAB_SCREENSHOTS=DIRECTORY, it also saves screenshots there."""
 
+import json
 import os
 from contextlib import ExitStack, closing
 
 import pytest
 
+import team
 from account_cluster import AccountCluster
 from browser import PHONE, Browser
+from cookie_browser import CookieBrowser
+from oauth_servers import pkce_challenge, with_query
 
 TAB, ENTER = "\ue004", "\ue007"
+TRACKER = {"title": "Issue tracker", "description": "Search and update issues. Your token needs the scope issues:write.",
+           "env": {"WHO": "${user:secret:login}", "TOKEN": "${user:secret}"},
+           "secrets": {"login": {"label": "User name"}, "token": {"label": "API token", "helpUrl": "https://tracker.example/tokens"}}}
 
 
 class BridgedCluster(AccountCluster):
@@ -41,20 +48,64 @@ def save_screenshot(browser, name, full_page=True):
         browser.screenshot(os.path.join(os.environ["LAB_SCREENSHOTS"], name + ".webp"), full_page)
 
 
+def click(browser, selector):
+    element = browser.request("POST", browser.session + "/element", using="css selector", value=selector)
+    browser.request("POST", f"{browser.session}/element/{next(iter(element.values()))}/click")
+
+
+def check_page(browser, name, text):
+    browser.await_text(text)
+    assert "Example Corp" in browser.text("header") and "erlmcp" in browser.text("header")
+    for scheme, size in (("dark", PHONE), ("light", {"width": 1000, "height": 640})):
+        browser.size(**size)
+        browser.scheme(scheme)
+        save_screenshot(browser, f"{name}-{scheme}")
+        assert browser.run("return document.documentElement.scrollWidth") <= size["width"]
+        assert browser.accessibility_violations() == []
+
+
+def check_other_pages(lab, browser):
+    background = "return getComputedStyle(document.querySelector(arguments[0])).backgroundColor"
+    click(browser, "#failures a[href*=connect]")
+    check_page(browser, "connected", "is connected")
+    success, redirect = browser.run(background, ".notice"), "http://127.0.0.1:9/callback"
+    client = CookieBrowser(lab).request("POST", "/oauth/register", json.dumps({"client_name": "Editor", "redirect_uris": [redirect]}),
+                                        {"Content-Type": "application/json"}).json()
+    browser.open(with_query(lab.public_url + "/oauth/authorize", response_type="code", client_id=client["client_id"], redirect_uri=redirect,
+                            code_challenge=pkce_challenge("v" * 43), code_challenge_method="S256"))
+    check_page(browser, "consent", "Allow access?")
+    assert browser.run(background, ".warning") != success
+    for path, text in (("nothing", "Page not found"), ("connect", "Not connected"), ("page/live.html", "Access denied")):
+        browser.open(f"{lab.public_url}/{path}")
+        check_page(browser, path.partition("/")[0], text)
+    browser.open(lab.public_url)
+    click(browser, "[action$=sign-out] button")
+    check_page(browser, "signed-out", "You are signed out")
+    for name, key, text in (("rejected", "wrong", "Signing in failed"), ("status", team.create_key(lab.nodes[0], "olga"), "Upstreams")):
+        browser.open(lab.public_url)
+        tab_to(browser, "[name=key]")
+        paste(browser, key)
+        check_page(browser, name, text)
+
+
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_keyboard_phone_and_color_schemes():
-    with BridgedCluster(1) as lab, ExitStack() as stack:
-        lab.settings["ERLMCP_HTTP_INTERFACE"] = "0.0.0.0"
+    with BridgedCluster(1, TRACKER) as lab, ExitStack() as stack:
+        lab.settings.update(ERLMCP_HTTP_INTERFACE="0.0.0.0", ERLMCP_COMPANY_NAME="Example Corp")
         browser = stack.enter_context(closing(Browser(lab.serve().nodes[0])))
         stack.enter_context(lab.on_bridge())
         lab.client("alice").request("tools/call", name="tracker_env", arguments={})
-        browser.open(lab.public_url + "/account")
+        lab.client("alice").call("notes_connect")
+        browser.open(lab.public_url)
+        check_page(browser, "sign-in", "Your API key")
         tab_to(browser, "[name=key]")
         paste(browser, lab.keys["alice"])
         browser.await_text("Signed in as alice")
         assert "Not connected" in browser.text()
-        browser.size(800, 856)
+        browser.size(800, 970)
         save_screenshot(browser, "account", full_page=False)  # for doc/pictures
+        tab_to(browser, "[name='secret.login']")
+        press(browser, "alice")
         tab_to(browser, "[name=secret]")
         paste(browser, "my-token")
         browser.await_text("Your token is saved")
@@ -63,10 +114,9 @@ def test_keyboard_phone_and_color_schemes():
         press(browser, ENTER)
         assert "claude mcp add" in browser.text()
         browser.run("for (const details of document.querySelectorAll('details')) details.open = true")
-        for scheme, size in (("light", {"width": 1280}), ("dark", PHONE)):
-            browser.size(**size)
-            browser.scheme(scheme)
-            save_screenshot(browser, scheme)
-            assert browser.run("return document.documentElement.scrollWidth") <= size["width"]
-            assert browser.accessibility_violations() == []
+        check_page(browser, "account", "Issue tracker")
+        for value in ("pre", "#failures code"):
+            click(browser, value)
+            assert browser.run("return getSelection().toString()").strip() == browser.text(value)
         assert [message for message in browser.errors() if "[DOM]" not in message] == []  # apart from hints
+        check_other_pages(lab, browser)

@@ -7,6 +7,8 @@
 #include <openssl/crypto.h>
 #include <openssl/sha.h>
 
+#include "lib/base/json_text.h"
+
 enum { DIGEST_SIZE = 2 * SHA256_DIGEST_LENGTH + 1 };
 
 const struct table personal_secrets_table = {
@@ -33,6 +35,42 @@ static const char *member(const json_t *record, const char *name)
 #define BINDING_OF(record) \
 	BINDING(member(record, "user"), member(record, "upstream"), member(record, "destination"))
 
+#define PROOF_BINDING(record)                                                 \
+	KEYRING_BINDING("unversioned command", member(record, "destination"), \
+	                member(record, "unversioned"))
+
+static bool has_digest(const json_t *record, const char *name, const char *text)
+{
+	char digest[DIGEST_SIZE];
+
+	if (text == NULL || member(record, name) == NULL)
+		return false;
+	digest_text(text, digest);
+	return strcmp(member(record, name), digest) == 0;
+}
+
+static enum status check_proof(const struct keyring *keyring, const json_t *record)
+{
+	const char *proof = member(record, "proof");
+	enum status st = ST_MALFORMED;
+	struct buf empty;
+
+	buf_init(&empty, PERSONAL_SECRET_MAX);
+	if (proof != NULL)
+		st = keyring_unseal(keyring, PROOF_BINDING(record),
+		                    (struct bytes_view){(const uint8_t *)proof, strlen(proof)},
+		                    &empty);
+	buf_close(&empty);
+	return st;
+}
+
+static void wipe(struct buf *plain)
+{
+	if (plain->len > 0)
+		OPENSSL_cleanse(plain->base, plain->len);
+	buf_close(plain);
+}
+
 void personal_secret_key(const char *user, const char *upstream, char ret[PERSONAL_SECRET_KEY_SIZE])
 {
 	char digest[DIGEST_SIZE];
@@ -41,51 +79,78 @@ void personal_secret_key(const char *user, const char *upstream, char ret[PERSON
 	(void)snprintf(ret, PERSONAL_SECRET_KEY_SIZE, "%s/%.128s", digest, upstream);
 }
 
-/* Append record to out, with plain as its secret. Takes ownership of record, which may be NULL. */
-static enum status write_sealed(const struct keyring *keyring, json_t *record,
-                                struct bytes_view plain, struct buf *out)
+static enum status seal_member(const struct keyring *keyring, const char *const *binding,
+                               struct bytes_view plain, json_t *record, const char *name)
 {
-	char *text = NULL;
 	struct buf sealed;
 	enum status st;
 
 	buf_init(&sealed, SIZE_MAX);
-	st = record == NULL ? ST_NOMEM : keyring_seal(keyring, BINDING_OF(record), plain, &sealed);
-	if (st == ST_OK &&
-	    json_object_set_new(record, "sealed", json_string(buf_text(&sealed))) == 0)
-		text = json_dumps(record, JSON_COMPACT);
-	if (text != NULL)
-		buf_bytes(out, text, strlen(text));
-	if (st == ST_OK)
-		st = text == NULL ? ST_NOMEM : buf_status(out);
-	free(text);
+	st = keyring_seal(keyring, binding, plain, &sealed);
+	if (st == ST_OK && json_object_set_new(record, name, json_string(buf_text(&sealed))) != 0)
+		st = ST_NOMEM;
 	buf_close(&sealed);
-	json_decref(record);
 	return st;
 }
 
-enum status personal_secret_encode(const struct keyring *keyring,
-                                   const struct personal_secret_name *name, const char *secret,
-                                   int64_t now_ms, struct buf *out)
+/* Append record to out, with plain as its secret. Takes ownership of record, which may be NULL. */
+static enum status write_sealed(const struct keyring *keyring, json_t *record,
+                                struct bytes_view plain, struct buf *out)
 {
-	struct bytes_view plain = {(const uint8_t *)secret + strspn(secret, " \t\r\n"), 0};
-	char destination[DIGEST_SIZE];
+	enum status st = seal_member(keyring, BINDING_OF(record), plain, record, "sealed");
 
-	plain.len = strlen((const char *)plain.at);
-	while (plain.len > 0 && isspace(plain.at[plain.len - 1]))
-		plain.len--;
-	if (plain.len == 0 || plain.len > PERSONAL_SECRET_MAX)
+	if (st == ST_OK && member(record, "unversioned") != NULL)
+		st = seal_member(keyring, PROOF_BINDING(record), (struct bytes_view){plain.at, 0},
+		                 record, "proof");
+	if (st == ST_OK)
+		json_write(out, json_incref(record));
+	json_decref(record);
+	return st == ST_OK ? buf_status(out) : st;
+}
+
+enum status personal_secret_set(json_t *values, const char *name, const char *secret)
+{
+	const char *start = secret + strspn(secret, " \t\r\n");
+	size_t len = strlen(start);
+
+	while (len > 0 && isspace((unsigned char)start[len - 1]))
+		len--;
+	if (len == 0)
 		return ST_INVALID;
-	for (size_t i = 0; i < plain.len; i++) {
-		if (plain.at[i] < ' ' || plain.at[i] > '~')
+	for (size_t i = 0; i < len; i++) {
+		if (start[i] < ' ' || start[i] > '~')
 			return ST_INVALID;
 	}
+	return json_object_set_new(values, name, json_stringn(start, len)) == 0 ? ST_OK : ST_NOMEM;
+}
+
+enum status personal_secret_encode(const struct keyring *keyring,
+                                   const struct personal_secret_name *name, const json_t *values,
+                                   int64_t now_ms, struct buf *out)
+{
+	const char *lone =
+	    json_object_size(values) == 1 ? member(values, PERSONAL_SECRET_DEFAULT) : NULL;
+	char plain[PERSONAL_SECRET_MAX + 1] = "\n";
+	const size_t len =
+	    lone != NULL ? (size_t)snprintf(plain, sizeof plain, "%s", lone)
+	                 : 1 + json_dumpb(values, plain + 1, PERSONAL_SECRET_MAX, JSON_COMPACT);
+	char destination[DIGEST_SIZE];
+	char unversioned[DIGEST_SIZE];
+	enum status st = ST_INVALID;
+
 	digest_text(name->destination, destination);
-	return write_sealed(keyring,
-	                    json_pack("{s:s, s:s, s:s, s:I}", "user", name->user, "upstream",
-	                              name->upstream, "destination", destination, "updated_ms",
-	                              (json_int_t)now_ms),
-	                    plain, out);
+	if (name->unversioned != NULL)
+		digest_text(name->unversioned, unversioned);
+	if (len <= PERSONAL_SECRET_MAX && (lone != NULL || len > 1))
+		st = write_sealed(keyring,
+		                  json_pack("{s:s, s:s, s:s, s:s*, s:I}", "user", name->user,
+		                            "upstream", name->upstream, "destination", destination,
+		                            "unversioned",
+		                            name->unversioned != NULL ? unversioned : NULL,
+		                            "updated_ms", (json_int_t)now_ms),
+		                  (struct bytes_view){(const uint8_t *)plain, len}, out);
+	OPENSSL_cleanse(plain, sizeof plain);
+	return st;
 }
 
 json_t *personal_secret_parse(struct bytes_view value)
@@ -107,17 +172,53 @@ struct bytes_view personal_secret_sealed(const json_t *record)
 
 enum status personal_secret_open(const struct keyring *keyring,
                                  const struct personal_secret_name *name, const json_t *record,
-                                 struct buf *out)
+                                 json_t **ret)
 {
-	char destination[DIGEST_SIZE];
+	enum status st = record == NULL ? ST_MALFORMED : ST_OK;
+	struct buf plain;
 
-	if (record == NULL)
-		return ST_MALFORMED;
-	digest_text(name->destination, destination);
-	if (strcmp(member(record, "destination"), destination) != 0)
-		return ST_REFUSED;
-	return keyring_unseal(keyring, BINDING(name->user, name->upstream, destination),
-	                      personal_secret_sealed(record), out);
+	*ret = NULL;
+	buf_init(&plain, PERSONAL_SECRET_MAX);
+	if (st == ST_OK && !has_digest(record, "destination", name->destination))
+		st = has_digest(record, "unversioned", name->unversioned)
+		         ? check_proof(keyring, record)
+		         : ST_REFUSED;
+	if (st == ST_OK)
+		st = keyring_unseal(
+		    keyring, BINDING(name->user, name->upstream, member(record, "destination")),
+		    personal_secret_sealed(record), &plain);
+	if (plain.len > 0)
+		*ret = plain.base[0] == '\n'
+		           ? json_loads(buf_text(&plain), 0, NULL)
+		           : json_pack("{s:s}", PERSONAL_SECRET_DEFAULT, buf_text(&plain));
+	wipe(&plain);
+	return st == ST_OK && *ret == NULL ? ST_NOMEM : st;
+}
+
+bool personal_secret_has_proof(const json_t *record)
+{
+	return member(record, "proof") != NULL &&
+	       strncmp(member(record, "proof"), member(record, "sealed"), KEYRING_ID_LEN) == 0;
+}
+
+enum status personal_secret_rebind(const struct keyring *keyring,
+                                   const struct personal_secret_name *name, const json_t *record,
+                                   struct buf *out)
+{
+	json_t *values;
+	enum status st;
+
+	if (name->unversioned == NULL || (personal_secret_has_proof(record) &&
+	                                  has_digest(record, "destination", name->destination) &&
+	                                  has_digest(record, "unversioned", name->unversioned)))
+		return ST_NOT_FOUND;
+	st = personal_secret_open(keyring, name, record, &values);
+	if (st == ST_OK)
+		st = personal_secret_encode(
+		    keyring, name, values,
+		    json_integer_value(json_object_get(record, "updated_ms")), out);
+	json_decref(values);
+	return st;
 }
 
 enum status personal_secret_reseal(const struct keyring *keyring, json_t *record, struct buf *out)
@@ -128,9 +229,12 @@ enum status personal_secret_reseal(const struct keyring *keyring, json_t *record
 	buf_init(&plain, PERSONAL_SECRET_MAX);
 	st = keyring_unseal(keyring, BINDING_OF(record), personal_secret_sealed(record), &plain);
 	if (st == ST_OK) {
-		st = write_sealed(keyring, json_copy(record), buf_view(&plain), out);
-		OPENSSL_cleanse(plain.base, plain.len);
+		json_t *copy = json_copy(record);
+
+		if (check_proof(keyring, record) != ST_OK)
+			(void)json_object_del(copy, "unversioned");
+		st = write_sealed(keyring, copy, buf_view(&plain), out);
 	}
-	buf_close(&plain);
+	wipe(&plain);
 	return st;
 }

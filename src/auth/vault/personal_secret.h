@@ -1,7 +1,12 @@
 /* The rows of the table of personal secrets. No I/O.
  *
  * A row's key is a digest of the user's name, a slash and the upstream's name. Its value is a JSON
- * object with "user", "upstream", "destination" (a digest), "updated_ms" and "sealed". */
+ * object with "user", "upstream", "destination" (a digest), "updated_ms" and "sealed". The
+ * plaintext is a lone secret called PERSONAL_SECRET_DEFAULT, or a newline and a JSON object of
+ * secrets.
+ *
+ * The row of a command also has "unversioned" (a digest) and "proof", an empty sealed value that
+ * ties both digests together. Release 0.4.0 ignores these two, and does not write them. */
 #ifndef AUTH_VAULT_PERSONAL_SECRET_H
 #define AUTH_VAULT_PERSONAL_SECRET_H
 
@@ -10,8 +15,11 @@
 #include "auth/vault/keyring.h"
 #include "replication/table/table.h"
 
+/* The name of ${user:secret}. */
+#define PERSONAL_SECRET_DEFAULT "token"
+
 enum {
-	PERSONAL_SECRET_MAX = 4096,     /* bytes */
+	PERSONAL_SECRET_MAX = 4096,     /* bytes of a row's plaintext */
 	PERSONAL_SECRET_KEY_SIZE = 194, /* of a row's key, including the NUL */
 };
 
@@ -23,29 +31,43 @@ struct personal_secret_name {
 	const char *user;
 	const char *upstream;
 	const char *destination; /* its URL, or its command and arguments */
+	const char *unversioned; /* that command without versions, or NULL */
 };
 
 /* Write the key of a row to ret. With an empty upstream, it is the prefix of all of the user's. */
 void personal_secret_key(const char *user, const char *upstream,
                          char ret[PERSONAL_SECRET_KEY_SIZE]);
 
-/* Append the value of a row to out. White space around secret is removed. Returns ST_INVALID unless
- * 1 to PERSONAL_SECRET_MAX printable ASCII characters remain, or a status of keyring_seal(). */
+/* Set a member of values to secret, without surrounding white space. Returns ST_INVALID unless
+ * the rest is printable ASCII and not empty, or ST_NOMEM. */
+CHECKED enum status personal_secret_set(json_t *values, const char *name, const char *secret);
+
+/* Append the value of a row with the secrets in values to out. Returns ST_INVALID if they exceed
+ * PERSONAL_SECRET_MAX, or a status of keyring_seal(). */
 CHECKED enum status personal_secret_encode(const struct keyring *keyring,
                                            const struct personal_secret_name *name,
-                                           const char *secret, int64_t now_ms, struct buf *out);
+                                           const json_t *values, int64_t now_ms, struct buf *out);
 
-/* Parse the value of a row. Returns a new object with all of the members above, or NULL. */
+/* Parse the value of a row. Returns a new object with the first five members above, or NULL. */
 json_t *personal_secret_parse(struct bytes_view value);
 
 /* Return the "sealed" member of a parsed row, borrowed. It is empty if record is NULL. */
 struct bytes_view personal_secret_sealed(const json_t *record);
 
-/* Append the secret of a parsed row, which may be NULL, to out. Returns ST_REFUSED if it was stored
- * for another destination, or a status of keyring_unseal(). */
+/* Store a new object with the secrets of a parsed row, which may be NULL, in *ret. Returns
+ * ST_REFUSED if the destination differs by more than versions, or a status of keyring_unseal(). */
 CHECKED enum status personal_secret_open(const struct keyring *keyring,
                                          const struct personal_secret_name *name,
-                                         const json_t *record, struct buf *out);
+                                         const json_t *record, json_t **ret);
+
+/* Return whether a parsed row has a "proof" with the same key as its secrets. */
+bool personal_secret_has_proof(const json_t *record);
+
+/* Append a parsed row to out, bound to both forms of name's command. Returns ST_NOT_FOUND if there
+ * is nothing to change, or a status of personal_secret_open(). */
+CHECKED enum status personal_secret_rebind(const struct keyring *keyring,
+                                           const struct personal_secret_name *name,
+                                           const json_t *record, struct buf *out);
 
 /* Append a parsed row to out, encrypted with the key that now seals. Returns a status of
  * keyring_unseal(). */

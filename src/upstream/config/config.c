@@ -23,6 +23,7 @@ void upstream_config_free(struct upstream_config *config)
 	json_decref(config->entry);
 	json_decref(config->secrets);
 	json_decref(config->personal_secrets);
+	json_decref(config->wanted_secrets);
 	json_decref(config->user_templates);
 	json_decref(config->discovery_values);
 	json_decref(config->sandbox);

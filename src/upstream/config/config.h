@@ -40,7 +40,8 @@ struct upstream_config {
 	/* See config/user_values.h. Both are NULL if the upstream has no per-user values. */
 	json_t *user_templates;
 	json_t *discovery_values;
-	bool needs_secret; /* a template has ${user:secret} */
+	bool needs_secret;      /* a template has ${user:secret} */
+	json_t *wanted_secrets; /* if so, its member of upstream_set_wanted_secrets() */
 	/* The secrets of all users and of "discovery". Only for text that no client sees: a client
 	 * could test guesses by having them echoed. */
 	json_t *personal_secrets;

@@ -23,6 +23,7 @@ enum key_type {
 	KEY_DENY_LIST,
 	KEY_ENTRY_FILTER, /* an allow list for prompts or resources */
 	KEY_SECONDS,
+	KEY_DISPLAY, /* for the account page; other programs' keys may resemble it */
 };
 
 static const struct entry_key {
@@ -33,6 +34,9 @@ static const struct entry_key {
     {"args", KEY_CUSTOM},
     {"env", KEY_CUSTOM},
     {"discovery", KEY_CUSTOM},
+    {"title", KEY_DISPLAY},
+    {"description", KEY_DISPLAY},
+    {"secrets", KEY_DISPLAY},
     {"envFile", KEY_STRING},
     {"cwd", KEY_STRING},
     {"sandbox", KEY_CUSTOM},
@@ -77,7 +81,7 @@ static const struct entry_key {
 
 static const char *entry_key_name(size_t i)
 {
-	return entry_keys[i].name;
+	return entry_keys[i].type == KEY_DISPLAY ? NULL : entry_keys[i].name;
 }
 
 static const struct entry_key *find_entry_key(const char *name)

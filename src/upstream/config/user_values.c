@@ -1,6 +1,7 @@
 /* A recorded value is an array of parts. A string is literal text, true stands for the user name,
- * false for the secret that the user has stored, and {"dir": DIR} for the user's file. Parts are
- * concatenated and never expanded again, so neither a name nor a secret can introduce a reference.
+ * {"secret": NAME} for a secret that the user has stored, and {"dir": DIR} for the user's file.
+ * Parts are concatenated and never expanded again, so neither a name nor a secret can introduce a
+ * reference.
  */
 #include "upstream/config/user_values.h"
 
@@ -11,16 +12,17 @@
 #include <strings.h>
 
 #include "mcp/headers.h"
+#include "mcp/server_url.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
+#include "upstream/config/unversioned.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/options.h"
 
 enum { PERSONAL_SECRETS_MAX = 4096 };
 
 static const char name_reference[] = "${user:name}";
-static const char secret_reference[] = "${user:secret}";
 static const char file_reference[] = "${user:file:";
 
 /* --- Configuration --------------------------------------------------------------------------- */
@@ -53,23 +55,32 @@ static enum status parse_reference(struct upstream_config *config, const char *t
                                    json_t **ret, char *reason)
 {
 	const size_t prefix = sizeof file_reference - 1;
+	char secret[33] = "token";
 	json_t *dir = NULL;
+	int end = 0;
 	enum status st;
 
 	if (len == sizeof name_reference - 1 && memcmp(text, name_reference, len) == 0) {
 		*ret = json_true();
 		return ST_OK;
 	}
-	if (len == sizeof secret_reference - 1 && memcmp(text, secret_reference, len) == 0) {
+	(void)sscanf(text, "${user:secret%n:%32[A-Za-z0-9_-]%n", &end, secret, &end);
+	if ((size_t)end == len - 1) {
+		if (!config->needs_secret)
+			config->wanted_secrets = json_pack("{s:{}}", "fields");
 		config->needs_secret = true;
-		*ret = json_false();
-		return ST_OK;
+		if (json_object_set_new(json_object_get(config->wanted_secrets, "fields"), secret,
+		                        json_object()) == 0)
+			*ret = json_pack("{s:s}", "secret", secret);
+		return *ret != NULL ? ST_OK : ST_NOMEM;
 	}
 	if (len <= prefix + 1 || memcmp(text, file_reference, prefix) != 0)
-		return upstream_config_error(reason,
-		                             "a per-user variable must be ${user:name}, "
-		                             "${user:secret} or ${user:file:DIRECTORY}",
-		                             "");
+		return upstream_config_error(
+		    reason,
+		    "a per-user variable must be ${user:name}, "
+		    "${user:secret}, ${user:file:DIRECTORY} or ${user:secret:NAME} with up to 32 "
+		    "letters, digits, - or _",
+		    "");
 	st = expand_part(config, text + prefix, len - prefix - 1, &dir, reason);
 	if (st == ST_OK && (*ret = json_pack("{s:o}", "dir", dir)) == NULL)
 		st = ST_NOMEM;
@@ -144,6 +155,57 @@ static bool has_two_authorizations(struct upstream_config *config)
 	return false;
 }
 
+static enum status read_secret_labels(struct upstream_config *config, char *reason)
+{
+	json_t *fields = json_object_get(config->wanted_secrets, "fields");
+	json_t *labels = json_object_get(config->entry, "secrets");
+	const char *name;
+	json_t *field;
+
+	if (labels != NULL && !json_is_object(labels))
+		return upstream_config_error(reason, "\"secrets\" must be an object", "");
+	json_object_foreach (labels, name, field) {
+		const char *label = NULL;
+		const char *url = NULL;
+
+		if (json_object_get(fields, name) == NULL)
+			return upstream_config_error(
+			    reason,
+			    "\"secrets\" can describe only the NAME of a ${user:secret:NAME}, or "
+			    "\"token\" for ${user:secret}, not ",
+			    name);
+		if (json_unpack(field, "{s?s, s?s !}", "label", &label, "helpUrl", &url) != 0 ||
+		    (url != NULL && url_origin_length(url) == 0))
+			return upstream_config_error(
+			    reason,
+			    "a member of \"secrets\" can have only a \"label\" and an http or "
+			    "https \"helpUrl\": correct ",
+			    name);
+	}
+	return labels == NULL || json_object_update(fields, labels) == 0 ? ST_OK : ST_NOMEM;
+}
+
+static enum status finish_wanted_secrets(struct upstream_config *config, char *reason)
+{
+	json_t *args = json_object_get(config->entry, "args");
+	json_t *words = args == NULL ? json_array() : json_deep_copy(args);
+	char *destination = user_values_destination(config);
+	char *unversioned = NULL;
+	bool ok;
+
+	if (json_array_insert(words, 0, json_object_get(config->entry, "command")) == 0) {
+		command_remove_versions(words);
+		unversioned = json_dumps(words, JSON_COMPACT);
+	}
+	ok = json_object_update_new(config->wanted_secrets,
+	                            json_pack("{s:s, s:s*}", "destination", destination,
+	                                      "unversioned", unversioned)) == 0;
+	free(destination);
+	free(unversioned);
+	json_decref(words);
+	return ok ? read_secret_labels(config, reason) : ST_NOMEM;
+}
+
 enum status user_values_finish_config(struct upstream_config *config, char *reason)
 {
 	json_t *discovery = json_object_get(config->entry, "discovery");
@@ -168,6 +230,8 @@ enum status user_values_finish_config(struct upstream_config *config, char *reas
 		    "");
 	if (discovery != NULL && !json_is_object(discovery))
 		return upstream_config_error(reason, "\"discovery\" must be an object", "");
+	if (config->needs_secret)
+		st = finish_wanted_secrets(config, reason);
 	config->discovery_values = json_object();
 	/* Expansion collects secrets in config->secrets, but no user's instance gets these. */
 	config->secrets = NULL;
@@ -250,7 +314,7 @@ static bool name_escapes_path(const struct upstream_config *config, json_t *part
 
 /* Return the value of one variable or header as a new JSON string, or NULL. */
 static json_t *compute_value(struct upstream_config *config, const char *name, const char *user,
-                             const char *secret, json_t **secrets, char *reason)
+                             const json_t *stored, json_t **secrets, char *reason)
 {
 	json_t *parts = json_object_get(config->user_templates, name);
 	json_t *value = NULL;
@@ -271,11 +335,13 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 	buf_init(&b, VARIABLE_BYTES_MAX);
 	json_array_foreach (parts, i, part) {
 		const char *dir = json_string_value(json_object_get(part, "dir"));
+		const json_t *secret =
+		    json_object_get(stored, json_string_value(json_object_get(part, "secret")));
 
 		if (dir != NULL)
 			found = found && append_secret(config, dir, user, secrets, &b);
-		else if (json_is_false(part))
-			buf_printf(&b, "%s", secret);
+		else if (json_is_object(part))
+			buf_printf(&b, "%s", json_string_value(secret));
 		else
 			buf_printf(&b, "%s", json_is_true(part) ? user : json_string_value(part));
 	}
@@ -325,22 +391,22 @@ char *user_values_destination(const struct upstream_config *config)
 json_t *user_values_compute(struct upstream_config *config, const char *user, const char *secret,
                             json_t **secrets, char *reason)
 {
+	json_t *stored = config->needs_secret ? json_loads(secret, 0, NULL) : NULL;
 	json_t *values = json_object();
+	bool ok = true;
 	const char *name;
-	json_t *parts;
+	json_t *unused;
 
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
-	if (config->needs_secret && !remember_secret(config, secret, secrets)) {
+	json_object_foreach (json_object_get(config->wanted_secrets, "fields"), name, unused)
+		ok = ok && remember_secret(config, json_string_value(json_object_get(stored, name)),
+		                           secrets);
+	json_object_foreach (config->user_templates, name, unused)
+		ok = ok && json_object_set_new(
+		               values, name,
+		               compute_value(config, name, user, stored, secrets, reason)) == 0;
+	json_decref(stored);
+	if (!ok)
 		json_decref(values);
-		return NULL;
-	}
-	json_object_foreach (config->user_templates, name, parts) {
-		if (json_object_set_new(
-		        values, name, compute_value(config, name, user, secret, secrets, reason)) !=
-		    0) {
-			json_decref(values);
-			return NULL;
-		}
-	}
-	return values;
+	return ok ? values : NULL;
 }

@@ -1,5 +1,5 @@
 /* Per-user values in an upstream's "env" or "headers", so that each person uses their own upstream
- * account. ${user:name} is the caller's user name, ${user:secret} is the secret that the caller
+ * account. ${user:name} is the caller's user name, ${user:secret:NAME} is a secret that the caller
  * has stored, and ${user:file:DIR} is the content of the caller's file in DIR. See
  * doc/guides/per-user-credentials.md.
  *
@@ -30,8 +30,8 @@ CHECKED enum status user_values_finish_config(struct upstream_config *config, ch
 
 /* Read the user's files and return a new object with the user's variables or headers, as {NAME:
  * VALUE}. The files' contents are added to *secrets (see secrets_add()) and to the upstream's
- * personal_secrets, as is secret, the value of ${user:secret}. Returns NULL if the call must be
- * denied. */
+ * personal_secrets, as are those in secret, a USER_CREDENTIAL_SECRET. Returns NULL if the call must
+ * be denied. */
 json_t *user_values_compute(struct upstream_config *config, const char *user, const char *secret,
                             json_t **secrets, char *reason);
 

@@ -10,7 +10,7 @@
 struct call;
 
 enum user_credential_kind {
-	/* The value of ${user:secret}. A change restarts the user's instance. */
+	/* A JSON object with each ${user:secret:NAME}. A change restarts the user's instance. */
 	USER_CREDENTIAL_SECRET,
 	/* An OAuth access token, for an upstream whose needs_login is set. It is sent as
 	 * "Authorization: Bearer", and a change keeps the upstream's session. */

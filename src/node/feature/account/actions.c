@@ -1,6 +1,5 @@
 #include "node/feature/account/actions.h"
 
-#include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -13,8 +12,6 @@
 #include "gateway/frontend/tables.h"
 #include "lib/web/csrf.h"
 #include "lib/web/form.h"
-#include "lib/web/html.h"
-#include "lib/web/page.h"
 #include "node/feature/authorization_server/logins.h"
 #include "node/feature/secrets/personal.h"
 #include "node/feature/sign_in/sign_in.h"
@@ -56,7 +53,8 @@ static const struct failure *find_failure(enum status st)
 	     "The form has expired or came from another site. Nothing was changed."},
 	    {ST_MALFORMED, 400, CALL_OUTCOME_INVALID, "The form is invalid. Nothing was changed."},
 	    {ST_INVALID, 400, CALL_OUTCOME_INVALID,
-	     "The token was not saved: it must be one line of up to 4096 ASCII characters."},
+	     "The token was not saved: each field needs one line of ASCII text, with up to 4096 "
+	     "characters in total."},
 	    {ST_NOT_FOUND, 404, CALL_OUTCOME_INVALID,
 	     "Your account has no such item. It may have been removed already."},
 	    {ST_UNSUPPORTED, 503, CALL_OUTCOME_UNAVAILABLE,
@@ -76,15 +74,7 @@ static const struct failure *find_failure(enum status st)
 
 void account_send_error(struct frontend *f, uint64_t connection, unsigned code, const char *message)
 {
-	struct buf html;
-
-	page_begin(&html, "Your account");
-	html_printf(&html,
-	            "<p class=\"error\" role=\"alert\">%s</p>"
-	            "<p><a class=\"button\" href=\"%s" ACCOUNT_PATH
-	            "\">Back to your account</a></p>",
-	            message, sign_in_base_url());
-	frontend_send_page(f, connection, code, &html, NULL);
+	frontend_send_error_page(f, connection, code, "Your account", message);
 }
 
 /* The target of a failed change is arbitrary text, perhaps a secret, so it is not recorded. */
@@ -147,17 +137,11 @@ static void on_written(struct replica_request *write, const struct ipc_reply *re
 
 static void save_secret(struct change *change, const struct caller *caller, struct http_text form)
 {
-	char secret[2 * PERSONAL_SECRET_MAX]; /* with room for surrounding white space */
-	enum status st;
+	enum status st = ST_NOT_FOUND;
 
-	if (form_field(form, "secret", secret, sizeof secret) != ST_OK)
-		st = ST_INVALID;
-	else if (!access_allows_some(change->gateway, caller, change->target))
-		st = ST_NOT_FOUND;
-	else
+	if (access_allows_some(change->gateway, caller, change->target))
 		st = personal_secret_put(change->gateway->frontend, &change->write, change->user,
-		                         change->target, secret);
-	OPENSSL_cleanse(secret, sizeof secret);
+		                         change->target, form);
 	if (st != ST_OK)
 		finish_change(change, st);
 }

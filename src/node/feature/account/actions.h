@@ -1,8 +1,8 @@
 /* The changes that users make on the account page. HTTP thread only.
  *
  * A form has a CSRF token, an "action", which is save_secret, delete_secret, disconnect,
- * revoke_client or revoke_key, and a "target". save_secret also has a "secret". An action applies
- * only to what belongs to the session's user. */
+ * revoke_client or revoke_key, and a "target". save_secret also has the secrets
+ * (personal_secret_field()). An action applies only to what belongs to the session's user. */
 #ifndef NODE_FEATURE_ACCOUNT_ACTIONS_H
 #define NODE_FEATURE_ACCOUNT_ACTIONS_H
 

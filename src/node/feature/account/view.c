@@ -1,6 +1,7 @@
 #include "node/feature/account/view.h"
 
 #include <curl/curl.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 
 #include "gateway/access/access.h"
@@ -10,10 +11,12 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/calendar.h"
+#include "lib/web/form.h"
 #include "lib/web/html.h"
 #include "lib/web/page.h"
 #include "mcp/capabilities.h"
 #include "mcp/selection.h"
+#include "mcp/server_url.h"
 #include "node/feature/account/actions.h"
 #include "node/feature/account/failure_search.h"
 #include "node/feature/authorization_server/logins.h"
@@ -59,6 +62,63 @@ static void put_url(struct buf *html, const char *path, const char *name)
 
 	html_printf(html, "%s%s%s", sign_in_base_url(), path, encoded);
 	curl_free(encoded);
+}
+
+/* Return whether url is the account page, or a link that this gateway has made for the user. */
+static bool is_own_link(const char *url, const char *user)
+{
+	const size_t base_len = strlen(sign_in_base_url());
+	const char *path = strncmp(url, sign_in_base_url(), base_len) == 0 ? url + base_len : "";
+	char upstream[CALL_RECORD_TEXT_MAX];
+	char scope[CONNECT_SCOPE_SIZE];
+	char tag[CALL_RECORD_TEXT_MAX];
+	struct http_text query;
+
+	if (strncmp(path, CONNECT_PATH "?", sizeof CONNECT_PATH) != 0)
+		return strcmp(path, ACCOUNT_PATH) == 0;
+	query = (struct http_text){path + sizeof CONNECT_PATH, strlen(path) - sizeof CONNECT_PATH};
+	return form_field(query, "upstream", upstream, sizeof upstream) == ST_OK &&
+	       form_field(query, "scope", scope, sizeof scope) != ST_MALFORMED &&
+	       form_field(query, "for", tag, sizeof tag) == ST_OK &&
+	       connect_link_matches(&(struct connect_link){user, upstream, scope}, tag);
+}
+
+/* Append text with its URLs as links. user is NULL for the operator's text. Any other text may come
+ * from an upstream, so only that user's own links become clickable. A final request ID is left to
+ * the caller. */
+static void put_linked(struct buf *html, const char *text, const char *user)
+{
+	for (size_t len; *text != '\0' && fnmatch(" (request ID: *)", text, 0) != 0; text += len) {
+		char *word;
+
+		len = strcspn(text, " \n()<>\"");
+		while (len > 0 && strchr(".,;:", text[len - 1]) != NULL)
+			len--;
+		len += len == 0;
+		word = strndup(text, len);
+		if (word != NULL &&
+		    (user == NULL ? url_origin_length(word) > 0 : is_own_link(word, user)))
+			html_printf(html, "<a href=\"%s\">%s</a>", word, word);
+		else
+			html_printf(html, "%s", word);
+		free(word);
+	}
+}
+
+static const char *title_of(const struct account_view *view, const char *upstream)
+{
+	return upstream_set_display_text(view->gateway->config.upstreams, upstream, "title",
+	                                 upstream);
+}
+
+static void put_description(struct buf *html, const struct account_view *view, const char *upstream)
+{
+	html_printf(html, "<span class=\"about\">");
+	put_linked(
+	    html,
+	    upstream_set_display_text(view->gateway->config.upstreams, upstream, "description", ""),
+	    NULL);
+	html_printf(html, "</span>");
 }
 
 static void begin_form(struct buf *html, const struct account_view *view, const char *path)
@@ -163,19 +223,71 @@ static void render_setup(struct buf *html)
 
 /* --- Connected accounts ---------------------------------------------------------------------- */
 
+/* Like begin_item(), for an upstream. tone is the class of the details. */
+static void begin_account(struct buf *html, const struct account_view *view, const char *upstream,
+                          const char *tone)
+{
+	const bool allowed = access_allows_some(view->gateway, view->caller, upstream);
+
+	html_printf(html, "<div class=\"row item\"><div><b>%s</b>",
+	            allowed ? title_of(view, upstream) : upstream);
+	put_description(html, view, allowed ? upstream : NULL);
+	html_printf(html, "<span class=\"state %s\">", tone);
+}
+
+static void render_secret_form(struct buf *html, const struct account_view *view,
+                               const json_t *secret, bool stored)
+{
+	const char *upstream = string_member(secret, "upstream");
+	json_t *fields = json_object_get(secret, "fields");
+	const char *name;
+	json_t *field;
+
+	html_printf(html, "<div class=\"entry\">");
+	begin_form(html, view, ACCOUNT_PATH);
+	html_hidden_field(html, "action", "save_secret");
+	html_hidden_field(html, "target", upstream);
+	json_object_foreach (fields, name, field) {
+		const bool saved = json_object_get(json_object_get(secret, "saved"), name) != NULL;
+		const char *label = string_member(field, "label");
+		char input[PERSONAL_SECRET_FIELD_SIZE];
+
+		personal_secret_field(name, input);
+		if (label == NULL && strcmp(name, PERSONAL_SECRET_DEFAULT) == 0)
+			html_printf(html, "<label>%s for %s", saved ? "New token" : "Token",
+			            title_of(view, upstream));
+		else
+			html_printf(html, "<label>%s", label != NULL ? label : name);
+		if (string_member(field, "helpUrl") != NULL)
+			html_printf(html,
+			            " <a href=\"%s\" target=\"_blank\" rel=\"noreferrer\">Where to "
+			            "get it</a>",
+			            string_member(field, "helpUrl"));
+		html_printf(html,
+		            "<input type=\"password\" name=\"%s\" autocomplete=\"off\" "
+		            "placeholder=\"%s\"%s></label>",
+		            input, saved ? "Saved; type to replace" : "",
+		            saved && json_object_size(fields) > 1 ? "" : " required");
+	}
+	html_printf(html, "<button class=\"%s\">Save</button></form></div>",
+	            stored ? "" : "primary");
+}
+
 static void render_secret(struct buf *html, const struct account_view *view, const json_t *secret,
                           bool wanted)
 {
 	const char *upstream = string_member(secret, "upstream");
 	const char *state = string_member(secret, "state");
-	const bool exists = strcmp(state, "missing") != 0;
+	const bool stored = strcmp(state, "stored") == 0;
 
-	begin_item(html, upstream);
+	begin_account(html, view, upstream, !wanted ? "muted" : stored ? "good" : "warn");
 	if (!wanted)
 		html_printf(html, "Your token is no longer used.");
-	else if (!exists)
-		html_printf(html, "Needs your personal token.");
-	else if (strcmp(state, "stored") == 0)
+	else if (strcmp(state, "missing") == 0)
+		html_printf(html, "Needs %s.",
+		            json_object_get(secret, "saved") != NULL ? "another value from you"
+		                                                     : "your personal token");
+	else if (stored)
 		put_time(html, "Token saved ", time_member(secret, "updated_ms"));
 	else if (strcmp(state, "outdated") == 0)
 		html_printf(html,
@@ -184,19 +296,10 @@ static void render_secret(struct buf *html, const struct account_view *view, con
 		html_printf(
 		    html, "Your token cannot be decrypted. Ask an operator to check the key file.");
 	end_details(html);
-	if (exists)
+	if (json_object_get(secret, "updated_ms") != NULL)
 		put_button(html, view, "delete_secret", upstream, "Delete", upstream);
-	if (wanted) {
-		html_printf(html, "<div class=\"entry\">");
-		begin_form(html, view, ACCOUNT_PATH);
-		html_hidden_field(html, "action", "save_secret");
-		html_hidden_field(html, "target", upstream);
-		html_printf(
-		    html,
-		    "<label>%s for %s<input type=\"password\" name=\"secret\" required "
-		    "autocomplete=\"off\"></label><button class=\"%s\">Save</button></form></div>",
-		    exists ? "New token" : "Token", upstream, exists ? "" : "primary");
-	}
+	if (wanted)
+		render_secret_form(html, view, secret, stored);
 	html_printf(html, "</div>\n");
 }
 
@@ -209,7 +312,7 @@ static size_t render_secrets(struct buf *html, const struct account_view *view)
 	size_t i;
 
 	json_array_foreach (secrets, i, secret) {
-		const bool wanted = json_is_true(json_object_get(secret, "wanted")) &&
+		const bool wanted = json_object_get(secret, "fields") != NULL &&
 		                    access_allows_some(view->gateway, view->caller,
 		                                       string_member(secret, "upstream"));
 
@@ -238,7 +341,7 @@ static void render_unconnected(struct buf *html, const struct account_view *view
 
 	buf_init(&url, HTTP_TARGET_MAX);
 	connect_link_write(&(struct connect_link){view->caller->identity.user, upstream, ""}, &url);
-	begin_item(html, upstream);
+	begin_account(html, view, upstream, "warn");
 	html_printf(html, "Not connected. %s",
 	            url.len > 0 ? "It needs your own login."
 	                        : "Ask an operator to check the key file.");
@@ -270,10 +373,11 @@ static size_t render_connections(struct buf *html, const struct account_view *vi
 	}
 	json_array_foreach (grants, i, grant) {
 		const char *upstream = string_member(grant, "upstream");
+		const bool is_former = upstream_set_find_login(upstreams, upstream, &login) &&
+		                       is_unconnected(view, &login);
 
-		begin_item(html, upstream);
-		if (upstream_set_find_login(upstreams, upstream, &login) &&
-		    is_unconnected(view, &login))
+		begin_account(html, view, upstream, is_former ? "muted" : "good");
+		if (is_former)
 			html_printf(html, "For the server's former address. ");
 		put_time(html, "Connected ", time_member(grant, "created_ms"));
 		html_printf(html, " through %s", string_member(grant, "issuer"));
@@ -356,15 +460,17 @@ static void render_tool(struct buf *html, const struct catalog_item *tool)
 }
 
 /* Append a server or tool set with its tools. endpoint is NULL for the node's own providers. */
-static void render_endpoint(struct buf *html, const char *endpoint, const char *kind,
-                            const struct catalog_item *tools, size_t n)
+static void render_endpoint(struct buf *html, const struct account_view *view, const char *endpoint,
+                            const char *kind, const struct catalog_item *tools, size_t n)
 {
 	size_t shown = 0;
 
 	html_printf(
 	    html, "<details><summary><b>%s</b> <span class=\"muted\">%s%zu tool%s</span></summary>",
-	    endpoint != NULL ? endpoint : "This gateway", kind, n, n == 1 ? "" : "s");
+	    endpoint != NULL ? title_of(view, endpoint) : "This gateway", kind, n,
+	    n == 1 ? "" : "s");
 	if (endpoint != NULL) {
+		put_description(html, view, endpoint);
 		html_printf(html, "<p class=\"muted\">To use only this, connect to:</p><pre>");
 		put_url(html, MCP_UPSTREAM_PATH, endpoint);
 		html_printf(html, "</pre>");
@@ -401,7 +507,7 @@ static size_t render_upstreams(struct buf *html, const struct account_view *view
 			end++;
 		if (name != NULL ? endpoint_is_granted(view->gateway, view->caller, name)
 		                 : end > start) {
-			render_endpoint(html, name, "", end > start ? &tools[start] : NULL,
+			render_endpoint(html, view, name, "", end > start ? &tools[start] : NULL,
 			                end - start);
 			shown++;
 		}
@@ -429,7 +535,7 @@ static void render_servers(struct buf *html, const struct account_view *view)
 			continue;
 		catalog = open_catalog(view, name);
 		n_tools = find_tools(view, &catalog, &tools);
-		render_endpoint(html, name, "tool set, ", tools, n_tools);
+		render_endpoint(html, view, name, "tool set, ", tools, n_tools);
 		free(tools);
 		free(catalog.sources);
 	}
@@ -491,12 +597,13 @@ static bool render_failure(struct buf *html, const struct account_view *view, co
 		            record.tool);
 	else
 		html_printf(html, "%s", record.method != NULL ? record.method : "Request");
-	html_printf(html, "</b><br>%s<br><small class=\"muted\">",
-	            reason != NULL ? reason : call_outcome_name(record.outcome));
+	html_printf(html, "</b><br>");
+	put_linked(html, reason != NULL ? reason : call_outcome_name(record.outcome),
+	           view->caller->identity.user);
+	html_printf(html, "<br><small class=\"muted\">");
 	put_time(html, "", record.time_ms);
-	if (record.request_id != NULL &&
-	    (reason == NULL || strstr(reason, record.request_id) == NULL))
-		html_printf(html, ", request ID %s", record.request_id);
+	if (record.request_id != NULL)
+		html_printf(html, ", request ID <code>%s</code>", record.request_id);
 	html_printf(html, "</small></div>\n");
 	return true;
 }
@@ -507,8 +614,8 @@ static void render_failures(struct buf *html, const struct account_view *view)
 
 	begin_section(html, "failures", "Recent failures");
 	if (view->failures->n_waiting > 0)
-		html_printf(html,
-		            "<p class=\"error\">A node did not reply, so some may be missing.</p>");
+		html_printf(
+		    html, "<p class=\"warning\">A node did not reply, so some may be missing.</p>");
 	for (size_t i = 0; i < json_array_size(view->failures->records); i++)
 		shown += render_failure(html, view, json_array_get(view->failures->records, i));
 	end_section(html, shown, "None of your recent requests failed.");

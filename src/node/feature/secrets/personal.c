@@ -8,6 +8,7 @@
 #include "auth/identity/tables.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/web/form.h"
 #include "node/feature/secrets/key_file.h"
 #include "upstream/catalog.h"
 
@@ -18,7 +19,45 @@ static struct {
 	bool changed;                        /* since the last scan */
 	bool has_old_rows;                   /* found by that scan */
 	char unknown_id[KEYRING_ID_LEN + 1]; /* likewise */
+	struct replica_request rebind;
+	json_t *wanted;  /* wanted_secrets() of the latest pass of rebind_rows() */
+	size_t next_row; /* of that pass, or SIZE_MAX after it */
 } secrets;
+
+static const char *member(const json_t *object, const char *name)
+{
+	return json_string_value(json_object_get(object, name));
+}
+
+static struct personal_secret_name name_in(const json_t *wanted, const char *user,
+                                           const char *upstream)
+{
+	const json_t *entry = json_object_get(wanted, upstream);
+
+	return (struct personal_secret_name){user, upstream, member(entry, "destination"),
+	                                     member(entry, "unversioned")};
+}
+
+static json_t *fields_in(const json_t *wanted, const char *upstream)
+{
+	return json_object_get(json_object_get(wanted, upstream), "fields");
+}
+
+/* Like personal_secret_open(), but returns ST_NOT_FOUND, and the others, if a secret is missing. */
+static enum status open_row(const json_t *wanted, const char *user, const char *upstream,
+                            const json_t *record, json_t **ret)
+{
+	const struct personal_secret_name name = name_in(wanted, user, upstream);
+	const enum status st = personal_secret_open(secrets_keyring(), &name, record, ret);
+	const char *field;
+	json_t *unused;
+
+	json_object_foreach (fields_in(wanted, upstream), field, unused) {
+		if (st == ST_OK && member(*ret, field) == NULL)
+			return ST_NOT_FOUND;
+	}
+	return st;
+}
 
 static void *decode_row(const struct table_row *row)
 {
@@ -44,30 +83,41 @@ static bool on_row(struct table_mirror *mirror, const struct table_row *old,
 	    (row != NULL &&
 	     keyring_find(keyring, personal_secret_sealed(record)) != (int)keyring->sealing))
 		secrets.changed = true;
+	/* A deletion moves the rows that a pass has yet to reach. */
+	if (row == NULL
+	        ? secrets.next_row != SIZE_MAX
+	        : !personal_secret_has_proof(record) &&
+	              name_in(secrets.wanted, NULL, member(record, "upstream")).unversioned != NULL)
+		secrets.next_row = 0;
 	json_decref(record);
 	return true;
 }
 
-/* Return a new object with the destination of each upstream that asks for a secret, or NULL. */
 static json_t *wanted_secrets(const struct frontend *f)
 {
-	return upstream_set_secret_destinations(gateway_of(f)->config.upstreams);
+	return upstream_set_wanted_secrets(gateway_of(f) == NULL ? NULL
+	                                                         : gateway_of(f)->config.upstreams);
 }
 
 /* --- The account page ------------------------------------------------------------------------ */
 
-static const char *state_of(const struct personal_secret_name *name, const json_t *record)
+/* record is NULL if the user has stored nothing. */
+static json_t *describe_row(const json_t *wanted, const char *user, const char *upstream,
+                            const json_t *record)
 {
-	enum status st = ST_REFUSED;
-	struct buf secret;
+	json_t *saved = NULL;
+	const enum status st =
+	    record == NULL ? ST_NOT_FOUND : open_row(wanted, user, upstream, record, &saved);
+	const char *state = st == ST_OK          ? "stored"
+	                    : st == ST_NOT_FOUND ? "missing"
+	                    : st == ST_REFUSED   ? "outdated"
+	                                         : "unreadable";
 
-	buf_init(&secret, PERSONAL_SECRET_MAX);
-	if (name->destination != NULL)
-		st = personal_secret_open(secrets_keyring(), name, record, &secret);
-	if (st == ST_OK)
-		OPENSSL_cleanse(secret.base, secret.len);
-	buf_close(&secret);
-	return st == ST_OK ? "stored" : st == ST_REFUSED ? "outdated" : "unreadable";
+	for (void *at = json_object_iter(saved); at != NULL; at = json_object_iter_next(saved, at))
+		(void)json_object_iter_set_new(saved, at, json_true());
+	return json_pack("{s:s, s:O*, s:o*, s:s, s:O*}", "upstream", upstream, "fields",
+	                 fields_in(wanted, upstream), "saved", saved, "state", state, "updated_ms",
+	                 json_object_get(record, "updated_ms"));
 }
 
 json_t *personal_secrets_list(struct frontend *f, const char *user)
@@ -77,60 +127,102 @@ json_t *personal_secrets_list(struct frontend *f, const char *user)
 	char prefix[PERSONAL_SECRET_KEY_SIZE];
 	bool ok = wanted != NULL && list != NULL && !secrets.mirror.lost;
 	const char *upstream;
-	json_t *destination;
+	json_t *unused;
 	size_t at;
 
 	personal_secret_key(user, "", prefix);
 	for (size_t n = table_mirror_range(&secrets.mirror, prefix, &at); ok && n > 0; n--) {
 		json_t *record = table_mirror_decoded(&secrets.mirror, &secrets.mirror.rows[at++]);
-		struct personal_secret_name name = {.user = user};
 
 		if (record == NULL)
 			continue;
-		name.upstream = json_string_value(json_object_get(record, "upstream"));
-		name.destination = json_string_value(json_object_get(wanted, name.upstream));
-		ok =
-		    json_array_append_new(
-		        list, json_pack("{s:s, s:b, s:s, s:O}", "upstream", name.upstream, "wanted",
-		                        name.destination != NULL, "state", state_of(&name, record),
-		                        "updated_ms", json_object_get(record, "updated_ms"))) == 0;
-		(void)json_object_del(wanted, name.upstream);
+		upstream = member(record, "upstream");
+		ok = json_array_append_new(list, describe_row(wanted, user, upstream, record)) == 0;
+		(void)json_object_del(wanted, upstream);
 	}
-	json_object_foreach (wanted, upstream, destination) {
-		ok = ok && json_array_append_new(list, json_pack("{s:s, s:b, s:s}", "upstream",
-		                                                 upstream, "wanted", true, "state",
-		                                                 "missing")) == 0;
-	}
+	json_object_foreach (wanted, upstream, unused)
+		ok = ok &&
+		     json_array_append_new(list, describe_row(wanted, user, upstream, NULL)) == 0;
 	json_decref(wanted);
 	if (!ok)
 		json_decref(list);
 	return ok ? list : NULL;
 }
 
+void personal_secret_field(const char *name, char ret[PERSONAL_SECRET_FIELD_SIZE])
+{
+	(void)snprintf(ret, PERSONAL_SECRET_FIELD_SIZE,
+	               strcmp(name, PERSONAL_SECRET_DEFAULT) == 0 ? "secret" : "secret.%s", name);
+}
+
+/* Add the secrets of a form to values. */
+static enum status read_form(struct http_text form, json_t *fields, json_t *values)
+{
+	char secret[2 * PERSONAL_SECRET_MAX]; /* with room for surrounding white space */
+	char field[PERSONAL_SECRET_FIELD_SIZE];
+	bool valid = true;
+	const char *name;
+	json_t *unused;
+
+	json_object_foreach (fields, name, unused) {
+		personal_secret_field(name, field);
+		if (form_field(form, field, secret, sizeof secret) != ST_NOT_FOUND)
+			valid = valid && personal_secret_set(values, name, secret) == ST_OK;
+	}
+	OPENSSL_cleanse(secret, sizeof secret);
+	return valid && json_object_size(values) > 0 ? ST_OK : ST_INVALID;
+}
+
+/* Add the stored secrets that values lacks, and make put conditional on the row that has them. */
+static enum status keep_stored(const struct personal_secret_name *name, json_t *fields,
+                               json_t *values, struct table_request *put)
+{
+	const struct table_row *row = table_mirror_find(&secrets.mirror, put->key, 0);
+	const char *field;
+	json_t *stored;
+	json_t *unused;
+
+	if (row == NULL ||
+	    personal_secret_open(secrets_keyring(), name,
+	                         table_mirror_decoded(&secrets.mirror, row), &stored) != ST_OK)
+		return ST_INVALID;
+	json_object_foreach (fields, field, unused) {
+		if (member(values, field) == NULL)
+			(void)json_object_set(values, field, json_object_get(stored, field));
+	}
+	json_decref(stored);
+	put->conditional = true;
+	put->revision = row->revision;
+	return json_object_size(values) == json_object_size(fields) ? ST_OK : ST_INVALID;
+}
+
 enum status personal_secret_put(struct frontend *f, struct replica_request *write, const char *user,
-                                const char *upstream, const char *secret)
+                                const char *upstream, struct http_text form)
 {
 	json_t *wanted = wanted_secrets(f);
-	const struct personal_secret_name name = {
-	    user, upstream, json_string_value(json_object_get(wanted, upstream))};
+	json_t *fields = fields_in(wanted, upstream);
+	json_t *values = json_object();
+	const struct personal_secret_name name = name_in(wanted, user, upstream);
 	enum status st = wanted == NULL ? ST_NOMEM : ST_NOT_FOUND;
 	char key[PERSONAL_SECRET_KEY_SIZE];
+	struct table_request put = {
+	    .table = &personal_secrets_table, .action = TABLE_PUT, .key = key};
 	struct buf value;
 
 	buf_init(&value, SIZE_MAX);
 	personal_secret_key(user, upstream, key);
-	if (name.destination != NULL)
-		st = personal_secret_encode(secrets_keyring(), &name, secret,
-		                            frontend_agreed_wall_ms(f), &value);
+	if (fields != NULL)
+		st = read_form(form, fields, values);
+	if (st == ST_OK && json_object_size(values) < json_object_size(fields))
+		st = keep_stored(&name, fields, values, &put);
 	if (st == ST_OK)
-		frontend_table_submit(f, write,
-		                      table_request_unless_blocked(
-		                          &(struct table_request){.table = &personal_secrets_table,
-		                                                  .action = TABLE_PUT,
-		                                                  .key = key,
-		                                                  .value = buf_view(&value)},
-		                          user));
+		st = personal_secret_encode(secrets_keyring(), &name, values,
+		                            frontend_agreed_wall_ms(f), &value);
+	put.value = buf_view(&value);
+	if (st == ST_OK)
+		frontend_table_submit(f, write, table_request_unless_blocked(&put, user));
 	buf_close(&value);
+	json_decref(values);
 	json_decref(wanted);
 	return st;
 }
@@ -161,12 +253,12 @@ struct secret_read {
 	struct user_credential_request *request;
 };
 
-/* st is the status of personal_secret_open(), or that of the read if there was no row. */
+/* st is the status of open_row(), or that of the read if there was no row. */
 static void report_failure(struct user_credential_request *request, enum status st, bool has_row)
 {
 	const char *base_url = gateway_of(secrets.frontend)->config.account_url;
 	const bool is_missing =
-	    has_row ? st == ST_REFUSED || st == ST_MALFORMED : st == ST_NOT_FOUND;
+	    st == ST_NOT_FOUND || (has_row && (st == ST_REFUSED || st == ST_MALFORMED));
 	char text[2048];
 
 	if (is_missing && base_url == NULL)
@@ -177,7 +269,7 @@ static void report_failure(struct user_credential_request *request, enum status 
 	else if (is_missing)
 		(void)snprintf(text, sizeof text,
 		               "%s. The call did not run; paste your token at %.1024s/account",
-		               !has_row ? "it needs a personal token"
+		               st == ST_NOT_FOUND ? "it needs a personal token"
 		               : st == ST_REFUSED
 		                   ? "its URL or command has changed since you stored "
 		                     "your token"
@@ -198,28 +290,30 @@ static void on_secret_read(struct replica_request *read, const struct ipc_reply 
 {
 	struct secret_read *pending = CONTAINER_OF(read, struct secret_read, read);
 	struct user_credential_request *request = pending->request;
-	const struct personal_secret_name name = {request->user, request->upstream,
-	                                          request->destination};
+	json_t *wanted = wanted_secrets(secrets.frontend);
 	struct table_row row;
 	enum status st = frontend_table_result(reply, &row);
 	const bool has_row = st == ST_OK;
 	json_t *record = has_row ? personal_secret_parse(row.value) : NULL;
-	struct buf secret;
+	json_t *values = NULL;
+	char *text;
 
 	free(pending);
-	buf_init(&secret, PERSONAL_SECRET_MAX);
 	if (has_row)
-		st = personal_secret_open(secrets_keyring(), &name, record, &secret);
+		st = open_row(wanted, request->user, request->upstream, record, &values);
 	if (st == ST_UNSUPPORTED && secrets_keyring() != NULL &&
 	    keyring_is_lost(secrets_keyring(), personal_secret_sealed(record)))
 		st = ST_MALFORMED;
-	if (st == ST_OK) {
-		request->done(request, ST_OK, buf_text(&secret));
-		OPENSSL_cleanse(secret.base, secret.len);
+	text = st == ST_OK ? json_dumps(values, JSON_COMPACT) : NULL;
+	if (text != NULL) {
+		request->done(request, ST_OK, text);
+		OPENSSL_cleanse(text, strlen(text));
 	} else {
-		report_failure(request, st, has_row);
+		report_failure(request, st == ST_OK ? ST_NOMEM : st, has_row);
 	}
-	buf_close(&secret);
+	free(text);
+	json_decref(values);
+	json_decref(wanted);
 	json_decref(record);
 }
 
@@ -246,7 +340,7 @@ static void cancel_secret(struct user_credential_request *request)
 
 const struct user_credential_source personal_secret_source = {get_secret, cancel_secret};
 
-/* --- Rotation -------------------------------------------------------------------------------- */
+/* --- Rotation and package updates ------------------------------------------------------------ */
 
 static void on_resealed(struct replica_request *reseal, const struct ipc_reply *reply)
 {
@@ -256,22 +350,81 @@ static void on_resealed(struct replica_request *reseal, const struct ipc_reply *
 }
 
 /* The condition keeps a secret that its user has replaced or deleted meanwhile from returning. */
-static void reseal_row(const struct keyring *keyring, const struct table_row *row, json_t *record)
+static void replace_row(struct replica_request *write, const struct table_row *row,
+                        const struct buf *value)
 {
 	char key[PERSONAL_SECRET_KEY_SIZE];
-	struct buf value;
 
 	(void)snprintf(key, sizeof key, "%.*s", (int)row->key.len, (const char *)row->key.at);
+	frontend_table_submit(secrets.frontend, write,
+	                      &(struct table_request){.table = &personal_secrets_table,
+	                                              .action = TABLE_PUT,
+	                                              .key = key,
+	                                              .value = buf_view(value),
+	                                              .conditional = true,
+	                                              .revision = row->revision});
+}
+
+static void reseal_row(const struct keyring *keyring, const struct table_row *row, json_t *record)
+{
+	struct buf value;
+
 	buf_init(&value, SIZE_MAX);
 	if (personal_secret_reseal(keyring, record, &value) == ST_OK)
-		frontend_table_submit(secrets.frontend, &secrets.reseal,
-		                      &(struct table_request){.table = &personal_secrets_table,
-		                                              .action = TABLE_PUT,
-		                                              .key = key,
-		                                              .value = buf_view(&value),
-		                                              .conditional = true,
-		                                              .revision = row->revision});
+		replace_row(&secrets.reseal, row, &value);
 	buf_close(&value);
+}
+
+/* Continue a pass that binds each row to this node's command. It gives the rows of release 0.4.0
+ * their unversioned form, and lets that release read all rows after a package update. The writes of
+ * a pass start no other, so nodes whose files differ do not keep undoing each other's work. */
+static void rebind_rows(void)
+{
+	enum status st = ST_NOT_FOUND;
+
+	while (st != ST_OK && secrets.next_row < secrets.mirror.n_rows) {
+		const struct table_row *row = &secrets.mirror.rows[secrets.next_row++];
+		const json_t *record = table_mirror_decoded(&secrets.mirror, row);
+		const struct personal_secret_name name =
+		    name_in(secrets.wanted, member(record, "user"), member(record, "upstream"));
+		struct buf value;
+
+		buf_init(&value, SIZE_MAX);
+		st = personal_secret_rebind(secrets_keyring(), &name, record, &value);
+		if (st == ST_OK)
+			replace_row(&secrets.rebind, row, &value);
+		buf_close(&value);
+	}
+	if (st != ST_OK)
+		secrets.next_row = SIZE_MAX;
+}
+
+/* After a failure, the next tick tries the row again, unless the table is full. */
+static void on_rebound(struct replica_request *rebind, const struct ipc_reply *reply)
+{
+	struct table_row row;
+	const enum status st = frontend_table_result(reply, &row);
+
+	(void)rebind;
+	if (st == ST_OK)
+		rebind_rows();
+	else if (st != ST_LIMIT && secrets.next_row > 0)
+		secrets.next_row--;
+}
+
+/* A pass ends with the commands that it began with, since rows without a proof match no others. */
+static void follow_configuration(void)
+{
+	if (secrets.next_row == SIZE_MAX || secrets.wanted == NULL) {
+		json_t *wanted = wanted_secrets(secrets.frontend);
+
+		if (json_equal(wanted, secrets.wanted) != 1)
+			secrets.next_row = 0;
+		json_decref(secrets.wanted);
+		secrets.wanted = wanted;
+	}
+	if (secrets.rebind.id == 0 && frontend_is_serving(secrets.frontend))
+		rebind_rows();
 }
 
 static void scan_rows(const struct keyring *keyring)
@@ -301,8 +454,11 @@ static void scan_rows(const struct keyring *keyring)
 const char *personal_secrets_tick(bool keys_changed)
 {
 	secrets.changed = secrets.changed || keys_changed;
+	if (keys_changed || secrets_keyring() == NULL)
+		secrets.next_row = 0;
 	if (secrets_keyring() == NULL)
 		return NULL;
+	follow_configuration();
 	if (secrets.changed && frontend_is_serving(secrets.frontend))
 		scan_rows(secrets_keyring());
 	return secrets.unknown_id[0] != '\0' ? secrets.unknown_id : NULL;
@@ -312,6 +468,7 @@ void personal_secrets_open(struct frontend *f)
 {
 	secrets.frontend = f;
 	secrets.reseal.on_reply = on_resealed;
+	secrets.rebind.on_reply = on_rebound;
 	secrets.mirror = (struct table_mirror){.table = &personal_secrets_table,
 	                                       .on_row = on_row,
 	                                       .decode = decode_row,
@@ -322,4 +479,6 @@ void personal_secrets_open(struct frontend *f)
 void personal_secrets_close(void)
 {
 	table_mirror_close(&secrets.mirror);
+	json_decref(secrets.wanted);
+	secrets.wanted = NULL;
 }

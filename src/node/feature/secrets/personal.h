@@ -13,22 +13,30 @@
  * upstreams that the user may not use.
  *
  *   "upstream"    its name
- *   "wanted"      false if it was removed or no longer asks for a secret
- *   "state"       "missing", "stored", "outdated" (its URL or command has changed since), or
- *                 "unreadable" (this node lacks the key)
- *   "updated_ms"  Unix time of the last change; absent if the secret is missing */
+ *   "fields"      see upstream_set_wanted_secrets(); absent if it no longer asks for a secret
+ *   "saved"       an object whose keys are the names of the usable secrets, if there are any
+ *   "state"       "missing" (one or all), "stored", "outdated" (its URL or command has changed
+ *                 since), or "unreadable" (this node lacks the key)
+ *   "updated_ms"  Unix time of the last change; absent if nothing is stored */
 json_t *personal_secrets_list(struct frontend *f, const char *user);
 
-/* Encrypt and store a user's secret. On ST_OK, write->on_reply receives the outcome, as with
- * frontend_table_submit(); the caller audits it. Otherwise nothing was submitted:
+/* Size of the name of a form field, including the NUL. */
+enum { PERSONAL_SECRET_FIELD_SIZE = 48 };
+
+/* Write the name of the form field for the secret with this name: "secret" or "secret.NAME". */
+void personal_secret_field(const char *name, char ret[PERSONAL_SECRET_FIELD_SIZE]);
+
+/* Encrypt and store the secrets in a user's form, after a confirmed read. An empty field keeps its
+ * secret. On ST_OK, write->on_reply receives the outcome, as with frontend_table_submit(); the
+ * caller audits it. Otherwise nothing was submitted:
  *
  *   ST_NOT_FOUND    no upstream of that name asks for a secret.
- *   ST_INVALID      secret is not 1 to PERSONAL_SECRET_MAX printable ASCII characters, after
- *                   surrounding white space has been removed.
+ *   ST_INVALID      a secret is missing or not printable ASCII, or they are too long.
  *   ST_UNSUPPORTED  the key is missing or wrong.
  *   ST_NOMEM */
 CHECKED enum status personal_secret_put(struct frontend *f, struct replica_request *write,
-                                        const char *user, const char *upstream, const char *secret);
+                                        const char *user, const char *upstream,
+                                        struct http_text form);
 
 /* Delete a user's secret. write->on_reply receives the outcome, as with frontend_table_submit(). */
 void personal_secret_delete(struct frontend *f, struct replica_request *write, const char *user,
@@ -41,7 +49,7 @@ extern const struct user_credential_source personal_secret_source;
 
 /* Start mirroring the table, from a service's open callback. */
 void personal_secrets_open(struct frontend *f);
-/* Encrypt one secret that has an older key with the key that seals. Returns the ID of a key that a
+/* Update the rows that have an older key or package version. Returns the ID of a key that a
  * secret needs and the key file lacks, valid until the next call, or NULL. */
 const char *personal_secrets_tick(bool keys_changed);
 /* Free the mirror, after the HTTP thread has ended. */

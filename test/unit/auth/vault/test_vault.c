@@ -138,50 +138,73 @@ static void test_binary_format(void **state)
 	assert_memory_equal(plain.base, large, sizeof large);
 }
 
-static enum status open_as(const struct keyring *keyring, const json_t *record, const char *user,
-                           const char *upstream, const char *url)
+#define NAME(...) (&(struct personal_secret_name){__VA_ARGS__})
+
+static enum status open_as(const struct keyring *keyring, const json_t *record,
+                           const struct personal_secret_name *name)
 {
-	return personal_secret_open(keyring, &(struct personal_secret_name){user, upstream, url},
-	                            record, &plain);
+	json_t *values;
+	const enum status st = personal_secret_open(keyring, name, record, &values);
+
+	if (st == ST_OK)
+		assert_string_equal(json_string_value(json_object_get(values, "token")),
+		                    "hush hush");
+	json_decref(values);
+	return st;
 }
 
-static void test_personal_secrets(void **state)
+static json_t *store_as(const struct keyring *keyring, const struct personal_secret_name *name)
 {
 	static const char *const invalid[] = {"", " \r\n", "a\r\nX-Injected: 1", "clich\xc3\xa9"};
-	const struct personal_secret_name name = {"alice", "web", "https://a"};
-	const struct keyring newest = parse(NEW_KEY);
-	const struct keyring rotated = parse(OLD_KEY "\n" NEW_KEY);
-	const struct keyring keyring = parse(OLD_KEY);
-	json_t *forged;
-	json_t *record;
+	json_t *values = json_object();
 
-	(void)state;
 	for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
-		assert_int_equal(personal_secret_encode(&keyring, &name, invalid[i], 1, &sealed),
-		                 ST_INVALID);
-	assert_int_equal(personal_secret_encode(&keyring, &name, " hush hush\n", 1, &sealed),
-	                 ST_OK);
-	record = personal_secret_parse(buf_view(&sealed));
-	assert_int_equal(open_as(&keyring, record, "bob", "web", "https://a"), ST_MALFORMED);
-	assert_int_equal(open_as(&keyring, record, "alice", "other", "https://a"), ST_MALFORMED);
-	assert_int_equal(open_as(&keyring, record, "alice", "web", "https://b"), ST_REFUSED);
-
+		assert_int_equal(personal_secret_set(values, "token", invalid[i]), ST_INVALID);
+	assert_int_equal(personal_secret_set(values, "token", " hush hush\n"), ST_OK);
 	buf_reset(&sealed);
-	assert_int_equal(personal_secret_encode(
-	                     &keyring, &(struct personal_secret_name){"alice", "web", "https://b"},
-	                     "x", 1, &sealed),
-	                 ST_OK);
-	forged = personal_secret_parse(buf_view(&sealed));
-	assert_int_equal(json_object_set(forged, "sealed", json_object_get(record, "sealed")), 0);
-	assert_int_equal(open_as(&keyring, forged, "alice", "web", "https://b"), ST_MALFORMED);
-	json_decref(forged);
+	assert_int_equal(personal_secret_encode(keyring, name, values, 1, &sealed), ST_OK);
+	json_decref(values);
+	return personal_secret_parse(buf_view(&sealed));
+}
+
+static json_t *rotate(json_t *record)
+{
+	const struct keyring rotated = parse(OLD_KEY "\n" NEW_KEY);
 
 	buf_reset(&sealed);
 	assert_int_equal(personal_secret_reseal(&rotated, record, &sealed), ST_OK);
 	json_decref(record);
-	record = personal_secret_parse(buf_view(&sealed));
-	assert_int_equal(open_as(&newest, record, "alice", "web", "https://a"), ST_OK);
-	assert_string_equal(buf_text(&plain), "hush hush");
+	return personal_secret_parse(buf_view(&sealed));
+}
+
+static void test_personal_secrets(void **state)
+{
+	const struct personal_secret_name other = {"alice", "web", "b@1", "b"};
+	const struct keyring newest = parse(NEW_KEY);
+	const struct keyring keyring = parse(OLD_KEY);
+	json_t *record = store_as(&keyring, NAME("alice", "web", "a@1", "a"));
+	json_t *forged = store_as(&keyring, &other);
+
+	(void)state;
+	assert_int_equal(open_as(&keyring, record, NAME("bob", "web", "a@1", "a")), ST_MALFORMED);
+	assert_int_equal(open_as(&keyring, record, NAME("alice", "x", "a@1", "a")), ST_MALFORMED);
+	assert_int_equal(open_as(&keyring, record, NAME("alice", "web", "a", NULL)), ST_REFUSED);
+	assert_int_equal(open_as(&keyring, record, &other), ST_REFUSED);
+	assert_int_equal(personal_secret_rebind(&keyring, &other, record, &plain), ST_REFUSED);
+	assert_int_equal(personal_secret_rebind(&keyring, &other, forged, &plain), ST_NOT_FOUND);
+
+	assert_int_equal(json_object_set(forged, "sealed", json_object_get(record, "sealed")), 0);
+	assert_int_equal(open_as(&keyring, forged, &other), ST_MALFORMED);
+	assert_int_equal(
+	    json_object_set(forged, "destination", json_object_get(record, "destination")), 0);
+	assert_int_equal(open_as(&keyring, forged, &other), ST_MALFORMED);
+	forged = rotate(forged);
+	assert_int_equal(open_as(&newest, forged, &other), ST_REFUSED);
+	json_decref(forged);
+
+	record = rotate(record);
+	assert_int_equal(open_as(&newest, record, NAME("alice", "web", "a@1", "a")), ST_OK);
+	assert_int_equal(open_as(&newest, record, NAME("alice", "web", "a@2", "a")), ST_OK);
 	json_decref(record);
 }
 
