@@ -67,7 +67,7 @@ def check_page(browser, name, text):
 def check_other_pages(lab, browser):
     background = "return getComputedStyle(document.querySelector(arguments[0])).backgroundColor"
     click(browser, "#failures a[href*=connect]")
-    check_page(browser, "connected", "is connected")
+    check_page(browser, "connected", "Team notes is connected")
     success, redirect = browser.run(background, ".notice"), "http://127.0.0.1:9/callback"
     client = CookieBrowser(lab).request("POST", "/oauth/register", json.dumps({"client_name": "Editor", "redirect_uris": [redirect]}),
                                         {"Content-Type": "application/json"}).json()

@@ -26,6 +26,7 @@
 #include "node/feature/upstream_oauth/clients.h"
 #include "node/feature/upstream_oauth/grants.h"
 #include "node/feature/upstream_oauth/link.h"
+#include "upstream/catalog.h"
 #include "upstream/login.h"
 
 #define COOKIE_NAME "erlmcp-connect"
@@ -553,7 +554,9 @@ static void send_success(const struct attempt *attempt)
 	    &html,
 	    "<p class=\"notice\" role=\"status\">%s is connected for %s. Return to your "
 	    "client and retry.</p><p><a class=\"button\" href=\"%s/account\">Your account</a></p>",
-	    attempt->upstream, attempt->user, sign_in_base_url());
+	    upstream_set_display_text(gateway_of(f)->config.upstreams, attempt->upstream, "title",
+	                              attempt->upstream),
+	    attempt->user, sign_in_base_url());
 	frontend_send_page(f, attempt->connection, 200, &html,
 	                   (const struct cookie[]){{.name = COOKIE_NAME}, {0}});
 }
