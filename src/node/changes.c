@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "gateway/audit/audit.h"
+#include "lib/control/server.h"
 #include "lib/os/atomic_file.h"
 #include "lib/os/regular_file.h"
 #include "node/api/api.h"
@@ -24,8 +25,13 @@ static void record_change(struct node *n, const struct admin_change *change)
 
 void node_record_change(struct node *n, const char *action, const char *via)
 {
-	record_change(
-	    n, &(struct admin_change){.time_ms = node_wall_ms(NULL), .action = action, .via = via});
+	char name[64];
+
+	control_get_operator(n->control, name, sizeof name);
+	record_change(n, &(struct admin_change){.time_ms = node_wall_ms(NULL),
+	                                        .action = action,
+	                                        .via = via,
+	                                        .operator_name = name});
 }
 
 static enum call_outcome find_outcome(bool ok, const struct term *value)
@@ -38,6 +44,16 @@ static enum call_outcome find_outcome(bool ok, const struct term *value)
 	                                                                    : CALL_OUTCOME_ERROR;
 }
 
+static void describe_value(const struct term *value, struct buf *b)
+{
+	if (term_type(value) == TERM_BINARY)
+		buf_bytes(b, term_binary_bytes(value).base, term_binary_bytes(value).len);
+	else if (term_type(value) == TERM_ATOM)
+		buf_printf(b, "%s", term_atom_text(value));
+	else
+		term_print_pretty(b, value, 0);
+}
+
 static void describe_arguments(const struct api_call *call, struct buf *b)
 {
 	if (call->subject != NULL)
@@ -47,11 +63,16 @@ static void describe_arguments(const struct api_call *call, struct buf *b)
 		const struct term *argument = call->args[i];
 
 		buf_printf(b, "%s", b->len > 0 ? ", " : "");
-		if (term_type(argument) == TERM_BINARY)
-			buf_bytes(b, term_binary_bytes(argument).base,
-			          term_binary_bytes(argument).len);
-		else
-			term_print_pretty(b, argument, 0);
+		if (term_type(argument) != TERM_MAP) {
+			describe_value(argument, b);
+			continue;
+		}
+		for (size_t k = 0; k < term_map_size(argument); k++) {
+			buf_printf(b, "%s", k > 0 ? ", " : "");
+			describe_value(term_map_key(argument, k), b);
+			buf_u8(b, ' ');
+			describe_value(term_map_value(argument, k), b);
+		}
 	}
 }
 
@@ -64,6 +85,7 @@ void node_record_api_change(void *arg, const struct api_call *call, bool ok,
 	struct admin_change change = {.time_ms = node_wall_ms(NULL),
 	                              .action = action,
 	                              .via = peer[0] == '\0' ? CHANGE_VIA_CONTROL : via,
+	                              .operator_name = call->caller.operator_name,
 	                              .outcome = find_outcome(ok, value)};
 	struct buf detail;
 	struct buf reason;

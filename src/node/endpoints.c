@@ -193,6 +193,15 @@ static void on_operator_command_done(void *arg, bool ok, const struct term *valu
 	free(ctx);
 }
 
+static void call_for_operator(struct reply_context *ctx, const struct api_entry *entry,
+                              const struct term *const args[])
+{
+	struct api_caller caller = {.creation = 0};
+
+	control_get_operator(ctx->node->control, caller.operator_name, sizeof caller.operator_name);
+	api_call(&ctx->node->api, entry, args, &caller, on_operator_command_done, ctx);
+}
+
 /* Check that each argument after the function name is a node name or "standby". If not, send an
  * error reply and return false. */
 static bool validate_node_names(struct node *n, uint64_t id, const char *const *args, size_t n_args)
@@ -241,7 +250,7 @@ static void on_membership_command(struct node *n, uint64_t id, const char *const
 	if (ctx == NULL)
 		reply_text(n, id, EVAL_EXIT_FAILED, "", "unknown membership command\n");
 	else
-		api_call(&n->api, entry, terms, NULL, on_operator_command_done, ctx);
+		call_for_operator(ctx, entry, terms);
 	arena_close(&arena);
 }
 
@@ -259,7 +268,7 @@ static void on_backup(struct node *n, uint64_t id, const char *const *args, size
 		free(ctx);
 		reply_text(n, id, EVAL_EXIT_FAILED, "", "backup takes one file\n");
 	} else {
-		api_call(&n->api, entry, &file, NULL, on_operator_command_done, ctx);
+		call_for_operator(ctx, entry, &file);
 	}
 	arena_close(&arena);
 }

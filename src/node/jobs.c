@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/control/server.h"
 #include "node/api/registry.h"
 #include "node/node_internal.h"
 
@@ -174,6 +175,8 @@ enum status eval_jobs_start(struct eval_jobs *jobs, struct bytes_view text, cons
 	queue_init(&job->link);
 	job->jobs = jobs;
 	(void)snprintf(job->caller.origin, sizeof job->caller.origin, "%s", origin);
+	control_get_operator(jobs->node->control, job->caller.operator_name,
+	                     sizeof job->caller.operator_name);
 	job->done = done;
 	job->arg = arg;
 	st = eval_new((const char *)text.at, text.len, &host, &eval_limits_default, &job->eval);

@@ -62,6 +62,7 @@ struct admin_change {
 	const char *detail; /* what it applies to, or NULL; API keys in it are redacted */
 	const char *reason; /* why it failed, or NULL */
 	enum call_outcome outcome;
+	const char *operator_name; /* who made it; NULL or empty if that is not known */
 };
 
 /* Add a change to the audit log. No allowance applies. May be called from any thread. */

@@ -334,6 +334,8 @@ void gateway_record_change(struct gateway *gw, const struct admin_change *change
 	                                                    .outcome = change->outcome,
 	                                                    .mutating = true});
 	call_record_put_member(&line, "via", change->via);
+	if (change->operator_name != NULL && change->operator_name[0] != '\0')
+		call_record_put_member(&line, "operator", change->operator_name);
 	put_redacted(&line, "detail", change->detail, NULL);
 	put_redacted(&line, "reason", change->reason, NULL);
 	buf_bytes(&line, "}\n", 2);

@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <openssl/crypto.h>
+#include <pwd.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -41,6 +42,7 @@ struct control_server {
 	struct conn_limiter *limiter;
 	struct control_server_ops ops;
 	uint64_t last_request_id;
+	const struct client *requester;                  /* during on_request, or NULL */
 	uint8_t secret_frame[CONTROL_SECRET_FRAME_SIZE]; /* what a client must send first */
 	int dir_fd;              /* keeps a /proc/self/fd/N address valid; -1 if unused */
 	struct sockaddr_un path; /* bound address; empty if another server owns the socket */
@@ -199,9 +201,54 @@ static void dispatch_next_request(struct client *client)
 	buf_consume(&client->in, len);
 	client->request_id = ++c->last_request_id;
 	client_record_activity(client);
+	c->requester = client;
 	c->ops.on_request(c->ops.arg, client->request_id, request.command,
 	                  (const char *const *)request.args, request.n_args);
+	c->requester = NULL;
 	control_request_frame_close(&request);
+}
+
+static uid_t find_login_uid(const struct ucred *peer)
+{
+	char text[48];
+	uid_t uid = (uid_t)-1;
+	FILE *file;
+
+	(void)snprintf(text, sizeof text, "/proc/%d/loginuid", peer->pid);
+	file = fopen(text, "re");
+	if (file != NULL && fgets(text, sizeof text, file) != NULL)
+		uid = (uid_t)strtoul(text, NULL, 10);
+	if (file != NULL)
+		(void)fclose(file);
+	return uid != (uid_t)-1 ? uid : peer->uid;
+}
+
+void control_get_operator(const struct control_server *c, char *ret, size_t size)
+{
+	struct ucred peer;
+	socklen_t len = sizeof peer;
+	struct passwd entry;
+	struct passwd *next;
+	char line[1024];
+	FILE *accounts;
+	uid_t uid;
+	int fd;
+
+	ret[0] = '\0';
+	if (c == NULL || c->requester == NULL ||
+	    uv_fileno((const uv_handle_t *)&c->requester->pipe, &fd) != 0 ||
+	    getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) != 0)
+		return;
+	uid = find_login_uid(&peer);
+	(void)snprintf(ret, size, "uid %u", uid);
+	accounts = fopen("/etc/passwd", "re"); /* getpwuid() could wait for a directory server */
+	if (accounts == NULL)
+		return;
+	while (fgetpwent_r(accounts, &entry, line, sizeof line, &next) == 0) {
+		if (entry.pw_uid == uid)
+			(void)snprintf(ret, size, "%s", entry.pw_name);
+	}
+	(void)fclose(accounts);
 }
 
 static void alloc_cb(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)

@@ -70,6 +70,11 @@ void control_server_stop_accepting(struct control_server *c);
 /* Return the number of clients connected to the control server. */
 size_t control_server_client_count(const struct control_server *c);
 
+/* During on_request, store the name of the account that the client's process logged in with, which
+ * sudo does not change, or else runs as. It is "uid N" unless /etc/passwd has it. At other times,
+ * or if c is NULL, store "". */
+void control_get_operator(const struct control_server *c, char *ret, size_t size);
+
 /* Stop listening, disconnect all clients without sending pending replies, and remove the socket
  * file if this server created it. Calls closed_cb once all handles are closed; then call
  * control_server_free(). */

@@ -66,6 +66,7 @@ struct api_caller {
 	char node[NODE_NAME_MAX]; /* empty if the caller is not an Erlang node */
 	uint32_t creation;
 	char origin[NODE_NAME_MAX]; /* the node whose RPC the evaluator has turned into this call */
+	char operator_name[64];     /* who uses the control socket, or empty */
 };
 
 /* An API call in progress. Allocated by api_call() and freed when the handler replies. */
@@ -94,8 +95,8 @@ struct api_call {
 unsigned api_find_bad_argument(const struct api_entry *entry, const struct term *const args[],
                                const char **ret_expected);
 
-/* Invoke a registered function. args and caller are copied; caller is NULL unless the call comes
- * from an Erlang node. done is called exactly once, possibly before this function returns. */
+/* Invoke a registered function. args and caller are copied; caller may be NULL.
+ * done is called exactly once, possibly before this function returns. */
 void api_call(struct api_host *host, const struct api_entry *entry, const struct term *const args[],
               const struct api_caller *caller, api_done_cb done, void *arg);
 

@@ -38,6 +38,8 @@ static void add_detail(json_t *row, const json_t *json, const struct call_record
 	buf_init(&text, SIZE_MAX);
 	if (json_object_get(json, "detail") != NULL)
 		buf_printf(&text, "; %s", json_get_str(json, "detail"));
+	if (json_object_get(json, "operator") != NULL)
+		buf_printf(&text, "; by %s", json_get_str(json, "operator"));
 	if (json_object_get(json, "via") != NULL)
 		buf_printf(&text, "; via %s", json_get_str(json, "via"));
 	if (record->outcome == CALL_OUTCOME_UNAUTHENTICATED && record->key_id != NULL)

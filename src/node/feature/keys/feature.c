@@ -70,6 +70,7 @@ static void on_auth(struct feature_context *self, uint64_t id, const char *const
 	const struct api_entry *entry =
 	    n_args == 0 ? NULL : api_find("erlmcp_auth", args[0], arity);
 	struct auth_request *request = NULL;
+	struct api_caller caller = {.creation = 0};
 	struct arena arena;
 	struct api_map_builder options = {.arena = &arena};
 	const struct term *terms[2] = {NULL, NULL};
@@ -90,7 +91,9 @@ static void on_auth(struct feature_context *self, uint64_t id, const char *const
 		*request = (struct auth_request){self->host->control, id,
 		                                 !settings->enabled &&
 		                                     strcmp(entry->function, "create_key") == 0};
-		api_call(self->host->api, entry, terms, NULL, on_auth_result, request);
+		control_get_operator(self->host->control, caller.operator_name,
+		                     sizeof caller.operator_name);
+		api_call(self->host->api, entry, terms, &caller, on_auth_result, request);
 	}
 	arena_close(&arena);
 }
