@@ -305,7 +305,7 @@ static bool is_in_groups(const struct rule *rule, const struct user_identity *id
 	for (size_t i = 0; rule->local_groups != NULL && i < json_array_size(groups); i++) {
 		const char *name = json_string_value(json_array_get(groups, i));
 
-		if (patterns_match(json_object_get(rule->local_groups, name), identity->user))
+		if (patterns_match_user(json_object_get(rule->local_groups, name), identity->user))
 			return true;
 	}
 	return count_held(groups, identity->groups) > 0;
@@ -321,7 +321,7 @@ json_t *access_rules_list_groups(const struct access_rules *rules,
 
 	json_object_foreach (local, name, members) {
 		json_t *one =
-		    patterns_match(members, identity->user) ? json_pack("[s]", name) : NULL;
+		    patterns_match_user(members, identity->user) ? json_pack("[s]", name) : NULL;
 
 		if (one != NULL && count_held(one, identity->groups) == 0)
 			(void)json_array_extend(groups, one);
@@ -346,9 +346,9 @@ static enum verdict match_caller(const struct rule *rule, const struct caller *c
 	else if (!has_any(rule, KEY_USERS, KEY_GROUPS))
 		named = scopes != NULL;
 	else if (is_in_groups(rule, &caller->identity))
-		named = patterns_find_exclusion(users, caller->identity.user) == NULL;
+		named = !patterns_exclude_user(users, caller->identity.user);
 	else /* with groups, exclusions alone narrow them instead of adding everyone else */
-		named = users != NULL && patterns_match(users, caller->identity.user) &&
+		named = users != NULL && patterns_match_user(users, caller->identity.user) &&
 		        (rule->values[KEY_GROUPS] == NULL || has_inclusion(users));
 	if (!named)
 		return OTHER_CALLER;

@@ -5,19 +5,23 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/user_name.h"
+
 enum { DECODINGS = 3 }; /* rounds of percent-decoding that an upstream might apply */
 
 /* Most patterns are literal or start with a literal, and fnmatch() is slow to reject them. */
-static bool glob_matches(const char *pattern, const char *name)
+static bool glob_matches(const char *pattern, const char *name, int flags)
 {
 	for (; *pattern != '*' && *pattern != '?' && *pattern != '[' && *pattern != '\\';
 	     pattern++) {
-		if (*pattern != *name)
+		if (*pattern != *name &&
+		    (flags != FNM_CASEFOLD ||
+		     tolower((unsigned char)*pattern) != tolower((unsigned char)*name)))
 			return false;
 		if (*name++ == '\0')
 			return true;
 	}
-	return strcmp(pattern, "*") == 0 || fnmatch(pattern, name, 0) == 0;
+	return strcmp(pattern, "*") == 0 || fnmatch(pattern, name, flags) == 0;
 }
 
 bool pattern_is_complete(const char *pattern)
@@ -34,10 +38,9 @@ bool pattern_is_complete(const char *pattern)
 	return true;
 }
 
-bool patterns_match(const json_t *patterns, const char *name)
+static bool match_list(const json_t *patterns, const char *name, int flags, bool matched)
 {
-	bool has_positive = false;
-	bool matched = false;
+	bool has_positive = matched;
 	const json_t *item;
 	size_t i;
 
@@ -46,12 +49,27 @@ bool patterns_match(const json_t *patterns, const char *name)
 
 		if (pattern[0] != '!') {
 			has_positive = true;
-			matched = matched || glob_matches(pattern, name);
-		} else if (glob_matches(pattern + 1, name)) {
+			matched = matched || glob_matches(pattern, name, flags);
+		} else if (glob_matches(pattern + 1, name, flags)) {
 			return false;
 		}
 	}
 	return has_positive ? matched : json_array_size(patterns) > 0;
+}
+
+bool patterns_match(const json_t *patterns, const char *name)
+{
+	return match_list(patterns, name, 0, false);
+}
+
+bool patterns_match_user(const json_t *patterns, const char *user)
+{
+	return match_list(patterns, user, user_name_is_address(user) ? FNM_CASEFOLD : 0, false);
+}
+
+bool patterns_exclude_user(const json_t *patterns, const char *user)
+{
+	return !match_list(patterns, user, user_name_is_address(user) ? FNM_CASEFOLD : 0, true);
 }
 
 const char *patterns_find_exclusion(const json_t *patterns, const char *name)
@@ -62,7 +80,7 @@ const char *patterns_find_exclusion(const json_t *patterns, const char *name)
 	json_array_foreach (patterns, i, item) {
 		const char *pattern = json_string_value(item);
 
-		if (pattern[0] == '!' && (name == NULL || glob_matches(pattern + 1, name)))
+		if (pattern[0] == '!' && (name == NULL || glob_matches(pattern + 1, name, 0)))
 			return pattern;
 	}
 	return NULL;
@@ -148,7 +166,7 @@ static bool matches_before_query(const char *pattern, const char *path)
 		const bool quoted = at > pattern && (at[-1] == '\\' || at[-1] == '[');
 		char *head = strndup(pattern, (size_t)(at - pattern) - quoted);
 
-		matched = head != NULL && glob_matches(head, path);
+		matched = head != NULL && glob_matches(head, path, 0);
 		free(head);
 	}
 	return matched;

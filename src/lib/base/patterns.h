@@ -16,6 +16,12 @@ bool pattern_is_complete(const char *pattern);
  * of only such patterns matches all other names. An empty or NULL list matches nothing. */
 bool patterns_match(const json_t *patterns, const char *name);
 
+/* Like patterns_match(), for a user's name. The case of an email address is ignored. */
+bool patterns_match_user(const json_t *patterns, const char *user);
+
+/* Return whether a pattern that starts with "!" matches a user's name in that way. */
+bool patterns_exclude_user(const json_t *patterns, const char *user);
+
 /* Return the first pattern of the list that starts with "!" and excludes name, or NULL. If name is
  * NULL, any such pattern is returned. The result is borrowed from patterns. */
 const char *patterns_find_exclusion(const json_t *patterns, const char *name);

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/user_name.h"
+
 static const char *const member_names[LINE_FILTER_MEMBERS] = {"request_id", "user",   "upstream",
                                                               "tool",       "method", "outcome"};
 
@@ -83,6 +85,7 @@ void line_filter_init(struct line_filter *filter, const json_t *json)
 	const char *since = json_string_value(json_object_get(json, "since"));
 	const char *until = json_string_value(json_object_get(json, "until"));
 
+	filter->address = LINE_FILTER_MEMBERS;
 	(void)snprintf(filter->since, sizeof filter->since, "%s", since == NULL ? "" : since);
 	(void)snprintf(filter->until, sizeof filter->until, "%s", until == NULL ? "" : until);
 	for (size_t i = 0; i < LINE_FILTER_MEMBERS; i++) {
@@ -90,6 +93,9 @@ void line_filter_init(struct line_filter *filter, const json_t *json)
 		struct buf *member = &filter->members[i];
 
 		buf_init(member, SIZE_MAX);
+		if (value != NULL && strcmp(member_names[i], "user") == 0 &&
+		    user_name_is_address(value))
+			filter->address = i;
 		if (value != NULL)
 			call_record_put_member(member, member_names[i], value);
 		member->len -= member->len > 0;
@@ -100,6 +106,20 @@ void line_filter_close(struct line_filter *filter)
 {
 	for (size_t i = 0; i < LINE_FILTER_MEMBERS; i++)
 		buf_close(&filter->members[i]);
+}
+
+static const uint8_t *find_member(const struct line_filter *filter, size_t i,
+                                  struct bytes_view fields)
+{
+	const struct buf *member = &filter->members[i];
+	const size_t exact = i == filter->address ? strlen(",\"user\":") : member->len;
+	const uint8_t *at =
+	    exact > member->len ? NULL : memmem(fields.at, fields.len, member->base, exact);
+
+	if (at == NULL || (size_t)(at - fields.at) + member->len > fields.len)
+		return NULL;
+	return strncasecmp((const char *)at, (const char *)member->base, member->len) == 0 ? at
+	                                                                                   : NULL;
 }
 
 bool line_filter_matches(const struct line_filter *filter, struct bytes_view line)
@@ -113,8 +133,7 @@ bool line_filter_matches(const struct line_filter *filter, struct bytes_view lin
 	fields = audit_line_fields(line);
 	for (size_t i = 0; i < LINE_FILTER_MEMBERS; i++) {
 		const size_t len = filter->members[i].len;
-		const uint8_t *at =
-		    len == 0 ? NULL : memmem(fields.at, fields.len, filter->members[i].base, len);
+		const uint8_t *at = len == 0 ? NULL : find_member(filter, i, fields);
 
 		if (len > 0 && (at == NULL || (at[len] != '"' && (i > 0 || at[len] != '.'))))
 			return false;

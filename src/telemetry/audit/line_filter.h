@@ -15,8 +15,9 @@ enum { LINE_FILTER_MEMBERS = 6 };
 /* A prepared filter. The fields are private. */
 struct line_filter {
 	struct buf members[LINE_FILTER_MEMBERS]; /* their text, without the closing quote */
-	char since[TIMESTAMP_SIZE];              /* or empty */
-	char until[TIMESTAMP_SIZE];              /* or empty */
+	size_t address;             /* the index of the one whose case is ignored, if any */
+	char since[TIMESTAMP_SIZE]; /* or empty */
+	char until[TIMESTAMP_SIZE]; /* or empty */
 };
 
 /* Prepare a filter from an object whose optional members "user", "upstream", "tool", "method",

@@ -58,11 +58,11 @@ void usage_add(struct usage *usage, struct bytes_view line)
 	const size_t rows_max = outcome >= CALL_OUTCOME_INVALID ? UNEXECUTED_ROWS_MAX : ROWS_MAX;
 	json_t *row;
 
-	if (outcome == CALL_OUTCOME_COUNT ||
+	if (outcome == CALL_OUTCOME_COUNT || outcome == CALL_OUTCOME_UNAUTHENTICATED ||
 	    audit_line_has(fields, "method", RECORD_METHOD_ADMIN) ||
 	    audit_line_has(fields, "method", RECORD_METHOD_TOKEN) ||
 	    audit_line_has(fields, "method", RECORD_METHOD_LOGIN) ||
-	    (outcome == CALL_OUTCOME_OK && audit_line_has(fields, "method", "(PAGE)")))
+	    audit_line_has(fields, "method", "(PAGE)"))
 		return;
 	if (outcome == CALL_OUTCOME_UNKNOWN &&
 	    memmem(fields.at, fields.len, recovered, sizeof recovered - 1) != NULL) {

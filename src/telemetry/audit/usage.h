@@ -20,9 +20,10 @@ void usage_init(struct usage *usage);
 /* Free the counts. */
 void usage_close(struct usage *usage);
 
-/* Count an audit line, unless it records a login or an administrative change. It is a call, and
- * also either a denial or an error unless its outcome is ok or canceled. Clients choose the names
- * of tools, so once there are many rows, new names count as null. */
+/* Count an audit line, unless it records a login, a page, an administrative change or a request
+ * without a valid credential. It is a call, and also either a denial or an error unless its outcome
+ * is ok or canceled. Clients choose the names of tools, so once there are many rows, new names
+ * count as null. */
 void usage_add(struct usage *usage, struct bytes_view line);
 
 /* Append the rows to b as a JSON array of [user, upstream, tool, calls, errors, denied]. */

@@ -9,6 +9,7 @@
 #include "lib/base/calendar.h"
 #include "lib/base/printable.h"
 #include "lib/base/queue.h"
+#include "lib/base/user_name.h"
 
 enum { RESPONSE_BYTES_MAX = 3 << 20 };
 
@@ -290,7 +291,7 @@ static bool process_matches(const struct process_log *process, const json_t *fil
 	const long long pid = filter_number(filter, "pid");
 
 	return strcmp(process->upstream, filter_string(filter, "upstream")) == 0 &&
-	       (user[0] == '\0' || strcmp(process->user, user) == 0) &&
+	       (user[0] == '\0' || user_names_equal(process->user, user)) &&
 	       (pid == 0 || process->pid == pid);
 }
 

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "auth/identity/user.h"
+#include "lib/base/user_name.h"
 #include "mcp/catalog.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
@@ -152,7 +153,7 @@ static bool is_current_key_of(const json_t *key, const char *user)
 {
 	const long long expires_ms = json_get_int(key, "expires_ms");
 
-	return strcmp(json_get_str(key, "user"), user) == 0 &&
+	return user_names_equal(json_get_str(key, "user"), user) &&
 	       (expires_ms == 0 || expires_ms / 1000 >= time(NULL));
 }
 
@@ -241,8 +242,9 @@ static int ask_for_user(struct cli *c, const struct question *q)
 	if (users == NULL)
 		return CLI_DOWN;
 	for (size_t i = 0; !blocked && i < json_array_size(users); i++)
-		blocked = strcmp(json_get_str(json_array_get(users, i), "user"), q->user) == 0 &&
-		          json_get_bool(json_array_get(users, i), "blocked");
+		blocked =
+		    user_names_equal(json_get_str(json_array_get(users, i), "user"), q->user) &&
+		    json_get_bool(json_array_get(users, i), "blocked");
 	json_decref(users);
 	if (blocked) {
 		(void)printf("no: %s is blocked, whatever the rules grant\n", q->user);

@@ -6,6 +6,7 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
+#include "lib/base/user_name.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/cli/node_lines.h"
@@ -23,13 +24,12 @@ struct grouping {
 	const char *name;
 	size_t first;
 	size_t last;
-	bool in_text; /* otherwise, it is only in the JSON output */
 };
 
-static const struct grouping groupings[] = {{"users", USER, USER, true},
-                                            {"upstreams", UPSTREAM, UPSTREAM, true},
-                                            {"tools", UPSTREAM, TOOL, true},
-                                            {"rows", USER, TOOL, false}};
+static const struct grouping groupings[] = {{"users", USER, USER},
+                                            {"upstreams", UPSTREAM, UPSTREAM},
+                                            {"tools", UPSTREAM, TOOL},
+                                            {"rows", USER, TOOL}};
 
 enum { GROUPINGS = sizeof groupings / sizeof groupings[0] };
 
@@ -39,10 +39,15 @@ enum { GROUPINGS = sizeof groupings / sizeof groupings[0] };
 static void add_to_sums(json_t *sums, const struct grouping *grouping, const json_t *row)
 {
 	json_t *sum = json_object();
+	const char *user = json_string_value(json_array_get(row, USER));
+	char folded[1024];
 	char *key;
 
 	for (size_t i = grouping->first; i <= grouping->last; i++)
 		(void)json_object_set(sum, column_names[i], json_array_get(row, i));
+	if (grouping->first == USER && user != NULL)
+		(void)json_object_set_new(sum, "user",
+		                          json_string(user_name_fold(user, folded, sizeof folded)));
 	key = json_dumps(sum, JSON_COMPACT);
 	if (json_object_get(sums, key) == NULL)
 		(void)json_object_set(sums, key, sum);
@@ -133,9 +138,13 @@ static void add_row(json_t *table, const struct grouping *grouping, const json_t
 	json_t *row = json_array();
 	char count[24];
 
-	for (size_t i = grouping->first; i <= grouping->last; i++)
+	for (size_t i = grouping->first; i <= grouping->last; i++) {
+		const char *text =
+		    sum == NULL ? column_titles[i] : json_get_str(sum, column_names[i]);
+
 		query_add_cell(row,
-		               sum == NULL ? column_titles[i] : json_get_str(sum, column_names[i]));
+		               i == USER && text[0] == '\0' ? "(anonymous or mcp_token)" : text);
+	}
 	for (size_t i = CALLS; i < COLUMNS; i++) {
 		(void)snprintf(count, sizeof count, "%lld", json_get_int(sum, column_names[i]));
 		query_add_cell(row, sum == NULL ? column_titles[i] : count);
@@ -180,10 +189,8 @@ static void format_text(const json_t *report, struct buf *b)
 
 	buf_printf(b, "Calls from %s until %s\n", json_get_str(report, "since"),
 	           until[0] == '\0' ? "now" : until);
-	for (size_t i = 0; i < GROUPINGS; i++) {
-		if (groupings[i].in_text)
-			format_sums(json_object_get(report, groupings[i].name), &groupings[i], b);
-	}
+	for (size_t i = 0; i < GROUPINGS; i++)
+		format_sums(json_object_get(report, groupings[i].name), &groupings[i], b);
 	buf_u8(b, '\n');
 	for (size_t i = 0; i < json_array_size(nodes); i++)
 		format_coverage(json_array_get(nodes, i), b);
