@@ -60,12 +60,12 @@ def check_changes(lab, bob):
     assert bob.key.split("_")[2] not in json.dumps(lab.records())
 
     shell = f"shell@{lab.fabric.address(first.host)}"
-    block = f"io:format(\"~p\", [rpc:call('{second.name}', erlang, apply, [erlmcp_auth, block_user, [dave]])]), halt()."
+    block = f"io:format(\"~p\", [rpc:call('{second.name}', erlang, apply, [erlmcp_auth, block_in_advance, [dave]])]), halt()."
     wait_until(lambda: "blocked user" in first.run("erl", "-noshell", "-name", shell, "-setcookie", COOKIE, "-eval", block).stdout,
                60, "an Erlang node blocks a user")
     assert first.run("erlmcp-admin", "user", "unblock", "erin").returncode == 1
     assert lab.wait_record(tool="erlmcp_auth:unblock_user", outcome="error")["reason"] == "user erin is not blocked"
-    lab.wait_record(tool="erlmcp_auth:block_user", detail="dave", node=second.name, via=f"Erlang node {shell}")
+    lab.wait_record(tool="erlmcp_auth:block_in_advance", detail="dave", node=second.name, via=f"Erlang node {shell}")
     first.run("erlmcp-admin", "cluster", "leave", "erlmcp@nowhere")
     lab.wait_record(tool="erlmcp_cluster_membership:leave", detail="erlmcp@nowhere", outcome="error")
     team.admin(second, "drain", "--cancel")

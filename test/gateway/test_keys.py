@@ -110,7 +110,7 @@ def test_keys_and_blocks():
         for stream in streams:
             stream.read()
         assert {send().status for send in requests.values()} == {403}
-        assert json.loads(admin(node, "user", "list", "--json"))[0] == {"user": "alice", "blocked": True, "keys": [key_id]}
+        assert json.loads(admin(node, "user", "list", "--json"))[0].items() >= {"user": "alice", "blocked": True, "keys": [key_id]}.items()
         wait_until(lambda: running - set(processes("mcp_server", lab)), 30, "the block stops alice's instance")
         admin(node, "user", "unblock", "alice")
         assert "restarted" in str(alice.request("tools/call", name="remember", arguments={"word": "b"}))

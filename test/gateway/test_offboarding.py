@@ -79,7 +79,6 @@ def test_remove():
         assert "Editor" in text and "notes" in text and "\x1b" not in text, text
         assert not any(secret in text + str(shown) for secret in (alice.key, "pasted-by", *notes.issued))
         assert show(first, bob.name.title())["groups"] == ["dev", "sre", "oncall"]
-        assert "oncall" in team.admin(first, "user", "show", "carol@example.com")
 
         with ThreadPoolExecutor() as pool:
             pool.submit(lambda: sessions[2].post("tools/call", name="silent_remember", arguments={}).read())
@@ -95,7 +94,6 @@ def test_remove():
         assert counts in lab.wait_record(tool="erlmcp_auth:remove_user")["detail"]
         lab.wait_record(tool="erlmcp_auth:show_user", detail=alice.name)
         assert "keys 0" in team.admin(third, "user", "remove", alice.name)
-        assert "check its spelling and case" in team.admin(third, "user", "remove", alice.name.title())
 
         team.admin(first, "user", "unblock", alice.name)  # revives nothing
         assert {session.post("tools/list").status for session in sessions} == {401}

@@ -7,6 +7,7 @@ release that supports one more state version (next_release.c).
 import collections
 import http.client
 import itertools
+import json
 import re
 import threading
 import time
@@ -157,8 +158,9 @@ def check_keys(lab, statuses):
     for node, (key, status) in itertools.product(lab.nodes, statuses.items()):
         response = team.User(node, "holder", key).post("initialize", protocolVersion="2025-11-25", capabilities={})
         assert response.status == status, (node, status)
-    for noun in "key", "user":
-        assert len({team.admin(node, noun, "list", "--json") for node in lab.nodes}) == 1
+    assert len({team.admin(node, "key", "list", "--json") for node in lab.nodes}) == 1
+    assert len({frozenset(row["user"] for row in json.loads(team.admin(node, "user", "list", "--json")) if row["blocked"])
+                for node in lab.nodes}) == 1
 
 
 def check_notifications(lab, key):

@@ -2,8 +2,6 @@
 
 #include <stdio.h>
 
-#include <jansson.h>
-
 #include "replication/table/request.h"
 
 const struct table api_keys_table = {.name = "api_keys", .rows_max = 10000, .bytes_max = 11 << 20};
@@ -16,6 +14,28 @@ const struct table browser_sessions_table = {
 
 const struct table provider_users_table = {
     .name = "provider_users", .rows_max = 10000, .bytes_max = 8 << 20};
+
+const struct table last_use_table = {.name = "last_use", .rows_max = 20000, .bytes_max = 2 << 20};
+
+static bool has_principal(const json_t *account, const json_t *principal)
+{
+	const json_t *aliases = json_object_get(account, "aliases");
+	bool found = json_equal(json_object_get(account, "principal"), principal);
+
+	for (size_t i = 0; !found && i < json_array_size(aliases); i++)
+		found = json_equal(json_array_get(aliases, i), principal);
+	return found;
+}
+
+bool accounts_are_linked(const json_t *a, const json_t *b)
+{
+	const json_t *aliases = json_object_get(b, "aliases");
+	bool found = has_principal(a, json_object_get(b, "principal"));
+
+	for (size_t i = 0; !found && i < json_array_size(aliases); i++)
+		found = has_principal(a, json_array_get(aliases, i));
+	return found;
+}
 
 struct table_request *table_request_unless_blocked(struct table_request *request, const char *user)
 {

@@ -2,6 +2,8 @@
 #ifndef AUTH_IDENTITY_TABLES_H
 #define AUTH_IDENTITY_TABLES_H
 
+#include <jansson.h>
+
 #include "replication/table/table.h"
 
 enum { IDENTITY_RECORD_MAX = 1024 }; /* bytes in the value of a row */
@@ -10,8 +12,8 @@ enum { IDENTITY_RECORD_MAX = 1024 }; /* bytes in the value of a row */
  * stays until the key is revoked, so that its holder learns why it is rejected. */
 extern const struct table api_keys_table;
 
-/* Maps the name of a blocked user to a JSON object with "created_ms". A removal adds "removed", and
- * the "principal" that owned the name, if any. */
+/* Maps the name of a blocked user to a JSON object with "created_ms", "removed", and the
+ * "principal" and "aliases" of the account that owned the name, if any. */
 extern const struct table blocked_users_table;
 
 struct table_request;
@@ -30,8 +32,16 @@ extern const struct table browser_sessions_table;
 
 /* Maps the name of a user who has signed in through the OpenID Connect provider to a JSON object
  * with the "principal" that owns the name, and the verified "email", "groups" and "signed_in_ms" of
- * the latest sign-in. Deleting the row frees the name for another account. */
+ * the latest sign-in. Releases after 0.4.0 add its "issuer", and "aliases": the principals that
+ * it may have had with another oidc_issuer. Deleting the row frees the name. */
 extern const struct table provider_users_table;
+
+/* Return whether two such objects have a principal in common, and thus describe one person. */
+bool accounts_are_linked(const json_t *a, const json_t *b);
+
+/* Maps the name of a user to a JSON object with "used_ms", a Unix time within an hour of their
+ * latest request. A row expires after a year. */
+extern const struct table last_use_table;
 
 /* The decode and free_decoded callbacks of a mirror whose rows are JSON. */
 void *identity_row_decode(const struct table_row *row);

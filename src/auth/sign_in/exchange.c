@@ -215,10 +215,10 @@ static enum sign_in_step read_user(struct sign_in_exchange *exchange)
 	const struct sign_in_settings *settings = exchange->provider->settings;
 	const char *reason = sign_in_user_read(settings, exchange->claims, &exchange->user);
 
-	if (!oauth_principal_of(settings->issuer, get_text(exchange->claims, "sub"),
-	                        exchange->user.principal))
+	if (!sign_in_user_identify(settings, get_text(exchange->claims, "sub"), &exchange->user))
 		return finish(exchange, OIDC_UNAVAILABLE, out_of_memory);
-	if (is_refresh(exchange) && strcmp(exchange->user.principal, exchange->principal) != 0)
+	if (is_refresh(exchange) && strcmp(exchange->user.principal, exchange->principal) != 0 &&
+	    strcmp(exchange->user.alias, exchange->principal) != 0)
 		reason = "the identity provider now describes another account";
 	return finish(exchange, reason == NULL ? OIDC_VERIFIED : OIDC_REFUSED, reason);
 }

@@ -3,6 +3,9 @@
 #include <string.h>
 #include <strings.h>
 
+#include "auth/oauth_client/metadata.h"
+#include "lib/base/user_name.h"
+
 enum allow_kind { ALLOW_DOMAIN, ALLOW_GROUP, ALLOW_USER, ALLOW_INVALID };
 
 /* An item of oidc_allow. Group names can contain spaces, so only commas separate items. */
@@ -72,7 +75,7 @@ bool oidc_allows(const struct sign_in_settings *settings, const char *name, cons
 		if (item.kind == ALLOW_GROUP && contains_string(groups, item.value))
 			return true;
 		if (item.kind == ALLOW_USER &&
-		    (strcmp(name, item.value) == 0 ||
+		    (user_names_equal(name, item.value) ||
 		     (email != NULL && strcasecmp(email, item.value) == 0)))
 			return true;
 	}
@@ -121,6 +124,9 @@ const char *sign_in_settings_check(const struct sign_in_settings *settings)
 	if (strstr(settings->issuer, "/.well-known/openid-configuration") != NULL)
 		return "oidc_issuer is the URL of the provider's metadata, not its issuer: remove "
 		       "/.well-known/openid-configuration";
+	if (oauth_issuers_match(settings->previous_issuer, settings->issuer))
+		return "oidc_previous_issuer names the current provider: remove it, as a change of "
+		       "the final slash does not need it";
 	if (settings->client_id[0] == '\0')
 		return "oidc_client_id is not set: register a web application at the provider, "
 		       "with "

@@ -13,6 +13,7 @@ enum { OIDC_ALLOW_MAX = 4096, OIDC_OPTIONS_MAX = 4096 }; /* buffer sizes, includ
 struct sign_in_settings {
 	char account_url[OAUTH_SETTING_MAX]; /* "" turns sign-in off */
 	char issuer[OAUTH_SETTING_MAX];      /* "" to sign in with API keys */
+	char previous_issuer[OAUTH_SETTING_MAX];
 	char client_id[OAUTH_SETTING_MAX];
 	char client_secret[OAUTH_SETTING_MAX]; /* "" for a public client */
 	char allow[OIDC_ALLOW_MAX]; /* domain:NAME, group:NAME and user:NAME, separated by commas */

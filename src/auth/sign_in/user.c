@@ -1,10 +1,12 @@
 #include "auth/sign_in/user.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
 #include "auth/identity/user.h"
+#include "auth/oauth_client/metadata.h"
 
 /* Some providers send booleans as strings. */
 static bool is_true(const json_t *claim)
@@ -144,4 +146,29 @@ const char *sign_in_user_read(const struct sign_in_settings *settings, json_t *c
 		return "the claim that oidc_groups_claim names must be a string or an array of at "
 		       "most 256 strings";
 	return NULL;
+}
+
+bool sign_in_user_identify(const struct sign_in_settings *settings, const char *subject,
+                           struct sign_in_user *user)
+{
+	char toggled[OAUTH_SETTING_MAX + 1];
+	const int len = snprintf(toggled, sizeof toggled, "%s/", settings->issuer);
+
+	if (len > 1 && toggled[len - 2] == '/')
+		toggled[len - 2] = '\0';
+	return oauth_principal_of(settings->issuer, subject, user->principal) &&
+	       oauth_principal_of(toggled, subject, user->alias);
+}
+
+bool sign_in_user_succeeds(const struct sign_in_settings *settings, const struct sign_in_user *user,
+                           const json_t *account)
+{
+	const char *issuer = oauth_text(account, "issuer"); /* release 0.4.0 stored none */
+	const char *email = json_string_value(json_object_get(account, "email"));
+
+	if (settings->previous_issuer[0] == '\0' || email == NULL ||
+	    (issuer != NULL && !oauth_issuers_match(issuer, settings->previous_issuer)))
+		return false;
+	return email[0] == '\0' || strcmp(email, user->email) == 0 ||
+	       oidc_allows(settings, user->name, NULL, NULL);
 }

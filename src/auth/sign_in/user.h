@@ -13,9 +13,10 @@ struct sign_in_user {
 	/* As for an access token of the same issuer and subject, so both share sessions and limits.
 	 */
 	char principal[OAUTH_PRINCIPAL_SIZE];
-	char name[OIDC_NAME_SIZE];  /* the claim that oidc_user_claim names */
-	char email[OIDC_NAME_SIZE]; /* in lowercase; "" unless it is verified */
-	json_t *groups;             /* array of strings; owned, also after a failure */
+	char alias[OAUTH_PRINCIPAL_SIZE]; /* likewise, with the issuer's final slash toggled */
+	char name[OIDC_NAME_SIZE];        /* the claim that oidc_user_claim names */
+	char email[OIDC_NAME_SIZE];       /* in lowercase; "" unless it is verified */
+	json_t *groups;                   /* array of strings; owned, also after a failure */
 };
 
 /* Return whether the userinfo endpoint might add something to the claims of an ID token. */
@@ -32,5 +33,15 @@ bool oidc_claims_merge(json_t *claims, json_t *userinfo);
  * cannot sign in. */
 const char *sign_in_user_read(const struct sign_in_settings *settings, json_t *claims,
                               struct sign_in_user *ret);
+
+/* Set the principal and the alias of the account with this subject. Returns false if out of memory.
+ */
+bool sign_in_user_identify(const struct sign_in_settings *settings, const char *subject,
+                           struct sign_in_user *user);
+
+/* Return whether oidc_previous_issuer lets a user take over their name from another account, which
+ * is a row of provider_users_table. */
+bool sign_in_user_succeeds(const struct sign_in_settings *settings, const struct sign_in_user *user,
+                           const json_t *account);
 
 #endif

@@ -318,6 +318,7 @@ static enum auth_result admit_user(struct authentication *a)
 
 	if (lapse == LAPSE_NONE && !must_confirm) {
 		auth_monitor(a);
+		auth_note_use(a);
 		return AUTH_VALID_USER;
 	}
 	if (!must_confirm)

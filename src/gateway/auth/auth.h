@@ -117,8 +117,12 @@ enum auth_result auth_result_of_lapse(enum auth_lapse lapse);
 void auth_init(struct authentication *a, struct gateway *gw, uint64_t connection,
                auth_lapse_cb on_lapse);
 
-/* Make a user the caller, adding a reference to its encoded identity. Copies principal. */
+/* Make a user the caller, adding a reference to its encoded identity. Copies principal. An email
+ * address gets the spelling under which the user's rows are stored, which is normally lowercase. */
 void auth_set_user(struct authentication *a, const char *principal, json_t *identity);
+
+/* Record, for `user list`, that the caller has been accepted as a user. */
+void auth_note_use(const struct authentication *a);
 
 /* Give a subrequest the caller of its parent, whose read has been confirmed. */
 void auth_inherit(struct authentication *a, const struct authentication *parent);
@@ -148,8 +152,13 @@ struct login;
  * else may share yet, the groups of that sign-in. Returns false if out of memory. */
 bool auth_update_groups(const struct gateway *gw, const struct login *login, json_t *identity);
 
+/* Return whether the owner of such a row has since signed in under another name. */
+bool auth_is_former_name(const struct gateway *gw, const json_t *account);
+
 /* Why an account is rejected if that row names another principal. */
 #define AUTH_NAME_TAKEN "this name belongs to another account, until an operator removes that user"
+/* Why a blocked user is rejected. */
+#define AUTH_USER_BLOCKED "this user has been blocked by an operator"
 
 /* Return whether a->caller is still accepted according to this node's table. If not, set
  * a->reason. */

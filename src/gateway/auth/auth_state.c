@@ -1,5 +1,4 @@
 /* Requests that wait to be authenticated, and revocation of open requests. See auth.h. */
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,9 +6,11 @@
 #include "auth/authorization_server/login.h"
 #include "auth/identity/tables.h"
 #include "gateway/auth/auth.h"
+#include "gateway/auth/last_use.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/user_name.h"
 
 enum {
 	RECHECK_INTERVAL_MS = 1000,
@@ -26,6 +27,8 @@ struct auth_state {
 	struct table_mirror provider_users;
 	json_t *keys_by_user;     /* see index_row() */
 	json_t *logins_by_user;   /* likewise */
+	json_t *blocks_by_user;   /* likewise */
+	json_t *accounts_by_user; /* likewise, for provider_users */
 	json_t *blocked_accounts; /* see find_blocked_accounts(); NULL if it is out of date */
 	bool must_recheck;        /* the update in progress may end an open request */
 	json_t *issued;      /* the records of all keys that `keys` has held, as strings by ID */
@@ -36,6 +39,7 @@ struct auth_state {
 	struct replica_request read; /* confirms the tables for the requests in `confirming` */
 	struct queue confirming;
 	struct queue next_read; /* requests that arrived after that read began */
+	struct last_use uses;
 };
 
 void auth_init(struct authentication *a, struct gateway *gw, uint64_t connection,
@@ -46,10 +50,60 @@ void auth_init(struct authentication *a, struct gateway *gw, uint64_t connection
 	queue_init(&a->link);
 }
 
+static json_t *find_rows(const json_t *index, const char *user)
+{
+	char folded[USER_NAME_MAX];
+
+	return json_object_get(index, user_name_fold(user, folded, sizeof folded));
+}
+
+/* Secrets are sealed for one spelling of an address, which release 0.4.0 did not always convert to
+ * lowercase. A user therefore keeps that of their account, or else that of their API keys. */
+static const char *find_spelling(const struct auth_state *s, const char *user,
+                                 char buffer[USER_NAME_MAX])
+{
+	const char *best = user_name_fold(user, buffer, USER_NAME_MAX);
+	json_t *rows = json_object_get(s->accounts_by_user, best);
+	const char *found = NULL;
+	const char *key;
+	json_t *name;
+
+	if (rows == NULL)
+		rows = json_object_get(s->keys_by_user, best);
+	json_object_foreach (rows, key, name) {
+		if (strcmp(json_string_value(name), user) == 0)
+			return user;
+		if (found == NULL ||
+		    strcmp(json_string_value(name), found) < 0) /* as on every node */
+			found = json_string_value(name);
+	}
+	return found != NULL ? found : best;
+}
+
 void auth_set_user(struct authentication *a, const char *principal, json_t *identity)
 {
+	char buffer[USER_NAME_MAX];
+	struct user_identity respelled;
+	json_t *encoded;
+
 	(void)snprintf(a->principal, sizeof a->principal, "%s", principal);
 	a->caller = caller_of(a->principal, json_incref(identity));
+	respelled = a->caller.identity;
+	if (respelled.user == NULL || !user_name_is_address(respelled.user))
+		return;
+	respelled.user = find_spelling(a->gateway->auth, respelled.user, buffer);
+	encoded = strcmp(respelled.user, a->caller.identity.user) == 0
+	              ? NULL
+	              : user_identity_encode(&respelled);
+	if (encoded != NULL) {
+		json_decref(a->caller.encoded);
+		a->caller = caller_of(a->principal, encoded);
+	}
+}
+
+void auth_note_use(const struct authentication *a)
+{
+	last_use_note(&a->gateway->auth->uses, a->caller.identity.user);
 }
 
 void auth_inherit(struct authentication *a, const struct authentication *parent)
@@ -146,6 +200,21 @@ const json_t *auth_find_provider_user(const struct gateway *gw, const char *user
 	    users, table_mirror_find(users, user, frontend_agreed_wall_ms(gw->frontend)));
 }
 
+bool auth_is_former_name(const struct gateway *gw, const json_t *account)
+{
+	struct table_mirror *users = &gw->auth->provider_users;
+
+	for (size_t i = 0; i < users->n_rows; i++) {
+		const json_t *other = table_mirror_decoded(users, &users->rows[i]);
+
+		if (accounts_are_linked(account, other) &&
+		    json_integer_value(json_object_get(other, "signed_in_ms")) >
+		        json_integer_value(json_object_get(account, "signed_in_ms")))
+			return true;
+	}
+	return false;
+}
+
 /* Stored secrets go by name, so a token from another issuer or for another subject must not carry
  * the name of a user who has signed in. An API key may: an operator has chosen its name. */
 static bool is_name_taken(const struct authentication *a)
@@ -155,8 +224,7 @@ static bool is_name_taken(const struct authentication *a)
 	const char *owner;
 
 	if (a->caller.identity.key_id != NULL || gw->config.oauth_shares_names ||
-	    table_mirror_find(&gw->auth->provider_users, user,
-	                      frontend_agreed_wall_ms(gw->frontend)) == NULL)
+	    find_rows(gw->auth->accounts_by_user, user) == NULL)
 		return false;
 	owner = json_string_value(json_object_get(auth_find_provider_user(gw, user), "principal"));
 	return owner == NULL || strcmp(owner, a->caller.principal) != 0;
@@ -171,19 +239,11 @@ static bool is_name_of_key_holder(const struct authentication *a)
 	    caller->key_id == NULL && caller->login_id == NULL && caller->expires_ms != 0;
 
 	return is_jwt && a->gateway->config.account_url != NULL &&
-	       json_object_get(a->gateway->auth->keys_by_user, caller->user) != NULL &&
+	       find_rows(a->gateway->auth->keys_by_user, caller->user) != NULL &&
 	       auth_find_provider_user(a->gateway, caller->user) == NULL;
 }
 
-static void lowercase_name(struct bytes_view name, char ret[USER_NAME_MAX])
-{
-	(void)snprintf(ret, USER_NAME_MAX, "%.*s", (int)name.len, name.at);
-	for (char *c = ret; *c != '\0'; c++)
-		*c = (char)tolower((unsigned char)*c);
-}
-
-/* Return a new object in which each blocked principal is true, and each blocked address is false
- * and in lowercase, or NULL if out of memory. */
+/* Return a new object whose keys are the blocked principals, or NULL if out of memory. */
 static json_t *find_blocked_accounts(const struct gateway *gw)
 {
 	struct table_mirror *blocks = &gw->auth->blocks;
@@ -193,47 +253,33 @@ static json_t *find_blocked_accounts(const struct gateway *gw)
 	for (size_t i = 0; ok && i < blocks->n_rows; i++) {
 		const struct table_row *row = &blocks->rows[i];
 		char name[USER_NAME_MAX];
+		char buffer[USER_NAME_MAX];
 		const json_t *record;
 		const char *owner;
 
 		(void)snprintf(name, sizeof name, "%.*s", (int)row->key.len, row->key.at);
-		record = auth_find_provider_user(gw, name);
+		record = auth_find_provider_user(gw, find_spelling(gw->auth, name, buffer));
 		if (record == NULL)
 			record = table_mirror_decoded(blocks, row);
 		owner = json_string_value(json_object_get(record, "principal"));
-		lowercase_name(row->key, name);
-		ok = (owner == NULL || json_object_set_new(accounts, owner, json_true()) == 0) &&
-		     (strchr(name, '@') == NULL ||
-		      json_object_set_new_nocheck(accounts, name, json_false()) == 0);
+		ok = owner == NULL || json_object_set_new(accounts, owner, json_true()) == 0;
 	}
 	if (!ok)
 		json_decref(accounts);
 	return ok ? accounts : NULL;
 }
 
-/* Return whether an account at the provider is blocked under any name that it has had, or under its
- * address in another case. */
-static bool is_account_blocked(const struct gateway *gw, const char *principal, const char *user)
+/* An account at the provider is blocked under any name that it has had. */
+static bool is_blocked(const struct gateway *gw, const char *principal, const char *user)
 {
 	struct auth_state *s = gw->auth;
-	char address[USER_NAME_MAX];
 
-	if (gw->config.account_url == NULL || s->blocks.n_rows == 0)
+	if (s->blocks.n_rows == 0)
 		return false;
 	if (s->blocked_accounts == NULL)
 		s->blocked_accounts = find_blocked_accounts(gw);
-	lowercase_name((struct bytes_view){(const uint8_t *)user, strlen(user)}, address);
-	return s->blocked_accounts == NULL ||
-	       json_is_true(json_object_get(s->blocked_accounts, principal)) ||
-	       json_is_false(json_object_get(s->blocked_accounts, address));
-}
-
-static bool is_blocked(const struct gateway *gw, const char *principal, const char *user,
-                       bool has_key)
-{
-	return table_mirror_find(&gw->auth->blocks, user, frontend_agreed_wall_ms(gw->frontend)) !=
-	           NULL ||
-	       (!has_key && is_account_blocked(gw, principal, user));
+	return s->blocked_accounts == NULL || find_rows(s->blocks_by_user, user) != NULL ||
+	       json_object_get(s->blocked_accounts, principal) != NULL;
 }
 
 enum auth_lapse auth_find_lapse(struct authentication *a)
@@ -269,8 +315,8 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 		            "in on the account page first";
 		return LAPSE_REVOKED;
 	}
-	if (is_blocked(a->gateway, a->caller.principal, caller.user, caller.key_id != NULL)) {
-		a->reason = "this user has been blocked by an operator";
+	if (is_blocked(a->gateway, a->caller.principal, caller.user)) {
+		a->reason = AUTH_USER_BLOCKED;
 		return LAPSE_BLOCKED;
 	}
 	if (caller.expires_ms != 0 && caller.expires_ms <= now_ms) {
@@ -368,7 +414,7 @@ json_t *auth_list_keys(struct gateway *gw, const char *user)
 	const char *id;
 	json_t *unused;
 
-	json_object_foreach (json_object_get(gw->auth->keys_by_user, user), id, unused) {
+	json_object_foreach (find_rows(gw->auth->keys_by_user, user), id, unused) {
 		const struct known_key *key =
 		    table_mirror_decoded(keys, table_mirror_find(keys, id, 0));
 
@@ -396,22 +442,34 @@ bool auth_was_issued(const struct gateway *gw, struct http_text key, const char 
 	return api_key_matches(key.at, key.len, hash);
 }
 
-/* An index maps the name of each user who has rows in a table to an object with their keys. Returns
- * false if out of memory. */
+/* An index maps the folded name of each user who has rows in a table to an object, which maps their
+ * keys to the name as it is spelled there. Returns false if out of memory. */
 static bool index_row(json_t *index, const char *user, const struct table_row *row, bool add)
 {
-	json_t *ids = json_object_get(index, user);
+	char folded[USER_NAME_MAX];
+	const char *name = user_name_fold(user, folded, sizeof folded);
+	json_t *ids = json_object_get(index, name);
 
 	if (!add) {
 		(void)json_object_deln(ids, (const char *)row->key.at, row->key.len);
 		if (json_object_size(ids) == 0)
-			(void)json_object_del(index, user);
+			(void)json_object_del(index, name);
 		return true;
 	}
-	if (ids == NULL && json_object_set_new_nocheck(index, user, json_object()) != 0)
+	if (ids == NULL && json_object_set_new_nocheck(index, name, json_object()) != 0)
 		return false;
-	return json_object_setn_new_nocheck(json_object_get(index, user), (const char *)row->key.at,
-	                                    row->key.len, json_null()) == 0;
+	return json_object_setn_new_nocheck(json_object_get(index, name), (const char *)row->key.at,
+	                                    row->key.len, json_string_nocheck(user)) == 0;
+}
+
+/* For tables whose key is the user's name. */
+static bool index_name(json_t *index, const struct table_row *old, const struct table_row *row)
+{
+	const struct table_row *either = row != NULL ? row : old;
+	char name[USER_NAME_MAX];
+
+	(void)snprintf(name, sizeof name, "%.*s", (int)either->key.len, either->key.at);
+	return index_row(index, name, either, row != NULL);
 }
 
 static bool index_key(struct auth_state *s, const struct table_row *row, bool add)
@@ -453,7 +511,7 @@ bool auth_is_blocked(const struct gateway *gw, const char *principal, const char
 {
 	const bool has_key = strncmp(principal, "user:", 5) == 0;
 
-	return is_blocked(gw, principal, has_key ? principal + 5 : user, has_key);
+	return is_blocked(gw, principal, has_key ? principal + 5 : user);
 }
 
 bool auth_take_block_change(struct gateway *gw)
@@ -470,6 +528,16 @@ static void recheck_blocks(struct auth_state *s)
 	s->blocked_accounts = NULL;
 	s->blocks_changed = true;
 	recheck_open_requests(s->gateway);
+}
+
+static bool on_block_row(struct table_mirror *blocks, const struct table_row *old,
+                         const struct table_row *row)
+{
+	struct auth_state *s = CONTAINER_OF(blocks, struct auth_state, blocks);
+
+	if (row == NULL) /* a removal may have deleted the last use */
+		(void)json_object_clear(s->uses.noted);
+	return index_name(s->blocks_by_user, old, row);
 }
 
 static void on_blocks_changed(struct table_mirror *blocks)
@@ -513,13 +581,13 @@ size_t auth_find_logins(const struct gateway *gw, const char *user, const struct
                         size_t max)
 {
 	const char *id;
-	json_t *unused;
+	json_t *name;
 	size_t n = 0;
 
-	json_object_foreach (json_object_get(gw->auth->logins_by_user, user), id, unused) {
+	json_object_foreach (find_rows(gw->auth->logins_by_user, user), id, name) {
 		const struct table_row *row = table_mirror_find(&gw->auth->logins, id, INT64_MIN);
 
-		if (row != NULL && n < max)
+		if (row != NULL && n < max && strcmp(json_string_value(name), user) == 0)
 			ret[n++] = row;
 	}
 	return n;
@@ -529,14 +597,15 @@ size_t auth_find_logins(const struct gateway *gw, const char *user, const struct
 static bool on_provider_user_row(struct table_mirror *users, const struct table_row *old,
                                  const struct table_row *row)
 {
+	struct auth_state *s = CONTAINER_OF(users, struct auth_state, provider_users);
 	json_t *before = old == NULL ? NULL : identity_row_decode(old);
 	json_t *after = row == NULL ? NULL : identity_row_decode(row);
 
 	if (!json_equal(json_object_get(before, "principal"), json_object_get(after, "principal")))
-		CONTAINER_OF(users, struct auth_state, provider_users)->must_recheck = true;
+		s->must_recheck = true;
 	json_decref(before);
 	json_decref(after);
-	return true;
+	return index_name(s->accounts_by_user, old, row);
 }
 
 static void on_provider_users_changed(struct table_mirror *users)
@@ -559,6 +628,10 @@ enum status auth_state_open(struct gateway *gw)
 	s->issued = json_object();
 	s->keys_by_user = json_object();
 	s->logins_by_user = json_object();
+	s->blocks_by_user = json_object();
+	s->accounts_by_user = json_object();
+	s->uses = (struct last_use){
+	    .frontend = gw->frontend, .noted = json_object(), .pending = json_object()};
 	queue_init(&s->open);
 	queue_init(&s->confirming);
 	queue_init(&s->next_read);
@@ -570,6 +643,7 @@ enum status auth_state_open(struct gateway *gw)
 	                                .decode = decode_key,
 	                                .free_decoded = free_key};
 	s->blocks = (struct table_mirror){.table = &blocked_users_table,
+	                                  .on_row = on_block_row,
 	                                  .on_change = on_blocks_changed,
 	                                  .decode = identity_row_decode,
 	                                  .free_decoded = identity_row_free};
@@ -600,12 +674,17 @@ void auth_state_free(struct auth_state *s)
 	json_decref(s->issued);
 	json_decref(s->keys_by_user);
 	json_decref(s->logins_by_user);
+	json_decref(s->blocks_by_user);
+	json_decref(s->accounts_by_user);
+	json_decref(s->uses.noted);
+	json_decref(s->uses.pending);
 	json_decref(s->blocked_accounts);
 	free(s);
 }
 
 void auth_state_tick(struct gateway *gw)
 {
+	last_use_flush(&gw->auth->uses);
 	if (frontend_is_serving(gw->frontend))
 		gw->auth->serving_us = frontend_now_us(gw->frontend);
 	if (!queue_empty(&gw->auth->open) &&

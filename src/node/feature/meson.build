@@ -20,6 +20,7 @@ feature_src = files(
   'feature.c',
   'fetch/guard.c',
   'keys/commands.c',
+  'keys/directory.c',
   'keys/feature.c',
   'keys/functions.c',
   'keys/offboarding.c',
@@ -46,6 +47,7 @@ feature_src = files(
   'upstream_oauth/feature.c',
   'upstream_oauth/grants.c',
   'upstream_oauth/link.c',
+  'upstream_oauth/revoker.c',
 )
 feature_deps = [base_dep, upstream_oauth_dep, vault_dep, control_dep, metrics_dep, config_dep, identity_dep, frontend_dep, gateway_dep, api_dep,
   cli_dep, sign_in_dep]

@@ -10,6 +10,7 @@
 #include "gateway/auth/auth.h"
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/user_name.h"
 #include "lib/web/csrf.h"
 #include "lib/web/form.h"
 #include "node/feature/authorization_server/logins.h"
@@ -181,8 +182,9 @@ static void revoke_key(struct change *change, const struct caller *caller, struc
 	enum status st = auth_find_key(change->gateway, change->target, &key);
 
 	(void)form;
-	if (st == ST_OK && (key == NULL || strcmp(user_identity_decode(key->identity).user,
-	                                          caller->identity.user) != 0))
+	if (st == ST_OK &&
+	    (key == NULL ||
+	     !user_names_equal(user_identity_decode(key->identity).user, caller->identity.user)))
 		st = ST_NOT_FOUND;
 	if (st != ST_OK) {
 		finish_change(change, st);

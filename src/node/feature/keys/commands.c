@@ -1,5 +1,6 @@
 #include "node/feature/keys/commands.h"
 
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,13 +8,14 @@
 
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
-#include "node/feature/keys/offboarding.h"
+#include "node/feature/keys/directory.h"
 
 enum {
 	COMMAND_TIMEOUT_MS = 35000, /* the node waits up to 10 s for each of three steps */
 	CREATE_ARGS_MAX = 8,        /* the function, the user and three options with their values */
 	CELL_MAX = 1024,
-	COLUMNS = 7,
+	COLUMNS = 8,
+	REVOCATION_POLL_MAX_MS = 3200, /* the pauses double, and together outlast one attempt */
 };
 
 /* Send a command to the local node. If ret is NULL, print its output; otherwise parse it. */
@@ -79,9 +81,15 @@ static int access_change_command(struct cli *c, int argc, char **argv)
 
 	(void)snprintf(function, sizeof function, "%s_%s", argv[0],
 	               strcmp(argv[0], "revoke") == 0 ? "key" : "user");
+	if (argc == 3 && strcmp(argv[0], "block") == 0 &&
+	    cli_has_flag(argc, argv, "--in-advance")) {
+		args[0] = "block_in_advance";
+		args[1] = argv[strcmp(argv[1], "--in-advance") == 0 ? 2 : 1];
+		argc--;
+	}
 	if (argc == 2)
 		return call_node(c, args, 2, NULL);
-	(void)fprintf(stderr, "erlmcp-admin: %s takes one argument and no flags\n", argv[0]);
+	(void)fprintf(stderr, "erlmcp-admin: %s takes one argument; see --help\n", argv[0]);
 	return CLI_USAGE;
 }
 
@@ -128,7 +136,9 @@ static void format_cell(const json_t *row, const char *field, char ret[CELL_MAX]
 	                                        : "-");
 	if (json_is_boolean(value))
 		format_status(row, ret);
-	if (seconds != 0 && gmtime_r(&seconds, &utc) != NULL)
+	if (json_is_integer(value) && strstr(field, "_ms") == NULL)
+		(void)snprintf(ret, CELL_MAX, "%lld", json_get_int(row, field));
+	else if (seconds != 0 && gmtime_r(&seconds, &utc) != NULL)
 		(void)strftime(ret, CELL_MAX, "%Y-%m-%dT%H:%MZ", &utc);
 	json_array_foreach (value, i, item) {
 		if (len < CELL_MAX && json_is_string(item))
@@ -200,8 +210,14 @@ static int key_list_command(struct cli *c, int argc, char **argv)
 
 static int user_list_command(struct cli *c, int argc, char **argv)
 {
-	static const struct column columns[COLUMNS + 1] = {
-	    {"USER", "user"}, {"STATUS", "blocked"}, {"KEYS", "keys"}};
+	static const struct column columns[COLUMNS + 1] = {{"USER", "user"},
+	                                                   {"STATUS", "blocked"},
+	                                                   {"LAST USE", "last_used_ms"},
+	                                                   {"CLIENTS", "clients"},
+	                                                   {"CONNECTIONS", "connections"},
+	                                                   {"TOKENS", "secrets"},
+	                                                   {"UNREVOKED", "revocations"},
+	                                                   {"KEYS", "keys"}};
 
 	return print_listing(c, argc, argv, "list_users", columns);
 }
@@ -213,6 +229,16 @@ static void print_section(const char *title, const struct column *columns, const
 		print_table(columns, rows);
 }
 
+static void print_revocations(const json_t *user)
+{
+	static const struct column columns[COLUMNS + 1] = {{"UPSTREAM", "upstream"},
+	                                                   {"PROVIDER", "issuer"}};
+
+	if (json_object_get(user, "revocations") != NULL)
+		print_section("Deleted connections that are not yet revoked", columns,
+		              json_object_get(user, "revocations"));
+}
+
 /* Add the groups that the node's rules file gives a user to the user's description. */
 static void add_local_groups(struct cli *c, json_t *user)
 {
@@ -222,7 +248,7 @@ static void add_local_groups(struct cli *c, json_t *user)
 
 	if (text != NULL &&
 	    send_command(c, "can-i", (const char *const[]){text}, 1, &local) == CLI_OK)
-		offboarding_add_groups(json_object_get(user, "groups"), local);
+		directory_add_groups(json_object_get(user, "groups"), local);
 	else
 		(void)fprintf(stderr, "%s: warning: the groups of the rules file are not shown\n",
 		              c->program);
@@ -248,8 +274,11 @@ static int fetch_user(struct cli *c, const char *name, json_t **ret)
 
 static int user_show_command(struct cli *c, int argc, char **argv)
 {
-	static const struct column summary[COLUMNS + 1] = {
-	    {"USER", "user"}, {"STATUS", "blocked"}, {"GROUPS", "groups"}};
+	static const struct column summary[COLUMNS + 1] = {{"USER", "user"},
+	                                                   {"STATUS", "blocked"},
+	                                                   {"LAST USE", "last_used_ms"},
+	                                                   {"OTHER NAMES", "other_names"},
+	                                                   {"GROUPS", "groups"}};
 	static const struct column keys[COLUMNS + 1] = {{"ID", "id"},
 	                                                {"GROUPS", "groups"},
 	                                                {"CREATED", "created_ms"},
@@ -274,16 +303,41 @@ static int user_show_command(struct cli *c, int argc, char **argv)
 		print_section("Clients", clients, json_object_get(user, "clients"));
 		print_section("Connections", upstreams, json_object_get(user, "connections"));
 		print_section("Personal tokens", upstreams, json_object_get(user, "secrets"));
+		print_revocations(user);
 	}
 	json_decref(rows);
 	return code;
+}
+
+/* The nodes revoke connections in the background, so wait for their first attempt. */
+static int user_remove_command(struct cli *c, int argc, char **argv)
+{
+	int code = access_change_command(c, argc, argv);
+	json_t *user = NULL;
+	bool pending = true;
+
+	for (int ms = 100; code == CLI_OK && pending && ms <= REVOCATION_POLL_MAX_MS; ms *= 2) {
+		(void)poll(NULL, 0, ms);
+		json_decref(user);
+		user = NULL;
+		code = call_node(c, (const char *const[]){"show_user", argv[1]}, 2, &user);
+		pending = json_object_get(user, "revocations") != NULL;
+	}
+	print_revocations(user);
+	json_decref(user);
+	if (code != CLI_OK || !pending)
+		return code;
+	(void)printf(
+	    "\nThe gateway no longer uses them. It retries for 30 days, and logs why it fails.\n"
+	    "Repeat this command to retry now, or revoke them at the provider.\n");
+	return CLI_FAILED;
 }
 
 /* --- Commands -------------------------------------------------------------------------------- */
 
 static const char *const key_flags[] = {"--user", "--groups", "--scopes", "--expires",
                                         "--json", "--help",   NULL};
-static const char *const user_flags[] = {"--json", "--help", NULL};
+static const char *const user_flags[] = {"--json", "--in-advance", "--help", NULL};
 
 const struct cli_command key_commands[] = {
     {"key", "COMMAND", "Create, list and revoke the API keys of MCP clients.", 0, 5, key_flags,
@@ -303,18 +357,18 @@ const struct cli_subcommand key_subcommands[] = {
      "Revoke an API key. Once this returns, no node serves a request with it, and its streams "
      "close.",
      1, 1, access_change_command},
-    {"user", "block", "NAME",
+    {"user", "block", "NAME [--in-advance]",
      "Reject all API keys and OAuth tokens of a user, with the same guarantee as `key revoke`, and "
-     "stop their upstream instances.",
+     "stop their upstream instances. A name that matches nobody needs --in-advance.",
      1, 1, access_change_command},
     {"user", "unblock", "NAME", "Accept a blocked user's credentials again.", 1, 1,
      access_change_command},
-    {"user", "list", "[--json]", "List the users that have API keys or are blocked.", 0, 0,
-     user_list_command},
+    {"user", "list", "[--json]", "List all users, what is stored for them, and their last use.", 0,
+     0, user_list_command},
     {"user", "show", "NAME [--json]", "List a user's groups, keys, clients and connections.", 1, 1,
      user_show_command},
     {"user", "remove", "NAME",
      "Block a user, delete their keys, clients, connections and secrets, and stop their processes.",
-     1, 1, access_change_command},
+     1, 1, user_remove_command},
     {0},
 };

@@ -9,16 +9,18 @@
 #include "lib/base/json_text.h"
 #include "node/api/api_state.h"
 #include "node/api/host.h"
+#include "node/feature/keys/directory.h"
 #include "node/feature/keys/offboarding.h"
 
 enum { MESSAGE_MAX = 512, LIFETIME_MAX_S = 20 * 366 * 86400 };
 
-/* The replies to a change of a table. Allocated in the call's arena. */
-struct table_change {
+/* What a call keeps while it waits for a table. Allocated in the call's arena. */
+struct call_state {
 	char reply[MESSAGE_MAX];                       /* for success */
 	char missing[MESSAGE_MAX];                     /* if the row to delete does not exist */
 	char subject[sizeof "key " + API_KEY_ID_SIZE]; /* for the audit record */
-	char user[USER_NAME_MAX];                      /* whose block is lifted */
+	const char *user;                              /* as given */
+	char spelling[USER_NAME_MAX];                  /* of that name in a new key */
 };
 
 static const struct term *ok_text(struct arena *a, const void *text, size_t len)
@@ -31,17 +33,16 @@ static const struct term *ok_text(struct arena *a, const void *text, size_t len)
 static void on_changed(void *arg, enum status st, const struct table_row *row)
 {
 	struct api_call *call = arg;
-	const struct table_change *change = call->handler_data;
+	const struct call_state *state = call->handler_data;
 
 	(void)row;
 	if (st == ST_OK)
-		api_reply(call, ok_text(&call->arena, change->reply, strlen(change->reply)));
+		api_reply(call, ok_text(&call->arena, state->reply, strlen(state->reply)));
 	else if (st == ST_NOT_FOUND)
-		api_reject(call, "not_found", change->missing);
+		api_reject(call, "not_found", state->missing);
 	else if (st == ST_LIMIT)
 		api_reject(call, "limit",
-		           "the limit of 10000 API keys or 10000 blocked users is reached: revoke "
-		           "unused or expired keys, or unblock users");
+		           "the limit of 10000 API keys is reached: revoke unused or expired keys");
 	else if (st == ST_UNKNOWN)
 		api_reject(call, "unknown",
 		           "the change may not have taken effect: repeat it on a serving node");
@@ -49,23 +50,23 @@ static void on_changed(void *arg, enum status st, const struct table_row *row)
 		api_reject_status(call, st);
 }
 
-/* Allocate the change of a call. If out of memory, complete the call and return NULL. */
-static struct table_change *change_new(struct api_call *call)
+/* Allocate the state of a call. If out of memory, complete the call and return NULL. */
+static struct call_state *call_state_new(struct api_call *call)
 {
-	struct table_change *change = arena_alloc(&call->arena, sizeof *change);
+	struct call_state *state = arena_alloc(&call->arena, sizeof *state);
 
-	call->handler_data = change;
-	if (change == NULL)
+	call->handler_data = state;
+	if (state == NULL)
 		api_raise(call, NULL);
-	return change;
+	return state;
 }
 
 static void set_subject(struct api_call *call, const char key_id[API_KEY_ID_SIZE])
 {
-	struct table_change *change = call->handler_data;
+	struct call_state *state = call->handler_data;
 
-	(void)snprintf(change->subject, sizeof change->subject, "key %.12s", key_id);
-	call->subject = change->subject;
+	(void)snprintf(state->subject, sizeof state->subject, "key %.12s", key_id);
+	call->subject = state->subject;
 }
 
 static void submit_change(struct api_call *call, const struct table_request *request)
@@ -127,6 +128,17 @@ static const char *parse_user(struct api_call *call, size_t size)
 	               size - 1);
 	api_reject(call, "invalid", message);
 	return NULL;
+}
+
+/* Likewise, and keep the name in a new struct call_state. Returns false on failure. */
+static bool keep_user(struct api_call *call, size_t size)
+{
+	const char *user = parse_user(call, size);
+	struct call_state *state = user == NULL ? NULL : call_state_new(call);
+
+	if (state != NULL)
+		state->user = user;
+	return state != NULL;
 }
 
 /* Split a comma-separated list, which may be absent, into a new array. Returns NULL if an item is
@@ -208,22 +220,31 @@ static bool parse_key_options(struct api_call *call, int64_t now_ms, struct user
 
 /* --- Handlers -------------------------------------------------------------------------------- */
 
-static void api_auth_create_key(struct api_host *host, struct api_call *call)
+static void find_spelling(struct state_query *read, const struct store *store)
 {
+	struct call_state *state = CONTAINER_OF(read, struct api_call, read)->handler_data;
+
+	directory_find_spelling(store, state->user, state->spelling);
+}
+
+static void create_key(struct state_query *read, enum status st)
+{
+	struct api_call *call = CONTAINER_OF(read, struct api_call, read);
+	struct call_state *state = call->handler_data;
+	const struct api_host *host = call->host;
 	const int64_t now_ms = host->ops->wall_ms(host->arg);
 	char id[API_KEY_ID_SIZE];
 	char key[API_KEY_SIZE];
-	struct user_identity identity = {.user = parse_user(call, API_KEY_USER_MAX), .key_id = id};
+	struct user_identity identity = {.user = state->spelling, .key_id = id};
 	uint64_t random[API_KEY_RANDOM_WORDS];
-	struct table_change *change = NULL;
 
 	for (size_t i = 0; i < API_KEY_RANDOM_WORDS; i++)
 		random[i] = host->ops->random(host->arg);
 	api_key_format(random, key, id);
-	if (identity.user != NULL && parse_key_options(call, now_ms, &identity))
-		change = change_new(call);
-	if (change != NULL) {
-		memcpy(change->reply, key, sizeof key);
+	if (st != ST_OK) {
+		api_reject_status(call, st);
+	} else if (parse_key_options(call, now_ms, &identity)) {
+		memcpy(state->reply, key, sizeof key);
 		set_subject(call, id);
 		put_row(call, &api_keys_table, id, api_key_record_new(key, &identity, now_ms));
 	}
@@ -231,9 +252,16 @@ static void api_auth_create_key(struct api_host *host, struct api_call *call)
 	json_decref(identity.scopes);
 }
 
+static void api_auth_create_key(struct api_host *host, struct api_call *call)
+{
+	call->read = (struct state_query){.on_read = find_spelling, .done = create_key};
+	if (keep_user(call, API_KEY_USER_MAX))
+		state_read(host->state, &call->read);
+}
+
 static void api_auth_revoke_key(struct api_host *host, struct api_call *call)
 {
-	struct table_change *change;
+	struct call_state *state;
 	char id[API_KEY_ID_SIZE];
 	struct bytes_view text;
 
@@ -249,125 +277,34 @@ static void api_auth_revoke_key(struct api_host *host, struct api_call *call)
 		           "the IDs");
 		return;
 	}
-	change = change_new(call);
-	if (change == NULL)
+	state = call_state_new(call);
+	if (state == NULL)
 		return;
-	(void)snprintf(change->reply, sizeof change->reply, "revoked key %s", id);
-	(void)snprintf(change->missing, sizeof change->missing,
+	(void)snprintf(state->reply, sizeof state->reply, "revoked key %s", id);
+	(void)snprintf(state->missing, sizeof state->missing,
 	               "there is no key %s: it is misspelled or has already been revoked", id);
 	if (text.len != sizeof id - 1) /* the argument is the key itself, which is redacted */
 		set_subject(call, id);
 	delete_row(call, &api_keys_table, id);
 }
 
-/* Browser sessions are rejected during a block, and deleted first so that they do not resume. */
-static void unblock_after_sessions(void *arg, enum status st, const struct table_row *row)
+static void api_auth_change_user(struct api_host *host, struct api_call *call)
 {
-	struct api_call *call = arg;
-	const struct table_change *change = call->handler_data;
-
-	if (st == ST_OK || st == ST_NOT_FOUND || st == ST_INVALID)
-		delete_row(call, &blocked_users_table, change->user);
-	else
-		on_changed(call, st, row);
-}
-
-static void on_blocked(void *arg, enum status st, const struct table_row *row)
-{
-	on_changed(arg, st == ST_REFUSED && row->revision != 0 ? ST_OK : st, row);
-}
-
-/* An existing block is kept, because that of a removal names the user's account. */
-static void submit_block(struct api_call *call, const char *user)
-{
-	const int64_t now_ms = call->host->ops->wall_ms(call->host->arg);
-	char record[64];
-	const int len = snprintf(record, sizeof record, "{\"created_ms\":%lld}", (long long)now_ms);
-
-	table_submit(call->host->tables,
-	             &(struct table_request){.table = &blocked_users_table,
-	                                     .action = TABLE_PUT,
-	                                     .key = user,
-	                                     .value = {(const uint8_t *)record, (size_t)len},
-	                                     .conditional = true},
-	             now_ms, on_blocked, call);
-}
-
-static void api_auth_set_blocked(struct api_host *host, struct api_call *call)
-{
-	const bool block = strcmp(call->entry->function, "block_user") == 0;
-	const char *user = parse_user(call, USER_NAME_MAX);
-	struct table_change *change = user == NULL ? NULL : change_new(call);
-
-	if (change == NULL)
-		return;
-	(void)snprintf(change->reply, sizeof change->reply, "%s user %s",
-	               block ? "blocked" : "unblocked", user);
-	(void)snprintf(change->missing, sizeof change->missing, "user %s is not blocked", user);
-	(void)snprintf(change->user, sizeof change->user, "%s", user);
-	if (block)
-		submit_block(call, user);
-	else
-		table_submit(host->tables,
-		             &(struct table_request){.table = &browser_sessions_table,
-		                                     .action = TABLE_DELETE,
-		                                     .key = user},
-		             host->ops->wall_ms(host->arg), unblock_after_sessions, call);
-}
-
-static void api_auth_remove_user(struct api_host *host, struct api_call *call)
-{
+	const char *function = call->entry->function;
 	const char *user = parse_user(call, USER_NAME_MAX);
 
 	(void)host;
 	if (user != NULL)
-		offboarding_remove(call, user);
+		offboarding_start(call,
+		                  strcmp(function, "block_user") == 0     ? OFFBOARDING_BLOCK
+		                  : strcmp(function, "unblock_user") == 0 ? OFFBOARDING_UNBLOCK
+		                  : strcmp(function, "remove_user") == 0
+		                      ? OFFBOARDING_REMOVE
+		                      : OFFBOARDING_BLOCK_IN_ADVANCE,
+		                  user);
 }
 
 /* --- Listing --------------------------------------------------------------------------------- */
-
-struct listing {
-	json_t *keys;  /* array */
-	json_t *users; /* object, by name */
-};
-
-static json_t *listed_user(struct listing *l, const char *name)
-{
-	if (json_object_get(l->users, name) == NULL)
-		(void)json_object_set_new(
-		    l->users, name,
-		    json_pack("{s:s, s:b, s:[]}", "user", name, "blocked", false, "keys"));
-	return json_object_get(l->users, name);
-}
-
-static void list_block(void *arg, const struct table_row *row)
-{
-	char name[USER_NAME_MAX];
-
-	(void)snprintf(name, sizeof name, "%.*s", (int)row->key.len, row->key.at);
-	(void)json_object_set_new(listed_user(arg, name), "blocked", json_true());
-}
-
-/* The blocks must have been listed already. */
-static void list_key(void *arg, const struct table_row *row)
-{
-	json_t *record = json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
-	const struct user_identity key = user_identity_decode(record);
-	struct listing *l = arg;
-
-	if (key.user != NULL) {
-		json_t *user = listed_user(l, key.user);
-
-		(void)json_array_append_new(json_object_get(user, "keys"), json_string(key.key_id));
-		(void)json_array_append_new(
-		    l->keys, json_pack("{s:s, s:s, s:O*, s:O*, s:O*, s:I, s:O}", "id", key.key_id,
-		                       "user", key.user, "groups", key.groups, "scopes", key.scopes,
-		                       "created_ms", json_object_get(record, "created_ms"),
-		                       "expires_ms", (json_int_t)key.expires_ms, "blocked",
-		                       json_object_get(user, "blocked")));
-	}
-	json_decref(record);
-}
 
 /* Takes ownership of value. Returns NULL if out of memory. */
 static const struct term *ok_json(struct api_call *call, json_t *value)
@@ -386,41 +323,32 @@ static const struct term *ok_json(struct api_call *call, json_t *value)
 static const struct term *query_listing(struct api_call *call, const struct store *store)
 {
 	const int64_t now_ms = call->host->ops->wall_ms(call->host->arg);
-	struct listing l = {json_array(), json_object()};
-	const char *name;
-	json_t *user;
 
-	table_foreach(store, &blocked_users_table, now_ms, list_block, &l);
-	table_foreach(store, &api_keys_table, now_ms, list_key, &l);
-	if (strcmp(call->entry->function, "list_users") == 0) {
-		(void)json_array_clear(l.keys);
-		json_object_foreach (l.users, name, user)
-			(void)json_array_append(l.keys, user);
-	}
-	json_decref(l.users);
-	return ok_json(call, l.keys);
+	return ok_json(call, strcmp(call->entry->function, "list_users") == 0
+	                         ? directory_list_users(store, now_ms)
+	                         : directory_list_keys(store, now_ms));
 }
 
 static const struct term *query_user(struct api_call *call, const struct store *store)
 {
-	return ok_json(call, offboarding_describe(store, call->handler_data,
-	                                          call->host->ops->wall_ms(call->host->arg)));
+	const char *user = ((struct call_state *)call->handler_data)->user;
+	json_t *person = directory_describe(store, user, call->host->ops->wall_ms(call->host->arg));
+	struct arena *a = &call->arena;
+	char text[MESSAGE_MAX];
+
+	if (person != NULL)
+		return ok_json(call, person);
+	(void)snprintf(text, sizeof text, DIRECTORY_UNKNOWN, user);
+	return term_tuple2(
+	    a, term_atom(a, "error"),
+	    term_tuple2(a, term_atom(a, "not_found"), term_binary(a, text, strlen(text))));
 }
 
 static void api_auth_show_user(struct api_host *host, struct api_call *call)
 {
-	const char *user = parse_user(call, USER_NAME_MAX);
-
 	(void)host;
-	if (user == NULL)
-		return;
-	call->handler_data = arena_alloc(&call->arena, USER_NAME_MAX);
-	if (call->handler_data == NULL) {
-		api_raise(call, NULL);
-		return;
-	}
-	memcpy(call->handler_data, user, strlen(user) + 1);
-	api_query_store(call, query_user);
+	if (keep_user(call, USER_NAME_MAX))
+		api_query_store(call, query_user);
 }
 
 static void api_auth_list(struct api_host *host, struct api_call *call)
@@ -445,25 +373,29 @@ const struct api_entry key_functions[] = {
      .doc = "Revokes an API key, given the key or its ID. Returns {ok, Text}.",
      .details = "Once this returns, no node serves a request with the key.",
      .example = "erlmcp_auth:revoke_key(<<\"3f9c0a51be72\">>)."},
-    {"erlmcp_auth", "block_user", 1, "User", .handler = api_auth_set_blocked, .is_audited = true,
+    {"erlmcp_auth", "block_user", 1, "User", .handler = api_auth_change_user, .is_audited = true,
      .doc = "Rejects all API keys and OAuth tokens of User. Returns {ok, Text}.",
      .details = "Once this returns, no node serves a request of the user.",
      .example = "erlmcp_auth:block_user(mallory)."},
-    {"erlmcp_auth", "unblock_user", 1, "User", .handler = api_auth_set_blocked, .is_audited = true,
+    {"erlmcp_auth", "block_in_advance", 1, "User", .handler = api_auth_change_user, .is_audited = true,
+     .doc = "Like block_user/1, but also accepts a name that matches nobody yet.",
+     .details = "Equivalent to `erlmcp-admin user block --in-advance`.",
+     .example = "erlmcp_auth:block_in_advance(mallory)."},
+    {"erlmcp_auth", "unblock_user", 1, "User", .handler = api_auth_change_user, .is_audited = true,
      .doc = "Undoes block_user/1. Returns {ok, Text}.",
      .details = "The user's keys and sessions work again.",
      .example = "erlmcp_auth:unblock_user(mallory)."},
     {"erlmcp_auth", "list_users", 0, "", .handler = api_auth_list,
-     .doc = "Returns {ok, Text} with the users that have keys or are blocked, as JSON.",
+     .doc = "Returns {ok, Text} with all users and their last use, as JSON.",
      .details = "Equivalent to `erlmcp-admin user list --json`.",
      .example = "erlmcp_auth:list_users()."},
     {"erlmcp_auth", "show_user", 1, "User", .handler = api_auth_show_user, .is_audited = true,
      .doc = "Returns {ok, Text} with the groups, keys, clients and connections of User, as JSON.",
      .details = "`erlmcp-admin user show --json` also lists the groups of the rules file.",
      .example = "erlmcp_auth:show_user(alice)."},
-    {"erlmcp_auth", "remove_user", 1, "User", .handler = api_auth_remove_user, .is_audited = true,
+    {"erlmcp_auth", "remove_user", 1, "User", .handler = api_auth_change_user, .is_audited = true,
      .doc = "Blocks User, deletes their credentials and stops their processes. Returns {ok, Text}.",
-     .details = "If it fails, repeat it.",
+     .details = "If it fails, repeat it. show_user/1 lists the revocations that are still pending.",
      .example = "erlmcp_auth:remove_user(mallory)."},
     {0},
 };

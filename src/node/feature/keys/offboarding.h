@@ -1,27 +1,20 @@
-/* Listing and deleting everything that the replicated tables hold for one user. Replica's loop
- * only.
- */
+/* Blocking, unblocking and removing a user under all of their names. Replica's loop only. */
 #ifndef NODE_FEATURE_KEYS_OFFBOARDING_H
 #define NODE_FEATURE_KEYS_OFFBOARDING_H
 
-#include <stdint.h>
-
-#include <jansson.h>
-
 struct api_call;
-struct store;
 
-/* Return a new object that describes a user at the Unix time now_ms, or NULL if out of memory. It
- * has "user", "blocked", "groups", and the arrays "keys", "clients", "connections" and "secrets",
- * none of which contains a credential or its hash. */
-json_t *offboarding_describe(const struct store *store, const char *user, int64_t now_ms);
+/* What to do with a user. */
+enum offboarding_action {
+	OFFBOARDING_BLOCK,
+	OFFBOARDING_BLOCK_IN_ADVANCE, /* the only one that accepts an unknown name */
+	OFFBOARDING_UNBLOCK,
+	OFFBOARDING_REMOVE, /* block, delete their rows, and queue their grants for revocation */
+};
 
-/* Block a user, delete their rows, and complete the call. user must live as long as the call. If it
- * fails, repeating it finishes the work. Each node stops the user's processes when it learns of the
- * block (auth_is_blocked()). */
-void offboarding_remove(struct api_call *call, const char *user);
-
-/* Append the elements of the array `more`, which may be NULL, that the array `groups` lacks. */
-void offboarding_add_groups(json_t *groups, const json_t *more);
+/* Perform an action and complete the call. user must live as long as the call. If it fails,
+ * repeating it finishes the work. Each node stops the user's processes when it learns of a block
+ * (auth_is_blocked()). */
+void offboarding_start(struct api_call *call, enum offboarding_action action, const char *user);
 
 #endif

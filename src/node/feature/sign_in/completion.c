@@ -5,11 +5,13 @@
 #include <string.h>
 
 #include "auth/identity/tables.h"
+#include "auth/oauth_client/metadata.h"
 #include "gateway/audit/client.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/json_text.h"
+#include "lib/base/user_name.h"
 #include "lib/web/html.h"
 #include "lib/web/page.h"
 #include "node/feature/secrets/key_file.h"
@@ -305,6 +307,7 @@ static void on_sessions_written(struct completion *completion)
 		frontend_send_page(f, connection, 200, &html, cookies);
 	} else {
 		idp_monitor_count_sign_in(200);
+		auth_note_use(&completion->auth);
 		deliver(f, connection, &completion->pending,
 		        (struct sign_in_result){.caller = &completion->auth.caller,
 		                                .refresh_token =
@@ -386,45 +389,92 @@ void sign_in_with_key(struct frontend *f, uint64_t connection,
 /* Rules, blocks and stored secrets go by name, so a name belongs to the first account that uses it.
  * A name that an operator has given to API keys also needs proof: it must be the account's verified
  * address, or be listed in oidc_allow. */
-static const char *check_name(const struct completion *completion, const struct table_row *row)
+static const char *check_new_name(const struct completion *completion)
 {
 	const struct sign_in_user *user = &completion->call.exchange.user;
-	json_t *stored = NULL;
-	const char *reason = NULL;
+	json_t *keys = auth_list_keys(completion->auth.gateway, user->name);
+	const bool is_free = keys != NULL && json_array_size(keys) == 0;
 
-	if (row->revision != 0) {
-		const char *owner;
+	json_decref(keys);
+	if (is_free || user_names_equal(user->name, user->email) ||
+	    oidc_allows(sign_in_settings(), user->name, NULL, NULL))
+		return NULL;
+	return "this name belongs to the holder of an API key: if that is the same person, add "
+	       "user:NAME to oidc_allow";
+}
 
-		stored = identity_row_decode(row);
-		owner = json_string_value(json_object_get(stored, "principal"));
-		if (owner == NULL || strcmp(owner, user->principal) != 0)
-			reason = AUTH_NAME_TAKEN;
-	} else if (strcmp(user->name, user->email) != 0 &&
-	           !oidc_allows(sign_in_settings(), user->name, NULL, NULL)) {
-		stored = auth_list_keys(completion->auth.gateway, user->name);
-		if (stored == NULL || json_array_size(stored) > 0)
-			reason =
-			    "this name belongs to the holder of an API key: if that is the same "
-			    "person, add user:NAME to oidc_allow";
-	}
-	json_decref(stored);
-	return reason;
+/* Return the principal under which the user gets the name of a stored account, or NULL if they may
+ * not. Keeping the alias keeps their logins, but JWTs need the principal of the current issuer. */
+static const char *find_principal(const struct completion *completion, const json_t *stored)
+{
+	const struct sign_in_user *user = &completion->call.exchange.user;
+	const struct gateway *gw = completion->auth.gateway;
+	const char *owner = oauth_text(stored, "principal");
+
+	if (owner == NULL)
+		return NULL;
+	if (strcmp(owner, user->alias) == 0)
+		return gw->config.oauth == NULL ? user->alias : user->principal;
+	if (strcmp(owner, user->principal) == 0 ||
+	    (sign_in_user_succeeds(sign_in_settings(), user, stored) &&
+	     !auth_is_former_name(gw, stored)))
+		return user->principal;
+	return NULL;
+}
+
+/* Return a new array with the principals that link an account to its other names. */
+static json_t *list_aliases(const json_t *stored, const char *principal, const char *alias)
+{
+	json_t *aliases = stored == NULL ? json_pack("[s]", alias) : json_array();
+
+	(void)json_array_extend(aliases, json_object_get(stored, "aliases"));
+	if (stored != NULL && strcmp(oauth_text(stored, "principal"), principal) != 0)
+		(void)json_array_append(aliases, json_object_get(stored, "principal"));
+	return aliases;
+}
+
+/* stored is NULL for a new name. */
+static json_t *claim_name(struct completion *completion, const json_t *stored)
+{
+	const struct sign_in_user *user = &completion->call.exchange.user;
+	const char *principal =
+	    stored == NULL ? user->principal : find_principal(completion, stored);
+	const char *owner = stored == NULL ? user->principal : oauth_text(stored, "principal");
+	const char *reason = stored == NULL ? check_new_name(completion) : NULL;
+	struct authentication *auth = &completion->auth;
+	json_t *account;
+
+	if (principal == NULL)
+		return fail(completion, 403,
+		            AUTH_NAME_TAKEN
+		            " or, after a change of provider, sets oidc_previous_issuer");
+	if (auth_is_blocked(auth->gateway, user->principal, "") ||
+	    auth_is_blocked(auth->gateway, user->alias, ""))
+		reason = AUTH_USER_BLOCKED;
+	if (reason != NULL)
+		return fail(completion, 403, reason);
+	/* A block of the current owner also holds for its successor. */
+	(void)snprintf(auth->principal, sizeof auth->principal, "%s", owner);
+	if (reject_lapsed(completion))
+		return NULL;
+	(void)snprintf(auth->principal, sizeof auth->principal, "%s", principal);
+	account = json_pack("{s:s, s:o, s:s, s:I, s:s, s:O}", "principal", principal, "aliases",
+	                    list_aliases(stored, principal, user->alias), "issuer",
+	                    sign_in_settings()->issuer, "signed_in_ms",
+	                    (json_int_t)frontend_agreed_wall_ms(completion->client.frontend),
+	                    "email", user->email, "groups", user->groups);
+	return account != NULL ? account : fail(completion, 503, status_text(ST_NOMEM));
 }
 
 static json_t *compute_account(struct completion *completion, const struct table_row *row)
 {
-	const struct sign_in_user *user = &completion->call.exchange.user;
-	const char *reason = check_name(completion, row);
-	json_t *account;
+	json_t *stored = row->revision == 0 ? NULL : identity_row_decode(row);
+	json_t *account = row->revision != 0 && stored == NULL
+	                      ? fail(completion, 503, status_text(ST_NOMEM))
+	                      : claim_name(completion, stored);
 
-	if (reason != NULL)
-		return fail(completion, 403, reason);
-	if (reject_lapsed(completion))
-		return NULL;
-	account = json_pack("{s:s, s:s, s:O, s:I}", "principal", user->principal, "email",
-	                    user->email, "groups", user->groups, "signed_in_ms",
-	                    (json_int_t)frontend_agreed_wall_ms(completion->client.frontend));
-	return account != NULL ? account : fail(completion, 503, status_text(ST_NOMEM));
+	json_decref(stored);
+	return account;
 }
 
 /* The provider may serve anyone, so only a user who may sign in becomes known. */

@@ -6,6 +6,7 @@
 
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
+#include "lib/base/user_name.h"
 #include "node/feature/sign_in/config.h"
 #include "node/feature/sign_in/monitor.h"
 #include "node/feature/sign_in/provider.h"
@@ -22,7 +23,8 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 {
 	struct sign_in_recheck *recheck = CONTAINER_OF(call, struct sign_in_recheck, call);
 	const struct sign_in_user *user = &call->exchange.user;
-	const struct user_identity identity = {.user = user->name, .groups = user->groups};
+	const struct user_identity identity = {.user = user_identity_decode(recheck->identity).user,
+	                                       .groups = user->groups};
 	json_t *encoded = user_identity_encode(&identity);
 	char *text = json_dumps(encoded, JSON_COMPACT);
 	struct recheck_result result = {ST_REFUSED, call->exchange.reason, text,
@@ -33,7 +35,7 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 		result.st = outcome == OIDC_REFUSED    ? ST_REFUSED
 		            : outcome == OIDC_REJECTED ? ST_INVALID
 		                                       : ST_AGAIN;
-	} else if (strcmp(user->name, user_identity_decode(recheck->identity).user) != 0) {
+	} else if (!user_names_equal(user->name, identity.user)) {
 		result.reason = "the user's name at the identity provider has changed";
 	} else if (!idp_allows(recheck->frontend, &identity, user->email)) {
 		result.reason = idp_explain_refusal(&identity);

@@ -7,7 +7,6 @@
 #include <openssl/crypto.h>
 
 #include "auth/identity/tables.h"
-#include "auth/identity/user.h"
 #include "auth/upstream_oauth/grant_refresh.h"
 #include "auth/vault/keyring.h"
 #include "gateway/audit/audit.h"
@@ -18,6 +17,7 @@
 #include "node/feature/list.h"
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/upstream_oauth/clients.h"
+#include "node/feature/upstream_oauth/revoker.h"
 #include "upstream/core/ops.h"
 #include "upstream/core/user_credential.h"
 #include "upstream/login.h"
@@ -38,9 +38,7 @@ static const struct grant_timing timing = {
 struct grants {
 	struct frontend *frontend;
 	struct http_pool *pool; /* NULL once the service has closed */
-	uint64_t revocations;   /* sent so far */
 	struct table_mirror mirror;
-	struct table_mirror blocks;
 	struct queue refreshers;
 	struct queue lookups;
 	struct queue changes;
@@ -146,8 +144,7 @@ static bool configure_grant(json_t *grant, const char *key, const struct grant_r
 	return find_login(key, row, &login) && grant_configure(grant, row->issuer, login.options);
 }
 
-/* Encode a request for a grant, which may be NULL, and send it. Without a fetch, the response is
- * ignored. */
+/* Encode a request for a grant, which may be NULL, and send it. */
 static bool post(const json_t *grant, enum grant_request kind, struct oauth_request *encoded,
                  struct http_fetch *fetch, void (*on_done)(struct http_fetch *fetch))
 {
@@ -162,14 +159,8 @@ static bool post(const json_t *grant, enum grant_request kind, struct oauth_requ
 	    .guard = fetch_guard()};
 	struct http_pool *pool = state()->pool;
 
-	if (url == NULL || pool == NULL)
-		return false;
-	if (fetch != NULL)
-		return http_fetch_start(fetch, pool, &request, OAUTH_DOCUMENT_MAX, on_done) ==
-		       ST_OK;
-	request.id = ++state()->revocations;
-	http_pool_send_oneway(pool, &request);
-	return true;
+	return url != NULL && pool != NULL &&
+	       http_fetch_start(fetch, pool, &request, OAUTH_DOCUMENT_MAX, on_done) == ST_OK;
 }
 
 /* --- Refreshing ------------------------------------------------------------------------------ */
@@ -192,7 +183,7 @@ static void finish_refresh(struct refresher *refresher)
 
 	if (refresher->grant != NULL && st == ST_NOT_FOUND && refresher->outcome == OAUTH_ISSUED)
 		/* It was disconnected meanwhile. */
-		(void)post(refresher->grant, GRANT_REVOKE, &refresher->request, NULL, NULL);
+		revoker_add(refresher->key, refresher->machine.request.value);
 	if (refresher->grant != NULL && st == ST_NOT_FOUND && refresher->outcome == OAUTH_REFUSED)
 		audit("disconnect_account", "refresh", refresher->subject, NULL);
 	json_decref(refresher->grant);
@@ -526,45 +517,22 @@ static void start_lookup(struct user_credential_request *request)
 
 /* --- Storing, deleting and listing ----------------------------------------------------------- */
 
-static void revoke_at_provider(const char *key, const struct table_row *stored)
+static enum status send_revocation(const char *key, struct bytes_view value,
+                                   struct oauth_request *request, struct http_fetch *fetch,
+                                   void (*on_done)(struct http_fetch *fetch))
 {
 	struct grant_row row;
+	json_t *grant =
+	    grant_row_decode(value, &row) ? grant_unseal(secrets_keyring(), key, &row) : NULL;
+	enum status st = ST_NOT_FOUND;
 
-	if (grant_row_decode(stored->value, &row)) {
-		json_t *grant = grant_unseal(secrets_keyring(), key, &row);
-		struct oauth_request request = {0};
-
-		(void)configure_grant(grant, key, &row);
-		(void)post(grant, GRANT_REVOKE, &request, NULL, NULL);
-		oauth_request_close(&request);
-		json_decref(grant);
-	}
-}
-
-/* `user remove` deletes a user's grants after it has blocked them, so the mirror still has them.
- * Every node sends the revocations, which are idempotent. */
-static bool on_block_row(struct table_mirror *blocks, const struct table_row *old,
-                         const struct table_row *block)
-{
-	const struct table_mirror *grants = &state()->mirror;
-	char user[USER_NAME_MAX];
-	char key[GRANT_KEY_SIZE];
-	size_t at;
-
-	(void)blocks;
-	(void)old;
-	if (!block_is_removal(block))
-		return true;
-	(void)snprintf(user, sizeof user, "%.*s", (int)block->key.len, block->key.at);
-	if (!grant_key(user, "", key))
-		return true;
-	for (size_t n = table_mirror_range(grants, key, &at); n > 0; n--) {
-		const struct table_row *stored = &grants->rows[at++];
-
-		(void)snprintf(key, sizeof key, "%.*s", (int)stored->key.len, stored->key.at);
-		revoke_at_provider(key, stored);
-	}
-	return true;
+	if (grant == NULL)
+		return ST_UNSUPPORTED;
+	(void)configure_grant(grant, key, &row);
+	if (oauth_text(grant, "revocation_endpoint") != NULL)
+		st = post(grant, GRANT_REVOKE, request, fetch, on_done) ? ST_OK : ST_NOMEM;
+	json_decref(grant);
+	return st;
 }
 
 static void on_changed(struct replica_request *write, const struct ipc_reply *reply)
@@ -574,7 +542,7 @@ static void on_changed(struct replica_request *write, const struct ipc_reply *re
 	const enum status st = frontend_table_result(reply, &stored);
 
 	if (st == (change->is_delete ? ST_OK : ST_REFUSED)) /* or its user was just blocked */
-		revoke_at_provider(change->key, &stored);
+		revoker_add(change->key, stored.value);
 	if (st != ST_NOT_FOUND)
 		audit(change->is_delete ? "disconnect_account" : "connect_account", "http",
 		      change->subject, st == ST_OK ? NULL : status_text(st));
@@ -767,7 +735,7 @@ static enum status open_grants(void *arg, struct frontend *f, struct uv_loop_s *
 
 	grants->frontend = f;
 	frontend_mirror_table(f, &grants->mirror);
-	frontend_mirror_table(f, &grants->blocks);
+	revoker_open(f, &grants->mirror, send_revocation);
 	return http_pool_open(loop, &grants->pool);
 }
 
@@ -794,6 +762,7 @@ static void tick_grants(void *arg)
 			read_grant(lookup);
 		}
 	}
+	revoker_tick();
 	advance_rotation(grants, secrets_keyring());
 	/* The oldest is first. Failing it may cancel others. */
 	while ((pos = queue_front(&grants->lookups)) != NULL &&
@@ -831,6 +800,7 @@ static void close_grants(void *arg)
 	}
 	QUEUE_EACH (pos, next, &grants->refreshers)
 		refresher_free(CONTAINER_OF(pos, struct refresher, link));
+	revoker_close();
 	http_pool_close(pool);
 }
 
@@ -845,8 +815,6 @@ static enum status start_grants(struct feature_context *self)
 	struct grants *grants = self->state;
 
 	grants->mirror = (struct table_mirror){.table = &grants_table, .on_row = on_grant_row};
-	grants->blocks =
-	    (struct table_mirror){.table = &blocked_users_table, .on_row = on_block_row};
 	grants->reseal.on_reply = on_resealed;
 	queue_init(&grants->refreshers);
 	queue_init(&grants->lookups);
@@ -861,7 +829,7 @@ static enum status start_grants(struct feature_context *self)
 static void stop_grants(struct feature_context *self)
 {
 	table_mirror_close(&((struct grants *)self->state)->mirror);
-	table_mirror_close(&((struct grants *)self->state)->blocks);
+	revoker_free();
 }
 
 const struct feature grants_feature = {

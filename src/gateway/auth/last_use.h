@@ -1,0 +1,25 @@
+/* Keeps last_use_table (auth/identity/tables.h) up to date. A node writes each user's row at most
+ * once an hour, one row at a time, and no request waits for it. HTTP thread only. */
+#ifndef GATEWAY_AUTH_LAST_USE_H
+#define GATEWAY_AUTH_LAST_USE_H
+
+#include <jansson.h>
+
+#include "gateway/frontend/frontend.h"
+
+/* Zero it, and set the frontend and two empty objects, which the caller frees. */
+struct last_use {
+	struct frontend *frontend;
+	json_t *noted;   /* the users since noted_us; clear it to write their rows again */
+	json_t *pending; /* Unix times in milliseconds that are still to be written, by user */
+	int64_t noted_us;
+	struct replica_request write;
+};
+
+/* Record that a user has presented a valid credential. */
+void last_use_note(struct last_use *uses, const char *user);
+
+/* Write the next pending row. Call it on every tick, to retry after a failure. */
+void last_use_flush(struct last_use *uses);
+
+#endif

@@ -1,0 +1,368 @@
+#include "node/feature/keys/directory.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "auth/authorization_server/login.h"
+#include "auth/identity/tables.h"
+#include "auth/upstream_oauth/revocation.h"
+#include "auth/vault/personal_secret.h"
+#include "lib/base/user_name.h"
+#include "node/cli/format.h"
+
+const struct user_table user_tables[USER_TABLES] = {
+    [USER_ACCOUNTS] = {&provider_users_table, NULL, "signed_in_ms"},
+    [USER_KEYS] = {&api_keys_table, "keys", NULL},
+    [USER_LOGINS] = {&logins_table, "clients", NULL},
+    [USER_SECRETS] = {&personal_secrets_table, "secrets", "updated_ms"},
+    [USER_SESSIONS] = {&browser_sessions_table, NULL, NULL},
+    [USER_LAST_USE] = {&last_use_table, NULL, "used_ms"},
+    [USER_BLOCKS] = {&blocked_users_table, NULL, NULL},
+    [USER_GRANTS] = {&grants_table, "connections", NULL},
+    [USER_REVOCATIONS] = {&revocations_table, "revocations", NULL},
+};
+
+/* --- Rows ------------------------------------------------------------------------------------ */
+
+/* Return a new reference to a member of a row that is a flat JSON object, or NULL. Parsing all of
+ * everyone's rows, with their groups, would stall the replica's loop. */
+static json_t *read_member(const struct table_row *row, const char *name)
+{
+	char label[32];
+	const size_t len = (size_t)snprintf(label, sizeof label, "\"%s\":", name);
+	const uint8_t *at = memmem(row->value.at, row->value.len, label, len);
+
+	if (at == NULL)
+		return NULL;
+	return json_loadb((const char *)at + len,
+	                  row->value.len - (size_t)(at - row->value.at) - len,
+	                  JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK, NULL);
+}
+
+struct scan {
+	json_t *known;   /* its keys are the names that are wanted, or have been seen */
+	bool adds_names; /* all rows are wanted */
+	json_t *digests; /* those names by their digests */
+	enum user_table_id id;
+	user_row_cb cb;
+	void *arg;
+};
+
+/* A digest stands in for a name that no other row has. */
+static void visit_row(void *arg, const struct table_row *row)
+{
+	const struct scan *scan = arg;
+	const char *key = (const char *)row->key.at;
+	struct login login;
+	json_t *name = NULL;
+
+	if (scan->id == USER_KEYS || scan->id == USER_SECRETS) {
+		name = read_member(row, "user");
+	} else if (scan->id == USER_LOGINS) {
+		name = login_decode(row->value, &login) ? json_string(login.user) : NULL;
+	} else if (scan->id < USER_GRANTS) {
+		name = json_stringn(key, row->key.len);
+	} else if (row->key.len >= GRANT_DIGEST_SIZE) {
+		name = json_incref(json_object_getn(scan->digests, key, GRANT_DIGEST_SIZE - 1));
+		name = name != NULL ? name : json_stringn(key, GRANT_DIGEST_SIZE - 1);
+	}
+	if (json_object_get(scan->known, json_string_value(name)) != NULL ||
+	    (scan->adds_names &&
+	     json_object_set_new(scan->known, json_string_value(name), json_null()) == 0))
+		scan->cb(scan->arg, scan->id, row, json_string_value(name));
+	json_decref(name);
+}
+
+/* Takes ownership of scan.known. */
+static void scan_tables(const struct store *store, int64_t now_ms, struct scan scan)
+{
+	char digest[GRANT_DIGEST_SIZE];
+	const char *name;
+	json_t *unused;
+
+	for (scan.id = 0; scan.id < USER_GRANTS; scan.id++)
+		table_foreach(store, user_tables[scan.id].table, now_ms, visit_row, &scan);
+	scan.digests = json_object();
+	json_object_foreach (scan.known, name, unused) {
+		grant_digest(name, digest);
+		(void)json_object_set_new(scan.digests, digest, json_string(name));
+	}
+	for (; scan.id < USER_TABLES; scan.id++)
+		table_foreach(store, user_tables[scan.id].table, now_ms, visit_row, &scan);
+	json_decref(scan.digests);
+	json_decref(scan.known);
+}
+
+void directory_foreach(const struct store *store, json_t *names, int64_t now_ms, user_row_cb cb,
+                       void *arg)
+{
+	scan_tables(store, now_ms,
+	            (struct scan){.known = names == NULL ? json_object() : json_incref(names),
+	                          .adds_names = names == NULL,
+	                          .cb = cb,
+	                          .arg = arg});
+}
+
+/* Visit all rows, and recognize the digest of this user's name even if no other row has it. */
+static void search_for(const struct store *store, const char *user, user_row_cb cb, void *arg)
+{
+	char folded[USER_NAME_MAX];
+	json_t *known = json_pack("{s:n, s:n}", user, user_name_fold(user, folded, sizeof folded));
+
+	scan_tables(store, INT64_MIN,
+	            (struct scan){.known = known, .adds_names = true, .cb = cb, .arg = arg});
+}
+
+/* --- Names ----------------------------------------------------------------------------------- */
+
+static void collect_principals(void *arg, enum user_table_id id, const struct table_row *row,
+                               const char *user)
+{
+	if (json_object_get(arg, user) == NULL)
+		(void)json_object_set_new(arg, user, json_object());
+	if (id == USER_ACCOUNTS || id == USER_BLOCKS)
+		(void)json_object_update_missing_new(
+		    json_object_get(arg, user),
+		    json_pack("{s:o*, s:o*}", "principal", read_member(row, "principal"), "aliases",
+		              read_member(row, "aliases")));
+}
+
+static bool belongs_to(json_t *names, const char *candidate, const json_t *account)
+{
+	const char *name;
+	json_t *other;
+
+	json_object_foreach (names, name, other) {
+		if (user_names_equal(name, candidate) || accounts_are_linked(account, other))
+			return true;
+	}
+	return false;
+}
+
+json_t *directory_find_names(const struct store *store, const char *user)
+{
+	json_t *everyone = json_object();
+	json_t *names = json_object();
+	const char *name;
+	json_t *account;
+
+	search_for(store, user, collect_principals, everyone);
+	for (size_t before = SIZE_MAX; before != json_object_size(names);) {
+		before = json_object_size(names);
+		json_object_foreach (everyone, name, account) {
+			if (user_names_equal(name, user) || belongs_to(names, name, account))
+				(void)json_object_set(names, name, account);
+		}
+	}
+	json_decref(everyone);
+	return names;
+}
+
+struct spelling {
+	const char *given;
+	char *best;
+	int rank;
+};
+
+static void rank_spelling(void *arg, enum user_table_id id, const struct table_row *row,
+                          const char *user)
+{
+	struct spelling *spelling = arg;
+	const int rank = (id == USER_SECRETS || id == USER_GRANTS ? 3 : 1) +
+	                 (strcmp(user, spelling->given) == 0);
+
+	(void)row;
+	if (id != USER_BLOCKS && rank > spelling->rank && user_names_equal(user, spelling->given)) {
+		spelling->rank = rank;
+		(void)snprintf(spelling->best, USER_NAME_MAX, "%s", user);
+	}
+}
+
+void directory_find_spelling(const struct store *store, const char *user, char ret[USER_NAME_MAX])
+{
+	if (user_name_fold(user, ret, USER_NAME_MAX) == ret)
+		search_for(store, user, rank_spelling, &(struct spelling){user, ret, 0});
+	else
+		(void)snprintf(ret, USER_NAME_MAX, "%s", user);
+}
+
+/* --- Describing ------------------------------------------------------------------------------ */
+
+void directory_add_groups(json_t *groups, const json_t *more)
+{
+	json_t *group;
+	size_t i;
+
+	json_array_foreach (more, i, group) {
+		size_t k = 0;
+
+		while (k < json_array_size(groups) && !json_equal(json_array_get(groups, k), group))
+			k++;
+		if (k == json_array_size(groups))
+			(void)json_array_append(groups, group);
+	}
+}
+
+static json_t *describe_row(enum user_table_id id, const struct table_row *row, const char *user)
+{
+	const size_t skip =
+	    GRANT_DIGEST_SIZE + (id == USER_REVOCATIONS ? REVOCATION_SUFFIX_LEN : 0);
+	struct grant_row grant = {0};
+
+	if (id == USER_KEYS)
+		return json_pack("{s:s%, s:s, s:o*, s:o*, s:o*, s:o*}", "id", row->key.at,
+		                 row->key.len, "user", user, "groups", read_member(row, "groups"),
+		                 "scopes", read_member(row, "scopes"), "created_ms",
+		                 read_member(row, "created_ms"), "expires_ms",
+		                 read_member(row, "expires_ms"));
+	if (id == USER_LOGINS)
+		return login_describe(row, user);
+	if (id == USER_SECRETS)
+		return json_pack("{s:o*, s:o*}", "upstream", read_member(row, "upstream"),
+		                 "created_ms", read_member(row, "updated_ms"));
+	if (id < USER_GRANTS || row->key.len < skip)
+		return json_pack("{s:o*}", "groups", read_member(row, "groups"));
+	(void)grant_row_decode(row->value, &grant);
+	return json_pack("{s:s%, s:s*, s:I}", "upstream", row->key.at + GRANT_DIGEST_SIZE,
+	                 row->key.len - skip, "issuer", grant.issuer, "created_ms",
+	                 (json_int_t)grant.created_ms);
+}
+
+/* Set "blocked" and "last_used_ms" according to a row. */
+static void update_status(json_t *person, enum user_table_id id, const struct table_row *row)
+{
+	json_t *used_ms = NULL;
+	struct login login;
+
+	if (id == USER_BLOCKS)
+		(void)json_object_set_new(person, "blocked", json_true());
+	else if (id == USER_LOGINS && login_decode(row->value, &login))
+		used_ms = json_integer(login_refreshed_ms(&login));
+	else if (user_tables[id].time_member != NULL)
+		used_ms = read_member(row, user_tables[id].time_member);
+	if (json_integer_value(used_ms) > json_get_int(person, "last_used_ms"))
+		(void)json_object_set(person, "last_used_ms", used_ms);
+	json_decref(used_ms);
+}
+
+/* Append item, which this takes ownership of, to an array that is created on first use. */
+static void append_to(json_t *object, const char *member, json_t *item)
+{
+	if (json_object_get(object, member) == NULL)
+		(void)json_object_set_new(object, member, json_array());
+	(void)json_array_append_new(json_object_get(object, member), item);
+}
+
+static void add_to_description(void *arg, enum user_table_id id, const struct table_row *row,
+                               const char *user)
+{
+	json_t *item = describe_row(id, row, user);
+
+	update_status(arg, id, row);
+	directory_add_groups(json_object_get(arg, "groups"), json_object_get(item, "groups"));
+	if (user_tables[id].section != NULL)
+		append_to(arg, user_tables[id].section, json_incref(item));
+	json_decref(item);
+}
+
+json_t *directory_describe(const struct store *store, const char *user, int64_t now_ms)
+{
+	char folded[USER_NAME_MAX];
+	json_t *names = directory_find_names(store, user);
+	json_t *person = NULL;
+	const char *name;
+	json_t *unused;
+
+	if (json_object_size(names) > 0) {
+		person = json_pack("{s:s, s:b, s:[], s:[], s:[], s:[], s:[]}", "user",
+		                   user_name_fold(user, folded, sizeof folded), "blocked", false,
+		                   "groups", "keys", "clients", "connections", "secrets");
+		directory_foreach(store, names, now_ms, add_to_description, person);
+	}
+	json_object_foreach (names, name, unused) {
+		if (!user_names_equal(name, user))
+			append_to(person, "other_names", json_string(name));
+	}
+	json_decref(names);
+	return person;
+}
+
+/* --- Listing --------------------------------------------------------------------------------- */
+
+struct listing {
+	json_t *users; /* by folded name */
+	json_t *keys;  /* an array, or NULL if they are not wanted */
+};
+
+static void add_to_listing(void *arg, enum user_table_id id, const struct table_row *row,
+                           const char *user)
+{
+	const struct listing *listing = arg;
+	char folded[USER_NAME_MAX];
+	const char *name = user_name_fold(user, folded, sizeof folded);
+	json_t *person;
+	json_t *section;
+
+	if (json_object_get(listing->users, name) == NULL)
+		(void)json_object_set_new(listing->users, name,
+		                          json_pack("{s:s, s:b, s:[], s:i, s:i, s:i, s:i, s:n}",
+		                                    "user", name, "blocked", false, "keys",
+		                                    "clients", 0, "connections", 0, "secrets", 0,
+		                                    "revocations", 0, "last_used_ms"));
+	person = json_object_get(listing->users, name);
+	section = json_object_get(person, user_tables[id].section);
+	update_status(person, id, row);
+	if (id != USER_KEYS)
+		(void)json_integer_set(section, json_integer_value(section) + 1);
+	else if (listing->keys == NULL)
+		(void)json_array_append_new(section,
+		                            json_stringn((const char *)row->key.at, row->key.len));
+	else
+		(void)json_array_append_new(listing->keys, describe_row(id, row, name));
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+json_t *directory_list_users(const struct store *store, int64_t now_ms)
+{
+	struct listing listing = {json_object(), NULL};
+	json_t *sorted = NULL;
+	const char **names;
+	json_t *unused;
+	size_t n = 0;
+
+	directory_foreach(store, NULL, now_ms, add_to_listing, &listing);
+	names = (const char **)calloc(json_object_size(listing.users) + 1, sizeof *names);
+	if (names != NULL) {
+		const char *name;
+
+		json_object_foreach (listing.users, name, unused)
+			names[n++] = name;
+		qsort((void *)names, n, sizeof *names, compare_names);
+		sorted = json_array();
+	}
+	for (size_t i = 0; i < n; i++)
+		(void)json_array_append(sorted, json_object_get(listing.users, names[i]));
+	free((void *)names);
+	json_decref(listing.users);
+	return sorted;
+}
+
+json_t *directory_list_keys(const struct store *store, int64_t now_ms)
+{
+	struct listing listing = {json_object(), json_array()};
+	json_t *key;
+	size_t i;
+
+	directory_foreach(store, NULL, now_ms, add_to_listing, &listing);
+	json_array_foreach (listing.keys, i, key) {
+		const json_t *person = json_object_get(listing.users, json_get_str(key, "user"));
+
+		(void)json_object_set(key, "blocked", json_object_get(person, "blocked"));
+	}
+	json_decref(listing.users);
+	return listing.keys;
+}
