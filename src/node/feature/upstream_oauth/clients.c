@@ -239,7 +239,8 @@ static void run_lookup(struct client_lookup *lookup)
 	else if (!oauth_scope_covers(oauth_text(stored, "scope"), lookup->scope) ||
 	         (is_suspect && age_ms >= REPLACE_AFTER_MS))
 		register_client(lookup, true);
-	else if (is_suspect || take_periodic_check(lookup->upstream))
+	else if (is_suspect ||
+	         (age_ms >= CHECK_INTERVAL_MS && take_periodic_check(lookup->upstream)))
 		check_client(lookup);
 	else
 		finish_lookup(lookup);
