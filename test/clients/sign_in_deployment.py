@@ -18,9 +18,10 @@ import certificates
 import fabric
 from agents import PACKAGES
 from browser import Browser
+from identity_provider import AuthRouter
 from lab import WAIT_TIMEOUT_S, NoResponse, wait_until
 from mcp import PORT
-from real_providers import Notes
+from real_providers import Notes, OidcProvider
 from sign_in_cluster import SignInCluster, write_private
 from stalls import RELAXED_TIMEOUTS
 
@@ -94,8 +95,8 @@ class Site(SignInCluster):
     unless the step repeats an earlier one.
     """
 
-    def __init__(self, notes):
-        super().__init__(3, provider=False, public_url=PUBLIC_URL, notes={"url": notes.url})
+    def __init__(self, notes, **entry):
+        super().__init__(3, provider=False, public_url=PUBLIC_URL, notes={"url": notes.url, **entry})
         del self.settings["ERLMCP_MCP_API_KEYS"]
         self.front = certificates.Authority(os.path.join(self.directory, "front"))
         self.settings.update(RELAXED_TIMEOUTS, ERLMCP_ACCOUNT_CLIENTS_FILE=write_private(
@@ -105,7 +106,7 @@ class Site(SignInCluster):
         self.killing = False
         self.steps, self.elicited_urls = [], []
         self.starter = self.resources.enter_context(ThreadPoolExecutor(1))  # a node dies with the thread that started it
-        self.real_provider = None
+        self.notes, self.real_provider = notes, None
 
     def is_ready(self, node):
         with contextlib.closing(self.connect(self.fabric.address(node.host), PORT)) as connection:
@@ -137,8 +138,9 @@ class Site(SignInCluster):
 
         def advance():
             url = browser.run("return location.href")
-            if url.startswith(self.real_provider.url + "/"):
-                browser.run(self.real_provider.next_step, name)
+            at_provider = url.startswith(self.real_provider.url + "/")
+            if at_provider or url.startswith(self.notes.issuer + "/"):  # the router's login form is like oidc-provider's
+                browser.run((self.real_provider if at_provider else OidcProvider).next_step, name)
                 self.pass_time(0.3)  # for the page to react
                 return False
             return not url.startswith(PUBLIC_URL + "/") or url.startswith(PUBLIC_URL + "/account") or not browser.run(
@@ -160,16 +162,22 @@ class Site(SignInCluster):
 
 
 @contextlib.contextmanager
-def deploy(provider_type, **settings):
-    """The calling thread, and all that it starts, can reach only a loopback interface of their own."""
+def deploy(provider_type, router=False, **settings):
+    """The calling thread, and all that it starts, can reach only a loopback interface of their own.
+
+    The upstream uses the SDK's authorization router, or else the provider, which is on another host and so must be named.
+    """
     if not PACKAGES.exists():
         raise SkipTest("the clients are not installed: make test-system AREA=clients")
     if reason := fabric.why_no_namespaces():
         raise SkipTest(f"network namespaces are not available: {reason}")
-    with fabric.private_loopback(), tempfile.TemporaryDirectory() as directory, Notes() as notes, \
-            provider_type(directory, PUBLIC_URL + "/sign-in/callback", notes.url) as provider, Site(notes) as site, \
+    with fabric.private_loopback(), tempfile.TemporaryDirectory() as directory, \
+            AuthRouter() if router else Notes(host="localhost") as notes, \
+            provider_type(directory, PUBLIC_URL + "/sign-in/callback", notes.url) as provider, \
+            Site(notes) if router else Site(notes, oauth={"issuer": provider.issuer}) as site, \
             Proxy(site, *site.front.issue("localhost")):
-        notes.trust(provider.issuer)
+        if not router:
+            notes.trust(provider.issuer)
         site.real_provider = provider
         site.use_provider(provider.issuer)
         site.settings.update(provider.settings, **settings)

@@ -16,9 +16,11 @@ URL = PUBLIC_URL + "/mcp"
 numbers = itertools.count(1)
 
 
-@pytest.fixture(scope="module", params=[OidcProvider, pytest.param(Glewlwyd, marks=pytest.mark.thorough)])
+@pytest.fixture(scope="module", params=[pytest.param((OidcProvider, False), id="OidcProvider"),
+                                        pytest.param((OidcProvider, True), id="AuthRouter"),
+                                        pytest.param((Glewlwyd, False), id="Glewlwyd", marks=pytest.mark.thorough)])
 def site(request):
-    with deploy(request.param) as deployment:
+    with deploy(*request.param) as deployment:
         yield deployment
 
 

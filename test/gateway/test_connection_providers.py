@@ -13,6 +13,7 @@ import pytest
 import stalls
 import team
 from gateway import rewrite
+from identity_provider import AuthRouter
 from lab import wait_until
 from oauth_servers import OAuthHandler, ProtectedUpstream
 from sign_in_cluster import SignInCluster
@@ -252,3 +253,22 @@ def test_expiring_client_is_renewed(site):
     wait_until(lambda: site.open_link(bob) and upstream.counts["register"] > 1, 30, "the client is renewed")
     site.refresh()
     assert upstream.last("/token")["client_id"] == "client-0"
+
+
+def test_team_at_the_official_router(lab):
+    """30 people connect at the SDK's router, which allows 20 registrations an hour, and its limit on refreshes disconnects nobody"""
+    with AuthRouter() as router:
+        site = Site(lab, "router", router)
+        site.configure()
+        users = [team.User(lab.nodes[i % 3], f"colleague{i}") for i in range(30)]
+        for user in users:
+            browser = lab.sign_in(user.name, key=user.key)
+            page = browser.submit(site.open_link(browser), "Log in", login=user.name)
+            assert "is connected" in page.text, page
+            user.initialize()
+            wait_until(lambda user=user: "router_whoami" in str(user.request("tools/list")), 30, "the tools are listed")
+            assert user.call("router_whoami") == user.name
+        assert router.expire_access_tokens() == {"clients": 1, "refreshes": 0}
+        answers = {user.name: str(user.request("tools/call", name="router_whoami")) for user in users}
+        delayed = [answer for name, answer in answers.items() if f"'text': '{name}'" not in answer]
+        assert len(delayed) == 10 and all(OUTAGE in answer for answer in delayed), delayed  # it allows 50 token requests

@@ -43,3 +43,16 @@ class Provider(Script):
     def token(self, kid=None, **claims):
         return self.send(kid=kid, sign={"sub": "alice", "aud": self.resource, "scope": "mcp", "exp": time.time() + 3600,
                                        **claims})["token"]
+
+
+class AuthRouter(Script):
+    """An upstream at `url` behind the official SDK's authorization router. Its tool "whoami" returns the token's user."""
+
+    def __init__(self):
+        super().__init__("auth_router.mjs")
+        started = self.read()
+        self.url, self.issuer = started["url"], started["issuer"]
+
+    def expire_access_tokens(self):
+        """Return the numbers of "clients" and "refreshes" so far."""
+        return self.send()

@@ -35,7 +35,7 @@ long_runs = {
   'hostile load in 1 GiB': [pytest, '-s', files('../load/test_memory.py')],
   '32 parallel calls in one session': [pytest, '-s', files('../gateway/test_busy.py'), '-k', 'sustained_load'],
   'the commands for colleagues connect their clients': [pytest, files('../clients/test_connecting.py')],
-  'three clients sign in at two providers, with kills': [pytest, files('../clients/test_onboarding.py')],
+  'three clients sign in at three providers, with kills': [pytest, files('../clients/test_onboarding.py')],
   'one user floods another': [files('../drills/fairness.py')],
   'soak with mixed payloads and kills': [files('../drills/soak_resources.py'), '--minutes', '20'],
   'all mutants': [files('../../tools/mutants.py'), 'run', '--jobs', '2',
