@@ -5,6 +5,7 @@ release that supports one more state version (next_release.c).
 """
 
 import collections
+import html
 import http.client
 import itertools
 import json
@@ -17,13 +18,13 @@ import pytest
 import busy
 import team
 from busy import Caller
-from gateway import Gateway
+from gateway import Gateway, rewrite
 from host import previous_release
 from http_upstream import Handler, HttpUpstream
 from lab import COOKIE, WAIT_TIMEOUT_S, server_path, wait_until
 from login_client import Client
 from members import Members
-from oauth_servers import ProtectedUpstream
+from oauth_servers import AuthorizationServer, ProtectedUpstream
 from recovery import files_of
 from sign_in_cluster import SignInCluster
 from store import State
@@ -327,6 +328,63 @@ def test_upgrade_keeps_accounts():
         for account in accounts:
             account.check()
         wait_consistent(lab)
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_upgrade_keeps_connections_at_another_host():
+    """connections of 0.4.0 refresh during and after an upgrade, and survive naming their issuer and rotating a client secret"""
+    with ProtectedUpstream(host="127.0.0.2") as notes, AuthorizationServer() as server, SignInCluster(3, provider=False) as lab:
+        notes.resource_metadata["authorization_servers"], notes.user_of = [server.issuer], server.user_of
+        server.add_client("app", "first-secret", lab.public_url + "/connect/callback/manual")
+        client = {"issuer": server.issuer, "clientId": "app", "clientSecret": "first-secret"}
+        entries = {"automatic": {"url": notes.url}, "manual": {"url": notes.url, "oauth": client}}
+        rewrite(lab, **entries)
+        lab.sites.append(server.issuer)
+        for node in lab.nodes:
+            node.release = previous_release(version="0.4.0")
+        first = lab.serve().nodes[0]
+        key = team.create_key(first, "alice")
+        line = f'"issuer": "{server.issuer}"'
+
+        def wait_logged(pattern):
+            wait_until(lambda: all(node.log.grep(pattern) for node in lab.nodes), WAIT_TIMEOUT_S, pattern)
+
+        def connect(browser, name):
+            return browser.open(html.unescape(re.search(rf'href="([^"]*/connect\?upstream={name}&[^"]*)', browser.open("/account").body)[1]))
+
+        def check_refreshes():
+            for node, name in itertools.product(lab.nodes, entries):
+                user = team.User(node, "alice", key).initialize()
+                wait_until(lambda u=user, n=name: f"{n}_whoami" in str(u.request("tools/list")), WAIT_TIMEOUT_S, "the tools are listed")
+                server.expire_access_tokens()
+                assert user.call(f"{name}_whoami") == "alice", (node, name)
+
+        def reports_with_line():
+            return sum(line in " ".join(first.run("erlmcp-admin", command).stdout.split()) for command in ("doctor", "upstreams"))
+
+        for name in entries:
+            wait_logged(f"{name}: 1 tool")
+            lab.pass_time(1)  # in 0.4.0, a node that is still publishing this list can overwrite the first user's
+            assert "is connected" in connect(lab.sign_in("alice", key), name).text
+            wait_logged(f"{name}: 3 tools")
+        check_refreshes()
+        for node in lab.nodes:
+            install(lab, node, CURRENT)
+            lab.wait_serving()
+            check_refreshes()
+            wait_until(lambda: reports_with_line() == 2, WAIT_TIMEOUT_S, "doctor and upstreams give the line to add")
+        wait_version(lab, CURRENT)
+        bob = lab.sign_in("bob")
+        assert line in connect(bob, "automatic").text
+
+        entries["automatic"]["oauth"] = json.loads("{%s}" % line)
+        client["clientSecret"] = server.clients["app"]["client_secret"] = "second-secret"
+        rewrite(lab, **entries)
+        for name in entries:
+            wait_logged(f"{name}: configuration changed")
+        check_refreshes()
+        assert "is connected" in connect(bob, "automatic").text
+        wait_until(lambda: not reports_with_line(), WAIT_TIMEOUT_S, "the reports are clean")
 
 
 def restart_with_cookies(lab, node, cookie, previous=""):
