@@ -350,7 +350,8 @@ def test_upgrade_keeps_connections_at_another_host():
             wait_until(lambda: all(node.log.grep(pattern) for node in lab.nodes), WAIT_TIMEOUT_S, pattern)
 
         def connect(browser, name):
-            return browser.open(html.unescape(re.search(rf'href="([^"]*/connect\?upstream={name}&[^"]*)', browser.open("/account").body)[1]))
+            link = re.search(rf'href="([^"]*/connect\?upstream={name}&[^"]*)', browser.open("/account").body)[1]
+            return browser.open(html.unescape(link))
 
         def check_refreshes():
             for node, name in itertools.product(lab.nodes, entries):
