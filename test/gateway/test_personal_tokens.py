@@ -115,9 +115,12 @@ def test_named_secrets():
 def test_invalid_entries():
     with SignInCluster(1, provider=False) as lab:
         for entry, error in (({"secrets": {"token": {"helpUrl": "javascript:alert(1)"}}}, "http or https"),
-                             ({"secrets": {"token": {"name": "x"}}}, "can have only"),
+                             ({"secrets": {"token": {"label": 1}}}, "can have only"),
                              ({"secrets": {"other": {}}}, "not other"),
                              *(({"env": {"A": f"${{user:secret{rest}}}"}}, "up to 32") for rest in (":", "s", ":a b", ":" + "a" * 33))):
             configure(lab, "server", **entry)
             done = lab.nodes[0].run("erlmcp", "validate")
             assert done.returncode != 0 and error in done.stdout + done.stderr, done
+        configure(lab, "server", secrets={"token": {"helpURL": "https://wiki.example.com"}})
+        done = lab.nodes[0].run("erlmcp", "validate")
+        assert done.returncode == 0 and 'unknown key "helpURL"' in done.stdout + done.stderr, done

@@ -167,6 +167,8 @@ static enum status read_secret_labels(struct upstream_config *config, char *reas
 	json_object_foreach (labels, name, field) {
 		const char *label = NULL;
 		const char *url = NULL;
+		const char *key;
+		json_t *value;
 
 		if (json_object_get(fields, name) == NULL)
 			return upstream_config_error(
@@ -174,13 +176,20 @@ static enum status read_secret_labels(struct upstream_config *config, char *reas
 			    "\"secrets\" can describe only the NAME of a ${user:secret:NAME}, or "
 			    "\"token\" for ${user:secret}, not ",
 			    name);
-		if (json_unpack(field, "{s?s, s?s !}", "label", &label, "helpUrl", &url) != 0 ||
+		if (json_unpack(field, "{s?s, s?s}", "label", &label, "helpUrl", &url) != 0 ||
 		    (url != NULL && url_origin_length(url) == 0))
 			return upstream_config_error(
 			    reason,
 			    "a member of \"secrets\" can have only a \"label\" and an http or "
 			    "https \"helpUrl\": correct ",
 			    name);
+		json_object_foreach (field, key, value) {
+			if (strcmp(key, "label") != 0 && strcmp(key, "helpUrl") != 0)
+				upstream_log(config, UPSTREAM_LOG_NOTICE,
+				             "ignoring unknown key \"%.64s\" in \"secrets\"; did "
+				             "you mean \"label\" or \"helpUrl\"?",
+				             key);
+		}
 	}
 	return labels == NULL || json_object_update(fields, labels) == 0 ? ST_OK : ST_NOMEM;
 }
