@@ -199,6 +199,21 @@ def test_capitalized_secrets_of_the_previous_release(provider):
         assert lab.is_revoked(account) == [True]
 
 
+@pytest.mark.parametrize("upgraded", [False, True])
+def test_refresh_tokens_stay_with_their_issuer(upgraded):
+    """another provider never receives the refresh token of a login, which works again if the change is reverted"""
+    with Cluster(1) as lab, OpenIdProvider() as new:
+        if upgraded:
+            lab.nodes[0].release = previous_release()
+        client = Client(lab.serve("tracker"), "alice").redeem()
+        new.add_client(CLIENT_ID, CLIENT_SECRET)
+        lab.restart(ERLMCP_OIDC_ISSUER=new.issuer, ERLMCP_OIDC_PREVIOUS_ISSUER=lab.provider.issuer if upgraded else "")
+        assert client.try_refresh().json()["error"] == "invalid_grant"
+        assert new.counts["refresh_token"] == 0
+        lab.restart(ERLMCP_OIDC_ISSUER=lab.provider.issuer, ERLMCP_OIDC_PREVIOUS_ISSUER="")
+        client.refresh()
+
+
 def test_change_of_issuer():
     """people keep their secrets after a change of the final slash or of the provider, and nobody else gets them"""
     with Cluster(1) as lab, OpenIdProvider() as new:

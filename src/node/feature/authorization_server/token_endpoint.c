@@ -236,6 +236,7 @@ static void start_recheck(struct token_call *call)
 	json_t *identity = json_loads(login->identity, 0, NULL);
 	const bool is_current = auth_update_groups(call->gateway, login, identity);
 	const struct caller caller = caller_of(login->principal, identity);
+	const enum status issuer_st = sign_in_check_issuer(call->gateway->frontend, login->user);
 	struct provider_verdict failure = {
 	    .st = ST_AGAIN, .reason = "this node cannot ask the identity provider at present"};
 	struct buf token;
@@ -247,6 +248,9 @@ static void start_recheck(struct token_call *call)
 		failure = (struct provider_verdict){
 		    .st = ST_REFUSED,
 		    .reason = "the key of the login has been lost: sign in again"};
+	else if (issuer_st != ST_OK)
+		failure = (struct provider_verdict){
+		    .st = issuer_st, .reason = "the identity provider has changed: sign in again"};
 	else if (login_unseal(keyring, call->form.request.token.id, login, &token) != ST_OK)
 		failure.reason = "this node lacks the key of the login: check secrets_key_file";
 	else if (identity != NULL && is_current)

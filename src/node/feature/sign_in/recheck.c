@@ -49,6 +49,19 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 	sign_in_recheck_cancel(recheck);
 }
 
+/* A login lapses when its name passes to another account, so the account's issuer is its own. */
+enum status sign_in_check_issuer(struct frontend *f, const char *user)
+{
+	const char *issuer = oauth_text(auth_find_provider_user(gateway_of(f), user), "issuer");
+
+	if (issuer == NULL) /* release 0.4.0 stored none */
+		issuer = sign_in_settings()->previous_issuer;
+	if (issuer[0] == '\0' || oauth_issuers_match(issuer, sign_in_settings()->issuer))
+		return ST_OK;
+	return sign_in_has_provider() && idp_provider()->discovery.metadata != NULL ? ST_INVALID
+	                                                                            : ST_AGAIN;
+}
+
 struct sign_in_recheck *sign_in_recheck_start(struct frontend *f, const struct caller *caller,
                                               const char *refresh_token, recheck_cb on_done,
                                               void *arg)

@@ -27,6 +27,10 @@ struct recheck_result {
 
 typedef void (*recheck_cb)(void *arg, const struct recheck_result *result);
 
+/* Return ST_OK if a user's refresh tokens are from the current provider, as a recheck requires.
+ * Otherwise return ST_INVALID, or ST_AGAIN while oidc_issuer may just be mistyped. */
+CHECKED enum status sign_in_check_issuer(struct frontend *f, const char *user);
+
 /* Start a recheck of caller, which is copied like refresh_token. on_done is called once, later,
  * unless the HTTP thread stops first; the recheck is freed afterward. Returns NULL, without calling
  * it, if there is no provider, too many requests to it are in progress, or memory runs out. */
