@@ -26,6 +26,8 @@ class Handler(OAuthHandler):
     def route(self, path, parameters):
         if not self.headers["User-Agent"] and path != "/authorize":
             return 403, None, {}
+        if path in self.server.moved:
+            return 307, None, {"Location": self.server.moved[path]}
         if path in self.server.errors:
             return *self.server.errors[path], {}
         status, body, headers = super().route(path, parameters)
@@ -44,6 +46,7 @@ class Upstream(ProtectedUpstream):
     def __init__(self, **options):
         super().__init__(**options)
         self.RequestHandlerClass, self.errors, self.shape = Handler, {}, lambda tokens: (200, tokens)
+        self.moved = {}  # the target of a redirect, by path
         self.socket.listen(64)
 
     def complete_response(self, response, grant, form):
@@ -121,6 +124,20 @@ def test_harmless_deviations(site):
     site.configure()
     site.connect()
     site.refresh()
+
+
+def test_redirected_metadata(site):
+    """metadata may redirect within its origin, but not in a loop or to another origin"""
+    upstream, server_path = site.upstream, "/.well-known/oauth-authorization-server"
+    upstream.moved = {path: path + "/" for path in upstream.documents}
+    upstream.documents = {path + "/": document for path, document in upstream.documents.items()}
+    site.configure()
+    site.connect()
+    with Upstream() as other:
+        for target in (server_path, other.issuer + server_path):
+            upstream.moved[server_path] = target
+            assert "HTTP 307" in site.open_link().text
+        assert not other.requests
 
 
 def test_mismatch_gives_the_line_that_fixes_it(site):

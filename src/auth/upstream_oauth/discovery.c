@@ -345,6 +345,16 @@ const char *discovery_next_url(const struct discovery *discovery)
 	           : json_string_value(json_array_get(discovery->candidates, 0));
 }
 
+bool discovery_follow_redirect(struct discovery *discovery, const char *location)
+{
+	char url[SERVER_URL_MAX];
+
+	return url_resolve_same_origin(discovery_next_url(discovery), location, url) &&
+	       is_acceptable_url(discovery, url) &&
+	       discovery->redirects++ < DISCOVERY_REDIRECTS_MAX &&
+	       json_array_set_new(discovery->candidates, 0, json_string(url)) == 0;
+}
+
 void discovery_on_response(struct discovery *discovery, unsigned http_status,
                            struct bytes_view body)
 {

@@ -18,6 +18,7 @@ enum {
 	DISCOVERY_ERROR_SIZE = 768,
 	DISCOVERY_URL_MAX = 1024,    /* bytes in a URL from metadata */
 	DISCOVERY_SCOPE_SIZE = 2048, /* including the NUL */
+	DISCOVERY_REDIRECTS_MAX = 6, /* in one discovery */
 };
 
 /* The JSON members are owned. */
@@ -34,6 +35,7 @@ struct discovery {
 	json_t *advertised; /* the issuer that the upstream names, or NULL */
 	json_t *candidates; /* URLs of the document that is needed next */
 	json_t *refusal;    /* describes a response that was neither a document nor 404, or NULL */
+	unsigned redirects;
 };
 
 /* Start discovery for an upstream's URL. challenge is its WWW-Authenticate header, or "". The
@@ -42,8 +44,12 @@ void discovery_start(struct discovery *discovery, const char *url, const char *c
                      json_t *options);
 
 /* Return the URL to GET next, borrowed, or NULL once server or error is set. At most six follow a
- * start. */
+ * start, not counting redirects. */
 const char *discovery_next_url(const struct discovery *discovery);
+
+/* Handle a redirect from that URL. Returns false if it leaves the origin or is one too many; pass
+ * it to discovery_on_response() then. */
+bool discovery_follow_redirect(struct discovery *discovery, const char *location);
 
 /* Handle the complete response from that URL. */
 void discovery_on_response(struct discovery *discovery, unsigned http_status,

@@ -10,6 +10,7 @@ static void on_headers(struct http_pool_user *user, uint64_t request_id,
 	(void)request_id;
 	fetch->code = head->code;
 	(void)snprintf(fetch->challenge, sizeof fetch->challenge, "%s", head->challenge);
+	(void)snprintf(fetch->location, sizeof fetch->location, "%s", head->location);
 }
 
 static void on_complete(struct http_pool_user *user, uint64_t request_id, const char *failure,

@@ -11,6 +11,7 @@ enum {
 	HTTP_FETCH_TIMEOUT_MS = 10000, /* if the request has no timeout */
 	HTTP_FETCH_FAILURE_SIZE = 256,
 	HTTP_FETCH_CHALLENGE_SIZE = 2048,
+	HTTP_FETCH_LOCATION_SIZE = 2048,
 };
 
 /* A fetch and its outcome. Embed it, zero-initialized, in the caller's state. */
@@ -19,6 +20,7 @@ struct http_fetch {
 	bool sent;                                 /* the request may have reached the server */
 	unsigned code;                             /* HTTP status */
 	char challenge[HTTP_FETCH_CHALLENGE_SIZE]; /* WWW-Authenticate, truncated, or "" */
+	char location[HTTP_FETCH_LOCATION_SIZE];   /* Location, likewise */
 	struct buf body;
 
 	/* Private. */

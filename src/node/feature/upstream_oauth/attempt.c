@@ -482,7 +482,9 @@ static void on_metadata(struct http_fetch *fetch)
 		finish_discovery(attempt, 503, problem);
 		return;
 	}
-	discovery_on_response(&attempt->discovery, fetch->code, buf_view(&fetch->body));
+	if (fetch->code / 100 != 3 ||
+	    !discovery_follow_redirect(&attempt->discovery, fetch->location))
+		discovery_on_response(&attempt->discovery, fetch->code, buf_view(&fetch->body));
 	continue_discovery(attempt);
 }
 
