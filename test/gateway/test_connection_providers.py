@@ -269,7 +269,8 @@ def test_expiring_client_is_renewed(site):
     bob = site.lab.sign_in("bob")
     wait_until(lambda: site.open_link(bob) and upstream.counts["register"] > 1, 30, "the client is renewed")
     site.refresh()
-    assert upstream.last("/token")["client_id"] == "client-0"
+    assert {form["client_id"] for _, form in upstream.requests
+            if "refresh_token" in form and upstream.refresh_tokens[form["refresh_token"]]["user"] == "alice"} == {"client-0"}
 
 
 def test_team_at_the_official_router(lab):
