@@ -290,3 +290,14 @@ def test_team_at_the_official_router(lab):
         answers = {user.name: str(user.request("tools/call", name="router_whoami")) for user in users}
         delayed = [answer for name, answer in answers.items() if f"'text': '{name}'" not in answer]
         assert len(delayed) == 10 and all(OUTAGE in answer for answer in delayed), delayed  # it allows 50 token requests
+
+
+def test_false_codes_leave_the_rate_limit_to_others(site):
+    """one user's false codes and abandoned attempts cause only a few token requests"""
+    site.configure()
+    bob, authorize = site.lab.sign_in("bob"), site.upstream.authorize
+    site.upstream.authorize = lambda query, user: authorize(query, user).replace("code=", "code=false")
+    assert [site.open_link(bob).status for _ in range(40)][-1] == 429
+    assert site.upstream.counts["authorization_code"] <= 18
+    site.upstream.authorize = authorize
+    site.connect()

@@ -37,6 +37,8 @@
 enum {
 	ATTEMPTS_MAX = 256,
 	USER_ATTEMPTS_MAX = 4,
+	USER_FAILURES_MAX = 6, /* per upstream, node and window */
+	FAILURE_WINDOW_MS = 15 * 60 * 1000,
 	CHECK_INTERVAL_MS = 3600 * 1000,
 	CHECK_RETRY_MS = 60 * 1000,
 };
@@ -193,6 +195,29 @@ static bool has_room(const struct connect_attempts *attempts, const char *user)
 	return all < ATTEMPTS_MAX && own < USER_ATTEMPTS_MAX;
 }
 
+/* All users share the rate limit of a token endpoint, so each request counts against its user until
+ * it succeeds. Adds change to the count, unless that would exceed limit. */
+static bool count_failure(const struct attempt *attempt, int change, int limit)
+{
+	struct connect_attempts *attempts = attempt->attempts;
+	const int64_t now_ms = frontend_now_us(attempts->frontend) / 1000;
+	json_t *users;
+	json_int_t count;
+
+	if (attempts->failures == NULL ||
+	    now_ms - attempts->failures_since_ms >= FAILURE_WINDOW_MS) {
+		json_decref(attempts->failures);
+		attempts->failures = json_object();
+		attempts->failures_since_ms = now_ms;
+	}
+	if (json_object_get(attempts->failures, attempt->upstream) == NULL)
+		(void)json_object_set_new(attempts->failures, attempt->upstream, json_object());
+	users = json_object_get(attempts->failures, attempt->upstream);
+	count = json_integer_value(json_object_get(users, attempt->user)) + change;
+	return count <= limit &&
+	       json_object_set_new(users, attempt->user, json_integer(count)) == 0;
+}
+
 static struct attempt *attempt_new(struct connect_attempts *attempts,
                                    const struct upstream_login *login)
 {
@@ -278,6 +303,8 @@ void connect_cancel_all(struct connect_attempts *attempts)
 
 	QUEUE_EACH (pos, next, &attempts->running)
 		attempt_free(CONTAINER_OF(pos, struct attempt, link));
+	json_decref(attempts->failures);
+	attempts->failures = NULL;
 }
 
 /* --- The link --------------------------------------------------------------------------------- */
@@ -407,6 +434,8 @@ static void choose_client(struct attempt *attempt)
 	    .scope = buf_text(&attempt->scope),
 	    .abandoned_id = oauth_text(json_object_get(attempt->abandoned, "client"), "client_id"),
 	    .done = on_client};
+	if (attempt->abandoned != NULL && !count_failure(attempt, 1, USER_FAILURES_MAX / 2))
+		attempt->client.abandoned_id = NULL;
 	if (attempt->client.scope == NULL)
 		attempt_fail(attempt, 502, "it asks for too many scopes");
 	else if (client_id != NULL)
@@ -599,6 +628,7 @@ static void on_token(struct http_fetch *fetch)
 		                         "redeeming the code failed: ", &response.error);
 	} else if (attempt_resume(attempt, &login) != NULL) {
 		login.health->request_problem[0] = '\0';
+		(void)count_failure(attempt, -1, USER_FAILURES_MAX);
 		/* The write cannot be canceled, so the attempt must not depend on the pool any
 		 * longer. */
 		http_fetch_close(fetch);
@@ -623,6 +653,11 @@ void connect_complete(struct connect_attempts *attempts, const struct connect_re
 	                                 frontend_agreed_wall_ms(attempts->frontend), code,
 	                                 &error)) {
 		attempt_fail_at_provider(attempt, 403, "", &error);
+		return;
+	}
+	if (!count_failure(attempt, 1, USER_FAILURES_MAX)) {
+		attempt_fail(attempt, 429,
+		             "too many of your attempts have failed; wait 15 minutes");
 		return;
 	}
 	attempt->grant = authorization_redeem(attempt->pending, request->login->options, code,

@@ -5,6 +5,8 @@
 #ifndef NODE_FEATURE_UPSTREAM_OAUTH_ATTEMPT_H
 #define NODE_FEATURE_UPSTREAM_OAUTH_ATTEMPT_H
 
+#include <jansson.h>
+
 #include "gateway/frontend/frontend.h"
 
 struct browser_session;
@@ -16,6 +18,8 @@ struct connect_attempts {
 	struct frontend *frontend;
 	struct http_pool *pool;
 	struct queue running;
+	json_t *failures; /* {UPSTREAM: {USER: token requests without a result}}; owned, or NULL */
+	int64_t failures_since_ms; /* monotonic */
 };
 
 /* A request of a signed-in user who may use the upstream. All pointers are borrowed. */
