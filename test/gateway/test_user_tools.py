@@ -15,7 +15,7 @@ from oauth_servers import OAuthHandler, ProtectedUpstream
 from sign_in_cluster import SignInCluster
 
 ENTRIES = {"db": {}, "sessions": {"state": "session"}, "outline": {"oauth": {"shareDescriptions": False}},
-           "declared": {"readOnly": ["query"]}, "wiki": {}, "crash": {}}
+           "declared": {"readOnly": ["query"]}, "wiki": {}, "crash": {}, "stale": {}}
 
 
 class Cluster(Audited, SignInCluster):
@@ -27,6 +27,11 @@ class RoleHandler(OAuthHandler):
 
     def answer(self, message, result, **headers):
         if "tools" in result:
+            if self.user == "slow":
+                self.server.listing.wait(60)
+            if self.user in self.server.unlisted:
+                self.respond(200, {"jsonrpc": "2.0", "id": message["id"], "error": {"code": -32603, "message": "no list"}})
+                return
             names = self.server.tools.get(self.user, ["query"])
             result = {"tools": [{"name": name, "inputSchema": {"type": "object"},
                                  "annotations": {"readOnlyHint": self.user not in self.server.writers}} for name in names]}
@@ -78,6 +83,8 @@ def site_fixture():
         for name, server in servers.items():
             server.RequestHandlerClass = HeaderHandler if name == "header" else RoleHandler
             server.tools, server.writers, server.runs, server.release = {}, {"bob"}, [], threading.Event()
+            server.unlisted, server.listing = set(), threading.Event()
+            stack.callback(server.listing.set)
             server.release.set()
         lab = stack.enter_context(Cluster(3, provider=False, public_url="https://localhost", **entries))
         lab.enable_audit(ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32").serve(*entries)
@@ -123,6 +130,38 @@ def test_discovery_hint_is_checked(site):
     assert "did not run" in site.bob.call("header_query", tag="write")
     assert "Outcome unknown" in site.bob.call("header_query", tag="write")
     assert site.header.runs.count("write") == 1
+
+
+@pytest.mark.parametrize("name", ["failing", "slow"])
+def test_unknown_definition_is_mutating(site, name):
+    """without the user's own list, the hint of the discovery credentials does not count"""
+    user = Person(site.lab, name)
+    site.header.unlisted.add("failing")
+    wait_until(lambda: "did not run" not in user.call("header_query", tag=name), 60, "the call runs")
+    assert site.header.runs.count(name) == 1
+    site.header.unlisted.clear()
+    if name == "slow":
+        site.header.listing.set()
+    user.wait_hints("header", query=True)
+
+
+def test_hidden_tool_is_not_repeated(site):
+    """nor does it count for a tool that the user's list omits"""
+    site.header.tools["erin"] = ["other"]
+    Person(site.lab, "erin").request("tools/call", name="header_query", arguments={"tag": "hidden"})
+    assert site.header.runs.count("hidden") <= 1
+
+
+def test_hint_of_earlier_login_expires(site):
+    """a new login whose list fails does not inherit the hints of the previous one"""
+    alice = site.alice
+    alice.connect("stale")
+    alice.wait_hints("stale", query=True)
+    assert alice.call("stale_query") == "done"
+    site.stale.unlisted.add("alice")
+    alice.connect("stale")
+    wait_until(lambda: "did not run" not in alice.call("stale_query", tag="a"), 30, "the call runs")
+    assert site.stale.runs.count("a") == 1
 
 
 def test_each_user_has_their_tools(site):

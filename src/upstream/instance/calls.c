@@ -14,7 +14,6 @@
 #include "mcp/protocol.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/links.h"
-#include "upstream/catalog/overrides.h"
 #include "upstream/config/config.h"
 #include "upstream/config/forward_headers.h"
 #include "upstream/core/state.h"
@@ -458,43 +457,37 @@ static void write_call_headers(struct buf *b, const struct upstream *up, const s
 		buf_printf(b, "tracestate: %s\n", call->context.tracestate);
 }
 
-/* Return a member of the instance's overrides for the call's tool, borrowed, or NULL. */
-static json_t *find_override(const struct upstream_call *pending, const char *member)
+static bool uses_modern_lists(const struct upstream_call *pending)
 {
 	const struct instance *inst = pending->instance;
-	const json_t *overrides = inst->lists.overrides;
 
-	if (json_is_object(mcp_client_discovery(inst->client)) &&
-	    upstream_call_generation(inst->upstream, pending->call->session != 0) ==
-	        MCP_GENERATION_MODERN)
-		overrides = json_object_get(overrides, "modern");
-	return json_object_get(json_object_get(overrides, member), pending->call->entry->name);
+	return json_is_object(mcp_client_discovery(inst->client)) &&
+	       (inst->modern_only ||
+	        upstream_call_generation(inst->upstream, pending->call->session != 0) ==
+	            MCP_GENERATION_MODERN);
 }
 
 /* A forwarded call's entry has the catalog's definition, or none. */
 static json_t *tool_definition(const struct upstream_call *pending)
 {
-	json_t *own = find_override(pending, "tools");
+	const json_t *all = pending->instance->lists.overrides;
+	const json_t *lists = uses_modern_lists(pending) ? json_object_get(all, "modern") : all;
+	json_t *own = json_object_get(json_object_get(lists, "tools"), pending->call->entry->name);
 
 	return json_is_object(own) ? own : pending->call->entry->definition;
 }
 
-/* Return whether the call was accepted as repeatable, but its user's own tool is mutating. The
- * entry node may have used the list of "discovery", or that of an earlier credential. */
+/* Return whether the call was accepted as repeatable, but its user's own list does not confirm
+ * that. The entry node may have used the list of "discovery", or that of an earlier credential. */
 static bool is_misclassified(const struct upstream_call *pending)
 {
 	const struct upstream_config *config = pending->instance->upstream->config;
+	const json_t *hints = pending->instance->lists.hints[uses_modern_lists(pending)];
 	const struct catalog_entry *entry = pending->call->entry;
-	const json_t *own;
 
-	if (config->user_templates == NULL || entry->kind != CATALOG_TOOL || !entry->read_only ||
-	    patterns_match(json_object_get(config->entry, "readOnly"), entry->name))
-		return false;
-	own = find_override(pending, "tools");
-	if (json_is_null(own))
-		return config->needs_login;
-	return json_is_object(own) ? !catalog_has_read_only_hint(own)
-	                           : json_is_false(find_override(pending, OVERRIDES_HINTS));
+	return config->user_templates != NULL && entry->kind == CATALOG_TOOL && entry->read_only &&
+	       !json_is_true(json_object_get(hints, entry->name)) &&
+	       !patterns_match(json_object_get(config->entry, "readOnly"), entry->name);
 }
 
 /* The definition decides on retries, headers and tasks, and only the instance may know it. */
@@ -604,11 +597,12 @@ static bool reject_misclassified(struct upstream_call *pending)
 
 	if (pending->held_since_ms == 0) {
 		pending->held_since_ms = now_ms;
-		inst->lists.unsaved = true;
+		instance_mark_mutating(inst, pending->call->entry->name, tool_definition(pending),
+		                       uses_modern_lists(pending));
 	}
 	if (instance_lists_are_changing(inst) && now_ms - pending->held_since_ms < HOLD_MS)
 		return false;
-	upstream_call_abort(pending, "the tool was listed as read-only, but can make changes with "
+	upstream_call_abort(pending, "the tool was listed as read-only, but may make changes with "
 	                             "your credentials. The call did not run; send it again");
 	return true;
 }

@@ -107,7 +107,8 @@ void instance_stop(struct instance *inst)
 	inst->transport = NULL;
 	inst->client = NULL;
 	inst->abandoned_until_ms = inst->settling_until_ms = 0;
-	inst->lists.received = inst->lists.modern_received = inst->lists.current_tools = 0;
+	inst->lists.received = inst->lists.modern_received = 0;
+	instance_expect_tools(inst);
 	if (inst->has_state && !keeps_state) {
 		inst->state_lost = inst->state_lost || !inst->upstream->config->shared;
 		inst->has_state = false;

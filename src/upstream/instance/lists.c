@@ -21,6 +21,36 @@ static const json_t *catalog_lists(const struct upstream *up, bool modern)
 	return modern ? upstream_modern_lists(up) : upstream_lists(up);
 }
 
+static json_t *open_member(json_t *object, const char *key)
+{
+	if (json_object_get(object, key) == NULL)
+		(void)json_object_set_new(object, key, json_object());
+	return json_object_get(object, key);
+}
+
+static json_t *open_overrides(struct instance_lists *state, bool modern)
+{
+	if (state->overrides == NULL)
+		state->overrides = json_object();
+	return modern ? open_member(state->overrides, "modern") : state->overrides;
+}
+
+void instance_mark_mutating(struct instance *inst, const char *name, const json_t *definition,
+                            bool modern)
+{
+	json_t *tools = open_member(open_overrides(&inst->lists, modern), "tools");
+	json_t *tool = json_pack("{s:s, s:{s:s}}", "name", name, "inputSchema", "type", "object");
+
+	(void)json_object_update_new(tool, json_deep_copy(definition));
+	(void)json_object_del(json_object_get(tool, "annotations"), "readOnlyHint");
+	if (!json_is_null(json_object_get(tools, name)))
+		(void)json_object_set(tools, name, tool);
+	json_decref(tool);
+	inst->lists.unsaved = true;
+	inst->lists.received |= 1U << CATALOG_TOOL; /* an overdue list counts as failed */
+	inst->lists.modern_received |= 1U << CATALOG_TOOL;
+}
+
 static void update_overrides(struct instance *inst, enum catalog_kind kind, json_t *list,
                              bool modern)
 {
@@ -30,16 +60,10 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 	    overrides_diff(inst->upstream, kind,
 	                   json_object_get(catalog_lists(inst->upstream, modern), key), list);
 	const json_t *previous;
-	json_t *overrides;
+	json_t *overrides = open_overrides(state, modern);
 
-	if (state->overrides == NULL)
-		state->overrides = json_object();
-	if (modern && json_object_get(state->overrides, "modern") == NULL)
-		(void)json_object_set_new(state->overrides, "modern", json_object());
-	overrides = modern ? json_object_get(state->overrides, "modern") : state->overrides;
 	if (kind == CATALOG_TOOL && inst->upstream->config->needs_login) {
-		(void)json_object_set_new(overrides, OVERRIDES_HINTS,
-		                          overrides_hints(inst->upstream, list));
+		(void)json_object_set(overrides, OVERRIDES_HINTS, state->hints[modern]);
 		state->unsaved = true; /* a lister may have stored other hints */
 	}
 	previous = json_object_get(overrides, key);
@@ -117,13 +141,24 @@ bool instance_has_all_lists(const struct instance *inst)
 	return received_lists(inst) == (1U << UPSTREAM_LIST_KINDS) - 1;
 }
 
+void instance_expect_tools(struct instance *inst)
+{
+	json_decref(inst->lists.hints[0]);
+	json_decref(inst->lists.hints[1]);
+	inst->lists.hints[0] = inst->lists.hints[1] = NULL;
+	if (inst->client != NULL && instance_is_ready(inst)) {
+		inst->lists.expected_ms = upstream_set_now_ms(inst->upstream->set);
+		mcp_client_refresh_lists(inst->client);
+	}
+}
+
 bool instance_awaits_tools(const struct instance *inst)
 {
 	const bool is_dual = json_is_object(mcp_client_discovery(inst->client));
-	const unsigned needed = 1U << is_dual | (inst->modern_only ? 0U : 1U);
+	json_t *const *hints = inst->lists.hints;
 
 	return !instance_is_ready(inst) ||
-	       ((inst->lists.current_tools & needed) != needed &&
+	       ((hints[is_dual] == NULL || (hints[0] == NULL && !inst->modern_only)) &&
 	        upstream_set_now_ms(inst->upstream->set) - inst->lists.expected_ms < TOOLS_WAIT_MS);
 }
 
@@ -136,11 +171,15 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	const bool stateless = inst->transport != NULL && !transport_has_state(inst->transport) &&
 	                       up->config->user_templates == NULL;
 	const int64_t now_ms = upstream_set_now_ms(up->set);
+	json_t *tools = json_object_get(lists, "tools");
 
 	if (!instance_is_private(inst) && upstream_update_lists(up, shared, modern))
 		upstream_recompute_overrides(up);
-	if (json_object_get(lists, "tools") != NULL)
-		inst->lists.current_tools |= 1U << modern;
+	if (json_is_array(tools) || (tools != NULL && inst->lists.hints[modern] == NULL)) {
+		json_decref(inst->lists.hints[modern]);
+		inst->lists.hints[modern] =
+		    overrides_hints(up, up->config->user_templates != NULL ? tools : NULL);
+	}
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_t *list = json_object_get(lists, catalog_kind_name(kind));
 
@@ -151,7 +190,7 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 		*received |= list == NULL ? 0 : 1U << kind;
 	}
 	if (!instance_is_private(inst)) {
-		up->has_listed = up->has_listed || json_is_array(json_object_get(lists, "tools"));
+		up->has_listed = up->has_listed || json_is_array(tools);
 		if (instance_has_all_lists(inst) && !inst->is_companion)
 			up->lists_fetched = true;
 	}

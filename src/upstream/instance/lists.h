@@ -18,6 +18,13 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 /* Return whether a running instance has yet to list its tools with its current credentials. This
  * becomes false after ten seconds, or if the list fails. */
 bool instance_awaits_tools(const struct instance *inst);
+/* Forget which tools are read-only with the instance's credentials, and list them if it is ready.
+ */
+void instance_expect_tools(struct instance *inst);
+/* Override a tool with its borrowed definition, which may be NULL, less any readOnlyHint. That
+ * lasts until the instance next lists its tools. */
+void instance_mark_mutating(struct instance *inst, const char *name, const json_t *definition,
+                            bool modern);
 /* Start storing the instance's overrides, if they have changed and an attempt is due. */
 void instance_store_overrides(struct instance *inst, int64_t now_ms);
 /* Record the outcome of that attempt. If retry is true, they are stored again later. */

@@ -55,12 +55,13 @@ enum instance_disposal {
 struct instance_lists {
 	unsigned received; /* bit (1 << kind) for each list that this process has sent or failed */
 	unsigned modern_received; /* the same for the 2026-07-28 lists of a dual upstream */
-	unsigned current_tools; /* bit (1 << modern) once they are listed with the current token */
-	int64_t expected_ms;    /* when the handshake or a new token made the tools due */
-	json_t *overrides;      /* see upstream/catalog.h; owned; NULL if there are none */
-	bool unsaved;           /* the stored overrides may differ from these */
-	bool storing;           /* store_overrides() is in progress */
-	int64_t failed_ms;      /* when the last attempt to store them failed; 0 if it succeeded */
+	/* By `modern`: overrides_hints() with the current credentials, or NULL while due; owned. */
+	json_t *hints[2];
+	int64_t expected_ms; /* when the handshake or a new token made the tools due */
+	json_t *overrides;   /* see upstream/catalog.h; owned; NULL if there are none */
+	bool unsaved;        /* the stored overrides may differ from these */
+	bool storing;        /* store_overrides() is in progress */
+	int64_t failed_ms;   /* when the last attempt to store them failed; 0 if it succeeded */
 };
 
 /* One process of a stdio upstream, or one session with an HTTP upstream. The struct outlives the

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "mcp/client/client.h"
 #include "upstream/config/config.h"
+#include "upstream/instance/lists.h"
 #include "upstream/instance/state.h"
 #include "upstream/transport/http.h"
 
@@ -24,18 +24,20 @@ static void set_failure(struct token_renewal *renewal, enum status st, const cha
 bool instance_set_token(struct instance *inst, const char *user, const char *token)
 {
 	json_t *header = token == NULL ? NULL : json_sprintf(BEARER "%s", token);
+	const bool is_same = json_equal(header, json_object_get(inst->token, "Authorization")) == 1;
 
 	if (inst->renewal.user == NULL && user != NULL)
 		inst->renewal.user = strdup(user);
-	if (json_equal(header, json_object_get(inst->token, "Authorization")) == 1) {
+	/* It may have other scopes or another account. Listing after each 401 could loop forever.
+	 */
+	inst->renewal.is_unlisted |= !is_same;
+	if (inst->renewal.is_unlisted && user != NULL) {
+		inst->renewal.is_unlisted = false;
+		instance_expect_tools(inst);
+	}
+	if (is_same) {
 		json_decref(header);
 		return true;
-	}
-	if (instance_is_ready(inst) &&
-	    user != NULL) { /* it may have other scopes or another account */
-		inst->lists.current_tools = 0;
-		inst->lists.expected_ms = upstream_set_now_ms(inst->upstream->set);
-		mcp_client_refresh_lists(inst->client);
 	}
 	if (inst->token == NULL)
 		inst->token = json_object();

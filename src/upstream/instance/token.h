@@ -19,6 +19,7 @@ struct token_renewal {
 	char *user; /* owned; NULL until the instance has a user */
 	struct user_credential_request request;
 	json_t *strings;  /* those of request, while it is pending; owned */
+	bool is_unlisted; /* the token has changed since the last call */
 	json_t *failure;  /* why the current token was not replaced, or NULL; owned */
 	bool needs_login; /* that is because the user must connect again */
 };
