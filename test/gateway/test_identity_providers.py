@@ -121,6 +121,16 @@ def test_new_login_revives_no_revoked_one(lab):
     assert stolen.try_refresh().status == 400 and stolen.statuses() == {401}
 
 
+@pytest.mark.parametrize("status, body", [(400, None), (400, {"error": "access_denied"}), (401, {"error": "invalid_grant"})])
+def test_new_login_revives_no_rejected_one(lab, monkeypatch, status, body):
+    """providers also report a revocation in ways that do not delete the login"""
+    stolen = Client(lab, "mugged").redeem()
+    revoked = lab.provider.grants[-1]
+    intercept(monkeypatch, "/token", lambda form: lab.provider.refresh_tokens.get(form.get("refresh_token")) is revoked and (status, body))
+    Client(lab, "mugged").redeem()
+    assert stolen.try_refresh().status == 400
+
+
 def test_slow_provider(lab, monkeypatch):
     """a rotated token is awaited beyond the first claim, while the client retries on every node"""
     client, released = Client(lab, "slow").redeem(), threading.Event()

@@ -216,7 +216,7 @@ static void on_rechecked(void *arg, const struct recheck_result *result)
 	struct buf sealed;
 
 	call->recheck = NULL;
-	if (result->st == ST_INVALID && recheck_newest_login(call))
+	if (result->may_be_replaced && recheck_newest_login(call))
 		return;
 	if (call->partner != NULL)
 		deliver_verdict(call->partner, &verdict);

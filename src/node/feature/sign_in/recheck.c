@@ -27,8 +27,9 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 	                                       .groups = user->groups};
 	json_t *encoded = user_identity_encode(&identity);
 	char *text = json_dumps(encoded, JSON_COMPACT);
-	struct recheck_result result = {ST_REFUSED, call->exchange.reason, text,
-	                                call->exchange.refresh_token};
+	struct recheck_result result = {
+	    ST_REFUSED, call->exchange.reason, text, call->exchange.refresh_token,
+	    outcome == OIDC_REJECTED && strcmp(call->exchange.error.code, "invalid_request") == 0};
 
 	idp_monitor_record(call, outcome);
 	if (outcome != OIDC_VERIFIED) {

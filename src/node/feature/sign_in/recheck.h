@@ -23,6 +23,7 @@ struct recheck_result {
 	const char *reason;   /* unless allowed; has no secrets and is a valid error_description */
 	const char *identity; /* if allowed, user_identity_encode() with current groups, as text */
 	const char *refresh_token; /* replaces the one that was used, or NULL to keep that */
+	bool may_be_replaced; /* it was rejected as Dex rejects all but a user's newest token */
 };
 
 typedef void (*recheck_cb)(void *arg, const struct recheck_result *result);
