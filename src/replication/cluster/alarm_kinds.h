@@ -64,6 +64,12 @@
 	X(RULES_INVALID, "rules_invalid", "invalid access rules")                     \
 	/* Another node enforces different access rules. */                           \
 	X(RULES_DIFFER, "rules_differ", "access rules differ between nodes")          \
+	/* This node has no usable access rules, and denies everything. */            \
+	X(ACCESS_DENIED, "access_denied", "all access is denied")                     \
+	/* This node is unready, because it has a fault that a peer lacks. */         \
+	X(HELD_BACK, "held_back", "held back")                                        \
+	/* A setting that must match has another value on some member. */             \
+	X(SETTINGS_DIFFER, "settings_differ", "settings differ between nodes")        \
 	/* Writes to the data directory do not complete. */                           \
 	X(DISK_HANGS, "disk_hangs", "disk hangs")                                     \
 	/* The audit log cannot be written. */                                        \
