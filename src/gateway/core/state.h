@@ -24,6 +24,9 @@ struct listeners;
 struct placement_table;
 struct provider;
 struct quota_table;
+struct revision_changes;
+struct revision_files;
+struct revision_store;
 struct telemetry;
 struct transport;
 struct upstream_config_watch;
@@ -81,6 +84,9 @@ struct gateway {
 	struct upstream_config_watch *upstream_config;
 	struct admin_tools *admin_tools;         /* NULL if disabled */
 	struct erlang_registry *erlang_registry; /* NULL if disabled */
+	struct revision_store *revisions;
+	struct revision_changes *revision_changes;
+	struct revision_files *revision_files;
 	struct call_table *calls;
 	struct transport *transport;
 	struct listeners *listeners;

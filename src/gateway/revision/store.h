@@ -1,0 +1,104 @@
+/* The cluster's configuration: numbered revisions of the servers and the rules, in a replicated
+ * table. See doc/internals/decisions/0025-configuration-revisions.md. HTTP thread only.
+ *
+ * A node puts a revision in force when its mirror of the table changes, which is before it receives
+ * any reply that reflects later state. Whatever is decided after a confirmed read therefore follows
+ * every revision that was committed before that read began. */
+#ifndef GATEWAY_REVISION_STORE_H
+#define GATEWAY_REVISION_STORE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "lib/base/status.h"
+
+struct gateway;
+struct revision_store;
+
+/* A part is a JSON document as parsed from its file, or JSON null if there is no such file. */
+enum revision_part { REVISION_SERVERS, REVISION_RULES, REVISION_PARTS };
+
+enum {
+	REVISION_HISTORY_MAX = 20,   /* revisions that are kept; fewer if they are large */
+	REVISION_PART_MAX = 1 << 20, /* bytes of a part as compact JSON */
+};
+
+/* Identifies a revision. All zeros if the cluster has none. */
+struct revision {
+	uint64_t number;
+	uint64_t changed[REVISION_PARTS]; /* the revision that last replaced each part */
+};
+
+/* A revision to commit. Everything is copied. */
+struct revision_proposal {
+	uint64_t base; /* commit only if this is the current number */
+	/* NULL keeps a part, even an unreadable one. In the first revision, it means JSON null. A
+	 * part that equals the current one is also kept. */
+	const json_t *parts[REVISION_PARTS];
+	const char *author; /* for the history, which shortens both; may be NULL */
+	const char *via;
+};
+
+/* Receives the outcome of an operation exactly once, possibly before the function that started it
+ * returns, and with ST_CLOSED or ST_UNKNOWN from revision_store_close(). number is the revision that
+ * a commit has created, and otherwise the current one. */
+typedef void (*revision_done_cb)(void *arg, enum status st, uint64_t number);
+
+/* Return whether all members run a release that has revisions. Always false for `erlmcp serve`. */
+bool revision_is_supported(const struct gateway *gw);
+
+/* Return whether this node has made a confirmed read since it started or was last fenced. Until
+ * then, revision_current() may be arbitrarily old, and the node starts no upstreams. */
+bool revision_is_confirmed(const struct gateway *gw);
+
+/* Return the latest revision that this node knows. While its number is 0, and only then, the node's
+ * own files may be put in force. */
+struct revision revision_current(const struct gateway *gw);
+
+/* Store a new reference to a part of a recent revision in *ret. Returns ST_OK, ST_NOT_FOUND if the
+ * history lacks that revision, ST_UNSUPPORTED if this node lacks the secrets key, ST_MALFORMED or
+ * ST_NOMEM. */
+CHECKED enum status revision_read(const struct gateway *gw, uint64_t number,
+                                  enum revision_part part, json_t **ret);
+
+/* Return a new array of the recent revisions, newest first, or NULL if out of memory. Each is an
+ * object with "number", "time_ms", "author", "via", and "servers" and "rules", which are the
+ * numbers in struct revision's changed. */
+json_t *revision_history(const struct gateway *gw);
+
+/* Make a confirmed read. With ST_OK, every revision committed before this call is in force here. */
+void revision_confirm(struct gateway *gw, revision_done_cb done, void *arg);
+
+/* Commit a revision, without validating it. done receives:
+ *
+ *   ST_OK           it is committed, and in force on this node.
+ *   ST_REFUSED      the current revision is not proposal->base.
+ *   ST_UNSUPPORTED  revision_is_supported() is false, or the servers must be encrypted and this
+ *                   node has no usable secrets key.
+ *   ST_INVALID      a part exceeds REVISION_PART_MAX.
+ *   ST_UNKNOWN      the quorum was lost, and it may or may not take effect.
+ *
+ * Any other status, such as ST_FENCED, means that nothing has changed. */
+void revision_commit(struct gateway *gw, const struct revision_proposal *proposal,
+                     revision_done_cb done, void *arg);
+
+/* Return whether revision_commit() would encrypt the servers. */
+bool revision_seals_servers(const struct gateway *gw);
+
+/* Return why this node cannot load a part of the current revision and therefore refuses all of that
+ * part, or NULL. The text is valid until the current callback returns. */
+const char *revision_load_error(const struct gateway *gw);
+
+/* Set gw->revisions and start mirroring the table. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status revision_store_open(struct gateway *gw);
+/* Confirm the revision, retry a failed load, follow the secrets key and delete unused rows. Call on
+ * every gateway tick. */
+void revision_store_tick(struct gateway *gw);
+/* End the operations in progress. */
+void revision_store_close(struct gateway *gw);
+/* Free gw->revisions after the HTTP thread has ended. Accepts NULL. */
+void revision_store_free(struct revision_store *store);
+
+#endif
