@@ -1,0 +1,83 @@
+/* Changing the configuration: the one pipeline for commands, rollbacks and file edits.
+ *
+ * The node that receives a change coordinates it. It confirms the current revision, has every
+ * reachable member check the documents and start new or changed upstreams on trial, commits by
+ * compare-and-set and writes the audit record. There is no lock: of concurrent changes, the first
+ * to commit wins. A member ends a trial whose coordinator is gone. HTTP thread only. */
+#ifndef GATEWAY_REVISION_CHANGE_H
+#define GATEWAY_REVISION_CHANGE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "gateway/revision/store.h"
+#include "lib/base/cursor.h"
+#include "lib/base/status.h"
+
+struct gateway;
+
+enum {
+	REVISION_CHANGE_MESSAGE = 'T',   /* first byte of this module's peer messages */
+	REVISION_CHANGE_TIMEOUT_S = 900, /* the longest that a change waits for its trials */
+};
+
+/* A request to change the configuration. */
+struct revision_change {
+	/* The new documents; JSON null means no such file. NULL keeps the current one, which before
+	 * the first revision is what this node serves. */
+	json_t *parts[REVISION_PARTS];
+	/* Take the parts from the revision `target` instead, or from the previous one if it is 0. */
+	bool rollback;
+	uint64_t target;
+	bool force;   /* check only the syntax, and only on this node */
+	bool dry_run; /* check and describe the change, but neither commit nor audit it */
+	/* The change comes from a file, not from a command. Each given part must then not have
+	 * changed since the revision expected[part], where 0 requires that there is no revision, and
+	 * literal secrets need a secrets key. */
+	bool from_file;
+	uint64_t expected[REVISION_PARTS];
+	const char *author; /* the operator; may be NULL */
+	const char *via;    /* how it reached the node, as in struct admin_change */
+};
+
+/* How a change has ended. Only CHANGE_APPLIED and CHANGE_UNKNOWN can have changed anything. */
+enum revision_change_outcome {
+	CHANGE_APPLIED,     /* committed, or a dry run has passed */
+	CHANGE_IDENTICAL,   /* the current revision already has these contents */
+	CHANGE_REJECTED,    /* a check or trial failed */
+	CHANGE_CONFLICT,    /* another change came first */
+	CHANGE_UNAVAILABLE, /* there is no quorum, or this node is busy or stopping: try again */
+	CHANGE_UNSUPPORTED, /* the cluster's state version has no revisions */
+	CHANGE_UNKNOWN,     /* it may have been committed, or may still be */
+};
+
+/* The result of a change. Its pointers are valid only during the callback. */
+struct revision_change_result {
+	enum revision_change_outcome outcome;
+	uint64_t number;       /* the new revision, or else the one that the change was based on */
+	const char *error;     /* the node, the cause and the fix; "" on success */
+	const char *report;    /* lines with warnings and, for a dry run, the differences */
+	const json_t *checked; /* array with the names of the nodes that have accepted it */
+};
+
+/* Receives the result of revision_change_start(). */
+typedef void (*revision_change_cb)(void *arg, const struct revision_change_result *result);
+
+/* Start a change. Copies the request and references its parts, which must not be modified. Returns
+ * ST_NOMEM, or ST_OK and calls done exactly once: never before it returns, and at the latest from
+ * revision_changes_close(). */
+CHECKED enum status revision_change_start(struct gateway *gw, const struct revision_change *request,
+                                          revision_change_cb done, void *arg);
+
+/* Set gw->revision_changes. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status revision_changes_open(struct gateway *gw);
+/* Advance the changes and trials. Called on every gateway tick. */
+void revision_changes_tick(struct gateway *gw);
+/* Handle a REVISION_CHANGE_MESSAGE from a node process. A malformed one is ignored. */
+void revision_changes_on_message(struct gateway *gw, uint64_t from, struct bytes_view message);
+/* End all changes and trials, before the upstreams are closed. free() releases the rest. */
+void revision_changes_close(struct gateway *gw);
+
+#endif
