@@ -24,6 +24,9 @@ struct gateway_config {
 	struct exec_provider *commands; /* tools backed by commands, or NULL */
 	struct upstream_set *upstreams; /* upstream MCP servers, or NULL */
 	const char *rules_file;         /* path of the access rules; NULL or "" for none */
+	const char *servers_file;       /* path of the upstream definitions; likewise */
+	const char *data_dir;           /* for gateway/revision/files.h; NULL without revisions */
+	bool files_seed_only;           /* ignore edits of both files once a revision exists */
 	struct resource_server *oauth;  /* verifies OAuth access tokens, or NULL */
 	const char *account_url;        /* external base URL if sign-in is on, or NULL */
 	bool oauth_shares_names; /* access tokens have the issuer and user claim of sign-in */

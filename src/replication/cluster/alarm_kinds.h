@@ -70,6 +70,8 @@
 	X(HELD_BACK, "held_back", "held back")                                        \
 	/* A setting that must match has another value on some member. */             \
 	X(SETTINGS_DIFFER, "settings_differ", "settings differ between nodes")        \
+	/* An edit of this node's servers or rules file was refused or failed. */     \
+	X(EDIT_NOT_APPLIED, "edit_not_applied", "file edit not applied")              \
 	/* Writes to the data directory do not complete. */                           \
 	X(DISK_HANGS, "disk_hangs", "disk hangs")                                     \
 	/* The audit log cannot be written. */                                        \

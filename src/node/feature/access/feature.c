@@ -12,6 +12,7 @@
 
 struct access_settings {
 	char rules_file[CONFIG_PATH_MAX]; /* access rules, or "" */
+	bool files_seed_only;
 };
 
 #define FIELD(name) offsetof(struct access_settings, name)
@@ -21,6 +22,9 @@ static const struct config_key keys[] = {
 	{ .name = "mcp_rules_file", .type = CONFIG_STRING, .offset = FIELD(rules_file),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_RULES_FILE",
 	  .help = "File of access rules that grant users, groups and scopes the use of upstreams, tools, prompts and resources, and the operator role (doc/guides/access-control.md). Everything else is denied. Must be the same on all members, and is reloaded when it changes. If it is missing or invalid at startup, the node denies everything and raises an alarm. Default: none, which lets every accepted client use all upstreams." },
+	{ .name = "mcp_files_seed_only", .type = CONFIG_BOOL, .offset = FIELD(files_seed_only),
+	  .default_value = "false", .env = "ERLMCP_MCP_FILES_SEED_ONLY",
+	  .help = "If true, mcp_servers_file and mcp_rules_file only seed the cluster's first revision, and later edits are ignored. The Helm chart sets it." },
 	{0},
 };
 /* clang-format on */
@@ -86,6 +90,7 @@ static enum status start_access(struct feature_context *self)
 	const struct access_settings *settings = self->settings;
 
 	self->host->gateway_config.rules_file = settings->rules_file;
+	self->host->gateway_config.files_seed_only = settings->files_seed_only;
 	return ST_OK;
 }
 
