@@ -30,8 +30,14 @@ void report_encode(const struct member_report *r, struct buf *b)
 		buf_text16(b, r->alarms[i].text);
 		buf_u64(b, r->alarms[i].age_ms);
 	}
-	if (r->awaits_upstreams)
-		buf_u8(b, 1);
+	if (r->awaits_upstreams || r->n_settings > 0)
+		buf_u8(b, r->awaits_upstreams);
+	if (r->n_settings == 0)
+		return;
+	buf_u32(b, r->working);
+	buf_u8(b, r->n_settings);
+	for (size_t i = 0; i < r->n_settings; i++)
+		buf_u32(b, r->settings[i]);
 }
 
 static enum status decode_alarm(struct cursor *c, struct report_alarm *ret)
@@ -46,6 +52,8 @@ static enum status decode_alarm(struct cursor *c, struct report_alarm *ret)
 static enum status decode_body(struct cursor *c, struct member_report *r)
 {
 	uint64_t *fields[REPORT_INT_FIELDS];
+	uint32_t working;
+	uint8_t n_settings;
 	uint8_t flag;
 
 	list_int_fields(r, fields);
@@ -60,6 +68,12 @@ static enum status decode_body(struct cursor *c, struct member_report *r)
 			return ST_MALFORMED;
 	}
 	r->awaits_upstreams = cursor_u8(c, &flag) == ST_OK && flag == 1;
+	if (cursor_u32(c, &working) != ST_OK || cursor_u8(c, &n_settings) != ST_OK)
+		return ST_OK;
+	while (r->n_settings < n_settings && r->n_settings < REPORT_SETTINGS_MAX &&
+	       cursor_u32(c, &r->settings[r->n_settings]) == ST_OK)
+		r->n_settings++;
+	r->working = r->n_settings > 0 ? working : 0;
 	return ST_OK;
 }
 

@@ -7,7 +7,9 @@
  *   client connections, free and total bytes of the data disk, duration of the last stall in ms,
  *   ms since it ended, stopping, draining, alarm count n;
  *   min(n, 8) * {text16 label, text16 message, u64 ms since raised};
- *   then u8 1 if the member awaits its upstreams, and otherwise nothing
+ *   u8 1 if the member is held back, u32 working capabilities, u8 m, m * u32 setting digest
+ *
+ * Release 0.4.0 sends at most the first byte of that last line.
  *
  * Later releases may append fields, which older releases ignore. */
 #ifndef REPLICATION_REPLICA_REPORT_H
@@ -25,7 +27,8 @@ enum {
 	REPORT_SOFTWARE_MAX = 32,   /* size of the software version string */
 	REPORT_ALARMS_MAX = 8,      /* alarms included in full; any others are only counted */
 	REPORT_ALARM_NAME_MAX = 40, /* size of an alarm's name, as used in metric labels */
-	REPORT_BYTES_MAX = 16384    /* upper bound on the size of an encoded report */
+	REPORT_SETTINGS_MAX = 64,
+	REPORT_BYTES_MAX = 16384 /* upper bound on the size of an encoded report */
 };
 
 /* Value of a numeric field of struct member_report that the sender could not determine. */
@@ -54,7 +57,10 @@ struct member_report {
 	uint64_t paused_ago_ms; /* time since the last stall ended */
 	uint64_t n_alarms;      /* number of active alarms; may exceed REPORT_ALARMS_MAX */
 	struct report_alarm alarms[REPORT_ALARMS_MAX];
-	bool awaits_upstreams; /* it is not ready until an upstream has started (node/rollout.h) */
+	bool awaits_upstreams; /* it is held back, by an upstream or otherwise (node/rollout.h) */
+	uint32_t working;      /* a bit for each enum capability that works on it */
+	uint8_t n_settings;    /* 0 from release 0.4.0, which does not report `working` either */
+	uint32_t settings[REPORT_SETTINGS_MAX]; /* digests; see node/settings_watch.h */
 };
 
 /* Return the number of valid entries in r->alarms. */
