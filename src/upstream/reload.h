@@ -29,6 +29,22 @@ void upstream_set_mark_unloaded(struct upstream_set *set, const char *cause);
  * or an entry is invalid, log a warning and keep its current configuration. */
 void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms);
 
+/* Put a borrowed document (upstream/document.h) in force in a started set. Relative paths start at
+ * the node's own file. Calls in flight finish. Returns ST_OK, even if some entries are skipped, or
+ * the error that upstream_set_find_config_error() then describes.
+ *
+ * Unless committed is set, an invalid entry or document leaves its predecessor in force. If it is
+ * set, such an entry is not served. A committed document that is invalid, or NULL because it cannot
+ * be read, withdraws all upstreams and leaves the set unloaded. */
+enum status upstream_set_apply(struct upstream_set *set, json_t *document, bool committed);
+/* Report why the node's own file cannot be read, until the next upstream_set_apply(). */
+void upstream_set_report_file_error(struct upstream_set *set, const char *cause);
+/* Return the document that was last loaded or applied, borrowed, or NULL if there is none. */
+json_t *upstream_set_document(const struct upstream_set *set);
+/* While held is true, install no package and start no process or HTTP session; a call that needs
+ * one fails without running. Trials are not held. */
+void upstream_set_hold(struct upstream_set *set, bool held);
+
 /* Return true if the file has not been usable since upstream_set_open_unloaded(). */
 bool upstream_set_is_unloaded(const struct upstream_set *set);
 

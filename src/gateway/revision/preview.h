@@ -1,0 +1,22 @@
+/* Describes what a change of the configuration would do, for `erlmcp-admin apply --dry-run`. HTTP
+ * thread only. */
+#ifndef GATEWAY_REVISION_PREVIEW_H
+#define GATEWAY_REVISION_PREVIEW_H
+
+#include <jansson.h>
+
+struct buf;
+struct gateway;
+struct upstream_trial;
+
+/* Append lines to ret that compare a proposal with what this node serves: the servers that are
+ * added, removed and restarted, the tools that callers gain and lose, the rules that match nothing,
+ * and the stored tokens and connections that would stop working.
+ *
+ * trial is this node's open trial of the proposed servers, or NULL if they stay. If it has not
+ * finished, the tools that are known now are assumed. rules is the borrowed, valid proposal, JSON
+ * null for no rules, or NULL if they stay. */
+void revision_preview(struct gateway *gw, const struct upstream_trial *trial, json_t *rules,
+                      struct buf *ret);
+
+#endif

@@ -1,0 +1,29 @@
+/* Questions about a servers document: the parsed contents of a servers file, with its variables
+ * unexpanded, or JSON null for no file. Documents are borrowed. Nothing is started or logged. */
+#ifndef UPSTREAM_DOCUMENT_H
+#define UPSTREAM_DOCUMENT_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "lib/base/status.h"
+#include "upstream/core/options.h"
+
+/* Check the syntax of the document, its entries and its tool sets. Missing variables and files are
+ * not errors. Returns ST_OK, or ST_INVALID or ST_NOMEM with a message in reason. */
+CHECKED enum status upstream_document_check(json_t *document, char reason[UPSTREAM_REASON_MAX]);
+
+/* Return the name, borrowed, of the first entry that has a literal value in "env", "headers",
+ * "oauth" or "discovery", even if it is disabled. Returns NULL if there is none. */
+const char *upstream_document_find_literal(json_t *document);
+
+/* Return whether two documents are equal and list their upstreams in the same order, which resolves
+ * conflicts. Returns false if either is NULL. */
+bool upstream_document_equal(json_t *one, json_t *other);
+
+/* Return whether the entry with this name is the same in two documents, or absent from both. Either
+ * may be NULL. */
+bool upstream_document_same_entry(const json_t *one, const json_t *other, const char *name);
+
+#endif

@@ -1,0 +1,36 @@
+/* Tests a servers document on this node before it is committed. HTTP thread only.
+ *
+ * A trial resolves the document's variables and files, and installs and starts its new and changed
+ * upstreams beside those in service, until they have listed their tools. One that needs a user's
+ * credential or may run only once is installed, but not started. So is an optional one, which only
+ * an invalid entry can fail. Unchanged upstreams are not tested. A trial serves and publishes
+ * nothing, and does not appear in statistics. */
+#ifndef UPSTREAM_TRIAL_H
+#define UPSTREAM_TRIAL_H
+
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "lib/base/status.h"
+#include "upstream/core/options.h"
+
+struct upstream_set;
+struct upstream_trial;
+
+/* A trial fails if it takes longer than this, including its installations. */
+enum { UPSTREAM_TRIAL_TIMEOUT_MS = 180000 };
+
+/* Start a trial of a borrowed document, as in upstream_set_apply(), on a started set. Several can
+ * run at once. Returns NULL if out of memory. */
+struct upstream_trial *upstream_trial_start(struct upstream_set *set, json_t *document);
+/* Return ST_AGAIN while the trial runs, ST_OK if it has passed, or ST_INVALID with the upstream and
+ * the cause in reason, which contains no secrets. upstream_set_tick() advances it. */
+CHECKED enum status upstream_trial_poll(const struct upstream_trial *trial,
+                                        char reason[UPSTREAM_REASON_MAX]);
+/* Stop the trial's processes and give it up, at any time before upstream_set_free(). While it is
+ * open and for a minute afterward, upstream_set_apply() reuses its installations and lists. Accepts
+ * NULL. */
+void upstream_trial_close(struct upstream_trial *trial);
+
+#endif
