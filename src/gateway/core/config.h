@@ -7,16 +7,19 @@
 #include <stdint.h>
 
 #include "gateway/limits/quota.h"
+#include "lib/base/status.h"
 #include "upstream/core/user_credential.h"
 
 struct catalog;
 struct exec_provider;
+struct gateway;
 struct keyring;
 struct resource_server;
 struct resource_server_settings;
 struct sealing_keys;
 struct trace_config;
 struct upstream_set;
+struct user_identity;
 
 /* Gateway configuration. All pointers are borrowed and must outlive the gateway. */
 struct gateway_config {
@@ -58,6 +61,9 @@ struct gateway_config {
 	const struct resource_server_settings *protected_resource;
 	const struct keyring *(*keyring)(void); /* secrets_keyring(), or NULL without a key file */
 	struct sealing_keys (*sealing_keys)(void); /* NULL if nothing is ever sealed */
+	/* idp_admit(), or NULL without an identity provider. */
+	enum status (*admit)(const struct gateway *gw, const struct user_identity *identity,
+	                     const char *email, const char **ret_reason);
 	/* By kind; NULL if its feature is off. */
 	const struct user_credential_source *user_credentials[USER_CREDENTIAL_KINDS];
 };
