@@ -241,7 +241,7 @@ static uint64_t on_status_fallback(void *arg, uint32_t page, int64_t stall_us, s
 	return render_health(&v, page, ret);
 }
 
-/* Load the upstream definitions from the servers file, if one is configured. */
+/* Load the upstream definitions from the servers file. Without one, a revision can add some. */
 static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX])
 {
 	const struct upstream_set_ops ops = {.arg = n, .log = log_upstream_message};
@@ -249,6 +249,7 @@ static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX
 	struct upstream_set_options options = {
 	    .local = c->local,
 	    .temporary = c->local && c->quorum_size == 1,
+	    .optional = c->upstreams_optional,
 	    .default_state = c->default_state,
 	    .idle_timeout_ms = c->upstream_idle_timeout_ms,
 	    .log_lines_max = c->upstream_log_lines_max,
@@ -259,7 +260,7 @@ static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX
 	enum status st = ST_NOMEM;
 	bool ready;
 
-	if (c->mcp_servers_file[0] == '\0')
+	if (c->mcp_servers_file[0] == '\0' && c->local)
 		return ST_OK;
 	ready = sandbox_options_init(c, &options.sandbox);
 	options.sandbox.cluster_fd = sandbox_cluster_open(n);

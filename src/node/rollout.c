@@ -2,24 +2,14 @@
 
 #include <string.h>
 
-static bool is_listed(const char *list, const char *name)
-{
-	for (const char *at = list; *at != '\0'; at += strspn(at, ", ")) {
-		const size_t len = strcspn(at, ", ");
-
-		if ((len == 1 && *at == '*') || (len == strlen(name) && memcmp(at, name, len) == 0))
-			return true;
-		at += len;
-	}
-	return false;
-}
+#include "upstream/core/options.h"
 
 json_t *rollout_select(const struct upstream_stats *upstreams, size_t n, const char *optional)
 {
 	json_t *names = json_object();
 
 	for (size_t i = 0; i < n; i++) {
-		if (!is_listed(optional, upstreams[i].name))
+		if (!upstream_is_listed(optional, upstreams[i].name))
 			(void)json_object_set_new_nocheck(names, upstreams[i].name, json_true());
 	}
 	return names;

@@ -28,6 +28,7 @@ struct upstream_set *upstream_check_open(const char *path,
 	json_incref(options->sandbox.protected_paths);
 	set->ops = *ops;
 	queue_init(&set->upstreams);
+	queue_init(&set->trials);
 	set->file = upstream_file_new(set, path);
 	if (set->file != NULL && upstream_file_load(set->file, reason) == ST_OK)
 		return set;

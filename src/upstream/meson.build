@@ -13,7 +13,7 @@ upstream_src = files('catalog.c', 'check.c', 'forward_headers.c', 'provider.c', 
   'instance/state.c', 'instance/subscriptions.c', 'process/confinement.c', 'process/pool.c', 'process/quotas.c',
   'package/command.c', 'package/contents.c', 'package/package.c', 'package/recipe.c',
   'package/store.c', 'catalog/tool_set_status.c', 'config/tool_sets.c',
-  'login.c', 'instance/login.c', 'instance/token.c',
+  'document.c', 'trial.c', 'config/literals.c', 'login.c', 'instance/login.c', 'instance/token.c',
   'auth/client_certificate.c', 'process/container.c',
   'config/registries.c', 'diagnostics/advice.c',
   'config/grants.c', 'process/disk_quota.c', 'transport/http.c', 'transport/stdio.c')

@@ -15,10 +15,12 @@
 #include "upstream/config/mask.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/core/state.h"
+#include "upstream/document.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/package/package.h"
 #include "upstream/process/confinement.h"
 #include "upstream/provider.h"
+#include "upstream/provider/jsonc.h"
 
 enum { POLL_INTERVAL_MS = 1000 /* interval between checks of the file */ };
 
@@ -127,7 +129,7 @@ static void record_definitions(struct upstream_reload *reload, const struct upst
 
 		if (st == ST_INVALID && reload->entry_error[0] == '\0')
 			(void)snprintf(reload->entry_error, sizeof reload->entry_error,
-			               "%.256s: %.64s: %.512s", parsed->path, name,
+			               "%.256s: %.64s: %.512s", parsed->label, name,
 			               skipped_reason(skip));
 		if (strcmp(name, UPSTREAM_RESERVED_NAME) == 0)
 			continue;
@@ -140,8 +142,8 @@ static void record_definitions(struct upstream_reload *reload, const struct upst
 	json_object_foreach (parsed->invalid_tool_sets, name, entry) {
 		if (reload->entry_error[0] == '\0')
 			(void)snprintf(reload->entry_error, sizeof reload->entry_error,
-			               "%.256s: tool set %.64s is not served: %.512s", parsed->path,
-			               name, json_string_value(entry));
+			               "%.256s: tool set %.64s is not served: %.512s",
+			               parsed->label, name, json_string_value(entry));
 	}
 	if (json_object_size(parsed->tool_sets) > 0) /* no upstream has this name */
 		(void)json_object_set(definitions, UPSTREAM_RESERVED_NAME, parsed->tool_sets);
@@ -181,6 +183,14 @@ static enum status create_upstreams(struct upstream_set *set, struct upstream_fi
 	return ST_OK;
 }
 
+enum status upstream_set_parse(struct upstream_set *set, struct upstream_file *file,
+                               struct queue *upstreams, char reason[UPSTREAM_REASON_MAX])
+{
+	const enum status st = parse_file(set, file, reason);
+
+	return st == ST_OK ? create_upstreams(set, file, upstreams) : st;
+}
+
 enum status upstream_set_load(struct upstream_set *set, char reason[UPSTREAM_REASON_MAX])
 {
 	enum status st = upstream_file_load(set->file, reason);
@@ -201,7 +211,7 @@ enum status upstream_set_load(struct upstream_set *set, char reason[UPSTREAM_REA
 
 static void report_change(const struct upstream *up, const char *action)
 {
-	if (up->set->ops.on_config_changed != NULL)
+	if (up->set->ops.on_config_changed != NULL && !up->set->held)
 		up->set->ops.on_config_changed(up->set->ops.arg, action, up->config->name);
 }
 
@@ -280,18 +290,44 @@ static struct upstream *find_by_name_and_scope(const struct queue *upstreams,
 	return NULL;
 }
 
-/* An upstream whose entry has become invalid keeps running as before, which grants nothing new. */
+/* An upstream whose entry has become invalid keeps running as before, which grants nothing new.
+ * A committed entry must not be replaced by another, but may have lost a file since it was read. */
 static bool keep_despite_error(const struct upstream *up, struct upstream_file *parsed)
 {
 	const json_t *skip = json_object_get(parsed->skipped, up->config->name);
 
-	if (skip == NULL || skipped_status(skip) != ST_INVALID)
+	if (skipped_status(skip) != (up->set->committed ? ST_NOT_FOUND : ST_INVALID) ||
+	    (up->set->committed &&
+	     json_equal(up->config->entry, json_object_get(upstream_config_entries(parsed->json),
+	                                                   up->config->name)) != 1))
 		return false;
 	upstream_log(up->config, UPSTREAM_LOG_WARNING,
 	             "configuration reload failed: %s. Keeping the previous entry",
 	             skipped_reason(skip));
 	(void)json_object_del(parsed->skipped, up->config->name);
 	return true;
+}
+
+/* Give a new or changed upstream the lists that the latest trial of its settings has fetched. */
+static void reuse_trial(struct upstream *up)
+{
+	const struct queue *trials = &up->set->trials;
+
+	for (struct queue *pos = trials->prev; pos != trials; pos = pos->prev) {
+		const struct upstream *tested = find_by_name(
+		    &CONTAINER_OF(pos, struct upstream_set, link)->upstreams, up->config->name);
+		json_t *lists;
+
+		if (tested == NULL || !tested->has_listed ||
+		    !upstream_config_runs_alike(tested->config, up->config))
+			continue;
+		up->sessionless = tested->sessionless;
+		up->has_started = true;
+		lists = json_deep_copy(upstream_lists(tested));
+		(void)upstream_update_lists(up, lists, false);
+		json_decref(lists);
+		return;
+	}
 }
 
 static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
@@ -319,16 +355,25 @@ static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
 		}
 		if (old == NULL) {
 			report_change(up, "add_upstream");
-			up->added_later = was_serving;
+			up->added_later = was_serving && !set->held;
 			queue_push(&set->upstreams, front);
+			package_configure(up->package);
 			upstream_rebuild_catalog(up);
-		} else if (old->removed || json_equal(old->config->entry, up->config->entry) != 1 ||
-		           strcmp(old->config->prefix, up->config->prefix) != 0) {
+			reuse_trial(up);
+		} else if (old->removed || !upstream_config_runs_alike(old->config, up->config)) {
 			upstream_log(old->config, UPSTREAM_LOG_NOTICE,
 			             "configuration changed; restarting");
 			report_change(old, old->removed ? "add_upstream" : "change_upstream");
 			reconfigure_upstream(old, up);
+			reuse_trial(old);
 		} else {
+			if (json_equal(old->config->entry, up->config->entry) != 1) {
+				report_change(old, "change_upstream");
+				SWAP(old->config->entry, up->config->entry);
+				(void)json_object_set(
+				    old->config->wanted_secrets, "fields",
+				    json_object_get(up->config->wanted_secrets, "fields"));
+			}
 			upstream_free(up);
 		}
 	}
@@ -387,7 +432,7 @@ static void report_tool_set_changes(const struct upstream_set *set, json_t *prev
 	const char *name;
 	json_t *definition;
 
-	if (ops->on_tool_set_changed == NULL)
+	if (ops->on_tool_set_changed == NULL || set->held)
 		return;
 	json_object_foreach (previous, name, definition) {
 		if (json_object_get(set->file->tool_sets, name) == NULL)
@@ -414,7 +459,8 @@ static enum status apply_file(struct upstream_set *set, struct upstream_file *pa
 
 	if (st != ST_OK)
 		return st;
-	serving = was_serving || upstream_file_require_usable(parsed, reason) == ST_OK;
+	serving =
+	    was_serving || set->committed || upstream_file_require_usable(parsed, reason) == ST_OK;
 	queue_init(&upstreams);
 	if (create_upstreams(set, parsed, &upstreams) != ST_OK)
 		return ST_NOMEM;
@@ -438,32 +484,95 @@ static enum status apply_file(struct upstream_set *set, struct upstream_file *pa
 	return ST_OK;
 }
 
+static enum status apply_document(struct upstream_set *set, json_t *document,
+                                  char reason[UPSTREAM_REASON_MAX])
+{
+	struct upstream_file *parsed = upstream_file_new(set, set->file->path);
+	enum status st = ST_NOMEM;
+
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
+	if (parsed != NULL && upstream_file_assign(parsed, document)) {
+		if (!set->committed)
+			parsed->label = parsed->path;
+		st = apply_file(set, parsed, reason);
+	}
+	upstream_file_free(parsed);
+	return st;
+}
+
+/* This allocates nothing that it depends on, because memory may have run out. */
+static void withdraw_all(struct upstream_set *set, const char *cause)
+{
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
+		if (!CONTAINER_OF(pos, struct upstream, link)->removed)
+			withdraw_upstream(CONTAINER_OF(pos, struct upstream, link));
+	}
+	json_decref(set->file->json);
+	set->file->json = NULL;
+	(void)json_object_clear(set->file->skipped);
+	(void)json_object_clear(set->file->tool_sets);
+	catalog_conflicts_invalidate(set->conflicts);
+	set->reload->unloaded = false;
+	(void)snprintf(set->reload->file_error, sizeof set->reload->file_error, "%s", cause);
+}
+
+enum status upstream_set_apply(struct upstream_set *set, json_t *document, bool committed)
+{
+	char reason[UPSTREAM_REASON_MAX] = "cannot read the servers of the current revision";
+	enum status st = document == NULL ? ST_INVALID : ST_OK;
+
+	set->committed = committed;
+	if (st == ST_OK && (committed || !upstream_document_equal(document, set->file->json)))
+		st = apply_document(set, document, reason);
+	if (st == ST_OK)
+		set->reload->file_error[0] = '\0';
+	else if (committed)
+		withdraw_all(set, reason);
+	else
+		upstream_set_report_file_error(set, reason);
+	return st;
+}
+
+void upstream_set_report_file_error(struct upstream_set *set, const char *cause)
+{
+	char text[UPSTREAM_REASON_MAX + 64];
+
+	if (strcmp(cause, set->reload->file_error) == 0)
+		return;
+	(void)snprintf(text, sizeof text,
+	               "configuration reload failed: %s. Keeping the current upstreams", cause);
+	set->ops.log(set->ops.arg, UPSTREAM_LOG_WARNING, text);
+	(void)snprintf(set->reload->file_error, sizeof set->reload->file_error, "%s", cause);
+}
+
+json_t *upstream_set_document(const struct upstream_set *set)
+{
+	return set->file->json;
+}
+
+void upstream_set_hold(struct upstream_set *set, bool held)
+{
+	set->held = held;
+}
+
 static void reload_config(struct upstream_set *set)
 {
-	struct upstream_reload *reload = set->reload;
-	struct upstream_file *parsed = upstream_file_new(set, set->file->path);
-	char text[UPSTREAM_REASON_MAX + 64];
-	char reason[UPSTREAM_REASON_MAX] = "out of memory";
-	enum status st = parsed == NULL ? ST_NOMEM : upstream_file_load(parsed, reason);
+	char reason[UPSTREAM_REASON_MAX];
+	json_t *document = jsonc_load_file(set->file->path, reason, sizeof reason);
 
-	if (st == ST_OK && json_equal(parsed->json, set->file->json) != 1)
-		st = apply_file(set, parsed, reason);
-	if (st != ST_OK && strcmp(reason, reload->file_error) != 0) {
-		(void)snprintf(text, sizeof text,
-		               "configuration reload failed: %s. Keeping the current upstreams",
-		               reason);
-		set->ops.log(set->ops.arg, UPSTREAM_LOG_WARNING, text);
-	}
-	(void)snprintf(reload->file_error, sizeof reload->file_error, "%s",
-	               st == ST_OK ? "" : reason);
-	upstream_file_free(parsed);
+	if (document == NULL)
+		upstream_set_report_file_error(set, reason);
+	else
+		(void)upstream_set_apply(set, document, false);
+	json_decref(document);
 }
 
 void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms)
 {
 	struct upstream_reload *reload = set->reload;
 
-	if (now_ms - reload->polled_ms < POLL_INTERVAL_MS)
+	if (set->committed || set->file->path[0] == '\0' ||
+	    now_ms - reload->polled_ms < POLL_INTERVAL_MS)
 		return;
 	reload->polled_ms = now_ms;
 	if (reload->watch == NULL &&

@@ -11,6 +11,8 @@
 #include "upstream/core/options.h"
 #include "upstream/upstream.h"
 
+struct queue;
+struct upstream_file;
 struct upstream_reload;
 struct upstream_set;
 
@@ -21,6 +23,10 @@ void upstream_reload_close(struct upstream_reload *reload);
 /* Free the state, after upstream_reload_close() if the set was started. Accepts NULL. */
 void upstream_reload_free(struct upstream_reload *reload);
 
+/* Parse a loaded file, hide the secrets that it names from the sandbox, and fill the empty queue
+ * upstreams with one for each usable entry. Returns the errors of upstream_file_parse(). */
+CHECKED enum status upstream_set_parse(struct upstream_set *set, struct upstream_file *file,
+                                       struct queue *upstreams, char reason[UPSTREAM_REASON_MAX]);
 /* Load the file into a new set. Returns the errors of upstream_set_open(). */
 CHECKED enum status upstream_set_load(struct upstream_set *set, char reason[UPSTREAM_REASON_MAX]);
 /* Instead, record that the file could not be loaded, with the message cause. */
@@ -35,7 +41,7 @@ void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms);
  *
  * Unless committed is set, an invalid entry or document leaves its predecessor in force. If it is
  * set, such an entry is not served. A committed document that is invalid, or NULL because it cannot
- * be read, withdraws all upstreams and leaves the set unloaded. */
+ * be read, withdraws all upstreams. */
 enum status upstream_set_apply(struct upstream_set *set, json_t *document, bool committed);
 /* Report why the node's own file cannot be read, until the next upstream_set_apply(). */
 void upstream_set_report_file_error(struct upstream_set *set, const char *cause);

@@ -93,8 +93,7 @@ static enum upstream_check fail_check(struct upstream_stats *stats, const char *
 	return UPSTREAM_CHECK_FAILED;
 }
 
-/* A second process of a cluster-wide upstream must never start, so only its files are checked. */
-static enum upstream_check check_installation(struct upstream *up, struct upstream_stats *stats)
+enum upstream_check upstream_check_installation(struct upstream *up, struct upstream_stats *stats)
 {
 	char error[128];
 
@@ -111,8 +110,9 @@ static enum upstream_check check_installation(struct upstream *up, struct upstre
 
 static enum upstream_check derive_check(struct upstream *up, struct upstream_stats *stats)
 {
+	/* A second process of a cluster-wide upstream must never start. */
 	if (up->config->cluster_wide && !up->placed_here)
-		return check_installation(up, stats);
+		return upstream_check_installation(up, stats);
 	if (up->backoff.failures > 0)
 		return fail_check(stats, up->backoff.reason);
 	if (up->config->needs_login)

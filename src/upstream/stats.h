@@ -4,9 +4,10 @@
 
 #include <jansson.h>
 
+#include "telemetry/metrics/upstream_stats.h"
+
 struct upstream;
 struct upstream_set;
-struct upstream_stats;
 
 /* Fill in stats for an upstream. */
 void upstream_get_stats(struct upstream *up, struct upstream_stats *stats);
@@ -14,5 +15,8 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats);
  * it is not overlooked. */
 void upstream_get_skipped_stats(const struct upstream_set *set, const char *name,
                                 const json_t *skip, struct upstream_stats *stats);
+/* Check only the upstream's program and package. stats is from upstream_get_stats(), and receives
+ * the check_error. */
+enum upstream_check upstream_check_installation(struct upstream *up, struct upstream_stats *stats);
 
 #endif

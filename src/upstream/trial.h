@@ -8,6 +8,7 @@
 #ifndef UPSTREAM_TRIAL_H
 #define UPSTREAM_TRIAL_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include <jansson.h>
@@ -32,5 +33,18 @@ CHECKED enum status upstream_trial_poll(const struct upstream_trial *trial,
  * open and for a minute afterward, upstream_set_apply() reuses its installations and lists. Accepts
  * NULL. */
 void upstream_trial_close(struct upstream_trial *trial);
+
+/* Return the proposed upstreams, borrowed, for queries about their settings and catalogs. One that
+ * has not listed its tools has those of its predecessor. */
+const struct upstream_set *upstream_trial_set(const struct upstream_trial *trial);
+/* Return whether the document would restart the upstream in service that has this name. */
+bool upstream_trial_restarts(const struct upstream_trial *trial, const char *name);
+
+/* Advance the set's trials, as part of upstream_set_tick(). now_ms is monotonic time. */
+void upstream_trials_tick(struct upstream_set *set, int64_t now_ms);
+/* Stop the set's trials, as part of upstream_set_close(). */
+void upstream_trials_close(struct upstream_set *set);
+/* Free the set's trials, as part of upstream_set_free(). */
+void upstream_trials_free(struct upstream_set *set);
 
 #endif

@@ -30,6 +30,7 @@
 #include "upstream/provider.h"
 #include "upstream/reload.h"
 #include "upstream/stats.h"
+#include "upstream/trial.h"
 
 /* --- The set ---------------------------------------------------------------------------------- */
 
@@ -45,6 +46,7 @@ static struct upstream_set *upstream_set_new(const char *path,
 	json_incref(options->sandbox.protected_paths);
 	set->ops = *ops;
 	queue_init(&set->upstreams);
+	queue_init(&set->trials);
 	set->file = upstream_file_new(set, path);
 	set->reload = upstream_reload_new();
 	set->conflicts = catalog_conflicts_new();
@@ -125,6 +127,7 @@ void upstream_set_tick(struct upstream_set *set)
 			subprocess_watchdog_heartbeat(set->guard);
 		upstream_tick(up, now_ms);
 	}
+	upstream_trials_tick(set, now_ms);
 	process_pool_tick(set->processes);
 	package_set_tick(set, now_ms);
 	confinement_tick(set, now_ms);
@@ -169,6 +172,7 @@ void upstream_set_close(struct upstream_set *set)
 		upstream_free_instances(up);
 		credentials_cancel_request(up->config->credentials);
 	}
+	upstream_trials_close(set);
 	package_set_close(set);
 	confinement_close(set->confinement);
 	process_pool_close(set->processes);
@@ -184,6 +188,7 @@ void upstream_set_free(struct upstream_set *set)
 		return;
 	while ((front = queue_front(&set->upstreams)) != NULL)
 		upstream_free(CONTAINER_OF(front, struct upstream, link));
+	upstream_trials_free(set);
 	upstream_file_free(set->file);
 	upstream_reload_free(set->reload);
 	catalog_conflicts_free(set->conflicts);

@@ -39,8 +39,8 @@
 struct upstream_set;
 struct uv_loop_s;
 
-/* Create the upstream set from the configuration file at path. Ignored entries and keys are
- * reported through ops->log.
+/* Create the upstream set from the configuration file at path, or an empty one if path is "".
+ * Ignored entries and keys are reported through ops->log.
  *
  * No upstream is started yet, but this forks the guard process that kills leftover subprocesses if
  * the node is killed, so call it while memory usage is low. Returns ST_INVALID for a configuration

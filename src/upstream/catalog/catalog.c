@@ -101,8 +101,9 @@ static void notify_change(struct upstream *up, enum catalog_kind kind)
 {
 	const struct upstream_set_ops *ops = &up->set->ops;
 
-	ops->on_list_changed(ops->arg, &up->provider,
-	                     catalog_kind_name(catalog_notified_kind(kind)));
+	if (up->set->served == NULL)
+		ops->on_list_changed(ops->arg, &up->provider,
+		                     catalog_kind_name(catalog_notified_kind(kind)));
 }
 
 static json_t *list_of(const json_t *lists, enum catalog_kind kind)
@@ -272,7 +273,7 @@ static void publish_lists(struct upstream *up)
 	}
 	if (modern != NULL)
 		(void)json_object_set_new(lists, "modern", modern);
-	if (lists != NULL)
+	if (lists != NULL && up->set->served == NULL)
 		up->set->ops.publish_lists(up->set->ops.arg, &up->provider, lists);
 	json_decref(lists);
 }

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
@@ -59,6 +60,34 @@ void upstream_config_update(struct upstream_config *config, struct upstream_conf
 	}
 }
 
+static json_t *without_display_texts(json_t *entry)
+{
+	json_t *copy = json_copy(entry);
+
+	(void)json_object_del(copy, "title");
+	(void)json_object_del(copy, "description");
+	(void)json_object_del(copy, "secrets");
+	return copy;
+}
+
+bool upstream_config_runs_alike(const struct upstream_config *one,
+                                const struct upstream_config *other)
+{
+	json_t *first = without_display_texts(one->entry);
+	json_t *second = without_display_texts(other->entry);
+	const bool alike =
+	    json_equal(first, second) == 1 && strcmp(one->prefix, other->prefix) == 0;
+
+	json_decref(first);
+	json_decref(second);
+	return alike;
+}
+
+bool upstream_config_runs_once(const struct upstream_config *config)
+{
+	return config->cluster_wide || config->processes_max == 1;
+}
+
 void upstream_sanitize_prefix(char *text)
 {
 	for (; *text != '\0'; text++) {
@@ -92,6 +121,13 @@ void upstream_log(const struct upstream_config *config, enum upstream_log_level 
 	va_end(args);
 	upstream_redact(config, text + len, sizeof text - len);
 	config->file->set->ops.log(config->file->set->ops.arg, level, text);
+}
+
+void upstream_discard_log(void *arg, enum upstream_log_level level, const char *text)
+{
+	(void)arg;
+	(void)level;
+	(void)text;
 }
 
 bool upstream_may_log_output(struct upstream_config *config)

@@ -75,6 +75,11 @@ void upstream_config_free(struct upstream_config *config);
 /* Apply the settings of update to config, which keeps its name and its secrets. Afterward, update
  * can only be freed. */
 void upstream_config_update(struct upstream_config *config, struct upstream_config *update);
+/* Return whether two settings differ at most in the texts for the account page. */
+bool upstream_config_runs_alike(const struct upstream_config *one,
+                                const struct upstream_config *other);
+/* Return whether a second instance must not run beside the first. */
+bool upstream_config_runs_once(const struct upstream_config *config);
 
 /* Replace the characters that a tool name cannot contain with "_". */
 void upstream_sanitize_prefix(char *text);
@@ -87,6 +92,8 @@ void upstream_redact(const struct upstream_config *config, char *text, size_t ca
 /* Log a printf-style message, redacted and prefixed with the upstream's name. */
 void upstream_log(const struct upstream_config *config, enum upstream_log_level level,
                   const char *fmt, ...) PRINTF(3, 4);
+/* An upstream_set_ops.log that does nothing. */
+void upstream_discard_log(void *arg, enum upstream_log_level level, const char *text);
 /* Count a line toward the upstream's log rate limit. Returns false if it must be suppressed. */
 bool upstream_may_log_output(struct upstream_config *config);
 

@@ -295,14 +295,15 @@ static enum status read_settings(struct upstream_config *config, char *reason)
 	enum status st = upstream_config_url(config->entry) != NULL
 	                     ? upstream_read_http_config(config, reason)
 	                     : upstream_read_stdio_config(config, reason);
+	const bool is_partial = st == ST_NOT_FOUND && config->file->checks_syntax;
 
-	if (st == ST_OK)
+	if (st == ST_OK || is_partial)
 		st = read_prefix(config, reason);
 	if (st == ST_OK)
 		st = read_state(config, reason);
 	if (st == ST_OK)
 		st = apply_login(config);
-	if (st == ST_OK)
+	if (st == ST_OK && !is_partial)
 		st = user_values_finish_config(config, reason);
 	if (st == ST_OK)
 		st = read_forward_roots(config, reason);
@@ -317,7 +318,7 @@ static enum status read_settings(struct upstream_config *config, char *reason)
 	if (st == ST_OK)
 		st = upstream_read_sandbox_config(config, reason);
 	if (st == ST_OK)
-		st = registries_inherit(config);
+		st = is_partial ? ST_NOT_FOUND : registries_inherit(config);
 	return st;
 }
 

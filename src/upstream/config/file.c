@@ -6,9 +6,11 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/literals.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/state.h"
@@ -21,7 +23,7 @@ struct upstream_file *upstream_file_new(const struct upstream_set *set, const ch
 	if (file == NULL)
 		return NULL;
 	file->set = set;
-	file->path = strdup(path);
+	file->label = file->path = strdup(path);
 	file->skipped = json_object();
 	file->tool_sets = json_object();
 	file->invalid_tool_sets = json_object();
@@ -50,8 +52,24 @@ void upstream_file_free(struct upstream_file *file)
 	free(file);
 }
 
+bool upstream_file_assign(struct upstream_file *file, json_t *document)
+{
+	file->json = json_incref(document);
+	file->label = "servers";
+	file->workspace = variables_find_workspace(file->path, &file->is_project);
+	/* A missing directory affects only the entries that use it. */
+	if (file->workspace == NULL && strchr(file->path, '/') != NULL)
+		file->workspace =
+		    strndup(file->path, (size_t)(strrchr(file->path, '/') - file->path) + 1);
+	else if (file->workspace == NULL)
+		file->workspace = strdup("./");
+	return file->workspace != NULL;
+}
+
 enum status upstream_file_load(struct upstream_file *file, char reason[UPSTREAM_REASON_MAX])
 {
+	if (file->path[0] == '\0')
+		return upstream_file_assign(file, json_null()) ? ST_OK : ST_NOMEM;
 	file->json = jsonc_load_file(file->path, reason, UPSTREAM_REASON_MAX);
 	if (file->json == NULL)
 		return ST_INVALID;
@@ -85,7 +103,8 @@ enum status upstream_file_parse(struct upstream_file *file, char reason[UPSTREAM
 	const char *name;
 	json_t *entry;
 
-	if (upstream_config_check_top_level(file->path, file->json, reason) != ST_OK)
+	if (!json_is_null(file->json) &&
+	    upstream_config_check_top_level(file->label, file->json, reason) != ST_OK)
 		return ST_INVALID;
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
 	upstream_config_log_ignored(file->json, &file->set->ops);
@@ -110,6 +129,22 @@ enum status upstream_file_require_usable(const struct upstream_file *file,
 		return ST_INVALID;
 	}
 	return ST_OK;
+}
+
+enum status upstream_file_reject(const struct upstream_file *file, const char *name,
+                                 const char *cause, char reason[UPSTREAM_REASON_MAX])
+{
+	const json_t *entry = json_object_get(upstream_config_entries(file->json), name);
+	const size_t len =
+	    (size_t)snprintf(reason, UPSTREAM_REASON_MAX,
+	                     "%s \"%.128s\": ", entry != NULL ? "upstream" : "tool set", name);
+	struct secret_set secrets = {.configured = NULL};
+
+	if (literals_collect(entry, &secrets.configured) != ST_NOMEM)
+		(void)snprintf(reason + len, UPSTREAM_REASON_MAX - len, "%s", cause);
+	secrets_redact(secrets, reason + len, UPSTREAM_REASON_MAX - len);
+	json_decref(secrets.configured);
+	return ST_INVALID;
 }
 
 void upstream_file_log_skipped(const struct upstream_file *file)

@@ -16,15 +16,17 @@ struct upstream_set;
 /* The file and its entries. It owns everything that it points to, except set. */
 struct upstream_file {
 	const struct upstream_set *set; /* for its options, log and clock */
-	char *path;
-	json_t *json;              /* NULL until it is loaded */
-	char *workspace;           /* value of ${workspaceFolder} */
-	bool is_project;           /* see variables_find_workspace() */
-	struct queue configs;      /* a struct upstream_config for each usable entry */
-	json_t *skipped;           /* {NAME: [STATUS, REASON]} for the other enabled entries */
-	int64_t skipped_ms;        /* when skipped was last replaced */
-	json_t *tool_sets;         /* {NAME: DEFINITION}; see config/tool_sets.h */
-	json_t *invalid_tool_sets; /* {NAME: REASON} for those that are not served */
+	char *path;                     /* "" if the node has no file */
+	const char *label;              /* for messages: path, or a static string */
+	bool checks_syntax;             /* a missing variable does not end the check of an entry */
+	json_t *json;                   /* NULL until it is loaded */
+	char *workspace;                /* value of ${workspaceFolder} */
+	bool is_project;                /* see variables_find_workspace() */
+	struct queue configs;           /* a struct upstream_config for each usable entry */
+	json_t *skipped;                /* {NAME: [STATUS, REASON]} for the other enabled entries */
+	int64_t skipped_ms;             /* when skipped was last replaced */
+	json_t *tool_sets;              /* {NAME: DEFINITION}; see config/tool_sets.h */
+	json_t *invalid_tool_sets;      /* {NAME: REASON} for those that are not served */
 };
 
 /* Create a file that is not loaded yet. path is copied. Returns NULL if out of memory. */
@@ -35,6 +37,8 @@ void upstream_file_free(struct upstream_file *file);
 /* Read the file into file->json. Returns ST_OK, or ST_INVALID with a message in reason. */
 CHECKED enum status upstream_file_load(struct upstream_file *file,
                                        char reason[UPSTREAM_REASON_MAX]);
+/* Instead, use a borrowed document (upstream/document.h). Returns false if out of memory. */
+CHECKED bool upstream_file_assign(struct upstream_file *file, json_t *document);
 /* Sort the enabled entries of the loaded file into file->configs and file->skipped, and its
  * tool sets likewise. Returns ST_OK
  * or, with a message in reason, ST_NOMEM, or ST_INVALID for an error outside the entries. */
@@ -45,6 +49,10 @@ CHECKED enum status upstream_file_parse(struct upstream_file *file,
  * is the file's fault. Otherwise return ST_OK. */
 CHECKED enum status upstream_file_require_usable(const struct upstream_file *file,
                                                  char reason[UPSTREAM_REASON_MAX]);
+/* Write to reason that the named upstream or tool set has failed for this cause, without the
+ * literal values of its entry. Returns ST_INVALID. */
+enum status upstream_file_reject(const struct upstream_file *file, const char *name,
+                                 const char *cause, char reason[UPSTREAM_REASON_MAX]);
 /* Log each entry in file->skipped and file->invalid_tool_sets. */
 void upstream_file_log_skipped(const struct upstream_file *file);
 

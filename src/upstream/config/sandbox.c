@@ -223,7 +223,8 @@ enum status upstream_find_secret_files(const struct upstream_file *file, json_t 
 {
 	struct upstream_config scratch = {.file = file};
 	const char *name;
-	bool ok = json_object_set_new_nocheck(paths, file->path, json_true()) == 0;
+	bool ok = file->path[0] == '\0' ||
+	          json_object_set_new_nocheck(paths, file->path, json_true()) == 0;
 
 	json_object_foreach (upstream_config_entries(file->json), name, scratch.entry)
 		ok = ok && protect_entry(paths, &scratch);

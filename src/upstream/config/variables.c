@@ -10,7 +10,7 @@
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
-#include "upstream/core/options.h"
+#include "upstream/core/state.h"
 
 enum {
 	REFERENCE_MAX = 512,  /* buffer size for the text between "${" and "}" */
@@ -223,6 +223,16 @@ static const char *predefined_value(const struct upstream_config *config, const 
 	return strcmp(name, "userHome") == 0 ? getenv("HOME") : NULL;
 }
 
+/* The errors of a trial reach deployment logs, so there even paths and short values are hidden. */
+static bool remember_value(struct upstream_config *config, const char *name, const char *value)
+{
+	const bool is_own = !is_one_of(name, upstream_inherited_variables);
+
+	return secrets_add(&config->secrets,
+	                   is_own && config->file->set->served != NULL ? "secret" : name, value,
+	                   is_own);
+}
+
 /* Append the value of an environment variable. Returns false if it is not set. */
 static bool append_env(struct upstream_config *config, const char *name, struct buf *b)
 {
@@ -230,8 +240,7 @@ static bool append_env(struct upstream_config *config, const char *name, struct 
 
 	if (value == NULL)
 		return false;
-	if (!secrets_add(&config->secrets, name, value,
-	                 !is_one_of(name, upstream_inherited_variables)))
+	if (!remember_value(config, name, value))
 		b->st = ST_NOMEM;
 	buf_printf(b, "%s", value);
 	return true;
@@ -294,7 +303,7 @@ static enum status append_file(struct upstream_config *config, const char *path,
 
 	buf_init(&text, VARIABLE_BYTES_MAX);
 	st = variables_read_file(config, path, &text, reason);
-	if (st == ST_OK && !secrets_add(&config->secrets, path, buf_text(&text), true))
+	if (st == ST_OK && !remember_value(config, path, buf_text(&text)))
 		st = ST_NOMEM;
 	if (st == ST_OK)
 		buf_bytes(b, text.base, text.len);

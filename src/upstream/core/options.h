@@ -45,6 +45,7 @@ struct upstream_set_options {
 	bool temporary; /* a local node without peers, whose sessions end with it */
 	/* for entries without "state"; borrowed; NULL means "session" */
 	const char *default_state;
+	const char *optional;    /* upstreams_optional; borrowed; may be NULL */
 	int64_t idle_timeout_ms; /* for entries without "idleTimeout"; 0 means never */
 	uint32_t log_lines_max;  /* lines of output logged per upstream in 10 s */
 	struct upstream_limits limits;
@@ -54,5 +55,8 @@ struct upstream_set_options {
 /* Return whether text is a valid value for an upstream's "state" setting, which selects the clients
  * that share an instance: "session", "user", "shared" or "cluster". */
 bool upstream_is_valid_scope(const char *text);
+
+/* Return whether name, or "*", is in a comma-separated list of upstreams, which may be NULL. */
+bool upstream_is_listed(const char *list, const char *name);
 
 #endif

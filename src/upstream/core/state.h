@@ -41,6 +41,14 @@ struct upstream_set {
 	const struct catalog *catalog; /* the node's own */
 	struct queue upstreams; /* includes removed upstreams, which may still be referenced */
 	int64_t last_tick_ms;   /* used to detect event loop stalls */
+	bool held;              /* see upstream_set_hold() */
+	bool committed;         /* see upstream_set_apply() */
+
+	/* The set of a trial (upstream/trial.h) has no callbacks that reach clients or other nodes.
+	 */
+	struct upstream_set *served; /* the set in service, or NULL in that set itself */
+	struct queue link;           /* in served->trials */
+	struct queue trials;
 
 	/* See instance/login.h. By upstream name, logins has the challenge of one that needs a
 	 * login, or false if it no longer does. It is owned. */
@@ -78,6 +86,7 @@ struct upstream {
 	struct upstream_set *set;
 	bool removed;           /* no longer in the configuration file */
 	bool added_later;       /* added by a reload, while clients may be using the others */
+	bool under_test;        /* its trial is waiting for it */
 	bool installing;        /* its processes have to wait for its package */
 	bool sessionless;       /* its last handshake over HTTP created no session */
 	bool discover_is_fatal; /* its process exited or hung when sent server/discover */

@@ -5,9 +5,12 @@
 #ifndef UPSTREAM_CORE_USER_CREDENTIAL_H
 #define UPSTREAM_CORE_USER_CREDENTIAL_H
 
+#include <stddef.h>
+
 #include "lib/base/status.h"
 
 struct call;
+struct upstream_set;
 
 enum user_credential_kind {
 	/* A JSON object with each ${user:secret:NAME}. A change restarts the user's instance. */
@@ -38,6 +41,9 @@ struct user_credential_source {
 	void (*get)(struct user_credential_request *request);
 	/* The call was canceled: do not call done, and do not use request any more. */
 	void (*cancel)(struct user_credential_request *request);
+	/* Count the stored credentials for the named upstream that work now, but would not with the
+	 * proposed upstreams. Optional. */
+	size_t (*count_lost)(const char *upstream, const struct upstream_set *proposed);
 };
 
 #endif

@@ -229,7 +229,7 @@ static struct instance *replace_instance(struct instance *old)
 		return NULL;
 	}
 	instance_set_principal(inst, old->principal);
-	inst->state_lost = old->state_lost || old->has_state;
+	inst->state_lost = inst->assigned && (old->state_lost || old->has_state);
 	inst->home_lost = old->home_lost;
 	swap(&inst->subscriptions, &old->subscriptions);
 	swap(&inst->subscribers, &old->subscribers);
@@ -315,6 +315,10 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 		return NULL;
 	}
 	inst = upstream_assign_instance(up, key);
+	/* Overlapping calls would keep an instance of an earlier revision in service forever. */
+	if (inst != NULL && inst->disposal == INSTANCE_RESTART && up->set->committed &&
+	    instance_is_ready(inst) && !upstream_config_runs_once(up->config))
+		inst = replace_instance(inst);
 	if (inst != NULL && instance_would_share_session(inst, &inst->owner))
 		up->sessionless = false;
 	/* The entry node checked this, but its view of the upstream may be out of date. */
@@ -426,8 +430,10 @@ static void discover(struct upstream *up, int64_t now_ms)
 
 	if (up->removed)
 		return;
-	up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->placed_here);
-	if (!package_is_ready(up->package) || (up->config->cluster_wide && !up->placed_here) ||
+	if (up->set->served == NULL)
+		up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->placed_here);
+	if (up->set->held || !package_is_ready(up->package) ||
+	    (up->config->cluster_wide && !up->placed_here) ||
 	    (up->lists_fetched && !up->config->cluster_wide && !lists_stale && !must_start) ||
 	    now_ms < up->backoff.retry_at_ms)
 		return;
@@ -476,7 +482,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 	struct queue *next;
 
 	/* A cluster-wide upstream starts only on its owner. */
-	if (up->first_tick_ms == 0 && !up->config->cluster_wide)
+	if (up->first_tick_ms == 0 && !up->config->cluster_wide && !up->set->held)
 		up->first_tick_ms = now_ms;
 	if (package_take_change(up->package))
 		rediscover(up);

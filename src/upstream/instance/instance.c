@@ -558,6 +558,8 @@ static const char *start_blocked_reason(const struct instance *inst, int64_t now
 {
 	if (instance_is_blocked(inst))
 		return INSTANCE_BLOCKED_REASON;
+	if (inst->upstream->set->held)
+		return "cannot start upstream: this node has not confirmed its configuration";
 	if (is_displaced(inst))
 		return "cannot start upstream: this node stalled or lost contact with the cluster, "
 		       "and another node may have taken it over";
@@ -995,7 +997,8 @@ static void handle_event(struct instance *inst, const struct mcp_client_event *e
 		queue_input_request(inst, event);
 		break;
 	case CLIENT_EV_RESOURCE_UPDATED:
-		instance_note_resource_update(inst, json_string_value(event->value));
+		if (inst->upstream->set->served == NULL)
+			instance_note_resource_update(inst, json_string_value(event->value));
 		break;
 	case CLIENT_EV_INVALID_LINE:
 		log_output(inst->upstream, "ignoring non-MCP output: ", event->reason,

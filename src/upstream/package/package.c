@@ -36,6 +36,7 @@ struct package_version {
 };
 
 struct package {
+	struct queue link;
 	struct upstream *upstream;
 	bool enabled; /* recipe is valid */
 	struct package_recipe recipe;
@@ -58,6 +59,7 @@ struct package {
 };
 
 struct package_set {
+	struct queue all;          /* the packages of all upstreams, including those of trials */
 	struct queue versions;     /* current or in use, or unused until the next prune */
 	struct subprocess *pruner; /* never runs together with a step */
 	int64_t next_prune_ms;     /* -1 before the first tick */
@@ -69,7 +71,7 @@ struct package_set {
 
 static struct package *package_at(struct queue *link)
 {
-	return CONTAINER_OF(link, struct upstream, link)->package;
+	return CONTAINER_OF(link, struct package, link);
 }
 
 static struct package_version *version_at(struct queue *link)
@@ -341,7 +343,8 @@ static bool has_install_slot(struct upstream_set *set, int64_t now_ms)
 {
 	unsigned n = 0;
 
-	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next)
+	for (struct queue *pos = set->packages->all.next; pos != &set->packages->all;
+	     pos = pos->next)
 		n += package_at(pos)->step == STEP_INSTALLING &&
 		     now_ms - package_at(pos)->step_ms < SLOW_INSTALL_MS;
 	return n < INSTALLS_MAX;
@@ -357,16 +360,37 @@ static bool is_attempt_due(const struct package *package, int64_t now_ms)
 	       (package->suspect && now_ms - package->step_ms >= VERIFY_INTERVAL_MS);
 }
 
+/* The store allows one installation at a time for each name. A trial interrupts that of the
+ * upstream in service, which it may be about to repair. */
+static bool claim_store(const struct package *package)
+{
+	const struct upstream *up = package->upstream;
+	const struct queue *all = &up->set->packages->all;
+
+	for (struct queue *pos = all->next; pos != all; pos = pos->next) {
+		struct package *other = package_at(pos);
+
+		if (other->step == STEP_IDLE ||
+		    strcmp(other->upstream->config->name, up->config->name) != 0)
+			continue;
+		if (other->upstream->set == up->set->served)
+			package_configure(other);
+		else
+			return false;
+	}
+	return true;
+}
+
 static void advance(struct package *package, int64_t now_ms)
 {
-	if (!package->enabled || package->child != NULL)
+	if (!package->enabled || package->child != NULL || package->upstream->set->held)
 		return;
 	if (package->step == STEP_COMMITTING) {
 		run_step(package, STEP_COMMITTING);
 	} else if (package->step == STEP_WAITING) {
 		if (has_install_slot(package->upstream->set, now_ms))
 			run_step(package, STEP_INSTALLING);
-	} else if (is_attempt_due(package, now_ms)) {
+	} else if (is_attempt_due(package, now_ms) && claim_store(package)) {
 		package->attempted = package->requested;
 		package->suspect = false;
 		run_step(package, STEP_FINDING);
@@ -381,6 +405,7 @@ struct package *package_new(struct upstream *up)
 
 	if (package != NULL) {
 		package->upstream = up;
+		queue_push(&up->set->packages->all, &package->link);
 		package_configure(package);
 	}
 	return package;
@@ -388,7 +413,35 @@ struct package *package_new(struct upstream *up)
 
 void package_free(struct package *package)
 {
+	if (package == NULL)
+		return;
+	drop_current(package);
+	queue_remove(&package->link);
 	free(package);
+}
+
+/* Take over what a trial has installed, so that no call has to wait for the helper. */
+static void adopt_version(struct package *package)
+{
+	const struct queue *all = &package->upstream->set->packages->all;
+
+	for (struct queue *pos = all->prev; pos != all && package->current == NULL;
+	     pos = pos->prev) {
+		struct package *other = package_at(pos);
+
+		if (other->current == NULL || other->upstream->set->served == NULL ||
+		    strcmp(other->recipe.id, package->recipe.id) != 0)
+			continue;
+		package->current = other->current;
+		package->current->package = package;
+		other->current = NULL;
+	}
+}
+
+void package_suspend(struct package *package)
+{
+	package->enabled = false;
+	stop_step(package);
 }
 
 void package_configure(struct package *package)
@@ -400,6 +453,9 @@ void package_configure(struct package *package)
 	if (!package->enabled || strcmp(recipe.id, package->recipe.id) != 0)
 		drop_current(package);
 	package->recipe = recipe;
+	/* Settings that were parsed only for comparison are in no queue yet. */
+	if (package->enabled && !queue_empty(&package->upstream->link))
+		adopt_version(package);
 	package->backoff = (struct upstream_backoff){0};
 	package->attempted = package->succeeded; /* repeats an interrupted update */
 	stop_step(package);
@@ -533,6 +589,7 @@ struct package_set *package_set_new(void)
 
 	if (packages == NULL)
 		return NULL;
+	queue_init(&packages->all);
 	queue_init(&packages->versions);
 	packages->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
 	packages->next_prune_ms = -1;
@@ -562,11 +619,12 @@ static void take_requests(struct upstream_set *set)
 	requests = set->packages->requests;
 	set->packages->requests = NULL;
 	(void)pthread_mutex_unlock(&set->packages->lock);
-	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
+	for (struct queue *pos = set->packages->all.next; pos != &set->packages->all;
+	     pos = pos->next) {
 		struct package *package = package_at(pos);
 		const json_t *ticket = json_object_get(requests, package->upstream->config->name);
 
-		if (ticket != NULL && package->enabled)
+		if (ticket != NULL && package->enabled && package->upstream->set == set)
 			package->requested = (uint64_t)json_integer_value(ticket);
 	}
 	json_decref(requests);
@@ -582,7 +640,8 @@ void package_set_tick(struct upstream_set *set, int64_t now_ms)
 		return;
 	if (packages->next_prune_ms < 0)
 		packages->next_prune_ms = now_ms + PRUNE_INTERVAL_MS;
-	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
+	for (struct queue *pos = set->packages->all.next; pos != &set->packages->all;
+	     pos = pos->next) {
 		advance(package_at(pos), now_ms);
 		idle = idle && package_at(pos)->step == STEP_IDLE;
 	}
@@ -593,7 +652,8 @@ void package_set_tick(struct upstream_set *set, int64_t now_ms)
 
 void package_set_close(struct upstream_set *set)
 {
-	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next)
+	for (struct queue *pos = set->packages->all.next; pos != &set->packages->all;
+	     pos = pos->next)
 		stop_step(package_at(pos));
 	if (set->packages->pruner != NULL)
 		subprocess_kill(set->packages->pruner);

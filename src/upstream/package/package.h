@@ -40,6 +40,8 @@ struct package *package_new(struct upstream *up);
 void package_free(struct package *package);
 /* Apply the upstream's settings. Call whenever they or up->removed have changed. */
 void package_configure(struct package *package);
+/* Stop installing until package_configure(), but keep a complete installation. */
+void package_suspend(struct package *package);
 
 /* Return whether a process can start now, which is always so if nothing has to be installed. */
 bool package_is_ready(const struct package *package);

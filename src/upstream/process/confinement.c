@@ -136,6 +136,10 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 		add_home_id(policy, up, "installer", nobody);
 		return;
 	}
+	if (up->set->served != NULL) { /* its predecessor is still using its own home */
+		add_home_id(policy, up, "trial", nobody);
+		return;
+	}
 	if (owner.key == NULL) {
 		add_home_id(policy, up, up->config->shared ? "shared" : "discovery", nobody);
 		return;
@@ -149,14 +153,31 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 		            (struct bytes_view){owner.key->id, sizeof owner.key->id});
 }
 
-/* Users control the "write" paths, so the installer must not see them. */
-static void add_paths(struct buf *policy, const struct upstream *up, struct instance_owner owner)
+static void hide_others(struct buf *policy, const struct upstream *up,
+                        const struct upstream_set *set)
 {
-	struct upstream_set *set = up->set;
 	const char *path;
 	struct queue *pos;
 	struct queue *next;
 	json_t *value;
+
+	json_object_foreach (set->confinement->secret_paths, path, value)
+		add_item(policy, SANDBOX_PROTECT, path);
+	QUEUE_EACH (pos, next, &set->upstreams) {
+		const struct upstream *other = CONTAINER_OF(pos, struct upstream, link);
+
+		if (other == up ||
+		    (set != up->set && strcmp(other->config->name, up->config->name) == 0))
+			continue;
+		add_items(policy, SANDBOX_HIDE, json_object_get(other->config->sandbox, "write"));
+		add_items(policy, SANDBOX_FOREIGN, json_object_get(other->config->sandbox, "read"));
+	}
+}
+
+/* Users control the "write" paths, so the installer must not see them. */
+static void add_paths(struct buf *policy, const struct upstream *up, struct instance_owner owner)
+{
+	struct upstream_set *set = up->set;
 
 	add_items(policy, SANDBOX_READ, json_object_get(up->config->sandbox, "read"));
 	add_items(policy, is_installer(owner) ? SANDBOX_HIDE : SANDBOX_WRITE,
@@ -168,16 +189,9 @@ static void add_paths(struct buf *policy, const struct upstream *up, struct inst
 	add_items(policy, SANDBOX_PROTECT, set->options.sandbox.protected_paths);
 	if (set->options.sandbox.skills != NULL)
 		add_item(policy, SANDBOX_PIN, set->options.sandbox.skills);
-	json_object_foreach (set->confinement->secret_paths, path, value)
-		add_item(policy, SANDBOX_PROTECT, path);
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		const struct upstream *other = CONTAINER_OF(pos, struct upstream, link);
-
-		if (other == up)
-			continue;
-		add_items(policy, SANDBOX_HIDE, json_object_get(other->config->sandbox, "write"));
-		add_items(policy, SANDBOX_FOREIGN, json_object_get(other->config->sandbox, "read"));
-	}
+	hide_others(policy, up, set);
+	if (set->served != NULL)
+		hide_others(policy, up, set->served);
 }
 
 /* Add the absolute path, or for SSL_CERT_DIR the list of them, if variable is NAME=PATH. npm reads
@@ -347,8 +361,10 @@ enum status confinement_spawn(const struct upstream *up, struct instance_owner o
                               const struct subprocess_ops *ops, struct subprocess **ret,
                               char errmsg[SUBPROCESS_ERRMSG_MAX])
 {
-	const struct subprocess_ops reaper_ops = {
-	    .arg = up->set, .on_stderr = on_reaper_stderr, .on_exit = on_reaper_exit};
+	const struct subprocess_ops reaper_ops = {.arg = up->set->served != NULL ? up->set->served
+	                                                                         : up->set,
+	                                          .on_stderr = on_reaper_stderr,
+	                                          .on_exit = on_reaper_exit};
 	struct container_run run;
 	const struct subprocess_config reaper = {.program = OWN_PROGRAM,
 	                                         .argv = run.reaper_argv,

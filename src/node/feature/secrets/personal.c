@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <openssl/crypto.h>
 
@@ -338,7 +339,38 @@ static void cancel_secret(struct user_credential_request *request)
 	free(pending);
 }
 
-const struct user_credential_source personal_secret_source = {get_secret, cancel_secret};
+static bool suits(const json_t *wanted, const json_t *record)
+{
+	const char *upstream = member(record, "upstream");
+	json_t *values = NULL;
+	const bool ok =
+	    json_object_get(wanted, upstream) != NULL &&
+	    open_row(wanted, member(record, "user"), upstream, record, &values) == ST_OK;
+
+	json_decref(values);
+	return ok;
+}
+
+static size_t count_lost_secrets(const char *upstream, const struct upstream_set *proposed)
+{
+	json_t *before = wanted_secrets(secrets.frontend);
+	json_t *after = upstream_set_wanted_secrets(proposed);
+	size_t n = 0;
+
+	for (size_t i = 0; i < secrets.mirror.n_rows; i++) {
+		const json_t *record =
+		    table_mirror_decoded(&secrets.mirror, &secrets.mirror.rows[i]);
+
+		n += record != NULL && strcmp(member(record, "upstream"), upstream) == 0 &&
+		     suits(before, record) && !suits(after, record);
+	}
+	json_decref(before);
+	json_decref(after);
+	return n;
+}
+
+const struct user_credential_source personal_secret_source = {get_secret, cancel_secret,
+                                                              count_lost_secrets};
 
 /* --- Rotation and package updates ------------------------------------------------------------ */
 

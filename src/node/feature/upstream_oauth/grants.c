@@ -638,6 +638,26 @@ bool grants_exists(struct gateway *gw, const struct grant_name *name)
 	       is_usable(&row, name->url);
 }
 
+static size_t count_lost_grants(const char *upstream, const struct upstream_set *proposed)
+{
+	const struct table_mirror *mirror = &state()->mirror;
+	struct upstream_login after;
+	const bool stays = upstream_set_find_login(proposed, upstream, &after);
+	size_t n = 0;
+
+	for (const struct table_row *at = mirror->rows;
+	     at != NULL && at < mirror->rows + mirror->n_rows; at++) {
+		struct upstream_login before;
+		char key[GRANT_KEY_SIZE];
+		struct grant_row row;
+
+		(void)snprintf(key, sizeof key, "%.*s", (int)at->key.len, (const char *)at->key.at);
+		n += grant_row_decode(at->value, &row) && find_login(key, &row, &before) &&
+		     strcmp(before.name, upstream) == 0 && !(stays && is_usable(&row, after.url));
+	}
+	return n;
+}
+
 json_t *grants_list(struct gateway *gw, const char *user)
 {
 	const struct table_mirror *mirror = &state()->mirror;
@@ -806,7 +826,8 @@ static void close_grants(void *arg)
 
 static enum status start_grants(struct feature_context *self)
 {
-	static const struct user_credential_source source = {start_lookup, cancel_lookup};
+	static const struct user_credential_source source = {start_lookup, cancel_lookup,
+	                                                     count_lost_grants};
 	static const struct frontend_service_ops service = {.name = "grants",
 	                                                    .open = open_grants,
 	                                                    .tick = tick_grants,
