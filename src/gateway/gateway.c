@@ -27,6 +27,7 @@
 #include "gateway/placement/instance_record.h"
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
+#include "gateway/revision/store.h"
 #include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/listener.h"
 #include "gateway/transport/pipeline.h"
@@ -82,6 +83,7 @@ void gateway_free(struct gateway *gw)
 		return;
 	access_query_discard_all(gw);
 	access_free(gw->access);
+	revision_store_free(gw->revisions);
 	free(gw->admin_tools);
 	auth_state_free(gw->auth);
 	digest_key_free(gw->digest_key_loader);
@@ -102,10 +104,13 @@ void gateway_free(struct gateway *gw)
 static void record_file_change(void *arg, const char *action, const char *detail)
 {
 	struct gateway *gw = arg;
+	const bool from_revision = revision_current(gw).number != 0;
 
+	if (from_revision && !revision_is_confirmed(gw)) /* a restart replays old revisions */
+		return;
 	gateway_record_change(gw, &(struct admin_change){.time_ms = frontend_wall_ms(gw->frontend),
 	                                                 .action = action,
-	                                                 .via = "file",
+	                                                 .via = from_revision ? "revision" : "file",
 	                                                 .detail = detail});
 }
 
@@ -271,6 +276,8 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	if (auth_state_open(gw) != ST_OK || digest_key_open(gw) != ST_OK ||
 	    upstream_config_open(gw) != ST_OK || access_open(gw, loop) != ST_OK)
 		return ST_NOMEM;
+	if (revision_store_open(gw) != ST_OK)
+		return ST_NOMEM;
 	if (placement_open(gw, catalog_change_request_subscriptions) != ST_OK)
 		return ST_NOMEM;
 	frontend_defer_session_reads(f, is_loading_catalog(gw));
@@ -303,6 +310,7 @@ static void gateway_tick(void *arg)
 	frontend_record_budgets(gw->frontend, &gw->request_budget, &gw->upstream_buffers);
 	auth_state_tick(gw);
 	digest_key_tick(gw);
+	revision_store_tick(gw);
 	response_send_keepalives(gw);
 	append_tick(gw);
 	calls_tick(gw);
@@ -397,6 +405,7 @@ static void gateway_close(void *arg)
 	struct gateway *gw = arg;
 
 	gw->closing = true;
+	revision_store_close(gw);
 	append_close_all(gw);
 	calls_close(gw);
 	catalog_sync_close_all(gw);

@@ -23,7 +23,9 @@ enum {
 _Static_assert((int)ACCESS_DIGEST_BYTES == (int)CONFIG_DIGEST_BYTES, "the digest is copied");
 
 struct access {
-	struct access_rules *rules; /* owned; NULL only if no file is configured */
+	struct access_rules *rules;    /* owned; NULL only if no file is configured */
+	struct access_rules *deny_all; /* owned; rules may point to it */
+	char source[1024];             /* the file or revision that they came from */
 	bool loaded;                /* rules came from the file, and are not the empty fallback */
 	char error[LOAD_ERROR_MAX]; /* why the last load failed, or empty */
 	bool error_changed;         /* since the last report */
@@ -36,34 +38,49 @@ struct access {
 
 /* --- Loading --------------------------------------------------------------------------------- */
 
-static struct access_rules *read_rules(const char *path, char error[LOAD_ERROR_MAX])
+static void replace_rules(struct access *a, struct access_rules *rules)
 {
-	json_t *file = jsonc_load_file(path, error, LOAD_ERROR_MAX);
+	if (rules == NULL || a->rules == NULL
+	        ? rules != a->rules
+	        : memcmp(access_rules_digest(rules), access_rules_digest(a->rules),
+	                 ACCESS_DIGEST_BYTES) != 0)
+		a->rules_changed = true;
+	if (a->rules != a->deny_all)
+		access_rules_free(a->rules);
+	a->rules = rules;
+	a->loaded = rules != a->deny_all;
+}
+
+bool access_apply(struct gateway *gw, json_t *document, const char *source, bool committed)
+{
+	struct access *a = gw->access;
+	char error[LOAD_ERROR_MAX] = "";
 	char problem[ACCESS_ERROR_MAX];
 	struct access_rules *rules = NULL;
 
-	if (file != NULL && access_rules_parse(file, &rules, problem) != ST_OK)
-		(void)snprintf(error, LOAD_ERROR_MAX, "%.180s: %s", path, problem);
-	json_decref(file);
-	return rules;
-}
-
-static void load_rules(struct access *a, const char *path)
-{
-	char error[LOAD_ERROR_MAX] = "";
-	struct access_rules *rules = read_rules(path, error);
-
+	if (document == NULL)
+		(void)snprintf(error, sizeof error, "%s", source);
+	else if (!(committed && json_is_null(document)) &&
+	         access_rules_parse(document, &rules, problem) != ST_OK)
+		(void)snprintf(error, sizeof error, "%.180s: %s", source, problem);
 	a->error_changed = a->error_changed || strcmp(a->error, error) != 0;
 	memcpy(a->error, error, sizeof error);
-	if (rules == NULL)
-		return;
-	a->rules_changed =
-	    a->rules_changed || memcmp(access_rules_digest(rules), access_rules_digest(a->rules),
-	                               ACCESS_DIGEST_BYTES) != 0;
-	access_rules_free(a->rules);
-	a->rules = rules;
-	a->loaded = true;
-	memcpy(a->drift.digest, access_rules_digest(rules), CONFIG_DIGEST_BYTES);
+	if (error[0] != '\0' && !committed)
+		return false;
+	if (committed)
+		access_close(gw);
+	(void)snprintf(a->source, sizeof a->source, "%s", source);
+	replace_rules(a, error[0] == '\0' ? rules : a->deny_all);
+	return a->loaded;
+}
+
+static void load_rules(struct gateway *gw)
+{
+	char error[LOAD_ERROR_MAX];
+	json_t *file = jsonc_load_file(gw->config.rules_file, error, sizeof error);
+
+	(void)access_apply(gw, file, file == NULL ? error : gw->config.rules_file, false);
+	json_decref(file);
 }
 
 /* This is separate from loading, because the node cannot be notified while the gateway opens. */
@@ -82,9 +99,8 @@ static void report_changes(struct gateway *gw)
 		frontend_set_alarm(gw->frontend, ALARM_RULES_INVALID,
 		                   a->error[0] == '\0' ? NULL : text);
 	}
-	if (a->rules_changed) {
-		(void)snprintf(text, sizeof text, "Loaded the access rules from %.1024s",
-		               gw->config.rules_file);
+	if (a->rules_changed && a->loaded) {
+		(void)snprintf(text, sizeof text, "Loaded the access rules from %s", a->source);
 		frontend_log(gw->frontend, (char)('0' + UPSTREAM_LOG_NOTICE), text);
 	}
 	a->error_changed = a->rules_changed = false;
@@ -101,17 +117,18 @@ enum status access_open(struct gateway *gw, struct uv_loop_s *loop)
 		return ST_NOMEM;
 	gw->access->drift.message_type = ACCESS_DIGEST_MESSAGE;
 	gw->access->drift.grace_us = DIFFERENCE_GRACE_US;
-	if (gw->config.rules_file == NULL || gw->config.rules_file[0] == '\0')
-		return ST_OK;
 	empty = json_pack("{s:[]}", "rules");
-	st = access_rules_parse(empty, &gw->access->rules, error);
+	st = access_rules_parse(empty, &gw->access->deny_all, error);
 	json_decref(empty);
+	if (gw->config.rules_file == NULL || gw->config.rules_file[0] == '\0')
+		return st;
+	gw->access->rules = gw->access->deny_all;
 	if (st != ST_OK ||
 	    file_watch_open(loop, gw->config.rules_file, &gw->access->watch) != ST_OK)
 		return ST_NOMEM;
 	memcpy(gw->access->drift.digest, access_rules_digest(gw->access->rules),
 	       CONFIG_DIGEST_BYTES);
-	load_rules(gw->access, gw->config.rules_file);
+	load_rules(gw);
 	return ST_OK;
 }
 
@@ -126,7 +143,8 @@ void access_free(struct access *access)
 	if (access == NULL)
 		return;
 	file_watch_close(access->watch);
-	access_rules_free(access->rules);
+	replace_rules(access, NULL);
+	access_rules_free(access->deny_all);
 	free(access);
 }
 
@@ -158,12 +176,12 @@ static void poll_rules_file(struct gateway *gw, int64_t now_us)
 		return;
 	a->polled_us = now_us;
 	if (file_watch_poll(a->watch))
-		load_rules(gw->access, gw->config.rules_file);
+		load_rules(gw);
 	if (now_us - a->retried_us < RETRY_INTERVAL_US)
 		return;
 	a->retried_us = now_us;
 	if (a->error[0] != '\0') /* the watch does not notice a change of permissions */
-		load_rules(gw->access, gw->config.rules_file);
+		load_rules(gw);
 }
 
 bool access_tick(struct gateway *gw)
@@ -180,10 +198,14 @@ bool access_tick(struct gateway *gw)
 
 void access_describe_rules(const struct gateway *gw, char *ret, size_t cap)
 {
-	const uint8_t *digest = access_rules_digest(gw->access->rules);
+	const struct access *a = gw->access;
+	const uint8_t *digest = a->rules == NULL ? NULL : access_rules_digest(a->rules);
 
-	(void)snprintf(ret, cap, "%.200s, digest %02x%02x%02x%02x", gw->config.rules_file,
-	               digest[0], digest[1], digest[2], digest[3]);
+	if (digest == NULL)
+		(void)snprintf(ret, cap, "%.200s, no rules", a->source);
+	else
+		(void)snprintf(ret, cap, "%.200s, digest %02x%02x%02x%02x", a->source, digest[0],
+		               digest[1], digest[2], digest[3]);
 }
 
 /* --- Decisions ------------------------------------------------------------------------------- */

@@ -38,7 +38,13 @@ void access_free(struct access *access);
  * alarms. Called on every gateway tick. Returns true once after the rules have changed. */
 bool access_tick(struct gateway *gw);
 
-/* Store the file name and the start of the digest of the rules, which must exist, in ret. */
+/* Put a borrowed document in force, and return whether it is valid. source names its file or
+ * revision or, if document is NULL, says why it cannot be read. A failure raises an alarm and keeps
+ * the previous rules, unless the document is committed: everything is then denied. A committed JSON
+ * null removes the rules. */
+bool access_apply(struct gateway *gw, json_t *document, const char *source, bool committed);
+
+/* Store the source and the start of the digest of the rules in ret. */
 void access_describe_rules(const struct gateway *gw, char *ret, size_t cap);
 /* Handle an ACCESS_DIGEST_MESSAGE from a node process. A malformed one is ignored. */
 void access_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view message);

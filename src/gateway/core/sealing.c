@@ -36,6 +36,11 @@ bool sealing_is_available(const struct gateway *gw)
 	return !keys.required || keys.usable;
 }
 
+const struct keyring *sealing_keyring(const struct gateway *gw)
+{
+	return keys_of(gw).keyring;
+}
+
 bool sealing_has_key(const struct gateway *gw)
 {
 	return keys_of(gw).keyring != NULL;

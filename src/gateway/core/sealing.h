@@ -58,6 +58,9 @@ bool sealing_is_available(const struct gateway *gw);
 /* Return whether this node has a key for message_seal(), even if its file is no longer usable. */
 bool sealing_has_key(const struct gateway *gw);
 
+/* Return the keyring of struct sealing_keys, or NULL. */
+const struct keyring *sealing_keyring(const struct gateway *gw);
+
 enum seal_flag {
 	SEAL_COMPATIBLE = 1, /* use the text format at state version 1 */
 	SEAL_WITH_ID = 2,    /* keep the ID of a response readable for message_response_id() */

@@ -1,5 +1,5 @@
 /* The cluster's configuration: numbered revisions of the servers and the rules, in a replicated
- * table. See doc/internals/decisions/0025-configuration-revisions.md. HTTP thread only.
+ * table. See doc/internals/decisions/0031-configuration-revisions.md. HTTP thread only.
  *
  * A node puts a revision in force when its mirror of the table changes, which is before it receives
  * any reply that reflects later state. Whatever is decided after a confirmed read therefore follows
@@ -42,16 +42,26 @@ struct revision_proposal {
 };
 
 /* Receives the outcome of an operation exactly once, possibly before the function that started it
- * returns, and with ST_CLOSED or ST_UNKNOWN from revision_store_close(). number is the revision that
- * a commit has created, and otherwise the current one. */
+ * returns, and with ST_CLOSED or ST_UNKNOWN from revision_store_close(). number is the revision
+ * that a commit has created, and otherwise the current one. */
 typedef void (*revision_done_cb)(void *arg, enum status st, uint64_t number);
 
-/* Return whether all members run a release that has revisions. Always false for `erlmcp serve`. */
+/* Return false for `erlmcp serve`, which never has revisions. */
+bool revision_is_enabled(const struct gateway *gw);
+
+/* Return whether revisions are enabled, and all members run a release that has them. */
 bool revision_is_supported(const struct gateway *gw);
 
 /* Return whether this node has made a confirmed read since it started or was last fenced. Until
  * then, revision_current() may be arbitrarily old, and the node starts no upstreams. */
 bool revision_is_confirmed(const struct gateway *gw);
+
+/* Report that a confirmed read has succeeded. Returns false if this node does not know the current
+ * revision nevertheless, for lack of memory. The request must then be rejected. */
+CHECKED bool revision_on_confirmed_read(struct gateway *gw);
+
+/* Return when this node last put a revision in force, in monotonic microseconds, or 0. */
+int64_t revision_loaded_us(const struct gateway *gw);
 
 /* Return the latest revision that this node knows. While its number is 0, and only then, the node's
  * own files may be put in force. */

@@ -14,7 +14,7 @@
 enum {
 	TABLE_PUTS_MAX = 256,     /* concurrent puts per table and node */
 	TABLE_USER_PUTS_MAX = 16, /* of those, for one user */
-	TABLES_MAX = 12,          /* that a node uses */
+	TABLES_MAX = 13,          /* that a node uses */
 	TABLE_LIMIT_NAME_SIZE = 48,
 };
 

@@ -1,0 +1,770 @@
+/* The row "head" is a JSON object, and is written by compare-and-set:
+ *
+ *   generation  counts the writes of the head.
+ *   history     the result of revision_history(), with the random "id" of each commit.
+ *   parts       by a name such as "servers-7": the "id" of its commit, its length in "bytes",
+ *               whether it is "sealed", and the prefix of its "chunks".
+ *
+ * All other rows are immutable chunks, "GENERATION/RANDOM/INDEX", which are written before the head
+ * of that generation. A chunk that this or a later head does not use can never be used again, so
+ * any node may delete it, however stale its mirror is. */
+#include "gateway/revision/store.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "auth/vault/keyring.h"
+#include "gateway/access/access.h"
+#include "gateway/core/sealing.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/frontend/tables.h"
+#include "upstream/reload.h"
+
+enum {
+	CHUNK_BYTES = 60 * 1024,
+	HISTORY_BYTES_MAX = 3 << 20, /* the table has room for a second copy and a commit */
+	KEY_SIZE = 64,
+	LABEL_MAX = 200,        /* bytes of "author" and "via" */
+	RETRY_US = 1000000,     /* between attempts to load or to seal */
+	DEADLINE_US = 10000000, /* after which a write starts no further attempt */
+};
+
+static const struct table table = {.name = "revisions", .rows_max = 1024, .bytes_max = 9 << 20};
+static const char *const part_names[REVISION_PARTS] = {"servers", "rules"};
+
+struct revision_store {
+	struct gateway *gateway;
+	struct table_mirror mirror;
+	json_t *head;                     /* owned; NULL if there is none */
+	uint64_t head_revision;           /* of its row */
+	uint64_t loaded[REVISION_PARTS];  /* the commit of each part that is in force or refused */
+	char errors[REVISION_PARTS][256]; /* why it is refused, or empty */
+	int64_t loaded_us;
+	int64_t retry_us;
+	bool confirmed;
+	bool confirming;
+	bool resealing;
+	bool may_have_garbage;
+	struct replica_request deletion;
+	struct queue operations;
+};
+
+/* A confirmed read, and then the writes that plan() asks for. It starts over after a conflict. */
+struct operation {
+	struct queue link;
+	struct revision_store *store;
+	struct replica_request request; /* not pending while the next attempt waits for a tick */
+	/* Modify a copy of the head, and append its new chunks to rows. Returns ST_AGAIN to have
+	 * them written, or else the outcome. NULL for a read. */
+	enum status (*plan)(struct operation *op, json_t *head);
+	revision_done_cb done;
+	void *arg;
+	int64_t deadline_us;
+	struct buf rows;         /* of this attempt; the head is last */
+	struct cursor unwritten; /* the rest of rows */
+	bool reclaims;           /* this attempt only turns abandoned chunks into garbage */
+	bool uncertain;          /* a write of the head had no definite outcome */
+	json_t *entry;           /* for the history; owned; NULL unless this is a commit */
+	json_t *parts[REVISION_PARTS];
+};
+
+/* --- Reading --------------------------------------------------------------------------------- */
+
+static uint64_t integer_of(const json_t *object, const char *member)
+{
+	return (uint64_t)json_integer_value(json_object_get(object, member));
+}
+
+static json_t *newest_entry(const json_t *head)
+{
+	return json_array_get(json_object_get(head, "history"), 0);
+}
+
+static json_t *find_entry(const json_t *head, uint64_t number)
+{
+	return json_array_get(json_object_get(head, "history"),
+	                      integer_of(newest_entry(head), "number") - number);
+}
+
+static json_t *find_part(const json_t *head, const json_t *entry, enum revision_part part,
+                         char ret_name[KEY_SIZE])
+{
+	(void)snprintf(ret_name, KEY_SIZE, "%s-%" PRIu64, part_names[part],
+	               integer_of(entry, part_names[part]));
+	return json_object_get(json_object_get(head, "parts"), ret_name);
+}
+
+/* Return the number of a stored part's chunks, and their first index in the mirror. */
+static size_t find_chunks(const struct revision_store *store, const json_t *stored,
+                          size_t *ret_first)
+{
+	const char *prefix = json_string_value(json_object_get(stored, "chunks"));
+
+	*ret_first = 0;
+	return prefix == NULL ? 0 : table_mirror_range(&store->mirror, prefix, ret_first);
+}
+
+static enum status read_part(const struct revision_store *store, const char *name,
+                             const json_t *stored, json_t **ret)
+{
+	const bool sealed = json_is_true(json_object_get(stored, "sealed"));
+	size_t first;
+	const size_t n = find_chunks(store, stored, &first);
+	struct buf ciphertext;
+	struct buf text;
+	enum status st;
+
+	buf_init(&ciphertext, SIZE_MAX);
+	buf_init(&text, SIZE_MAX);
+	for (size_t i = first; i < first + n; i++)
+		buf_bytes(sealed ? &ciphertext : &text, store->mirror.rows[i].value.at,
+		          store->mirror.rows[i].value.len);
+	st = buf_status(sealed ? &ciphertext : &text);
+	if (st == ST_OK && sealed)
+		st = keyring_unseal_binary(sealing_keyring(store->gateway),
+		                           KEYRING_BINDING("revision", name), buf_view(&ciphertext),
+		                           &text);
+	*ret = st == ST_OK ? json_loadb((const char *)text.base, text.len, JSON_DECODE_ANY, NULL)
+	                   : NULL;
+	buf_close(&ciphertext);
+	buf_close(&text);
+	return st == ST_OK && *ret == NULL ? ST_MALFORMED : st;
+}
+
+enum status revision_read(const struct gateway *gw, uint64_t number, enum revision_part part,
+                          json_t **ret)
+{
+	const json_t *head = gw->revisions->head;
+	char name[KEY_SIZE];
+	const json_t *stored = find_part(head, find_entry(head, number), part, name);
+
+	*ret = NULL;
+	return stored == NULL ? ST_NOT_FOUND : read_part(gw->revisions, name, stored, ret);
+}
+
+struct revision revision_current(const struct gateway *gw)
+{
+	const json_t *entry = newest_entry(gw->revisions->head);
+
+	return (struct revision){integer_of(entry, "number"),
+	                         {integer_of(entry, "servers"), integer_of(entry, "rules")}};
+}
+
+json_t *revision_history(const struct gateway *gw)
+{
+	const json_t *stored = json_object_get(gw->revisions->head, "history");
+	json_t *history = stored == NULL ? json_array() : json_deep_copy(stored);
+
+	for (size_t i = 0; i < json_array_size(history); i++)
+		(void)json_object_del(json_array_get(history, i), "id");
+	return history;
+}
+
+bool revision_is_enabled(const struct gateway *gw)
+{
+	return gw->config.data_dir != NULL;
+}
+
+bool revision_is_supported(const struct gateway *gw)
+{
+	return revision_is_enabled(gw) &&
+	       frontend_state_version(gw->frontend) >= STATE_VERSION_LIFETIMES;
+}
+
+bool revision_is_confirmed(const struct gateway *gw)
+{
+	return !revision_is_enabled(gw) ||
+	       (gw->revisions->confirmed && !frontend_is_rejecting(gw->frontend));
+}
+
+static bool is_head_lost(const struct revision_store *store)
+{
+	return store->mirror.lost || (store->head_revision != 0 && store->head == NULL);
+}
+
+static void set_confirmed(struct revision_store *store, bool confirmed)
+{
+	const struct gateway *gw = store->gateway;
+
+	store->confirmed = confirmed;
+	if (gw->config.upstreams != NULL && revision_is_enabled(gw))
+		upstream_set_hold(gw->config.upstreams, !confirmed);
+}
+
+bool revision_on_confirmed_read(struct gateway *gw)
+{
+	set_confirmed(gw->revisions, !is_head_lost(gw->revisions));
+	return gw->revisions->confirmed;
+}
+
+int64_t revision_loaded_us(const struct gateway *gw)
+{
+	return gw->revisions->loaded_us;
+}
+
+bool revision_seals_servers(const struct gateway *gw)
+{
+	return sealing_is_required(gw);
+}
+
+/* --- Putting a revision in force ------------------------------------------------------------- */
+
+const char *revision_load_error(const struct gateway *gw)
+{
+	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
+		if (gw->revisions->errors[part][0] != '\0')
+			return gw->revisions->errors[part];
+	}
+	return NULL;
+}
+
+static bool apply_servers(struct gateway *gw, json_t *document, const char *read_error)
+{
+	struct upstream_set *set = gw->config.upstreams;
+
+	if (set == NULL || upstream_set_apply(set, document, true) == ST_OK)
+		return true;
+	if (document == NULL)
+		upstream_set_mark_unloaded(set, read_error);
+	return false;
+}
+
+static void load_part(struct revision_store *store, enum revision_part part)
+{
+	struct gateway *gw = store->gateway;
+	const struct revision current = revision_current(gw);
+	char *error = store->errors[part];
+	char source[KEY_SIZE];
+	json_t *document;
+	const enum status st = revision_read(gw, current.number, part, &document);
+
+	(void)snprintf(source, sizeof source, "revision %" PRIu64, current.changed[part]);
+	(void)snprintf(error, sizeof store->errors[part],
+	               "cannot load the %s of %s: %s `erlmcp-admin apply --force --%s FILE`",
+	               part_names[part], source,
+	               st == ST_UNSUPPORTED
+	                   ? "this node lacks their key. Restore secrets_key_file, or run"
+	                   : "they are invalid on this node. Run",
+	               part_names[part]);
+	if (part == REVISION_RULES
+	        ? access_apply(gw, document, document == NULL ? error : source, true)
+	        : apply_servers(gw, document, error))
+		error[0] = '\0';
+	json_decref(document);
+}
+
+/* Load the parts that have changed and, with retry, those that were refused. */
+static void follow_head(struct revision_store *store, bool retry)
+{
+	const struct table_row *row = table_mirror_find(&store->mirror, "head", 0);
+	char name[KEY_SIZE];
+
+	if (row == NULL || row->revision != store->head_revision || store->head == NULL) {
+		json_decref(store->head);
+		store->head =
+		    row == NULL ? NULL
+		                : json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
+		store->head_revision = row == NULL ? 0 : row->revision;
+	}
+	if (is_head_lost(store))
+		set_confirmed(store, false);
+	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
+		const uint64_t id =
+		    integer_of(find_part(store->head, newest_entry(store->head), part, name), "id");
+		const bool changed = id != store->loaded[part];
+
+		store->loaded[part] = id;
+		if (changed)
+			store->loaded_us = frontend_now_us(store->gateway->frontend);
+		if (id != 0 && (changed || (retry && store->errors[part][0] != '\0')))
+			load_part(store, part);
+	}
+}
+
+static void on_table_changed(struct table_mirror *mirror)
+{
+	struct revision_store *store = CONTAINER_OF(mirror, struct revision_store, mirror);
+
+	store->may_have_garbage = true;
+	if (!store->gateway->closing)
+		follow_head(store, false);
+}
+
+/* --- Operations ------------------------------------------------------------------------------ */
+
+static void finish(struct operation *op, enum status st)
+{
+	const struct gateway *gw = op->store->gateway;
+
+	queue_remove(&op->link);
+	frontend_cancel_request(gw->frontend, &op->request);
+	op->done(op->arg, st != ST_OK && op->uncertain ? ST_UNKNOWN : st,
+	         st == ST_OK && op->entry != NULL ? integer_of(op->entry, "number")
+	                                          : revision_current(gw).number);
+	buf_close(&op->rows);
+	json_decref(op->entry);
+	json_decref(op->parts[REVISION_SERVERS]);
+	json_decref(op->parts[REVISION_RULES]);
+	free(op);
+}
+
+/* Unless the operation ends here, the next tick starts another attempt. That also resolves an
+ * uncertain write: the attempt finds it in the history, or makes its condition fail. */
+static void end_attempt(struct operation *op, enum status st)
+{
+	if (op->plan == NULL || st == ST_CLOSED || (st == ST_FENCED && !op->uncertain) ||
+	    frontend_now_us(op->store->gateway->frontend) >= op->deadline_us)
+		finish(op, st);
+}
+
+static void add_row(struct operation *op, const char *key, struct bytes_view value,
+                    uint64_t replaced)
+{
+	table_row_encode(&op->rows,
+	                 &(struct table_row){.key = {(const uint8_t *)key, strlen(key) + 1},
+	                                     .value = value,
+	                                     .revision = replaced});
+}
+
+static void write_next_row(struct operation *op)
+{
+	struct table_row row;
+
+	(void)table_row_decode(&op->unwritten, &row);
+	frontend_table_submit(op->store->gateway->frontend, &op->request,
+	                      &(struct table_request){.table = &table,
+	                                              .action = TABLE_PUT,
+	                                              .key = (const char *)row.key.at,
+	                                              .value = row.value,
+	                                              .conditional = true,
+	                                              .revision = row.revision});
+}
+
+/* Even after a successful write, a read follows: this node may not have applied the write yet. */
+static void start_attempt(struct operation *op);
+
+static void on_row_written(struct replica_request *request, const struct ipc_reply *reply)
+{
+	struct operation *op = CONTAINER_OF(request, struct operation, request);
+	const bool is_head = op->unwritten.left == 0;
+	const enum status st = reply->st;
+
+	if (is_head && !op->reclaims && (st == ST_OK || st == ST_UNKNOWN || st == ST_CLOSED))
+		op->uncertain = true;
+	op->reclaims = st == ST_LIMIT;
+	if (st != ST_OK)
+		end_attempt(op, st == ST_REFUSED || st == ST_UNKNOWN ? ST_BUSY : st);
+	else if (is_head)
+		start_attempt(op);
+	else
+		write_next_row(op);
+}
+
+static bool set_integer(json_t *object, const char *member, uint64_t value)
+{
+	return json_object_set_new(object, member, json_integer((json_int_t)value)) == 0;
+}
+
+/* Fill op->rows, and return like op->plan. */
+static enum status plan_rows(struct operation *op)
+{
+	const json_t *old = op->store->head;
+	json_t *head =
+	    old == NULL ? json_pack("{s:[], s:{}}", "history", "parts") : json_deep_copy(old);
+	enum status st = ST_NOMEM;
+	char *text;
+
+	buf_reset(&op->rows);
+	if (set_integer(head, "generation", integer_of(old, "generation") + 1))
+		st = op->reclaims ? ST_AGAIN : op->plan(op, head);
+	text = st == ST_AGAIN ? json_dumps(head, JSON_COMPACT) : NULL;
+	if (text != NULL)
+		add_row(op, "head", (struct bytes_view){(const uint8_t *)text, strlen(text)},
+		        op->store->head_revision);
+	if (st == ST_AGAIN && (text == NULL || buf_status(&op->rows) != ST_OK))
+		st = ST_NOMEM;
+	free(text);
+	json_decref(head);
+	op->unwritten = cursor_of(op->rows.base, op->rows.len);
+	return st;
+}
+
+static void on_confirmed(struct replica_request *request, const struct ipc_reply *reply)
+{
+	struct operation *op = CONTAINER_OF(request, struct operation, request);
+	enum status st;
+
+	if (reply->outcome == IPC_REJECTED || !revision_on_confirmed_read(op->store->gateway)) {
+		end_attempt(op, reply->outcome == IPC_REJECTED ? reply->st : ST_NOMEM);
+		return;
+	}
+	st = op->plan == NULL ? ST_OK : plan_rows(op);
+	request->on_reply = on_row_written;
+	if (st == ST_AGAIN)
+		write_next_row(op);
+	else
+		finish(op, st);
+}
+
+static void start_attempt(struct operation *op)
+{
+	const struct session_id nonexistent = {{0}};
+
+	op->request.on_reply = on_confirmed;
+	frontend_read_session(op->store->gateway->frontend, &op->request, &nonexistent,
+	                      MCP_KEY_PREFIX, 0);
+}
+
+/* Returns NULL after calling done. Otherwise, the caller may set the plan. */
+static struct operation *start_operation(struct gateway *gw, revision_done_cb done, void *arg)
+{
+	struct operation *op = gw->closing ? NULL : malloc(sizeof *op);
+
+	if (op == NULL) {
+		done(arg, gw->closing ? ST_CLOSED : ST_NOMEM, revision_current(gw).number);
+		return NULL;
+	}
+	*op = (struct operation){.store = gw->revisions,
+	                         .done = done,
+	                         .arg = arg,
+	                         .deadline_us = frontend_now_us(gw->frontend) + DEADLINE_US};
+	buf_init(&op->rows, SIZE_MAX);
+	queue_push(&gw->revisions->operations, &op->link);
+	start_attempt(op);
+	return op;
+}
+
+void revision_confirm(struct gateway *gw, revision_done_cb done, void *arg)
+{
+	(void)start_operation(gw, done, arg);
+}
+
+/* --- Committing ------------------------------------------------------------------------------ */
+
+static bool must_seal(const struct gateway *gw, const char *name, size_t len)
+{
+	return name[0] == part_names[REVISION_SERVERS][0] && len > strlen("null") &&
+	       sealing_is_required(gw);
+}
+
+/* Add a part of the commit `id` to head, and its chunks to op->rows. */
+static enum status add_part(struct operation *op, json_t *head, const char *name, uint64_t id,
+                            const json_t *document)
+{
+	const struct gateway *gw = op->store->gateway;
+	char *text = json_dumps(document, JSON_COMPACT | JSON_ENCODE_ANY);
+	struct bytes_view bytes = {(const uint8_t *)text, text == NULL ? 0 : strlen(text)};
+	const bool seals = must_seal(gw, name, bytes.len);
+	enum status st = text == NULL                    ? ST_NOMEM
+	                 : bytes.len > REVISION_PART_MAX ? ST_INVALID
+	                                                 : ST_OK;
+	char key[KEY_SIZE];
+	const int prefix = snprintf(key, sizeof key, "%" PRIu64 "/%016" PRIx64 "/",
+	                            integer_of(head, "generation"), frontend_random(gw->frontend));
+	struct buf sealed;
+
+	buf_init(&sealed, SIZE_MAX);
+	if (st == ST_OK && seals) {
+		st = keyring_seal_binary(sealing_is_available(gw) ? sealing_keyring(gw) : NULL,
+		                         KEYRING_BINDING("revision", name), bytes, &sealed);
+		bytes = buf_view(&sealed);
+	}
+	if (json_object_set_new(json_object_get(head, "parts"), name,
+	                        json_pack("{s:I, s:I, s:b, s:s}", "id", (json_int_t)id, "bytes",
+	                                  (json_int_t)bytes.len, "sealed", seals, "chunks", key)) !=
+	    0)
+		st = ST_NOMEM;
+	for (size_t at = 0; st == ST_OK && at < bytes.len; at += CHUNK_BYTES) {
+		const size_t len = bytes.len - at < CHUNK_BYTES ? bytes.len - at : CHUNK_BYTES;
+
+		(void)snprintf(key + prefix, sizeof key - (size_t)prefix, "%02zu",
+		               at / CHUNK_BYTES);
+		add_row(op, key, (struct bytes_view){bytes.at + at, len}, 0);
+	}
+	buf_close(&sealed);
+	free(text);
+	return st;
+}
+
+/* Unlike json_equal(), this respects the order of servers, which resolves conflicts of names. */
+static bool is_current(const struct gateway *gw, enum revision_part part, const json_t *document)
+{
+	json_t *current;
+	const enum status st = revision_read(gw, revision_current(gw).number, part, &current);
+	char *before = st == ST_OK ? json_dumps(current, JSON_ENCODE_ANY) : NULL;
+	char *after = json_dumps(document, JSON_ENCODE_ANY);
+	const bool equal = before != NULL && after != NULL && strcmp(before, after) == 0;
+
+	free(before);
+	free(after);
+	json_decref(current);
+	return equal;
+}
+
+static void trim_history(json_t *head)
+{
+	json_t *history = json_object_get(head, "history");
+	json_t *parts = json_object_get(head, "parts");
+
+	for (size_t n = json_array_size(history); n > 1; n--) {
+		char name[KEY_SIZE];
+		uint64_t bytes = 0;
+		const char *key;
+		json_t *stored;
+
+		json_object_foreach (parts, key, stored)
+			bytes += integer_of(stored, "bytes");
+		if (n <= REVISION_HISTORY_MAX && bytes <= HISTORY_BYTES_MAX)
+			return;
+		for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
+			stored = find_part(head, json_array_get(history, n - 2), part, name);
+			if (find_part(head, json_array_get(history, n - 1), part, name) != stored)
+				(void)json_object_del(parts, name);
+		}
+		(void)json_array_remove(history, n - 1);
+	}
+}
+
+static enum status plan_commit(struct operation *op, json_t *head)
+{
+	const struct gateway *gw = op->store->gateway;
+	const struct revision current = revision_current(gw);
+	const uint64_t number = integer_of(op->entry, "number");
+	const uint64_t id = integer_of(op->entry, "id");
+	const json_t *winner = find_entry(head, number);
+	enum status st = revision_is_supported(gw) ? ST_OK : ST_UNSUPPORTED;
+
+	if (winner != NULL)
+		op->uncertain = false;
+	if (number != current.number + 1)
+		return integer_of(winner, "id") == id ? ST_OK : ST_REFUSED;
+	for (enum revision_part part = 0; part < REVISION_PARTS && st == ST_OK; part++) {
+		const bool kept = op->parts[part] == NULL || is_current(gw, part, op->parts[part]);
+		char name[KEY_SIZE];
+
+		if (!set_integer(op->entry, part_names[part],
+		                 kept ? current.changed[part] : number))
+			return ST_NOMEM;
+		if (find_part(head, op->entry, part, name) == NULL)
+			st = add_part(op, head, name, id, op->parts[part]);
+	}
+	if (json_array_insert(json_object_get(head, "history"), 0, op->entry) != 0)
+		return ST_NOMEM;
+	trim_history(head);
+	return st == ST_OK ? ST_AGAIN : st;
+}
+
+static json_t *new_label(const char *text)
+{
+	size_t len = text == NULL ? 0 : strnlen(text, LABEL_MAX);
+	json_t *label = NULL;
+
+	while (label == NULL && len > 0) /* until it is valid UTF-8 */
+		label = json_stringn(text, len--);
+	return label != NULL ? label : json_string("");
+}
+
+void revision_commit(struct gateway *gw, const struct revision_proposal *proposal,
+                     revision_done_cb done, void *arg)
+{
+	struct operation *op = start_operation(gw, done, arg);
+	bool copied = true;
+
+	if (op == NULL)
+		return;
+	op->plan = plan_commit;
+	op->entry = json_pack("{s:I, s:I, s:I, s:o, s:o}", "number", (json_int_t)proposal->base + 1,
+	                      "id", (json_int_t)(frontend_random(gw->frontend) >> 1 | 1), "time_ms",
+	                      (json_int_t)frontend_agreed_wall_ms(gw->frontend), "author",
+	                      new_label(proposal->author), "via", new_label(proposal->via));
+	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
+		const json_t *document = proposal->parts[part];
+
+		op->parts[part] = document == NULL && proposal->base == 0
+		                      ? json_null()
+		                      : json_deep_copy(document);
+		copied = copied && (document == NULL || op->parts[part] != NULL);
+	}
+	if (!copied || op->entry == NULL)
+		finish(op, ST_NOMEM);
+}
+
+/* --- Key rotation and garbage collection ----------------------------------------------------- */
+
+static bool is_outdated(const struct revision_store *store, const char *name, const json_t *stored)
+{
+	const struct keyring *keyring = sealing_keyring(store->gateway);
+	size_t first;
+	int key;
+
+	if (keyring == NULL || find_chunks(store, stored, &first) == 0)
+		return false;
+	if (!json_is_true(json_object_get(stored, "sealed")))
+		return must_seal(store->gateway, name, integer_of(stored, "bytes"));
+	key = keyring_find(keyring, store->mirror.rows[first].value);
+	return key >= 0 && (size_t)key != keyring->sealing;
+}
+
+static bool has_outdated_part(const struct gateway *gw)
+{
+	const char *name;
+	json_t *stored;
+
+	json_object_foreach (json_object_get(gw->revisions->head, "parts"), name, stored) {
+		if (is_outdated(gw->revisions, name, stored))
+			return true;
+	}
+	return false;
+}
+
+static enum status plan_reseal(struct operation *op, json_t *head)
+{
+	enum status st = ST_OK;
+	const char *name;
+	json_t *stored;
+
+	json_object_foreach (json_object_get(op->store->head, "parts"), name, stored) {
+		json_t *document = NULL;
+
+		if (st == ST_OK && is_outdated(op->store, name, stored) &&
+		    read_part(op->store, name, stored, &document) == ST_OK)
+			st = add_part(op, head, name, integer_of(stored, "id"), document);
+		json_decref(document);
+	}
+	return st == ST_OK && op->rows.len > 0 ? ST_AGAIN : st;
+}
+
+static void on_resealed(void *arg, enum status st, uint64_t number)
+{
+	struct gateway *gw = arg;
+
+	(void)number;
+	gw->revisions->resealing = false;
+	if (st == ST_OK && sealing_is_available(gw) && !has_outdated_part(gw))
+		frontend_log(gw->frontend, '0' + UPSTREAM_LOG_NOTICE,
+		             "secrets_key_file: all revisions use the new key");
+}
+
+static bool is_chunk_in_use(const struct revision_store *store, size_t index)
+{
+	const char *name;
+	json_t *stored;
+
+	json_object_foreach (json_object_get(store->head, "parts"), name, stored) {
+		size_t first;
+		const size_t n = find_chunks(store, stored, &first);
+
+		if (index >= first && index < first + n)
+			return true;
+	}
+	return false;
+}
+
+static void delete_next_garbage(struct revision_store *store)
+{
+	for (size_t i = 0; i < store->mirror.n_rows; i++) {
+		const struct bytes_view name = store->mirror.rows[i].key;
+		char key[KEY_SIZE];
+		uint64_t generation;
+
+		(void)snprintf(key, sizeof key, "%.*s", (int)name.len, (const char *)name.at);
+		generation = strtoull(key, NULL, 10);
+		if (generation == 0 || generation > integer_of(store->head, "generation") ||
+		    is_chunk_in_use(store, i))
+			continue;
+		frontend_table_submit(
+		    store->gateway->frontend, &store->deletion,
+		    &(struct table_request){.table = &table, .action = TABLE_DELETE, .key = key});
+		return;
+	}
+	store->may_have_garbage = false;
+}
+
+static void on_deleted(struct replica_request *deletion, const struct ipc_reply *reply)
+{
+	if (reply->st == ST_OK || reply->st == ST_NOT_FOUND)
+		delete_next_garbage(CONTAINER_OF(deletion, struct revision_store, deletion));
+}
+
+/* --- Lifecycle ------------------------------------------------------------------------------- */
+
+static void on_own_confirmation(void *arg, enum status st, uint64_t number)
+{
+	(void)st;
+	(void)number;
+	((struct revision_store *)arg)->confirming = false;
+}
+
+void revision_store_tick(struct gateway *gw)
+{
+	const int64_t now_us = frontend_now_us(gw->frontend);
+	struct revision_store *store = gw->revisions;
+	const bool serving = frontend_is_serving(gw->frontend);
+	struct operation *op;
+
+	if (!revision_is_enabled(gw))
+		return;
+	for (struct queue *pos = store->operations.next; pos != &store->operations;
+	     pos = pos->next) {
+		op = CONTAINER_OF(pos, struct operation, link);
+		if (op->request.id == 0)
+			start_attempt(op);
+	}
+	if (frontend_is_rejecting(gw->frontend))
+		set_confirmed(store, false);
+	if (serving && !revision_is_confirmed(gw) && !store->confirming) {
+		store->confirming = true;
+		revision_confirm(gw, on_own_confirmation, store);
+	}
+	if (serving && store->confirmed && store->may_have_garbage && store->deletion.id == 0)
+		delete_next_garbage(store);
+	if (now_us < store->retry_us)
+		return;
+	store->retry_us = now_us + RETRY_US;
+	follow_head(store, true);
+	if (serving && !store->resealing && sealing_is_available(gw) && has_outdated_part(gw) &&
+	    (op = start_operation(gw, on_resealed, gw)) != NULL) {
+		op->plan = plan_reseal;
+		store->resealing = true;
+	}
+}
+
+enum status revision_store_open(struct gateway *gw)
+{
+	struct revision_store *store = malloc(sizeof *store);
+
+	if (store == NULL)
+		return ST_NOMEM;
+	*store = (struct revision_store){.gateway = gw,
+	                                 .mirror = {.table = &table, .on_change = on_table_changed},
+	                                 .deletion.on_reply = on_deleted};
+	queue_init(&store->operations);
+	gw->revisions = store;
+	set_confirmed(store, false);
+	if (revision_is_enabled(gw))
+		frontend_mirror_table(gw->frontend, &store->mirror);
+	return ST_OK;
+}
+
+void revision_store_close(struct gateway *gw)
+{
+	struct queue *front;
+
+	while ((front = queue_front(&gw->revisions->operations)) != NULL) {
+		struct operation *op = CONTAINER_OF(front, struct operation, link);
+
+		finish(op, op->rows.len > 0 && op->unwritten.left == 0 ? ST_UNKNOWN : ST_CLOSED);
+	}
+}
+
+void revision_store_free(struct revision_store *store)
+{
+	if (store == NULL)
+		return;
+	table_mirror_close(&store->mirror);
+	json_decref(store->head);
+	free(store);
+}
