@@ -142,7 +142,8 @@ static void on_upstream_list_changed(void *arg, const struct provider *p, const 
 {
 	json_t *change = json_pack("{s:s, s:s}", "list", list, "upstream", upstream_name(p));
 
-	catalog_change_notify_local(arg, change);
+	if (revision_current(arg).number == 0 || !catalog_sync_defer_change(arg, p, change))
+		catalog_change_notify_local(arg, change);
 	json_decref(change);
 }
 
@@ -330,6 +331,7 @@ static void gateway_tick(void *arg)
 		if (auth_take_block_change(gw))
 			upstream_set_stop_blocked(gw->config.upstreams);
 		upstream_set_tick(gw->config.upstreams);
+		catalog_sync_announce_changes(gw);
 		report_upstream_stats(gw);
 		frontend_set_alarm(gw->frontend, ALARM_NAME_CONFLICT,
 		                   upstream_set_name_conflict(gw->config.upstreams));

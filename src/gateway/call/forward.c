@@ -8,6 +8,7 @@
 #include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
+#include "gateway/revision/store.h"
 
 static struct forwarded_message message_for(const struct gateway_call *call, enum forward_type type)
 {
@@ -91,6 +92,7 @@ bool forward_send_request(struct gateway_call *call)
 	f.claims = call->journal.claims;
 	memcpy(f.begin_id, call->begin.id, sizeof f.begin_id);
 	f.begin_after = call->begin.after;
+	f.revision = revision_current(call->gateway).number;
 	f.principal = call->principal;
 	f.version = (uint8_t)call->session.version;
 	f.capabilities = (uint8_t)call->session.capabilities;

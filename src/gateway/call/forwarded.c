@@ -4,6 +4,10 @@
 
 #include "mcp/protocol.h"
 
+/* Set in the version byte if a revision follows the other fields. Release 0.4.0 would reject it,
+ * but is never a member of a cluster that has revisions. */
+enum { HAS_REVISION = 0x80 };
+
 void forwarded_header_encode(struct buf *b, const struct forwarded_message *f)
 {
 	buf_u8(b, (uint8_t)f->type);
@@ -20,9 +24,11 @@ void forwarded_header_encode(struct buf *b, const struct forwarded_message *f)
 	buf_bytes(b, f->begin_id, sizeof f->begin_id);
 	buf_u64(b, f->begin_after);
 	buf_u64(b, f->principal);
-	buf_u8(b, f->version);
+	buf_u8(b, (uint8_t)(f->version | (f->revision != 0 ? HAS_REVISION : 0)));
 	buf_u8(b, f->capabilities);
 	buf_u8(b, f->log_level);
+	if (f->revision != 0)
+		buf_u64(b, f->revision);
 }
 
 static bool read_id(struct cursor *c, uint8_t ret[FORWARD_ID_BYTES])
@@ -35,13 +41,21 @@ static bool read_id(struct cursor *c, uint8_t ret[FORWARD_ID_BYTES])
 	return true;
 }
 
+static bool read_revision(struct cursor *c, struct forwarded_message *f)
+{
+	if (f->version < HAS_REVISION)
+		return true;
+	f->version -= HAS_REVISION;
+	return cursor_u64(c, &f->revision) == ST_OK && f->revision != 0;
+}
+
 static bool read_request_fields(struct cursor *c, struct forwarded_message *f)
 {
 	return cursor_u64(c, &f->epoch) == ST_OK && cursor_u32(c, &f->claims) == ST_OK &&
 	       read_id(c, f->begin_id) && cursor_u64(c, &f->begin_after) == ST_OK &&
 	       cursor_u64(c, &f->principal) == ST_OK && cursor_u8(c, &f->version) == ST_OK &&
-	       f->version <= MCP_2026_07_28 && cursor_u8(c, &f->capabilities) == ST_OK &&
-	       cursor_u8(c, &f->log_level) == ST_OK;
+	       cursor_u8(c, &f->capabilities) == ST_OK && cursor_u8(c, &f->log_level) == ST_OK &&
+	       read_revision(c, f) && f->version <= MCP_2026_07_28;
 }
 
 static bool read_type_fields(struct cursor *c, struct forwarded_message *f)

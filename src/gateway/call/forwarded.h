@@ -81,6 +81,7 @@ struct forwarded_message {
 	uint8_t version;      /* enum mcp_version */
 	uint8_t capabilities; /* bitmask of enum client_capability */
 	uint8_t log_level;    /* as returned by mcp_log_level_parse() */
+	uint64_t revision; /* of the configuration at the sender; a receiver that lags declines */
 
 	struct bytes_view payload;
 };

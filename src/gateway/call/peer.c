@@ -20,6 +20,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
+#include "gateway/revision/store.h"
 
 static struct session_id session_of(const struct forwarded_message *f)
 {
@@ -116,6 +117,11 @@ static bool knows_how_to_store(const struct gateway *gw, const struct forwarded_
 	       ((f->flags & FORWARD_SEALED) == 0 || sealing_is_complete(gw));
 }
 
+static bool knows_revision(const struct gateway *gw, const struct forwarded_message *f)
+{
+	return revision_is_confirmed(gw) && revision_current(gw).number >= f->revision;
+}
+
 static void on_request(struct gateway *gw, uint64_t from, const struct forwarded_message *f)
 {
 	const struct mcp_session s = {.id = session_of(f),
@@ -131,7 +137,7 @@ static void on_request(struct gateway *gw, uint64_t from, const struct forwarded
 	gw->process = frontend_process_id(gw->frontend);
 	if (rpc_decode(root, &message, &reason) == ST_OK && message.kind == RPC_REQUEST &&
 	    f->stream != 0 && gateway_catalog_ready(gw) && gw->digest_key_known &&
-	    knows_how_to_store(gw, f))
+	    knows_how_to_store(gw, f) && knows_revision(gw, f))
 		call = handoff ? gateway_call_open(gw, &s, f->stream, f->principal)
 		               : gateway_call_new(gw, &s);
 	if (call == NULL) {

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "gateway/auth/digest_key.h"
+#include "gateway/catalog/changes.h"
 #include "gateway/core/append.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
@@ -37,6 +38,8 @@ struct catalog_sync {
 	uint64_t published;             /* event number of this node's last update, or 0 */
 	bool publishing;                /* an update is being written */
 	json_t *next_update;            /* to publish after that one; owned; may be NULL */
+	json_t *unannounced;            /* changes by the name of their list; owned; may be NULL */
+	int64_t active_us;              /* when an update was last requested or published */
 };
 
 static struct catalog_sync *get_or_create_sync(struct gateway *gw, struct provider *p)
@@ -108,6 +111,7 @@ static void follow_catalog(struct catalog_sync *cs)
 {
 	if (cs->publishing || cs->follow.id != 0)
 		return;
+	cs->active_us = frontend_now_us(cs->gateway->frontend);
 	cs->cursor.session = cs->session;
 	cs->cursor.stream = MCP_STREAM_CATALOG;
 	cs->cursor.await_session = true;
@@ -285,6 +289,7 @@ static void publish_next(struct catalog_sync *cs)
 {
 	struct catalog_update *update = cs->next_update == NULL ? NULL : calloc(1, sizeof *update);
 
+	cs->active_us = frontend_now_us(cs->gateway->frontend);
 	cs->publishing = update != NULL;
 	if (update == NULL)
 		return;
@@ -314,6 +319,45 @@ void catalog_sync_publish(struct gateway *gw, struct provider *p, json_t *lists)
 		publish_next(cs);
 }
 
+bool catalog_sync_defer_change(struct gateway *gw, const struct provider *p, json_t *change)
+{
+	struct catalog_sync *cs = gw->closing ? NULL : get_or_create_sync(gw, (struct provider *)p);
+
+	if (cs != NULL && cs->unannounced == NULL)
+		cs->unannounced = json_object();
+	return cs != NULL &&
+	       json_object_set(cs->unannounced, json_string_value(json_object_get(change, "list")),
+	                       change) == 0;
+}
+
+void catalog_sync_announce_changes(struct gateway *gw)
+{
+	for (struct queue *pos = gw->catalog_syncs.next; pos != &gw->catalog_syncs;
+	     pos = pos->next) {
+		struct catalog_sync *cs = CONTAINER_OF(pos, struct catalog_sync, link);
+		const char *list;
+		json_t *change;
+
+		if (cs->publishing)
+			continue;
+		json_object_foreach (cs->unannounced, list, change)
+			catalog_change_notify_local(gw, change);
+		(void)json_object_clear(cs->unannounced);
+	}
+}
+
+bool catalog_sync_is_quiet(const struct gateway *gw, int64_t since_us)
+{
+	for (struct queue *pos = gw->catalog_syncs.next; pos != &gw->catalog_syncs;
+	     pos = pos->next) {
+		const struct catalog_sync *cs = CONTAINER_OF(pos, struct catalog_sync, link);
+
+		if (cs->publishing || cs->read.id != 0 || cs->active_us > since_us)
+			return false;
+	}
+	return true;
+}
+
 void catalog_sync_close_all(struct gateway *gw)
 {
 	struct queue *front;
@@ -324,6 +368,7 @@ void catalog_sync_close_all(struct gateway *gw)
 		placement_lookup_cancel(&cs->lookup);
 		queue_remove(front);
 		json_decref(cs->next_update);
+		json_decref(cs->unannounced);
 		free(cs);
 	}
 }

@@ -8,6 +8,7 @@
 #define GATEWAY_CATALOG_SYNC_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include <jansson.h>
 
@@ -26,6 +27,15 @@ void catalog_sync_publish(struct gateway *gw, struct provider *p, json_t *lists)
 /* Look up the owners of all cluster-wide instances again on the next tick. Call this when one may
  * have moved although its owner is alive. */
 void catalog_sync_recheck_owners(struct gateway *gw);
+
+/* Keep a borrowed change of a list of upstream p (changes.h) from this node's clients until the
+ * list has been replicated, because they may request it from any node. Returns false on failure. */
+bool catalog_sync_defer_change(struct gateway *gw, const struct provider *p, json_t *change);
+/* Send the deferred changes that have been replicated. Call on every gateway tick. */
+void catalog_sync_announce_changes(struct gateway *gw);
+
+/* Return whether no catalog has been in transit to or from this node since a monotonic time. */
+bool catalog_sync_is_quiet(const struct gateway *gw, int64_t since_us);
 
 /* Free the catalog replication state of all upstreams at shutdown. */
 void catalog_sync_close_all(struct gateway *gw);

@@ -4,6 +4,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
+#include "gateway/revision/store.h"
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/listener.h"
 #include "gateway/transport/request.h"
@@ -139,7 +140,7 @@ static void on_session_lookup(struct replica_request *lookup, const struct ipc_r
 	const struct session_id id = request->session.id;
 	struct ipc_session stored;
 
-	if (reply->outcome == IPC_REJECTED) {
+	if (reply->outcome == IPC_REJECTED || !revision_on_confirmed_read(request->gateway)) {
 		send_reconnect(request);
 	} else if (reply->outcome != IPC_DONE || ipc_decode_session(reply, &stored) != ST_OK ||
 	           !mcp_session_decode(&id, stored, request->caller->principal,

@@ -219,6 +219,7 @@ static void handle_legacy_post(struct mcp_request *request)
 /* --- The table ------------------------------------------------------------------------------- */
 
 enum { CALL = METHOD_RESOLVES | METHOD_TIMED, RECORDED_CALL = CALL | METHOD_RECORDED };
+enum { LIST = METHOD_LISTS | METHOD_TIMED };
 
 /* The first match wins. A name in parentheses matches every method, and appears in the log in place
  * of what the client sent. */
@@ -229,10 +230,10 @@ static const struct mcp_method methods[] = {
 	{"resources/read",           RPC_REQUEST,      METHOD_ALL_VERSIONS,  RECORDED_CALL,        handle_unknown,        0},
 	{"skills/get",               RPC_REQUEST,      METHOD_ALL_VERSIONS,  RECORDED_CALL,        handle_unknown,        0},
 	{"completion/complete",      RPC_REQUEST,      METHOD_ALL_VERSIONS,  CALL,                 handle_completion,     0},
-	{"tools/list",               RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_TOOL},
-	{"prompts/list",             RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_PROMPT},
-	{"resources/list",           RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_RESOURCE},
-	{"resources/templates/list", RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_TEMPLATE},
+	{"tools/list",               RPC_REQUEST,      METHOD_ALL_VERSIONS,  LIST,                 handle_list,           CATALOG_TOOL},
+	{"prompts/list",             RPC_REQUEST,      METHOD_ALL_VERSIONS,  LIST,                 handle_list,           CATALOG_PROMPT},
+	{"resources/list",           RPC_REQUEST,      METHOD_ALL_VERSIONS,  LIST,                 handle_list,           CATALOG_RESOURCE},
+	{"resources/templates/list", RPC_REQUEST,      METHOD_ALL_VERSIONS,  LIST,                 handle_list,           CATALOG_TEMPLATE},
 	{"skills/list",              RPC_REQUEST,      METHOD_ALL_VERSIONS,  CALL,                 handle_list,           CATALOG_SKILL},
 	{"initialize",               RPC_REQUEST,      METHOD_SESSION_BASED, METHOD_OPENS_SESSION, handle_initialize,     0},
 	{"ping",                     RPC_REQUEST,      METHOD_SESSION_BASED, CALL,                 handle_ping,           0},

@@ -483,10 +483,8 @@ static bool authorize(struct mcp_request *request)
 	const char *header_error;
 	json_t *required;
 
-	/* These errors describe the configuration, so a user's credential must be confirmed first.
-	 */
-	if (request->message.kind != RPC_REQUEST ||
-	    (caller_is_user(request->caller) && !request->auth.confirmed))
+	/* These errors describe the configuration, so it must be confirmed first. */
+	if (request->message.kind != RPC_REQUEST || request_needs_confirmation(request))
 		return true;
 	if ((request->endpoint != NULL && !check_upstream_state(request, request->endpoint)) ||
 	    !check_discovery(request))
@@ -515,7 +513,8 @@ static bool start_read(struct mcp_request *request)
 {
 	struct session_id id = {{0}};
 
-	if (request->entry == NULL && gateway_catalog_ready(request->gateway))
+	if (request->entry == NULL && gateway_catalog_ready(request->gateway) &&
+	    !request_lists_shared_catalog(request))
 		return false;
 	if (request->entry != NULL && request->entry->provider->affinity != NULL) {
 		const struct affinity_key owner = gateway_affinity_key(

@@ -12,6 +12,7 @@
 #include "gateway/auth/digest_key.h"
 #include "gateway/catalog/endpoint.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/catalog/sync.h"
 #include "gateway/catalog/upstream_config.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/retained.h"
@@ -19,6 +20,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "gateway/limits/quota.h"
+#include "gateway/revision/store.h"
 #include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/challenge.h"
 #include "gateway/transport/legacy_sse.h"
@@ -35,6 +37,29 @@
 
 /* Each phase returns true to go on to the next one. It returns false if it has sent a response, or
  * if the request must wait for an event that calls run_phases() again. */
+
+/* A node that lags must not turn a request away because of its outdated configuration: clients take
+ * 404 as the end of their session. */
+static bool select_endpoint(struct mcp_request *request)
+{
+	struct gateway *gw = request->gateway;
+	const bool found =
+	    !upstream_config_is_unloaded(gw) &&
+	    endpoint_from_path(gw, &request->head->path, &request->endpoint, request->tool_set);
+	const char *name = request_endpoint_name(request);
+
+	if (found && (name == NULL || endpoint_is_granted(gw, request->caller, name)))
+		return true;
+	if (revision_is_enabled(gw) && !request->auth.confirmed) {
+		auth_release(&request->auth); /* its credential is checked again afterward */
+		if (auth_wait_for_table(&request->auth) != AUTH_PENDING)
+			request_send_unavailable(request, NULL, request->auth.read_error);
+		return false;
+	}
+	if (upstream_config_is_unloaded(gw))
+		return request_reject(request, 503, RPC_REJECTED, UPSTREAMS_UNLOADED_MESSAGE);
+	return found || request_reject(request, 404, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE);
+}
 
 /* A request that is denied keeps its identity, if it has one, so that it can be logged. */
 static bool authenticate(struct mcp_request *request)
@@ -57,11 +82,7 @@ static bool authenticate(struct mcp_request *request)
 		                      : DENIAL_UNAUTHENTICATED;
 	if (allowed)
 		gateway_record_login(&request->auth, request->address, request->id);
-	if (allowed && upstream_config_is_unloaded(request->gateway))
-		return request_reject(request, 503, RPC_REJECTED, UPSTREAMS_UNLOADED_MESSAGE);
-	return allowed && (endpoint_from_path(request->gateway, &request->head->path,
-	                                      &request->endpoint, request->tool_set) ||
-	                   request_reject(request, 404, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE));
+	return allowed && select_endpoint(request);
 }
 
 static void record_lapse(struct mcp_request *request, enum auth_lapse lapse)
@@ -176,10 +197,24 @@ static bool check_forwarded_headers(struct mcp_request *request)
 	       request_reject(request, 400, RPC_REJECTED, reason);
 }
 
+/* The configuration may have changed since select_endpoint(). */
+static bool recheck_endpoint(struct mcp_request *request)
+{
+	const struct upstream_set *upstreams = request->gateway->config.upstreams;
+	const char *name = request_endpoint_name(request);
+
+	if (upstream_config_is_unloaded(request->gateway))
+		return request_reject(request, 503, RPC_REJECTED, UPSTREAMS_UNLOADED_MESSAGE);
+	return name == NULL ||
+	       (request->endpoint != NULL ? upstream_set_find(upstreams, name, strlen(name)) != NULL
+	                                  : upstream_set_find_tool_set(upstreams, name) != NULL) ||
+	       request_reject(request, 404, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE);
+}
+
 static bool authorize(struct mcp_request *request)
 {
-	return apply_access_rules(request) && request->protocol->authorize(request) &&
-	       check_forwarded_headers(request);
+	return recheck_endpoint(request) && apply_access_rules(request) &&
+	       request->protocol->authorize(request) && check_forwarded_headers(request);
 }
 
 /* The overrides of a user's instance are not in the client's session. A call of a listed tool or
@@ -220,14 +255,13 @@ static void keep_user_overrides(struct mcp_request *request, const struct ipc_se
 	request->user_state = USER_READ;
 }
 
-/* A user's request that needs no other read makes one to confirm the credential (auth.h). A GET
- * reads its session after dispatch, before it sends any data. */
+/* A request that needs no other read makes one to confirm the credential (auth.h) and the revision.
+ * A GET reads its session after dispatch, before it sends any data. */
 static bool start_confirming_read(struct mcp_request *request)
 {
 	const struct session_id nonexistent = {{0}};
 
-	if (!caller_is_user(request->caller) || request->auth.confirmed ||
-	    request->http_method == HTTP_METHOD_GET)
+	if (!request_needs_confirmation(request) || request->http_method == HTTP_METHOD_GET)
 		return false;
 	request->confirming = true;
 	frontend_read_session(request->gateway->frontend, &request->lookup, &nonexistent,
@@ -267,6 +301,23 @@ static bool awaits_own_tools(struct mcp_request *request)
 	return false;
 }
 
+/* A list may be requested because another node has announced a change, which it does once the
+ * change is committed. The replica reports that event only after the read that first reflects it,
+ * so a list makes two reads, and then waits briefly for the events in flight. */
+static bool awaits_published_lists(const struct mcp_request *request)
+{
+	enum { QUIET_US = 150000, WAIT_US = 1000000 };
+	const struct gateway *gw = request->gateway;
+	int64_t now_us;
+
+	if (!request_lists_shared_catalog(request))
+		return false;
+	now_us = frontend_now_us(gw->frontend);
+	return now_us - request->received_us < WAIT_US &&
+	       (revision_loaded_us(gw) > now_us - QUIET_US ||
+	        !catalog_sync_is_quiet(gw, now_us - QUIET_US));
+}
+
 static bool route(struct mcp_request *request)
 {
 	if (request->user_state == USER_READ && awaits_own_tools(request))
@@ -275,10 +326,14 @@ static bool route(struct mcp_request *request)
 		read_user_overrides(request);
 		return false;
 	}
+	if (request_lists_shared_catalog(request) && start_confirming_read(request))
+		return false;
 	if (!request->read && request->protocol->start_read(request))
 		return false;
 	if (start_confirming_read(request))
 		return false;
+	if (awaits_published_lists(request))
+		return park(request);
 	if (request->provisional && !request->gateway->catalog_unavailable)
 		return park(request);
 	/* A node that has just rejoined confirms reads before it has loaded the catalogs. A waiting
@@ -530,6 +585,10 @@ static void on_read(struct replica_request *lookup, const struct ipc_reply *repl
 
 	if (reply->outcome == IPC_REJECTED) {
 		request_send_unavailable(request, request->message.id, reply->st);
+		return;
+	}
+	if (!revision_on_confirmed_read(request->gateway)) {
+		request_send_unavailable(request, request->message.id, ST_NOMEM);
 		return;
 	}
 	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &stored) == ST_OK)

@@ -10,6 +10,7 @@
 #include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/revision/store.h"
 #include "gateway/telemetry/telemetry.h"
 
 /* --- Responses ------------------------------------------------------------------------------- */
@@ -264,4 +265,17 @@ void request_record_denial(const struct mcp_request *request, const char *upstre
 	record.outcome = CALL_OUTCOME_FORBIDDEN;
 	record.reason = REQUEST_DENIED_REASON;
 	(void)gateway_record_call(request->gateway, &record);
+}
+
+bool request_needs_confirmation(const struct mcp_request *request)
+{
+	return !request->auth.confirmed &&
+	       (caller_is_user(request->caller) || revision_is_enabled(request->gateway));
+}
+
+bool request_lists_shared_catalog(const struct mcp_request *request)
+{
+	return (request->method->flags & METHOD_LISTS) != 0 &&
+	       request->gateway->config.upstreams != NULL &&
+	       revision_current(request->gateway).number != 0;
 }

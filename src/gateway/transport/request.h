@@ -78,6 +78,7 @@ enum method_flags {
 	METHOD_RESOLVES = 1,      /* may refer to a catalog entry, whose provider then serves it */
 	METHOD_OPENS_SESSION = 2, /* is allowed without a session */
 	METHOD_TIMED = 4,         /* counts toward the request latency histogram */
+	METHOD_LISTS = 8,         /* returns a list whose changes are announced */
 	METHOD_RECORDED = 0x80,   /* has a call record even if it never reaches a provider */
 };
 
@@ -368,5 +369,12 @@ struct call_record request_describe(const struct mcp_request *request, int64_t d
  * for the node's own providers, and tool is NULL unless it concerns a tool or prompt. */
 void request_record_denial(const struct mcp_request *request, const char *upstream,
                            const char *tool);
+
+/* Return whether the request has yet to make the confirmed read after which its credential and the
+ * configuration are known to be current. */
+bool request_needs_confirmation(const struct mcp_request *request);
+
+/* Return whether the request is for a list that must be the same on all nodes. */
+bool request_lists_shared_catalog(const struct mcp_request *request);
 
 #endif

@@ -17,6 +17,7 @@
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/probes.h"
 #include "gateway/gateway.h"
+#include "gateway/revision/store.h"
 #include "lib/base/json_text.h"
 #include "lib/web/page.h"
 #include "node/feature/dashboard/web.h"
@@ -121,9 +122,8 @@ static void send_denial(struct page_request *p, struct frontend *f, enum auth_re
 	                             "value as the password.\n"},
 	    [AUTH_BLOCKED] = {403, "This user has been blocked by an operator.\n"},
 	    [AUTH_INSUFFICIENT_SCOPE] = {403, "The access token lacks a required scope.\n"},
-	    [AUTH_UNAVAILABLE] = {503, "This node cannot verify the credential, which requires a "
-	                               "quorum. Use another node, the mcp_token value, or "
-	                               "`erlmcp-admin status`.\n"},
+	    [AUTH_UNAVAILABLE] = {503, "This node cannot verify your access, which requires a "
+	                               "quorum. Use another node, or `erlmcp-admin status`.\n"},
 	    [AUTH_REMOTE_DENIED] =
 	        {403, "Remote access to the dashboard is disabled unless mcp_token is set or "
 	              "mcp_allow_anonymous is true. Alternatively, use an SSH tunnel:\n\n"
@@ -203,6 +203,15 @@ static bool admit_browser(struct page_request *p, struct frontend *f, const stru
 	return false;
 }
 
+/* Rules can also withdraw the operator role of the shared token. Where there are none, the page
+ * stays available on a node that has no quorum. */
+static bool must_confirm_rules(const struct authentication *a)
+{
+	return !a->confirmed && revision_is_enabled(a->gateway) &&
+	       ((access_has_rules(a->gateway) && revision_current(a->gateway).number != 0) ||
+	        (a->read_error == ST_OK && frontend_is_serving(a->gateway->frontend)));
+}
+
 static bool dashboard_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
 	struct gateway *gateway = gateway_of(f);
@@ -228,6 +237,8 @@ static bool dashboard_admit(struct frontend *f, uint64_t connection, const struc
 	if (result == AUTH_BAD_TOKEN && sign_in_base_url() != NULL &&
 	    http_header(head, "authorization") == NULL)
 		return admit_browser(p, f, head);
+	if (result < AUTH_PENDING && must_confirm_rules(&p->auth))
+		result = auth_wait_for_table(&p->auth);
 	if (result <= AUTH_PENDING)
 		return result != AUTH_PENDING;
 	send_denial(p, f, result);
