@@ -6,6 +6,7 @@ sim_src = files('checkers/call.c', 'checkers/check.c', 'checkers/client.c', 'che
   'checkers/vote.c', 'environment/endpoint.c', 'environment/fault.c', 'environment/framing.c',
   'environment/http.c', 'environment/loop.c', 'environment/member.c', 'environment/network.c', 'environment/process.c', 'environment/process_init.c',
   'environment/system.c', 'plan.c', 'run.c', 'workloads/client.c', 'workloads/connection_flood.c',
+  'workloads/applier.c',
   'workloads/foreign_node.c', 'workloads/grant_user.c', 'workloads/key_holder.c',
   'workloads/login_client.c', 'workloads/mcp_client.c', 'workloads/object.c', 'workloads/op.c',
   'workloads/operator.c', 'workloads/reader.c', 'workloads/session_stream.c',

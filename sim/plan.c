@@ -465,6 +465,20 @@ static void add_retention(uint64_t seed, struct plan *plan)
 		plan->budget = prng_next(&p) % 3 == 0 ? PLAN_BUDGET_PRINCIPAL : PLAN_BUDGET_STORE;
 }
 
+/* Commit revisions in half of the runs with MCP clients in which no fault edits the nodes' files.
+ */
+static void add_revisions(uint64_t seed, struct plan *plan)
+{
+	struct prng p = world_derive_prng(seed, 137);
+
+	plan->revisions = plan->mcp != 0 && prng_next(&p) % 2 == 0;
+	for (size_t i = 0; i < plan->n; i++) {
+		if (plan->faults[i].kind == FAULT_UPSTREAM_CHANGE ||
+		    plan->faults[i].kind == FAULT_UPSTREAM_REMOVE)
+			plan->revisions = 0;
+	}
+}
+
 bool plan_is_rolling_restart(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
@@ -513,6 +527,7 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_flapping(seed, ret);
 	add_drains(seed, ret);
 	add_upstreams(seed, ret);
+	add_revisions(seed, ret);
 	add_resources(seed, ret);
 	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }
@@ -541,6 +556,8 @@ void plan_print(const struct plan *p, FILE *out)
 		fprintf(out, "grants 1\n");
 	if (p->keys)
 		fprintf(out, "keys 1\n");
+	if (p->revisions)
+		fprintf(out, "revisions 1\n");
 	if (p->logins)
 		fprintf(out, "logins 1\n");
 	fprintf(out, "length %.6f\n", (double)p->length_us / (double)SECOND);
@@ -626,6 +643,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		         sscanf(text, "retention %u", &p.retention) == 1 ||
 		         sscanf(text, "budget %u", &p.budget) == 1 ||
 		         sscanf(text, "grants %u", &p.grants) == 1 ||
+		         sscanf(text, "revisions %u", &p.revisions) == 1 ||
 		         sscanf(text, "keys %u", &p.keys) == 1 ||
 		         sscanf(text, "logins %u", &p.logins) == 1)
 			;

@@ -166,9 +166,10 @@ struct plan {
 	struct plan_upstream upstreams[SIM_UPSTREAMS_MAX];
 	/* Nonzero if the upstreams have resources, and clients subscribe to them. */
 	unsigned resources;
-	unsigned grants; /* nonzero if the nodes compete to refresh a grant */
-	unsigned keys;   /* nonzero if users with API keys join the MCP clients */
-	unsigned logins; /* nonzero if clients redeem codes and refresh tokens */
+	unsigned grants;    /* nonzero if the nodes compete to refresh a grant */
+	unsigned keys;      /* nonzero if users with API keys join the MCP clients */
+	unsigned revisions; /* nonzero if operators commit configuration revisions */
+	unsigned logins;    /* nonzero if clients redeem codes and refresh tokens */
 	/* Nonzero if MCP clients start tasks in sessions, resend calls that were answered, and
 	 * abandon their sessions instead of deleting them. */
 	unsigned retention;

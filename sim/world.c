@@ -13,6 +13,7 @@
 #include "sim/environment/network.h"
 #include "sim/environment/process.h"
 #include "sim/environment/upstreams.h"
+#include "sim/workloads/applier.h"
 #include "sim/workloads/client.h"
 #include "sim/workloads/grant_user.h"
 #include "sim/workloads/key_holder.h"
@@ -328,6 +329,7 @@ static void run_tick(struct world *w)
 	sim_subscribers_tick(w);
 	grant_users_tick(w);
 	key_holders_tick(w);
+	appliers_tick(w);
 	table_users_tick(w);
 	login_clients_tick(w);
 }
@@ -461,6 +463,7 @@ struct world *world_new(const struct sim_options *options, const struct plan *pl
 	w->subscribers = sim_subscribers_new(w);
 	w->grant_users = grant_users_new(w);
 	w->key_holders = key_holders_new(w);
+	w->appliers = appliers_new(w);
 	w->table_users = table_users_new(w);
 	w->login_clients = login_clients_new(w);
 	w->operator_state = operator_new(w);
@@ -478,6 +481,7 @@ void world_free(struct world *w)
 	callers_free(w->mcp_clients);
 	sim_subscribers_free(w->subscribers);
 	key_holders_free(w->key_holders);
+	appliers_free(w->appliers);
 	grant_users_free(w->grant_users);
 	free(w->table_users);
 	login_clients_free(w->login_clients);

@@ -38,6 +38,7 @@ struct sim_upstreams;
 struct tools;
 struct callers;
 struct grant_users;
+struct appliers;
 struct key_holders;
 struct login_clients;
 struct sim_subscribers;
@@ -200,33 +201,36 @@ struct sim_options {
 };
 
 /* Counters for the calls of simulated MCP clients, as X(enum suffix, label in the report). */
-#define SIM_CALL_MAP(X)                                         \
-	X(ANSWERED, "answered")                                 \
-	X(UNKNOWN, "outcome unknown")                           \
-	X(UNAVAILABLE, "completed, result unavailable")         \
-	X(FAILED, "failed")                                     \
-	X(EXHAUSTED, "reached the failover limit")              \
-	X(DIVERGED, "changed an elicitation after failover")    \
-	X(UPSTREAM_FAILED, "upstream failed after executing")   \
-	X(UPSTREAM_RESULT, "answered by an upstream")           \
-	X(TIMED_OUT, "upstream timed out")                      \
-	X(NOT_RUN, "reported as not run")                       \
-	X(RESENT, "resent with the same key")                   \
-	X(DISCARDED, "told that the result was discarded")      \
-	X(RESULT_CUT, "delivered results cut")                  \
-	X(JOURNAL_EVICTED, "journals evicted")                  \
-	X(JOURNAL_EXPIRED, "journals expired on time")          \
-	X(SESSION_TASK, "tasks in sessions")                    \
-	X(CANCELLED, "cancelled")                               \
-	X(RESTARTED, "tool executions restarted")               \
-	X(RESUMED, "streams resumed")                           \
-	X(ELICITATION, "elicitations")                          \
-	X(GRANT_REFRESH, "grants refreshed")                    \
-	X(KEY_ACCEPTED, "requests served with an API key")      \
-	X(KEY_REJECTED, "requests rejected after a revocation") \
-	X(SUBSCRIPTION, "changes of resource subscriptions")    \
-	X(TOKENS_ISSUED, "tokens issued")                       \
-	X(TABLE_WRITE, "increments and redemptions in a table") \
+#define SIM_CALL_MAP(X)                                           \
+	X(ANSWERED, "answered")                                   \
+	X(UNKNOWN, "outcome unknown")                             \
+	X(UNAVAILABLE, "completed, result unavailable")           \
+	X(FAILED, "failed")                                       \
+	X(EXHAUSTED, "reached the failover limit")                \
+	X(DIVERGED, "changed an elicitation after failover")      \
+	X(UPSTREAM_FAILED, "upstream failed after executing")     \
+	X(UPSTREAM_RESULT, "answered by an upstream")             \
+	X(TIMED_OUT, "upstream timed out")                        \
+	X(NOT_RUN, "reported as not run")                         \
+	X(RESENT, "resent with the same key")                     \
+	X(DISCARDED, "told that the result was discarded")        \
+	X(RESULT_CUT, "delivered results cut")                    \
+	X(JOURNAL_EVICTED, "journals evicted")                    \
+	X(JOURNAL_EXPIRED, "journals expired on time")            \
+	X(SESSION_TASK, "tasks in sessions")                      \
+	X(CANCELLED, "cancelled")                                 \
+	X(RESTARTED, "tool executions restarted")                 \
+	X(RESUMED, "streams resumed")                             \
+	X(ELICITATION, "elicitations")                            \
+	X(GRANT_REFRESH, "grants refreshed")                      \
+	X(KEY_ACCEPTED, "requests served with an API key")        \
+	X(KEY_REJECTED, "requests rejected after a revocation")   \
+	X(REVISION, "revisions committed")                        \
+	X(REVISION_LOST, "commits that lost a race")              \
+	X(REVISION_CHECKED, "responses compared with a revision") \
+	X(SUBSCRIPTION, "changes of resource subscriptions")      \
+	X(TOKENS_ISSUED, "tokens issued")                         \
+	X(TABLE_WRITE, "increments and redemptions in a table")   \
 	X(TASK, "tasks")
 enum sim_call_counter {
 #define SIM_CALL_ENUM(name, text) SIM_CALL_##name,
@@ -297,6 +301,7 @@ struct world {
 	struct sim_upstreams *upstreams;     /* owned */
 	struct callers *mcp_clients;         /* owned */
 	struct grant_users *grant_users;     /* owned */
+	struct appliers *appliers;           /* owned */
 	struct key_holders *key_holders;     /* owned */
 	struct table_users *table_users;     /* owned */
 	struct login_clients *login_clients; /* owned */

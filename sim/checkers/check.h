@@ -111,6 +111,10 @@
 	  "an acknowledged change of a subscription does not reach the instance, or its updates "  \
 	  "do not reach the client")                                                               \
 	X(GRANT, "grant", "nodes race for a refresh token, or a grant is lost without a refusal")  \
+	X(WITHDRAWN, "withdrawn",                                                                  \
+	  "a request is decided on a revision that had been replaced when it arrived")             \
+	X(REVISION, "revision",                                                                    \
+	  "two commits get the same number, a rejected one takes effect, or a part is lost")       \
 	X(REVOKED, "revoked",                                                                      \
 	  "a revoked key or blocked user is served or keeps a stream, or a valid key is rejected") \
 	X(LOGIN, "login", "a code is redeemed twice, or concurrent refreshes endanger a login")    \

@@ -109,6 +109,7 @@ void endpoint_open(struct node *node)
 		        .replay_bytes_max = (size_t)sim_budget_replay_bytes(&node->world->plan),
 		        .api_keys = authenticates,
 		        .token = authenticates ? SIM_SHARED_TOKEN : "",
+		        .data_dir = node->world->plan.revisions ? "" : NULL,
 		        .allowed_hosts = "",
 		        .sealing_keys = has_key ? sealing_keys : NULL,
 		        .secret = "of all nodes"},
@@ -125,6 +126,11 @@ static struct endpoint *endpoint_of(const struct node *node)
 {
 	return node->http_loop == NULL ? NULL
 	                               : CONTAINER_OF(node->http_loop, struct endpoint, loop);
+}
+
+struct gateway *endpoint_gateway(const struct node *node)
+{
+	return node->http_loop == NULL ? NULL : endpoint_of(node)->mcp;
 }
 
 void endpoint_on_replica_iteration(struct node *node, int64_t due_us)

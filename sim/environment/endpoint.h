@@ -7,6 +7,8 @@
 /* Start the MCP endpoint of a simulated node. Called at process start in runs with MCP clients,
  * after the replica has been created. */
 void endpoint_open(struct node *node);
+/* Return the node's gateway, or NULL if it has none. */
+struct gateway *endpoint_gateway(const struct node *node);
 /* Notify the endpoint that the replica's event loop completed an iteration. The next one is due by
  * due_us, on the process's clock. */
 void endpoint_on_replica_iteration(struct node *node, int64_t due_us);
