@@ -518,7 +518,9 @@ static void withdraw_all(struct upstream_set *set, const char *cause)
 
 enum status upstream_set_apply(struct upstream_set *set, json_t *document, bool committed)
 {
-	char reason[UPSTREAM_REASON_MAX] = "cannot read the servers of the current revision";
+	char reason[UPSTREAM_REASON_MAX] =
+	    "cannot decrypt the servers of the current revision: restore secrets_key_file, or run "
+	    "`erlmcp-admin apply --force --servers FILE`";
 	enum status st = document == NULL ? ST_INVALID : ST_OK;
 
 	set->committed = committed;

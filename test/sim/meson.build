@@ -25,6 +25,7 @@ test('kept tools-diverge', sim_exe, args: ['--plan', files('kept/tools-diverge.p
 foreach name : ['budget-principal', 'budget-session', 'budget-store', 'journals-left', 'long-calls']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 300)
 endforeach
+test('kept revisions', sim_exe, args: ['--plan', files('kept/revisions.plan')], suite: kept_suite, timeout: 240)
 test('kept grants', sim_exe, args: ['--plan', files('kept/grants.plan'), '--seeds', '2'], suite: kept_suite, timeout: 120)
 test('kept rolling-restart', sim_exe, args: ['--plan', files('kept/rolling-restart.plan'), '--seeds', '2'],
   suite: kept_suite, timeout: 240)

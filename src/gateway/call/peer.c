@@ -119,7 +119,8 @@ static bool knows_how_to_store(const struct gateway *gw, const struct forwarded_
 
 static bool knows_revision(const struct gateway *gw, const struct forwarded_message *f)
 {
-	return revision_is_confirmed(gw) && revision_current(gw).number >= f->revision;
+	return revision_is_confirmed(gw) && revision_current(gw).number >= f->revision &&
+	       revision_load_error(gw) == NULL;
 }
 
 static void on_request(struct gateway *gw, uint64_t from, const struct forwarded_message *f)

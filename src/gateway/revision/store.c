@@ -221,17 +221,6 @@ const char *revision_load_error(const struct gateway *gw)
 	return NULL;
 }
 
-static bool apply_servers(struct gateway *gw, json_t *document, const char *read_error)
-{
-	struct upstream_set *set = gw->config.upstreams;
-
-	if (set == NULL || upstream_set_apply(set, document, true) == ST_OK)
-		return true;
-	if (document == NULL)
-		upstream_set_mark_unloaded(set, read_error);
-	return false;
-}
-
 static void load_part(struct revision_store *store, enum revision_part part)
 {
 	struct gateway *gw = store->gateway;
@@ -251,7 +240,8 @@ static void load_part(struct revision_store *store, enum revision_part part)
 	               part_names[part]);
 	if (part == REVISION_RULES
 	        ? access_apply(gw, document, document == NULL ? error : source, true)
-	        : apply_servers(gw, document, error))
+	        : gw->config.upstreams == NULL ||
+	              upstream_set_apply(gw->config.upstreams, document, true) == ST_OK)
 		error[0] = '\0';
 	json_decref(document);
 }

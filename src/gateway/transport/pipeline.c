@@ -38,13 +38,18 @@
 /* Each phase returns true to go on to the next one. It returns false if it has sent a response, or
  * if the request must wait for an event that calls run_phases() again. */
 
+static bool is_unconfigured(const struct gateway *gw)
+{
+	return upstream_config_is_unloaded(gw) || revision_load_error(gw) != NULL;
+}
+
 /* A node that lags must not turn a request away because of its outdated configuration: clients take
  * 404 as the end of their session. */
 static bool select_endpoint(struct mcp_request *request)
 {
 	struct gateway *gw = request->gateway;
 	const bool found =
-	    !upstream_config_is_unloaded(gw) &&
+	    !is_unconfigured(gw) &&
 	    endpoint_from_path(gw, &request->head->path, &request->endpoint, request->tool_set);
 	const char *name = request_endpoint_name(request);
 
@@ -56,7 +61,7 @@ static bool select_endpoint(struct mcp_request *request)
 			request_send_unavailable(request, NULL, request->auth.read_error);
 		return false;
 	}
-	if (upstream_config_is_unloaded(gw))
+	if (is_unconfigured(gw))
 		return request_reject(request, 503, RPC_REJECTED, UPSTREAMS_UNLOADED_MESSAGE);
 	return found || request_reject(request, 404, RPC_REJECTED, ENDPOINT_UNKNOWN_MESSAGE);
 }
@@ -203,7 +208,7 @@ static bool recheck_endpoint(struct mcp_request *request)
 	const struct upstream_set *upstreams = request->gateway->config.upstreams;
 	const char *name = request_endpoint_name(request);
 
-	if (upstream_config_is_unloaded(request->gateway))
+	if (is_unconfigured(request->gateway))
 		return request_reject(request, 503, RPC_REJECTED, UPSTREAMS_UNLOADED_MESSAGE);
 	return name == NULL ||
 	       (request->endpoint != NULL ? upstream_set_find(upstreams, name, strlen(name)) != NULL
