@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "upstream/core/options.h"
+#include "upstream/upstream.h"
 
 json_t *rollout_select(const struct upstream_stats *upstreams, size_t n, const char *optional)
 {

@@ -44,8 +44,9 @@ static const struct {
 };
 
 struct rule {
-	const json_t *values[RULE_KEYS]; /* borrowed from the file; NULL if absent or false */
-	const json_t *local_groups;      /* the file's top-level "groups", or NULL */
+	const json_t *values[RULE_KEYS];   /* borrowed from the file; NULL if absent or false */
+	const json_t *local_groups;        /* the file's top-level "groups", or NULL */
+	const struct caller *selected_for; /* see access_rules_select(); only compared */
 };
 
 struct access_rules {
@@ -357,6 +358,23 @@ static enum verdict match_caller(const struct rule *rule, const struct caller *c
 	           : MISSING_SCOPE;
 }
 
+struct access_rules *access_rules_select(const struct access_rules *rules,
+                                         const struct caller *caller)
+{
+	struct access_rules *own =
+	    rules == NULL ? NULL : calloc(1, sizeof *own + rules->n * sizeof own->rules[0]);
+
+	if (own == NULL)
+		return NULL;
+	own->file = json_incref(rules->file);
+	for (size_t i = 0; i < rules->n; i++) {
+		own->rules[own->n] = rules->rules[i];
+		if (match_caller(&rules->rules[i], caller) == GRANTED)
+			own->rules[own->n++].selected_for = caller;
+	}
+	return own;
+}
+
 static bool names_upstream(const struct rule *rule, const char *upstream)
 {
 	return patterns_match(rule->values[KEY_UPSTREAMS],
@@ -411,7 +429,8 @@ static enum verdict match_rule(const struct rule *rule, const struct caller *cal
                                const struct access_target *t)
 {
 	const json_t *patterns = rule->values[key_of_kind(t->kind)];
-	const enum verdict verdict = match_caller(rule, caller);
+	const enum verdict verdict =
+	    rule->selected_for == caller ? GRANTED : match_caller(rule, caller);
 
 	if (verdict != GRANTED)
 		return verdict;

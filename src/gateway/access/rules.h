@@ -52,6 +52,11 @@ const uint8_t *access_rules_digest(const struct access_rules *rules);
 /* In the following functions, rules is NULL if none are configured. Every caller may then use
  * everything but the admin tools, and the callers without an identity are operators. */
 
+/* Return a copy with only the rules for the caller, which makes many decisions about that caller
+ * faster and is invalid for any other. Returns NULL if rules is NULL or memory runs out. */
+struct access_rules *access_rules_select(const struct access_rules *rules,
+                                         const struct caller *caller);
+
 /* Return whether the caller may use the target. */
 bool access_rules_allow(const struct access_rules *rules, const struct caller *caller,
                         const struct access_target *target);

@@ -42,7 +42,7 @@ struct user_credential_source {
 	/* The call was canceled: do not call done, and do not use request any more. */
 	void (*cancel)(struct user_credential_request *request);
 	/* Count the stored credentials for the named upstream that work now, but would not with the
-	 * proposed upstreams. Optional. */
+	 * proposed upstreams. */
 	size_t (*count_lost)(const char *upstream, const struct upstream_set *proposed);
 };
 
