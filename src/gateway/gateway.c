@@ -27,6 +27,7 @@
 #include "gateway/placement/instance_record.h"
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
+#include "gateway/revision/change.h"
 #include "gateway/revision/store.h"
 #include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/listener.h"
@@ -68,7 +69,7 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 		return ST_NOMEM;
 	}
 	gw->audit = audit_log_new(gw);
-	if (gw->audit == NULL || listeners_new(gw) != ST_OK ||
+	if (gw->audit == NULL || listeners_new(gw) != ST_OK || revision_changes_open(gw) != ST_OK ||
 	    catalog_changes_new(gw, &listeners_observer) != ST_OK) {
 		gateway_free(gw);
 		return ST_NOMEM;
@@ -89,6 +90,7 @@ void gateway_free(struct gateway *gw)
 	digest_key_free(gw->digest_key_loader);
 	upstream_config_free_watch(gw->upstream_config);
 	erlang_registry_free(gw);
+	free(gw->revision_changes);
 	free(gw->transport);
 	free(gw->listeners);
 	catalog_changes_free(gw->changes);
@@ -323,10 +325,11 @@ static void gateway_tick(void *arg)
 		record_loaded_rules(gw);
 		catalog_change_notify_all_lists(gw, NULL);
 	}
-	access_query_tick(gw);
+	access_query_tick(gw, revision_confirm);
 	erlang_registry_tick(gw);
 	resource_server_tick(gw->config.oauth);
 	telemetry_tick(gw);
+	revision_changes_tick(gw);
 	if (gw->config.upstreams != NULL) {
 		if (auth_take_block_change(gw))
 			upstream_set_stop_blocked(gw->config.upstreams);
@@ -360,6 +363,8 @@ static void gateway_on_peer_message(void *arg, uint64_t from, struct bytes_view 
 
 	if (message.at[0] == PLACEMENT_ADVERTISEMENT)
 		placement_policy_receive(placement_policy_of(gw), from, message);
+	else if (message.at[0] == REVISION_CHANGE_MESSAGE)
+		revision_changes_on_message(gw, from, message);
 	else if (message.at[0] == PLACEMENT_ASSIGNMENT)
 		on_assignment(gw, message);
 	else if (message.at[0] == ACCESS_DIGEST_MESSAGE)
@@ -411,6 +416,7 @@ static void gateway_close(void *arg)
 	append_close_all(gw);
 	calls_close(gw);
 	catalog_sync_close_all(gw);
+	revision_changes_tick(gw);
 	placement_close(gw);
 	pipeline_close(gw);
 	erlang_registry_close(gw);

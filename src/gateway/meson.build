@@ -62,6 +62,7 @@ gateway_src = files(
   'placement/outbox.c',
   'placement/placement.c',
   'placement/policy.c',
+  'revision/change.c',
   'revision/preview.c',
   'revision/store.c',
   'telemetry/telemetry.c',

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "config/settings.h"
+#include "node/feature/revisions/feature.h"
 #include "node/health_inputs.h"
 #include "node/node_internal.h"
 #include "node/node_limits.h"
@@ -70,6 +71,7 @@ void node_status_json(struct node *n, struct buf *b)
 	    .store_index = store_index(store),
 	    .store_digest = store_digest(store),
 	    .sessions = store_client_session_count(store),
+	    .revision = revisions_in_force(),
 	    .n_alarms = n->n_alarms,
 	    .upstreams = n->upstream_stats,
 	    .n_upstreams = n->n_upstreams,

@@ -381,6 +381,7 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 	    json_pack("{s:s?, s:o, s:s?}", "reason", x->health.reason, "message",
 	              x->health.message == NULL ? json_null() : json_text(x->health.message),
 	              "remedy", x->health.remedy));
+	(void)json_object_set_new(root, "revision", uint_json(x->revision));
 	(void)json_object_set_new(root, "drain", drain_json(x));
 	(void)json_object_set_new(root, "upstreams", upstreams_json(x->upstreams, x->n_upstreams));
 	if (x->upstream_config != NULL)

@@ -42,6 +42,7 @@ struct status_extra {
 	uint64_t store_index;
 	uint64_t store_digest;
 	uint64_t sessions;
+	uint64_t revision;                   /* of the servers and rules, or 0 */
 	bool force_shutdown;                 /* exit when the minority shutdown countdown expires */
 	const char *warning;                 /* quorum size warning, or NULL */
 	const struct cluster_config *config; /* failure detector settings, or NULL */

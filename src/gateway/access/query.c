@@ -12,6 +12,7 @@
 
 struct query {
 	struct mailbox_message link; /* must be the first member */
+	struct gateway *gw;
 	uint64_t id;
 	char text[];
 };
@@ -23,6 +24,7 @@ enum status access_query_submit(struct gateway *gw, uint64_t id, const char *tex
 
 	if (q == NULL)
 		return ST_NOMEM;
+	q->gw = gw;
 	q->id = id;
 	memcpy(q->text, text, size);
 	(void)mailbox_push(&gw->access_queries, &q->link);
@@ -106,7 +108,7 @@ static bool list_groups(const struct gateway *gw, const char *user, struct buf *
 	return listed;
 }
 
-static void answer_query(struct gateway *gw, const struct query *q)
+static void answer_query(struct gateway *gw, const struct query *q, bool is_confirmed)
 {
 	json_t *query = json_loads(q->text, 0, NULL);
 	const char *user = json_string_value(json_object_get(query, "groups_of"));
@@ -117,7 +119,8 @@ static void answer_query(struct gateway *gw, const struct query *q)
 	buf_init(&b, SIZE_MAX);
 	buf_bytes(&b, &answer, sizeof answer);
 	answer.id = q->id;
-	answer.allowed = user != NULL ? list_groups(gw, user, &b) : explain(gw, query, &b);
+	if (is_confirmed)
+		answer.allowed = user != NULL ? list_groups(gw, user, &b) : explain(gw, query, &b);
 	buf_u8(&b, '\0');
 	if (buf_status(&b) == ST_OK) {
 		memcpy(b.base, &answer, sizeof answer);
@@ -127,24 +130,30 @@ static void answer_query(struct gateway *gw, const struct query *q)
 	json_decref(query);
 }
 
-static void drain_queries(struct gateway *gw, bool answer)
+static void on_confirmed(void *arg, enum status st, uint64_t revision)
+{
+	struct query *q = arg;
+
+	(void)revision;
+	if (!q->gw->closing)
+		answer_query(q->gw, q, st == ST_OK);
+	free(q);
+}
+
+void access_query_tick(struct gateway *gw, access_confirm_fn confirm)
 {
 	struct mailbox_message *next;
 
 	for (struct mailbox_message *m = mailbox_drain(&gw->access_queries); m != NULL; m = next) {
 		next = m->next;
-		if (answer)
-			answer_query(gw, CONTAINER_OF(m, struct query, link));
-		free(m);
+		if (confirm != NULL)
+			confirm(gw, on_confirmed, m);
+		else
+			free(m);
 	}
-}
-
-void access_query_tick(struct gateway *gw)
-{
-	drain_queries(gw, true);
 }
 
 void access_query_discard_all(struct gateway *gw)
 {
-	drain_queries(gw, false);
+	access_query_tick(gw, NULL);
 }

@@ -10,7 +10,8 @@
 
 struct gateway;
 
-/* Start of a FRONTEND_PAGE_ACCESS notification. The NUL-terminated explanation follows it. */
+/* Start of a FRONTEND_PAGE_ACCESS notification. The NUL-terminated explanation follows it, and is
+ * empty if the node could not confirm its revision. */
 struct access_answer {
 	uint64_t id;
 	bool allowed;
@@ -23,8 +24,13 @@ struct access_answer {
  * ST_NOMEM. May be called from any thread. */
 CHECKED enum status access_query_submit(struct gateway *gw, uint64_t id, const char *text);
 
-/* Answer the queued queries. Called on every gateway tick. */
-void access_query_tick(struct gateway *gw);
+/* The type of revision_confirm(), which belongs to a higher layer. */
+typedef void (*access_confirm_fn)(struct gateway *gw,
+                                  void (*done)(void *arg, enum status st, uint64_t revision),
+                                  void *arg);
+
+/* Answer each queued query after a confirmed read. Called on every gateway tick. */
+void access_query_tick(struct gateway *gw, access_confirm_fn confirm);
 
 /* Free the queued queries without answering them, after the HTTP thread has stopped. */
 void access_query_discard_all(struct gateway *gw);

@@ -20,7 +20,7 @@ struct gateway;
 
 enum {
 	REVISION_CHANGE_MESSAGE = 'T',   /* first byte of this module's peer messages */
-	REVISION_CHANGE_TIMEOUT_S = 900, /* the longest that a change waits for its trials */
+	REVISION_CHANGE_TIMEOUT_S = 300, /* the longest that a change waits for its trials */
 };
 
 /* A request to change the configuration. */
@@ -28,18 +28,20 @@ struct revision_change {
 	/* The new documents; JSON null means no such file. NULL keeps the current one, which before
 	 * the first revision is what this node serves. */
 	json_t *parts[REVISION_PARTS];
-	/* Take the parts from the revision `target` instead, or from the previous one if it is 0. */
+	/* Take the parts from the revision `target` instead, or from the previous one if it is 0.
+	 */
 	bool rollback;
 	uint64_t target;
 	bool force;   /* check only the syntax, and only on this node */
-	bool dry_run; /* check and describe the change, but neither commit nor audit it */
+	bool dry_run; /* check and describe the change, without committing it */
 	/* The change comes from a file, not from a command. Each given part must then not have
-	 * changed since the revision expected[part], where 0 requires that there is no revision, and
-	 * literal secrets need a secrets key. */
+	 * changed since the revision expected[part], where 0 requires that there is no revision,
+	 * and literal secrets need a secrets key. */
 	bool from_file;
 	uint64_t expected[REVISION_PARTS];
-	const char *author; /* the operator; may be NULL */
-	const char *via;    /* how it reached the node, as in struct admin_change */
+	const char *invalid; /* if set, the change is only rejected and audited, for this reason */
+	const char *author;  /* the operator; may be NULL */
+	const char *via;     /* how it reached the node, as in struct admin_change */
 };
 
 /* How a change has ended. Only CHANGE_APPLIED and CHANGE_UNKNOWN can have changed anything. */
@@ -59,25 +61,26 @@ struct revision_change_result {
 	uint64_t number;       /* the new revision, or else the one that the change was based on */
 	const char *error;     /* the node, the cause and the fix; "" on success */
 	const char *report;    /* lines with warnings and, for a dry run, the differences */
-	const json_t *checked; /* array with the names of the nodes that have accepted it */
+	const json_t *checked; /* its keys are the names of the nodes that have accepted it */
 };
 
 /* Receives the result of revision_change_start(). */
 typedef void (*revision_change_cb)(void *arg, const struct revision_change_result *result);
 
 /* Start a change. Copies the request and references its parts, which must not be modified. Returns
- * ST_NOMEM, or ST_OK and calls done exactly once: never before it returns, and at the latest from
- * revision_changes_close(). */
+ * ST_NOMEM, or ST_OK and calls done exactly once: never before it returns, and at the latest when
+ * the gateway closes. */
 CHECKED enum status revision_change_start(struct gateway *gw, const struct revision_change *request,
                                           revision_change_cb done, void *arg);
+/* Make the change that was started with arg fail soon, unless its commit has begun. */
+void revision_change_cancel(struct gateway *gw, const void *arg);
 
-/* Set gw->revision_changes. Returns ST_OK or ST_NOMEM. */
+/* Set gw->revision_changes, which free() releases. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status revision_changes_open(struct gateway *gw);
-/* Advance the changes and trials. Called on every gateway tick. */
+/* Advance the changes and trials. Called on every gateway tick, and once with gw->closing set,
+ * which ends them. */
 void revision_changes_tick(struct gateway *gw);
 /* Handle a REVISION_CHANGE_MESSAGE from a node process. A malformed one is ignored. */
 void revision_changes_on_message(struct gateway *gw, uint64_t from, struct bytes_view message);
-/* End all changes and trials, before the upstreams are closed. free() releases the rest. */
-void revision_changes_close(struct gateway *gw);
 
 #endif

@@ -58,10 +58,14 @@ static bool has_loopback_host(const char *node)
 }
 
 /* A node presents itself to a client that has a loopback name with the client's host. */
+struct dist_client *remote_open_for(const struct cli *c, const char *node)
+{
+	return open_client(c, has_loopback_host(node) ? node : c->config.values.node_name);
+}
+
 enum status remote_call_once(const struct cli *c, const struct remote_call *call, struct buf *ret)
 {
-	struct dist_client *client =
-	    open_client(c, has_loopback_host(call->node) ? call->node : c->config.values.node_name);
+	struct dist_client *client = remote_open_for(c, call->node);
 	const enum status st = client == NULL ? ST_CLOSED : remote_call_text(client, call, ret);
 
 	dist_client_close(client);

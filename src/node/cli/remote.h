@@ -19,6 +19,8 @@ struct node_config;
 /* Create an Erlang distribution client for calling cluster nodes with remote_call_text(). On
  * failure, prints the error to stderr and returns NULL. Release it with dist_client_close(). */
 struct dist_client *remote_open(const struct cli *c);
+/* Like remote_open(), for calls to one node, which may have any loopback address. */
+struct dist_client *remote_open_for(const struct cli *c, const char *node);
 
 /* An Erlang RPC: module:function(args) on the given node. */
 struct remote_call {

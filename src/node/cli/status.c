@@ -172,6 +172,8 @@ static void render_details(const struct formatter *p)
 	buf_printf(p->out, "State    %lld MCP session%s, index %lld, digest %s\n", sessions,
 	           sessions == 1 ? "" : "s", json_get_int(store, "index"),
 	           json_get_str(store, "digest"));
+	if (json_get_int(p->status, "revision") > 0)
+		buf_printf(p->out, "Config   revision %lld\n", json_get_int(p->status, "revision"));
 	render_consistency(p);
 	status_print_versions(p);
 }

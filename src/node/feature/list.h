@@ -25,6 +25,7 @@
 	X(logins)               \
 	X(registered_clients)   \
 	X(upstream_oauth)       \
+	X(revisions)            \
 	X(audit)
 
 #define FEATURE_DECLARE(name) extern const struct feature name##_feature;

@@ -29,6 +29,8 @@ feature_src = files(
   'mcp/operator_tools.c',
   'problems.c',
   'resource_server/feature.c',
+  'revisions/commands.c',
+  'revisions/feature.c',
   'secrets/feature.c',
   'secrets/key_file.c',
   'secrets/personal.c',

@@ -117,7 +117,10 @@ static bool on_access_notification(struct feature_context *self, uint32_t page,
 		return false;
 	memcpy(&answer, bytes.at, sizeof answer);
 	control_reply_text(self->host->control, answer.id, answer.allowed ? CLI_OK : CLI_FAILED,
-	                   (const char *)bytes.at + sizeof answer, NULL);
+	                   (const char *)bytes.at + sizeof answer,
+	                   bytes.at[sizeof answer] != '\0'
+	                       ? NULL
+	                       : "this node has no quorum to confirm its rules: use another one\n");
 	return true;
 }
 

@@ -1,0 +1,662 @@
+/* Peer messages are JSON objects with "type" and the change's "id". On every tick, the coordinator
+ * sends each member a "poll", which keeps its check alive, and receives a "state". While that is
+ * CHECK_MISSING, some polls carry the documents. An "end" saves the member the wait for its
+ * timeout. Any message may therefore be lost. */
+#include "gateway/revision/change.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/access/access.h"
+#include "gateway/access/rules.h"
+#include "gateway/audit/audit.h"
+#include "gateway/core/state.h"
+#include "gateway/revision/preview.h"
+#include "lib/base/json_text.h"
+#include "upstream/document.h"
+#include "upstream/reload.h"
+#include "upstream/trial.h"
+
+enum {
+	SILENCE_US = 10000000, /* after which a coordinator or member is taken to be gone */
+	RESEND_US = 1000000,
+	COMMITS_MAX = 8,                    /* attempts of one change */
+	PARTICIPANTS_MAX = 2 * MEMBERS_MAX, /* a member that restarts is a new one */
+	CAUSE_MAX = UPSTREAM_REASON_MAX + ACCESS_ERROR_MAX,
+	REPORT_MAX = 16 << 20,
+};
+
+static const char *const part_names[REVISION_PARTS] = {"servers", "rules"};
+
+enum check_state { CHECK_MISSING, CHECK_RUNNING, CHECK_PASSED, CHECK_FAILED };
+
+/* This node's check of a change. */
+struct check {
+	struct queue link;
+	uint64_t coordinator;
+	json_int_t id;
+	int64_t polled_us;
+	struct upstream_trial *trial;
+	enum check_state state;
+	char cause[CAUSE_MAX];
+};
+
+/* What a coordinator knows about the check of another member. */
+struct participant {
+	uint64_t process;
+	enum check_state state;
+	int64_t heard_us;
+	int64_t resend_us;
+};
+
+/* In PHASE_STORE, a callback of the store is pending, and only that may finish the change. */
+enum phase { PHASE_NEW, PHASE_STORE, PHASE_CHECK };
+
+/* A change that this node coordinates. It owns all JSON values. */
+struct change {
+	struct queue link;
+	struct gateway *gw;
+	struct revision_change request; /* its strings are replaced by the following */
+	char author[NODE_NAME_MAX];
+	char via[NODE_NAME_MAX + 16];
+	revision_change_cb done;
+	void *arg;
+	enum phase phase;
+	bool is_planned;
+	bool is_canceled;
+	unsigned commits;
+	int64_t deadline_us;
+	uint64_t base;
+	json_t *replaced[REVISION_PARTS]; /* the parts of base; NULL if unreadable */
+	json_t *proposed[REVISION_PARTS]; /* NULL if a part stays */
+	struct check local;
+	struct participant participants[PARTICIPANTS_MAX];
+	json_t *checked;
+	struct buf report;
+};
+
+struct revision_changes {
+	struct queue changes;
+	struct queue checks; /* for other coordinators */
+	json_int_t last_id;
+};
+
+static const char *node_name(const struct gateway *gw)
+{
+	return gw->config.node == NULL ? "this node" : gw->config.node;
+}
+
+/* Takes ownership of message. */
+static void send_message(struct gateway *gw, uint64_t process, json_t *message)
+{
+	static const uint8_t type = REVISION_CHANGE_MESSAGE;
+	struct buf b;
+
+	buf_init(&b, SIZE_MAX);
+	json_write(&b, message);
+	if (buf_status(&b) == ST_OK && !gw->closing)
+		(void)!frontend_peer_send(gw->frontend, process, (struct bytes_view){&type, 1},
+		                          (struct bytes_view){b.base, b.len});
+	buf_close(&b);
+}
+
+/* --- Checks on each member ------------------------------------------------------------------- */
+
+static void fail_check(struct check *check, enum revision_part part, const char *cause)
+{
+	check->state = CHECK_FAILED;
+	(void)snprintf(check->cause, sizeof check->cause, "%s: %s", part_names[part], cause);
+}
+
+static void start_check(struct gateway *gw, struct check *check,
+                        json_t *const parts[REVISION_PARTS], bool with_trial)
+{
+	json_t *servers = parts[REVISION_SERVERS];
+	json_t *rules = parts[REVISION_RULES];
+	struct access_rules *parsed = NULL;
+	char error[ACCESS_ERROR_MAX] = "out of memory";
+	char reason[UPSTREAM_REASON_MAX];
+
+	check->state = CHECK_PASSED;
+	if (rules != NULL && !json_is_null(rules) &&
+	    access_rules_parse(rules, &parsed, error) != ST_OK) {
+		fail_check(check, REVISION_RULES, error);
+	} else if (servers != NULL && upstream_document_check(servers, reason) != ST_OK) {
+		fail_check(check, REVISION_SERVERS, reason);
+	} else if (servers != NULL && with_trial && gw->config.upstreams != NULL) {
+		check->state = CHECK_RUNNING;
+		check->trial = upstream_trial_start(gw->config.upstreams, servers);
+		if (check->trial == NULL)
+			fail_check(check, REVISION_SERVERS, "out of memory");
+	}
+	access_rules_free(parsed);
+}
+
+static void update_check(struct check *check)
+{
+	char reason[UPSTREAM_REASON_MAX];
+	const enum status st =
+	    check->state == CHECK_RUNNING ? upstream_trial_poll(check->trial, reason) : ST_AGAIN;
+
+	if (st == ST_OK)
+		check->state = CHECK_PASSED;
+	else if (st != ST_AGAIN)
+		fail_check(check, REVISION_SERVERS, reason);
+}
+
+static struct check *find_check(struct gateway *gw, uint64_t coordinator, json_int_t id)
+{
+	struct queue *at;
+	struct queue *next;
+
+	QUEUE_EACH (at, next, &gw->revision_changes->checks) {
+		struct check *check = CONTAINER_OF(at, struct check, link);
+
+		if (check->coordinator == coordinator && check->id == id)
+			return check;
+	}
+	return NULL;
+}
+
+static void end_check(struct check *check)
+{
+	if (check == NULL)
+		return;
+	queue_remove(&check->link);
+	upstream_trial_close(check->trial);
+	free(check);
+}
+
+static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json_t *message)
+{
+	json_t *const parts[] = {json_object_get(message, "servers"),
+	                         json_object_get(message, "rules")};
+	struct check *check = find_check(gw, from, id);
+
+	/* A node that lags would misjudge which upstreams have changed. */
+	if ((json_int_t)revision_current(gw).number <
+	    json_integer_value(json_object_get(message, "base")))
+		return;
+	if (check == NULL && (parts[REVISION_SERVERS] != NULL || parts[REVISION_RULES] != NULL)) {
+		check = malloc(sizeof *check);
+		if (check == NULL)
+			return;
+		*check = (struct check){.coordinator = from, .id = id};
+		queue_push(&gw->revision_changes->checks, &check->link);
+		start_check(gw, check, parts, true);
+	}
+	if (check != NULL) {
+		check->polled_us = frontend_now_us(gw->frontend);
+		update_check(check);
+	}
+	send_message(gw, from,
+	             json_pack("{s:s, s:I, s:s, s:i, s:o}", "type", "state", "id", id, "node",
+	                       node_name(gw), "state",
+	                       check == NULL ? CHECK_MISSING : (int)check->state, "cause",
+	                       json_text(check == NULL ? "" : check->cause)));
+}
+
+/* --- The end of a change --------------------------------------------------------------------- */
+
+static void audit_change(const struct change *change, const struct revision_change_result *result)
+{
+	const struct revision_change *request = &change->request;
+	const bool succeeded = result->error[0] == '\0';
+	struct buf detail;
+
+	buf_init(&detail, REPORT_MAX);
+	buf_printf(&detail, "%srevision %" PRIu64,
+	           result->outcome == CHANGE_APPLIED ? "" : "based on ", result->number);
+	if (request->rollback)
+		buf_printf(&detail, ", back to %" PRIu64, request->target);
+	for (size_t part = 0; part < REVISION_PARTS; part++) {
+		if (request->parts[part] != NULL)
+			buf_printf(&detail, ", %s%s",
+			           json_is_null(request->parts[part]) ? "no " : "",
+			           part_names[part]);
+	}
+	buf_printf(&detail, "%s%s", request->force && !request->from_file ? ", forced" : "",
+	           result->outcome == CHANGE_IDENTICAL ? ", unchanged" : "");
+	gateway_record_change(
+	    change->gw, &(struct admin_change){.time_ms = frontend_wall_ms(change->gw->frontend),
+	                                       .action = request->dry_run    ? "dry_run"
+	                                                 : request->rollback ? "rollback"
+	                                                                     : "apply",
+	                                       .via = change->via,
+	                                       .operator_name = change->author,
+	                                       .detail = buf_text(&detail),
+	                                       .reason = succeeded ? NULL : result->error,
+	                                       .outcome = succeeded ? CALL_OUTCOME_OK
+	                                                  : result->outcome == CHANGE_UNKNOWN
+	                                                      ? CALL_OUTCOME_UNKNOWN
+	                                                      : CALL_OUTCOME_ERROR});
+	buf_close(&detail);
+}
+
+static void finish(struct change *change, enum revision_change_outcome outcome, const char *error)
+{
+	const char *report = buf_text(&change->report);
+	const struct revision_change_result result = {
+	    outcome, change->base, error,
+	    report == NULL ? "warning: the report is too long\n" : report, change->checked};
+
+	queue_remove(&change->link);
+	upstream_trial_close(change->local.trial);
+	for (size_t i = 0; i < PARTICIPANTS_MAX && change->participants[i].process != 0; i++)
+		send_message(change->gw, change->participants[i].process,
+		             json_pack("{s:s, s:I}", "type", "end", "id", change->local.id));
+	audit_change(change, &result);
+	change->done(change->arg, &result);
+	for (size_t part = 0; part < REVISION_PARTS; part++) {
+		json_decref(change->request.parts[part]);
+		json_decref(change->replaced[part]);
+		json_decref(change->proposed[part]);
+	}
+	json_decref(change->checked);
+	buf_close(&change->report);
+	free(change);
+}
+
+/* Finish a change with an error of this node. Returns false, as every step does that has freed the
+ * change. */
+PRINTF(3, 4)
+static bool fail(struct change *change, enum revision_change_outcome outcome, const char *format,
+                 ...)
+{
+	char error[NODE_NAME_MAX + CAUSE_MAX];
+	const int len =
+	    snprintf(error, sizeof error, "%.*s: ", NODE_NAME_MAX, node_name(change->gw));
+	va_list args;
+
+	va_start(args, format);
+	(void)vsnprintf(error + len, sizeof error - (size_t)len, format, args);
+	va_end(args);
+	finish(change, outcome, error);
+	return false;
+}
+
+static void fail_unavailable(struct change *change, enum status st)
+{
+	fail(change, CHANGE_UNAVAILABLE,
+	     "cannot use the replicated state (%s): check the quorum with `erlmcp-admin status`",
+	     status_text(st));
+}
+
+/* --- Planning -------------------------------------------------------------------------------- */
+
+static bool parts_equal(enum revision_part part, json_t *one, json_t *other)
+{
+	return part == REVISION_SERVERS ? upstream_document_equal(one, other)
+	                                : json_equal(one, other);
+}
+
+/* Return a new reference to a part of the current configuration, or NULL if it is unreadable. */
+static json_t *read_current(const struct gateway *gw, enum revision_part part)
+{
+	const uint64_t number = revision_current(gw).number;
+	json_t *document;
+
+	if (number > 0)
+		return revision_read(gw, number, part, &document) == ST_OK ? document : NULL;
+	if (part == REVISION_RULES)
+		return json_deep_copy(access_document(gw));
+	return gw->config.upstreams == NULL
+	           ? json_null()
+	           : json_incref(upstream_set_document(gw->config.upstreams));
+}
+
+static bool load_rollback_target(struct change *change)
+{
+	const struct revision current = revision_current(change->gw);
+	struct revision_change *request = &change->request;
+	enum status st;
+
+	if (request->target == 0 && current.number < 2)
+		return fail(change, CHANGE_REJECTED, "there is no earlier revision");
+	if (request->target == 0)
+		request->target = current.number - 1;
+	st = request->target > current.number ? ST_NOT_FOUND : ST_OK;
+	for (enum revision_part part = 0; st == ST_OK && part < REVISION_PARTS; part++) {
+		if (current.changed[part] > request->target)
+			st =
+			    revision_read(change->gw, request->target, part, &request->parts[part]);
+	}
+	return st == ST_OK || fail(change, CHANGE_REJECTED, "cannot read revision %" PRIu64 ": %s",
+	                           request->target,
+	                           st == ST_NOT_FOUND     ? "it is not in `erlmcp-admin history`"
+	                           : st == ST_UNSUPPORTED ? "its key is not in secrets_key_file"
+	                                                  : status_text(st));
+}
+
+/* Decide whether a part must be replaced. A concurrent change of only the other part, or to the
+ * same contents, is no conflict. */
+static bool plan_part(struct change *change, enum revision_part part)
+{
+	const struct revision_change *request = &change->request;
+	const struct revision current = revision_current(change->gw);
+	json_t *document = read_current(change->gw, part);
+	json_t *wanted = request->parts[part];
+	const bool is_overtaken = request->from_file
+	                              ? current.changed[part] > request->expected[part]
+	                              : change->is_planned && !request->force &&
+	                                    !parts_equal(part, document, change->replaced[part]);
+
+	if (current.number == 0 && wanted == NULL)
+		wanted = document;
+	else if (current.number > 0 && parts_equal(part, wanted, document))
+		wanted = NULL;
+	json_decref(change->replaced[part]);
+	json_decref(change->proposed[part]);
+	change->replaced[part] = document;
+	change->proposed[part] = json_incref(wanted);
+	if (wanted == NULL)
+		return current.number > 0 ||
+		       fail(change, CHANGE_REJECTED,
+		            "it has no valid %s for the first revision: add --%s FILE",
+		            part_names[part], part_names[part]);
+	if (is_overtaken && current.number > 0)
+		return fail(change, CHANGE_CONFLICT,
+		            "revision %" PRIu64
+		            " has changed the %s in the meantime: see `erlmcp-admin history`",
+		            current.changed[part], part_names[part]);
+	if (document == NULL && current.number > 0 && !request->force)
+		return fail(change, CHANGE_REJECTED,
+		            "cannot read the current %s: check secrets_key_file, or replace them "
+		            "with `erlmcp-admin apply --force`",
+		            part_names[part]);
+	return true;
+}
+
+/* Base the change on the current revision. */
+static bool plan(struct change *change)
+{
+	change->base = revision_current(change->gw).number;
+	if (change->request.rollback && !change->is_planned && !load_rollback_target(change))
+		return false;
+	if (!plan_part(change, REVISION_SERVERS) || !plan_part(change, REVISION_RULES))
+		return false;
+	change->is_planned = true;
+	if (change->proposed[REVISION_SERVERS] != NULL || change->proposed[REVISION_RULES] != NULL)
+		return true;
+	finish(change, CHANGE_IDENTICAL, "");
+	return false;
+}
+
+static bool check_exposure(struct change *change)
+{
+	json_t *servers = change->proposed[REVISION_SERVERS];
+	const char *name = servers == NULL || revision_seals_servers(change->gw)
+	                       ? NULL
+	                       : upstream_document_find_literal(servers);
+
+	if (name != NULL && change->request.from_file)
+		return fail(change, CHANGE_REJECTED,
+		            "upstream \"%s\" has literal values that would be stored unencrypted: "
+		            "use ${VARIABLES} or set secrets_key_file",
+		            name);
+	if (name != NULL)
+		buf_printf(&change->report,
+		           "warning: the literal values of upstream \"%s\" are stored unencrypted, "
+		           "also in backups: use ${VARIABLES} or set secrets_key_file\n",
+		           name);
+	if (json_is_null(change->proposed[REVISION_RULES]) &&
+	    !json_is_null(change->replaced[REVISION_RULES]))
+		buf_printf(&change->report,
+		           "warning: without rules, every accepted client may use all upstreams\n");
+	return true;
+}
+
+/* --- Coordination ---------------------------------------------------------------------------- */
+
+static void on_committed(void *arg, enum status st, uint64_t number)
+{
+	struct change *change = arg;
+
+	if (st == ST_OK) {
+		change->base = number;
+		finish(change, CHANGE_APPLIED, "");
+	} else if (st == ST_REFUSED && ++change->commits < COMMITS_MAX && !change->gw->closing) {
+		change->phase = PHASE_NEW;
+	} else if (st == ST_REFUSED) {
+		fail(change, CHANGE_CONFLICT, "other changes keep coming first: try again");
+	} else if (st == ST_UNKNOWN) {
+		fail(change, CHANGE_UNKNOWN, "it lost the quorum during the commit");
+	} else if (st == ST_UNSUPPORTED) {
+		fail(change, CHANGE_REJECTED, "cannot encrypt the servers: check secrets_key_file");
+	} else if (st == ST_INVALID) {
+		fail(change, CHANGE_REJECTED, "a file exceeds %d bytes", REVISION_PART_MAX);
+	} else {
+		fail_unavailable(change, st);
+	}
+}
+
+static void commit(struct change *change)
+{
+	const struct revision_proposal proposal = {
+	    .base = change->base,
+	    .parts = {change->proposed[REVISION_SERVERS], change->proposed[REVISION_RULES]},
+	    .author = change->author,
+	    .via = change->via};
+
+	if (!change->request.force)
+		(void)json_object_set_new(change->checked, node_name(change->gw), json_true());
+	if (change->request.dry_run) {
+		revision_preview(change->gw, change->local.trial, change->proposed[REVISION_RULES],
+		                 &change->report);
+		finish(change, CHANGE_APPLIED, "");
+		return;
+	}
+	change->phase = PHASE_STORE;
+	revision_commit(change->gw, &proposal, on_committed, change);
+}
+
+/* Return the entry of a process, which is added if necessary, or NULL if there is no room. */
+static struct participant *get_participant(struct change *change, uint64_t process)
+{
+	for (size_t i = 0; i < PARTICIPANTS_MAX; i++) {
+		struct participant *p = &change->participants[i];
+
+		if (p->process == 0)
+			*p = (struct participant){
+			    .process = process, .heard_us = frontend_now_us(change->gw->frontend)};
+		if (p->process == process)
+			return p;
+	}
+	return NULL;
+}
+
+/* Returns whether all other members that can be reached now have passed. */
+static bool poll_members(struct change *change)
+{
+	const int64_t now_us = frontend_now_us(change->gw->frontend);
+	uint64_t peers[MEMBERS_MAX];
+	bool passed = true;
+
+	for (size_t n = frontend_peer_list(change->gw->frontend, peers, MEMBERS_MAX); n > 0; n--) {
+		struct participant *p = get_participant(change, peers[n - 1]);
+		json_t *poll;
+
+		if (p == NULL)
+			continue;
+		poll = json_pack("{s:s, s:I, s:I}", "type", "poll", "id", change->local.id, "base",
+		                 (json_int_t)change->base);
+		if (p->state == CHECK_MISSING && now_us >= p->resend_us) {
+			p->resend_us = now_us + RESEND_US;
+			for (size_t part = 0; part < REVISION_PARTS; part++)
+				(void)json_object_set(poll, part_names[part],
+				                      change->proposed[part]);
+		}
+		send_message(change->gw, p->process, poll);
+		passed = passed && (p->state == CHECK_PASSED || now_us - p->heard_us > SILENCE_US);
+	}
+	return passed;
+}
+
+static void advance_checks(struct change *change)
+{
+	const struct revision_change *request = &change->request;
+
+	if (change->local.state == CHECK_MISSING) {
+		if (!check_exposure(change))
+			return;
+		start_check(change->gw, &change->local, change->proposed,
+		            !request->force || request->dry_run);
+	}
+	if (!request->force)
+		update_check(&change->local);
+	if (change->local.state == CHECK_FAILED)
+		fail(change, CHANGE_REJECTED, "%s", change->local.cause);
+	else if (request->force || (poll_members(change) && change->local.state == CHECK_PASSED))
+		commit(change);
+	else if (frontend_now_us(change->gw->frontend) > change->deadline_us)
+		fail(change, CHANGE_UNAVAILABLE, "the members' checks took over %d s",
+		     REVISION_CHANGE_TIMEOUT_S);
+}
+
+static void on_confirmed(void *arg, enum status st, uint64_t number)
+{
+	struct change *change = arg;
+
+	(void)number;
+	change->phase = PHASE_CHECK;
+	if (st != ST_OK)
+		fail_unavailable(change, st);
+	else if (!revision_is_supported(change->gw))
+		fail(
+		    change, CHANGE_UNSUPPORTED,
+		    "revisions need a cluster with state version 2: upgrade every member and unset "
+		    "state_version_max. Until then, and with `erlmcp serve`, edit the files");
+	else if (plan(change) && !change->is_canceled)
+		advance_checks(change);
+}
+
+static void advance(struct change *change)
+{
+	if (change->phase == PHASE_STORE)
+		return;
+	if (change->gw->closing || change->is_canceled) {
+		fail(change, CHANGE_UNAVAILABLE, "%s",
+		     change->is_canceled ? "the command was interrupted" : "it is stopping");
+	} else if (change->local.state == CHECK_FAILED) {
+		finish(change, CHANGE_REJECTED, change->local.cause); /* request.invalid */
+	} else if (change->phase == PHASE_NEW) {
+		change->phase = PHASE_STORE;
+		revision_confirm(change->gw, on_confirmed, change);
+	} else if (revision_current(change->gw).number == change->base || plan(change)) {
+		advance_checks(change);
+	}
+}
+
+static void on_state(struct change *change, uint64_t from, json_t *message)
+{
+	struct participant *p = get_participant(change, from);
+	char error[NODE_NAME_MAX + CAUSE_MAX];
+	const char *node;
+	const char *cause;
+	int state;
+
+	if (p == NULL || json_unpack(message, "{s:s, s:i, s:s}", "node", &node, "state", &state,
+	                             "cause", &cause) != 0)
+		return;
+	p->heard_us = frontend_now_us(change->gw->frontend);
+	p->state = (enum check_state)state;
+	if (state == CHECK_PASSED)
+		(void)json_object_set_new(change->checked, node, json_true());
+	if (state == CHECK_FAILED) {
+		(void)snprintf(error, sizeof error, "%s: %s", node, cause);
+		finish(change, CHANGE_REJECTED, error);
+	}
+}
+
+/* --- Interface ------------------------------------------------------------------------------- */
+
+enum status revision_change_start(struct gateway *gw, const struct revision_change *request,
+                                  revision_change_cb done, void *arg)
+{
+	struct change *change = malloc(sizeof *change);
+
+	if (change == NULL)
+		return ST_NOMEM;
+	*change = (struct change){
+	    .gw = gw, .request = *request, .done = done, .arg = arg, .checked = json_object()};
+	change->local.id = ++gw->revision_changes->last_id;
+	change->deadline_us = frontend_now_us(gw->frontend) + REVISION_CHANGE_TIMEOUT_S * 1000000LL;
+	for (size_t part = 0; part < REVISION_PARTS; part++)
+		change->request.parts[part] =
+		    request->rollback ? NULL : json_incref(request->parts[part]);
+	(void)snprintf(change->author, sizeof change->author, "%s",
+	               request->author == NULL ? "" : request->author);
+	(void)snprintf(change->via, sizeof change->via, "%s", request->via);
+	if (request->invalid != NULL) {
+		change->local.state = CHECK_FAILED;
+		(void)snprintf(change->local.cause, sizeof change->local.cause, "invalid input: %s",
+		               request->invalid);
+	}
+	buf_init(&change->report, REPORT_MAX);
+	queue_push(&gw->revision_changes->changes, &change->link);
+	return ST_OK;
+}
+
+void revision_change_cancel(struct gateway *gw, const void *arg)
+{
+	struct queue *at;
+	struct queue *next;
+
+	QUEUE_EACH (at, next, &gw->revision_changes->changes) {
+		struct change *change = CONTAINER_OF(at, struct change, link);
+
+		if (change->arg == arg)
+			change->is_canceled = true;
+	}
+}
+
+enum status revision_changes_open(struct gateway *gw)
+{
+	gw->revision_changes = calloc(1, sizeof *gw->revision_changes);
+	if (gw->revision_changes == NULL)
+		return ST_NOMEM;
+	queue_init(&gw->revision_changes->changes);
+	queue_init(&gw->revision_changes->checks);
+	return ST_OK;
+}
+
+void revision_changes_tick(struct gateway *gw)
+{
+	struct queue *at;
+	struct queue *next;
+
+	QUEUE_EACH (at, next, &gw->revision_changes->changes)
+		advance(CONTAINER_OF(at, struct change, link));
+	QUEUE_EACH (at, next, &gw->revision_changes->checks) {
+		struct check *check = CONTAINER_OF(at, struct check, link);
+
+		if (gw->closing || frontend_now_us(gw->frontend) - check->polled_us > SILENCE_US)
+			end_check(check);
+	}
+}
+
+void revision_changes_on_message(struct gateway *gw, uint64_t from, struct bytes_view message)
+{
+	json_t *root = json_loadb((const char *)message.at + 1, message.len - 1, 0, NULL);
+	const char *type = "";
+	json_int_t id = 0;
+	struct queue *at;
+	struct queue *next;
+
+	(void)json_unpack(root, "{s:I, s:s}", "id", &id, "type", &type);
+	if (strcmp(type, "poll") == 0)
+		on_poll(gw, from, id, root);
+	if (strcmp(type, "end") == 0)
+		end_check(find_check(gw, from, id));
+	QUEUE_EACH (at, next, &gw->revision_changes->changes) {
+		struct change *change = CONTAINER_OF(at, struct change, link);
+
+		if (strcmp(type, "state") == 0 && change->local.id == id &&
+		    change->phase == PHASE_CHECK)
+			on_state(change, from, root);
+	}
+	json_decref(root);
+}

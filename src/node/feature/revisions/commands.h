@@ -1,0 +1,10 @@
+/* The commands for revisions (doc/operations/revisions.md). feature.h describes their requests. */
+#ifndef NODE_FEATURE_REVISIONS_COMMANDS_H
+#define NODE_FEATURE_REVISIONS_COMMANDS_H
+
+#include "node/cli/cli.h"
+
+/* `erlmcp-admin apply`, `history` and `rollback`. Ends with a zero entry. */
+extern const struct cli_command revision_commands[];
+
+#endif

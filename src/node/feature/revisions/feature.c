@@ -1,0 +1,287 @@
+#include "node/feature/revisions/feature.h"
+
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/core/state.h"
+#include "gateway/revision/change.h"
+#include "lib/base/json_text.h"
+#include "node/api/api.h"
+#include "node/api/host.h"
+#include "node/cli/format.h"
+#include "node/feature/list.h"
+#include "node/feature/revisions/commands.h"
+#include "telemetry/metrics/exposition.h"
+
+enum {
+	JOBS_MAX = 32,
+	ABANDONED_US = 5000000,  /* without a poll, after which a change is canceled */
+	FORGOTTEN_US = 60000000, /* likewise, after which its result may be discarded */
+};
+
+/* A job belongs to the node's loop while it is free or done, and otherwise to the HTTP thread. */
+enum job_state { JOB_FREE, JOB_QUEUED, JOB_RUNNING, JOB_DONE };
+
+struct job {
+	_Atomic enum job_state state;
+	_Atomic int64_t polled_us;
+	int64_t id;
+	struct api_caller caller;
+	struct buf text; /* the request, and then the response */
+};
+
+static struct job jobs[JOBS_MAX];
+static _Atomic uint64_t in_force;
+
+uint64_t revisions_in_force(void)
+{
+	return in_force;
+}
+
+/* --- HTTP thread ----------------------------------------------------------------------------- */
+
+static struct gateway *get_gateway(void)
+{
+	return feature_context(&revisions_feature)->host->gateway;
+}
+
+static json_t *unavailable(const char *cause)
+{
+	return json_pack("{s:i, s:s}", "outcome", CHANGE_UNAVAILABLE, "error", cause);
+}
+
+/* Takes ownership of response. */
+static void finish_job(struct job *job, json_t *response)
+{
+	in_force = revision_current(get_gateway()).number;
+	job->text.len = 0;
+	json_write(&job->text, response);
+	job->state = JOB_DONE;
+}
+
+static void on_change_done(void *arg, const struct revision_change_result *result)
+{
+	finish_job(arg, json_pack("{s:i, s:I, s:o, s:o, s:o?}", "outcome", (int)result->outcome,
+	                          "number", (json_int_t)result->number, "error",
+	                          json_text(result->error), "report", json_text(result->report),
+	                          "checked", json_deep_copy(result->checked)));
+}
+
+static void on_history_confirmed(void *arg, enum status st, uint64_t number)
+{
+	(void)number;
+	finish_job(arg, st != ST_OK ? unavailable("the node has no quorum: use another one")
+	                            : json_pack("{s:i, s:o}", "outcome", CHANGE_IDENTICAL,
+	                                        "history", revision_history(get_gateway())));
+}
+
+static void start_job(struct gateway *gw, struct job *job)
+{
+	const struct api_caller *caller = &job->caller;
+	const char *peer = caller->node[0] != '\0' ? caller->node : caller->origin;
+	json_t *request = json_loadb((const char *)job->text.base, job->text.len, 0, NULL);
+	const char *action = json_get_str(request, "action");
+	char via[NODE_NAME_MAX + 16] = "control socket";
+	struct revision_change change = {
+	    .parts = {json_object_get(request, "servers"), json_object_get(request, "rules")},
+	    .rollback = strcmp(action, "rollback") == 0,
+	    .target = (uint64_t)json_get_int(request, "target"),
+	    .force = json_get_bool(request, "force"),
+	    .dry_run = json_get_bool(request, "dry_run"),
+	    .invalid = json_string_value(json_object_get(request, "invalid")),
+	    .author = peer[0] == '\0' ? caller->operator_name : json_get_str(request, "operator"),
+	    .via = via};
+
+	if (peer[0] != '\0')
+		(void)snprintf(via, sizeof via, "Erlang node %s", peer);
+	if (!change.rollback && strcmp(action, "apply") != 0)
+		change.invalid = "the request is malformed";
+	job->state = JOB_RUNNING;
+	if (strcmp(action, "history") == 0)
+		revision_confirm(gw, on_history_confirmed, job);
+	else if (revision_change_start(gw, &change, on_change_done, job) != ST_OK)
+		finish_job(job, unavailable("the node is out of memory"));
+	json_decref(request);
+}
+
+static void run_jobs(void *arg)
+{
+	struct gateway *gw = arg;
+
+	in_force = revision_current(gw).number;
+	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
+		if (job->state == JOB_QUEUED)
+			start_job(gw, job);
+		if (job->state == JOB_RUNNING &&
+		    frontend_now_us(gw->frontend) - job->polled_us > ABANDONED_US)
+			revision_change_cancel(gw, job);
+	}
+}
+
+static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s *loop)
+{
+	(void)arg;
+	(void)f;
+	(void)loop;
+	return ST_OK;
+}
+
+/* --- The node's loop ------------------------------------------------------------------------- */
+
+/* Return a new array of the members whose names are not keys of checked. */
+static json_t *list_unchecked(const struct api_host *api, const json_t *checked)
+{
+	struct cluster_status *cluster = calloc(1, sizeof *cluster);
+	json_t *names = json_array();
+	struct raft_view raft;
+
+	if (cluster == NULL)
+		return names;
+	core_status(api->core, cluster, &raft);
+	for (size_t i = 0; i < cluster->n_members; i++) {
+		const struct member_status *member = &cluster->members[i];
+
+		if (member->member && json_object_get(checked, member->name) == NULL)
+			(void)json_array_append_new(names, json_text(member->name));
+	}
+	free(cluster);
+	return names;
+}
+
+static json_t *take_response(const struct api_host *api, struct job *job)
+{
+	json_t *response = json_loadb((const char *)job->text.base, job->text.len, 0, NULL);
+	const json_t *checked = json_object_get(response, "checked");
+
+	if (json_object_size(checked) > 0)
+		(void)json_object_set_new(response, "unchecked", list_unchecked(api, checked));
+	buf_close(&job->text);
+	job->state = JOB_FREE;
+	return response;
+}
+
+static json_t *handle_request(int64_t id, struct bytes_view request,
+                              const struct api_caller *caller)
+{
+	const struct feature_host *host = feature_context(&revisions_feature)->host;
+	const int64_t now_us = host->api->ops->now_us(host->api->arg);
+	struct job *unused = NULL;
+
+	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
+		const enum job_state state = job->state;
+
+		if (state != JOB_FREE && job->id == id) {
+			job->polled_us = now_us;
+			return state == JOB_DONE ? take_response(host->api, job)
+			                         : json_pack("{s:b}", "pending", true);
+		}
+		if (state == JOB_FREE ||
+		    (state == JOB_DONE && now_us - job->polled_us > FORGOTTEN_US))
+			unused = job;
+	}
+	if (request.len == 0)
+		return json_object();
+	if (host->frontend == NULL)
+		return unavailable("the node's HTTP port is not open: use another node");
+	if (unused == NULL)
+		return unavailable("the node has too many requests in progress: try again");
+	buf_close(&unused->text);
+	buf_init(&unused->text, API_MEMORY_MAX);
+	buf_bytes(&unused->text, request.at, request.len);
+	unused->id = id;
+	unused->caller = *caller;
+	unused->polled_us = now_us;
+	unused->state = JOB_QUEUED;
+	return json_pack("{s:b}", "pending", true);
+}
+
+/* Handle `revisions ID REQUEST`. */
+static void on_control(struct feature_context *self, uint64_t id, const char *const *args,
+                       size_t n_args)
+{
+	struct api_caller caller = {.creation = 0};
+	struct buf b;
+
+	control_get_operator(self->host->control, caller.operator_name,
+	                     sizeof caller.operator_name);
+	buf_init(&b, API_MEMORY_MAX);
+	if (n_args == 2)
+		json_write(&b, handle_request(
+		                   strtoll(args[0], NULL, 10),
+		                   (struct bytes_view){(const uint8_t *)args[1], strlen(args[1])},
+		                   &caller));
+	control_reply(self->host->control, id, n_args == 2 ? CLI_OK : CLI_USAGE, &b, NULL);
+	buf_close(&b);
+}
+
+static void api_request(struct api_host *host, struct api_call *call)
+{
+	struct arena *a = &call->arena;
+	struct term_bytes text;
+	struct buf b;
+
+	(void)host;
+	if (term_type(call->args[0]) != TERM_INT || term_type(call->args[1]) != TERM_BINARY) {
+		api_badarg(call);
+		return;
+	}
+	text = term_binary_bytes(call->args[1]);
+	buf_init(&b, API_MEMORY_MAX);
+	json_write(&b, handle_request(term_int_value(call->args[0]),
+	                              (struct bytes_view){text.base, text.len}, &call->caller));
+	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
+	buf_close(&b);
+}
+
+static enum status start_revisions(struct feature_context *self)
+{
+	static const struct frontend_service_ops ops = {
+	    .name = "revisions", .open = open_service, .tick = run_jobs};
+
+	self->service = (struct frontend_service){&ops, self->host->gateway};
+	return ST_OK;
+}
+
+static void stop_revisions(struct feature_context *self)
+{
+	(void)self;
+	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
+		buf_close(&job->text);
+		job->state = JOB_FREE;
+	}
+}
+
+static void write_revision(struct exposition *x)
+{
+	exposition_write_value(x, NULL, NULL, (double)revisions_in_force());
+}
+
+/* clang-format off */
+static const struct metric metrics[] = {
+	FEATURE_METRIC(GAUGE, "erlmcp_config_revision", "", "",
+		"Revision of the servers and rules that this node serves, or 0 if it uses its own files.",
+		write_revision),
+	{0},
+};
+
+static const struct api_entry functions[] = {
+    {"erlmcp_config", "request", 2, "Ticket, Request", .handler = api_request,
+     .doc = "Starts or polls a request about revisions. Returns {ok, Text} with its state as JSON.",
+     .details = "Used by `erlmcp-admin apply --node`.",
+     .example = "erlmcp_config:request(1, <<>>)."},
+    {0},
+};
+/* clang-format on */
+
+static const struct feature_control controls[] = {{"revisions", on_control}, {0}};
+
+const struct feature revisions_feature = {
+    .metrics = metrics,
+    .functions = functions,
+    .commands = revision_commands,
+    .controls = controls,
+    .start = start_revisions,
+    .stop = stop_revisions,
+};
