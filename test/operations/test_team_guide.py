@@ -44,12 +44,7 @@ call 1 "$alice" hostile_run '{"code": "result = subprocess.getoutput(\\"grep -ls
 # The operator works on copies. All nodes share the files that scp replaces.
 WORKSTATION = """set -a; . secrets/node1/env; set +a
 team=$PWD; mkdir ../copies; cp ca.pem rules.json secrets/secrets.key ../copies; cp servers.json ../copies/mcp.json; cd ../copies
-scp() {
-  for file in "${@:1:$#-1}"; do
-    case $file in mcp.json) to=servers.json ;; *.key) to=secrets/$file ;; *) to=$file ;; esac
-    cp "$file" "$team/new" && mv "$team/new" "$team/$to"
-  done
-}
+scp() { cp "$1" "$team/new" && mv "$team/new" "$team/secrets/$1"; }
 eventually() { for i in $(seq 600); do eval "$1" >/dev/null && return; sleep 0.1; done; eval "$1"; }
 """
 EDIT = """call 2 "$key" notes_echo '{}' | expect 'Unknown tool'
@@ -66,7 +61,7 @@ eventually "grep -h 'all personal secrets use the new key' $team/secrets/node*/l
 
 
 def daily_tasks():
-    script = guides.daily_tasks("Hosts", {"erlmcp validate": EDIT, "erlmcp-admin upstreams": RELOADED,
+    script = guides.daily_tasks("Hosts", {"erlmcp-admin apply": EDIT, "erlmcp-admin upstreams": RELOADED,
                                           "erlmcp-admin user show": ROTATED})
     removed = """call 3 "$new_key" demo_echo '{}' | expect revoked\n"""
     return f"(\n{WORKSTATION}{script.replace('write', 'echo')}{removed})\n"

@@ -1,0 +1,192 @@
+"""The commands apply, history and rollback: doc/operations/revisions.md."""
+
+import concurrent.futures
+import json
+import os
+import pathlib
+import subprocess
+import tempfile
+
+import pytest
+
+import team
+from audit import Audited
+from catalog import upstream
+from gateway import Gateway, processes
+from lab import wait_until
+from scrape import Metrics
+
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+REJECTED, UNAVAILABLE, UNSUPPORTED, UNKNOWN, CONFLICT = range(1, 6)
+
+
+def allow(*users):
+    return {"rules": [{"users": list(users), "upstreams": ["*"]}]}
+
+
+class Cluster(Audited, Gateway):
+    """Its servers file has a literal value, so it adopts no revision by itself."""
+
+    def __init__(self, n_nodes=3, **settings):
+        self.notes = upstream("notes")
+        super().__init__(n_nodes, notes=self.notes)
+        self.enable_audit(ERLMCP_MCP_API_KEYS="true", ERLMCP_MCP_RULES_FILE=self.save(allow("ann")), **settings)
+        self.gate = pathlib.Path(self.directory, "gate")
+
+    def save(self, document):
+        with tempfile.NamedTemporaryFile("w", dir=self.directory, suffix=".json", delete=False) as file:
+            file.write(document if isinstance(document, str) else json.dumps(document))
+        return file.name
+
+    def servers(self, **added):
+        return "--servers", self.save({"mcpServers": {"notes": self.notes, **added}})
+
+    def rules(self, *users):
+        return "--rules", self.save(allow(*users))
+
+    def gated(self):
+        """Return the arguments that add a server whose trial lasts until self.gate exists."""
+        script = f'for i in $(seq 600); do [ -e {self.gate} ] && exec "$@"; sleep 0.2; done'
+        return self.servers(slow={**self.notes, "command": "sh",
+                                  "args": ["-c", script, "on-trial", self.notes["command"], *self.notes["args"]]})
+
+    def wait_trials(self, count):
+        wait_until(lambda: len(processes("on-trial", self)) == count, 45, f"{count} trial processes")
+
+
+def admin(node, *arguments, code=0):
+    done = node.run("erlmcp-admin", *arguments)
+    assert done.returncode == code, (arguments, done.stdout, done.stderr)
+    return done.stdout + done.stderr
+
+
+def history(node):
+    return [entry["number"] for entry in json.loads(admin(node, "history", "--json"))]
+
+
+def tools(user, node):
+    user.node = node
+    return [tool["name"] for tool in user.request("tools/list")["result"]["tools"]]
+
+
+def check_rejections(lab):
+    node, odd = lab.nodes[0], lab.nodes[2]
+    typo = "--rules", lab.save({"rules": [{"user": ["ann"], "upstreams": ["*"]}]})
+    for arguments, expected in (
+            (typo, f"{node.name}: rules: rule 1"), ((*typo, "--force"), "rule 1"),
+            (("--servers", lab.save('{"hunter2')), "line 1"),
+            ((*lab.servers(bad={"command": 7}), "--force"), "bad"),
+            ((*lab.rules("eve"), *lab.servers(bad={"command": "false", "env": {"KEY": "hunter2"}})), "bad"),
+            (lab.servers(bad={**lab.notes, "env": {"KEY": "${NOT_EVERYWHERE}"}}), f"{odd.name}: servers")):
+        output = admin(node, "apply", *arguments, code=REJECTED)
+        assert expected in output and "Nothing was changed" in output and "hunter2" not in output
+    wait_until(lambda: len(lab.records(tool="apply", outcome="error", via="control socket")) == 6, 30)
+    assert "history" in admin(node, "rollback", "99", code=REJECTED)
+    for arguments in ("apply",), ("apply", "--no-rules", *typo), ("rollback", "0"), ("history", "--node"):
+        admin(node, *arguments, code=64)
+
+
+def test_apply_and_rollback():
+    """a change is checked on every node, in force on return, audited and reversible"""
+    lab = Cluster()
+    first, second, third = lab.nodes
+    first.settings["NOT_EVERYWHERE"] = second.settings["NOT_EVERYWHERE"] = "x"
+    with lab.serve("notes"):
+        ann, bob = team.User(first, "ann"), team.User(first, "bob")
+        assert "no revisions" in admin(first, "history")
+        servers = lab.servers(wiki={**lab.notes, "env": {"KEY": "hunter2"}})
+        assert "wiki" in admin(first, "apply", *servers, "--dry-run") and history(first) == []
+        output = admin(first, "apply", *servers)
+        assert "revision 1 is in force" in output and "unencrypted" in output and "not checked" not in output
+        assert all(tools(ann, node) == ["notes_t", "wiki_t"] and tools(bob, node) == [] for node in lab.nodes)
+        assert "unchanged" in admin(second, "apply", *servers, *lab.rules("ann"))
+        check_rejections(lab)
+        assert history(third) == [1]
+
+        job = "erlmcp-admin", "apply", *lab.rules("bob"), "--node", second.name
+        assert first.shell(*job, ERLANG_COOKIE="another-cookie-of-some-length").returncode == UNAVAILABLE
+        assert "revision 2" in first.shell(*job, ERLMCP_DATA_DIR="/nonexistent", SUDO_USER="deployer").stdout
+        assert lab.wait_record(operator="deployer", detail="revision 2, rules")["via"].startswith("Erlang node")
+        admin(third, "can-i", "ann", "notes_t", code=1)
+        assert "revision 3" in admin(third, "rollback") and tools(ann, first) and not tools(bob, second)
+        assert "without rules" in admin(first, "apply", "--no-rules") and tools(bob, third)
+        assert "revision 5" in admin(first, "rollback", "2") and not tools(ann, third)
+        assert lab.wait_record(tool="rollback", detail="revision 5, back to 2, rules")["operator"]
+        assert first.status()["revision"] == Metrics(first).value("erlmcp_config_revision") == 5
+        assert "revision 5" in first.run("erlmcp-admin", "status").stdout and "deployer" in admin(first, "history")
+        assert "hunter2" not in json.dumps(lab.records()) + "".join(node.log.text() for node in lab.nodes)
+
+
+def test_concurrent_changes():
+    """the first change of a part wins, and one of the other part is kept"""
+    with Cluster().serve("notes") as lab, concurrent.futures.ThreadPoolExecutor() as pool:
+        first, second, third = lab.nodes
+        admin(first, "apply", *lab.servers())
+        both = pool.submit(admin, first, "apply", *lab.gated(), *lab.rules("ann"), code=CONFLICT)
+        servers = pool.submit(admin, second, "apply", *lab.gated())
+        lab.wait_trials(6)
+        admin(first, "apply", "--force", *lab.rules("bob"))
+        assert "revision 2 has changed the rules" in both.result()
+        lab.wait_trials(3)
+        lab.gate.touch()
+        assert "revision 3" in servers.result()
+        admin(third, "can-i", "ann", "notes_t", code=1)
+        assert "slow_t" in tools(team.User(first, "bob"), third)
+        list(pool.map(lambda node: admin(node, "apply", *lab.rules("eve")), lab.nodes))
+        assert history(first) == [4, 3, 2, 1]
+
+
+def test_failures_during_a_change():
+    """the loss of the command, its node or a member leaves no trial behind, and a minority changes nothing"""
+    with Cluster().serve("notes") as lab, concurrent.futures.ThreadPoolExecutor() as pool:
+        first, second, third = lab.nodes
+        with subprocess.Popen([lab.program("erlmcp-admin"), "apply", *lab.gated()], env=first.environment()) as command:
+            lab.wait_trials(3)
+            command.kill()
+        lab.wait_trials(0)
+        assert "interrupted" in lab.wait_record(tool="apply", via="control socket")["reason"]
+        for end in first.kill9, first.stop:
+            change = pool.submit(admin, first, "apply", *lab.gated(), code=UNKNOWN)
+            lab.wait_trials(3)
+            end()
+            assert "outcome is unknown" in change.result()
+            lab.wait_trials(0)
+            first.start()
+            lab.wait_serving()
+        assert history(first) == []
+
+        victim = lab.follower()
+        first, second = lab.others(victim)
+        change = pool.submit(admin, first, "apply", *lab.gated())
+        lab.wait_trials(3)
+        victim.kill9()
+        lab.wait_trials(2)
+        lab.gate.touch()
+        assert f"not checked on {victim.name}" in change.result()
+        second.kill9()
+        assert "Nothing was changed" in admin(first, "apply", "--force", "--no-rules", code=UNAVAILABLE)
+        assert "no quorum" in admin(first, "can-i", "ann", "notes_t", "--groups", "dev", code=UNAVAILABLE)
+
+
+def test_repair_and_restore():
+    """invalid rules never become no rules, --force repairs them, and a restore names its revision"""
+    lab = Cluster(1)
+    lab.settings["ERLMCP_MCP_RULES_FILE"] = lab.save("{")
+    with lab.serve():
+        node, backup = lab.nodes[0], os.path.join(lab.directory, "backup")
+        assert "add --rules" in admin(node, "apply", "--force", *lab.servers(), code=REJECTED)
+        admin(node, "apply", "--force", *lab.rules("ann"), *lab.servers(down={"command": "false"}))
+        admin(node, "apply", *lab.servers(down={"command": "false"}, wiki=lab.notes))
+        admin(node, "backup", backup)
+        node.stop()
+        node.wipe()
+        assert "revision 2 " in admin(node, "restore", backup)
+        lab.serve()
+        assert "revision 3" in admin(node, "apply", *lab.servers(), *lab.rules("bob"))
+
+
+def test_pinned_state_version():
+    """a cluster that can still be downgraded has no revisions"""
+    with Cluster(1, ERLMCP_STATE_VERSION_MAX="1").serve("notes") as lab:
+        assert "state_version_max" in admin(lab.nodes[0], "apply", "--force", *lab.rules("bob"), code=UNSUPPORTED)
+        admin(lab.nodes[0], "can-i", "ann", "notes_t")
