@@ -18,6 +18,7 @@
 #include "auth/upstream_oauth/grant.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
+#include "gateway/revision/store.h"
 #include "lib/base/arena.h"
 #include "lib/os/atomic_file.h"
 #include "lib/os/lockfile.h"
@@ -643,6 +644,12 @@ static int restore_backup(const struct cli *c, const char *path, bool dry_run)
 		goto out;
 	code = CLI_OK;
 	warn_about_revocations("after the backup");
+	if (revision_of_backup(s) > 0)
+		(void)printf("This brings back revision %" PRIu64
+		             " of the servers and rules. Before admitting\n"
+		             "clients, apply the current files: `erlmcp-admin apply --servers FILE "
+		             "--rules FILE`.\n\n",
+		             revision_of_backup(s));
 	if (dry_run)
 		(void)printf("The backup can be restored into %s, for %s. Nothing was changed.\n",
 		             c->config.values.data_dir, c->config.values.node_name);

@@ -275,3 +275,10 @@ bool access_is_operator(const struct gateway *gw, const struct caller *caller)
 {
 	return access_rules_is_operator(gw->access->rules, caller);
 }
+
+const json_t *access_document(const struct gateway *gw)
+{
+	if (!access_has_rules(gw))
+		return json_null();
+	return gw->access->loaded ? access_rules_document(gw->access->rules) : NULL;
+}

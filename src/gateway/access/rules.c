@@ -267,6 +267,11 @@ const uint8_t *access_rules_digest(const struct access_rules *rules)
 	return rules->digest;
 }
 
+const json_t *access_rules_document(const struct access_rules *rules)
+{
+	return rules->file;
+}
+
 /* --- Decisions ------------------------------------------------------------------------------- */
 
 /* The first test that a rule fails, in the order of the tests. */

@@ -49,6 +49,9 @@ void access_rules_free(struct access_rules *rules);
  * white space, comments or the order of keys. */
 const uint8_t *access_rules_digest(const struct access_rules *rules);
 
+/* Return the borrowed document from which the rules were parsed. */
+const json_t *access_rules_document(const struct access_rules *rules);
+
 /* In the following functions, rules is NULL if none are configured. Every caller may then use
  * everything but the admin tools, and the callers without an identity are operators. */
 

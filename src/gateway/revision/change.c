@@ -13,6 +13,7 @@
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/audit/audit.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
 #include "gateway/revision/preview.h"
 #include "lib/base/json_text.h"
@@ -126,6 +127,8 @@ static void start_check(struct gateway *gw, struct check *check,
 		fail_check(check, REVISION_RULES, error);
 	} else if (servers != NULL && upstream_document_check(servers, reason) != ST_OK) {
 		fail_check(check, REVISION_SERVERS, reason);
+	} else if (servers != NULL && with_trial && !sealing_is_available(gw)) {
+		fail_check(check, REVISION_SERVERS, "cannot decrypt them: check secrets_key_file");
 	} else if (servers != NULL && with_trial && gw->config.upstreams != NULL) {
 		check->state = CHECK_RUNNING;
 		check->trial = upstream_trial_start(gw->config.upstreams, servers);

@@ -145,6 +145,26 @@ enum status revision_read(const struct gateway *gw, uint64_t number, enum revisi
 	return stored == NULL ? ST_NOT_FOUND : read_part(gw->revisions, name, stored, ret);
 }
 
+static void read_number(void *arg, const struct table_row *row)
+{
+	uint64_t *number = arg;
+	json_t *head;
+
+	if (row->key.len != strlen("head") || memcmp(row->key.at, "head", row->key.len) != 0)
+		return;
+	head = json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
+	*number = integer_of(newest_entry(head), "number");
+	json_decref(head);
+}
+
+uint64_t revision_of_backup(const struct store *backup)
+{
+	uint64_t number = 0;
+
+	table_foreach(backup, &table, 0, read_number, &number);
+	return number;
+}
+
 struct revision revision_current(const struct gateway *gw)
 {
 	const json_t *entry = newest_entry(gw->revisions->head);

@@ -16,6 +16,7 @@
 
 struct gateway;
 struct revision_store;
+struct store;
 
 /* A part is a JSON document as parsed from its file, or JSON null if there is no such file. */
 enum revision_part { REVISION_SERVERS, REVISION_RULES, REVISION_PARTS };
@@ -66,6 +67,9 @@ int64_t revision_loaded_us(const struct gateway *gw);
 /* Return the latest revision that this node knows. While its number is 0, and only then, the node's
  * own files may be put in force. */
 struct revision revision_current(const struct gateway *gw);
+
+/* Return the current revision in a store that no node is running, or 0. Any thread may call it. */
+uint64_t revision_of_backup(const struct store *backup);
 
 /* Store a new reference to a part of a recent revision in *ret. Returns ST_OK, ST_NOT_FOUND if the
  * history lacks that revision, ST_UNSUPPORTED if this node lacks the secrets key, ST_MALFORMED or
