@@ -38,6 +38,12 @@ CASES = {
         {"instance": "a:8080", "device": "eth0"}),
     "ErlmcpNoNodeServing": ({f"erlmcp_serving{{{A}}}": "1 0x20", f"erlmcp_serving{{{B}}}": "1 1 0x20"},
                            "15s", "1m", {}),
+    "ErlmcpNoNodeRunning": ({f"erlmcp_serving{{{A}}}": "1 stale", 'erlmcp_serving{job="other"}': "1x20"}, "1m", "2m", {}),
+    "ErlmcpAllAccessDenied": (alarm("access_denied", A, B), "30s", "1m", {}),
+    "ErlmcpClusterIdChanged": ({f'erlmcp_cluster_info{{{A}, cluster_id="1"}}': "1 stale",
+                                f'erlmcp_cluster_info{{{B}, cluster_id="2"}}': "_x40 1x40"}, "10m", "20m", {"cluster_id": "2"}),
+    "ErlmcpNodeHeldBack": (alarm("held_back", A), "1m", "2m", {"instance": "a:8080", "alarm": "held_back"}),
+    "ErlmcpSettingsDiffer": (alarm("settings_differ", A, B), "5m", "6m", {}),
     "ErlmcpNodeFenced": ({f"erlmcp_fenced{{{A}}}": "0 1x20", f"erlmcp_fenced{{{B}}}": "0x21"},
                          "30s", "1m", {"instance": "a:8080"}),
     "ErlmcpNodeRefused": ({f'erlmcp_alarm_active{{{A}, alarm="wrong_cookie"}}': "0 1x20"}, "30s", "1m",
@@ -150,8 +156,11 @@ INCIDENTS = {
     "corruption": ({**A_FENCED, **alarm("memory_corruption", A), f"erlmcp_state_damaged{{{A}}}": "0 0 1x79"},
                    ["ErlmcpMemoryDamaged"]),
     "outage": ({**A_FENCED, f"erlmcp_serving{{{B}}}": "1 0x80", f"erlmcp_fenced{{{B}}}": "0 1x80"}, ["ErlmcpNoNodeServing"]),
-    "failed host": ({f"up{{{A}}}": "1 0x80", f"erlmcp_serving{{{A}}}": "1 stale", f'erlang_up{{{B}, node="a"}}': "1 0x80"},
-                    ["ErlangNodeDown"]),
+    "failed host": ({f"up{{{A}}}": "1 0x80", f"erlmcp_serving{{{A}}}": "1 stale", f'erlang_up{{{B}, node="a"}}': "1 0x80",
+                     f"erlmcp_serving{{{B}}}": "1x81"}, ["ErlangNodeDown"]),
+    "held back": ({**A_NOT_READY, **alarm("held_back", A), **alarm("access_denied", A)}, ["ErlmcpNodeHeldBack"]),
+    "bootstrap and new pod": ({f"erlmcp_cluster_info{{{A}}}": "1 stale", f'erlmcp_cluster_info{{{A}, cluster_id="1"}}': "_ 1x9 stale",
+                               f'erlmcp_cluster_info{{{B}, cluster_id="1"}}': "_x20 1x60"}, []),
     "drain": ({**A_NOT_READY, f"erlmcp_draining{{{A}}}": "0 1x80"}, []),
     # Each node in turn drains for a minute, is down for 15 s and then loads for a minute.
     "rollout": ({f"erlmcp_serving{{{A}}}": "1 0x3 stale 0x3 1x71", f"erlmcp_draining{{{A}}}": "0 1x3 stale 0x75",
@@ -274,6 +283,22 @@ def test_one_alert_per_incident(directory, tmp_path):
         "rule_files": glob.glob(os.path.join(TOP, "deploy", directory, "*.yml")), "evaluation_interval": "30s",
         "tests": [incidents_case(incidents)]}))
     done = promtool("test", "rules", str(tests))
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_release_without_pods(tmp_path):
+    """the chart's alert fires for a release that has no pod, although other releases serve"""
+    resource, = [one for one in chart({"name": "erlmcp", "monitoring": {"enabled": True}}) if one["metadata"]["name"] == "erlmcp-alerts"]
+    own = resource["metadata"]["namespace"]
+    pods = {(own, "erlmcp-0"): "_x5 1x5 stale", (own, "erlmcp-test-0"): "1x20", ("other", "erlmcp-0"): "1x20"}
+    (tmp_path / "rules.yml").write_text(yaml.safe_dump(resource["spec"]))
+    (tmp_path / "tests.yml").write_text(yaml.safe_dump({"rule_files": ["rules.yml"], "tests": [{
+        "interval": "1m",
+        "input_series": [{"series": f'erlmcp_serving{{namespace="{namespace}", pod="{pod}"}}', "values": values}
+                         for (namespace, pod), values in pods.items()],
+        "promql_expr_test": [{"expr": 'count(ALERTS{alertstate="firing", severity="critical"}) or vector(0)', "eval_time": time,
+                              "exp_samples": [{"labels": "{}", "value": count}]} for time, count in (("3m", 1), ("8m", 0), ("15m", 1))]}]}))
+    done = promtool("test", "rules", str(tmp_path / "tests.yml"))
     assert done.returncode == 0, done.stdout + done.stderr
 
 

@@ -11,5 +11,20 @@ kind: PrometheusRule
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec: {{- $.Files.Get (print "files/rules/" $file) | trim | nindent 2 }}
+{{- if eq $file "erlmcp.yml" }}
+    - name: erlmcp-release
+      rules:
+        - alert: ErlmcpNoNodeRunning
+          expr: absent(erlmcp_serving{namespace="{{ $.Release.Namespace }}", pod=~"{{ $name }}-[0-9]+"})
+          for: 1m
+          labels:
+            severity: critical
+            job: {{ $.Release.Namespace }}/{{ $name }}
+          annotations:
+            summary: "No node is running"
+            description: "No pod of {{ $name }} in {{ $.Release.Namespace }} exists or can be scraped."
+            runbook: doc/runbooks/RB-007-full-cluster-outage.md#diagnosis
+            escalation: engineering lead, 2 minutes
+{{- end }}
 {{- end }}
 {{- end }}

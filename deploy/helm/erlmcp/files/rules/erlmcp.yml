@@ -14,6 +14,53 @@ groups:
           description: "No member of {{ $labels.job }} is ready. `erlmcp-admin status` shows the reason."
           runbook: doc/runbooks/RB-007-full-cluster-outage.md#diagnosis
           escalation: engineering lead, 2 minutes
+      - alert: ErlmcpAllAccessDenied
+        expr: >-
+          max by (job) (erlmcp_alarm_active{alarm="access_denied"} == 1
+          unless on (job, instance) erlmcp_serving == 0)
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "A ready node denies all access"
+          description: "Members of {{ $labels.job }} have no usable configuration. `erlmcp-admin status` shows the cause."
+          runbook: doc/runbooks/RB-007-full-cluster-outage.md#all-access-is-denied
+          escalation: engineering lead, 2 minutes
+      # Fires for six hours after an ID has replaced one that was seen within a day.
+      - alert: ErlmcpClusterIdChanged
+        expr: >-
+          group by (job, cluster_id) (erlmcp_cluster_info{cluster_id!=""})
+          unless on (job, cluster_id) last_over_time(erlmcp_cluster_info[1d] offset 6h)
+          and on (job) (last_over_time(erlmcp_cluster_info{cluster_id!=""}[1d])
+          unless on (job, cluster_id) erlmcp_cluster_info)
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The cluster has been replaced by a new one"
+          description: "Unless {{ $labels.job }} was restored, its keys, logins and stored tokens are gone."
+          runbook: doc/runbooks/RB-007-full-cluster-outage.md#the-cluster-id-changed
+          escalation: engineering lead, 2 minutes
+      - alert: ErlmcpNodeHeldBack
+        expr: erlmcp_alarm_active{alarm="held_back"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A new node cannot serve what other members serve"
+          description: "{{ $labels.instance }} stays unready, which stops a rollout. `erlmcp-admin status` there shows the cause."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: network engineer, 1 hour
+      - alert: ErlmcpSettingsDiffer
+        expr: max by (job) (erlmcp_alarm_active{alarm="settings_differ"} == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Members have different settings"
+          description: "`erlmcp-admin status` on a member of {{ $labels.job }} names the setting and the node."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: network engineer, 1 hour
       - alert: ErlmcpNodeFenced
         expr: >-
           erlmcp_fenced == 1
@@ -51,7 +98,7 @@ groups:
         expr: >-
           erlmcp_serving == 0
           unless on (job, instance) (erlmcp_draining == 1 or erlmcp_fenced == 1)
-          unless on (job, instance) erlmcp_alarm_active{alarm=~"wrong_cookie|duplicate_name|disk_hangs|disk_full|data_directory_gone|memory_corruption|upstreams_invalid|upstream_down|upstream_missing"} == 1
+          unless on (job, instance) erlmcp_alarm_active{alarm=~"wrong_cookie|duplicate_name|disk_hangs|disk_full|data_directory_gone|memory_corruption|upstreams_invalid|upstream_down|upstream_missing|held_back"} == 1
           unless on (job) sum by (job) (erlmcp_serving) == 0
         for: 10m
         labels:
