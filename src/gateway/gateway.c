@@ -303,7 +303,9 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 
 static void update_accepting(struct gateway *gw)
 {
-	placement_policy_update_accepting(placement_policy_of(gw), gateway_catalog_ready(gw));
+	placement_policy_update_accepting(
+	    placement_policy_of(gw), gateway_catalog_ready(gw) && revision_load_error(gw) == NULL &&
+	                                 access_document(gw) != NULL);
 }
 
 static void gateway_tick(void *arg)
@@ -322,6 +324,7 @@ static void gateway_tick(void *arg)
 	catalog_changes_tick(gw);
 	listeners_tick(gw);
 	if (access_tick(gw)) {
+		auth_schedule_recheck(gw);
 		record_loaded_rules(gw);
 		catalog_change_notify_all_lists(gw, NULL);
 	}

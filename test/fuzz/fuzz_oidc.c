@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "auth/identity/allow_list.h"
 #include "auth/identity/browser_session.h"
 #include "auth/sign_in/pending.h"
 
@@ -31,7 +32,9 @@ static void run_refresh(struct oidc_provider *provider)
 	const struct sign_in_user *user = &exchange.user;
 	enum sign_in_step step;
 	size_t line = TOKENS;
+	json_t *allow = allow_list_split(settings.allow);
 
+	provider->allow = allow;
 	(void)oauth_principal_of(settings.issuer, "ann", ann.principal);
 	sign_in_exchange_init_refresh(&exchange, provider, &ann, "token");
 	while ((step = sign_in_exchange_poll(&exchange, 1, 1)) == OIDC_SEND) {
@@ -41,10 +44,11 @@ static void run_refresh(struct oidc_provider *provider)
 	}
 	if (step == OIDC_VERIFIED) {
 		assert(user_name_is_valid(user->name) && strcmp(user->name, user->email) == 0);
-		(void)oidc_allows(&settings, user->name, user->email, user->groups);
+		(void)allow_list_admits(allow, user->name, user->email, user->groups);
 	}
 	assert(exchange.reason == NULL || strpbrk(exchange.reason, "\"\\") == NULL);
 	sign_in_exchange_close(&exchange);
+	json_decref(allow);
 }
 
 static void check_cookies(const char *cookie)

@@ -374,7 +374,7 @@ static void on_userinfo_failure(struct sign_in_exchange *exchange, const char *f
 	if (exchange->claims == NULL && (code == 401 || code == 403) &&
 	    !provider->userinfo_has_groups) {
 		(void)finish(exchange, OIDC_VERIFIED, NULL);
-	} else if (oidc_claims_suffice(provider->settings, exchange->claims) &&
+	} else if (oidc_claims_suffice(provider->settings, provider->allow, exchange->claims) &&
 	           (!provider->has_rules || groups[0] == '\0' ||
 	            oauth_find_claim(exchange->claims, groups) != NULL)) {
 		(void)read_user(exchange);

@@ -23,7 +23,8 @@ struct oidc_provider {
 	struct resource_server_settings
 	    token_settings; /* for the checks that access tokens share */
 	struct key_refresh discovery;
-	bool has_rules;           /* access rules may depend on groups; set by the owner */
+	const json_t *allow; /* who may sign in; the owner sets it before it passes a response */
+	bool has_rules;      /* access rules may depend on groups; likewise */
 	bool userinfo_has_groups; /* it has had them for someone */
 };
 

@@ -1,85 +1,17 @@
 #include "auth/sign_in/settings.h"
 
 #include <string.h>
-#include <strings.h>
 
+#include "auth/identity/allow_list.h"
 #include "auth/oauth_client/metadata.h"
-#include "lib/base/user_name.h"
 
-enum allow_kind { ALLOW_DOMAIN, ALLOW_GROUP, ALLOW_USER, ALLOW_INVALID };
-
-/* An item of oidc_allow. Group names can contain spaces, so only commas separate items. */
-struct allow_item {
-	enum allow_kind kind;
-	char value[OIDC_ALLOW_MAX];
-};
-
-/* Parse the next item and advance *list past it. Returns false at the end of the list. */
-static bool next_item(const char **list, struct allow_item *ret)
+static bool is_allow_list(const char *text)
 {
-	static const char *const prefixes[] = {"domain:", "group:", "user:"};
-	const char *start = *list + strspn(*list, ", ");
-	size_t len = strcspn(start, ",");
+	json_t *list = allow_list_split(text);
+	const bool valid = allow_list_is_valid(list) && json_array_size(list) > 0;
 
-	*list = start + len;
-	while (len > 0 && start[len - 1] == ' ')
-		len--;
-	for (ret->kind = ALLOW_DOMAIN; ret->kind < ALLOW_INVALID; ret->kind++) {
-		const size_t skip = strlen(prefixes[ret->kind]);
-
-		if (len > skip && strncmp(start, prefixes[ret->kind], skip) == 0) {
-			memcpy(ret->value, start + skip, len - skip);
-			ret->value[len - skip] = '\0';
-			break;
-		}
-	}
-	return len > 0;
-}
-
-static bool is_allow_list(const char *list)
-{
-	struct allow_item item;
-	bool any = false;
-
-	while (next_item(&list, &item)) {
-		if (item.kind == ALLOW_INVALID || item.value[0] == ' ' ||
-		    strpbrk(item.value, item.kind == ALLOW_DOMAIN ? "*@ " : "*") != NULL)
-			return false;
-		any = true;
-	}
-	return any;
-}
-
-static bool contains_string(const json_t *array, const char *text)
-{
-	for (size_t i = 0; i < json_array_size(array); i++) {
-		const char *item = json_string_value(json_array_get(array, i));
-
-		if (item != NULL && strcmp(item, text) == 0)
-			return true;
-	}
-	return false;
-}
-
-bool oidc_allows(const struct sign_in_settings *settings, const char *name, const char *email,
-                 const json_t *groups)
-{
-	const char *at_sign = email == NULL ? NULL : strchr(email, '@');
-	const char *list = settings->allow;
-	struct allow_item item;
-
-	while (next_item(&list, &item)) {
-		if (item.kind == ALLOW_DOMAIN && at_sign != NULL &&
-		    strcasecmp(at_sign + 1, item.value) == 0)
-			return true;
-		if (item.kind == ALLOW_GROUP && contains_string(groups, item.value))
-			return true;
-		if (item.kind == ALLOW_USER &&
-		    (user_names_equal(name, item.value) ||
-		     (email != NULL && strcasecmp(email, item.value) == 0)))
-			return true;
-	}
-	return false;
+	json_decref(list);
+	return valid;
 }
 
 enum status oidc_options_parse(const struct sign_in_settings *settings,
@@ -131,7 +63,7 @@ const char *sign_in_settings_check(const struct sign_in_settings *settings)
 		return "oidc_client_id is not set: register a web application at the provider, "
 		       "with "
 		       "account_url followed by /sign-in/callback as its redirect URI";
-	if (!is_allow_list(settings->allow))
+	if (settings->allow[0] != '\0' && !is_allow_list(settings->allow))
 		return "oidc_allow must list everyone who may sign in, separated by commas and "
 		       "without wildcards: for example, "
 		       "domain:example.com,group:contractors,user:ann@example.org";

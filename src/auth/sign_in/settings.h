@@ -33,9 +33,4 @@ const char *sign_in_settings_check(const struct sign_in_settings *settings);
 CHECKED enum status oidc_options_parse(const struct sign_in_settings *settings,
                                        struct oauth_options_parser *parser, json_t **ret);
 
-/* Return whether oidc_allow admits a user. email is the verified address in lowercase, or NULL.
- * groups is an array of strings, or NULL. */
-bool oidc_allows(const struct sign_in_settings *settings, const char *name, const char *email,
-                 const json_t *groups);
-
 #endif

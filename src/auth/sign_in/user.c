@@ -5,6 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "auth/identity/allow_list.h"
 #include "auth/identity/user.h"
 #include "auth/oauth_client/metadata.h"
 
@@ -73,18 +74,19 @@ bool oidc_claims_are_incomplete(const struct sign_in_settings *settings, json_t 
 	        oauth_find_claim(claims, settings->groups_claim) == NULL);
 }
 
-bool oidc_claims_suffice(const struct sign_in_settings *settings, json_t *claims)
+bool oidc_claims_suffice(const struct sign_in_settings *settings, const json_t *allow,
+                         json_t *claims)
 {
 	struct sign_in_user user = {.groups = NULL};
 	const bool lacks_email =
-	    find_verification(claims) == NULL && (strstr(settings->allow, "domain:") != NULL ||
-	                                          strstr(settings->allow, "user:") != NULL);
+	    find_verification(claims) == NULL &&
+	    (allow_list_uses(allow, "domain:") || allow_list_uses(allow, "user:"));
 	const bool lacks_groups = oauth_find_claim(claims, settings->groups_claim) == NULL &&
 	                          settings->groups_claim[0] != '\0' &&
-	                          strstr(settings->allow, "group:") != NULL;
+	                          allow_list_uses(allow, "group:");
 	const bool suffice = sign_in_user_read(settings, claims, &user) == NULL &&
 	                     ((!lacks_email && !lacks_groups) ||
-	                      oidc_allows(settings, user.name, user.email, user.groups));
+	                      allow_list_admits(allow, user.name, user.email, user.groups));
 
 	json_decref(user.groups);
 	return suffice;
@@ -160,8 +162,8 @@ bool sign_in_user_identify(const struct sign_in_settings *settings, const char *
 	       oauth_principal_of(toggled, subject, user->alias);
 }
 
-bool sign_in_user_succeeds(const struct sign_in_settings *settings, const struct sign_in_user *user,
-                           const json_t *account)
+bool sign_in_user_succeeds(const struct sign_in_settings *settings, const json_t *allow,
+                           const struct sign_in_user *user, const json_t *account)
 {
 	const char *issuer = oauth_text(account, "issuer"); /* release 0.4.0 stored none */
 	const char *email = json_string_value(json_object_get(account, "email"));
@@ -170,5 +172,5 @@ bool sign_in_user_succeeds(const struct sign_in_settings *settings, const struct
 	    (issuer != NULL && !oauth_issuers_match(issuer, settings->previous_issuer)))
 		return false;
 	return email[0] == '\0' || strcmp(email, user->email) == 0 ||
-	       oidc_allows(settings, user->name, NULL, NULL);
+	       allow_list_admits(allow, user->name, NULL, NULL);
 }

@@ -22,8 +22,9 @@ struct sign_in_user {
 /* Return whether the userinfo endpoint might add something to the claims of an ID token. */
 bool oidc_claims_are_incomplete(const struct sign_in_settings *settings, json_t *claims);
 
-/* Return whether claims have all that the user's name and oidc_allow depend on. */
-bool oidc_claims_suffice(const struct sign_in_settings *settings, json_t *claims);
+/* Return whether claims have all that the user's name and the allow list depend on. */
+bool oidc_claims_suffice(const struct sign_in_settings *settings, const json_t *allow,
+                         json_t *claims);
 
 /* Add the claims from the userinfo endpoint that claims lacks. Returns false if out of memory. */
 bool oidc_claims_merge(json_t *claims, json_t *userinfo);
@@ -40,8 +41,8 @@ bool sign_in_user_identify(const struct sign_in_settings *settings, const char *
                            struct sign_in_user *user);
 
 /* Return whether oidc_previous_issuer lets a user take over their name from another account, which
- * is a row of provider_users_table. */
-bool sign_in_user_succeeds(const struct sign_in_settings *settings, const struct sign_in_user *user,
-                           const json_t *account);
+ * is a row of provider_users_table. allow is the list of who may sign in. */
+bool sign_in_user_succeeds(const struct sign_in_settings *settings, const json_t *allow,
+                           const struct sign_in_user *user, const json_t *account);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include <openssl/evp.h>
 
+#include "auth/identity/allow_list.h"
 #include "auth/identity/caller.h"
 #include "lib/base/patterns.h"
 #include "lib/base/spelling.h"
@@ -200,11 +201,16 @@ static bool check_top_level(json_t *file, char error[ACCESS_ERROR_MAX])
 	json_t *value;
 
 	json_object_foreach (file, name, value) {
-		if (strcmp(name, "rules") != 0 && strcmp(name, "groups") != 0)
-			return invalid(
-			    error,
-			    "unknown top-level key \"%.64s\": expected \"rules\" or \"groups\"",
-			    name);
+		if (strcmp(name, "rules") != 0 && strcmp(name, "groups") != 0 &&
+		    strcmp(name, "signIn") != 0)
+			return invalid(error,
+			               "unknown top-level key \"%.64s\": expected \"rules\", "
+			               "\"groups\" or \"signIn\"",
+			               name);
+		if (strcmp(name, "signIn") == 0 && !allow_list_is_valid(value))
+			return invalid(error,
+			               "\"signIn\" must be an array of \"domain:NAME\", "
+			               "\"group:NAME\" and \"user:NAME\", without wildcards");
 	}
 	if (!json_is_array(list))
 		return invalid(error, "expected an object of the form {\"rules\": [...]}");

@@ -201,5 +201,7 @@ void auth_state_free(struct auth_state *s);
 
 /* End the requests whose credentials have expired or cannot be verified. Called on every tick. */
 void auth_state_tick(struct gateway *gw);
+/* Make the next tick check all open requests, because who may sign in may have changed. */
+void auth_schedule_recheck(struct gateway *gw);
 
 #endif

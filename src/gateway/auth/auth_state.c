@@ -282,11 +282,27 @@ static bool is_blocked(const struct gateway *gw, const char *principal, const ch
 	       json_object_get(s->blocked_accounts, principal) != NULL;
 }
 
+/* A login is kept while its user may not sign in, so that reverting a mistake restores it. */
+static enum auth_lapse check_admission(struct authentication *a)
+{
+	const struct user_identity *caller = &a->caller.identity;
+	const struct gateway *gw = a->gateway;
+	const json_t *email;
+	enum status st;
+
+	if (gw->config.admit == NULL || caller->login_id == NULL || caller->key_id != NULL)
+		return LAPSE_NONE;
+	email = json_object_get(auth_find_provider_user(gw, caller->user), "email");
+	st = gw->config.admit(gw, caller, json_string_value(email), &a->reason);
+	return st == ST_OK ? LAPSE_NONE : st == ST_REFUSED ? LAPSE_REVOKED : LAPSE_UNVERIFIABLE;
+}
+
 enum auth_lapse auth_find_lapse(struct authentication *a)
 {
 	const struct auth_state *s = a->gateway->auth;
 	const struct user_identity caller = a->caller.identity;
 	const int64_t now_ms = frontend_agreed_wall_ms(a->gateway->frontend);
+	enum auth_lapse lapse;
 
 	if (s->keys.lost || s->blocks.lost || s->provider_users.lost ||
 	    (caller.login_id != NULL && s->logins.lost)) {
@@ -319,13 +335,14 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 		a->reason = AUTH_USER_BLOCKED;
 		return LAPSE_BLOCKED;
 	}
-	if (caller.expires_ms != 0 && caller.expires_ms <= now_ms) {
+	lapse = check_admission(a);
+	if (lapse == LAPSE_NONE && caller.expires_ms != 0 && caller.expires_ms <= now_ms) {
 		a->reason = caller.key_id != NULL && caller.login_id == NULL
 		                ? "the API key has expired"
 		                : "the token has expired";
 		return LAPSE_EXPIRED;
 	}
-	return LAPSE_NONE;
+	return lapse;
 }
 
 void auth_monitor(struct authentication *a)
@@ -690,4 +707,9 @@ void auth_state_tick(struct gateway *gw)
 	if (!queue_empty(&gw->auth->open) &&
 	    (frontend_agreed_wall_ms(gw->frontend) >= gw->auth->recheck_ms || is_unverifiable(gw)))
 		recheck_open_requests(gw);
+}
+
+void auth_schedule_recheck(struct gateway *gw)
+{
+	gw->auth->recheck_ms = INT64_MIN;
 }

@@ -135,6 +135,13 @@ static void update_alarm(const struct resource_server *s)
 	                   s->refresh.failures >= (has_keys ? ALARM_FAILURES : 1) ? detail : NULL);
 }
 
+const char *resource_server_problem(const struct resource_server *server)
+{
+	return jwks_count(server->refresh.keys) > 0 ? NULL
+	       : server->refresh.failures == 0      ? ""
+	                                            : server->refresh.error;
+}
+
 static void process_response(struct resource_server *s)
 {
 	const uint64_t version = s->refresh.version;

@@ -56,4 +56,8 @@ void oauth_put_challenge(const struct authentication *a, struct buf *b, const ch
 /* The route.handler callback for the protected resource metadata, which is public. */
 void oauth_serve_metadata(struct frontend *f, uint64_t connection, const struct http_request *req);
 
+/* Return NULL if the server has signing keys. Otherwise return why it has none, which is "" until
+ * the first attempt to fetch them has ended. */
+const char *resource_server_problem(const struct resource_server *server);
+
 #endif

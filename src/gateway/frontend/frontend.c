@@ -171,7 +171,7 @@ static enum status open_services(struct frontend *f, struct uv_loop_s *loop)
 
 		if (service->ops == NULL)
 			break;
-		st = service->ops->open(service->arg, f, loop);
+		st = service->ops->open == NULL ? ST_OK : service->ops->open(service->arg, f, loop);
 		if (st != ST_OK)
 			return st;
 	}

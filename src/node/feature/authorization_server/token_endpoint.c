@@ -262,9 +262,11 @@ static void start_recheck(struct token_call *call)
 	json_decref(identity);
 }
 
-/* Set *ret_reason if the user of a login is blocked, or its API key no longer valid. Returns false
- * if this node cannot tell. The mirrors are at least as recent as the row. */
-static bool find_denial(struct gateway *gw, const struct table_row *row, const char **ret_reason)
+/* Set *ret_reason if the user of a login is blocked or may no longer sign in, or its API key is
+ * invalid. Returns false if this node cannot tell. The mirrors are at least as recent as the row.
+ */
+static bool find_denial(struct gateway *gw, const char *id, const struct table_row *row,
+                        const char **ret_reason)
 {
 	struct authentication auth;
 	struct login login;
@@ -274,9 +276,12 @@ static bool find_denial(struct gateway *gw, const struct table_row *row, const c
 	if (!login_decode(row->value, &login))
 		return true;
 	identity = json_loads(login.identity, 0, NULL);
+	known = auth_update_groups(gw, &login, identity);
 	auth_init(&auth, gw, 0, NULL);
 	auth_set_user(&auth, login.principal, identity);
-	known = auth.caller.identity.user != NULL && auth_find_lapse(&auth) != LAPSE_UNVERIFIABLE;
+	auth.caller.identity.login_id = id;
+	known = known && auth.caller.identity.user != NULL &&
+	        auth_find_lapse(&auth) != LAPSE_UNVERIFIABLE;
 	*ret_reason = gw->config.oauth != NULL ? "clients now log in at oauth_issuer" : auth.reason;
 	auth_release(&auth);
 	json_decref(identity);
@@ -292,7 +297,7 @@ static void on_row(struct replica_request *table, const struct ipc_reply *reply)
 	enum status st = frontend_table_result(reply, &row);
 	enum exchange_action action;
 
-	if (!find_denial(gw, &row, &denial))
+	if (!find_denial(gw, call->form.request.token.id, &row, &denial))
 		st = ST_NOMEM;
 	action = exchange_on_row(&call->exchange, st, &row, denial,
 	                         frontend_agreed_wall_ms(gw->frontend));

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "auth/identity/allow_list.h"
 #include "auth/identity/tables.h"
 #include "auth/oauth_client/metadata.h"
 #include "gateway/audit/client.h"
@@ -397,10 +398,10 @@ static const char *check_new_name(const struct completion *completion)
 
 	json_decref(keys);
 	if (is_free || user_names_equal(user->name, user->email) ||
-	    oidc_allows(sign_in_settings(), user->name, NULL, NULL))
+	    allow_list_admits(idp_allow_list(completion->auth.gateway), user->name, NULL, NULL))
 		return NULL;
 	return "this name belongs to the holder of an API key: if that is the same person, add "
-	       "user:NAME to oidc_allow";
+	       "user:NAME to signIn or oidc_allow";
 }
 
 /* Return the principal under which the user gets the name of a stored account, or NULL if they may
@@ -416,7 +417,7 @@ static const char *find_principal(const struct completion *completion, const jso
 	if (strcmp(owner, user->alias) == 0)
 		return gw->config.oauth == NULL ? user->alias : user->principal;
 	if (strcmp(owner, user->principal) == 0 ||
-	    (sign_in_user_succeeds(sign_in_settings(), user, stored) &&
+	    (sign_in_user_succeeds(sign_in_settings(), idp_allow_list(gw), user, stored) &&
 	     !auth_is_former_name(gw, stored)))
 		return user->principal;
 	return NULL;
@@ -499,7 +500,9 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 	const struct sign_in_user *user = &call->exchange.user;
 	json_t *identity = user_identity_encode(
 	    &(struct user_identity){.user = user->name, .groups = user->groups});
+	const struct gateway *gw = completion->auth.gateway;
 	char reason[FRONTEND_LOG_MAX];
+	const char *refusal;
 
 	idp_monitor_record(call, outcome);
 	if (call->exchange.response.tokens != NULL)
@@ -510,9 +513,8 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 		           idp_describe(call->exchange.reason, call->exchange.error.code, reason));
 	else if (identity == NULL)
 		(void)fail(completion, 503, status_text(ST_NOMEM));
-	else if (!idp_allows(completion->client.frontend, &completion->auth.caller.identity,
-	                     user->email))
-		(void)fail(completion, 403, idp_explain_refusal(&completion->auth.caller.identity));
+	else if (idp_admit(gw, &completion->auth.caller.identity, user->email, &refusal) != ST_OK)
+		(void)fail(completion, idp_allow_list(gw) == NULL ? 503 : 403, refusal);
 	else
 		update_row(completion, &account_update);
 	json_decref(identity);

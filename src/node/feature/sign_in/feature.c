@@ -1,6 +1,7 @@
 /* Signing in and browser sessions (doc/guides/sign-in.md). src/auth/sign_in has the protocol. */
 #include <string.h>
 
+#include "auth/identity/allow_list.h"
 #include "config/log.h"
 #include "config/units.h"
 #include "gateway/auth/resource_server.h"
@@ -13,8 +14,8 @@
 enum { DOCTORS_MAX = 16 };
 
 struct sign_in {
-	json_t *options; /* from oidc_options_parse() */
-	bool has_rules;
+	json_t *options;               /* from oidc_options_parse() */
+	json_t *allow;                 /* oidc_allow */
 	uint64_t doctors[DOCTORS_MAX]; /* control requests that wait for a probe */
 	size_t n_doctors;
 };
@@ -40,7 +41,7 @@ static const struct config_key keys[] = {
 	  .help = "That client's secret. Default: none." },
 	{ .name = "oidc_allow", .type = CONFIG_STRING, .offset = FIELD(allow),
 	  .max = OIDC_ALLOW_MAX, .env = "ERLMCP_OIDC_ALLOW",
-	  .help = "Comma-separated domain:NAME, group:NAME and user:NAME entries that may sign in. Required with oidc_issuer." },
+	  .help = "Comma-separated domain:NAME, group:NAME and user:NAME entries that may sign in. Required with oidc_issuer, unless the access rules have signIn, which replaces it." },
 	{ .name = "oidc_scopes", .type = CONFIG_STRING, .offset = FIELD(scopes),
 	  .max = OAUTH_SETTING_MAX, .default_value = "email,profile", .env = "ERLMCP_OIDC_SCOPES",
 	  .help = "Comma-separated scopes to request besides openid." },
@@ -84,6 +85,9 @@ static const char *find_problem(const struct node_config *config,
 		return "account_url with oauth_issuer needs oidc_issuer, or an access token could "
 		       "use the secrets of an API key's holder: set oidc_issuer, or remove "
 		       "oauth_issuer";
+	if (settings->issuer[0] != '\0' && settings->allow[0] == '\0' &&
+	    config_get_text(config, "mcp_rules_file")[0] == '\0')
+		return "nobody may sign in: set oidc_allow, or list \"signIn\" in mcp_rules_file";
 	if (!oauth_ca_file_is_usable(settings->ca_file))
 		return "oidc_ca_file is not a regular file with readable PEM certificates: use the "
 		       "provider's CA certificates";
@@ -121,7 +125,7 @@ static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s 
 
 	browser_sessions_open(f);
 	idp_monitor_open(f);
-	return idp_open(f, loop, state->options, state->has_rules);
+	return idp_open(f, loop, state->options, state->allow);
 }
 
 static void tick_service(void *arg)
@@ -156,7 +160,8 @@ static enum status start_sign_in(struct feature_context *self)
 		return ST_INVALID;
 	}
 	sign_in_configure(settings);
-	state->has_rules = config_get_text(config, "mcp_rules_file")[0] != '\0';
+	state->allow = allow_list_split(settings->allow);
+	self->host->gateway_config.admit = sign_in_has_provider() ? idp_admit : NULL;
 	self->host->gateway_config.account_url = sign_in_base_url();
 	/* An address in an access token need not be verified, so it proves nothing. */
 	self->host->gateway_config.oauth_shares_names =
@@ -171,6 +176,7 @@ static enum status start_sign_in(struct feature_context *self)
 static void stop_sign_in(struct feature_context *self)
 {
 	json_decref(((struct sign_in *)self->state)->options);
+	json_decref(((struct sign_in *)self->state)->allow);
 	browser_sessions_free();
 }
 

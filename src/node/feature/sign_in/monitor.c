@@ -112,6 +112,11 @@ static void on_probed(struct idp_call *call, enum sign_in_step outcome)
 	frontend_notify_node(monitor.frontend, FRONTEND_PAGE_SIGN_IN, problem, strlen(problem) + 1);
 }
 
+const char *idp_monitor_problem(void)
+{
+	return monitor.probed_us == 0 ? "" : monitor.failed_probes > 0 ? monitor.alarm : NULL;
+}
+
 void idp_monitor_demand_probe(void)
 {
 	monitor.probe_demanded = true;

@@ -18,6 +18,9 @@ void idp_monitor_tick(void);
 /* Cancel the probe in progress. */
 void idp_monitor_close(void);
 
+/* Return why the latest probe failed, "" until the first has ended, or NULL if it succeeded. */
+const char *idp_monitor_problem(void);
+
 /* Ask for a probe now, from any thread. Each probe ends with the notification
  * FRONTEND_PAGE_SIGN_IN, whose NUL-terminated text is the problem, or empty. */
 void idp_monitor_demand_probe(void);

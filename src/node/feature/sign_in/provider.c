@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "auth/identity/allow_list.h"
 #include "gateway/access/access.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
@@ -18,6 +19,7 @@ static struct {
 	struct frontend *frontend;
 	struct http_pool *pool; /* NULL without a provider, and once the thread is stopping */
 	struct oidc_provider provider;
+	const json_t *allow; /* oidc_allow */
 	struct http_fetch discovery_fetch;
 	bool failing; /* a failure of the discovery has been logged */
 	struct queue calls;
@@ -34,24 +36,38 @@ static const char *ca_file(void)
 	return sign_in_settings()->ca_file[0] == '\0' ? NULL : sign_in_settings()->ca_file;
 }
 
-bool idp_allows(struct frontend *f, const struct user_identity *identity, const char *email)
+const json_t *idp_allow_list(const struct gateway *gw)
 {
-	json_t *groups = access_list_groups(gateway_of(f), identity);
-	const bool allowed = oidc_allows(sign_in_settings(), identity->user,
-	                                 email[0] == '\0' ? NULL : email, groups);
+	const json_t *rules = access_document(gw);
+	const json_t *list = json_object_get(rules, "signIn");
 
-	json_decref(groups);
-	return allowed;
+	return list == NULL && rules != NULL && json_array_size(idp.allow) > 0 ? idp.allow : list;
 }
 
-const char *idp_explain_refusal(const struct user_identity *identity)
+enum status idp_admit(const struct gateway *gw, const struct user_identity *identity,
+                      const char *email, const char **ret_reason)
 {
-	if (json_array_size(identity->groups) == 0 &&
-	    strstr(sign_in_settings()->allow, "group:") != NULL)
-		return "oidc_allow does not admit this account, and the provider sent no groups "
-		       "for it: check oidc_groups_claim, and for Okta or Dex, add groups to "
-		       "oidc_scopes";
-	return "this account is not among the domains, groups and users in oidc_allow";
+	const json_t *list = idp_allow_list(gw);
+	json_t *groups = access_list_groups(gw, identity);
+	const bool known = list != NULL && groups != NULL;
+	const bool admitted = allow_list_admits(list, identity->user, email, groups);
+
+	json_decref(groups);
+	if (admitted)
+		return ST_OK;
+	if (!known)
+		*ret_reason = "this node has no list of who may sign in: ask the operator to check "
+		              "the access rules";
+	else if (json_array_size(identity->groups) == 0 && allow_list_uses(list, "group:"))
+		*ret_reason = "signIn or oidc_allow does not admit this account, and the provider "
+		              "sent no groups for it: check oidc_groups_claim, and for Okta or "
+		              "Dex, add groups to oidc_scopes";
+	else if (list == idp.allow)
+		*ret_reason =
+		    "this account is not among the domains, groups and users in oidc_allow";
+	else
+		*ret_reason = "this account is not in the signIn list of the access rules";
+	return known ? ST_REFUSED : ST_AGAIN;
 }
 
 /* --- Exchanges ------------------------------------------------------------------------------- */
@@ -110,6 +126,8 @@ static void on_call_response(struct http_fetch *fetch)
 {
 	struct idp_call *call = CONTAINER_OF(fetch, struct idp_call, fetch);
 
+	idp.provider.allow = idp_allow_list(gateway_of(idp.frontend));
+	idp.provider.has_rules = access_has_rules(gateway_of(idp.frontend));
 	sign_in_exchange_on_response(&call->exchange, fetch->failure, fetch->code,
 	                             buf_view(&fetch->body));
 	advance_call(call);
@@ -200,7 +218,7 @@ void idp_tick(void)
 }
 
 enum status idp_open(struct frontend *f, struct uv_loop_s *loop, const json_t *options,
-                     bool has_rules)
+                     const json_t *allow)
 {
 	if (!sign_in_has_provider())
 		return ST_OK;
@@ -209,7 +227,7 @@ enum status idp_open(struct frontend *f, struct uv_loop_s *loop, const json_t *o
 	idp.frontend = f;
 	queue_init(&idp.calls);
 	oidc_provider_init(&idp.provider, sign_in_settings(), options, sign_in_base_url());
-	idp.provider.has_rules = has_rules;
+	idp.allow = allow;
 	idp_tick();
 	return ST_OK;
 }

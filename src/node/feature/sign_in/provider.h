@@ -8,6 +8,8 @@
 #include "gateway/frontend/frontend.h"
 #include "lib/http/io/fetch.h"
 
+struct gateway;
+
 /* Anyone can start a sign-in, so those have a limit apart from that of rechecks. */
 enum idp_purpose { IDP_SIGN_IN, IDP_RECHECK, IDP_PROBE, IDP_PURPOSES };
 
@@ -22,10 +24,10 @@ struct idp_call {
 	struct queue link;
 };
 
-/* Start the discovery if there is a provider. options and has_rules are as for struct
- * oidc_provider. Returns ST_OK or ST_NOMEM. */
+/* Start the discovery if there is a provider. options and allow, the parsed oidc_options and
+ * oidc_allow, are borrowed. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status idp_open(struct frontend *f, struct uv_loop_s *loop, const json_t *options,
-                             bool has_rules);
+                             const json_t *allow);
 /* Advance the discovery and the waiting calls. Call it on every tick. */
 void idp_tick(void);
 /* Stop all requests, before the loop ends. The calls' owners must still close them. */
@@ -43,11 +45,14 @@ bool idp_call_start(struct idp_call *call, enum idp_purpose purpose, int64_t tim
 /* Cancel a call if it is running, and free what it owns. Accepts a zeroed one. */
 void idp_call_close(struct idp_call *call);
 
-/* Return whether oidc_allow admits a user, by the provider's groups or those of the rules file.
- * email is the verified address, or "". */
-bool idp_allows(struct frontend *f, const struct user_identity *identity, const char *email);
+/* Return who may sign in, borrowed until the current callback returns: "signIn" of the access
+ * rules, or else oidc_allow. Returns NULL if there is neither, or the rules cannot be loaded. */
+const json_t *idp_allow_list(const struct gateway *gw);
 
-/* Return a static explanation of why idp_allows() has returned false. */
-const char *idp_explain_refusal(const struct user_identity *identity);
+/* Return ST_OK if that list admits a user, by the provider's groups or those of the rules. email is
+ * the verified address, "" or NULL. Otherwise, set *ret_reason to a static text and return
+ * ST_REFUSED, or ST_AGAIN if this node cannot tell, which must not end a login. */
+CHECKED enum status idp_admit(const struct gateway *gw, const struct user_identity *identity,
+                              const char *email, const char **ret_reason);
 
 #endif

@@ -38,11 +38,11 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 		                                       : ST_AGAIN;
 	} else if (!user_names_equal(user->name, identity.user)) {
 		result.reason = "the user's name at the identity provider has changed";
-	} else if (!idp_allows(recheck->frontend, &identity, user->email)) {
-		result.reason = idp_explain_refusal(&identity);
 	} else {
-		result.st = text != NULL ? ST_OK : ST_NOMEM;
-		result.reason = status_text(result.st);
+		result.reason = status_text(text != NULL ? ST_OK : ST_NOMEM);
+		result.st = text == NULL ? ST_NOMEM
+		                         : idp_admit(gateway_of(recheck->frontend), &identity,
+		                                     user->email, &result.reason);
 	}
 	recheck->on_done(recheck->arg, &result);
 	json_decref(encoded);

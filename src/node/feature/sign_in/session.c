@@ -59,7 +59,7 @@ static void set_key_user(struct authentication *a, const char *user, const char 
 	auth_set_user(a, principal, key->identity);
 }
 
-/* The name may have passed to another account, and oidc_allow may have changed. */
+/* The name may have passed to another account, or its user may no longer sign in. */
 static void set_provider_user(struct authentication *a, const char *user, const char *principal)
 {
 	const json_t *account = auth_find_provider_user(a->gateway, user);
@@ -70,7 +70,7 @@ static void set_provider_user(struct authentication *a, const char *user, const 
 	json_t *encoded;
 
 	if (owner == NULL || email == NULL || strcmp(owner, principal) != 0 ||
-	    !idp_allows(a->gateway->frontend, &identity, email))
+	    idp_admit(a->gateway, &identity, email, &a->reason) != ST_OK)
 		return;
 	encoded = user_identity_encode(&identity);
 	auth_set_user(a, principal, encoded);
@@ -96,7 +96,8 @@ enum auth_result browser_session_check(struct authentication *a, const struct ht
 		return AUTH_BAD_TOKEN;
 	if (!a->confirmed)
 		return auth_wait_for_table(a);
-	if (sessions.lost || !frontend_clocks_agree(a->gateway->frontend))
+	if (sessions.lost || !frontend_clocks_agree(a->gateway->frontend) ||
+	    (sign_in_has_provider() && idp_allow_list(a->gateway) == NULL))
 		return AUTH_UNAVAILABLE;
 	session = find_session(a->gateway, user, ret_id);
 	credential = json_string_value(

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "auth/identity/allow_list.h"
 #include "auth/identity/browser_session.h"
 #include "auth/sign_in/pending.h"
 #include "support/testing.h"
@@ -26,11 +27,12 @@ static json_t *parse(const char *text)
 	return json_loads(copy, 0, NULL);
 }
 
-TEST(test_allow_list_is_required)
+TEST(test_allow_list_is_checked)
 {
-	static const char *const invalid[] = {"",         " , ",     "example.com",
-	                                      "domain:*", "domain:", "domain:a group:b",
-	                                      "user:*@a", "user:a,b"};
+	static const char *const invalid[] = {" , ",     "example.com",      "domain:*",
+	                                      "domain:", "domain:a group:b", "user:*@a",
+	                                      "user:a,b"};
+	json_t *list = allow_list_split(defaults.allow);
 	struct sign_in_settings settings = defaults;
 
 	assert_null(sign_in_settings_check(&settings));
@@ -38,8 +40,10 @@ TEST(test_allow_list_is_required)
 		(void)snprintf(settings.allow, sizeof settings.allow, "%s", invalid[i]);
 		assert_non_null(strstr(sign_in_settings_check(&settings), "oidc_allow"));
 	}
-	assert_false(oidc_allows(&defaults, "ann@example.com", NULL, NULL));
-	assert_false(oidc_allows(&defaults, "ann", "ann@sub.example.com", NULL));
+	assert_false(allow_list_admits(list, "ann@example.com", NULL, NULL));
+	assert_false(allow_list_admits(list, "ann", "ann@sub.example.com", NULL));
+	assert_true(allow_list_admits(list, "ann", "ann@example.com", NULL));
+	json_decref(list);
 }
 
 TEST(test_issuer_is_not_the_metadata_url)
