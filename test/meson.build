@@ -86,7 +86,7 @@ python_tests = [
     'drills']],
   ['storage', 'area-storage', parallel, ['files', 'recover', 'recovery_crashes']],
   ['storage', 'area-storage', serial, ['disks']],
-  ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'rejections', 'rollout', 'runbooks', 'skills',
+  ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'held_back', 'rejections', 'rollout', 'runbooks', 'skills',
     'status', 'team_guide', 'upgrade']],
   ['operations', 'area-operations', serial, ['account_browser', 'apps_browser', 'demo', 'differential_browser',
     'isolation_browser', 'metrics']],

@@ -153,7 +153,7 @@ static const struct config_key core_keys[] = {
 	  .help = "Directory for the private home and temporary directories of sandboxed upstreams. Put it on another file system than data_dir, so that upstreams cannot fill the node's disk. Default: homes/ in data_dir." },
 	{ .name = "upstreams_optional", .type = CONFIG_STRING, .offset = FIELD(upstreams_optional),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_UPSTREAMS_OPTIONAL",
-	  .help = "Comma-separated upstreams, or *, that a starting node need not be able to run. Any other upstream that works on another member keeps the node unready until it works here too. Default: none." },
+	  .help = "Comma-separated upstreams, or *, that a starting node need not be able to run. Any other upstream that works on another member keeps the node unready until it works here too. @node waives the same check of its rules, keys and sign-in. Default: none." },
 	{ .name = "liveness_stall_timeout", .type = CONFIG_DURATION, .offset = FIELD(liveness_stall_timeout_ms), .min = 1000,
 	  .max = DAY_MS, .default_value = "30", .env = "ERLMCP_LIVENESS_STALL_TIMEOUT",
 	  .help = "If the event loop stalls for this long, /livez returns 503 so that a supervisor restarts the node. /readyz returns 503 immediately. Loading a large state at startup does not count as a stall." },

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "config/config_internal.h"
+#include "config/settings.h"
 #include "lib/base/json_text.h"
 
 enum { NAME_WIDTH = 26, SOURCE_COLUMN = 52, WRAP_COLUMNS = 80, FINGERPRINT_ROUNDS = 50000 };
@@ -47,6 +48,30 @@ static uint16_t fingerprint(const struct config_key *key, const char *secret)
 	                        (int)strlen(key->name), FINGERPRINT_ROUNDS, EVP_sha256(),
 	                        sizeof bits, bits);
 	return (uint16_t)(bits[0] << 8 | bits[1]);
+}
+
+uint32_t config_digest(const struct node_config *values, const char *name)
+{
+	const struct config_key *key = &config_keys[config_find_key(name, strlen(name))];
+	const char *text = (const char *)values + key->offset;
+	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
+	uint32_t sum = 0;
+	struct buf b;
+
+	if (key->secret)
+		return text[0] == '\0' ? 0 : 1U + fingerprint(key, text);
+	buf_init(&b, CONFIG_TEXT_MAX);
+	if (key->type != CONFIG_STRING) {
+		config_format(key, values, &b);
+		text = buf_text(&b);
+	}
+	for (; text != NULL && *text != '\0'; text += strspn(text, ", ")) {
+		(void)EVP_Digest(text, strcspn(text, ","), hash, NULL, EVP_sha256(), NULL);
+		sum += 1U + (uint32_t)(hash[0] << 16 | hash[1] << 8 | hash[2]);
+		text += strcspn(text, ",");
+	}
+	buf_close(&b);
+	return sum;
 }
 
 static void append_value(const struct config_key *key, const struct config *c, struct buf *b)

@@ -1,6 +1,8 @@
-/* Derives the cluster module's settings from the node configuration. */
+/* Values that are derived from the node configuration. */
 #ifndef CONFIG_SETTINGS_H
 #define CONFIG_SETTINGS_H
+
+#include <stdint.h>
 
 struct cluster_config;
 struct node_config;
@@ -9,5 +11,10 @@ struct node_config;
  * configuration, overwriting *ret. The caller must then set ret->lost_disk, which depends on the
  * contents of the data directory. */
 void config_to_cluster_config(const struct node_config *from, struct cluster_config *ret);
+
+/* Return a digest of the named setting, which must exist, for comparison between members. It is 0
+ * for an empty value, and ignores the order of a comma-separated list. That of a secret is slow to
+ * compute, and too short to confirm a guess. */
+uint32_t config_digest(const struct node_config *values, const char *name);
 
 #endif

@@ -424,3 +424,18 @@ void node_on_core_event(void *arg, const struct core_event *ev)
 	node_metrics_on_event(n, ev);
 	handlers[ev->type](n, ev);
 }
+
+void node_set_alarm(struct node *n, enum alarm alarm, const char *detail)
+{
+	char text[ALARM_TEXT_MAX];
+	const struct core_event ev = {
+	    .type = CORE_EV_ALARM, .alarm = alarm, .up = detail != NULL, .peer = "", .text = text};
+	const size_t pos = find_alarm(n, &ev);
+
+	(void)snprintf(text, sizeof text, "%.60s%s%.440s", alarm_title(alarm), ev.up ? ": " : "",
+	               ev.up ? detail : "");
+	if (ev.up != (pos < n->n_alarms))
+		node_on_core_event(n, &ev);
+	else if (ev.up)
+		memcpy(n->alarms[pos].text, text, sizeof text);
+}

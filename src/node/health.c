@@ -98,6 +98,11 @@ static bool is_loading_catalog(const struct health_inputs *v)
 	return v->catalog_loading;
 }
 
+static bool is_held_back(const struct health_inputs *v)
+{
+	return v->upstream_obstacle != NULL && v->held_back;
+}
+
 static bool is_missing_upstream(const struct health_inputs *v)
 {
 	return v->upstream_obstacle != NULL && v->upstream_missing;
@@ -215,6 +220,9 @@ static const struct {
     {is_http_stalled, false, "http_stalled",
      "this node is not answering MCP requests or health checks",
      "restart the node if its supervisor does not"},
+    {is_held_back, false, "held_back", upstream_obstacle,
+     "restart no other member. Correct this node's files or settings, or roll back; if the "
+     "difference is intended, add @node to ERLMCP_UPSTREAMS_OPTIONAL"},
     {is_loading_catalog, false, "reading_tools", "loading the catalogs of upstream MCP servers",
      "wait; `erlmcp-admin upstreams` shows which upstream is starting"},
     {is_missing_upstream, false, "upstream_missing", upstream_obstacle,

@@ -29,6 +29,7 @@ struct health_inputs {
 	bool upstreams_unloaded;       /* the upstream file has been unusable since startup */
 	const char *upstream_obstacle; /* result of rollout_watch_obstacle() */
 	bool upstream_missing;         /* that obstacle has raised an alarm */
+	bool held_back;                /* that obstacle is a prerequisite that has failed */
 	unsigned n_alarms;
 	const char *leader; /* leader's name, or NULL if unknown */
 	int64_t uptime_ms;

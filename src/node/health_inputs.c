@@ -36,6 +36,7 @@ struct health_inputs node_health_inputs(const struct node *n, const struct clust
 	    .upstreams_unloaded = n->upstream_config.unloaded,
 	    .upstream_obstacle = rollout_watch_obstacle(n),
 	    .upstream_missing = n->rollout.alarm,
+	    .held_back = n->rollout.held,
 	    .n_alarms = (unsigned)n->n_alarms,
 	    .leader = find_leader_name(raft),
 	    .uptime_ms = (node_now_us(NULL) - n->started_us) / 1000,

@@ -41,7 +41,8 @@ static uint64_t render_health(const struct health_inputs *v, uint32_t page, stru
 
 	/* These pages need no credential, and the obstacle can quote an upstream's stderr. */
 	if (h.message == v->upstream_obstacle)
-		h.message = "an upstream has not started on this node; see `erlmcp-admin status`";
+		h.message =
+		    "this node cannot yet serve what its peers serve; see `erlmcp-admin status`";
 	if (page == PROBE_HEALTH)
 		health_json(v, &h, ret);
 	else
@@ -86,6 +87,7 @@ static void update_upstream_stats(struct node *n, const uint8_t *bytes, size_t l
 	n->upstream_stats = copy;
 	n->n_upstreams = len / sizeof *copy;
 	n->rollout.has_stats = !n->upstream_config.unloaded;
+	n->rollout.checked_us = 0;
 	upstream_watch_update(n);
 }
 
@@ -109,16 +111,10 @@ static uint64_t render_dashboard_update(struct node *n, uint32_t page, const uin
 static void on_frontend_alarm(struct node *n, const uint8_t *bytes, size_t len)
 {
 	struct frontend_alarm message;
-	char text[ALARM_TEXT_MAX];
-	struct core_event ev = {.type = CORE_EV_ALARM, .peer = "", .text = text};
 
 	assert(len == sizeof message);
 	memcpy(&message, bytes, len);
-	ev.alarm = message.alarm;
-	ev.up = message.detail[0] != '\0';
-	(void)snprintf(text, sizeof text, "%.60s%s%.440s", alarm_title(ev.alarm), ev.up ? ": " : "",
-	               message.detail);
-	node_on_core_event(n, &ev);
+	node_set_alarm(n, message.alarm, message.detail[0] == '\0' ? NULL : message.detail);
 }
 
 static void on_drain_status(struct node *n, const uint8_t *bytes, size_t len)
@@ -135,6 +131,10 @@ static void on_upstream_config(struct node *n, uint32_t page, const uint8_t *byt
 	if (page == FRONTEND_PAGE_TOOL_SETS) {
 		json_decref(n->tool_sets);
 		n->tool_sets = json_loadb((const char *)bytes, len, 0, NULL);
+	} else if (page == FRONTEND_PAGE_PREREQUISITES) {
+		assert(len == sizeof n->rollout.prerequisites);
+		memcpy(&n->rollout.prerequisites, bytes, len);
+		n->rollout.has_stats = false; /* they may be those of another revision */
 	} else if (len == sizeof n->upstream_config) {
 		memcpy(&n->upstream_config, bytes, len);
 	}
@@ -148,7 +148,8 @@ static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, 
 
 	if (features_notify(page, (struct bytes_view){bytes, len}))
 		return 200;
-	if (page == FRONTEND_PAGE_UPSTREAM_CONFIG || page == FRONTEND_PAGE_TOOL_SETS) {
+	if (page == FRONTEND_PAGE_UPSTREAM_CONFIG || page == FRONTEND_PAGE_TOOL_SETS ||
+	    page == FRONTEND_PAGE_PREREQUISITES) {
 		on_upstream_config(n, page, bytes, len);
 		return 200;
 	}

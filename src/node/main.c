@@ -408,6 +408,7 @@ static void on_loop_iteration(void *arg)
 	data_watch_tick(n, start_us);
 	sandbox_cluster_tick(n, start_us);
 	rollout_watch_tick(n, start_us);
+	settings_watch_tick(n, start_us);
 	(void)core_run(n->core);
 	/* Send before writing locally, so that the peers' disk writes overlap with ours. */
 	net_flush(n->net);
@@ -536,6 +537,7 @@ static int run_once(const struct node_config *config, bool http_required, struct
 	if (n == NULL)
 		return EXIT_START;
 	n->http_required = http_required;
+	settings_watch_init(n);
 	if (open_node(n)) {
 		n->running = true;
 		n->exit_code = EXIT_STOPPED;

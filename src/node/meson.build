@@ -5,7 +5,7 @@ node_src = files('clock.c', 'changes.c', 'commit_watch.c', 'data_watch.c', 'endp
   'main.c', 'memory_budgets.c', 'metrics_gather.c', 'node_limits.c', 'node_links.c',
   'node_metrics.c', 'offline_recovery.c', 'path_watch.c', 'peer_states.c',
   'recent_lines.c', 'recorder.c', 'report.c',
-  'sandbox_cluster.c', 'sandbox_options.c', 'service_view.c', 'status.c', 'status_json.c', 'stop.c',
+  'sandbox_cluster.c', 'sandbox_options.c', 'service_view.c', 'settings_watch.c', 'status.c', 'status_json.c', 'stop.c',
   'sync_json.c', 'tls_watch.c', 'rollout.c', 'rollout_watch.c', 'upstream_watch.c', 'upstreams_json.c')
 node_src += files('config_check.c')
 node_deps = [base_dep, os_dep, net_dep, http_io_dep, control_dep, eval_dep,

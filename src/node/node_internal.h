@@ -29,6 +29,7 @@
 #include "node/peer_states.h"
 #include "node/recorder.h"
 #include "node/rollout_watch.h"
+#include "node/settings_watch.h"
 #include "node/tls_watch.h"
 #include "replication/consensus/storage.h"
 #include "replication/replica/core.h"
@@ -102,6 +103,7 @@ struct node {
 	struct http_watch http_watch;
 	struct kernel_watch kernel_watch;
 	struct rollout_watch rollout;
+	struct settings_watch settings;
 	struct tls_watch tls;
 	struct upstream_config_report upstream_config; /* latest copy from the HTTP thread */
 	json_t *tool_sets;                             /* likewise; owned; may be NULL */
@@ -160,6 +162,8 @@ void node_log_start(struct node *n);
 /* Handle an event from the replica core and report it to the log and the flight recorder. arg is
  * the node. */
 void node_on_core_event(void *arg, const struct core_event *ev);
+/* Raise an alarm that concerns no particular peer, or replace its text. A NULL detail clears it. */
+void node_set_alarm(struct node *n, enum alarm alarm, const char *detail);
 /* Network callback: log that a member is still unreachable, and why. arg is the node. */
 void node_on_peer_unreachable(void *arg, const char *peer, const char *reason);
 

@@ -1,5 +1,6 @@
 /* Builds the status report that this node sends to the other members. */
 #include <stdio.h>
+#include <string.h>
 
 #include "node/node_internal.h"
 
@@ -45,6 +46,10 @@ void node_build_report(void *arg, struct member_report *ret)
 	ret->stopping = n->stopping;
 	ret->draining = n->drain.phase != DRAIN_OFF;
 	ret->awaits_upstreams = rollout_watch_obstacle(n) != NULL;
+	ret->working = n->running && n->frontend == NULL ? 1U << PREREQUISITE_CHECKED
+	                                                 : n->rollout.prerequisites.met;
+	ret->n_settings = n->settings.n_digests;
+	memcpy(ret->settings, n->settings.digests, sizeof ret->settings);
 	ret->clients = n->http_stats.http.connections;
 	if (n->paused_ms > 0) {
 		ret->paused_ms = (uint64_t)n->paused_ms;

@@ -1,14 +1,17 @@
-/* Decides whether a node that has just started must stay unready, because it cannot start an
- * upstream that works on another member. That stops a rollout at the first node with a wrong image
- * or environment. See "Rollouts" in doc/internals/decisions/0017-gateway.md. Performs no I/O. */
+/* Decides whether a node that has just started must stay unready, because an upstream or a
+ * prerequisite works on another member but not here. That stops a rollout at the first node with a
+ * wrong image or environment. See "Rollouts" in doc/internals/decisions/0017-gateway.md. Performs
+ * no I/O. */
 #ifndef NODE_ROLLOUT_H
 #define NODE_ROLLOUT_H
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include <jansson.h>
 
+#include "node/feature/readiness/prerequisites.h"
 #include "telemetry/metrics/upstream_stats.h"
 
 /* What is known about another member. The pointers are borrowed. */
@@ -18,7 +21,8 @@ struct rollout_peer {
 	bool awaited; /* it is reachable, and its first response is still expected */
 	/* Its latest list in the form of upstreams_json(), from any release, or NULL. */
 	const json_t *upstreams;
-	bool held; /* its own upstreams keep it unready, so it serves nobody in this node's place */
+	bool held;    /* it is held back itself, so it serves nobody in this node's place */
+	uint32_t met; /* its prerequisites, or 0 if it has not reported them */
 };
 
 /* The verdicts, in increasing order of precedence. */
@@ -36,6 +40,7 @@ struct rollout_verdict {
 	enum rollout_state state;
 	const struct upstream_stats *upstream;
 	const char *peer;
+	enum prerequisite prerequisite; /* the cause if upstream is NULL */
 };
 
 /* Return a new object whose keys are the names of the n upstreams that a node starts with, except
@@ -49,5 +54,12 @@ json_t *rollout_select(const struct upstream_stats *upstreams, size_t n, const c
  * node unready. */
 struct rollout_verdict rollout_check(json_t *unverified, const struct upstream_stats *upstreams,
                                      size_t n, const struct rollout_peer *peers, size_t n_peers);
+
+/* Compare this node's prerequisites with those of its reachable peers. If may_wait is set, wait for
+ * those that are still checking theirs. "@node" in the list `optional` waives all prerequisites. */
+struct rollout_verdict rollout_check_prerequisites(const struct prerequisites *own,
+                                                   const char *optional,
+                                                   const struct rollout_peer *peers, size_t n_peers,
+                                                   bool may_wait);
 
 #endif

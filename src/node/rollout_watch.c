@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "lib/base/printable.h"
+#include "node/feature/sign_in/monitor.h"
 #include "node/node_internal.h"
 #include "node/service_view.h"
 
@@ -11,7 +12,38 @@ enum {
 	CHECK_INTERVAL_US = 100000,
 	RESPONSE_WAIT_US = 30000000, /* after this, a member that does not respond is ignored */
 	SLOW_START_US = 60000000,    /* after this, an upstream that is starting raises the alarm */
+	PROBE_INTERVAL_US = 10000000,
 };
+
+static const struct {
+	const char *subject;
+	const char *alarm; /* words of the alarm by which release 0.4.0 shows that it is unmet */
+} descriptions[PREREQUISITES] = {
+    [PREREQUISITE_KEY_FILE] = {"the secrets key works", "wrong secrets key"},
+    [PREREQUISITE_ALL_KEYS] = {"the secrets key works", "wrong secrets key"},
+    [PREREQUISITE_REVISION] = {"the current revision loads", NULL},
+    [PREREQUISITE_RULES] = {"the access rules work", "all access is denied"},
+    [PREREQUISITE_ALLOW_LIST] = {"sign-in works", "all access is denied"},
+    [PREREQUISITE_SIGN_IN] = {"sign-in works", "sign-in is failing"},
+    [PREREQUISITE_SIGNING_KEYS] = {"access tokens work", "no access token can be verified"},
+    [PREREQUISITE_AUDIT_LOG] = {"the audit log works", "This node rejects mutating calls"},
+};
+
+static uint32_t find_met_prerequisites(const struct member_report *report)
+{
+	uint32_t met = UINT32_MAX;
+
+	if (report->n_settings > 0)
+		return report->working;
+	for (size_t k = 0; k < report_alarm_count(report); k++) {
+		for (size_t i = 0; i < PREREQUISITES; i++) {
+			if (descriptions[i].alarm != NULL &&
+			    strstr(report->alarms[k].text, descriptions[i].alarm) != NULL)
+				met &= ~(1U << i);
+		}
+	}
+	return met;
+}
 
 /* views is from service_view_poll(). Returns the number of entries written to ret. */
 static size_t collect_peers(const struct node *node, const json_t *views, bool may_wait,
@@ -40,6 +72,7 @@ static size_t collect_peers(const struct node *node, const json_t *views, bool m
 		    .reachable = member->reachable,
 		    .awaited = may_wait && member->reachable && !json_is_array(upstreams),
 		    .upstreams = upstreams,
+		    .met = latest == NULL ? 0 : find_met_prerequisites(&latest->report),
 		    .held = latest != NULL && latest->report.awaits_upstreams};
 	}
 	return n;
@@ -66,23 +99,6 @@ static void describe(struct rollout_watch *watch, const struct rollout_verdict *
 	buf_close(&error);
 }
 
-static void set_alarm(struct node *n, bool raised)
-{
-	char text[ALARM_TEXT_MAX];
-	const struct core_event event = {.type = CORE_EV_ALARM,
-	                                 .alarm = ALARM_UPSTREAM_MISSING,
-	                                 .up = raised,
-	                                 .peer = "",
-	                                 .text = text};
-
-	if (raised == n->rollout.alarm)
-		return;
-	n->rollout.alarm = raised;
-	(void)snprintf(text, sizeof text, "%.60s%s%s", alarm_title(event.alarm), raised ? ": " : "",
-	               raised ? n->rollout.message : "");
-	node_on_core_event(n, &event);
-}
-
 static bool has_passed(const struct rollout_watch *watch)
 {
 	return watch->unverified != NULL && watch->state == ROLLOUT_PASSED;
@@ -91,11 +107,49 @@ static bool has_passed(const struct rollout_watch *watch)
 /* Without a quorum, the node may not have met the members that matter. */
 static bool can_check(const struct node *n)
 {
-	return n->rollout.has_stats && n->running && !n->stopping && !n->upstream_config.unloaded &&
-	       core_may_serve(n->core);
+	return n->rollout.prerequisites.met != 0 && n->running && !n->stopping &&
+	       !n->upstream_config.unloaded && core_may_serve(n->core);
 }
 
-void rollout_watch_tick(struct node *n, int64_t now_us)
+static void check_prerequisites(struct node *n, int64_t now_us)
+{
+	struct rollout_watch *watch = &n->rollout;
+	struct rollout_peer peers[MEMBERS_MAX];
+	const size_t n_peers = collect_peers(n, NULL, false, peers);
+	const struct rollout_verdict verdict =
+	    rollout_check_prerequisites(&watch->prerequisites, n->config->upstreams_optional, peers,
+	                                n_peers, now_us - watch->began_us < RESPONSE_WAIT_US);
+
+	watch->cleared = verdict.state == ROLLOUT_PASSED;
+	watch->held = verdict.state == ROLLOUT_HELD;
+	watch->message[0] = '\0';
+	if (watch->held)
+		(void)snprintf(watch->message, sizeof watch->message,
+		               "%.40s on %.80s, but not on this node: %.239s",
+		               descriptions[verdict.prerequisite].subject, verdict.peer,
+		               watch->prerequisites.problems[verdict.prerequisite]);
+	node_set_alarm(n, ALARM_HELD_BACK, watch->held ? watch->message : NULL);
+}
+
+/* Probes are minutes apart, so the provider may have failed for all since this node's last one. */
+static void probe_for_held_peers(struct node *n, int64_t now_us)
+{
+	const uint32_t sign_in = 1U << PREREQUISITE_SIGN_IN;
+	struct rollout_peer peers[MEMBERS_MAX];
+
+	if ((n->rollout.prerequisites.met & sign_in) == 0 ||
+	    now_us - n->rollout.probed_us < PROBE_INTERVAL_US)
+		return;
+	n->rollout.probed_us = now_us;
+	core_status(n->core, &n->sample.cluster, &n->sample.raft);
+	for (size_t i = collect_peers(n, NULL, false, peers); i-- > 0;) {
+		if (peers[i].reachable && peers[i].held && (peers[i].met & sign_in) == 0 &&
+		    (peers[i].met & 1U << PREREQUISITE_CHECKED) != 0)
+			idp_monitor_demand_probe();
+	}
+}
+
+static void check_upstreams(struct node *n, int64_t now_us)
 {
 	struct rollout_watch *watch = &n->rollout;
 	struct rollout_peer peers[MEMBERS_MAX];
@@ -103,15 +157,11 @@ void rollout_watch_tick(struct node *n, int64_t now_us)
 	json_t *views = NULL;
 	size_t n_peers;
 
-	if (has_passed(watch) || now_us - watch->checked_us < CHECK_INTERVAL_US || !can_check(n))
-		return;
-	watch->checked_us = now_us;
 	if (watch->unverified == NULL) {
 		watch->unverified = rollout_select(n->upstream_stats, n->n_upstreams,
 		                                   n->config->upstreams_optional);
 		watch->began_us = now_us;
 	}
-	core_status(n->core, &n->sample.cluster, &n->sample.raft);
 	if (watch->state != ROLLOUT_PASSED) /* usually, the first check needs no query */
 		views = service_view_poll(n, &n->sample.cluster);
 	n_peers = collect_peers(n, views, now_us - watch->began_us < RESPONSE_WAIT_US, peers);
@@ -120,19 +170,40 @@ void rollout_watch_tick(struct node *n, int64_t now_us)
 	json_decref(views);
 	watch->state = verdict.state;
 	describe(watch, &verdict);
-	set_alarm(n, verdict.state == ROLLOUT_HELD ||
-	                 (verdict.state == ROLLOUT_STARTING &&
-	                  (watch->alarm || now_us - watch->began_us >= SLOW_START_US)));
+	watch->alarm = verdict.state == ROLLOUT_HELD ||
+	               (verdict.state == ROLLOUT_STARTING &&
+	                (watch->alarm || now_us - watch->began_us >= SLOW_START_US));
+	node_set_alarm(n, ALARM_UPSTREAM_MISSING, watch->alarm ? watch->message : NULL);
+}
+
+void rollout_watch_tick(struct node *n, int64_t now_us)
+{
+	struct rollout_watch *watch = &n->rollout;
+
+	if (!can_check(n))
+		return;
+	probe_for_held_peers(n, now_us);
+	if (has_passed(watch) || now_us - watch->checked_us < CHECK_INTERVAL_US)
+		return;
+	watch->checked_us = now_us;
+	if (watch->began_us == 0)
+		watch->began_us = now_us;
+	core_status(n->core, &n->sample.cluster, &n->sample.raft);
+	if (!watch->cleared)
+		check_prerequisites(n, now_us);
+	if (watch->cleared && (watch->has_stats || n->upstream_set == NULL))
+		check_upstreams(n, now_us);
+	if (has_passed(watch))
+		core_schedule_report(n->core);
 }
 
 const char *rollout_watch_obstacle(const struct node *n)
 {
 	const struct rollout_watch *watch = &n->rollout;
 
-	if (n->frontend == NULL || n->upstream_set == NULL ||
-	    (watch->unverified != NULL && watch->state <= ROLLOUT_RELEASED))
+	if (n->frontend == NULL || (watch->unverified != NULL && watch->state <= ROLLOUT_RELEASED))
 		return NULL;
 	return watch->message[0] != '\0'
 	           ? watch->message
-	           : "comparing this node's upstreams with the other members'";
+	           : "comparing what this node and the other members can serve";
 }

@@ -104,7 +104,7 @@ def test_upgrade_stops_at_wrong_installation():
         for path in "/readyz", "/health":  # they need no credential
             assert not [word for word in ("session", "/missing", "does not exist") if word in get(last, path)[1]]
         assert last.log.grep("held back by an upstream: upstream .* works on")
-        wait_may_stop(last, first, 1, f"{last.name} has not started all upstreams")
+        wait_may_stop(last, first, 1, f"{last.name} cannot yet serve all")
         lab.check_calls(last, session)
         assert b'"isError":true' not in session.open(last, session.message("tools/call", name="web_read", arguments={})).read()
         assert web.times("tools/call") == 1
@@ -122,7 +122,7 @@ def test_hanging_start():
         first, second, last = lab.ready().nodes
         lab.replace(last, PROGRAM=lab.script("hanging", "exec cat >/dev/null 3>&1"))
         wait_unready(last, "checking_upstreams", "it is still starting")
-        wait_may_stop(first, second, 1, f"{last.name} has not started all upstreams")
+        wait_may_stop(first, second, 1, f"{last.name} cannot yet serve all")
         wait_may_stop(first, last, 0)
         second.kill9()  # the held node's vote is now needed
         lab.wait_states([first, last], "degraded")

@@ -211,7 +211,7 @@ static bool is_rollout_held(const json_t *status, const json_t *stopping, struct
 		if (!awaits_upstreams(m) || !cli_status_has_quorum(m))
 			continue;
 		buf_printf(reason,
-		           "%s has not started all upstreams that the other members run: see "
+		           "%s cannot yet serve all that the other members serve: see "
 		           "`erlmcp-admin status` there",
 		           json_get_str(m, "name"));
 		return true;

@@ -26,7 +26,8 @@
 	X(registered_clients)   \
 	X(upstream_oauth)       \
 	X(revisions)            \
-	X(audit)
+	X(audit)                \
+	X(readiness)
 
 #define FEATURE_DECLARE(name) extern const struct feature name##_feature;
 FEATURE_LIST(FEATURE_DECLARE)

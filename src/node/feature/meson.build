@@ -28,6 +28,7 @@ feature_src = files(
   'mcp/feature.c',
   'mcp/operator_tools.c',
   'problems.c',
+  'readiness/prerequisites.c',
   'resource_server/feature.c',
   'revisions/commands.c',
   'revisions/feature.c',

@@ -20,6 +20,7 @@ const HEADLINES = {
 	data_directory_gone: "Not serving: the data directory is missing",
 	upstreams_invalid: "Not serving MCP: the upstream file is invalid",
 	checking_upstreams: "Starting the upstreams",
+	held_back: "Held back: it cannot serve what other members serve",
 	upstream_missing: "Held back: an upstream works only on other members",
 	reading_tools: "Loading the catalogs of the upstreams",
 	wrong_cookie: "Rejected by peers: cookie mismatch",

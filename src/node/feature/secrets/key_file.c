@@ -247,6 +247,11 @@ void key_file_set_alarm(const char *missing_id)
 	frontend_set_alarm(keys.frontend, ALARM_SECRETS_KEY, text[0] == '\0' ? NULL : text);
 }
 
+const char *key_file_problem(void)
+{
+	return keys.alarm[0] == '\0' ? NULL : keys.alarm;
+}
+
 void key_file_configure(const char *path, const char *node)
 {
 	keys.path = path;

@@ -52,4 +52,7 @@ void key_file_stop_watching(void);
 /* Erase the keys, after the HTTP thread has ended. */
 void key_file_close(void);
 
+/* Return the text of the alarm that key_file_set_alarm() has raised, or NULL. */
+const char *key_file_problem(void);
+
 #endif
