@@ -171,3 +171,5 @@ def test_missing_list_ends_no_login(broken, allow):
         lab.put("rules.json", good)
         wait_until(lambda: not alarm(node, "access_denied"), WAIT_TIMEOUT_S, "the rules load")
         alice.refresh().user(node).initialize()
+        done = node.run("erlmcp-admin", "apply", "--rules", lab.put("next.json", RULES))
+        assert ('add "signIn"' in done.stderr) == (done.returncode != 0) == (not allow), done

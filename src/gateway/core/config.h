@@ -64,6 +64,7 @@ struct gateway_config {
 	/* idp_admit(), or NULL without an identity provider. */
 	enum status (*admit)(const struct gateway *gw, const struct user_identity *identity,
 	                     const char *email, const char **ret_reason);
+	bool needs_sign_in_list; /* there is an identity provider, but no oidc_allow */
 	/* By kind; NULL if its feature is off. */
 	const struct user_credential_source *user_credentials[USER_CREDENTIAL_KINDS];
 };

@@ -125,6 +125,9 @@ static void start_check(struct gateway *gw, struct check *check,
 	if (rules != NULL && !json_is_null(rules) &&
 	    access_rules_parse(rules, &parsed, error) != ST_OK) {
 		fail_check(check, REVISION_RULES, error);
+	} else if (rules != NULL && with_trial && gw->config.needs_sign_in_list &&
+	           json_object_get(rules, "signIn") == NULL) {
+		fail_check(check, REVISION_RULES, "add \"signIn\", because oidc_allow is not set");
 	} else if (servers != NULL && upstream_document_check(servers, reason) != ST_OK) {
 		fail_check(check, REVISION_SERVERS, reason);
 	} else if (servers != NULL && with_trial && !sealing_is_available(gw)) {

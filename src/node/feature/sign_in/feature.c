@@ -162,6 +162,8 @@ static enum status start_sign_in(struct feature_context *self)
 	sign_in_configure(settings);
 	state->allow = allow_list_split(settings->allow);
 	self->host->gateway_config.admit = sign_in_has_provider() ? idp_admit : NULL;
+	self->host->gateway_config.needs_sign_in_list =
+	    sign_in_has_provider() && settings->allow[0] == '\0';
 	self->host->gateway_config.account_url = sign_in_base_url();
 	/* An address in an access token need not be verified, so it proves nothing. */
 	self->host->gateway_config.oauth_shares_names =
