@@ -104,6 +104,7 @@ void endpoint_open(struct node *node)
 		    &(struct gateway_config){
 		        .catalog = e->catalog,
 		        .upstreams = e->upstreams,
+		        .servers_file = e->upstreams == NULL ? NULL : "/servers.json",
 		        .admin_tools = true,
 		        .partition_grace_ms = TOOL_PARTITION_GRACE_MS,
 		        .replay_bytes_max = (size_t)sim_budget_replay_bytes(&node->world->plan),

@@ -28,6 +28,7 @@
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
 #include "gateway/revision/change.h"
+#include "gateway/revision/files.h"
 #include "gateway/revision/store.h"
 #include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/listener.h"
@@ -83,6 +84,7 @@ void gateway_free(struct gateway *gw)
 	if (gw == NULL)
 		return;
 	access_query_discard_all(gw);
+	revision_files_free(gw->revision_files);
 	access_free(gw->access);
 	revision_store_free(gw->revisions);
 	free(gw->admin_tools);
@@ -277,11 +279,12 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	memcpy(ops.user_credentials, gw->config.user_credentials, sizeof ops.user_credentials);
 	gw->frontend = f;
 	if (auth_state_open(gw) != ST_OK || digest_key_open(gw) != ST_OK ||
-	    upstream_config_open(gw) != ST_OK || access_open(gw, loop) != ST_OK)
+	    upstream_config_open(gw) != ST_OK || access_open(gw) != ST_OK)
 		return ST_NOMEM;
 	if (revision_store_open(gw) != ST_OK)
 		return ST_NOMEM;
-	if (placement_open(gw, catalog_change_request_subscriptions) != ST_OK)
+	if (revision_files_open(gw, loop) != ST_OK ||
+	    placement_open(gw, catalog_change_request_subscriptions) != ST_OK)
 		return ST_NOMEM;
 	frontend_defer_session_reads(f, is_loading_catalog(gw));
 	if (gw->config.commands != NULL)
@@ -323,6 +326,7 @@ static void gateway_tick(void *arg)
 	placement_tick(gw);
 	catalog_changes_tick(gw);
 	listeners_tick(gw);
+	revision_files_tick(gw);
 	if (access_tick(gw)) {
 		auth_schedule_recheck(gw);
 		record_loaded_rules(gw);
@@ -370,11 +374,7 @@ static void gateway_on_peer_message(void *arg, uint64_t from, struct bytes_view 
 		revision_changes_on_message(gw, from, message);
 	else if (message.at[0] == PLACEMENT_ASSIGNMENT)
 		on_assignment(gw, message);
-	else if (message.at[0] == ACCESS_DIGEST_MESSAGE)
-		access_on_peer_digest(gw, from, message);
-	else if (message.at[0] == UPSTREAM_DIGEST_MESSAGE)
-		upstream_config_on_peer_digest(gw, from, message);
-	else
+	else if (!revision_files_on_message(gw, from, message))
 		calls_on_peer_message(gw, from, message);
 }
 
@@ -423,7 +423,7 @@ static void gateway_close(void *arg)
 	placement_close(gw);
 	pipeline_close(gw);
 	erlang_registry_close(gw);
-	access_close(gw);
+	revision_files_close(gw);
 	resource_server_close(gw->config.oauth);
 	if (gw->config.upstreams != NULL)
 		upstream_set_close(gw->config.upstreams);

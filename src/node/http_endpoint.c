@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "gateway/frontend/probes.h"
+#include "gateway/revision/agreement.h"
+#include "gateway/revision/files.h"
 #include "lib/base/json_text.h"
 #include "lib/net/socket.h"
 #include "lib/os/host_limits.h"
@@ -126,18 +128,42 @@ static void on_drain_status(struct node *n, const uint8_t *bytes, size_t len)
 	node_on_drain_status(n, &status);
 }
 
-static void on_upstream_config(struct node *n, uint32_t page, const uint8_t *bytes, size_t len)
+static void list_members(struct node *n, struct buf *ret)
+{
+	struct member_names list = {.cluster_id = core_identity(n->core)->cluster_id};
+
+	core_status(n->core, &n->sample.cluster, &n->sample.raft);
+	for (size_t i = 0; i < n->sample.cluster.n_members; i++) {
+		const struct member_status *m = &n->sample.cluster.members[i];
+
+		if (m->self)
+			list.self = list.n;
+		if (m->self || m->member)
+			memcpy(list.names[list.n++], m->name, sizeof m->name);
+	}
+	buf_bytes(ret, &list, sizeof list);
+}
+
+/* Returns false if the page is not about the configuration. */
+static bool on_config_page(struct node *n, uint32_t page, struct bytes_view bytes, struct buf *ret)
 {
 	if (page == FRONTEND_PAGE_TOOL_SETS) {
 		json_decref(n->tool_sets);
-		n->tool_sets = json_loadb((const char *)bytes, len, 0, NULL);
+		n->tool_sets = json_loadb((const char *)bytes.at, bytes.len, 0, NULL);
+	} else if (page == FRONTEND_PAGE_UPSTREAM_CONFIG) {
+		memcpy(&n->upstream_config, bytes.at, sizeof n->upstream_config);
 	} else if (page == FRONTEND_PAGE_PREREQUISITES) {
-		assert(len == sizeof n->rollout.prerequisites);
-		memcpy(&n->rollout.prerequisites, bytes, len);
+		assert(bytes.len == sizeof n->rollout.prerequisites);
+		memcpy(&n->rollout.prerequisites, bytes.at, bytes.len);
 		n->rollout.has_stats = false; /* they may be those of another revision */
-	} else if (len == sizeof n->upstream_config) {
-		memcpy(&n->upstream_config, bytes, len);
+	} else if (page == FRONTEND_PAGE_FILES) {
+		memcpy(n->files_status, bytes.at, sizeof n->files_status);
+	} else if (page == FRONTEND_PAGE_MEMBERS) {
+		list_members(n, ret);
+	} else {
+		return false;
 	}
+	return true;
 }
 
 static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
@@ -148,11 +174,8 @@ static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, 
 
 	if (features_notify(page, (struct bytes_view){bytes, len}))
 		return 200;
-	if (page == FRONTEND_PAGE_UPSTREAM_CONFIG || page == FRONTEND_PAGE_TOOL_SETS ||
-	    page == FRONTEND_PAGE_PREREQUISITES) {
-		on_upstream_config(n, page, bytes, len);
+	if (on_config_page(n, page, (struct bytes_view){bytes, len}, ret))
 		return 200;
-	}
 	if (page == FRONTEND_PAGE_LOG) {
 		log_line(n->log, to_log_level((enum upstream_log_level)(bytes[0] - '0')), "%s",
 		         (const char *)bytes + 1);
@@ -286,6 +309,7 @@ static bool start_features(struct node *n, const struct memory_budgets *budgets)
 
 	if (st == ST_OK) {
 		gateway->upstreams = n->upstream_set;
+		gateway->servers_file = n->config->mcp_servers_file;
 		gateway->request_bytes_max = budgets->requests;
 		gateway->upstream_buffer_bytes_max = budgets->upstream_buffers;
 		st = features_start();

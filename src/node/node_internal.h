@@ -105,6 +105,7 @@ struct node {
 	struct rollout_watch rollout;
 	struct settings_watch settings;
 	struct tls_watch tls;
+	char files_status[ALARM_TEXT_MAX];             /* from FRONTEND_PAGE_FILES */
 	struct upstream_config_report upstream_config; /* latest copy from the HTTP thread */
 	json_t *tool_sets;                             /* likewise; owned; may be NULL */
 	struct {

@@ -75,6 +75,7 @@ void node_status_json(struct node *n, struct buf *b)
 	    .n_alarms = n->n_alarms,
 	    .upstreams = n->upstream_stats,
 	    .n_upstreams = n->n_upstreams,
+	    .files = n->files_status,
 	    .upstream_config = &n->upstream_config,
 	    .tool_sets = n->tool_sets,
 	    .drain = n->drain.phase == DRAIN_OFF ? NULL : &n->drain.status,

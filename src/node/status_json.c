@@ -384,6 +384,8 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 	(void)json_object_set_new(root, "revision", uint_json(x->revision));
 	(void)json_object_set_new(root, "drain", drain_json(x));
 	(void)json_object_set_new(root, "upstreams", upstreams_json(x->upstreams, x->n_upstreams));
+	if (x->files != NULL && x->files[0] != '\0')
+		(void)json_object_set_new(root, "files", json_text(x->files));
 	if (x->upstream_config != NULL)
 		(void)json_object_set_new(root, "upstream_config",
 		                          upstream_config_json(x->upstream_config, x->tool_sets));

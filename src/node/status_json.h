@@ -61,6 +61,7 @@ struct status_extra {
 	size_t n_limits;
 	const struct upstream_stats *upstreams; /* per-upstream statistics */
 	size_t n_upstreams;
+	const char *files; /* why the node's files are not the revision; may be NULL */
 	const struct upstream_config_report *upstream_config; /* may be NULL */
 	json_t *tool_sets; /* see tool_sets_inspect(); may be NULL */
 	/* Latest report from each member, or NULL, in the same order as in the cluster status. */

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/os/file_watch.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/conflicts.h"
@@ -20,9 +19,6 @@
 #include "upstream/package/package.h"
 #include "upstream/process/confinement.h"
 #include "upstream/provider.h"
-#include "upstream/provider/jsonc.h"
-
-enum { POLL_INTERVAL_MS = 1000 /* interval between checks of the file */ };
 
 #define SWAP(one, other)                      \
 	do {                                  \
@@ -32,8 +28,6 @@ enum { POLL_INTERVAL_MS = 1000 /* interval between checks of the file */ };
 	} while (0)
 
 struct upstream_reload {
-	struct file_watch *watch;
-	int64_t polled_ms;                     /* last check of the configuration file */
 	bool unloaded;                         /* see upstream_set_is_unloaded() */
 	char file_error[UPSTREAM_REASON_MAX];  /* why the last load failed, or "" */
 	char entry_error[UPSTREAM_REASON_MAX]; /* the first invalid entry of the file, or "" */
@@ -44,12 +38,6 @@ struct upstream_reload {
 struct upstream_reload *upstream_reload_new(void)
 {
 	return calloc(1, sizeof(struct upstream_reload));
-}
-
-void upstream_reload_close(struct upstream_reload *reload)
-{
-	file_watch_close(reload->watch);
-	reload->watch = NULL;
 }
 
 void upstream_reload_free(struct upstream_reload *reload)
@@ -555,32 +543,4 @@ json_t *upstream_set_document(const struct upstream_set *set)
 void upstream_set_hold(struct upstream_set *set, bool held)
 {
 	set->held = held;
-}
-
-static void reload_config(struct upstream_set *set)
-{
-	char reason[UPSTREAM_REASON_MAX];
-	json_t *document = jsonc_load_file(set->file->path, reason, sizeof reason);
-
-	if (document == NULL)
-		upstream_set_report_file_error(set, reason);
-	else
-		(void)upstream_set_apply(set, document, false);
-	json_decref(document);
-}
-
-void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms)
-{
-	struct upstream_reload *reload = set->reload;
-
-	if (set->committed || set->file->path[0] == '\0' ||
-	    now_ms - reload->polled_ms < POLL_INTERVAL_MS)
-		return;
-	reload->polled_ms = now_ms;
-	if (reload->watch == NULL &&
-	    file_watch_open(set->loop, set->file->path, &reload->watch) != ST_OK)
-		return;
-	/* A failed load is repeated, because the watch does not notice a change of permissions. */
-	if (file_watch_poll(reload->watch) || reload->file_error[0] != '\0')
-		reload_config(set);
 }

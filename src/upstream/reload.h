@@ -18,9 +18,7 @@ struct upstream_set;
 
 /* Create the state for upstream_set.reload. Returns NULL if out of memory. */
 struct upstream_reload *upstream_reload_new(void);
-/* Stop watching the file. The event loop must run afterward. */
-void upstream_reload_close(struct upstream_reload *reload);
-/* Free the state, after upstream_reload_close() if the set was started. Accepts NULL. */
+/* Free the state. Accepts NULL. */
 void upstream_reload_free(struct upstream_reload *reload);
 
 /* Parse a loaded file, hide the secrets that it names from the sandbox, and fill the empty queue
@@ -31,9 +29,6 @@ CHECKED enum status upstream_set_parse(struct upstream_set *set, struct upstream
 CHECKED enum status upstream_set_load(struct upstream_set *set, char reason[UPSTREAM_REASON_MAX]);
 /* Instead, record that the file could not be loaded, with the message cause. */
 void upstream_set_mark_unloaded(struct upstream_set *set, const char *cause);
-/* Check the upstream configuration file at most once per second, and apply any changes. If the file
- * or an entry is invalid, log a warning and keep its current configuration. */
-void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms);
 
 /* Put a borrowed document (upstream/document.h) in force in a started set. Relative paths start at
  * the node's own file. Calls in flight finish. Returns ST_OK, even if some entries are skipped, or

@@ -118,7 +118,6 @@ void upstream_set_tick(struct upstream_set *set)
 	struct queue *next;
 
 	set->last_tick_ms = now_ms;
-	upstream_set_reload_tick(set, now_ms);
 	upstream_set_apply_logins(set);
 	QUEUE_EACH (pos, next, &set->upstreams) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
@@ -165,7 +164,6 @@ void upstream_set_close(struct upstream_set *set)
 	struct queue *pos;
 	struct queue *next;
 
-	upstream_reload_close(set->reload);
 	QUEUE_EACH (pos, next, &set->upstreams) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 

@@ -119,6 +119,7 @@ def test_operations_with_frozen_disk():
     with frozen_gateway(UV_THREADPOOL_SIZE="1") as lab:
         wait_for_tools(lab)
         frozen = lab.follower()
+        wait_until(lambda: frozen.wait_status().get("revision"), 60, "the file is adopted")
         lab.freeze_disk(frozen)
         lab.wait_put(lab.others(frozen)[0], 1)
         wait_until(lambda: "disk_hangs" in alarms_of(frozen, frozen), 60, "the disk alarm is raised")
@@ -128,7 +129,7 @@ def test_operations_with_frozen_disk():
         assert frozen.run("erlmcp-admin", "backup", "verify", backup).returncode == 0, created
         with open(lab.settings["ERLMCP_MCP_SERVERS_FILE"], "w", encoding="utf-8") as file:
             file.write("{")
-        wait_until(lambda: "upstreams_invalid" in alarms_of(frozen, frozen), 30, "the changed file is read")
+        wait_until(lambda: "edit_not_applied" in alarms_of(frozen, frozen), 30, "the changed file is read")
         lab.freeze_disk(frozen, False)
 
 

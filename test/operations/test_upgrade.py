@@ -60,6 +60,10 @@ def wait_version(c, wanted):
                            for node in c.nodes), 60, f"the cluster has state version {wanted}")
 
 
+def wait_adopted(c):
+    wait_until(lambda: all(node.wait_status().get("revision") == 1 for node in c.nodes), 60, "the files are adopted")
+
+
 def wait_consistent(c):
     """Wait until all members have the same state digest."""
     wait_until(lambda: "status => consistent" in c.nodes[0].eval("erlmcp_session_ha:validate_consistency()."), 60,
@@ -186,7 +190,9 @@ def test_upgrade_from_previous_release():
     servers = {state: busy.upstream(state=state, prefix=f"{state}_") for state in ("session", "user", "shared", "cluster")}
     with HttpUpstream() as web, Gateway(3, web={"url": web.url, "prefix": "web_"}, **servers) as lab:
         web.RequestHandlerClass, web.effects = TagHandler, []
-        lab.settings.update(team.SETTINGS)
+        lab.settings.update(team.SETTINGS, EFFECTS=lab.directory)
+        rewrite(lab, web={"url": web.url, "prefix": "web_"},  # a literal value would prevent the adoption
+                **{name: {**server, "env": {"LAB": "${EFFECTS}"}} for name, server in servers.items()})
         for node in lab.nodes:
             node.release = release
         lab.serve("web", *servers)
@@ -203,7 +209,10 @@ def test_upgrade_from_previous_release():
                 check_keys(lab, statuses)
                 install(lab, node, CURRENT)
                 check_notifications(lab, key)
+                if node is not last:
+                    wait_until(lambda: "runs release 0.4.0" in first.wait_status().get("files", ""), WAIT_TIMEOUT_S)
             wait_version(lab, CURRENT)
+            wait_adopted(lab)
             traffic.cover()
         assert not traffic.failures, "\n".join(traffic.failures)
         check_keys(lab, statuses)
@@ -324,6 +333,7 @@ def test_upgrade_keeps_accounts():
             check_keys(lab, statuses)
         wait_consistent(lab)
         raise_version(lab)
+        wait_adopted(lab)
         wait_until(lambda: accounts[0].client.statuses() == {200}, WAIT_TIMEOUT_S, "all nodes serve clients")
         for account in accounts:
             account.check()

@@ -409,6 +409,17 @@ groups:
           runbook: doc/runbooks/RB-011-failing-upstream.md#invalid-configuration
           escalation: network engineer, 1 hour
 
+      - alert: ErlmcpEditNotApplied
+        expr: erlmcp_alarm_active{alarm="edit_not_applied"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An edit of the servers or rules is not in force"
+          description: "`erlmcp-admin status` on {{ $labels.instance }} gives the reason and the command."
+          runbook: doc/runbooks/RB-011-failing-upstream.md#invalid-configuration
+          escalation: network engineer, 15 minutes
+
       - alert: ErlmcpUpstreamsDiffer
         expr: erlmcp_alarm_active{alarm="upstreams_differ"} == 1
         for: 5m

@@ -5,22 +5,11 @@
 #include <string.h>
 
 #include "gateway/access/rules.h"
-#include "gateway/core/config_drift.h"
 #include "gateway/core/state.h"
-#include "lib/os/file_watch.h"
 #include "mcp/catalog_view.h"
 #include "upstream/catalog.h"
-#include "upstream/provider/jsonc.h"
 
-enum {
-	POLL_INTERVAL_US = 250000,   /* between checks of the file */
-	RETRY_INTERVAL_US = 1000000, /* between retries of a failed load */
-	/* How long two nodes may have different rules before the alarm, to allow for a rollout. */
-	DIFFERENCE_GRACE_US = 10000000,
-	LOAD_ERROR_MAX = 512,
-};
-
-_Static_assert((int)ACCESS_DIGEST_BYTES == (int)CONFIG_DIGEST_BYTES, "the digest is copied");
+enum { LOAD_ERROR_MAX = 512 };
 
 struct access {
 	struct access_rules *rules;    /* owned; NULL only if no file is configured */
@@ -30,10 +19,6 @@ struct access {
 	char error[LOAD_ERROR_MAX]; /* why the last load failed, or empty */
 	bool error_changed;         /* since the last report */
 	bool rules_changed;
-	struct file_watch *watch;
-	int64_t polled_us;
-	int64_t retried_us;
-	struct config_drift drift;
 };
 
 /* --- Loading --------------------------------------------------------------------------------- */
@@ -67,20 +52,9 @@ bool access_apply(struct gateway *gw, json_t *document, const char *source, bool
 	memcpy(a->error, error, sizeof error);
 	if (error[0] != '\0' && !committed)
 		return false;
-	if (committed)
-		access_close(gw);
 	(void)snprintf(a->source, sizeof a->source, "%s", source);
 	replace_rules(a, error[0] == '\0' ? rules : a->deny_all);
 	return a->loaded;
-}
-
-static void load_rules(struct gateway *gw)
-{
-	char error[LOAD_ERROR_MAX];
-	json_t *file = jsonc_load_file(gw->config.rules_file, error, sizeof error);
-
-	(void)access_apply(gw, file, file == NULL ? error : gw->config.rules_file, false);
-	json_decref(file);
 }
 
 /* This is separate from loading, because the node cannot be notified while the gateway opens. */
@@ -106,7 +80,7 @@ static void report_changes(struct gateway *gw)
 	a->error_changed = a->rules_changed = false;
 }
 
-enum status access_open(struct gateway *gw, struct uv_loop_s *loop)
+enum status access_open(struct gateway *gw)
 {
 	char error[ACCESS_ERROR_MAX];
 	enum status st;
@@ -115,84 +89,35 @@ enum status access_open(struct gateway *gw, struct uv_loop_s *loop)
 	gw->access = calloc(1, sizeof *gw->access);
 	if (gw->access == NULL)
 		return ST_NOMEM;
-	gw->access->drift.message_type = ACCESS_DIGEST_MESSAGE;
-	gw->access->drift.grace_us = DIFFERENCE_GRACE_US;
 	empty = json_pack("{s:[]}", "rules");
 	st = access_rules_parse(empty, &gw->access->deny_all, error);
 	json_decref(empty);
-	if (gw->config.rules_file == NULL || gw->config.rules_file[0] == '\0')
-		return st;
-	gw->access->rules = gw->access->deny_all;
-	if (st != ST_OK ||
-	    file_watch_open(loop, gw->config.rules_file, &gw->access->watch) != ST_OK)
-		return ST_NOMEM;
-	memcpy(gw->access->drift.digest, access_rules_digest(gw->access->rules),
-	       CONFIG_DIGEST_BYTES);
-	load_rules(gw);
-	return ST_OK;
-}
-
-void access_close(struct gateway *gw)
-{
-	file_watch_close(gw->access->watch);
-	gw->access->watch = NULL;
+	if (gw->config.rules_file != NULL && gw->config.rules_file[0] != '\0')
+		gw->access->rules = gw->access->deny_all;
+	return st;
 }
 
 void access_free(struct access *access)
 {
 	if (access == NULL)
 		return;
-	file_watch_close(access->watch);
 	replace_rules(access, NULL);
 	access_rules_free(access->deny_all);
 	free(access);
 }
 
-/* --- Comparison with other nodes ------------------------------------------------------------- */
-
-void access_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view message)
+const uint8_t *access_digest(const struct gateway *gw)
 {
-	config_drift_on_message(&gw->access->drift, gw->frontend, from, message);
-}
+	static const uint8_t none[ACCESS_DIGEST_BYTES] = {0};
 
-static void update_difference_alarm(struct gateway *gw, int64_t now_us)
-{
-	const char *detail =
-	    gw->access->rules == NULL
-	        ? "this node has no mcp_rules_file and allows everything, but another node has "
-	          "rules. Configure the same file on all nodes"
-	        : "another node enforces other rules or none, so access depends on the node that a "
-	          "client reaches. Install the same mcp_rules_file on all nodes";
-	const bool differs = config_drift_is_overdue(&gw->access->drift, now_us);
-
-	frontend_set_alarm(gw->frontend, ALARM_RULES_DIFFER, differs ? detail : NULL);
-}
-
-static void poll_rules_file(struct gateway *gw, int64_t now_us)
-{
-	struct access *a = gw->access;
-
-	if (a->watch == NULL || now_us - a->polled_us < POLL_INTERVAL_US)
-		return;
-	a->polled_us = now_us;
-	if (file_watch_poll(a->watch))
-		load_rules(gw);
-	if (now_us - a->retried_us < RETRY_INTERVAL_US)
-		return;
-	a->retried_us = now_us;
-	if (a->error[0] != '\0') /* the watch does not notice a change of permissions */
-		load_rules(gw);
+	return gw->access->rules == NULL ? none : access_rules_digest(gw->access->rules);
 }
 
 bool access_tick(struct gateway *gw)
 {
-	const int64_t now_us = frontend_now_us(gw->frontend);
 	const bool changed = gw->access->rules_changed;
 
 	report_changes(gw);
-	update_difference_alarm(gw, now_us);
-	config_drift_announce(&gw->access->drift, gw->frontend);
-	poll_rules_file(gw, now_us);
 	return changed;
 }
 

@@ -1,5 +1,5 @@
-/* Authorization: the access rules that this node enforces (gateway/access/rules.h), their reloading
- * and their comparison with other nodes. See doc/guides/access-control.md. HTTP thread only. */
+/* Authorization: the access rules that this node enforces (gateway/access/rules.h).
+ * See doc/guides/access-control.md. HTTP thread only. */
 #ifndef GATEWAY_ACCESS_ACCESS_H
 #define GATEWAY_ACCESS_ACCESS_H
 
@@ -17,25 +17,18 @@ struct caller;
 struct catalog_access;
 struct gateway;
 struct user_identity;
-struct uv_loop_s;
-
-/* First byte of the peer message that carries the digest of a node's rules. */
-enum { ACCESS_DIGEST_MESSAGE = 'U' };
 
 /* Error message for a call that its entry node allowed, but the executing node denies. */
 #define ACCESS_OWNER_DENIED_MESSAGE \
 	"access denied by the rules of the node that would execute this call"
 
-/* Set gw->access and load the configured rules. If they cannot be loaded, everything is denied and
- * an alarm is raised. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status access_open(struct gateway *gw, struct uv_loop_s *loop);
-/* Stop watching the rules file. The rules stay in force until access_free(). */
-void access_close(struct gateway *gw);
+/* Set gw->access. If a rules file is configured, everything is denied until access_apply(). Returns
+ * ST_OK or ST_NOMEM. */
+CHECKED enum status access_open(struct gateway *gw);
 /* Free the result of access_open(). Accepts NULL. */
 void access_free(struct access *access);
 
-/* Reload the rules if their file has changed, exchange digests with the other nodes and update the
- * alarms. Called on every gateway tick. Returns true once after the rules have changed. */
+/* Update the alarms on every gateway tick. Returns true once after the rules have changed. */
 bool access_tick(struct gateway *gw);
 
 /* Put a borrowed document in force, and return whether it is valid. source names its file or
@@ -46,8 +39,8 @@ bool access_apply(struct gateway *gw, json_t *document, const char *source, bool
 
 /* Store the source and the start of the digest of the rules in ret. */
 void access_describe_rules(const struct gateway *gw, char *ret, size_t cap);
-/* Handle an ACCESS_DIGEST_MESSAGE from a node process. A malformed one is ignored. */
-void access_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view message);
+/* Return the borrowed access_rules_digest() of the rules in force, or zeros if there are none. */
+const uint8_t *access_digest(const struct gateway *gw);
 
 /* Return whether a rules file is configured, so that callers can differ in what they see. */
 bool access_has_rules(const struct gateway *gw);

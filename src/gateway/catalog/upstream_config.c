@@ -7,7 +7,6 @@
 #include <openssl/hmac.h>
 
 #include "gateway/auth/digest_key.h"
-#include "gateway/core/config_drift.h"
 #include "gateway/core/state.h"
 #include "mcp/jsonrpc.h"
 #include "upstream/catalog.h"
@@ -15,13 +14,12 @@
 
 enum {
 	CHECK_INTERVAL_US = 250000,
-	/* A kubelet updates a mounted ConfigMap up to about 90 s after it has changed. */
-	DIFFERENCE_GRACE_US = 120000000,
+	CONFIG_DIGEST_BYTES = 32,
 	DIGEST_BYTES_SHOWN = 6,
 };
 
 struct upstream_config_watch {
-	struct config_drift drift;
+	uint8_t digest[CONFIG_DIGEST_BYTES];
 	struct upstream_config_report report; /* as last sent to the node */
 	json_t *tool_sets;                    /* likewise; owned */
 	int64_t checked_us;
@@ -30,11 +28,7 @@ struct upstream_config_watch {
 enum status upstream_config_open(struct gateway *gw)
 {
 	gw->upstream_config = calloc(1, sizeof *gw->upstream_config);
-	if (gw->upstream_config == NULL)
-		return ST_NOMEM;
-	gw->upstream_config->drift.message_type = UPSTREAM_DIGEST_MESSAGE;
-	gw->upstream_config->drift.grace_us = DIFFERENCE_GRACE_US;
-	return ST_OK;
+	return gw->upstream_config == NULL ? ST_NOMEM : ST_OK;
 }
 
 void upstream_config_free_watch(struct upstream_config_watch *watch)
@@ -57,7 +51,7 @@ static void update_digest(struct gateway *gw, char text[2 * DIGEST_BYTES_SHOWN +
 	static const uint8_t label[] = "erlmcp: upstream definitions";
 	const char *definitions =
 	    gw->config.upstreams == NULL ? NULL : upstream_set_definitions(gw->config.upstreams);
-	uint8_t *digest = gw->upstream_config->drift.digest;
+	uint8_t *digest = gw->upstream_config->digest;
 	uint8_t key[CONFIG_DIGEST_BYTES];
 
 	memset(digest, 0, CONFIG_DIGEST_BYTES);
@@ -137,17 +131,9 @@ void upstream_config_tick(struct gateway *gw)
 	w->checked_us = now_us;
 	update_report(gw);
 	report_tool_sets(gw);
-	config_drift_announce(&w->drift, gw->frontend);
-	frontend_set_alarm(gw->frontend, ALARM_UPSTREAMS_DIFFER,
-	                   config_drift_is_overdue(&w->drift, now_us)
-	                       ? "tools and their filters depend on the node that a client "
-	                         "reaches. `erlmcp-admin upstreams` shows each node's digest; "
-	                         "install the same mcp_servers_file on all nodes"
-	                       : NULL);
 }
 
-void upstream_config_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view message)
+const uint8_t *upstream_config_digest(const struct gateway *gw)
 {
-	if (gw->upstream_config->report.digest[0] != '\0')
-		config_drift_on_message(&gw->upstream_config->drift, gw->frontend, from, message);
+	return gw->upstream_config->report.digest[0] == '\0' ? NULL : gw->upstream_config->digest;
 }

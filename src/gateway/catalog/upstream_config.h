@@ -1,6 +1,5 @@
-/* Reports the state of the upstream configuration to the node, and raises ALARM_UPSTREAMS_INVALID
- * and ALARM_UPSTREAMS_DIFFER. See "Reloading" in doc/guides/upstream-servers.md. HTTP thread
- * only. */
+/* Reports the state of the upstream configuration to the node, and raises ALARM_UPSTREAMS_INVALID.
+ * See "Reloading" in doc/guides/upstream-servers.md. HTTP thread only. */
 #ifndef GATEWAY_CATALOG_UPSTREAM_CONFIG_H
 #define GATEWAY_CATALOG_UPSTREAM_CONFIG_H
 
@@ -13,7 +12,6 @@ struct gateway;
 struct upstream_config_watch;
 
 enum {
-	UPSTREAM_DIGEST_MESSAGE = 'V',         /* first byte of the peer message with the digest */
 	FRONTEND_PAGE_UPSTREAM_CONFIG = 0x180, /* notification with an upstream_config_report */
 	FRONTEND_PAGE_TOOL_SETS, /* notification with the JSON of upstream_set_tool_set_status() */
 };
@@ -34,11 +32,11 @@ struct upstream_config_report {
 CHECKED enum status upstream_config_open(struct gateway *gw);
 /* Free the result of upstream_config_open(). Accepts NULL. */
 void upstream_config_free_watch(struct upstream_config_watch *watch);
-/* Update the report and the alarms, and exchange digests with the other nodes. Call on every
- * gateway tick. */
+/* Update the report and the alarm. Call on every gateway tick. */
 void upstream_config_tick(struct gateway *gw);
-/* Handle an UPSTREAM_DIGEST_MESSAGE from a node process. A malformed one is ignored. */
-void upstream_config_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view message);
+/* Return the borrowed 32-byte digest of the definitions in force, which is all zeros if there are
+ * none, or NULL if it is unknown. */
+const uint8_t *upstream_config_digest(const struct gateway *gw);
 /* Return true if MCP requests must be rejected with UPSTREAMS_UNLOADED_MESSAGE. */
 bool upstream_config_is_unloaded(const struct gateway *gw);
 

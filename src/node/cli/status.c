@@ -176,6 +176,10 @@ static void render_details(const struct formatter *p)
 		buf_printf(p->out, "Config   revision %lld\n", json_get_int(p->status, "revision"));
 	render_consistency(p);
 	status_print_versions(p);
+	if (json_get_str(p->status, "files")[0] != '\0') {
+		buf_printf(p->out, "Files   ");
+		format_wrapped(p, json_get_str(p->status, "files"), 9, 8);
+	}
 }
 
 /* Return the connectivity edge between the members from and to, or NULL. */

@@ -1,6 +1,6 @@
 gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wall_ms,--wrap=frontend_random',
   '-Wl,--wrap=frontend_read_events,--wrap=frontend_cancel_request,--wrap=append_begin']}
-foreach name, directory : {'access_rules': 'access', 'change_queue': 'catalog', 'config_drift': 'core', 'eviction': 'call',
+foreach name, directory : {'access_rules': 'access', 'change_queue': 'catalog', 'revision_files': 'revision', 'eviction': 'call',
   'forwarded': 'call', 'journal': 'call', 'quota': 'limits', 'session': 'core'}
   exe = executable('test_' + name, directory / 'test_' + name + '.c',
     dependencies: [gateway_dep, cmocka_dep], include_directories: [src_inc, test_inc],

@@ -199,6 +199,7 @@ const ALARM_SECTIONS = {
 	upstream_down: "RB-011, Crash at startup",
 	upstream_failing: "RB-011, Running but failing",
 	upstreams_invalid: "RB-011, Invalid configuration",
+	edit_not_applied: "RB-011, Invalid configuration",
 	upstreams_differ: "RB-011, Invalid configuration",
 };
 const ANY_ALARM = "RB-001, The first five minutes";

@@ -1,0 +1,95 @@
+#include "gateway/revision/agreement.h"
+
+#include <string.h>
+
+enum { PEER_LIFETIME_US = 5000000 };
+
+/* A kubelet updates a mounted ConfigMap up to about 90 s after it has changed. */
+static const int64_t grace_us[REVISION_PARTS] = {120000000, 10000000};
+
+const char *agreement_part_name(enum revision_part part)
+{
+	return part == REVISION_SERVERS ? "servers" : "rules";
+}
+
+struct agreement_peer *agreement_touch(struct agreement *a, uint64_t process, int64_t now_us)
+{
+	struct agreement_peer *peer = a->peers;
+
+	for (size_t i = 1; i < MEMBERS_MAX && peer->process != process; i++) {
+		if (a->peers[i].process == process || a->peers[i].expires_us < peer->expires_us)
+			peer = &a->peers[i];
+	}
+	if (peer->process != process || peer->expires_us < now_us)
+		*peer = (struct agreement_peer){.process = process};
+	peer->expires_us = now_us + PEER_LIFETIME_US;
+	return peer;
+}
+
+void agreement_compare(struct agreement_peer *peer, enum revision_part part, bool differs,
+                       int64_t now_us)
+{
+	if (!differs || peer->differs_since_us[part] == 0)
+		peer->differs_since_us[part] = differs ? now_us : 0;
+	peer->compared_us[part] = now_us;
+}
+
+bool agreement_is_overdue(const struct agreement *a, enum revision_part part, int64_t now_us)
+{
+	for (const struct agreement_peer *p = a->peers; p < a->peers + MEMBERS_MAX; p++) {
+		if (p->differs_since_us[part] != 0 &&
+		    now_us - p->compared_us[part] <= PEER_LIFETIME_US &&
+		    p->compared_us[part] - p->differs_since_us[part] >= grace_us[part])
+			return true;
+	}
+	return false;
+}
+
+/* A member that has just restarted has two entries, of which the later one counts. */
+static const struct files_report *find_report(const struct agreement *a, const char *node,
+                                              int64_t now_us)
+{
+	const struct agreement_peer *found = NULL;
+
+	for (const struct agreement_peer *p = a->peers; p < a->peers + MEMBERS_MAX; p++) {
+		if (p->expires_us > (found == NULL ? now_us : found->expires_us) &&
+		    strcmp(p->report.node, node) == 0)
+			found = p;
+	}
+	return found == NULL ? NULL : &found->report;
+}
+
+static const char *find_obstacle(const struct files_report *report, const struct files_report *own,
+                                 enum revision_part part)
+{
+	if (report->states[part] == FILE_HAS_LITERALS)
+		return "has literal values, which need secrets_key_file";
+	if (report->states[part] != FILE_USABLE)
+		return "is missing or invalid";
+	if (own->states[part] != FILE_INVALID && report->digests[part] != own->digests[part])
+		return "differs from this node's";
+	return NULL;
+}
+
+bool agreement_can_adopt(const struct agreement *a, const struct member_names *members,
+                         const struct files_report *own, int64_t now_us, struct buf *ret)
+{
+	const size_t len = ret->len;
+
+	for (size_t i = 0; i < members->n; i++) {
+		const char *node = members->names[i];
+		const struct files_report *report =
+		    i == members->self ? own : find_report(a, node, now_us);
+
+		if (report == NULL)
+			buf_printf(ret, "; %s has not reported its files", node);
+		for (enum revision_part p = 0; report != NULL && p < REVISION_PARTS; p++) {
+			const char *obstacle = find_obstacle(report, own, p);
+
+			if (obstacle != NULL)
+				buf_printf(ret, "; the %s file of %s %s", agreement_part_name(p),
+				           node, obstacle);
+		}
+	}
+	return members->n > 1 && ret->len == len && buf_status(ret) == ST_OK;
+}

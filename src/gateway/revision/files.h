@@ -1,0 +1,39 @@
+/* Watches the node's servers file and rules file. HTTP thread only.
+ *
+ * Until the cluster has a revision, the node serves these files, and the member with the first name
+ * adopts them once all agree (agreement.h). From then on, an edit can change the revision
+ * (file_action.h). The records for that are in data_dir/config_files. They are written in the
+ * background, which is safe because an old or lost record can only prevent an edit. */
+#ifndef GATEWAY_REVISION_FILES_H
+#define GATEWAY_REVISION_FILES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "gateway/revision/store.h"
+#include "lib/base/cursor.h"
+
+struct revision_files;
+struct uv_loop_s;
+
+enum {
+	FRONTEND_PAGE_MEMBERS = 0x188, /* query for a struct member_names */
+	FRONTEND_PAGE_FILES,           /* notification with a text for `status`, which may be "" */
+};
+
+/* Set gw->revision_files, and put the node's own rules in force. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status revision_files_open(struct gateway *gw, struct uv_loop_s *loop);
+/* Check the files, act on them and update the alarms. Call on every gateway tick. */
+void revision_files_tick(struct gateway *gw);
+/* Handle a message from a node process. Returns false if it is for another module. */
+bool revision_files_on_message(struct gateway *gw, uint64_t from, struct bytes_view message);
+/* Stop watching. The event loop must run afterward. */
+void revision_files_close(struct gateway *gw);
+/* Free gw->revision_files after the HTTP thread has ended. Accepts NULL. */
+void revision_files_free(struct revision_files *files);
+
+/* Return whether mcp_files_seed_only is set and this node's own file changes or removes the named
+ * upstream of the current revision. */
+bool revision_files_changes_upstream(const struct gateway *gw, const char *name);
+
+#endif

@@ -1,0 +1,106 @@
+/* Tests for the adoption of configuration files and the decision about their edits. */
+#include "testing.h"
+
+#include <string.h>
+
+#include "gateway/revision/agreement.h"
+#include "gateway/revision/file_action.h"
+
+enum { SECOND = 1000000, GRACE = 120 * SECOND, PEER = 7, A = 101, B, C };
+
+static void only_fast_forwards_are_applied(void **state)
+{
+	static const struct {
+		uint64_t digest;
+		struct file_record record;
+		struct file_record current;
+		enum file_action action;
+	} cases[] = {
+	    {B, {1, A}, {1, A}, FILE_APPLY},
+	    {B, {3, A}, {1, A}, FILE_APPLY},  /* only the other part has changed */
+	    {A, {1, A}, {2, B}, FILE_IGNORE}, /* outdated */
+	    {B, {2, B}, {3, A}, FILE_IGNORE}, /* rolled back */
+	    {A, {1, A}, {1, 0}, FILE_IGNORE}, /* the revision is unreadable */
+	    {0, {1, A}, {1, 0}, FILE_IGNORE},
+	    {0, {1, A}, {1, A}, FILE_IGNORE},
+	    {B, {1, A}, {2, B}, FILE_AGREE},
+	    {A, {0, 0}, {1, A}, FILE_AGREE},
+	    {C, {1, A}, {2, B}, FILE_REFUSE},
+	    {B, {0, 0}, {1, A}, FILE_REMEMBER},
+	    {B, {0, B}, {1, A}, FILE_IGNORE},
+	    {C, {0, B}, {1, A}, FILE_REFUSE},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+		assert_int_equal(
+		    file_action_decide(cases[i].digest, cases[i].record, cases[i].current),
+		    cases[i].action);
+}
+
+static bool compare(struct agreement *a, bool differs, int64_t from_us, int64_t until_us)
+{
+	for (int64_t now_us = from_us; now_us <= until_us; now_us += SECOND)
+		agreement_compare(agreement_touch(a, PEER, now_us), REVISION_SERVERS, differs,
+		                  now_us);
+	return agreement_is_overdue(a, REVISION_SERVERS, until_us);
+}
+
+static void only_lasting_differences_are_reported(void **state)
+{
+	struct agreement a = {0};
+
+	(void)state;
+	assert_false(compare(&a, true, SECOND, GRACE));
+	assert_false(compare(&a, false, GRACE, GRACE));
+	assert_false(compare(&a, true, GRACE, 2LL * GRACE - SECOND));
+	assert_true(compare(&a, true, 2LL * GRACE, 2LL * GRACE));
+	assert_false(agreement_is_overdue(&a, REVISION_RULES, 2LL * GRACE));
+	assert_false(agreement_is_overdue(&a, REVISION_SERVERS, 3LL * GRACE)); /* it is silent */
+}
+
+static void assert_obstacle(const struct agreement *a, int64_t now_us, const char *expected)
+{
+	static const struct member_names members = {.n = 2, .names = {"a", "b"}};
+	static const struct files_report own = {.digests = {A, B}};
+	struct buf b;
+
+	buf_init(&b, SIZE_MAX);
+	assert_int_equal(agreement_can_adopt(a, &members, &own, now_us, &b), expected[0] == '\0');
+	buf_u8(&b, 0);
+	assert_non_null(strstr((const char *)b.base, expected));
+	buf_close(&b);
+}
+
+static void adoption_needs_the_same_usable_files_on_every_member(void **state)
+{
+	struct agreement a = {0};
+	struct files_report *report = &agreement_touch(&a, PEER, 1)->report;
+
+	(void)state;
+	*report = (struct files_report){.node = "other", .digests = {A, B}};
+	assert_obstacle(&a, 1, "b has not reported");
+	*report = (struct files_report){.node = "b", .digests = {A, B}};
+	assert_obstacle(&a, 1, "");
+	assert_obstacle(&a, GRACE, "b has not reported");
+
+	report = &agreement_touch(&a, PEER + 1, 2)->report; /* after a restart */
+	*report = (struct files_report){.node = "b", .digests = {A, C}};
+	assert_obstacle(&a, 2, "rules file of b differs");
+	report->digests[REVISION_RULES] = B;
+	report->states[REVISION_SERVERS] = FILE_INVALID;
+	assert_obstacle(&a, 2, "servers file of b is missing or invalid");
+	report->states[REVISION_SERVERS] = FILE_HAS_LITERALS;
+	assert_obstacle(&a, 2, "servers file of b has literal values");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(only_fast_forwards_are_applied),
+	    cmocka_unit_test(only_lasting_differences_are_reported),
+	    cmocka_unit_test(adoption_needs_the_same_usable_files_on_every_member),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
