@@ -75,6 +75,7 @@ static int node_process_main(const struct supervisor *sup, unsigned index, int l
 			return EXIT_START;
 	}
 	sup->cli->config.values.local = !sup->cluster->exposed;
+	sup->cli->config.values.supervised = true;
 	(void)mkdir(sup->cli->config.values.data_dir, 0700);
 	if (sup->cluster->discoverable && !serve_instance_record(sup->cli, sup->cluster->url))
 		(void)fprintf(stderr,

@@ -227,7 +227,7 @@ static enum status open_gateway(struct feature_context *self)
 	config->secret = node->cookie;
 	config->previous_secret = node->previous_cookie[0] != '\0' ? node->previous_cookie : NULL;
 	config->secret_is_guessable = true;
-	config->data_dir = node->local ? NULL : node->data_dir;
+	config->data_dir = node->supervised ? NULL : node->data_dir;
 	config->node = node->node_name;
 	config->epmd_port = (uint16_t)node->epmd_port;
 	return gateway_new(config, &state->gateway);
