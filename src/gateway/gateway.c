@@ -235,6 +235,12 @@ static void report_upstream_stats(struct gateway *gw)
 	if (stats == NULL)
 		return;
 	n = upstream_set_get_stats(gw->config.upstreams, stats);
+	/* An entry that is to be replaced after the rollout must not hold the rollout back. */
+	for (size_t i = 0; i < n; i++) {
+		if (stats[i].check != UPSTREAM_CHECK_PASSED &&
+		    revision_files_changes_upstream(gw, stats[i].name))
+			stats[i].check = UPSTREAM_CHECK_SKIPPED;
+	}
 	frontend_notify_node(gw->frontend, FRONTEND_PAGE_UPSTREAMS, stats, n * sizeof *stats);
 	free(stats);
 }
