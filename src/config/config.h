@@ -111,7 +111,7 @@ struct node_config {
 	/* The node belongs to `erlmcp serve` or `erlmcp stdio`: it listens on loopback only and
 	 * serves the user who started it. Deliberately not a configuration key. */
 	bool local;
-	bool supervised; /* it belongs to one of those commands, even if it is exposed */
+	bool supervised;           /* it belongs to one of those commands, even if it is exposed */
 	const char *default_state; /* --state option (borrowed from argv), or NULL */
 
 	/* The structs of the registered sections; see config_register(). */

@@ -27,8 +27,9 @@ enum {
 	POLL_INTERVAL_US = 250000,
 	POLLS_PER_ROUND = 4, /* reports are sent, and failed reads repeated, once per round */
 	SETTLE_US = 500000,  /* edits of both files within this time become one revision */
-	RETRY_US = 1000000,
-	ADOPTION_RETRY_US = 60000000,
+	RETRY_US = 500000,   /* doubles with each failure */
+	FAILURES_MAX = 7,
+	FAILURES_BEFORE_ALARM = 4,
 	ERROR_MAX = 640,
 	RECORDS_FORMAT = 1,
 	SERVED_DIGEST_BYTES = 32,
@@ -64,10 +65,11 @@ struct revision_files {
 	struct agreement agreement;
 	bool compared; /* some member has a file, so there is something to compare */
 	bool reported; /* this process has reported its files for adoption */
-	char adoption_error[ERROR_MAX];
 
-	bool changing; /* waiting for the result of a change */
-	bool rejected_together;
+	bool changing;          /* waiting for the result of a change */
+	bool rejected_together; /* an edit of either file then retries both */
+	unsigned failures;      /* consecutive ones since the last edit */
+	char last_error[ERROR_MAX];
 	int64_t next_change_us;
 
 	char records_path[PATH_MAX];
@@ -242,6 +244,7 @@ static void poll_file(struct revision_files *files, enum revision_part part)
 		revision_change_cancel(files->gw, files);
 	if (files->rejected_together && other->document != NULL)
 		other->error[0] = '\0';
+	files->failures = 0;
 	/* The members take turns, so that an edit that reaches them all is usually tried once. */
 	files->next_change_us = files->polled_us + SETTLE_US * (int64_t)(1 + files->members.self);
 }
@@ -273,19 +276,20 @@ static void on_change_done(void *arg, const struct revision_change_result *resul
 {
 	struct revision_files *files = arg;
 	const bool rejected = result->outcome == CHANGE_REJECTED;
-	const bool adopting = revision_current(files->gw).number == 0;
+	const bool agreed =
+	    result->outcome == CHANGE_APPLIED || result->outcome == CHANGE_IDENTICAL;
 
 	files->changing = false;
-	files->next_change_us =
-	    files->polled_us + (rejected && adopting ? ADOPTION_RETRY_US : RETRY_US);
-	(void)snprintf(files->adoption_error, ERROR_MAX, "%s", result->error);
+	files->failures = agreed ? 0 : files->failures + (files->failures < FAILURES_MAX);
+	files->next_change_us = files->polled_us + ((int64_t)RETRY_US << files->failures);
+	(void)snprintf(files->last_error, ERROR_MAX, "%s", result->error);
 	files->rejected_together = rejected;
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		struct watched_file *file = &files->parts[p];
 
 		if (file->submitted == 0)
 			files->rejected_together = false;
-		else if (result->outcome == CHANGE_APPLIED || result->outcome == CHANGE_IDENTICAL)
+		else if (agreed)
 			set_record(files, file,
 			           (struct file_record){result->number, file->submitted});
 		else if (!rejected)
@@ -318,6 +322,8 @@ static void decide_action(struct revision_files *files, enum revision_part part)
 	if (file->current.revision != revision.changed[part] || file->current.digest == 0) {
 		file->current = describe_revision(files->gw, revision.number, part);
 		file->current.revision = revision.changed[part];
+		if (file->current.digest != 0 && file->document != NULL)
+			file->error[0] = '\0'; /* a missing secrets key may have been the cause */
 		if (file->submitted != 0 && file->submitted == file->current.digest)
 			set_record(files, file, file->current);
 	}
@@ -332,25 +338,31 @@ static void decide_action(struct revision_files *files, enum revision_part part)
 	}
 }
 
-static void describe_file(const struct watched_file *file, const char *name, struct buf *status,
-                          struct buf *alarm)
+static void describe_file(const struct revision_files *files, enum revision_part part,
+                          struct buf *status, struct buf *alarm)
 {
+	const struct watched_file *file = &files->parts[part];
+	const bool pending = file->action == FILE_APPLY && file->error[0] == '\0';
+	const char *error =
+	    pending && files->failures >= FAILURES_BEFORE_ALARM ? files->last_error : file->error;
+	const char *name = agreement_part_name(part);
+
 	if (file->path == NULL || file->action == FILE_AGREE)
 		return;
 	buf_printf(status, "%sthe %s file %s", status->len == 0 ? "" : "; ", name,
 	           file->missing ? "is missing"
-	           : file->action == FILE_APPLY && file->error[0] == '\0'
-	               ? "is being applied"
-	               : "differs from the revision in force");
-	if (file->missing || (file->action != FILE_REFUSE && file->error[0] == '\0'))
+	           : pending     ? "is being applied"
+	                         : "differs from the revision in force");
+	if (file->missing || (file->action != FILE_REFUSE && error[0] == '\0'))
 		return;
+	/* Causes are shortened to leave room for the commands. */
 	buf_printf(alarm, "%s", alarm->len == 0 ? "" : ". ");
 	if (file->action == FILE_REFUSE)
 		buf_printf(alarm,
 		           "the %s file is not based on revision %llu, which the edit could undo",
 		           name, (unsigned long long)file->current.revision);
 	else
-		buf_printf(alarm, "%.*s", alarm->len == 0 ? 480 : 160, file->error);
+		buf_printf(alarm, "%.*s", alarm->len == 0 ? 480 : 160, error);
 	buf_printf(alarm, ". Check the file, then run `erlmcp-admin apply --%s %s`", name,
 	           file->path);
 }
@@ -366,7 +378,7 @@ static void apply_edits(struct revision_files *files, struct buf *status, struct
 		const struct watched_file *file = &files->parts[p];
 
 		decide_action(files, p);
-		describe_file(file, agreement_part_name(p), status, alarm);
+		describe_file(files, p, status, alarm);
 		if (file->action != FILE_APPLY || file->error[0] != '\0')
 			continue;
 		change.parts[p] = file->document;
@@ -490,8 +502,8 @@ static void adopt_files(struct revision_files *files, struct buf *status)
 	                         status))
 		buf_printf(status, ". Correct that, or run `erlmcp-admin apply`");
 	else if (files->members.self == 0 && !start_change(files, &change) &&
-	         files->adoption_error[0] != '\0')
-		buf_printf(status, "; %s", files->adoption_error);
+	         files->last_error[0] != '\0')
+		buf_printf(status, "; %s", files->last_error);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
