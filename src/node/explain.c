@@ -10,6 +10,7 @@
 #include "lib/http/io/server.h"
 #include "lib/net/listener.h"
 #include "node/explain_json.h"
+#include "node/health_inputs.h"
 #include "node/node_internal.h"
 #include "replication/replica/core_consistency.h"
 
@@ -50,7 +51,10 @@ void node_explain_json(struct node *n, struct buf *b)
 	    .disk_total_bytes = -1,
 	    .disk = core_disk_space(n->core),
 	    .last_transition = n->decision,
+	    .pod.checksum = getenv("POD_TEMPLATE_CHECKSUM"),
+	    .pod.empty = core_identity(n->core)->cluster_id == 0,
 	};
+	struct health_inputs inputs;
 	struct consistency_stats totals;
 	struct statvfs disk;
 
@@ -79,6 +83,8 @@ void node_explain_json(struct node *n, struct buf *b)
 	ctx.has_served = s->status.served;
 	ctx.stored_index = s->raft.last_stored;
 	ctx.commit_index = s->raft.commit;
+	inputs = node_health_inputs(n, &s->status, &s->raft);
+	ctx.pod.health = health_evaluate(&inputs);
 	explain_json(&ctx, &s->explanation, &s->status, &s->raft, b);
 	free(s);
 }

@@ -205,5 +205,11 @@ void explain_json(const struct explain_context *ctx, const struct cluster_explan
 		root = NULL;
 	}
 	json_decref(rest);
+	if (ctx->pod.checksum != NULL)
+		(void)json_object_set_new(root, "pod",
+		                          json_pack("{s:o, s:b, s:b, s:o}", "checksum",
+		                                    json_text(ctx->pod.checksum), "ready",
+		                                    ctx->pod.health.ready, "empty", ctx->pod.empty,
+		                                    "message", json_text(ctx->pod.health.message)));
 	json_write_line(b, root);
 }

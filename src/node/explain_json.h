@@ -44,6 +44,12 @@ struct explain_context {
 		unsigned max_conns;        /* effective connection limit; 0 if HTTP is off */
 		unsigned configured_conns; /* limit implied by the configuration */
 	} http;
+	/* For the Helm chart's apply.sh, which follows a rollout from another pod. */
+	struct {
+		const char *checksum; /* of the pod's template; NULL outside the chart */
+		bool empty;           /* the node belongs to no cluster */
+		struct health health;
+	} pod;
 };
 
 /* Append one line of JSON to b that explains why the node is in its current cluster state. Performs

@@ -34,14 +34,14 @@ EVERYTHING = {
 }
 
 
-def helm_template(values, namespace="staging"):
+def helm_template(values, namespace="staging", directory=CHART):
     """Render release "gw", and return the completed process."""
     helm = shutil.which("helm", path=os.pathsep.join([
         os.path.join(os.environ.get("KUBERNETES_TOOLS") or os.path.join(os.environ["LAB_BUILD"], "..", "kubernetes"), "bin"),
         os.environ["PATH"]]))
     if not helm:
         pytest.skip("helm is not installed: tools/kubernetes-deps.sh")
-    return subprocess.run([helm, "template", "gw", CHART, "--namespace", namespace, "--kube-version", "1.34.0",
+    return subprocess.run([helm, "template", "gw", directory, "--namespace", namespace, "--kube-version", "1.34.0",
                            "--values", "-"], input=json.dumps(values), capture_output=True, text=True, check=False)
 
 
@@ -158,6 +158,97 @@ def test_groups():
     assert "auth.rules" in helm_template({"auth": {"groups": auth["groups"]}}).stderr
 
 
+def job_of(objects):
+    return next(one for one in objects if one["kind"] == "Job")
+
+
+def test_revision_replaces_no_pod():
+    """servers, rules and who may sign in change without a rollout, and the Job waits for any other change"""
+    auth = {"rules": [{"groups": ["dev"], "upstreams": ["*"]}], "signIn": ["domain:example.com"]}
+    first, revised, restarted = (chart({"auth": {"rules": []}, **values}) for values in (
+        {}, {"auth": auth, "upstreams": EVERYTHING["upstreams"], "forceApply": True, "forceRollout": True},
+        {"secrets": {"files": ["keys"]}}))
+    assert find_object("StatefulSet", "gw-erlmcp", first) == find_object("StatefulSet", "gw-erlmcp", revised)
+    assert json.loads(find_object("ConfigMap", "gw-erlmcp-config", revised)["data"]["rules.json"]) == auth
+    assert settings()["mcp_files_seed_only"] is True
+    assert (environment(job_of(first))["APPLY_POD_TEMPLATE"] != environment(job_of(restarted))["APPLY_POD_TEMPLATE"]
+            == environment(find_object("StatefulSet", "gw-erlmcp", restarted))["POD_TEMPLATE_CHECKSUM"])
+    assert "auth.rules" in helm_template({"auth": {"signIn": []}}).stderr
+
+
+def test_rendered_job():
+    """each rendering has a new Job, whose name fits into a label"""
+    names = {job_of(chart({"name": "n" * 45}))["metadata"]["name"] for _ in range(2)}
+    assert len(names) == 2 and all(len(name) <= 63 for name in names)
+
+
+# Responds to `explain` with the file named after the pod, and to `apply` with the next line of `codes`.
+FAKE_ADMIN = """#!/bin/sh
+case $1 in
+--help) echo "  apply [--servers FILE]" ;;
+explain) pod=${2%%.*} && cat "${pod##*-}" ;;
+apply) echo "$*" >>calls && [ ! -e next ] || mv next checksum; exit "$(sed -n "$(wc -l <calls)p" codes)" ;;
+esac
+"""
+
+
+@pytest.mark.parametrize("values, members, codes, succeeds, text", [
+    ({}, "ready ready ready", [0], True, "--no-rules"),
+    ({"auth": {"rules": []}}, "ready ready ready", [1], False, "rules.json"),
+    ({}, "ready ready ready", [3, 5, 0], True, "erlmcp@gw-erlmcp-2.gw-erlmcp-members.staging."),
+    ({}, "ready ready ready", [2, 4, 3], False, "did not confirm"),
+    ({}, "ready ready ready", [5], False, "a later upgrade"),
+    ({}, "outdated ready held", [], False, 'gw-erlmcp-2 unready "no npx"'),
+    ({}, "down down ready", [], False, "did not finish"),
+    ({}, "down held held", [0], True, "--node erlmcp@gw-erlmcp-1."),
+    ({"forceApply": True}, "outdated outdated down", [0], True, "--force"),
+    ({"settings": {"ERLMCP_STATE_VERSION_MAX": 1}}, "ready ready ready", [3], True, "no revisions"),
+    ({"awaitRestore": True}, "empty empty empty", [], True, "await a restore"),
+    ({"awaitRestore": True}, "ready empty empty", [], False, "did not finish"),
+    ({}, "empty empty empty", [], False, "did not finish")])
+def test_apply_script(tmp_path, values, members, codes, succeeds, text):
+    """the Job applies only after the rollout, retries what may pass, and reports the rest"""
+    objects = chart(values)
+    variables = environment(job_of(objects))
+    files = {**find_object("ConfigMap", "gw-erlmcp-config", objects)["data"], "calls": "", "erlmcp-admin": FAKE_ADMIN,
+             "sleep": "#!/bin/sh\n", "codes": "".join(f"{code}\n" for code in codes)}
+    if text == "a later upgrade":
+        files["next"] = "another checksum"
+    for number, state in enumerate(members.split()):
+        files[str(number)] = "" if state == "down" else json.dumps({"pod": {
+            "checksum": "old" if state == "outdated" else variables["APPLY_POD_TEMPLATE"],
+            "ready": state in ("ready", "outdated"), "empty": state == "empty", "message": "no npx"}}, separators=(",", ":"))
+    for name, content in files.items():
+        (tmp_path / name).write_text(content)
+        (tmp_path / name).chmod(0o755)
+    done = subprocess.run(["sh", os.path.join(CHART, "files", "apply.sh")], cwd=tmp_path, capture_output=True, text=True,
+                          env={**variables, "PATH": f"{tmp_path}:{os.environ['PATH']}", "APPLY_DIRECTORY": str(tmp_path),
+                               "APPLY_GRACE_SECONDS": "0", "APPLY_TIMEOUT_SECONDS": "0"}, check=False, timeout=60)
+    calls = (tmp_path / "calls").read_text()
+    assert (done.returncode == 0, len(calls.splitlines())) == (succeeds, len(codes)), done
+    assert text in calls + done.stdout + done.stderr and ("--force" in calls) == ("forceApply" in values)
+
+
+@pytest.mark.parametrize("members, unfinished, refused", [
+    ("ready ready ready", False, ""), ("ready lost ready", False, "gw-1"), ("ready ready lost", False, "gw-2"),
+    ("missing deleted ready", False, "gw-0, gw-1"), ("ready lost lost", True, ""), ("lost ready lost", True, "gw-0, gw-2"),
+    ("lost missing lost", False, "")])
+def test_rollout_check(tmp_path, members, unfinished, refused):
+    """a rollout is refused while a member is down, unless it corrects an unfinished one or no member is ready"""
+    (tmp_path / "templates").mkdir()
+    for name in "Chart.yaml", "templates/_helpers.tpl":
+        shutil.copy(os.path.join(CHART, name), tmp_path / name)
+    (tmp_path / "templates" / "check.yaml").write_text('{{ include "erlmcp.checkRollout" .Values }}')
+    pods = [{} if state == "missing" else {
+        "metadata": {"deletionTimestamp": "now"} if state == "deleted" else {},
+        "status": {"phase": "Running", "conditions": [{"type": "ContainersReady", "status": "True"},
+                                                      {"type": "Ready", "status": str(state != "lost")}]}}
+            for state in members.split()]
+    status = {"currentRevision": "a", "updateRevision": "b" if unfinished else "a"}
+    done = helm_template({"name": "gw", "statefulSet": {"status": status}, "pods": pods}, directory=tmp_path)
+    assert f"(not ready: {refused})" in done.stderr if refused else done.returncode == 0, done.stderr
+
+
 def test_backup_alerts(tmp_path):
     """backups that fail, are old or report nothing raise an alert, and current ones do not"""
     promtool = shutil.which("promtool") or pytest.skip("promtool is not installed")
@@ -193,11 +284,11 @@ def test_invalid_values():
 
 
 def test_replicas_only():
-    """scaling changes nothing but spec.replicas, so it restarts no pod and has one owner"""
+    """scaling changes nothing but spec.replicas and the Job, so it restarts no pod and has one owner"""
     three, five = (chart({"replicas": count, "cookie": {"existingSecret": "x"}}) for count in (3, 5))
     assert find_object("StatefulSet", "gw-erlmcp", five)["spec"]["replicas"] == 5
     find_object("StatefulSet", "gw-erlmcp", five)["spec"]["replicas"] = 3
-    assert three == five
+    assert [one["kind"] for one, other in zip(three, five, strict=True) if one != other] == ["Job"]
 
 
 def test_without_haproxy():
@@ -256,7 +347,8 @@ def test_ports():
     assert allowed("erlmcp", "egress") == between | dns
     http = int(config["http_port"])
     assert {"name": "http", "containerPort": http} in container_of(find_object("StatefulSet", "erlmcp"))["ports"]
-    assert allowed("erlmcp", "ingress") == between | {
+    assert allowed("erlmcp-apply", "egress") == between | dns and not allowed("erlmcp-apply", "ingress")
+    assert allowed("erlmcp", "ingress") == between | {("erlmcp-apply", "TCP", port) for _, _, port in between} | {
         (source, "TCP", http) for source in ("erlmcp-client", "erlmcp-haproxy", "monitoring,app.kubernetes.io/name")}
     probes, api = ("erlmcp-haproxy", "TCP", 8081), {("anybody", "TCP", port) for port in (443, 6443)}
     assert allowed("erlmcp-haproxy", "ingress") == {("erlmcp-client", "TCP", http), probes}

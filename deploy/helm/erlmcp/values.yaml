@@ -30,6 +30,7 @@ auth:
   # Once set, everything that no rule grants is denied (doc/guides/access-control.md).
   # rules: []
   groups: {}
+  # signIn: ["domain:example.com"]
 
 tls:
   secretName: ""
@@ -65,6 +66,10 @@ backup:
     limits:
       memory: 2Gi
 awaitRestore: false
+
+# For repairs. Pass them with --set, for one upgrade.
+forceApply: false
+forceRollout: false
 
 antiAffinity: required
 nodeSelector: {}

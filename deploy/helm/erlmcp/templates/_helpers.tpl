@@ -128,6 +128,8 @@ no pod: the quorum is a majority of the Raft voters. */}}
 {{- fail "no kind of credential is configured: set auth.apiKeys, auth.tokenSecret, auth.oauth or settings.ERLMCP_ACCOUNT_URL, or set auth.allowAnonymous to true" -}}
 {{- else if and $auth.groups (not (hasKey $auth "rules")) -}}
 {{- fail "auth.groups alone restricts nobody: set auth.rules" -}}
+{{- else if and (hasKey $auth "signIn") (not (hasKey $auth "rules")) -}}
+{{- fail "auth.signIn is part of the rules file: set auth.rules" -}}
 {{- else if ne (empty $auth.oauth.issuer) (empty $auth.oauth.resource) -}}
 {{- fail "set both auth.oauth.issuer and auth.oauth.resource" -}}
 {{- end -}}
@@ -139,6 +141,7 @@ no pod: the quorum is a majority of the Raft voters. */}}
   "ERLMCP_UPSTREAM_HOME_DIR" "/var/cache/erlmcp/homes"
   "ERLMCP_DRAIN_TIMEOUT" (printf "%ds" (int .Values.drainTimeoutSeconds))
   "ERLMCP_MCP_SERVERS_FILE" "/etc/erlmcp/mcp.json"
+  "ERLMCP_MCP_FILES_SEED_ONLY" "true"
   "ERLMCP_MCP_TOOLS_FILE" (ternary "" "/etc/erlmcp/tools.json" (empty .Values.tools))
   "ERLMCP_MCP_RULES_FILE" (ternary "/etc/erlmcp/rules.json" "" (hasKey $auth "rules"))
   "ERLMCP_MCP_ALLOW_ANONYMOUS" (ternary "true" "" (empty (include "erlmcp.authenticates" .)))
@@ -154,7 +157,8 @@ no pod: the quorum is a majority of the Raft voters. */}}
   "CREDENTIALS_DIRECTORY" (ternary "" "/run/secrets/erlmcp" (empty .Values.secrets.files))
   "ERLMCP_NODE_NAME" "" "ERLANG_COOKIE" "" "ERLMCP_MCP_TOKEN" "" "ERLMCP_QUORUM_SIZE" ""
   "ERLMCP_JOIN" (ternary "" "voter" (empty .Values.awaitRestore))
-  "ERLMCP_PREVIOUS_COOKIE" "" "ERLMCP_HTTP_PORT" "" "ERL_EPMD_PORT" "" "POD_NAME" "" "POD_NAMESPACE" "" -}}
+  "ERLMCP_PREVIOUS_COOKIE" "" "ERLMCP_HTTP_PORT" "" "ERL_EPMD_PORT" "" "POD_NAME" "" "POD_NAMESPACE" ""
+  "POD_TEMPLATE_CHECKSUM" "" -}}
 {{- $all := dict "ERLMCP_LOG_FORMAT" "json" -}}
 {{- range $variable, $value := .Values.settings -}}
 {{- if hasKey $owned $variable -}}
@@ -166,4 +170,96 @@ no pod: the quorum is a majority of the Raft voters. */}}
 {{- if $value }}{{ $_ := set $all $variable $value }}{{ end -}}
 {{- end -}}
 {{- toJson $all -}}
+{{- end }}
+
+{{/* The files in /etc/erlmcp, as the data of a ConfigMap. */}}
+{{- define "erlmcp.files" -}}
+mcp.json: | {{- dict "mcpServers" .Values.upstreams | toPrettyJson | nindent 2 }}
+{{- with .Values.tools }}
+tools.json: | {{- toPrettyJson . | nindent 2 }}
+{{- end }}
+{{- if hasKey .Values.auth "rules" }}
+rules.json: | {{- ternary (pick .Values.auth "rules" "signIn") (pick .Values.auth "rules" "signIn" "groups") (empty .Values.auth.groups) | toPrettyJson | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* Identifies the files and pods that a Job was rendered for. */}}
+{{- define "erlmcp.releaseChecksum" -}}
+{{ print (include "erlmcp.files" .) (include "erlmcp.podChecksum" .) | sha256sum | trunc 16 }}
+{{- end }}
+
+{{/* The cookies, for a container's env. A generated cookie also needs erlmcp.cookieSources in envFrom. */}}
+{{- define "erlmcp.cookieEnv" -}}
+{{- $name := include "erlmcp.name" . -}}
+- name: ERLANG_COOKIE
+  {{- with .Values.cookie.existingSecret }}
+  valueFrom:
+    secretKeyRef:
+      name: {{ . | quote }}
+      key: cookie
+  {{- else }}
+  value: $(CLUSTER_cookie)
+  {{- end }}
+- name: ERLMCP_PREVIOUS_COOKIE
+  valueFrom:
+    secretKeyRef:
+      name: {{ .Values.cookie.existingSecret | default (print $name "-cookie-rotated") | quote }}
+      key: previous
+      optional: true
+{{- end }}
+
+{{- define "erlmcp.cookieSources" -}}
+{{- $name := include "erlmcp.name" . -}}
+- prefix: CLUSTER_
+  secretRef:
+    name: {{ $name }}-cookie
+# Created by rotate-cookie.sh. It takes precedence, and a rollback does not change it.
+- prefix: CLUSTER_
+  secretRef:
+    name: {{ $name }}-cookie-rotated
+    optional: true
+{{- end }}
+
+{{/* What erlmcp-admin needs besides the cookie to reach the members from another pod. The argument is a
+list of the root context and the client's name. */}}
+{{- define "erlmcp.clientEnv" -}}
+{{- $root := first . -}}
+- name: POD_NAMESPACE
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.namespace
+# No node runs here. The client needs a host name that the certificate lists.
+- name: ERLMCP_NODE_NAME
+  value: {{ last . }}@{{ include "erlmcp.name" $root }}-0.{{ include "erlmcp.domain" $root }}
+{{- range $variable, $value := include "erlmcp.settings" $root | fromJson }}
+{{- if regexMatch "^ERLMCP_(DIST_|SEED_NODES)" $variable }}
+- name: {{ $variable }}
+  value: {{ $value | quote }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Fail if a rollout would stop a member while another is down. The argument has the keys `name`,
+`statefulSet` and `pods`, a list by ordinal in which a missing pod is empty.
+
+Kubernetes replaces pods from the last to the first, and waits only for those that it has replaced.
+Correcting an unfinished rollout is therefore safe if no ready pod follows an unready one. A lost
+host's pod keeps its phase and container statuses; only its condition changes. */}}
+{{- define "erlmcp.checkRollout" -}}
+{{- $down := list -}}
+{{- $repairs := ne (dig "status" "currentRevision" "" .statefulSet) (dig "status" "updateRevision" "" .statefulSet) -}}
+{{- range $number, $pod := .pods -}}
+  {{- $ready := false -}}
+  {{- range dig "status" "conditions" list $pod -}}
+    {{- if and (eq .type "Ready") (eq .status "True") }}{{ $ready = true }}{{ end -}}
+  {{- end -}}
+  {{- if or (not $ready) (dig "metadata" "deletionTimestamp" "" $pod) -}}
+    {{- $down = append $down (printf "%s-%d" $.name $number) -}}
+  {{- else if $down -}}
+    {{- $repairs = false -}}
+  {{- end -}}
+{{- end -}}
+{{- if and $down (not $repairs) (lt (len $down) (len .pods)) -}}
+{{- fail (printf "this upgrade replaces pods, which can cost the quorum while a member is down (not ready: %s). Wait until all members are ready or, if this upgrade is the repair, add --set forceRollout=true" (join ", " $down)) -}}
+{{- end -}}
 {{- end }}

@@ -47,25 +47,13 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: ["/usr/bin/tini", "--", "/bin/sh", "/etc/erlmcp-scripts/backup.sh", "run"]
           env:
-            - name: POD_NAMESPACE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.namespace
-            # No node runs here. The client needs a host name that the certificate lists.
-            - name: ERLMCP_NODE_NAME
-              value: backup@{{ $members }}-0.{{ include "erlmcp.domain" . }}
+            {{- include "erlmcp.clientEnv" (list . "backup") | nindent 12 }}
             - name: BACKUP_COOKIE_FILE
               value: /run/secrets/erlmcp-cookie/cookie
             - name: BACKUP_INTERVAL_SECONDS
               value: {{ $interval | quote }}
             - name: BACKUP_KEEP
               value: {{ int $backup.keep | quote }}
-            {{- range $variable, $value := include "erlmcp.settings" . | fromJson }}
-            {{- if regexMatch "^ERLMCP_(DIST_|SEED_NODES)" $variable }}
-            - name: {{ $variable }}
-              value: {{ $value | quote }}
-            {{- end }}
-            {{- end }}
           ports:
             - name: metrics
               containerPort: 8080
@@ -125,46 +113,7 @@ spec:
             storage: {{ $backup.size }}
 {{- if .Values.networkPolicy.enabled }}
 ---
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-{{ include "erlmcp.metadata" (list . $name) }}
-spec:
-  podSelector:
-    matchLabels:
-      app: {{ $name }}
-  policyTypes: [Ingress, Egress]
-  {{- with .Values.networkPolicy.prometheus }}
-  ingress:
-    - from: {{- toYaml . | nindent 8 }}
-      ports:
-        - {protocol: TCP, port: 8080}
-  {{- end }}
-  egress:
-    - to:
-        - podSelector:
-            matchLabels:
-              app: {{ $members }}
-      ports:
-        - {protocol: TCP, port: 4369}
-        - {protocol: TCP, port: 9100}
-    {{- include "erlmcp.dnsRule" . | nindent 4 }}
----
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-{{ include "erlmcp.metadata" (list . (print $name "-source")) }}
-spec:
-  podSelector:
-    matchLabels:
-      app: {{ $members }}
-  policyTypes: [Ingress]
-  ingress:
-    - from:
-        - podSelector:
-            matchLabels:
-              app: {{ $name }}
-      ports:
-        - {protocol: TCP, port: 4369}
-        - {protocol: TCP, port: 9100}
+{{ include "erlmcp.clientPolicies" (list . $name .Values.networkPolicy.prometheus) }}
 {{- end }}
 {{- if .Values.monitoring.enabled }}
 ---

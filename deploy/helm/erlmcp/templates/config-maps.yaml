@@ -1,19 +1,15 @@
 {{- $name := include "erlmcp.name" . -}}
-# Running members reload mcp.json and rules.json.
+# mcp.json and rules.json seed the first revision. After that, the Job in apply.yaml applies them.
 apiVersion: v1
 kind: ConfigMap
 {{ include "erlmcp.metadata" (list . (print $name "-config")) }}
 data:
-  mcp.json: | {{- dict "mcpServers" .Values.upstreams | toPrettyJson | nindent 4 }}
-  {{- with .Values.tools }}
-  tools.json: | {{- toPrettyJson . | nindent 4 }}
-  {{- end }}
-  {{- if hasKey .Values.auth "rules" }}
-  rules.json: | {{- ternary (pick .Values.auth "rules") (pick .Values.auth "rules" "groups") (empty .Values.auth.groups) | toPrettyJson | nindent 4 }}
-  {{- end }}
+  checksum: {{ include "erlmcp.releaseChecksum" . | quote }}
+  {{- include "erlmcp.files" . | nindent 2 }}
 ---
 apiVersion: v1
 kind: ConfigMap
 {{ include "erlmcp.metadata" (list . (print $name "-scripts")) }}
 data:
   member.sh: | {{- .Files.Get "files/member.sh" | trim | nindent 4 }}
+  apply.sh: | {{- .Files.Get "files/apply.sh" | trim | nindent 4 }}

@@ -7,6 +7,53 @@
     - {protocol: UDP, port: 5353}
     - {protocol: TCP, port: 5353}
 {{- end }}
+{{- /* Let pods that run erlmcp-admin reach the members. The argument is a list of the root context,
+their app label, and the peers that may scrape them. */}}
+{{- define "erlmcp.clientPolicies" -}}
+{{- $root := first . -}}
+{{- $name := index . 1 -}}
+{{- $members := include "erlmcp.name" $root -}}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+{{ include "erlmcp.metadata" (list $root $name) }}
+spec:
+  podSelector:
+    matchLabels:
+      app: {{ $name }}
+  policyTypes: [Ingress, Egress]
+  {{- with last . }}
+  ingress:
+    - from: {{- toYaml . | nindent 8 }}
+      ports:
+        - {protocol: TCP, port: 8080}
+  {{- end }}
+  egress:
+    - to:
+        - podSelector:
+            matchLabels:
+              app: {{ $members }}
+      ports:
+        - {protocol: TCP, port: 4369}
+        - {protocol: TCP, port: 9100}
+    {{- include "erlmcp.dnsRule" $root | nindent 4 }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+{{ include "erlmcp.metadata" (list $root (print $name "-source")) }}
+spec:
+  podSelector:
+    matchLabels:
+      app: {{ $members }}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app: {{ $name }}
+      ports:
+        - {protocol: TCP, port: 4369}
+        - {protocol: TCP, port: 9100}
+{{- end }}
 {{- if .Values.networkPolicy.enabled }}
 {{- $name := include "erlmcp.name" . }}
 {{- $policy := .Values.networkPolicy }}

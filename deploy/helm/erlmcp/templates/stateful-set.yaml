@@ -1,12 +1,22 @@
 {{- $name := include "erlmcp.name" . -}}
-{{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.http -}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int -}}
+{{- $checksum := include "erlmcp.podChecksum" . -}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $running := $live | dig "spec" "replicas" 0 | int -}}
 {{- if le (mul (int .Values.replicas) 2) $running -}}
 {{- fail (printf "%d of %d members have no quorum if the others stop before they have left: scale to %d first" (int .Values.replicas) $running (add (div $running 2) 1)) -}}
+{{- end -}}
+{{- if and (not .Values.forceRollout) (ne $checksum (dig "metadata" "annotations" "checksum/pod" "" $live)) -}}
+{{- $pods := list -}}
+{{- range until (min $running .Values.replicas | int) -}}
+{{- $pods = append $pods (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .)) -}}
+{{- end -}}
+{{- include "erlmcp.checkRollout" (dict "name" $name "statefulSet" $live "pods" $pods) -}}
 {{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 {{ include "erlmcp.metadata" (list . $name) }}
+  annotations:
+    checksum/pod: {{ $checksum | quote }}
 spec:
   serviceName: {{ include "erlmcp.headless" . }}
   replicas: {{ .Values.replicas }}
@@ -20,172 +30,7 @@ spec:
     matchLabels:
       app: {{ $name }}
   template:
-    metadata:
-      labels:
-        app: {{ $name }}
-      {{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8080" "prometheus.io/path" "/metrics" "prometheus.io/scheme" (lower $scheme) }}
-      {{- with .Values.tools }}
-      {{- $_ := set $annotations "checksum/tools" (toJson . | sha256sum) }}
-      {{- end }}
-      annotations: {{- mergeOverwrite $annotations .Values.podAnnotations | toYaml | nindent 8 }}
-    spec:
-      {{- include "erlmcp.pod" . | nindent 6 }}
-      {{- include "erlmcp.spread" (list $name .Values.antiAffinity) | nindent 6 }}
-      # Up to 33 s to wait for the other members, drain_timeout, and time to exit.
-      terminationGracePeriodSeconds: {{ add .Values.drainTimeoutSeconds 50 }}
-      containers:
-        - name: erlmcp
-          image: "{{ .Values.image.repository }}:{{ include "erlmcp.tag" . }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # tini reaps the orphaned children of upstream processes.
-          command: ["/usr/bin/tini", "--", "/bin/sh", "/etc/erlmcp-scripts/member.sh", "run"]
-          lifecycle:
-            preStop:
-              exec:
-                command: ["/bin/sh", "/etc/erlmcp-scripts/member.sh", "stop"]
-          env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: POD_NAMESPACE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.namespace
-            - name: ERLMCP_NODE_NAME
-              value: erlmcp@$(POD_NAME).{{ include "erlmcp.domain" . }}
-            - name: ERLANG_COOKIE
-              {{- with .Values.cookie.existingSecret }}
-              valueFrom:
-                secretKeyRef:
-                  name: {{ . | quote }}
-                  key: cookie
-              {{- else }}
-              value: $(CLUSTER_cookie)
-              {{- end }}
-            - name: ERLMCP_PREVIOUS_COOKIE
-              valueFrom:
-                secretKeyRef:
-                  name: {{ .Values.cookie.existingSecret | default (print $name "-cookie-rotated") | quote }}
-                  key: previous
-                  optional: true
-            {{- with .Values.auth.tokenSecret }}
-            - name: ERLMCP_MCP_TOKEN
-              valueFrom:
-                secretKeyRef:
-                  name: {{ . | quote }}
-                  key: token
-            {{- end }}
-            {{- range $variable, $value := include "erlmcp.settings" . | fromJson }}
-            - name: {{ $variable }}
-              value: {{ $value | quote }}
-            {{- end }}
-          {{- if or .Values.secrets.env (not .Values.cookie.existingSecret) }}
-          envFrom:
-            {{- range .Values.secrets.env }}
-            - secretRef:
-                name: {{ . | quote }}
-            {{- end }}
-            {{- if not .Values.cookie.existingSecret }}
-            - prefix: CLUSTER_
-              secretRef:
-                name: {{ $name }}-cookie
-            # Created by rotate-cookie.sh. It takes precedence, and a rollback does not change it.
-            - prefix: CLUSTER_
-              secretRef:
-                name: {{ $name }}-cookie-rotated
-                optional: true
-            {{- end }}
-          {{- end }}
-          ports:
-            - name: epmd
-              containerPort: 4369
-            - name: distribution
-              containerPort: 9100
-            - name: http
-              containerPort: 8080
-          # A fenced pod is live but not ready: it is not restarted, and receives no client traffic.
-          startupProbe:
-            httpGet:
-              path: /livez
-              port: http
-              scheme: {{ $scheme }}
-            periodSeconds: 2
-            failureThreshold: 60
-          livenessProbe:
-            httpGet:
-              path: /livez
-              port: http
-              scheme: {{ $scheme }}
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
-          readinessProbe:
-            httpGet:
-              path: /readyz
-              port: http
-              scheme: {{ $scheme }}
-            periodSeconds: 2
-            timeoutSeconds: 2
-            # No member is ready while leadership changes, and that must not empty the Service.
-            failureThreshold: 3
-          resources: {{- toYaml .Values.resources | nindent 12 }}
-          {{- include "erlmcp.containerSecurity" . | nindent 10 }}
-          volumeMounts:
-            # The node uses a private subdirectory, because the volume's root is group-writable.
-            - name: data
-              mountPath: /opt/erlmcp/data
-            - name: tmp
-              mountPath: /tmp
-            - name: cache
-              mountPath: /var/cache/erlmcp
-            - name: config
-              mountPath: /etc/erlmcp
-              readOnly: true
-            - name: scripts
-              mountPath: /etc/erlmcp-scripts
-              readOnly: true
-            {{- if .Values.tls.secretName }}
-            - name: tls
-              mountPath: /run/secrets/erlmcp-tls
-              readOnly: true
-            {{- end }}
-            {{- range $index, $secret := .Values.secrets.files }}
-            - name: secret-{{ $index }}
-              mountPath: /run/secrets/erlmcp/{{ $secret }}
-              readOnly: true
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-      volumes:
-        - name: tmp
-          emptyDir: {}
-        # The upstreams' home directories, including npx packages. Deleted with the pod.
-        - name: cache
-          emptyDir:
-            sizeLimit: {{ .Values.persistence.cacheSize }}
-        - name: config
-          configMap:
-            name: {{ $name }}-config
-        - name: scripts
-          configMap:
-            name: {{ $name }}-scripts
-        {{- with .Values.tls.secretName }}
-        - name: tls
-          secret:
-            secretName: {{ . | quote }}
-            defaultMode: 288 # 0440
-        {{- end }}
-        {{- range $index, $secret := .Values.secrets.files }}
-        - name: secret-{{ $index }}
-          secret:
-            secretName: {{ $secret | quote }}
-            defaultMode: 288 # 0440
-        {{- end }}
-        {{- with .Values.extraVolumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+    {{- include "erlmcp.memberPod" (set (omit . "checksum") "checksum" $checksum) | nindent 4 }}
   volumeClaimTemplates:
     - metadata:
         name: data

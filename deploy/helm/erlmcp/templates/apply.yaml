@@ -1,0 +1,98 @@
+{{- $members := include "erlmcp.name" . }}
+{{- $name := print $members "-apply" }}
+{{- $timeout := mul .Values.replicas (add .Values.drainTimeoutSeconds .Values.minReadySeconds 600) }}
+{{- /* Helm replaces a hook, but `kubectl apply` neither changes a Job nor runs it again. A checksum
+would not do as the suffix, because a change that is reverted must run again too. */}}
+{{- $suffix := ternary "" (print "-" (randAlpha 5 | lower)) .Release.IsUpgrade }}
+# Puts the servers and rules in force. The members' files only seed the first revision.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}{{ $suffix }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    app: {{ $name }}
+  annotations:
+    # An installation can find an earlier revision on the volumes.
+    helm.sh/hook: post-install,post-upgrade,post-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed,hook-succeeded
+    # PostSync would not run while a member is unready.
+    argocd.argoproj.io/hook: Sync
+    argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
+spec:
+  backoffLimit: 0
+  podFailurePolicy:
+    rules:
+      - action: Ignore
+        onPodConditions: [{type: DisruptionTarget, status: "True"}]
+  # For a pod that never starts. The script gives up earlier, which keeps its log.
+  activeDeadlineSeconds: {{ mul $timeout 2 }}
+  ttlSecondsAfterFinished: 86400
+  template:
+    metadata:
+      labels:
+        app: {{ $name }}
+    spec:
+      {{- include "erlmcp.pod" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: apply
+          image: "{{ .Values.image.repository }}:{{ include "erlmcp.tag" . }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: ["/usr/bin/tini", "--", "/bin/sh", "/etc/erlmcp-scripts/apply.sh"]
+          terminationMessagePolicy: FallbackToLogsOnError
+          env:
+            {{- include "erlmcp.clientEnv" (list . "helm") | nindent 12 }}
+            {{- include "erlmcp.cookieEnv" . | nindent 12 }}
+            {{- range $variable, $value := dict
+              "STATEFUL_SET" $members
+              "REPLICAS" .Values.replicas
+              "POD_TEMPLATE" (include "erlmcp.podChecksum" .)
+              "CHECKSUM" (include "erlmcp.releaseChecksum" .)
+              "RULES" (hasKey .Values.auth "rules")
+              "FORCE" (.Values.forceApply | default false)
+              "AWAIT_RESTORE" (.Values.awaitRestore | default false)
+              "STATE_VERSION_MAX" (.Values.settings.ERLMCP_STATE_VERSION_MAX | default 0)
+              "TIMEOUT_SECONDS" $timeout }}
+            - name: APPLY_{{ $variable }}
+              value: {{ $value | quote }}
+            {{- end }}
+          {{- if not .Values.cookie.existingSecret }}
+          envFrom: {{- include "erlmcp.cookieSources" . | nindent 12 }}
+          {{- end }}
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+            limits: {memory: 256Mi}
+          {{- include "erlmcp.containerSecurity" . | nindent 10 }}
+          volumeMounts:
+            - name: config
+              mountPath: /etc/erlmcp
+              readOnly: true
+            - name: scripts
+              mountPath: /etc/erlmcp-scripts
+              readOnly: true
+            {{- if .Values.tls.cluster }}
+            - name: tls
+              mountPath: /run/secrets/erlmcp-tls
+              readOnly: true
+            {{- end }}
+      volumes:
+        - name: config
+          configMap:
+            name: {{ $members }}-config
+        - name: scripts
+          configMap:
+            name: {{ $members }}-scripts
+            # The pod waits for this key if it is created before the ConfigMap is updated.
+            items: [{key: apply.sh, path: apply.sh}]
+        {{- if .Values.tls.cluster }}
+        - name: tls
+          secret:
+            secretName: {{ .Values.tls.secretName | quote }}
+            defaultMode: 288 # 0440
+        {{- end }}
+{{- if .Values.networkPolicy.enabled }}
+---
+{{ include "erlmcp.clientPolicies" (list . $name list) }}
+{{- end }}
