@@ -21,6 +21,7 @@ sys.path.append(os.path.join(TOP, "tools"))
 
 import image  # noqa: E402 (needs sys.path)
 import image_archive  # noqa: E402
+import image_nodejs  # noqa: E402
 
 MODULES = os.path.join(TOP, "test", "mcp", "node_modules")
 PATH = "PATH=/opt/erlmcp/bin:/usr/local/sbin:/usr/sbin:/usr/bin"
@@ -40,6 +41,13 @@ def erlmcp(root, build):
     image.add_ca_bundle(root)
     config = {}
     image_archive.apply_dockerfile(config, os.path.join(TOP, "deploy", "docker", "Dockerfile"))
+    return config
+
+
+def nodejs(root, build):
+    """The released image with Node.js and npx."""
+    config = erlmcp(root, build)
+    image_nodejs.add_nodejs(root)
     return config
 
 
@@ -116,7 +124,7 @@ def reference(name):
 def write(name, build, directory):
     """Write one image to the directory and return its path. Raises image.Missing."""
     root = image.Root()
-    config = {**IMAGES, "previous": previous}[name](root, build)
+    config = {**IMAGES, "nodejs": nodejs, "previous": previous}[name](root, build)
     output = os.path.join(directory, f"{name}.tar")
     with tempfile.NamedTemporaryFile(dir=directory) as layer, open(output, "wb") as archive:
         root.write(layer.name)

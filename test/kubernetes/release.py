@@ -51,15 +51,18 @@ class Release:
     def kubectl(self, *arguments, **options):
         return self.cluster.kubectl("-n", self.namespace, *arguments, **options)
 
-    def install(self, *options, chart=CHART, **values):
-        """Install the chart with the test images and upstream, these options of helm and these other values."""
+    def default_values(self):
+        """The Helm values for the test images and upstreams."""
         ledger = {"to": [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": CLIENT_NAMESPACE}}}]}
-        values = {"image": image_values("erlmcp"), "haproxy": {"image": image_values("haproxy")},
-                  "upstreams": {"v1": upstream(0), "v2": upstream(0, "shared")},
-                  "networkPolicy": {"egress": [ledger]},
-                  "settings": {**self.settings, "ERLMCP_MCP_PREFER_SESSIONS": "false"}, **values}  # v2 is pinned
+        return {"image": image_values("erlmcp"), "haproxy": {"image": image_values("haproxy")},
+                "upstreams": {"v1": upstream(0), "v2": upstream(0, "shared")},
+                "networkPolicy": {"egress": [ledger]},
+                "settings": {**self.settings, "ERLMCP_MCP_PREFER_SESSIONS": "false"}}  # v2 is pinned
+
+    def install(self, *options, chart=CHART, **values):
+        """Install the chart with these options of helm, and these values besides the default ones."""
         self.cluster.run("helm", "install", "erlmcp", chart, "-n", self.namespace, *options, "-f", "-",
-                         stdin=json.dumps(values))
+                         stdin=json.dumps({**self.default_values(), **values}))
 
     def remove(self):
         self.cluster.kubectl("delete", "namespace", self.namespace, "--wait=false")

@@ -15,7 +15,7 @@ import policies
 import team
 from cluster import TOP, WAIT_S, wait_for
 from cookie_browser import CookieBrowser
-from release import CHART, HAS_LANDLOCK, IN_CLIENT_POD, Release, image_values
+from release import CHART, HAS_LANDLOCK, IN_CLIENT_POD, Release, image_values, upstream
 from scenarios import GUIDE
 from sign_in_cluster import new_key_line
 
@@ -199,7 +199,7 @@ def test_members_down(source):
 
 
 def test_all_volumes_lost(source):
-    """backups survive an uninstall and an empty cluster, and the guide restores one"""
+    """backups survive an uninstall and an empty cluster, and the guide restores one with the current servers"""
     lost = source.cluster_id()
     good = source.back_up()
     source.cluster.run("helm", "uninstall", "erlmcp", "-n", source.namespace)
@@ -212,7 +212,11 @@ def test_all_volumes_lost(source):
     large = source.directory / "large.backup"  # exceeds the buffers between kubectl and the pod
     large.write_bytes(bytes(16 << 20))
     assert "belongs to a cluster" in source.try_restore("erlmcp-0", large).stderr
+    values = json.loads((source.directory / "values.yaml").read_text())
+    values["upstreams"]["newer"] = upstream(0)
+    (source.directory / "values.yaml").write_text(json.dumps(values))
     source.restore()
+    assert "newer" in json.dumps(source.status()["upstreams"])
     check_state(source, source)
 
 

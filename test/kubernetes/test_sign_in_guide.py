@@ -26,7 +26,7 @@ eventually() {{ for i in $(seq 120); do eval "$1" >/dev/null && return; sleep 1;
 # A change to a pod makes the kubelet update its volumes at once.
 sync_volumes() {{ kubectl -n mcp annotate pod -l app=erlmcp --overwrite "synced=$RANDOM"; }}
 """
-RELOADED = """eventually 'sync_volumes; erlmcp-admin upstreams && erlmcp-admin can-i carol notes_write'
+APPLIED = """erlmcp-admin can-i carol notes_write
 eventually 'call --key $key | grep "result: done"'
 call --login dana | expect 'result: done'
 erlmcp-admin calls --user dana@example.com | expect write
@@ -128,14 +128,11 @@ def test_sign_in(site):
         wait_for(lambda: "Unknown tool" in operator.run("call --login dana"), "a colleague can sign in", 90)
     operator.write("edited.yaml", {**values, "upstreams": {"notes": upstream(0, "user")}})
     operator.run(guides.daily_tasks("Helm", {
-        "helm upgrade": "mv edited.yaml values.yaml\n", "erlmcp-admin upstreams": RELOADED,
+        "helm upgrade": "mv edited.yaml values.yaml\n", "erlmcp-admin upstreams": APPLIED,
         "kubectl -n mcp rollout": ROTATED, "erlmcp-admin user show": RESTARTED}) + REMOVED)
     values["auth"]["rules"].pop()
     operator.write("values.yaml", {**values, "upstreams": {"notes": upstream(0, "user")}})
     operator.run("""helm upgrade erlmcp deploy/helm/erlmcp -n mcp -f values.yaml
-        for n in 0 1 2; do
-            eventually "sync_volumes; ! kubectl -n mcp exec erlmcp-$n -- erlmcp-admin can-i eve notes_write --groups dev"
-        done
         call --login eve | expect 'Unknown tool'
         call --login ann | expect 'result: done'""")
     release.remove()

@@ -82,6 +82,7 @@ def test_helm_upgrade(site, reuse):
     failed = clients.check("upgrade")
     assert {pod["spec"]["containers"][0]["image"] for pod in release.pods().values()} == {images.reference("erlmcp")}
     assert outcomes(alice) == ["done"] * 2 and outcomes(blocked) == [403] * 2
+    assert release.status()["revision"]
     wait_for_doctor(release)
     release.remove()
     premise(not failed, failed)
