@@ -42,7 +42,7 @@ struct catalog_sync {
 	int64_t active_us;              /* when an update was last requested or published */
 };
 
-static struct catalog_sync *get_or_create_sync(struct gateway *gw, struct provider *p)
+static struct catalog_sync *find_sync(struct gateway *gw, const struct provider *p)
 {
 	struct catalog_sync *cs;
 	struct queue *pos;
@@ -53,6 +53,15 @@ static struct catalog_sync *get_or_create_sync(struct gateway *gw, struct provid
 		if (cs->provider == p)
 			return cs;
 	}
+	return NULL;
+}
+
+static struct catalog_sync *get_or_create_sync(struct gateway *gw, struct provider *p)
+{
+	struct catalog_sync *cs = find_sync(gw, p);
+
+	if (cs != NULL)
+		return cs;
 	cs = calloc(1, sizeof *cs);
 	if (cs == NULL)
 		return NULL;
@@ -321,7 +330,7 @@ void catalog_sync_publish(struct gateway *gw, struct provider *p, json_t *lists)
 
 bool catalog_sync_defer_change(struct gateway *gw, const struct provider *p, json_t *change)
 {
-	struct catalog_sync *cs = gw->closing ? NULL : get_or_create_sync(gw, (struct provider *)p);
+	struct catalog_sync *cs = find_sync(gw, p);
 
 	if (cs != NULL && cs->unannounced == NULL)
 		cs->unannounced = json_object();
