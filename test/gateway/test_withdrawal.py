@@ -35,7 +35,8 @@ def apply(node, **parts):
 
 def serve(lab):
     lab.serve()
-    wait_until(lambda: all(node.status().get("revision") for node in lab.nodes), WAIT_TIMEOUT_S, "the first revision")
+    wait_until(lambda: lab.nodes[0].run("erlmcp-admin", "apply", "--force", "--servers", lab.file).returncode == 0,
+               WAIT_TIMEOUT_S, "the first revision")
 
 
 def client(node):

@@ -25,7 +25,7 @@
 
 enum {
 	CHUNK_BYTES = 60 * 1024,
-	HISTORY_BYTES_MAX = 3 << 20, /* the table has room for a second copy and a commit */
+	HISTORY_BYTES_MAX = 3 << 20, /* the rest of the table is for writes in progress */
 	KEY_SIZE = 64,
 	LABEL_MAX = 200,        /* bytes of "author" and "via" */
 	RETRY_US = 1000000,     /* between attempts to load or to seal */
@@ -353,9 +353,9 @@ static void write_next_row(struct operation *op)
 	                                              .revision = row.revision});
 }
 
-/* Even after a successful write, a read follows: this node may not have applied the write yet. */
 static void start_attempt(struct operation *op);
 
+/* Even after a successful write, a read follows: this node may not have applied the write yet. */
 static void on_row_written(struct replica_request *request, const struct ipc_reply *reply)
 {
 	struct operation *op = CONTAINER_OF(request, struct operation, request);
@@ -630,6 +630,7 @@ static bool has_outdated_part(const struct gateway *gw)
 	return false;
 }
 
+/* All nodes may attempt this at once, so each attempt takes little room. */
 static enum status plan_reseal(struct operation *op, json_t *head)
 {
 	enum status st = ST_OK;
@@ -639,7 +640,8 @@ static enum status plan_reseal(struct operation *op, json_t *head)
 	json_object_foreach (json_object_get(op->store->head, "parts"), name, stored) {
 		json_t *document = NULL;
 
-		if (st == ST_OK && is_outdated(op->store, name, stored) &&
+		if (st == ST_OK && op->rows.len < CHUNK_BYTES &&
+		    is_outdated(op->store, name, stored) &&
 		    read_part(op->store, name, stored, &document) == ST_OK)
 			st = add_part(op, head, name, integer_of(stored, "id"), document);
 		json_decref(document);
