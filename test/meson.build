@@ -70,7 +70,7 @@ serial = false
 python_tests = [
   ['core', 'area-core', serial, ['gateway', 'mcp_failures']],
   ['gateway', 'area-gateway', parallel, ['apps', 'notices', 'audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
-    'gateway_config', 'gateway_http', 'generations', 'http_recovery', 'http_sessions', 'isolation', 'keys', 'access_rules', 'apply', 'catalog',
+    'gateway_config', 'gateway_http', 'generations', 'http_recovery', 'http_sessions', 'isolation', 'keys', 'withdrawal', 'access_rules', 'apply', 'catalog',
     'tool_sets', 'grants', 'offboarding', 'users', 'logins', 'identity_providers', 'tables', 'sandbox_trust',
     'capabilities', 'account',
     'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'file_edits', 'upstream_logs', 'user_values', 'moves', 'placement',

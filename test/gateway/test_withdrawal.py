@@ -9,11 +9,12 @@ import pytest
 import team
 from diagnostics import alarms
 from gateway import BridgedGateway, python
-from lab import WAIT_TIMEOUT_S, wait_until
+from lab import wait_until
 from sign_in_cluster import new_key_line, write_private
 from team import User, admin
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+WAIT_TIMEOUT_S = 30
 TOKEN = "token-for-the-withdrawal-tests"
 EVERYTHING = {"rules": [{"token": True, "upstreams": ["*"], "operator": True}]}
 
