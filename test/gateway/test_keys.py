@@ -149,6 +149,7 @@ def test_revocation_during_a_partition():
         assert alice.call("remember", word="a") == "a"
         streams, legacy_path = open_streams(alice)
         requests = every_request(alice, legacy_path)
+        wait_until(lambda: stale.status().get("revision"), 30, "the rules are committed")
         lab.isolate(stale)
         admin(leader, "key", "revoke", alice.key)
         carol = User(stale, "carol", team.create_key(leader, "carol"))
@@ -160,7 +161,7 @@ def test_revocation_during_a_partition():
             assert response.status == 503 or (name.startswith("GET") and not re.search(rb"data: \S", body)), (name, body)
         for stream in streams:
             stream.read()
-        assert User(stale, "shared", TOKEN).send("GET", path="/").status == 200
+        assert User(stale, "shared", TOKEN).send("GET", path="/").status == 503
         lab.heal()
         lab.wait_serving()
         wait_until(lambda: carol.post("tools/list").status == 200, 30, "the new key works")
