@@ -72,15 +72,16 @@ def tools(user, node):
 def check_rejections(lab):
     node, odd = lab.nodes[0], lab.nodes[2]
     typo = "--rules", lab.save({"rules": [{"user": ["ann"], "upstreams": ["*"]}]})
+    leaking = {"command": "sh", "args": ["-c", "echo $KEY >&2"], "env": {"KEY": "hunter2-hunter2"}}
     for arguments, expected in (
             (typo, f"{node.name}: rules: rule 1"), ((*typo, "--force"), "rule 1"),
             (("--servers", lab.save('{"hunter2')), "line 1"),
             ((*lab.servers(bad={"command": 7}), "--force"), "bad"),
-            ((*lab.rules("eve"), *lab.servers(bad={"command": "false", "env": {"KEY": "hunter2"}})), "bad"),
+            ((*lab.rules("eve"), *lab.servers(bad=leaking)), "bad"),
             (lab.servers(bad={**lab.notes, "env": {"KEY": "${NOT_EVERYWHERE}"}}), f"{odd.name}: servers")):
         output = admin(node, "apply", *arguments, code=REJECTED)
         assert expected in output and "Nothing was changed" in output and "hunter2" not in output
-    wait_until(lambda: len(lab.records(tool="apply", outcome="error", via="control socket")) == 6, 30)
+    wait_until(lambda: len(lab.records(tool="apply", outcome="error", via="control socket", node=node.name)) == 6, 30)
     assert "history" in admin(node, "rollback", "99", code=REJECTED)
     for arguments in ("apply",), ("apply", "--no-rules", *typo), ("rollback", "0"), ("history", "--node"):
         admin(node, *arguments, code=64)
@@ -91,10 +92,13 @@ def test_apply_and_rollback():
     lab = Cluster()
     first, second, third = lab.nodes
     first.settings["NOT_EVERYWHERE"] = second.settings["NOT_EVERYWHERE"] = "x"
+    third.settings["ERLMCP_MCP_RULES_FILE"] = ""
     with lab.serve("notes"):
         ann, bob = team.User(first, "ann"), team.User(first, "bob")
         assert "no revisions" in admin(first, "history")
         servers = lab.servers(wiki={**lab.notes, "env": {"KEY": "hunter2"}})
+        assert "add --rules" in admin(third, "apply", *servers, code=REJECTED)
+        assert "wiki" in admin(first, "apply", *servers, "--dry-run", "--force")
         assert "wiki" in admin(first, "apply", *servers, "--dry-run") and history(first) == []
         output = admin(first, "apply", *servers)
         assert "revision 1 is in force" in output and "unencrypted" in output and "not checked" not in output
@@ -165,7 +169,7 @@ def test_failures_during_a_change():
         assert f"not checked on {victim.name}" in change.result()
         second.kill9()
         assert "Nothing was changed" in admin(first, "apply", "--force", "--no-rules", code=UNAVAILABLE)
-        assert "no quorum" in admin(first, "can-i", "ann", "notes_t", "--groups", "dev", code=UNAVAILABLE)
+        assert "no quorum" in admin(first, "can-i", "--token", "notes_t", code=UNAVAILABLE)
 
 
 def test_repair_and_restore():
@@ -183,6 +187,29 @@ def test_repair_and_restore():
         assert "revision 2 " in admin(node, "restore", backup)
         lab.serve()
         assert "revision 3" in admin(node, "apply", *lab.servers(), *lab.rules("bob"))
+
+
+def test_lost_secrets_key():
+    """--force replaces servers that no node can decrypt, and keeps them if only the rules change"""
+    lab = Cluster(1)
+    node = lab.nodes[0]
+
+    def serve_with_new_key(name):
+        path = os.path.join(lab.directory, name)
+        admin(node, "secrets-key", "create", path)
+        lab.settings["ERLMCP_SECRETS_KEY_FILE"] = path
+        lab.serve()
+
+    with lab:
+        serve_with_new_key("old.key")
+        assert "warning" not in admin(node, "apply", *lab.servers())
+        node.stop()
+        serve_with_new_key("new.key")
+        admin(node, "apply", "--force", *lab.rules("bob"))
+        assert "--force" in admin(node, "apply", *lab.servers(), code=REJECTED)
+        admin(node, "apply", "--force", *lab.servers())
+        assert tools(team.User(node, "bob"), node) == ["notes_t"]
+        assert "secrets_key_file" in admin(node, "rollback", code=REJECTED)
 
 
 def test_pinned_state_version():

@@ -128,7 +128,8 @@ static void start_check(struct gateway *gw, struct check *check,
 	} else if (rules != NULL && with_trial && gw->config.needs_sign_in_list &&
 	           json_object_get(rules, "signIn") == NULL) {
 		fail_check(check, REVISION_RULES, "add \"signIn\", because oidc_allow is not set");
-	} else if (servers != NULL && upstream_document_check(servers, reason) != ST_OK) {
+	} else if (servers != NULL && !with_trial &&
+	           upstream_document_check(servers, reason) != ST_OK) {
 		fail_check(check, REVISION_SERVERS, reason);
 	} else if (servers != NULL && with_trial && !sealing_is_available(gw)) {
 		fail_check(check, REVISION_SERVERS, "cannot decrypt them: check secrets_key_file");
@@ -192,7 +193,12 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 			return;
 		*check = (struct check){.coordinator = from, .id = id};
 		queue_push(&gw->revision_changes->checks, &check->link);
-		start_check(gw, check, parts, true);
+		if (json_is_true(json_object_get(message, "rules_omitted")) &&
+		    json_is_null(parts[REVISION_RULES]) && access_has_rules(gw))
+			fail_check(check, REVISION_RULES,
+			           "it would lose its own: add --rules FILE or --no-rules");
+		else
+			start_check(gw, check, parts, true);
 	}
 	if (check != NULL) {
 		check->polled_us = frontend_now_us(gw->frontend);
@@ -408,8 +414,7 @@ static bool check_exposure(struct change *change)
 		           "warning: the literal values of upstream \"%s\" are stored unencrypted, "
 		           "also in backups: use ${VARIABLES} or set secrets_key_file\n",
 		           name);
-	if (json_is_null(change->proposed[REVISION_RULES]) &&
-	    !json_is_null(change->replaced[REVISION_RULES]))
+	if (json_is_null(change->proposed[REVISION_RULES]))
 		buf_printf(&change->report,
 		           "warning: without rules, every accepted client may use all upstreams\n");
 	return true;
@@ -439,6 +444,19 @@ static void on_committed(void *arg, enum status st, uint64_t number)
 	}
 }
 
+static void finish_dry_run(struct change *change)
+{
+	struct upstream_set *upstreams = change->gw->config.upstreams;
+	json_t *servers = change->proposed[REVISION_SERVERS];
+
+	/* This trial only loads the entries: it is closed before it can start anything. */
+	if (change->request.force && servers != NULL && upstreams != NULL)
+		change->local.trial = upstream_trial_start(upstreams, servers);
+	revision_preview(change->gw, change->local.trial, change->proposed[REVISION_RULES],
+	                 &change->report);
+	finish(change, CHANGE_APPLIED, "");
+}
+
 static void commit(struct change *change)
 {
 	const struct revision_proposal proposal = {
@@ -450,9 +468,7 @@ static void commit(struct change *change)
 	if (!change->request.force)
 		(void)json_object_set_new(change->checked, node_name(change->gw), json_true());
 	if (change->request.dry_run) {
-		revision_preview(change->gw, change->local.trial, change->proposed[REVISION_RULES],
-		                 &change->report);
-		finish(change, CHANGE_APPLIED, "");
+		finish_dry_run(change);
 		return;
 	}
 	change->phase = PHASE_STORE;
@@ -487,8 +503,9 @@ static bool poll_members(struct change *change)
 
 		if (p == NULL)
 			continue;
-		poll = json_pack("{s:s, s:I, s:I}", "type", "poll", "id", change->local.id, "base",
-		                 (json_int_t)change->base);
+		poll = json_pack("{s:s, s:I, s:I, s:b}", "type", "poll", "id", change->local.id,
+		                 "base", (json_int_t)change->base, "rules_omitted",
+		                 change->request.parts[REVISION_RULES] == NULL);
 		if (p->state == CHECK_MISSING && now_us >= p->resend_us) {
 			p->resend_us = now_us + RESEND_US;
 			for (size_t part = 0; part < REVISION_PARTS; part++)
@@ -506,13 +523,18 @@ static void advance_checks(struct change *change)
 	const struct revision_change *request = &change->request;
 
 	if (change->local.state == CHECK_MISSING) {
+		json_t *parts[REVISION_PARTS];
+
 		if (!check_exposure(change))
 			return;
-		start_check(change->gw, &change->local, change->proposed,
-		            !request->force || request->dry_run);
+		/* A flaw in what this node already serves must not block a forced change. */
+		for (size_t part = 0; part < REVISION_PARTS; part++)
+			parts[part] = request->force && request->parts[part] == NULL
+			                  ? NULL
+			                  : change->proposed[part];
+		start_check(change->gw, &change->local, parts, !request->force);
 	}
-	if (!request->force)
-		update_check(&change->local);
+	update_check(&change->local);
 	if (change->local.state == CHECK_FAILED)
 		fail(change, CHANGE_REJECTED, "%s", change->local.cause);
 	else if (request->force || (poll_members(change) && change->local.state == CHECK_PASSED))
