@@ -4,6 +4,7 @@ import concurrent.futures
 import json
 import os
 import pathlib
+import re
 import subprocess
 import tempfile
 
@@ -207,6 +208,10 @@ def test_lost_secrets_key():
         serve_with_new_key("new.key")
         admin(node, "apply", "--force", *lab.rules("bob"))
         assert "--force" in admin(node, "apply", *lab.servers(), code=REJECTED)
+        assert "cannot encrypt" in admin(node, "apply", "--force", *lab.servers(), code=REJECTED)
+        with open(lab.settings["ERLMCP_SECRETS_KEY_FILE"], "a", encoding="utf-8") as file:
+            print(wait_until(lambda: re.search(r'"(lost \w+)', node.log.text()), 30)[1], file=file)
+        wait_until(lambda: len(node.log.grep("now encrypts with")) == 2, 30)
         admin(node, "apply", "--force", *lab.servers())
         assert tools(team.User(node, "bob"), node) == ["notes_t"]
         assert "secrets_key_file" in admin(node, "rollback", code=REJECTED)
