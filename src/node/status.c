@@ -52,6 +52,13 @@ static bool format_quorum_warning(const struct node *n, const struct status_samp
 	return true;
 }
 
+static void sample_alarms(const struct node *n, struct status_sample *s)
+{
+	for (size_t i = 0; i < n->n_alarms; i++)
+		s->alarms[i] = (struct status_alarm){alarm_label(n->alarms[i].alarm),
+		                                     n->alarms[i].text, n->alarms[i].since_ms};
+}
+
 void node_status_json(struct node *n, struct buf *b)
 {
 	struct status_sample *s = calloc(1, sizeof *s);
@@ -72,6 +79,8 @@ void node_status_json(struct node *n, struct buf *b)
 	    .store_digest = store_digest(store),
 	    .sessions = store_client_session_count(store),
 	    .revision = revisions_in_force(),
+	    .consistency = &totals,
+	    .sync = &sync,
 	    .n_alarms = n->n_alarms,
 	    .upstreams = n->upstream_stats,
 	    .n_upstreams = n->n_upstreams,
@@ -92,17 +101,13 @@ void node_status_json(struct node *n, struct buf *b)
 		b->st = ST_NOMEM;
 		return;
 	}
-	for (size_t i = 0; i < n->n_alarms; i++)
-		s->alarms[i] = (struct status_alarm){alarm_label(n->alarms[i].alarm),
-		                                     n->alarms[i].text, n->alarms[i].since_ms};
+	sample_alarms(n, s);
 	extra.alarms = s->alarms;
 	extra.limits = s->limits;
 	extra.n_limits = node_collect_limits(n, s->limits);
 	extra.uptime_ms = (extra.now_us - n->started_us) / 1000;
 	core_consistency_stats(n->core, &totals);
 	core_local_progress(n->core, &sync);
-	extra.consistency = &totals;
-	extra.sync = &sync;
 	core_status(n->core, &s->cluster, &s->raft);
 	inputs = node_health_inputs(n, &s->cluster, &s->raft);
 	extra.health = health_evaluate(&inputs);
