@@ -76,7 +76,7 @@ python_tests = [
     'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'file_edits', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'secrets', 'company_credentials', 'connections', 'sandbox_host', 'sandbox_limits', 'sandbox_recipes',
     'connection_providers', 'hosted_servers',
-    'http_requests', 'user_tools', 'packages', 'personal_tokens', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults',
+    'http_requests', 'user_tools', 'packages', 'trials', 'personal_tokens', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults',
     'forwarding', 'gateway_nodes', 'hold_points', 'mcp', 'prompts', 'restart', 'retention', 'retries', 'stdio', 'tasks', 'telemetry']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'mcp_timing', 'quick_start', 'sandbox_node', 'tls']],
   ['load', 'area-load', parallel, ['limits', 'process_limits']],

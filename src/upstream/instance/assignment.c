@@ -217,6 +217,14 @@ static void swap(json_t **a, json_t **b)
 	*b = first;
 }
 
+/* Overlapping calls would keep an instance of an earlier revision in service forever. */
+static bool needs_successor(const struct instance *inst)
+{
+	return inst != NULL && inst->disposal == INSTANCE_RESTART &&
+	       inst->upstream->set->committed && instance_is_ready(inst) &&
+	       !upstream_config_runs_once(inst->upstream->config);
+}
+
 /* Leave a busy instance to its calls, and return a new one for its client, or NULL. */
 static struct instance *replace_instance(struct instance *old)
 {
@@ -315,9 +323,7 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 		return NULL;
 	}
 	inst = upstream_assign_instance(up, key);
-	/* Overlapping calls would keep an instance of an earlier revision in service forever. */
-	if (inst != NULL && inst->disposal == INSTANCE_RESTART && up->set->committed &&
-	    instance_is_ready(inst) && !upstream_config_runs_once(up->config))
+	if (needs_successor(inst))
 		inst = replace_instance(inst);
 	if (inst != NULL && instance_would_share_session(inst, &inst->owner))
 		up->sessionless = false;
@@ -351,7 +357,9 @@ struct instance *upstream_start_companion(struct upstream *up, char ret_reason[U
 		if (CONTAINER_OF(pos, struct instance, link)->is_companion)
 			inst = CONTAINER_OF(pos, struct instance, link);
 	}
-	if (inst == NULL)
+	if (needs_successor(inst))
+		instance_detach(inst);
+	if (inst == NULL || inst->disposal == INSTANCE_DISCARD)
 		inst = instance_new(up);
 	if (inst == NULL) {
 		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));

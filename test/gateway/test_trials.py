@@ -1,0 +1,200 @@
+"""How `erlmcp-admin apply` tests servers, and what --dry-run shows. See doc/operations/revisions.md."""
+
+import concurrent.futures
+import contextlib
+import json
+import pathlib
+import re
+import shutil
+import threading
+import uuid
+
+import pytest
+
+import team
+from gateway import Gateway, processes, rewrite
+from host import KERNEL_ABI
+from http_upstream import HttpUpstream
+from lab import WAIT_TIMEOUT_S, wait_until
+from oauth_servers import ProtectedUpstream
+from registries import NpmRegistry
+from sign_in_cluster import SignInCluster
+
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+
+# Its arguments name its tools, which return its version and PID. "hold" creates a file, and waits for its removal.
+SERVER = """#!/usr/bin/python3 -BS
+import json, os, sys, time
+for message in map(json.loads, sys.stdin):
+    hold = message.get("params", {}).get("arguments", {}).get("hold")
+    if hold:
+        open(hold, "w").close()
+    while hold and os.path.exists(hold):
+        time.sleep(0.05)
+    result = {"initialize": {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": {"name": "s"}},
+              "tools/list": {"tools": [{"name": name, "inputSchema": {"type": "object"}} for name in sys.argv[1:]]},
+              "tools/call": {"content": [{"type": "text", "text": f"VERSION {os.getpid()}"}]}}.get(message.get("method"))
+    if "id" in message:
+        body = {"result": result} if result else {"error": {"code": -32601, "message": "Method not found"}}
+        print(json.dumps({"jsonrpc": "2.0", "id": message["id"], **body}), flush=True)
+"""
+
+
+def server(*tools, **settings):
+    return {"command": "python3", "args": ["-BSc", SERVER, *tools], "state": "shared", "sandbox": False, **settings}
+
+
+def shell(script, **settings):
+    return {"command": "sh", "args": ["-c", script], "sandbox": False, **settings}
+
+
+def apply(lab, servers=None, *options, rules=None, status=0):
+    for option, key, value in ("--servers", "mcpServers", servers), ("--rules", "rules", rules):
+        if value is not None:
+            path = pathlib.Path(lab.directory, f"{uuid.uuid4()}.json")
+            path.write_text(json.dumps({key: value}), encoding="utf-8")
+            options += option, str(path)
+    done = lab.nodes[0].run("erlmcp-admin", "apply", *options, timeout=240)
+    assert done.returncode == status, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def tools(user):
+    return {tool["name"] for tool in user.request("tools/list")["result"]["tools"]}
+
+
+@contextlib.contextmanager
+def load(users, tool):
+    """Call the tool continuously, and yield the set of results without their PIDs."""
+    seen, stop = set(), threading.Event()
+
+    def call(user):
+        while not stop.wait(0.02):
+            seen.add(user.call(tool).rsplit(" ", 1)[0])
+
+    with concurrent.futures.ThreadPoolExecutor(len(users)) as pool:
+        loops = [pool.submit(call, user) for user in users]
+        try:
+            yield seen
+        finally:
+            stop.set()
+        for loop in loops:
+            loop.result()
+
+
+@pytest.mark.skipif(KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx")
+def test_package_versions_under_load():
+    """a mistyped version fails the change and no call, and a correct one is installed once, before it serves"""
+    with NpmRegistry() as registry, Gateway(3) as lab:
+        for version in "1.0.0", "2.0.0":
+            registry.publish({"name": "server", "version": version, "bin": {"server": "main.py"}},
+                             {"main.py": SERVER.replace("VERSION", version).encode()})
+        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes")
+        lab.serve()
+        wait_until(lambda: lab.nodes[0].run("erlmcp-admin", "apply", "--servers", lab.file).returncode == 0,
+                   WAIT_TIMEOUT_S, "a first revision")
+        apply(lab, {"a": registry.entry("server@1.0.0", "get", state="shared")})
+        users = [team.User(node, "alice") for node in lab.nodes * 2]
+        with load(users, "a_get") as seen:
+            for state in "shared", "cluster":
+                assert "cannot install server@2.0.9" in apply(lab, {"a": registry.entry("server@2.0.9", "get", state=state)}, status=1)
+            assert seen == {"1.0.0"} and "2.0.9" not in team.admin(lab.nodes[0], "upstreams")
+            apply(lab, {"a": registry.entry("server@2.0.0", "get", "new", state="shared")})
+            for user in users:
+                assert "a_new" in tools(user) and user.call("a_new").startswith("2.0.0")
+        assert seen <= {"1.0.0", "2.0.0"} and len(registry.downloads) == 6
+        assert not any(node.log.grep("installing|using the installed") for node in lab.nodes)
+
+
+@pytest.mark.skipif(KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx")
+def test_repair_of_a_stuck_installation():
+    """an installation that hangs does not delay the trial of its replacement"""
+    with NpmRegistry() as stuck, NpmRegistry() as working, Gateway(1) as lab:
+        for registry in stuck, working:
+            registry.publish({"name": "server", "version": "1.0.0", "bin": {"server": "main.py"}}, {"main.py": SERVER.encode()})
+        stuck.gate.clear()
+        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes")
+        apply(lab.serve(), {"a": stuck.entry("server", "get", state="user")}, "--force")
+        wait_until(lambda: stuck.downloads, 60, "the download starts")
+        apply(lab, {"a": working.entry("server", "get", state="user")})
+        assert team.User(lab.nodes[0], "alice").call("a_get").startswith("VERSION") and not lab.log.grep("installed version")
+
+
+def test_what_blocks_a_change():
+    """only new and changed upstreams can fail a change, some without being started, and errors hide their values"""
+    with Gateway(1) as lab, HttpUpstream() as remote:
+        base = {"a": server("get"), "down": shell("exit 1"), "unset": server(env={"A": "${NOT_SET}"})}
+        rewrite(lab, **base)
+        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAMS_OPTIONAL="extra", WORD="hush2")
+        lab.serve("a")
+        for cause, entry in (("NOT_SET", server(env={"A": "${NOT_SET}"})),
+                             ("no such program", {"command": "no-such-program", "state": "cluster"}),
+                             ("did you mean", server(comand="x")),
+                             ("onnect", {"url": "http://127.0.0.1:1/mcp"}),
+                             ("bad [redacted] [redacted]", shell("echo bad $A $B >&2; exit 1", env={"A": "hush1", "B": "${WORD}"}))):
+            output = apply(lab, {**base, "b": entry}, status=1)
+            assert 'upstream "b"' in output and cause in output and "hush" not in output, output
+        assert "state must be" in apply(lab, {"b": server(env={"A": "${NOT_SET}"}, state="x")}, "--force", status=1)
+        apply(lab, {**base, "remote": {"url": remote.url}, "extra": {"command": "no-such-program"},
+                    "once": shell("exit 1", state="cluster"), "personal": shell("exit 1", env={"A": "${user:name}"})})
+        apply(lab, {"a": server("get", env={"A": "${NOT_SET}"})}, "--force")
+        assert "a_get" not in tools(team.User(lab.nodes[0], "alice"))
+
+
+def test_replacement():
+    """on a node without a file, a title restarts nothing, and a replaced process finishes its call but gets no others"""
+    with concurrent.futures.ThreadPoolExecutor() as pool, Gateway(1) as lab:
+        del lab.settings["ERLMCP_MCP_SERVERS_FILE"]
+        lab.settings.update(team.SETTINGS)
+        alice, hold = team.User(lab.serve().nodes[0], "alice"), pathlib.Path(lab.directory, "hold")
+        for state in "shared", "user":
+            apply(lab, {"a": server("get", state=state)})
+            first = alice.call("a_get")
+            apply(lab, {"a": server("get", state=state, title="A")})
+            call = pool.submit(alice.call, "a_get", hold=str(hold))
+            wait_until(hold.exists, WAIT_TIMEOUT_S, "the call runs")
+            apply(lab, {"a": server("get", "new", state=state)})
+            assert re.search(r"VERSION \d+", str(alice.request("tools/call", name="a_new")))[0] != first
+            hold.unlink()
+            assert call.result() == first
+
+
+def test_dry_run():
+    """a dry run shows servers, tools by caller and unmatched rules, and leaves nothing behind"""
+    with Gateway(1) as lab:
+        lab.settings.update(team.SETTINGS)
+        alice = team.User(lab.serve().nodes[0], "alice", groups="dev")
+        apply(lab, {"a": server("get", "put"), "b": server("get"), "same": server("get")},
+              rules=[{"groups": ["dev"], "upstreams": ["a", "b"]}, {"users": ["bob"], "upstreams": ["same"]}])
+        servers = {"a": server("get", "put", "proposed", env={"LAB": lab.directory}), "c": server("get"), "same": server("get", title="S")}
+        output = apply(lab, servers, "--dry-run", rules=[{"groups": ["dev"], "upstreams": ["a", "b"], "tools": ["*", "!a_put", "!putt"]},
+                                                         {"users": ["bob", "eve"], "upstreams": ["same", "c"]}])
+        assert ("server c: added\nserver a: restarts\nserver b: removed\n"
+                "group dev:\n  gains a_proposed\n  loses a_put, b_get\nuser bob:\n  gains c_get\nuser eve:\n  gains c_get, same_get\n"
+                'rule 1: "b" in "upstreams" matches nothing\nrule 1: "!putt" in "tools" matches nothing\n') in output, output
+        assert "server b: removed" in apply(lab, servers, "--dry-run", "--force")
+        assert tools(alice) == {"a_get", "a_put", "b_get"}
+        wait_until(lambda: not processes("proposed", lab), WAIT_TIMEOUT_S, "the trial's process ends")
+
+
+def test_dry_run_counts_credentials():
+    """a dry run counts the tokens and connections that are bound to the previous command or URL"""
+    with ProtectedUpstream() as notes, SignInCluster(1, provider=False, public_url="https://localhost") as lab:
+        def servers(tool, url, **settings):
+            return {"a": server(tool, state="user", env={"TOKEN": "${user:secret}"}, **settings), "notes": {"url": url, **settings}}
+
+        lab.settings["ERLMCP_FETCH_ALLOWED_NETWORKS"] = "127.0.0.1/32"
+        lab.sites = [*lab.sites, notes.issuer]
+        apply(lab.serve(), servers("get", notes.url))
+        for name in "alice", "bob":
+            user = team.User(lab.nodes[0], name)
+            browser = lab.sign_in(name, user.key)
+            assert browser.submit(browser.open("/account"), "Save", secret="hush").status == 200
+        wait_until(lambda: "notes_connect" in tools(user), WAIT_TIMEOUT_S, "the upstream asks for a login")
+        prompt = user.call("notes_connect")
+        assert "then retry: " in prompt, prompt
+        assert "is connected" in browser.open(prompt.split("then retry: ")[1].split()[0]).text
+        assert "stop working" not in apply(lab, servers("get", notes.url, timeout=30), "--dry-run")
+        for proposal in servers("other", notes.url + "/other"), {}:
+            output = apply(lab, proposal, "--dry-run")
+            assert "2 stored tokens would stop" in output and "1 connection would stop" in output, output
