@@ -27,7 +27,6 @@ struct quota_table;
 struct revision_changes;
 struct revision_files;
 struct revision_store;
-struct revision_files;
 struct telemetry;
 struct transport;
 struct upstream_config_watch;
@@ -83,7 +82,6 @@ struct gateway {
 	struct queue catalog_syncs;
 	struct catalog_changes *changes;
 	struct upstream_config_watch *upstream_config;
-	struct revision_files *files;
 	struct admin_tools *admin_tools;         /* NULL if disabled */
 	struct erlang_registry *erlang_registry; /* NULL if disabled */
 	struct revision_store *revisions;
