@@ -149,6 +149,7 @@ def test_revocation_during_a_partition():
         assert alice.call("remember", word="a") == "a"
         streams, legacy_path = open_streams(alice)
         requests = every_request(alice, legacy_path)
+        admin(leader, "apply", "--servers", lab.file, "--rules", lab.settings["ERLMCP_MCP_RULES_FILE"])
         wait_until(lambda: stale.status().get("revision"), 30, "the rules are committed")
         lab.isolate(stale)
         admin(leader, "key", "revoke", alice.key)

@@ -149,11 +149,14 @@ def test_keys_and_history():
                 lab.wait_serving()
 
         old, new = new_key_line(), new_key_line()
-        for text in old, old + new:
-            marks = {node: node.log.mark() for node in lab.nodes}
-            use_keys(text, restart=text == old)
-            wait_until(lambda marks=marks: any(node.log.grep("all revisions use the new key", mark) for node, mark in marks.items()),
-                       WAIT_TIMEOUT_S)
+        first.settings["ERLMCP_SECRETS_KEY_FILE"] = write_private(key_file, old)
+        first.kill9()
+        first.start()
+        wait_until(lambda: first.log.grep("all revisions use the new key"), WAIT_TIMEOUT_S)
+        wait_for_tool(lab.nodes, "s25_remember")  # also on the nodes that have no key yet
+        mark = first.log.mark()
+        use_keys(old + new)
+        wait_until(lambda: first.log.grep("all revisions use the new key", mark), WAIT_TIMEOUT_S)
         use_keys(old, restart=True)
         wait_until(lambda: "cannot decrypt the servers" in str(alarms(first)), WAIT_TIMEOUT_S)
         assert client(first).post("tools/list").status == 503

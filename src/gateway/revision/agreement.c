@@ -64,6 +64,8 @@ static const char *find_obstacle(const struct files_report *report, const struct
 {
 	if (report->states[part] == FILE_HAS_LITERALS)
 		return "has literal values, which need secrets_key_file";
+	if (report->states[part] == FILE_LACKS_KEY)
+		return "would be encrypted with a key that this member lacks";
 	if (report->states[part] != FILE_USABLE)
 		return "is missing or invalid";
 	if (own->states[part] != FILE_INVALID && report->digests[part] != own->digests[part])

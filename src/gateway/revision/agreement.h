@@ -10,7 +10,7 @@
 #include "replication/cluster/cluster.h"
 
 /* Whether a file can become part of the first revision. The values are sent to peers. */
-enum file_state { FILE_USABLE, FILE_INVALID, FILE_HAS_LITERALS };
+enum file_state { FILE_USABLE, FILE_INVALID, FILE_HAS_LITERALS, FILE_LACKS_KEY };
 
 /* What a node reports about its files. */
 struct files_report {

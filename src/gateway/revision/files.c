@@ -10,6 +10,7 @@
 #include "gateway/auth/digest_key.h"
 #include "gateway/catalog/upstream_config.h"
 #include "gateway/core/digest.h"
+#include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
 #include "gateway/revision/agreement.h"
 #include "gateway/revision/change.h"
@@ -491,6 +492,8 @@ static void adopt_files(struct revision_files *files, struct buf *status)
 		own.digests[p] = files->parts[p].digest;
 		if (change.parts[p] == NULL || own.digests[p] == 0)
 			own.states[p] = FILE_INVALID;
+		else if (p == REVISION_SERVERS && !sealing_is_available(gw))
+			own.states[p] = FILE_LACKS_KEY;
 		else if (p == REVISION_SERVERS && !revision_seals_servers(gw) &&
 		         upstream_document_find_literal(change.parts[p]) != NULL)
 			own.states[p] = FILE_HAS_LITERALS;
