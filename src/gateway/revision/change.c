@@ -109,7 +109,8 @@ static void send_message(struct gateway *gw, uint64_t process, json_t *message)
 static void fail_check(struct check *check, enum revision_part part, const char *cause)
 {
 	check->state = CHECK_FAILED;
-	(void)snprintf(check->cause, sizeof check->cause, "%s: %s", part_names[part], cause);
+	(void)snprintf(check->cause, sizeof check->cause, "%s%s",
+	               part == REVISION_RULES ? "rules: " : "", cause);
 }
 
 static void start_check(struct gateway *gw, struct check *check,
@@ -132,7 +133,8 @@ static void start_check(struct gateway *gw, struct check *check,
 	           upstream_document_check(servers, reason) != ST_OK) {
 		fail_check(check, REVISION_SERVERS, reason);
 	} else if (servers != NULL && with_trial && !sealing_is_available(gw)) {
-		fail_check(check, REVISION_SERVERS, "cannot decrypt them: check secrets_key_file");
+		fail_check(check, REVISION_SERVERS,
+		           "cannot decrypt servers: check secrets_key_file");
 	} else if (servers != NULL && with_trial && gw->config.upstreams != NULL) {
 		check->state = CHECK_RUNNING;
 		check->trial = upstream_trial_start(gw->config.upstreams, servers);

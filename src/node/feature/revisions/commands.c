@@ -125,7 +125,8 @@ static enum status send_local(const struct command *command, const char *text, s
 	if (cli_request(command->cli, &request, &result) != CLI_OK)
 		return ST_CLOSED;
 	if (result.exit_code != CLI_OK)
-		st = strstr(buf_text(&result.err), "unknown") != NULL ? ST_UNSUPPORTED : ST_CLOSED;
+		st = strstr(buf_text(&result.err), "does not support") != NULL ? ST_UNSUPPORTED
+		                                                               : ST_CLOSED;
 	*ret = result.out;
 	buf_close(&result.err);
 	return st;
