@@ -14,6 +14,7 @@ import team
 from audit import Audited
 from catalog import upstream
 from gateway import Gateway, processes
+from host import KERNEL_ABI
 from lab import wait_until
 from scrape import Metrics
 
@@ -79,7 +80,7 @@ def check_rejections(lab):
             (("--servers", lab.save('{"hunter2')), "line 1"),
             ((*lab.servers(bad={"command": 7}), "--force"), "bad"),
             ((*lab.rules("eve"), *lab.servers(bad=leaking)), "bad"),
-            (lab.servers(bad={**lab.notes, "env": {"KEY": "${NOT_EVERYWHERE}"}}), f"{odd.name}: servers")):
+            (lab.servers(bad={**lab.notes, "env": {"KEY": "${NOT_EVERYWHERE}"}}), f"{odd.name}: upstream")):
         output = admin(node, "apply", *arguments, code=REJECTED)
         assert expected in output and "Nothing was changed" in output and "hunter2" not in output
     wait_until(lambda: len(lab.records(tool="apply", outcome="error", via="control socket", node=node.name)) == 6, 30)
@@ -222,3 +223,14 @@ def test_pinned_state_version():
     with Cluster(1, ERLMCP_STATE_VERSION_MAX="1").serve("notes") as lab:
         assert "state_version_max" in admin(lab.nodes[0], "apply", "--force", *lab.rules("bob"), code=UNSUPPORTED)
         admin(lab.nodes[0], "can-i", "ann", "notes_t")
+
+
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="this kernel has no Landlock ABI 2")
+def test_upstreams_cannot_apply():
+    """a sandboxed upstream, even one on trial, reaches neither the control socket nor the cluster"""
+    with Cluster(1, ERLMCP_UPSTREAM_SANDBOX="on").serve() as lab:
+        node = lab.nodes[0]
+        for route in ("--data-dir", node.data), ("--node", node.name):
+            hostile = {"command": lab.program("erlmcp-admin"), "args": ["apply", "--force", "--no-rules", *route]}
+            assert "sandbox: denied" in admin(node, "apply", *lab.servers(hostile=hostile), code=REJECTED)
+        assert history(node) == []
