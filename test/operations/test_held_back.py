@@ -10,6 +10,7 @@ from cookie_browser import CookieBrowser
 from host import previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 from login_client import Client
+from oauth_servers import ProtectedUpstream
 from scrape import get
 from sign_in_cluster import CLIENT_ID, SignInCluster, new_key_line, write_private
 from test_rollout import wait_may_stop, wait_ready, wait_unready
@@ -104,13 +105,15 @@ def test_identity_provider():
         assert first.status()["serving"]
 
 
-@pytest.mark.parametrize("notes", [NOTES, {"url": "http://127.0.0.1:1/mcp", "oauth": {
-    "issuer": "http://127.0.0.1:1", "clientId": "gateway", "clientSecret": "${TOKEN}"}}], ids=["started", "needs a login"])
-def test_entry_that_does_not_load(notes):
+@pytest.mark.parametrize("needs_login", [False, True])
+def test_entry_that_does_not_load(needs_login):
     """an entry that lacks its variable holds a node back, unless the node's seed file changes or removes it"""
-    with Cluster(notes=notes) as lab:
+    oauth = {"clientId": "gateway", "clientSecret": "${TOKEN}"}
+    with ProtectedUpstream() as web, Cluster(
+            notes={"url": web.url, "oauth": {**oauth, "issuer": web.issuer}} if needs_login else NOTES) as lab:
         lab.settings["ERLMCP_MCP_FILES_SEED_ONLY"] = "true"
         last = lab.ready().nodes[-1]
+        assert [one["last_error"] for one in last.status()["upstreams"] if one["state"] == "failed"] == []
         del lab.settings["TOKEN"]
         lab.replace(last)
         wait_unready(last, "upstream_missing", "upstream notes works on", "TOKEN")

@@ -156,13 +156,7 @@ def test_members_do_not_hold_each_other():
         lab.ready()
         for node in lab.nodes:
             node.kill9()
-        # Each has started one upstream by the time they meet.
         for node, missing in (first, "PROGRAM"), (second, "OTHER"):
             node.settings[missing] = "/missing/python3"
             node.start()
-            wait_until(lambda node=node: any(one["working"] for one in node.status().get("upstreams", [])), WAIT_TIMEOUT_S,
-                       f"{node} runs an upstream")
-            node.pause()
-        first.cont()
-        second.cont()
         wait_until(lambda: first.status().get("serving") or second.status().get("serving"), WAIT_TIMEOUT_S, "a member is ready")

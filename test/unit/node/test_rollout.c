@@ -95,9 +95,34 @@ TEST(optional_upstreams_are_not_checked)
 	assert_int_equal(count_selected("*"), 0);
 }
 
+TEST(test_prerequisites_hold_nobody_in_a_cycle)
+{
+	const uint32_t checked = 1U << PREREQUISITE_CHECKED;
+	const uint32_t rules = 1U << PREREQUISITE_RULES;
+	const uint32_t key = 1U << PREREQUISITE_KEY_FILE;
+	const struct prerequisites own = {checked | key, rules, {[PREREQUISITE_RULES] = "invalid"}};
+	const struct {
+		struct rollout_peer peer;
+		enum rollout_state state;
+	} cases[] = {
+	    {{.reachable = true}, ROLLOUT_ASKING},
+	    {{.reachable = true, .met = checked | key}, ROLLOUT_PASSED},
+	    {{.reachable = true, .met = checked | rules}, ROLLOUT_HELD},
+	    {{.reachable = true, .held = true, .met = checked | rules}, ROLLOUT_PASSED},
+	    {{.reachable = true, .held = true, .met = checked | rules | key}, ROLLOUT_HELD},
+	    {{.met = checked | rules | key}, ROLLOUT_PASSED},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+		assert_int_equal(
+		    rollout_check_prerequisites(&own, "*", &cases[i].peer, 1, true).state,
+		    cases[i].state);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(test_prerequisites_hold_nobody_in_a_cycle),
 	    cmocka_unit_test(node_is_held_only_if_upstream_works_elsewhere),
 	    cmocka_unit_test(hold_is_suspended_while_the_peer_is_unreachable),
 	    cmocka_unit_test(added_and_removed_upstreams_hold_nothing),

@@ -221,7 +221,7 @@ TEST(test_sessions_are_bounded)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(test_allow_list_is_required),
+	    cmocka_unit_test(test_allow_list_is_checked),
 	    cmocka_unit_test(test_issuer_is_not_the_metadata_url),
 	    cmocka_unit_test(test_verified_email),
 	    cmocka_unit_test(test_offline_access),
