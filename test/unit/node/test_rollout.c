@@ -119,9 +119,24 @@ TEST(test_prerequisites_hold_nobody_in_a_cycle)
 		    cases[i].state);
 }
 
+TEST(test_upstream_of_held_peer_does_not_count)
+{
+	const struct upstream_stats own = {.name = "notes", .check = UPSTREAM_CHECK_FAILED};
+	json_t *working = json_pack("[{s:s, s:b}]", "name", "notes", "working", true);
+	struct rollout_peer peer = {.reachable = true, .upstreams = working};
+	json_t *names = rollout_select(&own, 1, "");
+
+	assert_int_equal(rollout_check(names, &own, 1, &peer, 1).state, ROLLOUT_HELD);
+	peer.held = true;
+	assert_int_equal(rollout_check(names, &own, 1, &peer, 1).state, ROLLOUT_PASSED);
+	json_decref(names);
+	json_decref(working);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(test_upstream_of_held_peer_does_not_count),
 	    cmocka_unit_test(test_prerequisites_hold_nobody_in_a_cycle),
 	    cmocka_unit_test(node_is_held_only_if_upstream_works_elsewhere),
 	    cmocka_unit_test(hold_is_suspended_while_the_peer_is_unreachable),
