@@ -1,5 +1,6 @@
 """Nodes whose rules, keys or settings are not their peers'. test_rollout.py covers upstreams that do not start."""
 
+import concurrent.futures
 import json
 import os
 
@@ -176,3 +177,21 @@ def test_missing_list_ends_no_login(broken, allow):
         alice.refresh().user(node).initialize()
         done = node.run("erlmcp-admin", "apply", "--rules", lab.put("next.json", RULES))
         assert ('add "signIn"' in done.stderr) == (done.returncode != 0) == (not allow), done
+
+
+def test_sign_in_list_on_a_lagging_node():
+    """a node that learns of a withdrawal only after it has authenticated a request rejects that request"""
+    with Cluster() as lab, concurrent.futures.ThreadPoolExecutor(8) as pool:
+        bob = Client(lab.ready(), "bob").redeem()
+        leader, lagging = lab.leader(), lab.follower()
+        without_bob = lab.put("next.json", {**RULES, "signIn": ["user:alice@example.com"]})
+        for _ in range(3):
+            wait_until(lambda: bob.statuses() == {200}, WAIT_TIMEOUT_S, "every node admits the user")
+            user = bob.user(lagging).initialize()
+            lagging.pause()
+            assert leader.run("erlmcp-admin", "apply", "--force", "--rules", without_bob).returncode == 0
+            requests = [pool.submit(user.post, "ping") for _ in range(8)]
+            lab.pass_time(0.2)
+            lagging.cont()
+            assert {request.result().status for request in requests} <= {401, 503}
+            lab.apply("--rules", lab.put("next_again.json", RULES))

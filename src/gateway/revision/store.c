@@ -17,6 +17,7 @@
 
 #include "auth/vault/keyring.h"
 #include "gateway/access/access.h"
+#include "gateway/auth/auth.h"
 #include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
@@ -264,6 +265,11 @@ static void load_part(struct revision_store *store, enum revision_part part)
 	              upstream_set_apply(gw->config.upstreams, document, true) == ST_OK)
 		error[0] = '\0';
 	json_decref(document);
+	/* Requests that await their confirmed read were admitted by the previous "signIn". */
+	if (part == REVISION_RULES) {
+		auth_schedule_recheck(gw);
+		auth_state_tick(gw);
+	}
 }
 
 /* Load the parts that have changed and, with retry, those that were refused. */
