@@ -159,6 +159,35 @@ def test_replacement():
             assert call.result() == first
 
 
+@pytest.mark.parametrize("settings", [{"state": "cluster"}, {"state": "user", "maxProcesses": 1}, {}],
+                         ids=["cluster", "one process", "starting"])
+def test_predecessor_gets_no_new_calls(settings):
+    """a call waits for the new process if the old one is still starting, or is busy and may run only once"""
+    with concurrent.futures.ThreadPoolExecutor() as pool, Gateway(1) as lab:
+        lab.settings.update(team.SETTINGS)
+        alice, hold = team.User(lab.serve().nodes[0], "alice"), pathlib.Path(lab.directory, "hold")
+
+        def use(version):
+            script = f'while [ -e {hold} ]; do sleep 0.1; done; exec python3 -BSc "$0" get'
+            entry = server(command="sh", args=["-c", script, SERVER.replace("VERSION", version)], expand=False, **settings)
+            apply(lab, {"a": entry}, "--force")
+
+        use("first")
+        wait_until(lambda: "a_get" in tools(alice), WAIT_TIMEOUT_S, "the tool is listed")
+        if not settings:
+            hold.touch()
+            use("second")
+        earlier = pool.submit(alice.call, "a_get", hold=str(hold) if settings else "")
+        wait_until(hold.exists, WAIT_TIMEOUT_S, "the call runs")
+        lab.pass_time(0.5)
+        use("third")
+        later = pool.submit(alice.request, "tools/call", name="a_get")
+        lab.pass_time(0.5)
+        hold.unlink()
+        assert "third" in str(later.result())
+        assert earlier.result().startswith("first" if settings else ("second", "third"))
+
+
 def test_dry_run():
     """a dry run shows servers, tools by caller and unmatched rules, and leaves nothing behind"""
     with Gateway(1) as lab:

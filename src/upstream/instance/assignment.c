@@ -523,6 +523,7 @@ void upstream_retire_instances(struct upstream *up)
 		json_decref(inst->token);
 		inst->token = NULL;
 		instance_drop_user_values(inst);
+		inst->superseded = up->set->committed && instance_is_running(inst);
 	}
 }
 

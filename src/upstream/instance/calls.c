@@ -553,10 +553,10 @@ bool upstream_call_send(struct upstream_call *pending)
 	pending->request_id = 0;
 	pending->is_task = false;
 	upstream_call_note_activity(pending);
-	pending->not_executed = !instance_is_running(pending->instance) ||
-	                        remote_session_holds_call(pending->instance) ||
-	                        waits_for_settling(pending) || waits_for_definition(pending) ||
-	                        is_misclassified(pending);
+	pending->not_executed =
+	    !instance_is_running(pending->instance) || pending->awaits_restart ||
+	    remote_session_holds_call(pending->instance) || waits_for_settling(pending) ||
+	    waits_for_definition(pending) || is_misclassified(pending);
 	pending->instance->remote.has_waiting |=
 	    pending->not_executed && instance_is_running(pending->instance);
 	if (pending->not_executed)
@@ -616,7 +616,7 @@ bool instance_resolve_waiting_call(struct instance *inst)
 	inst->remote.has_waiting = pending != NULL;
 	if (pending == NULL)
 		return false;
-	if (!remote_session_is_pending(inst)) {
+	if (!remote_session_is_pending(inst) && !pending->awaits_restart) {
 		if (waits_for_settling(pending) || waits_for_definition(pending))
 			return false;
 		if (is_misclassified(pending))
@@ -635,8 +635,11 @@ bool instance_resolve_waiting_call(struct instance *inst)
 	           upstream_set_now_ms(up->set) - pending->started_us / 1000 >=
 	               up->config->timeout_ms) {
 		upstream_call_abort(pending,
-		                    "timed out establishing the upstream's session. The call "
-		                    "did not run; retry later");
+		                    pending->awaits_restart
+		                        ? "the upstream restarts once its earlier calls have "
+		                          "ended. The call did not run; retry later"
+		                        : "timed out establishing the upstream's session. The call "
+		                          "did not run; retry later");
 	} else {
 		return false;
 	}
@@ -655,6 +658,7 @@ void instance_start_call(struct instance *inst, struct call *call)
 	pending->instance = inst;
 	pending->started_us = now_us(inst);
 	pending->call = call;
+	pending->awaits_restart = inst->superseded;
 	pending->client = instance_identify_client(inst, call);
 	call->provider_data = pending;
 	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);

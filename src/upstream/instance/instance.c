@@ -107,6 +107,7 @@ void instance_stop(struct instance *inst)
 	inst->transport = NULL;
 	inst->client = NULL;
 	inst->abandoned_until_ms = inst->settling_until_ms = 0;
+	inst->superseded = false;
 	inst->lists.received = inst->lists.modern_received = 0;
 	instance_expect_tools(inst);
 	if (inst->has_state && !keeps_state) {
@@ -222,6 +223,7 @@ static void stop_and_take_calls(struct instance *inst, struct queue *ret_calls)
 		pending->not_executed = pending->not_executed || !instance_is_ready(inst);
 		pending->lost_input = pending->input_id != 0;
 		pending->request_id = pending->input_id = 0;
+		pending->awaits_restart = false;
 		queue_remove(front);
 		queue_push(ret_calls, front);
 	}
@@ -520,7 +522,7 @@ static void on_request_failed(void *arg, uint64_t request, const char *reason, b
 	instance_process_events(inst);
 }
 
-/* Replace a session that expired before this node could continue it. No call was sent in it. */
+/* Replace a session or process to which none of the instance's calls was sent. */
 static void replace_session(struct instance *inst, const char *reason)
 {
 	const bool was_processing = inst->processing;
@@ -760,6 +762,15 @@ static bool should_give_up_calls(const struct instance *inst)
 	       ops->has_better_node != NULL && ops->has_better_node(ops->arg, &up->provider);
 }
 
+/* Return whether calls wait for a superseded instance that is executing none. They come last. */
+static bool is_restart_due(const struct instance *inst)
+{
+	struct queue *call = instance_is_ready(inst) ? inst->calls.next : inst->calls.prev;
+
+	return !queue_empty(&inst->calls) &&
+	       CONTAINER_OF(call, struct upstream_call, link)->awaits_restart;
+}
+
 void instance_tick(struct instance *inst, int64_t now_ms)
 {
 	remote_session_tick(inst, now_ms);
@@ -770,6 +781,9 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 	if (should_give_up_calls(inst))
 		instance_interrupt(inst, "the upstream has not started on this node. The call did "
 		                         "not run; send it again");
+	if (is_restart_due(inst))
+		replace_session(inst, "the upstream has changed, and did not restart. The call did "
+		                      "not run; send it again");
 	if (!instance_is_running(inst))
 		return;
 	reset_output_budget(inst);

@@ -90,6 +90,7 @@ struct instance {
 	json_t *challenge; /* from login_on_challenge(); owned; may be NULL */
 	bool modern_only;  /* it was opened with server/discover, and has no session */
 	bool processing;   /* reentrancy guard for instance_process_events() */
+	bool superseded;   /* its process or session is of an earlier revision */
 	bool has_state;    /* may hold state from calls since it started */
 	bool state_lost;   /* state was lost, and the client has not been notified */
 	bool home_lost;    /* with it, the private directories of an earlier node may be gone */
@@ -156,6 +157,7 @@ struct upstream_call {
 	unsigned input_count;  /* input requests relayed so far */
 	bool made_progress;    /* the upstream reported progress, which extends the timeout */
 	bool is_task;          /* the upstream runs it as a task */
+	bool awaits_restart;   /* it arrived at a superseded instance, and is not sent to that */
 	bool retried;          /* the call has already been resent once */
 	bool not_executed;     /* the upstream is known not to have started the call */
 	json_t *result;        /* held; see upstream_call_handle_result(); owned */
