@@ -111,6 +111,22 @@ def test_restarted_node(tmp_path):
         assert not starts.exists()
 
 
+def test_operator_role_on_a_restarted_node(tmp_path):
+    """a node that knows no revision and has no quorum does not grant the operator role from its own file"""
+    (tmp_path / "rules.json").write_text(json.dumps(EVERYTHING), encoding="utf-8")
+    with cluster(words=python("good", env={"LITERAL": "prevents the adoption"})) as lab, lab.on_bridge():
+        lab.settings["ERLMCP_MCP_RULES_FILE"] = str(tmp_path / "rules.json")
+        leader, down = lab.serve().leader(), lab.follower()
+        assert client(down).send("GET", path="/page/offers").status == 200
+        wait_until(lambda: leader.run("erlmcp-admin", "apply", "--dry-run", "--no-rules").returncode == 0, WAIT_TIMEOUT_S)
+        down.kill9()
+        apply(leader, rules={"rules": []})
+        lab.isolate(down)
+        down.start()
+        down.wait_status()
+        assert client(down).send("GET", path="/page/offers").status == 503
+
+
 def test_lists_after_list_changed():
     """once any node has announced the tools of a new server, every node lists them"""
     with cluster(words=python("good")) as lab, lab.on_bridge():

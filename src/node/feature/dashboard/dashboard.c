@@ -208,7 +208,7 @@ static bool admit_browser(struct page_request *p, struct frontend *f, const stru
 static bool must_confirm_rules(const struct authentication *a)
 {
 	return !a->confirmed && revision_is_enabled(a->gateway) &&
-	       ((access_has_rules(a->gateway) && revision_current(a->gateway).number != 0) ||
+	       (access_has_rules(a->gateway) ||
 	        (a->read_error == ST_OK && frontend_is_serving(a->gateway->frontend)));
 }
 
