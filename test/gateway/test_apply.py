@@ -234,3 +234,17 @@ def test_upstreams_cannot_apply():
             hostile = {"command": lab.program("erlmcp-admin"), "args": ["apply", "--force", "--no-rules", *route]}
             assert "sandbox: denied" in admin(node, "apply", *lab.servers(hostile=hostile), code=REJECTED)
         assert history(node) == []
+
+
+def test_edit_during_the_first_change():
+    """the first revision does not undo an edit of the rules file that was made during its trial"""
+    with concurrent.futures.ThreadPoolExecutor() as pool, Cluster(1) as lab:
+        node, = lab.serve("notes").nodes
+        ann = team.User(node, "ann")
+        change = pool.submit(admin, node, "apply", *lab.gated())
+        lab.wait_trials(1)
+        os.replace(lab.save(allow("bob")), lab.settings["ERLMCP_MCP_RULES_FILE"])
+        wait_until(lambda: not tools(ann, node), 45, "the edit is in force")
+        lab.gate.touch()
+        change.result()
+        assert not tools(ann, node)

@@ -74,6 +74,11 @@ def test_adoption():
         allow(second, "bob")
         lab.serve("a")
         wait_files(first, f"the rules file of {second.name} differs")
+        wait_files(second, f"the rules file of {first.name} differs")
+        lab.pass_time(1.5)  # the digests of the rules in force follow the first report
+        for options in (), ("--force",):
+            done = second.run("erlmcp-admin", "apply", "--servers", str(path(second, "servers")), *options)
+            assert done.returncode == 1 and "add --rules" in done.stderr, done
         assert "not adopted" in first.run("erlmcp-admin", "status").stdout
         define(third, "a", timeout="soon")
         wait_files(first, f"the servers file of {third.name} is missing or invalid")
@@ -168,3 +173,16 @@ def test_restarts():
         allow(first, "dave")
         wait_alarm(first, "not based on revision 1")
         lab.expect(1, "alice", "a")
+
+
+def test_rules_file_without_effect():
+    """a rules file that is missing or has no record raises the alarm while the revision has no rules"""
+    with Site(1) as lab:
+        node, = lab.serve("a").nodes
+        team.admin(node, "apply", "--no-rules")
+        wait_alarm(node, "the revision has no rules")
+        team.admin(node, "apply", "--rules", str(path(node, "rules")))
+        lab.wait_agreed()
+        path(node, "rules").unlink()
+        team.admin(node, "apply", "--no-rules")
+        wait_alarm(node, "the revision has no rules")

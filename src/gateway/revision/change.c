@@ -15,6 +15,7 @@
 #include "gateway/audit/audit.h"
 #include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
+#include "gateway/revision/files.h"
 #include "gateway/revision/preview.h"
 #include "lib/base/json_text.h"
 #include "upstream/document.h"
@@ -392,6 +393,10 @@ static bool plan(struct change *change)
 		return false;
 	if (!plan_part(change, REVISION_SERVERS) || !plan_part(change, REVISION_RULES))
 		return false;
+	if (change->base == 0 && change->request.parts[REVISION_RULES] == NULL &&
+	    revision_files_rules_differ(change->gw))
+		return fail(change, CHANGE_REJECTED,
+		            "the members' rules differ: add --rules FILE or --no-rules");
 	change->is_planned = true;
 	if (change->proposed[REVISION_SERVERS] != NULL || change->proposed[REVISION_RULES] != NULL)
 		return true;
@@ -563,6 +568,12 @@ static void on_confirmed(void *arg, enum status st, uint64_t number)
 		advance_checks(change);
 }
 
+/* Before the first revision, an omitted part follows this node's file, which may be edited. */
+static bool is_plan_current(const struct change *change)
+{
+	return change->base != 0 && revision_current(change->gw).number == change->base;
+}
+
 static void advance(struct change *change)
 {
 	if (change->phase == PHASE_STORE)
@@ -575,7 +586,7 @@ static void advance(struct change *change)
 	} else if (change->phase == PHASE_NEW) {
 		change->phase = PHASE_STORE;
 		revision_confirm(change->gw, on_confirmed, change);
-	} else if (revision_current(change->gw).number == change->base || plan(change)) {
+	} else if (is_plan_current(change) || plan(change)) {
 		advance_checks(change);
 	}
 }

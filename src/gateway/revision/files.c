@@ -347,6 +347,9 @@ static void describe_file(const struct revision_files *files, enum revision_part
 	const char *error =
 	    pending && files->failures >= FAILURES_BEFORE_ALARM ? files->last_error : file->error;
 	const char *name = agreement_part_name(part);
+	/* Whoever has set mcp_rules_file expects access control. */
+	const bool is_open = part == REVISION_RULES && !access_has_rules(files->gw) &&
+	                     (file->missing || file->record.revision == 0);
 
 	if (file->path == NULL || file->action == FILE_AGREE)
 		return;
@@ -354,7 +357,9 @@ static void describe_file(const struct revision_files *files, enum revision_part
 	           file->missing ? "is missing"
 	           : pending     ? "is being applied"
 	                         : "differs from the revision in force");
-	if (file->missing || (file->action != FILE_REFUSE && error[0] == '\0'))
+	if (is_open)
+		error = "the revision has no rules, so every accepted client may use all upstreams";
+	else if (file->missing || (file->action != FILE_REFUSE && error[0] == '\0'))
 		return;
 	/* Causes are shortened to leave room for the commands. */
 	buf_printf(alarm, "%s", alarm->len == 0 ? "" : ". ");
@@ -424,6 +429,18 @@ static void compare_served(struct revision_files *files, enum revision_part part
 	        ? "what a client can use depends on the node that it reaches. Install "
 	          "the same file on all nodes, or run `erlmcp-admin apply`"
 	        : NULL);
+}
+
+bool revision_files_rules_differ(const struct gateway *gw)
+{
+	const struct agreement_peer *peers = gw->revision_files->agreement.peers;
+
+	for (size_t i = 0; i < MEMBERS_MAX; i++) {
+		if (peers[i].differs_since_us[REVISION_RULES] != 0 &&
+		    peers[i].expires_us > frontend_now_us(gw->frontend))
+			return true;
+	}
+	return false;
 }
 
 static void send_report(struct revision_files *files, const struct files_report *report)

@@ -32,6 +32,9 @@ void revision_files_close(struct gateway *gw);
 /* Free gw->revision_files after the HTTP thread has ended. Accepts NULL. */
 void revision_files_free(struct revision_files *files);
 
+/* Return whether, before the first revision, a running member has other rules than this node. */
+bool revision_files_rules_differ(const struct gateway *gw);
+
 /* Return whether mcp_files_seed_only is set and this node's own file changes or removes the named
  * upstream of the current revision. */
 bool revision_files_changes_upstream(const struct gateway *gw, const char *name);
