@@ -33,6 +33,7 @@ struct agreement_peer {
 	int64_t expires_us;
 	int64_t differs_since_us[REVISION_PARTS]; /* 0 while it serves the same as this node */
 	int64_t compared_us[REVISION_PARTS];
+	bool has_rules;
 	struct files_report report;
 };
 

@@ -436,7 +436,7 @@ bool revision_files_rules_differ(const struct gateway *gw)
 	const struct agreement_peer *peers = gw->revision_files->agreement.peers;
 
 	for (size_t i = 0; i < MEMBERS_MAX; i++) {
-		if (peers[i].differs_since_us[REVISION_RULES] != 0 &&
+		if (peers[i].has_rules && peers[i].differs_since_us[REVISION_RULES] != 0 &&
 		    peers[i].expires_us > frontend_now_us(gw->frontend))
 			return true;
 	}
@@ -473,6 +473,7 @@ static void receive_report(struct agreement_peer *peer, struct cursor c)
 
 bool revision_files_on_message(struct gateway *gw, uint64_t from, struct bytes_view message)
 {
+	static const uint8_t no_rules[SERVED_DIGEST_BYTES];
 	const enum revision_part part =
 	    message.at[0] == served_messages[REVISION_RULES] ? REVISION_RULES : REVISION_SERVERS;
 	struct agreement_peer *peer;
@@ -483,6 +484,8 @@ bool revision_files_on_message(struct gateway *gw, uint64_t from, struct bytes_v
 	gw->revision_files->compared = true;
 	peer = agreement_touch(&gw->revision_files->agreement, from, frontend_now_us(gw->frontend));
 	digest = served_digest(gw, part);
+	if (part == REVISION_RULES && message.len == 1 + sizeof no_rules)
+		peer->has_rules = memcmp(message.at + 1, no_rules, sizeof no_rules) != 0;
 	if (message.at[0] == REPORT_MESSAGE)
 		receive_report(peer, cursor_of(message.at + 1, message.len - 1));
 	else if (digest != NULL && message.len == 1 + SERVED_DIGEST_BYTES)
