@@ -62,12 +62,22 @@ static void on_stream_gap(struct replica_request *follow, uint64_t after)
 	frontend_read_events(response->gateway->frontend, follow, &listener->cursor);
 }
 
+/* Nodes announce a revision only on open streams, and nothing records which one a client has seen.
+ * A client that gets no event IDs reconnects just as it connects for the first time. */
+static bool may_have_missed_revision(const struct mcp_request *request)
+{
+	return revision_current(request->gateway).number > 1 &&
+	       (request->last_event.progress > GET_NOT_RESUMED ||
+	        (!request->legacy_sse && !mcp_supports_priming(request->session.version)));
+}
+
 /* A session has one such stream on a node. The client has disconnected from the previous one, or no
  * longer needs it. */
 static void open_session_stream(struct response *response, struct ipc_session stored)
 {
 	const struct mcp_request *request = response->request;
 	const struct sse_event_id position = {0, request->last_event.number, -1};
+	const bool is_outdated = may_have_missed_revision(request);
 	struct change_listener *listener =
 	    change_listener_of_session(response->gateway, &request->session.id);
 
@@ -82,6 +92,8 @@ static void open_session_stream(struct response *response, struct ipc_session st
 	else if (mcp_supports_priming(response->version))
 		response_send_event(response, &position, SSE_RETRY_MS,
 		                    (struct bytes_view){NULL, 0});
+	if (is_outdated)
+		change_listener_announce_lists(listener);
 	listener->cursor.stream = MCP_STREAM_SESSION;
 	listener->cursor.after = position.number;
 	listener->follow.on_reply = on_stream_events;
@@ -168,7 +180,7 @@ void handle_get(struct mcp_request *request)
 {
 	const struct http_text *last = http_header(request->head, "last-event-id");
 
-	request->last_event.progress = -1;
+	request->last_event.progress = GET_NOT_RESUMED;
 	if (last != NULL && !sse_event_id_parse(last->at, last->len, &request->last_event))
 		request_send_error(request, 400, NULL, RPC_REJECTED,
 		                   "Last-Event-ID was not issued by this server");

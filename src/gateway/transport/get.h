@@ -5,6 +5,9 @@
 
 struct mcp_request;
 
+/* The value of request->last_event.progress without a Last-Event-ID. */
+enum { GET_NOT_RESUMED = -2 };
+
 /* Handle GET /mcp: open the session's SSE stream, or resume a stream from Last-Event-ID. */
 void handle_get(struct mcp_request *request);
 

@@ -459,7 +459,7 @@ static void create_session(struct mcp_request *request)
 		return;
 	}
 	memcpy(request->session.id.bytes, random, sizeof random);
-	request->last_event = (struct sse_event_id){.progress = -1};
+	request->last_event = (struct sse_event_id){.progress = GET_NOT_RESUMED};
 	request->cleanup = &pending->cleanup;
 	pending->request = request;
 	pending->cleanup.run = on_abandoned;

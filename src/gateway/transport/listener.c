@@ -351,17 +351,24 @@ static void send_task_message(struct change_listener *listener, const json_t *ch
 		                                        json_string_length(text)});
 }
 
+static const struct {
+	const char *list;
+	const char *wanted;
+	const char *method;
+} lists[] = {
+    {"tools", "toolsListChanged", "notifications/tools/list_changed"},
+    {"prompts", "promptsListChanged", "notifications/prompts/list_changed"},
+    {"resources", "resourcesListChanged", "notifications/resources/list_changed"},
+};
+
+void change_listener_announce_lists(struct change_listener *listener)
+{
+	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+		send_notification(listener, lists[i].method, NULL);
+}
+
 static void notify_client(struct change_listener *listener, const json_t *change)
 {
-	static const struct {
-		const char *list;
-		const char *wanted;
-		const char *method;
-	} lists[] = {
-	    {"tools", "toolsListChanged", "notifications/tools/list_changed"},
-	    {"prompts", "promptsListChanged", "notifications/prompts/list_changed"},
-	    {"resources", "resourcesListChanged", "notifications/resources/list_changed"},
-	};
 	const char *list = json_string_value(json_object_get(change, "list"));
 	const char *method = json_string_value(json_object_get(change, "method"));
 	const char *uri = json_string_value(json_object_get(change, "uri"));

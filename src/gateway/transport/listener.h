@@ -65,6 +65,9 @@ void change_listener_subscribe(struct change_listener *listener, json_t *targets
  * They may have lost some while the session had no listener that could have been asked. */
 void change_listener_restore(struct change_listener *listener, struct ipc_session session);
 
+/* Tell the client of a session's stream that its tools, prompts and resources may have changed. */
+void change_listener_announce_lists(struct change_listener *listener);
+
 /* Return the session's stream on this node, or NULL. */
 struct change_listener *change_listener_of_session(const struct gateway *gw,
                                                    const struct session_id *session);
