@@ -1,5 +1,6 @@
 """Every node follows the committed revision, whatever happened to it (doc/internals/safety.md)."""
 
+import itertools
 import json
 import pathlib
 import re
@@ -146,6 +147,22 @@ def test_lists_after_list_changed():
             assert all(f"{name}_remember" in tools(user) for user in users)
 
 
+def test_revision_while_disconnected():
+    """a client whose stream was down during a change is told when it reconnects, at any node"""
+    with cluster(words=python("good", state="shared")) as lab, lab.on_bridge():
+        serve(lab)
+        wait_for_tool(lab.nodes, "words_remember")
+        first, second, _ = lab.nodes
+        primed, older = client(first).initialize("2025-11-25"), client(first).initialize("2025-03-26")
+        with primed.send("GET") as stream:
+            last = next(line for line in stream if line.startswith(b"id:"))[3:].strip().decode()
+        apply(second, rules={"rules": []})
+        for user, headers in (primed, {"Last-Event-ID": last}), (older, {}):
+            user.node = second
+            stream = user.send("GET", headers=headers)
+            assert any(b"tools/list_changed" in line for line in itertools.islice(stream, 10))
+
+
 def test_keys_and_history():
     """servers and their history are encrypted once there is a key, follow it, and can be replaced without it"""
     with cluster(words=python("good", state="shared")) as lab, lab.on_bridge():
@@ -175,6 +192,7 @@ def test_keys_and_history():
         wait_until(lambda: first.log.grep("all revisions use the new key", mark), WAIT_TIMEOUT_S)
         use_keys(old, restart=True)
         wait_until(lambda: "cannot decrypt the servers" in str(alarms(first)), WAIT_TIMEOUT_S)
+        assert "only without a revision" in str(alarms(first))
         assert client(first).post("tools/list").status == 503
         apply(first, rules=EVERYTHING)
         use_keys(new)

@@ -76,7 +76,7 @@ static void update_invalid_alarm(struct gateway *gw, const struct upstream_confi
 	(void)snprintf(text, sizeof text, "%.320s. %s Run `erlmcp validate`", report->error,
 	               report->unloaded
 	                   ? "This node votes, but serves no MCP requests."
-	                   : "The previous definitions of upstreams, if any, stay in force.");
+	                   : "Previous definitions stay in force only without a revision.");
 	frontend_set_alarm(gw->frontend, ALARM_UPSTREAMS_INVALID, NULL); /* to replace its text */
 	frontend_set_alarm(gw->frontend, ALARM_UPSTREAMS_INVALID,
 	                   report->error[0] == '\0' ? NULL : text);
