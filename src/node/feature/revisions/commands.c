@@ -1,6 +1,6 @@
 #include "node/feature/revisions/commands.h"
 
-#include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -153,6 +153,27 @@ static json_t *failure(const struct command *command, enum revision_change_outco
 	                 json_sprintf("%s: %s", command->node, cause));
 }
 
+/* An interruption cancels the request, whose result then tells whether that was in time. The
+ * signals stay blocked, so that the result is printed. */
+static void send_and_wait(const struct command *command, const char *text, json_t **response)
+{
+	const struct timespec interval = {.tv_nsec = POLL_MS * 1000000L};
+	sigset_t signals;
+
+	(void)sigemptyset(&signals);
+	(void)sigaddset(&signals, SIGINT);
+	(void)sigaddset(&signals, SIGTERM);
+	(void)sigprocmask(SIG_BLOCK, &signals, NULL);
+	(void)send_request(command, text, response);
+	for (int i = 0; i < POLLS_MAX && json_get_bool(*response, "pending"); i++) {
+		const bool interrupted = sigtimedwait(&signals, NULL, &interval) > 0;
+
+		if (i == POLLS_BEFORE_NOTICE)
+			(void)fprintf(stderr, "waiting for the members...\n");
+		(void)send_request(command, interrupted ? REVISION_REQUEST_CANCEL : "", response);
+	}
+}
+
 /* Send the request, wait for its result and return that. */
 static json_t *execute(const struct command *command, const char *text, bool is_change)
 {
@@ -172,13 +193,7 @@ static json_t *execute(const struct command *command, const char *text, bool is_
 		               command->is_remote
 		                   ? "no response: check the name, the cookie and that it runs"
 		                   : "no response: try again, or select another with --node");
-	(void)send_request(command, text, &response);
-	for (int i = 0; i < POLLS_MAX && json_get_bool(response, "pending"); i++) {
-		if (i == POLLS_BEFORE_NOTICE)
-			(void)fprintf(stderr, "waiting for the members...\n");
-		(void)poll(NULL, 0, POLL_MS);
-		(void)send_request(command, "", &response);
-	}
+	send_and_wait(command, text, &response);
 	if (json_object_get(response, "outcome") != NULL)
 		return response;
 	json_decref(response);

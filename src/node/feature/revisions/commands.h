@@ -7,4 +7,7 @@
 /* `erlmcp-admin apply`, `history` and `rollback`. Ends with a zero entry. */
 extern const struct cli_command revision_commands[];
 
+/* Sent in place of the empty text that polls a change, to cancel it unless its commit has begun. */
+#define REVISION_REQUEST_CANCEL "cancel"
+
 #endif

@@ -27,6 +27,7 @@ enum job_state { JOB_FREE, JOB_QUEUED, JOB_RUNNING, JOB_DONE };
 struct job {
 	_Atomic enum job_state state;
 	_Atomic int64_t polled_us;
+	atomic_bool is_canceled;
 	int64_t id;
 	struct api_caller caller;
 	struct buf text; /* the request, and then the response */
@@ -115,7 +116,8 @@ static void run_jobs(void *arg)
 		if (job->state == JOB_QUEUED)
 			start_job(gw, job);
 		if (job->state == JOB_RUNNING &&
-		    frontend_now_us(gw->frontend) - job->polled_us > ABANDONED_US)
+		    (job->is_canceled ||
+		     frontend_now_us(gw->frontend) - job->polled_us > ABANDONED_US))
 			revision_change_cancel(gw, job);
 	}
 }
@@ -167,6 +169,8 @@ static json_t *handle_request(int64_t id, struct bytes_view request,
 {
 	const struct feature_host *host = feature_context(&revisions_feature)->host;
 	const int64_t now_us = host->api->ops->now_us(host->api->arg);
+	const bool cancels = request.len == strlen(REVISION_REQUEST_CANCEL) &&
+	                     memcmp(request.at, REVISION_REQUEST_CANCEL, request.len) == 0;
 	struct job *unused = NULL;
 
 	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
@@ -174,6 +178,7 @@ static json_t *handle_request(int64_t id, struct bytes_view request,
 
 		if (state != JOB_FREE && job->id == id) {
 			job->polled_us = now_us;
+			job->is_canceled = job->is_canceled || cancels;
 			return state == JOB_DONE ? take_response(host->api, job)
 			                         : json_pack("{s:b}", "pending", true);
 		}
@@ -181,7 +186,7 @@ static json_t *handle_request(int64_t id, struct bytes_view request,
 		    (state == JOB_DONE && now_us - job->polled_us > FORGOTTEN_US))
 			unused = job;
 	}
-	if (request.len == 0)
+	if (request.len == 0 || cancels)
 		return json_object();
 	if (host->frontend == NULL)
 		return unavailable("the node's HTTP port is not open: use another node");
@@ -191,6 +196,7 @@ static json_t *handle_request(int64_t id, struct bytes_view request,
 	buf_init(&unused->text, API_MEMORY_MAX);
 	buf_bytes(&unused->text, request.at, request.len);
 	unused->id = id;
+	unused->is_canceled = false;
 	unused->caller = *caller;
 	unused->polled_us = now_us;
 	unused->state = JOB_QUEUED;
