@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import tempfile
 
@@ -172,6 +173,32 @@ def test_failures_during_a_change():
         second.kill9()
         assert "Nothing was changed" in admin(first, "apply", "--force", "--no-rules", code=UNAVAILABLE)
         assert "no quorum" in admin(first, "can-i", "--token", "notes_t", code=UNAVAILABLE)
+
+
+def test_interrupted_command():
+    """an interrupted command cancels its change before it exits, and says so"""
+    with Cluster(1).serve("notes") as lab:
+        node = lab.nodes[0]
+        for number, route in (signal.SIGINT, ()), (signal.SIGTERM, ("--node", node.name)):
+            with subprocess.Popen([lab.program("erlmcp-admin"), "apply", *lab.gated(), *route],
+                                  env=node.environment(), stderr=subprocess.PIPE, text=True) as command:
+                lab.wait_trials(1)
+                command.send_signal(number)
+                assert "interrupted\nNothing was changed" in command.communicate(timeout=60)[1]
+            lab.wait_trials(0)
+        lab.gate.touch()
+        assert "applied: revision 1" in admin(node, "apply", *lab.gated())
+
+
+def test_unmatched_rules():
+    """a mistyped name is reported even without a dry run"""
+    with Cluster(1).serve("notes") as lab:
+        node = lab.nodes[0]
+        rules = "--rules", lab.save({"rules": [{"users": ["ann"], "upstreams": ["wiki"]}]})
+        assert "matches nothing" not in admin(node, "apply", *rules, *lab.servers(wiki=lab.notes))
+        assert '"wiki" in "upstreams" matches nothing' in admin(node, "apply", *lab.servers(wiky=lab.notes))
+        rules = "--rules", lab.save({"rules": [{"users": ["ann"], "upstreams": ["notes"], "tools": ["!tt"]}]})
+        assert '"!tt" in "tools" matches nothing' in admin(node, "apply", "--force", *rules)
 
 
 def test_repair_and_restore():

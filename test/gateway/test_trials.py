@@ -200,7 +200,8 @@ def test_dry_run():
                                                          {"users": ["bob", "eve"], "upstreams": ["same", "c"]}])
         assert ("server c: added\nserver a: restarts\nserver b: removed\n"
                 "group dev:\n  gains a_proposed\n  loses a_put, b_get\nuser bob:\n  gains c_get\nuser eve:\n  gains c_get, same_get\n"
-                'rule 1: "b" in "upstreams" matches nothing\nrule 1: "!putt" in "tools" matches nothing\n') in output, output
+                'warning: rule 1: "b" in "upstreams" matches nothing\n'
+                'warning: rule 1: "!putt" in "tools" matches nothing\n') in output, output
         assert "server b: removed" in apply(lab, servers, "--dry-run", "--force")
         assert tools(alice) == {"a_get", "a_put", "b_get"}
         wait_until(lambda: not processes("proposed", lab), WAIT_TIMEOUT_S, "the trial's process ends")

@@ -478,6 +478,10 @@ static void commit(struct change *change)
 		finish_dry_run(change);
 		return;
 	}
+	if (change->commits == 0 && !change->request.from_file &&
+	    (change->local.trial != NULL || change->proposed[REVISION_SERVERS] == NULL))
+		revision_preview_unmatched(change->gw, change->local.trial,
+		                           change->proposed[REVISION_RULES], &change->report);
 	change->phase = PHASE_STORE;
 	revision_commit(change->gw, &proposal, on_committed, change);
 }

@@ -258,8 +258,8 @@ static void describe_unmatched(const struct catalog_view *view, const json_t *ru
 			                                 excludes);
 		}
 		if (!found)
-			buf_printf(ret, "rule %zu: \"%s\" in \"%s\" matches nothing\n", number,
-			           pattern, key);
+			buf_printf(ret, "warning: rule %zu: \"%s\" in \"%s\" matches nothing\n",
+			           number, pattern, key);
 	}
 }
 
@@ -278,6 +278,23 @@ static struct configuration open_configuration(const struct gateway *gw,
 	return config;
 }
 
+void revision_preview_unmatched(struct gateway *gw, const struct upstream_trial *trial,
+                                const json_t *rules, struct buf *ret)
+{
+	const struct catalog_view view =
+	    upstream_set_view(trial != NULL ? upstream_trial_set(trial) : gw->config.upstreams,
+	                      gw->config.catalog, NULL);
+	const json_t *list = json_object_get(rules != NULL ? rules : access_document(gw), "rules");
+	const json_t *rule;
+	size_t i;
+
+	json_array_foreach (list, i, rule) {
+		describe_unmatched(&view, rule, i + 1, "upstreams", ret);
+		describe_unmatched(&view, rule, i + 1, "tools", ret);
+	}
+	free(view.sources);
+}
+
 void revision_preview(struct gateway *gw, const struct upstream_trial *trial, json_t *rules,
                       struct buf *ret)
 {
@@ -286,8 +303,6 @@ void revision_preview(struct gateway *gw, const struct upstream_trial *trial, js
 	struct configuration after =
 	    open_configuration(gw, trial != NULL ? upstream_trial_set(trial) : before.upstreams,
 	                       rules != NULL ? rules : before.document);
-	const json_t *rule;
-	size_t i;
 
 	if (trial != NULL)
 		describe_servers(gw, trial, &before, &after, ret);
@@ -297,10 +312,7 @@ void revision_preview(struct gateway *gw, const struct upstream_trial *trial, js
 	    json_equal(json_object_get(before.document, "signIn"),
 	               json_object_get(after.document, "signIn")) != 1)
 		buf_printf(ret, "\"signIn\" changes\n");
-	json_array_foreach (json_object_get(after.document, "rules"), i, rule) {
-		describe_unmatched(&after.view, rule, i + 1, "upstreams", ret);
-		describe_unmatched(&after.view, rule, i + 1, "tools", ret);
-	}
+	revision_preview_unmatched(gw, trial, rules, ret);
 	access_rules_free(before.rules);
 	access_rules_free(after.rules);
 	free(before.view.sources);

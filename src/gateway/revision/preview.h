@@ -19,4 +19,8 @@ struct upstream_trial;
 void revision_preview(struct gateway *gw, const struct upstream_trial *trial, json_t *rules,
                       struct buf *ret);
 
+/* Like revision_preview(), but append only the rules that match nothing. */
+void revision_preview_unmatched(struct gateway *gw, const struct upstream_trial *trial,
+                                const json_t *rules, struct buf *ret);
+
 #endif
