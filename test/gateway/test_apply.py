@@ -201,6 +201,13 @@ def test_unmatched_rules():
         assert '"!tt" in "tools" matches nothing' in admin(node, "apply", "--force", *rules)
 
 
+def test_large_dry_run():
+    """a dry run, during which its node answers no client, limits its work even with few tools"""
+    with Cluster(1).serve("notes") as lab:
+        output = admin(lab.nodes[0], "apply", "--dry-run", *lab.rules(*(f"user{i}" for i in range(1000))))
+        assert "gains notes_t" in output and "were not compared" in output
+
+
 def test_repair_and_restore():
     """invalid rules never become no rules, --force repairs them, and a restore names its revision"""
     lab = Cluster(1)

@@ -197,6 +197,8 @@ static void describe_callers(struct configuration *before, struct configuration 
 {
 	json_t *callers = json_pack("{s:n, s:n}", "anonymous", "token");
 	json_t *changes = json_object();
+	const size_t n_rules = json_array_size(json_object_get(before->document, "rules")) +
+	                       json_array_size(json_object_get(after->document, "rules"));
 	size_t omitted = 0;
 	const char *key;
 	json_t *value;
@@ -204,6 +206,8 @@ static void describe_callers(struct configuration *before, struct configuration 
 	collect_callers(callers, before->document);
 	collect_callers(callers, after->document);
 	json_object_foreach (callers, key, value) {
+		/* Finding a caller's rules and groups compares it with every rule and name. */
+		after->decisions += json_object_size(callers) + n_rules;
 		if (before->decisions + after->decisions < DECISIONS_MAX)
 			compare_caller(before, after, key, value, changes);
 		else
