@@ -116,13 +116,30 @@ static struct upstream_config *parse_entry(json_t *entry)
 	return NULL;
 }
 
+/* Return a USER_CREDENTIAL_SECRET with each secret that the entry names. The caller frees it. */
+static char *paste_secrets(const struct upstream_config *config)
+{
+	json_t *secrets = json_object();
+	const char *name;
+	json_t *field;
+	char *text;
+
+	json_object_foreach (json_object_get(config->wanted_secrets, "fields"), name, field)
+		(void)json_object_set_new(secrets, name, json_string("pasted"));
+	text = json_dumps(secrets, 0);
+	json_decref(secrets);
+	return text;
+}
+
 /* Return the user's values as a new reference, or NULL if there are none or the call is denied. */
 static json_t *compute_values(struct upstream_config *config, const char *user)
 {
 	struct instance inst = {.upstream = &(struct upstream){.set = &set, .config = config}};
 	char reason[UPSTREAM_REASON_MAX] = "";
-	const bool allowed = instance_update_user_values(&inst, user, "pasted", reason) != NULL;
+	char *secrets = paste_secrets(config);
+	const bool allowed = instance_update_user_values(&inst, user, secrets, reason) != NULL;
 
+	free(secrets);
 	assert(allowed == (config->user_templates == NULL || inst.user_values != NULL));
 	assert(allowed || strncmp(reason, "access denied", 13) == 0);
 	json_decref(inst.secrets);

@@ -14,8 +14,8 @@ static enum rollout_state check(json_t *unverified, enum upstream_check local, c
 {
 	json_t *parsed = list == NULL ? NULL : json_loads(list, 0, NULL);
 	const struct rollout_peer peers[] = {
-	    {"x", true, false, NULL, false},
-	    {"y", reachable, reachable && list == NULL, parsed, false}};
+	    {"x", true, false, NULL, false, 0},
+	    {"y", reachable, reachable && list == NULL, parsed, false, 0}};
 	struct rollout_verdict verdict;
 
 	upstreams[0].check = local;
