@@ -128,6 +128,11 @@ def test_mistyped_version(release):
         error = release.rejected(upstreams=servers("1.0.9"))
         assert "notes@1.0.9" in error and "erlmcp@erlmcp-" in error
         assert release.status()["revision"] == before + 1
+    # These pods cannot start the server of the current revision, which must not stop their rollout.
+    release.values.update(release.default_values(), secrets={})
+    release.upgrade()
+    assert release.status()["revision"] == before + 2
+    release.wait_ready()
 
 
 def test_job_policies(release):
