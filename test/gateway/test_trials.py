@@ -129,7 +129,7 @@ def test_what_blocks_a_change():
         lab.serve("a")
         for cause, entry in (("NOT_SET", server(env={"A": "${NOT_SET}"})),
                              ("no such program", {"command": "no-such-program", "state": "cluster"}),
-                             ("did you mean", server(comand="x")),
+                             ("did you mean", server(commamd="x")),
                              ("onnect", {"url": "http://127.0.0.1:1/mcp"}),
                              ("bad [redacted] [redacted]", shell("echo bad $A $B >&2; exit 1", env={"A": "hush1", "B": "${WORD}"}))):
             output = apply(lab, {**base, "b": entry}, status=1)
