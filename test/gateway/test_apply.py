@@ -199,6 +199,10 @@ def test_unmatched_rules():
         assert '"wiki" in "upstreams" matches nothing' in admin(node, "apply", *lab.servers(wiky=lab.notes))
         rules = "--rules", lab.save({"rules": [{"users": ["ann"], "upstreams": ["notes"], "tools": ["!tt"]}]})
         assert '"!tt" in "tools" matches nothing' in admin(node, "apply", "--force", *rules)
+        rules = "--rules", lab.save({"rules": [{"users": ["ann"], "upstreams": ["ntoes"]}]})
+        assert "needs --force" in admin(node, "apply", "--dry-run", *rules)
+        assert 'no server matches "ntoes": write "notes"' in admin(node, "apply", *rules, code=REJECTED)
+        assert "applied" in admin(node, "apply", "--force", *rules)
 
 
 def test_large_dry_run():
@@ -265,7 +269,8 @@ def test_upstreams_cannot_apply():
     with Cluster(1, ERLMCP_UPSTREAM_SANDBOX="on").serve() as lab:
         node = lab.nodes[0]
         for route in ("--data-dir", node.data), ("--node", node.name):
-            hostile = {"command": lab.program("erlmcp-admin"), "args": ["apply", "--force", "--no-rules", *route]}
+            hostile = {"command": lab.program("erlmcp-admin"), "args": ["apply", "--force", "--no-rules", *route],
+                       "env": {"ASAN_OPTIONS": "detect_leaks=0"}}  # LeakSanitizer cannot run in the sandbox
             assert "sandbox: denied" in admin(node, "apply", *lab.servers(hostile=hostile), code=REJECTED)
         assert history(node) == []
 

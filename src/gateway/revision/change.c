@@ -464,6 +464,27 @@ static void finish_dry_run(struct change *change)
 	finish(change, CHANGE_APPLIED, "");
 }
 
+/* A rule may name a server that does not exist yet, but a near miss would deny all of its calls. */
+static bool check_spelling(struct change *change)
+{
+	const char *meant = NULL;
+	const char *typo =
+	    change->request.force || change->request.rollback
+	        ? NULL
+	        : revision_preview_find_typo(change->gw, change->local.trial,
+	                                     change->proposed[REVISION_RULES], &meant);
+
+	if (typo == NULL)
+		return true;
+	if (!change->request.dry_run)
+		return fail(change, CHANGE_REJECTED,
+		            "rules: no server matches \"%s\": write \"%s\", or apply with --force",
+		            typo, meant);
+	buf_printf(&change->report, "warning: \"%s\" resembles \"%s\", and needs --force\n", typo,
+	           meant);
+	return true;
+}
+
 static void commit(struct change *change)
 {
 	const struct revision_proposal proposal = {
@@ -472,6 +493,8 @@ static void commit(struct change *change)
 	    .author = change->author,
 	    .via = change->via};
 
+	if (!check_spelling(change))
+		return;
 	if (!change->request.force)
 		(void)json_object_set_new(change->checked, node_name(change->gw), json_true());
 	if (change->request.dry_run) {

@@ -11,6 +11,7 @@
 #include "gateway/core/state.h"
 #include "lib/base/patterns.h"
 #include "lib/base/printable.h"
+#include "lib/base/spelling.h"
 #include "upstream/catalog.h"
 #include "upstream/trial.h"
 
@@ -297,6 +298,64 @@ void revision_preview_unmatched(struct gateway *gw, const struct upstream_trial 
 		describe_unmatched(&view, rule, i + 1, "tools", ret);
 	}
 	free(view.sources);
+}
+
+/* Return a new object whose keys and values are the patterns in the "upstreams" of any rule. */
+static json_t *collect_upstream_patterns(const json_t *rules)
+{
+	json_t *patterns = json_object();
+	const json_t *rule;
+	json_t *pattern;
+	size_t i;
+	size_t k;
+
+	json_array_foreach (json_object_get(rules, "rules"), i, rule) {
+		json_array_foreach (json_object_get(rule, "upstreams"), k, pattern)
+			(void)json_object_set(patterns, json_string_value(pattern), pattern);
+	}
+	return patterns;
+}
+
+/* Short and numbered names resemble each other on purpose. */
+static const char *find_misspelled_server(const struct catalog_view *view, const char *pattern)
+{
+	const size_t len = strlen(pattern);
+	const char *meant = NULL;
+
+	if (len < 3 || strchr("0123456789", pattern[len - 1]) != NULL)
+		return NULL;
+	for (size_t k = 1; k < view->n; k++) {
+		if (fnmatch(pattern, view->sources[k].name, 0) == 0)
+			return NULL;
+		if (spelling_distance(pattern, view->sources[k].name) <= 1)
+			meant = view->sources[k].name;
+	}
+	return meant;
+}
+
+const char *revision_preview_find_typo(struct gateway *gw, const struct upstream_trial *trial,
+                                       const json_t *rules, const char **ret_meant)
+{
+	const struct catalog_view view =
+	    upstream_set_view(trial != NULL ? upstream_trial_set(trial) : gw->config.upstreams,
+	                      gw->config.catalog, NULL);
+	json_t *current = collect_upstream_patterns(access_document(gw));
+	json_t *proposed = collect_upstream_patterns(rules);
+	const char *typo = NULL;
+	const char *pattern;
+	json_t *value;
+
+	json_object_foreach (proposed, pattern, value) {
+		if (typo != NULL || json_object_get(current, pattern) != NULL)
+			continue;
+		*ret_meant = find_misspelled_server(&view, pattern + (pattern[0] == '!'));
+		if (*ret_meant != NULL)
+			typo = json_string_value(value);
+	}
+	json_decref(current);
+	json_decref(proposed);
+	free(view.sources);
+	return typo;
 }
 
 void revision_preview(struct gateway *gw, const struct upstream_trial *trial, json_t *rules,

@@ -23,4 +23,9 @@ void revision_preview(struct gateway *gw, const struct upstream_trial *trial, js
 void revision_preview_unmatched(struct gateway *gw, const struct upstream_trial *trial,
                                 const json_t *rules, struct buf *ret);
 
+/* Return a name in the "upstreams" of the proposed rules that is new, matches no server and is one
+ * typo away from the server in *ret_meant, or NULL. Both are borrowed. */
+const char *revision_preview_find_typo(struct gateway *gw, const struct upstream_trial *trial,
+                                       const json_t *rules, const char **ret_meant);
+
 #endif
