@@ -82,7 +82,7 @@ def test_ipv6_only():
     with Hosts(6) as lab:
         assert lab.link_families() == {6}
         url = f"http://[{lab.fabric.address(2)}]:{HTTP}"
-        assert '"ready":true' in curl(lab.nodes[0], f"{url}/health")
+        wait_until(lambda: '"ready":true' in curl(lab.nodes[0], f"{url}/health"), 60, "the node is ready")
         output = curl(lab.nodes[0], f"{url}/mcp", "-H", "Content-Type: application/json", "-H",
                     "Accept: application/json, text/event-stream", "-d", INITIALIZE)
         assert '"serverInfo"' in output, output

@@ -136,7 +136,7 @@ def test_probes_report_stalled_loop():
     """an event loop stall fails /readyz immediately and /livez after the stall timeout"""
     with Events(ERLMCP_LIVENESS_STALL_TIMEOUT="3") as c:
         node = c.nodes[0]
-        assert c.get(node, "/readyz")[0] == 200
+        wait_until(lambda: c.get(node, "/readyz")[0] == 200, 60, "the node is ready")
         with subprocess.Popen([c.program("../../test/lab/freeze"), str(node.pid())],
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE) as freezer:
             assert freezer.stdout.readline() == b"frozen\n"
@@ -188,7 +188,7 @@ def test_connection_burst_does_not_delay_heartbeats(cluster):
     """5,000 clients that fail over at once are all served, and no peer becomes unreachable"""
     first, second, third = cluster.nodes
     path = f"/events/{session_of(first)}/1"
-    assert cluster.get(second, "/readyz")[0] == 200
+    wait_until(lambda: cluster.get(second, "/readyz")[0] == 200, 60, "the node is ready")
     post = http.client.HTTPConnection(cluster.address(second), PORT, timeout=60)
     post.request("POST", path, "first")
     assert post.getresponse().read() == b"1\n"

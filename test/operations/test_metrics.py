@@ -75,7 +75,7 @@ def check_healthy(lab, node):
         assert metrics.value("erlang_up", node=other.name) == 1, other
     assert metrics.value("erlmcp_failure_tolerance") == 1
     assert metrics.value("erlmcp_raft_leader_known") == 1
-    assert get(node, "/readyz")[0] == 200
+    wait_until(lambda: get(node, "/readyz")[0] == 200, 60, "the node is ready")
     return metrics
 
 

@@ -173,6 +173,7 @@ def test_may_stop(lab):
     lab.start()
     lab.wait_fully_connected()
     first, second, third = lab.nodes
+    wait_until(lambda: all(node.status()["health"]["reason"] == "ok" for node in lab.nodes), 60, "all nodes are ready")
     wait_until(lambda: first.run("erlmcp-admin", "may-stop").returncode == 0, 60, f"{first} may stop")
     assert text(first, "may-stop", third.name.split("@")[1], code=0) == \
         f"yes: without {third.name} 2 of 3 voters would serve, 2 are needed\n"
