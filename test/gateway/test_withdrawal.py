@@ -148,7 +148,7 @@ def test_lists_after_list_changed():
 
 
 def test_revision_while_disconnected():
-    """a client whose stream was down during a change is told when it reconnects, at any node"""
+    """a client whose stream was down during a change is notified when it reconnects, at any node"""
     with cluster(words=python("good", state="shared")) as lab, lab.on_bridge():
         serve(lab)
         wait_for_tool(lab.nodes, "words_remember")

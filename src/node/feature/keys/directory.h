@@ -1,4 +1,4 @@
-/* Who has rows in the replicated tables, and which names are one person's. Replica's loop only.
+/* The users with rows in the replicated tables, and all names of each. Replica's loop only.
  * Rows that have expired at the Unix time now_ms are left out. No result contains a credential. */
 #ifndef NODE_FEATURE_KEYS_DIRECTORY_H
 #define NODE_FEATURE_KEYS_DIRECTORY_H
