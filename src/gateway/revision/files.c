@@ -576,6 +576,20 @@ static bool replace_text(char text[ALARM_TEXT_MAX], struct buf *b)
 	return changed;
 }
 
+/* A node that is not serving cannot compare its files with the revision, but it can find a typo. */
+static void report_unreadable_files(struct revision_files *files)
+{
+	if (revision_current(files->gw).number == 0 || files->gw->config.files_seed_only)
+		return;
+	for (enum revision_part p = 0; p < REVISION_PARTS && files->alarm[0] == '\0'; p++) {
+		if (files->parts[p].document != NULL || files->parts[p].missing)
+			continue;
+		(void)snprintf(files->alarm, sizeof files->alarm, "%.320s. Correct the file",
+		               files->parts[p].error);
+		frontend_set_alarm(files->gw->frontend, ALARM_EDIT_NOT_APPLIED, files->alarm);
+	}
+}
+
 void revision_files_tick(struct gateway *gw)
 {
 	struct revision_files *files = gw->revision_files;
@@ -591,8 +605,10 @@ void revision_files_tick(struct gateway *gw)
 		poll_file(files, p);
 		compare_served(files, p);
 	}
-	if (!gather_inputs(files))
+	if (!gather_inputs(files)) {
+		report_unreadable_files(files);
 		return;
+	}
 	buf_init(&status, SIZE_MAX);
 	buf_init(&alarm, SIZE_MAX);
 	if (revision_current(gw).number == 0 && files->members.n > 1)
