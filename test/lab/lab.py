@@ -259,9 +259,9 @@ class Node:
         return self.process.pid
 
     def children(self):
-        """Return the PIDs of the node's child processes."""
-        return subprocess.run(["pgrep", "-P", str(self.pid())], stdout=subprocess.PIPE, text=True,
-                              check=False).stdout.split()
+        """Return the PIDs of the node's child processes, except the guard that every node has."""
+        listed = subprocess.run(["pgrep", "-l", "-P", str(self.pid())], stdout=subprocess.PIPE, text=True, check=False).stdout
+        return [line.split()[0] for line in listed.splitlines() if not line.endswith(" erlmcp-guard")]
 
     def signal(self, number):
         if self.running():
