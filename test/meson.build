@@ -113,7 +113,7 @@ ci = {
     'gateway/forwarding', 'gateway/gateway_config', 'gateway/gateway_nodes', 'gateway/grants', 'gateway/isolation',
     'gateway/keys', 'gateway/logins', 'gateway/mcp', 'gateway/oauth', 'gateway/offboarding', 'gateway/pipeline',
     'gateway/placement', 'gateway/random_faults', 'gateway/retries', 'gateway/sandbox', 'gateway/sandbox_limits',
-    'gateway/secrets', 'gateway/sign_in'],
+    'gateway/secrets', 'gateway/sign_in', 'gateway/user_tools', 'gateway/withdrawal'],
   'ci-sanitized': ['gateway/hold_points', 'gateway/restart'],
 }
 foreach group : python_tests
