@@ -249,7 +249,7 @@ def test_lost_secrets_key():
         assert "--force" in admin(node, "apply", *lab.servers(), code=REJECTED)
         assert "cannot encrypt" in admin(node, "apply", "--force", *lab.servers(), code=REJECTED)
         with open(lab.settings["ERLMCP_SECRETS_KEY_FILE"], "a", encoding="utf-8") as file:
-            print(wait_until(lambda: re.search(r'"(lost \w+)', node.log.text()), 30)[1], file=file)
+            print(wait_until(lambda: re.search(r'"(lost [\w-]+)', node.log.text()), 30)[1], file=file)
         wait_until(lambda: len(node.log.grep("now encrypts with")) == 2, 30)
         admin(node, "apply", "--force", *lab.servers())
         assert tools(team.User(node, "bob"), node) == ["notes_t"]

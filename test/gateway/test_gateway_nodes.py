@@ -267,7 +267,7 @@ def test_upstream_status_is_reported():
     """`erlmcp-admin upstreams` and the metrics report upstream health on each node"""
     bad, missing = {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}, {"command": "no-such-program"}
     with BridgedGateway(3, good=python("good"), bad=bad, missing=missing).serve("good") as lab:
-        result = wait_until(lambda: (lambda run: run if run.stdout.count("failed") == 6 else None)(
+        result = wait_until(lambda: (lambda run: run if run.stdout.count("failed") == 6 and "starting" not in run.stdout else None)(
             lab.nodes[0].run("erlmcp-admin", "upstreams")), 60, "all nodes report the failures")
         assert result.returncode == 1
         assert result.stdout.count(" up ") == 3 and "good 1: 5 tools" in result.stdout, result.stdout

@@ -65,6 +65,7 @@ assert answer.startswith("HTTP/1.1 404 ") and "/readyz" in answer, answer
 
 def check_healthy(lab, node):
     """Check that the node reports every member as reachable."""
+    wait_until(lambda: get(node, "/readyz")[0] == 200, 60, "the node is ready")
     metrics = Metrics(node)
     assert metrics.value("erlmcp_serving") == 1, metrics.text
     assert metrics.value("erlmcp_fenced") == 0
@@ -75,7 +76,6 @@ def check_healthy(lab, node):
         assert metrics.value("erlang_up", node=other.name) == 1, other
     assert metrics.value("erlmcp_failure_tolerance") == 1
     assert metrics.value("erlmcp_raft_leader_known") == 1
-    wait_until(lambda: get(node, "/readyz")[0] == 200, 60, "the node is ready")
     return metrics
 
 
