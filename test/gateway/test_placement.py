@@ -21,6 +21,7 @@ class Cluster(Gateway):
         self.settings.update(RELAXED_TIMEOUTS, ERLMCP_MCP_ALLOW_ANONYMOUS="true")
         for index, node in enumerate(self.nodes):
             node.settings["NODE_INDEX"] = str(index)
+        self.has_spares = entry.get("state") != "cluster"
         self.break_upstream(*broken)
 
     def file_named(self, name):
@@ -35,6 +36,11 @@ class Cluster(Gateway):
         client = RoamingClient(self)
         wait_until(lambda: all("count" in client.tools(node) for node in range(len(self.nodes))), 30,
                    "all nodes list the tools")
+        # A node can list a peer's tools while its own first process is not yet available as a spare.
+        for index, node in enumerate(self.nodes):
+            if self.has_spares and not self.file_named(f"broken-{index}").exists():
+                wait_until(lambda node=node: any(one["working"] for one in node.wait_status()["upstreams"]), 30,
+                           f"the upstream has started on {node}")
         return self
 
 
