@@ -29,6 +29,7 @@ enum {
 	POLLS_PER_ROUND = 4, /* reports are sent, and failed reads repeated, once per round */
 	SETTLE_US = 500000,  /* edits of both files within this time become one revision */
 	RETRY_US = 500000,   /* doubles with each failure */
+	STARTUP_POLLS = 20,
 	FAILURES_MAX = 7,
 	FAILURES_BEFORE_ALARM = 4,
 	ERROR_MAX = 640,
@@ -67,6 +68,7 @@ struct revision_files {
 	bool compared; /* some member has a file, so there is something to compare */
 	bool reported; /* this process has reported its files for adoption */
 
+	bool settled;           /* the latest comparison with the revision found no edit to apply */
 	bool changing;          /* waiting for the result of a change */
 	bool rejected_together; /* an edit of either file then retries both */
 	unsigned failures;      /* consecutive ones since the last edit */
@@ -392,10 +394,19 @@ static void apply_edits(struct revision_files *files, struct buf *status, struct
 		edited = true;
 	}
 	save_records(files);
+	files->settled = !edited;
 	if (!edited || !start_change(files, &change))
 		return;
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++)
 		files->parts[p].submitted = change.parts[p] == NULL ? 0 : files->parts[p].digest;
+}
+
+bool revision_files_are_settling(const struct gateway *gw)
+{
+	const struct revision_files *files = gw->revision_files;
+
+	return revision_current(gw).number != 0 && !gw->config.files_seed_only && !files->settled &&
+	       files->polls < STARTUP_POLLS;
 }
 
 /* --- Before the first revision --------------------------------------------------------------- */

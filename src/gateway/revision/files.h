@@ -39,4 +39,8 @@ bool revision_files_rules_differ(const struct gateway *gw);
  * upstream of the current revision. */
 bool revision_files_changes_upstream(const struct gateway *gw, const char *name);
 
+/* Return whether an edit that was made while this node was stopped may be about to apply, so that
+ * the node should not report ready yet. True for at most the first five seconds. */
+bool revision_files_are_settling(const struct gateway *gw);
+
 #endif
