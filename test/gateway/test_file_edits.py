@@ -186,3 +186,16 @@ def test_rules_file_without_effect():
         path(node, "rules").unlink()
         team.admin(node, "apply", "--no-rules")
         wait_alarm(node, "the revision has no rules")
+
+
+def test_edit_is_in_force_after_a_restart():
+    """a node that starts with an edited file reports ready only once the edit has been applied"""
+    with Site(3) as lab:
+        lab.serve("a").expect(1, "alice", "a")
+        lab.wait_agreed()
+        node = lab.nodes[2]
+        node.stop()
+        allow(node, "bob")
+        node.start()
+        wait_until(lambda: node.wait_status().get("health", {}).get("reason") == "ok", 60, "the node is ready")
+        assert len(json.loads(team.admin(node, "history", "--json"))) == 2
