@@ -235,11 +235,11 @@ class Report:
     def markdown(self, detailed=True):
         """The results. The documentation has the short form, without the detailed tables."""
         lines = (self.targets() + ["![Every trial's times, by shape and system](partition-report.svg)", ""]
-                 + self.times() + self.safety()
-                 + self.comparison("Comparison with etcd",
-                                   lambda cell: cell.shape in SYSTEMS["etcd"].shapes and not SYSTEMS[cell.system].delayed))
+                 + self.times() + self.safety())
         if detailed:
-            lines += (self.clients()
+            lines += (self.comparison("Comparison with etcd",
+                                      lambda cell: cell.shape in SYSTEMS["etcd"].shapes and not SYSTEMS[cell.system].delayed)
+                      + self.clients()
                       + self.comparison(f"With {DELAY_MS} ms between nodes",
                                         lambda cell: cell.shape in PARTITIONS and SYSTEMS[cell.system].delayed)
                       + self.disruption())
