@@ -31,7 +31,7 @@ old_releases = for release in "" 0.3.0; do RELEASE=$$release tools/release-befor
 export BUILD JOBS
 
 .PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-system \
-	test-kubernetes test-fresh test-release pictures drill drill-matrix sim model mutants soak soak-files bench bench-mcp fuzz \
+	test-kubernetes test-fresh test-release pictures drill drill-matrix sim model mutants soak soak-team soak-files bench bench-mcp fuzz \
 	install image-root image image-nodejs image-haproxy engine package dist release format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
@@ -112,6 +112,9 @@ drill-matrix: build ## every partition shape, and etcd: build/matrix (root; OPTI
 
 soak: build ## MINUTES=10 of 5 % loss and 20 ms jitter under load; fails if a node is fenced
 	@python3 test/drills/soak.py --build "$(BUILD)/release" --minutes "$(MINUTES)"
+
+soak-team: build ## two hours of signed-in users, configuration changes and faults; fails if memory keeps growing
+	@LAB_BUILD="$(BUILD)/release" python3 -B test/drills/soak_team.py $(OPTIONS)
 
 soak-files: deps-system build ## kill a node at each of several hundred system calls (several minutes)
 	@LAB_THOROUGH=1 $(pytest) test/storage/test_files.py
