@@ -5,6 +5,7 @@
 #
 # BUILD sets their parent directory. AREA, CASES, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, DESTDIR and
 # PREFIX apply to individual targets. With WERROR=1, new build directories treat warnings as errors.
+# With ARCH=arm64, `build`, `package`, `image-root` and `dist` cross-compile, and write to build/arm64.
 
 BUILD ?= build
 PREFIX ?= /opt/erlmcp
@@ -19,6 +20,17 @@ ROUNDS ?= 3
 MINUTES ?= 10
 JOBS ?= $(shell nproc)
 
+# Other build systems put ARCH in the environment, so only the command line counts.
+ARCH =
+CROSS_ROOT =
+ifneq ($(filter-out $(shell dpkg --print-architecture 2>/dev/null),$(ARCH)),)
+ifneq ($(ARCH),arm64)
+$(error cannot build for ARCH=$(ARCH) on this machine; cross-compiling supports only ARCH=arm64)
+endif
+override BUILD := $(BUILD)/$(ARCH)
+CROSS_ROOT = $(BUILD)/root
+endif
+
 # Not empty if AREA selects one of the given areas. An empty AREA selects all.
 selected = $(if $(AREA),$(filter $(1),$(AREA)),$(1))
 
@@ -28,7 +40,7 @@ pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 old_releases = for release in "" 0.3.0; do RELEASE=$$release tools/release-before.sh >/dev/null || [ $$? = 77 ] || exit; done
 
 # Used by the scripts in tools/.
-export BUILD JOBS
+export BUILD CROSS_ROOT JOBS
 
 .PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-system \
 	test-kubernetes test-fresh test-release pictures drill drill-matrix sim model mutants soak soak-team soak-files bench bench-mcp fuzz \
@@ -41,6 +53,10 @@ help: ## list the targets
 
 deps: ## install missing packages for the build and the demo (Debian 12 and 13, root or sudo)
 	@tools/deps.sh tools/packages.txt
+ifdef CROSS_ROOT
+	@tools/deps.sh tools/packages-$(ARCH).txt
+	@tools/cross-root.sh $(ARCH) "$(CROSS_ROOT)"
+endif
 	@tools/libraft.sh
 
 deps-test: deps ## also install those for `make test` and `make check`
@@ -53,7 +69,7 @@ deps-lint: deps ## also install those for `make lint` and `make format`
 deps-system: deps-test ## also install those for the system tests, fuzzing and model checking
 	@tools/deps.sh tools/packages-system.txt
 
-build: ## build build/release
+build: $(if $(CROSS_ROOT),deps) ## build build/release
 	@tools/build.sh release
 
 run: deps build ## three nodes and a guided network partition

@@ -30,6 +30,7 @@ esac
 case $kind in
 clang | fuzz) export CC=clang ;;
 esac
+[ -z "${CROSS_ROOT:-}" ] || set -- "$@" --cross-file "$CROSS_ROOT/meson.ini"
 
 for tool in meson ninja "${CC:-cc}"; do
 	command -v "$tool" >/dev/null || {

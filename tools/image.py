@@ -1,4 +1,4 @@
-"""Assembles the root file system of the container image from this machine's own packages.
+"""Assembles the root file system of the container image from the target's packages (target.py).
 
     image.py BUILD_DIRECTORY OUTPUT.tar
 
@@ -10,12 +10,13 @@ archive, so root is not required. The output is reproducible.
 import glob
 import io
 import os
-import re
 import struct
 import subprocess
 import sys
 import tarfile
 import tempfile
+
+from target import Missing, canonical, emulator, find_program, libraries, locate, owners, query, tool
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 # The node's UID, chosen to be unlikely to match a user on the host.
@@ -36,7 +37,7 @@ CAPABILITIES = {"/usr/bin/ping": (1 << CAP_NET_RAW, False),
 DIRECTORIES = {"/dev": 0o755, "/etc": 0o755, "/opt": 0o755, "/proc": 0o555, "/run": 0o755,
                "/sys": 0o555, "/tmp": 0o1777, "/usr": 0o755, "/var": 0o755}
 LINKS = {"/bin": "usr/bin", "/sbin": "usr/sbin", "/usr/bin/sh": "dash", "/lib": "usr/lib",
-         "/lib64": "usr/lib64", "/var/run": "/run"}
+         "/var/run": "/run"}
 TEXTS = {
     "/etc/passwd": "root:x:0:0:root:/:/bin/sh\n"
                    f"erlmcp:x:{USER_ID}:{USER_ID}:erlmcp:/opt/erlmcp/data:/bin/sh\n",
@@ -50,27 +51,6 @@ BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 WRITABLE = ("/opt/erlmcp/data", "/opt/erlmcp/log")
 
 
-class Missing(Exception):
-    """Something that the image needs is not installed here."""
-
-
-def find_program(name):
-    """Where a program of another package is installed."""
-    for directory in ("/usr/bin", "/bin", "/usr/sbin", "/sbin"):
-        path = os.path.join(directory, name)
-        if os.path.exists(path):
-            return path
-    raise Missing(f"{name} is not installed: tools/deps.sh tools/packages-image.txt")
-
-
-def libraries(path):
-    """Return a program's shared libraries and loader, or an empty list if it is static."""
-    done = subprocess.run(["ldd", path], capture_output=True, text=True, check=False)
-    if "not found" in done.stdout:
-        raise Missing(f"{path} lacks libraries: {done.stdout}")
-    return re.findall(r"(/\S+) \(0x", done.stdout) if done.returncode == 0 else []
-
-
 def contents(path):
     """Read a file, stripping debug information from ELF binaries."""
     with open(path, "rb") as file:
@@ -78,14 +58,9 @@ def contents(path):
     if b".debug_info" not in data or not data.startswith(b"\x7fELF"):
         return data
     with tempfile.NamedTemporaryFile(prefix="erlmcp-image-") as copy:
-        subprocess.run(["strip", "--strip-debug", "-o", copy.name, path], check=True)
+        subprocess.run([tool("strip"), "--strip-debug", "-o", copy.name, path], check=True)
         with open(copy.name, "rb") as file:
             return file.read()
-
-
-def canonical(path):
-    """Map a host path to the image's merged /usr layout."""
-    return re.sub(r"^/(bin|sbin|lib|lib64)/", r"/usr/\1/", path)
 
 
 class Root:
@@ -129,12 +104,12 @@ class Root:
         self.add(path, tarfile.REGTYPE, 0o644, text.encode())
 
     def foreign(self, path, source, mode=None):
-        """Copy a file that belongs to another package."""
-        self.file(path, source, mode)
+        """Copy a file of another package, given its path on the target."""
+        self.file(path, locate(source), mode)
         self.sources.add(source)
 
     def need(self, program):
-        """Copy the libraries of a program."""
+        """Copy the libraries of a program, given as a file of this machine."""
         for library in libraries(program):
             if canonical(library) not in self.entries:
                 self.foreign(canonical(library), library, 0o755)
@@ -154,6 +129,8 @@ def add_base(root):
         root.directory(path, mode)
     for path, target in LINKS.items():
         root.link(path, target)
+    if os.path.exists(locate("/lib64")):  # has the loader on amd64
+        root.link("/lib64", "usr/lib64")
     for path, text in TEXTS.items():
         root.text(path, text)
     root.foreign("/etc/os-release", "/etc/os-release", 0o644)
@@ -161,11 +138,11 @@ def add_base(root):
 
 def add_ca_bundle(root):
     """Add the CA bundle used to verify HTTPS upstreams."""
-    files = sorted(glob.glob(CA_CERTIFICATES))
+    files = sorted("/" + name for name in glob.glob(CA_CERTIFICATES[1:], root_dir=locate("/")))
     if not files:
         raise Missing("ca-certificates is not installed: tools/deps.sh tools/packages-image.txt")
     root.directory(os.path.dirname(BUNDLE))
-    root.text(BUNDLE, "".join(contents(file).decode("ascii") for file in files))
+    root.text(BUNDLE, "".join(contents(locate(file)).decode("ascii") for file in files))
     root.sources.update(files)
 
 
@@ -174,9 +151,9 @@ def add_programs(root):
     for name, where in PROGRAMS.items():
         source = find_program(name)
         root.foreign(os.path.join(where, name), source, 0o755)
-        root.need(source)
-    names = subprocess.run([find_program("busybox"), "--list"], capture_output=True, text=True,
-                           check=True).stdout.split()
+        root.need(locate(source))
+    names = subprocess.run([*emulator(), locate(find_program("busybox")), "--list"], capture_output=True,
+                           text=True, check=True).stdout.split()
     for name in names:
         path = os.path.join("/usr/bin", name)
         if name not in PROGRAMS and path not in root.entries:
@@ -207,27 +184,16 @@ def add_release(root, build):
     root.file("/usr/share/doc/erlmcp/copyright", os.path.join(TOP, "LICENSE"), 0o644)
 
 
-def owners(paths):
-    """Names of the packages that files of this machine belong to."""
-    # dpkg knows each file by one name only, with or without /usr in front.
-    names = set(paths) | {canonical(path) for path in paths}
-    names |= {path[len("/usr"):] for path in names if path.startswith("/usr/")}
-    done = subprocess.run(["dpkg-query", "-S", *sorted(names)], capture_output=True, text=True,
-                          check=False)
-    return set(re.findall(r"^([a-z0-9][a-z0-9.+-]*)(?::\w+)?: /", done.stdout, re.MULTILINE))
-
-
 def add_origins(root, name="packages.txt"):
     """Record the package names, versions and licenses of third-party files."""
     found = owners(root.sources)
-    shown = subprocess.run(["dpkg-query", "-W", "-f", "${Package} ${Version}\\n", *sorted(found)],
-                           capture_output=True, text=True, check=True).stdout
+    shown = query("-W", "-f", "${Package} ${Version}\\n", *sorted(found))
     root.directory("/opt/erlmcp")
     root.text(f"/opt/erlmcp/{name}", "".join(sorted(set(shown.splitlines(True)))))
     for package in found:
         notice = f"/usr/share/doc/{package}/copyright"
-        if os.path.exists(notice):
-            root.foreign(notice, os.path.realpath(notice), 0o644)
+        if os.path.exists(locate(notice)):
+            root.foreign(notice, notice, 0o644)
 
 
 def source_date():

@@ -11,11 +11,11 @@ import hashlib
 import io
 import json
 import re
-import subprocess
 import sys
 import tarfile
 
 from image import source_date
+from target import architecture
 
 ARCHITECTURES = {"armhf": "arm", "i386": "386", "ppc64el": "ppc64le"}  # where Debian's name differs
 PLAIN = {"USER": "User", "WORKDIR": "WorkingDir", "STOPSIGNAL": "StopSignal"}
@@ -60,7 +60,7 @@ def write(output, name, config, layer_paths):
         with open(layer, "rb") as file:
             data = file.read()
         layers[hashlib.sha256(data).hexdigest()] = data
-    machine = subprocess.run(["dpkg", "--print-architecture"], capture_output=True, text=True, check=True).stdout.strip()
+    machine = architecture()
     image = json.dumps({"os": "linux", "architecture": ARCHITECTURES.get(machine, machine), "config": config,
                         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{one}" for one in layers]}}).encode()
     image_file = hashlib.sha256(image).hexdigest() + ".json"

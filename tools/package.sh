@@ -10,7 +10,7 @@ output=$2
 
 version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
 package_version=${3:-$version}
-architecture=$(dpkg --print-architecture)
+architecture=$(tools/target.py architecture)
 root=$output/root
 file=$output/erlmcp_${package_version}_$architecture.deb
 
@@ -19,7 +19,7 @@ stage_files() {
 	rmdir "$root/opt/erlmcp/data" "$root/opt/erlmcp/log"
 	ln -s /var/lib/erlmcp "$root/opt/erlmcp/data"
 	ln -s /var/log/erlmcp "$root/opt/erlmcp/log"
-	strip --strip-unneeded "$root"/opt/erlmcp/bin/*
+	"$(tools/target.py tool strip)" --strip-unneeded "$root"/opt/erlmcp/bin/*
 	mv "$root/opt/erlmcp/share" "$root/usr-share"
 	install -d "$root/usr/bin" "$root/usr/share" "$root/usr/lib/systemd/system" "$root/etc/erlmcp" "$root/usr/share/doc/erlmcp"
 	cp -r "$root/usr-share/." "$root/usr/share/"
