@@ -28,7 +28,11 @@ unpack() {
 if [ -e "$target/libraft.a" ] || [ -d "subprojects/raft-$version" ] || ! command -v apt-get >/dev/null; then
 	exit 0
 fi
-prepare_apt "$(tools/target.py architecture)"
+if [ -n "${CROSS_ROOT:-}" ]; then
+	prepare_apt "$(tools/target.py architecture)"
+else
+	prepare_apt "$(dpkg --print-architecture)" # Python may not be installed yet
+fi
 mkdir -p "$target"
 
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release | tr -d '"')
