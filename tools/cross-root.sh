@@ -1,6 +1,6 @@
 #!/bin/sh
 # Unpacks the packages of another architecture that the build and the image need:
-# tools/cross-root.sh ARCHITECTURE DIRECTORY
+# tools/cross-root.sh ARCHITECTURE DIRECTORY [ADDITIONAL_PACKAGE...]
 #
 # No maintainer script runs. The root gets enough of a dpkg database for dpkg-query and dpkg-shlibdeps,
 # and the file meson.ini for the cross build. It is kept until the list of packages changes; remove it
@@ -11,9 +11,10 @@ cd "$(dirname "$0")/.."
 umask 022
 architecture=$1
 root=$(realpath -m "$2")
+shift 2
 database=$root/var/lib/dpkg
 packages=$({ grep '^lib' tools/packages.txt && grep -v '^#' tools/packages-image.txt; } | sed 's/[| ].*//' | xargs)
-packages="$packages base-files libcmocka-dev"
+packages="$packages base-files libcmocka-dev${*:+ $*}"
 
 unpack() {
 	name=$(dpkg-deb -f "$1" Package)
@@ -21,8 +22,9 @@ unpack() {
 		--quoting-style=literal -C "$root" >"$scratch/files"
 	sed -e 's/^\.//' -e 's|/$||' -e '/^$/d' "$scratch/files" >"$database/info/$name.list"
 	dpkg-deb -e "$1" "$1.control"
+	# dpkg-shlibdeps treats the root as the build tree of one package with all libraries.
 	for file in shlibs symbols; do
-		[ ! -e "$1.control/$file" ] || cp "$1.control/$file" "$database/info/$name.$file"
+		[ ! -e "$1.control/$file" ] || cat "$1.control/$file" >>"$root/DEBIAN/$file"
 	done
 	{ cat "$1.control/control" && printf 'Status: install ok installed\n\n'; } >>"$database/status"
 }
@@ -68,7 +70,7 @@ if ! private_apt apt-get -qy --download-only --no-install-recommends install $pa
 	exit 1
 fi
 rm -rf "$root"
-mkdir -p "$database/info"
+mkdir -p "$database/info" "$database/updates" "$root/DEBIAN"
 echo "$architecture" >"$database/arch"
 for directory in bin sbin lib; do
 	mkdir -p "$root/usr/$directory"
@@ -80,4 +82,4 @@ done
 make_links_relative
 print_cross_file >"$root/meson.ini"
 echo "$packages" >"$root/packages"
-echo "deps: unpacked the $architecture packages in $2"
+echo "deps: unpacked the $architecture packages in $root"

@@ -43,13 +43,14 @@ stage_files() {
 
 # Print the library dependencies. dpkg requires a source package for this, so create an empty one.
 depends() {
-	mkdir -p "$output/debian"
+	install -d "$output/debian" "$root/DEBIAN"
 	echo "Source: erlmcp" >"$output/debian/control"
-	(cd "$output" && dpkg-shlibdeps -O root/opt/erlmcp/bin/*) | sed -n 's/^shlibs:Depends=//p'
+	cross_root=${CROSS_ROOT:+$(realpath "$CROSS_ROOT")}
+	cd "$output"
+	DEB_HOST_ARCH=$architecture dpkg-shlibdeps ${cross_root:+"-S$cross_root"} -O root/opt/erlmcp/bin/*
 }
 
 describe() {
-	install -d "$root/DEBIAN"
 	sed -e "s/@VERSION@/$package_version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@DEPENDS@/$1, passwd/" \
 		-e "s/@SIZE@/$(du -sk "$root" | cut -f 1)/" deploy/debian/control.in >"$root/DEBIAN/control"
 	# The project has no address. Whoever distributes a package sets Debian's usual variables.
@@ -61,7 +62,8 @@ describe() {
 rm -rf "$output"
 mkdir -p "$output"
 stage_files
-describe "$(depends)"
+libraries=$(depends)
+describe "${libraries#shlibs:Depends=}"
 dpkg-deb --root-owner-group -Zxz --build "$root" "$file" >/dev/null
 rm -rf "$root" "$output/debian"
 echo "$file"
