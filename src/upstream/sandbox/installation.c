@@ -33,22 +33,17 @@ static const char *const system_paths[] = {"/usr",
                                            "/sys",
                                            "/nix/store",
                                            "/var/cache/fontconfig",
+                                           "/var/lib/ca-certificates", /* SUSE */
                                            "/etc/resolv.conf",
                                            "/run/systemd/resolve",
                                            NULL};
-static const char *const system_secrets[] = {"/etc/erlmcp",
-                                             "/etc/ssh/sshd_config",
-                                             "/etc/ssl/private",
-                                             "/etc/pki/tls/private",
-                                             "/etc/letsencrypt",
-                                             "/etc/systemd",
-                                             "/etc/default",
-                                             "/etc/shadow",
-                                             "/etc/shadow-",
-                                             "/etc/gshadow",
-                                             "/etc/gshadow-",
-                                             "/etc/credstore",
-                                             NULL};
+static const char *const system_secrets[] = {"/etc/erlmcp",      "/etc/ssh/sshd_config",
+                                             "/etc/ssl/private", "/etc/pki/tls/private",
+                                             "/etc/letsencrypt", "/etc/systemd",
+                                             "/etc/default",     "/etc/sysconfig",
+                                             "/etc/shadow",      "/etc/shadow-",
+                                             "/etc/gshadow",     "/etc/gshadow-",
+                                             "/etc/credstore",   NULL};
 /* These are searched for files that are not public. The other system paths are too large. */
 static const char *const configuration_paths[] = {"/etc", "/usr/local/etc", "/usr/etc", NULL};
 static const char *const devices[] = {"/dev/null",   "/dev/zero",    "/dev/full",
@@ -239,6 +234,9 @@ static bool is_script(const struct ruleset *r, const char *path)
 /* An operator may grant one upstream a system file that the others need just as much. */
 static bool is_common_path(const char *real)
 {
+	if (fnmatch("/@(etc/ssl/cert.pem|@(etc|var/lib)/ca-certificates?(/*))", real,
+	            FNM_EXTMATCH) == 0)
+		return true;
 	return fnmatch("/@(usr|bin|sbin|lib|lib32|lib64|nix/store)/*", real, FNM_EXTMATCH) == 0
 	           ? fnmatch("/usr?(/local)/etc/*", real, FNM_EXTMATCH) != 0
 	           : fnmatch(

@@ -20,7 +20,10 @@
 struct http_client {
 	struct http_client_ops ops;
 	struct http_client_config config;
-	char *ca_file; /* owned copy that config.ca_file points to */
+	char *ca_file;            /* owned copy that config.ca_file points to */
+	const char *host_ca_file; /* the host's trust store; each of these three may be NULL */
+	const char *host_ca_directories;
+	const char *proxy_ca_file;
 	struct uv_loop_s *loop;
 	CURLM *multi;
 	uv_timer_t timer; /* drives libcurl's timeouts */
@@ -62,7 +65,7 @@ struct http_transfer {
 	bool finished;
 	CURLcode result;
 	char error[CURL_ERROR_SIZE];
-	char *ca_file; /* owned; NULL unless the request uses TLS with a configured CA file */
+	char *ca_file;                /* owned; NULL unless the request uses TLS with a CA file */
 	char ca_error[TLS_ERROR_MAX]; /* why ca_file cannot be used, or empty */
 	bool has_certificate;         /* a TLS client certificate is configured */
 	/* What this transfer has seen of the server's client authentication. */
@@ -561,17 +564,45 @@ static bool uses_tls(const struct http_client_request *q)
 	return strncasecmp(q->url, "https:", strlen("https:")) == 0;
 }
 
+/* libcurl knows only where the distribution that built it keeps the CA certificates. */
+static void find_trust_store(struct http_client *c)
+{
+	const curl_version_info_data *defaults = curl_version_info(CURLVERSION_NOW);
+	const char *const bundles[] = {
+	    defaults->cainfo,
+	    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* RHEL, Fedora */
+	    "/etc/ssl/ca-bundle.pem",                            /* SUSE */
+	    "/etc/ssl/cert.pem",                                 /* Alpine */
+	};
+	const char *file = getenv("SSL_CERT_FILE");
+	const char *list = getenv("SSL_CERT_DIR");
+	char error[TLS_ERROR_MAX];
+
+	c->host_ca_directories = list != NULL && list[0] != '\0' ? list : defaults->capath;
+	c->host_ca_file = file != NULL && file[0] != '\0' ? file : NULL;
+	for (size_t i = 0; c->host_ca_file == NULL && i < sizeof bundles / sizeof bundles[0]; i++) {
+		if (bundles[i] != NULL && access(bundles[i], F_OK) == 0)
+			c->host_ca_file = bundles[i];
+	}
+	/* on_socket_created() cannot check this file, because only libcurl knows the proxy. */
+	if (c->host_ca_file != NULL && tls_check_file(c->host_ca_file, error))
+		c->proxy_ca_file = c->host_ca_file;
+}
+
 /* Returns false if out of memory. */
 static bool set_ca_options(struct http_transfer *t, const struct http_client_request *q)
 {
-	const char *path = q->ca_file != NULL ? q->ca_file : t->client->config.ca_file;
+	const struct http_client *c = t->client;
+	const char *path = q->ca_file != NULL ? q->ca_file : c->config.ca_file;
 
 	if (path == NULL)
-		return true;
+		path = c->host_ca_file;
 	(void)curl_easy_setopt(t->easy, CURLOPT_CAINFO, path);
-	if (q->ca_file != NULL)
-		(void)curl_easy_setopt(t->easy, CURLOPT_CAPATH, NULL);
-	if (!uses_tls(q))
+	(void)curl_easy_setopt(t->easy, CURLOPT_CAPATH,
+	                       q->ca_file == NULL ? c->host_ca_directories : NULL);
+	(void)curl_easy_setopt(t->easy, CURLOPT_PROXY_CAINFO, c->proxy_ca_file);
+	(void)curl_easy_setopt(t->easy, CURLOPT_PROXY_CAPATH, c->host_ca_directories);
+	if (path == NULL || !uses_tls(q))
 		return true;
 	t->ca_file = strdup(path);
 	return t->ca_file != NULL;
@@ -786,6 +817,7 @@ enum status http_client_open(struct uv_loop_s *loop, const struct http_client_co
 	c->multi = curl_multi_init();
 	if (c->multi == NULL)
 		goto err_global;
+	find_trust_store(c);
 	c->ops = *ops;
 	c->loop = loop;
 	queue_init(&c->transfers);

@@ -57,7 +57,9 @@ struct http_client_config {
 	/* Multiplex requests over HTTP/2 if the server supports it. Otherwise concurrent requests
 	 * use separate connections, so that a lost connection affects only one. */
 	bool multiplex;
-	const char *ca_file; /* CA certificate file; NULL uses the system trust store */
+	/* CA certificate file; NULL uses SSL_CERT_FILE or else the host's bundle. The directories
+	 * in SSL_CERT_DIR, or else libcurl's default one, are trusted too. */
+	const char *ca_file;
 };
 
 /* Keeps a request whose URL is untrusted away from internal services. Each address is checked just

@@ -66,8 +66,7 @@ static void process_ready_users(void *arg)
 enum status http_pool_open(struct uv_loop_s *loop, struct http_pool **ret)
 {
 	const struct http_client_config config = {.connect_timeout_ms = CONNECT_TIMEOUT_MS,
-	                                          .multiplex = true,
-	                                          .ca_file = getenv("SSL_CERT_FILE")};
+	                                          .multiplex = true};
 	struct http_pool *pool = calloc(1, sizeof *pool);
 	const struct http_client_ops ops = {.on_headers = on_headers,
 	                                    .on_body = on_body,

@@ -39,8 +39,8 @@ struct http_pool_user_ops {
 	void (*on_process)(struct http_pool_user *user);
 };
 
-/* Create an HTTP connection pool on loop. The environment variable SSL_CERT_FILE, if set, names the
- * trusted CA certificates. Returns ST_OK or ST_NOMEM. Release *ret with http_pool_close(). */
+/* Create an HTTP connection pool on loop. It trusts the host's CA certificates (client.h).
+ * Returns ST_OK or ST_NOMEM. Release *ret with http_pool_close(). */
 CHECKED enum status http_pool_open(struct uv_loop_s *loop, struct http_pool **ret);
 /* Close and free the pool. Requests that have a timeout are allowed to finish, but no more
  * callbacks run. Accepts NULL. */
