@@ -48,6 +48,8 @@ TEXTS = {
 # The packaged CA certificates, excluding local additions, and the bundle that libcurl reads.
 CA_CERTIFICATES = "/usr/share/ca-certificates/mozilla/*.crt"
 BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
+# The full license texts, to which the packages' copyright files refer.
+COMMON_LICENSES = "/usr/share/common-licenses"
 # Directories of the release that the node writes.
 WRITABLE = ("/opt/erlmcp/data", "/opt/erlmcp/log")
 
@@ -135,6 +137,8 @@ def add_base(root):
     for path, text in TEXTS.items():
         root.text(path, text)
     root.foreign("/etc/os-release", "/etc/os-release", 0o644)
+    for name in os.listdir(locate(COMMON_LICENSES)):
+        root.foreign(f"{COMMON_LICENSES}/{name}", f"{COMMON_LICENSES}/{name}", 0o644)
 
 
 def add_ca_bundle(root):
