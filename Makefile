@@ -18,6 +18,7 @@ SECONDS ?= 30
 SEEDS ?= 200
 ROUNDS ?= 3
 MINUTES ?= 10
+DIST_VERSION =
 JOBS ?= $(shell nproc)
 
 # Other build systems put ARCH in the environment, so only the command line counts.
@@ -44,7 +45,7 @@ export BUILD CROSS_ROOT JOBS
 
 .PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-system \
 	test-kubernetes test-fresh test-release pictures drill drill-matrix sim model mutants soak soak-team soak-files bench bench-mcp fuzz \
-	install image-root image image-nodejs image-haproxy engine package dist release format clean
+	install image-root image image-nodejs image-haproxy engine package dist release release-assets publish format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 
@@ -91,6 +92,7 @@ test-system: deps-system ## all system tests, or only AREA="gateway cluster ..."
 	@$(if $(call selected,containers deploy operations),tools/container-deps.sh)
 	@$(if $(call selected,containers deploy),tools/kubernetes-deps.sh)
 	@$(if $(call selected,gateway operations clients),tools/browser-deps.sh)
+	@$(if $(call selected,deploy),tools/glibc-deps.sh)
 	@$(if $(call selected,clients),tools/node-deps.sh test/clients)
 	@$(if $(call selected,popular),tools/deps.sh tools/packages-popular.txt && tools/node-deps.sh test/popular)
 	@$(if $(call selected,gateway cluster operations deploy containers),$(old_releases))
@@ -187,22 +189,31 @@ package: build ## build a Debian package in build/package
 	@tools/package.sh "$(BUILD)/release" "$(BUILD)/package"
 
 deps-dist:
+	@tools/deps.sh tools/packages-archive.txt
 	@tools/deps.sh tools/packages-image.txt
 	@tools/deps.sh tools/packages-deb.txt
 	@tools/deps.sh tools/packages-haproxy.txt
 	@command -v npm >/dev/null || tools/deps.sh tools/packages-node.txt
 
-dist: deps deps-dist build ## write the package, all images and the chart to build/dist; needs no container engine
-	@tools/dist.sh "$(BUILD)/release" "$(BUILD)/dist"
+dist: deps deps-dist build ## write the package, the archive, all images and the chart to build/dist; needs no container engine
+	@tools/dist.sh "$(BUILD)/release" "$(BUILD)/dist" $(DIST_VERSION)
 
 release: deps deps-dist build ## the same with the release's version, and tag it (doc/internals/releasing.md)
 	@tools/release.sh "$(BUILD)/release" "$(BUILD)/dist"
+
+release-assets: ## build what the release TAG=vVERSION publishes, for amd64 and arm64: build/assets
+	@tools/release-assets.sh "$(TAG)"
+
+publish: ## create the GitHub release TAG from build/assets, with the gh command
+	@cd "$(BUILD)/assets" && sha256sum --check --quiet SHA256SUMS
+	gh release create "$(TAG)" --verify-tag --title "erlmcp $(TAG:v%=%)" --notes-file "$(BUILD)/assets/NOTES.md" \
+		"$(BUILD)/assets/SHA256SUMS" "$(BUILD)"/assets/erlmcp[-_]"$(TAG:v%=%)"[-_.]*
 
 format: deps-lint ## format all C files and scripts
 	@tools/format.sh --write
 
 clean: ## remove the build output
 	rm -rf "$(BUILD)/release" "$(BUILD)/asan" "$(BUILD)/clang" "$(BUILD)/fuzz" "$(BUILD)/bench" "$(BUILD)/model" \
-		"$(BUILD)/image" "$(BUILD)/tsan" "$(BUILD)/lint" "$(BUILD)/results" \
+		"$(BUILD)/image" "$(BUILD)/tsan" "$(BUILD)/lint" "$(BUILD)/results" "$(BUILD)/assets" \
 		"$(BUILD)/package" "$(BUILD)/dist" "$(BUILD)/before" "$(BUILD)/mutants" "$(BUILD)/drill.json" \
 		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix"

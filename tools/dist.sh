@@ -1,6 +1,7 @@
 #!/bin/sh
-# Writes the Debian package, the images and the chart of the working tree, without a container engine
-# or helm: tools/dist.sh BUILD_DIR DIRECTORY [VERSION]
+# Writes the Debian package, the relocatable archive, the images and the chart of the working tree, with
+# checksums and bills of materials. Needs neither a container engine nor helm:
+# tools/dist.sh BUILD_DIR DIRECTORY [VERSION]
 #
 # DIRECTORY is replaced, and its file VERSION holds the version. Only a release's own commit gets the
 # plain version by default. Others get one like 0.4.0-dev.812.g1a2b3c4d, from the number of commits
@@ -10,7 +11,6 @@ cd "$(dirname "$0")/.."
 build=$1
 directory=$2
 base=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
-machine=$(dpkg --print-architecture)
 
 uncommitted_changes() {
 	git diff HEAD
@@ -66,14 +66,18 @@ rm -rf "$directory"
 mkdir -p "$scratch"
 package=$(tools/package.sh "$build" "$scratch/package" "$(package_version)")
 mv "$package" "$directory/"
+machine=$(tools/target.py architecture)
+python3 -B tools/archive.py "$build" "$directory" "$version" >/dev/null
 archive_chart
 python3 -B tools/image.py "$build" "$scratch/base.tar"
 archive_image ""
 for variant in nodejs haproxy; do
+	[ -z "${CROSS_ROOT:-}" ] || break # their programs come from this machine
 	python3 -B "tools/image_$variant.py" "$scratch/$variant.tar"
 	archive_image "-$variant" "deploy/docker/$variant/Dockerfile" "$scratch/$variant.tar"
 done
 rm -rf "$scratch"
+python3 -B tools/sbom.py "$version" "$directory"/*.deb "$directory"/*.tar.gz "$directory"/*.tar
 echo "$version" >"$directory/VERSION"
 (cd "$directory" && sha256sum erlmcp* >SHA256SUMS)
 ls -1 "$directory"/erlmcp*

@@ -1,8 +1,10 @@
-"""Build the Debian package for tests that install it on an overlay file system."""
+"""Build the Debian package and the relocatable archive for tests that install them."""
 
 import glob
 import os
+import pathlib
 import subprocess
+import sys
 import tempfile
 
 from lab import TOP
@@ -26,3 +28,8 @@ def package(directory):
     subprocess.run([os.path.join(TOP, "tools", "package.sh"), os.environ["LAB_BUILD"], directory],
                    check=True, capture_output=True, timeout=STEP_MAX_S)
     return glob.glob(os.path.join(directory, "erlmcp_*.deb"))[0]
+
+
+def relocatable_archive(directory, **options):
+    command = [sys.executable, "-B", os.path.join(TOP, "tools", "archive.py"), os.environ["LAB_BUILD"], directory, "1.2.3"]
+    return pathlib.Path(subprocess.check_output(command, text=True, timeout=STEP_MAX_S, **options).strip())

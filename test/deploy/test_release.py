@@ -109,6 +109,24 @@ def test_release_without_tag(shell):
     assert shell("git checkout -q HEAD~ && tools/dist.sh build dist").stderr == f"{version}\n"
 
 
+def test_release_assets_are_refused(shell, tmp_path):
+    """a wrong tag, uncommitted changes, missing notes and an archive for a newer glibc each stop a release"""
+    def refusal(tag):
+        done = shell(f"BUILD=build tools/release-assets.sh {tag}")
+        assert done.returncode != 0 and not (tmp_path / "build" / "assets").exists()
+        return done.stderr
+
+    shutil.copy(os.path.join(TOP, "tools", "release-assets.sh"), tmp_path / "tools")
+    (tmp_path / "meson.build").write_text("  version: '1.2.3',\n")
+    (tmp_path / "Makefile").write_text("dist:\n\tmkdir build/dist; touch build/dist/erlmcp-1.2.3-linux-amd64-glibc2.38.tar.gz\n")
+    assert "needs TAG=v1.2.3" in refusal("v1.2.4")
+    assert "not committed" in refusal("v1.2.3")
+    shell(rf"printf '## Unreleased\nnews\n' >CHANGELOG.md && {COMMIT}").check_returncode()
+    assert "no section for 1.2.3" in refusal("v1.2.3")
+    shell(f"sed -i s/Unreleased/1.2.3/ CHANGELOG.md && {COMMIT}").check_returncode()
+    assert re.search("too new a glibc|only an amd64 machine", refusal("v1.2.3"))
+
+
 def test_uncommitted_changes_have_distinct_versions(shell):
     """images are cached by tag, so the version depends on the contents of untracked and binary files"""
     changes = ("echo 1 >new", "echo 2 >new", "mv new other", r"printf '\0a' >other; git add other", r"printf '\0b' >other")

@@ -1,4 +1,4 @@
-"""Tests the packaged unit under a real systemd, running as PID 1 of a disposable copy of the host.
+"""Tests the package and the archive under a real systemd, as PID 1 of a disposable copy of the host.
 
 The copy is an overlay on / with private namespaces and its own cgroup. No host units are started:
 a test target runs only the journal and a script, and systemd exits when the script does.
@@ -10,7 +10,7 @@ import tempfile
 
 import pytest
 
-from debian_package import SERVERS, overlay_skip_reason, package
+from debian_package import SERVERS, overlay_skip_reason, package, relocatable_archive
 
 TIMEOUT_S = 400
 
@@ -83,7 +83,7 @@ rm -rf usr/lib/systemd/system-generators etc/systemd/system etc/systemd/system-g
 find usr/lib/systemd/system -name '*.wants' -prune -exec rm -rf {} +
 mkdir -p etc/systemd/system
 cp scenario/scenario.target scenario/scenario.service etc/systemd/system
-chroot . dpkg --no-triggers -i /scenario/erlmcp.deb >scenario/output 2>&1
+chroot . sh -e /scenario/install >scenario/output 2>&1
 pivot_root . old
 umount -l /old
 exec env -i container=erlmcp PATH=/usr/sbin:/usr/bin:/sbin:/bin \
@@ -168,10 +168,41 @@ systemctl daemon-reload
 systemctl enable --now erlmcp
 await "journalctl -q -u erlmcp -o cat | grep 'probe: .*: at '"
 journalctl -q -u erlmcp -o cat | grep -E 'MCP server probe|^in the sandbox'
+"""
+PURGE_SCRIPT = r"""
 dpkg --no-triggers -P erlmcp
 report purged
 test ! -e /etc/systemd/system/multi-user.target.wants/erlmcp.service && echo not enabled
 """
+INSTALL_ARCHIVE = """
+umask 077
+mkdir -p '/root/my downloads'
+tar -xf /scenario/artifact --no-same-permissions -C '/root/my downloads'
+'/root/my downloads'/erlmcp-*/install.sh
+rm -r '/root/my downloads'
+"""
+UPGRADE_SCRIPT = r"""
+echo '# edited' >>/etc/erlmcp/vm.args
+echo '% edited' >>/etc/erlmcp/sys.config
+sha256sum /etc/erlmcp/* >/tmp/settings
+touch /opt/erlmcp/lib/erlmcp/obsolete.so
+sh -e /scenario/install
+ls /usr/share/doc/erlmcp/{erlmcp-mcp-servers.conf,runbooks/README.md}
+sha256sum --check /tmp/settings
+test ! -e /opt/erlmcp/lib/erlmcp/obsolete.so
+systemctl restart erlmcp
+await serving
+echo "after the upgrade: $(erlmcp eval 'erlmcp_session:count().')"
+grep libssl "/proc/$(property MainPID)/maps"
+systemctl stop erlmcp
+rm /opt/erlmcp/data
+mkdir /opt/erlmcp/data
+sh -e /scenario/install || echo refused
+"""
+# How to build and install each artifact, the end of its script, and the output of that.
+ARTIFACTS = {"package": (package, "dpkg --no-triggers -i /scenario/artifact", PURGE_SCRIPT, ("purged: inactive", "not enabled")),
+             "archive": (relocatable_archive, INSTALL_ARCHIVE, UPGRADE_SCRIPT,
+                         ("after the upgrade: 1", "/opt/erlmcp/lib/erlmcp/libssl", "has its own data directory", "refused"))}
 EXPECTED = ("started: active 0", "environment ERLANG_COOKIE", "{ok",
             "CapBnd: 0000000000000000 NoNewPrivs: 1 Seccomp: 2",
             "etc/erlmcp/written: Read-only file system", "after the watchdog: 1",
@@ -179,7 +210,7 @@ EXPECTED = ("started: active 0", "environment ERLANG_COOKIE", "{ok",
             "systemctl stop: inactive 0", "misconfigured: failed 78",
             "in the sandbox failed to read a file",
             "erlmcp.env: Permission denied", "written: Permission denied", "kill: Operation not permitted",
-            ": at /var/cache/erlmcp/homes/", "purged: inactive", "not enabled")
+            ": at /var/cache/erlmcp/homes/")
 
 
 def write(path, text):
@@ -204,14 +235,14 @@ def skip_reason():
     return reason
 
 
-def run_lifecycle():
+def run_lifecycle(build, install, ending):
     """Run the lifecycle script. Return the exit code of PID 1 and the script's output."""
     with tempfile.TemporaryDirectory(prefix="erlmcp-pid1-") as directory:
         scenario = os.path.join(directory, "scenario")
         os.makedirs(scenario)
-        os.rename(package(os.path.join(directory, "out")), os.path.join(scenario, "erlmcp.deb"))
+        os.rename(build(os.path.join(directory, "out")), os.path.join(scenario, "artifact"))
         for name, text in (("scenario.target", TARGET), ("scenario.service", SCENARIO_UNIT),
-                           ("script", LIFECYCLE_SCRIPT)):
+                           ("install", install), ("script", LIFECYCLE_SCRIPT + ending)):
             write(os.path.join(scenario, name), text)
         write(os.path.join(scenario, "erlmcp-mcp-servers.conf"), read(SERVERS))
         copy = os.path.join(directory, "copy")
@@ -224,13 +255,15 @@ def run_lifecycle():
     return done.returncode, text + done.stderr
 
 
-def test_lifecycle():
-    """under systemd: readiness, sandboxing, watchdog, restart, stop and purge"""
+@pytest.mark.parametrize("artifact", ARTIFACTS)
+def test_lifecycle(artifact):
+    """under systemd: readiness, sandboxing, watchdog, restart, stop, and purge or upgrade"""
     reason = skip_reason()
     if reason:
         pytest.skip(reason)
-    code, text = run_lifecycle()
+    *steps, last_lines = ARTIFACTS[artifact]
+    code, text = run_lifecycle(*steps)
     assert code == 0, text
     lines = iter(text.splitlines())
-    for wanted in EXPECTED:
+    for wanted in EXPECTED + last_lines:
         assert any(wanted in line for line in lines), f"no {wanted!r} (in this order) in:\n{text}"
