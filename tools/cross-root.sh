@@ -36,6 +36,11 @@ make_links_relative() {
 	done
 }
 
+# The compiler searches the root by itself. pkg-config could prefix its paths, but not with a space.
+remove_search_paths() {
+	find "$root" -type f -name '*.pc' -exec sed -i 's/ -[IL][^ ]*//g' {} +
+}
+
 # With -B, the root's C library takes precedence over the cross compiler's own copy.
 print_cross_file() {
 	triplet=$(CROSS_ROOT=$root tools/target.py triplet)
@@ -47,10 +52,10 @@ print_cross_file() {
 		c = [$(! command -v ccache >/dev/null || echo "'ccache', ")'$triplet-gcc', '--sysroot=' + root, '-B' + libraries]
 		ar = '$triplet-ar'
 		strip = '$triplet-strip'
+		pkg-config = 'pkg-config'
 		pkgconfig = 'pkg-config'
 		exe_wrapper = ['qemu-${triplet%%-*}', '-L', root]
 		[properties]
-		sys_root = root
 		pkg_config_libdir = [libraries / 'pkgconfig', root / 'usr/share/pkgconfig']
 		[host_machine]
 		system = 'linux'
@@ -80,6 +85,7 @@ for package in "$scratch"/cache/*.deb; do
 	unpack "$package"
 done
 make_links_relative
+remove_search_paths
 print_cross_file >"$root/meson.ini"
 echo "$packages" >"$root/packages"
 echo "deps: unpacked the $architecture packages in $root"
