@@ -73,7 +73,7 @@ python_tests = [
     'gateway_config', 'gateway_http', 'generations', 'http_recovery', 'http_sessions', 'isolation', 'keys', 'withdrawal', 'access_rules', 'apply', 'catalog',
     'tool_sets', 'grants', 'offboarding', 'users', 'logins', 'identity_providers', 'tables', 'sandbox_trust',
     'capabilities', 'account',
-    'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'file_edits', 'upstream_logs', 'user_values', 'moves', 'placement',
+    'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'validate_upgrade', 'file_edits', 'upstream_logs', 'user_values', 'moves', 'placement',
     'user_faults', 'secrets', 'company_credentials', 'connections', 'sandbox_host', 'sandbox_limits', 'sandbox_recipes',
     'connection_providers', 'hosted_servers',
     'http_requests', 'user_tools', 'packages', 'trials', 'personal_tokens', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults',

@@ -7,12 +7,14 @@
 
 #include "config/config.h"
 #include "lib/base/printable.h"
+#include "lib/http/io/client.h"
 #include "lib/net/tls.h"
 #include "node/feature/feature.h"
 #include "node/feature/problems.h"
 #include "node/identity_file.h"
 #include "node/sandbox_options.h"
 #include "upstream/check.h"
+#include "upstream/document.h"
 #include "upstream/provider/jsonc.h"
 
 enum { SYS_CONFIG_LINES_MAX = 100000 };
@@ -155,6 +157,7 @@ struct checked_file {
 	const char *name;
 	struct config_entry entry;
 	json_t *logged; /* set of messages, since an entry can be loaded several times */
+	const struct http_guard *guard; /* NULL unless upstreams are to be contacted */
 };
 
 static void on_upstream_log(void *arg, enum upstream_log_level level, const char *text)
@@ -177,7 +180,7 @@ static enum status load_upstream(void *arg, json_t *value, char *message)
 	return upstream_check_entry(u->set, u->name, value, message);
 }
 
-static void check_upstream_entries(struct checked_file *u)
+static void check_upstream_entries(struct checked_file *u, bool file_is_parsed)
 {
 	json_t *section = upstream_check_entries_path(u->set);
 
@@ -187,7 +190,10 @@ static void check_upstream_entries(struct checked_file *u)
 		(void)json_array_append_new(path, json_string(u->name));
 		u->entry.label = u->name;
 		u->entry.path = path;
-		config_problems_check_entry(&u->problems, &u->entry);
+		if (file_is_parsed)
+			upstream_check_usable(u->set, u->name, u->guard);
+		else
+			config_problems_check_entry(&u->problems, &u->entry);
 		json_decref(path);
 	}
 	json_decref(section);
@@ -226,12 +232,30 @@ static bool has_error(const json_t *list, size_t from)
 	return from < json_array_size(list);
 }
 
-static void check_upstreams(json_t *list, const struct node_config *c)
+static void check_literals(const struct checked_file *u, const struct node_config *c)
+{
+	const char *name = upstream_document_find_literal(u->entry.value);
+	char message[CONFIG_MESSAGE_MAX];
+
+	if (name == NULL || c->quorum_size == 1 || is_set(c, "secrets_key_file"))
+		return;
+	(void)snprintf(
+	    message, sizeof message,
+	    "%.128s has literal values, which `erlmcp-admin apply` and Helm store unencrypted, and "
+	    "which keep edits of this file from applying to the cluster; use ${VARIABLES} or set "
+	    "secrets_key_file",
+	    name);
+	config_problems_add(&u->problems, PROBLEM_WARNING, 0, message);
+}
+
+static void check_upstreams(json_t *list, const struct node_config *c,
+                            const struct http_guard *guard)
 {
 	struct checked_file u = {.problems = {list, "mcp_servers_file", c->mcp_servers_file,
 	                                      "see doc/guides/upstream-servers.md"},
 	                         .entry = {.load = load_upstream, .arg = &u},
-	                         .logged = json_object()};
+	                         .logged = json_object(),
+	                         .guard = guard};
 	struct upstream_set_options options = {.local = c->local,
 	                                       .default_state = c->default_state};
 	const struct upstream_set_ops ops = {.arg = &u, .log = on_upstream_log};
@@ -243,18 +267,21 @@ static void check_upstreams(json_t *list, const struct node_config *c)
 	if (sandbox_options_init(c, &options.sandbox))
 		u.set = upstream_check_open(c->mcp_servers_file, &options, &ops, message);
 	if (u.set != NULL)
-		check_upstream_entries(&u);
+		check_upstream_entries(&u, false);
 	/* Further warnings concern the top level. */
 	u.entry.path = top;
 	u.entry.value = jsonc_load_file(c->mcp_servers_file, unused, sizeof unused);
 	if (u.set == NULL || upstream_check_file(u.set, !has_error(list, before), message) != ST_OK)
 		config_problems_add_for_file(&u.problems, message);
-	if (u.set != NULL)
+	check_literals(&u, c);
+	json_decref(u.entry.value);
+	if (u.set != NULL) {
+		check_upstream_entries(&u, true);
 		check_tool_sets(&u);
+	}
 	upstream_set_free(u.set);
 	json_decref(options.sandbox.protected_paths);
 	json_decref(u.logged);
-	json_decref(u.entry.value);
 	json_decref(top);
 }
 
@@ -278,9 +305,14 @@ static void check_tls(json_t *list, const char *setting, enum tls_role role,
 
 /* --- Results --------------------------------------------------------------------------------- */
 
-json_t *config_check_files(const struct node_config *values)
+json_t *config_check_files(const struct node_config *values, bool online)
 {
 	const struct node_config *c = values;
+	struct http_guard guard = {
+	    .proxy = is_set(c, "fetch_proxy") ? config_get_text(c, "fetch_proxy") : NULL};
+	const bool checks_logins =
+	    online && is_set(c, "account_url") &&
+	    address_ranges_parse(config_get_text(c, "fetch_allowed_networks"), &guard.allowed);
 	json_t *list = json_array();
 
 	check_tls(list, "http_tls_cert_file", TLS_HTTP_SERVER,
@@ -291,15 +323,15 @@ json_t *config_check_files(const struct node_config *values)
 	if (c->http_port == 0) /* the node then reads none of the others */
 		return list;
 	if (c->mcp_servers_file[0] != '\0')
-		check_upstreams(list, c);
+		check_upstreams(list, c, checks_logins ? &guard : NULL);
 	features_validate(list, c);
 	return list;
 }
 
-json_t *config_check(const struct config *config)
+json_t *config_check(const struct config *config, bool online)
 {
 	json_t *list = json_array();
-	json_t *files = config_check_files(&config->values);
+	json_t *files = config_check_files(&config->values, online);
 	const bool ok = check_settings(list, config) && json_array_extend(list, files) == 0;
 
 	check_remote_access(list, &config->values);

@@ -1,5 +1,5 @@
-/* Checks a node's configuration with the loaders that the node uses. It only reads files: it starts
- * no process, opens no port and changes nothing. */
+/* Checks a node's configuration with the loaders that the node uses. It starts no process and
+ * changes nothing. */
 #ifndef NODE_CONFIG_CHECK_H
 #define NODE_CONFIG_CHECK_H
 
@@ -14,10 +14,11 @@ struct node_config;
 
 /* Return a new array of the problems in the loaded settings and in the files that they name, or
  * NULL if out of memory. The members of each object are described in
- * doc/operations/validating.md. */
-json_t *config_check(const struct config *config);
+ * doc/operations/validating.md. Only if online is true, it contacts the upstreams that may ask
+ * users for a login. */
+json_t *config_check(const struct config *config, bool online);
 /* Like config_check(), without the diagnostics of the settings themselves. */
-json_t *config_check_files(const struct node_config *values);
+json_t *config_check_files(const struct node_config *values, bool online);
 
 /* Return true if an element of such an array is an error, as opposed to a warning. */
 bool config_problem_is_error(const json_t *problem);

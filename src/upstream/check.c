@@ -3,6 +3,7 @@
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "upstream/auth/credentials.h"
 #include "upstream/config/config.h"
@@ -11,7 +12,9 @@
 #include "upstream/config/grants.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/tool_sets.h"
+#include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
+#include "upstream/login_check.h"
 #include "upstream/package/recipe.h"
 
 struct upstream_set *upstream_check_open(const char *path,
@@ -65,6 +68,47 @@ enum status upstream_check_file(struct upstream_set *set, bool require_usable,
 	return st == ST_OK ? upstream_file_require_usable(set->file, reason) : st;
 }
 
+void upstream_check_usable(const struct upstream_set *set, const char *name,
+                           const struct http_guard *guard)
+{
+	const struct queue *configs = &set->file->configs;
+
+	for (struct queue *pos = configs->next; pos != configs; pos = pos->next) {
+		const struct upstream_config *config =
+		    CONTAINER_OF(pos, struct upstream_config, link);
+
+		if (strcmp(config->name, name) != 0)
+			continue;
+		for (struct queue *other = configs->next; other != configs; other = other->next)
+			grants_check_replaceable(config,
+			                         CONTAINER_OF(other, struct upstream_config, link));
+		if (guard != NULL && config->allows_login)
+			upstream_check_login(config, guard);
+	}
+}
+
+/* These are valid, but easily written with another meaning in mind, which they had in 0.4.0. */
+static void check_ambiguous_oauth(const struct upstream_config *config)
+{
+	const json_t *oauth = json_object_get(config->entry, "oauth");
+	const char *name;
+	json_t *value;
+
+	if (json_object_get(config->login, "tokenUrl") != NULL &&
+	    json_object_get(config->login, "authorizationUrl") == NULL)
+		upstream_log(
+		    config, UPSTREAM_LOG_WARNING,
+		    "\"oauth\" has \"tokenUrl\" and \"issuer\", so each user must log in; remove "
+		    "\"issuer\" for client credentials, or else add \"authorizationUrl\"");
+	json_object_foreach (json_object_get(oauth, "params"), name, value) {
+		if (json_is_false(value) && config->login == NULL)
+			upstream_log(config, UPSTREAM_LOG_WARNING,
+			             "false omits the parameter %.64s in \"oauth\"; write "
+			             "\"false\" to send it, or null",
+			             name);
+	}
+}
+
 static void check_package_version(const struct upstream_set *set,
                                   const struct upstream_config *config)
 {
@@ -99,6 +143,8 @@ enum status upstream_check_entry(struct upstream_set *set, const char *name, jso
 	grants_check_arguments(config);
 	grants_check_services(config);
 	check_package_version(set, config);
+	check_ambiguous_oauth(config);
+	user_values_check_files(config);
 	error = config->credentials == NULL ? NULL
 	                                    : credentials_check_token_file(config->credentials, 1);
 	if (error != NULL) {

@@ -10,6 +10,7 @@
 #include "upstream/core/options.h"
 #include "upstream/upstream.h"
 
+struct http_guard;
 struct upstream_set;
 struct upstream_set_ops;
 
@@ -25,10 +26,14 @@ json_t *upstream_check_entries(const struct upstream_set *set);
 /* Return a new array of the keys that lead to that object from the top of the file. */
 json_t *upstream_check_entries_path(const struct upstream_set *set);
 /* Check the file outside its entries and, if require_usable is true, that a node would not reject
- * it for lack of a usable entry. Call it last. Returns ST_OK, or an error with a message in
+ * it for lack of a usable entry. Call it once. Returns ST_OK, or an error with a message in
  * reason. */
 CHECKED enum status upstream_check_file(struct upstream_set *set, bool require_usable,
                                         char reason[UPSTREAM_REASON_MAX]);
+/* After upstream_check_file() with require_usable, log how other entries affect the named one.
+ * Unless guard is NULL, also contact it, as upstream_check_login() does. */
+void upstream_check_usable(const struct upstream_set *set, const char *name,
+                           const struct http_guard *guard);
 /* Parse a borrowed entry as a node would, and read the secret files that it names. Returns ST_OK,
  * also if it is disabled or excluded. Otherwise returns ST_INVALID, ST_NOT_FOUND for a variable or
  * file that is missing, or ST_NOMEM, with a message in reason. */

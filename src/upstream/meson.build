@@ -1,5 +1,5 @@
 # Upstream MCP servers: configuration, instances and transports.
-upstream_src = files('catalog.c', 'check.c', 'forward_headers.c', 'provider.c', 'reload.c',
+upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c', 'provider.c', 'reload.c',
   'stats.c', 'upstream.c', 'auth/credentials.c', 'auth/secrets.c', 'catalog/catalog.c',
   'catalog/conflicts.c', 'catalog/entries.c', 'catalog/links.c', 'catalog/overrides.c',
   'config/config.c', 'config/entry.c', 'config/file.c', 'config/forward_headers.c', 'config/http.c',
@@ -18,7 +18,7 @@ upstream_src = files('catalog.c', 'check.c', 'forward_headers.c', 'provider.c', 
   'config/registries.c', 'diagnostics/advice.c',
   'config/grants.c', 'process/disk_quota.c', 'transport/http.c', 'transport/stdio.c')
 upstream_deps = [base_dep, identity_dep, oauth_client_dep, os_dep, http_io_dep, metrics_dep, mcp_dep, mcp_client_dep, provider_dep,
-  sandbox_dep, vault_dep, crypto_dep]
+  sandbox_dep, upstream_oauth_dep, vault_dep, crypto_dep]
 upstream_lib = static_library('erlmcp_upstream', upstream_src, dependencies: upstream_deps,
   kwargs: module_args)
 upstream_dep = declare_dependency(link_with: upstream_lib, dependencies: upstream_deps,

@@ -262,19 +262,26 @@ def test_sandbox_warnings():
 
 
 def test_previous_examples():
-    """the upstream, rules and tools files that the previous release showed as examples have no new errors"""
+    """the upstream, rules and tools files that the previous release showed as examples have no new errors or warnings"""
     tree = previous_tree()
     texts = [block for page in [*tree.glob("doc/**/*.md"), tree / "README.md"]
              for block in re.findall(r"```json\n(.*?)```", page.read_text(), re.S)]
     texts += [file.read_text() for folder in ("deploy", "examples") for file in tree.glob(f"{folder}/**/*.json")]
+    for fragment in [text for text in texts if text.startswith('"')]:  # an entry, or some of its keys
+        if not re.search('"(url|command)"', fragment):
+            target = '"url": "https://a.example"' if re.search("oauth|[hH]eaders", fragment) else '"command": "x"'
+            fragment = '"a": {%s, %s}' % (target, fragment)
+        texts.append('{"mcpServers": {%s}}' % fragment)
     files = {"--mcp-servers-file": '"mcpServers"', "--mcp-rules-file": '"rules"', "--mcp-tools-file": '"inputSchema"'}
     examples = [(option, text) for text in texts for option, key in files.items() if key in text and '"$schema"' not in text]
     assert len(examples) >= 10
     with Gateway() as lab:
-        def errors(program, *arguments):
-            output = lab.nodes[0].shell(program, "validate", "--json", *arguments).stdout
-            return {problem["line"] for problem in json.loads(output)["problems"] if problem["severity"] == "error"}
+        def problems(program, option, text):
+            variables = dict.fromkeys(re.findall(r"\$\{([A-Z_]+)", text), "value")
+            path = write(lab, "example.json", re.sub(r"\$\{file:[^}]*}", "value", text))
+            output = lab.nodes[0].shell(program, "validate", "--json", option, path, **variables,
+                                        ERLMCP_UPSTREAM_SANDBOX="on" if KERNEL_ABI > 0 else "off").stdout
+            return {(problem["severity"], problem["line"]) for problem in json.loads(output)["problems"]}
 
         for option, text in examples:
-            arguments = option, write(lab, "example.json", text)
-            assert errors("erlmcp", *arguments) <= errors(str(tree / "build/src/cmd/erlmcp"), *arguments), text
+            assert problems("erlmcp", option, text) <= problems(str(tree / "build/src/cmd/erlmcp"), option, text), text

@@ -328,7 +328,7 @@ static void print_result(bool yes, const char *reason)
 
 static void write_first_config_error(void *config, int fd)
 {
-	json_t *problems = config_check(config);
+	json_t *problems = config_check(config, false);
 	const json_t *problem;
 	struct buf b;
 	size_t i;

@@ -164,6 +164,7 @@ static const char *const json_flag[] = {"--json", NULL};
 static const char *const stdio_flags[] = {"--connect", "--ca-file", "--token-file", NULL};
 static const char *const serve_flags[] = {"--nodes", NULL};
 static const char *const functions_flags[] = {"--markdown", NULL};
+static const char *const validate_flags[] = {"--json", "--online", NULL};
 static const char *const config_flags[] = {"--json", "--help", "--markdown", NULL};
 
 #define NODE_ARGS "[OPTION...] [--config FILE | -- COMMAND [ARGUMENT...]]"
@@ -208,9 +209,9 @@ static const struct cli_command commands[] = {
      cmd_rpc},
     {"config", "[--json]", "Show effective settings and their sources; --help describes all keys.",
      0, 0, config_flags, true, cmd_config},
-    {"validate", "[--json]",
-     "Check the settings and the files that they name, without starting anything.", 0, 0, json_flag,
-     true, run_validate},
+    {"validate", "[--json] [--online]",
+     "Check the settings and the files that they name, without starting anything.", 0, 0,
+     validate_flags, true, run_validate},
     {"functions", "[MODULE [FUNCTION]] [--markdown]",
      "List the functions available to eval and rpc, with examples.", 0, 2, functions_flags, false,
      cmd_functions},

@@ -1,6 +1,7 @@
 #include "cmd/erlmcp/validate.h"
 
 #include <fnmatch.h>
+#include <signal.h>
 #include <stdio.h>
 
 #include "lib/base/json_text.h"
@@ -55,10 +56,14 @@ static void format_ignored_settings(const struct config *config, struct buf *b)
 int run_validate(struct cli *c, int argc, char **argv)
 {
 	const bool loaded = cli_load_config(c, CLI_LOAD_OFFLINE) == CLI_OK || c->config.bad_options;
-	json_t *problems = loaded ? config_check(&c->config) : NULL;
-	int code = count_errors(problems) == 0 ? CLI_OK : CLI_CONFIG;
+	const bool online = cli_has_flag(argc, argv, "--online");
+	json_t *problems;
 	struct buf b;
+	int code;
 
+	(void)signal(SIGPIPE, SIG_IGN);
+	problems = loaded ? config_check(&c->config, online) : NULL;
+	code = count_errors(problems) == 0 ? CLI_OK : CLI_CONFIG;
 	buf_init(&b, SIZE_MAX);
 	if (cli_has_flag(argc, argv, "--json")) {
 		json_write_line(&b, json_pack("{s:i, s:b, s:O?}", "version", 1, "valid",
@@ -69,6 +74,10 @@ int run_validate(struct cli *c, int argc, char **argv)
 		if (code == CLI_OK && c->config.values.mcp_servers_file[0] == '\0')
 			buf_printf(&b, "No upstream file was checked. If the node has one, name it "
 			               "with --config FILE.\n");
+		else if (code == CLI_OK && !online &&
+		         config_get_text(&c->config.values, "account_url")[0] != '\0')
+			buf_printf(&b,
+			           "To check that users can connect upstreams, add --online.\n");
 	}
 	if (problems != NULL && buf_status(&b) == ST_OK) {
 		(void)fwrite(b.base, 1, b.len, stdout);

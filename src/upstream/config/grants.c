@@ -177,6 +177,22 @@ static void check_setting(const struct upstream_config *config, const struct net
 		check_address(config, policy, strsep(&rest, " ,;=@/?&\"'"));
 }
 
+/* Unlike other variables, those with per-user values grant nothing. */
+static void check_user_variables(const struct upstream_config *config,
+                                 const struct network_policy *policy)
+{
+	const char *name;
+	json_t *parts;
+
+	json_object_foreach (config->user_templates, name, parts) {
+		for (size_t i = 0; i < json_array_size(parts); i++) {
+			if (json_is_string(json_array_get(parts, i)))
+				check_setting(config, policy,
+				              json_string_value(json_array_get(parts, i)), false);
+		}
+	}
+}
+
 void grants_check_services(const struct upstream_config *config)
 {
 	const json_t *rules = json_object_get(config->sandbox, "network");
@@ -195,6 +211,11 @@ void grants_check_services(const struct upstream_config *config)
 	}
 	for (size_t i = 0; i < json_array_size(rules); i++)
 		(void)network_policy_add_rule(&policy, json_string_value(json_array_get(rules, i)));
+	if (json_object_get(config->user_templates, "PATH") != NULL &&
+	    json_object_get(config->sandbox, "read") == NULL)
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "the sandbox does not grant the directories in a per-user \"PATH\"; "
+		             "add them to sandbox.read");
 	if (policy.offline) /* the operator has decided */
 		return;
 	host_network_add_resolvers(&policy);
@@ -203,6 +224,36 @@ void grants_check_services(const struct upstream_config *config)
 		check_setting(config, &policy, *argument, false);
 	for (char *const *variable = config->env; *variable != NULL; variable++)
 		check_setting(config, &policy, *variable, true);
+	check_user_variables(config, &policy);
+}
+
+void grants_check_replaceable(const struct upstream_config *config,
+                              const struct upstream_config *writer)
+{
+	char path[PATH_MAX];
+	struct stat st;
+
+	if (config->sandbox == NULL)
+		return;
+	if (is_listed(writer, "write", config->argv[0]) &&
+	    !is_listed(config, "write", config->argv[0]))
+		upstream_log(
+		    config, UPSTREAM_LOG_WARNING,
+		    "the users of %s can replace \"command\", so the sandbox does not follow its "
+		    "links or \"#!\" line; move it out of that sandbox.write",
+		    writer->name);
+	(void)snprintf(path, sizeof path, "%s", config->cwd == NULL ? "" : config->cwd);
+	for (char *slash; (slash = strrchr(path, '/')) != NULL;) {
+		const bool is_link = lstat(path, &st) == 0 && S_ISLNK(st.st_mode);
+
+		*slash = '\0';
+		if (is_link && is_listed(writer, "write", path))
+			upstream_log(config, UPSTREAM_LOG_WARNING,
+			             "the server cannot start, because \"cwd\" has a symbolic link "
+			             "that the users "
+			             "of %s can change; set it to the link's target",
+			             writer->name);
+	}
 }
 
 /* Return the start of the first absolute path in text, or NULL. */

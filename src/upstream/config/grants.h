@@ -20,6 +20,11 @@ void grants_check_arguments(const struct upstream_config *config);
  * resolved. */
 void grants_check_services(const struct upstream_config *config);
 
+/* Likewise if the users of writer, which may be config itself, could redirect the working directory
+ * or the program of config, so that the sandbox does not follow them. */
+void grants_check_replaceable(const struct upstream_config *config,
+                              const struct upstream_config *writer);
+
 /* Return a granted directory, such as /dev/shm, in which programs put files that they take to be
  * private, or NULL. The string is static. Performs no I/O. */
 const char *grants_find_shared_scratch(const struct upstream_config *config);

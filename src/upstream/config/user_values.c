@@ -6,16 +6,20 @@
 #include "upstream/config/user_values.h"
 
 #include <ctype.h>
+#include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
+#include "lib/base/user_name.h"
 #include "mcp/headers.h"
 #include "mcp/server_url.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
+#include "upstream/config/sandbox.h"
 #include "upstream/config/unversioned.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/options.h"
@@ -267,6 +271,47 @@ static void append_file_name(struct buf *b, const char *user)
 			buf_u8(b, c);
 		else
 			buf_printf(b, "%%%02X", c);
+	}
+}
+
+static void check_file_names(const struct upstream_config *config, const char *path)
+{
+	DIR *dir = path == NULL ? NULL : opendir(path);
+	char lowercase[NAME_MAX + 1];
+
+	if (dir == NULL)
+		return;
+	for (const struct dirent *file; (file = readdir(dir)) != NULL;) {
+		const char *name = file->d_name;
+
+		if (user_name_fold(name, lowercase, sizeof lowercase) == name)
+			continue;
+		for (const char *at = name; (at = strchr(at, '%')) != NULL; at++)
+			memcpy(lowercase + (at - name), at, strnlen(at, strlen("%XX")));
+		if (strcmp(name, lowercase) != 0 && faccessat(dirfd(dir), lowercase, F_OK, 0) != 0)
+			upstream_log(config, UPSTREAM_LOG_WARNING,
+			             "addresses are normally lowercase, so %.150s/%s may not be "
+			             "found; copy it to %s",
+			             path, name, lowercase);
+	}
+	(void)closedir(dir);
+}
+
+void user_values_check_files(const struct upstream_config *config)
+{
+	const char *name;
+	json_t *parts;
+
+	json_object_foreach (config->user_templates, name, parts) {
+		for (size_t i = 0; i < json_array_size(parts); i++) {
+			const char *dir =
+			    json_string_value(json_object_get(json_array_get(parts, i), "dir"));
+			json_t *path =
+			    dir == NULL ? NULL : upstream_absolute_path(config->file, dir);
+
+			check_file_names(config, json_string_value(path));
+			json_decref(path);
+		}
 	}
 }
 

@@ -39,4 +39,8 @@ json_t *user_values_compute(struct upstream_config *config, const char *user, co
  * arguments. The caller frees the result, which is NULL if out of memory. */
 char *user_values_destination(const struct upstream_config *config);
 
+/* Log a warning for each file of ${user:file:DIRECTORY} whose name is an address that is not in
+ * lowercase, unless it also exists in lowercase. Blocks on the file system. */
+void user_values_check_files(const struct upstream_config *config);
+
 #endif

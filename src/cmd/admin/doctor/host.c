@@ -32,7 +32,7 @@ enum {
  * present in the node's, so that is only a warning. */
 static bool report_file_errors(struct doctor *d)
 {
-	json_t *problems = config_check_files(&d->cli->config.values);
+	json_t *problems = config_check_files(&d->cli->config.values, false);
 	const json_t *problem;
 	bool valid = true;
 	struct buf b;
