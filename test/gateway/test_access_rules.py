@@ -15,7 +15,7 @@ import team
 from audit import Audited
 from catalog import messages, upstream
 from diagnostics import alarms
-from gateway import Gateway
+from gateway import NO_REVISION, Gateway
 from lab import wait_until
 
 TASKS = {"io.modelcontextprotocol/clientCapabilities": {"extensions": {"io.modelcontextprotocol/tasks": {}}}}
@@ -109,7 +109,7 @@ def check_legacy_sse(node, key):
     return first_event
 
 
-def check_legacy_replay(lab, key, first_event):
+def check_legacy_replay(lab, key, first_event, revisions):
     """Only the first node's rules still allow the calls of check_legacy_sse()."""
     def replay(node, path, headers):
         with team.User(node, "bob", key).send("GET", path=path, headers=headers) as stream:
@@ -121,7 +121,10 @@ def check_legacy_replay(lab, key, first_event):
         assert tool["result"].get("isError") and "Access denied" in tool["result"]["content"][0]["text"], tool
         assert "Access denied" in error(resource)[1]
         tool, resource = replay(old, path, headers)
-        assert json.loads(tool["result"]["content"][0]["text"])["tool"] == "read" and "result" in resource
+        if revisions:
+            assert tool["result"]["isError"] and "error" in resource
+        else:
+            assert json.loads(tool["result"]["content"][0]["text"])["tool"] == "read" and "result" in resource
     lab.wait_record(method="(SSE-GET)", user="bob", upstream="files", outcome="forbidden")
 
 
@@ -184,8 +187,8 @@ def start_call(user, tool):
         return next(line for line in response if line.startswith(b"id: "))[4:].strip().decode()
 
 
-def check_revocation(lab, bob):
-    """The first node keeps the old rules, and the second loses bob's grants."""
+def check_revocation(lab, bob, revisions):
+    """The second node's file loses bob's grants. Without revisions, the first node keeps them."""
     old, new = lab.nodes[:2]
     sessionless = team.User(old, "bob", bob.key)
     task = sessionless.request("tools/call", name="job", _meta=TASKS)["result"]["taskId"]
@@ -204,16 +207,17 @@ def check_revocation(lab, bob):
         result = team.last_message(bob.send("GET", headers={"Last-Event-ID": event}))["result"]
         assert result["isError"] and "Access denied" in result["content"][0]["text"], result
         bob.node = old
-        assert b"payload" in bob.send("GET", headers={"Last-Event-ID": event}).read()
+        assert (b"Access denied" if revisions else b"payload") in bob.send("GET", headers={"Last-Event-ID": event}).read()
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_rules_are_enforced_on_every_path():
+@pytest.mark.parametrize("revisions", [True, False])
+def test_rules_are_enforced_on_every_path(revisions):
     """callers list and reach only what the current rules of both the entry node and the owner grant"""
     files = upstream("files", ["read", "write"], {"state": "user"}, prompts=["open", "secret"],
                      read={"cacheScope": "public"}, resources=["file:///pub/a", "file:///etc/x"],
                      resourceTemplates=["file:///pub/{+path}", "file:///{+path}"])
-    vault = upstream("vault", ["read"], {"state": "cluster"}, resources=["vault://key"])
+    vault = upstream("vault", ["read"], {"state": "cluster", **({} if revisions else NO_REVISION)}, resources=["vault://key"])
     with AuditedGateway(3, files=files, vault=vault).enable_audit() as lab:
         tools = os.path.join(lab.directory, "tools.json")
         with open(tools, "w", encoding="utf-8") as file:
@@ -247,10 +251,15 @@ def test_rules_are_enforced_on_every_path():
         write_rules(third, OPERATORS, READERS, OWN_TOOLS)
         write_rules(first, OPERATORS, READERS, OWN_TOOLS)
         wait_until(lambda: not any(word.startswith("rules") for node in lab.nodes for word in alarms(node)), 60)
+        if revisions:
+            lab.wait_adopted()
+            check_lists_and_calls(bob)
         check_subscriptions(bob)
         check_listen(lab, bob.key)
-        check_revocation(lab, bob)
-        check_legacy_replay(lab, bob.key, legacy_event)
+        check_revocation(lab, bob, revisions)
+        check_legacy_replay(lab, bob.key, legacy_event, revisions)
+        if revisions:  # the owner cannot have other rules
+            return
 
         owner = next(node for node in lab.nodes if node.pid() == json.loads(alice.call("vault_read"))["node"])
         alice.node = owner

@@ -14,7 +14,7 @@ import pytest
 import team
 from audit import Audited
 from catalog import upstream
-from gateway import Gateway, processes
+from gateway import NO_REVISION, Gateway, processes
 from host import KERNEL_ABI
 from lab import wait_until
 from scrape import Metrics
@@ -31,7 +31,7 @@ class Cluster(Audited, Gateway):
     """Its servers file has a literal value, so it adopts no revision by itself."""
 
     def __init__(self, n_nodes=3, **settings):
-        self.notes = upstream("notes")
+        self.notes = upstream("notes", settings=NO_REVISION)
         super().__init__(n_nodes, notes=self.notes)
         self.enable_audit(ERLMCP_MCP_API_KEYS="true", ERLMCP_MCP_RULES_FILE=self.save(allow("ann")), **settings)
         self.gate = pathlib.Path(self.directory, "gate")

@@ -70,13 +70,15 @@ def check_changes(lab, bob):
     lab.wait_record(tool="erlmcp_cluster_membership:leave", detail="erlmcp@nowhere", outcome="error")
     team.admin(second, "drain", "--cancel")
     lab.wait_record(tool="cancel_drain", node=second.name)
+    lab.wait_adopted()
     lab.write_rules(RULES + RULES)
-    wait_until(lambda: len({r["detail"] for r in lab.records(tool="load_rules", via="file")}) == 2, 60, "new rules")
+    wait_until(lambda: len({r["detail"] for r in lab.records(tool="load_rules")}) == 2, 60, "new rules")
     servers = json.loads(Log(lab.file).text())["mcpServers"]
     with open(lab.file + ".new", "w", encoding="utf-8") as file:
         json.dump({"mcpServers": {**servers, "extra": {**servers["work"], "prefix": "extra_"}}}, file)
     os.rename(lab.file + ".new", lab.file)
-    lab.wait_record(tool="add_upstream", detail="extra", via="file")
+    lab.wait_record(tool="add_upstream", detail="extra", via="revision")
+    assert lab.records(tool="apply", via="file")
     assert {r["method"] for r in lab.calls("--admin")["calls"]} == {"(ADMIN)"}
 
 

@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from gateway import ERLMCP, SERVER, Gateway, processes, python, rewrite
+from gateway import ERLMCP, NO_REVISION, SERVER, Gateway, processes, python, rewrite
 from http_upstream import free_port, running
 from isolation import META, SESSION, SESSIONLESS, HttpClient, lists_tools, serve
 from lab import server_path, wait_until
@@ -91,13 +91,18 @@ def test_session_upstream_rejects_only_its_own_sessionless_calls():
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_other_upstreams_do_not_disturb_clients():
+@pytest.mark.parametrize("revisions", [True, False])
+def test_other_upstreams_do_not_disturb_clients(revisions):
     """adding, changing and breaking upstreams fails no call, list or readiness check for another"""
-    good = python("good", state="shared")
+    good = python("good", state="shared", **{} if revisions else NO_REVISION)
     silent = {"command": "sleep", "args": ["600"], "startupWait": 300}
     changes = [{"a": silent}, {"a": {**silent, "state": "cluster"}},
                {"a": {"command": "false"}, "b": {"url": f"http://127.0.0.1:{free_port()}/mcp"}}, {"b": python("good")}]
-    with Gateway(3, good=good).serve("good") as lab:
+    with Gateway(3, good=good) as lab:
+        lab.settings["ERLMCP_MCP_FILES_SEED_ONLY"] = "true" if revisions else "false"
+        lab.serve("good")
+        if revisions:
+            lab.wait_adopted()
         urls = lab.url.split(",")
         wait_until(lambda: all(list_status(url) == 200 for url in urls), 30, "all nodes list the tools")
         clients = [HttpClient(url, version) for url in urls for version in (SESSION, SESSIONLESS)]
@@ -118,7 +123,9 @@ def test_other_upstreams_do_not_disturb_clients():
             workers = [*(pool.submit(use, client) for client in clients), *(pool.submit(probe, url) for url in urls)]
             try:
                 for number, others in enumerate(changes):
-                    rewrite(lab, good=good, **others, **{f"invalid{number}": {"command": "true", "timeout": "soon"}})
+                    rewrite(lab, good=good, **others, **{f"invalid{number}": {"command": "${LAB_NOT_SET}"}})
+                    if revisions:
+                        assert lab.nodes[0].run("erlmcp-admin", "apply", "--force", "--servers", lab.file).returncode == 0
                     wait_until(lambda number=number: all(node.log.grep(f"invalid{number}: skipping") for node in lab.nodes),
                                30, "all nodes have reloaded the file")
                     assert all(list_status(url) == 200 for url in urls)

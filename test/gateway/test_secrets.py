@@ -440,13 +440,13 @@ def check_sent_elsewhere(key, keyless, keyed):
 
 
 def test_node_without_key():
-    """a node without the key passes calls on, none runs unprotected, and the key can be turned on and off node by node"""
+    """a node without the key passes calls on, none runs unprotected, and the key can be turned on node by node, and off"""
     with keyed_cluster(3, own="session", shared="shared") as lab:
         first, second, last = lab.nodes
         for node in lab.nodes:
             node.settings[KEY_FILE] = ""
         lab.serve("own", "shared")
-        wait_for_version(lab, 2)
+        lab.wait_adopted()
         user = team.User(first, "alice").initialize()
         wait_listed(user, lab, "own_write", "shared_write", "write")
         client, tags = busy.Caller(first, "2025-11-25", key=user.key), []
@@ -466,7 +466,8 @@ def test_node_without_key():
             node.settings[KEY_FILE] = key_file
             node.start()
             lab.wait_fully_connected()
-            wait_listed(user, lab, "own_write", "shared_write")
+            if key_file:
+                wait_listed(user, lab, "own_write", "shared_write")
 
         call_everywhere()
         assert tags[0].encode() in state_of(lab)
@@ -513,6 +514,9 @@ def test_node_without_key():
 
         for node in second, first:
             restart(node, "")
+        lab.wait_serving()
+        team.admin(first, "apply", "--force", "--servers", lab.file)
+        wait_listed(user, lab, "own_write", "shared_write")
         wait_for_alarms(lab, "none", "none", "none")
         call_everywhere()
         assert "lacks the key that encrypted it" in client.send(last, running, "held")[1]

@@ -9,6 +9,8 @@ from stdio_client import StdioClient
 
 ERLMCP = os.path.join(build_directory(), "src", "cmd", "erlmcp")
 SERVER = server_path("mcp_server.py")
+# Entry settings with which each node keeps serving its own files, unless the cluster has a secrets key.
+NO_REVISION = {"env": {"VALUE": "literal"}}
 
 
 def python(kind, **settings):
@@ -23,9 +25,9 @@ class Gateway(Lab):
     def __init__(self, n_nodes=1, /, **servers):
         super().__init__(n_nodes, mode=self.mode)
         self.file = os.path.join(self.directory, "servers.json")
-        self.settings["ERLMCP_MCP_SERVERS_FILE"] = self.file
+        self.settings.update(ERLMCP_MCP_SERVERS_FILE=self.file, LAB=self.directory)
         for server in servers.values():
-            server["env"] = {**server.get("env", {}), "LAB": self.directory}
+            server["env"] = {**server.get("env", {}), "LAB": "${LAB}"}
         with open(self.file, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": servers}, file)
         self.url = ",".join(f"http://{self.fabric.address(node.host)}:{PORT}/mcp" for node in self.nodes)
@@ -38,6 +40,9 @@ class Gateway(Lab):
         for name in up:
             wait_until(lambda name=name: self.log.grep(f"MCP server {name}: [0-9]+ tool"), 30, f"{name} is up")
         return self
+
+    def wait_adopted(self):
+        wait_until(lambda: all(node.wait_status().get("revision") for node in self.nodes), 60, "the files are adopted")
 
     def stdio_client(self):
         return StdioClient(ERLMCP, "stdio", "--connect", self.url)

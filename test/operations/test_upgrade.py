@@ -190,9 +190,7 @@ def test_upgrade_from_previous_release():
     servers = {state: busy.upstream(state=state, prefix=f"{state}_") for state in ("session", "user", "shared", "cluster")}
     with HttpUpstream() as web, Gateway(3, web={"url": web.url, "prefix": "web_"}, **servers) as lab:
         web.RequestHandlerClass, web.effects = TagHandler, []
-        lab.settings.update(team.SETTINGS, EFFECTS=lab.directory)
-        rewrite(lab, web={"url": web.url, "prefix": "web_"},  # a literal value would prevent the adoption
-                **{name: {**server, "env": {"LAB": "${EFFECTS}"}} for name, server in servers.items()})
+        lab.settings.update(team.SETTINGS)
         for node in lab.nodes:
             node.release = release
         lab.serve("web", *servers)
