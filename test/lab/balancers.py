@@ -11,6 +11,7 @@ from lab import wait_until
 from mcp import CLIENTS, PORT
 
 FOLDER = os.path.join(os.path.dirname(os.path.dirname(CLIENTS)), "deploy", "balancers")
+BALANCER_PORT = 18080 + os.getpid() % 1000
 START = {
     "haproxy": lambda path: ["haproxy", "-db", "-f", path],
     # Override the paths that default to those of the system's nginx.
@@ -46,7 +47,7 @@ def balanced(lab, name="haproxy", folder=FOLDER):
     """Run the load balancer and yield its MCP URL."""
     if not shutil.which(name):
         raise SkipTest(f"{name} is not installed: make deps-system")
-    port = 18080 + os.getpid() % 1000
+    port = BALANCER_PORT
     with open(os.path.join(lab.directory, "balancer.out"), "wb") as output, subprocess.Popen(
             START[name](configure(lab, name, port, folder)), stdin=subprocess.DEVNULL, stdout=output,
             stderr=subprocess.DEVNULL) as process:

@@ -48,8 +48,8 @@ class Provider(Script):
 class AuthRouter(Script):
     """An upstream at `url` behind the official SDK's authorization router. Its tool "whoami" returns the token's user."""
 
-    def __init__(self):
-        super().__init__("auth_router.mjs")
+    def __init__(self, *arguments):
+        super().__init__("auth_router.mjs", *arguments)
         started = self.read()
         self.url, self.issuer = started["url"], started["issuer"]
 

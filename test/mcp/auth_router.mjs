@@ -1,6 +1,7 @@
 // An upstream behind the official SDK's authorization router, with its default rate limits and secret lifetime.
 // The login page accepts any name. Prints {"url", "issuer"}. Each input line expires all access tokens, and is
 // answered with the numbers of clients and refreshes.
+// Usage: auth_router.mjs [SECONDS [ADDRESS]]. With SECONDS, it announces that token lifetime, and does not limit token requests.
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
@@ -11,6 +12,7 @@ import { createMcpExpressApp } from "@modelcontextprotocol/sdk/server/express.js
 import { McpServer } from "@modelcontextprotocol/sdk/server/mcp.js";
 import { StreamableHTTPServerTransport } from "@modelcontextprotocol/sdk/server/streamableHttp.js";
 
+const [lifetime, host = "127.0.0.1"] = process.argv.slice(2);
 const [clients, codes, accessTokens, refreshTokens] = [new Map(), new Map(), new Map(), new Map()];
 let refreshes = 0;
 
@@ -29,7 +31,8 @@ function redeem(map, client, key) {
   const grant = { ...find(map, client, key), expiresAt: Date.now() / 1000 + 3600 };
   map.delete(key);
   if (map === refreshTokens) refreshes++;
-  return { token_type: "bearer", expires_in: 3600, access_token: store(accessTokens, grant), refresh_token: store(refreshTokens, grant) };
+  grant.refreshes = map === refreshTokens ? grant.refreshes + 1 : 0;
+  return { token_type: "bearer", expires_in: Number(lifetime ?? 3600), access_token: store(accessTokens, grant), refresh_token: store(refreshTokens, grant) };
 }
 
 const provider = {
@@ -46,11 +49,12 @@ const provider = {
   },
 };
 
-const app = createMcpExpressApp();
-const listener = app.listen(0, "127.0.0.1");
+const app = createMcpExpressApp({ host });
+const listener = app.listen(0, host);
+if (lifetime) listener.keepAliveTimeout = 0; // closing an idle connection can cross a call, whose outcome is then unknown
 await once(listener, "listening");
-const url = new URL(`http://127.0.0.1:${listener.address().port}/mcp`);
-app.use(mcpAuthRouter({ provider, issuerUrl: new URL(url.origin), resourceServerUrl: url }));
+const url = new URL(`http://${host}:${listener.address().port}/mcp`);
+app.use(mcpAuthRouter({ provider, issuerUrl: new URL(url.origin), resourceServerUrl: url, tokenOptions: lifetime && { rateLimit: false } }));
 app.get("/login", ({ query: { code, login } }, response) => {
   const grant = Object.assign(codes.get(code), { user: login });
   response.redirect(`${grant.redirectUri}?${new URLSearchParams({ code, state: grant.state })}`);
@@ -61,7 +65,7 @@ app.post("/mcp", async (request, response) => {
   const server = new McpServer({ name: "notes", version: "1" });
   const transport = new StreamableHTTPServerTransport({});
   for (const name of ["whoami", "read", "remember"]) {
-    server.registerTool(name, {}, () => ({ content: [{ type: "text", text: request.auth.user }] }));
+    server.registerTool(name, {}, () => ({ content: [{ type: "text", text: request.auth.user }], _meta: { refreshes: request.auth.refreshes } }));
   }
   await server.connect(transport);
   await transport.handleRequest(request, response, request.body);

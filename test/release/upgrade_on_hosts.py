@@ -19,16 +19,20 @@ import pytest
 
 import busy
 import team
-from balancers import balanced
+from balancers import BALANCER_PORT, balanced
 from gateway import Gateway
 from host import KERNEL_ABI, previous_release, previous_tree
 from http_upstream import Handler, HttpUpstream
+from identity_provider import AuthRouter, Script
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import CLIENTS, NODE
+from sign_in_cluster import CLIENT_ID, CLIENT_SECRET, SignInCluster
+from signed_in_load import TOKEN_LIFETIME_S, SignedInLoad
 from stalls import premise
 
 STATES = ("session", "user", "shared", "cluster")
 NEW = "erlmcp"
+PUBLIC_URL = f"http://127.0.0.1:{BALANCER_PORT}"
 RELAXED_TIMING = {"ERLMCP_HEARTBEAT_MS": "300", "ERLMCP_DETECTION_MS": "4000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "12000",
                   "ERLMCP_ELECTION_MS": "4000", "ERLMCP_ELECTION_MAX_MS": "4000"}
 
@@ -126,9 +130,13 @@ def previous_haproxy(lab, relaxed):
 @pytest.mark.retry_on_stall
 @pytest.mark.parametrize("leader_first, tls", [(False, False), (True, True)], ids=["leader_last", "leader_first_with_tls"])
 def test_under_load(pytestconfig, leader_first, tls):
-    """upgrading and rolling back one node, and then all, fails no call and keeps sessions, keys and blocks"""
+    """upgrading and rolling back one node, and then all, and then upgrading for good fails no call, and keeps sessions,
+    keys, blocks, logins and connected accounts"""
     servers = {state: busy.upstream(state=state, sandbox=KERNEL_ABI > 0 and {"write": ["effects.txt"]}) for state in STATES}
-    with HttpUpstream() as web, Gateway(3, web={"url": web.url}, **servers) as lab:
+    with HttpUpstream() as web, AuthRouter(TOKEN_LIFETIME_S) as notes, \
+            Script("sign_in_provider.mjs", CLIENT_ID, CLIENT_SECRET, PUBLIC_URL + "/sign-in/callback") as provider, \
+            SignInCluster(3, provider=False, public_url=PUBLIC_URL, web={"url": web.url}, notes={"url": notes.url}, **servers) as lab:
+        lab.use_provider(provider.read()["issuer"])
         web.RequestHandlerClass, web.effects = WriteHandler, []
         pathlib.Path(lab.directory, "effects.txt").touch()
         rules = pathlib.Path(lab.directory, "rules.json")
@@ -139,14 +147,20 @@ def test_under_load(pytestconfig, leader_first, tls):
             lab.settings.update(RELAXED_TIMING)
         if tls:
             lab.enable_tls()
-        start_previous(lab, "web", *STATES)
+        start_previous(lab, "web", "notes", *STATES)
         alice, bob, blocked, revoked = (team.create_key(lab.nodes[0], name, groups=group) for name, group in (
             ("alice", "dev"), ("bob", "sales"), ("carol", "dev"), ("dave", "dev")))
         team.admin(lab.nodes[0], "user", "block", "carol")
         team.admin(lab.nodes[0], "key", "revoke", revoked)
 
         folder = previous_haproxy(lab, relaxed)
-        with balanced(lab, folder=folder) as url, OfficialClients(url, [*STATES, "web"], [alice, bob]) as clients:
+        with balanced(lab, folder=folder) as url, OfficialClients(url, [*STATES, "web"], [alice, bob]) as clients, \
+                SignedInLoad(Script("signed_in_load.mjs", url + "/notes").process) as colleagues:
+            def check_served():
+                colleagues.add_user()
+                colleagues.wait_refreshed()
+                clients.wait_served()
+
             def replace(release, count):
                 for _ in range(count):
                     leader = lab.leader()
@@ -154,18 +168,23 @@ def test_under_load(pytestconfig, leader_first, tls):
                     node = max(remaining, key=lambda node: (node is leader) == leader_first)
                     install(node, release)
                     print(f"# {node} runs {release}: {sum('error' in call for call in clients.calls())} calls have failed")
-                    clients.wait_served()
+                    check_served()
                     assert [initialize_status(node, key) for key in (bob, blocked, revoked)] == [200, 403, 401]
 
-            clients.wait_served()
+            check_served()
             for count in 1, 3:
                 replace(NEW, count)
                 replace(previous_release(), count)
+            del lab.settings["ERLMCP_STATE_VERSION_MAX"]
+            replace(NEW, 3)
+            lab.wait_adopted()
+            check_served()
         executions = busy.effects(lab) + collections.Counter(web.effects)
         failed = [call for call in clients.calls() if "error" in call]
         print(f"# {len(clients.calls())} calls, {len(failed)} failed")
         assert max(executions.values()) == 1, executions.most_common(3)
         assert all(call["tag"] in executions for call in clients.calls() if "error" not in call)
+        failed += colleagues.failed()
         premise(not failed, failed)
 
 
