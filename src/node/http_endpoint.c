@@ -286,6 +286,9 @@ static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX
 
 	if (c->mcp_servers_file[0] == '\0' && c->local)
 		return ST_OK;
+	if (c->upstream_sandbox == UPSTREAM_SANDBOX_OFF)
+		log_line(n->log, LOG_WARNING,
+		         "upstream_sandbox is off: stdio upstreams have full access to this node");
 	ready = sandbox_options_init(c, &options.sandbox);
 	options.sandbox.cluster_fd = sandbox_cluster_open(n);
 	if (ready && options.sandbox.cluster_fd > 0)
