@@ -5,7 +5,7 @@
 #
 # BUILD sets their parent directory. AREA, CASES, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, DESTDIR and
 # PREFIX apply to individual targets. With WERROR=1, new build directories treat warnings as errors.
-# With ARCH=arm64, `build`, `package`, `image-root` and `dist` cross-compile, and write to build/arm64.
+# With ARCH=arm64, `build`, `package`, `image` and `dist` cross-compile, and write to build/arm64.
 
 BUILD ?= build
 PREFIX ?= /opt/erlmcp
@@ -45,7 +45,7 @@ export BUILD CROSS_ROOT JOBS
 
 .PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-system \
 	test-kubernetes test-fresh test-release pictures drill drill-matrix sim model mutants soak soak-team soak-files bench bench-mcp fuzz \
-	install image-root image image-nodejs image-haproxy engine package dist release release-assets publish format clean
+	install image engine package dist release release-assets publish format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 
@@ -113,6 +113,7 @@ test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, al
 	@tools/node-deps.sh test/clients
 	@tools/glewlwyd-deps.sh
 	@tools/deps.sh tools/packages-fresh.txt
+	@tools/container-deps.sh
 	@$(old_releases)
 	@tools/test.sh release
 
@@ -162,27 +163,14 @@ fuzz: ## SECONDS=30 of libFuzzer for each decoder
 install: build ## install below DESTDIR and PREFIX=/opt/erlmcp
 	@tools/install.sh "$(BUILD)/release" "$(DESTDIR)" "$(PREFIX)"
 
-image-root: build ## assemble the root file system of the container image: build/image/root.tar
+image: build ## load this build into the container engine as erlmcp:latest; needs no base image
 	@tools/deps.sh tools/packages-image.txt
-	@python3 tools/image.py "$(BUILD)/release" "$(BUILD)/image/root.tar"
+	@tools/image.sh "$(BUILD)/release" latest
 
-image: image-root ## build the container image erlmcp:latest with the docker command
-	@tools/image.sh "$(BUILD)/image"
-
-image-nodejs: image ## build erlmcp:latest-nodejs, which adds Node.js; CHROMIUM=1 also adds Chromium
-	@command -v npm >/dev/null || tools/deps.sh tools/packages-node.txt
-	@python3 tools/image_nodejs.py $(if $(CHROMIUM),--chromium) "$(BUILD)/image/nodejs/root.tar"
-	@tools/image.sh --nodejs "$(BUILD)/image/nodejs"
-
-image-haproxy: image ## build erlmcp:latest-haproxy, the proxy tier for Kubernetes
-	@tools/deps.sh tools/packages-haproxy.txt
-	@python3 tools/image_haproxy.py "$(BUILD)/image/haproxy/root.tar"
-	@tools/image.sh --haproxy "$(BUILD)/image/haproxy"
-
-engine: image-root ## open a shell with docker and docker compose, using a private podman if needed
+engine: build ## open a shell with docker and docker compose, using a private podman if needed
 	@tools/container-deps.sh
 	@tools/node-deps.sh
-	@python3 test/containers/engine.py sh -c 'tools/image.sh "$(BUILD)/image" && tools/engine.sh && exec "$${SHELL:-sh}"'
+	@python3 test/containers/engine.py sh -c 'tools/image.sh "$(BUILD)/release" latest && tools/engine.sh && exec "$${SHELL:-sh}"'
 
 package: build ## build a Debian package in build/package
 	@tools/deps.sh tools/packages-deb.txt
@@ -214,6 +202,6 @@ format: deps-lint ## format all C files and scripts
 
 clean: ## remove the build output
 	rm -rf "$(BUILD)/release" "$(BUILD)/asan" "$(BUILD)/clang" "$(BUILD)/fuzz" "$(BUILD)/bench" "$(BUILD)/model" \
-		"$(BUILD)/image" "$(BUILD)/tsan" "$(BUILD)/lint" "$(BUILD)/results" "$(BUILD)/assets" \
+		"$(BUILD)/tsan" "$(BUILD)/lint" "$(BUILD)/results" "$(BUILD)/assets" \
 		"$(BUILD)/package" "$(BUILD)/dist" "$(BUILD)/before" "$(BUILD)/mutants" "$(BUILD)/drill.json" \
 		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix"

@@ -92,6 +92,11 @@ subdir('src/node/feature')
 subdir('src/node/feature/dashboard')
 subdir('src/node')
 subdir('src/cmd')
+
+# The Dockerfile copies only the sources of the programs.
+if not import('fs').is_dir('test')
+  subdir_done()
+endif
 subdir('sim/lin')
 subdir('sim')
 subdir('test')

@@ -45,12 +45,12 @@ package_version() {
 	echo "$version" | sed "s/-/$separator/; s/-/./g"
 }
 
-# Write the archive of the base image, with the Dockerfile and layer of a variant if given.
-archive_image() { # tag suffix [DOCKERFILE LAYER]
+# Write the archive of a stage of the Dockerfile.
+archive_image() { # TAG_SUFFIX STAGE LAYER...
 	suffix=$1
 	shift
 	python3 -B tools/image_archive.py "$directory/erlmcp-$version-image$suffix-$machine.tar" \
-		"erlmcp:$version$suffix" deploy/docker/Dockerfile "$scratch/base.tar" "$@"
+		"erlmcp:$version$suffix" "$@"
 }
 
 # A chart package is an archive of the chart's directory. appVersion is the default image tag.
@@ -70,11 +70,11 @@ machine=$(tools/target.py architecture)
 python3 -B tools/archive.py "$build" "$directory" "$version" >/dev/null
 archive_chart
 python3 -B tools/image.py "$build" "$scratch/base.tar"
-archive_image ""
+archive_image "" base "$scratch/base.tar"
 for variant in nodejs haproxy; do
 	[ -z "${CROSS_ROOT:-}" ] || break # their programs come from this machine
 	python3 -B "tools/image_$variant.py" "$scratch/$variant.tar"
-	archive_image "-$variant" "deploy/docker/$variant/Dockerfile" "$scratch/$variant.tar"
+	archive_image "-$variant" "$variant" "$scratch/base.tar" "$scratch/$variant.tar"
 done
 rm -rf "$scratch"
 python3 -B tools/sbom.py "$version" "$directory"/*.deb "$directory"/*.tar.gz "$directory"/*.tar

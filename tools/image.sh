@@ -1,29 +1,16 @@
 #!/bin/sh
-# Builds a container image with the `docker` command:
-# tools/image.sh [--nodejs | --haproxy] DIRECTORY-OF-root.tar [TAG]
+# Loads an image of this machine's build and packages into the container engine:
+# tools/image.sh BUILD_DIR TAG [nodejs|haproxy]
 #
-# The default tags are latest and the version. An option adds Node.js or HAProxy to the base image of
-# the same tag, and appends -nodejs or -haproxy to the tags.
-#
-# Uses the legacy builder, which needs no plugin and also works with podman.
+# Unlike `docker build`, it needs no base image. A variant's name is appended to the tag. The layers
+# remain in BUILD_DIR/image.
 set -eu
 cd "$(dirname "$0")/.."
-version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
-file=deploy/docker/Dockerfile
-kind=
-if [ "$1" = --nodejs ] || [ "$1" = --haproxy ]; then
-	file=deploy/docker/${1#--}/Dockerfile
-	kind=${1#-}
-	shift
-fi
-context=$1
-tag=${2:-$version}
-latest=${2:-latest}
-set --
-[ -z "$kind" ] || set -- --build-arg "VERSION=$tag"
+layers=$1/image
+variant=${3:-}
 
-if ! docker info >/dev/null 2>&1; then
-	echo "image: docker cannot reach a container engine; $context/root.tar can be imported by hand" >&2
-	exit 1
-fi
-DOCKER_BUILDKIT=0 docker build -q -f "$file" "$@" -t "erlmcp:$tag$kind" -t "erlmcp:$latest$kind" "$context"
+python3 -B tools/image.py "$1" "$layers/base.tar"
+[ -z "$variant" ] || python3 -B "tools/image_$variant.py" "$layers/$variant.tar"
+python3 -B tools/image_archive.py "$layers/image.tar" "erlmcp:$2${variant:+-$variant}" "${variant:-base}" \
+	"$layers/base.tar" ${variant:+"$layers/$variant.tar"}
+docker load -q -i "$layers/image.tar"

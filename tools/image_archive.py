@@ -1,10 +1,9 @@
 """Writes an image archive for `skopeo copy` or `docker load`, without a container engine.
 
-    image_archive.py OUTPUT.tar NAME:TAG DOCKERFILE LAYER.tar [DOCKERFILE LAYER.tar]...
+    image_archive.py OUTPUT.tar NAME:TAG STAGE LAYER.tar...
 
-Each pair is one stage, starting with the base image. The Dockerfiles supply the image's
-configuration, and each may add only its layer. The archive is not compressed, because the skopeo of
-Debian 12 could not read it then.
+That stage of the Dockerfile supplies the image's configuration, and the layers its files, starting
+with the base image. The archive is not compressed, because the skopeo of Debian 12 could not read it then.
 """
 
 import hashlib
@@ -14,11 +13,13 @@ import re
 import sys
 import tarfile
 
-from image import source_date
+from image import TOP, source_date
 from target import architecture
 
 ARCHITECTURES = {"armhf": "arm", "i386": "386", "ppc64el": "ppc64le"}  # where Debian's name differs
 PLAIN = {"USER": "User", "WORKDIR": "WorkingDir", "STOPSIGNAL": "StopSignal"}
+# Instructions whose effect is already in the layers. Tests also build 0.4.0, which used ADD.
+LAYER_INSTRUCTION = re.compile(r"COPY --from=\S+ /layer /|RUN /setcap .*|ADD root.tar /")
 
 
 def health_check(argument):
@@ -32,10 +33,13 @@ def health_check(argument):
     return check
 
 
-def apply_dockerfile(config, path):
-    """Apply a Dockerfile's instructions to an image configuration. Exits on unsupported ones."""
+def stage_config(stage, path=f"{TOP}/Dockerfile"):
+    """Return the image configuration of a Dockerfile's stage. Exits on unsupported instructions."""
     with open(path, encoding="utf-8") as file:
-        lines = re.findall(r"(?m)^([A-Z]+) (.*)$", file.read().replace("\\\n", " "))
+        stages = re.findall(r"(?ms)^FROM (\S+)(?: AS (\S+))?$(.*?)(?=^FROM |\Z)", file.read().replace("\\\n", " "))
+    parent, body = {name: (parent, body) for parent, name, body in stages}[stage]
+    config = {} if parent == "scratch" else stage_config(parent, path)
+    lines = re.findall(r"(?m)^([A-Z]+) (.*)$", body)
     for instruction, argument in lines:
         if instruction in PLAIN:
             config[PLAIN[instruction]] = argument
@@ -49,8 +53,9 @@ def apply_dockerfile(config, path):
                 {f"{port}/tcp": {} for ends in ranges for port in range(ends[0], ends[-1] + 1)})
         elif instruction == "HEALTHCHECK":
             config["Healthcheck"] = health_check(argument)
-        elif instruction not in ("FROM", "ARG") and (instruction, argument) != ("ADD", "root.tar /"):
+        elif not LAYER_INSTRUCTION.fullmatch(f"{instruction} {argument}"):
             sys.exit(f"{path}: tools/image_archive.py does not support {instruction} {argument}")
+    return config
 
 
 def write(output, name, config, layer_paths):
@@ -75,12 +80,9 @@ def write(output, name, config, layer_paths):
             archive.addfile(entry, io.BytesIO(data))
 
 
-def main(output, name, *stages):
-    config = {}
-    for dockerfile, _ in zip(stages[::2], stages[1::2], strict=True):
-        apply_dockerfile(config, dockerfile)
+def main(output, name, stage, *layers):
     with open(output, "wb") as archive:
-        write(archive, name, config, stages[1::2])
+        write(archive, name, stage_config(stage), layers)
 
 
 if __name__ == "__main__":

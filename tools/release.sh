@@ -22,7 +22,7 @@ grep -qE "^## $version \([0-9]{4}-[0-9]{2}-[0-9]{2}\)$" CHANGELOG.md ||
 grep -qxF "version: $version" deploy/helm/erlmcp/Chart.yaml ||
 	fail "the chart is not at version $version: run tools/chart.py --write"
 
-tools/dist.sh "$build" "$directory" "$version"
+REQUIRE_UV=1 tools/dist.sh "$build" "$directory" "$version"
 git archive --prefix="erlmcp-$version/" -o "$directory/erlmcp-$version.tar.gz" HEAD
 (cd "$directory" && sha256sum "erlmcp-$version.tar.gz" >>SHA256SUMS)
 git tag -a "v$version" -m "erlmcp $version"

@@ -7,10 +7,8 @@
 import json
 import os
 import re
-import subprocess
-import sys
 
-from engine import TOP, Engine, NoEngine
+from engine import Engine, NoEngine
 from lab import NOT_SERVED, build_directory, wait_until
 
 COOKIE = "container-cookie"
@@ -21,18 +19,13 @@ MUTATING_COMMAND = re.compile(r"docker (compose|network (dis)?connect|run|start|
                      r"init:stop")
 
 
-def make_image(engine):
+def make_image(engine, variant=""):
     """Build the image as `make image` does, with a test tag. Return the root file system archive."""
-    archive = os.path.join(build_directory(), "image", "root.tar")
-    done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "image.py"),
-                           build_directory(), archive], capture_output=True, text=True,
-                          check=False)
-    if "is not installed" in done.stderr:
+    done = engine.run(f"tools/image.sh '{build_directory()}' {VERSION} {variant}")
+    if done.returncode != 0 and "is not installed" in done.stderr:
         raise NoEngine(done.stderr.strip())
-    assert done.returncode == 0, f"no root file system: {done.stderr}"
-    done = engine.run(f"tools/image.sh '{os.path.dirname(archive)}' {VERSION}")
     assert done.returncode == 0, f"no image: {done.stdout}{done.stderr}"
-    return archive
+    return os.path.join(build_directory(), "image", "base.tar")
 
 
 class ComposeDeployment:

@@ -12,9 +12,7 @@ import subprocess
 import sys
 import tempfile
 
-import pytest
-
-from deployment import VERSION
+from deployment import make_image
 from engine import TOP
 from fabric import die_with_parent
 from lab import wait_until
@@ -56,17 +54,6 @@ class Client:
         return " ".join(part.get("text", "") for part in result.get("content", []))
 
 
-def make_image(boxes):
-    """Build the Node.js image on top of the base test image."""
-    directory = os.path.join(os.path.dirname(boxes.archive), "nodejs")
-    done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "image_nodejs.py"), f"{directory}/root.tar"],
-                          capture_output=True, text=True, check=False)
-    if "is not installed" in done.stderr:
-        pytest.skip(done.stderr.strip())
-    assert done.returncode == 0, done.stderr
-    boxes.expect(f"tools/image.sh --nodejs '{directory}' {VERSION}")
-
-
 def serve_packages(boxes):
     """Start the npm registry on the container host and return its URL."""
     line = boxes.engine.on_host(f"{sys.executable} {REGISTRY} {REGISTRY_PORT}")
@@ -88,8 +75,8 @@ def wait_for_tool(boxes, *names):
 
 
 def test_up(boxes):
-    """three running nodes reload the servers file and fetch the new upstream with npx"""
-    make_image(boxes)
+    """three running nodes apply the servers file and fetch the new upstream with npx"""
+    make_image(boxes.engine, "nodejs")
     directory = tempfile.mkdtemp(prefix="erlmcp-servers-")
     atexit.register(shutil.rmtree, directory)
     os.chmod(directory, 0o755)
@@ -103,6 +90,8 @@ def test_up(boxes):
     with open(path + ".new", "w", encoding="utf-8") as file:
         file.write(servers_config(boxes))
     os.rename(path + ".new", path)
+    # Without a secrets key, an edit with a literal `env` value takes effect only through apply.
+    boxes.expect("docker exec mcp1 erlmcp-admin apply --servers /etc/erlmcp/mcp.json")
     wait_for_tool(boxes, *NAMES)
 
 

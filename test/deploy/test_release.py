@@ -10,6 +10,7 @@ import pytest
 
 import image
 import image_archive
+import image_nodejs
 from lab import TOP
 
 BUILD = os.environ["LAB_BUILD"]
@@ -135,10 +136,20 @@ def test_uncommitted_changes_have_distinct_versions(shell):
 
 
 def test_image_archives():
-    """the image archives take their configuration from the Dockerfiles"""
+    """the image archives take their configuration from the Dockerfile"""
     for variant, program in (("nodejs", "/usr/bin/tini"), ("haproxy", "/usr/sbin/haproxy")):
-        config = {}
-        for directory in ("", variant):
-            image_archive.apply_dockerfile(config, os.path.join(TOP, "deploy", "docker", directory, "Dockerfile"))
+        config = image_archive.stage_config(variant)
         assert config["Entrypoint"][0] == program and config["User"] == f"{image.USER_ID}:{image.USER_ID}", config
         assert config["Env"][0].startswith("PATH=/opt/erlmcp/bin:") and "9105/tcp" in config["ExposedPorts"], config
+
+
+def test_image_without_uv(monkeypatch, capsys, tmp_path):
+    """a missing uv causes a warning, and fails a release"""
+    root = image.Root()
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.delenv("REQUIRE_UV", raising=False)
+    image_nodejs.add_uv(root)
+    assert "cannot run uvx" in capsys.readouterr().err
+    monkeypatch.setenv("REQUIRE_UV", "1")
+    with pytest.raises(image.Missing, match="cannot run uvx"):
+        image_nodejs.add_uv(root)

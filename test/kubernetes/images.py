@@ -34,14 +34,12 @@ int main(void) { signal(SIGTERM, quit); signal(SIGCHLD, SIG_IGN); for (;;) pause
 
 
 def erlmcp(root, build):
-    """The released root file system, with the configuration of deploy/docker/Dockerfile."""
+    """The released root file system, with the configuration of the Dockerfile."""
     image.add_base(root)
     image.add_release(root, os.path.abspath(build))
     image.add_programs(root)
     image.add_ca_bundle(root)
-    config = {}
-    image_archive.apply_dockerfile(config, os.path.join(TOP, "deploy", "docker", "Dockerfile"))
-    return config
+    return image_archive.stage_config("base")
 
 
 def nodejs(root, build):
@@ -57,9 +55,10 @@ def previous(root, tree):
     for step in "add_base", "add_programs", "add_ca_bundle":
         old_image[step](root)
     old_image["add_release"](root, os.path.join(tree, "build"))
-    config = {}
-    image_archive.apply_dockerfile(config, os.path.join(tree, "deploy", "docker", "Dockerfile"))
-    return config
+    dockerfile = os.path.join(tree, "Dockerfile")
+    if os.path.exists(dockerfile):
+        return image_archive.stage_config("base", dockerfile)
+    return image_archive.stage_config("", os.path.join(tree, "deploy", "docker", "Dockerfile"))  # up to 0.4.0
 
 
 def haproxy(root, _build):

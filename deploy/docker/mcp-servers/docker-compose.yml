@@ -1,5 +1,4 @@
-# Three nodes with stdio upstreams that run on Node.js. Build the image with `make image-nodejs`.
-# See doc/operations/docker.md.
+# Three nodes with sandboxed npx and uvx upstreams. To build the image, see doc/operations/docker.md.
 #
 # Variables, read from the environment or from .env in this directory:
 #   ERLANG_COOKIE   the cluster's secret (required)

@@ -1,0 +1,11 @@
+# Adapts deploy/balancers/haproxy.cfg to containers, whose addresses change, on a busy laptop.
+s/server node([123]) .*/server erlmcp-\1 erlmcp-\1:8080 resolvers engine resolve-prefer ipv4 init-addr none/
+s/timeout check .*/timeout check 1s/
+s/inter 100ms fastinter 20ms/inter 500ms fastinter 100ms/
+# Otherwise, HAProxy sizes its tables for the engine's limit on descriptors, which can be a billion.
+/^global/a\	maxconn 400
+$a\
+\
+resolvers engine\
+	parse-resolv-conf\
+	hold valid 1s
