@@ -67,7 +67,7 @@ print_cross_file() {
 
 [ "$(cat "$root/packages" 2>/dev/null)" != "$packages" ] || exit 0
 prepare_apt "$architecture"
-use_sources
+use_sources ""
 # shellcheck disable=SC2086 # a list of words
 if ! private_apt apt-get -qy --download-only --no-install-recommends install $packages >>"$scratch/log" 2>&1; then
 	print_apt_errors

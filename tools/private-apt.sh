@@ -1,4 +1,4 @@
-# shellcheck shell=sh
+#!/bin/sh
 # Sourced by scripts that download packages. APT runs with private state in the temporary directory
 # $scratch and considers nothing installed, so it needs no root and changes nothing on the host.
 
@@ -31,12 +31,12 @@ private_apt() {
 	"$program" -c "$scratch/apt.conf" "$@"
 }
 
-# use_sources [SED_SCRIPT] makes an edited copy of the machine's sources the only ones.
+# use_sources SED_SCRIPT makes an edited copy of the machine's sources the only ones.
 use_sources() {
 	rm -rf "$scratch/sources"
 	mkdir "$scratch/sources"
 	for file in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; do
-		[ ! -r "$file" ] || sed -E "${1:-}" "$file" >"$scratch/sources/$(echo "$file" | tr / _)"
+		[ ! -r "$file" ] || sed -E "$1" "$file" >"$scratch/sources/$(echo "$file" | tr / _)"
 	done
 	# Sources that are unreachable, or that lack the suite or the architecture, do not matter.
 	private_apt apt-get -q update >>"$scratch/log" 2>&1 || :
