@@ -25,7 +25,7 @@ from stdio_client import StdioClient
 
 GLIBC = pathlib.Path(build_directory()).parent / "glibc/x86_64-conda-linux-gnu/sysroot"
 USER_ID = 23456
-HOME = "/home/ada"
+HOME = "/users/ada"
 PREFIX = f"{HOME}/my programs/erlmcp"
 ENTER = f"""set -e; mount --rbind /proc "$0/proc"; mount --rbind /dev "$0/dev"; enter=$(command -v unshare)
 PATH=/usr/bin exec "$enter" --root "$0" --setuid {USER_ID} --setgid {USER_ID} "$@" """
