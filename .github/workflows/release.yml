@@ -21,7 +21,10 @@ jobs:
     container: debian:12 # its libraries work with glibc 2.34
     steps:
       - name: Install Git, Make and pipx
-        run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make pipx
+        run: |
+          apt-get update
+          apt-get upgrade -y # the artifacts contain this system's libraries
+          apt-get install -y --no-install-recommends ca-certificates git make pipx
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
