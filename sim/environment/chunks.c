@@ -26,11 +26,7 @@ static struct sim_chunks *from_chunk_disk(struct chunk_disk *d)
 
 static struct chunk_file *find_file(const struct sim_chunks *c, const struct chunk_name *name)
 {
-	struct queue *pos;
-
-	for (pos = c->files.next; pos != &c->files; pos = pos->next) {
-		struct chunk_file *f = CONTAINER_OF(pos, struct chunk_file, link);
-
+	QUEUE_EACH (struct chunk_file, f, &c->files, link) {
 		if (f->name.chunk == name->chunk &&
 		    f->name.modified_index == name->modified_index &&
 		    f->name.checksum == name->checksum)
@@ -214,14 +210,10 @@ static void disk_prune(struct chunk_disk *d,
                        bool (*keep_cb)(void *arg, const struct chunk_name *name), void *arg)
 {
 	struct sim_chunks *c = from_chunk_disk(d);
-	struct queue *pos;
-	struct queue *after;
 
 	if (c->before_effect != NULL && !c->before_effect(c->arg))
 		return;
-	QUEUE_EACH (pos, after, &c->files) {
-		struct chunk_file *f = CONTAINER_OF(pos, struct chunk_file, link);
-
+	QUEUE_EACH (struct chunk_file, f, &c->files, link) {
 		if (!keep_cb(arg, &f->name))
 			remove_file(f);
 	}
@@ -251,10 +243,8 @@ static void finish_read(struct sim_chunks *c, const struct chunk_operation *op)
 
 static void sync_all(struct sim_chunks *c)
 {
-	struct queue *pos;
-
-	for (pos = c->files.next; pos != &c->files; pos = pos->next)
-		CONTAINER_OF(pos, struct chunk_file, link)->durable = true;
+	QUEUE_EACH (struct chunk_file, file, &c->files, link)
+		file->durable = true;
 }
 
 static void finish_store(struct sim_chunks *c, const struct chunk_operation *op)
@@ -313,18 +303,13 @@ void sim_chunks_run(struct sim_chunks *c)
 
 void sim_chunks_crash(struct sim_chunks *c, bool power_loss)
 {
-	struct queue *pos;
-	struct queue *after;
-
 	c->has_listener = false;
 	if (!power_loss)
 		return;
 	/* The parity of the index serves as a coin flip without consuming a random number. */
 	if (c->checkpoint.index & 1)
 		c->checkpoint = c->prev_checkpoint;
-	QUEUE_EACH (pos, after, &c->files) {
-		struct chunk_file *f = CONTAINER_OF(pos, struct chunk_file, link);
-
+	QUEUE_EACH (struct chunk_file, f, &c->files, link) {
 		if (!f->durable && (prng_next(c->random) & 1))
 			remove_file(f);
 	}
@@ -420,12 +405,10 @@ const char *sim_chunks_corrupt(struct sim_chunks *c, uint64_t selector)
 
 bool sim_chunks_damaged(const struct sim_chunks *c)
 {
-	struct queue *pos;
-
 	if (c->lost)
 		return true;
-	for (pos = c->files.next; pos != &c->files; pos = pos->next) {
-		if (CONTAINER_OF(pos, struct chunk_file, link)->corrupt)
+	QUEUE_EACH (struct chunk_file, file, &c->files, link) {
+		if (file->corrupt)
 			return true;
 	}
 	return false;

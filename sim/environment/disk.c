@@ -427,13 +427,8 @@ static bool has_next_batch(const struct disk *d, const struct operation *op)
  * invoked. */
 void disk_crash(struct disk *d, bool torn)
 {
-	struct queue *pos;
-	struct queue *after;
-
 	sim_chunks_crash(&d->chunks, torn);
-	QUEUE_EACH (pos, after, &d->pending) {
-		struct operation *op = CONTAINER_OF(pos, struct operation, link);
-
+	QUEUE_EACH (struct operation, op, &d->pending, link) {
 		if (!torn || d->broken || op->lost || !(prng_next(d->random) & 1))
 			return;
 		if (op->type == OP_APPEND) {

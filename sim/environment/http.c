@@ -42,12 +42,7 @@ const char *balancer_name(enum balancer b)
 
 static struct sim_http_conn *find_conn(const struct world *w, uint64_t connection)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &w->http->list) {
-		struct sim_http_conn *conn = CONTAINER_OF(pos, struct sim_http_conn, link);
-
+	QUEUE_EACH (struct sim_http_conn, conn, &w->http->list, link) {
 		if (conn->id == connection)
 			return conn;
 	}
@@ -319,12 +314,7 @@ void sim_http_each_request(struct node *node,
                            void (*visit)(void *arg, uint64_t connection, int64_t arrived_us),
                            void *arg)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &node->world->http->list) {
-		const struct sim_http_conn *conn = CONTAINER_OF(pos, struct sim_http_conn, link);
-
+	QUEUE_EACH (const struct sim_http_conn, conn, &node->world->http->list, link) {
 		if (conn->in_progress && is_connected_to(conn, node))
 			visit(arg, conn->id, conn->arrived_us);
 	}
@@ -456,8 +446,6 @@ static void drop_conn(struct sim_http_conn *conn, int64_t at_us)
 void sim_http_tick(struct world *w)
 {
 	struct sim_http *http = w->http;
-	struct queue *pos;
-	struct queue *after;
 
 	if (w->now_us < http->check_us)
 		return;
@@ -468,9 +456,7 @@ void sim_http_tick(struct world *w)
 		http->failed[i] = is_ready(&w->nodes[i]) ? 0 : http->failed[i] + 1;
 		http->draining[i] = http->failed[i] == 0 && w->nodes[i].drain.phase != DRAIN_OFF;
 	}
-	QUEUE_EACH (pos, after, &http->list) {
-		struct sim_http_conn *conn = CONTAINER_OF(pos, struct sim_http_conn, link);
-
+	QUEUE_EACH (struct sim_http_conn, conn, &http->list, link) {
 		if (conn->balancer != BALANCER_TCP && conn->node != NULL &&
 		    http->failed[conn->node->index] >= UNHEALTHY_THRESHOLD)
 			drop_conn(conn, w->now_us);
@@ -510,13 +496,9 @@ void sim_http_on_process_exit(struct node *node, bool notify)
 {
 	struct world *w = node->world;
 	struct prng *random = &w->http->random;
-	struct queue *pos;
-	struct queue *after;
 
 	notify = notify && !is_partitioned(node);
-	QUEUE_EACH (pos, after, &w->http->list) {
-		struct sim_http_conn *conn = CONTAINER_OF(pos, struct sim_http_conn, link);
-
+	QUEUE_EACH (struct sim_http_conn, conn, &w->http->list, link) {
 		if (conn->node != node)
 			continue;
 		/* A TCP reset discards unread data. A drained node has closed its sockets. */

@@ -218,12 +218,7 @@ enum status http_client_send(struct http_client *c, const struct http_client_req
  * still receives them. */
 static void cancel_requests(const struct http_client *c, uint64_t id, const void *arg)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &c->node->world->upstreams->requests) {
-		struct upstream_request *r = CONTAINER_OF(pos, struct upstream_request, link);
-
+	QUEUE_EACH (struct upstream_request, r, &c->node->world->upstreams->requests, link) {
 		if (r->client == c && (id == 0 || r->id == id) && (arg == NULL || r->arg == arg))
 			close_request(r);
 	}
@@ -262,12 +257,7 @@ void http_client_close_gracefully(struct http_client *c)
 
 void sim_requests_reset(struct world *w, unsigned upstream)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &w->upstreams->requests) {
-		struct upstream_request *r = CONTAINER_OF(pos, struct upstream_request, link);
-
+	QUEUE_EACH (struct upstream_request, r, &w->upstreams->requests, link) {
 		if (r->upstream != upstream || r->finished)
 			continue;
 		r->sent = true; /* the node cannot know whether it arrived */
@@ -277,10 +267,7 @@ void sim_requests_reset(struct world *w, unsigned upstream)
 
 void sim_requests_free(struct sim_upstreams *all)
 {
-	struct queue *pos;
-	struct queue *after;
-
 	assert(queue_empty(&all->requests));
-	QUEUE_EACH (pos, after, &all->closed_requests)
-		free(CONTAINER_OF(pos, struct upstream_request, link));
+	QUEUE_EACH (struct upstream_request, request, &all->closed_requests, link)
+		free(request);
 }

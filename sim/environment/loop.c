@@ -396,8 +396,6 @@ void http_server_free(struct http_server *s)
 void loop_run(struct node *node)
 {
 	struct uv_loop_s *loop = node->http_loop;
-	struct queue *pos;
-	struct queue *after;
 
 	if (loop == NULL || loop->due_us > node->world->now_us || node->paused)
 		return;
@@ -410,8 +408,8 @@ void loop_run(struct node *node)
 		loop_wake(loop);
 	process_conn_events(loop->http);
 	delivery_run_all(&loop->deliveries);
-	QUEUE_EACH (pos, after, &loop->timer_queues)
-		run_expired_timers(CONTAINER_OF(pos, struct timer_queue, link));
+	QUEUE_EACH (struct timer_queue, queue, &loop->timer_queues, link)
+		run_expired_timers(queue);
 	run_tick(loop->thread);
 	process_handle_faults(node);
 }

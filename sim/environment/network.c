@@ -685,10 +685,9 @@ static void schedule_retransmit(struct world *w, unsigned from, unsigned to)
 	if (c == NULL)
 		return;
 	for (unsigned class = 0; class < N_CLASSES; class ++) {
-		struct queue *pos;
-		struct queue *after;
+		const size_t n = queue_length(&c->streams[end_index(from, to)].packets[class]);
 
-		QUEUE_EACH (pos, after, &c->streams[end_index(from, to)].packets[class])
+		for (size_t i = 0; i < n; i++)
 			world_schedule(w, net->paths[from][to].healed_us, EVENT_PACKET, c->id,
 			               net_stream_id(from, to, class));
 	}

@@ -177,13 +177,9 @@ enum status subprocess_watchdog_open(struct subprocess_watchdog **ret)
 
 void subprocess_watchdog_close(struct subprocess_watchdog *watchdog)
 {
-	struct queue *pos;
-	struct queue *after;
-
 	if (watchdog != NULL && watchdog->node != NULL) {
-		QUEUE_EACH (pos, after, &watchdog->node->world->upstreams->processes) {
-			struct subprocess *child = CONTAINER_OF(pos, struct subprocess, link);
-
+		QUEUE_EACH (struct subprocess, child, &watchdog->node->world->upstreams->processes,
+		            link) {
 			if (child->watchdog == watchdog)
 				subprocess_kill(child);
 		}
@@ -296,12 +292,7 @@ void host_limits_read(const char *root, struct host_limits *ret)
 
 void sim_processes_crash(struct world *w, unsigned upstream)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &w->upstreams->processes) {
-		struct subprocess *child = CONTAINER_OF(pos, struct subprocess, link);
-
+	QUEUE_EACH (struct subprocess, child, &w->upstreams->processes, link) {
 		if (child->server->upstream == upstream && prng_next(&w->upstreams->random) & 1)
 			exit_child(child, NULL);
 	}
@@ -309,12 +300,7 @@ void sim_processes_crash(struct world *w, unsigned upstream)
 
 void sim_processes_tick(struct world *w)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &w->upstreams->processes) {
-		struct subprocess *child = CONTAINER_OF(pos, struct subprocess, link);
-
+	QUEUE_EACH (struct subprocess, child, &w->upstreams->processes, link) {
 		if (child->kill_on_stall && child->watchdog != NULL &&
 		    clock_read(child->node, w->now_us) - child->watchdog->heartbeat_us >=
 		        INT64_C(1000) * SUBPROCESS_WATCHDOG_STALL_MS)
@@ -324,9 +310,6 @@ void sim_processes_tick(struct world *w)
 
 void sim_processes_free(struct sim_upstreams *all)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &all->processes)
-		free(CONTAINER_OF(pos, struct subprocess, link));
+	QUEUE_EACH (struct subprocess, subprocess, &all->processes, link)
+		free(subprocess);
 }

@@ -97,9 +97,7 @@ static void on_error(void *arg, const char *text)
 
 static struct server_call *find_call(const struct sim_server *server, const json_t *id)
 {
-	for (struct queue *pos = server->calls.next; pos != &server->calls; pos = pos->next) {
-		struct server_call *call = CONTAINER_OF(pos, struct server_call, link);
-
+	QUEUE_EACH (struct server_call, call, &server->calls, link) {
 		if (json_equal(call->id, id) == 1)
 			return call;
 	}
@@ -281,24 +279,16 @@ struct sim_server *sim_server_find(const struct world *w, uint64_t id)
 
 void sim_server_stop(struct sim_server *server)
 {
-	struct queue *pos;
-	struct queue *after;
-
 	if (!server->stopped)
 		world_trace(server->world, NULL, "server", "%" PRIu64 " stopped", server->id);
 	server->stopped = true;
-	QUEUE_EACH (pos, after, &server->calls)
-		cancel_call(CONTAINER_OF(pos, struct server_call, link));
+	QUEUE_EACH (struct server_call, call, &server->calls, link)
+		cancel_call(call);
 }
 
 void sim_servers_stop(struct world *w, unsigned upstream)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &w->upstreams->servers) {
-		struct sim_server *server = CONTAINER_OF(pos, struct sim_server, link);
-
+	QUEUE_EACH (struct sim_server, server, &w->upstreams->servers, link) {
 		if (server->upstream == upstream)
 			sim_server_stop(server);
 	}
@@ -306,12 +296,7 @@ void sim_servers_stop(struct world *w, unsigned upstream)
 
 void sim_servers_free(struct sim_upstreams *all)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &all->servers) {
-		struct sim_server *server = CONTAINER_OF(pos, struct sim_server, link);
-
+	QUEUE_EACH (struct sim_server, server, &all->servers, link) {
 		sim_server_stop(server);
 		json_decref(server->subscriptions);
 		free(server);

@@ -330,12 +330,7 @@ static void send_elicitation(struct world *w, struct tool_run *run)
 
 static struct tool_run *find_run(const struct tools *t, uint64_t id)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &t->runs) {
-		struct tool_run *run = CONTAINER_OF(pos, struct tool_run, link);
-
+	QUEUE_EACH (struct tool_run, run, &t->runs, link) {
 		if (run->id == id)
 			return run;
 	}
@@ -527,9 +522,7 @@ void tools_register(struct node *node, struct catalog *catalog)
 
 bool tools_builtin_awaits_input(const struct world *w, uint64_t call)
 {
-	for (struct queue *pos = w->tools->runs.next; pos != &w->tools->runs; pos = pos->next) {
-		const struct tool_run *run = CONTAINER_OF(pos, struct tool_run, link);
-
+	QUEUE_EACH (const struct tool_run, run, &w->tools->runs, link) {
 		if (run->number == call && run->node != NULL && run->awaiting_input)
 			return true;
 	}
@@ -538,12 +531,7 @@ bool tools_builtin_awaits_input(const struct world *w, uint64_t call)
 
 void tools_check_released(const struct node *node)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &node->world->tools->runs) {
-		const struct tool_run *run = CONTAINER_OF(pos, struct tool_run, link);
-
+	QUEUE_EACH (const struct tool_run, run, &node->world->tools->runs, link) {
 		if (run->node == node && run->ops != NULL)
 			world_fail(node->world, CHECK_CALL_RELEASED,
 			           "%s freed call %" PRIu64 " without canceling its provider",

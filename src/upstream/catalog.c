@@ -19,12 +19,7 @@
 
 struct provider *upstream_set_find(const struct upstream_set *set, const char *name, size_t len)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
 		if (!up->removed && strlen(up->config->name) == len &&
 		    memcmp(up->config->name, name, len) == 0)
 			return &up->provider;
@@ -38,9 +33,7 @@ json_t *upstream_set_wanted_secrets(const struct upstream_set *set)
 
 	if (set == NULL)
 		return wanted;
-	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
-		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
 		if (!up->removed && up->config->needs_secret)
 			(void)json_object_set(wanted, up->config->name, up->config->wanted_secrets);
 	}
@@ -87,12 +80,7 @@ json_t *upstream_set_tool_sets(const struct upstream_set *set)
 static bool any_upstream(const struct upstream_set *set, const char *endpoint,
                          bool (*predicate)(const struct upstream *up))
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
 		if (upstream_serves_endpoint(up, endpoint) && predicate(up))
 			return true;
 	}
@@ -136,14 +124,11 @@ void upstream_set_append_instructions(const struct upstream_set *set, const char
 	const json_t *tool_set =
 	    endpoint == NULL ? NULL : json_object_get(set->file->tool_sets, endpoint);
 	const char *replacement = json_string_value(json_object_get(tool_set, "instructions"));
-	struct queue *pos;
-	struct queue *next;
 	unsigned n = b->len > 0;
 
-	QUEUE_EACH (pos, next, &set->upstreams)
-		n += upstream_serves_endpoint(CONTAINER_OF(pos, struct upstream, link), endpoint);
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
+	QUEUE_EACH (struct upstream, upstream, &set->upstreams, link)
+		n += upstream_serves_endpoint(upstream, endpoint);
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
 		const char *text = json_string_value(
 		    json_object_get(upstream_handshake(&up->provider), "instructions"));
 		const char *prefix = upstream_endpoint_prefix(up, endpoint);

@@ -8,13 +8,8 @@
 enum status forward_headers_collect(const struct upstream_set *set, const struct http_head *head,
                                     json_t **ret)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	*ret = NULL;
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
 		if (!up->removed && forward_headers_add(up->config->entry, head, ret) != ST_OK) {
 			json_decref(*ret);
 			*ret = NULL;

@@ -30,9 +30,7 @@ bool upstream_set_login_at(const struct upstream_set *set, size_t i, struct upst
 {
 	if (set == NULL)
 		return false;
-	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
-		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
 		if (!up->removed && up->config->needs_login && i-- == 0) {
 			*ret = describe(up);
 			return true;

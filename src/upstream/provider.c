@@ -27,8 +27,8 @@
  * concurrently. */
 static void detach_cluster_wide(struct upstream *up)
 {
-	struct queue *front = queue_front(&up->instances);
-	struct instance *inst = front == NULL ? NULL : CONTAINER_OF(front, struct instance, link);
+	struct instance *front = QUEUE_FIRST(struct instance, &up->instances, link);
+	struct instance *inst = front == NULL ? NULL : front;
 
 	up->placed_here = false;
 	if (inst == NULL)

@@ -67,13 +67,9 @@ bool upstream_set_find_config_error(const struct upstream_set *set, char ret[UPS
 	const struct upstream_reload *reload = set->reload;
 	const char *error =
 	    reload->file_error[0] != '\0' ? reload->file_error : reload->entry_error;
-	struct queue *pos;
-	struct queue *next;
 
 	(void)snprintf(ret, UPSTREAM_REASON_MAX, "%s", error);
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
 		if (ret[0] != '\0' || up->removed || up->config->credentials == NULL)
 			continue;
 		error =
@@ -246,12 +242,7 @@ static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 
 static struct upstream *find_by_name(const struct queue *upstreams, const char *name)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, upstreams) {
-		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (struct upstream, up, upstreams, link) {
 		if (strcmp(up->config->name, name) == 0)
 			return up;
 	}
@@ -263,12 +254,7 @@ static struct upstream *find_by_name(const struct queue *upstreams, const char *
 static struct upstream *find_by_name_and_scope(const struct queue *upstreams,
                                                const struct upstream *key)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, upstreams) {
-		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (struct upstream, up, upstreams, link) {
 		if (strcmp(up->config->name, key->config->name) == 0 &&
 		    up->config->shared == key->config->shared &&
 		    up->config->cluster_wide == key->config->cluster_wide &&
@@ -322,12 +308,8 @@ static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
                          struct queue *upstreams, bool was_serving)
 {
 	struct queue *front;
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
 		if (!up->removed && find_by_name_and_scope(upstreams, up) == NULL &&
 		    !keep_despite_error(up, parsed))
 			retire_upstream(up, find_by_name(upstreams, up->config->name));

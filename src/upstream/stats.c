@@ -39,19 +39,12 @@ static enum upstream_state derive_state(const struct upstream *up,
 static bool count_instances(const struct upstream *up, struct upstream_stats *stats)
 {
 	bool any_ready = false;
-	struct queue *pos;
-	struct queue *next;
-	struct queue *call;
-	struct queue *next_call;
 
-	QUEUE_EACH (pos, next, &up->instances) {
-		const struct instance *inst = CONTAINER_OF(pos, struct instance, link);
-
+	QUEUE_EACH (const struct instance, inst, &up->instances, link) {
 		any_ready = any_ready || instance_is_ready(inst);
 		stats->processes += instance_is_running(inst);
 		stats->clients += inst->assigned && instance_is_running(inst);
-		QUEUE_EACH (call, next_call, &inst->calls)
-			stats->calls++;
+		stats->calls += (unsigned)queue_length(&inst->calls);
 	}
 	return any_ready;
 }

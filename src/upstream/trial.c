@@ -70,10 +70,10 @@ static void fail(struct upstream_trial *trial, const char *name, const char *cau
 static void trial_free(struct upstream_trial *trial)
 {
 	struct upstream_set *set = &trial->set;
-	struct queue *front;
+	struct upstream *front;
 
-	while ((front = queue_front(&set->upstreams)) != NULL)
-		upstream_free(CONTAINER_OF(front, struct upstream, link));
+	while ((front = QUEUE_FIRST(struct upstream, &set->upstreams, link)) != NULL)
+		upstream_free(front);
 	queue_remove(&set->link);
 	http_pool_close(set->http);
 	upstream_file_free(set->file);
@@ -263,14 +263,11 @@ void upstream_trial_close(struct upstream_trial *trial)
 
 void upstream_trials_tick(struct upstream_set *set, int64_t now_ms)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &set->trials) {
-		if (trial_at(pos)->result == ST_AGAIN)
-			advance(trial_at(pos), now_ms);
-		else if (trial_at(pos)->closed && now_ms >= trial_at(pos)->deadline_ms)
-			trial_free(trial_at(pos));
+	QUEUE_EACH (struct upstream_trial, trial, &set->trials, set.link) {
+		if (trial->result == ST_AGAIN)
+			advance(trial, now_ms);
+		else if (trial->closed && now_ms >= trial->deadline_ms)
+			trial_free(trial);
 	}
 }
 
@@ -285,9 +282,6 @@ void upstream_trials_close(struct upstream_set *set)
 
 void upstream_trials_free(struct upstream_set *set)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &set->trials)
-		trial_free(trial_at(pos));
+	QUEUE_EACH (struct upstream_trial, trial, &set->trials, set.link)
+		trial_free(trial);
 }

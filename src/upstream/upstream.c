@@ -114,14 +114,10 @@ void upstream_set_start(struct upstream_set *set, struct uv_loop_s *loop,
 void upstream_set_tick(struct upstream_set *set)
 {
 	const int64_t now_ms = upstream_set_now_ms(set);
-	struct queue *pos;
-	struct queue *next;
 
 	set->last_tick_ms = now_ms;
 	upstream_set_apply_logins(set);
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
 		if (up->placed_here)
 			subprocess_watchdog_heartbeat(set->guard);
 		upstream_tick(up, now_ms);
@@ -130,8 +126,8 @@ void upstream_set_tick(struct upstream_set *set)
 	process_pool_tick(set->processes);
 	package_set_tick(set, now_ms);
 	confinement_tick(set, now_ms);
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		if (upstream_report_catalog(CONTAINER_OF(pos, struct upstream, link), now_ms))
+	QUEUE_EACH (struct upstream, upstream, &set->upstreams, link) {
+		if (upstream_report_catalog(upstream, now_ms))
 			catalog_conflicts_invalidate(set->conflicts);
 	}
 	catalog_conflicts_tick(set, now_ms);
@@ -161,12 +157,7 @@ void upstream_set_stop_blocked(struct upstream_set *set)
 
 void upstream_set_close(struct upstream_set *set)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
 		upstream_free_instances(up);
 		credentials_cancel_request(up->config->credentials);
 	}
@@ -180,12 +171,12 @@ void upstream_set_close(struct upstream_set *set)
 
 void upstream_set_free(struct upstream_set *set)
 {
-	struct queue *front;
+	struct upstream *front;
 
 	if (set == NULL)
 		return;
-	while ((front = queue_front(&set->upstreams)) != NULL)
-		upstream_free(CONTAINER_OF(front, struct upstream, link));
+	while ((front = QUEUE_FIRST(struct upstream, &set->upstreams, link)) != NULL)
+		upstream_free(front);
 	upstream_trials_free(set);
 	upstream_file_free(set->file);
 	upstream_reload_free(set->reload);
@@ -203,8 +194,8 @@ void upstream_set_free(struct upstream_set *set)
 
 void upstream_set_redact(const struct upstream_set *set, char *text, size_t cap)
 {
-	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next)
-		upstream_redact(CONTAINER_OF(pos, struct upstream, link)->config, text, cap);
+	QUEUE_EACH (struct upstream, upstream, &set->upstreams, link)
+		upstream_redact(upstream->config, text, cap);
 }
 
 void upstream_set_find_output(const struct upstream_set *set, const json_t *filter,
@@ -220,15 +211,11 @@ uint64_t upstream_set_request_update(struct upstream_set *set, const char *name)
 
 size_t upstream_set_get_stats(struct upstream_set *set, struct upstream_stats ret[UPSTREAMS_MAX])
 {
-	struct queue *pos;
-	struct queue *next;
 	const char *name;
 	json_t *skip;
 	size_t n = 0;
 
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
 		if (n < UPSTREAMS_MAX && !up->removed)
 			upstream_get_stats(up, &ret[n++]);
 	}

@@ -82,12 +82,8 @@ static int64_t delivery_time_us(struct raft_cluster *rc, unsigned from, unsigned
                                 enum traffic_class traffic, int64_t at_us)
 {
 	int64_t due_us = at_us + rc->latency_us + prng_range(&rc->prng, 0, rc->latency_us / 2);
-	struct queue *pos;
-	struct queue *after;
 
-	QUEUE_EACH (pos, after, &rc->in_flight) {
-		struct packet *p = CONTAINER_OF(pos, struct packet, link);
-
+	QUEUE_EACH (struct packet, p, &rc->in_flight, link) {
 		if (p->from == from && p->to == to && p->due_us > due_us &&
 		    (rc->byte_us == 0 || p->traffic == traffic))
 			due_us = p->due_us;

@@ -60,13 +60,10 @@ static void evict(struct token_cache *cache, struct cached_token *entry)
 
 static void shrink(struct token_cache *cache, size_t bytes)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &cache->lru) {
+	QUEUE_EACH (struct cached_token, token, &cache->lru, lru_link) {
 		if (cache->bytes <= bytes)
 			break;
-		evict(cache, CONTAINER_OF(pos, struct cached_token, lru_link));
+		evict(cache, token);
 	}
 }
 
@@ -92,12 +89,8 @@ static struct queue *bucket_of(struct token_cache *cache, const uint8_t *digest)
 static struct cached_token *find(struct token_cache *cache, const uint8_t *digest)
 {
 	struct queue *bucket = bucket_of(cache, digest);
-	struct queue *pos;
-	struct queue *after;
 
-	QUEUE_EACH (pos, after, bucket) {
-		struct cached_token *entry = CONTAINER_OF(pos, struct cached_token, bucket_link);
-
+	QUEUE_EACH (struct cached_token, entry, bucket, bucket_link) {
 		if (memcmp(entry->digest, digest, sizeof entry->digest) == 0)
 			return entry;
 	}

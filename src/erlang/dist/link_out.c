@@ -57,9 +57,6 @@ static void message_free(struct link_out *out, struct link_out_message *m)
 
 void link_out_close(struct link_out *out)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	for (size_t i = 0; i < out->n_batch; i++) {
 		if (out->entries[i].kind == LINK_ENTRY_FRAME)
 			message_free(out, out->entries[i].message);
@@ -68,8 +65,8 @@ void link_out_close(struct link_out *out)
 	for (unsigned i = 0; i < LINK_CLASSES; i++) {
 		if (out->queues[i].next == NULL)
 			return; /* never initialized */
-		QUEUE_EACH (pos, next, &out->queues[i])
-			message_free(out, CONTAINER_OF(pos, struct link_out_message, queue));
+		QUEUE_EACH (struct link_out_message, message, &out->queues[i], queue)
+			message_free(out, message);
 	}
 	memset(out, 0, sizeof *out);
 }
@@ -221,22 +218,22 @@ static size_t class_batch_limit(const struct link_out *out, enum link_class klas
 static void batch_fill_from_class(struct link_out *out, enum link_class klass)
 {
 	const size_t limit = class_batch_limit(out, klass);
-	struct queue *front;
+	struct link_out_message *front;
 	size_t bytes = 0;
 
 	while (bytes < limit && out->n_batch + 2 <= LINK_CHUNKS_MAX) {
 		struct link_out_message *m;
 
-		front = queue_front(&out->queues[klass]);
+		front = QUEUE_FIRST(struct link_out_message, &out->queues[klass], queue);
 		if (front == NULL)
 			return;
-		m = CONTAINER_OF(front, struct link_out_message, queue);
+		m = front;
 		if (m->fragmented) {
 			if (!out->frag_headers[klass].in_use)
 				(void)batch_add_fragment(out, m);
 			return;
 		}
-		queue_remove(front);
+		queue_remove(&front->queue);
 		batch_add(out, LINK_ENTRY_FRAME, m, m->bytes, m->len);
 		bytes += m->len;
 	}

@@ -47,12 +47,7 @@ static void liveness_conn_establish(struct net_conn *c, const struct net_conn *l
 
 void liveness_conn_close_all(struct net_peer *p)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &p->net->conns) {
-		struct net_conn *c = CONTAINER_OF(pos, struct net_conn, queue);
-
+	QUEUE_EACH (struct net_conn, c, &p->net->conns, queue) {
 		if (c->peer == p && (c->is_liveness || c->state == CONN_LIVENESS))
 			conn_close(c, "liveness connection belongs to a previous link");
 	}

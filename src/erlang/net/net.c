@@ -65,20 +65,15 @@ static void net_tick(uv_timer_t *timer)
 	struct net *n = timer->data;
 	int64_t now = net_now(n);
 	int64_t next;
-	struct queue *pos;
-	struct queue *after;
 
 	n->timer_at_ms = INT64_MAX;
 	next = secure_tick(n);
 	if (n->listener != NULL)
 		next = min_deadline(next, dist_listener_tick(n->listener, now));
-	QUEUE_EACH (pos, after, &n->conns)
-		next =
-		    min_deadline(next, conn_tick(CONTAINER_OF(pos, struct net_conn, queue), now));
+	QUEUE_EACH (struct net_conn, conn, &n->conns, queue)
+		next = min_deadline(next, conn_tick(conn, now));
 	next = min_deadline(next, net_requests_tick(n, now));
-	QUEUE_EACH (pos, after, &n->peers) {
-		struct net_peer *p = CONTAINER_OF(pos, struct net_peer, queue);
-
+	QUEUE_EACH (struct net_peer, p, &n->peers, queue) {
 		next = min_deadline(next, peer_tick(p, now));
 		peer_free_if_unused(p);
 	}
@@ -99,10 +94,10 @@ void net_wake_at(struct net *n, int64_t at_ms)
 
 void net_flush(struct net *n)
 {
-	struct queue *front;
+	struct net_conn *front;
 
-	while ((front = queue_front(&n->dirty)) != NULL)
-		link_flush(CONTAINER_OF(front, struct net_conn, dirty));
+	while ((front = QUEUE_FIRST(struct net_conn, &n->dirty, dirty)) != NULL)
+		link_flush(front);
 }
 
 static void net_before_poll(uv_prepare_t *prepare)
@@ -295,13 +290,13 @@ err_net:
 
 void net_maybe_finish_close(struct net *n)
 {
-	struct queue *front;
+	struct net_peer *front;
 
 	if (!n->closing || n->handles > 0 || n->closed)
 		return;
 	n->closed = true;
-	while ((front = queue_front(&n->peers)) != NULL)
-		peer_free(CONTAINER_OF(front, struct net_peer, queue));
+	while ((front = QUEUE_FIRST(struct net_peer, &n->peers, queue)) != NULL)
+		peer_free(front);
 	free(n->read_buffer);
 	n->read_buffer = NULL;
 	conn_limiter_free(n->limiter);
@@ -327,19 +322,16 @@ static void net_component_closed(void *arg)
 
 void net_close(struct net *n, void (*closed_cb)(void *arg), void *arg)
 {
-	struct queue *pos;
-	struct queue *after;
-
 	assert(!n->closing);
 	net_flush(n);
 	n->closing = true;
 	n->closed_cb = closed_cb;
 	n->closed_arg = arg;
 	net_requests_close(n);
-	QUEUE_EACH (pos, after, &n->peers)
-		peer_attempt_cancel(CONTAINER_OF(pos, struct net_peer, queue));
-	QUEUE_EACH (pos, after, &n->conns)
-		conn_close(CONTAINER_OF(pos, struct net_conn, queue), "this node is shutting down");
+	QUEUE_EACH (struct net_peer, peer, &n->peers, queue)
+		peer_attempt_cancel(peer);
+	QUEUE_EACH (struct net_conn, conn, &n->conns, queue)
+		conn_close(conn, "this node is shutting down");
 	if (n->registration != NULL)
 		epmd_register_close(n->registration, net_component_closed, n);
 	if (n->listener != NULL)
@@ -369,9 +361,7 @@ const char *net_listen_address(const struct net *n)
 void net_each_member_address(struct net *n, void (*visit)(void *arg, const union address *address),
                              void *arg)
 {
-	for (struct queue *pos = n->peers.next; pos != &n->peers; pos = pos->next) {
-		const struct net_peer *peer = CONTAINER_OF(pos, struct net_peer, queue);
-
+	QUEUE_EACH (const struct net_peer, peer, &n->peers, queue) {
 		for (unsigned i = 0; peer->member && i < peer->addresses.n; i++)
 			visit(arg, &peer->addresses.addrs[i]);
 		if (peer->member && peer->link != NULL)

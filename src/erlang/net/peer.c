@@ -16,12 +16,7 @@
 
 struct net_peer *peer_find(struct net *n, const char *name)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &n->peers) {
-		struct net_peer *p = CONTAINER_OF(pos, struct net_peer, queue);
-
+	QUEUE_EACH (struct net_peer, p, &n->peers, queue) {
 		if (strcmp(p->name, name) == 0)
 			return p;
 	}
@@ -62,12 +57,7 @@ void peer_free(struct net_peer *p)
 /* Return whether the peer has any connection, including one that is still being established. */
 static bool peer_in_use(const struct net_peer *p)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &p->net->conns) {
-		const struct net_conn *c = CONTAINER_OF(pos, struct net_conn, queue);
-
+	QUEUE_EACH (const struct net_conn, c, &p->net->conns, queue) {
 		if (c->peer == p && c->state != CONN_CLOSED)
 			return true;
 	}
@@ -76,12 +66,7 @@ static bool peer_in_use(const struct net_peer *p)
 
 static void peer_unlink_conns(const struct net_peer *p)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &p->net->conns) {
-		struct net_conn *c = CONTAINER_OF(pos, struct net_conn, queue);
-
+	QUEUE_EACH (struct net_conn, c, &p->net->conns, queue) {
 		if (c->peer == p)
 			c->peer = NULL;
 	}

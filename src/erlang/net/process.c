@@ -80,12 +80,7 @@ void net_process_kill(const struct net_request *q)
 
 void net_kill(struct net *n, uint64_t id)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &n->requests) {
-		struct net_request *q = CONTAINER_OF(pos, struct net_request, queue);
-
+	QUEUE_EACH (struct net_request, q, &n->requests, queue) {
 		if (q->id != id)
 			continue;
 		q->process = (struct net_process_ops){.arg = NULL};

@@ -93,12 +93,8 @@ static enum status request_send(struct net_request *q, struct net_conn *c)
 void net_requests_send_pending(struct net_peer *p)
 {
 	struct net *n = p->net;
-	struct queue *pos;
-	struct queue *after;
 
-	QUEUE_EACH (pos, after, &n->requests) {
-		struct net_request *q = CONTAINER_OF(pos, struct net_request, queue);
-
+	QUEUE_EACH (struct net_request, q, &n->requests, queue) {
 		if (q->peer == p && !q->sent && request_send(q, p->link) != ST_OK) {
 			q->deadline_ms = 0; /* fail the request on the next tick */
 			net_wake_at(n, net_now(n));
@@ -110,12 +106,7 @@ void net_requests_send_pending(struct net_peer *p)
  * remove requests, so callers mark requests as expired first and then fetch them one at a time. */
 static struct net_request *find_expired_request(struct net *n, int64_t now_ms)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &n->requests) {
-		struct net_request *q = CONTAINER_OF(pos, struct net_request, queue);
-
+	QUEUE_EACH (struct net_request, q, &n->requests, queue) {
 		if (q->deadline_ms <= now_ms)
 			return q;
 	}
@@ -126,13 +117,10 @@ void net_requests_fail(struct net_peer *p, const struct net_conn *conn, const ch
 {
 	struct net *n = p->net;
 	struct net_request *q;
-	struct queue *pos;
-	struct queue *after;
 
-	QUEUE_EACH (pos, after, &n->requests) {
-		q = CONTAINER_OF(pos, struct net_request, queue);
-		if (q->peer == p && q->conn == conn)
-			q->deadline_ms = INT64_MIN;
+	QUEUE_EACH (struct net_request, existing, &n->requests, queue) {
+		if (existing->peer == p && existing->conn == conn)
+			existing->deadline_ms = INT64_MIN;
 	}
 	while ((q = find_expired_request(n, INT64_MIN)) != NULL)
 		net_request_finish(n, q, NULL, reason);
@@ -140,12 +128,7 @@ void net_requests_fail(struct net_peer *p, const struct net_conn *conn, const ch
 
 struct net_request *net_request_find(const struct net_conn *c, uint64_t id)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &c->net->requests) {
-		struct net_request *q = CONTAINER_OF(pos, struct net_request, queue);
-
+	QUEUE_EACH (struct net_request, q, &c->net->requests, queue) {
 		if (q->id == id && q->conn == c)
 			return q;
 	}
@@ -246,18 +229,12 @@ int64_t net_requests_tick(struct net *n, int64_t now_ms)
 {
 	int64_t next = INT64_MAX;
 	struct net_request *q;
-	struct queue *pos;
-	struct queue *after;
 
 	while ((q = find_expired_request(n, now_ms)) != NULL)
 		net_request_finish(n, q, NULL, "timed out");
-	QUEUE_EACH (pos, after, &n->requests) {
-		q = CONTAINER_OF(pos, struct net_request, queue);
-		next = q->deadline_ms < next ? q->deadline_ms : next;
-	}
-	QUEUE_EACH (pos, after, &n->names) {
-		struct net_names_query *names = CONTAINER_OF(pos, struct net_names_query, queue);
-
+	QUEUE_EACH (struct net_request, existing, &n->requests, queue)
+		next = existing->deadline_ms < next ? existing->deadline_ms : next;
+	QUEUE_EACH (struct net_names_query, names, &n->names, queue) {
 		if (names->deadline_ms <= now_ms)
 			names_query_try_next(names);
 		else if (names->deadline_ms < next)
@@ -268,16 +245,12 @@ int64_t net_requests_tick(struct net *n, int64_t now_ms)
 
 void net_requests_close(struct net *n)
 {
-	struct queue *front;
-	struct queue *pos;
-	struct queue *after;
+	struct net_request *front;
 
-	while ((front = queue_front(&n->requests)) != NULL)
-		net_request_finish(n, CONTAINER_OF(front, struct net_request, queue), NULL,
-		                   "closing");
-	QUEUE_EACH (pos, after, &n->names)
-		names_query_finish(CONTAINER_OF(pos, struct net_names_query, queue), NULL, 0,
-		                   "closing");
+	while ((front = QUEUE_FIRST(struct net_request, &n->requests, queue)) != NULL)
+		net_request_finish(n, front, NULL, "closing");
+	QUEUE_EACH (struct net_names_query, query, &n->names, queue)
+		names_query_finish(query, NULL, 0, "closing");
 }
 
 enum status net_request_start(struct net *n, const char *node, int64_t timeout_ms,
@@ -409,14 +382,10 @@ static enum status finish_inbound_call(struct net *n, uint64_t call_id,
 {
 	struct service_result result;
 	struct arena arena;
-	struct queue *pos;
-	struct queue *after;
 	enum status st = ST_NOT_FOUND;
 
 	arena_init(&arena, SERVICE_ARENA_MAX);
-	QUEUE_EACH (pos, after, &n->conns) {
-		struct net_conn *c = CONTAINER_OF(pos, struct net_conn, queue);
-
+	QUEUE_EACH (struct net_conn, c, &n->conns, queue) {
 		if (c->state != CONN_UP)
 			continue;
 		st = services_complete_call(&c->services, &arena, call_id, outcome, &result);

@@ -85,11 +85,8 @@ static void entry_free(struct audit_entry *e)
 
 void write_ahead_close(struct write_ahead *wa)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &wa->entries)
-		entry_free(CONTAINER_OF(pos, struct audit_entry, link));
+	QUEUE_EACH (struct audit_entry, entry, &wa->entries, link)
+		entry_free(entry);
 }
 
 /* --- Store commands -------------------------------------------------------------------------- */
@@ -422,20 +419,17 @@ void write_ahead_tick(struct audit_log *log)
 {
 	struct write_ahead *wa = &log->write_ahead;
 	struct queue due;
-	struct queue *front;
+	struct audit_entry *front;
 
-	while ((front = queue_front(&wa->syncing)) != NULL &&
-	       is_durable(CONTAINER_OF(front, struct audit_entry, wait_link)))
-		delete_later(CONTAINER_OF(front, struct audit_entry, wait_link));
+	while ((front = QUEUE_FIRST(struct audit_entry, &wa->syncing, wait_link)) != NULL &&
+	       is_durable(front))
+		delete_later(front);
 	/* Use a temporary queue, because commands that fail again rejoin the retry queue. */
 	queue_init(&due);
-	while ((front = queue_front(&wa->retries)) != NULL) {
-		queue_remove(front);
-		queue_push(&due, front);
-	}
-	while ((front = queue_front(&due)) != NULL) {
-		queue_remove(front);
-		retry(CONTAINER_OF(front, struct audit_entry, wait_link));
+	queue_move_all(&wa->retries, &due);
+	while ((front = QUEUE_FIRST(struct audit_entry, &due, wait_link)) != NULL) {
+		queue_remove(&front->wait_link);
+		retry(front);
 	}
 	start_scan(log);
 }

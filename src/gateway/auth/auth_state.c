@@ -121,16 +121,6 @@ void auth_release(struct authentication *a)
 	a->caller = caller_of(a->principal, NULL);
 }
 
-static void move_all(struct queue *from, struct queue *to)
-{
-	struct queue *front;
-
-	while ((front = queue_front(from)) != NULL) {
-		queue_remove(front);
-		queue_push(to, front);
-	}
-}
-
 /* --- Waiting --------------------------------------------------------------------------------- */
 
 enum auth_result auth_wait(struct authentication *a, struct queue *queue)
@@ -142,12 +132,10 @@ enum auth_result auth_wait(struct authentication *a, struct queue *queue)
 
 void auth_resume_all(struct queue *queue)
 {
-	struct queue *front;
+	struct authentication *a;
 
-	while ((front = queue_front(queue)) != NULL) {
-		const struct authentication *a = CONTAINER_OF(front, struct authentication, link);
-
-		queue_remove(front);
+	while ((a = QUEUE_FIRST(struct authentication, queue, link)) != NULL) {
+		queue_remove(&a->link);
 		frontend_resume_admission(a->gateway->frontend, a->connection);
 	}
 }
@@ -159,19 +147,15 @@ static void start_table_read(struct gateway *gw)
 
 	if (gw->auth->read.id != 0 || queue_empty(&gw->auth->next_read))
 		return;
-	move_all(&gw->auth->next_read, &gw->auth->confirming);
+	queue_move_all(&gw->auth->next_read, &gw->auth->confirming);
 	frontend_read_session(gw->frontend, &gw->auth->read, &nonexistent, MCP_KEY_PREFIX, 0);
 }
 
 static void on_table_read(struct replica_request *read, const struct ipc_reply *reply)
 {
 	struct gateway *gw = CONTAINER_OF(read, struct auth_state, read)->gateway;
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &gw->auth->confirming) {
-		struct authentication *a = CONTAINER_OF(pos, struct authentication, link);
-
+	QUEUE_EACH (struct authentication, a, &gw->auth->confirming, link) {
 		a->confirmed = reply->outcome != IPC_REJECTED;
 		a->read_error = reply->st;
 	}
@@ -368,16 +352,15 @@ static void recheck_open_requests(struct gateway *gw)
 	const bool unverifiable = is_unverifiable(gw);
 	struct auth_state *s = gw->auth;
 	struct queue unchecked;
-	struct queue *front;
+	struct authentication *a;
 
 	queue_init(&unchecked);
-	move_all(&s->open, &unchecked);
+	queue_move_all(&s->open, &unchecked);
 	s->recheck_ms = INT64_MAX;
-	while ((front = queue_front(&unchecked)) != NULL) {
-		struct authentication *a = CONTAINER_OF(front, struct authentication, link);
+	while ((a = QUEUE_FIRST(struct authentication, &unchecked, link)) != NULL) {
 		enum auth_lapse lapse = auth_find_lapse(a);
 
-		queue_remove(front);
+		queue_remove(&a->link);
 		auth_monitor(a);
 		if (unverifiable && (lapse == LAPSE_NONE || lapse == LAPSE_EXPIRED)) {
 			a->reason = "this node cannot reach a quorum";

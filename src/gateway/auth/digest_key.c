@@ -55,8 +55,6 @@ static void on_row_written(struct replica_request *write, const struct ipc_reply
 	struct gateway *gw = loader->gateway;
 	struct table_row row;
 	enum status st = frontend_table_result(reply, &row);
-	struct queue *pos;
-	struct queue *next;
 
 	if (gw->digest_key_known) {
 		st = ST_OK;
@@ -71,8 +69,8 @@ static void on_row_written(struct replica_request *write, const struct ipc_reply
 		st = ST_NO_LEADER; /* the waiting requests have not been executed */
 	}
 	loader->error = st;
-	QUEUE_EACH (pos, next, &loader->waiting)
-		CONTAINER_OF(pos, struct authentication, link)->read_error = st;
+	QUEUE_EACH (struct authentication, authentication, &loader->waiting, link)
+		authentication->read_error = st;
 	auth_resume_all(&loader->waiting);
 }
 

@@ -60,12 +60,7 @@ static void dequeue(struct backlog *backlog, struct outgoing *m)
 
 void backlog_flush(struct gateway *gw)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &gw->calls->backlog.messages) {
-		struct outgoing *m = CONTAINER_OF(pos, struct outgoing, link);
-
+	QUEUE_EACH (struct outgoing, m, &gw->calls->backlog.messages, link) {
 		if (frontend_peer_send(gw->frontend, m->process,
 		                       (struct bytes_view){m->bytes, m->len},
 		                       (struct bytes_view){NULL, 0}) == ST_LIMIT)
@@ -102,9 +97,6 @@ bool backlog_send_for(struct gateway *gw, uint64_t process, const struct forward
 
 void backlog_clear(struct gateway *gw)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &gw->calls->backlog.messages)
-		dequeue(&gw->calls->backlog, CONTAINER_OF(pos, struct outgoing, link));
+	QUEUE_EACH (struct outgoing, outgoing, &gw->calls->backlog.messages, link)
+		dequeue(&gw->calls->backlog, outgoing);
 }

@@ -177,18 +177,13 @@ enum status calls_open(struct gateway *gw, struct uv_loop_s *loop)
 static void continue_waiting_calls(struct gateway *gw)
 {
 	struct queue waiting;
-	struct queue *front;
+	struct gateway_call *call;
 
 	/* Use a temporary queue, because a call may have to wait again. */
 	queue_init(&waiting);
-	while ((front = queue_front(&gw->calls->retries)) != NULL) {
-		queue_remove(front);
-		queue_push(&waiting, front);
-	}
-	while ((front = queue_front(&waiting)) != NULL) {
-		struct gateway_call *call = CONTAINER_OF(front, struct gateway_call, retry_link);
-
-		queue_remove(front);
+	queue_move_all(&gw->calls->retries, &waiting);
+	while ((call = QUEUE_FIRST(struct gateway_call, &waiting, retry_link)) != NULL) {
+		queue_remove(&call->retry_link);
 		gateway_call_ref(call);
 		if (call->state == CALL_FORWARDED && call->forward.relay == 0)
 			forward_retry(call, FORWARD_TARGET_DECLINED);

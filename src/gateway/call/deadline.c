@@ -84,9 +84,7 @@ static bool is_superseded(const struct gateway_call *call)
 
 	if (call->client.sessionless || !gateway_call_can_drop_attempt(call))
 		return false;
-	for (struct queue *pos = all->next; pos != all; pos = pos->next) {
-		const struct gateway_call *other = CONTAINER_OF(pos, struct gateway_call, link);
-
+	QUEUE_EACH (const struct gateway_call, other, all, link) {
 		if (other->state == CALL_RUNNING &&
 		    memcmp(&other->session.id, &call->session.id, sizeof call->session.id) == 0 &&
 		    json_equal(other->id, call->id) == 1 && gateway_call_is_awaited(other))

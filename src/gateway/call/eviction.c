@@ -49,10 +49,8 @@ static struct eviction *eviction_new(struct gateway *gw, const struct mcp_sessio
 {
 	struct eviction *eviction;
 
-	for (struct queue *pos = gw->calls->evictions.next; pos != &gw->calls->evictions;
-	     pos = pos->next) {
-		eviction = CONTAINER_OF(pos, struct eviction, link);
-		if (memcmp(&eviction->session.id, &session->id, sizeof session->id) == 0)
+	QUEUE_EACH (struct eviction, existing, &gw->calls->evictions, link) {
+		if (memcmp(&existing->session.id, &session->id, sizeof session->id) == 0)
 			return NULL;
 	}
 	eviction = malloc(sizeof *eviction);

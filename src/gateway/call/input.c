@@ -80,11 +80,7 @@ static void put_input_request(struct buf *b, const struct gateway_call *call, ui
 static json_t *find_input_response(const struct gateway_call *call, uint32_t number,
                                    const char *name)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &call->entries) {
-		const struct journal_entry *entry = CONTAINER_OF(pos, struct journal_entry, link);
+	QUEUE_EACH (const struct journal_entry, entry, &call->entries, link) {
 		json_t *response;
 		json_t *all;
 
@@ -310,12 +306,7 @@ static bool send_input_request(struct subscriber *s, const struct journal_entry 
 
 void gateway_call_replay(struct gateway_call *call, struct subscriber *s)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &call->entries) {
-		const struct journal_entry *t = CONTAINER_OF(pos, struct journal_entry, link);
-
+	QUEUE_EACH (const struct journal_entry, t, &call->entries, link) {
 		if (t->type == JOURNAL_INPUT_REQUEST && !send_input_request(s, t))
 			return;
 	}
@@ -325,12 +316,8 @@ void gateway_call_send_input_request(struct gateway_call *call)
 {
 	const struct journal_entry *entry =
 	    CONTAINER_OF(call->entries.prev, struct journal_entry, link);
-	struct queue *pos;
-	struct queue *after;
 
-	QUEUE_EACH (pos, after, &call->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
-
+	QUEUE_EACH (struct subscriber, s, &call->subscribers, link) {
 		if (!s->awaits_result)
 			(void)send_input_request(s, entry);
 	}
@@ -338,12 +325,7 @@ void gateway_call_send_input_request(struct gateway_call *call)
 
 void gateway_call_send_open_inputs(struct gateway_call *call)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &call->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
-
+	QUEUE_EACH (struct subscriber, s, &call->subscribers, link) {
 		if (s->awaits_result)
 			gateway_call_replay(call, s);
 	}

@@ -37,12 +37,7 @@ const struct journal_entry *gateway_call_find_event(const struct gateway_call *c
                                                     enum journal_event_type type,
                                                     uint32_t input_number)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &call->entries) {
-		const struct journal_entry *entry = CONTAINER_OF(pos, struct journal_entry, link);
-
+	QUEUE_EACH (const struct journal_entry, entry, &call->entries, link) {
 		if (entry->type == type && entry->input_number == input_number)
 			return entry;
 	}

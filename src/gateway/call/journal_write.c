@@ -431,17 +431,12 @@ void gateway_call_defer_journal(struct gateway_call *call)
 
 void gateway_call_mark_journaled(struct gateway_call *call)
 {
-	struct queue *pos;
-	struct queue *after;
-
 	if (call->replication == CALL_JOURNALED)
 		return;
 	call->replication = CALL_JOURNALED;
 	if (call->is_task)
 		gateway_call_send_task(call);
-	QUEUE_EACH (pos, after, &call->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
-
+	QUEUE_EACH (struct subscriber, s, &call->subscribers, link) {
 		s->stream = call->cursor.stream;
 		s->ops->on_journaled(s);
 	}

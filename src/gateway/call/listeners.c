@@ -20,12 +20,12 @@ void gateway_call_unsubscribe(struct subscriber *s)
 
 struct subscriber *gateway_call_take_subscriber(struct queue *subscribers)
 {
-	struct queue *front = queue_front(subscribers);
+	struct subscriber *front = QUEUE_FIRST(struct subscriber, subscribers, link);
 	struct subscriber *s;
 
 	if (front == NULL)
 		return NULL;
-	s = CONTAINER_OF(front, struct subscriber, link);
+	s = front;
 	gateway_call_unsubscribe(s);
 	return s;
 }
@@ -42,13 +42,8 @@ struct journal_position gateway_call_position(const struct gateway_call *call, u
 
 void gateway_call_report_slow(struct gateway_call *call, uint64_t owner)
 {
-	struct queue *pos;
-	struct queue *after;
-
 	call->is_slow = true;
-	QUEUE_EACH (pos, after, &call->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
-
+	QUEUE_EACH (struct subscriber, s, &call->subscribers, link) {
 		if (s->can_restart)
 			s->ops->on_slow(s, call->request, owner);
 	}
@@ -58,12 +53,8 @@ void gateway_call_report_slow(struct gateway_call *call, uint64_t owner)
 void gateway_call_send_task(struct gateway_call *call)
 {
 	const struct journal_position journal = gateway_call_position(call, 0);
-	struct queue *pos;
-	struct queue *after;
 
-	QUEUE_EACH (pos, after, &call->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
-
+	QUEUE_EACH (struct subscriber, s, &call->subscribers, link) {
 		if (s->awaits_result)
 			continue;
 		gateway_call_unsubscribe(s);

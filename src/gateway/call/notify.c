@@ -15,12 +15,7 @@ enum { NO_PROGRESS = -1 }; /* the progress value of a log message */
  * progress. */
 static void notify_subscribers(struct gateway_call *call, double progress, struct bytes_view text)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &call->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, link);
-
+	QUEUE_EACH (struct subscriber, s, &call->subscribers, link) {
 		if (progress >= 0 && progress <= s->progress)
 			continue;
 		if (progress >= 0)

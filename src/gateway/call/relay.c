@@ -54,21 +54,13 @@ static void send_on_relay(struct gateway_call *call, struct relay *r, enum forwa
 void relay_send(struct gateway_call *call, enum forward_type type, uint64_t event,
                 struct bytes_view payload)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &call->relays)
-		send_on_relay(call, CONTAINER_OF(pos, struct relay, link), type, event, payload);
+	QUEUE_EACH (struct relay, relay, &call->relays, link)
+		send_on_relay(call, relay, type, event, payload);
 }
 
 static struct relay *find_relay(struct gateway_call *call, uint64_t process, uint64_t id)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &call->relays) {
-		struct relay *r = CONTAINER_OF(pos, struct relay, link);
-
+	QUEUE_EACH (struct relay, r, &call->relays, link) {
 		if (r->process == process && r->id == id)
 			return r;
 	}
@@ -105,9 +97,8 @@ void relay_remove(struct gateway_call *call, uint64_t process, uint64_t id)
 
 bool relay_any_is_available(const struct gateway_call *call)
 {
-	for (struct queue *pos = call->relays.next; pos != &call->relays; pos = pos->next) {
-		if (frontend_process_is_available(call->gateway->frontend,
-		                                  CONTAINER_OF(pos, struct relay, link)->process))
+	QUEUE_EACH (struct relay, relay, &call->relays, link) {
+		if (frontend_process_is_available(call->gateway->frontend, relay->process))
 			return true;
 	}
 	return false;
@@ -115,12 +106,7 @@ bool relay_any_is_available(const struct gateway_call *call)
 
 void relay_close_stale(struct gateway_call *call, int64_t now_us)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &call->relays) {
-		struct relay *r = CONTAINER_OF(pos, struct relay, link);
-
+	QUEUE_EACH (struct relay, r, &call->relays, link) {
 		if (frontend_process_is_available(call->gateway->frontend, r->process))
 			r->seen_us = now_us;
 		if (now_us - r->seen_us > INSTANCE_GRACE_US)

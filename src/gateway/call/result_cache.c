@@ -57,13 +57,8 @@ static void evict_one(struct result_cache *cache, uint8_t group, size_t room)
 
 void result_cache_expire(struct gateway *gw, int64_t before_us)
 {
-	struct queue *pos;
-	struct queue *after;
-
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): results are unlinked before they are freed */
-	QUEUE_EACH (pos, after, &gw->calls->result_cache.results) {
-		struct cached_result *r = CONTAINER_OF(pos, struct cached_result, link);
-
+	QUEUE_EACH (struct cached_result, r, &gw->calls->result_cache.results, link) {
 		if (r->stored_us >= before_us)
 			return;
 		remove_result(&gw->calls->result_cache, r);

@@ -54,21 +54,11 @@ static void put_result(struct buf *b, const struct ipc_reply *reply)
 	buf_printf(b, "}]}");
 }
 
-static void move_all(struct queue *from, struct queue *to)
-{
-	struct queue *front;
-
-	while ((front = queue_front(from)) != NULL) {
-		queue_remove(front);
-		queue_push(to, front);
-	}
-}
-
 static void start_query(struct report_query *p)
 {
 	if (p->request.id != 0 || queue_empty(&p->next))
 		return;
-	move_all(&p->next, &p->current);
+	queue_move_all(&p->next, &p->current);
 	frontend_query_status(p->admin->gateway->frontend, &p->request,
 	                      tools[p - p->admin->queries].report);
 }
@@ -76,22 +66,21 @@ static void start_query(struct report_query *p)
 static void on_report(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct report_query *p = CONTAINER_OF(a, struct report_query, request);
-	struct queue *front;
+	struct report_waiter *waiter;
 	struct queue completed;
 	struct buf text;
 
 	queue_init(&completed);
-	move_all(&p->current, &completed);
+	queue_move_all(&p->current, &completed);
 	if (reply->st == ST_CLOSED)
-		move_all(&p->next, &completed); /* shutting down: no further queries */
+		queue_move_all(&p->next, &completed); /* shutting down: no further queries */
 	buf_init(&text, SIZE_MAX);
 	if (reply->outcome == IPC_DONE)
 		put_result(&text, reply);
-	while ((front = queue_front(&completed)) != NULL) {
-		struct report_waiter *waiter = CONTAINER_OF(front, struct report_waiter, link);
+	while ((waiter = QUEUE_FIRST(struct report_waiter, &completed, link)) != NULL) {
 		struct call *c = waiter->call;
 
-		queue_remove(front);
+		queue_remove(&waiter->link);
 		free(waiter);
 		if (reply->outcome == IPC_DONE && buf_status(&text) == ST_OK)
 			call_complete(c, buf_view(&text));

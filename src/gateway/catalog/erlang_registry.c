@@ -131,12 +131,8 @@ static void probe_node(struct registered_node *n, int64_t now_us)
 static void on_link_lost(void *arg, const char *node)
 {
 	struct erlang_registry *reg = arg;
-	struct queue *pos;
-	struct queue *after;
 
-	QUEUE_EACH (pos, after, &reg->nodes) {
-		struct registered_node *n = CONTAINER_OF(pos, struct registered_node, link);
-
+	QUEUE_EACH (struct registered_node, n, &reg->nodes, link) {
 		if (strcmp(json_string_value(json_object_get(n->identity, "node")), node) == 0)
 			n->probed_us = 0;
 	}
@@ -147,12 +143,7 @@ static void on_link_lost(void *arg, const char *node)
 static struct registered_node *find_node(struct erlang_registry *reg,
                                          const struct session_id *session)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &reg->nodes) {
-		struct registered_node *n = CONTAINER_OF(pos, struct registered_node, link);
-
+	QUEUE_EACH (struct registered_node, n, &reg->nodes, link) {
 		if (memcmp(&n->session, session, sizeof *session) == 0)
 			return n;
 	}
@@ -182,20 +173,16 @@ static void track_node(struct erlang_registry *reg, const struct session_id *ses
 static void sync_nodes(struct erlang_registry *reg, json_t *nodes)
 {
 	struct session_id session;
-	struct queue *pos;
-	struct queue *after;
 	const char *id;
 	json_t *identity;
 
-	QUEUE_EACH (pos, after, &reg->nodes)
-		CONTAINER_OF(pos, struct registered_node, link)->removed = true;
+	QUEUE_EACH (struct registered_node, node, &reg->nodes, link)
+		node->removed = true;
 	json_object_foreach (nodes, id, identity) {
 		if (session_id_parse(id, strlen(id), &session) == ST_OK)
 			track_node(reg, &session, identity);
 	}
-	QUEUE_EACH (pos, after, &reg->nodes) {
-		struct registered_node *n = CONTAINER_OF(pos, struct registered_node, link);
-
+	QUEUE_EACH (struct registered_node, n, &reg->nodes, link) {
 		if (n->removed && !n->probing)
 			free_node(n);
 	}
@@ -264,14 +251,10 @@ void erlang_registry_tick(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
 	struct erlang_registry *reg = gw->erlang_registry;
-	struct queue *pos;
-	struct queue *after;
 
 	if (reg == NULL)
 		return;
-	QUEUE_EACH (pos, after, &reg->nodes) {
-		struct registered_node *n = CONTAINER_OF(pos, struct registered_node, link);
-
+	QUEUE_EACH (struct registered_node, n, &reg->nodes, link) {
 		if (!n->probing && now_us - n->probed_us >= PROBE_INTERVAL_US)
 			probe_node(n, now_us);
 	}
@@ -312,13 +295,13 @@ enum status erlang_registry_open(struct gateway *gw, struct uv_loop_s *loop)
 void erlang_registry_close(struct gateway *gw)
 {
 	struct erlang_registry *reg = gw->erlang_registry;
-	struct queue *front;
+	struct registered_node *front;
 
 	if (reg == NULL)
 		return;
 	erlang_provider_close(reg->erlang); /* no probes are in flight after this */
-	while ((front = queue_front(&reg->nodes)) != NULL)
-		free_node(CONTAINER_OF(front, struct registered_node, link));
+	while ((front = QUEUE_FIRST(struct registered_node, &reg->nodes, link)) != NULL)
+		free_node(front);
 	json_decref(reg->registrations);
 }
 

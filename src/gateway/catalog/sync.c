@@ -44,12 +44,7 @@ struct catalog_sync {
 
 static struct catalog_sync *find_sync(struct gateway *gw, const struct provider *p)
 {
-	struct catalog_sync *cs;
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &gw->catalog_syncs) {
-		cs = CONTAINER_OF(pos, struct catalog_sync, link);
+	QUEUE_EACH (struct catalog_sync, cs, &gw->catalog_syncs, link) {
 		if (cs->provider == p)
 			return cs;
 	}
@@ -231,12 +226,7 @@ void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local)
 
 void catalog_sync_recheck_owners(struct gateway *gw)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &gw->catalog_syncs) {
-		struct catalog_sync *cs = CONTAINER_OF(pos, struct catalog_sync, link);
-
+	QUEUE_EACH (struct catalog_sync, cs, &gw->catalog_syncs, link) {
 		/* catalog_sync_poll() then looks up the owner again. */
 		if (is_cluster_scoped(cs))
 			frontend_cancel_request(gw->frontend, &cs->follow);
@@ -357,10 +347,7 @@ void catalog_sync_announce_changes(struct gateway *gw)
 
 bool catalog_sync_is_quiet(const struct gateway *gw, int64_t since_us)
 {
-	for (struct queue *pos = gw->catalog_syncs.next; pos != &gw->catalog_syncs;
-	     pos = pos->next) {
-		const struct catalog_sync *cs = CONTAINER_OF(pos, struct catalog_sync, link);
-
+	QUEUE_EACH (const struct catalog_sync, cs, &gw->catalog_syncs, link) {
 		if (cs->publishing || cs->read.id != 0 || cs->active_us > since_us)
 			return false;
 	}
@@ -369,13 +356,11 @@ bool catalog_sync_is_quiet(const struct gateway *gw, int64_t since_us)
 
 void catalog_sync_close_all(struct gateway *gw)
 {
-	struct queue *front;
+	struct catalog_sync *cs;
 
-	while ((front = queue_front(&gw->catalog_syncs)) != NULL) {
-		struct catalog_sync *cs = CONTAINER_OF(front, struct catalog_sync, link);
-
+	while ((cs = QUEUE_FIRST(struct catalog_sync, &gw->catalog_syncs, link)) != NULL) {
 		placement_lookup_cancel(&cs->lookup);
-		queue_remove(front);
+		queue_remove(&cs->link);
 		json_decref(cs->next_update);
 		json_decref(cs->unannounced);
 		free(cs);

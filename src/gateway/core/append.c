@@ -64,24 +64,21 @@ void append_free(struct append *a)
 void append_tick(struct gateway *gw)
 {
 	struct queue pending;
-	struct queue *front;
+	struct append *front;
 
 	/* Use a temporary queue, because appends that fail again rejoin the retry queue. */
 	queue_init(&pending);
-	while ((front = queue_front(&gw->append_retry_queue)) != NULL) {
-		queue_remove(front);
-		queue_push(&pending, front);
-	}
-	while ((front = queue_front(&pending)) != NULL) {
-		queue_remove(front);
-		submit_append(CONTAINER_OF(front, struct append, retry_link));
+	queue_move_all(&gw->append_retry_queue, &pending);
+	while ((front = QUEUE_FIRST(struct append, &pending, retry_link)) != NULL) {
+		queue_remove(&front->retry_link);
+		submit_append(front);
 	}
 }
 
 void append_close_all(struct gateway *gw)
 {
-	struct queue *front;
+	struct append *front;
 
-	while ((front = queue_front(&gw->append_retry_queue)) != NULL)
-		append_free(CONTAINER_OF(front, struct append, retry_link));
+	while ((front = QUEUE_FIRST(struct append, &gw->append_retry_queue, retry_link)) != NULL)
+		append_free(front);
 }

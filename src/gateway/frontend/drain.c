@@ -95,12 +95,8 @@ static void set_phase(struct frontend *f, enum drain_phase phase)
 /* End the listening streams properly. Clients report a broken connection as an error. */
 static void end_listening_streams(struct frontend *f)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
-		QUEUE_EACH (pos, next, &f->clients[i]) {
-			struct frontend_client *c = CONTAINER_OF(pos, struct frontend_client, link);
+		QUEUE_EACH (struct frontend_client, c, &f->clients[i], link) {
 			const uint64_t connection = c->connection;
 
 			if (!c->listening)

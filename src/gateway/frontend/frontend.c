@@ -14,12 +14,7 @@
 
 static struct frontend_client *find_attached(struct frontend *f, uint64_t connection, bool observer)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &f->clients[connection % FRONTEND_BUCKETS]) {
-		struct frontend_client *c = CONTAINER_OF(pos, struct frontend_client, link);
-
+	QUEUE_EACH (struct frontend_client, c, &f->clients[connection % FRONTEND_BUCKETS], link) {
 		if (c->connection == connection && (c->on_complete != NULL) == observer)
 			return c;
 	}
@@ -262,12 +257,11 @@ static void on_http_closed(void *arg)
 static void on_thread_close(void *arg)
 {
 	struct frontend *f = arg;
-	struct queue *entry;
+	struct frontend_client *entry;
 
 	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
-		while ((entry = queue_front(&f->clients[i])) != NULL)
-			on_disconnect(
-			    f, CONTAINER_OF(entry, struct frontend_client, link)->connection);
+		while ((entry = QUEUE_FIRST(struct frontend_client, &f->clients[i], link)) != NULL)
+			on_disconnect(f, entry->connection);
 	}
 	frontend_defer_session_reads(f, false);
 	/* Repeat, because completing an append submits the next one queued for its stream. */

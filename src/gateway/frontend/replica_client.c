@@ -69,11 +69,11 @@ void frontend_read_events(struct frontend *f, struct replica_request *req,
 
 void replica_client_retry_reads(struct frontend *f)
 {
-	struct queue *entry;
+	struct replica_request *entry;
 
-	while ((entry = queue_front(&f->retry_queue)) != NULL) {
-		queue_remove(entry);
-		send_stream_read(f, CONTAINER_OF(entry, struct replica_request, wait_link));
+	while ((entry = QUEUE_FIRST(struct replica_request, &f->retry_queue, wait_link)) != NULL) {
+		queue_remove(&entry->wait_link);
+		send_stream_read(f, entry);
 	}
 }
 
@@ -217,12 +217,8 @@ void replica_client_write(void *arg, struct state_write *call, const uint8_t *by
 
 static struct replica_request *find_request(struct frontend *f, uint64_t request_id)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &f->requests[request_id % FRONTEND_BUCKETS]) {
-		struct replica_request *req = CONTAINER_OF(pos, struct replica_request, link);
-
+	QUEUE_EACH (struct replica_request, req, &f->requests[request_id % FRONTEND_BUCKETS],
+	            link) {
 		if (req->id == request_id)
 			return req;
 	}
@@ -316,21 +312,22 @@ void frontend_reject_deferred_reads(struct frontend *f, enum status st)
  * late for another reason says nothing about the node's health. */
 void replica_client_expire_queries(struct frontend *f)
 {
-	struct queue *oldest;
+	struct replica_request *oldest;
 
 	while (frontend_replica_stall_us(f) > 0 &&
-	       (oldest = queue_front(&f->status_queries)) != NULL)
-		fail_request(CONTAINER_OF(oldest, struct replica_request, wait_link), ST_TIMEOUT);
+	       (oldest = QUEUE_FIRST(struct replica_request, &f->status_queries, wait_link)) !=
+	           NULL)
+		fail_request(oldest, ST_TIMEOUT);
 }
 
 bool replica_client_fail_all(struct frontend *f)
 {
 	const uint64_t before = f->last_request_id;
-	struct queue *entry;
+	struct replica_request *entry;
 
 	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
-		while ((entry = queue_front(&f->requests[i])) != NULL)
-			fail_request(CONTAINER_OF(entry, struct replica_request, link), ST_CLOSED);
+		while ((entry = QUEUE_FIRST(struct replica_request, &f->requests[i], link)) != NULL)
+			fail_request(entry, ST_CLOSED);
 	}
 	return f->last_request_id != before;
 }

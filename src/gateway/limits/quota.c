@@ -113,12 +113,9 @@ struct quota_table *quota_table_new(const struct quota_config *config)
 
 void quota_table_free(struct quota_table *t)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	for (size_t i = 0; t != NULL && i < TABLE_BUCKETS; i++) {
-		QUEUE_EACH (pos, next, &t->buckets[i])
-			free(CONTAINER_OF(pos, struct quota_account, hash_link));
+		QUEUE_EACH (struct quota_account, account, &t->buckets[i], hash_link)
+			free(account);
 	}
 	free(t);
 }
@@ -142,10 +139,9 @@ bool quota_open(struct quota_table *t, const char *principal, struct quota_accou
 	if (len == 0 || !limits->any)
 		return true;
 	bucket = &t->buckets[principal_name_hash(principal) % TABLE_BUCKETS];
-	for (struct queue *pos = bucket->next; pos != bucket; pos = pos->next) {
-		a = CONTAINER_OF(pos, struct quota_account, hash_link);
-		if (strcmp(a->principal, principal) == 0) {
-			*ret = quota_ref(a);
+	QUEUE_EACH (struct quota_account, existing, bucket, hash_link) {
+		if (strcmp(existing->principal, principal) == 0) {
+			*ret = quota_ref(existing);
 			return true;
 		}
 	}

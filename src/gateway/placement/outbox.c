@@ -84,11 +84,8 @@ static void finish_notice(struct pending_notice *pending, enum status st)
 
 void notice_group_cancel(struct notice_group *group)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &group->notices)
-		pending_free(CONTAINER_OF(pos, struct pending_notice, group_link));
+	QUEUE_EACH (struct pending_notice, notice, &group->notices, group_link)
+		pending_free(notice);
 	notice_group_init(group);
 }
 
@@ -133,16 +130,14 @@ static void write_next(struct outbox *outbox)
 {
 	const struct pending_notice *first = pending_at(queue_front(&outbox->waiting));
 	const struct session_id session = outbox->append.target.session;
-	struct queue *pos;
-	struct queue *after;
 
-	QUEUE_EACH (pos, after, &outbox->waiting) {
-		if (pending_at(pos) != first && first->notice.type != NOTICE_ROOTS)
+	QUEUE_EACH (struct pending_notice, pending, &outbox->waiting, outbox_link) {
+		if (pending != first && first->notice.type != NOTICE_ROOTS)
 			break;
-		if (pending_at(pos)->notice.type != first->notice.type)
+		if (pending->notice.type != first->notice.type)
 			continue;
-		queue_remove(pos);
-		queue_push(&outbox->writing, pos);
+		queue_remove(&pending->outbox_link);
+		queue_push(&outbox->writing, &pending->outbox_link);
 	}
 	outbox->append = (struct append){.done = on_written};
 	notice_prepare_append(&outbox->append, first->gateway, &session, &first->notice);

@@ -132,12 +132,8 @@ static struct placement *find_entry(struct gateway *gw, const struct placement_k
                                     const struct session_id *session_id)
 {
 	struct queue *bucket = bucket_of(gw, session_id);
-	struct queue *pos;
-	struct queue *after;
 
-	QUEUE_EACH (pos, after, bucket) {
-		struct placement *p = CONTAINER_OF(pos, struct placement, link);
-
+	QUEUE_EACH (struct placement, p, bucket, link) {
 		if (p->key.provider == key->provider &&
 		    memcmp(&p->session_id, session_id, sizeof *session_id) == 0)
 			return p;
@@ -433,20 +429,14 @@ static void attach_instance(struct placement *p, struct ipc_session session,
 static void complete_lookups(struct placement *p, struct placement_owner owner, enum status st)
 {
 	struct queue completed;
-	struct queue *front;
+	struct placement_lookup *lookup;
 
 	/* Use a temporary queue, because callbacks may start new lookups. */
 	queue_init(&completed);
-	while ((front = queue_front(&p->lookups)) != NULL) {
-		queue_remove(front);
-		queue_push(&completed, front);
-	}
+	queue_move_all(&p->lookups, &completed);
 	p->busy = true;
-	while ((front = queue_front(&completed)) != NULL) {
-		struct placement_lookup *lookup =
-		    CONTAINER_OF(front, struct placement_lookup, link);
-
-		queue_remove(front);
+	while ((lookup = QUEUE_FIRST(struct placement_lookup, &completed, link)) != NULL) {
+		queue_remove(&lookup->link);
 		lookup->epoch = owner.epoch;
 		lookup->on_complete(lookup, owner.process, st);
 	}
@@ -885,12 +875,9 @@ struct placement_policy *placement_policy_of(const struct gateway *gw)
 
 static void for_each_placement(struct gateway *gw, void (*fn)(struct placement *p))
 {
-	struct queue *pos;
-	struct queue *after;
-
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
-		QUEUE_EACH (pos, after, &gw->placements->buckets[i])
-			fn(CONTAINER_OF(pos, struct placement, link));
+		QUEUE_EACH (struct placement, placement, &gw->placements->buckets[i], link)
+			fn(placement);
 	}
 }
 
@@ -918,16 +905,12 @@ static void revalidate_after_stall(struct placement *p)
 void placement_drain(struct gateway *gw)
 {
 	unsigned started = 0;
-	struct queue *pos;
-	struct queue *after;
 
 	if (!frontend_is_draining(gw->frontend))
 		return;
 	gw->placements->unmoved = 0;
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
-		QUEUE_EACH (pos, after, &gw->placements->buckets[i]) {
-			struct placement *p = CONTAINER_OF(pos, struct placement, link);
-
+		QUEUE_EACH (struct placement, p, &gw->placements->buckets[i], link) {
 			if (p->is_local || p->claim_unverified)
 				gw->placements->unmoved++;
 			if (started < RELEASES_PER_TICK && start_release(p))

@@ -159,12 +159,7 @@ static void update_check(struct check *check)
 
 static struct check *find_check(struct gateway *gw, uint64_t coordinator, json_int_t id)
 {
-	struct queue *at;
-	struct queue *next;
-
-	QUEUE_EACH (at, next, &gw->revision_changes->checks) {
-		struct check *check = CONTAINER_OF(at, struct check, link);
-
+	QUEUE_EACH (struct check, check, &gw->revision_changes->checks, link) {
 		if (check->coordinator == coordinator && check->id == id)
 			return check;
 	}
@@ -670,12 +665,7 @@ enum status revision_change_start(struct gateway *gw, const struct revision_chan
 
 void revision_change_cancel(struct gateway *gw, const void *arg)
 {
-	struct queue *at;
-	struct queue *next;
-
-	QUEUE_EACH (at, next, &gw->revision_changes->changes) {
-		struct change *change = CONTAINER_OF(at, struct change, link);
-
+	QUEUE_EACH (struct change, change, &gw->revision_changes->changes, link) {
 		if (change->arg == arg)
 			change->is_canceled = true;
 	}
@@ -693,14 +683,9 @@ enum status revision_changes_open(struct gateway *gw)
 
 void revision_changes_tick(struct gateway *gw)
 {
-	struct queue *at;
-	struct queue *next;
-
-	QUEUE_EACH (at, next, &gw->revision_changes->changes)
-		advance(CONTAINER_OF(at, struct change, link));
-	QUEUE_EACH (at, next, &gw->revision_changes->checks) {
-		struct check *check = CONTAINER_OF(at, struct check, link);
-
+	QUEUE_EACH (struct change, change, &gw->revision_changes->changes, link)
+		advance(change);
+	QUEUE_EACH (struct check, check, &gw->revision_changes->checks, link) {
 		if (gw->closing || frontend_now_us(gw->frontend) - check->polled_us > SILENCE_US)
 			end_check(check);
 	}
@@ -711,17 +696,13 @@ void revision_changes_on_message(struct gateway *gw, uint64_t from, struct bytes
 	json_t *root = json_loadb((const char *)message.at + 1, message.len - 1, 0, NULL);
 	const char *type = "";
 	json_int_t id = 0;
-	struct queue *at;
-	struct queue *next;
 
 	(void)json_unpack(root, "{s:I, s:s}", "id", &id, "type", &type);
 	if (strcmp(type, "poll") == 0)
 		on_poll(gw, from, id, root);
 	if (strcmp(type, "end") == 0)
 		end_check(find_check(gw, from, id));
-	QUEUE_EACH (at, next, &gw->revision_changes->changes) {
-		struct change *change = CONTAINER_OF(at, struct change, link);
-
+	QUEUE_EACH (struct change, change, &gw->revision_changes->changes, link) {
 		if (strcmp(type, "state") == 0 && change->local.id == id &&
 		    change->phase == PHASE_CHECK)
 			on_state(change, from, root);

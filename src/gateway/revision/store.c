@@ -769,13 +769,10 @@ enum status revision_store_open(struct gateway *gw)
 
 void revision_store_close(struct gateway *gw)
 {
-	struct queue *front;
+	struct operation *op;
 
-	while ((front = queue_front(&gw->revisions->operations)) != NULL) {
-		struct operation *op = CONTAINER_OF(front, struct operation, link);
-
+	while ((op = QUEUE_FIRST(struct operation, &gw->revisions->operations, link)) != NULL)
 		finish(op, op->rows.len > 0 && op->unwritten.left == 0 ? ST_UNKNOWN : ST_CLOSED);
-	}
 }
 
 void revision_store_free(struct revision_store *store)

@@ -236,12 +236,8 @@ static void restore_if_due(struct change_listener *listener)
 /* Restore subscriptions, and send the resource updates that the listeners have collected. */
 static void flush_listeners(struct gateway *gw)
 {
-	struct queue *after;
-	struct queue *pos;
-
 	gw->listeners->unflushed = false;
-	QUEUE_EACH (pos, after, &gw->listeners->all) {
-		struct change_listener *listener = CONTAINER_OF(pos, struct change_listener, link);
+	QUEUE_EACH (struct change_listener, listener, &gw->listeners->all, link) {
 		const char *uri;
 		json_t *target;
 
@@ -403,14 +399,14 @@ static void notify_clients(struct gateway *gw, const json_t *change)
 	const json_t *session = json_object_get(change, "session");
 	struct queue *bucket =
 	    &gw->listeners->by_session[(uint64_t)json_integer_value(session) % GATEWAY_BUCKETS];
-	struct queue *after;
-	struct queue *pos;
 
-	QUEUE_EACH (pos, after, session != NULL ? bucket : &gw->listeners->all)
-		notify_client(session != NULL
-		                  ? CONTAINER_OF(pos, struct change_listener, session_link)
-		                  : CONTAINER_OF(pos, struct change_listener, link),
-		              change);
+	if (session != NULL) {
+		QUEUE_EACH (struct change_listener, listener, bucket, session_link)
+			notify_client(listener, change);
+	} else {
+		QUEUE_EACH (struct change_listener, listener, &gw->listeners->all, link)
+			notify_client(listener, change);
+	}
 }
 
 const struct change_observer listeners_observer = {notify_clients, flush_listeners};
@@ -462,13 +458,8 @@ static void trim_delivered(struct change_listener *listener)
 /* Reading a session renews its TTL. */
 static void refresh_sessions(struct gateway *gw, int64_t now_us)
 {
-	struct queue *after;
-	struct queue *pos;
-
 	gw->listeners->scanned_us = now_us;
-	QUEUE_EACH (pos, after, &gw->listeners->all) {
-		struct change_listener *listener = CONTAINER_OF(pos, struct change_listener, link);
-
+	QUEUE_EACH (struct change_listener, listener, &gw->listeners->all, link) {
 		trim_delivered(listener);
 		if (listener->filter != NULL ||
 		    now_us - listener->refreshed_us < SESSION_REFRESH_US)
@@ -544,13 +535,8 @@ struct change_listener *change_listener_of_session(const struct gateway *gw,
                                                    const struct session_id *session)
 {
 	struct queue *bucket = session_bucket(gw, session);
-	struct queue *after;
-	struct queue *pos;
 
-	QUEUE_EACH (pos, after, bucket) {
-		struct change_listener *listener =
-		    CONTAINER_OF(pos, struct change_listener, session_link);
-
+	QUEUE_EACH (struct change_listener, listener, bucket, session_link) {
 		if (memcmp(&listener->cursor.session, session, sizeof *session) == 0)
 			return listener;
 	}
@@ -559,14 +545,9 @@ struct change_listener *change_listener_of_session(const struct gateway *gw,
 
 size_t listeners_count_targets(const struct gateway *gw, uint64_t principal)
 {
-	struct queue *after;
-	struct queue *pos;
 	size_t n = 0;
 
-	QUEUE_EACH (pos, after, &gw->listeners->all) {
-		const struct change_listener *listener =
-		    CONTAINER_OF(pos, struct change_listener, link);
-
+	QUEUE_EACH (const struct change_listener, listener, &gw->listeners->all, link) {
 		if (listener->response->principal == principal)
 			n += json_object_size(listener->targets);
 	}

@@ -624,17 +624,12 @@ void pipeline_resume_parked(struct gateway *gw)
 {
 	struct queue *queue = &gw->transport->parked;
 	struct queue resuming;
-	struct queue *front;
+	struct mcp_request *request;
 
 	queue_init(&resuming);
-	while ((front = queue_front(queue)) != NULL) {
-		queue_remove(front);
-		queue_push(&resuming, front);
-	}
-	while ((front = queue_front(&resuming)) != NULL) {
-		struct mcp_request *request = CONTAINER_OF(front, struct mcp_request, park_link);
-
-		queue_remove(front);
+	queue_move_all(queue, &resuming);
+	while ((request = QUEUE_FIRST(struct mcp_request, &resuming, park_link)) != NULL) {
+		queue_remove(&request->park_link);
 		request->phase = PHASE_RESOLVE;
 		(void)run_phases(request);
 	}
@@ -757,11 +752,12 @@ bool pipeline_has_subrequests(const struct gateway *gw)
 
 void pipeline_close(struct gateway *gw)
 {
-	struct queue *front;
+	struct mcp_request *front;
 
 	if (gw->transport == NULL || gw->transport->sse_timers == NULL)
 		return;
-	while ((front = queue_front(&gw->transport->subrequests)) != NULL)
-		request_close_sink(CONTAINER_OF(front, struct mcp_request, sink_link), 0);
+	while ((front = QUEUE_FIRST(struct mcp_request, &gw->transport->subrequests, sink_link)) !=
+	       NULL)
+		request_close_sink(front, 0);
 	timer_queue_close(gw->transport->sse_timers);
 }

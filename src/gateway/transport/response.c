@@ -163,14 +163,13 @@ static struct bytes_view keepalive_for(const struct response *response, struct b
 void response_send_keepalives(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
-	struct queue *front;
+	struct response *response;
 	struct buf comment;
 
 	buf_init(&comment, 16);
 	sse_append_keepalive(&comment);
-	while ((front = queue_front(&gw->transport->sse_responses)) != NULL) {
-		struct response *response = CONTAINER_OF(front, struct response, idle_link);
-
+	while ((response = QUEUE_FIRST(struct response, &gw->transport->sse_responses,
+	                               idle_link)) != NULL) {
 		if (now_us - response->last_write_us < SSE_KEEPALIVE_US)
 			break;
 		request_write_event(response->request, keepalive_for(response, buf_view(&comment)),

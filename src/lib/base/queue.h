@@ -14,10 +14,30 @@ struct queue {
 /* Return the struct of the given type that contains *ptr as its field member. */
 #define CONTAINER_OF(ptr, type, member) ((type *)(void *)((char *)(ptr)-offsetof(type, member)))
 
-/* Iterate over q from front to back. It is safe to remove the current element. */
-#define QUEUE_EACH(pos, after, q)                                    \
-	for ((pos) = (q)->next, (after) = (pos)->next; (pos) != (q); \
-	     (pos) = (after), (after) = (pos)->next)
+/* Return the first element of q, a `type` that is linked by its field `member`, or NULL. */
+#define QUEUE_FIRST(type, q, member) ((type *)queue_element(q, q, offsetof(type, member)))
+
+/* Declare `type *item` and point it at each element of q, from front to back. The body may remove
+ * the current element, but not the next one. Elements that it appends may be skipped. */
+#define QUEUE_EACH(type, item, q, member)                                                        \
+	for (type *item = QUEUE_FIRST(type, q, member), /* NOLINT(bugprone-macro-parentheses) */ \
+	         *item##_next = queue_successor(q, item, offsetof(type, member));                \
+	     (item) != NULL;                                                                     \
+	     (item) = item##_next, item##_next = queue_successor(q, item, offsetof(type, member)))
+
+/* Return the element of q that follows link, or NULL. Elements have their link at offset. */
+static inline void *queue_element(const struct queue *q, const struct queue *link, size_t offset)
+{
+	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): see queue_remove() */
+	return link->next == q ? NULL : (char *)link->next - offset;
+}
+
+/* Return the element of q that follows item, or NULL if item is the last one or NULL. */
+static inline void *queue_successor(const struct queue *q, const void *item, size_t offset)
+{
+	return item == NULL ? NULL
+	                    : queue_element(q, (const void *)((const char *)item + offset), offset);
+}
 
 /* Initialize an empty list or an unlinked element. */
 static inline void queue_init(struct queue *q)
@@ -55,6 +75,27 @@ static inline void queue_remove(struct queue *item)
 static inline struct queue *queue_front(const struct queue *q)
 {
 	return queue_empty(q) ? NULL : q->next; /* NOLINT(clang-analyzer-unix.Malloc): see above */
+}
+
+/* Move all elements of `from` to the back of `to`, in order. */
+static inline void queue_move_all(struct queue *from, struct queue *to)
+{
+	struct queue *front;
+
+	while ((front = queue_front(from)) != NULL) {
+		queue_remove(front);
+		queue_push(to, front);
+	}
+}
+
+/* Count the elements, in linear time. */
+static inline size_t queue_length(const struct queue *q)
+{
+	size_t n = 0;
+
+	for (const struct queue *link = q->next; link != q; link = link->next)
+		n++;
+	return n;
 }
 
 #endif

@@ -98,11 +98,8 @@ static size_t hash_address(uint64_t address)
 static struct conn_host *host_find(const struct conn_limiter *limiter, uint64_t address)
 {
 	const struct queue *chain = &limiter->host_table[hash_address(address)];
-	struct queue *pos;
 
-	for (pos = chain->next; pos != chain; pos = pos->next) {
-		struct conn_host *h = CONTAINER_OF(pos, struct conn_host, hash_link);
-
+	QUEUE_EACH (struct conn_host, h, chain, hash_link) {
 		if (h->address == address)
 			return h;
 	}
@@ -222,9 +219,7 @@ void conn_limiter_remove(struct conn_limiter *limiter, struct conn_slot *slot)
 
 static struct conn_slot *first_host_slot(const struct queue *slots)
 {
-	struct queue *front = queue_front(slots);
-
-	return front == NULL ? NULL : CONTAINER_OF(front, struct conn_slot, by_host);
+	return QUEUE_FIRST(struct conn_slot, slots, by_host);
 }
 
 /* Return the host with the most connections of this priority, to within a factor of two, or
@@ -340,9 +335,7 @@ struct conn_slot *conn_limiter_next(const struct conn_limiter *limiter, size_t *
 struct conn_slot *conn_limiter_oldest(const struct conn_limiter *limiter,
                                       enum conn_priority priority)
 {
-	struct queue *front = queue_front(&limiter->by_priority[priority].by_age);
-
-	return front == NULL ? NULL : CONTAINER_OF(front, struct conn_slot, by_age);
+	return QUEUE_FIRST(struct conn_slot, &limiter->by_priority[priority].by_age, by_age);
 }
 
 size_t conn_limiter_busiest_address(const struct conn_limiter *limiter, uint64_t *ret_address)

@@ -13,14 +13,15 @@ static void on_timer(uv_timer_t *timer);
 
 static void arm_timer(struct timer_queue *timers)
 {
-	struct queue *front = queue_front(&timers->entries);
+	struct timer_queue_entry *front =
+	    QUEUE_FIRST(struct timer_queue_entry, &timers->entries, link);
 	uint64_t now_ms;
 	uint64_t deadline_ms;
 
 	if (front == NULL)
 		return;
 	now_ms = uv_now(timers->timer.loop);
-	deadline_ms = CONTAINER_OF(front, struct timer_queue_entry, link)->deadline_ms;
+	deadline_ms = front->deadline_ms;
 	(void)uv_timer_start(&timers->timer, on_timer,
 	                     deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
 }
@@ -29,15 +30,12 @@ static void on_timer(uv_timer_t *timer)
 {
 	struct timer_queue *timers = timer->data;
 	const uint64_t now_ms = uv_now(timer->loop);
-	struct queue *front;
+	struct timer_queue_entry *entry;
 
-	while ((front = queue_front(&timers->entries)) != NULL) {
-		struct timer_queue_entry *entry =
-		    CONTAINER_OF(front, struct timer_queue_entry, link);
-
+	while ((entry = QUEUE_FIRST(struct timer_queue_entry, &timers->entries, link)) != NULL) {
 		if (entry->deadline_ms > now_ms)
 			break;
-		queue_remove(front);
+		queue_remove(&entry->link);
 		entry->on_expire(entry);
 	}
 	arm_timer(timers);

@@ -91,12 +91,12 @@ err_free:
 /* Remove and return an idle thread, or NULL if there is none. */
 static struct worker *take_idle_worker(struct worker_pool *pool)
 {
-	struct queue *front = queue_front(&pool->idle);
+	struct worker *front = QUEUE_FIRST(struct worker, &pool->idle, link);
 
 	if (front == NULL)
 		return NULL;
-	queue_remove(front);
-	return CONTAINER_OF(front, struct worker, link);
+	queue_remove(&front->link);
+	return front;
 }
 
 void worker_pool_init(struct worker_pool *pool, struct uv_loop_s *loop)

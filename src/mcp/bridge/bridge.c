@@ -213,12 +213,7 @@ static void request_free(struct request *r)
 
 static struct request *find_by_handle(const struct bridge *b, uint64_t handle)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &b->requests) {
-		struct request *r = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (struct request, r, &b->requests, link) {
 		if (r->handle == handle)
 			return r;
 	}
@@ -227,12 +222,7 @@ static struct request *find_by_handle(const struct bridge *b, uint64_t handle)
 
 static struct request *find_client_request(const struct bridge *b, const json_t *id)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &b->requests) {
-		struct request *r = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (struct request, r, &b->requests, link) {
 		if (!r->internal && json_equal(r->id, id) == 1)
 			return r;
 	}
@@ -241,11 +231,8 @@ static struct request *find_client_request(const struct bridge *b, const json_t 
 
 static bool is_initializing(const struct bridge *b)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &b->requests) {
-		if (CONTAINER_OF(pos, struct request, link)->kind == REQUEST_INITIALIZE)
+	QUEUE_EACH (struct request, request, &b->requests, link) {
+		if (request->kind == REQUEST_INITIALIZE)
 			return true;
 	}
 	return false;
@@ -309,13 +296,8 @@ static void request_tool_page(struct bridge *b, json_t *meta, json_t *cursor)
 /* Send the calls that were waiting for the tool list, or fail them if `failure` is not NULL. */
 static void release_held_calls(struct bridge *b, const char *failure)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	b->tool_pages = 0;
-	QUEUE_EACH (pos, next, &b->requests) {
-		struct request *r = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (struct request, r, &b->requests, link) {
 		if (r->held && failure != NULL) {
 			send_rpc_error(b, r->id, RPC_REJECTED, failure);
 			request_free(r);
@@ -434,13 +416,10 @@ enum status bridge_new(const struct bridge_config *config, int64_t now_ms, struc
 
 void bridge_free(struct bridge *b)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	if (b == NULL)
 		return;
-	QUEUE_EACH (pos, next, &b->requests)
-		request_free(CONTAINER_OF(pos, struct request, link));
+	QUEUE_EACH (struct request, request, &b->requests, link)
+		request_free(request);
 	failover_free(b->failover);
 	json_decref(b->tools);
 	json_decref(b->session.settings);
@@ -591,12 +570,8 @@ void bridge_on_input_eof(struct bridge *b, int64_t now_ms, bool drain)
 bool bridge_is_full(const struct bridge *b)
 {
 	struct mcp_http_backlog backlog = mcp_http_get_backlog(b->http);
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &b->requests) {
-		const struct request *r = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (const struct request, r, &b->requests, link) {
 		backlog.bytes += r->text.len;
 		backlog.messages += r->held;
 	}

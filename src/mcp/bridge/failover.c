@@ -79,22 +79,14 @@ static void attempt_free(struct attempt *a)
 
 static void free_attempts(struct queue *list)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, list)
-		attempt_free(CONTAINER_OF(pos, struct attempt, link));
+	QUEUE_EACH (struct attempt, attempt, list, link)
+		attempt_free(attempt);
 }
 
 static struct attempt *find_attempt(struct failover *f, uint64_t http_id)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	for (size_t i = 0; i < f->n_nodes; i++) {
-		QUEUE_EACH (pos, next, &f->nodes[i].attempts) {
-			struct attempt *a = CONTAINER_OF(pos, struct attempt, link);
-
+		QUEUE_EACH (struct attempt, a, &f->nodes[i].attempts, link) {
 			if (a->http_id == http_id)
 				return a;
 		}
@@ -229,15 +221,12 @@ static void mark_down(struct failover *f, struct node *n, const char *reason)
  * retries them on other nodes where that is safe. */
 static void abandon_node(struct failover *f, struct node *n, int64_t now_ms, const char *reason)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	mark_down(f, n, reason);
-	QUEUE_EACH (pos, next, &n->attempts) {
-		const uint64_t http_id = CONTAINER_OF(pos, struct attempt, link)->http_id;
+	QUEUE_EACH (struct attempt, attempt, &n->attempts, link) {
+		const uint64_t http_id = attempt->http_id;
 
-		queue_remove(pos);
-		queue_push(&f->aborted, pos);
+		queue_remove(&attempt->link);
+		queue_push(&f->aborted, &attempt->link);
 		(void)mcp_http_on_complete(f->http, now_ms, http_id, reason, true);
 	}
 }
@@ -284,13 +273,10 @@ static bool probe_timed_out(const struct node *n, int64_t now_ms)
 {
 	int64_t deadline_ms =
 	    n->last_recv_ms > n->probe.sent_ms ? n->last_recv_ms : n->probe.sent_ms;
-	struct queue *pos;
-	struct queue *next;
 
 	deadline_ms += BRIDGE_PROBE_TIMEOUT_MS;
-	QUEUE_EACH (pos, next, &n->attempts)
-		deadline_ms += (int64_t)(CONTAINER_OF(pos, struct attempt, link)->body_bytes /
-		                         BRIDGE_PROBE_BYTES_PER_MS);
+	QUEUE_EACH (struct attempt, attempt, &n->attempts, link)
+		deadline_ms += (int64_t)(attempt->body_bytes / BRIDGE_PROBE_BYTES_PER_MS);
 	return now_ms >= deadline_ms;
 }
 

@@ -127,7 +127,7 @@ static void client_send_response(struct mcp_client *c, struct buf *text)
 
 bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret)
 {
-	struct queue *front = queue_front(&c->events);
+	struct queued_event *front = QUEUE_FIRST(struct queued_event, &c->events, link);
 
 	event_free(c->current_event);
 	c->current_event = NULL;
@@ -142,8 +142,8 @@ bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret)
 	}
 	if (front == NULL)
 		return false;
-	queue_remove(front);
-	c->current_event = CONTAINER_OF(front, struct queued_event, link);
+	queue_remove(&front->link);
+	c->current_event = front;
 	*ret = c->current_event->event;
 	return true;
 }
@@ -279,12 +279,7 @@ void client_notify(struct mcp_client *c, const char *method, json_t *params)
 
 struct request *client_find_request(struct mcp_client *c, uint64_t handle)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &c->requests) {
-		struct request *r = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (struct request, r, &c->requests, link) {
 		if (r->handle == handle)
 			return r;
 	}
@@ -293,12 +288,7 @@ struct request *client_find_request(struct mcp_client *c, uint64_t handle)
 
 struct request *client_find_request_by_id(struct mcp_client *c, uint64_t id)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &c->requests) {
-		struct request *r = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (struct request, r, &c->requests, link) {
 		if (r->id == id)
 			return r;
 	}
@@ -309,8 +299,8 @@ static size_t count_calls(const struct mcp_client *c)
 {
 	size_t calls = 0;
 
-	for (struct queue *pos = c->requests.next; pos != &c->requests; pos = pos->next)
-		calls += CONTAINER_OF(pos, struct request, link)->kind == REQUEST_CALL;
+	QUEUE_EACH (struct request, request, &c->requests, link)
+		calls += request->kind == REQUEST_CALL;
 	return calls;
 }
 
@@ -409,8 +399,6 @@ static void start_lists(struct mcp_client *c, const json_t *handshake, bool mode
 void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *result)
 {
 	const json_t *meta = json_object_get(result, "_meta");
-	struct queue *pos;
-	struct queue *next;
 
 	if (c->modern) /* 2026-07-28 puts serverInfo in _meta */
 		(void)json_object_set(result, "serverInfo",
@@ -420,9 +408,7 @@ void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *resul
 	c->state = CLIENT_READY;
 	if (!c->modern && c->initialize_result == NULL)
 		client_notify(c, "notifications/initialized", NULL);
-	QUEUE_EACH (pos, next, &c->requests) {
-		struct request *r = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (struct request, r, &c->requests, link) {
 		if (r->kind == REQUEST_CALL)
 			send_first_attempt(c, r);
 	}
@@ -935,13 +921,8 @@ static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct
 
 void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	client_malformed_tick(c, now_ms);
-	QUEUE_EACH (pos, next, &c->requests) {
-		struct request *r = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (struct request, r, &c->requests, link) {
 		if (now_ms < r->deadline_ms || c->state == CLIENT_FAILED)
 			continue;
 		if (r->kind != REQUEST_CALL) {

@@ -146,13 +146,10 @@ static void drop_message(struct mcp_http *h, struct http_message *m)
 static void mcp_http_open_server_stream(struct mcp_http *h)
 {
 	struct http_message *m;
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &h->messages) {
-		m = CONTAINER_OF(pos, struct http_message, link);
-		if (m->is_server_stream)
-			drop_message(h, m);
+	QUEUE_EACH (struct http_message, existing, &h->messages, link) {
+		if (existing->is_server_stream)
+			drop_message(h, existing);
 	}
 	m = queue_message(h, NULL, 0);
 	if (m != NULL)
@@ -192,12 +189,7 @@ static void give_up_message(struct mcp_http *h, struct http_message *m)
 
 static struct http_message *find_pending_request(const struct mcp_http *h, const json_t *id)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &h->messages) {
-		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
-
+	QUEUE_EACH (struct http_message, m, &h->messages, link) {
 		if (!m->done && json_equal(m->id, id) == 1)
 			return m;
 	}
@@ -334,13 +326,9 @@ static void start_request(struct mcp_http *h, struct http_message *m, struct mcp
  * messages and, with legacy SSE, for the server's endpoint event. */
 static struct http_message *next_due_message(const struct mcp_http *h)
 {
-	struct queue *pos;
-	struct queue *next;
 	bool wait = h->kind == MCP_HTTP_LEGACY_SSE && h->endpoint[0] == '\0';
 
-	QUEUE_EACH (pos, next, &h->messages) {
-		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
-
+	QUEUE_EACH (struct http_message, m, &h->messages, link) {
 		if (!h->paused && m->http_id == 0 && !m->done && !m->held &&
 		    m->due_ms <= h->now_ms && !(m->is_server_stream && h->muted) &&
 		    (!wait || (m->is_server_stream && h->kind == MCP_HTTP_LEGACY_SSE)))
@@ -381,19 +369,15 @@ void mcp_http_set_listening(struct mcp_http *h, bool listening)
 
 void mcp_http_skip_backoff(struct mcp_http *h)
 {
-	for (struct queue *pos = h->messages.next; pos != &h->messages; pos = pos->next)
-		CONTAINER_OF(pos, struct http_message, link)->due_ms = 0;
+	QUEUE_EACH (struct http_message, message, &h->messages, link)
+		message->due_ms = 0;
 }
 
 struct mcp_http_backlog mcp_http_get_backlog(const struct mcp_http *h)
 {
 	struct mcp_http_backlog backlog = {0};
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &h->messages) {
-		const struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
-
+	QUEUE_EACH (const struct http_message, m, &h->messages, link) {
 		backlog.bytes += m->text.len;
 		backlog.messages++;
 		backlog.awaited = backlog.awaited || http_message_is_awaited(m);
@@ -424,13 +408,8 @@ static void cluster_tick(struct mcp_http *h, struct http_message *m)
 
 void mcp_http_shut_down(struct mcp_http *h)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	h->closed = true;
-	QUEUE_EACH (pos, next, &h->messages) {
-		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
-
+	QUEUE_EACH (struct http_message, m, &h->messages, link) {
 		if (http_message_is_awaited(m) && !m->done)
 			give_up_message(h, m);
 		else
@@ -453,9 +432,7 @@ struct mcp_http_session mcp_http_get_session(const struct mcp_http *h)
 
 bool mcp_http_is_retrying(const struct mcp_http *h)
 {
-	for (struct queue *pos = h->messages.next; pos != &h->messages; pos = pos->next) {
-		const struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
-
+	QUEUE_EACH (const struct http_message, m, &h->messages, link) {
 		if (m->id != NULL && m->failed_attempts > 0)
 			return true;
 	}
@@ -522,12 +499,12 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 
 void mcp_http_free(struct mcp_http *h)
 {
-	struct queue *front;
+	struct http_message *front;
 
 	if (h == NULL)
 		return;
-	while ((front = queue_front(&h->messages)) != NULL)
-		drop_message(h, CONTAINER_OF(front, struct http_message, link));
+	while ((front = QUEUE_FIRST(struct http_message, &h->messages, link)) != NULL)
+		drop_message(h, front);
 	http_actions_close(&h->actions);
 	buf_close(&h->headers);
 	json_decref(h->header_tools);
@@ -1011,12 +988,7 @@ static void advance_check(struct mcp_http *h, unsigned code)
 
 static struct http_message *find_by_http_id(const struct mcp_http *h, uint64_t http_id)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &h->messages) {
-		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
-
+	QUEUE_EACH (struct http_message, m, &h->messages, link) {
 		if (m->http_id == http_id && http_id != 0)
 			return m;
 	}
@@ -1101,8 +1073,8 @@ size_t mcp_http_buffered(const struct mcp_http *h)
 {
 	size_t bytes = 0;
 
-	for (struct queue *pos = h->messages.next; pos != &h->messages; pos = pos->next)
-		bytes += http_message_buffered(CONTAINER_OF(pos, struct http_message, link));
+	QUEUE_EACH (struct http_message, message, &h->messages, link)
+		bytes += http_message_buffered(message);
 	return bytes;
 }
 
@@ -1110,13 +1082,9 @@ void mcp_http_shed(struct mcp_http *h, const char *reason)
 {
 	const size_t target = mcp_http_buffered(h) / 2;
 	size_t left = mcp_http_buffered(h);
-	struct queue *pos;
-	struct queue *next;
 
 	for (size_t at_least = left; at_least > 0 && left > target; at_least /= 2) {
-		QUEUE_EACH (pos, next, &h->messages) {
-			struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
-
+		QUEUE_EACH (struct http_message, m, &h->messages, link) {
 			if (left <= target || http_message_buffered(m) < at_least)
 				continue;
 			left -= http_message_buffered(m);
@@ -1179,13 +1147,8 @@ bool mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, 
 
 void mcp_http_tick(struct mcp_http *h, int64_t now_ms)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	h->now_ms = now_ms;
-	QUEUE_EACH (pos, next, &h->messages) {
-		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
-
+	QUEUE_EACH (struct http_message, m, &h->messages, link) {
 		if (!m->done && h->cluster)
 			cluster_tick(h, m);
 		else if (m->done && !m->repeat_cancellation &&

@@ -33,13 +33,13 @@ void http_actions_abort(struct http_actions *actions, uint64_t http_id)
 
 bool http_actions_pop(struct http_actions *actions, struct mcp_http_action *ret)
 {
-	struct queue *front = queue_front(&actions->waiting);
+	struct queued_action *front = QUEUE_FIRST(struct queued_action, &actions->waiting, link);
 
 	http_actions_release(actions);
 	if (front == NULL)
 		return false;
-	queue_remove(front);
-	actions->current = CONTAINER_OF(front, struct queued_action, link);
+	queue_remove(&front->link);
+	actions->current = front;
 	*ret = actions->current->action;
 	return true;
 }
@@ -56,12 +56,9 @@ void http_actions_release(struct http_actions *actions)
 
 void http_actions_close(struct http_actions *actions)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	http_actions_release(actions);
-	QUEUE_EACH (pos, next, &actions->waiting) {
-		actions->current = CONTAINER_OF(pos, struct queued_action, link);
+	QUEUE_EACH (struct queued_action, action, &actions->waiting, link) {
+		actions->current = action;
 		http_actions_release(actions);
 	}
 }

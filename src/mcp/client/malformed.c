@@ -35,17 +35,12 @@ static void reject_response_later(struct request *r, int64_t now_ms, const char 
 static void reject_unattributed_response(struct mcp_client *c, int64_t now_ms, uint64_t last_id,
                                          const char *reason)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	if (c->origin != 0) {
 		reject_response_later(client_find_request(c, c->origin), now_ms, reason);
 		return;
 	}
 	c->unattributed_responses++;
-	QUEUE_EACH (pos, next, &c->requests) {
-		struct request *r = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (struct request, r, &c->requests, link) {
 		if (r->kind == REQUEST_LISTEN || r->rejection != NULL || r->id > last_id ||
 		    (r->kind == REQUEST_CALL && c->state == CLIENT_INITIALIZING))
 			continue;
@@ -58,16 +53,12 @@ static void reject_unattributed_response(struct mcp_client *c, int64_t now_ms, u
 static void expire_rejections(struct mcp_client *c, int64_t now_ms)
 {
 	size_t candidates = 0;
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &c->requests)
-		candidates += CONTAINER_OF(pos, struct request, link)->is_candidate;
+	QUEUE_EACH (struct request, request, &c->requests, link)
+		candidates += request->is_candidate;
 	if (c->unattributed_responses > candidates)
 		c->unattributed_responses = candidates;
-	QUEUE_EACH (pos, next, &c->requests) {
-		const struct request *r = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (const struct request, r, &c->requests, link) {
 		if (r->rejection != NULL && now_ms >= r->reject_at_ms &&
 		    (!r->is_candidate || candidates == c->unattributed_responses))
 			client_reject_response(c, now_ms, r->id, r->rejection);

@@ -33,9 +33,7 @@ static bool member_equals(const json_t *object, const char *key, const char *tex
 /* Return the call whose task has this ID, or whose latest poll has this handle; or NULL. */
 static struct request *find_call(struct mcp_client *c, const json_t *id, uint64_t poll)
 {
-	for (struct queue *pos = c->requests.next; pos != &c->requests; pos = pos->next) {
-		struct request *r = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (struct request, r, &c->requests, link) {
 		if (r->task.id != NULL &&
 		    (json_equal(r->task.id, id) || (poll != 0 && r->task.poll == poll)))
 			return r;

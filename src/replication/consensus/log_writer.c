@@ -89,14 +89,11 @@ static void free_ops(struct queue *ops)
 /* Return how many queued appends fit in the next write, and their entry count in *ret_entries. */
 static unsigned count_mergeable_appends(const struct log_writer *w, unsigned *ret_entries)
 {
-	struct queue *pos;
 	unsigned entries = 0;
 	unsigned ops = 0;
 	size_t size = 0;
 
-	for (pos = w->pending.next; pos != &w->pending; pos = pos->next) {
-		const struct log_op *queued = CONTAINER_OF(pos, struct log_op, link);
-
+	QUEUE_EACH (const struct log_op, queued, &w->pending, link) {
 		if (queued->type != LOG_OP_APPEND ||
 		    (ops > 0 && size + queued->u.append.size > WRITE_BYTES_MAX))
 			break;

@@ -80,15 +80,11 @@ static void disk_closed(struct raft_io *disk)
 static void shim_close(struct raft_io *io, raft_io_close_cb cb)
 {
 	struct consensus *c = consensus_from_io(io);
-	struct queue *pos;
-	struct queue *after;
 
 	c->io_closed_cb = cb;
 	chunks_close(c);
 	send_window_cancel_all(c);
-	QUEUE_EACH (pos, after, &c->failed_appends) {
-		struct shim_append *a = CONTAINER_OF(pos, struct shim_append, link);
-
+	QUEUE_EACH (struct shim_append, a, &c->failed_appends, link) {
 		queue_remove(&a->link);
 		a->cb(a->raft_request, RAFT_CANCELED);
 		free(a);

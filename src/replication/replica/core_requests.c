@@ -51,13 +51,10 @@ void core_send_writes(struct core *c, int64_t now_us)
 {
 	const bool has_version = core_has_state_version(c);
 	const char *leader = core_leader_name(c);
-	struct queue *pos;
-	struct queue *next;
 
 	if (leader == NULL)
 		return;
-	QUEUE_EACH (pos, next, &c->requests.queued) {
-		struct request *q = CONTAINER_OF(pos, struct request, link);
+	QUEUE_EACH (struct request, q, &c->requests.queued, link) {
 		const struct requester self = {.local = true, .request_id = q->id};
 
 		if (!has_version && command_type_of(q->bytes) != COMMAND_UPGRADE)

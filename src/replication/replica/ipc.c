@@ -360,12 +360,7 @@ static void handle_follow(struct ipc_server *server, const struct ipc_request *r
 
 static void handle_cancel(struct ipc_server *server, uint64_t ticket)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, follow_bucket(server, ticket)) {
-		struct ipc_follow *f = CONTAINER_OF(pos, struct ipc_follow, bucket);
-
+	QUEUE_EACH (struct ipc_follow, f, follow_bucket(server, ticket), bucket) {
 		if (f->ticket != ticket)
 			continue;
 		if (f->confirming)
@@ -424,15 +419,10 @@ void ipc_handle_request(struct ipc_server *server, struct ipc_request *r)
 
 void ipc_server_poll(struct ipc_server *server, int64_t now_us)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	if (queue_empty(&server->with_owner) || now_us - server->last_poll_us < IPC_OWNER_POLL_US)
 		return;
 	server->last_poll_us = now_us;
-	QUEUE_EACH (pos, next, &server->with_owner) {
-		struct ipc_follow *f = CONTAINER_OF(pos, struct ipc_follow, owner_link);
-
+	QUEUE_EACH (struct ipc_follow, f, &server->with_owner, owner_link) {
 		if (!owner_may_be_alive(f))
 			on_session_changed(&f->watch);
 	}

@@ -87,12 +87,7 @@ struct request *requests_add(struct requests *r, bool is_read, const uint8_t *by
 
 struct request *requests_find(struct requests *r, uint64_t id)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, bucket_of(r, id)) {
-		struct request *q = CONTAINER_OF(pos, struct request, bucket);
-
+	QUEUE_EACH (struct request, q, bucket_of(r, id), bucket) {
 		if (q->id == id && !q->is_read && q->state != REQUEST_DONE)
 			return q;
 	}
@@ -171,12 +166,7 @@ struct read_batch *requests_open_batch(struct requests *r, const struct raft_vie
 
 struct read_batch *requests_find_batch(struct requests *r, uint64_t id)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &r->batches) {
-		struct read_batch *b = CONTAINER_OF(pos, struct read_batch, link);
-
+	QUEUE_EACH (struct read_batch, b, &r->batches, link) {
 		if (b->id == id)
 			return b;
 	}
@@ -215,12 +205,7 @@ static bool needs_retry(uint64_t leader_id, uint64_t term, int64_t sent_us,
 
 static void retry_writes(struct requests *r, const struct raft_view *raft, int64_t now_us)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &r->sent) {
-		struct request *q = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (struct request, q, &r->sent, link) {
 		/* The consensus layer completes writes in this node's own log exactly once, so they
 		 * are never resent. */
 		if (q->leader_id == raft->self_id)
@@ -242,12 +227,7 @@ static void finish_batch(struct requests *r, struct read_batch *b)
 
 void requests_finish_reads(struct requests *r, uint64_t applied_index)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &r->batches) {
-		struct read_batch *b = CONTAINER_OF(pos, struct read_batch, link);
-
+	QUEUE_EACH (struct read_batch, b, &r->batches, link) {
 		if (b->confirmed && applied_index >= b->index)
 			finish_batch(r, b);
 	}
@@ -257,13 +237,9 @@ void requests_finish_reads(struct requests *r, uint64_t applied_index)
  * before it. */
 static void retry_batches(struct requests *r, const struct raft_view *raft, int64_t now_us)
 {
-	struct queue *pos;
-	struct queue *next;
 	bool retry = false;
 
-	QUEUE_EACH (pos, next, &r->batches) {
-		struct read_batch *b = CONTAINER_OF(pos, struct read_batch, link);
-
+	QUEUE_EACH (struct read_batch, b, &r->batches, link) {
 		if (b->confirmed)
 			continue;
 		retry = retry || needs_retry(b->leader_id, b->term, b->sent_us, raft, now_us);
@@ -274,12 +250,7 @@ static void retry_batches(struct requests *r, const struct raft_view *raft, int6
 
 static void expire_requests(struct requests *r, struct queue *list, int64_t now_us)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, list) {
-		struct request *q = CONTAINER_OF(pos, struct request, link);
-
+	QUEUE_EACH (struct request, q, list, link) {
 		if (q->deadline_us > now_us)
 			continue;
 		requests_finish(r, q, q->ever_sent ? ST_UNKNOWN : ST_NO_LEADER, NULL, 0);
@@ -288,16 +259,14 @@ static void expire_requests(struct requests *r, struct queue *list, int64_t now_
 
 void requests_retry_or_expire(struct requests *r, const struct raft_view *raft, int64_t now_us)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	retry_writes(r, raft, now_us);
 	retry_batches(r, raft, now_us);
 	expire_requests(r, &r->queued, now_us);
 	expire_requests(r, &r->sent, now_us);
 	expire_requests(r, &r->waiting, now_us);
-	QUEUE_EACH (pos, next, &r->batches) /* NOLINT(clang-analyzer-unix.Malloc): see queue.h */
-		expire_requests(r, &CONTAINER_OF(pos, struct read_batch, link)->reads, now_us);
+	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): see queue.h */
+	QUEUE_EACH (struct read_batch, batch, &r->batches, link)
+		expire_requests(r, &batch->reads, now_us);
 }
 
 static void fail_requests(struct requests *r, struct queue *list, enum status st)

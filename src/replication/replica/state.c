@@ -77,8 +77,8 @@ size_t state_count_appends(struct state *s, const struct session_id *id, uint64_
 	struct queue *bucket = &s->streams[hash % STREAM_BUCKETS];
 	size_t n = 0;
 
-	for (struct queue *pos = bucket->next; pos != bucket; pos = pos->next)
-		n += CONTAINER_OF(pos, struct state_write, link)->stream_hash == hash;
+	QUEUE_EACH (struct state_write, item, bucket, link)
+		n += item->stream_hash == hash;
 	return n;
 }
 
@@ -86,12 +86,8 @@ size_t state_count_appends(struct state *s, const struct session_id *id, uint64_
 static struct state_write *oldest_append(struct state *s, uint64_t stream)
 {
 	struct queue *bucket = &s->streams[stream % STREAM_BUCKETS];
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, bucket) {
-		struct state_write *c = CONTAINER_OF(pos, struct state_write, link);
-
+	QUEUE_EACH (struct state_write, c, bucket, link) {
 		if (c->stream_hash == stream)
 			return c;
 	}

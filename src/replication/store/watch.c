@@ -72,12 +72,7 @@ void watch_table_trigger(struct watch_table *w, struct watch *watch)
 static void mark_bucket_pending(struct watch_table *w, struct queue *bucket,
                                 const struct session_id *id)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, bucket) {
-		struct watch *watch = CONTAINER_OF(pos, struct watch, bucket_link);
-
+	QUEUE_EACH (struct watch, watch, bucket, bucket_link) {
 		if (id == NULL || memcmp(&watch->id, id, sizeof *id) == 0)
 			mark_pending(w, watch);
 	}
@@ -97,11 +92,10 @@ void watch_table_mark_changed(struct watch_table *w, const struct session_id *id
 
 void watch_table_dispatch(struct watch_table *w, unsigned max)
 {
-	struct queue *front;
+	struct watch *watch;
 
-	while (max-- > 0 && (front = queue_front(&w->pending)) != NULL) {
-		struct watch *watch = CONTAINER_OF(front, struct watch, pending_link);
-
+	while (max-- > 0 &&
+	       (watch = QUEUE_FIRST(struct watch, &w->pending, pending_link)) != NULL) {
 		queue_remove(&watch->pending_link);
 		watch->on_change(watch);
 	}

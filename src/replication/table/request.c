@@ -101,12 +101,8 @@ struct reserved {
 static struct reserved count_puts(const struct tables *tables, const struct table_request *request)
 {
 	struct reserved reserved = {.puts = 0};
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &tables->puts) {
-		const struct operation *put = CONTAINER_OF(pos, struct operation, link);
-
+	QUEUE_EACH (const struct operation, put, &tables->puts, link) {
 		if (put->request.table != request->table)
 			continue;
 		reserved.puts++;

@@ -66,9 +66,7 @@ static void warn(struct tracer *t, const char *problem, const char *cause)
 
 static struct batch *oldest_batch(struct tracer *t)
 {
-	struct queue *front = queue_front(&t->batches);
-
-	return front == NULL ? NULL : CONTAINER_OF(front, struct batch, link);
+	return QUEUE_FIRST(struct batch, &t->batches, link);
 }
 
 /* Remove a batch, of which the collector has not accepted `lost` spans. */
@@ -248,17 +246,13 @@ enum status tracer_open(struct uv_loop_s *loop, const struct trace_config *confi
 
 void tracer_close(struct tracer *t, int64_t flush_ms)
 {
-	struct queue *pos;
-	struct queue *next;
 	unsigned flushed = 0;
 
 	if (t == NULL)
 		return;
 	/* The current request may have a long timeout, so it is sent again with a short one. */
 	http_client_cancel(t->client, t->requests);
-	QUEUE_EACH (pos, next, &t->batches) {
-		struct batch *batch = CONTAINER_OF(pos, struct batch, link);
-
+	QUEUE_EACH (struct batch, batch, &t->batches, link) {
 		if (flushed < FLUSH_BATCHES_MAX)
 			flushed += send_batch(t, batch, flush_ms);
 		remove_batch(t, batch, 0);

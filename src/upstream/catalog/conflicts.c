@@ -122,8 +122,8 @@ static void report_conflicts(struct upstream_set *set)
 		find_conflicts(&view, kind, counts, false);
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
 		find_conflicts(&view, kind, counts, true);
-	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next)
-		CONTAINER_OF(pos, struct upstream, link)->conflicts = 0;
+	QUEUE_EACH (struct upstream, upstream, &set->upstreams, link)
+		upstream->conflicts = 0;
 	for (size_t i = 1; i < view.n; i++) /* the first is the node's own catalog */
 		((struct upstream *)view.sources[i].provider)->conflicts = counts[i].found;
 	free(counts);

@@ -37,12 +37,12 @@ struct upstream_file *upstream_file_new(const struct upstream_set *set, const ch
 
 void upstream_file_free(struct upstream_file *file)
 {
-	struct queue *front;
+	struct upstream_config *front;
 
 	if (file == NULL)
 		return;
-	while ((front = queue_front(&file->configs)) != NULL)
-		upstream_config_free(CONTAINER_OF(front, struct upstream_config, link));
+	while ((front = QUEUE_FIRST(struct upstream_config, &file->configs, link)) != NULL)
+		upstream_config_free(front);
 	json_decref(file->json);
 	json_decref(file->skipped);
 	json_decref(file->tool_sets);

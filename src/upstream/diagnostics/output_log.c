@@ -59,11 +59,8 @@ static size_t entry_size(const char *text)
 
 static void free_process(struct process_log *process)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &process->entries)
-		free(entry_at(pos));
+	QUEUE_EACH (struct entry, entry, &process->entries, link)
+		free(entry);
 	process->log->bytes -= process->bytes;
 	queue_remove(&process->link);
 	free(process);
@@ -83,13 +80,10 @@ struct output_log *output_log_new(void)
 
 void output_log_free(struct output_log *log)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	if (log == NULL)
 		return;
-	QUEUE_EACH (pos, next, &log->processes)
-		free_process(process_at(pos));
+	QUEUE_EACH (struct process_log, item, &log->processes, link)
+		free_process(item);
 	(void)pthread_mutex_destroy(&log->mutex);
 	free(log);
 }
@@ -100,13 +94,8 @@ void output_log_free(struct output_log *log)
  * marker. */
 static void shrink(struct process_log *process, size_t bytes)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): entries are unlinked before they are freed */
-	QUEUE_EACH (pos, next, &process->entries) {
-		struct entry *entry = entry_at(pos);
-
+	QUEUE_EACH (struct entry, entry, &process->entries, link) {
 		if (process->bytes <= bytes)
 			return;
 		if (entry->event != OUTPUT_STDERR)
@@ -120,7 +109,7 @@ static void shrink(struct process_log *process, size_t bytes)
 		}
 		process->gap->seq = entry->seq;
 		process->gap->unix_ms = entry->unix_ms;
-		queue_remove(pos);
+		queue_remove(&entry->link);
 		free(entry);
 	}
 }
@@ -129,9 +118,9 @@ static void halve_largest(struct output_log *log)
 {
 	struct process_log *largest = process_at(log->processes.next);
 
-	for (struct queue *pos = log->processes.next; pos != &log->processes; pos = pos->next) {
-		if (process_at(pos)->bytes > largest->bytes)
-			largest = process_at(pos);
+	QUEUE_EACH (struct process_log, item, &log->processes, link) {
+		if (item->bytes > largest->bytes)
+			largest = item;
 	}
 	shrink(largest, largest->bytes / 2);
 }
@@ -339,9 +328,9 @@ void output_log_find(struct output_log *log, const json_t *filter, const char *n
 
 	buf_init(&matches, SIZE_MAX);
 	(void)pthread_mutex_lock(&log->mutex);
-	for (struct queue *pos = log->processes.next; pos != &log->processes; pos = pos->next) {
-		if (process_matches(process_at(pos), filter))
-			collect(process_at(pos), filter, limit, &matches);
+	QUEUE_EACH (struct process_log, item, &log->processes, link) {
+		if (process_matches(item, filter))
+			collect(item, filter, limit, &matches);
 	}
 	n = matches.len / sizeof match;
 	if (n > 0)

@@ -75,12 +75,8 @@ static struct instance *instance_new(struct upstream *up)
 struct instance *upstream_find_instance(struct upstream *up, const struct affinity_key *key)
 {
 	struct instance *spare = NULL;
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &up->instances) {
-		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
-
+	QUEUE_EACH (struct instance, inst, &up->instances, link) {
 		if (inst->disposal == INSTANCE_DISCARD || inst->is_companion || inst->is_lister)
 			continue;
 		if (up->config->shared ||
@@ -98,8 +94,7 @@ static uint8_t find_largest_group(const struct upstream *up)
 	unsigned counts[PRINCIPAL_GROUPS] = {0};
 	uint8_t largest = 0;
 
-	for (struct queue *pos = up->instances.next; pos != &up->instances; pos = pos->next) {
-		const struct instance *inst = CONTAINER_OF(pos, struct instance, link);
+	QUEUE_EACH (const struct instance, inst, &up->instances, link) {
 		const uint8_t group = principal_group(inst->principal);
 
 		if (instance_is_idle(inst) && ++counts[group] > counts[largest])
@@ -113,8 +108,6 @@ static uint8_t find_largest_group(const struct upstream *up)
 static bool ensure_instance_slot(struct upstream *up)
 {
 	struct instance *victim = NULL;
-	struct queue *pos;
-	struct queue *next;
 	uint8_t group;
 
 	if (up->n_instances < UPSTREAM_INSTANCES_MAX)
@@ -122,9 +115,7 @@ static bool ensure_instance_slot(struct upstream *up)
 	group = find_largest_group(up);
 	/* False positive: the analyzer misses that instances are unlinked before they are freed. */
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
-	QUEUE_EACH (pos, next, &up->instances) {
-		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
-
+	QUEUE_EACH (struct instance, inst, &up->instances, link) {
 		if (instance_is_idle(inst) && principal_group(inst->principal) == group &&
 		    (victim == NULL || (instance_is_running(victim) && !instance_is_running(inst))))
 			victim = inst;
@@ -353,9 +344,9 @@ struct instance *upstream_start_companion(struct upstream *up, char ret_reason[U
 {
 	struct instance *inst = NULL;
 
-	for (struct queue *pos = up->instances.next; pos != &up->instances; pos = pos->next) {
-		if (CONTAINER_OF(pos, struct instance, link)->is_companion)
-			inst = CONTAINER_OF(pos, struct instance, link);
+	QUEUE_EACH (struct instance, instance, &up->instances, link) {
+		if (instance->is_companion)
+			inst = instance;
 	}
 	if (needs_successor(inst))
 		instance_detach(inst);
@@ -371,9 +362,7 @@ struct instance *upstream_start_companion(struct upstream *up, char ret_reason[U
 
 struct instance *upstream_find_lister(const struct upstream *up, const struct affinity_key *key)
 {
-	for (struct queue *pos = up->instances.next; pos != &up->instances; pos = pos->next) {
-		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
-
+	QUEUE_EACH (struct instance, inst, &up->instances, link) {
 		if (inst->is_lister && inst->disposal != INSTANCE_DISCARD &&
 		    memcmp(&inst->owner, key, sizeof *key) == 0)
 			return inst;
@@ -432,8 +421,6 @@ static void discover(struct upstream *up, int64_t now_ms)
 	const bool probing = up->needs_probe && now_ms - up->probed_ms >= PROBE_INTERVAL_MS;
 	const bool must_start = probing || up->backoff.failures > 0;
 	char reason[UPSTREAM_REASON_MAX];
-	struct queue *pos;
-	struct queue *next;
 	struct instance *inst;
 
 	if (up->removed)
@@ -445,8 +432,8 @@ static void discover(struct upstream *up, int64_t now_ms)
 	    (up->lists_fetched && !up->config->cluster_wide && !lists_stale && !must_start) ||
 	    now_ms < up->backoff.retry_at_ms)
 		return;
-	QUEUE_EACH (pos, next, &up->instances) {
-		inst = CONTAINER_OF(pos, struct instance, link);
+	QUEUE_EACH (struct instance, instance, &up->instances, link) {
+		inst = instance;
 		if (inst->assigned || inst->is_companion || inst->is_lister ||
 		    inst->state == INSTANCE_STOPPED)
 			continue;
@@ -486,8 +473,6 @@ static void rediscover(struct upstream *up)
 void upstream_tick(struct upstream *up, int64_t now_ms)
 {
 	char ignored[UPSTREAM_REASON_MAX];
-	struct queue *pos;
-	struct queue *next;
 
 	/* A cluster-wide upstream starts only on its owner. */
 	if (up->first_tick_ms == 0 && !up->config->cluster_wide && !up->set->held)
@@ -499,9 +484,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 	if (!up->removed && companion_is_due(up))
 		(void)upstream_start_companion(up, ignored);
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): instances are unlinked first */
-	QUEUE_EACH (pos, next, &up->instances) {
-		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
-
+	QUEUE_EACH (struct instance, inst, &up->instances, link) {
 		instance_tick(inst, now_ms);
 		if (inst->is_lister && lister_has_finished(inst))
 			inst->disposal = INSTANCE_DISCARD;
@@ -512,12 +495,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 
 void upstream_retire_instances(struct upstream *up)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &up->instances) {
-		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
-
+	QUEUE_EACH (struct instance, inst, &up->instances, link) {
 		upstream_backoff_reset(&inst->backoff);
 		/* They may be for another program or URL. */
 		json_decref(inst->token);
@@ -529,11 +507,11 @@ void upstream_retire_instances(struct upstream *up)
 
 void upstream_free_instances(struct upstream *up)
 {
-	struct queue *front;
+	struct instance *front;
 
-	while ((front = queue_front(&up->instances)) != NULL) {
+	while ((front = QUEUE_FIRST(struct instance, &up->instances, link)) != NULL) {
 		if (up->set->options.temporary)
-			remote_session_end(CONTAINER_OF(front, struct instance, link));
-		instance_free(CONTAINER_OF(front, struct instance, link));
+			remote_session_end(front);
+		instance_free(front);
 	}
 }

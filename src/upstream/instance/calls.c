@@ -79,9 +79,7 @@ static bool may_belong_to_another_call(const struct upstream_call *pending, bool
 	if (pending->input_is_roots || !pending->wait.blocks ||
 	    queued_number(pending->input_request, "origin") == pending->request_id)
 		return false;
-	for (struct queue *pos = calls->next; pos != calls; pos = pos->next) {
-		const struct upstream_call *other = CONTAINER_OF(pos, struct upstream_call, link);
-
+	QUEUE_EACH (const struct upstream_call, other, calls, link) {
 		if (other != pending && may_relay(other, pending->client, pending->input_id) &&
 		    (!must_be_present || call_presence(other->call) != CLIENT_DISCONNECTED))
 			return true;
@@ -311,12 +309,7 @@ void upstream_call_handle_result(struct upstream_call *pending, json_t *result)
 
 void instance_flush_held_results(struct instance *inst, int64_t now_ms)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &inst->calls) {
-		struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
-
+	QUEUE_EACH (struct upstream_call, pending, &inst->calls, link) {
 		if (pending->result != NULL &&
 		    (now_ms - pending->held_since_ms >= HOLD_MS || !must_hold_result(pending)))
 			upstream_call_finish(pending);
@@ -579,9 +572,7 @@ bool upstream_call_send(struct upstream_call *pending)
 
 static struct upstream_call *find_waiting_call(const struct instance *inst)
 {
-	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
-		struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
-
+	QUEUE_EACH (struct upstream_call, pending, &inst->calls, link) {
 		if (pending->request_id == 0 && pending->result == NULL)
 			return pending;
 	}
@@ -757,8 +748,7 @@ static struct upstream_call *find_relay_call(struct instance *inst, const json_t
 	struct upstream_call *found = NULL;
 
 	*ret_active = false;
-	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
-		struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
+	QUEUE_EACH (struct upstream_call, pending, &inst->calls, link) {
 		const bool eligible = may_relay(pending, client, input_id);
 		const bool is_free = eligible && pending->input_id == 0 && pending->result == NULL;
 
@@ -863,9 +853,7 @@ static bool relay_input_round(struct upstream_call *pending, uint64_t input_id)
  * does not if the response to that call follows. */
 static bool may_follow_withdrawal(const struct instance *inst, const json_t *queued)
 {
-	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
-		const struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
-
+	QUEUE_EACH (const struct upstream_call, pending, &inst->calls, link) {
 		if (pending->call->input_withdrawn && pending->result == NULL)
 			return queued_number(queued, "origin") == 0;
 	}

@@ -56,8 +56,8 @@ static const unsigned transitions[INSTANCE_STATES] = {
 
 static bool has_sent_calls(const struct instance *inst)
 {
-	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
-		if (CONTAINER_OF(pos, struct upstream_call, link)->request_id != 0)
+	QUEUE_EACH (struct upstream_call, call, &inst->calls, link) {
+		if (call->request_id != 0)
 			return true;
 	}
 	return false;
@@ -214,18 +214,16 @@ static bool retry_call(struct upstream_call *pending, bool input_pending)
 /* Stop the instance, and move its calls to ret_calls, which need not be initialized. */
 static void stop_and_take_calls(struct instance *inst, struct queue *ret_calls)
 {
-	struct queue *front;
+	struct upstream_call *pending;
 
 	queue_init(ret_calls);
-	while ((front = queue_front(&inst->calls)) != NULL) {
-		struct upstream_call *pending = CONTAINER_OF(front, struct upstream_call, link);
-
+	while ((pending = QUEUE_FIRST(struct upstream_call, &inst->calls, link)) != NULL) {
 		pending->not_executed = pending->not_executed || !instance_is_ready(inst);
 		pending->lost_input = pending->input_id != 0;
 		pending->request_id = pending->input_id = 0;
 		pending->awaits_restart = false;
-		queue_remove(front);
-		queue_push(ret_calls, front);
+		queue_remove(&pending->link);
+		queue_push(ret_calls, &pending->link);
 	}
 	instance_stop(inst);
 }
@@ -233,15 +231,11 @@ static void stop_and_take_calls(struct instance *inst, struct queue *ret_calls)
 /* Stop an instance that failed to start, but keep its calls. */
 static void await_probe(struct instance *inst)
 {
-	struct queue *front;
 	struct queue calls;
 
 	stop_and_take_calls(inst, &calls);
 	enter_state(inst, INSTANCE_AWAITING_PROBE);
-	while ((front = queue_front(&calls)) != NULL) {
-		queue_remove(front);
-		queue_push(&inst->calls, front);
-	}
+	queue_move_all(&calls, &inst->calls);
 }
 
 /* Stop the instance and resolve all of its calls, which are retried on a new process or session if
@@ -249,13 +243,11 @@ static void await_probe(struct instance *inst)
  * session. */
 static void stop_with_calls(struct instance *inst, bool restart, const char *reason)
 {
-	struct queue *front;
+	struct upstream_call *pending;
 	struct queue calls;
 
 	stop_and_take_calls(inst, &calls);
-	while ((front = queue_front(&calls)) != NULL) {
-		struct upstream_call *pending = CONTAINER_OF(front, struct upstream_call, link);
-
+	while ((pending = QUEUE_FIRST(struct upstream_call, &calls, link)) != NULL) {
 		if (pending->result != NULL)
 			upstream_call_finish(pending);
 		else if (is_displaced(inst) && is_repeatable(pending))
@@ -276,8 +268,8 @@ static void restart_without_discover(struct instance *inst, const char *cause)
 	             "the upstream exited or hung after server/discover; restarting it without");
 	if (!inst->assigned)
 		upstream_record_discovery(inst->upstream, json_false(), false);
-	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next)
-		CONTAINER_OF(pos, struct upstream_call, link)->retried = false;
+	QUEUE_EACH (struct upstream_call, call, &inst->calls, link)
+		call->retried = false;
 	stop_with_calls(inst, true, cause);
 	(void)instance_start(inst, ignored);
 }
@@ -528,8 +520,8 @@ static void replace_session(struct instance *inst, const char *reason)
 	const bool was_processing = inst->processing;
 	char ignored[UPSTREAM_REASON_MAX];
 
-	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next)
-		CONTAINER_OF(pos, struct upstream_call, link)->retried = false;
+	QUEUE_EACH (struct upstream_call, call, &inst->calls, link)
+		call->retried = false;
 	inst->processing = true;
 	stop_with_calls(inst, true, reason);
 	if (json_object_size(inst->subscriptions) > 0)
@@ -658,8 +650,6 @@ static void on_pool_launch(void *arg)
 	struct instance *inst = arg;
 	const char *blocked = start_blocked_reason(inst, upstream_set_now_ms(inst->upstream->set));
 	char reason[UPSTREAM_REASON_MAX];
-	struct queue *pos;
-	struct queue *next;
 	bool sent = true;
 
 	if (inst->upstream->config->url !=
@@ -671,8 +661,8 @@ static void on_pool_launch(void *arg)
 		instance_interrupt(inst, reason);
 		return;
 	}
-	QUEUE_EACH (pos, next, &inst->calls)
-		sent = sent && upstream_call_send(CONTAINER_OF(pos, struct upstream_call, link));
+	QUEUE_EACH (struct upstream_call, call, &inst->calls, link)
+		sent = sent && upstream_call_send(call);
 	if (sent)
 		instance_process_events(inst);
 	else
@@ -684,9 +674,8 @@ static void on_pool_stop(void *arg, enum pool_stop_cause cause, const char *reas
 	struct instance *inst = arg;
 
 	if (cause == POOL_STOP_LIMITED) {
-		for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next)
-			CONTAINER_OF(pos, struct upstream_call, link)->limit =
-			    PRINCIPAL_LIMIT_PROCESSES;
+		QUEUE_EACH (struct upstream_call, call, &inst->calls, link)
+			call->limit = PRINCIPAL_LIMIT_PROCESSES;
 	}
 	if (cause == POOL_STOP_FAILED)
 		instance_fail(inst, reason);

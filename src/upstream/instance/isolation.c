@@ -99,12 +99,8 @@ static bool may_have_caused(const struct upstream_call *pending, enum message_ki
 static uint64_t find_only_active_client(const struct instance *inst, enum message_kind kind)
 {
 	uint64_t client = CLIENT_UNKNOWN;
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &inst->calls) {
-		const struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
-
+	QUEUE_EACH (const struct upstream_call, pending, &inst->calls, link) {
 		if (!may_have_caused(pending, kind))
 			continue;
 		if (client != CLIENT_UNKNOWN && pending->client != client)

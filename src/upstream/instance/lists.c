@@ -207,12 +207,7 @@ bool instance_lists_are_changing(struct instance *inst)
 
 void upstream_recompute_overrides(struct upstream *up)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &up->instances) {
-		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
-
+	QUEUE_EACH (struct instance, inst, &up->instances, link) {
 		if (inst->assigned && instance_is_ready(inst) &&
 		    (up->config->user_templates != NULL || transport_has_state(inst->transport)))
 			mcp_client_refresh_lists(inst->client);

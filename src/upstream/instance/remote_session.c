@@ -222,8 +222,8 @@ static void submit_record(struct instance *inst)
 /* A notice that is part of a held result has not reached the client yet. */
 static bool has_held_result(const struct instance *inst)
 {
-	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
-		if (CONTAINER_OF(pos, struct upstream_call, link)->result != NULL)
+	QUEUE_EACH (struct upstream_call, call, &inst->calls, link) {
+		if (call->result != NULL)
 			return true;
 	}
 	return false;

@@ -34,12 +34,7 @@ struct secret_set instance_secrets(const struct instance *inst)
 
 struct upstream_call *instance_find_call(struct instance *inst, uint64_t request_id)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &inst->calls) {
-		struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
-
+	QUEUE_EACH (struct upstream_call, pending, &inst->calls, link) {
 		if (pending->request_id == request_id)
 			return pending;
 	}

@@ -74,11 +74,6 @@ static struct package *package_at(struct queue *link)
 	return CONTAINER_OF(link, struct package, link);
 }
 
-static struct package_version *version_at(struct queue *link)
-{
-	return CONTAINER_OF(link, struct package_version, link);
-}
-
 /* --- Processes ------------------------------------------------------------------------------- */
 
 /* Return the strings of an array as a new NULL-terminated vector that borrows them, or NULL. */
@@ -343,10 +338,9 @@ static bool has_install_slot(struct upstream_set *set, int64_t now_ms)
 {
 	unsigned n = 0;
 
-	for (struct queue *pos = set->packages->all.next; pos != &set->packages->all;
-	     pos = pos->next)
-		n += package_at(pos)->step == STEP_INSTALLING &&
-		     now_ms - package_at(pos)->step_ms < SLOW_INSTALL_MS;
+	QUEUE_EACH (struct package, package, &set->packages->all, link)
+		n +=
+		    package->step == STEP_INSTALLING && now_ms - package->step_ms < SLOW_INSTALL_MS;
 	return n < INSTALLS_MAX;
 }
 
@@ -503,9 +497,9 @@ void package_get_stats(const struct package *package, struct upstream_stats *sta
 	(void)snprintf(report->version, sizeof report->version, "%s",
 	               package->current == NULL ? "" : package->current->number);
 	(void)snprintf(report->error, sizeof report->error, "%.511s", package->backoff.reason);
-	for (struct queue *pos = versions->next; pos != versions; pos = pos->next) {
-		if (version_at(pos)->package == package && !version_at(pos)->current)
-			report->outdated += version_at(pos)->processes;
+	QUEUE_EACH (struct package_version, version, versions, link) {
+		if (version->package == package && !version->current)
+			report->outdated += version->processes;
 	}
 }
 
@@ -547,14 +541,11 @@ static void on_pruner_exit(void *arg, const struct subprocess_result *result)
 
 static void forget_unused_versions(struct package_set *packages)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &packages->versions) {
-		if (version_at(pos)->current || version_at(pos)->processes > 0)
+	QUEUE_EACH (struct package_version, version, &packages->versions, link) {
+		if (version->current || version->processes > 0)
 			continue;
-		queue_remove(pos);
-		free(version_at(pos));
+		queue_remove(&version->link);
+		free(version);
 		packages->next_prune_ms = 0;
 	}
 }
@@ -566,15 +557,12 @@ static void prune(struct upstream_set *set, int64_t now_ms)
 	json_t *arguments =
 	    json_pack("[s, s, s]", PACKAGE_STORE_HELPER, "prune", set->options.sandbox.homes);
 	char errmsg[SUBPROCESS_ERRMSG_MAX];
-	struct queue *pos;
-	struct queue *next;
 	bool ok = true;
 
 	packages->next_prune_ms = now_ms + PRUNE_INTERVAL_MS;
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): versions are unlinked first */
-	QUEUE_EACH (pos, next, &packages->versions)
-		ok = ok &&
-		     json_array_append_new(arguments, json_string(version_at(pos)->directory)) == 0;
+	QUEUE_EACH (struct package_version, version, &packages->versions, link)
+		ok = ok && json_array_append_new(arguments, json_string(version->directory)) == 0;
 	if (ok)
 		packages->pruner = spawn_helper(set, arguments, &ops, errmsg);
 	else
@@ -619,9 +607,7 @@ static void take_requests(struct upstream_set *set)
 	requests = set->packages->requests;
 	set->packages->requests = NULL;
 	(void)pthread_mutex_unlock(&set->packages->lock);
-	for (struct queue *pos = set->packages->all.next; pos != &set->packages->all;
-	     pos = pos->next) {
-		struct package *package = package_at(pos);
+	QUEUE_EACH (struct package, package, &set->packages->all, link) {
 		const json_t *ticket = json_object_get(requests, package->upstream->config->name);
 
 		if (ticket != NULL && package->enabled && package->upstream->set == set)
@@ -662,13 +648,10 @@ void package_set_close(struct upstream_set *set)
 
 void package_set_free(struct package_set *packages)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	if (packages == NULL)
 		return;
-	QUEUE_EACH (pos, next, &packages->versions)
-		free(version_at(pos));
+	QUEUE_EACH (struct package_version, version, &packages->versions, link)
+		free(version);
 	json_decref(packages->requests);
 	free(packages);
 }

@@ -157,15 +157,11 @@ static void hide_others(struct buf *policy, const struct upstream *up,
                         const struct upstream_set *set)
 {
 	const char *path;
-	struct queue *pos;
-	struct queue *next;
 	json_t *value;
 
 	json_object_foreach (set->confinement->secret_paths, path, value)
 		add_item(policy, SANDBOX_PROTECT, path);
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		const struct upstream *other = CONTAINER_OF(pos, struct upstream, link);
-
+	QUEUE_EACH (const struct upstream, other, &set->upstreams, link) {
 		if (other == up ||
 		    (set != up->set && strcmp(other->config->name, up->config->name) == 0))
 			continue;
@@ -412,11 +408,8 @@ static void on_sweeper_exit(void *arg, const struct subprocess_result *result)
 
 bool confinement_is_used(const struct upstream_set *set)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		if (CONTAINER_OF(pos, struct upstream, link)->config->sandbox != NULL)
+	QUEUE_EACH (struct upstream, upstream, &set->upstreams, link) {
+		if (upstream->config->sandbox != NULL)
 			return true;
 	}
 	return false;

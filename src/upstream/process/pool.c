@@ -149,11 +149,10 @@ static struct principal *principal_ref(struct process_pool *pool, const char *pr
 	const char *name = principal_name == NULL ? "" : principal_name;
 	struct principal *principal;
 
-	for (struct queue *pos = pool->principals.next; pos != &pool->principals; pos = pos->next) {
-		principal = CONTAINER_OF(pos, struct principal, link);
-		if (strcmp(principal->name, name) == 0) {
-			principal->references++;
-			return principal;
+	QUEUE_EACH (struct principal, existing, &pool->principals, link) {
+		if (strcmp(existing->name, name) == 0) {
+			existing->references++;
+			return existing;
 		}
 	}
 	principal = calloc(1, sizeof *principal + strlen(name) + 1);
@@ -203,8 +202,7 @@ static struct usage measure_usage(const struct process_pool *pool, const struct 
 	const bool has_limit = request->principal != NULL && request->principal->name[0] != '\0';
 	struct usage usage = {0};
 
-	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
-		const struct pool_process *process = process_at(pos);
+	QUEUE_EACH (const struct pool_process, process, &pool->running, link) {
 		const bool same_upstream = process->upstream == request->upstream;
 		const bool starting = occupies_start_slot(process, now_ms);
 
@@ -275,8 +273,8 @@ static bool awaits_exits(const struct process_pool *pool, const struct upstream 
 {
 	uint64_t memory = usage->memory + expected_memory(up);
 
-	for (struct queue *pos = pool->exiting.next; pos != &pool->exiting; pos = pos->next)
-		memory += process_at(pos)->memory;
+	QUEUE_EACH (struct pool_process, process, &pool->exiting, link)
+		memory += process->memory;
 	return !queue_empty(&pool->exiting) && memory > pool->memory_limit;
 }
 
@@ -328,15 +326,11 @@ static uint64_t weight_of(const struct pool_process *process, enum limit limit)
 static void weigh_principals(const struct process_pool *pool, const struct lane *request,
                              enum limit limit)
 {
-	for (struct queue *pos = pool->principals.next; pos != &pool->principals; pos = pos->next) {
-		struct principal *principal = CONTAINER_OF(pos, struct principal, link);
-
+	QUEUE_EACH (struct principal, principal, &pool->principals, link) {
 		principal->processes = 0;
 		principal->weight = 0;
 	}
-	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
-		const struct pool_process *process = process_at(pos);
-
+	QUEUE_EACH (const struct pool_process, process, &pool->running, link) {
 		if (!counts_toward(process, request, limit))
 			continue;
 		process->principal->processes++;
@@ -416,8 +410,7 @@ static struct pool_process *find_victim(const struct process_pool *pool, const s
 	struct pool_process *best = NULL;
 
 	weigh_principals(pool, request, limit);
-	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
-		struct pool_process *process = process_at(pos);
+	QUEUE_EACH (struct pool_process, process, &pool->running, link) {
 		const enum victim_class class = counts_toward(process, request, limit)
 		                                    ? classify(process, request, limit, now_ms)
 		                                    : VICTIM_NONE;
@@ -553,15 +546,11 @@ static enum lane_outcome serve_lane(struct process_pool *pool, struct lane *lane
 /* Give each lane one turn. Returns true if a process was started. */
 static bool serve_lanes(struct process_pool *pool)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &pool->lanes) {
-		struct lane *lane = CONTAINER_OF(pos, struct lane, link);
+	QUEUE_EACH (struct lane, lane, &pool->lanes, link) {
 		enum lane_outcome outcome;
 
 		if (queue_empty(&lane->waiting)) {
-			queue_remove(pos);
+			queue_remove(&lane->link);
 			free(lane);
 			continue;
 		}
@@ -569,8 +558,8 @@ static bool serve_lanes(struct process_pool *pool)
 		if (outcome == LANE_AWAITS_EXITS)
 			return false; /* later lanes must not take the memory that it freed */
 		if (outcome == LANE_STARTED) {
-			queue_remove(pos);
-			queue_push(&pool->lanes, pos);
+			queue_remove(&lane->link);
+			queue_push(&pool->lanes, &lane->link);
 			return true;
 		}
 	}
@@ -632,12 +621,11 @@ static struct lane *get_or_create_lane(struct process_pool *pool, const struct l
 {
 	struct lane *lane;
 
-	for (struct queue *pos = pool->lanes.next; pos != &pool->lanes; pos = pos->next) {
-		lane = CONTAINER_OF(pos, struct lane, link);
-		if (lane->upstream == request->upstream && !queue_empty(&lane->waiting) &&
-		    lane->principal == request->principal &&
-		    lane->established == request->established)
-			return lane;
+	QUEUE_EACH (struct lane, existing, &pool->lanes, link) {
+		if (existing->upstream == request->upstream && !queue_empty(&existing->waiting) &&
+		    existing->principal == request->principal &&
+		    existing->established == request->established)
+			return existing;
 	}
 	lane = malloc(sizeof *lane);
 	if (lane == NULL)
@@ -786,9 +774,9 @@ static uint64_t running_memory(const struct process_pool *pool, const struct ups
 {
 	uint64_t memory = 0;
 
-	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
-		if (up == NULL || process_at(pos)->upstream == up)
-			memory += process_at(pos)->memory;
+	QUEUE_EACH (struct pool_process, process, &pool->running, link) {
+		if (up == NULL || process->upstream == up)
+			memory += process->memory;
 	}
 	return memory;
 }
@@ -798,11 +786,8 @@ static uint64_t running_memory(const struct process_pool *pool, const struct ups
 static uint64_t update_exiting(struct process_pool *pool, const struct process_report *report)
 {
 	uint64_t memory = 0;
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &pool->exiting) {
-		struct pool_process *process = process_at(pos);
+	QUEUE_EACH (struct pool_process, process, &pool->exiting, link) {
 		const struct process_tree tree = process_report_find(report, process->pid);
 		bool exists = report->sequence < process->visible_from;
 
@@ -813,7 +798,7 @@ static uint64_t update_exiting(struct process_pool *pool, const struct process_r
 			    tree.memory > process->memory ? tree.memory : process->memory;
 			memory += process->memory;
 		} else {
-			queue_remove(pos);
+			queue_remove(&process->link);
 			free(process);
 		}
 	}
@@ -848,8 +833,7 @@ static void update_estimate(const struct process_pool *pool, struct upstream *up
 	uint64_t sum[2] = {0};
 	unsigned n[2] = {0};
 
-	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
-		const struct pool_process *process = process_at(pos);
+	QUEUE_EACH (const struct pool_process, process, &pool->running, link) {
 		const bool served = process->settled && process->settles_from != 0;
 
 		if (process->upstream != up || !activity_of(process).ready ||
@@ -872,9 +856,7 @@ static struct pool_process *find_largest(const struct process_pool *pool)
 	struct pool_process *newcomer = NULL;
 	struct pool_process *largest = NULL;
 
-	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
-		struct pool_process *process = process_at(pos);
-
+	QUEUE_EACH (struct pool_process, process, &pool->running, link) {
 		if (largest == NULL || process->memory >= largest->memory)
 			largest = process;
 		if (process->memory > 0 && !is_established(process) &&
@@ -1027,9 +1009,9 @@ uint64_t process_pool_tasks_max(const struct process_pool *pool)
 
 static struct pool_process *find_condemned(const struct process_pool *pool)
 {
-	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
-		if (process_at(pos)->condemned_for[0] != '\0')
-			return process_at(pos);
+	QUEUE_EACH (struct pool_process, process, &pool->running, link) {
+		if (process->condemned_for[0] != '\0')
+			return process;
 	}
 	return NULL;
 }
@@ -1056,9 +1038,7 @@ void process_pool_condemn(struct process_pool *pool,
                                           const char *principal),
                           const void *arg, const char *cause)
 {
-	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
-		struct pool_process *process = process_at(pos);
-
+	QUEUE_EACH (struct pool_process, process, &pool->running, link) {
 		if (!matches(arg, process->upstream, process->principal->name))
 			continue;
 		(void)snprintf(process->condemned_for, sizeof process->condemned_for, "%s", cause);
@@ -1077,8 +1057,8 @@ static void on_report(void *arg, const struct process_report *report)
 
 	pool->sequence = report->sequence;
 	update_running(pool, report);
-	for (struct queue *pos = upstreams->next; pos != upstreams; pos = pos->next)
-		update_estimate(pool, CONTAINER_OF(pos, struct upstream, link));
+	QUEUE_EACH (struct upstream, upstream, upstreams, link)
+		update_estimate(pool, upstream);
 	obtainable += running_memory(pool, NULL);
 	obtainable -= smaller(obtainable, free_reserve(pool));
 	pool->memory_limit = smaller(pool->limits.memory, obtainable);
@@ -1097,9 +1077,7 @@ static unsigned add_queued(const struct process_pool *pool, const struct upstrea
 {
 	unsigned n = 0;
 
-	for (struct queue *pos = pool->lanes.next; pos != &pool->lanes; pos = pos->next) {
-		const struct lane *lane = CONTAINER_OF(pos, struct lane, link);
-
+	QUEUE_EACH (const struct lane, lane, &pool->lanes, link) {
 		for (struct queue *at = lane->waiting.next; at != &lane->waiting; at = at->next) {
 			n += lane->upstream == up;
 			usage->node++;
@@ -1181,14 +1159,11 @@ void process_pool_close(struct process_pool *pool)
 
 void process_pool_free(struct process_pool *pool)
 {
-	struct queue *pos;
-	struct queue *next;
-
 	if (pool == NULL)
 		return;
-	QUEUE_EACH (pos, next, &pool->exiting)
-		free(process_at(pos));
-	QUEUE_EACH (pos, next, &pool->lanes)
-		free(CONTAINER_OF(pos, struct lane, link));
+	QUEUE_EACH (struct pool_process, process, &pool->exiting, link)
+		free(process);
+	QUEUE_EACH (struct lane, lane, &pool->lanes, link)
+		free(lane);
 	free(pool);
 }

@@ -124,13 +124,13 @@ static struct quota_holder *holder_at(struct queue *link)
 
 static void add_up_users(const struct queue *holders, unsigned measure)
 {
-	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
-		if (holder_at(pos)->user != NULL)
-			holder_at(pos)->user->total = 0;
+	QUEUE_EACH (struct quota_holder, holder, holders, link) {
+		if (holder->user != NULL)
+			holder->user->total = 0;
 	}
-	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
-		if (holder_at(pos)->user != NULL)
-			holder_at(pos)->user->total += holder_at(pos)->usage[measure];
+	QUEUE_EACH (struct quota_holder, item, holders, link) {
+		if (item->user != NULL)
+			item->user->total += item->usage[measure];
 	}
 }
 
@@ -146,8 +146,7 @@ struct quota_holder *quotas_find_hog(const struct queue *holders, unsigned measu
 	uint64_t most = max;
 
 	add_up_users(holders, measure);
-	for (struct queue *pos = holders->next; pos != holders; pos = pos->next) {
-		struct quota_holder *holder = holder_at(pos);
+	QUEUE_EACH (struct quota_holder, holder, holders, link) {
 		const uint64_t charged = charged_to_user(holder, measure);
 
 		if (charged > most || (charged == most && largest != NULL &&

@@ -104,12 +104,7 @@ static void mark_pending(struct http_transfer *t)
 
 static struct http_transfer *find_transfer(const struct http_client *c, uint64_t id)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &c->transfers) {
-		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
-
+	QUEUE_EACH (struct http_transfer, t, &c->transfers, link) {
 		if (t->id == id)
 			return t;
 	}
@@ -237,7 +232,7 @@ static bool resend_on_new_connection(struct http_transfer *t)
  * callbacks not starting or canceling transfers. */
 static void run_pending_callbacks(struct http_client *c)
 {
-	struct queue *front;
+	struct http_transfer *front;
 	CURLMsg *m;
 	int left;
 
@@ -251,9 +246,9 @@ static void run_pending_callbacks(struct http_client *c)
 		t->finished = !resend_on_new_connection(t);
 		mark_pending(t);
 	}
-	while ((front = queue_front(&c->pending)) != NULL) {
-		queue_remove(front);
-		run_transfer_callbacks(CONTAINER_OF(front, struct http_transfer, pending_link));
+	while ((front = QUEUE_FIRST(struct http_transfer, &c->pending, pending_link)) != NULL) {
+		queue_remove(&front->pending_link);
+		run_transfer_callbacks(front);
 	}
 	c->decoded = 0;
 	if (c->draining && queue_empty(&c->transfers))
@@ -755,12 +750,7 @@ void http_client_cancel(struct http_client *c, uint64_t request_id)
 
 void http_client_cancel_by_arg(struct http_client *c, const void *arg)
 {
-	struct queue *after;
-	struct queue *pos;
-
-	QUEUE_EACH (pos, after, &c->transfers) {
-		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
-
+	QUEUE_EACH (struct http_transfer, t, &c->transfers, link) {
 		if (t->arg == arg)
 			transfer_free(t);
 	}
@@ -768,16 +758,11 @@ void http_client_cancel_by_arg(struct http_client *c, const void *arg)
 
 void http_client_pause(struct http_client *c, const void *arg, bool pause)
 {
-	struct queue *after;
-	struct queue *pos;
-
 	if (arg == NULL && c->paused == pause)
 		return;
 	if (arg == NULL)
 		c->paused = pause;
-	QUEUE_EACH (pos, after, &c->transfers) {
-		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
-
+	QUEUE_EACH (struct http_transfer, t, &c->transfers, link) {
 		if (arg != NULL && t->arg == arg)
 			t->pause_requested = pause;
 		if (c->paused || t->pause_requested || !t->paused)
@@ -844,12 +829,12 @@ static void on_closed(uv_handle_t *handle)
 
 void http_client_close(struct http_client *c)
 {
-	struct queue *front;
+	struct http_transfer *front;
 
 	if (c == NULL)
 		return;
-	while ((front = queue_front(&c->transfers)) != NULL)
-		transfer_free(CONTAINER_OF(front, struct http_transfer, link));
+	while ((front = QUEUE_FIRST(struct http_transfer, &c->transfers, link)) != NULL)
+		transfer_free(front);
 	(void)curl_multi_cleanup(c->multi);
 	curl_global_cleanup();
 	uv_close((uv_handle_t *)&c->timer, on_closed);
@@ -857,16 +842,11 @@ void http_client_close(struct http_client *c)
 
 void http_client_close_gracefully(struct http_client *c)
 {
-	struct queue *after;
-	struct queue *pos;
-
 	if (c == NULL)
 		return;
 	c->ops.on_batch_end = NULL;
 	c->draining = true;
-	QUEUE_EACH (pos, after, &c->transfers) {
-		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
-
+	QUEUE_EACH (struct http_transfer, t, &c->transfers, link) {
 		t->arg = NULL;
 		if (!t->has_timeout)
 			transfer_free(t);

@@ -52,13 +52,10 @@ static void on_complete(void *arg, uint64_t request_id, const char *failure, boo
 static void process_ready_users(void *arg)
 {
 	struct http_pool *pool = arg;
-	struct queue *front;
+	struct http_pool_user *user;
 
-	while ((front = queue_front(&pool->ready)) != NULL) {
-		struct http_pool_user *user =
-		    CONTAINER_OF(front, struct http_pool_user, ready_link);
-
-		queue_remove(front);
+	while ((user = QUEUE_FIRST(struct http_pool_user, &pool->ready, ready_link)) != NULL) {
+		queue_remove(&user->ready_link);
 		user->ops->on_process(user);
 	}
 }

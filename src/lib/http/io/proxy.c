@@ -73,12 +73,8 @@ static void client_free(struct client *c)
 static struct client *client_find(struct http_proxy *proxy, uint64_t connection)
 {
 	struct queue *clients = &proxy->clients[connection % CLIENT_BUCKETS];
-	struct queue *next;
-	struct queue *pos;
 
-	QUEUE_EACH (pos, next, clients) {
-		struct client *c = CONTAINER_OF(pos, struct client, link);
-
+	QUEUE_EACH (struct client, c, clients, link) {
 		if (c->connection == connection)
 			return c;
 	}
@@ -204,12 +200,9 @@ static void on_drain(void *arg, uint64_t connection)
 static void for_each_client(struct http_proxy *proxy,
                             void (*visit)(struct client *c, unsigned backend), unsigned backend)
 {
-	struct queue *next;
-	struct queue *pos;
-
 	for (unsigned i = 0; i < CLIENT_BUCKETS; i++) {
-		QUEUE_EACH (pos, next, &proxy->clients[i])
-			visit(CONTAINER_OF(pos, struct client, link), backend);
+		QUEUE_EACH (struct client, client, &proxy->clients[i], link)
+			visit(client, backend);
 	}
 }
 

@@ -395,14 +395,13 @@ static void yield_loop(struct http_server *s)
  * requests. */
 static void run_ready_queue(struct http_server *s)
 {
-	struct queue *front;
+	struct client *c;
 
 	if (s->running || s->closing || uv_is_active((uv_handle_t *)&s->pause_timer))
 		return;
 	s->running = true;
 	while (s->spent_us < HTTP_TIME_SLICE_US && !s->closing &&
-	       (front = queue_front(&s->ready)) != NULL) {
-		struct client *c = CONTAINER_OF(front, struct client, ready_link);
+	       (c = QUEUE_FIRST(struct client, &s->ready, ready_link)) != NULL) {
 		const int64_t since_us = server_now_us(s);
 
 		queue_remove(&c->ready_link);
@@ -526,12 +525,10 @@ static void on_tick(uv_timer_t *timer)
 {
 	struct http_server *s = timer->data;
 	const int64_t now_us = server_now_us(s);
-	struct queue *front;
+	struct client *c;
 
 	for (enum http_wait wait = HTTP_WAIT_NONE; wait < HTTP_WAIT_COUNT; wait++) {
-		while ((front = queue_front(&s->timeouts[wait])) != NULL) {
-			struct client *c = CONTAINER_OF(front, struct client, timeout_link);
-
+		while ((c = QUEUE_FIRST(struct client, &s->timeouts[wait], timeout_link)) != NULL) {
 			if (now_us - c->since_us < http_wait_timeout_us[wait])
 				break;
 			queue_remove(&c->timeout_link);
@@ -688,12 +685,7 @@ void http_server_stop_accepting(struct http_server *s)
 
 void http_server_close_idle(struct http_server *s)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &s->timeouts[HTTP_WAIT_REQUEST]) {
-		struct client *c = CONTAINER_OF(pos, struct client, timeout_link);
-
+	QUEUE_EACH (struct client, c, &s->timeouts[HTTP_WAIT_REQUEST], timeout_link) {
 		if (http_conn_is_idle(&c->conn))
 			client_close(c);
 	}

@@ -123,8 +123,6 @@ static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 {
 	struct failure_searches *searches = arg;
 	struct cursor c = cursor_of(message.at, message.len);
-	struct queue *pos;
-	struct queue *next;
 	const char *user;
 	json_t *body;
 	uint64_t id;
@@ -138,9 +136,7 @@ static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 	if (type == FAILURES_QUERY && user != NULL)
 		send_message(searches->frontend, from, FAILURES_REPLY, id,
 		             find_local(searches->frontend, user));
-	QUEUE_EACH (pos, next, &searches->open) {
-		struct failure_search *search = CONTAINER_OF(pos, struct failure_search, link);
-
+	QUEUE_EACH (struct failure_search, search, &searches->open, link) {
 		if (type == FAILURES_REPLY && search->id == id) {
 			add_reply(search, from, body);
 			break;
@@ -152,11 +148,9 @@ static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 static void finish_overdue(void *arg)
 {
 	struct failure_searches *searches = arg;
-	struct queue *front;
+	struct failure_search *oldest;
 
-	while ((front = queue_front(&searches->open)) != NULL) {
-		struct failure_search *oldest = CONTAINER_OF(front, struct failure_search, link);
-
+	while ((oldest = QUEUE_FIRST(struct failure_search, &searches->open, link)) != NULL) {
 		if (oldest->deadline_us > frontend_now_us(searches->frontend))
 			return;
 		finish(oldest);

@@ -106,12 +106,7 @@ static void on_disconnect(struct frontend_client *browser)
 
 void client_directory_stop(struct client_directory *directory)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &directory->lookups) {
-		struct lookup *lookup = CONTAINER_OF(pos, struct lookup, link);
-
+	QUEUE_EACH (struct lookup, lookup, &directory->lookups, link) {
 		if (lookup->on_result != NULL)
 			frontend_detach(&lookup->browser);
 		free_lookup(lookup);

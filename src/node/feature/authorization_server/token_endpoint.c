@@ -430,12 +430,8 @@ static void tick_service(void *arg)
 	static const struct provider_verdict no_verdict = {
 	    .st = ST_AGAIN, .reason = "the user's newest login cannot be rechecked at present"};
 	struct logins *logins = arg;
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &logins->calls) {
-		struct token_call *call = CONTAINER_OF(pos, struct token_call, link);
-
+	QUEUE_EACH (struct token_call, call, &logins->calls, link) {
 		if (call->action == EXCHANGE_WAIT)
 			perform(call, exchange_read(&call->exchange));
 		else if (call->action != EXCHANGE_SUBMIT && call->recheck == NULL &&
@@ -462,11 +458,9 @@ static void count_rechecks(void *arg, struct drain_status *status)
 static void close_service(void *arg)
 {
 	struct logins *logins = arg;
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &logins->calls)
-		free_call(CONTAINER_OF(pos, struct token_call, link));
+	QUEUE_EACH (struct token_call, call, &logins->calls, link)
+		free_call(call);
 }
 
 static enum status start_logins(struct feature_context *self)

@@ -350,8 +350,6 @@ static void dashboard_serve_file(struct frontend *f, uint64_t connection,
  * and advance their cursors to next. */
 static void broadcast_event(struct dashboard *d, const char *lines, size_t len, uint64_t next)
 {
-	struct queue *tmp;
-	struct queue *pos;
 	struct buf text;
 
 	buf_init(&text, 2 * (size_t)RESPONSE_MAX);
@@ -365,9 +363,7 @@ static void broadcast_event(struct dashboard *d, const char *lines, size_t len, 
 		len -= line;
 	}
 	buf_u8(&text, '\n');
-	QUEUE_EACH (pos, tmp, &d->viewers) {
-		struct viewer *v = CONTAINER_OF(pos, struct viewer, link);
-
+	QUEUE_EACH (struct viewer, v, &d->viewers, link) {
 		if (v->write_blocked || v->cursor != d->query_cursor || buf_status(&text) != ST_OK)
 			continue;
 		v->cursor = next;
@@ -399,12 +395,8 @@ static void broadcast_health_only(struct dashboard *d)
 static const struct viewer *next_viewer(struct dashboard *d)
 {
 	const struct viewer *lowest = NULL;
-	struct queue *tmp;
-	struct queue *pos;
 
-	QUEUE_EACH (pos, tmp, &d->viewers) {
-		const struct viewer *v = CONTAINER_OF(pos, struct viewer, link);
-
+	QUEUE_EACH (const struct viewer, v, &d->viewers, link) {
 		if (!v->write_blocked && (lowest == NULL || v->cursor < lowest->cursor))
 			lowest = v;
 	}
@@ -457,12 +449,8 @@ static enum status dashboard_open(void *arg, struct frontend *f, struct uv_loop_
  * browser session has ended. */
 static void close_former_operators(struct dashboard *d)
 {
-	struct queue *tmp;
-	struct queue *pos;
-
-	QUEUE_EACH (pos, tmp, &d->viewers) {
-		struct page_request *p = find_page_request(
-		    d->frontend, CONTAINER_OF(pos, struct viewer, link)->client.connection);
+	QUEUE_EACH (struct viewer, viewer, &d->viewers, link) {
+		struct page_request *p = find_page_request(d->frontend, viewer->client.connection);
 
 		if (p != NULL && !is_operator(p))
 			close_page_request(p);

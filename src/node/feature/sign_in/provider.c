@@ -161,11 +161,11 @@ static void advance_calls(void)
 	for (unsigned n =
 	         idp.n_calls[IDP_SIGN_IN] + idp.n_calls[IDP_RECHECK] + idp.n_calls[IDP_PROBE];
 	     n > 0 && !queue_empty(&idp.calls); n--) {
-		struct queue *front = queue_front(&idp.calls);
+		struct idp_call *front = QUEUE_FIRST(struct idp_call, &idp.calls, link);
 
-		queue_remove(front);
-		queue_push(&idp.calls, front);
-		advance_call(CONTAINER_OF(front, struct idp_call, link));
+		queue_remove(&front->link);
+		queue_push(&idp.calls, &front->link);
+		advance_call(front);
 	}
 }
 

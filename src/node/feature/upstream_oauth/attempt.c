@@ -187,10 +187,9 @@ static bool has_room(const struct connect_attempts *attempts, const char *user)
 	unsigned all = 0;
 	unsigned own = 0;
 
-	for (struct queue *pos = attempts->running.next; pos != &attempts->running;
-	     pos = pos->next) {
+	QUEUE_EACH (struct attempt, attempt, &attempts->running, link) {
 		all++;
-		own += strcmp(CONTAINER_OF(pos, struct attempt, link)->user, user) == 0;
+		own += strcmp(attempt->user, user) == 0;
 	}
 	return all < ATTEMPTS_MAX && own < USER_ATTEMPTS_MAX;
 }
@@ -298,11 +297,8 @@ static const struct browser_session *attempt_resume(struct attempt *attempt,
 
 void connect_cancel_all(struct connect_attempts *attempts)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &attempts->running)
-		attempt_free(CONTAINER_OF(pos, struct attempt, link));
+	QUEUE_EACH (struct attempt, attempt, &attempts->running, link)
+		attempt_free(attempt);
 	json_decref(attempts->failures);
 	attempts->failures = NULL;
 }

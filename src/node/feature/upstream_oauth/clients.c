@@ -307,12 +307,8 @@ static enum status open_clients(void *arg, struct frontend *f, struct uv_loop_s 
 
 static void run_queued_lookups(void *arg)
 {
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &((struct registered_clients *)arg)->lookups) {
-		struct client_lookup *lookup = CONTAINER_OF(pos, struct client_lookup, link);
-
+	QUEUE_EACH (struct client_lookup, lookup, &((struct registered_clients *)arg)->lookups,
+	            link) {
 		if (lookup->state == CLIENT_QUEUED && is_first_of_upstream(lookup))
 			run_lookup(lookup);
 	}
@@ -321,10 +317,10 @@ static void run_queued_lookups(void *arg)
 static void close_clients(void *arg)
 {
 	struct registered_clients *clients = arg;
-	struct queue *pos;
+	struct client_lookup *first;
 
-	while ((pos = queue_front(&clients->lookups)) != NULL)
-		client_lookup_close(CONTAINER_OF(pos, struct client_lookup, link));
+	while ((first = QUEUE_FIRST(struct client_lookup, &clients->lookups, link)) != NULL)
+		client_lookup_close(first);
 	http_pool_close(clients->pool);
 }
 

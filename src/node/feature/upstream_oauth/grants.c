@@ -178,8 +178,6 @@ static void read_grant(struct lookup *lookup)
 static void finish_refresh(struct refresher *refresher)
 {
 	const enum status st = refresher->machine.status;
-	struct queue *pos;
-	struct queue *next;
 
 	if (refresher->grant != NULL && st == ST_NOT_FOUND && refresher->outcome == OAUTH_ISSUED)
 		/* It was disconnected meanwhile. */
@@ -188,9 +186,7 @@ static void finish_refresh(struct refresher *refresher)
 		audit("disconnect_account", "refresh", refresher->subject, NULL);
 	json_decref(refresher->grant);
 	refresher->grant = NULL;
-	QUEUE_EACH (pos, next, &state()->lookups) {
-		struct lookup *lookup = CONTAINER_OF(pos, struct lookup, link);
-
+	QUEUE_EACH (struct lookup, lookup, &state()->lookups, link) {
 		if (lookup->awaited == refresher) {
 			lookup->refreshed = st;
 			read_grant(lookup);
@@ -324,11 +320,9 @@ static struct refresher *get_refresher(struct bytes_view key)
 	struct queue *refreshers = &state()->refreshers;
 	struct refresher *refresher;
 
-	for (struct queue *pos = refreshers->next; pos != refreshers; pos = pos->next) {
-		refresher = CONTAINER_OF(pos, struct refresher, link);
-		if (strlen(refresher->key) == key.len &&
-		    memcmp(refresher->key, key.at, key.len) == 0)
-			return refresher;
+	QUEUE_EACH (struct refresher, existing, refreshers, link) {
+		if (strlen(existing->key) == key.len && memcmp(existing->key, key.at, key.len) == 0)
+			return existing;
 	}
 	refresher = key.len < GRANT_KEY_SIZE ? calloc(1, sizeof *refresher) : NULL;
 	if (refresher == NULL)
@@ -762,20 +756,15 @@ static enum status open_grants(void *arg, struct frontend *f, struct uv_loop_s *
 static void tick_grants(void *arg)
 {
 	struct grants *grants = arg;
-	struct queue *pos;
-	struct queue *next;
+	struct lookup *first;
 
-	QUEUE_EACH (pos, next, &grants->refreshers) {
-		struct refresher *refresher = CONTAINER_OF(pos, struct refresher, link);
-
+	QUEUE_EACH (struct refresher, refresher, &grants->refreshers, link) {
 		if (is_obsolete(refresher))
 			refresher_free(refresher);
 		else
 			tick_refresher(refresher);
 	}
-	QUEUE_EACH (pos, next, &grants->lookups) {
-		struct lookup *lookup = CONTAINER_OF(pos, struct lookup, link);
-
+	QUEUE_EACH (struct lookup, lookup, &grants->lookups, link) {
 		if (lookup->awaited != NULL &&
 		    monotonic_ms() - lookup->started_ms >= REFRESH_WAIT_MS) {
 			lookup->refreshed = ST_IO; /* the old token may still be valid */
@@ -785,9 +774,9 @@ static void tick_grants(void *arg)
 	revoker_tick();
 	advance_rotation(grants, secrets_keyring());
 	/* The oldest is first. Failing it may cancel others. */
-	while ((pos = queue_front(&grants->lookups)) != NULL &&
-	       CONTAINER_OF(pos, struct lookup, link)->started_ms + WAIT_MS <= monotonic_ms())
-		fail_lookup(CONTAINER_OF(pos, struct lookup, link), ST_TIMEOUT);
+	while ((first = QUEUE_FIRST(struct lookup, &grants->lookups, link)) != NULL &&
+	       first->started_ms + WAIT_MS <= monotonic_ms())
+		fail_lookup(first, ST_TIMEOUT);
 }
 
 /* Exiting before a new refresh token is committed would lose the grant. */
@@ -795,9 +784,8 @@ static void count_refreshes(void *arg, struct drain_status *status)
 {
 	const struct queue *refreshers = &((struct grants *)arg)->refreshers;
 
-	for (struct queue *pos = refreshers->next; pos != refreshers; pos = pos->next) {
-		if (status->calls == 0 &&
-		    CONTAINER_OF(pos, struct refresher, link)->machine.state >= GRANT_CLAIMING)
+	QUEUE_EACH (struct refresher, refresher, refreshers, link) {
+		if (status->calls == 0 && refresher->machine.state >= GRANT_CLAIMING)
 			status->calls = 1;
 	}
 }
@@ -806,20 +794,19 @@ static void close_grants(void *arg)
 {
 	struct grants *grants = arg;
 	struct http_pool *pool = grants->pool;
-	struct queue *pos;
-	struct queue *next;
+	struct lookup *first;
 
 	grants->pool = NULL;
-	while ((pos = queue_front(&grants->lookups)) != NULL)
-		fail_lookup(CONTAINER_OF(pos, struct lookup, link), ST_CLOSED);
-	QUEUE_EACH (pos, next, &grants->changes) {
-		struct replica_request *write = &CONTAINER_OF(pos, struct change, link)->write;
+	while ((first = QUEUE_FIRST(struct lookup, &grants->lookups, link)) != NULL)
+		fail_lookup(first, ST_CLOSED);
+	QUEUE_EACH (struct change, change, &grants->changes, link) {
+		struct replica_request *write = &change->write;
 
 		frontend_cancel_request(grants->frontend, write);
 		on_changed(write, &(struct ipc_reply){.st = ST_CLOSED});
 	}
-	QUEUE_EACH (pos, next, &grants->refreshers)
-		refresher_free(CONTAINER_OF(pos, struct refresher, link));
+	QUEUE_EACH (struct refresher, refresher, &grants->refreshers, link)
+		refresher_free(refresher);
 	revoker_close();
 	http_pool_close(pool);
 }

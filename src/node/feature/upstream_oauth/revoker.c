@@ -112,11 +112,8 @@ static void on_claimed(struct replica_request *write, const struct ipc_reply *re
 void revoker_tick(void)
 {
 	struct frontend *f = revoker.frontend;
-	struct queue *pos;
-	struct queue *next;
 
-	QUEUE_EACH (pos, next, &revoker.pending) {
-		struct revocation *revocation = CONTAINER_OF(pos, struct revocation, link);
+	QUEUE_EACH (struct revocation, revocation, &revoker.pending, link) {
 		const struct table_row *row = NULL;
 
 		if (!revocation->is_running && revocation->due_us <= frontend_now_us(f))
@@ -153,11 +150,9 @@ static struct revocation *get_revocation(struct bytes_view key)
 {
 	struct revocation *revocation;
 
-	for (struct queue *pos = revoker.pending.next; pos != &revoker.pending; pos = pos->next) {
-		revocation = CONTAINER_OF(pos, struct revocation, link);
-		if (memcmp(revocation->key, key.at, key.len) == 0 &&
-		    revocation->key[key.len] == '\0')
-			return revocation;
+	QUEUE_EACH (struct revocation, existing, &revoker.pending, link) {
+		if (memcmp(existing->key, key.at, key.len) == 0 && existing->key[key.len] == '\0')
+			return existing;
 	}
 	revocation = calloc(1, sizeof *revocation);
 	if (revocation != NULL) {
@@ -198,8 +193,8 @@ static bool on_block_row(struct table_mirror *blocks, const struct table_row *ol
 	(void)blocks;
 	if (old == NULL || !block_is_removal(block))
 		return true;
-	for (struct queue *pos = revoker.pending.next; pos != &revoker.pending; pos = pos->next)
-		CONTAINER_OF(pos, struct revocation, link)->due_us = 0;
+	QUEUE_EACH (struct revocation, revocation, &revoker.pending, link)
+		revocation->due_us = 0;
 	return true;
 }
 

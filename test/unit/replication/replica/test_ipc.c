@@ -54,8 +54,6 @@ TEST(replies_to_concurrent_subscribers_are_time_sliced)
 {
 	struct reply_recorder replies = {.n = 0};
 	const struct ipc_ops ops = {.arg = &replies, .reply = on_reply};
-	struct queue *pos;
-	struct queue *after;
 	struct state *s;
 	struct ipc_server *p;
 	struct core_fixture o;
@@ -74,8 +72,8 @@ TEST(replies_to_concurrent_subscribers_are_time_sliced)
 		ipc_handle_request(p, r);
 	}
 	/* Simulate a quorum confirming all four reads at once. */
-	QUEUE_EACH (pos, after, &o.core->requests.done)
-		CONTAINER_OF(pos, struct request, link)->st = ST_OK;
+	QUEUE_EACH (struct request, request, &o.core->requests.done, link)
+		request->st = ST_OK;
 	for (unsigned i = 1; i <= 4; i++) {
 		o.n_sent = 0;
 		(void)core_run(o.core);

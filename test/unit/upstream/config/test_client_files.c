@@ -50,9 +50,9 @@ static void load(const char *path, const char *text)
 
 static struct upstream_config *find(const char *name)
 {
-	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
-		if (strcmp(CONTAINER_OF(pos, struct upstream, link)->config->name, name) == 0)
-			return CONTAINER_OF(pos, struct upstream, link)->config;
+	QUEUE_EACH (struct upstream, upstream, &set->upstreams, link) {
+		if (strcmp(upstream->config->name, name) == 0)
+			return upstream->config;
 	}
 	return NULL;
 }
