@@ -3,6 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/payload.h"
 
 /* The members of _meta, or of _meta.ui, that link to a page. */
@@ -108,13 +109,7 @@ static bool is_visible_to_apps(const json_t *tool, bool by_default)
 	const json_t *visibility =
 	    json_object_get(json_object_get(json_object_get(tool, "_meta"), "ui"), "visibility");
 
-	for (size_t i = 0; i < json_array_size(visibility); i++) {
-		const char *audience = json_string_value(json_array_get(visibility, i));
-
-		if (audience != NULL && strcmp(audience, "app") == 0)
-			return true;
-	}
-	return by_default && !json_is_array(visibility);
+	return json_has_str(visibility, "app") || (by_default && !json_is_array(visibility));
 }
 
 bool apps_tool_has_app(const json_t *tool)

@@ -6,6 +6,7 @@
 #include <openssl/sha.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/json_text.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/payload.h"
 #include "mcp/protocol.h"
@@ -26,12 +27,6 @@ json_t *capabilities_default(enum capability_scope scope)
 	                          json_pack("{s:{s:[s]}, s:{}}", MCP_META("ui"), "mimeTypes",
 	                                    "text/html;profile=mcp-app", MCP_META("skills")));
 	return all;
-}
-
-static bool is_text(const json_t *value, const char *text)
-{
-	return json_string_length(value) == strlen(text) &&
-	       strcmp(json_string_value(value), text) == 0;
 }
 
 static bool declares(const json_t *object, const char *key)
@@ -59,7 +54,7 @@ static bool has_member(const json_t *object, const char *key)
 static bool is_url_mode(const json_t *params)
 {
 	json_t *mode = payload_member(params, "mode");
-	const bool is_url = is_text(mode, "url");
+	const bool is_url = json_is_str(mode, "url");
 
 	json_decref(mode);
 	return is_url;
@@ -71,13 +66,13 @@ const char *capabilities_missing(const json_t *declared, const json_t *request)
 	const json_t *params = json_object_get(request, "params");
 	const json_t *modes = json_object_get(declared, "elicitation");
 
-	if (is_text(method, "sampling/createMessage")) {
+	if (json_is_str(method, "sampling/createMessage")) {
 		if (!declares(declared, "sampling"))
 			return "sampling";
 		if (!declares(json_object_get(declared, "sampling"), "tools") &&
 		    (has_member(params, "tools") || has_member(params, "toolChoice")))
 			return "sampling.tools";
-	} else if (is_text(method, "elicitation/create")) {
+	} else if (json_is_str(method, "elicitation/create")) {
 		if (is_url_mode(params))
 			return declares(modes, "url") ? NULL : "elicitation.url";
 		if (!declares(declared, "elicitation"))
@@ -97,8 +92,8 @@ json_t *capabilities_add_elicitation_id(json_t *request)
 	json_t *patch;
 	uint64_t id;
 
-	if (!is_text(json_object_get(request, "method"), "elicitation/create") || text.len == 0 ||
-	    !is_url_mode(params) || has_member(params, "elicitationId"))
+	if (!json_is_str(json_object_get(request, "method"), "elicitation/create") ||
+	    text.len == 0 || !is_url_mode(params) || has_member(params, "elicitationId"))
 		return json_incref(request);
 	/* A call that runs again after a failover must repeat its request exactly. */
 	(void)SHA256(text.at, text.len, digest);
@@ -174,7 +169,7 @@ bool capabilities_tool_is_app_only(const json_t *tool)
 	size_t i;
 
 	json_array_foreach (visibility, i, audience) {
-		if (is_text(audience, "model"))
+		if (json_is_str(audience, "model"))
 			return false;
 	}
 	return json_is_array(visibility);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/apps.h"
 #include "mcp/definition.h"
 #include "mcp/jsonrpc.h"
@@ -135,17 +136,16 @@ static enum status report_invalid(char *reason, const char *message, const char 
 
 bool catalog_has_read_only_hint(const json_t *definition)
 {
-	return json_is_true(
-	    json_object_get(json_object_get(definition, "annotations"), "readOnlyHint"));
+	return json_get_bool(json_object_get(definition, "annotations"), "readOnlyHint");
 }
 
 /* Read a tool's task support and read-only hint, and compile its input schema. */
 static enum status parse_tool(struct catalog_entry *entry, char *reason)
 {
 	json_t *input = json_object_get(entry->definition, "inputSchema");
-	const char *type = json_string_value(json_object_get(input, "type"));
-	const char *support = json_string_value(
-	    json_object_get(json_object_get(entry->definition, "execution"), "taskSupport"));
+	const char *type = json_opt_str(input, "type");
+	const char *support =
+	    json_opt_str(json_object_get(entry->definition, "execution"), "taskSupport");
 	char schema_error[SCHEMA_REASON_MAX];
 	enum status st;
 
@@ -177,7 +177,7 @@ static struct catalog_entry *entry_new(const struct catalog_entry_spec *spec)
 		return NULL;
 	*entry = (struct catalog_entry){
 	    .kind = spec->kind,
-	    .name = json_string_value(json_object_get(spec->definition, kinds[spec->kind].name)),
+	    .name = json_opt_str(spec->definition, kinds[spec->kind].name),
 	    .definition = json_incref(spec->definition),
 	    .completions = json_incref(spec->completions),
 	    .required_capabilities = json_incref(spec->required_capabilities),

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "mcp/definition.h"
 #include "mcp/jsonrpc.h"
@@ -546,8 +547,7 @@ static const struct catalog_source *find_skill_rival(struct catalog_view *view,
 	    find_listed_uri(view, CATALOG_RESOURCE, item->entry->name, item->source).source;
 
 	for (size_t i = 0; rival == NULL && view->budget > 0 && i < json_array_size(files); i++) {
-		const char *uri =
-		    json_string_value(json_object_get(json_array_get(files, i), "uri"));
+		const char *uri = json_opt_str(json_array_get(files, i), "uri");
 
 		rival = find_listed_uri(view, CATALOG_RESOURCE, uri, item->source).source;
 	}

@@ -4,6 +4,7 @@
 #include <math.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/payload.h"
 #include "mcp/schema_portable.h"
 
@@ -36,12 +37,6 @@ static bool is_number(const json_t *value)
 	return payload_number(value, &number) && isfinite(number);
 }
 
-static bool string_equals(const json_t *value, const char *text)
-{
-	return json_string_length(value) == strlen(text) &&
-	       strcmp(json_string_value(value), text) == 0;
-}
-
 static bool is_array_of(const json_t *value, bool (*is_valid)(const json_t *item))
 {
 	const json_t *item;
@@ -61,7 +56,7 @@ static bool is_string_array(const json_t *value)
 
 static bool is_role(const json_t *value)
 {
-	return string_equals(value, "user") || string_equals(value, "assistant");
+	return json_is_str(value, "user") || json_is_str(value, "assistant");
 }
 
 static bool is_audience(const json_t *value)
@@ -71,13 +66,13 @@ static bool is_audience(const json_t *value)
 
 static bool is_theme(const json_t *value)
 {
-	return string_equals(value, "light") || string_equals(value, "dark");
+	return json_is_str(value, "light") || json_is_str(value, "dark");
 }
 
 static bool is_task_support(const json_t *value)
 {
-	return string_equals(value, "forbidden") || string_equals(value, "optional") ||
-	       string_equals(value, "required");
+	return json_is_str(value, "forbidden") || json_is_str(value, "optional") ||
+	       json_is_str(value, "required");
 }
 
 static bool is_priority(const json_t *value)
@@ -335,8 +330,8 @@ json_t *definition_for_session_clients(json_t *tool)
 {
 	json_t *output = json_object_get(tool, "outputSchema");
 	const bool keep_output =
-	    output == NULL || (string_equals(json_object_get(output, "type"), "object") &&
-	                       schema_is_portable(output));
+	    output == NULL ||
+	    (json_is_str(json_object_get(output, "type"), "object") && schema_is_portable(output));
 	json_t *copy;
 
 	if (keep_output && !has_boolean_property(output) &&

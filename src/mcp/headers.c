@@ -4,6 +4,7 @@
 
 #include <openssl/evp.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/protocol.h"
 
 static const char base64_prefix[] = "=?base64?";
@@ -82,7 +83,7 @@ static void append_param_headers(struct buf *b, const json_t *tool, const json_t
 	json_t *property;
 
 	json_object_foreach (properties, name, property) {
-		const char *label = json_string_value(json_object_get(property, "x-mcp-header"));
+		const char *label = json_opt_str(property, "x-mcp-header");
 		char field[128];
 
 		if (label == NULL ||
@@ -111,7 +112,7 @@ bool mcp_requires_name_header(const struct rpc_message *message, const char **re
 	for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
 		if (strcmp(named[i].method, message->method) != 0)
 			continue;
-		*ret = json_string_value(json_object_get(message->params, named[i].name));
+		*ret = json_opt_str(message->params, named[i].name);
 		return true;
 	}
 	return false;
@@ -119,7 +120,7 @@ bool mcp_requires_name_header(const struct rpc_message *message, const char **re
 
 void mcp_header_index_tool(json_t *tools, json_t *tool)
 {
-	const char *name = json_string_value(json_object_get(tool, "name"));
+	const char *name = json_opt_str(tool, "name");
 	json_t *input = json_object_get(tool, "inputSchema");
 	const char *key;
 	json_t *property;
@@ -138,7 +139,7 @@ void mcp_header_index_tools(json_t *tools, const json_t *result)
 	size_t i;
 
 	json_array_foreach (json_object_get(page, "tools"), i, tool) {
-		(void)json_object_del(tools, json_string_value(json_object_get(tool, "name")));
+		(void)json_object_del(tools, json_opt_str(tool, "name"));
 		mcp_header_index_tool(tools, tool);
 	}
 	json_decref(page);
@@ -148,16 +149,15 @@ void mcp_header_append_metadata(struct buf *b, const struct rpc_message *message
                                 const json_t *tools)
 {
 	const json_t *params = message->params;
-	const char *version = json_string_value(
-	    json_object_get(json_object_get(params, "_meta"), MCP_META("protocolVersion")));
+	const char *version =
+	    json_get_str(json_object_get(params, "_meta"), MCP_META("protocolVersion"));
 	const char *name;
 
-	mcp_header_append(b, "MCP-Protocol-Version", version == NULL ? "" : version);
+	mcp_header_append(b, "MCP-Protocol-Version", version);
 	mcp_header_append(b, "Mcp-Method", message->method);
 	if (mcp_requires_name_header(message, &name) && name != NULL)
 		mcp_header_append(b, "Mcp-Name", name);
 	if (strcmp(message->method, "tools/call") == 0)
-		append_param_headers(
-		    b, json_object_get(tools, json_string_value(json_object_get(params, "name"))),
-		    json_object_get(params, "arguments"));
+		append_param_headers(b, json_object_get(tools, json_opt_str(params, "name")),
+		                     json_object_get(params, "arguments"));
 }

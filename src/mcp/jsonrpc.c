@@ -63,7 +63,7 @@ static const struct payload_shape message_members[] = {
 /* The params of a server's input request are relayed as a whole. */
 static bool has_opaque_params(const json_t *message)
 {
-	const char *method = json_string_value(json_object_get(message, "method"));
+	const char *method = json_opt_str(message, "method");
 
 	return method == NULL || strcmp(method, "sampling/createMessage") == 0 ||
 	       strcmp(method, "elicitation/create") == 0 || strcmp(method, "roots/list") == 0;
@@ -217,7 +217,7 @@ static enum status decode_response(json_t *value, struct rpc_message *ret, const
 enum status rpc_decode(json_t *value, struct rpc_message *ret, const char **ret_reason)
 {
 	const json_t *method = json_object_get(value, "method");
-	const char *version = json_string_value(json_object_get(value, "jsonrpc"));
+	const char *version = json_opt_str(value, "jsonrpc");
 	json_t *id = json_object_get(value, "id");
 
 	memset(ret, 0, sizeof *ret);

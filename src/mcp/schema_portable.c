@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/payload.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -417,7 +418,7 @@ static bool check_keyword(struct schema_walk *w, const json_t *schema, enum keyw
 		return is_resolvable(w->root, value);
 	case KEYWORD_NULLABLE: /* from OpenAPI */
 		return json_is_boolean(value) && is_type_name(json_object_get(schema, "type")) &&
-		       strcmp(json_string_value(json_object_get(schema, "type")), "null") != 0;
+		       strcmp(json_opt_str(schema, "type"), "null") != 0;
 	case KEYWORD_ID:
 		return schema == w->root && is_plain_url(value);
 	case KEYWORD_UNPORTABLE:

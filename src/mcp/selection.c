@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 
 const json_t *selection_patterns(const json_t *selection, enum catalog_kind kind)
@@ -51,8 +52,7 @@ json_t *selection_override(const json_t *selection, enum catalog_kind kind, cons
 
 const char *selection_new_name(const json_t *selection, enum catalog_kind kind, const char *name)
 {
-	return json_string_value(
-	    json_object_get(selection_override(selection, kind, name), "name"));
+	return json_opt_str(selection_override(selection, kind, name), "name");
 }
 
 const char *selection_original_name(const json_t *selection, enum catalog_kind kind,
@@ -63,7 +63,7 @@ const char *selection_original_name(const json_t *selection, enum catalog_kind k
 	json_t *override;
 
 	json_object_foreach (overrides, name, override) {
-		const char *candidate = json_string_value(json_object_get(override, "name"));
+		const char *candidate = json_opt_str(override, "name");
 
 		if (candidate != NULL && strcmp(candidate, new_name) == 0)
 			return name;

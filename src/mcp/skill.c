@@ -10,6 +10,7 @@
 
 #include <yaml.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/apps.h"
 #include "mcp/protocol.h"
 
@@ -249,8 +250,8 @@ json_t *skill_parse_frontmatter(struct bytes_view file, char reason[SKILL_REASON
 static bool is_valid_file(const json_t *file, const char *skill_uri, size_t directory_len)
 {
 	enum { DIGEST_DIGITS = 64 };
-	const char *uri = json_string_value(json_object_get(file, "uri"));
-	const char *digest = json_string_value(json_object_get(file, "digest"));
+	const char *uri = json_opt_str(file, "uri");
+	const char *digest = json_opt_str(file, "digest");
 	const json_t *size = json_object_get(file, "size");
 
 	return uri != NULL && strncmp(uri, skill_uri, directory_len) == 0 && digest != NULL &&
@@ -261,7 +262,7 @@ static bool is_valid_file(const json_t *file, const char *skill_uri, size_t dire
 
 const char *skill_check_entry(const json_t *entry)
 {
-	const char *uri = json_string_value(json_object_get(entry, "uri"));
+	const char *uri = json_opt_str(entry, "uri");
 	const char *slash = uri == NULL ? NULL : strrchr(uri, '/');
 	const json_t *files = json_object_get(entry, "resources");
 	bool complete = json_is_string(files) && strcmp(json_string_value(files), "dynamic") == 0;
@@ -277,8 +278,7 @@ const char *skill_check_entry(const json_t *entry)
 		if (!is_valid_file(file, uri, (size_t)(slash + 1 - uri)))
 			return "each resource needs a uri in the skill's directory, a digest and a "
 			       "size";
-		complete =
-		    complete || strcmp(json_string_value(json_object_get(file, "uri")), uri) == 0;
+		complete = complete || strcmp(json_opt_str(file, "uri"), uri) == 0;
 	}
 	return complete ? validate_frontmatter(json_object_get(entry, "frontmatter"))
 	                : "resources must include SKILL.md, or be \"dynamic\"";
@@ -286,9 +286,9 @@ const char *skill_check_entry(const json_t *entry)
 
 static json_t *prefixed_uri(const json_t *object, const char *prefix)
 {
-	const char *uri = json_string_value(json_object_get(object, "uri"));
+	const char *uri = json_get_str(object, "uri");
 
-	return json_sprintf("%s%s", prefix, uri == NULL ? "" : uri);
+	return json_sprintf("%s%s", prefix, uri);
 }
 
 json_t *skill_prefixed_uris(const json_t *entry, const char *prefix)

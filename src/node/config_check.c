@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "config/config.h"
+#include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/http/io/client.h"
 #include "lib/net/tls.h"
@@ -345,18 +346,18 @@ json_t *config_check(const struct config *config, bool online)
 
 bool config_problem_is_error(const json_t *problem)
 {
-	return strcmp(json_string_value(json_object_get(problem, "severity")), "error") == 0;
+	return strcmp(json_opt_str(problem, "severity"), "error") == 0;
 }
 
 void config_problem_describe(const json_t *problem, struct buf *b)
 {
-	const char *file = json_string_value(json_object_get(problem, "file"));
-	const json_int_t line = json_integer_value(json_object_get(problem, "line"));
+	const char *file = json_opt_str(problem, "file");
+	const json_int_t line = json_get_int(problem, "line");
 
 	if (file != NULL)
 		printable_text(b, file);
 	if (line > 0)
 		buf_printf(b, ":%" JSON_INTEGER_FORMAT, line);
 	buf_printf(b, "%s", file == NULL ? "" : ": ");
-	printable_text(b, json_string_value(json_object_get(problem, "message")));
+	printable_text(b, json_opt_str(problem, "message"));
 }

@@ -149,7 +149,7 @@ static bool on_config_page(struct node *n, uint32_t page, struct bytes_view byte
 {
 	if (page == FRONTEND_PAGE_TOOL_SETS) {
 		json_decref(n->tool_sets);
-		n->tool_sets = json_loadb((const char *)bytes.at, bytes.len, 0, NULL);
+		n->tool_sets = json_parse(bytes);
 	} else if (page == FRONTEND_PAGE_UPSTREAM_CONFIG) {
 		memcpy(&n->upstream_config, bytes.at, sizeof n->upstream_config);
 	} else if (page == FRONTEND_PAGE_PREREQUISITES) {

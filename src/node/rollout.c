@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "upstream/upstream.h"
 
 json_t *rollout_select(const struct upstream_stats *upstreams, size_t n, const char *optional)
@@ -17,7 +18,7 @@ json_t *rollout_select(const struct upstream_stats *upstreams, size_t n, const c
 
 static bool has_text(const json_t *object, const char *key, const char *text)
 {
-	const char *value = json_string_value(json_object_get(object, key));
+	const char *value = json_opt_str(object, key);
 
 	return value != NULL && strcmp(value, text) == 0;
 }
@@ -32,7 +33,7 @@ static bool works_on(const struct rollout_peer *peer, const struct upstream_stat
 
 	json_array_foreach (peer->upstreams, i, upstream) {
 		if (has_text(upstream, "name", own->name))
-			return json_is_true(json_object_get(upstream, "working")) ||
+			return json_get_bool(upstream, "working") ||
 			       (skipped && !has_text(upstream, "state", "failed"));
 	}
 	return false;

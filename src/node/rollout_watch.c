@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "node/feature/sign_in/monitor.h"
 #include "node/node_internal.h"
@@ -62,7 +63,7 @@ static size_t collect_peers(const struct node *node, const json_t *views, bool m
 		if (member->self)
 			continue;
 		json_array_foreach (views, i, view) {
-			const char *name = json_string_value(json_object_get(view, "name"));
+			const char *name = json_opt_str(view, "name");
 
 			if (name != NULL && strcmp(name, member->name) == 0)
 				upstreams = json_object_get(view, "upstreams");

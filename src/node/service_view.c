@@ -54,7 +54,7 @@ void service_view_free(struct service_view *view)
 
 static json_t *parse_upstreams(struct bytes_view text)
 {
-	json_t *list = json_loadb((const char *)text.at, text.len, 0, NULL);
+	json_t *list = json_parse(text);
 
 	if (json_is_array(list))
 		return list;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/keys.h"
@@ -123,14 +124,13 @@ void upstream_set_append_instructions(const struct upstream_set *set, const char
 {
 	const json_t *tool_set =
 	    endpoint == NULL ? NULL : json_object_get(set->file->tool_sets, endpoint);
-	const char *replacement = json_string_value(json_object_get(tool_set, "instructions"));
+	const char *replacement = json_opt_str(tool_set, "instructions");
 	unsigned n = b->len > 0;
 
 	QUEUE_EACH (struct upstream, upstream, &set->upstreams, link)
 		n += upstream_serves_endpoint(upstream, endpoint);
 	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
-		const char *text = json_string_value(
-		    json_object_get(upstream_handshake(&up->provider), "instructions"));
+		const char *text = json_opt_str(upstream_handshake(&up->provider), "instructions");
 		const char *prefix = upstream_endpoint_prefix(up, endpoint);
 
 		if ((text == NULL && replacement == NULL) ||

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
@@ -16,12 +17,12 @@ void upstream_set_enable_logins(struct upstream_set *set, upstream_link_cb write
 static struct upstream_login describe(struct upstream *up)
 {
 	const struct upstream_config *config = up->config;
-	const char *challenge = json_string_value(json_object_get(up->set->logins, config->name));
+	const char *challenge = json_get_str(up->set->logins, config->name);
 
 	return (struct upstream_login){.provider = &up->provider,
 	                               .name = config->name,
 	                               .url = config->url,
-	                               .challenge = challenge != NULL ? challenge : "",
+	                               .challenge = challenge,
 	                               .options = config->login,
 	                               .health = credentials_oauth_health(config->credentials)};
 }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "lib/base/json_text.h"
 #include "lib/web/form.h"
 #include "mcp/server_url.h"
 
@@ -73,7 +74,7 @@ struct authorization_error authorization_parse(struct http_text query, const jso
 	memset(ret, 0, sizeof *ret);
 	memcpy(ret->resource, OAUTH_RESOURCE_PATH, sizeof OAUTH_RESOURCE_PATH);
 	(void)snprintf(ret->client_name, sizeof ret->client_name, "%s",
-	               json_string_value(json_object_get(client, "client_name")));
+	               json_opt_str(client, "client_name"));
 	st = form_field(query, "state", ret->state, sizeof ret->state);
 	if (form_field(query, "client_id", ret->client_id, sizeof ret->client_id) != ST_OK ||
 	    !select_redirect(query, client, ret->redirect_uri))

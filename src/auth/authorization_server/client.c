@@ -4,6 +4,7 @@
 
 #include "auth/authorization_server/redirect.h"
 #include "auth/vault/base64url.h"
+#include "lib/base/json_text.h"
 
 static const char id_prefix[] = "dcr_";
 static const char no_redirect[] =
@@ -24,18 +25,11 @@ json_t *client_parse_json(struct bytes_view text)
 	           : json_loadb((const char *)text.at, text.len, JSON_REJECT_DUPLICATES, NULL);
 }
 
-static const char *get_text(const json_t *object, const char *name)
-{
-	const char *text = json_string_value(json_object_get(object, name));
-
-	return text == NULL ? "" : text;
-}
-
 /* Returns NULL if no redirect URI is allowed. */
 static json_t *client_of_metadata(const json_t *metadata, const char *hosts)
 {
 	const json_t *listed = json_object_get(metadata, "redirect_uris");
-	const char *name = get_text(metadata, "client_name");
+	const char *name = json_get_str(metadata, "client_name");
 	json_t *uris = json_array();
 	size_t len;
 
@@ -123,15 +117,9 @@ json_t *client_of_id(const char *client_id, const char *hosts)
 static bool can_be_public(const json_t *document)
 {
 	const json_t *methods = json_object_get(document, "token_endpoint_auth_methods_supported");
-	const char *method = get_text(document, "token_endpoint_auth_method");
+	const char *method = json_get_str(document, "token_endpoint_auth_method");
 
-	for (size_t i = 0; i < json_array_size(methods); i++) {
-		const char *other = json_string_value(json_array_get(methods, i));
-
-		if (other != NULL && strcmp(other, "none") == 0)
-			return true;
-	}
-	return method[0] == '\0' || strcmp(method, "none") == 0;
+	return json_has_str(methods, "none") || method[0] == '\0' || strcmp(method, "none") == 0;
 }
 
 json_t *client_of_document(const json_t *document, const char *client_id, const char *hosts,
@@ -141,7 +129,7 @@ json_t *client_of_document(const json_t *document, const char *client_id, const 
 
 	if (!json_is_object(document)) {
 		*ret_cause = "the client's metadata document is not a JSON object";
-	} else if (strcmp(get_text(document, "client_id"), client_id) != 0) {
+	} else if (strcmp(json_get_str(document, "client_id"), client_id) != 0) {
 		*ret_cause = "the client_id in the client's metadata document differs from its URL";
 	} else if (json_object_get(document, "client_secret") != NULL || !can_be_public(document)) {
 		*ret_cause = "the client must support the token_endpoint_auth_method none";

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 
 /* Group names can contain spaces, so only commas separate items. */
@@ -61,17 +62,6 @@ bool allow_list_uses(const json_t *list, const char *prefix)
 	return false;
 }
 
-static bool contains_string(const json_t *array, const char *text)
-{
-	for (size_t i = 0; i < json_array_size(array); i++) {
-		const char *item = json_string_value(json_array_get(array, i));
-
-		if (item != NULL && strcmp(item, text) == 0)
-			return true;
-	}
-	return false;
-}
-
 bool allow_list_admits(const json_t *list, const char *name, const char *email,
                        const json_t *groups)
 {
@@ -84,7 +74,7 @@ bool allow_list_admits(const json_t *list, const char *name, const char *email,
 
 		if (domain != NULL && at_sign != NULL && strcasecmp(at_sign + 1, domain) == 0)
 			return true;
-		if (group != NULL && contains_string(groups, group))
+		if (group != NULL && json_has_str(groups, group))
 			return true;
 		if (user != NULL && (user_names_equal(name, user) ||
 		                     (email != NULL && strcasecmp(email, user) == 0)))

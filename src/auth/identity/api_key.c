@@ -8,6 +8,8 @@
 #include <openssl/evp.h>
 #include <openssl/sha.h>
 
+#include "lib/base/json_text.h"
+
 enum { ID_OFFSET = sizeof API_KEY_PREFIX - 1, SEPARATOR_OFFSET = ID_OFFSET + API_KEY_ID_SIZE - 1 };
 
 void api_key_format(const uint64_t random[API_KEY_RANDOM_WORDS], char ret_key[API_KEY_SIZE],
@@ -78,7 +80,7 @@ json_t *api_key_record_new(const char *key, const struct user_identity *identity
 
 json_t *api_key_record_parse(struct bytes_view record, char ret_hash[API_KEY_HASH_SIZE])
 {
-	json_t *parsed = json_loadb((const char *)record.at, record.len, 0, NULL);
+	json_t *parsed = json_parse(record);
 	const json_t *hash = json_object_get(parsed, "sha256");
 	const struct user_identity decoded = user_identity_decode(parsed);
 	json_t *identity = NULL;

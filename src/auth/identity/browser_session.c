@@ -4,6 +4,7 @@
 
 #include "auth/identity/api_key.h"
 #include "auth/vault/base64url.h"
+#include "lib/base/json_text.h"
 
 void browser_session_format(struct buf *out, const char *user,
                             const uint64_t random[BROWSER_SESSION_RANDOM_WORDS])
@@ -44,8 +45,7 @@ const json_t *browser_session_find(const json_t *record, const char *id, int64_t
 	for (size_t i = 0; i < json_array_size(record); i++) {
 		const json_t *session = json_array_get(record, i);
 
-		if (has_id(session, id) &&
-		    now_ms < json_integer_value(json_object_get(session, "expires_ms")))
+		if (has_id(session, id) && now_ms < json_get_int(session, "expires_ms"))
 			return session;
 	}
 	return NULL;
@@ -54,9 +54,7 @@ const json_t *browser_session_find(const json_t *record, const char *id, int64_t
 json_t *browser_session_update(struct bytes_view record, const char *id,
                                const struct caller *caller, int64_t now_ms)
 {
-	json_t *sessions = record.len == 0
-	                       ? json_array()
-	                       : json_loadb((const char *)record.at, record.len, 0, NULL);
+	json_t *sessions = record.len == 0 ? json_array() : json_parse(record);
 	const char *key_id = caller == NULL ? NULL : caller->identity.key_id;
 	char hash[API_KEY_HASH_SIZE];
 

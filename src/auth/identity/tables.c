@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "lib/base/json_text.h"
 #include "replication/table/request.h"
 
 const struct table api_keys_table = {.name = "api_keys", .rows_max = 10000, .bytes_max = 11 << 20};
@@ -46,9 +47,8 @@ struct table_request *table_request_unless_blocked(struct table_request *request
 
 bool block_is_removal(const struct table_row *row)
 {
-	json_t *record =
-	    row == NULL ? NULL : json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
-	const bool removed = json_is_true(json_object_get(record, "removed"));
+	json_t *record = row == NULL ? NULL : json_parse(row->value);
+	const bool removed = json_get_bool(record, "removed");
 
 	json_decref(record);
 	return removed;
@@ -56,7 +56,7 @@ bool block_is_removal(const struct table_row *row)
 
 void *identity_row_decode(const struct table_row *row)
 {
-	return json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
+	return json_parse(row->value);
 }
 
 void identity_row_free(void *decoded)

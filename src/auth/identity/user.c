@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "lib/base/json_text.h"
+
 bool user_name_is_valid(const char *name)
 {
 	const size_t len = strnlen(name, USER_NAME_MAX);
@@ -26,11 +28,11 @@ json_t *user_identity_encode(const struct user_identity *identity)
 struct user_identity user_identity_decode(const json_t *json)
 {
 	return (struct user_identity){
-	    .user = json_string_value(json_object_get(json, "user")),
+	    .user = json_opt_str(json, "user"),
 	    .groups = json_object_get(json, "groups"),
 	    .scopes = json_object_get(json, "scopes"),
-	    .key_id = json_string_value(json_object_get(json, "key_id")),
-	    .login_id = json_string_value(json_object_get(json, "login_id")),
-	    .expires_ms = json_integer_value(json_object_get(json, "expires_ms")),
+	    .key_id = json_opt_str(json, "key_id"),
+	    .login_id = json_opt_str(json, "login_id"),
+	    .expires_ms = json_get_int(json, "expires_ms"),
 	};
 }

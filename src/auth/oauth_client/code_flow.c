@@ -6,6 +6,7 @@
 #include <openssl/sha.h>
 
 #include "auth/vault/base64url.h"
+#include "lib/base/json_text.h"
 #include "lib/web/form.h"
 
 /* Advance *at to the next scope, and return its length, or 0 at the end. */
@@ -60,7 +61,7 @@ static json_t *default_parameters(const struct oauth_authorization *request, con
 	const bool by_parameter =
 	    request->offline && !oauth_lists(metadata, "scopes_supported", "offline_access") &&
 	    (oauth_scope_covers(scope, "openid") ||
-	     oauth_issuers_match(oauth_text(metadata, "issuer"), OAUTH_GOOGLE_ISSUER));
+	     oauth_issuers_match(json_opt_str(metadata, "issuer"), OAUTH_GOOGLE_ISSUER));
 	const bool needs_consent =
 	    (by_parameter || (request->offline && oauth_scope_covers(scope, "offline_access"))) &&
 	    json_object_get(metadata, "cloud_instance_name") == NULL;
@@ -90,7 +91,7 @@ void oauth_authorization_write_url(const struct oauth_authorization *request, st
 	    (overrides != NULL && json_object_update(parameters, overrides) != 0) ||
 	    SHA256((const uint8_t *)request->verifier, strlen(request->verifier), digest) == NULL)
 		url->st = ST_NOMEM;
-	buf_printf(url, "%s", oauth_text(request->metadata, "authorization_endpoint"));
+	buf_printf(url, "%s", json_opt_str(request->metadata, "authorization_endpoint"));
 	json_object_foreach (parameters, name, value)
 		form_append_query(url, name, json_string_value(value));
 	buf_printf(url, "&code_challenge_method=S256&code_challenge=");

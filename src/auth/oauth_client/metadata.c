@@ -41,11 +41,6 @@ json_t *oauth_parse_document(struct bytes_view body)
 	return NULL;
 }
 
-const char *oauth_text(const json_t *object, const char *member)
-{
-	return json_string_value(json_object_get(object, member));
-}
-
 bool oauth_lists(const json_t *object, const char *member, const char *value)
 {
 	const json_t *list = json_object_get(object, member);

@@ -35,9 +35,6 @@ bool oauth_issuers_match(const char *a, const char *b);
  * reals, so that none is too large. */
 json_t *oauth_parse_document(struct bytes_view body);
 
-/* Return a string member of an object, borrowed, or NULL. object may be NULL. */
-const char *oauth_text(const json_t *object, const char *member);
-
 /* Return whether a member of an object is this string, or an array that contains it. */
 bool oauth_lists(const json_t *object, const char *member, const char *value);
 

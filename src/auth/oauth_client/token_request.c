@@ -8,6 +8,7 @@
 #include <curl/curl.h>
 #include <openssl/evp.h>
 
+#include "lib/base/json_text.h"
 #include "lib/web/form.h"
 
 enum {
@@ -46,7 +47,7 @@ void oauth_error_set(struct oauth_error *error, const char *what, const char *co
 enum oauth_method oauth_choose_method(const json_t *metadata, const json_t *options,
                                       enum oauth_method preferred)
 {
-	const bool is_named = oauth_text(options, "authMethod") != NULL;
+	const bool is_named = json_opt_str(options, "authMethod") != NULL;
 	const json_t *source = is_named ? options : metadata;
 	const char *member = is_named ? "authMethod" : "token_endpoint_auth_methods_supported";
 
@@ -158,14 +159,14 @@ static void read_error(const struct oauth_request *request, unsigned http_status
                        const json_t *document, struct oauth_error *ret)
 {
 	static const char *const members[] = {"error_description", "errorSummary", "message"};
-	const char *error = oauth_text(document, "error");
-	const char *text = oauth_text(json_object_get(document, "error"), "message");
-	char *code = redact(request, error != NULL ? error : oauth_text(document, "errorCode"));
+	const char *error = json_opt_str(document, "error");
+	const char *text = json_opt_str(json_object_get(document, "error"), "message");
+	char *code = redact(request, error != NULL ? error : json_opt_str(document, "errorCode"));
 	char *description;
 	char what[64];
 
 	for (size_t i = 0; i < sizeof members / sizeof members[0] && text == NULL; i++)
-		text = oauth_text(document, members[i]);
+		text = json_opt_str(document, members[i]);
 	description = redact(request, text);
 	(void)snprintf(what, sizeof what, "HTTP %u%s", http_status,
 	               http_status / 100 == 2 && code == NULL ? " without a usable result" : "");
@@ -198,7 +199,7 @@ static enum oauth_outcome classify_error(unsigned http_status, const char *code,
 /* A token goes into a header, so only the characters of RFC 6749, A.12 are accepted. */
 static const char *find_token(const json_t *tokens, const char *name)
 {
-	const char *text = oauth_text(tokens, name);
+	const char *text = json_opt_str(tokens, name);
 	size_t len = 0;
 
 	while (text != NULL && text[len] >= ' ' && text[len] <= '~')

@@ -6,6 +6,8 @@
 #include <cjose/cjose.h>
 #include <openssl/err.h>
 
+#include "lib/base/json_text.h"
+
 enum {
 	RSA_BYTES_MIN = 2048 / 8, /* RFC 7518, 3.3 */
 	RSA_BYTES_MAX = 8192 / 8, /* this and the next limit bound the cost of a verification */
@@ -79,7 +81,7 @@ static bool is_text(const json_t *value, const char *text)
 /* Some providers pad key parameters, although RFC 7515 forbids it. */
 static struct octets decode_parameter(const json_t *jwk, const char *name)
 {
-	const char *text = json_string_value(json_object_get(jwk, name));
+	const char *text = json_opt_str(jwk, name);
 
 	return decode_base64url(text, text == NULL ? 0 : strcspn(text, "="));
 }

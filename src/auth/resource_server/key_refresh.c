@@ -7,6 +7,7 @@
 
 #include "auth/oauth_client/metadata.h"
 #include "auth/oauth_client/options.h"
+#include "lib/base/json_text.h"
 
 enum { REDIRECTS_MAX = 3 };
 
@@ -115,8 +116,8 @@ static void on_key_set(struct key_refresh *r, json_t *document)
 
 static void on_metadata(struct key_refresh *r, json_t *metadata)
 {
-	const char *issuer = json_string_value(json_object_get(metadata, "issuer"));
-	const char *url = json_string_value(json_object_get(metadata, "jwks_uri"));
+	const char *issuer = json_opt_str(metadata, "issuer");
+	const char *url = json_opt_str(metadata, "jwks_uri");
 	const char *setting = r->is_openid ? "oidc_issuer" : "oauth_issuer";
 	char problem[KEY_REFRESH_ERROR_MAX];
 
@@ -203,8 +204,8 @@ char *key_refresh_save(const struct key_refresh *r)
 bool key_refresh_restore(struct key_refresh *r, struct bytes_view text)
 {
 	json_t *saved = parse(text);
-	const char *issuer = json_string_value(json_object_get(saved, "issuer"));
-	const char *url = json_string_value(json_object_get(saved, "jwks_uri"));
+	const char *issuer = json_opt_str(saved, "issuer");
+	const char *url = json_opt_str(saved, "jwks_uri");
 	const bool restored = issuer != NULL && strcmp(issuer, r->settings->issuer) == 0 &&
 	                      url != NULL && strcmp(url, r->settings->jwks_uri) == 0 &&
 	                      replace_keys(r, json_object_get(saved, "jwks"));

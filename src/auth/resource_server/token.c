@@ -8,19 +8,13 @@
 
 #include "auth/identity/user.h"
 #include "lib/base/buf.h"
+#include "lib/base/json_text.h"
 
 #define NUMERIC_DATE_MAX 253402300799.0 /* the end of the year 9999, in seconds */
 
 /* The check_ and read_ functions return NULL on success, or the reason to reject the token. */
 
 static const char out_of_memory[] = "the node is out of memory";
-
-static const char *get_text(const json_t *object, const char *name)
-{
-	const char *text = json_string_value(json_object_get(object, name));
-
-	return text == NULL ? "" : text;
-}
 
 static bool has_any(const json_t *object, const char *const *names)
 {
@@ -32,7 +26,7 @@ static bool has_any(const json_t *object, const char *const *names)
 static const char *check_header(const struct resource_server_settings *s, const json_t *header,
                                 const struct jose_algorithm **ret)
 {
-	const char *alg = get_text(header, "alg");
+	const char *alg = json_get_str(header, "alg");
 	const json_t *kid = json_object_get(header, "kid");
 
 	*ret = jose_find_algorithm(alg, strlen(alg));
@@ -49,7 +43,7 @@ static const char *check_header(const struct resource_server_settings *s, const 
 static bool has_type(const json_t *header, const char *subtype)
 {
 	static const char prefix[] = "application/";
-	const char *type = get_text(header, "typ");
+	const char *type = json_get_str(header, "typ");
 
 	if (strncasecmp(type, prefix, sizeof prefix - 1) == 0)
 		type += sizeof prefix - 1;
@@ -65,8 +59,8 @@ static bool is_access_token(const struct jws *jws)
 	static const char *const access_claims[] = {"scope",  "scp",      "client_id",
 	                                            "azpacr", "appidacr", NULL};
 	static const char *const other_claims[] = {"at_hash", "c_hash", "s_hash", "events", NULL};
-	const char *keycloak_type = get_text(jws->claims, "typ");
-	const char *cognito_type = get_text(jws->claims, "token_use");
+	const char *keycloak_type = json_get_str(jws->claims, "typ");
+	const char *cognito_type = json_get_str(jws->claims, "token_use");
 
 	if (has_type(jws->header, "at+jwt"))
 		return true;
@@ -110,14 +104,14 @@ static const char *read_lifetime(const struct resource_server_settings *s, const
 
 static const char *check_claims(const struct resource_server_settings *s, const struct jws *jws)
 {
-	if (strcmp(get_text(jws->claims, "iss"), s->issuer) != 0)
+	if (strcmp(json_get_str(jws->claims, "iss"), s->issuer) != 0)
 		return "the iss claim of the token differs from oauth_issuer";
 	if (!is_access_token(jws))
 		return "the token is not an access token: ID and refresh tokens are not accepted";
 	if (json_object_get(jws->claims, "cnf") != NULL)
 		return "the token is bound to a key (cnf claim), but only bearer tokens are "
 		       "supported";
-	if (get_text(jws->claims, "sub")[0] == '\0')
+	if (json_get_str(jws->claims, "sub")[0] == '\0')
 		return "the token has no sub claim";
 	return NULL;
 }
@@ -217,7 +211,7 @@ static json_t *read_scopes(const struct resource_server_settings *s, json_t *cla
 	json_t *scope = json_object_get(claims, "scope");
 	json_t *scopes =
 	    oauth_claim_strings(scope != NULL ? scope : json_object_get(claims, "scp"), " ");
-	const char *granted = get_text(claims, "scp");
+	const char *granted = json_get_str(claims, "scp");
 
 	/* A comma is part of a scope in a token, but would separate the items of a list. */
 	if (scopes == NULL || scope != NULL || strchr(granted, ',') != NULL ||
@@ -231,8 +225,8 @@ static json_t *read_scopes(const struct resource_server_settings *s, json_t *cla
 /* Amazon Cognito omits "aud" unless the client binds the token to a resource. */
 static bool has_allowed_client(const struct resource_server_settings *s, const json_t *claims)
 {
-	const char *client =
-	    get_text(claims, json_object_get(claims, "client_id") != NULL ? "client_id" : "azp");
+	const char *client = json_get_str(
+	    claims, json_object_get(claims, "client_id") != NULL ? "client_id" : "azp");
 
 	return s->allow_missing_audience && json_object_get(claims, "aud") == NULL &&
 	       oauth_list_contains(s->audience, client, strlen(client));
@@ -248,7 +242,7 @@ static const char *check_user(const struct resource_server_settings *s, const js
 		       "a "
 		       "string of 1 to 255 bytes without control characters";
 	if (strcmp(s->user_claim, "email") == 0 && verified != NULL && !json_is_true(verified) &&
-	    strcmp(get_text(claims, "email_verified"), "true") != 0)
+	    strcmp(json_get_str(claims, "email_verified"), "true") != 0)
 		return "the email address in the token is not verified";
 	/* Distributed claims (OpenID Connect Core, 5.6.2): the token's groups are incomplete. */
 	if (json_object_get(json_object_get(claims, "_claim_names"), s->groups_claim) != NULL)
@@ -290,7 +284,7 @@ static const char *subject_of(const struct resource_server_settings *s, json_t *
 	    s->subject_claim[0] == '\0' ? NULL : oauth_find_claim(claims, s->subject_claim);
 
 	return json_string_length(subject) > 0 ? json_string_value(subject)
-	                                       : get_text(claims, "sub");
+	                                       : json_get_str(claims, "sub");
 }
 
 /* A subject is unique only within its issuer, and together they may not fit in a principal. */

@@ -4,16 +4,11 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/json_text.h"
+
 enum { CLOCK_SKEW_MS = 60000, KEYS_INTERVAL_MS = 300000 };
 
 static const char out_of_memory[] = "the node is out of memory";
-
-static const char *get_text(const json_t *object, const char *name)
-{
-	const char *text = json_string_value(json_object_get(object, name));
-
-	return text == NULL ? "" : text;
-}
 
 /* --- The provider ---------------------------------------------------------------------------- */
 
@@ -31,12 +26,12 @@ void oidc_provider_init(struct oidc_provider *provider, const struct sign_in_set
 	key_refresh_init(&provider->discovery, &provider->token_settings);
 	provider->discovery.is_openid = true;
 	provider->discovery.options = options;
-	if (oauth_text(options, "authorizationUrl") == NULL ||
-	    oauth_text(options, "tokenUrl") == NULL ||
-	    !oauth_url_is_secure(get_text(options, "jwksUrl")))
+	if (json_opt_str(options, "authorizationUrl") == NULL ||
+	    json_opt_str(options, "tokenUrl") == NULL ||
+	    !oauth_url_is_secure(json_get_str(options, "jwksUrl")))
 		return;
 	(void)snprintf(provider->token_settings.jwks_uri, OAUTH_SETTING_MAX, "%s",
-	               get_text(options, "jwksUrl"));
+	               json_get_str(options, "jwksUrl"));
 	provider->discovery.metadata = json_pack("{s:s}", "issuer", settings->issuer);
 	oauth_options_override_endpoints(options, provider->discovery.metadata);
 }
@@ -44,7 +39,7 @@ void oidc_provider_init(struct oidc_provider *provider, const struct sign_in_set
 /* Return the URL of an endpoint, or NULL if it is missing or less secure than the issuer. */
 static const char *find_endpoint(const struct oidc_provider *provider, const char *name)
 {
-	const char *url = get_text(provider->discovery.metadata, name);
+	const char *url = json_get_str(provider->discovery.metadata, name);
 
 	return oauth_url_is_secure(url) &&
 	               (strncasecmp(url, "https:", 6) == 0 ||
@@ -56,7 +51,7 @@ static const char *find_endpoint(const struct oidc_provider *provider, const cha
 bool oidc_append_authorization_url(struct buf *url, const struct oidc_provider *provider,
                                    const struct sign_in_secrets *secrets, bool offline)
 {
-	const char *list = oauth_text(provider->discovery.options, "scope");
+	const char *list = json_opt_str(provider->discovery.options, "scope");
 	struct buf scope;
 
 	if (find_endpoint(provider, "authorization_endpoint") == NULL)
@@ -88,10 +83,9 @@ bool oidc_read_callback(const struct oidc_provider *provider, struct http_text q
 	const json_t *metadata = provider->discovery.metadata;
 
 	return oauth_authorization_read_response(
-	    query, metadata != NULL ? get_text(metadata, "issuer") : provider->settings->issuer,
-	    json_is_true(
-	        json_object_get(metadata, "authorization_response_iss_parameter_supported")),
-	    ret_code, OIDC_TOKEN_SIZE, ret_error);
+	    query, metadata != NULL ? json_get_str(metadata, "issuer") : provider->settings->issuer,
+	    json_get_bool(metadata, "authorization_response_iss_parameter_supported"), ret_code,
+	    OIDC_TOKEN_SIZE, ret_error);
 }
 
 /* --- Requests -------------------------------------------------------------------------------- */
@@ -198,7 +192,7 @@ static enum sign_in_step request_tokens(struct sign_in_exchange *exchange, int64
 	exchange->discovery_wanted_us = 0;
 	/* Entra may reject a malformed code first, but lets a client ask for a token for itself. */
 	if (exchange->is_probe && client.secret[0] != '\0' &&
-	    oauth_text(discovery->metadata, "cloud_instance_name") != NULL)
+	    json_opt_str(discovery->metadata, "cloud_instance_name") != NULL)
 		parameters = json_pack("{s:s, s:s+}", "grant_type", "client_credentials", "scope",
 		                       client.client_id, "/.default");
 	else
@@ -215,7 +209,8 @@ static enum sign_in_step read_user(struct sign_in_exchange *exchange)
 	const struct sign_in_settings *settings = exchange->provider->settings;
 	const char *reason = sign_in_user_read(settings, exchange->claims, &exchange->user);
 
-	if (!sign_in_user_identify(settings, get_text(exchange->claims, "sub"), &exchange->user))
+	if (!sign_in_user_identify(settings, json_get_str(exchange->claims, "sub"),
+	                           &exchange->user))
 		return finish(exchange, OIDC_UNAVAILABLE, out_of_memory);
 	if (is_refresh(exchange) && strcmp(exchange->user.principal, exchange->principal) != 0 &&
 	    strcmp(exchange->user.alias, exchange->principal) != 0)
@@ -272,7 +267,7 @@ static const char *check_id_claims(struct sign_in_exchange *exchange)
 	const json_t *claims = exchange->claims;
 	const json_t *audience = json_object_get(claims, "aud");
 	const json_t *party = json_object_get(claims, "azp");
-	const char *issuer = get_text(claims, "iss");
+	const char *issuer = json_get_str(claims, "iss");
 
 	/* Google documents its issuer with and without the scheme. */
 	if (!oauth_issuers_match(issuer, settings->issuer) &&
@@ -286,11 +281,11 @@ static const char *check_id_claims(struct sign_in_exchange *exchange)
 	}
 	if (!oauth_lists(claims, "aud", settings->client_id) ||
 	    ((party != NULL || json_array_size(audience) > 1) &&
-	     strcmp(get_text(claims, "azp"), settings->client_id) != 0))
+	     strcmp(json_get_str(claims, "azp"), settings->client_id) != 0))
 		return "the ID token is meant for another client than oidc_client_id";
-	if (!is_refresh(exchange) && strcmp(get_text(claims, "nonce"), exchange->nonce) != 0)
+	if (!is_refresh(exchange) && strcmp(json_get_str(claims, "nonce"), exchange->nonce) != 0)
 		return "the ID token belongs to another sign-in: its nonce differs";
-	if (get_text(claims, "sub")[0] == '\0')
+	if (json_get_str(claims, "sub")[0] == '\0')
 		return "the ID token has no sub claim";
 	return NULL;
 }
@@ -299,7 +294,7 @@ static enum sign_in_step verify_id_token(struct sign_in_exchange *exchange, int6
                                          int64_t wall_ms)
 {
 	const struct oidc_provider *provider = exchange->provider;
-	const char *token = get_text(exchange->response.tokens, "id_token");
+	const char *token = json_get_str(exchange->response.tokens, "id_token");
 	const char *reason;
 	enum status st;
 
@@ -390,7 +385,7 @@ static void on_userinfo_failure(struct sign_in_exchange *exchange, const char *f
 static void on_userinfo(struct sign_in_exchange *exchange, json_t *userinfo)
 {
 	struct oidc_provider *provider = exchange->provider;
-	const char *subject = get_text(userinfo, "sub");
+	const char *subject = json_get_str(userinfo, "sub");
 
 	drop_null_claims(userinfo);
 	provider->userinfo_has_groups |=
@@ -399,7 +394,7 @@ static void on_userinfo(struct sign_in_exchange *exchange, json_t *userinfo)
 		forget_groups(exchange);
 	if (exchange->claims == NULL)
 		exchange->claims = json_pack("{s:s}", "sub", subject);
-	if (strcmp(subject, get_text(exchange->claims, "sub")) != 0) /* Core, 5.3.2 */
+	if (strcmp(subject, json_get_str(exchange->claims, "sub")) != 0) /* Core, 5.3.2 */
 		(void)reject_tokens(exchange, "the userinfo describes another account");
 	else if (!oidc_claims_merge(exchange->claims, userinfo))
 		(void)finish(exchange, OIDC_UNAVAILABLE, out_of_memory);
@@ -422,7 +417,7 @@ void sign_in_exchange_on_response(struct sign_in_exchange *exchange, const char 
 		return;
 	}
 	userinfo = code / 100 == 2 ? oauth_parse_document(body) : NULL;
-	if (get_text(userinfo, "sub")[0] != '\0')
+	if (json_get_str(userinfo, "sub")[0] != '\0')
 		on_userinfo(exchange, userinfo);
 	else
 		on_userinfo_failure(exchange, failure, code);

@@ -8,6 +8,7 @@
 #include "auth/identity/allow_list.h"
 #include "auth/identity/user.h"
 #include "auth/oauth_client/metadata.h"
+#include "lib/base/json_text.h"
 
 /* Some providers send booleans as strings. */
 static bool is_true(const json_t *claim)
@@ -32,7 +33,7 @@ static const json_t *find_verification(const json_t *claims)
 static bool is_managed_domain(const struct sign_in_settings *settings, const json_t *claims,
                               const char *domain)
 {
-	const char *hosted = json_string_value(json_object_get(claims, "hd"));
+	const char *hosted = json_opt_str(claims, "hd");
 
 	if (hosted != NULL)
 		return strcasecmp(hosted, domain) == 0;
@@ -43,7 +44,7 @@ static bool is_managed_domain(const struct sign_in_settings *settings, const jso
 static void read_email(const struct sign_in_settings *settings, const json_t *claims,
                        char ret[OIDC_NAME_SIZE])
 {
-	const char *email = json_string_value(json_object_get(claims, "email"));
+	const char *email = json_opt_str(claims, "email");
 	const char *at_sign = email == NULL ? NULL : strchr(email, '@');
 
 	if (email == NULL || (find_verification(claims) == NULL && strcasecmp(email, ret) == 0))
@@ -106,7 +107,7 @@ bool oidc_claims_merge(json_t *claims, json_t *userinfo)
 
 static const char *explain_missing_email(const json_t *claims)
 {
-	if (find_verification(claims) == NULL || oauth_text(claims, "email") == NULL)
+	if (find_verification(claims) == NULL || json_opt_str(claims, "email") == NULL)
 		return "the provider sent no verified email address: have it send email and "
 		       "email_verified (in Microsoft Entra ID, the optional claims email and "
 		       "xms_edov), or set oidc_user_claim to a claim that users cannot change";
@@ -165,8 +166,8 @@ bool sign_in_user_identify(const struct sign_in_settings *settings, const char *
 bool sign_in_user_succeeds(const struct sign_in_settings *settings, const json_t *allow,
                            const struct sign_in_user *user, const json_t *account)
 {
-	const char *issuer = oauth_text(account, "issuer"); /* release 0.4.0 stored none */
-	const char *email = json_string_value(json_object_get(account, "email"));
+	const char *issuer = json_opt_str(account, "issuer"); /* release 0.4.0 stored none */
+	const char *email = json_opt_str(account, "email");
 
 	if (settings->previous_issuer[0] == '\0' || email == NULL ||
 	    (issuer != NULL && !oauth_issuers_match(issuer, settings->previous_issuer)))

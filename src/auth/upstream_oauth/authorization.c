@@ -8,6 +8,7 @@
 #include "auth/upstream_oauth/discovery.h"
 #include "auth/upstream_oauth/registration.h"
 #include "auth/vault/base64url.h"
+#include "lib/base/json_text.h"
 #include "lib/web/form.h"
 
 void authorization_select_scope(const struct discovery *discovery, const char *further,
@@ -51,8 +52,7 @@ static json_t *new_pending(const struct authorization_request *request)
 	    request->discovery->resource, "issuer", json_object_get(server, "issuer"), "source",
 	    request->discovery->issuer, "token", json_object_get(server, "token_endpoint"),
 	    "revoke", json_object_get(server, "revocation_endpoint"), "sends_iss",
-	    json_is_true(
-	        json_object_get(server, "authorization_response_iss_parameter_supported")));
+	    json_get_bool(server, "authorization_response_iss_parameter_supported"));
 }
 
 json_t *authorization_begin(const struct authorization_request *request, struct buf *url)
@@ -63,11 +63,11 @@ json_t *authorization_begin(const struct authorization_request *request, struct 
 	    .options = request->discovery->options,
 	    .scope = request->scope,
 	    .offline = true,
-	    .client_id = oauth_text(request->client, "client_id"),
+	    .client_id = json_opt_str(request->client, "client_id"),
 	    .redirect_uri = request->redirect_uri,
-	    .state = oauth_text(pending, "state"),
-	    .verifier = oauth_text(pending, "verifier"),
-	    .resource = oauth_text(pending, "resource")};
+	    .state = json_opt_str(pending, "state"),
+	    .verifier = json_opt_str(pending, "verifier"),
+	    .resource = json_opt_str(pending, "resource")};
 
 	if (pending != NULL)
 		oauth_authorization_write_url(&authorization, url);
@@ -81,20 +81,19 @@ bool authorization_read_response(const json_t *pending, struct http_text query, 
                                  char ret_code[AUTHORIZATION_CODE_SIZE],
                                  struct oauth_error *ret_error)
 {
-	const char *state = oauth_text(pending, "state");
+	const char *state = json_opt_str(pending, "state");
 	char value[AUTHORIZATION_RANDOM_SIZE];
 	const char *problem;
 
 	if (state == NULL || form_field(query, "state", value, sizeof value) != ST_OK ||
 	    strlen(value) != strlen(state) || CRYPTO_memcmp(value, state, strlen(state)) != 0)
 		problem = "the response does not belong to this browser's latest attempt";
-	else if (now_ms >= json_integer_value(json_object_get(pending, "expires_ms")))
+	else if (now_ms >= json_get_int(pending, "expires_ms"))
 		problem = "the attempt has expired";
 	else
 		return oauth_authorization_read_response(
-		    query, oauth_text(pending, "issuer"),
-		    json_is_true(json_object_get(pending, "sends_iss")), ret_code,
-		    AUTHORIZATION_CODE_SIZE, ret_error);
+		    query, json_opt_str(pending, "issuer"), json_get_bool(pending, "sends_iss"),
+		    ret_code, AUTHORIZATION_CODE_SIZE, ret_error);
 	oauth_error_set(ret_error, problem, NULL, NULL);
 	return false;
 }
@@ -102,22 +101,22 @@ bool authorization_read_response(const json_t *pending, struct http_text query, 
 /* Release 0.4.0 has no "source", because it accepts no metadata that names another issuer. */
 const char *authorization_issuer(const json_t *pending)
 {
-	return oauth_text(pending,
-	                  json_object_get(pending, "source") != NULL ? "source" : "issuer");
+	return json_opt_str(pending,
+	                    json_object_get(pending, "source") != NULL ? "source" : "issuer");
 }
 
 json_t *authorization_redeem(const json_t *pending, const json_t *options, const char *code,
                              struct oauth_request *request)
 {
 	json_t *grant = grant_new(&(struct grant_origin){
-	    .token_endpoint = oauth_text(pending, "token"),
-	    .revocation_endpoint = oauth_text(pending, "revoke"),
-	    .resource = oauth_text(pending, "resource"),
+	    .token_endpoint = json_opt_str(pending, "token"),
+	    .revocation_endpoint = json_opt_str(pending, "revoke"),
+	    .resource = json_opt_str(pending, "resource"),
 	    .client = registration_credentials(json_object_get(pending, "client"))});
 	json_t *parameters =
 	    json_pack("{s:s, s:s, s:s, s:s}", "grant_type", "authorization_code", "code", code,
-	              "redirect_uri", oauth_text(pending, "redirect_uri"), "code_verifier",
-	              oauth_text(pending, "verifier"));
+	              "redirect_uri", json_opt_str(pending, "redirect_uri"), "code_verifier",
+	              json_opt_str(pending, "verifier"));
 
 	(void)grant_configure(grant, authorization_issuer(pending), options);
 	if (grant_encode_token_request(grant, parameters, request) != NULL)

@@ -10,6 +10,7 @@
 #include "auth/oauth_client/options.h"
 #include "auth/upstream_oauth/challenge.h"
 #include "lib/base/buf.h"
+#include "lib/base/json_text.h"
 
 /* --- URLs ------------------------------------------------------------------------------------- */
 
@@ -159,15 +160,15 @@ static void check_endpoints(struct discovery *discovery, json_t *metadata)
 
 	oauth_options_override_endpoints(discovery->options, metadata);
 	for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
-		const char *url = oauth_text(metadata, members[i]);
+		const char *url = json_opt_str(metadata, members[i]);
 
 		if (!is_acceptable_url(discovery, url))
 			(void)json_object_del(metadata, members[i]);
 		else if (!has_host_of(url, discovery->issuer))
 			require_named_issuer(discovery, "has an endpoint on another host, ", url);
 	}
-	authorization = oauth_text(metadata, "authorization_endpoint");
-	if (authorization == NULL || oauth_text(metadata, "token_endpoint") == NULL)
+	authorization = json_opt_str(metadata, "authorization_endpoint");
+	if (authorization == NULL || json_opt_str(metadata, "token_endpoint") == NULL)
 		fail(discovery, "its authorization server has no valid HTTPS endpoints");
 	else if (!is_configured(discovery, "authorizationUrl") &&
 	         !has_host_of(authorization, discovery->issuer))
@@ -181,7 +182,7 @@ static void check_endpoints(struct discovery *discovery, json_t *metadata)
 static void read_server_metadata(struct discovery *discovery, json_t *metadata)
 {
 	static const char methods[] = "code_challenge_methods_supported";
-	const char *declared = oauth_text(metadata, "issuer");
+	const char *declared = json_opt_str(metadata, "issuer");
 
 	if (declared != NULL &&
 	    !oauth_issuers_match(declared, json_string_value(discovery->issuer)))
@@ -262,7 +263,7 @@ static void join_scopes(struct discovery *discovery, const json_t *scopes)
 static void read_resource_metadata(struct discovery *discovery, const json_t *document)
 {
 	json_t *servers = json_object_get(document, "authorization_servers");
-	const char *resource = oauth_text(document, "resource");
+	const char *resource = json_opt_str(document, "resource");
 	json_t *chosen = json_array_get(servers, 0);
 
 	if (covers_upstream(discovery, resource)) {
@@ -370,10 +371,10 @@ void discovery_on_response(struct discovery *discovery, unsigned http_status,
 	if (http_status >= 500 || http_status == 429)
 		fail(discovery, "its OAuth metadata is temporarily unavailable: %s",
 		     outcome != NULL ? json_string_value(outcome) : "");
-	else if (discovery->issuer == NULL && oauth_text(document, "resource") != NULL)
+	else if (discovery->issuer == NULL && json_opt_str(document, "resource") != NULL)
 		read_resource_metadata(discovery, document);
-	else if (discovery->issuer != NULL && (oauth_text(document, "issuer") != NULL ||
-	                                       oauth_text(document, "token_endpoint") != NULL))
+	else if (discovery->issuer != NULL && (json_opt_str(document, "issuer") != NULL ||
+	                                       json_opt_str(document, "token_endpoint") != NULL))
 		read_server_metadata(discovery, document);
 	else
 		(void)json_array_remove(discovery->candidates, 0);
@@ -387,7 +388,7 @@ const char *discovery_scope_ceiling(const json_t *options)
 	const json_t *exact = json_object_get(json_object_get(options, "params"), "scope");
 
 	if (exact == NULL)
-		return oauth_text(options, "scope");
+		return json_opt_str(options, "scope");
 	return json_is_string(exact) ? json_string_value(exact) : "";
 }
 

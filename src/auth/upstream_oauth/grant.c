@@ -8,6 +8,7 @@
 
 #include "auth/oauth_client/options.h"
 #include "auth/vault/keyring.h"
+#include "lib/base/json_text.h"
 
 const struct table grants_table = {.name = "grants", .rows_max = 30000, .bytes_max = 40 << 20};
 
@@ -85,12 +86,12 @@ json_t *grant_new(const struct grant_origin *origin)
 
 const char *grant_access_token(const json_t *grant)
 {
-	return oauth_text(grant, "access_token");
+	return json_opt_str(grant, "access_token");
 }
 
 bool grant_is_refreshable(const json_t *grant)
 {
-	return oauth_text(grant, "refresh_token") != NULL;
+	return json_opt_str(grant, "refresh_token") != NULL;
 }
 
 enum status grant_seal(const struct keyring *keyring, const char *key, const struct grant_row *row,
@@ -116,7 +117,7 @@ json_t *grant_unseal(const struct keyring *keyring, const char *key, const struc
 	buf_init(&plain, KEYRING_PLAIN_MAX);
 	if (keyring_unseal(keyring, KEYRING_BINDING("grant", key, row->url_digest, row->issuer),
 	                   sealed, &plain) == ST_OK)
-		grant = json_loadb((const char *)plain.base, plain.len, 0, NULL);
+		grant = json_parse(buf_view(&plain));
 	buf_close(&plain);
 	return grant;
 }
@@ -132,7 +133,7 @@ static void copy_option(json_t *grant, const char *member, const json_t *options
 /* A server chooses the IDs that it registers, so an equal ID alone must not release the secret. */
 bool grant_configure(json_t *grant, const char *issuer, const json_t *options)
 {
-	const char *named = oauth_text(options, "issuer");
+	const char *named = json_opt_str(options, "issuer");
 
 	if (grant == NULL || (named != NULL && !oauth_issuers_match(named, issuer)))
 		return false;
@@ -142,7 +143,7 @@ bool grant_configure(json_t *grant, const char *issuer, const json_t *options)
 	    1)
 		return false;
 	copy_option(grant, "client_secret", options, "clientSecret");
-	if (oauth_text(options, "authMethod") != NULL)
+	if (json_opt_str(options, "authMethod") != NULL)
 		(void)json_object_set_new(
 		    grant, "secret_in_body",
 		    json_boolean(oauth_lists(options, "authMethod", "client_secret_post")));
@@ -173,11 +174,11 @@ bool grant_set_tokens(json_t *grant, const struct oauth_response *response, int6
 
 static struct oauth_credentials credentials_of(const json_t *grant)
 {
-	return (struct oauth_credentials){
-	    .client_id = oauth_text(grant, "client_id"),
-	    .secret = oauth_text(grant, "client_secret"),
-	    .method = json_is_true(json_object_get(grant, "secret_in_body")) ? OAUTH_SECRET_POST
-	                                                                     : OAUTH_SECRET_BASIC};
+	return (struct oauth_credentials){.client_id = json_opt_str(grant, "client_id"),
+	                                  .secret = json_opt_str(grant, "client_secret"),
+	                                  .method = json_get_bool(grant, "secret_in_body")
+	                                                ? OAUTH_SECRET_POST
+	                                                : OAUTH_SECRET_BASIC};
 }
 
 const char *grant_encode_token_request(const json_t *grant, json_t *parameters,
@@ -187,7 +188,7 @@ const char *grant_encode_token_request(const json_t *grant, json_t *parameters,
 
 	(void)json_object_set(parameters, "resource", json_object_get(grant, "resource"));
 	return oauth_request_encode(request, &client, parameters, grant)
-	           ? oauth_text(grant, "token_endpoint")
+	           ? json_opt_str(grant, "token_endpoint")
 	           : NULL;
 }
 
@@ -200,12 +201,12 @@ const char *grant_encode_request(const json_t *grant, enum grant_request kind,
 
 	if (kind == GRANT_REFRESH) {
 		parameters = json_pack("{s:s, s:s}", "grant_type", "refresh_token", "refresh_token",
-		                       oauth_text(grant, "refresh_token"));
+		                       json_opt_str(grant, "refresh_token"));
 		return grant_encode_token_request(grant, parameters, request);
 	}
 	parameters =
-	    json_pack("{s:s, s:s}", "token", oauth_text(grant, type), "token_type_hint", type);
+	    json_pack("{s:s, s:s}", "token", json_opt_str(grant, type), "token_type_hint", type);
 	return oauth_request_encode(request, &client, parameters, NULL)
-	           ? oauth_text(grant, "revocation_endpoint")
+	           ? json_opt_str(grant, "revocation_endpoint")
 	           : NULL;
 }

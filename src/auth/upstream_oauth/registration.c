@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "auth/upstream_oauth/discovery.h"
+#include "lib/base/json_text.h"
 
 #define METHOD "token_endpoint_auth_method"
 
@@ -26,8 +27,8 @@ static json_t *new_client(const char *id, const char *secret, const char *method
 struct oauth_credentials registration_credentials(const json_t *client)
 {
 	return (struct oauth_credentials){
-	    .client_id = oauth_text(client, "client_id"),
-	    .secret = oauth_text(client, "client_secret"),
+	    .client_id = json_opt_str(client, "client_id"),
+	    .secret = json_opt_str(client, "client_secret"),
 	    .method = oauth_lists(client, METHOD, "client_secret_basic") ? OAUTH_SECRET_BASIC
 	                                                                 : OAUTH_SECRET_POST};
 }
@@ -66,7 +67,7 @@ json_t *registration_request(const struct discovery *discovery, const char *redi
 {
 	const bool is_public = may_be_public &&
 	                       may_support(discovery, METHOD "s_supported", "none") &&
-	                       oauth_text(discovery->options, "authMethod") == NULL;
+	                       json_opt_str(discovery->options, "authMethod") == NULL;
 	json_t *request =
 	    describe_gateway(NULL, redirect_uri, is_public ? "none" : choose_method(discovery),
 	                     scope[0] == '\0' ? NULL : scope);
@@ -80,16 +81,16 @@ json_t *registration_request(const struct discovery *discovery, const char *redi
 static json_t *describe_purpose(const struct discovery *discovery, const char *redirect_uri)
 {
 	return json_pack("[O, s, s, s?]", discovery->issuer,
-	                 oauth_text(discovery->server, "token_endpoint"), redirect_uri,
-	                 oauth_text(discovery->options, "authMethod"));
+	                 json_opt_str(discovery->server, "token_endpoint"), redirect_uri,
+	                 json_opt_str(discovery->options, "authMethod"));
 }
 
 json_t *registration_read_response(const struct discovery *discovery, const json_t *request,
                                    unsigned http_status, struct bytes_view body, int64_t now_ms)
 {
 	json_t *response = http_status / 100 == 2 ? oauth_parse_document(body) : NULL;
-	const char *id = oauth_text(response, "client_id");
-	const char *method = oauth_text(response, METHOD);
+	const char *id = json_opt_str(response, "client_id");
+	const char *method = json_opt_str(response, METHOD);
 	const double expires_s =
 	    json_number_value(json_object_get(response, "client_secret_expires_at"));
 	const json_t *redirect_uri = json_array_get(json_object_get(request, "redirect_uris"), 0);
@@ -98,10 +99,10 @@ json_t *registration_read_response(const struct discovery *discovery, const json
 	if (id != NULL && id[0] != '\0')
 		registration = json_pack(
 		    "{s:o, s:o, s:s*, s:I, s:f}", "client",
-		    new_client(id, oauth_text(response, "client_secret"),
+		    new_client(id, json_opt_str(response, "client_secret"),
 		               method != NULL ? method : choose_method(discovery)),
 		    "purpose", describe_purpose(discovery, json_string_value(redirect_uri)),
-		    "scope", oauth_text(request, "scope"), "created_ms", (json_int_t)now_ms,
+		    "scope", json_opt_str(request, "scope"), "created_ms", (json_int_t)now_ms,
 		    "expires_s", expires_s);
 	json_decref(response);
 	return registration;

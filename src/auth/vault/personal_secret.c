@@ -27,31 +27,27 @@ static void digest_text(const char *text, char ret[DIGEST_SIZE])
 		(void)snprintf(ret + 2 * i, 3, "%02x", hash[i]);
 }
 
-static const char *member(const json_t *record, const char *name)
-{
-	return json_string_value(json_object_get(record, name));
-}
+#define BINDING_OF(record)                                                      \
+	BINDING(json_opt_str(record, "user"), json_opt_str(record, "upstream"), \
+	        json_opt_str(record, "destination"))
 
-#define BINDING_OF(record) \
-	BINDING(member(record, "user"), member(record, "upstream"), member(record, "destination"))
-
-#define PROOF_BINDING(record)                                                 \
-	KEYRING_BINDING("unversioned command", member(record, "destination"), \
-	                member(record, "unversioned"))
+#define PROOF_BINDING(record)                                                       \
+	KEYRING_BINDING("unversioned command", json_opt_str(record, "destination"), \
+	                json_opt_str(record, "unversioned"))
 
 static bool has_digest(const json_t *record, const char *name, const char *text)
 {
 	char digest[DIGEST_SIZE];
 
-	if (text == NULL || member(record, name) == NULL)
+	if (text == NULL || json_opt_str(record, name) == NULL)
 		return false;
 	digest_text(text, digest);
-	return strcmp(member(record, name), digest) == 0;
+	return strcmp(json_opt_str(record, name), digest) == 0;
 }
 
 static enum status check_proof(const struct keyring *keyring, const json_t *record)
 {
-	const char *proof = member(record, "proof");
+	const char *proof = json_opt_str(record, "proof");
 	enum status st = ST_MALFORMED;
 	struct buf empty;
 
@@ -99,7 +95,7 @@ static enum status write_sealed(const struct keyring *keyring, json_t *record,
 {
 	enum status st = seal_member(keyring, BINDING_OF(record), plain, record, "sealed");
 
-	if (st == ST_OK && member(record, "unversioned") != NULL)
+	if (st == ST_OK && json_opt_str(record, "unversioned") != NULL)
 		st = seal_member(keyring, PROOF_BINDING(record), (struct bytes_view){plain.at, 0},
 		                 record, "proof");
 	if (st == ST_OK)
@@ -129,7 +125,7 @@ enum status personal_secret_encode(const struct keyring *keyring,
                                    int64_t now_ms, struct buf *out)
 {
 	const char *lone =
-	    json_object_size(values) == 1 ? member(values, PERSONAL_SECRET_DEFAULT) : NULL;
+	    json_object_size(values) == 1 ? json_opt_str(values, PERSONAL_SECRET_DEFAULT) : NULL;
 	char plain[PERSONAL_SECRET_MAX + 1] = "\n";
 	const size_t len =
 	    lone != NULL ? (size_t)snprintf(plain, sizeof plain, "%s", lone)
@@ -155,7 +151,7 @@ enum status personal_secret_encode(const struct keyring *keyring,
 
 json_t *personal_secret_parse(struct bytes_view value)
 {
-	json_t *record = json_loadb((const char *)value.at, value.len, 0, NULL);
+	json_t *record = json_parse(value);
 
 	if (json_unpack_ex(record, NULL, JSON_VALIDATE_ONLY, "{s:s, s:s, s:s, s:I, s:s}", "user",
 	                   "upstream", "destination", "updated_ms", "sealed") == 0)
@@ -166,7 +162,7 @@ json_t *personal_secret_parse(struct bytes_view value)
 
 struct bytes_view personal_secret_sealed(const json_t *record)
 {
-	return (struct bytes_view){(const uint8_t *)member(record, "sealed"),
+	return (struct bytes_view){(const uint8_t *)json_opt_str(record, "sealed"),
 	                           json_string_length(json_object_get(record, "sealed"))};
 }
 
@@ -185,7 +181,8 @@ enum status personal_secret_open(const struct keyring *keyring,
 		         : ST_REFUSED;
 	if (st == ST_OK)
 		st = keyring_unseal(
-		    keyring, BINDING(name->user, name->upstream, member(record, "destination")),
+		    keyring,
+		    BINDING(name->user, name->upstream, json_opt_str(record, "destination")),
 		    personal_secret_sealed(record), &plain);
 	if (plain.len > 0)
 		*ret = plain.base[0] == '\n'
@@ -197,8 +194,9 @@ enum status personal_secret_open(const struct keyring *keyring,
 
 bool personal_secret_has_proof(const json_t *record)
 {
-	return member(record, "proof") != NULL &&
-	       strncmp(member(record, "proof"), member(record, "sealed"), KEYRING_ID_LEN) == 0;
+	return json_opt_str(record, "proof") != NULL &&
+	       strncmp(json_opt_str(record, "proof"), json_opt_str(record, "sealed"),
+	               KEYRING_ID_LEN) == 0;
 }
 
 enum status personal_secret_rebind(const struct keyring *keyring,
@@ -214,9 +212,8 @@ enum status personal_secret_rebind(const struct keyring *keyring,
 		return ST_NOT_FOUND;
 	st = personal_secret_open(keyring, name, record, &values);
 	if (st == ST_OK)
-		st = personal_secret_encode(
-		    keyring, name, values,
-		    json_integer_value(json_object_get(record, "updated_ms")), out);
+		st = personal_secret_encode(keyring, name, values,
+		                            json_get_int(record, "updated_ms"), out);
 	json_decref(values);
 	return st;
 }

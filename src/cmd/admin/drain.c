@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 
@@ -50,7 +51,7 @@ static int poll_status(struct cli *c)
 
 	if (cli_request(c, &request, &response) != CLI_OK)
 		return CLI_DOWN;
-	status = json_loadb((const char *)response.out.base, response.out.len, 0, NULL);
+	status = json_parse(buf_view(&response.out));
 	if (status != NULL)
 		code = evaluate_status(status);
 	else

@@ -7,6 +7,7 @@
 #include "cmd/admin/timeline/incident.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
+#include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
@@ -254,7 +255,7 @@ static void print_last_transition(const struct formatter *p)
 
 enum status explain_render(const struct buf *json, bool color, struct buf *b)
 {
-	json_t *status = json_loadb((const char *)json->base, json->len, 0, NULL);
+	json_t *status = json_parse(buf_view(json));
 	const struct formatter p = {status, b, color};
 
 	if (!json_is_object(field(status, "rule"))) {

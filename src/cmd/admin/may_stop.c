@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "lib/base/json_text.h"
 #include "lib/control/server.h"
 #include "node/cli/cli.h"
 #include "node/cli/fork_task.h"
@@ -166,14 +167,7 @@ static long long count_connected(const json_t *status, const struct remaining_vo
 
 static const json_t *find_member(const json_t *status, const char *node)
 {
-	const json_t *m;
-	size_t i;
-
-	json_array_foreach (json_object_get(status, "members"), i, m) {
-		if (strcmp(json_get_str(m, "name"), node) == 0)
-			return m;
-	}
-	return NULL;
+	return json_find(json_object_get(status, "members"), "name", node);
 }
 
 /* Return the number of voters required both to serve and to commit writes. */
@@ -288,7 +282,7 @@ static int check_once(struct cli *c, const char *node, enum may_stop_result *ret
 
 	if (cli_request(c, &request, &response) != CLI_OK)
 		return CLI_DOWN;
-	status = json_loadb((const char *)response.out.base, response.out.len, 0, NULL);
+	status = json_parse(buf_view(&response.out));
 	buf_reset(reason);
 	if (json_is_object(status))
 		*ret = may_stop_evaluate(status, node, reason);

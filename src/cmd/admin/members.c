@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 
@@ -37,8 +38,8 @@ static const char *fetch_current_change(struct cli *c, char *ret, size_t cap)
 
 	if (control_call(&request, &response) != ST_OK)
 		return NULL;
-	status = json_loadb((const char *)response.out.base, response.out.len, 0, NULL);
-	change = json_string_value(json_object_get(status, "change"));
+	status = json_parse(buf_view(&response.out));
+	change = json_opt_str(status, "change");
 	(void)snprintf(ret, cap, "%s", change == NULL ? "" : change);
 	json_decref(status);
 	buf_close(&response.out);

@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 
@@ -19,13 +20,6 @@ enum {
 	LINE_MAX_BYTES = 4096         /* sixteen members with long names */
 };
 
-static const char *string_field(const json_t *j, const char *key)
-{
-	const char *s = json_string_value(json_object_get(j, key));
-
-	return s == NULL ? "" : s;
-}
-
 static double number_field(const json_t *j, const char *key)
 {
 	return json_number_value(json_object_get(j, key));
@@ -33,7 +27,7 @@ static double number_field(const json_t *j, const char *key)
 
 static bool is_state(const json_t *node, const char *state)
 {
-	return strcmp(string_field(node, "state"), state) == 0;
+	return strcmp(json_get_str(node, "state"), state) == 0;
 }
 
 static bool is_in_sync(const json_t *node)
@@ -85,7 +79,7 @@ static void append_progress_bar(const json_t *node, struct buf *b)
 
 static void append_member_progress(const json_t *node, struct buf *b)
 {
-	buf_printf(b, "%s%s ", b->len > 0 ? "; " : "", string_field(node, "node"));
+	buf_printf(b, "%s%s ", b->len > 0 ? "; " : "", json_get_str(node, "node"));
 	if (is_state(node, "fetching")) {
 		append_progress_bar(node, b);
 		append_transferred(node, b);
@@ -93,13 +87,13 @@ static void append_member_progress(const json_t *node, struct buf *b)
 		buf_printf(b, "%.0f entries behind", number_field(node, "lag_entries"));
 		append_rate(node, b);
 	} else {
-		buf_printf(b, "%s", string_field(node, "state"));
+		buf_printf(b, "%s", json_get_str(node, "state"));
 	}
 }
 
 static json_t *parse_report(const struct buf *json)
 {
-	json_t *report = json_loadb((const char *)json->base, json->len, 0, NULL);
+	json_t *report = json_parse(buf_view(json));
 
 	if (json_is_array(json_object_get(report, "nodes")))
 		return report;
@@ -151,7 +145,7 @@ static void append_digests(const json_t *report, struct buf *b)
 			continue;
 		shown = number_field(node, "verified_index");
 		buf_printf(b, "Compared at index %.0f: digest %s\n", shown,
-		           string_field(node, "verified_digest"));
+		           json_get_str(node, "verified_digest"));
 	}
 }
 
@@ -164,7 +158,7 @@ static int name_width(const json_t *report)
 	size_t i;
 
 	json_array_foreach (json_object_get(report, "nodes"), i, node) {
-		const size_t len = strlen(string_field(node, "node"));
+		const size_t len = strlen(json_get_str(node, "node"));
 
 		width = len > width ? len : width;
 	}
@@ -175,7 +169,7 @@ static void append_row(const json_t *node, int width, struct buf *b)
 {
 	char index_text[24];
 
-	buf_printf(b, "%-*s %-11s", width, string_field(node, "node"), string_field(node, "state"));
+	buf_printf(b, "%-*s %-11s", width, json_get_str(node, "node"), json_get_str(node, "state"));
 	if (is_state(node, "unknown"))
 		buf_printf(b, " %9.0f %7s %7s %7s %9s", number_field(node, "index"), "-", "-", "-",
 		           format_verified_index(node, index_text, sizeof index_text));

@@ -7,6 +7,7 @@
 
 #include "cmd/admin/upstreams.h"
 #include "erlang/term/term.h"
+#include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/control/server.h"
 #include "node/cli/cli.h"
@@ -27,19 +28,12 @@ static bool has_failed(const json_t *u)
 
 static bool is_failing(const json_t *u)
 {
-	return json_is_true(json_object_get(u, "failing"));
+	return json_get_bool(u, "failing");
 }
 
 static const json_t *find_upstream(const json_t *list, const char *name)
 {
-	const json_t *u;
-	size_t i;
-
-	json_array_foreach (list, i, u) {
-		if (strcmp(json_get_str(u, "name"), name) == 0)
-			return u;
-	}
-	return NULL;
+	return json_find(list, "name", name);
 }
 
 static void print_latency(struct buf *b, const json_t *u)
@@ -282,7 +276,7 @@ static void query_node(const struct cli *c, const char *node, json_t *by_node)
 
 	buf_init(&b, RESPONSE_MAX);
 	if (remote_call_once(c, &call, &b) == ST_OK)
-		list = json_loadb((const char *)b.base, b.len, 0, NULL);
+		list = json_parse(buf_view(&b));
 	(void)json_object_set_new(by_node, node, list == NULL ? json_null() : list);
 	buf_close(&b);
 }
@@ -298,7 +292,7 @@ static json_t *query_all_nodes(struct cli *c)
 	size_t i;
 
 	status = remote_local_status(c);
-	if (json_is_true(json_object_get(status, "http_port_busy")))
+	if (json_get_bool(status, "http_port_busy"))
 		(void)fprintf(stderr,
 		              "%s: this node serves no MCP: its HTTP port was already in use when "
 		              "it started. Choose another with `erlmcp restart --port PORT`\n",
@@ -332,7 +326,7 @@ static json_t *query_config(struct cli *c, const char *node)
 
 	buf_init(&b, RESPONSE_MAX);
 	if (config == NULL && remote_call_once(c, &call, &b) == ST_OK)
-		config = json_loadb((const char *)b.base, b.len, 0, NULL);
+		config = json_parse(buf_view(&b));
 	buf_close(&b);
 	json_decref(status);
 	return config;

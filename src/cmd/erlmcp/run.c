@@ -14,6 +14,7 @@
 #include "cmd/erlmcp/upstream_command.h"
 #include "config/log.h"
 #include "config/options.h"
+#include "lib/base/json_text.h"
 #include "lib/http/io/server.h"
 #include "lib/net/listener.h"
 #include "lib/os/atomic_file.h"
@@ -333,7 +334,7 @@ static void warn_if_without_http(struct cli *c)
 {
 	json_t *status = config_requires_http(&c->config) ? NULL : remote_local_status(c);
 
-	if (json_is_true(json_object_get(status, "http_port_busy")))
+	if (json_get_bool(status, "http_port_busy"))
 		(void)fprintf(
 		    stderr,
 		    "erlmcp: warning: port %u: address already in use. The node serves no "

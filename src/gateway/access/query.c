@@ -8,6 +8,7 @@
 #include "gateway/access/rules.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
+#include "lib/base/json_text.h"
 #include "upstream/catalog.h"
 
 struct query {
@@ -49,11 +50,10 @@ static bool explain_route(const struct gateway *gw, const struct caller *caller,
 static bool explain(const struct gateway *gw, const json_t *query, struct buf *b)
 {
 	const struct caller caller =
-	    caller_of(json_string_value(json_object_get(query, "principal")),
-	              json_object_get(query, "identity"));
-	const json_int_t kind = json_integer_value(json_object_get(query, "kind"));
-	const char *name = json_string_value(json_object_get(query, "name"));
-	const char *tool_set = json_string_value(json_object_get(query, "tool_set"));
+	    caller_of(json_opt_str(query, "principal"), json_object_get(query, "identity"));
+	const json_int_t kind = json_get_int(query, "kind");
+	const char *name = json_opt_str(query, "name");
+	const char *tool_set = json_opt_str(query, "tool_set");
 	struct catalog_view view;
 	struct catalog_route route = {.source = NULL};
 	bool allowed = false;
@@ -111,7 +111,7 @@ static bool list_groups(const struct gateway *gw, const char *user, struct buf *
 static void answer_query(struct gateway *gw, const struct query *q, bool is_confirmed)
 {
 	json_t *query = json_loads(q->text, 0, NULL);
-	const char *user = json_string_value(json_object_get(query, "groups_of"));
+	const char *user = json_opt_str(query, "groups_of");
 	struct access_answer answer;
 	struct buf b;
 

@@ -6,13 +6,14 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/telemetry/telemetry.h"
+#include "lib/base/json_text.h"
 #include "upstream/catalog.h"
 
 /* A requested URI may hold a secret, so only what the provider lists is recorded. */
 static const char *target_name(const json_t *request, const struct catalog_entry *entry,
                                bool listed)
 {
-	const char *method = json_string_value(json_object_get(request, "method"));
+	const char *method = json_opt_str(request, "method");
 	const char *routed = call_route_get(request).target;
 
 	if (listed)
@@ -20,9 +21,7 @@ static const char *target_name(const json_t *request, const struct catalog_entry
 	if (method == NULL ||
 	    (strcmp(method, "tools/call") != 0 && strcmp(method, "prompts/get") != 0))
 		return NULL;
-	return routed != NULL
-	           ? routed
-	           : json_string_value(json_object_get(json_object_get(request, "params"), "name"));
+	return routed != NULL ? routed : json_opt_str(json_object_get(request, "params"), "name");
 }
 
 struct call_record gateway_describe_call(const struct gateway *gw, const json_t *request,
@@ -39,7 +38,7 @@ struct call_record gateway_describe_call(const struct gateway *gw, const json_t 
 	                            .key_id = context.caller.identity.key_id,
 	                            .groups = context.caller.identity.groups,
 	                            .address = context.address,
-	                            .method = json_string_value(json_object_get(request, "method")),
+	                            .method = json_opt_str(request, "method"),
 	                            .upstream =
 	                                entry != NULL && provider_is_upstream(entry->provider)
 	                                    ? upstream_name(entry->provider)

@@ -19,6 +19,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/json_text.h"
 #include "lib/http/forwarding.h"
 #include "replication/table/mirror.h"
 
@@ -229,11 +230,11 @@ enum auth_result auth_verify_api_key(struct authentication *a, struct http_text 
 bool auth_update_groups(const struct gateway *gw, const struct login *login, json_t *identity)
 {
 	const json_t *account = auth_find_provider_user(gw, login->user);
-	const char *owner = json_string_value(json_object_get(account, "principal"));
+	const char *owner = json_opt_str(account, "principal");
 	const bool was_rechecked = login->provider_token.len > 0 && login->n_generations > 1;
 
 	return owner == NULL || strcmp(owner, login->principal) != 0 ||
-	       json_integer_value(json_object_get(account, "signed_in_ms")) <=
+	       json_get_int(account, "signed_in_ms") <=
 	           (was_rechecked ? login_refreshed_ms(login) : login->created_ms) ||
 	       json_object_set(identity, "groups", json_object_get(account, "groups")) == 0;
 }

@@ -10,6 +10,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 
 enum {
@@ -192,8 +193,7 @@ bool auth_is_former_name(const struct gateway *gw, const json_t *account)
 		const json_t *other = table_mirror_decoded(users, &users->rows[i]);
 
 		if (accounts_are_linked(account, other) &&
-		    json_integer_value(json_object_get(other, "signed_in_ms")) >
-		        json_integer_value(json_object_get(account, "signed_in_ms")))
+		    json_get_int(other, "signed_in_ms") > json_get_int(account, "signed_in_ms"))
 			return true;
 	}
 	return false;
@@ -210,7 +210,7 @@ static bool is_name_taken(const struct authentication *a)
 	if (a->caller.identity.key_id != NULL || gw->config.oauth_shares_names ||
 	    find_rows(gw->auth->accounts_by_user, user) == NULL)
 		return false;
-	owner = json_string_value(json_object_get(auth_find_provider_user(gw, user), "principal"));
+	owner = json_opt_str(auth_find_provider_user(gw, user), "principal");
 	return owner == NULL || strcmp(owner, a->caller.principal) != 0;
 }
 
@@ -245,7 +245,7 @@ static json_t *find_blocked_accounts(const struct gateway *gw)
 		record = auth_find_provider_user(gw, find_spelling(gw->auth, name, buffer));
 		if (record == NULL)
 			record = table_mirror_decoded(blocks, row);
-		owner = json_string_value(json_object_get(record, "principal"));
+		owner = json_opt_str(record, "principal");
 		ok = owner == NULL || json_object_set_new(accounts, owner, json_true()) == 0;
 	}
 	if (!ok)

@@ -7,6 +7,7 @@
 #include "gateway/call/listeners.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/catalog/resolve.h"
+#include "lib/base/json_text.h"
 
 /* Store the call's target in *ret, which may point into *ret_record. The journal of a mutating call
  * has only its record, in which a long name is cut off. Returns false if the target is unknown. */
@@ -21,7 +22,7 @@ static bool find_target(const struct gateway_call *call, struct access_target *r
 		return true;
 	}
 	if (text->len > 0)
-		*ret_record = json_loadb((const char *)text->base, text->len, 0, NULL);
+		*ret_record = json_parse(buf_view(text));
 	if (!call_record_decode(*ret_record, &record) || record.method == NULL)
 		return false;
 	*ret = (struct access_target){

@@ -20,6 +20,7 @@
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
 #include "gateway/telemetry/telemetry.h"
+#include "lib/base/json_text.h"
 #include "upstream/catalog.h"
 
 /* Per call and node. The instance stays if another call restarts it before it has been moved, so a
@@ -145,7 +146,7 @@ void gateway_call_dispatch(struct gateway_call *call)
 	call->inputs_completed = 0;
 	call->invocation = (struct call){
 	    .entry = entry,
-	    .method = json_string_value(json_object_get(call->request, "method")),
+	    .method = json_opt_str(call->request, "method"),
 	    .affinity_key = gateway_affinity_key(entry->provider, &call->session, call->principal),
 	    .params = params,
 	    .context = call_context_get(call->request),

@@ -15,6 +15,7 @@
 #include "gateway/call/task.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "lib/base/json_text.h"
 #include "mcp/sse.h"
 
 static bool client_supports(const struct gateway_call *call, const char *method)
@@ -64,7 +65,7 @@ static json_t *load_members(const struct journal_entry *entry)
 static void put_input_request(struct buf *b, const struct gateway_call *call, uint32_t number,
                               json_t *request)
 {
-	const char *method = json_string_value(json_object_get(request, "method"));
+	const char *method = json_opt_str(request, "method");
 	char id[SSE_EVENT_ID_MAX];
 
 	if (call->client.sessionless) {
@@ -219,7 +220,7 @@ void gateway_call_request_input(struct call *c, json_t *requests, call_input_cb 
 	call->input_requests = json_object();
 	call->input_responses = json_object();
 	json_object_foreach (requests, name, request) {
-		const char *method = json_string_value(json_object_get(request, "method"));
+		const char *method = json_opt_str(request, "method");
 
 		if (supplied != NULL && payload_is_object(json_object_get(supplied, name)))
 			(void)json_object_set(call->input_responses, name,

@@ -8,6 +8,7 @@
 #include "gateway/call/subscriber.h"
 #include "gateway/call/task.h"
 #include "gateway/core/session.h"
+#include "lib/base/json_text.h"
 
 enum { NO_PROGRESS = -1 }; /* the progress value of a log message */
 
@@ -139,8 +140,8 @@ bool gateway_call_progress(struct gateway_call *call, json_t *params)
 
 bool gateway_call_log(struct gateway_call *call, json_t *params)
 {
-	const char *name = json_string_value(json_object_get(params, "level"));
-	const unsigned level = mcp_log_level_parse(name == NULL ? "" : name);
+	const char *name = json_get_str(params, "level");
+	const unsigned level = mcp_log_level_parse(name);
 
 	if (level > 7 || level < call->session.log_level) {
 		json_decref(params);

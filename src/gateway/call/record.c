@@ -5,6 +5,7 @@
 #include "gateway/call/call.h"
 #include "gateway/core/state.h"
 #include "lib/base/json_scan.h"
+#include "lib/base/json_text.h"
 #include "mcp/payload.h"
 
 enum { MESSAGE_BYTES_MAX = 16 << 10 }; /* bounds the work of redacting a reason */
@@ -20,7 +21,7 @@ static struct call_record describe(const struct gateway_call *call, json_t **ret
 
 	*ret_stored = text->len == 0 || call->undispatched || call->invocation.ops != NULL
 	                  ? NULL
-	                  : json_loadb((const char *)text->base, text->len, 0, NULL);
+	                  : json_parse(buf_view(text));
 	own.mutating = !call->retryable;
 	if (!call_record_decode(*ret_stored, &stored))
 		return own;

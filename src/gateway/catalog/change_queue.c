@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/jsonrpc.h"
 
 enum { SOURCE_KEY_MAX = 320 };
@@ -10,14 +11,12 @@ enum { SOURCE_KEY_MAX = 320 };
 /* Return the changes of the source that a change belongs to, or NULL if out of memory. */
 static json_t *open_source(struct change_queue *queue, const json_t *change)
 {
-	const char *upstream = json_string_value(json_object_get(change, "upstream"));
+	const char *upstream = json_get_str(change, "upstream");
 	char key[SOURCE_KEY_MAX];
 
 	(void)snprintf(key, sizeof key, "%d%d %lld %lld %s", json_object_get(change, "uri") != NULL,
-	               json_object_get(change, "list") != NULL,
-	               json_integer_value(json_object_get(change, "session")),
-	               json_integer_value(json_object_get(change, "principal")),
-	               upstream == NULL ? "" : upstream);
+	               json_object_get(change, "list") != NULL, json_get_int(change, "session"),
+	               json_get_int(change, "principal"), upstream);
 	if (queue->sources == NULL)
 		queue->sources = json_object();
 	if (json_object_get(queue->sources, key) == NULL)
@@ -27,8 +26,8 @@ static json_t *open_source(struct change_queue *queue, const json_t *change)
 
 void change_queue_add(struct change_queue *queue, json_t *change)
 {
-	const char *uri = json_string_value(json_object_get(change, "uri"));
-	const char *key = uri != NULL ? uri : json_string_value(json_object_get(change, "list"));
+	const char *uri = json_opt_str(change, "uri");
+	const char *key = uri != NULL ? uri : json_opt_str(change, "list");
 	json_t *source = open_source(queue, change);
 	char unique[24];
 

@@ -16,6 +16,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/probes.h"
+#include "lib/base/json_text.h"
 #include "mcp/catalog.h"
 #include "replication/replica/changes.h"
 #include "upstream/provider/erlang.h"
@@ -122,10 +123,8 @@ static void probe_node(struct registered_node *n, int64_t now_us)
 {
 	n->probed_us = now_us;
 	n->probing = true;
-	erlang_probe_node(n->registry->erlang,
-	                  json_string_value(json_object_get(n->identity, "node")),
-	                  (uint32_t)json_integer_value(json_object_get(n->identity, "creation")),
-	                  on_probe_result, n);
+	erlang_probe_node(n->registry->erlang, json_opt_str(n->identity, "node"),
+	                  (uint32_t)json_get_int(n->identity, "creation"), on_probe_result, n);
 }
 
 static void on_link_lost(void *arg, const char *node)
@@ -133,7 +132,7 @@ static void on_link_lost(void *arg, const char *node)
 	struct erlang_registry *reg = arg;
 
 	QUEUE_EACH (struct registered_node, n, &reg->nodes, link) {
-		if (strcmp(json_string_value(json_object_get(n->identity, "node")), node) == 0)
+		if (strcmp(json_opt_str(n->identity, "node"), node) == 0)
 			n->probed_us = 0;
 	}
 }

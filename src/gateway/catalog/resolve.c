@@ -10,6 +10,7 @@
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "lib/base/json_text.h"
 #include "mcp/capabilities.h"
 #include "mcp/params.h"
 #include "mcp/protocol.h"
@@ -331,8 +332,8 @@ static enum catalog_kind routed_kind(const struct target *t, const struct call_r
 struct access_target catalog_access_target(const json_t *root)
 {
 	const struct call_route route = call_route_get(root);
-	const struct target t = target_of(json_string_value(json_object_get(root, "method")),
-	                                  json_object_get(root, "params"));
+	const struct target t =
+	    target_of(json_opt_str(root, "method"), json_object_get(root, "params"));
 
 	if (route.upstream == NULL)
 		return (struct access_target){.kind = t.kind, .name = json_string_value(t.name)};
@@ -370,7 +371,7 @@ static bool uses_listed_skills(const struct gateway *gw, const struct catalog_cl
 static struct resolution resolve(const struct gateway *gw, const struct catalog_client *client,
                                  const json_t *root, const char **ret_name)
 {
-	const char *method = json_string_value(json_object_get(root, "method"));
+	const char *method = json_opt_str(root, "method");
 	const json_t *params = json_object_get(root, "params");
 	const json_t *meta = json_object_get(params, "_meta");
 	struct target target = target_of(method, params);
@@ -439,8 +440,8 @@ static bool is_modern(const json_t *root)
 static const struct catalog_entry *follow_route(const struct gateway *gw, const json_t *root,
                                                 const struct call_route *route)
 {
-	const struct target target = target_of(json_string_value(json_object_get(root, "method")),
-	                                       json_object_get(root, "params"));
+	const struct target target =
+	    target_of(json_opt_str(root, "method"), json_object_get(root, "params"));
 	const enum catalog_kind kind = routed_kind(&target, route);
 	struct catalog_view view = upstream_set_view(gw->config.upstreams, NULL, route->upstream);
 	const struct catalog_entry *entry = NULL;

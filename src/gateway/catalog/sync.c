@@ -16,6 +16,7 @@
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
+#include "lib/base/json_text.h"
 #include "upstream/catalog.h"
 
 /* Interval between reads that keep an upstream's session from expiring
@@ -325,8 +326,7 @@ bool catalog_sync_defer_change(struct gateway *gw, const struct provider *p, jso
 	if (cs != NULL && cs->unannounced == NULL)
 		cs->unannounced = json_object();
 	return cs != NULL &&
-	       json_object_set(cs->unannounced, json_string_value(json_object_get(change, "list")),
-	                       change) == 0;
+	       json_object_set(cs->unannounced, json_opt_str(change, "list"), change) == 0;
 }
 
 void catalog_sync_announce_changes(struct gateway *gw)

@@ -6,6 +6,7 @@
 
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
+#include "lib/base/json_text.h"
 #include "mcp/capabilities.h"
 
 unsigned mcp_log_level_parse(const char *name)
@@ -160,7 +161,7 @@ struct client_traits mcp_session_traits(const struct mcp_session *session)
 struct mcp_session mcp_session_from_meta(const struct rpc_message *message)
 {
 	const json_t *meta = json_object_get(message->params, "_meta");
-	const char *level = json_string_value(json_object_get(meta, MCP_META("logLevel")));
+	const char *level = json_opt_str(meta, MCP_META("logLevel"));
 
 	return (struct mcp_session){
 	    .version = MCP_2026_07_28,

@@ -182,8 +182,7 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 	struct check *check = find_check(gw, from, id);
 
 	/* A node that lags would misjudge which upstreams have changed. */
-	if ((json_int_t)revision_current(gw).number <
-	    json_integer_value(json_object_get(message, "base")))
+	if ((json_int_t)revision_current(gw).number < json_get_int(message, "base"))
 		return;
 	if (check == NULL && (parts[REVISION_SERVERS] != NULL || parts[REVISION_RULES] != NULL)) {
 		check = malloc(sizeof *check);
@@ -191,7 +190,7 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 			return;
 		*check = (struct check){.coordinator = from, .id = id};
 		queue_push(&gw->revision_changes->checks, &check->link);
-		if (json_is_true(json_object_get(message, "rules_omitted")) &&
+		if (json_get_bool(message, "rules_omitted") &&
 		    json_is_null(parts[REVISION_RULES]) && access_has_rules(gw))
 			fail_check(check, REVISION_RULES,
 			           "it would lose its own: add --rules FILE or --no-rules");

@@ -15,6 +15,7 @@
 #include "gateway/revision/agreement.h"
 #include "gateway/revision/change.h"
 #include "gateway/revision/file_action.h"
+#include "lib/base/json_text.h"
 #include "lib/os/async_writer.h"
 #include "lib/os/atomic_file.h"
 #include "lib/os/file_watch.h"
@@ -185,8 +186,8 @@ static void set_record(struct revision_files *files, struct watched_file *file,
 static void reset_records(struct revision_files *files)
 {
 	json_t *history = revision_history(files->gw);
-	const char *via = json_string_value(
-	    json_object_get(json_array_get(history, json_array_size(history) - 1), "via"));
+	const char *via =
+	    json_opt_str(json_array_get(history, json_array_size(history) - 1), "via");
 	const bool adopted = files->reported && via != NULL && strcmp(via, "file") == 0;
 
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++)

@@ -9,6 +9,7 @@
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/core/state.h"
+#include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/printable.h"
 #include "lib/base/spelling.h"
@@ -168,12 +169,11 @@ static void append_difference(const char *verb, json_t *tools, const json_t *exc
 static void compare_caller(struct configuration *before, struct configuration *after,
                            const char *label, const json_t *identity, json_t *changes)
 {
-	const struct caller caller = {
-	    .principal = label,
-	    .identity = {.user = json_string_value(json_object_get(identity, "user")),
-	                 .groups = json_object_get(identity, "groups"),
-	                 .scopes = json_object_get(identity, "scopes")},
-	    .encoded = json_object_get(identity, "user")};
+	const struct caller caller = {.principal = label,
+	                              .identity = {.user = json_opt_str(identity, "user"),
+	                                           .groups = json_object_get(identity, "groups"),
+	                                           .scopes = json_object_get(identity, "scopes")},
+	                              .encoded = json_object_get(identity, "user")};
 	json_t *old_tools = list_tools(before, &caller);
 	json_t *new_tools = list_tools(after, &caller);
 	struct buf text;
@@ -182,7 +182,7 @@ static void compare_caller(struct configuration *before, struct configuration *a
 	append_difference("  gains", new_tools, old_tools, &text);
 	append_difference("  loses", old_tools, new_tools, &text);
 	if (text.len > 0) {
-		const char *others = json_string_value(json_object_get(changes, buf_text(&text)));
+		const char *others = json_opt_str(changes, buf_text(&text));
 
 		(void)json_object_set_new(changes, buf_text(&text),
 		                          others == NULL ? json_string(label)

@@ -22,6 +22,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/json_text.h"
 #include "upstream/reload.h"
 
 enum {
@@ -76,7 +77,7 @@ struct operation {
 
 static uint64_t integer_of(const json_t *object, const char *member)
 {
-	return (uint64_t)json_integer_value(json_object_get(object, member));
+	return (uint64_t)json_get_int(object, member);
 }
 
 static json_t *newest_entry(const json_t *head)
@@ -102,7 +103,7 @@ static json_t *find_part(const json_t *head, const json_t *entry, enum revision_
 static size_t find_chunks(const struct revision_store *store, const json_t *stored,
                           size_t *ret_first)
 {
-	const char *prefix = json_string_value(json_object_get(stored, "chunks"));
+	const char *prefix = json_opt_str(stored, "chunks");
 
 	*ret_first = 0;
 	return prefix == NULL ? 0 : table_mirror_range(&store->mirror, prefix, ret_first);
@@ -111,7 +112,7 @@ static size_t find_chunks(const struct revision_store *store, const json_t *stor
 static enum status read_part(const struct revision_store *store, const char *name,
                              const json_t *stored, json_t **ret)
 {
-	const bool sealed = json_is_true(json_object_get(stored, "sealed"));
+	const bool sealed = json_get_bool(stored, "sealed");
 	size_t first;
 	const size_t n = find_chunks(store, stored, &first);
 	struct buf ciphertext;
@@ -153,7 +154,7 @@ static void read_number(void *arg, const struct table_row *row)
 
 	if (row->key.len != strlen("head") || memcmp(row->key.at, "head", row->key.len) != 0)
 		return;
-	head = json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
+	head = json_parse(row->value);
 	*number = integer_of(newest_entry(head), "number");
 	json_decref(head);
 }
@@ -280,9 +281,7 @@ static void follow_head(struct revision_store *store, bool retry)
 
 	if (row == NULL || row->revision != store->head_revision || store->head == NULL) {
 		json_decref(store->head);
-		store->head =
-		    row == NULL ? NULL
-		                : json_loadb((const char *)row->value.at, row->value.len, 0, NULL);
+		store->head = row == NULL ? NULL : json_parse(row->value);
 		store->head_revision = row == NULL ? 0 : row->revision;
 	}
 	if (is_head_lost(store))
@@ -618,7 +617,7 @@ static bool is_outdated(const struct revision_store *store, const char *name, co
 
 	if (keyring == NULL || find_chunks(store, stored, &first) == 0)
 		return false;
-	if (!json_is_true(json_object_get(stored, "sealed")))
+	if (!json_get_bool(stored, "sealed"))
 		return must_seal(store->gateway, name, integer_of(stored, "bytes"));
 	key = keyring_find(keyring, store->mirror.rows[first].value);
 	return key >= 0 && (size_t)key != keyring->sealing;

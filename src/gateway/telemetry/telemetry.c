@@ -6,6 +6,7 @@
 
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
+#include "lib/base/json_text.h"
 #include "telemetry/audit/call_record.h"
 #include "telemetry/trace/tracer.h"
 #include "upstream/catalog.h"
@@ -237,7 +238,7 @@ static void find_parent(const json_t *root, const struct rpc_message *message,
 	const json_t *meta = json_object_get(message->params, "_meta");
 	const struct span_context header = span_context_parse(context.traceparent);
 
-	s->parent = span_context_parse(json_string_value(json_object_get(meta, "traceparent")));
+	s->parent = span_context_parse(json_opt_str(meta, "traceparent"));
 	if (span_context_is_valid(&s->parent))
 		s->tracestate = meta_tracestate(meta);
 	else
@@ -250,7 +251,7 @@ static void find_parent(const json_t *root, const struct rpc_message *message,
 
 static void copy_names(const struct rpc_message *message, struct server_span *s)
 {
-	const char *name = json_string_value(json_object_get(message->params, "name"));
+	const char *name = json_opt_str(message->params, "name");
 
 	if (name != NULL)
 		memcpy(s->name, name, strnlen(name, sizeof s->name - 1));

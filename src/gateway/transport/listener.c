@@ -13,6 +13,7 @@
 #include "gateway/frontend/frontend.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "lib/base/json_text.h"
 #include "lib/net/limits.h"
 #include "mcp/selection.h"
 #include "upstream/catalog.h"
@@ -295,10 +296,10 @@ static bool affects_tool_set(const struct gateway *gw, const char *tool_set, con
 
 static bool is_recipient(const struct change_listener *listener, const json_t *change)
 {
-	const char *upstream = json_string_value(json_object_get(change, "upstream"));
+	const char *upstream = json_opt_str(change, "upstream");
 	const json_t *session = json_object_get(change, "session");
 	const json_t *principal = json_object_get(change, "principal");
-	const char *changed_set = json_string_value(json_object_get(change, "tool_set"));
+	const char *changed_set = json_opt_str(change, "tool_set");
 	const char *tool_set = request_tool_set(listener->response->request);
 
 	if (json_object_get(change, "all") != NULL)
@@ -306,8 +307,7 @@ static bool is_recipient(const struct change_listener *listener, const json_t *c
 	if (changed_set != NULL)
 		return tool_set != NULL && strcmp(tool_set, changed_set) == 0;
 	if (tool_set != NULL &&
-	    !affects_tool_set(listener->gateway, tool_set, upstream,
-	                      json_string_value(json_object_get(change, "list"))))
+	    !affects_tool_set(listener->gateway, tool_set, upstream, json_opt_str(change, "list")))
 		return false;
 	if (listener->response->request->endpoint != NULL &&
 	    (upstream == NULL || strcmp(upstream, listener->response->request->endpoint) != 0))
@@ -328,8 +328,7 @@ static bool may_receive_unknown(const struct change_listener *listener, const js
 {
 	return json_object_get(change, "session") != NULL ||
 	       json_object_get(change, "principal") != NULL ||
-	       may_use(listener, json_string_value(json_object_get(change, "upstream")),
-	               CATALOG_METHOD, NULL);
+	       may_use(listener, json_opt_str(change, "upstream"), CATALOG_METHOD, NULL);
 }
 
 /* See catalog_change_send_task_message(). */
@@ -338,10 +337,10 @@ static void send_task_message(struct change_listener *listener, const json_t *ch
 	const json_t *text = json_object_get(change, "task");
 
 	if (listener->filter == NULL &&
-	    json_integer_value(json_object_get(change, "session")) ==
+	    json_get_int(change, "session") ==
 	        catalog_change_recipient(listener->cursor.session.bytes) &&
-	    may_use(listener, json_string_value(json_object_get(change, "upstream")), CATALOG_TOOL,
-	            json_string_value(json_object_get(change, "tool"))))
+	    may_use(listener, json_opt_str(change, "upstream"), CATALOG_TOOL,
+	            json_opt_str(change, "tool")))
 		response_send_event(listener->response, NULL, -1,
 		                    (struct bytes_view){(const uint8_t *)json_string_value(text),
 		                                        json_string_length(text)});
@@ -365,9 +364,9 @@ void change_listener_announce_lists(struct change_listener *listener)
 
 static void notify_client(struct change_listener *listener, const json_t *change)
 {
-	const char *list = json_string_value(json_object_get(change, "list"));
-	const char *method = json_string_value(json_object_get(change, "method"));
-	const char *uri = json_string_value(json_object_get(change, "uri"));
+	const char *list = json_opt_str(change, "list");
+	const char *method = json_opt_str(change, "method");
+	const char *uri = json_opt_str(change, "uri");
 
 	if (json_is_string(json_object_get(change, "task"))) {
 		send_task_message(listener, change);
@@ -383,12 +382,10 @@ static void notify_client(struct change_listener *listener, const json_t *change
 	     strcmp(method, "notifications/elicitation/complete") == 0))
 		send_notification(listener, method, json_incref(json_object_get(change, "params")));
 	if (uri != NULL || json_object_get(change, "resources") != NULL)
-		collect_changed_uri(listener,
-		                    json_string_value(json_object_get(change, "upstream")), uri);
+		collect_changed_uri(listener, json_opt_str(change, "upstream"), uri);
 	for (size_t i = 0; list != NULL && i < sizeof lists / sizeof lists[0]; i++) {
 		if (strcmp(lists[i].list, list) == 0 &&
-		    (listener->filter == NULL ||
-		     json_is_true(json_object_get(listener->filter, lists[i].wanted))))
+		    (listener->filter == NULL || json_get_bool(listener->filter, lists[i].wanted)))
 			send_notification(listener, lists[i].method, NULL);
 	}
 }

@@ -11,6 +11,7 @@
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/result.h"
+#include "lib/base/json_text.h"
 #include "mcp/capabilities.h"
 #include "upstream/catalog/catalog.h"
 
@@ -67,7 +68,7 @@ void lists_send(struct response *response, enum catalog_kind kind)
 {
 	const struct catalog_client client = request_catalog_client(response->request);
 	const struct rpc_message *message = &response->request->message;
-	const char *cursor = json_string_value(json_object_get(message->params, "cursor"));
+	const char *cursor = json_opt_str(message->params, "cursor");
 	const bool has_session = response->version != MCP_2026_07_28;
 	struct catalog_view view = catalog_open_view(response->gateway, &client);
 	const bool is_private =
@@ -108,8 +109,8 @@ void lists_send_completion(struct response *response)
 	const struct catalog_client client = request_catalog_client(response->request);
 	const struct rpc_message *message = &response->request->message;
 	const json_t *argument = json_object_get(message->params, "argument");
-	const char *prefix = json_string_value(json_object_get(argument, "value"));
-	const char *name = json_string_value(json_object_get(argument, "name"));
+	const char *prefix = json_opt_str(argument, "value");
+	const char *name = json_opt_str(argument, "name");
 	const struct catalog_entry *entry =
 	    catalog_find_own_completion(response->gateway, &client, message->params);
 	json_t *values = json_array();

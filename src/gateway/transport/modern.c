@@ -29,6 +29,7 @@
 #include "gateway/transport/result.h"
 #include "gateway/transport/subscriber.h"
 #include "gateway/transport/tasks.h"
+#include "lib/base/json_text.h"
 #include "mcp/headers.h"
 #include "upstream/catalog.h"
 
@@ -234,7 +235,7 @@ static const char *check_param_headers(const json_t *headers, const struct rpc_m
 	json_t *property;
 
 	json_object_foreach (properties, name, property) {
-		const char *label = json_string_value(json_object_get(property, "x-mcp-header"));
+		const char *label = json_opt_str(property, "x-mcp-header");
 		const json_t *header;
 		const json_t *value;
 		char field[128];
@@ -549,8 +550,7 @@ static void send_unresolved(const struct mcp_request *request, struct response *
 static bool prepare_call(struct mcp_request *request, struct response *response,
                          uint32_t *ret_stream)
 {
-	const char *state =
-	    json_string_value(json_object_get(request->message.params, "requestState"));
+	const char *state = json_opt_str(request->message.params, "requestState");
 	json_t *responses = json_object_get(request->message.params, "inputResponses");
 	const struct catalog_entry *entry = request->entry;
 	struct resume_token token;

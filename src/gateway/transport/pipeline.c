@@ -30,6 +30,7 @@
 #include "gateway/transport/post.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "lib/base/json_text.h"
 #include "lib/os/timer_queue.h"
 #include "upstream/catalog.h"
 #include "upstream/core/state.h"
@@ -353,7 +354,7 @@ static bool route(struct mcp_request *request)
  * the provider lists is logged. */
 static const char *requested_name(const struct mcp_request *request)
 {
-	const char *name = json_string_value(json_object_get(request->message.params, "name"));
+	const char *name = json_opt_str(request->message.params, "name");
 
 	if (request->entry->text.json.len == 0)
 		return "(unlisted)";

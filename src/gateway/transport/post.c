@@ -9,6 +9,7 @@
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/result.h"
+#include "lib/base/json_text.h"
 #include "upstream/core/state.h"
 #include "upstream/forward_headers.h"
 
@@ -25,10 +26,9 @@ static const char *find_missing_argument(const struct catalog_entry *entry, cons
 	size_t i;
 
 	json_array_foreach (declared, i, argument) {
-		const char *name = json_string_value(json_object_get(argument, "name"));
+		const char *name = json_opt_str(argument, "name");
 
-		if (entry->kind == CATALOG_PROMPT &&
-		    json_is_true(json_object_get(argument, "required")) &&
+		if (entry->kind == CATALOG_PROMPT && json_get_bool(argument, "required") &&
 		    json_object_get(arguments, name) == NULL)
 			return name;
 	}

@@ -17,6 +17,7 @@
 #include "gateway/placement/outbox.h"
 #include "gateway/transport/handshake.h"
 #include "gateway/transport/request.h"
+#include "lib/base/json_text.h"
 
 struct session_write {
 	struct state_write call;
@@ -225,8 +226,7 @@ static bool check_capabilities(struct mcp_request *request)
 
 static void initialize_session(struct mcp_request *request)
 {
-	const char *requested =
-	    json_string_value(json_object_get(request->message.params, "protocolVersion"));
+	const char *requested = json_opt_str(request->message.params, "protocolVersion");
 	const uint64_t random[2] = {frontend_random(request->gateway->frontend),
 	                            frontend_random(request->gateway->frontend)};
 	struct session_id session;
@@ -291,7 +291,7 @@ void handle_delete(struct mcp_request *request)
 
 void handle_set_level(struct mcp_request *request)
 {
-	const char *name = json_string_value(json_object_get(request->message.params, "level"));
+	const char *name = json_opt_str(request->message.params, "level");
 	const uint8_t level = name == NULL ? 8 : (uint8_t)mcp_log_level_parse(name);
 	const struct command_key key = {.bytes = (const uint8_t *)MCP_KEY_LEVEL,
 	                                .len = sizeof MCP_KEY_LEVEL - 1};
@@ -349,7 +349,7 @@ void handle_initialize(struct mcp_request *request)
 void handle_subscribe(struct mcp_request *request)
 {
 	const struct catalog_client client = request_catalog_client(request);
-	const char *uri = json_string_value(json_object_get(request->message.params, "uri"));
+	const char *uri = json_opt_str(request->message.params, "uri");
 	struct state *state = frontend_state(request->gateway->frontend);
 	char name[SESSION_KEY_MAX];
 	struct command_key key = {.bytes = (const uint8_t *)name};

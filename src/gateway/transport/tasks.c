@@ -15,6 +15,7 @@
 #include "gateway/transport/response.h"
 #include "gateway/transport/result.h"
 #include "gateway/transport/session_write.h"
+#include "lib/base/json_text.h"
 #include "upstream/catalog.h"
 
 static bool client_supports_tasks(const struct rpc_message *message)
@@ -146,7 +147,7 @@ void tasks_send_status(struct response *response, const struct task_status *stat
 void tasks_handle_request(struct response *response, const struct rpc_message *message,
                           enum tasks_request task)
 {
-	const char *id = json_string_value(json_object_get(message->params, "taskId"));
+	const char *id = json_opt_str(message->params, "taskId");
 	const struct mcp_session client = {.version = MCP_2026_07_28, .log_level = 8};
 	struct resume_token token;
 

@@ -78,3 +78,56 @@ void json_write_line(struct buf *b, json_t *root)
 	json_write(b, root);
 	buf_u8(b, '\n');
 }
+
+json_t *json_parse(struct bytes_view text)
+{
+	return json_loadb((const char *)text.at, text.len, 0, NULL);
+}
+
+const char *json_opt_str(const json_t *object, const char *key)
+{
+	return json_string_value(json_object_get(object, key));
+}
+
+const char *json_get_str(const json_t *object, const char *key)
+{
+	const char *text = json_opt_str(object, key);
+
+	return text == NULL ? "" : text;
+}
+
+json_int_t json_get_int(const json_t *object, const char *key)
+{
+	return json_integer_value(json_object_get(object, key));
+}
+
+bool json_get_bool(const json_t *object, const char *key)
+{
+	return json_is_true(json_object_get(object, key));
+}
+
+bool json_is_str(const json_t *value, const char *text)
+{
+	return json_is_string(value) && json_string_length(value) == strlen(text) &&
+	       strcmp(json_string_value(value), text) == 0;
+}
+
+bool json_has_str(const json_t *array, const char *text)
+{
+	for (size_t i = 0; i < json_array_size(array); i++) {
+		const char *item = json_string_value(json_array_get(array, i));
+
+		if (item != NULL && strcmp(item, text) == 0)
+			return true;
+	}
+	return false;
+}
+
+json_t *json_find(const json_t *array, const char *key, const char *text)
+{
+	for (size_t i = 0; i < json_array_size(array); i++) {
+		if (strcmp(json_get_str(json_array_get(array, i), key), text) == 0)
+			return json_array_get(array, i);
+	}
+	return NULL;
+}

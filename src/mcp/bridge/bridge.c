@@ -158,7 +158,7 @@ static void notify_missed_changes(struct bridge *b, const struct request *listen
 	size_t i;
 
 	for (i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-		if (listen == NULL || json_is_true(json_object_get(filter, lists[i].wanted)))
+		if (listen == NULL || json_get_bool(filter, lists[i].wanted))
 			send_change_notification(b, listen, lists[i].method, NULL);
 	}
 	json_array_foreach (json_object_get(filter, "resourceSubscriptions"), i, value)
@@ -241,7 +241,7 @@ static bool is_initializing(const struct bridge *b)
 /* Return true or false for whether the tool named in params is read-only, or NULL if unknown. */
 static const json_t *find_tool(const struct bridge *b, const json_t *params)
 {
-	const char *name = json_string_value(json_object_get(params, "name"));
+	const char *name = json_opt_str(params, "name");
 
 	return name == NULL ? NULL : json_object_get(b->tools, name);
 }
@@ -317,7 +317,7 @@ static void handle_tool_page(struct bridge *b, const struct request *r, const js
 	size_t i;
 
 	json_array_foreach (json_object_get(result, "tools"), i, tool) {
-		const char *name = json_string_value(json_object_get(tool, "name"));
+		const char *name = json_opt_str(tool, "name");
 		const json_t *hint =
 		    json_object_get(json_object_get(tool, "annotations"), "readOnlyHint");
 
@@ -337,7 +337,7 @@ static void handle_tool_page(struct bridge *b, const struct request *r, const js
 static void save_setting(struct bridge *b, const struct mcp_outgoing *message)
 {
 	const char *method = message->rpc.method;
-	const char *uri = json_string_value(json_object_get(message->rpc.params, "uri"));
+	const char *uri = json_opt_str(message->rpc.params, "uri");
 	const char *key = strcmp(method, "logging/setLevel") == 0      ? ""
 	                  : strcmp(method, "resources/subscribe") == 0 ? uri
 	                                                               : NULL;
@@ -363,7 +363,7 @@ static void handle_initialize_result(struct bridge *b, const struct request *r,
 {
 	static const char initialized[] =
 	    "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/initialized\"}";
-	const char *version = json_string_value(json_object_get(result, "protocolVersion"));
+	const char *version = json_opt_str(result, "protocolVersion");
 	struct session *s = &b->session;
 	const char *name;
 	json_t *text;

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/json_text.h"
 #include "lib/base/queue.h"
 #include "mcp/capabilities.h"
 #include "mcp/client/internal.h"
@@ -423,8 +424,8 @@ void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *resul
 static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json_t *result,
                                       const json_t *error)
 {
-	const char *version = json_string_value(json_object_get(result, "protocolVersion"));
-	const char *message = json_string_value(json_object_get(error, "message"));
+	const char *version = json_opt_str(result, "protocolVersion");
+	const char *message = json_opt_str(error, "message");
 	const enum mcp_version v =
 	    version == NULL ? MCP_VERSION_NONE : mcp_version_parse(version, strlen(version));
 
@@ -782,7 +783,7 @@ static void handle_progress(struct mcp_client *c, int64_t now_ms, const struct r
 
 static void handle_notification(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)
 {
-	const char *uri = json_string_value(json_object_get(m->params, "uri"));
+	const char *uri = json_opt_str(m->params, "uri");
 	/* A dual server need not announce a change in both generations. */
 	const bool modern_list = mcp_lists_on_notification(c->modern_lists, m->method, now_ms);
 
@@ -1086,9 +1087,8 @@ bool mcp_client_expedite_lists(struct mcp_client *c, int64_t now_ms)
 static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *list,
                                     const json_t *result, const json_t *error)
 {
-	const bool failed = result == NULL && json_integer_value(json_object_get(error, "code")) !=
-	                                          RPC_METHOD_NOT_FOUND;
-	const char *message = json_string_value(json_object_get(error, "message"));
+	const bool failed = result == NULL && json_get_int(error, "code") != RPC_METHOD_NOT_FOUND;
+	const char *message = json_opt_str(error, "message");
 	json_t *cursor = mcp_list_add_page(list, result);
 	struct mcp_client_event *e;
 

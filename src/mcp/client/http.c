@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/json_text.h"
 #include "lib/base/prng.h"
 #include "lib/base/queue.h"
 #include "mcp/client/client.h"
@@ -797,7 +798,7 @@ static void deliver_rpc_error(struct mcp_http *h, struct http_message *m, const 
 static void report_http_error(struct mcp_http *h, struct http_message *m, const json_t *body)
 {
 	const json_t *error = json_object_get(body, "error");
-	const char *message = json_string_value(json_object_get(error, "message"));
+	const char *message = json_opt_str(error, "message");
 	const bool unknown =
 	    m->is_mutating &&
 	    http_error_leaves_outcome_unknown(m->status_code, body, http_message_response_has_id(m),
@@ -823,7 +824,7 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 {
 	json_t *root = parse_body(h, buf_view(&m->response_body));
 	const json_t *error = json_object_get(root, "error");
-	const char *message = json_string_value(json_object_get(error, "message"));
+	const char *message = json_opt_str(error, "message");
 
 	if (is_session_expired(h, m, message)) {
 		const bool rejected = http_error_is_unknown_session(m->status_code, message) &&
@@ -831,8 +832,7 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 
 		fail_expired(h, rejected ? m : NULL);
 	} else if (m->is_initialize && h->kind == MCP_HTTP_AUTO &&
-	           http_error_suggests_legacy_sse(
-	               m->status_code, json_integer_value(json_object_get(error, "code")))) {
+	           http_error_suggests_legacy_sse(m->status_code, json_get_int(error, "code"))) {
 		http_error_quote(&h->redactor, m->status_code,
 		                 message == NULL ? "there is no MCP server at this URL" : message,
 		                 h->initialize_error);
@@ -928,8 +928,7 @@ static bool needs_check(const struct mcp_http *h, const struct http_message *m)
 	    !session_check_is_needed(m->status_code, buf_view(&m->response_body)))
 		return false;
 	root = m->is_server_stream ? NULL : parse_body(h, buf_view(&m->response_body));
-	expired = is_session_expired(
-	    h, m, json_string_value(json_object_get(json_object_get(root, "error"), "message")));
+	expired = is_session_expired(h, m, json_opt_str(json_object_get(root, "error"), "message"));
 	json_decref(root);
 	return !expired;
 }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/client/internal.h"
 #include "mcp/jsonrpc.h"
 
@@ -123,7 +124,7 @@ static bool may_answer_notification(struct mcp_client *c, int64_t now_ms, const 
  * which may be meant for another client of a shared upstream. */
 static void reject_response_without_id(struct mcp_client *c, int64_t now_ms, const json_t *error)
 {
-	const json_int_t code = json_integer_value(json_object_get(error, "code"));
+	const json_int_t code = json_get_int(error, "code");
 	char reason[RPC_REASON_MAX] = "the response has no request ID";
 
 	if (code == RPC_PARSE_ERROR)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/json_scan.h"
+#include "lib/base/json_text.h"
 #include "mcp/client/internal.h"
 #include "mcp/protocol.h"
 
@@ -15,7 +16,7 @@ enum {
 
 bool client_modern_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error)
 {
-	const json_int_t code = json_integer_value(json_object_get(error, "code"));
+	const json_int_t code = json_get_int(error, "code");
 
 	if (c->modern || (code != RPC_METHOD_NOT_FOUND && code != RPC_INVALID_PARAMS &&
 	                  code != RPC_HEADER_MISMATCH && code != RPC_MISSING_CAPABILITY &&
@@ -194,7 +195,7 @@ static bool add_input_request(struct mcp_client *c, struct request *r, const cha
 bool client_modern_request_input(struct mcp_client *c, struct request *r, const char *name,
                                  json_t *input)
 {
-	const char *method = json_string_value(json_object_get(input, "method"));
+	const char *method = json_opt_str(input, "method");
 
 	if (!c->config.roots && method != NULL && strcmp(method, "roots/list") == 0)
 		client_modern_fail_request(

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/client/http_errors.h"
 #include "mcp/jsonrpc.h"
 
@@ -28,11 +29,10 @@ static struct evidence examine(unsigned code, struct bytes_view body)
 		return found;
 	root = json_loads(text, 0, NULL);
 	error = json_object_get(root, "error");
-	found.names_session = http_error_names_session(
-	    found.failed ? text : json_string_value(json_object_get(error, "message")));
+	found.names_session =
+	    http_error_names_session(found.failed ? text : json_opt_str(error, "message"));
 	found.failed = found.names_session ||
-	               (found.failed &&
-	                json_integer_value(json_object_get(error, "code")) != RPC_METHOD_NOT_FOUND);
+	               (found.failed && json_get_int(error, "code") != RPC_METHOD_NOT_FOUND);
 	json_decref(root);
 	return found;
 }

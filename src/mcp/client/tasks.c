@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/client/internal.h"
 #include "mcp/protocol.h"
 
@@ -307,7 +308,7 @@ static bool adopt_task(struct mcp_client *c, int64_t now_ms, struct request *r, 
 /* Errors other than these may be temporary, so polling continues until the deadline. */
 static bool is_permanent(const json_t *error)
 {
-	const json_int_t code = json_integer_value(json_object_get(error, "code"));
+	const json_int_t code = json_get_int(error, "code");
 
 	return code == RPC_INVALID_PARAMS || code == RPC_METHOD_NOT_FOUND;
 }
@@ -345,7 +346,7 @@ static bool resend_as_task(struct mcp_client *c, struct request *r, const json_t
 	json_t *required;
 
 	if (!r->modern || !r->session_based || r->task.accepted ||
-	    json_integer_value(json_object_get(error, "code")) != RPC_MISSING_CAPABILITY)
+	    json_get_int(error, "code") != RPC_MISSING_CAPABILITY)
 		return false;
 	required = payload_decode(json_object_get(error, "data"), NULL);
 	r->task.accepted =

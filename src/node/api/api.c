@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "node/api/host.h"
 
 /* Copy a term into another arena by encoding and decoding it. Returns NULL on failure. */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "erlang/term/term_json.h"
+#include "lib/base/json_text.h"
 #include "node/api/api.h"
 #include "node/api/functions.h"
 #include "node/api/host.h"
@@ -18,13 +19,6 @@ static const struct term *ok_tuple(struct api_call *call, const struct term *val
 	struct arena *a = &call->arena;
 
 	return value == NULL ? NULL : term_tuple2(a, term_atom(a, "ok"), value);
-}
-
-static const char *string_field(const json_t *j, const char *key)
-{
-	const char *s = json_string_value(json_object_get(j, key));
-
-	return s == NULL ? "" : s;
 }
 
 static const struct term *bool_atom(struct api_call *call, bool value)
@@ -46,9 +40,9 @@ static const struct term *list_members(struct api_call *call, const json_t *stat
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "members"), i, m) {
-		if (n < MEMBERS_MAX && json_is_true(json_object_get(m, "member")) &&
-		    json_is_true(json_object_get(m, "voter")) == voters)
-			items[n++] = term_atom(&call->arena, string_field(m, "name"));
+		if (n < MEMBERS_MAX && json_get_bool(m, "member") &&
+		    json_get_bool(m, "voter") == voters)
+			items[n++] = term_atom(&call->arena, json_get_str(m, "name"));
 	}
 	return ok_tuple(call, term_list(&call->arena, items, n));
 }
@@ -69,8 +63,8 @@ static const struct term *is_member(struct api_call *call, const json_t *status)
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "members"), i, m) {
-		if (term_is_atom(call->args[0], string_field(m, "name")))
-			return bool_atom(call, json_is_true(json_object_get(m, "member")));
+		if (term_is_atom(call->args[0], json_get_str(m, "name")))
+			return bool_atom(call, json_get_bool(m, "member"));
 	}
 	return bool_atom(call, false);
 }
@@ -78,7 +72,7 @@ static const struct term *is_member(struct api_call *call, const json_t *status)
 static const struct term *get_leader(struct api_call *call, const json_t *status)
 {
 	struct arena *a = &call->arena;
-	const char *leader = string_field(status, "leader");
+	const char *leader = json_get_str(status, "leader");
 
 	if (leader[0] != '\0')
 		return ok_tuple(call, term_atom(a, leader));
@@ -88,23 +82,22 @@ static const struct term *get_leader(struct api_call *call, const json_t *status
 static const struct term *is_leader(struct api_call *call, const json_t *status)
 {
 	return bool_atom(call,
-	                 strcmp(string_field(status, "leader"), string_field(status, "node")) == 0);
+	                 strcmp(json_get_str(status, "leader"), json_get_str(status, "node")) == 0);
 }
 
 static const struct term *has_quorum(struct api_call *call, const json_t *status)
 {
-	return bool_atom(call, json_integer_value(json_object_get(status, "reachable")) >=
-	                           json_integer_value(json_object_get(status, "needed")));
+	return bool_atom(call, json_get_int(status, "reachable") >= json_get_int(status, "needed"));
 }
 
 static const struct term *get_state(struct api_call *call, const json_t *status)
 {
-	return ok_tuple(call, term_atom(&call->arena, string_field(status, "state")));
+	return ok_tuple(call, term_atom(&call->arena, json_get_str(status, "state")));
 }
 
 static const struct term *get_side(struct api_call *call, const json_t *status)
 {
-	return ok_tuple(call, term_atom(&call->arena, string_field(status, "side")));
+	return ok_tuple(call, term_atom(&call->arena, json_get_str(status, "side")));
 }
 
 static const struct term *get_digest(struct api_call *call, const json_t *status)
@@ -125,12 +118,12 @@ static bool are_connected(const json_t *status, const char *a, const char *b)
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "edges"), i, e) {
-		const char *from = string_field(e, "from");
-		const char *to = string_field(e, "to");
+		const char *from = json_get_str(e, "from");
+		const char *to = json_get_str(e, "to");
 
 		if ((strcmp(from, a) == 0 && strcmp(to, b) == 0) ||
 		    (strcmp(from, b) == 0 && strcmp(to, a) == 0))
-			directions += json_is_true(json_object_get(e, "up"));
+			directions += json_get_bool(e, "up");
 	}
 	return directions == 2;
 }
@@ -153,8 +146,8 @@ static size_t find_partitions(const json_t *status, size_t side[MEMBERS_MAX])
 			const size_t b = i % n;
 
 			if (side[a] < side[b] &&
-			    are_connected(status, string_field(json_array_get(list, a), "name"),
-			                  string_field(json_array_get(list, b), "name"))) {
+			    are_connected(status, json_get_str(json_array_get(list, a), "name"),
+			                  json_get_str(json_array_get(list, b), "name"))) {
 				side[b] = side[a];
 				changed = true;
 			}
@@ -179,7 +172,7 @@ static const struct term *get_partitions(struct api_call *call, const json_t *st
 		for (size_t j = 0; j < n && side[i] == i; j++) {
 			if (side[j] == i)
 				names[n_names++] =
-				    term_atom(a, string_field(json_array_get(list, j), "name"));
+				    term_atom(a, json_get_str(json_array_get(list, j), "name"));
 		}
 		if (n_names > 0)
 			sides[n_sides++] = term_list(a, names, n_names);
@@ -242,7 +235,7 @@ static void api_cluster_query(struct api_host *host, struct api_call *call)
 	}
 	buf_init(&b, API_MEMORY_MAX);
 	host->ops->status(host->arg, &b);
-	status = buf_status(&b) != ST_OK ? NULL : json_loadb((const char *)b.base, b.len, 0, NULL);
+	status = buf_status(&b) != ST_OK ? NULL : json_parse(buf_view(&b));
 	buf_close(&b);
 	if (status != NULL)
 		value = status_queries[i].build_reply(call, status);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "erlang/term/term_json.h"
+#include "lib/base/json_text.h"
 #include "node/api/api.h"
 #include "node/api/functions.h"
 #include "node/api/host.h"
@@ -18,7 +19,7 @@ static const struct term *explanation_term(struct api_call *call, const struct b
 
 	if (call->entry->arity == 1)
 		return term_binary(a, json->base, json->len);
-	j = json_loadb((const char *)json->base, json->len, 0, NULL);
+	j = json_parse(buf_view(json));
 	value = term_from_json(a, j, TERM_JSON_ATOM_KEYS);
 	json_decref(j);
 	return value;

@@ -113,7 +113,7 @@ static void search_session(void *arg, const struct session_view *v)
 {
 	struct conflict_search *q = arg;
 	json_t *node_info = parse_node_info(v);
-	const char *node = json_string_value(json_object_get(node_info, "node"));
+	const char *node = json_opt_str(node_info, "node");
 	const uint8_t *value;
 	size_t len;
 

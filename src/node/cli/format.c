@@ -3,23 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-const char *json_get_str(const json_t *j, const char *key)
-{
-	const char *s = json_string_value(json_object_get(j, key));
-
-	return s == NULL ? "" : s;
-}
-
-long long json_get_int(const json_t *j, const char *key)
-{
-	return (long long)json_integer_value(json_object_get(j, key));
-}
-
-bool json_get_bool(const json_t *j, const char *key)
-{
-	return json_is_true(json_object_get(j, key));
-}
-
 const char *format_duration_ms(double ms, char *ret, size_t cap)
 {
 	if (ms < 10)

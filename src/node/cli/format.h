@@ -18,16 +18,6 @@ struct formatter {
 	bool color;
 };
 
-/* Return the string field key of the object j, or "" if it is missing or not a string. The string
- * is borrowed from j. */
-const char *json_get_str(const json_t *j, const char *key);
-
-/* Return the integer field key of the object j, or 0 if it is missing or not an integer. */
-long long json_get_int(const json_t *j, const char *key);
-
-/* Return true if the object j has the field key with the value true. */
-bool json_get_bool(const json_t *j, const char *key);
-
 /* Format the field key of j, a duration in milliseconds, as in "1.5 s". Writes "-" if the field is
  * missing or not a number. Returns ret. */
 const char *format_duration_field(const json_t *j, const char *key, char *ret, size_t cap);

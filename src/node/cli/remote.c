@@ -8,6 +8,7 @@
 #include "erlang/term/term.h"
 #include "lib/base/address.h"
 #include "lib/base/arena.h"
+#include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 
 enum { RESPONSE_MAX = 64 << 20 }; /* maximum size of a node's response, in bytes */
@@ -114,7 +115,7 @@ json_t *remote_local_status(struct cli *c)
 
 	if (cli_request(c, &request, &a) != CLI_OK)
 		return NULL;
-	status = json_loadb((const char *)a.out.base, a.out.len, 0, NULL);
+	status = json_parse(buf_view(&a.out));
 	buf_close(&a.out);
 	buf_close(&a.err);
 	return status;

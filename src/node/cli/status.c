@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/json_text.h"
 #include "node/cli/format.h"
 
 /* Append the table of cluster members to the status page. Replication lag is shown only if
@@ -198,14 +199,7 @@ static const json_t *find_edge(const json_t *edges, const char *from, const char
 
 static const json_t *find_member(const struct formatter *p, const char *name)
 {
-	const json_t *m;
-	size_t i;
-
-	json_array_foreach (json_object_get(p->status, "members"), i, m) {
-		if (strcmp(json_get_str(m, "name"), name) == 0)
-			return m;
-	}
-	return NULL;
+	return json_find(json_object_get(p->status, "members"), "name", name);
 }
 
 static bool is_rejected(const json_t *m)
@@ -300,7 +294,7 @@ static bool is_fully_connected(const json_t *edges, size_t n)
 	size_t i;
 
 	json_array_foreach (edges, i, e)
-		up += json_is_true(json_object_get(e, "up"));
+		up += json_get_bool(e, "up");
 	return up == n * (n - 1);
 }
 
@@ -380,7 +374,7 @@ static void render_limits(const struct formatter *p)
 
 static json_t *parse_status(const struct buf *json)
 {
-	json_t *status = json_loadb((const char *)json->base, json->len, 0, NULL);
+	json_t *status = json_parse(buf_view(json));
 
 	if (json_is_object(status) && json_get_str(status, "state")[0] != '\0')
 		return status;

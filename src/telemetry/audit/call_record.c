@@ -153,34 +153,29 @@ void call_record_begin_json(struct buf *b, const struct call_record *record)
 		put_literal(b, ",\"recovered\":true");
 }
 
-static const char *text_member(const json_t *json, const char *name)
-{
-	return json_string_value(json_object_get(json, name));
-}
-
 bool call_record_decode(const json_t *json, struct call_record *ret)
 {
 	const json_t *duration = json_object_get(json, "duration_ms");
 	const double duration_ms = json_is_number(duration) ? json_number_value(duration) : -1;
-	const char *time = text_member(json, "time");
+	const char *time = json_opt_str(json, "time");
 
 	*ret = (struct call_record){.duration_us = duration_ms >= 0 && duration_ms < 1e12
 	                                               ? (int64_t)(duration_ms * 1000 + 0.5)
 	                                               : -1,
-	                            .request_id = text_member(json, "request_id"),
-	                            .user = text_member(json, "user"),
-	                            .key_id = text_member(json, "key_id"),
+	                            .request_id = json_opt_str(json, "request_id"),
+	                            .user = json_opt_str(json, "user"),
+	                            .key_id = json_opt_str(json, "key_id"),
 	                            .groups = json_object_get(json, "groups"),
-	                            .address = text_member(json, "address"),
-	                            .reason = text_member(json, "reason"),
-	                            .method = text_member(json, "method"),
-	                            .upstream = text_member(json, "upstream"),
-	                            .tool = text_member(json, "tool"),
-	                            .node = text_member(json, "node"),
-	                            .traceparent = text_member(json, "traceparent"),
-	                            .outcome = call_outcome_parse(text_member(json, "outcome")),
-	                            .mutating = json_is_true(json_object_get(json, "mutating")),
-	                            .recovered = json_is_true(json_object_get(json, "recovered"))};
+	                            .address = json_opt_str(json, "address"),
+	                            .reason = json_opt_str(json, "reason"),
+	                            .method = json_opt_str(json, "method"),
+	                            .upstream = json_opt_str(json, "upstream"),
+	                            .tool = json_opt_str(json, "tool"),
+	                            .node = json_opt_str(json, "node"),
+	                            .traceparent = json_opt_str(json, "traceparent"),
+	                            .outcome = call_outcome_parse(json_opt_str(json, "outcome")),
+	                            .mutating = json_get_bool(json, "mutating"),
+	                            .recovered = json_get_bool(json, "recovered")};
 	return ret->outcome != CALL_OUTCOME_COUNT && time != NULL &&
 	       timestamp_parse(time, &ret->time_ms);
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 
 static const char *const member_names[LINE_FILTER_MEMBERS] = {"request_id", "user",   "upstream",
@@ -29,7 +30,7 @@ json_t *audit_line_parse(struct bytes_view line)
 	buf_init(&text, SIZE_MAX);
 	buf_bytes(&text, fields.at, fields.len);
 	buf_u8(&text, '}');
-	json = json_loadb((const char *)text.base, text.len, 0, NULL);
+	json = json_parse(buf_view(&text));
 	buf_close(&text);
 	return json;
 }
@@ -82,14 +83,14 @@ enum call_outcome audit_line_outcome(struct bytes_view fields)
 
 void line_filter_init(struct line_filter *filter, const json_t *json)
 {
-	const char *since = json_string_value(json_object_get(json, "since"));
-	const char *until = json_string_value(json_object_get(json, "until"));
+	const char *since = json_get_str(json, "since");
+	const char *until = json_get_str(json, "until");
 
 	filter->address = LINE_FILTER_MEMBERS;
-	(void)snprintf(filter->since, sizeof filter->since, "%s", since == NULL ? "" : since);
-	(void)snprintf(filter->until, sizeof filter->until, "%s", until == NULL ? "" : until);
+	(void)snprintf(filter->since, sizeof filter->since, "%s", since);
+	(void)snprintf(filter->until, sizeof filter->until, "%s", until);
 	for (size_t i = 0; i < LINE_FILTER_MEMBERS; i++) {
-		const char *value = json_string_value(json_object_get(json, member_names[i]));
+		const char *value = json_opt_str(json, member_names[i]);
 		struct buf *member = &filter->members[i];
 
 		buf_init(member, SIZE_MAX);

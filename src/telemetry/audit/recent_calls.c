@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "telemetry/audit/call_record.h"
 #include "telemetry/audit/line_filter.h"
 
@@ -83,8 +84,8 @@ static bool is_unsuccessful_request(struct bytes_view fields)
 void recent_calls_find(const struct recent_calls *calls, const json_t *filter, struct buf *b)
 {
 	const json_t *limit = json_object_get(filter, "limit");
-	const bool failures = json_is_true(json_object_get(filter, "failures"));
-	const bool unsuccessful = json_is_true(json_object_get(filter, "unsuccessful"));
+	const bool failures = json_get_bool(filter, "failures");
+	const bool unsuccessful = json_get_bool(filter, "unsuccessful");
 	const size_t end = failures || unsuccessful ? RECENT_BUFFERS : RECORD_CLASSES;
 	struct line_filter prepared;
 

@@ -315,7 +315,7 @@ static void write_request(struct buf *b, json_t *resource, struct bytes_view spa
 
 static uint64_t read_rejected_spans(struct bytes_view body)
 {
-	json_t *root = json_loadb((const char *)body.at, body.len, 0, NULL);
+	json_t *root = json_parse(body);
 	const json_t *count =
 	    json_object_get(json_object_get(root, "partialSuccess"), "rejectedSpans");
 	const long long n = json_is_string(count) ? strtoll(json_string_value(count), NULL, 10)

@@ -10,6 +10,7 @@
 #include <jansson.h>
 
 #include "auth/oauth_client/token_request.h"
+#include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
 #include "lib/os/regular_file.h"
 #include "mcp/headers.h"
@@ -126,12 +127,12 @@ const char *credentials_client_pem(const struct credentials *credentials)
 static unsigned count_methods(const json_t *options)
 {
 	static const char needs_encoding[] = "*[![:alnum:]._~-]*";
-	const char *secret = oauth_text(options, "clientSecret");
+	const char *secret = json_opt_str(options, "clientSecret");
 
-	if (secret == NULL || oauth_text(options, "authMethod") != NULL)
+	if (secret == NULL || json_opt_str(options, "authMethod") != NULL)
 		return 1;
 	return fnmatch(needs_encoding, secret, 0) == 0 ||
-	               fnmatch(needs_encoding, oauth_text(options, "clientId"), 0) == 0
+	               fnmatch(needs_encoding, json_opt_str(options, "clientId"), 0) == 0
 	           ? OAUTH_METHODS
 	           : OAUTH_SECRET_BASIC_UNENCODED;
 }
@@ -146,18 +147,18 @@ static void request_token(struct credentials *credentials, struct http_pool *poo
 {
 	const json_t *options = credentials->config.oauth;
 	const struct oauth_credentials client = {
-	    .client_id = oauth_text(options, "clientId"),
-	    .secret = oauth_text(options, "clientSecret"),
+	    .client_id = json_opt_str(options, "clientId"),
+	    .secret = json_opt_str(options, "clientSecret"),
 	    .method = oauth_lists(options, "authMethod", "client_secret_basic")
 	                  ? OAUTH_SECRET_BASIC
 	                  : credentials->method};
 	const bool is_encoded =
 	    oauth_request_encode(&credentials->request, &client,
 	                         json_pack("{s:s, s:s*}", "grant_type", "client_credentials",
-	                                   "scope", oauth_text(options, "scope")),
+	                                   "scope", json_opt_str(options, "scope")),
 	                         options);
 	const struct http_client_request request = {.method = "POST",
-	                                            .url = oauth_text(options, "tokenUrl"),
+	                                            .url = json_opt_str(options, "tokenUrl"),
 	                                            .headers =
 	                                                buf_text(&credentials->request.headers),
 	                                            .body = buf_view(&credentials->request.body),

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/skill.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/catalog/overrides.h"
@@ -160,7 +161,7 @@ static const char *handshake_version(const json_t *lists)
 {
 	const json_t *info = json_object_get(json_object_get(lists, "handshake"), "serverInfo");
 
-	return json_string_value(json_object_get(info, "version"));
+	return json_opt_str(info, "version");
 }
 
 /* Unpinned commands such as `npx -y` can run a different version on each node. */
@@ -363,7 +364,7 @@ bool upstream_sync_lists(struct upstream *up, json_t *lists)
 		return false;
 	}
 	if (!up->lists_fetched)
-		up->sessionless = json_is_true(json_object_get(lists, "sessionless"));
+		up->sessionless = json_get_bool(lists, "sessionless");
 	(void)merge_lists(up, lists, &entries_changed);
 	/* Only the latest publication is kept, and its sender is still waiting for some lists. */
 	if (up->lists_fetched && count_members(lists) < count_members(up->catalog->lists))
@@ -441,8 +442,7 @@ static bool lists_tool(const json_t *lists, const char *name)
 	const json_t *tools = list_of(lists, CATALOG_TOOL);
 
 	for (size_t i = 0; i < json_array_size(tools); i++) {
-		const char *listed =
-		    json_string_value(json_object_get(json_array_get(tools, i), "name"));
+		const char *listed = json_opt_str(json_array_get(tools, i), "name");
 
 		if (listed != NULL && strcmp(listed, name) == 0)
 			return true;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
 #include "upstream/catalog/catalog.h"
@@ -140,7 +141,7 @@ static void report_tool_sets(const struct upstream_set *set)
 	json_decref(conflicts->tool_sets);
 	conflicts->tool_sets = all;
 	json_object_foreach (all, name, status) {
-		if (json_integer_value(json_object_get(status, "conflicts")) > 0)
+		if (json_get_int(status, "conflicts") > 0)
 			(void)snprintf(conflicts->example, sizeof conflicts->example,
 			               "an entry is omitted from tool set %.64s. `erlmcp-admin "
 			               "upstreams` names it",

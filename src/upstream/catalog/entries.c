@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "mcp/definition.h"
 #include "mcp/skill.h"
@@ -12,7 +13,7 @@
 
 bool upstream_is_connect_tool(const json_t *definition)
 {
-	const char *name = json_string_value(json_object_get(definition, "name"));
+	const char *name = json_opt_str(definition, "name");
 
 	return name != NULL && strcmp(name, UPSTREAM_CONNECT_TOOL) == 0 &&
 	       json_object_get(json_object_get(definition, "_meta"), "erlmcp/connect") != NULL;

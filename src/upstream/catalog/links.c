@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/apps.h"
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
@@ -158,8 +159,7 @@ static json_t *qualify_content(const struct upstream *up, const json_t *override
 	                                                     [CATALOG_TEMPLATE] = "contents",
 	                                                     [CATALOG_PROMPT] = "messages"};
 	const char *key = keys[call->entry->kind];
-	struct link_rewriter rewriter = {
-	    .requested = json_string_value(json_object_get(call->params, "uri"))};
+	struct link_rewriter rewriter = {.requested = json_opt_str(call->params, "uri")};
 
 	if (call->entry->kind == CATALOG_SKILL &&
 	    upstream_unqualified_uri(up, call, rewriter.requested) != rewriter.requested)

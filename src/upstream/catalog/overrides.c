@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/catalog_view.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/config/config.h"
@@ -25,7 +26,7 @@ static json_t *index_list(const struct upstream *up, enum catalog_kind kind, jso
 	size_t i;
 
 	json_array_foreach (list, i, item) {
-		const char *name = json_string_value(json_object_get(item, catalog_name_key(kind)));
+		const char *name = json_opt_str(item, catalog_name_key(kind));
 
 		if (name != NULL && name[0] != '\0' && strlen(name) <= CATALOG_NAME_MAX &&
 		    json_object_get(index, name) == NULL && upstream_allows(up->config, kind, name))

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/forward_headers.h"
@@ -31,7 +32,7 @@ enum {
  * because it may be a path that contains spaces. */
 static void split_command_line(json_t *entry)
 {
-	const char *line = json_string_value(json_object_get(entry, "command"));
+	const char *line = json_opt_str(entry, "command");
 	const size_t len = line == NULL ? 0 : strcspn(line, " /$");
 	json_t *args;
 
@@ -324,7 +325,7 @@ static enum status read_settings(struct upstream_config *config, char *reason)
 
 bool upstream_config_is_disabled(const json_t *entry)
 {
-	return json_is_true(json_object_get(entry, "disabled")) ||
+	return json_get_bool(entry, "disabled") ||
 	       json_is_false(json_object_get(entry, "enabled")) ||
 	       json_is_false(json_object_get(entry, "isActive")) ||
 	       json_is_false(json_object_get(entry, "active"));

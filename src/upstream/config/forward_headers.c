@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/json_text.h"
 #include "lib/http/head.h"
 #include "upstream/config/config.h"
 #include "upstream/config/http.h"
@@ -194,9 +195,7 @@ void forward_headers_write(struct buf *b, const json_t *entry, const json_t *hea
 
 	json_array_foreach (names, i, name) {
 		char key[NAME_SIZE];
-		const char *value = normalize_name(name, key)
-		                        ? json_string_value(json_object_get(headers, key))
-		                        : NULL;
+		const char *value = normalize_name(name, key) ? json_opt_str(headers, key) : NULL;
 
 		if (value != NULL && is_printable(value, strlen(value)) &&
 		    !is_listed_before(names, i, key))

@@ -7,6 +7,7 @@
 
 #include "auth/oauth_client/metadata.h"
 #include "auth/oauth_client/options.h"
+#include "lib/base/json_text.h"
 #include "mcp/headers.h"
 #include "mcp/server_url.h"
 #include "upstream/auth/credentials.h"
@@ -30,7 +31,7 @@ const json_t *upstream_config_url(const json_t *entry)
  * missing or unrecognized, the transport is detected by probing the server. */
 static enum mcp_http_kind read_transport_kind(const json_t *entry)
 {
-	const char *type = json_string_value(json_object_get(entry, "type"));
+	const char *type = json_opt_str(entry, "type");
 
 	if (type == NULL)
 		return MCP_HTTP_AUTO;
@@ -211,8 +212,8 @@ static enum status read_oauth(struct upstream_config *config, json_t *oauth, cha
 		return read_login(config, oauth, reason);
 	st = read_options(config, oauth, OAUTH_CLIENT_CREDENTIALS, &auth->oauth, reason);
 	if (st == ST_OK &&
-	    (oauth_text(auth->oauth, "clientId") == NULL ||
-	     (oauth_text(auth->oauth, "clientSecret") == NULL && auth->cert_file == NULL)))
+	    (json_opt_str(auth->oauth, "clientId") == NULL ||
+	     (json_opt_str(auth->oauth, "clientSecret") == NULL && auth->cert_file == NULL)))
 		return upstream_config_error(
 		    reason, "\"oauth\" requires a valid tokenUrl, clientId and clientSecret", "");
 	return st;
@@ -292,7 +293,7 @@ enum status upstream_read_http_config(struct upstream_config *config, char *reas
 	if (st == ST_OK)
 		st = read_oauth(config, json_object_get(entry, "oauth"), reason);
 	if (st == ST_OK && auth->cert_file != NULL && !is_https(config->url) &&
-	    !is_https(oauth_text(auth->oauth, "tokenUrl")))
+	    !is_https(json_opt_str(auth->oauth, "tokenUrl")))
 		return upstream_config_error(reason, "\"clientCertFile\" requires an https:// URL",
 		                             "");
 	if (st == ST_OK && auth->token_file != NULL && auth->oauth != NULL)

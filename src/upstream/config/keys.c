@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/spelling.h"
 #include "upstream/config/config.h"
@@ -482,7 +483,7 @@ static bool pattern_denies_any(const struct upstream_config *config, const char 
 	size_t i;
 
 	json_array_foreach (tools, i, tool) {
-		const char *name = json_string_value(json_object_get(tool, "name"));
+		const char *name = json_opt_str(tool, "name");
 
 		if (name != NULL && pattern_denies(config, pattern, name))
 			return true;

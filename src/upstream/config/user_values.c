@@ -13,6 +13,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 #include "mcp/headers.h"
 #include "mcp/server_url.h"
@@ -388,9 +389,8 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 	}
 	buf_init(&b, VARIABLE_BYTES_MAX);
 	json_array_foreach (parts, i, part) {
-		const char *dir = json_string_value(json_object_get(part, "dir"));
-		const json_t *secret =
-		    json_object_get(stored, json_string_value(json_object_get(part, "secret")));
+		const char *dir = json_opt_str(part, "dir");
+		const json_t *secret = json_object_get(stored, json_opt_str(part, "secret"));
 
 		if (dir != NULL)
 			found = found && append_secret(config, dir, user, secrets, &b);
@@ -453,8 +453,7 @@ json_t *user_values_compute(struct upstream_config *config, const char *user, co
 
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
 	json_object_foreach (json_object_get(config->wanted_secrets, "fields"), name, unused)
-		ok = ok && remember_secret(config, json_string_value(json_object_get(stored, name)),
-		                           secrets);
+		ok = ok && remember_secret(config, json_opt_str(stored, name), secrets);
 	json_object_foreach (config->user_templates, name, unused)
 		ok = ok && json_object_set_new(
 		               values, name,

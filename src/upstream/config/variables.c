@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/os/regular_file.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
@@ -255,7 +256,7 @@ static const json_t *find_input_default(const json_t *file, const char *id)
 	if (inputs == NULL)
 		inputs = json_object_get(json_object_get(file, "mcp"), "inputs");
 	json_array_foreach (inputs, i, input) {
-		const char *name = json_string_value(json_object_get(input, "id"));
+		const char *name = json_opt_str(input, "id");
 
 		if (name != NULL && strcmp(name, id) == 0)
 			return json_object_get(input, "default");

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/base/calendar.h"
+#include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/base/queue.h"
 #include "lib/base/user_name.h"
@@ -262,24 +263,12 @@ static void write_entry(struct buf *b, const struct entry *entry, const char *no
 	buf_printf(b, "}\n");
 }
 
-static const char *filter_string(const json_t *filter, const char *key)
-{
-	const char *text = json_string_value(json_object_get(filter, key));
-
-	return text == NULL ? "" : text;
-}
-
-static long long filter_number(const json_t *filter, const char *key)
-{
-	return json_integer_value(json_object_get(filter, key));
-}
-
 static bool process_matches(const struct process_log *process, const json_t *filter)
 {
-	const char *user = filter_string(filter, "user");
-	const long long pid = filter_number(filter, "pid");
+	const char *user = json_get_str(filter, "user");
+	const long long pid = json_get_int(filter, "pid");
 
-	return strcmp(process->upstream, filter_string(filter, "upstream")) == 0 &&
+	return strcmp(process->upstream, json_get_str(filter, "upstream")) == 0 &&
 	       (user[0] == '\0' || user_names_equal(process->user, user)) &&
 	       (pid == 0 || process->pid == pid);
 }
@@ -302,10 +291,10 @@ static int compare_newest_first(const void *a, const void *b)
 static void collect(const struct process_log *process, const json_t *filter, size_t limit,
                     struct buf *matches)
 {
-	const int64_t after = filter_number(filter, "after");
+	const int64_t after = json_get_int(filter, "after");
 	int64_t since_ms;
 
-	if (!timestamp_parse(filter_string(filter, "since"), &since_ms))
+	if (!timestamp_parse(json_get_str(filter, "since"), &since_ms))
 		since_ms = 0;
 	for (struct queue *pos = process->entries.prev; pos != &process->entries && limit-- > 0;
 	     pos = pos->prev) {
@@ -319,7 +308,7 @@ static void collect(const struct process_log *process, const json_t *filter, siz
 
 void output_log_find(struct output_log *log, const json_t *filter, const char *node, struct buf *b)
 {
-	const long long tail = filter_number(filter, "tail");
+	const long long tail = json_get_int(filter, "tail");
 	const size_t limit =
 	    tail > 0 && tail < OUTPUT_LOG_FIND_MAX ? (size_t)tail : OUTPUT_LOG_FIND_MAX;
 	struct buf matches;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/principal.h"
 #include "mcp/client/client.h"
 #include "upstream/catalog/catalog.h"
@@ -285,7 +286,7 @@ struct instance *instance_update_user_values(struct instance *inst, const char *
 
 static void remember_name(struct upstream_set *set, const char *principal, const char *user)
 {
-	const char *known = json_string_value(json_object_get(set->user_names, principal));
+	const char *known = json_opt_str(set->user_names, principal);
 
 	if (principal == NULL || user == NULL || (known != NULL && strcmp(known, user) == 0))
 		return;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "mcp/capabilities.h"
 #include "mcp/catalog.h"
@@ -59,7 +60,7 @@ static int64_t now_us(const struct instance *inst)
 
 static uint64_t queued_number(const json_t *queued, const char *key)
 {
-	return (uint64_t)json_integer_value(json_object_get(queued, key));
+	return (uint64_t)json_get_int(queued, key);
 }
 
 /* A call cannot have caused an input request that arrived before it was sent. */
@@ -408,7 +409,7 @@ static json_t *build_upstream_params(const struct upstream *up, const struct cal
 	params =
 	    mcp_upstream_params(call->method, call->params, named ? call->entry->target : NULL);
 	holder = json_object_get(params, "ref") != NULL ? json_object_get(params, "ref") : params;
-	uri = json_string_value(json_object_get(holder, "uri"));
+	uri = json_opt_str(holder, "uri");
 	if (upstream_unqualified_uri(up, call, uri) != uri)
 		(void)json_object_set_new(holder, "uri",
 		                          json_string(upstream_unqualified_uri(up, call, uri)));
@@ -479,7 +480,7 @@ static bool is_misclassified(const struct upstream_call *pending)
 	const struct catalog_entry *entry = pending->call->entry;
 
 	return config->user_templates != NULL && entry->kind == CATALOG_TOOL && entry->read_only &&
-	       !json_is_true(json_object_get(hints, entry->name)) &&
+	       !json_get_bool(hints, entry->name) &&
 	       !patterns_match(json_object_get(config->entry, "readOnly"), entry->name);
 }
 
@@ -500,8 +501,8 @@ static void set_task_mode(struct mcp_client_call *request, const struct upstream
 {
 	const struct call *call = pending->call;
 	const json_t *meta = json_object_get(call->params, "_meta");
-	const char *support = json_string_value(
-	    json_object_get(json_object_get(tool_definition(pending), "execution"), "taskSupport"));
+	const char *support =
+	    json_opt_str(json_object_get(tool_definition(pending), "execution"), "taskSupport");
 	json_t *options = json_object_get(call->params, "task");
 
 	if (call->entry->kind != CATALOG_TOOL)
@@ -691,7 +692,7 @@ static void send_input_response(struct instance *inst, uint64_t input_id, bool r
 static void begin_input_wait(struct upstream_call *pending, uint64_t input_id,
                              const json_t *request, bool blocks)
 {
-	const char *method = json_string_value(json_object_get(request, "method"));
+	const char *method = json_opt_str(request, "method");
 
 	pending->input_id = input_id;
 	pending->wait.asked = "the user for input";
@@ -868,7 +869,7 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 	json_t *queued = json_incref(json_array_get(inst->input_requests, index));
 	const uint64_t input_id = queued_number(queued, "number");
 	json_t *request = json_object_get(queued, "asked");
-	const char *method = json_string_value(json_object_get(request, "method"));
+	const char *method = json_opt_str(request, "method");
 	const bool roots = method != NULL && strcmp(method, "roots/list") == 0;
 	bool active;
 	struct upstream_call *pending = find_relay_call(inst, queued, roots, &active);
@@ -892,8 +893,7 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 	if (pending == NULL) {
 		send_input_response(inst, input_id, roots, NULL);
 	} else if (!reject_unsupported_input(pending, input_id, request)) {
-		begin_input_wait(pending, input_id, request,
-		                 json_is_true(json_object_get(queued, "blocks")));
+		begin_input_wait(pending, input_id, request, json_get_bool(queued, "blocks"));
 		json_decref(pending->input_request);
 		pending->input_request = json_incref(queued);
 		pending->input_is_roots = roots;

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/client/client.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/catalog/catalog.h"
@@ -10,7 +11,7 @@
 
 static bool is_recorded(const struct upstream *up)
 {
-	return json_is_true(json_object_get(upstream_lists(up), "companion"));
+	return json_get_bool(upstream_lists(up), "companion");
 }
 
 static void record(struct upstream *up, enum companion_state state)
@@ -26,7 +27,7 @@ static void record(struct upstream *up, enum companion_state state)
 /* Every SDK that has 2026-07-28 also has the version before it, and rejects unknown methods. */
 static bool may_be_dual(const struct instance *inst, const json_t *result)
 {
-	const char *version = json_string_value(json_object_get(result, "protocolVersion"));
+	const char *version = json_opt_str(result, "protocolVersion");
 
 	return upstream_allows_companion(inst->upstream) && !inst->upstream->discover_is_fatal &&
 	       json_is_false(mcp_client_discovery(inst->client)) && version != NULL &&

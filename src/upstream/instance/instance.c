@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/principal.h"
 #include "lib/os/subprocess_watchdog.h"
 #include "mcp/client/client.h"
@@ -814,7 +815,7 @@ static void forward_log_message(struct instance *inst, const struct mcp_client_e
 /* The recipient is fixed on arrival, because the calls in flight may change while it is queued. */
 static void queue_input_request(struct instance *inst, const struct mcp_client_event *event)
 {
-	const char *method = json_string_value(json_object_get(event->value, "method"));
+	const char *method = json_opt_str(event->value, "method");
 	const uint64_t client =
 	    instance_find_respondent(inst, event->origin, strcmp(method, "roots/list") == 0);
 
@@ -835,7 +836,7 @@ static void forward_notification(struct instance *inst, const json_t *message)
 {
 	enum { PER_TICK_MAX = 4, BYTES_MAX = 16 << 10 };
 	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
-	const char *method = json_string_value(json_object_get(message, "method"));
+	const char *method = json_opt_str(message, "method");
 	struct affinity_key session;
 	struct buf text;
 
@@ -856,8 +857,7 @@ static void forward_notification(struct instance *inst, const json_t *message)
 /* Handle a completed handshake. init_result is the upstream's result for initialize. */
 static void on_ready(struct instance *inst, const json_t *init_result)
 {
-	const char *version = json_string_value(
-	    json_object_get(json_object_get(init_result, "serverInfo"), "version"));
+	const char *version = json_opt_str(json_object_get(init_result, "serverInfo"), "version");
 
 	instance_restore_subscriptions(inst);
 	enter_state(inst, INSTANCE_READY);

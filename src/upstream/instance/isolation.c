@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
@@ -160,7 +161,7 @@ void upstream_call_note_elicitation(const struct upstream_call *pending, const j
 bool instance_find_notified_session(struct instance *inst, const json_t *notification,
                                     struct affinity_key *ret)
 {
-	const char *method = json_string_value(json_object_get(notification, "method"));
+	const char *method = json_opt_str(notification, "method");
 	json_int_t session = 0;
 	json_t *id;
 
@@ -173,8 +174,7 @@ bool instance_find_notified_session(struct instance *inst, const json_t *notific
 	id = payload_expand(
 	    json_object_get(json_object_get(notification, "params"), "elicitationId"), 0);
 	if (json_is_string(id))
-		session =
-		    json_integer_value(json_object_get(inst->elicitations, json_string_value(id)));
+		session = json_get_int(inst->elicitations, json_string_value(id));
 	json_decref(id);
 	*ret = (struct affinity_key){.is_principal = false};
 	memcpy(ret->id, &session, sizeof session);

@@ -7,6 +7,7 @@
 #include <openssl/evp.h>
 
 #include "auth/vault/keyring.h"
+#include "lib/base/json_text.h"
 #include "mcp/client/client.h"
 #include "mcp/headers.h"
 #include "mcp/protocol.h"
@@ -40,11 +41,6 @@ static bool is_placed(const struct instance *inst)
 static struct mcp_http *http_of(const struct instance *inst)
 {
 	return transport_http_state(inst->transport);
-}
-
-static const char *member_text(const json_t *object, const char *name)
-{
-	return json_string_value(json_object_get(object, name));
 }
 
 static void replace(json_t **slot, json_t *value)
@@ -94,13 +90,13 @@ static void compute_identity(const struct instance *inst, char ret[REMOTE_SESSIO
 
 static bool has_identity(const json_t *session, const char *identity)
 {
-	return identity[0] != '\0' && strcmp(member_text(session, "identity"), identity) == 0;
+	return identity[0] != '\0' && strcmp(json_opt_str(session, "identity"), identity) == 0;
 }
 
 /* --- Cookies --------------------------------------------------------------------------------- */
 
 #define COOKIE_BINDING(session) \
-	KEYRING_BINDING("cookies", member_text(session, "identity"), member_text(session, "id"))
+	KEYRING_BINDING("cookies", json_opt_str(session, "identity"), json_opt_str(session, "id"))
 
 /* Return a new jar with the cookies in a record that has a valid session. It is empty if there are
  * none, or if this node lacks the key. */
@@ -115,7 +111,7 @@ static json_t *unseal_cookies(const struct instance *inst, const json_t *record)
 	                   (struct bytes_view){(const uint8_t *)json_string_value(sealed),
 	                                       json_string_length(sealed)},
 	                   &text) == ST_OK)
-		jar = json_loadb((const char *)text.base, text.len, 0, NULL);
+		jar = json_parse(buf_view(&text));
 	buf_close(&text);
 	return jar != NULL ? jar : json_object();
 }
@@ -168,11 +164,11 @@ static bool is_header_value(const char *text)
 static bool has_valid_session(const json_t *record)
 {
 	const json_t *session = json_object_get(record, "session");
-	const json_int_t last_id = json_integer_value(json_object_get(record, "lastId"));
+	const json_int_t last_id = json_get_int(record, "lastId");
 
-	return last_id > 0 && last_id < LAST_ID_MAX && member_text(session, "identity") != NULL &&
-	       is_header_value(member_text(session, "id")) &&
-	       is_header_value(member_text(session, "version"));
+	return last_id > 0 && last_id < LAST_ID_MAX && json_opt_str(session, "identity") != NULL &&
+	       is_header_value(json_opt_str(session, "id")) &&
+	       is_header_value(json_opt_str(session, "version"));
 }
 
 bool remote_session_exists(struct upstream *up, const struct affinity_key *key)
@@ -197,13 +193,11 @@ void remote_session_load(struct instance *inst)
 	if (has_valid_session(remote->record)) {
 		remote->session = json_incref(session);
 		replace(&remote->cookies, unseal_cookies(inst, remote->record));
-		remote->last_id =
-		    (uint64_t)json_integer_value(json_object_get(remote->record, "lastId"));
+		remote->last_id = (uint64_t)json_get_int(remote->record, "lastId");
 		inst->has_state = true;
 	}
-	inst->state_lost =
-	    !up->config->shared &&
-	    (session != remote->session || json_is_true(json_object_get(remote->record, "lost")));
+	inst->state_lost = !up->config->shared &&
+	                   (session != remote->session || json_get_bool(remote->record, "lost"));
 }
 
 static void submit_record(struct instance *inst)
@@ -234,7 +228,7 @@ static bool has_held_result(const struct instance *inst)
 static void update_record(struct instance *inst)
 {
 	struct remote_session *remote = &inst->remote;
-	const bool was_lost = json_is_true(json_object_get(remote->record, "lost"));
+	const bool was_lost = json_get_bool(remote->record, "lost");
 	const bool has_other_state = remote->phase == REMOTE_SESSION_OPEN &&
 	                             remote->session == NULL &&
 	                             transport_has_state(inst->transport);
@@ -245,8 +239,7 @@ static void update_record(struct instance *inst)
 	if (remote->session == NULL && remote->record == NULL)
 		return;
 	if (remote->session == json_object_get(remote->record, "session") && lost == was_lost &&
-	    last_id == json_integer_value(json_object_get(remote->record, "lastId")) &&
-	    !cookies_are_due(inst))
+	    last_id == json_get_int(remote->record, "lastId") && !cookies_are_due(inst))
 		return;
 	replace(&remote->record,
 	        json_pack("{s:O*, s:I, s:b, s:o*}", "session", remote->session, "lastId", last_id,
@@ -281,8 +274,8 @@ bool remote_session_on_stored(struct instance *inst, const json_t *record, enum 
 
 struct mcp_http_session remote_session_get(const struct instance *inst)
 {
-	return (struct mcp_http_session){.id = member_text(inst->remote.session, "id"),
-	                                 .version = member_text(inst->remote.session, "version"),
+	return (struct mcp_http_session){.id = json_opt_str(inst->remote.session, "id"),
+	                                 .version = json_opt_str(inst->remote.session, "version"),
 	                                 .cookies = inst->remote.cookies};
 }
 

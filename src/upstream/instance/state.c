@@ -1,5 +1,6 @@
 #include "upstream/instance/state.h"
 
+#include "lib/base/json_text.h"
 #include "lib/base/principal.h"
 #include "upstream/config/config.h"
 #include "upstream/transport/http.h"
@@ -48,7 +49,7 @@ bool instance_is_blocked(const struct instance *inst)
 
 	if (set->ops.is_blocked == NULL || principal_group(inst->principal) == 0)
 		return false;
-	user = json_string_value(json_object_get(set->user_names, inst->principal));
+	user = json_opt_str(set->user_names, inst->principal);
 	return set->ops.is_blocked(set->ops.arg, inst->principal,
 	                           user != NULL ? user : inst->output.user);
 }

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/principal.h"
 #include "mcp/catalog.h"
 #include "mcp/client/client.h"
@@ -53,7 +54,7 @@ static void add_subscription(struct instance *inst, const char *principal, json_
                              const char *uri)
 {
 	const bool repeated = json_object_del(own, uri) == 0; /* it moves to the end */
-	const json_int_t holders = json_integer_value(json_object_get(inst->subscriptions, uri));
+	const json_int_t holders = json_get_int(inst->subscriptions, uri);
 
 	if (!repeated && is_at_subscription_limit(inst, principal, json_object_size(own)))
 		drop_subscription(inst, own, json_object_iter_key(json_object_iter(own)));

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "upstream/config/config.h"
 #include "upstream/instance/lists.h"
 #include "upstream/instance/state.h"
@@ -64,7 +65,7 @@ bool instance_request_token(struct instance *inst,
                                             const char *text))
 {
 	const struct upstream_config *config = inst->upstream->config;
-	const char *header = json_string_value(json_object_get(inst->token, "Authorization"));
+	const char *header = json_opt_str(inst->token, "Authorization");
 	struct token_renewal *renewal = &inst->renewal;
 
 	renewal->strings = json_pack("[s, s, s?]", config->name, config->url,

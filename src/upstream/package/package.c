@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "telemetry/metrics/upstream_stats.h"
 #include "upstream/diagnostics/output.h"
 #include "upstream/package/recipe.h"
@@ -192,13 +193,6 @@ static void fail(struct package *package, const char *cause)
 	stop_step(package);
 }
 
-static const char *member_text(const json_t *report, const char *key)
-{
-	const char *text = json_string_value(json_object_get(report, key));
-
-	return text == NULL ? "" : text;
-}
-
 static bool set_current(struct package *package, const json_t *report)
 {
 	struct upstream *up = package->upstream;
@@ -209,12 +203,12 @@ static bool set_current(struct package *package, const json_t *report)
 	version->package = package;
 	version->current = true;
 	(void)snprintf(version->number, sizeof version->number, "%s",
-	               member_text(report, "version"));
+	               json_get_str(report, "version"));
 	(void)snprintf(version->directory, sizeof version->directory, "%s", package->directory);
 	(void)snprintf(version->files, sizeof version->files, "%s/" PACKAGE_FILES,
 	               package->directory);
 	(void)snprintf(version->executable, sizeof version->executable, "%s/" PACKAGE_FILES "/%s",
-	               package->directory, member_text(report, "executable"));
+	               package->directory, json_get_str(report, "executable"));
 	queue_push(&up->set->packages->versions, &version->link);
 	up->set->packages->next_prune_ms = 0;
 	upstream_backoff_reset(&up->backoff);
@@ -232,7 +226,7 @@ static void handle_report(struct package *package, const json_t *report)
 	const bool complete = json_object_get(report, "executable") != NULL;
 
 	(void)snprintf(package->directory, sizeof package->directory, "%s",
-	               member_text(report, "directory"));
+	               json_get_str(report, "directory"));
 	if (package->directory[0] != '/') {
 		fail(package, "the helper's report is invalid");
 	} else if (!complete) {

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/protocol.h"
 
 static bool set_string(json_t *object, const char *key, const char *value)
@@ -35,13 +36,13 @@ struct call_context call_context_get(const json_t *request)
 	const json_t *member = json_object_get(request, GATEWAY_CONTEXT_KEY);
 
 	return (struct call_context){
-	    .caller = caller_of(json_string_value(json_object_get(member, "principal")),
-	                        json_object_get(member, "identity")),
-	    .endpoint = json_string_value(json_object_get(member, "endpoint")),
-	    .address = json_string_value(json_object_get(member, "address")),
-	    .request_id = json_string_value(json_object_get(member, "request_id")),
-	    .traceparent = json_string_value(json_object_get(member, "traceparent")),
-	    .tracestate = json_string_value(json_object_get(member, "tracestate")),
+	    .caller =
+	        caller_of(json_opt_str(member, "principal"), json_object_get(member, "identity")),
+	    .endpoint = json_opt_str(member, "endpoint"),
+	    .address = json_opt_str(member, "address"),
+	    .request_id = json_opt_str(member, "request_id"),
+	    .traceparent = json_opt_str(member, "traceparent"),
+	    .tracestate = json_opt_str(member, "tracestate"),
 	    .headers = json_object_get(member, "headers"),
 	};
 }

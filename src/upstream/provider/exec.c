@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/json_scan.h"
+#include "lib/base/json_text.h"
 #include "lib/base/principal.h"
 #include "lib/os/subprocess.h"
 #include "mcp/jsonrpc.h"
@@ -107,18 +108,16 @@ static void request_input(struct exec_call *r, json_t *msg)
 
 static void handle_control_message(struct exec_call *r, json_t *msg)
 {
-	const char *level = json_string_value(json_object_get(msg, "level"));
-	const char *changed = json_string_value(json_object_get(msg, "changed"));
+	const char *level = json_opt_str(msg, "level");
+	const char *changed = json_opt_str(msg, "changed");
 	double total = -1;
 	double progress;
 
 	(void)payload_number(json_object_get(msg, "total"), &total);
 	if (payload_number(json_object_get(msg, "progress"), &progress))
-		call_progress(r->call, progress, total,
-		              json_string_value(json_object_get(msg, "message")));
+		call_progress(r->call, progress, total, json_opt_str(msg, "message"));
 	else if (changed != NULL)
-		call_notify_changed(r->call, changed,
-		                    json_string_value(json_object_get(msg, "uri")));
+		call_notify_changed(r->call, changed, json_opt_str(msg, "uri"));
 	else if (json_object_get(msg, "ask") != NULL)
 		request_input(r, msg);
 	else if (json_object_get(msg, "later") != NULL)

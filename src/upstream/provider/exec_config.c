@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/spelling.h"
 #include "upstream/provider/exec_internal.h"
 #include "upstream/provider/jsonc.h"
@@ -106,7 +107,7 @@ static enum status parse_limits(struct exec_entry *p, json_t *entry, char *error
 			return validation_error(error, "memory must be a number of MiB");
 		p->memory_limit = (uint64_t)json_integer_value(memory) << 20;
 	}
-	p->may_request_input = json_is_true(json_object_get(entry, "asks"));
+	p->may_request_input = json_get_bool(entry, "asks");
 	return ST_OK;
 }
 
@@ -134,7 +135,7 @@ static enum status parse_entry(struct exec_provider *provider, json_t *entry,
 	provider->entries = p;
 	*ret = p;
 	p->dir = provider->dir;
-	p->text = json_string_value(json_object_get(entry, "text"));
+	p->text = json_opt_str(entry, "text");
 	if (p->text != NULL && kind != CATALOG_TOOL)
 		return ST_OK;
 	st = parse_command(p, json_object_get(entry, "command"), error);
@@ -211,7 +212,7 @@ static enum status add_entry(struct exec_provider *p, const struct section *sect
 	o.provider_data = program;
 	o.completions = json_object_get(entry, "completions");
 	o.required_capabilities = json_object_get(entry, "needs");
-	o.task_deferred = json_is_true(json_object_get(entry, "later"));
+	o.task_deferred = json_get_bool(entry, "later");
 	o.definition = build_definition(entry, section->name_key, name);
 	if (o.definition != NULL && section->kind != CATALOG_TOOL &&
 	    section->kind != CATALOG_PROMPT && json_object_get(o.definition, "name") == NULL)
@@ -309,7 +310,7 @@ enum status exec_provider_load(struct exec_provider *p, const char *path, struct
 	if (file == NULL)
 		return ST_INVALID;
 	p->dir = slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
-	p->instructions = json_string_value(json_object_get(file, "instructions"));
+	p->instructions = json_opt_str(file, "instructions");
 	return exec_provider_add(p, file, path, catalog, error);
 }
 

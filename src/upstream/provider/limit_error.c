@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/jsonrpc.h"
 #include "telemetry/audit/call_record.h"
 
@@ -81,7 +82,7 @@ json_t *limit_error_parse(struct bytes_view response, struct limit_rejection *re
 	if (response.len < sizeof marker || response.len > RESPONSE_MAX ||
 	    memmem(response.at, response.len, marker, sizeof marker - 1) == NULL)
 		return NULL;
-	root = json_loadb((const char *)response.at, response.len, 0, NULL);
+	root = json_parse(response);
 	if (json_unpack(root, "{s:{s:i, s:{s:s, s:I}}}", "error", "code", &code, "data", "limit",
 	                &name, "retryAfterMs", &delay_ms) != 0 ||
 	    code != RPC_REJECTED || delay_ms <= 0 || delay_ms > DELAY_MAX_MS)

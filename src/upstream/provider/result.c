@@ -38,7 +38,7 @@ static json_t *output_to_string(struct bytes_view output)
 static json_t *build_text_result(const struct catalog_entry *entry, const char *uri, json_t *text,
                                  bool failed)
 {
-	const char *type = json_string_value(json_object_get(entry->definition, "mimeType"));
+	const char *type = json_opt_str(entry->definition, "mimeType");
 
 	switch (entry->kind) {
 	case CATALOG_RESOURCE:
@@ -122,7 +122,7 @@ static json_t *parse_error(struct bytes_view output)
 
 static void send_result(struct call *c, struct bytes_view output, const char *failure)
 {
-	const char *uri = json_string_value(json_object_get(c->params, "uri"));
+	const char *uri = json_opt_str(c->params, "uri");
 	json_t *error = parse_error(output);
 	struct buf result;
 

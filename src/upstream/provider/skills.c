@@ -8,6 +8,7 @@
 
 #include <openssl/evp.h>
 
+#include "lib/base/json_text.h"
 #include "lib/os/regular_file.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/skill.h"
@@ -180,7 +181,7 @@ static enum status register_skill(struct skills *s, struct skill_file *f, struct
 	struct catalog_entry_spec o = {
 	    .kind = CATALOG_SKILL, .provider = &s->provider, .provider_data = f};
 	const size_t dir_len = strlen(f->path) - strlen(manifest); /* includes the slash */
-	const char *name = json_string_value(json_object_get(f->frontmatter, "name"));
+	const char *name = json_opt_str(f->frontmatter, "name");
 	const size_t len = strlen(name);
 	json_t *files = json_array();
 	enum status st = ST_OK;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/budget.h"
+#include "lib/base/json_text.h"
 #include "lib/http/io/client.h"
 #include "lib/http/io/pool.h"
 #include "upstream/auth/credentials.h"
@@ -328,11 +329,11 @@ static json_t *build_delete_request(struct http_transport *http)
 void transport_http_send_delete(struct upstream_set *set, const json_t *request)
 {
 	const struct http_client_request req = {
-	    .id = (uint64_t)json_integer_value(json_object_get(request, "id")),
+	    .id = (uint64_t)json_get_int(request, "id"),
 	    .method = "DELETE",
-	    .url = json_string_value(json_object_get(request, "url")),
-	    .headers = json_string_value(json_object_get(request, "headers")),
-	    .client_pem = json_string_value(json_object_get(request, "pem")),
+	    .url = json_opt_str(request, "url"),
+	    .headers = json_opt_str(request, "headers"),
+	    .client_pem = json_opt_str(request, "pem"),
 	    .timeout_ms = SESSION_DELETE_TIMEOUT_MS,
 	    .cookies = json_object_get(request, "cookies"),
 	};

@@ -15,6 +15,7 @@
 #include "cmd/admin/doctor/internal.h"
 #include "cmd/admin/explain.h"
 #include "erlang/net/blocking_client.h"
+#include "lib/base/json_text.h"
 #include "node/cli/fork_task.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
@@ -243,7 +244,7 @@ static json_t *fetch_local_status(struct cli *c)
 	while (a.fd >= 0 && fork_task_now_ms() < deadline_ms)
 		fork_task_wait(&a, 1, (int)(deadline_ms - fork_task_now_ms()));
 	if (a.out.len > 0)
-		status = json_loadb((const char *)a.out.base, a.out.len, 0, NULL);
+		status = json_parse(buf_view(&a.out));
 	fork_task_close(&a);
 	return status;
 }

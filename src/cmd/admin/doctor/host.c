@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "cmd/admin/doctor/internal.h"
+#include "lib/base/json_text.h"
 #include "lib/os/lockfile.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
@@ -87,14 +88,8 @@ void doctor_check_config(struct doctor *d)
 
 const char *doctor_find_rejected_peer(const struct doctor *d, const char *reason)
 {
-	const json_t *m;
-	size_t i;
-
-	json_array_foreach (json_object_get(d->status, "votes"), i, m) {
-		if (strcmp(json_get_str(m, "refused"), reason) == 0)
-			return json_get_str(m, "name");
-	}
-	return NULL;
+	return json_opt_str(json_find(json_object_get(d->status, "votes"), "refused", reason),
+	                    "name");
 }
 
 /* Report a cookie mismatch seen by the running node, whose cookie may differ from this shell's. */

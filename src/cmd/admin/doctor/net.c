@@ -18,6 +18,7 @@
 #include "erlang/term/term.h"
 #include "lib/base/address.h"
 #include "lib/base/arena.h"
+#include "lib/base/json_text.h"
 #include "lib/net/socket.h"
 #include "lib/os/lockfile.h"
 #include "node/cli/format.h"
@@ -178,7 +179,7 @@ static json_t *fetch_cluster_status(const struct node_config *v)
 
 	if (control_call(&request, &reply) != ST_OK)
 		return NULL;
-	status = json_loadb((const char *)reply.out.base, reply.out.len, 0, NULL);
+	status = json_parse(buf_view(&reply.out));
 	buf_close(&reply.out);
 	buf_close(&reply.err);
 	return status;
@@ -426,7 +427,7 @@ static json_t *fetch_peer_status(struct doctor *d, const char *node, bool *ret_p
 	begin = now_ms(CLOCK_REALTIME);
 	if (remote_call_text(d->client, &call, &b) == ST_OK) {
 		end = now_ms(CLOCK_REALTIME);
-		status = json_loadb((const char *)b.base, b.len, 0, NULL);
+		status = json_parse(buf_view(&b));
 		*ret_ahead_ms = (double)json_get_int(json_object_get(status, "clock"), "wall_ms") -
 		                (begin + end) / 2;
 	}

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
+
 /* --- Parsing --------------------------------------------------------------------------------- */
 
 void incident_init(struct incident *s)
@@ -56,9 +58,7 @@ static bool reserve_event(struct incident *s)
 
 const char *incident_event_str(const struct incident_event *e, const char *key)
 {
-	const char *text = json_string_value(json_object_get(e->record, key));
-
-	return text == NULL ? "" : text;
+	return json_get_str(e->record, key);
 }
 
 /* Read a JSON integer, clamped so that adding a few such values cannot overflow. No valid time,
@@ -88,7 +88,7 @@ bool incident_event_is(const struct incident_event *e, const char *type)
  * event. */
 static int parse_header(struct incident *s, const json_t *j)
 {
-	const char *name = json_string_value(json_object_get(j, "node"));
+	const char *name = json_opt_str(j, "node");
 	const int at = name == NULL ? -1 : incident_find_or_add_node(s, name);
 
 	if (at >= 0)

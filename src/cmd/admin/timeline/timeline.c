@@ -15,6 +15,7 @@
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
+#include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
@@ -246,7 +247,7 @@ static void fetch_peer_events(struct cli *c, struct incident *s,
 	if (t == NULL)
 		return;
 	if (local_up && explain_fetch(c, NULL, &json) == CLI_OK) {
-		status = json_loadb((const char *)json.base, json.len, 0, NULL);
+		status = json_parse(buf_view(&json));
 		buf_close(&json);
 	}
 	json_array_foreach (json_object_get(status, "members"), i, m) {

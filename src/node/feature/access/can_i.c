@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "auth/identity/user.h"
+#include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 #include "mcp/catalog.h"
 #include "node/cli/cli.h"
@@ -140,7 +141,7 @@ static json_t *fetch_list(struct cli *c, const char *function)
 
 	if (cli_request(c, &request, &response) != CLI_OK)
 		return NULL;
-	list = json_loadb((const char *)response.out.base, response.out.len, 0, NULL);
+	list = json_parse(buf_view(&response.out));
 	if (list == NULL)
 		(void)fprintf(stderr, "%s: cannot look up the user: %s", c->program,
 		              buf_text(&response.err));

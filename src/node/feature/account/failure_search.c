@@ -15,9 +15,7 @@ enum {
 
 static const char *record_time(const json_t *record)
 {
-	const char *time = json_string_value(json_object_get(record, "time"));
-
-	return time != NULL ? time : "";
+	return json_get_str(record, "time");
 }
 
 /* Insert a record into an array of the newest ones, unless it is there already. */
@@ -132,7 +130,7 @@ static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 	    cursor_u64(&c, &id) != ST_OK || message.len > MESSAGE_BYTES_MAX)
 		return;
 	body = json_loadb((const char *)c.at, c.left, 0, NULL);
-	user = json_string_value(json_object_get(body, "user"));
+	user = json_opt_str(body, "user");
 	if (type == FAILURES_QUERY && user != NULL)
 		send_message(searches->frontend, from, FAILURES_REPLY, id,
 		             find_local(searches->frontend, user));

@@ -11,6 +11,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/calendar.h"
+#include "lib/base/json_text.h"
 #include "lib/web/form.h"
 #include "lib/web/html.h"
 #include "lib/web/page.h"
@@ -33,16 +34,6 @@ enum {
 	DESCRIPTION_MAX = 160,   /* bytes shown of a tool's description */
 	TOOL_LISTS_MAX = 2 << 20 /* size of the page from which tools are only counted */
 };
-
-static const char *string_member(const json_t *object, const char *name)
-{
-	return json_string_value(json_object_get(object, name));
-}
-
-static int64_t time_member(const json_t *object, const char *name)
-{
-	return json_integer_value(json_object_get(object, name));
-}
 
 /* Append a label and a Unix time, as "2026-01-31 23:59 UTC". */
 static void put_time(struct buf *html, const char *label, int64_t unix_ms)
@@ -238,7 +229,7 @@ static void begin_account(struct buf *html, const struct account_view *view, con
 static void render_secret_form(struct buf *html, const struct account_view *view,
                                const json_t *secret, bool stored)
 {
-	const char *upstream = string_member(secret, "upstream");
+	const char *upstream = json_opt_str(secret, "upstream");
 	json_t *fields = json_object_get(secret, "fields");
 	const char *name;
 	json_t *field;
@@ -249,7 +240,7 @@ static void render_secret_form(struct buf *html, const struct account_view *view
 	html_hidden_field(html, "target", upstream);
 	json_object_foreach (fields, name, field) {
 		const bool saved = json_object_get(json_object_get(secret, "saved"), name) != NULL;
-		const char *label = string_member(field, "label");
+		const char *label = json_opt_str(field, "label");
 		char input[PERSONAL_SECRET_FIELD_SIZE];
 
 		personal_secret_field(name, input);
@@ -258,11 +249,11 @@ static void render_secret_form(struct buf *html, const struct account_view *view
 			            title_of(view, upstream));
 		else
 			html_printf(html, "<label>%s", label != NULL ? label : name);
-		if (string_member(field, "helpUrl") != NULL)
+		if (json_opt_str(field, "helpUrl") != NULL)
 			html_printf(html,
 			            " <a href=\"%s\" target=\"_blank\" rel=\"noreferrer\">Where to "
 			            "get it</a>",
-			            string_member(field, "helpUrl"));
+			            json_opt_str(field, "helpUrl"));
 		html_printf(html,
 		            "<input type=\"password\" name=\"%s\" autocomplete=\"off\" "
 		            "placeholder=\"%s\"%s></label>",
@@ -276,8 +267,8 @@ static void render_secret_form(struct buf *html, const struct account_view *view
 static void render_secret(struct buf *html, const struct account_view *view, const json_t *secret,
                           bool wanted)
 {
-	const char *upstream = string_member(secret, "upstream");
-	const char *state = string_member(secret, "state");
+	const char *upstream = json_opt_str(secret, "upstream");
+	const char *state = json_opt_str(secret, "state");
 	const bool stored = strcmp(state, "stored") == 0;
 
 	begin_account(html, view, upstream, !wanted ? "muted" : stored ? "good" : "warn");
@@ -288,7 +279,7 @@ static void render_secret(struct buf *html, const struct account_view *view, con
 		            json_object_get(secret, "saved") != NULL ? "another value from you"
 		                                                     : "your personal token");
 	else if (stored)
-		put_time(html, "Token saved ", time_member(secret, "updated_ms"));
+		put_time(html, "Token saved ", json_get_int(secret, "updated_ms"));
 	else if (strcmp(state, "outdated") == 0)
 		html_printf(html,
 		            "The server's address or command has changed. Paste your token again.");
@@ -314,7 +305,7 @@ static size_t render_secrets(struct buf *html, const struct account_view *view)
 	json_array_foreach (secrets, i, secret) {
 		const bool wanted = json_object_get(secret, "fields") != NULL &&
 		                    access_allows_some(view->gateway, view->caller,
-		                                       string_member(secret, "upstream"));
+		                                       json_opt_str(secret, "upstream"));
 
 		if (wanted || json_object_get(secret, "updated_ms") != NULL) {
 			render_secret(html, view, secret, wanted);
@@ -372,15 +363,15 @@ static size_t render_connections(struct buf *html, const struct account_view *vi
 		shown++;
 	}
 	json_array_foreach (grants, i, grant) {
-		const char *upstream = string_member(grant, "upstream");
+		const char *upstream = json_opt_str(grant, "upstream");
 		const bool is_former = upstream_set_find_login(upstreams, upstream, &login) &&
 		                       is_unconnected(view, &login);
 
 		begin_account(html, view, upstream, is_former ? "muted" : "good");
 		if (is_former)
 			html_printf(html, "For the server's former address. ");
-		put_time(html, "Connected ", time_member(grant, "created_ms"));
-		html_printf(html, " through %s", string_member(grant, "issuer"));
+		put_time(html, "Connected ", json_get_int(grant, "created_ms"));
+		html_printf(html, " through %s", json_opt_str(grant, "issuer"));
 		end_details(html);
 		put_button(html, view, "disconnect", upstream, "Disconnect", upstream);
 		html_printf(html, "</div>\n");
@@ -436,11 +427,11 @@ static const char *tool_description(const struct catalog_item *tool)
 	const struct catalog_source *source = tool->source;
 	const char *name = tool->entry->name;
 	const char *replaced =
-	    string_member(selection_override(source->selection, CATALOG_TOOL, name), "description");
+	    json_opt_str(selection_override(source->selection, CATALOG_TOOL, name), "description");
 
 	if (replaced != NULL || catalog_find(source->catalog, CATALOG_TOOL, name) != tool->entry)
 		return replaced;
-	return string_member(tool->entry->definition, "description");
+	return json_opt_str(tool->entry->definition, "description");
 }
 
 static void render_tool(struct buf *html, const struct catalog_item *tool)
@@ -580,7 +571,7 @@ static bool names_own_target(const struct account_view *view, const struct call_
 /* Returns false if the record is not shown. */
 static bool render_failure(struct buf *html, const struct account_view *view, const json_t *json)
 {
-	const char *reason = string_member(json, "reason");
+	const char *reason = json_opt_str(json, "reason");
 	struct call_record record;
 	bool hidden;
 
@@ -631,14 +622,14 @@ static void render_clients(struct buf *html, const struct account_view *view)
 
 	begin_section(html, "clients", "Signed-in clients");
 	json_array_foreach (logins, i, login) {
-		const char *client = string_member(login, "client");
+		const char *client = json_opt_str(login, "client");
 
 		begin_item(html, client);
-		put_time(html, "Signed in ", time_member(login, "created_ms"));
-		if (time_member(login, "refreshed_ms") > time_member(login, "created_ms"))
-			put_time(html, ", renewed ", time_member(login, "refreshed_ms"));
+		put_time(html, "Signed in ", json_get_int(login, "created_ms"));
+		if (json_get_int(login, "refreshed_ms") > json_get_int(login, "created_ms"))
+			put_time(html, ", renewed ", json_get_int(login, "refreshed_ms"));
 		end_details(html);
-		put_button(html, view, "revoke_client", string_member(login, "id"), "Revoke",
+		put_button(html, view, "revoke_client", json_opt_str(login, "id"), "Revoke",
 		           client);
 		html_printf(html, "</div>\n");
 	}

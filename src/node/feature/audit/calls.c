@@ -102,7 +102,7 @@ static void format_table(const struct node_lines *list, struct buf *b)
 /* Print a line that reports an incomplete search. Returns false if line is not one. */
 static bool warn_if_incomplete(struct bytes_view line)
 {
-	json_t *json = json_loadb((const char *)line.at, line.len, 0, NULL);
+	json_t *json = json_parse(line);
 	const bool incomplete = json_object_get(json, "incomplete") != NULL;
 
 	if (incomplete)

@@ -11,6 +11,7 @@
 #include "config/units.h"
 #include "gateway/audit/audit.h"
 #include "lib/base/address_range.h"
+#include "lib/base/json_text.h"
 #include "node/api/api.h"
 #include "node/feature/audit/calls.h"
 #include "node/feature/audit/search_queue.h"
@@ -170,7 +171,7 @@ static void api_recent_calls(struct api_host *host, struct api_call *call)
 	json_t *filter = api_parse_filter(call);
 
 	(void)host;
-	if (json_is_true(json_object_get(filter, "files"))) {
+	if (json_get_bool(filter, "files")) {
 		start_search(call, search_calls, filter);
 	} else if (filter != NULL) {
 		json_decref(filter);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "gateway/audit/audit.h"
+#include "lib/base/json_text.h"
 #include "lib/os/reverse_lines.h"
 #include "lib/os/thread.h"
 #include "telemetry/audit/call_record.h"
@@ -35,7 +36,7 @@ struct search {
 
 static void search_init(struct search *search, const json_t *filter)
 {
-	const char *since = json_string_value(json_object_get(filter, "since"));
+	const char *since = json_opt_str(filter, "since");
 
 	*search = (struct search){0};
 	line_filter_init(&search->filter, filter);
@@ -115,7 +116,7 @@ static void search_files(struct search *search, const struct search_request *req
 
 void search_calls(const struct search_request *request, struct buf *b)
 {
-	const json_int_t limit = json_integer_value(json_object_get(request->filter, "limit"));
+	const json_int_t limit = json_get_int(request->filter, "limit");
 	struct search search;
 
 	/* Memory also has the lines that are not written yet, or were dropped. */

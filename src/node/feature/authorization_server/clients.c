@@ -8,6 +8,7 @@
 #include "auth/authorization_server/redirect.h"
 #include "gateway/audit/client.h"
 #include "gateway/auth/auth.h"
+#include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
 #include "lib/os/regular_file.h"
 #include "lib/web/form.h"
@@ -51,7 +52,7 @@ json_t *client_directory_load(const char *path, const char **ret_cause)
 	}
 	for (size_t i = 0; i < json_array_size(documents) && *ret_cause == NULL; i++) {
 		const json_t *document = json_array_get(documents, i);
-		const char *id = json_string_value(json_object_get(document, "client_id"));
+		const char *id = json_opt_str(document, "client_id");
 
 		if (id == NULL)
 			*ret_cause = "an entry has no client_id";
@@ -85,8 +86,7 @@ static json_t *find_cached(const struct client_directory *directory, const char 
 {
 	const json_t *entry = json_object_get(directory->cache, url);
 
-	return json_integer_value(json_object_get(entry, "fetched_us")) + max_age_s * 1000000 >
-	               now_us
+	return json_get_int(entry, "fetched_us") + max_age_s * 1000000 > now_us
 	           ? json_incref(json_object_get(entry, "client"))
 	           : NULL;
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/feature/keys/directory.h"
@@ -30,7 +31,7 @@ static int send_command(struct cli *c, const char *command, const char *const *a
 	if (code != CLI_OK)
 		return code;
 	if (ret != NULL)
-		*ret = json_loadb((const char *)response.out.base, response.out.len, 0, NULL);
+		*ret = json_parse(buf_view(&response.out));
 	else if (response.out.len > 0)
 		(void)fwrite(response.out.base, 1, response.out.len, stdout);
 	if (response.err.len > 0)

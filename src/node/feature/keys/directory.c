@@ -7,6 +7,7 @@
 #include "auth/identity/tables.h"
 #include "auth/upstream_oauth/revocation.h"
 #include "auth/vault/personal_secret.h"
+#include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 #include "node/cli/format.h"
 

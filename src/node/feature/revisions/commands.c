@@ -141,7 +141,7 @@ static enum status send_request(const struct command *command, const char *text,
 	buf_init(&b, CONTROL_REPLY_MAX);
 	st = command->is_remote ? send_remote(command, text, &b) : send_local(command, text, &b);
 	json_decref(*response);
-	*response = st == ST_OK ? json_loadb((const char *)b.base, b.len, 0, NULL) : NULL;
+	*response = st == ST_OK ? json_parse(buf_view(&b)) : NULL;
 	buf_close(&b);
 	return st;
 }

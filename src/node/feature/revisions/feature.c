@@ -82,7 +82,7 @@ static void start_job(struct gateway *gw, struct job *job)
 {
 	const struct api_caller *caller = &job->caller;
 	const char *peer = caller->node[0] != '\0' ? caller->node : caller->origin;
-	json_t *request = json_loadb((const char *)job->text.base, job->text.len, 0, NULL);
+	json_t *request = json_parse(buf_view(&job->text));
 	const char *action = json_get_str(request, "action");
 	char via[NODE_NAME_MAX + 16] = "control socket";
 	struct revision_change change = {
@@ -91,7 +91,7 @@ static void start_job(struct gateway *gw, struct job *job)
 	    .target = (uint64_t)json_get_int(request, "target"),
 	    .force = json_get_bool(request, "force"),
 	    .dry_run = json_get_bool(request, "dry_run"),
-	    .invalid = json_string_value(json_object_get(request, "invalid")),
+	    .invalid = json_opt_str(request, "invalid"),
 	    .author = peer[0] == '\0' ? caller->operator_name : json_get_str(request, "operator"),
 	    .via = via};
 
@@ -154,7 +154,7 @@ static json_t *list_unchecked(const struct api_host *api, const json_t *checked)
 
 static json_t *take_response(const struct api_host *api, struct job *job)
 {
-	json_t *response = json_loadb((const char *)job->text.base, job->text.len, 0, NULL);
+	json_t *response = json_parse(buf_view(&job->text));
 	const json_t *checked = json_object_get(response, "checked");
 
 	if (json_object_size(checked) > 0)

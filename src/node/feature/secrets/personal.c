@@ -9,6 +9,7 @@
 #include "auth/identity/tables.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/json_text.h"
 #include "lib/web/form.h"
 #include "node/feature/secrets/key_file.h"
 #include "upstream/catalog.h"
@@ -25,18 +26,13 @@ static struct {
 	size_t next_row; /* of that pass, or SIZE_MAX after it */
 } secrets;
 
-static const char *member(const json_t *object, const char *name)
-{
-	return json_string_value(json_object_get(object, name));
-}
-
 static struct personal_secret_name name_in(const json_t *wanted, const char *user,
                                            const char *upstream)
 {
 	const json_t *entry = json_object_get(wanted, upstream);
 
-	return (struct personal_secret_name){user, upstream, member(entry, "destination"),
-	                                     member(entry, "unversioned")};
+	return (struct personal_secret_name){user, upstream, json_opt_str(entry, "destination"),
+	                                     json_opt_str(entry, "unversioned")};
 }
 
 static json_t *fields_in(const json_t *wanted, const char *upstream)
@@ -54,7 +50,7 @@ static enum status open_row(const json_t *wanted, const char *user, const char *
 	json_t *unused;
 
 	json_object_foreach (fields_in(wanted, upstream), field, unused) {
-		if (st == ST_OK && member(*ret, field) == NULL)
+		if (st == ST_OK && json_opt_str(*ret, field) == NULL)
 			return ST_NOT_FOUND;
 	}
 	return st;
@@ -88,7 +84,8 @@ static bool on_row(struct table_mirror *mirror, const struct table_row *old,
 	if (row == NULL
 	        ? secrets.next_row != SIZE_MAX
 	        : !personal_secret_has_proof(record) &&
-	              name_in(secrets.wanted, NULL, member(record, "upstream")).unversioned != NULL)
+	              name_in(secrets.wanted, NULL, json_opt_str(record, "upstream")).unversioned !=
+	                  NULL)
 		secrets.next_row = 0;
 	json_decref(record);
 	return true;
@@ -137,7 +134,7 @@ json_t *personal_secrets_list(struct frontend *f, const char *user)
 
 		if (record == NULL)
 			continue;
-		upstream = member(record, "upstream");
+		upstream = json_opt_str(record, "upstream");
 		ok = json_array_append_new(list, describe_row(wanted, user, upstream, record)) == 0;
 		(void)json_object_del(wanted, upstream);
 	}
@@ -188,7 +185,7 @@ static enum status keep_stored(const struct personal_secret_name *name, json_t *
 	                         table_mirror_decoded(&secrets.mirror, row), &stored) != ST_OK)
 		return ST_INVALID;
 	json_object_foreach (fields, field, unused) {
-		if (member(values, field) == NULL)
+		if (json_opt_str(values, field) == NULL)
 			(void)json_object_set(values, field, json_object_get(stored, field));
 	}
 	json_decref(stored);
@@ -341,11 +338,11 @@ static void cancel_secret(struct user_credential_request *request)
 
 static bool suits(const json_t *wanted, const json_t *record)
 {
-	const char *upstream = member(record, "upstream");
+	const char *upstream = json_opt_str(record, "upstream");
 	json_t *values = NULL;
 	const bool ok =
 	    json_object_get(wanted, upstream) != NULL &&
-	    open_row(wanted, member(record, "user"), upstream, record, &values) == ST_OK;
+	    open_row(wanted, json_opt_str(record, "user"), upstream, record, &values) == ST_OK;
 
 	json_decref(values);
 	return ok;
@@ -361,7 +358,7 @@ static size_t count_lost_secrets(const char *upstream, const struct upstream_set
 		const json_t *record =
 		    table_mirror_decoded(&secrets.mirror, &secrets.mirror.rows[i]);
 
-		n += record != NULL && strcmp(member(record, "upstream"), upstream) == 0 &&
+		n += record != NULL && strcmp(json_opt_str(record, "upstream"), upstream) == 0 &&
 		     suits(before, record) && !suits(after, record);
 	}
 	json_decref(before);
@@ -417,8 +414,8 @@ static void rebind_rows(void)
 	while (st != ST_OK && secrets.next_row < secrets.mirror.n_rows) {
 		const struct table_row *row = &secrets.mirror.rows[secrets.next_row++];
 		const json_t *record = table_mirror_decoded(&secrets.mirror, row);
-		const struct personal_secret_name name =
-		    name_in(secrets.wanted, member(record, "user"), member(record, "upstream"));
+		const struct personal_secret_name name = name_in(
+		    secrets.wanted, json_opt_str(record, "user"), json_opt_str(record, "upstream"));
 		struct buf value;
 
 		buf_init(&value, SIZE_MAX);

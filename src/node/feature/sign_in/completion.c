@@ -410,7 +410,7 @@ static const char *find_principal(const struct completion *completion, const jso
 {
 	const struct sign_in_user *user = &completion->call.exchange.user;
 	const struct gateway *gw = completion->auth.gateway;
-	const char *owner = oauth_text(stored, "principal");
+	const char *owner = json_opt_str(stored, "principal");
 
 	if (owner == NULL)
 		return NULL;
@@ -429,7 +429,7 @@ static json_t *list_aliases(const json_t *stored, const char *principal, const c
 	json_t *aliases = stored == NULL ? json_pack("[s]", alias) : json_array();
 
 	(void)json_array_extend(aliases, json_object_get(stored, "aliases"));
-	if (stored != NULL && strcmp(oauth_text(stored, "principal"), principal) != 0)
+	if (stored != NULL && strcmp(json_opt_str(stored, "principal"), principal) != 0)
 		(void)json_array_append(aliases, json_object_get(stored, "principal"));
 	return aliases;
 }
@@ -440,7 +440,7 @@ static json_t *claim_name(struct completion *completion, const json_t *stored)
 	const struct sign_in_user *user = &completion->call.exchange.user;
 	const char *principal =
 	    stored == NULL ? user->principal : find_principal(completion, stored);
-	const char *owner = stored == NULL ? user->principal : oauth_text(stored, "principal");
+	const char *owner = stored == NULL ? user->principal : json_opt_str(stored, "principal");
 	const char *reason = stored == NULL ? check_new_name(completion) : NULL;
 	struct authentication *auth = &completion->auth;
 	json_t *account;

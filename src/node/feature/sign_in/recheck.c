@@ -6,6 +6,7 @@
 
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
+#include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 #include "node/feature/sign_in/config.h"
 #include "node/feature/sign_in/monitor.h"
@@ -53,7 +54,7 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 /* A login lapses when its name passes to another account, so the account's issuer is its own. */
 enum status sign_in_check_issuer(struct frontend *f, const char *user)
 {
-	const char *issuer = oauth_text(auth_find_provider_user(gateway_of(f), user), "issuer");
+	const char *issuer = json_opt_str(auth_find_provider_user(gateway_of(f), user), "issuer");
 
 	if (issuer == NULL) /* release 0.4.0 stored none */
 		issuer = sign_in_settings()->previous_issuer;
@@ -69,7 +70,7 @@ struct sign_in_recheck *sign_in_recheck_start(struct frontend *f, const struct c
 {
 	struct sign_in_recheck *recheck = sign_in_has_provider() ? malloc(sizeof *recheck) : NULL;
 	const char *email =
-	    oauth_text(auth_find_provider_user(gateway_of(f), caller->identity.user), "email");
+	    json_get_str(auth_find_provider_user(gateway_of(f), caller->identity.user), "email");
 	struct sign_in_user user = {.groups = caller->identity.groups};
 
 	if (recheck == NULL)
@@ -80,7 +81,7 @@ struct sign_in_recheck *sign_in_recheck_start(struct frontend *f, const struct c
 	                                    .arg = arg};
 	(void)snprintf(user.principal, sizeof user.principal, "%s", caller->principal);
 	(void)snprintf(user.name, sizeof user.name, "%s", caller->identity.user);
-	(void)snprintf(user.email, sizeof user.email, "%s", email != NULL ? email : "");
+	(void)snprintf(user.email, sizeof user.email, "%s", email);
 	sign_in_exchange_init_refresh(&recheck->call.exchange, idp_provider(), &user,
 	                              refresh_token);
 	if (idp_call_start(&recheck->call, IDP_RECHECK, RECHECK_TIMEOUT_MS, on_exchanged))

@@ -9,6 +9,7 @@
 #include "gateway/audit/client.h"
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/json_text.h"
 #include "node/feature/sign_in/config.h"
 #include "node/feature/sign_in/provider.h"
 
@@ -63,8 +64,8 @@ static void set_key_user(struct authentication *a, const char *user, const char 
 static void set_provider_user(struct authentication *a, const char *user, const char *principal)
 {
 	const json_t *account = auth_find_provider_user(a->gateway, user);
-	const char *owner = json_string_value(json_object_get(account, "principal"));
-	const char *email = json_string_value(json_object_get(account, "email"));
+	const char *owner = json_opt_str(account, "principal");
+	const char *email = json_opt_str(account, "email");
 	const struct user_identity identity = {.user = user,
 	                                       .groups = json_object_get(account, "groups")};
 	json_t *encoded;
@@ -100,8 +101,7 @@ enum auth_result browser_session_check(struct authentication *a, const struct ht
 	    (sign_in_has_provider() && idp_allow_list(a->gateway) == NULL))
 		return AUTH_UNAVAILABLE;
 	session = find_session(a->gateway, user, ret_id);
-	credential = json_string_value(
-	    json_object_get(session, sign_in_has_provider() ? "principal" : "key_id"));
+	credential = json_opt_str(session, sign_in_has_provider() ? "principal" : "key_id");
 	if (credential != NULL && sign_in_has_provider())
 		set_provider_user(a, user, credential);
 	else if (credential != NULL)

@@ -15,6 +15,7 @@
 #include "gateway/core/digest.h"
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
 #include "lib/web/form.h"
 #include "lib/web/html.h"
@@ -212,7 +213,7 @@ static bool count_failure(const struct attempt *attempt, int change, int limit)
 	if (json_object_get(attempts->failures, attempt->upstream) == NULL)
 		(void)json_object_set_new(attempts->failures, attempt->upstream, json_object());
 	users = json_object_get(attempts->failures, attempt->upstream);
-	count = json_integer_value(json_object_get(users, attempt->user)) + change;
+	count = json_get_int(users, attempt->user) + change;
 	return count <= limit &&
 	       json_object_set_new(users, attempt->user, json_integer(count)) == 0;
 }
@@ -316,7 +317,7 @@ static json_t *unseal_pending(const struct attempt *attempt, const struct connec
 	    keyring_unseal(secrets_keyring(), COOKIE_BINDING(request->session, attempt),
 	                   (struct bytes_view){(const uint8_t *)sealed, strlen(sealed)},
 	                   &plain) == ST_OK)
-		pending = json_loadb((const char *)plain.base, plain.len, 0, NULL);
+		pending = json_parse(buf_view(&plain));
 	buf_close(&plain);
 	return pending;
 }
@@ -378,8 +379,7 @@ static void redirect_to_server(struct attempt *attempt, const struct browser_ses
 static bool accepts_document(const struct attempt *attempt)
 {
 	return strncmp(sign_in_base_url(), "https:", strlen("https:")) == 0 &&
-	       json_is_true(json_object_get(attempt->discovery.server,
-	                                    "client_id_metadata_document_supported"));
+	       json_get_bool(attempt->discovery.server, "client_id_metadata_document_supported");
 }
 
 static void redirect_with_document(struct attempt *attempt, const struct browser_session *session)
@@ -416,20 +416,21 @@ static void on_client(struct client_lookup *lookup, json_t *client)
 static void choose_client(struct attempt *attempt)
 {
 	const struct discovery *discovery = &attempt->discovery;
-	const char *client_id = oauth_text(discovery->options, "clientId");
+	const char *client_id = json_opt_str(discovery->options, "clientId");
 	struct upstream_login login;
 	const struct browser_session *session = attempt_resume(attempt, &login);
 
 	if (session == NULL)
 		return;
 	authorization_select_scope(discovery, attempt->further_scope, &attempt->scope);
-	attempt->client = (struct client_lookup){
-	    .upstream = attempt->upstream,
-	    .discovery = discovery,
-	    .redirect_uri = buf_text(&attempt->redirect_uri),
-	    .scope = buf_text(&attempt->scope),
-	    .abandoned_id = oauth_text(json_object_get(attempt->abandoned, "client"), "client_id"),
-	    .done = on_client};
+	attempt->client =
+	    (struct client_lookup){.upstream = attempt->upstream,
+	                           .discovery = discovery,
+	                           .redirect_uri = buf_text(&attempt->redirect_uri),
+	                           .scope = buf_text(&attempt->scope),
+	                           .abandoned_id = json_opt_str(
+	                               json_object_get(attempt->abandoned, "client"), "client_id"),
+	                           .done = on_client};
 	if (attempt->abandoned != NULL && !count_failure(attempt, 1, USER_FAILURES_MAX / 2))
 		attempt->client.abandoned_id = NULL;
 	if (attempt->client.scope == NULL)
@@ -438,8 +439,8 @@ static void choose_client(struct attempt *attempt)
 		redirect_to_server(
 		    attempt, session,
 		    registration_known_client(discovery, client_id,
-		                              oauth_text(login.options, "clientSecret")));
-	else if (oauth_text(discovery->server, "registration_endpoint") != NULL)
+		                              json_opt_str(login.options, "clientSecret")));
+	else if (json_opt_str(discovery->server, "registration_endpoint") != NULL)
 		client_lookup_start(&attempt->client);
 	else
 		redirect_with_document(attempt, session);
@@ -482,8 +483,8 @@ static void continue_discovery(struct attempt *attempt)
 		return;
 	}
 	(void)snprintf(problem, sizeof problem, "%s", discovery->error);
-	if (discovery->server != NULL && oauth_text(discovery->options, "clientId") == NULL &&
-	    oauth_text(discovery->server, "registration_endpoint") == NULL &&
+	if (discovery->server != NULL && json_opt_str(discovery->options, "clientId") == NULL &&
+	    json_opt_str(discovery->server, "registration_endpoint") == NULL &&
 	    !accepts_document(attempt))
 		(void)snprintf(
 		    problem, sizeof problem,
@@ -618,7 +619,7 @@ static void on_token(struct http_fetch *fetch)
 
 	if (response.outcome == OAUTH_BAD_CLIENT)
 		registered_client_discard(attempt->upstream,
-		                          oauth_text(attempt->grant, "client_id"));
+		                          json_opt_str(attempt->grant, "client_id"));
 	if (response.outcome != OAUTH_ISSUED) {
 		attempt_fail_at_provider(attempt, response.outcome == OAUTH_REFUSED ? 403 : code,
 		                         "redeeming the code failed: ", &response.error);
@@ -659,7 +660,7 @@ void connect_complete(struct connect_attempts *attempts, const struct connect_re
 	attempt->grant = authorization_redeem(attempt->pending, request->login->options, code,
 	                                      &attempt->request);
 	if (attempt->grant != NULL)
-		attempt_fetch(attempt, oauth_text(attempt->grant, "token_endpoint"),
+		attempt_fetch(attempt, json_opt_str(attempt->grant, "token_endpoint"),
 		              buf_text(&attempt->request.headers), buf_view(&attempt->request.body),
 		              on_token);
 	else

@@ -50,7 +50,7 @@ static json_t *load_registration(const char *upstream)
 	buf_init(&plain, SIZE_MAX);
 	if (row != NULL &&
 	    keyring_unseal(secrets_keyring(), BINDING(upstream), row->value, &plain) == ST_OK)
-		registration = json_loadb((const char *)plain.base, plain.len, 0, NULL);
+		registration = json_parse(buf_view(&plain));
 	buf_close(&plain);
 	return registration;
 }
@@ -71,7 +71,7 @@ static void post(struct client_lookup *lookup, const char *endpoint, const char 
 {
 	const struct http_client_request request = {
 	    .method = "POST",
-	    .url = oauth_text(lookup->discovery->server, endpoint),
+	    .url = json_opt_str(lookup->discovery->server, endpoint),
 	    .headers = headers,
 	    .body = {(const uint8_t *)body, body == NULL ? 0 : strlen(body)},
 	    .at_most_once = true,
@@ -159,7 +159,7 @@ static void register_client(struct client_lookup *lookup, bool may_be_public)
 	buf_init(&text, SIZE_MAX);
 	oauth_scope_add(&text, lookup->scope);
 	if (discovery_scope_ceiling(lookup->discovery->options) == NULL)
-		oauth_scope_add(&text, oauth_text(lookup->registration, "scope"));
+		oauth_scope_add(&text, json_opt_str(lookup->registration, "scope"));
 	json_decref(lookup->request);
 	lookup->request = registration_request(
 	    lookup->discovery, lookup->redirect_uri,
@@ -229,14 +229,14 @@ static void run_lookup(struct client_lookup *lookup)
 {
 	const int64_t now_ms = frontend_agreed_wall_ms(state()->frontend);
 	json_t *stored = load_registration(lookup->upstream);
-	const int64_t age_ms = now_ms - json_integer_value(json_object_get(stored, "created_ms"));
+	const int64_t age_ms = now_ms - json_get_int(stored, "created_ms");
 	const bool is_suspect = has_client_id(stored, lookup->abandoned_id);
 
 	lookup->state = CLIENT_RUNNING;
 	lookup->registration = stored;
 	if (!registration_is_current(stored, lookup->discovery, lookup->redirect_uri, now_ms))
 		replace_client(lookup);
-	else if (!oauth_scope_covers(oauth_text(stored, "scope"), lookup->scope) ||
+	else if (!oauth_scope_covers(json_opt_str(stored, "scope"), lookup->scope) ||
 	         (is_suspect && age_ms >= REPLACE_AFTER_MS))
 		register_client(lookup, true);
 	else if (is_suspect ||

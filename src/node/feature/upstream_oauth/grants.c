@@ -12,6 +12,7 @@
 #include "gateway/audit/audit.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
 #include "node/feature/fetch/guard.h"
 #include "node/feature/list.h"
@@ -268,7 +269,7 @@ static void on_response(struct http_fetch *fetch)
 	if (response.outcome == OAUTH_BAD_CLIENT && !refresher->has_configured_client &&
 	    strstr(response.error.code, "client") != NULL) {
 		registered_client_discard(refresher->key + GRANT_DIGEST_SIZE,
-		                          oauth_text(refresher->grant, "client_id"));
+		                          json_opt_str(refresher->grant, "client_id"));
 		response.outcome = OAUTH_REJECTED;
 	}
 	row.sealed = buf_text(&sealed);
@@ -523,7 +524,7 @@ static enum status send_revocation(const char *key, struct bytes_view value,
 	if (grant == NULL)
 		return ST_UNSUPPORTED;
 	(void)configure_grant(grant, key, &row);
-	if (oauth_text(grant, "revocation_endpoint") != NULL)
+	if (json_opt_str(grant, "revocation_endpoint") != NULL)
 		st = post(grant, GRANT_REVOKE, request, fetch, on_done) ? ST_OK : ST_NOMEM;
 	json_decref(grant);
 	return st;

@@ -12,6 +12,7 @@
 #include "auth/upstream_oauth/challenge.h"
 #include "auth/upstream_oauth/discovery.h"
 #include "auth/upstream_oauth/registration.h"
+#include "lib/base/json_text.h"
 
 #define UPSTREAM "https://up/team/mcp"
 #define STATE    "state=AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
@@ -126,10 +127,10 @@ static void hostile_metadata_is_rejected(void **state)
 	assert_non_null(strstr(discovery.error, "\"authorizationUrl\": \"https://up:9/a\""));
 	discover(good, SERVER(", 'issuer': 'https://as', 'token_endpoint': 'https://as/k'"),
 	         "https://up:9/t");
-	assert_string_equal(oauth_text(discovery.server, "issuer"), "https://up:9/t");
+	assert_string_equal(json_opt_str(discovery.server, "issuer"), "https://up:9/t");
 	discover(good, SERVER(", 'revocation_endpoint': 'http://up:9/r'"), "https://up:9/t");
 	assert_non_null(discovery.server);
-	assert_null(oauth_text(discovery.server, "revocation_endpoint"));
+	assert_null(json_opt_str(discovery.server, "revocation_endpoint"));
 	discovery_close(&discovery);
 }
 

@@ -1,6 +1,7 @@
 /* Token responses, the binding of sealed grants, and the steps of a refresh. */
 #include "auth/upstream_oauth/grant_refresh.h"
 #include "auth/vault/keyring.h"
+#include "lib/base/json_text.h"
 #include "testing.h"
 
 enum { GENERATION = 7, OTHER_CLAIM = 9 };
@@ -33,9 +34,9 @@ TEST(configured_secret_goes_only_to_its_issuer)
 	json_t *grant = grant_new(&origin);
 
 	assert_false(grant_configure(grant, "https://as/other", options));
-	assert_string_equal(oauth_text(grant, "client_secret"), "c d");
+	assert_string_equal(json_opt_str(grant, "client_secret"), "c d");
 	assert_true(grant_configure(grant, "https://as", options));
-	assert_string_equal(oauth_text(grant, "client_secret"), "rotated");
+	assert_string_equal(json_opt_str(grant, "client_secret"), "rotated");
 	json_decref(options);
 	json_decref(grant);
 }
