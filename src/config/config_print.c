@@ -7,6 +7,7 @@
 #include "config/config_internal.h"
 #include "config/settings.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 
 enum { NAME_WIDTH = 26, SOURCE_COLUMN = 52, WRAP_COLUMNS = 80, FINGERPRINT_ROUNDS = 50000 };
 
@@ -202,26 +203,6 @@ static void append_type(const struct config_key *key, struct buf *b)
 	}
 }
 
-/* Append text, indented and wrapped at WRAP_COLUMNS. */
-static void append_wrapped(const char *text, unsigned indent, struct buf *b)
-{
-	while (*text != '\0') {
-		size_t len = strlen(text);
-
-		if (len > WRAP_COLUMNS - indent) {
-			len = WRAP_COLUMNS - indent;
-			while (len > 0 && text[len] != ' ')
-				len--;
-			if (len == 0)
-				len = strcspn(text, " ");
-		}
-		buf_printf(b, "%*s%.*s\n", (int)indent, "", (int)len, text);
-		text += len;
-		while (*text == ' ')
-			text++;
-	}
-}
-
 static void append_source_names(const struct config_key *key, const char *quote, struct buf *b)
 {
 	char dashed[64];
@@ -267,7 +248,7 @@ void config_help(struct buf *b)
 		    key->default_value == NULL ? "" : key->default_value);
 		append_source_names(key, "", b);
 		buf_u8(b, '\n');
-		append_wrapped(key->help, 4, b);
+		text_wrap(b, key->help, WRAP_COLUMNS, 4, 0);
 	}
 }
 
@@ -312,7 +293,7 @@ void config_help_markdown(struct buf *b)
 		const struct config_key *key = &config_keys[i];
 
 		buf_printf(b, "\n## %s\n\n", key->name);
-		append_wrapped(key->help, 0, b);
+		text_wrap(b, key->help, WRAP_COLUMNS, 0, 0);
 		buf_printf(b, "\n- Values: ");
 		append_type(key, b);
 		if (key->default_value != NULL && key->default_value[0] != '\0')

@@ -6,6 +6,7 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
+#include "lib/base/text.h"
 #include "mcp/definition.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/payload.h"
@@ -13,11 +14,6 @@
 #include "mcp/skill.h"
 
 enum { RESOURCE_KINDS = 1U << CATALOG_RESOURCE | 1U << CATALOG_TEMPLATE | 1U << CATALOG_SKILL };
-
-static bool starts_with(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
 
 /* --- One source ------------------------------------------------------------------------------ */
 
@@ -140,7 +136,7 @@ static bool source_uses_scheme(struct catalog_view *view, const struct catalog_s
 {
 	const size_t len = strcspn(uri, ":") + 1;
 
-	if (s->has_skills && starts_with(uri, "skill:"))
+	if (s->has_skills && text_starts_with(uri, "skill:"))
 		return true;
 	for (enum catalog_kind kind = CATALOG_RESOURCE; kind <= CATALOG_TEMPLATE; kind++) {
 		const struct catalog_entry *entry;
@@ -158,9 +154,9 @@ static bool source_uses_scheme(struct catalog_view *view, const struct catalog_s
 
 size_t catalog_source_qualifier_length(const struct catalog_source *source, const char *uri)
 {
-	if (source->uri_prefix != NULL && starts_with(uri, source->uri_prefix))
+	if (source->uri_prefix != NULL && text_starts_with(uri, source->uri_prefix))
 		return strlen(source->uri_prefix);
-	if (source->pages.prefix != NULL && starts_with(uri, source->pages.prefix))
+	if (source->pages.prefix != NULL && text_starts_with(uri, source->pages.prefix))
 		return strlen(source->pages.prefix);
 	return 0;
 }
@@ -324,7 +320,7 @@ static struct catalog_route find_name(const struct catalog_view *view, enum cata
 		const bool tied = best.source != NULL && name_rank(s) == name_rank(best.source);
 		const struct catalog_entry *entry;
 
-		if (!starts_with(name, s->prefix) || (tied && best.entry != NULL) ||
+		if (!text_starts_with(name, s->prefix) || (tied && best.entry != NULL) ||
 		    (best.source != NULL && name_rank(s) < name_rank(best.source)))
 			continue;
 		if (hides_name(s, kind, name + strlen(s->prefix)) ||
@@ -761,7 +757,7 @@ enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind,
 	size_t visible = 0;
 	size_t n;
 
-	if (cursor != NULL && !starts_with(cursor, cursor_prefix))
+	if (cursor != NULL && !text_starts_with(cursor, cursor_prefix))
 		return ST_INVALID;
 	if (catalog_view_items(view, kind, &items, &n) != ST_OK)
 		return ST_NOMEM;

@@ -10,14 +10,9 @@
 #include <openssl/hmac.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/text.h"
 
 enum { MAC_BYTES = 16, MAC_HEX_LEN = 2 * MAC_BYTES };
-
-static void put_hex(const uint8_t *bytes, size_t n, char *ret)
-{
-	for (size_t i = 0; i < n; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", bytes[i]);
-}
 
 /* On failure, returns false and sets ret to "", which is never accepted as a MAC. */
 static bool compute_mac(const char *text, size_t len, uint64_t binding, const uint8_t *key,
@@ -35,7 +30,7 @@ static bool compute_mac(const char *text, size_t len, uint64_t binding, const ui
 	buf_close(&input);
 	ret[0] = '\0';
 	if (ok)
-		put_hex(hash, MAC_BYTES, ret);
+		hex_encode(hash, MAC_BYTES, ret);
 	return ok;
 }
 
@@ -47,16 +42,11 @@ void resume_token_format(const struct resume_token *token, uint64_t binding,
 	char mac[MAC_HEX_LEN + 1];
 	int len;
 
-	put_hex(token->session, RESUME_TOKEN_SESSION_BYTES, session);
+	hex_encode(token->session, RESUME_TOKEN_SESSION_BYTES, session);
 	len = snprintf(ret, RESUME_TOKEN_TEXT_MAX, "%s-%" PRIu64 "-%" PRIu64 "-%" PRIu64, session,
 	               token->stream, token->event, token->input_request);
 	(void)compute_mac(ret, (size_t)len, binding, key, mac);
 	(void)snprintf(ret + len, RESUME_TOKEN_TEXT_MAX - (size_t)len, ".%s", mac);
-}
-
-static unsigned hex_digit_value(char c)
-{
-	return (unsigned)(c <= '9' ? c - '0' : c - 'a' + 10);
 }
 
 /* Parse the decimal number after the hyphen at *at and advance *at. Returns 0 without a hyphen. */

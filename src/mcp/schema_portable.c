@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "mcp/payload.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -38,7 +39,7 @@ static long parse_property(const char **at)
 	                                    "{Nd}", "{P}",  "{S}",  "{Z}"};
 
 	for (size_t i = 0; i < COUNT(names); i++) {
-		if (strncmp(*at, names[i], strlen(names[i])) == 0) {
+		if (text_starts_with(*at, names[i])) {
 			*at += strlen(names[i]);
 			return ATOM_CLASS;
 		}
@@ -131,8 +132,7 @@ static bool open_group(struct regex_parser *p)
 	static const char *const openers[] = {"?:", "?=", "?!", "?<=", "?<!"};
 	size_t i = 0;
 
-	while (*p->at == '?' && i < COUNT(openers) &&
-	       strncmp(p->at, openers[i], strlen(openers[i])) != 0)
+	while (*p->at == '?' && i < COUNT(openers) && !text_starts_with(p->at, openers[i]))
 		i++;
 	if (i == COUNT(openers) || p->depth == DEPTH_MAX)
 		return false;

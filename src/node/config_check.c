@@ -8,6 +8,7 @@
 #include "config/config.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
+#include "lib/base/text.h"
 #include "lib/http/io/client.h"
 #include "lib/net/tls.h"
 #include "node/feature/feature.h"
@@ -40,8 +41,7 @@ static unsigned find_sys_config_line(const char *path, const char *key)
 
 		for (const char *at = text; (at = strchr(at, '{')) != NULL && at < comment;) {
 			at += 1 + strspn(at + 1, " \t'");
-			if (strncmp(at, key, strlen(key)) == 0 &&
-			    strchr(", \t'", at[strlen(key)]) != NULL)
+			if (text_starts_with(at, key) && strchr(", \t'", at[strlen(key)]) != NULL)
 				found = line;
 		}
 	}

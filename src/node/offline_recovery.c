@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "config/limits.h"
+#include "lib/base/text.h"
 #include "lib/os/atomic_file.h"
 #include "node/identity_file.h"
 #include "node/node_internal.h"
@@ -186,7 +187,7 @@ static bool newest_stamp(const char *data_dir, const char *prefix, long long *re
 	while ((entry = readdir(d)) != NULL) {
 		long long stamp;
 
-		if (strncmp(entry->d_name, prefix, strlen(prefix)) != 0)
+		if (!text_starts_with(entry->d_name, prefix))
 			continue;
 		stamp = strtoll(entry->d_name + strlen(prefix), NULL, 10);
 		if (stamp > newest)

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "upstream/upstream.h"
 
 json_t *rollout_select(const struct upstream_stats *upstreams, size_t n, const char *optional)
@@ -27,7 +28,7 @@ static bool has_text(const json_t *object, const char *key, const char *text)
  * than a node that has skipped it. */
 static bool works_on(const struct rollout_peer *peer, const struct upstream_stats *own)
 {
-	const bool skipped = strncmp(own->check_error, "skipped: ", strlen("skipped: ")) == 0;
+	const bool skipped = text_starts_with(own->check_error, "skipped: ");
 	const json_t *upstream;
 	size_t i;
 

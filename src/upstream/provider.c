@@ -97,8 +97,7 @@ static void confirm_connection(struct upstream *up, struct call *call)
 		                "moment. If they do not, connect it again",
 		                NULL);
 	else
-		provider_result_send(call, (struct bytes_view){(const uint8_t *)text, strlen(text)},
-		                     NULL);
+		provider_result_send(call, text_view(text), NULL);
 }
 
 static void start_with_credential(struct upstream *up, struct call *call, const char *credential)

@@ -106,7 +106,7 @@ bool login_decode(struct bytes_view value, struct login *ret)
 
 static bool decode_challenge(const char *challenge, struct login_hash *ret)
 {
-	const struct bytes_view text = {(const uint8_t *)challenge, strlen(challenge)};
+	const struct bytes_view text = text_view(challenge);
 	struct buf bytes;
 	bool valid;
 
@@ -155,7 +155,7 @@ enum status login_create(const struct login_grant *grant, const struct login_tok
 enum status login_seal(const struct keyring *keyring, const char *id, const char *user,
                        const char *provider_token, struct buf *out)
 {
-	const struct bytes_view plain = {(const uint8_t *)provider_token, strlen(provider_token)};
+	const struct bytes_view plain = text_view(provider_token);
 
 	return keyring_seal(keyring, KEYRING_BINDING("login", id, user), plain, out);
 }

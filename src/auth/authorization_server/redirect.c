@@ -7,6 +7,7 @@
 #include <curl/curl.h>
 
 #include "auth/resource_server/settings.h"
+#include "lib/base/text.h"
 #include "mcp/server_url.h"
 
 /* MCP allows only https and loopback URIs, but Cursor has versions that use no other. */
@@ -29,7 +30,7 @@ static bool get_host(const char *url, const char *prefix, char ret[CLIENT_URL_SI
 	parts = curl_url();
 	ok = parts != NULL && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
 	     curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
-	     strncmp(url + start, host, strlen(host)) == 0 &&
+	     text_starts_with(url + start, host) &&
 	     strchr(":/?", url[start + strlen(host)]) != NULL;
 	if (ok)
 		(void)snprintf(ret, CLIENT_URL_SIZE, "%s", host);

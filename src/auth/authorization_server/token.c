@@ -8,6 +8,8 @@
 #include <openssl/hmac.h>
 #include <openssl/sha.h>
 
+#include "lib/base/text.h"
+
 enum { ID_OFFSET = sizeof "erlmcp_at_" - 1, SECRET_OFFSET = ID_OFFSET + LOGIN_ID_SIZE };
 
 static const char *const prefixes[] = {[LOGIN_CODE] = "erlmcp_ac_",
@@ -27,8 +29,7 @@ struct login_token login_code_new(const uint64_t random[LOGIN_CODE_RANDOM_WORDS]
 void login_token_format(const struct login_token *token, char ret[LOGIN_TOKEN_SIZE])
 {
 	(void)snprintf(ret, LOGIN_TOKEN_SIZE, "%s%s_", prefixes[token->kind], token->id);
-	for (size_t i = 0; i < LOGIN_SECRET_LEN; i++)
-		(void)snprintf(ret + SECRET_OFFSET + 2 * i, 3, "%02x", token->secret[i]);
+	hex_encode(token->secret, LOGIN_SECRET_LEN, ret + SECRET_OFFSET);
 }
 
 bool login_token_parse(const char *text, size_t len, struct login_token *ret)

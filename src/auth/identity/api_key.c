@@ -9,6 +9,7 @@
 #include <openssl/sha.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 
 enum { ID_OFFSET = sizeof API_KEY_PREFIX - 1, SEPARATOR_OFFSET = ID_OFFSET + API_KEY_ID_SIZE - 1 };
 
@@ -49,18 +50,13 @@ static void fetch_sha256(void)
 
 bool api_key_hash(const char *text, size_t len, char ret[API_KEY_HASH_SIZE])
 {
-	static const char digits[] = "0123456789abcdef";
 	static CRYPTO_ONCE once = CRYPTO_ONCE_STATIC_INIT;
 	uint8_t digest[SHA256_DIGEST_LENGTH];
 
 	if (CRYPTO_THREAD_run_once(&once, fetch_sha256) != 1 || sha256 == NULL ||
 	    EVP_Digest(text, len, digest, NULL, sha256, NULL) != 1)
 		return false;
-	for (size_t i = 0; i < sizeof digest; i++) {
-		ret[2 * i] = digits[digest[i] >> 4];
-		ret[2 * i + 1] = digits[digest[i] & 15];
-	}
-	ret[API_KEY_HASH_SIZE - 1] = '\0';
+	hex_encode(digest, sizeof digest, ret);
 	return true;
 }
 

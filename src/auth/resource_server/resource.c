@@ -7,11 +7,6 @@
 
 static const char sse_path[] = "/sse";
 
-static struct bytes_view view_of(const char *text)
-{
-	return (struct bytes_view){(const uint8_t *)text, strlen(text)};
-}
-
 static bool has_prefix(struct bytes_view text, const char *prefix, size_t len)
 {
 	return text.len >= len && (len == 0 || memcmp(text.at, prefix, len) == 0);
@@ -47,9 +42,9 @@ static bool is_upstream_path(struct bytes_view path)
 struct bytes_view oauth_resource_of_path(struct bytes_view path)
 {
 	if (has_prefix(path, sse_path, sizeof sse_path - 1))
-		return view_of(sse_path);
+		return text_view(sse_path);
 	path = trim_slash(path);
-	return is_upstream_path(path) ? path : view_of(OAUTH_RESOURCE_PATH);
+	return is_upstream_path(path) ? path : text_view(OAUTH_RESOURCE_PATH);
 }
 
 bool oauth_resource_of_metadata_path(const struct resource_server_settings *s,

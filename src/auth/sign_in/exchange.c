@@ -301,8 +301,7 @@ static enum sign_in_step verify_id_token(struct sign_in_exchange *exchange, int6
 	if (token[0] == '\0' && is_refresh(exchange))
 		return complete_claims(exchange);
 	st = oauth_id_token_verify(&provider->token_settings, provider->discovery.keys,
-	                           (struct bytes_view){(const uint8_t *)token, strlen(token)},
-	                           wall_ms, &exchange->claims, &reason);
+	                           text_view(token), wall_ms, &exchange->claims, &reason);
 	if (st == ST_NOT_FOUND && await_discovery(exchange, now_us))
 		return OIDC_WAIT;
 	if (st == ST_NOT_FOUND && provider->discovery.failures > 0)

@@ -50,7 +50,7 @@ enum status pending_sign_in_seal(struct pending_sign_in *pending, const struct k
 enum status pending_sign_in_open(const char *cookie, const struct keyring *keyring, int64_t now_ms,
                                  struct pending_sign_in *ret)
 {
-	const struct bytes_view sealed = {(const uint8_t *)cookie, strlen(cookie)};
+	const struct bytes_view sealed = text_view(cookie);
 	uint64_t expires_ms;
 	struct buf plain;
 	enum status st;

@@ -11,6 +11,7 @@
 #include "auth/upstream_oauth/challenge.h"
 #include "lib/base/buf.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 
 /* --- URLs ------------------------------------------------------------------------------------- */
 
@@ -32,12 +33,6 @@ static bool has_part(CURLU *url, CURLUPart part)
 	return found;
 }
 
-static void convert_to_lowercase(char *text)
-{
-	for (; *text != '\0'; text++)
-		*text = (char)tolower((unsigned char)*text);
-}
-
 static struct url_parts split_url(const char *text)
 {
 	struct url_parts parts = {0};
@@ -53,7 +48,7 @@ static struct url_parts split_url(const char *text)
 		const size_t len = strlen(parts.path);
 
 		(void)curl_url_get(url, CURLUPART_PORT, &port, CURLU_NO_DEFAULT_PORT);
-		convert_to_lowercase(parts.host);
+		text_lowercase(parts.host);
 		if (len > 0 && parts.path[len - 1] == '/')
 			parts.path[len - 1] = '\0';
 		parts.origin = json_sprintf("%s://%s%s%s", scheme, parts.host,

@@ -9,6 +9,7 @@
 #include "auth/oauth_client/options.h"
 #include "auth/vault/keyring.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 
 const struct table grants_table = {.name = "grants", .rows_max = 30000, .bytes_max = 40 << 20};
 
@@ -20,8 +21,7 @@ void grant_digest(const char *text, char ret[GRANT_DIGEST_SIZE])
 
 	if (SHA256((const uint8_t *)text, strlen(text), digest) == NULL)
 		abort(); /* a wrong digest could name another user's grant */
-	for (size_t i = 0; i < sizeof digest; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", digest[i]);
+	hex_encode(digest, sizeof digest, ret);
 }
 
 bool grant_key(const char *user, const char *upstream, char ret[GRANT_KEY_SIZE])
@@ -103,14 +103,14 @@ enum status grant_seal(const struct keyring *keyring, const char *key, const str
 	if (plain != NULL)
 		st = keyring_seal(keyring,
 		                  KEYRING_BINDING("grant", key, row->url_digest, row->issuer),
-		                  (struct bytes_view){(const uint8_t *)plain, strlen(plain)}, out);
+		                  text_view(plain), out);
 	free(plain);
 	return st == ST_OK && buf_text(out) == NULL ? ST_NOMEM : st;
 }
 
 json_t *grant_unseal(const struct keyring *keyring, const char *key, const struct grant_row *row)
 {
-	const struct bytes_view sealed = {(const uint8_t *)row->sealed, strlen(row->sealed)};
+	const struct bytes_view sealed = text_view(row->sealed);
 	json_t *grant = NULL;
 	struct buf plain;
 

@@ -4,6 +4,7 @@
 
 #include "auth/upstream_oauth/discovery.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 
 #define METHOD "token_endpoint_auth_method"
 
@@ -45,7 +46,7 @@ static json_t *describe_gateway(const char *client_id, const char *redirect_uri,
 {
 	return json_pack("{s:s*, s:s, s:s, s:[s], s:[s, s], s:[s], s:s, s:s*}", "client_id",
 	                 client_id, "client_name", "erlmcp", "application_type",
-	                 strncmp(redirect_uri, "https:", strlen("https:")) == 0 ? "web" : "native",
+	                 text_starts_with(redirect_uri, "https:") ? "web" : "native",
 	                 "redirect_uris", redirect_uri, "grant_types", "authorization_code",
 	                 "refresh_token", "response_types", "code", METHOD, method, "scope", scope);
 }

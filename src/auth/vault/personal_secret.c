@@ -8,6 +8,7 @@
 #include <openssl/sha.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 
 enum { DIGEST_SIZE = 2 * SHA256_DIGEST_LENGTH + 1 };
 
@@ -23,8 +24,7 @@ static void digest_text(const char *text, char ret[DIGEST_SIZE])
 
 	if (SHA256((const uint8_t *)text, strlen(text), hash) == NULL)
 		abort(); /* any substitute would be shared between users */
-	for (size_t i = 0; i < sizeof hash; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", hash[i]);
+	hex_encode(hash, sizeof hash, ret);
 }
 
 #define BINDING_OF(record)                                                      \
@@ -53,9 +53,7 @@ static enum status check_proof(const struct keyring *keyring, const json_t *reco
 
 	buf_init(&empty, PERSONAL_SECRET_MAX);
 	if (proof != NULL)
-		st = keyring_unseal(keyring, PROOF_BINDING(record),
-		                    (struct bytes_view){(const uint8_t *)proof, strlen(proof)},
-		                    &empty);
+		st = keyring_unseal(keyring, PROOF_BINDING(record), text_view(proof), &empty);
 	buf_close(&empty);
 	return st;
 }

@@ -11,6 +11,7 @@
 #include "auth/identity/caller.h"
 #include "lib/base/patterns.h"
 #include "lib/base/spelling.h"
+#include "lib/base/text.h"
 
 enum rule_key {
 	KEY_NAME,
@@ -465,8 +466,7 @@ static bool needs_operator(const struct access_target *t)
 {
 	const char *reserved = t->kind == CATALOG_TOOL ? "erlmcp_" : "skill://erlmcp-runbooks/";
 
-	return t->upstream == NULL && t->name != NULL &&
-	       strncmp(t->name, reserved, strlen(reserved)) == 0;
+	return t->upstream == NULL && t->name != NULL && text_starts_with(t->name, reserved);
 }
 
 /* Return the index of the first rule that grants the target or, if it is NULL, the operator role.

@@ -313,7 +313,7 @@ void oauth_select_resource(struct authentication *a, const struct http_text *pat
 
 static struct bytes_view resource_of(const struct authentication *a)
 {
-	return (struct bytes_view){(const uint8_t *)a->resource, strlen(a->resource)};
+	return text_view(a->resource);
 }
 
 /* Only a refresh that started after the request arrived can prove that a key does not exist. While

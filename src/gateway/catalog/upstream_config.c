@@ -8,6 +8,7 @@
 
 #include "gateway/auth/digest_key.h"
 #include "gateway/core/state.h"
+#include "lib/base/text.h"
 #include "mcp/jsonrpc.h"
 #include "upstream/catalog.h"
 #include "upstream/reload.h"
@@ -65,8 +66,7 @@ static void update_digest(struct gateway *gw, char text[2 * DIGEST_BYTES_SHOWN +
 	    HMAC(EVP_sha256(), key, sizeof key, (const uint8_t *)definitions, strlen(definitions),
 	         digest, NULL) == NULL)
 		return;
-	for (size_t i = 0; i < DIGEST_BYTES_SHOWN; i++)
-		(void)snprintf(text + 2 * i, 3, "%02x", digest[i]);
+	hex_encode(digest, DIGEST_BYTES_SHOWN, text);
 }
 
 static void update_invalid_alarm(struct gateway *gw, const struct upstream_config_report *report)

@@ -214,8 +214,7 @@ void outbox_send_subscriptions(struct gateway *gw, struct notice_group *group,
 	if (pending == NULL)
 		return;
 	memcpy(pending->list, list.at, list.len);
-	pending->notice.upstream =
-	    (struct bytes_view){(const uint8_t *)affinity->name, strlen(affinity->name)};
+	pending->notice.upstream = text_view(affinity->name);
 	pending->key = *key;
 	pending->lookup.on_complete = on_owner_found;
 	find_owner(pending);

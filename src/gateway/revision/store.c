@@ -397,8 +397,7 @@ static enum status plan_rows(struct operation *op)
 		st = op->reclaims ? ST_AGAIN : op->plan(op, head);
 	text = st == ST_AGAIN ? json_dumps(head, JSON_COMPACT) : NULL;
 	if (text != NULL)
-		add_row(op, "head", (struct bytes_view){(const uint8_t *)text, strlen(text)},
-		        op->store->head_revision);
+		add_row(op, "head", text_view(text), op->store->head_revision);
 	if (st == ST_AGAIN && (text == NULL || buf_status(&op->rows) != ST_OK))
 		st = ST_NOMEM;
 	free(text);

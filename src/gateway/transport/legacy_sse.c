@@ -397,8 +397,7 @@ void legacy_sse_send_endpoint(struct response *response, const struct sse_event_
 	               session);
 	buf_init(&event, 512);
 	buf_printf(&event, "event: endpoint\n");
-	sse_append_event(&event, id, RETRY_MS,
-	                 (struct bytes_view){(const uint8_t *)endpoint, strlen(endpoint)});
+	sse_append_event(&event, id, RETRY_MS, text_view(endpoint));
 	request_write_event(response->request, buf_view(&event), (struct bytes_view){NULL, 0});
 	buf_close(&event);
 }

@@ -250,9 +250,7 @@ static void flush_listeners(struct gateway *gw)
 			continue;
 		}
 		json_object_foreach (listener->targets, uri, target)
-			notify_subscription(listener,
-			                    (struct bytes_view){(const uint8_t *)uri, strlen(uri)},
-			                    view_of_target(target));
+			notify_subscription(listener, text_view(uri), view_of_target(target));
 		forget_changed_uris(listener);
 	}
 }

@@ -30,6 +30,7 @@
 #include "gateway/transport/subscriber.h"
 #include "gateway/transport/tasks.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "mcp/headers.h"
 #include "upstream/catalog.h"
 
@@ -215,12 +216,6 @@ static bool header_equals_json(const struct http_text *header, const json_t *val
 	           : strtod(text, NULL) == number;
 }
 
-static void lowercase(char *text)
-{
-	for (; *text != '\0'; text++)
-		*text = (char)tolower((unsigned char)*text);
-}
-
 /* Check that each argument marked x-mcp-header in the tool's schema matches its Mcp-Param header.
  * Returns an error message, or NULL if all match. */
 static const char *check_param_headers(const json_t *headers, const struct rpc_message *message,
@@ -251,7 +246,7 @@ static const char *check_param_headers(const json_t *headers, const struct rpc_m
 		if (value == NULL || payload_is_object(value) || payload_type(value) == JSON_ARRAY)
 			continue;
 		(void)snprintf(field, sizeof field, "mcp-param-%s", label);
-		lowercase(field);
+		text_lowercase(field);
 		header = json_object_get(headers, field);
 		if (header == NULL ||
 		    !header_equals_json(
@@ -455,7 +450,7 @@ static json_t *copy_param_headers(const struct http_head *head)
 		    strncasecmp(h->name.at, prefix, sizeof prefix - 1) != 0)
 			continue;
 		memcpy(name, h->name.at, h->name.len);
-		lowercase(name);
+		text_lowercase(name);
 		headers = headers == NULL ? json_object() : headers;
 		if (json_object_get(headers, name) == NULL)
 			(void)json_object_set_new(headers, name,

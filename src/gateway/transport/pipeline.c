@@ -31,6 +31,7 @@
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "lib/os/timer_queue.h"
 #include "upstream/catalog.h"
 #include "upstream/core/state.h"
@@ -291,8 +292,7 @@ static bool awaits_own_tools(struct mcp_request *request)
 	const bool start = request->tools_due_us == 0;
 
 	if (request->tools_due_us < 0 || !caller_is_user(request->caller) ||
-	    (start && request->entry != NULL) ||
-	    strncmp(request->method->name, "tools/", strlen("tools/")) != 0)
+	    (start && request->entry != NULL) || !text_starts_with(request->method->name, "tools/"))
 		return false;
 	if (start)
 		request->tools_due_us = now_us + WAIT_US;

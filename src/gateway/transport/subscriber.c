@@ -72,7 +72,7 @@ static void prime(struct response *response)
 		               "{\"jsonrpc\":\"2.0\",\"id\":\"ping-%" PRIx64
 		               "\",\"method\":\"ping\"}",
 		               frontend_random(response->gateway->frontend));
-	send_event(response, (struct bytes_view){(const uint8_t *)ping, strlen(ping)});
+	send_event(response, text_view(ping));
 }
 
 static void on_slow(struct subscriber *s, json_t *message, uint64_t owner)

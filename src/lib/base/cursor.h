@@ -18,6 +18,12 @@ struct bytes_view {
 	size_t len;
 };
 
+/* Return a view of a string, without its NUL. */
+static inline struct bytes_view text_view(const char *text)
+{
+	return (struct bytes_view){(const uint8_t *)text, strlen(text)};
+}
+
 /* A bounds-checked read position in a borrowed byte range. */
 struct cursor {
 	const uint8_t *at; /* next unread byte */

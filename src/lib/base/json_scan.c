@@ -3,6 +3,7 @@
 #include <endian.h>
 #include <string.h>
 
+#include "lib/base/text.h"
 #include "lib/base/utf8.h"
 
 const char json_scan_invalid_utf8[] = "invalid UTF-8 in a string";
@@ -78,14 +79,11 @@ static int32_t read_unicode_escape(const uint8_t *at, const uint8_t *end)
 	if (end - at < UNICODE_ESCAPE_LEN || at[0] != '\\' || at[1] != 'u')
 		return -1;
 	for (size_t i = 2; i < UNICODE_ESCAPE_LEN; i++) {
-		const int letter = at[i] | 0x20;
+		const int digit = hex_digit_value(at[i]);
 
-		if (at[i] >= '0' && at[i] <= '9')
-			unit = unit * 16 + (at[i] - '0');
-		else if (letter >= 'a' && letter <= 'f')
-			unit = unit * 16 + (letter - 'a' + 10);
-		else
+		if (digit < 0)
 			return -1;
+		unit = unit * 16 + digit;
 	}
 	return unit;
 }

@@ -47,7 +47,7 @@ json_t *json_text(const char *text)
 	if (j != NULL)
 		return j;
 	buf_init(&b, SIZE_MAX);
-	utf8_append_sanitized(&b, (struct bytes_view){(const uint8_t *)text, strlen(text)});
+	utf8_append_sanitized(&b, text_view(text));
 	if (buf_text(&b) != NULL)
 		j = json_stringn((const char *)b.base, b.len);
 	buf_close(&b);

@@ -1,6 +1,7 @@
 # Status codes, buffers, containers, addresses and JSON helpers.
 base_src = files('address.c', 'address_range.c', 'arena.c', 'budget.c', 'buf.c', 'calendar.c',
-  'json_scan.c', 'json_text.c', 'patterns.c', 'printable.c', 'refusal.c', 'spelling.c', 'status.c')
+  'json_scan.c', 'json_text.c', 'patterns.c', 'printable.c', 'refusal.c', 'spelling.c', 'status.c',
+  'text.c')
 base_deps = [jansson_dep]
 base_lib = static_library('erlmcp_base', base_src, dependencies: base_deps, kwargs: module_args)
 base_dep = declare_dependency(link_with: base_lib, dependencies: base_deps,

@@ -3,18 +3,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "lib/base/text.h"
 #include "lib/http/limits.h"
-
-static int hex_digit_value(uint8_t c)
-{
-	if (c >= '0' && c <= '9')
-		return c - '0';
-	if (c >= 'a' && c <= 'f')
-		return c - 'a' + 10;
-	if (c >= 'A' && c <= 'F')
-		return c - 'A' + 10;
-	return -1;
-}
 
 /* Parse a hexadecimal chunk size line and set *used to the line's length. Returns ST_LIMIT if the
  * size exceeds max_size. */

@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/text.h"
+
 enum { TARGET_MAX = 32, READ_BYTES = 16 << 10 };
 enum { FDINFO_HEADER_LINES = 4 }; /* pos, flags, mnt_id and, since Linux 5.14, ino */
 
@@ -70,11 +72,6 @@ static uint64_t count_watches(int proc_fd, const char *number, uint64_t max)
 	return lines > FDINFO_HEADER_LINES ? lines - FDINFO_HEADER_LINES : 0;
 }
 
-static bool starts_with(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 /* The link is read first, because stat() of any other file could wait for a disk. */
 static void add_descriptor(struct descriptor_scan *scan, int proc_fd, int listing_fd,
                            const char *number, struct descriptor_usage *usage)
@@ -89,13 +86,13 @@ static void add_descriptor(struct descriptor_scan *scan, int proc_fd, int listin
 		return;
 	}
 	usage->descriptors++;
-	if (starts_with(target, "socket:["))
+	if (text_starts_with(target, "socket:["))
 		usage->sockets += is_first_use_of_link(scan, target);
-	else if (starts_with(target, "pipe:["))
+	else if (text_starts_with(target, "pipe:["))
 		usage->pipes += is_first_use_of_link(scan, target);
 	else if (strcmp(target, "anon_inode:[eventpoll]") == 0)
 		usage->epoll_watches += count_watches(proc_fd, number, scan->epoll_watches_max);
-	else if ((starts_with(target, "/memfd:") || starts_with(target, "/dev/shm/")) &&
+	else if ((text_starts_with(target, "/memfd:") || text_starts_with(target, "/dev/shm/")) &&
 	         fstatat(listing_fd, number, &st, 0) == 0 &&
 	         is_first_use(scan, (struct inode_key){st.st_dev, st.st_ino}))
 		usage->file_memory += (uint64_t)st.st_blocks * S_BLKSIZE;

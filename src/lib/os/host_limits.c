@@ -10,6 +10,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "lib/base/text.h"
+
 enum { LINE_BYTES = 4096 };
 
 #define UNLIMITED UINT64_MAX
@@ -44,7 +46,7 @@ static uint64_t read_number(const char *dir, const char *name, const char *key, 
 	while (file != NULL && fgets(line, sizeof line, file) != NULL) {
 		const char *digits;
 
-		if (strncmp(line, key, strlen(key)) != 0)
+		if (!text_starts_with(line, key))
 			continue;
 		digits = line + strlen(key) + strspn(line + strlen(key), " \t");
 		if (*digits >= '0' && *digits <= '9') /* "max" and -1 mean no limit */
@@ -68,7 +70,7 @@ static uint64_t read_field(const char *dir, const char *name, const char *key, u
 	while (file != NULL && fgets(line, sizeof line, file) != NULL) {
 		char *at = line + strlen(key);
 
-		if (strncmp(line, key, strlen(key)) != 0)
+		if (!text_starts_with(line, key))
 			continue;
 		for (unsigned i = 0; i <= index; i++) {
 			at += strcspn(at, "0123456789");

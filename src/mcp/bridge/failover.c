@@ -7,6 +7,7 @@
 
 #include "lib/base/prng.h"
 #include "lib/base/queue.h"
+#include "lib/base/text.h"
 #include "mcp/headers.h"
 #include "mcp/server_url.h"
 
@@ -241,23 +242,18 @@ static struct node *find_probed_node(struct failover *f, uint64_t http_id)
 	return NULL;
 }
 
-static bool has_prefix(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 static void finish_probe(struct failover *f, struct node *n, int64_t now_ms, const char *failure)
 {
 	/* Without a leader no node is ready, but all of them queue requests until one is elected,
 	 * so failing over would not help. A server without /readyz also counts as available. */
 	const bool available = n->probe.status_code < 500 ||
-	                       has_prefix(n->probe.body, "not ready: no_leader") ||
-	                       has_prefix(n->probe.body, "not ready: syncing");
+	                       text_starts_with(n->probe.body, "not ready: no_leader") ||
+	                       text_starts_with(n->probe.body, "not ready: syncing");
 
 	n->probe.http_id = 0;
 	if (failure != NULL) {
 		abandon_node(f, n, now_ms, failure);
-	} else if (has_prefix(n->probe.body, "not ready: draining")) {
+	} else if (text_starts_with(n->probe.body, "not ready: draining")) {
 		mark_down(f, n, "node is draining"); /* it still completes requests in flight */
 	} else if (!available) {
 		mark_down(f, n, "node is not ready");

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/text.h"
 #include "node/api/functions.h"
 #include "node/api/registry.h"
 
@@ -15,27 +16,6 @@ const struct api_entry *api_help_find(const char *module, const char *function)
 			return e;
 	}
 	return NULL;
-}
-
-/* Append s to b, indented and wrapped at 80 columns. */
-static void append_wrapped(struct buf *b, const char *s, size_t indent)
-{
-	enum { WIDTH = 80 };
-
-	while (*s != '\0') {
-		size_t len = strlen(s);
-
-		if (len > WIDTH - indent) {
-			len = WIDTH - indent;
-			while (len > 0 && s[len] != ' ')
-				len--;
-			if (len == 0)
-				len = strcspn(s, " ");
-		}
-		buf_printf(b, "%*s%.*s\n", (int)indent, "", (int)len, s);
-		for (s += len; *s == ' '; s++)
-			;
-	}
 }
 
 /* Return true if the entry at index is the first of its module. A module's entries need not be
@@ -64,12 +44,12 @@ static bool list_modules(struct buf *b)
 static void append_summary(const struct api_entry *e, struct buf *b)
 {
 	buf_printf(b, "%s:%s(%s)\n", e->module, e->function, e->args);
-	append_wrapped(b, e->doc, 4);
+	text_wrap(b, e->doc, 80, 4, 0);
 }
 
 static void append_details(const struct api_entry *h, struct buf *b)
 {
-	append_wrapped(b, h->details, 4);
+	text_wrap(b, h->details, 80, 4, 0);
 	buf_printf(b, "    Example: %s\n", h->example);
 	if (h->runbook != NULL)
 		buf_printf(b, "    Runbook: %s\n", h->runbook);

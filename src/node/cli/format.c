@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/text.h"
+
 const char *format_duration_ms(double ms, char *ret, size_t cap)
 {
 	if (ms < 10)
@@ -51,22 +53,7 @@ void format_colored(const struct formatter *p, const char *code, const char *s)
 
 void format_wrapped(const struct formatter *p, const char *s, int indent, int used)
 {
-	while (*s != '\0') {
-		const size_t width = (size_t)(FORMAT_WIDTH - indent - used);
-		size_t len = strlen(s);
-
-		if (len > width) {
-			len = width;
-			while (len > 0 && s[len] != ' ')
-				len--;
-			if (len == 0)
-				len = strcspn(s, " ");
-		}
-		buf_printf(p->out, "%*s%.*s\n", used > 0 ? 1 : indent, "", (int)len, s);
-		used = 0;
-		for (s += len; *s == ' '; s++)
-			;
-	}
+	text_wrap(p->out, s, FORMAT_WIDTH, indent, used);
 }
 
 const char *format_state_color(const char *state)

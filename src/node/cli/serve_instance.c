@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "config/options.h"
+#include "lib/base/text.h"
 #include "lib/os/lockfile.h"
 #include "node/cli/cli.h"
 #include "node/cli/options.h"
@@ -80,7 +81,7 @@ static void scan_directory(struct instances *found, const char *parent)
 	if (dir == NULL)
 		return;
 	while (found->n < INSTANCES_MAX && (entry = readdir(dir)) != NULL) {
-		if (strncmp(entry->d_name, DIRECTORY_PREFIX, strlen(DIRECTORY_PREFIX)) == 0)
+		if (text_starts_with(entry->d_name, DIRECTORY_PREFIX))
 			add_instance(found, parent, entry->d_name);
 	}
 	(void)closedir(dir);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "lib/os/regular_file.h"
 #include "upstream/provider/jsonc.h"
 
@@ -25,10 +26,10 @@ static const char *skip_position(const char *file, const char *message, unsigned
 	const char *rest = message;
 	char *end;
 
-	if (file == NULL || strncmp(message, file, strlen(file)) != 0)
+	if (file == NULL || !text_starts_with(message, file))
 		return message;
 	rest += strlen(file);
-	if (strncmp(rest, line_label, strlen(line_label)) == 0) {
+	if (text_starts_with(rest, line_label)) {
 		const long number = strtol(rest + strlen(line_label), &end, 10);
 
 		*line = number > 0 ? (unsigned)number : 1;
@@ -125,7 +126,7 @@ static bool is_value_mentioned(const json_t *value, const char *message)
 
 static bool starts_with_word(const char *message, const char *word)
 {
-	return strncmp(message, word, strlen(word)) == 0 && message[strlen(word)] == ' ';
+	return text_starts_with(message, word) && message[strlen(word)] == ' ';
 }
 
 static bool ends_with_word(const char *message, const char *word)

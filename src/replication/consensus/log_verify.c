@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/text.h"
+
 enum {
 	NAME_BYTES = 80,           /* longer than any libraft file name */
 	PATH_BYTES = 1024,         /* directory plus file name; enforced by storage_open() */
@@ -58,7 +60,7 @@ static bool parse_file_name(const char *name, const char *prefix, unsigned n, co
 	unsigned i;
 	char *end;
 
-	if (strncmp(name, prefix, strlen(prefix)) != 0)
+	if (!text_starts_with(name, prefix))
 		return false;
 	name += strlen(prefix);
 	for (i = 0; i < n; i++) {

@@ -24,6 +24,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/text.h"
+
 enum {
 	FILL_BLOCK_BYTES = 128 * 1024, /* small enough not to delay log writes for long */
 	DIRECT_IO_ALIGN = 4096,        /* buffer alignment for O_DIRECT */
@@ -58,7 +60,7 @@ bool segment_is_open(int fd)
 		return false;
 	path[n] = '\0';
 	name = strrchr(path, '/');
-	return name != NULL && strncmp(name + 1, open_prefix, strlen(open_prefix)) == 0;
+	return name != NULL && text_starts_with(name + 1, open_prefix);
 }
 
 bool segment_exists(const char *dir, const char *name)

@@ -13,6 +13,7 @@
 #include <raft.h>
 #include <raft/uv.h>
 
+#include "lib/base/text.h"
 #include "replication/consensus/aio_reaper.h"
 #include "replication/consensus/log_verify.h"
 #include "replication/consensus/log_writer.h"
@@ -126,10 +127,10 @@ static void trace_cb(struct raft_tracer *tracer, int type, const void *data)
 	if (type != RAFT_TRACER_DIAGNOSTIC)
 		return;
 	text = info->diagnostic.message;
-	if (strncmp(text, retry_segment, strlen(retry_segment)) == 0)
+	if (text_starts_with(text, retry_segment))
 		check_segment_retry(s, text + strlen(retry_segment));
 	for (i = 0; i < sizeof failure_prefixes / sizeof failure_prefixes[0]; i++) {
-		if (strncmp(text, failure_prefixes[i], strlen(failure_prefixes[i])) != 0)
+		if (!text_starts_with(text, failure_prefixes[i]))
 			continue;
 		atomic_store(&s->log.failed, true);
 		if (i == 0)

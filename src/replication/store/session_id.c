@@ -1,5 +1,6 @@
 #include <string.h>
 
+#include "lib/base/text.h"
 #include "replication/store/store.h"
 
 static const char digits[] = "0123456789abcdef";
@@ -13,19 +14,6 @@ void session_id_format(const struct session_id *id, char ret[SESSION_ID_STR_SIZE
 		ret[2 * i + 1] = digits[id->bytes[i] & 15];
 	}
 	ret[SESSION_ID_STR_SIZE - 1] = '\0';
-}
-
-/* Return the value of a hexadecimal digit, or -1. Uppercase is accepted because users paste IDs
- * from other tools. */
-static int hex_digit_value(char c)
-{
-	if (c >= '0' && c <= '9')
-		return c - '0';
-	if (c >= 'a' && c <= 'f')
-		return c - 'a' + 10;
-	if (c >= 'A' && c <= 'F')
-		return c - 'A' + 10;
-	return -1;
 }
 
 enum status session_id_parse(const char *text, size_t len, struct session_id *ret)

@@ -43,7 +43,7 @@ static struct table_row decode_entry(struct bytes_view key, const struct value_v
 
 struct table_row layout_find(const struct store *store, const struct table *table, const char *key)
 {
-	const struct bytes_view row_key = {(const uint8_t *)key, strlen(key)};
+	const struct bytes_view row_key = text_view(key);
 	const struct session_id id = tables_session();
 	char name[SESSION_KEY_MAX + 1];
 	struct value_view entry;

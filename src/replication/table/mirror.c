@@ -40,7 +40,7 @@ const struct table_row *table_mirror_find(const struct table_mirror *mirror, con
 {
 	size_t at;
 
-	return search_rows(mirror, (struct bytes_view){(const uint8_t *)key, strlen(key)}, &at) &&
+	return search_rows(mirror, text_view(key), &at) &&
 	               table_row_is_live(&mirror->rows[at], now_ms)
 	           ? &mirror->rows[at]
 	           : NULL;

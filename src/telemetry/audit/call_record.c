@@ -66,7 +66,7 @@ static void put_escaped(struct buf *b, struct bytes_view text)
 
 void call_record_put_text(struct buf *b, const char *text)
 {
-	put_escaped(b, (struct bytes_view){(const uint8_t *)text, strlen(text)});
+	put_escaped(b, text_view(text));
 }
 
 void call_record_put_string(struct buf *b, const char *value)

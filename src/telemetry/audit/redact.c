@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/json_scan.h"
+#include "lib/base/text.h"
 #include "telemetry/audit/call_record.h"
 
 enum {
@@ -109,7 +110,7 @@ static bool is_token(const char *word, size_t len)
 	    "xox",     "AKIA",        "ASIA",   "AIza", "ya29.",    "npm_"};
 
 	for (size_t i = 0; len >= TOKEN_MIN && i < sizeof prefixes / sizeof prefixes[0]; i++) {
-		if (strncmp(word, prefixes[i], strlen(prefixes[i])) == 0)
+		if (text_starts_with(word, prefixes[i]))
 			return true;
 	}
 	return false;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "lib/base/utf8.h"
 
 #define SCOPE_NAME "erlmcp"
@@ -239,7 +240,7 @@ static void write_id(struct buf *b, const char *key, const uint8_t *id, size_t l
 {
 	char hex[2 * TRACE_ID_BYTES + 1] = "";
 
-	span_id_format(id, len, hex);
+	hex_encode(id, len, hex);
 	buf_printf(b, "\"%s\":\"%s\"", key, hex);
 }
 

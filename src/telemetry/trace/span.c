@@ -3,6 +3,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "lib/base/text.h"
+
 enum { TRACE_ID_AT = 3, SPAN_ID_AT = 36, FLAGS_AT = 53 }; /* offsets in a traceparent value */
 
 bool span_context_is_valid(const struct span_context *context)
@@ -12,15 +14,11 @@ bool span_context_is_valid(const struct span_context *context)
 	return memcmp(context->span_id, zero, sizeof zero) != 0;
 }
 
-static unsigned digit_value(char c)
-{
-	return (unsigned)(c <= '9' ? c - '0' : c - 'a' + 10);
-}
-
 static void decode_hex(const char *text, uint8_t *ret, size_t len)
 {
 	for (size_t i = 0; i < len; i++)
-		ret[i] = (uint8_t)(digit_value(text[2 * i]) << 4 | digit_value(text[2 * i + 1]));
+		ret[i] =
+		    (uint8_t)(hex_digit_value(text[2 * i]) << 4 | hex_digit_value(text[2 * i + 1]));
 }
 
 struct span_context span_context_parse(const char *traceparent)
@@ -32,25 +30,16 @@ struct span_context span_context_parse(const char *traceparent)
 		return context;
 	decode_hex(text + TRACE_ID_AT, context.trace_id, TRACE_ID_BYTES);
 	decode_hex(text + SPAN_ID_AT, context.span_id, SPAN_ID_BYTES);
-	context.sampled = (digit_value(text[FLAGS_AT + 1]) & 1) != 0;
+	context.sampled = (hex_digit_value(text[FLAGS_AT + 1]) & 1) != 0;
 	return context;
-}
-
-void span_id_format(const uint8_t *id, size_t len, char *ret)
-{
-	static const char digits[] = "0123456789abcdef";
-
-	for (size_t i = 0; i < len; i++) {
-		ret[2 * i] = digits[id[i] >> 4];
-		ret[2 * i + 1] = digits[id[i] & 15];
-	}
 }
 
 void span_context_format(const struct span_context *context, char ret[TRACEPARENT_SIZE])
 {
 	memcpy(ret, "00-00000000000000000000000000000000-0000000000000000-00", TRACEPARENT_SIZE);
-	span_id_format(context->trace_id, TRACE_ID_BYTES, ret + TRACE_ID_AT);
-	span_id_format(context->span_id, SPAN_ID_BYTES, ret + SPAN_ID_AT);
+	hex_encode(context->trace_id, TRACE_ID_BYTES, ret + TRACE_ID_AT);
+	hex_encode(context->span_id, SPAN_ID_BYTES, ret + SPAN_ID_AT);
+	ret[SPAN_ID_AT - 1] = ret[FLAGS_AT - 1] = '-';
 	ret[FLAGS_AT + 1] = context->sampled ? '1' : '0';
 }
 

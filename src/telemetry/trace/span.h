@@ -54,8 +54,6 @@ bool span_context_is_valid(const struct span_context *context);
 struct span_context span_context_parse(const char *traceparent);
 /* Write context to ret as a version 00 traceparent value. */
 void span_context_format(const struct span_context *context, char ret[TRACEPARENT_SIZE]);
-/* Write len bytes as 2 * len lowercase hexadecimal digits, without a terminating NUL. */
-void span_id_format(const uint8_t *id, size_t len, char *ret);
 
 /* Add a string attribute to a span that has room for it. Does nothing if text is NULL or empty. */
 void span_add_text(struct span *span, const char *key, const char *text);

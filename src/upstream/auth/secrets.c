@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/text.h"
 #include "mcp/payload.h"
 #include "mcp/protocol.h"
 #include "telemetry/audit/redact.h"
@@ -123,7 +124,7 @@ bool secrets_add(json_t **secrets, const char *name, const char *value, bool sub
 	/* Error messages are of little use without the paths in them. */
 	if (!named && (!substituted || is_path(value)))
 		return ok;
-	if (strncmp(value, "Bearer ", strlen("Bearer ")) == 0)
+	if (text_starts_with(value, "Bearer "))
 		value += strlen("Bearer ");
 	/* Output is redacted line by line, so each line of a private key is a secret. */
 	while (ok && *value != '\0') {

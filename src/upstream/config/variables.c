@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "lib/os/regular_file.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
@@ -57,7 +58,7 @@ static size_t name_length(const char *text)
 
 static const char *skip_prefix(const char *text, const char *prefix)
 {
-	return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : NULL;
+	return text_starts_with(text, prefix) ? text + strlen(prefix) : NULL;
 }
 
 /* --- Files ----------------------------------------------------------------------------------- */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/text.h"
 #include "upstream/sandbox/sandbox.h"
 
 enum { COMPLAINT_DISTANCE_MAX = 10 }; /* lines before the end */
@@ -12,14 +13,9 @@ enum { COMPLAINT_DISTANCE_MAX = 10 }; /* lines before the end */
 /* How much a line says about the cause of a crash, in ascending order. */
 enum relevance { LINE_NOISE, LINE_PLAIN, LINE_COMPLAINT, LINE_HEADLINE };
 
-static bool starts_with(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 static bool starts_with_any(const char *text, const char *const *prefixes)
 {
-	while (*prefixes != NULL && !starts_with(text, *prefixes))
+	while (*prefixes != NULL && !text_starts_with(text, *prefixes))
 		prefixes++;
 	return *prefixes != NULL;
 }
@@ -29,7 +25,7 @@ static const char *without_margin(const char *line)
 {
 	const char *text = line + strspn(line, " ");
 
-	return starts_with(text, "| ") ? text + 2 : line;
+	return text_starts_with(text, "| ") ? text + 2 : line;
 }
 
 /* Recognize "KeyError: ...", "java.io.IOException" and "Error [ERR_MODULE_NOT_FOUND]: ...". */
@@ -39,13 +35,13 @@ static bool names_exception(const char *line)
 
 	if (line[len] == ' ' && line[len + 1] != '[')
 		return false;
-	return (len >= 5 && starts_with(line + len - 5, "Error")) ||
-	       (len >= 9 && starts_with(line + len - 9, "Exception"));
+	return (len >= 5 && text_starts_with(line + len - 5, "Error")) ||
+	       (len >= 9 && text_starts_with(line + len - 9, "Exception"));
 }
 
 static bool is_rust_panic(const char *line)
 {
-	return starts_with(line, "thread '") && strstr(line, " panicked at ") != NULL;
+	return text_starts_with(line, "thread '") && strstr(line, " panicked at ") != NULL;
 }
 
 /* In a Python traceback, the exception is the first line that is not indented. */
@@ -53,7 +49,7 @@ static bool ends_traceback(const char *const *lines, size_t i)
 {
 	while (i > 0 && isspace((unsigned char)without_margin(lines[i - 1])[0]))
 		i--;
-	return i > 0 && starts_with(without_margin(lines[i - 1]), "Traceback (most recent");
+	return i > 0 && text_starts_with(without_margin(lines[i - 1]), "Traceback (most recent");
 }
 
 static bool is_complaint(const char *line)

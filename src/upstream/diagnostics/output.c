@@ -9,6 +9,7 @@
 
 #include "lib/base/principal.h"
 #include "lib/base/printable.h"
+#include "lib/base/text.h"
 #include "lib/os/subprocess.h"
 #include "telemetry/metrics/upstream_stats.h"
 #include "upstream/auth/secrets.h"
@@ -118,11 +119,10 @@ void process_output_line(struct process_output *output, struct upstream *up,
 	clean_line(secrets_of(up, owner), line, len, text);
 	if (text[strspn(text, " ")] == '\0')
 		return;
-	if (strncmp(text, SANDBOX_NOTICE, strlen(SANDBOX_NOTICE)) != 0)
+	if (!text_starts_with(text, SANDBOX_NOTICE))
 		(void)snprintf(up->output->last_stderr, sizeof up->output->last_stderr, "%.255s",
 		               text);
-	if (up->config->sandbox != NULL &&
-	    strncmp(text, SANDBOX_DENIAL, strlen(SANDBOX_DENIAL)) == 0) {
+	if (up->config->sandbox != NULL && text_starts_with(text, SANDBOX_DENIAL)) {
 		if (fnmatch(SANDBOX_DENIAL "@(connecting|sending|binding) *", text, FNM_EXTMATCH) ==
 		    0)
 			output->has_socket_denial = true;

@@ -8,6 +8,7 @@
 
 #include "auth/vault/keyring.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "mcp/client/client.h"
 #include "mcp/headers.h"
 #include "mcp/protocol.h"
@@ -80,10 +81,8 @@ static void compute_identity(const struct instance *inst, char ret[REMOTE_SESSIO
 	unsigned char hash[EVP_MAX_MD_SIZE];
 
 	ret[0] = '\0';
-	if (text != NULL && digest_settings(inst, text, hash)) {
-		for (size_t i = 0; i < REMOTE_SESSION_IDENTITY_SIZE / 2; i++)
-			(void)snprintf(ret + 2 * i, 3, "%02x", hash[i]);
-	}
+	if (text != NULL && digest_settings(inst, text, hash))
+		hex_encode(hash, REMOTE_SESSION_IDENTITY_SIZE / 2, ret);
 	free(text);
 	json_decref(settings);
 }
@@ -146,8 +145,7 @@ static json_t *seal_cookies(struct instance *inst)
 	text = json_dumps(remote->cookies, JSON_COMPACT);
 	buf_init(&sealed, KEYRING_SEALED_LEN(COOKIE_BYTES_MAX));
 	if (text != NULL && keyring_seal(keyring_of(inst), COOKIE_BINDING(remote->session),
-	                                 (struct bytes_view){(const uint8_t *)text, strlen(text)},
-	                                 &sealed) == ST_OK)
+	                                 text_view(text), &sealed) == ST_OK)
 		result = json_string(buf_text(&sealed));
 	buf_close(&sealed);
 	free(text);

@@ -6,6 +6,7 @@
 #include <openssl/evp.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/text.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/package/contents.h"
@@ -42,8 +43,7 @@ static bool write_digest(const struct buf *key, char *ret)
 	if (buf_status(key) != ST_OK ||
 	    EVP_Digest(key->base, key->len, hash, NULL, EVP_sha256(), NULL) != 1)
 		return false;
-	for (size_t i = 0; i < DIGEST_DIGITS / 2; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", hash[i]);
+	hex_encode(hash, DIGEST_DIGITS / 2, ret);
 	return true;
 }
 
@@ -114,7 +114,7 @@ json_t *package_recipe_arguments(const struct package_recipe *recipe, const stru
 
 static bool has_name(const char *variable, const char *name)
 {
-	return strncmp(variable, name, strlen(name)) == 0 && variable[strlen(name)] == '=';
+	return text_starts_with(variable, name) && variable[strlen(name)] == '=';
 }
 
 json_t *package_recipe_environment(const struct upstream *up, const char *staging)

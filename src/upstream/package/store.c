@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/text.h"
 #include "upstream/package/contents.h"
 #include "upstream/sandbox/sandbox.h"
 
@@ -123,7 +124,7 @@ static _Noreturn void find(const char *prefix, bool reuse)
 		highest = number > highest ? number : highest;
 		if (description == NULL)
 			sandbox_discard("..", entry->d_name);
-		else if (strncmp(entry->d_name, prefix, strlen(prefix)) == 0 && number > complete)
+		else if (text_starts_with(entry->d_name, prefix) && number > complete)
 			complete = number;
 		json_decref(description);
 	}

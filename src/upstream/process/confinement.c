@@ -11,6 +11,7 @@
 
 #include <openssl/evp.h>
 
+#include "lib/base/text.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/sandbox.h"
@@ -117,8 +118,7 @@ static void add_home_id(struct buf *policy, const struct upstream *up, const cha
 	    EVP_Digest(key.base, key.len, hash, NULL, EVP_sha256(), NULL) != 1)
 		policy->st = ST_NOMEM;
 	buf_close(&key);
-	for (size_t i = 0; i < HOME_ID_BYTES; i++)
-		(void)snprintf(id + 2 * i, sizeof id - 2 * i, "%02x", hash[i]);
+	hex_encode(hash, HOME_ID_BYTES, id);
 	add_item(policy, SANDBOX_HOME_ID, id);
 }
 
@@ -145,9 +145,7 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 		return;
 	}
 	if (owner.principal != NULL)
-		add_home_id(
-		    policy, up, "principal",
-		    (struct bytes_view){(const uint8_t *)owner.principal, strlen(owner.principal)});
+		add_home_id(policy, up, "principal", text_view(owner.principal));
 	else
 		add_home_id(policy, up, "client",
 		            (struct bytes_view){owner.key->id, sizeof owner.key->id});
@@ -249,7 +247,7 @@ static enum sandbox_item variable_item(const struct upstream *up, const char *va
 	json_t *parts;
 
 	json_object_foreach (up->config->user_templates, name, parts) {
-		if (strncmp(variable, name, strlen(name)) == 0 && variable[strlen(name)] == '=')
+		if (text_starts_with(variable, name) && variable[strlen(name)] == '=')
 			return SANDBOX_USER_VARIABLE;
 	}
 	return SANDBOX_VARIABLE;

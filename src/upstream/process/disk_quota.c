@@ -7,6 +7,7 @@
 
 #include <openssl/evp.h>
 
+#include "lib/base/text.h"
 #include "lib/os/subprocess.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
@@ -24,8 +25,7 @@ void disk_quota_owner(const struct upstream *up, const char *principal,
 
 	(void)EVP_Digest(name, strlen(name), hash, NULL, EVP_sha256(), NULL);
 	hash[0] = has_principal;
-	for (size_t i = 0; i < DISK_QUOTA_OWNER_SIZE / 2; i++)
-		(void)snprintf(ret + 2 * i, DISK_QUOTA_OWNER_SIZE - 2 * i, "%02x", hash[i]);
+	hex_encode(hash, DISK_QUOTA_OWNER_SIZE / 2, ret);
 }
 
 static bool is_reported(const void *arg, const struct upstream *up, const char *principal)
@@ -35,8 +35,7 @@ static bool is_reported(const void *arg, const struct upstream *up, const char *
 
 	disk_quota_owner(up, principal, owner);
 	return up->config->sandbox != NULL &&
-	       (strncmp(report, owner, strlen(owner)) == 0 ||
-	        strncmp(report, DISK_MONITOR_EVERYONE, strlen(DISK_MONITOR_EVERYONE)) == 0);
+	       (text_starts_with(report, owner) || text_starts_with(report, DISK_MONITOR_EVERYONE));
 }
 
 static void on_monitor_report(void *arg, const char *line, size_t len)

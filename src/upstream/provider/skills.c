@@ -9,6 +9,7 @@
 #include <openssl/evp.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "lib/os/regular_file.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/skill.h"
@@ -117,13 +118,11 @@ static json_t *format_sha256(struct bytes_view content)
 {
 	uint8_t hash[EVP_MAX_MD_SIZE];
 	char text[sizeof "sha256:" + (size_t)2 * EVP_MAX_MD_SIZE] = "sha256:";
-	size_t at = strlen(text);
 	unsigned len = 0;
 
 	if (EVP_Digest(content.at, content.len, hash, &len, EVP_sha256(), NULL) != 1)
 		return NULL;
-	for (unsigned i = 0; i < len; i++)
-		at += (size_t)snprintf(text + at, sizeof text - at, "%02x", hash[i]);
+	hex_encode(hash, len, text + strlen(text));
 	return json_string(text);
 }
 

@@ -9,6 +9,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "lib/base/text.h"
 #include "upstream/sandbox/host_network.h"
 #include "upstream/sandbox/internal.h"
 #include "upstream/sandbox/package_home.h"
@@ -307,7 +308,7 @@ static void set_java_directories(struct string_list *env, const char *command)
 		return;
 	set_default(env, "JAVA_TOOL_OPTIONS", "");
 	for (size_t i = 0; i < env->n; i++) {
-		if (strncmp(env->items[i], name, strlen(name)) == 0)
+		if (text_starts_with(env->items[i], name))
 			env->items[i] =
 			    launcher_format("%s-Djava.io.tmpdir=\"%s\" -Duser.home=\"%s\" %s", name,
 			                    tmp, home, env->items[i] + strlen(name));

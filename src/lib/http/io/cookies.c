@@ -5,6 +5,7 @@
 #include <curl/curl.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/text.h"
 
 json_t *cookie_jar_load(json_t *jar, void *easy)
 {
@@ -24,7 +25,7 @@ static const char *build_key(struct buf *key, const char *line)
 	static const char http_only[] = "#HttpOnly_";
 
 	buf_reset(key);
-	if (strncmp(line, http_only, strlen(http_only)) == 0)
+	if (text_starts_with(line, http_only))
 		line += strlen(http_only);
 	for (int field = 0; field <= NAME_FIELD; field++) {
 		const size_t len = strcspn(line, "\t");

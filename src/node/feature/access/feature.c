@@ -4,6 +4,7 @@
 
 #include "gateway/access/query.h"
 #include "gateway/access/rules.h"
+#include "lib/base/text.h"
 #include "lib/control/server.h"
 #include "node/feature/access/can_i.h"
 #include "node/feature/list.h"
@@ -63,7 +64,7 @@ static void check_rules(json_t *list, const char *rules_file)
 	size_t i;
 
 	if (file == NULL ||
-	    (load_rules(file, message) != ST_OK && strncmp(message, "rule ", strlen("rule ")) != 0))
+	    (load_rules(file, message) != ST_OK && !text_starts_with(message, "rule ")))
 		config_problems_add_for_file(&p, message);
 	json_array_foreach (json_object_get(file, "rules"), i, entry.value) {
 		json_t *path = json_pack("[s, I]", "rules", (json_int_t)i);

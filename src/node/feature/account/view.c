@@ -12,6 +12,7 @@
 #include "gateway/frontend/tables.h"
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "lib/web/form.h"
 #include "lib/web/html.h"
 #include "lib/web/page.h"
@@ -544,8 +545,7 @@ static bool is_denied_or_unknown(const struct call_record *record, const char *r
 	if (record->outcome == CALL_OUTCOME_FORBIDDEN)
 		return true;
 	for (size_t i = 0; reason != NULL && i < sizeof unknown / sizeof unknown[0]; i++) {
-		if (record->outcome == CALL_OUTCOME_INVALID &&
-		    strncmp(reason, unknown[i], strlen(unknown[i])) == 0)
+		if (record->outcome == CALL_OUTCOME_INVALID && text_starts_with(reason, unknown[i]))
 			return true;
 	}
 	return false;

@@ -174,7 +174,7 @@ static enum status unseal_request(const struct http_request *request, struct buf
 	if (!csrf_accepts(request, token))
 		return ST_MALFORMED;
 	return keyring_unseal(secrets_keyring(), KEYRING_BINDING("consent", nonce),
-	                      (struct bytes_view){(const uint8_t *)sealed, strlen(sealed)}, plain);
+	                      text_view(sealed), plain);
 }
 
 void consent_submit(struct frontend *f, uint64_t connection, const struct http_request *request)

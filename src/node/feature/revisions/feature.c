@@ -214,10 +214,8 @@ static void on_control(struct feature_context *self, uint64_t id, const char *co
 	                     sizeof caller.operator_name);
 	buf_init(&b, API_MEMORY_MAX);
 	if (n_args == 2)
-		json_write(&b, handle_request(
-		                   strtoll(args[0], NULL, 10),
-		                   (struct bytes_view){(const uint8_t *)args[1], strlen(args[1])},
-		                   &caller));
+		json_write(&b,
+		           handle_request(strtoll(args[0], NULL, 10), text_view(args[1]), &caller));
 	control_reply(self->host->control, id, n_args == 2 ? CLI_OK : CLI_USAGE, &b, NULL);
 	buf_close(&b);
 }

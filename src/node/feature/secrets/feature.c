@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "config/log.h"
+#include "lib/base/text.h"
 #include "lib/os/atomic_file.h"
 #include "node/cli/cli.h"
 #include "node/cli/subcommand.h"
@@ -38,7 +39,7 @@ static bool is_inside(const char *path, const char *directory)
 	char top[PATH_MAX];
 
 	return realpath(path, file) != NULL && realpath(directory, top) != NULL &&
-	       strncmp(file, top, strlen(top)) == 0 && file[strlen(top)] == '/';
+	       text_starts_with(file, top) && file[strlen(top)] == '/';
 }
 
 static void validate_secrets(json_t *list, const struct node_config *config, const void *settings)

@@ -192,7 +192,7 @@ static void update_table(void)
 	} else {
 		return;
 	}
-	put.value = (struct bytes_view){(const uint8_t *)id, strlen(id)};
+	put.value = text_view(id);
 	frontend_table_submit(keys.frontend, &keys.write, &put);
 }
 

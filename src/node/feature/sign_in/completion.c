@@ -484,8 +484,7 @@ static void on_account_written(struct completion *completion)
 	const char *user = completion->auth.caller.identity.user;
 
 	code_limit_add_known_network(completion->network);
-	if (keyring_seal(secrets_keyring(), KEYRING_BINDING("known"),
-	                 (struct bytes_view){(const uint8_t *)user, strlen(user)},
+	if (keyring_seal(secrets_keyring(), KEYRING_BINDING("known"), text_view(user),
 	                 &completion->known_cookie) != ST_OK)
 		buf_reset(&completion->known_cookie);
 	start_session(completion);
@@ -529,8 +528,7 @@ static bool charge_code(struct completion *completion, const struct http_head *h
 
 	buf_init(&user, USER_NAME_MAX);
 	is_known = cookie_value(head, KNOWN_COOKIE, cookie, sizeof cookie) == ST_OK &&
-	           keyring_unseal(secrets_keyring(), KEYRING_BINDING("known"),
-	                          (struct bytes_view){(const uint8_t *)cookie, strlen(cookie)},
+	           keyring_unseal(secrets_keyring(), KEYRING_BINDING("known"), text_view(cookie),
 	                          &user) == ST_OK;
 	charged = code_limit_charge(&completion->charge, completion->pending.secrets.state,
 	                            completion->network, is_known ? buf_text(&user) : NULL,

@@ -315,8 +315,7 @@ static json_t *unseal_pending(const struct attempt *attempt, const struct connec
 	buf_init(&plain, SIZE_MAX);
 	if (cookie_value(request->head, COOKIE_NAME, sealed, sizeof sealed) == ST_OK &&
 	    keyring_unseal(secrets_keyring(), COOKIE_BINDING(request->session, attempt),
-	                   (struct bytes_view){(const uint8_t *)sealed, strlen(sealed)},
-	                   &plain) == ST_OK)
+	                   text_view(sealed), &plain) == ST_OK)
 		pending = json_parse(buf_view(&plain));
 	buf_close(&plain);
 	return pending;

@@ -114,7 +114,7 @@ static void audit(const char *action, const char *via, const char *subject, cons
 
 static struct bytes_view sealed_of(const struct grant_row *row)
 {
-	return (struct bytes_view){(const uint8_t *)row->sealed, strlen(row->sealed)};
+	return text_view(row->sealed);
 }
 
 /* A grant whose key is merely missing still counts, because the key may return. */
@@ -426,8 +426,7 @@ static void fail_lookup(struct lookup *lookup, enum status st)
 
 static void await_refresh(struct lookup *lookup, uint64_t generation)
 {
-	struct refresher *refresher =
-	    get_refresher((struct bytes_view){(const uint8_t *)lookup->key, strlen(lookup->key)});
+	struct refresher *refresher = get_refresher(text_view(lookup->key));
 
 	if (refresher == NULL) {
 		fail_lookup(lookup, ST_NOMEM);

@@ -1,0 +1,50 @@
+#include "lib/base/text.h"
+
+#include <ctype.h>
+
+void text_lowercase(char *text)
+{
+	for (; *text != '\0'; text++)
+		*text = (char)tolower((unsigned char)*text);
+}
+
+void text_wrap(struct buf *b, const char *text, int columns, int indent, int used)
+{
+	while (*text != '\0') {
+		const size_t width = (size_t)(columns - indent - used);
+		size_t len = strlen(text);
+
+		if (len > width) {
+			len = width;
+			while (len > 0 && text[len] != ' ')
+				len--;
+			if (len == 0)
+				len = strcspn(text, " ");
+		}
+		buf_printf(b, "%*s%.*s\n", used > 0 ? 1 : indent, "", (int)len, text);
+		used = 0;
+		text += len + strspn(text + len, " ");
+	}
+}
+
+void hex_encode(const uint8_t *bytes, size_t len, char *ret)
+{
+	static const char digits[] = "0123456789abcdef";
+
+	for (size_t i = 0; i < len; i++) {
+		ret[2 * i] = digits[bytes[i] >> 4];
+		ret[2 * i + 1] = digits[bytes[i] & 15];
+	}
+	ret[2 * len] = '\0';
+}
+
+int hex_digit_value(int c)
+{
+	if (c >= '0' && c <= '9')
+		return c - '0';
+	if (c >= 'a' && c <= 'f')
+		return c - 'a' + 10;
+	if (c >= 'A' && c <= 'F')
+		return c - 'A' + 10;
+	return -1;
+}
