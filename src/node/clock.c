@@ -4,37 +4,26 @@
 #include <sys/random.h>
 #include <time.h>
 
+#include "lib/os/clock.h"
 #include "node/node_internal.h"
 
 int64_t node_now_us(void *arg)
 {
-	struct timespec now;
-
 	(void)arg;
 	/* Unlike CLOCK_MONOTONIC, this clock advances during suspend, so leases have expired on
 	 * resume. */
-	if (clock_gettime(CLOCK_BOOTTIME, &now) != 0)
-		abort();
-	return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+	return clock_us(CLOCK_BOOTTIME);
 }
 
 int64_t node_cpu_us(void)
 {
-	struct timespec used;
-
-	if (clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used) != 0)
-		abort();
-	return (int64_t)used.tv_sec * 1000000 + used.tv_nsec / 1000;
+	return clock_us(CLOCK_THREAD_CPUTIME_ID);
 }
 
 int64_t node_wall_ms(void *arg)
 {
-	struct timespec now;
-
 	(void)arg;
-	if (clock_gettime(CLOCK_REALTIME, &now) != 0)
-		abort();
-	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+	return clock_ms(CLOCK_REALTIME);
 }
 
 uint64_t node_random(void *arg)

@@ -8,6 +8,7 @@
 
 #include "lib/base/json_text.h"
 #include "lib/control/server.h"
+#include "lib/os/clock.h"
 #include "node/cli/cli.h"
 #include "node/cli/fork_task.h"
 #include "node/cli/format.h"
@@ -265,13 +266,6 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 
 /* --- Querying the node ----------------------------------------------------------------------- */
 
-static void sleep_ms(long ms)
-{
-	const struct timespec span = {ms / 1000, (ms % 1000) * 1000000L};
-
-	(void)nanosleep(&span, NULL);
-}
-
 static int check_once(struct cli *c, const char *node, enum may_stop_result *ret,
                       struct buf *reason)
 {
@@ -342,13 +336,10 @@ static void write_first_config_error(void *config, int fd)
 /* A child process reads the files, because they may be on a stalled disk. */
 static void warn_about_local_files(struct cli *c)
 {
-	const int64_t deadline_ms = fork_task_now_ms() + CONFIG_CHECK_TIMEOUT_MS;
 	struct fork_task task;
 
 	(void)fflush(stdout);
-	(void)fork_task_start(&task, write_first_config_error, &c->config);
-	for (int64_t now_ms; task.fd >= 0 && (now_ms = fork_task_now_ms()) < deadline_ms;)
-		fork_task_wait(&task, 1, (int)(deadline_ms - now_ms));
+	(void)fork_task_run(&task, write_first_config_error, &c->config, CONFIG_CHECK_TIMEOUT_MS);
 	if (task.out.len > 0 && buf_text(&task.out) != NULL)
 		(void)printf(
 		    "warning: this node would not restart, or not serve as it does now, until "

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "lib/base/json_text.h"
+#include "lib/os/clock.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 
@@ -18,13 +19,6 @@ enum {
 	REASON_MAX = 65536,         /* a rejection, including its quorum calculation */
 	ARGS_MAX = 18,              /* a command and the maximum number of nodes */
 };
-
-static void sleep_ms(long ms)
-{
-	const struct timespec span = {ms / 1000, (ms % 1000) * 1000000L};
-
-	(void)nanosleep(&span, NULL);
-}
 
 /* Copy the local node's description of the membership change in progress into ret, or "" if there
  * is none. Returns ret, or NULL if the node does not respond. */

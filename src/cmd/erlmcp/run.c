@@ -18,6 +18,7 @@
 #include "lib/http/io/server.h"
 #include "lib/net/listener.h"
 #include "lib/os/atomic_file.h"
+#include "lib/os/clock.h"
 #include "lib/os/lockfile.h"
 #include "node/cli/cli.h"
 #include "node/cli/options.h"
@@ -38,13 +39,6 @@ enum {
 	POLL_MS = 20,
 	LOG_TAIL_MAX = 4096, /* bytes of the log to print when startup fails */
 };
-
-static void sleep_ms(int ms)
-{
-	const struct timespec ts = {ms / 1000, (ms % 1000) * 1000000L};
-
-	(void)nanosleep(&ts, NULL);
-}
 
 static void log_diagnostics(const struct config *config, struct log *log)
 {

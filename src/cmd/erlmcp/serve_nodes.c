@@ -9,6 +9,7 @@
 #include "cmd/erlmcp/local_cluster.h"
 #include "lib/http/io/proxy.h"
 #include "lib/net/listener.h"
+#include "lib/os/clock.h"
 #include "lib/os/loop.h"
 #include "node/cli/cli.h"
 
@@ -26,11 +27,8 @@ struct serve_state {
 
 static int64_t now_us(void *arg)
 {
-	struct timespec now;
-
 	(void)arg;
-	(void)clock_gettime(CLOCK_MONOTONIC, &now);
-	return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+	return clock_us(CLOCK_MONOTONIC);
 }
 
 static int64_t deadline_us(void *arg)

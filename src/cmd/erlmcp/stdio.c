@@ -14,6 +14,7 @@
 #include "lib/http/io/client.h"
 #include "lib/net/listener.h"
 #include "lib/net/tls.h"
+#include "lib/os/clock.h"
 #include "lib/os/loop.h"
 #include "lib/os/regular_file.h"
 #include "lib/os/stdio_stream.h"
@@ -50,13 +51,10 @@ struct bridge_driver {
 
 static int64_t now_us(void *arg)
 {
-	struct timespec now;
-
 	(void)arg;
 	/* CLOCK_BOOTTIME includes suspend, because the cluster expires call journals while a laptop
 	 * sleeps. */
-	(void)clock_gettime(CLOCK_BOOTTIME, &now);
-	return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+	return clock_us(CLOCK_BOOTTIME);
 }
 
 static int64_t now_ms(void)

@@ -18,6 +18,7 @@
 #include "cmd/erlmcp/local_config.h"
 #include "cmd/erlmcp/log_filter.h"
 #include "cmd/erlmcp/main.h"
+#include "lib/os/clock.h"
 #include "node/cli/cli.h"
 #include "node/cli/serve_instance.h"
 #include "node/node.h"
@@ -46,14 +47,6 @@ struct supervisor {
 	bool stopping; /* all nodes are being stopped; do not restart any */
 	int exit_code;
 };
-
-static int64_t now_ms(void)
-{
-	struct timespec now;
-
-	(void)clock_gettime(CLOCK_MONOTONIC, &now);
-	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
 
 /* --- Starting a node ------------------------------------------------------------------------- */
 
@@ -167,7 +160,7 @@ static void reap_node(struct supervisor *sup, unsigned index)
 	if (!sup->stopping) {
 		(void)fprintf(stderr, "erlmcp: node %u exited (%s); restarting\n", index + 1,
 		              WIFSIGNALED(status) ? strsignal(WTERMSIG(status)) : "Stopped");
-		node->restart_at_ms = now_ms() + RESTART_DELAY_MS;
+		node->restart_at_ms = clock_ms(CLOCK_MONOTONIC) + RESTART_DELAY_MS;
 	}
 	node->pid = 0;
 	node->log_fd = -1;
@@ -187,7 +180,8 @@ static int poll_timeout_ms(const struct supervisor *sup, int64_t deadline_ms)
 	}
 	if (next_ms == INT64_MAX)
 		return -1;
-	return next_ms <= now_ms() ? 0 : (int)(next_ms - now_ms());
+	return next_ms <= clock_ms(CLOCK_MONOTONIC) ? 0
+	                                            : (int)(next_ms - clock_ms(CLOCK_MONOTONIC));
 }
 
 /* Wait for log output and node exits, and handle them. Pass -1 as liveness_fd to ignore the parent.
@@ -210,7 +204,7 @@ static bool poll_events(struct supervisor *sup, int liveness_fd, int64_t deadlin
 		if (fds[1 + i].revents != 0)
 			reap_node(sup, i);
 	}
-	return fds[0].revents == 0 && now_ms() < deadline_ms;
+	return fds[0].revents == 0 && clock_ms(CLOCK_MONOTONIC) < deadline_ms;
 }
 
 static void signal_all(const struct supervisor *sup, int signum)
@@ -232,8 +226,8 @@ static bool any_node_running(const struct supervisor *sup)
 
 static void stop_all_nodes(struct supervisor *sup)
 {
-	const int64_t drained_ms = now_ms() + DRAIN_WAIT_MS;
-	const int64_t deadline_ms = now_ms() + STOP_TIMEOUT_MS;
+	const int64_t drained_ms = clock_ms(CLOCK_MONOTONIC) + DRAIN_WAIT_MS;
+	const int64_t deadline_ms = clock_ms(CLOCK_MONOTONIC) + STOP_TIMEOUT_MS;
 
 	sup->stopping = true;
 	signal_all(sup, SIGTERM);
@@ -257,7 +251,8 @@ int supervisor_run(struct cli *c, const struct local_cluster *cluster, int liven
 		sup.nodes[i].log_fd = -1;
 	do {
 		for (unsigned i = 0; i < cluster->n_nodes && !sup.stopping; i++) {
-			if (sup.nodes[i].pid == 0 && sup.nodes[i].restart_at_ms <= now_ms())
+			if (sup.nodes[i].pid == 0 &&
+			    sup.nodes[i].restart_at_ms <= clock_ms(CLOCK_MONOTONIC))
 				start_node(&sup, i);
 		}
 	} while (!sup.stopping && poll_events(&sup, liveness_fd, INT64_MAX));

@@ -13,14 +13,7 @@
 
 #include "lib/control/server.h"
 #include "lib/control/wire.h"
-
-static int64_t now_ms(void)
-{
-	struct timespec ts;
-
-	clock_gettime(CLOCK_MONOTONIC, &ts);
-	return (int64_t)ts.tv_sec * 1000 + ts.tv_nsec / 1000000;
-}
+#include "lib/os/clock.h"
 
 /* Wait until fd is ready for the given poll events. Returns ST_TIMEOUT at the monotonic
  * deadline. */
@@ -31,7 +24,7 @@ static enum status poll_until(int fd, short events, int64_t deadline_ms)
 	int rc;
 
 	do {
-		left = deadline_ms - now_ms();
+		left = deadline_ms - clock_ms(CLOCK_MONOTONIC);
 		if (left <= 0)
 			return ST_TIMEOUT;
 		rc = poll(&p, 1, (int)left);
@@ -66,7 +59,7 @@ static enum status connect_with_retry(const struct sockaddr_un *sa, int64_t dead
 	while (connect(fd, (const struct sockaddr *)sa, sizeof *sa) != 0) {
 		const int error = errno;
 
-		if (error != EAGAIN || now_ms() >= deadline_ms) {
+		if (error != EAGAIN || clock_ms(CLOCK_MONOTONIC) >= deadline_ms) {
 			close(fd);
 			return error == EAGAIN ? ST_TIMEOUT : status_from_connect_errno(error);
 		}
@@ -184,7 +177,7 @@ static enum status round_trip(int fd, const struct buf *frame, int64_t deadline_
 
 enum status control_call(const struct control_request *request, struct control_result *ret)
 {
-	const int64_t deadline_ms = now_ms() + request->timeout_ms;
+	const int64_t deadline_ms = clock_ms(CLOCK_MONOTONIC) + request->timeout_ms;
 	struct sockaddr_un sa;
 	struct buf frame;
 	enum status st;

@@ -13,6 +13,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/os/clock.h"
 #include "lib/os/descriptor_scan.h"
 #include "lib/os/thread.h"
 
@@ -415,14 +416,6 @@ static pid_t find_root(const struct table *t, const struct entry *e, pid_t self)
 		e = table_find(t, e->parent);
 	}
 	return 0;
-}
-
-static int64_t clock_ms(clockid_t clock)
-{
-	struct timespec now;
-
-	(void)clock_gettime(clock, &now);
-	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
 /* Measure the n processes of one tree. Their descriptors are read together, because each process

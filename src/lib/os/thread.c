@@ -3,6 +3,8 @@
 #include <signal.h>
 #include <time.h>
 
+#include "lib/os/clock.h"
+
 enum {
 	/* The default depends on RLIMIT_STACK, which may be too small for the evaluator. */
 	STACK_BYTES = 8 << 20,
@@ -42,10 +44,7 @@ bool thread_join_within(pthread_t thread, unsigned timeout_ms)
 
 int64_t thread_now_us(void)
 {
-	struct timespec now;
-
-	(void)clock_gettime(CLOCK_MONOTONIC, &now);
-	return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+	return clock_us(CLOCK_MONOTONIC);
 }
 
 bool thread_wait_until(pthread_cond_t *cond, pthread_mutex_t *lock, int64_t deadline_us)

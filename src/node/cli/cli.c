@@ -92,20 +92,6 @@ static void resolve_task(void *arg, int fd)
 		(void)dprintf(fd, "%s", l->address);
 }
 
-/* Run work in a child process and return true if it finishes within timeout_ms. Its output is then
- * in task->out. The caller must call fork_task_close() in either case. */
-static bool run_with_timeout(struct fork_task *task, void (*work)(void *arg, int fd), void *arg,
-                             int64_t timeout_ms)
-{
-	const int64_t deadline_ms = fork_task_now_ms() + timeout_ms;
-
-	if (!fork_task_start(task, work, arg))
-		return false;
-	while (task->fd >= 0 && fork_task_now_ms() < deadline_ms)
-		fork_task_wait(task, 1, (int)(deadline_ms - fork_task_now_ms()));
-	return task->fd < 0;
-}
-
 /* Resolve host with a timeout, so that display commands do not hang when a partition makes DNS
  * unreachable. */
 static bool resolve_with_timeout(void *arg, const char *host, char *ret, size_t cap)
@@ -115,7 +101,7 @@ static bool resolve_with_timeout(void *arg, const char *host, char *ret, size_t 
 	bool found;
 
 	(void)arg;
-	found = run_with_timeout(&task, resolve_task, &l, LOOKUP_TIMEOUT_MS) && task.out.len > 0 &&
+	found = fork_task_run(&task, resolve_task, &l, LOOKUP_TIMEOUT_MS) && task.out.len > 0 &&
 	        task.out.len < cap;
 	if (found)
 		(void)snprintf(ret, cap, "%s", buf_text(&task.out));
@@ -183,7 +169,7 @@ bool cli_disk_is_responsive(const struct cli *c)
 	bool responsive;
 
 	(void)snprintf(dir, sizeof dir, "%s", c->config.values.data_dir);
-	responsive = run_with_timeout(&task, probe_lockfile, dir, DISK_TIMEOUT_MS);
+	responsive = fork_task_run(&task, probe_lockfile, dir, DISK_TIMEOUT_MS);
 	fork_task_close(&task);
 	return responsive;
 }

@@ -10,6 +10,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/os/clock.h"
+
 enum { TASKS_MAX = 64, READ_BYTES = 65536 }; /* enough tasks to resolve and probe 16 members */
 
 /* Redirect the child's standard streams to /dev/null. A child blocked on a disk may never exit, and
@@ -94,10 +96,14 @@ void fork_task_close(struct fork_task *task)
 	buf_close(&task->out);
 }
 
-int64_t fork_task_now_ms(void)
+bool fork_task_run(struct fork_task *task, void (*work)(void *arg, int fd), void *arg,
+                   int64_t timeout_ms)
 {
-	struct timespec t;
+	const int64_t deadline_ms = clock_ms(CLOCK_MONOTONIC) + timeout_ms;
 
-	(void)clock_gettime(CLOCK_MONOTONIC, &t);
-	return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
+	if (!fork_task_start(task, work, arg))
+		return false;
+	for (int64_t now_ms; task->fd >= 0 && (now_ms = clock_ms(CLOCK_MONOTONIC)) < deadline_ms;)
+		fork_task_wait(task, 1, (int)(deadline_ms - now_ms));
+	return task->fd < 0;
 }

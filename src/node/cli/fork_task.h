@@ -31,7 +31,9 @@ void fork_task_wait(struct fork_task *tasks, size_t n, int timeout_ms);
  * Does not block. */
 void fork_task_close(struct fork_task *task);
 
-/* Return the monotonic time in milliseconds. */
-int64_t fork_task_now_ms(void);
+/* Run work in a child process and return true if it finishes within timeout_ms. Its output is then
+ * in task->out. The caller must call fork_task_close() in either case. */
+bool fork_task_run(struct fork_task *task, void (*work)(void *arg, int fd), void *arg,
+                   int64_t timeout_ms);
 
 #endif

@@ -4,13 +4,7 @@
 #include <string.h>
 #include <time.h>
 
-static int64_t now_ms(void)
-{
-	struct timespec now;
-
-	(void)clock_gettime(CLOCK_REALTIME, &now);
-	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
+#include "lib/os/clock.h"
 
 static bool parse_relative_time(const char *text, int64_t *ret)
 {
@@ -25,7 +19,7 @@ static bool parse_relative_time(const char *text, int64_t *ret)
 		return false;
 	for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
 		if (*end == units[i].unit) {
-			*ret = now_ms() - n * units[i].ms;
+			*ret = clock_ms(CLOCK_REALTIME) - n * units[i].ms;
 			return true;
 		}
 	}

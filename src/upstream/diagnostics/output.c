@@ -10,6 +10,7 @@
 #include "lib/base/principal.h"
 #include "lib/base/printable.h"
 #include "lib/base/text.h"
+#include "lib/os/clock.h"
 #include "lib/os/subprocess.h"
 #include "telemetry/metrics/upstream_stats.h"
 #include "upstream/auth/secrets.h"
@@ -46,14 +47,6 @@ void output_history_report(const struct output_history *history, struct upstream
 	(void)snprintf(stats->last_error, sizeof stats->last_error, "%s", history->last_error);
 	(void)snprintf(stats->last_stderr, sizeof stats->last_stderr, "%s", history->last_stderr);
 	(void)snprintf(stats->last_denial, sizeof stats->last_denial, "%s", history->last_denial);
-}
-
-static int64_t unix_ms(void)
-{
-	struct timespec now;
-
-	(void)clock_gettime(CLOCK_REALTIME, &now);
-	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
 /* --- Lines ----------------------------------------------------------------------------------- */
@@ -133,7 +126,7 @@ void process_output_line(struct process_output *output, struct upstream *up,
 				*at = '?';
 		}
 	}
-	process_log_add(output->log, OUTPUT_STDERR, unix_ms(), text);
+	process_log_add(output->log, OUTPUT_STDERR, clock_ms(CLOCK_REALTIME), text);
 	if (upstream_may_log_output(up->config))
 		upstream_log(up->config, UPSTREAM_LOG_INFO, "stderr of process %d: %.255s",
 		             (int)output->pid, text);
@@ -185,12 +178,12 @@ void process_output_start(struct process_output *output, const struct upstream *
                           struct instance_owner owner, pid_t pid)
 {
 	open_output(output, up, owner, pid);
-	process_log_add(output->log, OUTPUT_START, unix_ms(), "started");
+	process_log_add(output->log, OUTPUT_START, clock_ms(CLOCK_REALTIME), "started");
 }
 
 void process_output_stop(struct process_output *output)
 {
-	process_log_add(output->log, OUTPUT_STOP, unix_ms(), "stopped by the node");
+	process_log_add(output->log, OUTPUT_STOP, clock_ms(CLOCK_REALTIME), "stopped by the node");
 	output->log = NULL;
 }
 
@@ -228,7 +221,7 @@ static void append_printable(char *text, size_t cap, const char *separator, cons
 void process_output_fail(struct process_output *output, struct upstream *up,
                          struct instance_owner owner, bool was_ready, char *reason)
 {
-	const int64_t now_ms = unix_ms();
+	const int64_t now_ms = clock_ms(CLOCK_REALTIME);
 	const char *lines[CRASH_LINES_MAX];
 	const size_t n = process_log_tail(output->log, was_ready ? now_ms - CRASH_AGE_MS : 0, lines,
 	                                  CRASH_LINES_MAX);

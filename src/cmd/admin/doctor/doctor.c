@@ -16,6 +16,7 @@
 #include "cmd/admin/explain.h"
 #include "erlang/net/blocking_client.h"
 #include "lib/base/json_text.h"
+#include "lib/os/clock.h"
 #include "node/cli/fork_task.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
@@ -235,14 +236,10 @@ static void write_local_status(void *arg, int fd)
  * node does not respond in time. */
 static json_t *fetch_local_status(struct cli *c)
 {
-	const int64_t deadline_ms = fork_task_now_ms() + STATUS_TIMEOUT_MS;
 	json_t *status = NULL;
 	struct fork_task a;
 
-	if (!fork_task_start(&a, write_local_status, c))
-		return NULL;
-	while (a.fd >= 0 && fork_task_now_ms() < deadline_ms)
-		fork_task_wait(&a, 1, (int)(deadline_ms - fork_task_now_ms()));
+	(void)fork_task_run(&a, write_local_status, c, STATUS_TIMEOUT_MS);
 	if (a.out.len > 0)
 		status = json_parse(buf_view(&a.out));
 	fork_task_close(&a);
@@ -316,7 +313,7 @@ static void parse_task_output(struct doctor *d, struct task *t, const struct for
 			continue;
 		}
 		if (json_array_size(t->findings) == 0)
-			t->found_ms = fork_task_now_ms();
+			t->found_ms = clock_ms(CLOCK_MONOTONIC);
 		(void)json_array_append_new(t->findings, j);
 	}
 	t->finished = a->fd < 0;
@@ -342,7 +339,7 @@ static void flush_findings(struct doctor *d, struct task *tasks, size_t n)
 		struct task *t = &tasks[i];
 
 		if (json_array_size(t->findings) > 0 &&
-		    (in_order || fork_task_now_ms() - t->found_ms >= REORDER_WAIT_MS))
+		    (in_order || clock_ms(CLOCK_MONOTONIC) - t->found_ms >= REORDER_WAIT_MS))
 			emit_findings(d, t->findings);
 		in_order &= t->finished;
 	}
@@ -363,8 +360,8 @@ static void run_tasks(struct doctor *d, struct task *tasks, size_t n, int64_t de
 
 	for (size_t i = 0; i < n; i++)
 		(void)fork_task_start(&children[i], run_task, &tasks[i]);
-	while (!all_finished(tasks, n) && fork_task_now_ms() < deadline_ms) {
-		const int64_t left_ms = deadline_ms - fork_task_now_ms();
+	while (!all_finished(tasks, n) && clock_ms(CLOCK_MONOTONIC) < deadline_ms) {
+		const int64_t left_ms = deadline_ms - clock_ms(CLOCK_MONOTONIC);
 
 		fork_task_wait(children, n,
 		               (int)(left_ms < REORDER_WAIT_MS ? left_ms : REORDER_WAIT_MS));
@@ -383,7 +380,7 @@ static void run_tasks(struct doctor *d, struct task *tasks, size_t n, int64_t de
 /* Report the node's state again if it changed while the checks were running. */
 static void recheck_node_state(struct doctor *d, int64_t fetched_ms)
 {
-	json_t *status = d->node_up && fork_task_now_ms() - fetched_ms >= STATUS_MAX_AGE_MS
+	json_t *status = d->node_up && clock_ms(CLOCK_MONOTONIC) - fetched_ms >= STATUS_MAX_AGE_MS
 	                     ? fetch_local_status(d->cli)
 	                     : NULL;
 
@@ -400,13 +397,13 @@ static void recheck_node_state(struct doctor *d, int64_t fetched_ms)
 
 static void run_checks(struct doctor *d)
 {
-	const int64_t deadline_ms = fork_task_now_ms() + TOTAL_TIMEOUT_MS;
+	const int64_t deadline_ms = clock_ms(CLOCK_MONOTONIC) + TOTAL_TIMEOUT_MS;
 	struct task tasks[TASKS_MAX];
 	int64_t fetched_ms;
 	size_t n;
 
 	d->status = fetch_local_status(d->cli);
-	fetched_ms = fork_task_now_ms();
+	fetched_ms = clock_ms(CLOCK_MONOTONIC);
 	d->node_up = json_is_object(d->status);
 	d->reachable_voters = 0;
 	n = make_tasks(tasks, d);

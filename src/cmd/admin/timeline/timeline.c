@@ -16,6 +16,7 @@
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
 #include "lib/base/json_text.h"
+#include "lib/os/clock.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
@@ -42,14 +43,6 @@ struct timeline_options {
 };
 
 /* --- Options --------------------------------------------------------------------------------- */
-
-static int64_t boot_us(void)
-{
-	struct timespec t;
-
-	(void)clock_gettime(CLOCK_BOOTTIME, &t);
-	return (int64_t)t.tv_sec * 1000000 + t.tv_nsec / 1000;
-}
 
 /* Convert an age such as "90" (seconds), "5m", "2h" or "1d" to Unix milliseconds. */
 /* Store the value of --since or --node. Returns false if it is invalid. */
@@ -172,13 +165,14 @@ static bool fetch_local_events(struct cli *c, struct incident *s,
 	int node = -1;
 
 	(void)snprintf(since, sizeof since, "%" PRId64, read_from_ms(opts));
-	sent_us = boot_us();
+	sent_us = clock_us(CLOCK_BOOTTIME);
 	if (control_call(&request, &a) != ST_OK)
 		return false;
 	if (a.exit_code == 0)
 		node = incident_add_events(s, &a.out, c->config.values.node_name, INCIDENT_LIVE);
 	if (node >= 0)
-		update_clock_offset(&s->nodes[node], sent_us, boot_us(), s->nodes[node].boot_us);
+		update_clock_offset(&s->nodes[node], sent_us, clock_us(CLOCK_BOOTTIME),
+		                    s->nodes[node].boot_us);
 	buf_close(&a.out);
 	buf_close(&a.err);
 	return node >= 0;
@@ -190,14 +184,15 @@ static bool sample_clock(struct dist_client *t, struct incident_node *n)
 	                                 .module = "erlmcp_flight_recorder",
 	                                 .function = "clock",
 	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
-	const int64_t sent_us = boot_us();
+	const int64_t sent_us = clock_us(CLOCK_BOOTTIME);
 	struct buf b;
 	bool ok;
 
 	buf_init(&b, 64);
 	ok = remote_call_text(t, &call, &b) == ST_OK && buf_text(&b) != NULL;
 	if (ok)
-		update_clock_offset(n, sent_us, boot_us(), strtoll(buf_text(&b), NULL, 10));
+		update_clock_offset(n, sent_us, clock_us(CLOCK_BOOTTIME),
+		                    strtoll(buf_text(&b), NULL, 10));
 	buf_close(&b);
 	return ok;
 }
