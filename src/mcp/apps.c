@@ -61,7 +61,9 @@ static bool patch_link(json_t *patch, const struct page_qualifier *qualifier, si
 	                                                   : json_null()) == 0;
 }
 
-json_t *apps_link(const json_t *meta, size_t index)
+/* Return a new reference to a page link in a _meta object, which may be opaque, or NULL if it is
+ * absent. index is less than APPS_LINK_COUNT. The value can have any type. */
+static json_t *apps_link(const json_t *meta, size_t index)
 {
 	json_t *ui = links[index].in_ui ? payload_member(meta, "ui") : NULL;
 	json_t *link = payload_member(links[index].in_ui ? ui : meta, links[index].key);

@@ -30,10 +30,6 @@ bool apps_is_qualified(const char *uri);
 /* Return what clients must put before the URI of a page. It is borrowed, and may be empty. */
 const char *apps_page_prefix(const struct page_qualifier *qualifier, const char *uri);
 
-/* Return a new reference to a page link in a _meta object, which may be opaque, or NULL if it is
- * absent. index is less than APPS_LINK_COUNT. The value can have any type. */
-json_t *apps_link(const json_t *meta, size_t index);
-
 /* Return a new merge patch (payload_patch()) that qualifies the page links of a tool or result,
  * which may be opaque. It covers _meta.ui.resourceUri and the earlier "ui/resourceUri" and
  * "openai/outputTemplate", and removes a link that is not valid text. The patch is empty if nothing

@@ -253,7 +253,9 @@ static void print_last_transition(const struct formatter *p)
 	print_votes(p, d);
 }
 
-enum status explain_render(const struct buf *json, bool color, struct buf *b)
+/* Render a node's JSON response to `explain` as text and append it to b, with ANSI colors if color
+ * is set. Returns ST_MALFORMED if json is not such a response, otherwise the status of b. */
+static enum status explain_render(const struct buf *json, bool color, struct buf *b)
 {
 	json_t *status = json_parse(buf_view(json));
 	const struct formatter p = {status, b, color};

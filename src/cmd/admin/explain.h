@@ -12,10 +12,6 @@ struct cli;
  * Returns the process exit code. */
 int explain_command(struct cli *c, int argc, char **argv);
 
-/* Render a node's JSON response to `explain` as text and append it to b, with ANSI colors if color
- * is set. Returns ST_MALFORMED if json is not such a response, otherwise the status of b. */
-CHECKED enum status explain_render(const struct buf *json, bool color, struct buf *b);
-
 /* Fetch the JSON explanation of a node's state, from the local node if node is NULL. On CLI_OK,
  * *ret holds the response and the caller must buf_close() it. Otherwise prints an error and returns
  * the exit code. */

@@ -18,9 +18,4 @@ struct cli;
  * CLI_FAILED unless all succeed. */
 int upstreams_show(struct cli *c, int argc, char **argv);
 
-/* Append a human-readable report of all upstreams to b. by_node maps each node name to its array of
- * upstreams (format: node/upstreams_json.h), or to null if the node did not respond. Returns false
- * if an upstream has failed on any node, or if no node responded. */
-bool upstreams_format_report(json_t *by_node, bool color, struct buf *b);
-
 #endif

@@ -31,7 +31,6 @@
 #include "lib/base/refusal.h"
 #include "lib/base/status.h"
 
-#define DFLAG_PUBLISHED           ((uint64_t)0x1)
 #define DFLAG_EXTENDED_REFERENCES ((uint64_t)0x4)
 #define DFLAG_DIST_MONITOR        ((uint64_t)0x8)
 #define DFLAG_FUN_TAGS            ((uint64_t)0x10)

@@ -78,9 +78,6 @@ const struct ast *parse_expr(struct parser *p);
 /* Parse an operand and any suffixes: call arguments, :Function or a map update. Returns NULL on
  * error. */
 const struct ast *parse_primary(struct parser *p);
-/* Parse a literal, variable, bracketed expression or keyword expression, without any call,
- * :Function or map update suffix. Returns NULL on error. */
-const struct ast *parse_operand(struct parser *p);
 /* Parse one or more comma-separated expressions into an AST_BLOCK. Returns NULL on error. */
 const struct ast *parse_body(struct parser *p);
 

@@ -196,7 +196,9 @@ static const struct ast *parse_parenthesized(struct parser *p)
 	return x != NULL && parser_expect(p, ")") ? x : NULL;
 }
 
-const struct ast *parse_operand(struct parser *p)
+/* Parse a literal, variable, bracketed expression or keyword expression, without any call,
+ * :Function or map update suffix. Returns NULL on error. */
+static const struct ast *parse_operand(struct parser *p)
 {
 	switch (p->token.kind) {
 	case TOKEN_ATOM:

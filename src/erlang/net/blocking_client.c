@@ -24,58 +24,12 @@ struct dist_client {
 	bool done;               /* the operation that run_until_done() waits for has completed */
 };
 
-static void ignore_message(void *arg, const char *node, uint64_t epoch, const uint8_t *bytes,
-                           size_t len)
-{
-	(void)arg;
-	(void)node;
-	(void)epoch;
-	(void)bytes;
-	(void)len;
-}
-
-static void ignore_up(void *arg, const char *node, uint64_t epoch)
-{
-	(void)arg;
-	(void)node;
-	(void)epoch;
-}
-
-static void ignore_down(void *arg, const char *node, uint64_t epoch, const char *reason)
-{
-	(void)arg;
-	(void)node;
-	(void)epoch;
-	(void)reason;
-}
-
-/* The client does not serve incoming calls; the remote caller times out. */
-static void ignore_call(void *arg, const struct net_call *call)
-{
-	(void)arg;
-	(void)call;
-}
-
-static void ignore_foreign(void *arg, const char *node, bool up, const char *reason)
-{
-	(void)arg;
-	(void)node;
-	(void)up;
-	(void)reason;
-}
-
 /* Callers learn only that the node is unreachable, which says nothing about certificates. */
 static void report_tls_failure(void *arg, const char *node, const char *address, const char *reason)
 {
 	(void)arg;
 	if (strncmp(reason, "TLS ", 4) == 0)
 		(void)fprintf(stderr, "Cannot connect to '%s' at %s: %s\n", node, address, reason);
-}
-
-static void ignore_trace(void *arg, const char *text)
-{
-	(void)arg;
-	(void)text;
 }
 
 /* Run the event loop until the current operation completes. Operations in net.h have their own
@@ -89,16 +43,8 @@ static void run_until_done(struct dist_client *client)
 static enum status open_net(struct dist_client *client, const struct dist_client_config *config,
                             char *errbuf, size_t errbuf_size)
 {
-	const struct net_ops ops = {
-	    .arg = client,
-	    .on_member_up = ignore_up,
-	    .on_member_down = ignore_down,
-	    .on_member_message = ignore_message,
-	    .on_call = ignore_call,
-	    .on_foreign_node = ignore_foreign,
-	    .on_rejected = report_tls_failure,
-	    .on_trace = ignore_trace,
-	};
+	/* The client does not serve incoming calls; the remote caller times out. */
+	const struct net_ops ops = {.arg = client, .on_rejected = report_tls_failure};
 	struct net_config *net = calloc(1, sizeof *net);
 	const char *reason = status_text(ST_NOMEM);
 	enum status st = ST_NOMEM;

@@ -71,25 +71,25 @@ struct net_call {
 #define NET_REASON_EPMD_TIMEOUT   "EPMD query timed out"
 
 /* Event callbacks of the Erlang distribution transport. They run on its event loop and receive arg
- * as their first argument. */
+ * as their first argument. Any of them may be NULL. */
 struct net_ops {
 	void *arg;
 	void (*on_member_up)(void *arg, const char *node, uint64_t epoch);
 	void (*on_member_down)(void *arg, const char *node, uint64_t epoch, const char *reason);
 	/* A liveness connection (liveness.c) was established for the link with this epoch. The last
 	 * two arguments are its local and remote endpoints as this host sees them, encoded by
-	 * address_endpoint_id(). May be NULL. */
+	 * address_endpoint_id(). */
 	void (*on_liveness_up)(void *arg, const char *node, uint64_t epoch, uint64_t local_id,
 	                       uint64_t peer_id);
 	/* The member's process has exited: its kernel closed the liveness connection with a FIN.
-	 * This can follow on_member_down. May be NULL. */
+	 * This can follow on_member_down. */
 	void (*on_member_dead)(void *arg, const char *node, uint64_t epoch);
 	/* A payload that a member sent with net_send() has arrived. bytes is valid only during the
 	 * callback. */
 	void (*on_member_message)(void *arg, const char *node, uint64_t epoch, const uint8_t *bytes,
 	                          size_t len);
 	/* A non-member sent a cluster message, so it considers this node part of its cluster. The
-	 * callback must not add or remove members. May be NULL. */
+	 * callback must not add or remove members. */
 	void (*on_nonmember_message)(void *arg, const char *node, const uint8_t *bytes, size_t len);
 	void (*on_call)(void *arg, const struct net_call *call);
 	/* A non-member node connected (up is true) or disconnected. */
@@ -100,15 +100,14 @@ struct net_ops {
 	void (*on_rejected)(void *arg, const char *node, const char *address, const char *reason);
 	void (*on_trace)(void *arg, const char *text);
 	/* Packets of the given size do not reach the node, although smaller ones do. Called at most
-	 * once per connection. May be NULL. */
+	 * once per connection. */
 	void (*on_mtu_blackhole)(void *arg, const char *node, unsigned bytes);
 	/* A member is reachable, but one side rejected the handshake. Called for every such
-	 * attempt. May be NULL. */
+	 * attempt. */
 	void (*on_member_rejected)(void *arg, const char *node, enum node_refusal reason);
-	/* A member is still unreachable, for the given reason. Called at increasing intervals. May
-	 * be NULL. */
+	/* A member is still unreachable, for the given reason. Called at increasing intervals. */
 	void (*on_connect_status)(void *arg, const char *node, const char *reason);
-	/* The distribution port is now open on another address of this host. May be NULL. */
+	/* The distribution port is now open on another address of this host. */
 	void (*on_listener_moved)(void *arg, const char *address);
 };
 

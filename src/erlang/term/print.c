@@ -13,7 +13,8 @@
 
 /* NOLINTBEGIN(misc-no-recursion): recursion is bounded by TERM_DEPTH_MAX */
 
-void print_code_point(struct buf *b, uint32_t code)
+/* Append a Unicode code point to b as UTF-8, without escaping. */
+static void print_code_point(struct buf *b, uint32_t code)
 {
 	uint8_t bytes[4];
 
@@ -77,7 +78,8 @@ static bool is_reserved(const char *text, size_t len)
 	return false;
 }
 
-bool term_atom_needs_quotes(const char *text, size_t len)
+/* Return whether an atom with this name must be quoted in Erlang syntax. */
+static bool term_atom_needs_quotes(const char *text, size_t len)
 {
 	uint32_t code;
 
@@ -175,7 +177,8 @@ static void print_fixed_point(struct buf *b, const char *digits, int n, int expo
 	}
 }
 
-void term_print_float(struct buf *b, double v)
+/* Append v to b as Erlang prints it: the shortest text that parses back to the same value. */
+static void term_print_float(struct buf *b, double v)
 {
 	const double scientific_from = 9007199254740992.0; /* 2^53 */
 	char digits[20];

@@ -20,7 +20,4 @@ void print_bytes(struct buf *b, const struct term *t, size_t max);
  * strings. */
 bool print_is_printable(uint32_t code);
 
-/* Append a Unicode code point to b as UTF-8, without escaping. */
-void print_code_point(struct buf *b, uint32_t code);
-
 #endif

@@ -243,12 +243,6 @@ struct term_print_options {
 /* Like term_print_pretty(), with options. Errors are recorded in the buffer's status. */
 void term_print_with(struct buf *b, const struct term *t, const struct term_print_options *o);
 
-/* Append v to b as Erlang prints it: the shortest text that parses back to the same value. */
-void term_print_float(struct buf *b, double v);
-
-/* Return whether an atom with this name must be quoted in Erlang syntax. */
-bool term_atom_needs_quotes(const char *text, size_t len);
-
 /* Append t to b in the Erlang external term format, including the version byte (131). Returns
  * ST_UNSUPPORTED if t contains a TERM_FUN_LOCAL fun, otherwise the buffer's status. */
 CHECKED enum status term_encode(const struct term *t, struct buf *b);

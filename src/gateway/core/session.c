@@ -20,7 +20,8 @@ unsigned mcp_log_level_parse(const char *name)
 	return i;
 }
 
-unsigned client_capabilities_parse(const json_t *declared)
+/* Convert a client's "capabilities" object to a bitmask of enum client_capability. */
+static unsigned client_capabilities_parse(const json_t *declared)
 {
 	unsigned mask = 0;
 

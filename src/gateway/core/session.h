@@ -91,9 +91,6 @@ struct mcp_session mcp_session_from_meta(const struct rpc_message *message);
  * 8 for an unknown name. */
 unsigned mcp_log_level_parse(const char *name);
 
-/* Convert a client's "capabilities" object to a bitmask of enum client_capability. */
-unsigned client_capabilities_parse(const json_t *declared);
-
 /* Return the capabilities that the client of a stored session declared, as a new reference, or NULL
  * if it declared none. */
 json_t *mcp_session_capabilities(struct ipc_session stored);

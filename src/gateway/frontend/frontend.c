@@ -44,7 +44,9 @@ void frontend_detach(struct frontend_client *c)
 	queue_remove(&c->link);
 }
 
-void frontend_complete(struct frontend *f, uint64_t connection, unsigned http_status)
+/* Report the end of a response to the connection's on_complete callback, if it has one.
+ * frontend_respond() and frontend_end_stream() do this themselves. */
+static void frontend_complete(struct frontend *f, uint64_t connection, unsigned http_status)
 {
 	struct frontend_client *c = frontend_find_observer(f, connection);
 

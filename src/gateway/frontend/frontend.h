@@ -223,9 +223,6 @@ void frontend_attach(struct frontend *f, struct frontend_client *c, uint64_t con
 void frontend_detach(struct frontend_client *c);
 /* Return the client of a connection that has an on_complete callback, or NULL. */
 struct frontend_client *frontend_find_observer(struct frontend *f, uint64_t connection);
-/* Report the end of a response to the connection's on_complete callback, if it has one.
- * frontend_respond() and frontend_end_stream() do this themselves. */
-void frontend_complete(struct frontend *f, uint64_t connection, unsigned http_status);
 
 /* Postpone the decision of a route's admit callback, from within it. The body is not read
  * meanwhile. Attach a client to learn of a disconnect. */

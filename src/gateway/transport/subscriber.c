@@ -364,7 +364,9 @@ static bool has_lost_owner(const struct mcp_request *request)
 	       !frontend_process_is_available(request->gateway->frontend, request->restart.owner);
 }
 
-struct subscriber *response_subscriber(struct response *response)
+/* Prepare the response to wait for a call, and return its subscriber. The call that takes it frees
+ * the response. */
+static struct subscriber *response_subscriber(struct response *response)
 {
 	static const struct subscriber_ops ops = {.is_allowed = is_allowed,
 	                                          .on_slow = on_slow,

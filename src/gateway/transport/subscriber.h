@@ -14,10 +14,6 @@ struct response;
 struct sse_event_id;
 struct subscriber;
 
-/* Prepare the response to wait for a call, and return its subscriber. The call that takes it frees
- * the response. */
-struct subscriber *response_subscriber(struct response *response);
-
 /* Start a call that responds on the response. */
 void response_start_call(struct response *response, const struct call_params *params);
 

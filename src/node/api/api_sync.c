@@ -6,50 +6,30 @@
 #include <string.h>
 
 #include "node/api/api.h"
+#include "node/api/api_state.h"
 #include "node/api/functions.h"
 #include "node/api/host.h"
 #include "replication/replica/core_consistency.h"
 #include "replication/replica/core_resync.h"
 
-enum { FIELDS_MAX = 20, NODES_MAX = MEMBERS_MAX };
+enum { NODES_MAX = MEMBERS_MAX };
 
-/* Builder for an Erlang map with atom keys. */
-struct map_builder {
-	struct arena *arena;
-	const struct term *keys[FIELDS_MAX];
-	const struct term *values[FIELDS_MAX];
-	size_t n;
-};
-
-static void put_term(struct map_builder *f, const char *key, const struct term *value)
+static void put_atom(struct api_map_builder *f, const char *key, const char *value)
 {
-	if (f->n == FIELDS_MAX)
-		return;
-	f->keys[f->n] = term_atom(f->arena, key);
-	f->values[f->n++] = value;
+	api_map_add(f, key, term_atom(f->arena, value));
 }
 
-static void put_atom(struct map_builder *f, const char *key, const char *value)
+static void put_int(struct api_map_builder *f, const char *key, uint64_t value)
 {
-	put_term(f, key, term_atom(f->arena, value));
+	api_map_add(f, key, term_int(f->arena, (int64_t)value));
 }
 
-static void put_int(struct map_builder *f, const char *key, uint64_t value)
-{
-	put_term(f, key, term_int(f->arena, (int64_t)value));
-}
-
-static void put_hex(struct map_builder *f, const char *key, uint64_t value)
+static void put_hex(struct api_map_builder *f, const char *key, uint64_t value)
 {
 	char text[24];
 
 	(void)snprintf(text, sizeof text, "%016" PRIx64, value);
-	put_term(f, key, term_binary(f->arena, text, strlen(text)));
-}
-
-static const struct term *build_map(const struct map_builder *f)
-{
-	return term_map(f->arena, f->keys, f->values, f->n);
+	api_map_add(f, key, term_binary(f->arena, text, strlen(text)));
 }
 
 static const struct term *text_term(struct arena *a, const char *text)
@@ -93,20 +73,20 @@ static const struct term *node_outcomes_term(const struct core *c, struct arena 
 
 	for (size_t i = 0; i < r->n; i++) {
 		const struct consistency_node *node = &r->nodes[i];
-		struct map_builder f = {.arena = a};
+		struct api_map_builder f = {.arena = a};
 		uint64_t digest;
 		uint64_t index;
 
 		if (!is_compared(node))
 			continue;
 		core_checkpoint_to_state(c, r->index, node->digest, &index, &digest);
-		put_term(&f, "node", term_atom(a, node->name));
+		api_map_add(&f, "node", term_atom(a, node->name));
 		put_atom(&f, "outcome", consistency_outcome_name(node->outcome));
 		put_hex(&f, "digest", digest);
 		put_int(&f, "sessions", node->sessions);
 		put_int(&f, "damaged_buckets", node->n_corrupt_buckets);
 		put_atom(&f, "starts_over", node->resync_requested ? "true" : "false");
-		items[n++] = build_map(&f);
+		items[n++] = api_map_build(&f);
 	}
 	return term_list(a, items, n);
 }
@@ -127,17 +107,17 @@ static const struct term *differing_keys_term(struct arena *a, const struct cons
 
 	for (size_t i = 0; i < r->n_findings; i++) {
 		const struct consistency_finding *key = &r->findings[i];
-		struct map_builder f = {.arena = a};
+		struct api_map_builder f = {.arena = a};
 		char id[SESSION_ID_STR_SIZE];
 
 		session_id_format(&key->id, id);
-		put_term(&f, "node", term_atom(a, r->nodes[key->node].name));
+		api_map_add(&f, "node", term_atom(a, r->nodes[key->node].name));
 		put_atom(&f, "kind",
 		         key->kind < sizeof kinds / sizeof kinds[0] ? kinds[key->kind] : "unknown");
-		put_term(&f, "id", text_term(a, id));
+		api_map_add(&f, "id", text_term(a, id));
 		put_int(&f, "bucket", key->bucket);
 		put_atom(&f, "what", consistency_fault_name(key->fault));
-		items[i] = build_map(&f);
+		items[i] = api_map_build(&f);
 	}
 	return term_list(a, items, r->n_findings);
 }
@@ -147,7 +127,7 @@ static const struct term *check_result_term(const struct core *c, struct arena *
 {
 	const struct consistency_node *reference =
 	    r->reference == SIZE_MAX ? NULL : &r->nodes[r->reference];
-	struct map_builder f = {.arena = a};
+	struct api_map_builder f = {.arena = a};
 	uint64_t digest;
 	uint64_t index;
 
@@ -157,17 +137,18 @@ static const struct term *check_result_term(const struct core *c, struct arena *
 	put_int(&f, "index", index);
 	put_hex(&f, "digest", digest);
 	put_int(&f, "sessions", reference == NULL ? 0 : reference->sessions);
-	put_term(&f, "nodes", r->equal ? node_names_term(a, r, true) : node_outcomes_term(c, a, r));
-	put_term(&f, "not_compared", node_names_term(a, r, false));
+	api_map_add(&f, "nodes",
+	            r->equal ? node_names_term(a, r, true) : node_outcomes_term(c, a, r));
+	api_map_add(&f, "not_compared", node_names_term(a, r, false));
 	if (r->equal)
-		return term_tuple2(a, term_atom(a, "ok"), build_map(&f));
+		return term_tuple2(a, term_atom(a, "ok"), api_map_build(&f));
 	put_int(&f, "agreeing", r->agreeing);
 	put_atom(&f, "majority", r->majority ? "true" : "false");
 	put_atom(&f, "retry_tables_differ", r->meta_differs ? "true" : "false");
 	put_int(&f, "differing_buckets", r->differing);
-	put_term(&f, "buckets", differing_buckets_term(a, r));
-	put_term(&f, "keys", differing_keys_term(a, r));
-	return term_tuple2(a, term_atom(a, "error"), build_map(&f));
+	api_map_add(&f, "buckets", differing_buckets_term(a, r));
+	api_map_add(&f, "keys", differing_keys_term(a, r));
+	return term_tuple2(a, term_atom(a, "error"), api_map_build(&f));
 }
 
 /* Complete the call with {error, {Reason, Text}} because the operation could not run. */
@@ -242,15 +223,15 @@ static void on_full_sync_done(void *arg, enum status st, const struct resync_rep
 	}
 	for (size_t i = 0; i < r->n; i++) {
 		const struct resync_node *node = &r->nodes[i];
-		struct map_builder f = {.arena = a};
+		struct api_map_builder f = {.arena = a};
 
 		if (!is_selected(call, node))
 			continue;
-		put_term(&f, "node", term_atom(a, node->name));
+		api_map_add(&f, "node", term_atom(a, node->name));
 		put_atom(&f, "action", resync_outcome_name(node->outcome));
 		put_int(&f, "index", node->index);
 		put_hex(&f, "digest", node->digest);
-		items[n++] = build_map(&f);
+		items[n++] = api_map_build(&f);
 	}
 	if (n == 0)
 		api_error(call, term_tuple2(a, term_atom(a, "not_found"),
@@ -270,7 +251,8 @@ static void api_full_sync(struct api_host *host, struct api_call *call)
 /* --- get_sync_status/0 --------------------------------------------------------------- */
 
 /* Add value to the map, or the atom unknown if known is false. */
-static void put_int_or_unknown(struct map_builder *f, const char *key, bool known, uint64_t value)
+static void put_int_or_unknown(struct api_map_builder *f, const char *key, bool known,
+                               uint64_t value)
 {
 	if (known)
 		put_int(f, key, value);
@@ -281,14 +263,14 @@ static void put_int_or_unknown(struct map_builder *f, const char *key, bool know
 static const struct term *node_term(struct arena *a, const struct sync_report *r,
                                     const struct sync_node *node)
 {
-	struct map_builder f = {.arena = a};
+	struct api_map_builder f = {.arena = a};
 	struct sync_summary stats;
 
 	sync_summarize(r, node, &stats);
-	put_term(&f, "node", term_atom(a, node->name));
+	api_map_add(&f, "node", term_atom(a, node->name));
 	put_atom(&f, "state", stats.state);
 	if (!node->replied)
-		return build_map(&f);
+		return api_map_build(&f);
 	put_int(&f, "index", node->progress.applied);
 	put_int_or_unknown(&f, "lag_entries", stats.known, stats.lag);
 	put_int_or_unknown(&f, "lag_bytes", stats.known, stats.lag_bytes);
@@ -302,7 +284,7 @@ static const struct term *node_term(struct arena *a, const struct sync_report *r
 	put_int(&f, "verified_index", node->progress.verified_index);
 	put_hex(&f, "verified_digest", node->progress.digest);
 	put_int(&f, "state_version", node->progress.state_version);
-	return build_map(&f);
+	return api_map_build(&f);
 }
 
 static void on_sync_report(void *arg, const struct sync_report *r)
@@ -310,7 +292,7 @@ static void on_sync_report(void *arg, const struct sync_report *r)
 	struct api_call *call = arg;
 	struct arena *a = &call->arena;
 	const struct term *items[NODES_MAX];
-	struct map_builder f = {.arena = a};
+	struct api_map_builder f = {.arena = a};
 
 	if (r == NULL) {
 		reply_status_error(call, ST_BUSY);
@@ -322,8 +304,8 @@ static void on_sync_report(void *arg, const struct sync_report *r)
 	put_atom(&f, "confirmed", r->unconfirmed_us == 0 ? "true" : "false");
 	if (r->unconfirmed_us > 0)
 		put_int(&f, "unconfirmed_seconds", (uint64_t)r->unconfirmed_us / 1000000);
-	put_term(&f, "nodes", term_list(a, items, r->n));
-	api_reply(call, term_tuple2(a, term_atom(a, "ok"), build_map(&f)));
+	api_map_add(&f, "nodes", term_list(a, items, r->n));
+	api_reply(call, term_tuple2(a, term_atom(a, "ok"), api_map_build(&f)));
 }
 
 static void api_sync_status(struct api_host *host, struct api_call *call)

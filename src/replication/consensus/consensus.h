@@ -271,11 +271,10 @@ struct consensus_sync_progress {
 	uint64_t applied_bytes; /* command bytes applied since the process started */
 	bool fetching;          /* if false, the fields below are zero */
 	char from[NODE_NAME_MAX];
-	uint64_t index;          /* log index of the snapshot */
-	uint64_t bytes_total;    /* total size of its chunks */
-	uint64_t bytes_done;     /* size of the chunks stored and verified */
-	uint64_t bytes_received; /* received over the network, not found locally */
-	int64_t elapsed_ms;      /* time since the fetch started */
+	uint64_t index;       /* log index of the snapshot */
+	uint64_t bytes_total; /* total size of its chunks */
+	uint64_t bytes_done;  /* size of the chunks stored and verified */
+	int64_t elapsed_ms;   /* time since the fetch started */
 };
 
 /* Store in *ret this node's progress in downloading a snapshot from another member. ret->fetching

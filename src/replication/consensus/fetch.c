@@ -516,7 +516,6 @@ enum status fetch_on_block(struct consensus *c, raft_id from, const struct chunk
 	}
 	memcpy(part->bytes + part->received, block->bytes, block->len);
 	part->received += block->len;
-	f->bytes_fetched += block->len;
 	f->progress_ms = consensus_now_ms(c);
 	if (part->received == total)
 		on_part_received(c, part, false);
@@ -568,7 +567,6 @@ void consensus_get_sync_progress(const struct consensus *c, struct consensus_syn
 	ret->index = f->manifest->index;
 	ret->bytes_total = f->bytes_total;
 	ret->bytes_done = f->bytes_done;
-	ret->bytes_received = f->bytes_fetched;
 	ret->elapsed_ms = c->ops.now_us(c->ops.arg) / 1000 - f->start_ms;
 	if (ret->elapsed_ms < 0)
 		ret->elapsed_ms = 0;

@@ -11,7 +11,8 @@
 #include "replication/store/internal.h"
 #include "replication/store/retry.h"
 
-void origin_dedup_key(const struct command_origin *origin, uint8_t ret[ORIGIN_KEY_BYTES])
+/* Build a command's deduplication key: its origin ID and sequence number, both big-endian. */
+static void origin_dedup_key(const struct command_origin *origin, uint8_t ret[ORIGIN_KEY_BYTES])
 {
 	unsigned i;
 

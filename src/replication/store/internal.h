@@ -201,7 +201,4 @@ void snapshot_abort_all(struct store *s);
  * timestamp and hash that precede each result in the latter (retry.c). */
 enum { ORIGIN_KEY_BYTES = 16, REQUEST_KEY_BYTES = 1 + 16, RESULT_PREFIX_BYTES = 8 + 8 };
 
-/* Build a command's deduplication key: its origin ID and sequence number, both big-endian. */
-void origin_dedup_key(const struct command_origin *origin, uint8_t ret[ORIGIN_KEY_BYTES]);
-
 #endif

@@ -157,7 +157,9 @@ static uint64_t part_recompute_digest(const void *part)
 	return digest;
 }
 
-void sequence_encode(const struct sequence_window *s, struct buf *b)
+/* Append the deduplication window to b: the highest sequence number (u64), the entry count (u8),
+ * then six u64 fields per entry. */
+static void sequence_encode(const struct sequence_window *s, struct buf *b)
 {
 	uint64_t words[ITEM_WORDS];
 	uint32_t i;

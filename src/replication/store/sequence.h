@@ -35,8 +35,4 @@ CHECKED enum status sequence_find(const struct sequence_window *s, uint64_t numb
 CHECKED enum status sequence_add(struct sequence_window *s, uint64_t number, uint64_t fingerprint,
                                  const struct store_reply *reply);
 
-/* Append the deduplication window to b: the highest sequence number (u64), the entry count (u8),
- * then six u64 fields per entry. */
-void sequence_encode(const struct sequence_window *s, struct buf *b);
-
 #endif

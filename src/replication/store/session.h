@@ -113,11 +113,6 @@ void session_note_expiry(struct session *session, int64_t expires_ms);
 /* Make session->due_ms exact, which takes a scan of the session. */
 void session_update_due(struct session *session);
 
-/* Add a decoded key-value pair to a session that is being restored. Returns ST_MALFORMED if the key
- * is a duplicate, its length is invalid or the session exceeds SESSION_BYTES_MAX, or ST_NOMEM. */
-CHECKED enum status session_restore_key(struct session *session, const struct command_key *key,
-                                        const struct value_view *value);
-
 /* Encode a session's body for a snapshot chunk. Implements object_ops.encode. */
 void session_encode(const struct object *o, struct gather_buf *d);
 

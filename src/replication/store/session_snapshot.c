@@ -135,8 +135,10 @@ static enum status decode_header(const struct session_id *id, struct cursor *c, 
 	return ST_OK;
 }
 
-enum status session_restore_key(struct session *session, const struct command_key *key,
-                                const struct value_view *value)
+/* Add a decoded key-value pair to a session that is being restored. Returns ST_MALFORMED if the key
+ * is a duplicate, its length is invalid or the session exceeds SESSION_BYTES_MAX, or ST_NOMEM. */
+static enum status session_restore_key(struct session *session, const struct command_key *key,
+                                       const struct value_view *value)
 {
 	struct kv_entry *entry;
 	enum status st;

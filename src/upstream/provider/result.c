@@ -71,8 +71,12 @@ static json_t *build_structured_result(const struct catalog_entry *entry, json_t
 	                 output_to_string(output), "structuredContent", value);
 }
 
-void provider_result_encode(struct buf *b, const struct catalog_entry *entry, const char *uri,
-                            struct bytes_view output, const char *failure)
+/* Append the MCP result for a call to entry to b. Output that is already a result (JSON with
+ * content, contents or messages) is passed through; other output is wrapped as text. failure is
+ * NULL on success, or an error message that replaces empty output. uri is used only for
+ * resources. */
+static void provider_result_encode(struct buf *b, const struct catalog_entry *entry,
+                                   const char *uri, struct bytes_view output, const char *failure)
 {
 	json_t *value = payload_new(output);
 	struct bytes_view items;

@@ -12,13 +12,6 @@
  * MCP result: "content", "contents" or "messages". */
 extern const char *const provider_result_keys[CATALOG_KINDS];
 
-/* Append the MCP result for a call to entry to b. Output that is already a result (JSON with
- * content, contents or messages) is passed through; other output is wrapped as text. failure is
- * NULL on success, or an error message that replaces empty output. uri is used only for
- * resources. */
-void provider_result_encode(struct buf *b, const struct catalog_entry *entry, const char *uri,
-                            struct bytes_view output, const char *failure);
-
 struct call;
 
 /* Finish a call with the output of a command or Erlang function, converted to an MCP result or a

@@ -81,7 +81,8 @@ struct held_socket *socket_table_find(const struct caller *caller)
 	return NULL;
 }
 
-void socket_table_remove(struct held_socket *held)
+/* Close the supervisor's copy of a socket. */
+static void socket_table_remove(struct held_socket *held)
 {
 	if (held->connecting)
 		(void)epoll_ctl(table.events, EPOLL_CTL_DEL, held->fd, NULL);

@@ -44,8 +44,6 @@ bool socket_table_has_room(void);
 void socket_table_add(const struct caller *caller, int fd, int number, int family, bool is_udp);
 /* Return the socket in the call's first argument, or NULL if it is not held. */
 struct held_socket *socket_table_find(const struct caller *caller);
-/* Close the supervisor's copy of a socket. */
-void socket_table_remove(struct held_socket *held);
 
 /* Release a socket as soon as it is connected. */
 void socket_table_watch(struct held_socket *held);

@@ -159,7 +159,7 @@ static void disconnect(struct change *change, const struct caller *caller, struc
 {
 	(void)caller;
 	(void)form;
-	grants_delete(change->gateway, change->user, change->target, finish_change, change);
+	grants_delete(change->user, change->target, finish_change, change);
 }
 
 static void on_client_revoked(void *arg, enum status st, const char *code)

@@ -323,7 +323,7 @@ static bool is_unconnected(const struct account_view *view, const struct upstrea
 	const struct grant_name name = {view->caller->identity.user, login->name, login->url};
 
 	return access_allows_some(view->gateway, view->caller, login->name) &&
-	       !grants_exists(view->gateway, &name);
+	       !grants_exists(&name);
 }
 
 static void render_unconnected(struct buf *html, const struct account_view *view,
@@ -351,7 +351,7 @@ static void render_unconnected(struct buf *html, const struct account_view *view
 static size_t render_connections(struct buf *html, const struct account_view *view)
 {
 	const struct upstream_set *upstreams = view->gateway->config.upstreams;
-	json_t *grants = grants_list(view->gateway, view->caller->identity.user);
+	json_t *grants = grants_list(view->caller->identity.user);
 	struct upstream_login login;
 	size_t shown = 0;
 	json_t *grant;

@@ -606,8 +606,7 @@ void grants_store(struct gateway *gw, const struct grant_name *name, const char 
 		done(arg, st);
 }
 
-void grants_delete(struct gateway *gw, const char *user, const char *upstream, grants_done_cb done,
-                   void *arg)
+void grants_delete(const char *user, const char *upstream, grants_done_cb done, void *arg)
 {
 	char key[GRANT_KEY_SIZE];
 	const struct table_request request = {
@@ -617,17 +616,15 @@ void grants_delete(struct gateway *gw, const char *user, const char *upstream, g
 	        ? submit_change(&(struct grant_name){user, upstream, NULL}, &request, done, arg)
 	        : ST_NOT_FOUND;
 
-	(void)gw;
 	if (st != ST_OK && done != NULL)
 		done(arg, st);
 }
 
-bool grants_exists(struct gateway *gw, const struct grant_name *name)
+bool grants_exists(const struct grant_name *name)
 {
 	char key[GRANT_KEY_SIZE];
 	struct grant_row row;
 
-	(void)gw;
 	return grant_key(name->user, name->upstream, key) && find_row(key, &row) &&
 	       is_usable(&row, name->url);
 }
@@ -652,7 +649,7 @@ static size_t count_lost_grants(const char *upstream, const struct upstream_set 
 	return n;
 }
 
-json_t *grants_list(struct gateway *gw, const char *user)
+json_t *grants_list(const char *user)
 {
 	const struct table_mirror *mirror = &state()->mirror;
 	char prefix[GRANT_KEY_SIZE];
@@ -662,7 +659,6 @@ json_t *grants_list(struct gateway *gw, const char *user)
 	const size_t prefix_len = strlen(prefix);
 	json_t *list = json_array();
 
-	(void)gw;
 	for (size_t i = first; i < first + n; i++) {
 		const struct bytes_view key = mirror->rows[i].key;
 		struct grant_row row;

@@ -37,16 +37,15 @@ void grants_store(struct gateway *gw, const struct grant_name *name, const char 
 
 /* Delete a user's grant for an upstream, audit that, and ask the provider to revoke it, without
  * waiting for its answer. done may be NULL, and receives a status of table_done_cb. */
-void grants_delete(struct gateway *gw, const char *user, const char *upstream, grants_done_cb done,
-                   void *arg);
+void grants_delete(const char *user, const char *upstream, grants_done_cb done, void *arg);
 
 /* The next two functions read this node's mirror, which is current after any confirmed read. */
 
 /* Return whether the user has connected the upstream. */
-bool grants_exists(struct gateway *gw, const struct grant_name *name);
+bool grants_exists(const struct grant_name *name);
 
 /* Return a new array with {"upstream", "issuer", "created_ms"} for each of a user's grants, or NULL
  * if out of memory. */
-json_t *grants_list(struct gateway *gw, const char *user);
+json_t *grants_list(const char *user);
 
 #endif
