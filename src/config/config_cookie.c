@@ -76,7 +76,7 @@ static void set_cookie_origin(struct config *c, const char *path)
 static void read_cookie(struct config *c, const char *path, const struct stat *info)
 {
 	const char *cause;
-	struct buf file;
+	AUTO_BUF file = buf_with_limit((size_t)CONFIG_COOKIE_MAX * 2);
 	size_t len;
 
 	if ((info->st_mode & (S_IRWXG | S_IRWXO)) != 0) {
@@ -84,7 +84,6 @@ static void read_cookie(struct config *c, const char *path, const struct stat *i
 		              "%s must be accessible only by its owner: chmod 400 %s", path, path);
 		return;
 	}
-	buf_init(&file, (size_t)CONFIG_COOKIE_MAX * 2);
 	if (regular_file_read(path, &file, &cause) != ST_OK || buf_text(&file) == NULL) {
 		config_report(c, DIAGNOSTIC_ERROR,
 		              "%s cannot be read (%s): set ERLANG_COOKIE instead", path,
@@ -104,7 +103,6 @@ static void read_cookie(struct config *c, const char *path, const struct stat *i
 		}
 		explicit_bzero(file.base, file.len);
 	}
-	buf_close(&file);
 }
 
 void config_load_cookie(const struct config_input *in, struct config *c)

@@ -57,11 +57,10 @@ uint32_t config_digest(const struct node_config *values, const char *name)
 	const char *text = (const char *)values + key->offset;
 	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
 	uint32_t sum = 0;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(CONFIG_TEXT_MAX);
 
 	if (key->secret)
 		return text[0] == '\0' ? 0 : 1U + fingerprint(key, text);
-	buf_init(&b, CONFIG_TEXT_MAX);
 	if (key->type != CONFIG_STRING) {
 		config_format(key, values, &b);
 		text = buf_text(&b);
@@ -71,7 +70,6 @@ uint32_t config_digest(const struct node_config *values, const char *name)
 		sum += 1U + (uint32_t)(hash[0] << 16 | hash[1] << 8 | hash[2]);
 		text += strcspn(text, ",");
 	}
-	buf_close(&b);
 	return sum;
 }
 
@@ -118,7 +116,7 @@ static json_t *seeds_json(const struct config *c)
 static json_t *value_json(const struct config_key *key, const struct config *c)
 {
 	json_t *j = NULL;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(CONFIG_TEXT_MAX);
 
 	if (key->secret)
 		return json_null();
@@ -129,13 +127,11 @@ static json_t *value_json(const struct config_key *key, const struct config *c)
 	if (key->type == CONFIG_DURATION)
 		return int64_at(key, c) % 1000 == 0 ? json_integer(int64_at(key, c) / 1000)
 		                                    : json_real((double)int64_at(key, c) / 1000);
-	buf_init(&b, CONFIG_TEXT_MAX);
 	config_format(key, &c->values, &b);
 	if (buf_text(&b) != NULL)
 		j = key->type == CONFIG_BOOL || key->type == CONFIG_INT
 		        ? json_loadb((const char *)b.base, b.len, JSON_DECODE_ANY, NULL)
 		        : json_text((const char *)b.base);
-	buf_close(&b);
 	return j;
 }
 

@@ -109,7 +109,7 @@ static void report_unknown_setting(struct sys_config_parser *s, const char *app,
 static void parse_setting(struct sys_config_parser *s, const char *app, const struct term *pair)
 {
 	const bool kernel = strcmp(app, "kernel") == 0;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(CONFIG_TEXT_MAX);
 	char location[CONFIG_LOCATION_MAX];
 	const char *name;
 	int k;
@@ -124,7 +124,6 @@ static void parse_setting(struct sys_config_parser *s, const char *app, const st
 	}
 	name = term_atom_text(term_element(pair, 0));
 	config_snprintf(location, sizeof location, "%s {%s,[{%s,...}]}", s->path, app, name);
-	buf_init(&text, CONFIG_TEXT_MAX);
 	append_value(term_element(pair, 1), &text);
 	k = kernel ? find_kernel_key(name) : config_find_key(name, strlen(name));
 	if (k < 0) {
@@ -136,7 +135,6 @@ static void parse_setting(struct sys_config_parser *s, const char *app, const st
 		config_report(s->c, DIAGNOSTIC_ERROR, "%s: the value is longer than %d bytes",
 		              location, CONFIG_TEXT_MAX);
 	}
-	buf_close(&text);
 }
 
 static void parse_application(struct sys_config_parser *s, const struct term *t)
@@ -195,7 +193,7 @@ enum status config_from_sys_config(const struct config_input *in, struct config 
 	struct sys_config_parser s = {.c = c};
 	char path[CONFIG_PATH_MAX];
 	const char *cause;
-	struct buf file;
+	AUTO_BUF file = buf_with_limit(CONFIG_FILE_MAX);
 	enum status st;
 
 	if (in->sys_config == NULL && in->root == NULL)
@@ -205,7 +203,6 @@ enum status config_from_sys_config(const struct config_input *in, struct config 
 	else
 		config_locate_file(c, in->root, "sys.config", path);
 	s.path = path;
-	buf_init(&file, CONFIG_FILE_MAX);
 	arena_init(&s.arena, SYS_CONFIG_MEMORY);
 	st = regular_file_read(path, &file, &cause);
 	if (st == ST_OK) {
@@ -217,7 +214,6 @@ enum status config_from_sys_config(const struct config_input *in, struct config 
 		st = ST_OK;
 	}
 	arena_close(&s.arena);
-	buf_close(&file);
 	return st;
 }
 

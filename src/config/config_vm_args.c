@@ -371,12 +371,10 @@ static void dispatch_flag(struct reader *r, size_t pos, size_t end)
 static enum status parse_and_apply(struct reader *r, const struct buf *file)
 {
 	struct vmargs_error error;
-	struct arena arena;
-	enum status st;
+	AUTO_ARENA arena = arena_with_limit(VM_ARGS_MEMORY);
+	enum status st = vmargs_parse(&arena, file->len == 0 ? "" : (const char *)file->base,
+	                              file->len, &r->args, &error);
 
-	arena_init(&arena, VM_ARGS_MEMORY);
-	st = vmargs_parse(&arena, file->len == 0 ? "" : (const char *)file->base, file->len,
-	                  &r->args, &error);
 	if (st == ST_OK) {
 		for (size_t i = 0; i < r->args.n; i = vmargs_next_flag(&r->args, i))
 			dispatch_flag(r, i, vmargs_next_flag(&r->args, i));
@@ -385,7 +383,6 @@ static enum status parse_and_apply(struct reader *r, const struct buf *file)
 		              error.column, error.message);
 		st = ST_OK;
 	}
-	arena_close(&arena);
 	return st;
 }
 
@@ -394,7 +391,7 @@ enum status config_from_vm_args(const struct config_input *in, struct config *c)
 	struct reader r = {.in = in, .c = c};
 	char path[CONFIG_PATH_MAX];
 	const char *cause;
-	struct buf file;
+	AUTO_BUF file = buf_with_limit(CONFIG_FILE_MAX);
 	enum status st;
 
 	if (in->vm_args == NULL && in->root == NULL)
@@ -404,7 +401,6 @@ enum status config_from_vm_args(const struct config_input *in, struct config *c)
 	else
 		config_locate_file(c, in->root, "vm.args", path);
 	r.path = path;
-	buf_init(&file, CONFIG_FILE_MAX);
 	st = regular_file_read(path, &file, &cause);
 	if (st == ST_OK) {
 		st = parse_and_apply(&r, &file);
@@ -414,6 +410,5 @@ enum status config_from_vm_args(const struct config_input *in, struct config *c)
 	} else if (st == ST_NOT_FOUND) {
 		st = ST_OK;
 	}
-	buf_close(&file);
 	return st;
 }

@@ -144,11 +144,10 @@ static void on_upstream_log(void *arg, enum upstream_log_level level, const char
 /* Notify only local clients: each node applies a change of the catalog itself. */
 static void on_upstream_list_changed(void *arg, const struct provider *p, const char *list)
 {
-	json_t *change = json_pack("{s:s, s:s}", "list", list, "upstream", upstream_name(p));
+	json_auto_t *change = json_pack("{s:s, s:s}", "list", list, "upstream", upstream_name(p));
 
 	if (revision_current(arg).number == 0 || !catalog_sync_defer_change(arg, p, change))
 		catalog_change_notify_local(arg, change);
-	json_decref(change);
 }
 
 /* Publish the notification, because the recipient's stream may be on another node. */

@@ -65,44 +65,38 @@ static bool patch_link(json_t *patch, const struct page_qualifier *qualifier, si
  * absent. index is less than APPS_LINK_COUNT. The value can have any type. */
 static json_t *apps_link(const json_t *meta, size_t index)
 {
-	json_t *ui = links[index].in_ui ? payload_member(meta, "ui") : NULL;
-	json_t *link = payload_member(links[index].in_ui ? ui : meta, links[index].key);
+	json_auto_t *ui = links[index].in_ui ? payload_member(meta, "ui") : NULL;
 
-	json_decref(ui);
-	return link;
+	return payload_member(links[index].in_ui ? ui : meta, links[index].key);
 }
 
 json_t *apps_qualify_links(const struct page_qualifier *qualifier, const json_t *object)
 {
-	json_t *meta = payload_member(object, "_meta");
+	json_auto_t *meta = payload_member(object, "_meta");
 	json_t *patch = json_object();
 
 	for (size_t i = 0; patch != NULL && i < APPS_LINK_COUNT; i++) {
-		json_t *link = apps_link(meta, i);
+		json_auto_t *link = apps_link(meta, i);
 
 		if (!patch_link(patch, qualifier, i, link)) {
 			json_decref(patch);
 			patch = NULL;
 		}
-		json_decref(link);
 	}
-	json_decref(meta);
 	return patch;
 }
 
 bool apps_tool_links_to(const json_t *tool, const char *uri)
 {
-	json_t *meta = payload_member(tool, "_meta");
+	json_auto_t *meta = payload_member(tool, "_meta");
 	bool found = false;
 
 	for (size_t i = 0; !found && i < APPS_LINK_COUNT; i++) {
-		json_t *link = apps_link(meta, i);
+		json_auto_t *link = apps_link(meta, i);
 
 		found = payload_type(link) == JSON_STRING &&
 		        (uri == NULL || strcmp(json_string_value(link), uri) == 0);
-		json_decref(link);
 	}
-	json_decref(meta);
 	return found;
 }
 

@@ -44,20 +44,16 @@ bool capabilities_has_apps(const json_t *declared)
 
 static bool has_member(const json_t *object, const char *key)
 {
-	json_t *value = payload_member(object, key);
-	const bool found = payload_type(value) != JSON_NULL;
+	json_auto_t *value = payload_member(object, key);
 
-	json_decref(value);
-	return found;
+	return payload_type(value) != JSON_NULL;
 }
 
 static bool is_url_mode(const json_t *params)
 {
-	json_t *mode = payload_member(params, "mode");
-	const bool is_url = json_is_str(mode, "url");
+	json_auto_t *mode = payload_member(params, "mode");
 
-	json_decref(mode);
-	return is_url;
+	return json_is_str(mode, "url");
 }
 
 const char *capabilities_missing(const json_t *declared, const json_t *request)
@@ -105,11 +101,10 @@ json_t *capabilities_add_elicitation_id(json_t *request)
 
 static void put_member(struct buf *b, const char *separator, const json_t *object, const char *key)
 {
-	json_t *value = payload_member(object, key);
+	json_auto_t *value = payload_member(object, key);
 
 	if (json_is_string(value))
 		buf_printf(b, "%s%s", separator, json_string_value(value));
-	json_decref(value);
 }
 
 json_t *capabilities_require_link(const char *message, const char *id, json_t *prompt,
@@ -122,28 +117,24 @@ json_t *capabilities_require_link(const char *message, const char *id, json_t *p
 
 json_t *capabilities_required_links(const json_t *error)
 {
-	json_t *opaque;
-	json_t *links;
+	json_auto_t *opaque = NULL;
 	double code;
 
 	if (!payload_number(json_object_get(error, "code"), &code) ||
 	    code != URL_ELICITATION_REQUIRED)
 		return NULL;
 	opaque = payload_member(json_object_get(error, "data"), "elicitations");
-	links = payload_type(opaque) == JSON_ARRAY ? payload_expand(opaque, 1) : NULL;
-	json_decref(opaque);
-	return links;
+	return payload_type(opaque) == JSON_ARRAY ? payload_expand(opaque, 1) : NULL;
 }
 
 json_t *capabilities_spell_out_links(json_t *error)
 {
-	json_t *links = capabilities_required_links(error);
-	struct buf text;
+	json_auto_t *links = capabilities_required_links(error);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	json_t *copy;
 
 	if (links == NULL)
 		return json_incref(error);
-	buf_init(&text, SIZE_MAX);
 	put_member(&text, "", error, "message");
 	for (size_t i = 0; i < json_array_size(links) && i < CAPABILITIES_LINKS_MAX; i++) {
 		put_member(&text, "\n", json_array_get(links, i), "message");
@@ -154,8 +145,6 @@ json_t *capabilities_spell_out_links(json_t *error)
 	(void)json_object_set_new(copy, "code", json_integer(RPC_REJECTED));
 	if (text.len > 0 && buf_status(&text) == ST_OK)
 		(void)json_object_set_new(copy, "message", json_string(buf_text(&text)));
-	buf_close(&text);
-	json_decref(links);
 	return copy;
 }
 
@@ -177,15 +166,13 @@ bool capabilities_tool_is_app_only(const json_t *tool)
 
 json_t *capabilities_add_text_content(json_t *result)
 {
-	json_t *opaque = payload_member(result, "content");
-	json_t *content = payload_expand(opaque, 1);
+	json_auto_t *opaque = payload_member(result, "content");
+	json_auto_t *content = payload_expand(opaque, 1);
 	const bool is_empty = json_array_size(content) == 0 &&
 	                      (json_is_array(content) || payload_type(opaque) == JSON_NULL);
 	struct bytes_view structured;
 	json_t *patch;
 
-	json_decref(content);
-	json_decref(opaque);
 	if (!is_empty || !payload_find(payload_bytes(result), "structuredContent", &structured))
 		return json_incref(result);
 	patch = json_pack("{s:[{s:s, s:s%}]}", "content", "type", "text", "text",

@@ -197,7 +197,7 @@ static struct catalog_entry *entry_new(const struct catalog_entry_spec *spec)
 const struct catalog_entry *catalog_entry_new_unlisted(enum catalog_kind kind, const char *name,
                                                        bool read_only, struct provider *provider)
 {
-	json_t *definition = json_pack("{s:s}", kinds[kind].name, name);
+	json_auto_t *definition = json_pack("{s:s}", kinds[kind].name, name);
 	const struct catalog_entry_spec spec = {.kind = kind,
 	                                        .definition = definition,
 	                                        .provider_validates = true,
@@ -206,7 +206,6 @@ const struct catalog_entry *catalog_entry_new_unlisted(enum catalog_kind kind, c
 	                                            json_object_get(definition, kinds[kind].name)};
 	struct catalog_entry *entry = definition == NULL ? NULL : entry_new(&spec);
 
-	json_decref(definition);
 	if (entry != NULL)
 		entry->read_only = read_only;
 	return entry;
@@ -233,7 +232,7 @@ const struct catalog_entry *catalog_tool_reclassify(const struct catalog_entry *
 /* The offset of the name is found by serializing the members up to it, with an empty name. */
 static enum status serialize(json_t *definition, const char *name_key, struct catalog_text *ret)
 {
-	json_t *head = json_object();
+	json_auto_t *head = json_object();
 	enum status st = ST_OK;
 	const char *key;
 	json_t *value;
@@ -247,7 +246,6 @@ static enum status serialize(json_t *definition, const char *name_key, struct ca
 	if (json_object_set_new(head, name_key, json_string("")) != 0)
 		st = ST_NOMEM;
 	rpc_put_value(&ret->json, head);
-	json_decref(head);
 	if (st != ST_OK || buf_status(&ret->json) != ST_OK)
 		return ST_NOMEM;
 	ret->name_offset = ret->json.len - strlen("\"}");
@@ -259,15 +257,14 @@ static enum status serialize(json_t *definition, const char *name_key, struct ca
 static enum status serialize_entry(struct catalog_entry *entry)
 {
 	const char *name_key = kinds[entry->kind].name;
-	json_t *adapted = entry->kind == CATALOG_TOOL
-	                      ? definition_for_session_clients(entry->definition)
-	                      : json_incref(entry->definition);
+	json_auto_t *adapted = entry->kind == CATALOG_TOOL
+	                           ? definition_for_session_clients(entry->definition)
+	                           : json_incref(entry->definition);
 	enum status st =
 	    adapted == NULL ? ST_NOMEM : serialize(entry->definition, name_key, &entry->text);
 
 	if (st == ST_OK && adapted != entry->definition)
 		st = serialize(adapted, name_key, &entry->session_text);
-	json_decref(adapted);
 	return st;
 }
 

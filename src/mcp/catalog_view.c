@@ -614,7 +614,7 @@ enum status catalog_view_items(struct catalog_view *view, enum catalog_kind kind
                                struct catalog_item **ret, size_t *ret_n)
 {
 	struct catalog_item *items;
-	struct buf scratch;
+	AUTO_BUF scratch = buf_with_limit(SIZE_MAX);
 	size_t n = 1; /* calloc(0) may return NULL */
 
 	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++)
@@ -624,7 +624,6 @@ enum status catalog_view_items(struct catalog_view *view, enum catalog_kind kind
 	if (items == NULL)
 		return ST_NOMEM;
 	n = 0;
-	buf_init(&scratch, SIZE_MAX);
 	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
 		const struct catalog_entry *entry;
 		size_t position = 0;
@@ -634,7 +633,6 @@ enum status catalog_view_items(struct catalog_view *view, enum catalog_kind kind
 			place_item(view, &items[n++], &scratch);
 		}
 	}
-	buf_close(&scratch);
 	*ret = items;
 	*ret_n = n;
 	return ST_OK;
@@ -674,28 +672,26 @@ static int compare_items(const void *left, const void *right)
 static void put_overridden_tool(struct buf *b, const struct catalog_item *item, json_t *override,
                                 bool has_session)
 {
-	json_t *original = has_session ? definition_for_session_clients(item->entry->definition)
-	                               : json_incref(item->entry->definition);
-	json_t *tool = json_copy(original);
+	json_auto_t *original = has_session
+	                            ? definition_for_session_clients(item->entry->definition)
+	                            : json_incref(item->entry->definition);
+	json_auto_t *tool = json_copy(original);
 
 	if (json_object_update(tool, override) == 0 &&
 	    json_object_set_new(tool, "name", json_sprintf("%s%s", item->prefix, item->name)) == 0)
 		rpc_put_value(b, tool);
 	else
 		b->st = ST_NOMEM;
-	json_decref(tool);
-	json_decref(original);
 }
 
 static void put_qualified_skill(struct buf *b, const struct catalog_item *item)
 {
-	json_t *skill = json_copy(item->entry->definition);
+	json_auto_t *skill = json_copy(item->entry->definition);
 
 	if (json_object_update_new(skill, skill_prefixed_uris(skill, item->prefix)) == 0)
 		rpc_put_value(b, skill);
 	else
 		b->st = ST_NOMEM;
-	json_decref(skill);
 }
 
 static void put_item(struct buf *b, const struct catalog_item *item, bool has_session)
@@ -722,10 +718,9 @@ static void put_item(struct buf *b, const struct catalog_item *item, bool has_se
 /* Qualify the page links of the tool definition that is at the end of b, from offset start. */
 static void qualify_tool_links(struct buf *b, size_t start, const struct catalog_item *item)
 {
-	json_t *patch = apps_qualify_links(&item->source->pages, item->entry->definition);
-	struct buf patched;
+	json_auto_t *patch = apps_qualify_links(&item->source->pages, item->entry->definition);
+	AUTO_BUF patched = buf_with_limit(SIZE_MAX);
 
-	buf_init(&patched, SIZE_MAX);
 	if (buf_status(b) == ST_OK && (patch == NULL || json_object_size(patch) > 0)) {
 		payload_patch(&patched, (struct bytes_view){b->base + start, b->len - start},
 		              patch);
@@ -733,20 +728,17 @@ static void qualify_tool_links(struct buf *b, size_t start, const struct catalog
 		b->st = buf_status(&patched);
 		buf_bytes(b, patched.base, patched.len);
 	}
-	buf_close(&patched);
-	json_decref(patch);
 }
 
 static void put_cursor(struct buf *b, const struct catalog_item *last)
 {
-	json_t *cursor = json_sprintf("%s%s%s", cursor_prefix, last->prefix, last->name);
+	json_auto_t *cursor = json_sprintf("%s%s%s", cursor_prefix, last->prefix, last->name);
 
 	buf_printf(b, ",\"nextCursor\":");
 	if (cursor == NULL)
 		b->st = ST_NOMEM;
 	else
 		rpc_put_value(b, cursor);
-	json_decref(cursor);
 }
 
 enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind, const char *cursor,

@@ -60,25 +60,23 @@ json_t *mcp_header_arguments(const json_t *arguments)
 
 static void append_param_header(struct buf *b, const char *field, const json_t *value)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (value == NULL || json_is_null(value))
 		return;
-	buf_init(&text, SIZE_MAX);
 	if (payload_type(value) == JSON_STRING)
 		buf_bytes(&text, json_string_value(value), json_string_length(value));
 	else
 		rpc_put_value(&text, value);
 	if (buf_text(&text) != NULL)
 		mcp_header_append(b, field, buf_text(&text));
-	buf_close(&text);
 }
 
 /* Append an Mcp-Param header for each argument marked x-mcp-header in the tool's schema. */
 static void append_param_headers(struct buf *b, const json_t *tool, const json_t *arguments)
 {
 	json_t *properties = json_object_get(json_object_get(tool, "inputSchema"), "properties");
-	json_t *members = NULL;
+	json_auto_t *members = NULL;
 	const char *name;
 	json_t *property;
 
@@ -97,7 +95,6 @@ static void append_param_headers(struct buf *b, const json_t *tool, const json_t
 			return;
 		append_param_header(b, field, json_object_get(members, name));
 	}
-	json_decref(members);
 }
 
 bool mcp_requires_name_header(const struct rpc_message *message, const char **ret)
@@ -134,7 +131,7 @@ void mcp_header_index_tool(json_t *tools, json_t *tool)
 
 void mcp_header_index_tools(json_t *tools, const json_t *result)
 {
-	json_t *page = payload_expand(result, PAYLOAD_DEPTH_MAX);
+	json_auto_t *page = payload_expand(result, PAYLOAD_DEPTH_MAX);
 	json_t *tool;
 	size_t i;
 
@@ -142,7 +139,6 @@ void mcp_header_index_tools(json_t *tools, const json_t *result)
 		(void)json_object_del(tools, json_opt_str(tool, "name"));
 		mcp_header_index_tool(tools, tool);
 	}
-	json_decref(page);
 }
 
 void mcp_header_append_metadata(struct buf *b, const struct rpc_message *message,

@@ -145,15 +145,13 @@ json_t *rpc_parse_trusted(const void *text, size_t len, char reason[RPC_REASON_M
 json_t *rpc_parse_from_server(const void *text, size_t len, char reason[RPC_REASON_MAX])
 {
 	json_t *value = rpc_parse(text, len, reason);
-	struct buf repaired;
+	AUTO_BUF repaired = buf_with_limit(RPC_REPAIRED_BYTES_MAX);
 
 	if (value != NULL || strstr(reason, json_scan_invalid_utf8) == NULL)
 		return value;
-	buf_init(&repaired, RPC_REPAIRED_BYTES_MAX);
 	utf8_append_sanitized(&repaired, (struct bytes_view){text, len});
 	if (buf_status(&repaired) == ST_OK)
 		value = rpc_parse(repaired.base, repaired.len, reason);
-	buf_close(&repaired);
 	return value;
 }
 
@@ -307,10 +305,9 @@ json_t *rpc_error_new(int code, const char *message, json_t *data)
 
 void rpc_put_error(struct buf *b, const json_t *id, int code, const char *message, json_t *data)
 {
-	json_t *error = rpc_error_new(code, message, data);
+	json_auto_t *error = rpc_error_new(code, message, data);
 
 	rpc_put_error_object(b, id, error);
-	json_decref(error);
 }
 
 void rpc_put_request(struct buf *b, const char *id, const char *method, json_t *params)

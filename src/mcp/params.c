@@ -94,10 +94,10 @@ json_t *mcp_upstream_params(const char *method, json_t *params, json_t *name)
 	static const char *const reserved[] = {"name", "uri",          "ref",
 	                                       "meta", "arguments",    "inputresponses",
 	                                       "task", "requeststate", NULL};
-	json_t *known =
+	json_auto_t *known =
 	    json_pack("{s:O*, s:o}", "arguments", json_object_get(params, "arguments"), "_meta",
 	              copy_unreserved(json_object_get(params, "_meta"), reserved_meta));
-	json_t *other = copy_unreserved(params, reserved);
+	json_auto_t *other = copy_unreserved(params, reserved);
 	json_t *ret;
 
 	if (strcmp(method, "completion/complete") == 0)
@@ -111,8 +111,6 @@ json_t *mcp_upstream_params(const char *method, json_t *params, json_t *name)
 		json_decref(ret);
 		ret = NULL;
 	}
-	json_decref(known);
-	json_decref(other);
 	return ret;
 }
 

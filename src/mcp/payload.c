@@ -88,10 +88,9 @@ static json_t *opaque_from_buf(struct buf *b)
 
 static json_t *opaque_without_line_breaks(struct bytes_view text)
 {
-	struct buf b;
+	struct buf b = buf_with_limit(SIZE_MAX);
 	uint8_t *out;
 
-	buf_init(&b, SIZE_MAX);
 	buf_bytes(&b, opaque_tag, sizeof opaque_tag);
 	out = buf_extend(&b, text.len);
 	for (size_t i = 0; out != NULL && i < text.len; i++) {
@@ -446,19 +445,15 @@ json_t *payload_expand(const json_t *value, unsigned levels)
 json_t *payload_decode(const json_t *value, char reason[PAYLOAD_REASON_MAX])
 {
 	static const struct payload_shape plain = {.mode = PAYLOAD_PLAIN};
-	json_t *decoded;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (payload_is_opaque(value))
 		return payload_parse(payload_bytes(value), &plain, tree_bytes_max, reason);
-	buf_init(&text, SIZE_MAX);
 	if (value == NULL)
 		buf_printf(&text, "{}");
 	else
 		payload_write(&text, value);
-	decoded = payload_parse(buf_view(&text), &plain, tree_bytes_max, reason);
-	buf_close(&text);
-	return decoded;
+	return payload_parse(buf_view(&text), &plain, tree_bytes_max, reason);
 }
 
 /* --- Reading and changing members ------------------------------------------------------------ */
@@ -553,9 +548,8 @@ void payload_patch(struct buf *b, struct bytes_view text, const json_t *patch)
 
 json_t *payload_patched(const json_t *object, json_t *patch)
 {
-	struct buf b;
+	struct buf b = buf_with_limit(SIZE_MAX);
 
-	buf_init(&b, SIZE_MAX);
 	buf_bytes(&b, opaque_tag, sizeof opaque_tag);
 	payload_patch(&b, payload_bytes(object), patch);
 	json_decref(patch);

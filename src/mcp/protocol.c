@@ -123,10 +123,9 @@ json_t *mcp_add_result_meta(json_t *result)
 
 void mcp_splice_result_meta(struct buf *b, struct bytes_view result, json_t *extra)
 {
-	json_t *patch = mcp_add_result_meta(extra == NULL ? json_object() : extra);
+	json_auto_t *patch = mcp_add_result_meta(extra == NULL ? json_object() : extra);
 
 	payload_patch(b, result, patch);
-	json_decref(patch);
 }
 
 json_t *mcp_version_error_data(const char *requested)

@@ -19,7 +19,7 @@ static bool compute_mac(const char *text, size_t len, uint64_t binding, const ui
                         char ret[MAC_HEX_LEN + 1])
 {
 	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
-	struct buf input;
+	AUTO_BUF input = {0};
 	bool ok;
 
 	buf_init(&input, RESUME_TOKEN_TEXT_MAX + sizeof binding);
@@ -27,7 +27,6 @@ static bool compute_mac(const char *text, size_t len, uint64_t binding, const ui
 	buf_bytes(&input, text, len);
 	ok = buf_status(&input) == ST_OK && HMAC(EVP_sha256(), key, RESUME_TOKEN_KEY_BYTES,
 	                                         input.base, input.len, hash, NULL) != NULL;
-	buf_close(&input);
 	ret[0] = '\0';
 	if (ok)
 		hex_encode(hash, MAC_BYTES, ret);

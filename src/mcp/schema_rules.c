@@ -428,11 +428,10 @@ static bool validate_property_names(struct validator *v, const struct value_path
 
 	(void)schema;
 	json_object_foreach (value, name, property) {
-		json_t *text = json_string(name);
+		json_auto_t *text = json_string(name);
 
 		valid = text != NULL && validator_charge(v, strlen(name)) &&
 		        validator_try(v, path, operand, text);
-		json_decref(text);
 		if (!valid)
 			return validator_fail(v, path, "must not have a property named %.200s",
 			                      name);

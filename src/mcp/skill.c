@@ -89,7 +89,7 @@ static json_t *convert_mapping(struct reader *r, const yaml_node_t *node, unsign
 
 	for (const yaml_node_pair_t *pair = node->data.mapping.pairs.start;
 	     result != NULL && pair < node->data.mapping.pairs.top; pair++) {
-		json_t *key = convert_node(r, pair->key, depth);
+		json_auto_t *key = convert_node(r, pair->key, depth);
 		json_t *value = key == NULL ? NULL : convert_node(r, pair->value, depth);
 		const char *name = json_string_value(key);
 
@@ -102,7 +102,6 @@ static json_t *convert_mapping(struct reader *r, const yaml_node_t *node, unsign
 			json_decref(result);
 			result = NULL;
 		}
-		json_decref(key);
 	}
 	return result;
 }

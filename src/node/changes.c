@@ -87,13 +87,11 @@ void node_record_api_change(void *arg, const struct api_call *call, bool ok,
 	                              .via = peer[0] == '\0' ? CHANGE_VIA_CONTROL : via,
 	                              .operator_name = call->caller.operator_name,
 	                              .outcome = find_outcome(ok, value)};
-	struct buf detail;
-	struct buf reason;
+	AUTO_BUF detail = buf_with_limit(API_MEMORY_MAX);
+	AUTO_BUF reason = buf_with_limit(TEXT_MAX);
 
 	(void)snprintf(action, sizeof action, "%s:%s", call->entry->module, call->entry->function);
 	(void)snprintf(via, sizeof via, "Erlang node %s", peer);
-	buf_init(&detail, API_MEMORY_MAX);
-	buf_init(&reason, TEXT_MAX);
 	describe_arguments(call, &detail);
 	change.detail = detail.len > 0 ? buf_text(&detail) : NULL;
 	if (change.outcome != CALL_OUTCOME_OK) {
@@ -102,8 +100,6 @@ void node_record_api_change(void *arg, const struct api_call *call, bool ok,
 		change.reason = buf_text(&reason);
 	}
 	record_change(arg, &change);
-	buf_close(&detail);
-	buf_close(&reason);
 }
 
 /* --- Changes to a stopped node --------------------------------------------------------------- */
@@ -132,10 +128,9 @@ void node_record_offline_change(struct node *n)
 	char action[32] = "";
 	const char *cause;
 	struct stat file;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(TEXT_MAX);
 
 	get_note_path(n->config, path);
-	buf_init(&text, TEXT_MAX);
 	if (stat(path, &file) == 0 && regular_file_read(path, &text, &cause) == ST_OK &&
 	    buf_text(&text) != NULL && sscanf(buf_text(&text), "%31s", action) == 1) {
 		const char *detail = buf_text(&text) + strlen(action);
@@ -146,5 +141,4 @@ void node_record_offline_change(struct node *n)
 		                                        .detail = detail + strspn(detail, " ")});
 		(void)unlink(path);
 	}
-	buf_close(&text);
 }

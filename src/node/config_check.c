@@ -183,10 +183,10 @@ static enum status load_upstream(void *arg, json_t *value, char *message)
 
 static void check_upstream_entries(struct checked_file *u, bool file_is_parsed)
 {
-	json_t *section = upstream_check_entries_path(u->set);
+	json_auto_t *section = upstream_check_entries_path(u->set);
 
 	json_object_foreach (upstream_check_entries(u->set), u->name, u->entry.value) {
-		json_t *path = json_copy(section);
+		json_auto_t *path = json_copy(section);
 
 		(void)json_array_append_new(path, json_string(u->name));
 		u->entry.label = u->name;
@@ -195,9 +195,7 @@ static void check_upstream_entries(struct checked_file *u, bool file_is_parsed)
 			upstream_check_usable(u->set, u->name, u->guard);
 		else
 			config_problems_check_entry(&u->problems, &u->entry);
-		json_decref(path);
 	}
-	json_decref(section);
 }
 
 static void check_tool_sets(const struct checked_file *u)
@@ -210,7 +208,7 @@ static void check_tool_sets(const struct checked_file *u)
 
 	problems.suggestion = "see doc/guides/tool-sets.md";
 	json_object_foreach (upstream_check_tool_sets(u->set), name, definition) {
-		json_t *path;
+		json_auto_t *path = NULL;
 
 		if (upstream_check_tool_set(u->set, name, definition, reason) == ST_OK)
 			continue;
@@ -222,7 +220,6 @@ static void check_tool_sets(const struct checked_file *u)
 		                        &(struct config_entry){.path = path, .value = definition},
 		                        reason),
 		                    message);
-		json_decref(path);
 	}
 }
 
@@ -263,7 +260,7 @@ static void check_upstreams(json_t *list, const struct node_config *c,
 	char message[CONFIG_MESSAGE_MAX] = "out of memory";
 	const size_t before = json_array_size(list);
 	char unused[CONFIG_MESSAGE_MAX];
-	json_t *top = json_array();
+	json_auto_t *top = json_array();
 
 	if (sandbox_options_init(c, &options.sandbox))
 		u.set = upstream_check_open(c->mcp_servers_file, &options, &ops, message);
@@ -283,7 +280,6 @@ static void check_upstreams(json_t *list, const struct node_config *c,
 	upstream_set_free(u.set);
 	json_decref(options.sandbox.protected_paths);
 	json_decref(u.logged);
-	json_decref(top);
 }
 
 /* --- Other files ----------------------------------------------------------------------------- */
@@ -332,12 +328,11 @@ json_t *config_check_files(const struct node_config *values, bool online)
 json_t *config_check(const struct config *config, bool online)
 {
 	json_t *list = json_array();
-	json_t *files = config_check_files(&config->values, online);
+	json_auto_t *files = config_check_files(&config->values, online);
 	const bool ok = check_settings(list, config) && json_array_extend(list, files) == 0;
 
 	check_remote_access(list, &config->values);
 	check_election_limit(list, config);
-	json_decref(files);
 	if (ok)
 		return list;
 	json_decref(list);

@@ -88,23 +88,19 @@ static void on_eval_done(void *arg, const struct eval_result *result)
 {
 	struct reply_context *ctx = arg;
 	const bool ok = result != NULL && result->outcome == EVAL_VALUE;
-	struct buf out;
-	struct buf err;
+	AUTO_BUF out = buf_with_limit(REPLY_BYTES_MAX);
+	AUTO_BUF err = buf_with_limit(REPLY_BYTES_MAX);
 
 	if (result == NULL) {
 		free(ctx);
 		return;
 	}
-	buf_init(&out, REPLY_BYTES_MAX);
-	buf_init(&err, REPLY_BYTES_MAX);
 	buf_bytes(&out, result->output, result->output_len);
 	print_result(ctx, result, ok ? &out : &err);
 	if (result->unsupported)
 		print_erl_hint(ctx->node->config->node_name, &err);
 	control_reply(ctx->node->control, ctx->id, ok ? EVAL_EXIT_OK : EVAL_EXIT_FAILED, &out,
 	              &err);
-	buf_close(&out);
-	buf_close(&err);
 	free(ctx);
 }
 
@@ -155,14 +151,13 @@ static void on_rpc(struct node *n, uint64_t id, const char *const *args, size_t 
 {
 	struct arg_span spans[RPC_ARG_COUNT] = {{0}};
 	unsigned line = 2;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(REPLY_BYTES_MAX);
 
 	if (n_args < 2 || n_args > 3) {
 		reply_text(n, id, EVAL_EXIT_FAILED, "",
 		           "rpc takes MODULE FUNCTION [ARGUMENT-LIST]\n");
 		return;
 	}
-	buf_init(&text, REPLY_BYTES_MAX);
 	buf_printf(&text, "erlang:apply(\n");
 	for (size_t i = 0; i < n_args; i++) {
 		append_rpc_arg(&text, &line, args[i], &spans[i]);
@@ -172,7 +167,6 @@ static void on_rpc(struct node *n, uint64_t id, const char *const *args, size_t 
 		start_eval(n, id, spans, (const char *)text.base, text.len);
 	else
 		reply_text(n, id, EVAL_EXIT_FAILED, "", "the arguments are too long\n");
-	buf_close(&text);
 }
 
 /* Send the result of an operator command, {ok, Text} or {error, {Reason, Text}}, to the control
@@ -180,16 +174,13 @@ static void on_rpc(struct node *n, uint64_t id, const char *const *args, size_t 
 static void on_operator_command_done(void *arg, bool ok, const struct term *value)
 {
 	struct reply_context *ctx = arg;
-	struct buf text;
-	struct buf empty;
+	AUTO_BUF text = buf_with_limit(REPLY_BYTES_MAX);
+	struct buf empty = buf_with_limit(1);
 
-	buf_init(&text, REPLY_BYTES_MAX);
-	buf_init(&empty, 1);
 	if (api_describe_result(ok, value, &text))
 		control_reply(ctx->node->control, ctx->id, EVAL_EXIT_OK, &text, &empty);
 	else
 		control_reply(ctx->node->control, ctx->id, EVAL_EXIT_FAILED, &empty, &text);
-	buf_close(&text);
 	free(ctx);
 }
 
@@ -226,16 +217,15 @@ static bool validate_node_names(struct node *n, uint64_t id, const char *const *
 static void on_membership_command(struct node *n, uint64_t id, const char *const *args,
                                   size_t n_args)
 {
-	const struct term *terms[MEMBERS_MAX];
+	const struct term *terms[MEMBERS_MAX] = {0};
 	const struct api_entry *entry = NULL;
 	const struct term *list;
 	struct reply_context *ctx = NULL;
-	struct arena arena;
+	AUTO_ARENA arena = arena_with_limit(API_MEMORY_MAX);
 	size_t i;
 
 	if (!validate_node_names(n, id, args, n_args))
 		return;
-	arena_init(&arena, API_MEMORY_MAX);
 	for (i = 1; i < n_args && i <= MEMBERS_MAX; i++)
 		terms[i - 1] = term_atom(&arena, args[i]);
 	list = term_list(&arena, terms, i - 1);
@@ -251,7 +241,6 @@ static void on_membership_command(struct node *n, uint64_t id, const char *const
 		reply_text(n, id, EVAL_EXIT_FAILED, "", "unknown membership command\n");
 	else
 		call_for_operator(ctx, entry, terms);
-	arena_close(&arena);
 }
 
 /* Handle `backup FILE` by calling erlmcp_backup:create/1. */
@@ -259,18 +248,16 @@ static void on_backup(struct node *n, uint64_t id, const char *const *args, size
 {
 	const struct api_entry *entry = api_find("erlmcp_backup", "create", 1);
 	struct reply_context *ctx = n_args == 1 ? reply_context_new(n, id) : NULL;
-	const struct term *file;
-	struct arena arena;
+	AUTO_ARENA arena = arena_with_limit(API_MEMORY_MAX);
+	const struct term *file =
+	    n_args == 1 ? term_binary(&arena, args[0], strlen(args[0])) : NULL;
 
-	arena_init(&arena, API_MEMORY_MAX);
-	file = n_args == 1 ? term_binary(&arena, args[0], strlen(args[0])) : NULL;
 	if (ctx == NULL || file == NULL) {
 		free(ctx);
 		reply_text(n, id, EVAL_EXIT_FAILED, "", "backup takes one file\n");
 	} else {
 		call_for_operator(ctx, entry, &file);
 	}
-	arena_close(&arena);
 }
 
 static void on_ping(struct node *n, uint64_t id, const char *const *args, size_t n_args)
@@ -339,17 +326,14 @@ static void on_drain_cancel(struct node *n, uint64_t id, const char *const *args
 
 static void reply_json(struct node *n, uint64_t id, void (*fill)(struct node *n, struct buf *b))
 {
-	struct buf b;
-	struct buf empty;
+	AUTO_BUF b = buf_with_limit(REPLY_BYTES_MAX);
+	struct buf empty = buf_with_limit(1);
 
-	buf_init(&empty, 1);
-	buf_init(&b, REPLY_BYTES_MAX);
 	fill(n, &b);
 	if (buf_status(&b) == ST_OK)
 		control_reply(n->control, id, 0, &b, &empty);
 	else
 		reply_text(n, id, EVAL_EXIT_FAILED, "", "out of memory\n");
-	buf_close(&b);
 }
 
 static void on_cluster_status(struct node *n, uint64_t id, const char *const *args, size_t n_args)
@@ -370,26 +354,21 @@ static void on_explain(struct node *n, uint64_t id, const char *const *args, siz
 static void on_flight_recorder(struct node *n, uint64_t id, const char *const *args, size_t n_args)
 {
 	const int64_t since_ms = n_args == 1 ? strtoll(args[0], NULL, 10) : 0;
-	struct buf empty;
-	struct buf b;
+	struct buf empty = buf_with_limit(1);
+	AUTO_BUF b = buf_with_limit(REPLY_BYTES_MAX);
 
-	buf_init(&empty, 1);
-	buf_init(&b, REPLY_BYTES_MAX);
 	if (node_dump_flight_recorder(n, since_ms, &b))
 		control_reply(n->control, id, 0, &b, &empty);
 	else
 		reply_text(n, id, EVAL_EXIT_FAILED, "", "the flight recorder cannot be read\n");
-	buf_close(&b);
 }
 
 static void on_sync_report(void *arg, const struct sync_report *r)
 {
 	struct reply_context *ctx = arg;
-	struct buf empty;
-	struct buf b;
+	struct buf empty = buf_with_limit(1);
+	AUTO_BUF b = buf_with_limit(REPLY_BYTES_MAX);
 
-	buf_init(&empty, 1);
-	buf_init(&b, REPLY_BYTES_MAX);
 	if (r != NULL)
 		sync_json(r, &b);
 	if (r != NULL && buf_status(&b) == ST_OK)
@@ -397,7 +376,6 @@ static void on_sync_report(void *arg, const struct sync_report *r)
 	else
 		reply_text(ctx->node, ctx->id, EVAL_EXIT_FAILED, "",
 		           "cannot query the members' sync status now; try again\n");
-	buf_close(&b);
 	free(ctx);
 }
 
@@ -417,12 +395,10 @@ static void on_cluster_sync(struct node *n, uint64_t id, const char *const *args
 static void on_metrics(struct node *n, uint64_t id, const char *const *args, size_t n_args)
 {
 	const char *pattern = n_args > 0 ? args[0] : NULL;
-	struct buf b;
-	struct buf empty;
+	AUTO_BUF b = buf_with_limit(REPLY_BYTES_MAX);
+	struct buf empty = buf_with_limit(1);
 	char error[CHANGE_TEXT_MAX];
 
-	buf_init(&empty, 1);
-	buf_init(&b, REPLY_BYTES_MAX);
 	if (pattern != NULL && strcmp(pattern, "runbook") == 0)
 		runbook_metrics_print(&n->metrics, &b);
 	else
@@ -438,7 +414,6 @@ static void on_metrics(struct node *n, uint64_t id, const char *const *args, siz
 	} else {
 		control_reply(n->control, id, 0, &b, &empty);
 	}
-	buf_close(&b);
 }
 
 static const struct control_command {
@@ -486,17 +461,14 @@ void node_on_control(void *arg, uint64_t id, const char *command, const char *co
 static void send_rpc_reply(struct reply_context *ctx, const char *klass, const struct term *value)
 {
 	struct net *net = ctx->node->net;
-	struct arena arena;
+	AUTO_ARENA arena = arena_with_limit(1024);
 	enum status st = ST_LIMIT;
 
 	if (value != NULL)
 		st = klass == NULL ? net_call_reply(net, ctx->id, value)
 		                   : net_call_fail(net, ctx->id, klass, value);
-	if (st != ST_OK && st != ST_CLOSED && st != ST_NOT_FOUND) {
-		arena_init(&arena, 1024);
+	if (st != ST_OK && st != ST_CLOSED && st != ST_NOT_FOUND)
 		(void)!net_call_fail(net, ctx->id, "error", term_atom(&arena, "system_limit"));
-		arena_close(&arena);
-	}
 	free(ctx);
 }
 
@@ -523,12 +495,10 @@ static void on_rpc_eval_done(void *arg, const struct eval_result *result)
  * function. */
 static void evaluate_rpc(struct node *n, const struct net_call *call, struct reply_context *ctx)
 {
-	struct arena arena;
-	struct buf text;
+	AUTO_ARENA arena = arena_with_limit(API_MEMORY_MAX);
+	AUTO_BUF text = buf_with_limit(REPLY_BYTES_MAX);
 	enum status st = ST_LIMIT;
 
-	arena_init(&arena, API_MEMORY_MAX);
-	buf_init(&text, REPLY_BYTES_MAX);
 	buf_bytes(&text, "erlang:apply(", 13);
 	term_print(&text, term_atom(&arena, call->module));
 	buf_bytes(&text, ", ", 2);
@@ -542,8 +512,6 @@ static void evaluate_rpc(struct node *n, const struct net_call *call, struct rep
 		(void)!net_call_fail(n->net, call->id, "error", term_atom(&arena, "system_limit"));
 		free(ctx);
 	}
-	buf_close(&text);
-	arena_close(&arena);
 }
 
 void node_on_call(void *arg, const struct net_call *call)

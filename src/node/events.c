@@ -288,16 +288,14 @@ static void on_trace(struct node *n, const struct core_event *ev)
 
 static void log_expected_members(struct node *n)
 {
-	struct buf names;
+	AUTO_BUF names = buf_with_limit(MEMBERS_MAX * NODE_NAME_MAX + 64);
 	size_t i;
 
-	buf_init(&names, MEMBERS_MAX * NODE_NAME_MAX + 64);
 	for (i = 0; i < n->config->n_expected; i++)
 		buf_printf(&names, "%s%s", i == 0 ? "" : ", ", n->config->expected[i]);
 	if (buf_text(&names) != NULL)
 		log_line(n->log, LOG_INFO, "Expected members: %s; ERLMCP_QUORUM_SIZE is %u",
 		         buf_text(&names), n->config->quorum_size);
-	buf_close(&names);
 }
 
 void node_log_start(struct node *n)

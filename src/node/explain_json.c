@@ -188,7 +188,7 @@ void explain_json(const struct explain_context *ctx, const struct cluster_explan
                   const struct cluster_status *status, const struct raft_view *raft, struct buf *b)
 {
 	json_t *root = encode_inputs(e);
-	json_t *rest =
+	json_auto_t *rest =
 	    json_pack("{s:i, s:s, s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
 	              "version", 1, "software", ERLMCP_VERSION, "node", json_text(ctx->node),
 	              "state_age_ms", encode_duration_ms(ctx->now_us - status->state_since_us),
@@ -204,7 +204,6 @@ void explain_json(const struct explain_context *ctx, const struct cluster_explan
 		json_decref(root);
 		root = NULL;
 	}
-	json_decref(rest);
 	if (ctx->pod.checksum != NULL)
 		(void)json_object_set_new(root, "pod",
 		                          json_pack("{s:o, s:b, s:b, s:o}", "checksum",

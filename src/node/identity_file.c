@@ -32,16 +32,14 @@ enum status identity_load(const char *dir, struct identity *ret, struct parse_er
 enum status identity_store(const char *dir, const struct identity *id)
 {
 	char path[IDENTITY_PATH_MAX];
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(IDENTITY_READ_MAX);
 	enum status st;
 
 	(void)snprintf(path, sizeof path, "%s/identity", dir);
-	buf_init(&b, IDENTITY_READ_MAX);
 	identity_encode(id, &b);
 	st = buf_status(&b);
 	if (st == ST_OK)
 		st = atomic_file_replace(path, 0600, b.base, b.len);
-	buf_close(&b);
 	return st;
 }
 

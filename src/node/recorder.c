@@ -58,13 +58,11 @@ static void write_line(void *arg, const void *line, size_t len)
 /* Load the events of earlier runs into the in-memory buffer. */
 static void load_recent(struct recorder *r, const char *dir)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(4 * (size_t)RECORDER_FILE_MAX);
 
 	recent_lines_init(&r->recent);
-	buf_init(&text, 4 * (size_t)RECORDER_FILE_MAX);
 	if (recorder_read(dir, 0, &text) == ST_OK && text.len > 0)
 		recent_lines_add(&r->recent, text.base, text.len);
-	buf_close(&text);
 }
 
 enum status recorder_open(const char *dir, struct recorder **ret)

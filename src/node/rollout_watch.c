@@ -82,12 +82,11 @@ static size_t collect_peers(const struct node *node, const json_t *views, bool m
 static void describe(struct rollout_watch *watch, const struct rollout_verdict *verdict)
 {
 	const struct upstream_stats *upstream = verdict->upstream;
-	struct buf error;
+	AUTO_BUF error = buf_with_limit(SIZE_MAX);
 
 	watch->message[0] = '\0';
 	if (verdict->state < ROLLOUT_STARTING)
 		return;
-	buf_init(&error, SIZE_MAX);
 	printable_text(&error, verdict->state == ROLLOUT_HELD ? upstream->check_error
 	                                                      : "it is still starting");
 	(void)snprintf(watch->message, sizeof watch->message,
@@ -97,7 +96,6 @@ static void describe(struct rollout_watch *watch, const struct rollout_verdict *
 	               verdict->state == ROLLOUT_HELD
 	                   ? "Correct this node's image or environment, or roll back (RB-011)"
 	                   : "See `erlmcp-admin logs`");
-	buf_close(&error);
 }
 
 static bool has_passed(const struct rollout_watch *watch)
@@ -155,7 +153,7 @@ static void check_upstreams(struct node *n, int64_t now_us)
 	struct rollout_watch *watch = &n->rollout;
 	struct rollout_peer peers[MEMBERS_MAX];
 	struct rollout_verdict verdict;
-	json_t *views = NULL;
+	json_auto_t *views = NULL;
 	size_t n_peers;
 
 	if (watch->unverified == NULL) {
@@ -168,7 +166,6 @@ static void check_upstreams(struct node *n, int64_t now_us)
 	n_peers = collect_peers(n, views, now_us - watch->began_us < RESPONSE_WAIT_US, peers);
 	verdict =
 	    rollout_check(watch->unverified, n->upstream_stats, n->n_upstreams, peers, n_peers);
-	json_decref(views);
 	watch->state = verdict.state;
 	describe(watch, &verdict);
 	watch->alarm = verdict.state == ROLLOUT_HELD ||

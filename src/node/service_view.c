@@ -67,12 +67,11 @@ static json_t *parse_failure(const uint8_t *line, size_t len)
 {
 	static const char *const fields[] = {"time",     "request_id", "user",    "method",
 	                                     "upstream", "tool",       "outcome", "duration_ms"};
-	json_t *record = json_loadb((const char *)line, len, 0, NULL);
+	json_auto_t *record = json_loadb((const char *)line, len, 0, NULL);
 	json_t *copy = json_is_object(record) ? json_object() : NULL;
 
 	for (size_t i = 0; copy != NULL && i < sizeof fields / sizeof fields[0]; i++)
 		(void)json_object_set(copy, fields[i], json_object_get(record, fields[i]));
-	json_decref(record);
 	return copy;
 }
 
@@ -140,8 +139,8 @@ static void on_failures(void *arg, const struct term *result, const char *reason
 
 static void query_self(struct node *n, struct member_view *m)
 {
-	json_t *filter = json_loads(failures_filter, 0, NULL);
-	struct buf b;
+	json_auto_t *filter = json_loads(failures_filter, 0, NULL);
+	AUTO_BUF b = {0};
 
 	buf_init(&b, RESPONSE_BYTES_MAX);
 	n->api.ops->upstreams(n, &b);
@@ -150,23 +149,18 @@ static void query_self(struct node *n, struct member_view *m)
 	buf_init(&b, RESPONSE_BYTES_MAX);
 	if (filter != NULL)
 		gateway_find_recent_calls(n->features.gateway, filter, &b);
-	json_decref(filter);
 	finish_query(m, &m->failures, parse_failures(buf_view(&b)), NULL);
-	buf_close(&b);
 }
 
 static void query_peer(struct node *n, struct member_view *m)
 {
-	const struct term *filter;
-	struct arena a;
+	AUTO_ARENA a = arena_with_limit(ARGUMENTS_BYTES_MAX);
+	const struct term *filter = term_binary(&a, failures_filter, sizeof failures_filter - 1);
 
-	arena_init(&a, ARGUMENTS_BYTES_MAX);
-	filter = term_binary(&a, failures_filter, sizeof failures_filter - 1);
 	net_rpc(n->net, m->name, "erlmcp_upstreams", "list", term_list(&a, NULL, 0),
 	        QUERY_TIMEOUT_MS, on_upstreams, m);
 	net_rpc(n->net, m->name, "erlmcp_calls", "recent", term_list(&a, &filter, 1),
 	        QUERY_TIMEOUT_MS, on_failures, m);
-	arena_close(&a);
 }
 
 static void refresh_if_due(struct node *n, struct member_view *m, bool self, int64_t now_us)

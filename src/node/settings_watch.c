@@ -81,7 +81,7 @@ void settings_watch_tick(struct node *n, int64_t now_us)
 	const struct core_report *all[MEMBERS_MAX];
 	bool restarting = false;
 	size_t n_all = 0;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (!n->running || n->stopping || now_us - watch->checked_us < CHECK_INTERVAL_US)
 		return;
@@ -97,7 +97,6 @@ void settings_watch_tick(struct node *n, int64_t now_us)
 		    (member->self || member->reachable))
 			restarting |= all[n_all++]->report.uptime_ms < RESTART_GRACE_MS;
 	}
-	buf_init(&text, SIZE_MAX);
 	list_differences(all, n_all, &text);
 	watch->differs_us = text.len == 0 ? 0 : watch->differs_us == 0 ? now_us : watch->differs_us;
 	buf_printf(&text,
@@ -105,5 +104,4 @@ void settings_watch_tick(struct node *n, int64_t now_us)
 	if (watch->differs_us == 0 || !restarting || now_us - watch->differs_us >= GRACE_MAX_US)
 		node_set_alarm(n, ALARM_SETTINGS_DIFFER,
 		               watch->differs_us == 0 ? NULL : buf_text(&text));
-	buf_close(&text);
 }

@@ -41,10 +41,9 @@ const char *upstream_document_find_literal(json_t *document)
 	json_t *entry;
 
 	json_object_foreach (upstream_config_entries(document), name, entry) {
-		json_t *secrets = NULL;
+		json_auto_t *secrets = NULL;
 		const enum status st = literals_collect(entry, &secrets);
 
-		json_decref(secrets);
 		if (st != ST_NOT_FOUND)
 			return name;
 	}

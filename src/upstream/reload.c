@@ -290,7 +290,7 @@ static void reuse_trial(struct upstream *up)
 	for (struct queue *pos = trials->prev; pos != trials; pos = pos->prev) {
 		const struct upstream *tested = find_by_name(
 		    &CONTAINER_OF(pos, struct upstream_set, link)->upstreams, up->config->name);
-		json_t *lists;
+		json_auto_t *lists = NULL;
 
 		if (tested == NULL || !tested->has_listed ||
 		    !upstream_config_runs_alike(tested->config, up->config))
@@ -299,7 +299,6 @@ static void reuse_trial(struct upstream *up)
 		up->has_started = true;
 		lists = json_deep_copy(upstream_lists(tested));
 		(void)upstream_update_lists(up, lists, false);
-		json_decref(lists);
 		return;
 	}
 }

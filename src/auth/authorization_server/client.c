@@ -55,10 +55,9 @@ static json_t *client_of_metadata(const json_t *metadata, const char *hosts)
 static const char *append_registration(struct buf *out, const json_t *client)
 {
 	char *text = json_dumps(client, JSON_COMPACT);
-	struct buf client_id;
+	AUTO_BUF client_id = buf_with_limit(CLIENT_ID_SIZE - 1);
 	bool fits;
 
-	buf_init(&client_id, CLIENT_ID_SIZE - 1);
 	buf_printf(&client_id, "%s", id_prefix);
 	if (text != NULL)
 		base64url_encode(&client_id, text, strlen(text));
@@ -69,7 +68,6 @@ static const char *append_registration(struct buf *out, const json_t *client)
 		           "\"grant_types\":[\"authorization_code\",\"refresh_token\"],"
 		           "\"response_types\":[\"code\"],%s\n",
 		           buf_text(&client_id), text + 1);
-	buf_close(&client_id);
 	free(text);
 	return fits ? NULL : "client_name and redirect_uris together exceed about 700 bytes";
 }
@@ -77,8 +75,8 @@ static const char *append_registration(struct buf *out, const json_t *client)
 unsigned client_register(struct bytes_view body, const char *hosts, struct buf *out,
                          const char **ret_cause)
 {
-	json_t *metadata = client_parse_json(body);
-	json_t *client = client_of_metadata(metadata, hosts);
+	json_auto_t *metadata = client_parse_json(body);
+	json_auto_t *client = client_of_metadata(metadata, hosts);
 
 	if (!json_is_object(metadata))
 		*ret_cause = "the body must be a JSON object without duplicate members";
@@ -89,28 +87,21 @@ unsigned client_register(struct bytes_view body, const char *hosts, struct buf *
 		           *ret_cause == no_redirect ? "invalid_redirect_uri"
 		                                     : "invalid_client_metadata",
 		           *ret_cause);
-	json_decref(metadata);
-	json_decref(client);
 	return *ret_cause == NULL ? 201 : 400;
 }
 
 json_t *client_of_id(const char *client_id, const char *hosts)
 {
 	const size_t skip = sizeof id_prefix - 1;
-	json_t *metadata = NULL;
-	json_t *client;
-	struct buf text;
+	json_auto_t *metadata = NULL;
+	AUTO_BUF text = buf_with_limit(CLIENT_ID_SIZE);
 
-	buf_init(&text, CLIENT_ID_SIZE);
 	if (strncmp(client_id, id_prefix, skip) == 0 &&
 	    base64url_decode(
 	        (struct bytes_view){(const uint8_t *)client_id + skip, strlen(client_id) - skip},
 	        &text) == ST_OK)
 		metadata = client_parse_json(buf_view(&text));
-	client = client_of_metadata(metadata, hosts);
-	json_decref(metadata);
-	buf_close(&text);
-	return client;
+	return client_of_metadata(metadata, hosts);
 }
 
 /* A client that prefers a private key may list further methods that it can fall back to. */

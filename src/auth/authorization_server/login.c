@@ -107,14 +107,11 @@ bool login_decode(struct bytes_view value, struct login *ret)
 static bool decode_challenge(const char *challenge, struct login_hash *ret)
 {
 	const struct bytes_view text = text_view(challenge);
-	struct buf bytes;
-	bool valid;
+	AUTO_BUF bytes = buf_with_limit(LOGIN_RECORD_MAX);
+	bool valid = base64url_decode(text, &bytes) == ST_OK && bytes.len == sizeof ret->bytes;
 
-	buf_init(&bytes, LOGIN_RECORD_MAX);
-	valid = base64url_decode(text, &bytes) == ST_OK && bytes.len == sizeof ret->bytes;
 	if (valid)
 		memcpy(ret->bytes, bytes.base, bytes.len);
-	buf_close(&bytes);
 	return valid;
 }
 
@@ -175,22 +172,18 @@ bool login_reseal(const struct keyring *keyring, const struct table_row *row,
 	struct login login;
 	const int key =
 	    login_decode(row->value, &login) ? keyring_find(keyring, login.provider_token) : -1;
-	struct buf plain;
-	struct buf sealed;
+	AUTO_BUF plain = buf_with_limit(LOGIN_RECORD_MAX);
+	AUTO_BUF sealed = buf_with_limit(LOGIN_RECORD_MAX);
 	bool resealed;
 
 	if (key < 0 || (size_t)key >= keyring->sealing)
 		return false;
 	(void)snprintf(ret_id, LOGIN_ID_SIZE, "%.*s", (int)row->key.len, (const char *)row->key.at);
-	buf_init(&plain, LOGIN_RECORD_MAX);
-	buf_init(&sealed, LOGIN_RECORD_MAX);
 	resealed = login_unseal(keyring, ret_id, &login, &plain) == ST_OK &&
 	           login_seal(keyring, ret_id, login.user, buf_text(&plain), &sealed) == ST_OK;
 	login.provider_token = buf_view(&sealed);
 	if (resealed)
 		login_encode(&login, out);
-	buf_close(&plain);
-	buf_close(&sealed);
 	return resealed && buf_status(out) == ST_OK;
 }
 
@@ -217,7 +210,7 @@ enum status login_identify(const struct login *login, const struct login_token *
 {
 	struct user_identity identity;
 	struct login_hash hash;
-	json_t *stored;
+	json_auto_t *stored = NULL;
 	size_t i = 0;
 
 	if (login_hash(token->secret, sizeof token->secret, &hash) != ST_OK)
@@ -231,7 +224,6 @@ enum status login_identify(const struct login *login, const struct login_token *
 	identity.login_id = token->id;
 	identity.expires_ms = login_access_expiry(login, &login->generations[i]);
 	*ret = user_identity_encode(&identity);
-	json_decref(stored);
 	return *ret != NULL ? ST_OK : ST_NOMEM;
 }
 

@@ -76,7 +76,7 @@ json_t *api_key_record_new(const char *key, const struct user_identity *identity
 
 json_t *api_key_record_parse(struct bytes_view record, char ret_hash[API_KEY_HASH_SIZE])
 {
-	json_t *parsed = json_parse(record);
+	json_auto_t *parsed = json_parse(record);
 	const json_t *hash = json_object_get(parsed, "sha256");
 	const struct user_identity decoded = user_identity_decode(parsed);
 	json_t *identity = NULL;
@@ -86,7 +86,6 @@ json_t *api_key_record_parse(struct bytes_view record, char ret_hash[API_KEY_HAS
 		memcpy(ret_hash, json_string_value(hash), API_KEY_HASH_SIZE);
 		identity = user_identity_encode(&decoded);
 	}
-	json_decref(parsed);
 	return identity;
 }
 

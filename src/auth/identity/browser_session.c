@@ -18,17 +18,14 @@ bool browser_session_parse(const char *cookie, char ret_user[USER_NAME_MAX],
                            char ret_id[BROWSER_SESSION_ID_SIZE])
 {
 	const struct bytes_view encoded = {(const uint8_t *)cookie, strcspn(cookie, ".")};
-	struct buf user;
-	bool valid;
+	AUTO_BUF user = buf_with_limit(USER_NAME_MAX - 1);
+	bool valid = base64url_decode(encoded, &user) == ST_OK && user.len > 0 &&
+	             memchr(user.base, '\0', user.len) == NULL;
 
-	buf_init(&user, USER_NAME_MAX - 1);
-	valid = base64url_decode(encoded, &user) == ST_OK && user.len > 0 &&
-	        memchr(user.base, '\0', user.len) == NULL;
 	if (valid) {
 		memcpy(ret_user, user.base, user.len);
 		ret_user[user.len] = '\0';
 	}
-	buf_close(&user);
 	return valid && api_key_hash(cookie, strlen(cookie), ret_id);
 }
 

@@ -47,11 +47,9 @@ struct table_request *table_request_unless_blocked(struct table_request *request
 
 bool block_is_removal(const struct table_row *row)
 {
-	json_t *record = row == NULL ? NULL : json_parse(row->value);
-	const bool removed = json_get_bool(record, "removed");
+	json_auto_t *record = row == NULL ? NULL : json_parse(row->value);
 
-	json_decref(record);
-	return removed;
+	return json_get_bool(record, "removed");
 }
 
 void *identity_row_decode(const struct table_row *row)

@@ -78,12 +78,11 @@ void oauth_authorization_write_url(const struct oauth_authorization *request, st
 {
 	json_t *overrides = json_object_get(request->options, "params");
 	uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
-	json_t *parameters = NULL;
-	struct buf scope;
+	json_auto_t *parameters = NULL;
+	AUTO_BUF scope = buf_with_limit(SIZE_MAX);
 	const char *name;
 	json_t *value;
 
-	buf_init(&scope, SIZE_MAX);
 	oauth_authorization_write_scope(request, &scope);
 	if (buf_text(&scope) != NULL)
 		parameters = default_parameters(request, buf_text(&scope));
@@ -96,8 +95,6 @@ void oauth_authorization_write_url(const struct oauth_authorization *request, st
 		form_append_query(url, name, json_string_value(value));
 	buf_printf(url, "&code_challenge_method=S256&code_challenge=");
 	base64url_encode(url, digest, sizeof digest);
-	json_decref(parameters);
-	buf_close(&scope);
 }
 
 bool oauth_authorization_read_response(struct http_text query, const char *issuer, bool sends_iss,

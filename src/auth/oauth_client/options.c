@@ -55,9 +55,8 @@ static enum status read_text(struct oauth_options_parser *parser, json_t *object
                              json_t *value)
 {
 	enum status st = ST_OK;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	for (size_t i = 0; i < (json_is_array(value) ? json_array_size(value) : 1); i++) {
 		const json_t *item = json_is_array(value) ? json_array_get(value, i) : value;
 		const char *space = i == 0 ? "" : " ";
@@ -73,7 +72,6 @@ static enum status read_text(struct oauth_options_parser *parser, json_t *object
 	if (st == ST_OK &&
 	    json_object_set_new(object, key, json_string_nocheck(buf_text(&text))) != 0)
 		st = ST_NOMEM;
-	buf_close(&text);
 	return st;
 }
 

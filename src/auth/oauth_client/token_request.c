@@ -229,7 +229,7 @@ struct oauth_response oauth_response_read(const struct oauth_request *request, u
                                           struct bytes_view body)
 {
 	struct oauth_response response = {.outcome = OAUTH_ISSUED};
-	json_t *document = oauth_parse_document(body);
+	json_auto_t *document = oauth_parse_document(body);
 	/* Slack nests the user's tokens. Any at the top level then belong to a bot. */
 	json_t *nested = json_object_get(document, "authed_user");
 	json_t *tokens = find_token(nested, "access_token") != NULL ? nested : document;
@@ -241,7 +241,6 @@ struct oauth_response oauth_response_read(const struct oauth_request *request, u
 		response.outcome = classify_error(http_status, response.error.code,
 		                                  document == NULL && body.len > 0);
 	}
-	json_decref(document);
 	return response;
 }
 

@@ -161,7 +161,7 @@ static json_t *parse(struct bytes_view text)
 void key_refresh_on_response(struct key_refresh *r, const struct key_response *response)
 {
 	char problem[KEY_REFRESH_ERROR_MAX];
-	json_t *document;
+	json_auto_t *document = NULL;
 
 	assert(r->in_flight);
 	r->in_flight = false;
@@ -188,28 +188,23 @@ void key_refresh_on_response(struct key_refresh *r, const struct key_response *r
 	} else {
 		on_key_set(r, document);
 	}
-	json_decref(document);
 }
 
 char *key_refresh_save(const struct key_refresh *r)
 {
-	json_t *saved = json_pack("{s:s, s:s, s:O}", "issuer", r->settings->issuer, "jwks_uri",
-	                          r->settings->jwks_uri, "jwks", r->document);
-	char *text = json_dumps(saved, JSON_COMPACT);
+	json_auto_t *saved = json_pack("{s:s, s:s, s:O}", "issuer", r->settings->issuer, "jwks_uri",
+	                               r->settings->jwks_uri, "jwks", r->document);
 
-	json_decref(saved);
-	return text;
+	return json_dumps(saved, JSON_COMPACT);
 }
 
 bool key_refresh_restore(struct key_refresh *r, struct bytes_view text)
 {
-	json_t *saved = parse(text);
+	json_auto_t *saved = parse(text);
 	const char *issuer = json_opt_str(saved, "issuer");
 	const char *url = json_opt_str(saved, "jwks_uri");
-	const bool restored = issuer != NULL && strcmp(issuer, r->settings->issuer) == 0 &&
-	                      url != NULL && strcmp(url, r->settings->jwks_uri) == 0 &&
-	                      replace_keys(r, json_object_get(saved, "jwks"));
 
-	json_decref(saved);
-	return restored;
+	return issuer != NULL && strcmp(issuer, r->settings->issuer) == 0 && url != NULL &&
+	       strcmp(url, r->settings->jwks_uri) == 0 &&
+	       replace_keys(r, json_object_get(saved, "jwks"));
 }

@@ -291,11 +291,10 @@ static const char *subject_of(const struct resource_server_settings *s, json_t *
 bool oauth_principal_of(const char *issuer, const char *subject, char ret[OAUTH_PRINCIPAL_SIZE])
 {
 	uint8_t digest[EVP_MAX_MD_SIZE];
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 	size_t len = (size_t)snprintf(ret, OAUTH_PRINCIPAL_SIZE, "oauth:");
 	bool hashed;
 
-	buf_init(&text, SIZE_MAX);
 	buf_printf(&text, "%s %s", issuer, subject);
 	hashed = buf_status(&text) == ST_OK &&
 	         EVP_Digest(text.base, text.len, digest, NULL, EVP_sha256(), NULL) == 1;

@@ -52,13 +52,12 @@ bool oidc_append_authorization_url(struct buf *url, const struct oidc_provider *
                                    const struct sign_in_secrets *secrets, bool offline)
 {
 	const char *list = json_opt_str(provider->discovery.options, "scope");
-	struct buf scope;
+	AUTO_BUF scope = buf_with_limit(SIZE_MAX);
 
 	if (find_endpoint(provider, "authorization_endpoint") == NULL)
 		return false;
 	if (list == NULL)
 		list = provider->settings->scopes;
-	buf_init(&scope, SIZE_MAX);
 	buf_printf(&scope, "openid");
 	for (size_t n; (n = oauth_list_next(&list)) > 0; list += n)
 		buf_printf(&scope, " %.*s", (int)n, list);
@@ -73,7 +72,6 @@ bool oidc_append_authorization_url(struct buf *url, const struct oidc_provider *
 	                                  .verifier = secrets->verifier,
 	                                  .nonce = secrets->nonce},
 	    url);
-	buf_close(&scope);
 	return true;
 }
 
@@ -404,7 +402,7 @@ static void on_userinfo(struct sign_in_exchange *exchange, json_t *userinfo)
 void sign_in_exchange_on_response(struct sign_in_exchange *exchange, const char *failure,
                                   unsigned code, struct bytes_view body)
 {
-	json_t *userinfo;
+	json_auto_t *userinfo = NULL;
 
 	exchange->in_flight = false;
 	code = failure[0] == '\0' ? code : 0;
@@ -420,5 +418,4 @@ void sign_in_exchange_on_response(struct sign_in_exchange *exchange, const char 
 		on_userinfo(exchange, userinfo);
 	else
 		on_userinfo_failure(exchange, failure, code);
-	json_decref(userinfo);
 }

@@ -13,15 +13,13 @@ _Static_assert(KEYRING_SEALED_LEN(HEADER_SIZE + SIGN_IN_DATA_MAX) <= COOKIE_VALU
 static bool generate_secret(char ret[OIDC_SECRET_SIZE])
 {
 	uint8_t random[32];
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(OIDC_SECRET_SIZE);
 	bool generated = RAND_bytes(random, sizeof random) == 1;
 
-	buf_init(&text, OIDC_SECRET_SIZE);
 	base64url_encode(&text, random, generated ? sizeof random : 0);
 	generated = generated && buf_text(&text) != NULL;
 	if (generated)
 		memcpy(ret, text.base, OIDC_SECRET_SIZE);
-	buf_close(&text);
 	return generated;
 }
 
@@ -29,13 +27,12 @@ enum status pending_sign_in_seal(struct pending_sign_in *pending, const struct k
                                  int64_t now_ms, struct buf *out)
 {
 	struct sign_in_secrets *secrets = &pending->secrets;
-	struct buf plain;
+	AUTO_BUF plain = buf_with_limit(HEADER_SIZE + SIGN_IN_DATA_MAX);
 	enum status st;
 
 	if (!generate_secret(secrets->state) || !generate_secret(secrets->nonce) ||
 	    !generate_secret(secrets->verifier))
 		return ST_IO;
-	buf_init(&plain, HEADER_SIZE + SIGN_IN_DATA_MAX);
 	buf_u64(&plain, (uint64_t)(now_ms + PENDING_LIFETIME_MS));
 	buf_u8(&plain, pending->for_client);
 	buf_bytes(&plain, secrets, sizeof *secrets);
@@ -43,7 +40,6 @@ enum status pending_sign_in_seal(struct pending_sign_in *pending, const struct k
 	st = buf_status(&plain);
 	if (st == ST_OK)
 		st = keyring_seal(keyring, KEYRING_BINDING("sign-in"), buf_view(&plain), out);
-	buf_close(&plain);
 	return st;
 }
 
@@ -52,11 +48,9 @@ enum status pending_sign_in_open(const char *cookie, const struct keyring *keyri
 {
 	const struct bytes_view sealed = text_view(cookie);
 	uint64_t expires_ms;
-	struct buf plain;
-	enum status st;
+	AUTO_BUF plain = buf_with_limit(HEADER_SIZE + SIGN_IN_DATA_MAX);
+	enum status st = keyring_unseal(keyring, KEYRING_BINDING("sign-in"), sealed, &plain);
 
-	buf_init(&plain, HEADER_SIZE + SIGN_IN_DATA_MAX);
-	st = keyring_unseal(keyring, KEYRING_BINDING("sign-in"), sealed, &plain);
 	if (st == ST_OK && plain.len < HEADER_SIZE)
 		st = ST_MALFORMED;
 	if (st == ST_OK) {
@@ -67,6 +61,5 @@ enum status pending_sign_in_open(const char *cookie, const struct keyring *keyri
 		memcpy(ret->data, plain.base + HEADER_SIZE, ret->len);
 		st = now_ms < (int64_t)be64toh(expires_ms) ? ST_OK : ST_TIMEOUT;
 	}
-	buf_close(&plain);
 	return st;
 }

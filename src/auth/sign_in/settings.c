@@ -7,25 +7,20 @@
 
 static bool is_allow_list(const char *text)
 {
-	json_t *list = allow_list_split(text);
-	const bool valid = allow_list_is_valid(list) && json_array_size(list) > 0;
+	json_auto_t *list = allow_list_split(text);
 
-	json_decref(list);
-	return valid;
+	return allow_list_is_valid(list) && json_array_size(list) > 0;
 }
 
 enum status oidc_options_parse(const struct sign_in_settings *settings,
                                struct oauth_options_parser *parser, json_t **ret)
 {
-	json_t *value = json_loads(settings->options[0] == '\0' ? "{}" : settings->options,
-	                           JSON_REJECT_DUPLICATES, NULL);
-	enum status st;
+	json_auto_t *value = json_loads(settings->options[0] == '\0' ? "{}" : settings->options,
+	                                JSON_REJECT_DUPLICATES, NULL);
 
 	parser->use = OAUTH_SIGN_IN;
 	parser->name = "oidc_options";
-	st = oauth_options_parse(parser, value, ret);
-	json_decref(value);
-	return st;
+	return oauth_options_parse(parser, value, ret);
 }
 
 static bool is_base_url(const char *url)

@@ -29,14 +29,10 @@ void authorization_select_scope(const struct discovery *discovery, const char *f
 
 static json_t *encode(const uint8_t *bytes, size_t len)
 {
-	struct buf text;
-	json_t *string;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	base64url_encode(&text, bytes, len);
-	string = json_string(buf_text(&text));
-	buf_close(&text);
-	return string;
+	return json_string(buf_text(&text));
 }
 
 static json_t *new_pending(const struct authorization_request *request)

@@ -224,10 +224,9 @@ static void select_issuer(struct discovery *discovery)
 		     upstream.host, issuer);
 	} else if (is_configured(discovery, "authorizationUrl") &&
 	           is_configured(discovery, "tokenUrl")) {
-		json_t *metadata = json_object();
+		json_auto_t *metadata = json_object();
 
 		read_server_metadata(discovery, metadata);
-		json_decref(metadata);
 	} else {
 		for (enum oauth_metadata_location at = 0; at < OAUTH_METADATA_LOCATIONS; at++) {
 			oauth_metadata_url(issuer, at, url);
@@ -354,10 +353,10 @@ bool discovery_follow_redirect(struct discovery *discovery, const char *location
 void discovery_on_response(struct discovery *discovery, unsigned http_status,
                            struct bytes_view body)
 {
-	json_t *document = http_status / 100 == 2 ? oauth_parse_document(body) : NULL;
+	json_auto_t *document = http_status / 100 == 2 ? oauth_parse_document(body) : NULL;
 	const char *url = discovery_next_url(discovery);
 	/* The first requests contain the upstream's path, which may be a secret. */
-	json_t *outcome =
+	json_auto_t *outcome =
 	    json_sprintf("HTTP %u from %.*s", http_status, (int)url_origin_length(url), url);
 
 	if (http_status / 100 != 2 && http_status != 404 && discovery->refusal == NULL)
@@ -373,8 +372,6 @@ void discovery_on_response(struct discovery *discovery, unsigned http_status,
 		read_server_metadata(discovery, document);
 	else
 		(void)json_array_remove(discovery->candidates, 0);
-	json_decref(outcome);
-	json_decref(document);
 	check_progress(discovery);
 }
 

@@ -112,13 +112,11 @@ json_t *grant_unseal(const struct keyring *keyring, const char *key, const struc
 {
 	const struct bytes_view sealed = text_view(row->sealed);
 	json_t *grant = NULL;
-	struct buf plain;
+	AUTO_BUF plain = buf_with_limit(KEYRING_PLAIN_MAX);
 
-	buf_init(&plain, KEYRING_PLAIN_MAX);
 	if (keyring_unseal(keyring, KEYRING_BINDING("grant", key, row->url_digest, row->issuer),
 	                   sealed, &plain) == ST_OK)
 		grant = json_parse(buf_view(&plain));
-	buf_close(&plain);
 	return grant;
 }
 

@@ -89,7 +89,7 @@ static json_t *describe_purpose(const struct discovery *discovery, const char *r
 json_t *registration_read_response(const struct discovery *discovery, const json_t *request,
                                    unsigned http_status, struct bytes_view body, int64_t now_ms)
 {
-	json_t *response = http_status / 100 == 2 ? oauth_parse_document(body) : NULL;
+	json_auto_t *response = http_status / 100 == 2 ? oauth_parse_document(body) : NULL;
 	const char *id = json_opt_str(response, "client_id");
 	const char *method = json_opt_str(response, METHOD);
 	const double expires_s =
@@ -105,7 +105,6 @@ json_t *registration_read_response(const struct discovery *discovery, const json
 		    "purpose", describe_purpose(discovery, json_string_value(redirect_uri)),
 		    "scope", json_opt_str(request, "scope"), "created_ms", (json_int_t)now_ms,
 		    "expires_s", expires_s);
-	json_decref(response);
 	return registration;
 }
 
@@ -116,10 +115,9 @@ bool registration_is_current(const json_t *registration, const struct discovery 
 	const double created_ms = json_number_value(json_object_get(registration, "created_ms"));
 	const double expires_ms =
 	    json_number_value(json_object_get(registration, "expires_s")) * 1000;
-	json_t *purpose = describe_purpose(discovery, redirect_uri);
+	json_auto_t *purpose = describe_purpose(discovery, redirect_uri);
 	const bool matches = json_equal(purpose, json_object_get(registration, "purpose")) == 1;
 
-	json_decref(purpose);
 	return matches &&
 	       (expires_ms <= created_ms || (double)now_ms < (created_ms + expires_ms) / 2);
 }

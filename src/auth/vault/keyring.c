@@ -26,10 +26,9 @@ static enum status hash_binding(const struct keyring_key *key, enum domain domai
                                 const uint8_t *salt, const char *const *binding,
                                 uint8_t ret[KEYRING_KEY_SIZE])
 {
-	struct buf input;
+	struct buf input = buf_with_limit(SIZE_MAX);
 	bool ok;
 
-	buf_init(&input, SIZE_MAX);
 	buf_u8(&input, (uint8_t)domain);
 	if (salt != NULL)
 		buf_bytes(&input, salt, SALT_SIZE);
@@ -44,11 +43,9 @@ static enum status hash_binding(const struct keyring_key *key, enum domain domai
 static bool parse_key(struct bytes_view line, struct keyring_key *ret)
 {
 	uint8_t digest[KEYRING_KEY_SIZE];
-	struct buf b;
-	bool ok;
+	struct buf b = buf_with_limit(KEYRING_KEY_SIZE);
+	bool ok = base64url_decode(line, &b) == ST_OK && b.len == KEYRING_KEY_SIZE;
 
-	buf_init(&b, KEYRING_KEY_SIZE);
-	ok = base64url_decode(line, &b) == ST_OK && b.len == KEYRING_KEY_SIZE;
 	if (ok) {
 		memcpy(ret->bytes, b.base, KEYRING_KEY_SIZE);
 		ok = hash_binding(ret, DOMAIN_ID, NULL, KEYRING_BINDING(""), digest) == ST_OK;
@@ -206,26 +203,24 @@ enum status keyring_unseal_binary(const struct keyring *keyring, const char *con
 enum status keyring_seal(const struct keyring *keyring, const char *const *binding,
                          struct bytes_view plain, struct buf *out)
 {
-	struct buf box;
+	AUTO_BUF box = buf_with_limit(SIZE_MAX);
 	enum status st;
 
 	if (keyring != NULL && plain.len > KEYRING_PLAIN_MAX)
 		return ST_LIMIT;
-	buf_init(&box, SIZE_MAX);
 	st = keyring_seal_binary(keyring, binding, plain, &box);
 	if (st == ST_OK) {
 		buf_bytes(out, box.base, KEYRING_ID_LEN);
 		base64url_encode(out, box.base + KEYRING_ID_LEN, box.len - KEYRING_ID_LEN);
 		st = buf_status(out);
 	}
-	buf_close(&box);
 	return st;
 }
 
 enum status keyring_unseal(const struct keyring *keyring, const char *const *binding,
                            struct bytes_view sealed, struct buf *out)
 {
-	struct buf box;
+	AUTO_BUF box = buf_with_limit(SIZE_MAX);
 	enum status st;
 
 	if (sealed.len < KEYRING_SEALED_LEN(0) ||
@@ -233,13 +228,11 @@ enum status keyring_unseal(const struct keyring *keyring, const char *const *bin
 		return ST_MALFORMED;
 	if (keyring_find(keyring, sealed) < 0)
 		return ST_UNSUPPORTED;
-	buf_init(&box, SIZE_MAX);
 	buf_bytes(&box, sealed.at, KEYRING_ID_LEN);
 	st = base64url_decode(
 	    (struct bytes_view){sealed.at + KEYRING_ID_LEN, sealed.len - KEYRING_ID_LEN}, &box);
 	if (st == ST_OK)
 		st = keyring_unseal_binary(keyring, binding, buf_view(&box), out);
-	buf_close(&box);
 	return st;
 }
 

@@ -49,12 +49,10 @@ static enum status check_proof(const struct keyring *keyring, const json_t *reco
 {
 	const char *proof = json_opt_str(record, "proof");
 	enum status st = ST_MALFORMED;
-	struct buf empty;
+	AUTO_BUF empty = buf_with_limit(PERSONAL_SECRET_MAX);
 
-	buf_init(&empty, PERSONAL_SECRET_MAX);
 	if (proof != NULL)
 		st = keyring_unseal(keyring, PROOF_BINDING(record), text_view(proof), &empty);
-	buf_close(&empty);
 	return st;
 }
 
@@ -76,14 +74,11 @@ void personal_secret_key(const char *user, const char *upstream, char ret[PERSON
 static enum status seal_member(const struct keyring *keyring, const char *const *binding,
                                struct bytes_view plain, json_t *record, const char *name)
 {
-	struct buf sealed;
-	enum status st;
+	AUTO_BUF sealed = buf_with_limit(SIZE_MAX);
+	enum status st = keyring_seal(keyring, binding, plain, &sealed);
 
-	buf_init(&sealed, SIZE_MAX);
-	st = keyring_seal(keyring, binding, plain, &sealed);
 	if (st == ST_OK && json_object_set_new(record, name, json_string(buf_text(&sealed))) != 0)
 		st = ST_NOMEM;
-	buf_close(&sealed);
 	return st;
 }
 
@@ -169,10 +164,9 @@ enum status personal_secret_open(const struct keyring *keyring,
                                  json_t **ret)
 {
 	enum status st = record == NULL ? ST_MALFORMED : ST_OK;
-	struct buf plain;
+	struct buf plain = buf_with_limit(PERSONAL_SECRET_MAX);
 
 	*ret = NULL;
-	buf_init(&plain, PERSONAL_SECRET_MAX);
 	if (st == ST_OK && !has_digest(record, "destination", name->destination))
 		st = has_digest(record, "unversioned", name->unversioned)
 		         ? check_proof(keyring, record)
@@ -201,7 +195,7 @@ enum status personal_secret_rebind(const struct keyring *keyring,
                                    const struct personal_secret_name *name, const json_t *record,
                                    struct buf *out)
 {
-	json_t *values;
+	json_auto_t *values = NULL;
 	enum status st;
 
 	if (name->unversioned == NULL || (personal_secret_has_proof(record) &&
@@ -212,17 +206,15 @@ enum status personal_secret_rebind(const struct keyring *keyring,
 	if (st == ST_OK)
 		st = personal_secret_encode(keyring, name, values,
 		                            json_get_int(record, "updated_ms"), out);
-	json_decref(values);
 	return st;
 }
 
 enum status personal_secret_reseal(const struct keyring *keyring, json_t *record, struct buf *out)
 {
-	struct buf plain;
-	enum status st;
+	struct buf plain = buf_with_limit(PERSONAL_SECRET_MAX);
+	enum status st =
+	    keyring_unseal(keyring, BINDING_OF(record), personal_secret_sealed(record), &plain);
 
-	buf_init(&plain, PERSONAL_SECRET_MAX);
-	st = keyring_unseal(keyring, BINDING_OF(record), personal_secret_sealed(record), &plain);
 	if (st == ST_OK) {
 		json_t *copy = json_copy(record);
 

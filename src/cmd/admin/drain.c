@@ -45,8 +45,8 @@ static int poll_status(struct cli *c)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
 	                                        0, REQUEST_TIMEOUT_MS};
-	struct control_result response;
-	json_t *status;
+	AUTO_CONTROL_RESULT response = {0};
+	json_auto_t *status = NULL;
 	int code = CLI_FAILED;
 
 	if (cli_request(c, &request, &response) != CLI_OK)
@@ -56,9 +56,6 @@ static int poll_status(struct cli *c)
 		code = evaluate_status(status);
 	else
 		(void)fprintf(stderr, "erlmcp-admin: invalid status response from the node\n");
-	json_decref(status);
-	buf_close(&response.out);
-	buf_close(&response.err);
 	return code;
 }
 

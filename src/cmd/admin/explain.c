@@ -257,13 +257,11 @@ static void print_last_transition(const struct formatter *p)
  * is set. Returns ST_MALFORMED if json is not such a response, otherwise the status of b. */
 static enum status explain_render(const struct buf *json, bool color, struct buf *b)
 {
-	json_t *status = json_parse(buf_view(json));
+	json_auto_t *status = json_parse(buf_view(json));
 	const struct formatter p = {status, b, color};
 
-	if (!json_is_object(field(status, "rule"))) {
-		json_decref(status);
+	if (!json_is_object(field(status, "rule")))
 		return ST_MALFORMED;
-	}
 	print_summary(&p);
 	buf_u8(b, '\n');
 	print_quorum(&p);
@@ -273,7 +271,6 @@ static enum status explain_render(const struct buf *json, bool color, struct buf
 	print_disk(&p);
 	print_settings(&p);
 	print_last_transition(&p);
-	json_decref(status);
 	return buf_status(b);
 }
 
@@ -283,7 +280,7 @@ static int fetch_local(struct cli *c, struct buf *ret)
 {
 	const struct control_request request = {c->config.values.data_dir, "explain", NULL, 0,
 	                                        REQUEST_TIMEOUT_MS};
-	struct control_result response;
+	AUTO_CONTROL_RESULT response = {0};
 	int code = cli_request(c, &request, &response);
 
 	if (code != CLI_OK)
@@ -292,10 +289,7 @@ static int fetch_local(struct cli *c, struct buf *ret)
 	if (response.exit_code != 0)
 		(void)fprintf(stderr, "%.*s", (int)response.err.len,
 		              (const char *)response.err.base);
-	code = response.exit_code;
-	buf_close(&response.out);
-	buf_close(&response.err);
-	return code;
+	return response.exit_code;
 }
 
 static int fetch_remote(struct cli *c, const char *node, struct buf *ret)
@@ -307,12 +301,11 @@ static int fetch_remote(struct cli *c, const char *node, struct buf *ret)
 	                           .timeout_ms = REQUEST_TIMEOUT_MS};
 	struct dist_client *t = remote_open(c);
 	const struct term *json;
-	struct arena arena;
+	struct arena arena = arena_with_limit(4096);
 	enum status st;
 
 	if (t == NULL)
 		return CLI_FAILED;
-	arena_init(&arena, 4096);
 	json = term_atom(&arena, "json");
 	call.args = &json;
 	st = remote_call_text(t, &call, ret);
@@ -345,14 +338,13 @@ int explain_fetch(struct cli *c, const char *node, struct buf *ret)
 
 static int print_explanation(const struct buf *json, bool as_json)
 {
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(TEXT_MAX);
 	int code = CLI_OK;
 
 	if (as_json) {
 		(void)fwrite(json->base, 1, json->len, stdout);
 		return CLI_OK;
 	}
-	buf_init(&b, TEXT_MAX);
 	if (explain_render(json, cli_use_color(stdout), &b) == ST_OK)
 		(void)fwrite(b.base, 1, b.len, stdout);
 	else
@@ -360,7 +352,6 @@ static int print_explanation(const struct buf *json, bool as_json)
 	if (code != CLI_OK)
 		(void)fprintf(stderr, "cannot parse the node's response to `explain`: it may run a "
 		                      "different version\n");
-	buf_close(&b);
 	return code;
 }
 
@@ -381,9 +372,8 @@ static bool stopped_cleanly(const struct incident *s)
 static void print_last_events(const struct cli *c)
 {
 	struct incident s;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(RECORDER_MAX);
 
-	buf_init(&b, RECORDER_MAX);
 	incident_init(&s);
 	if (cli_disk_is_responsive(c) && recorder_read(c->config.values.data_dir, 0, &b) == ST_OK)
 		(void)incident_add_events(&s, &b, c->config.values.node_name, INCIDENT_FILE);
@@ -397,7 +387,6 @@ static void print_last_events(const struct cli *c)
 		(void)fwrite(b.base, 1, b.len, stdout);
 	}
 	incident_close(&s);
-	buf_close(&b);
 }
 
 int explain_command(struct cli *c, int argc, char **argv)

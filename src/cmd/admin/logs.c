@@ -116,23 +116,21 @@ static void format_entry(struct buf *b, const json_t *entry)
 
 static void print_entry(struct log_reader *r, struct bytes_view line, const json_t *entry)
 {
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
-	buf_init(&b, SIZE_MAX);
 	if (r->as_json)
 		buf_bytes(&b, line.at, line.len);
 	else
 		format_entry(&b, entry);
 	if (buf_text(&b) != NULL)
 		(void)puts(buf_text(&b));
-	buf_close(&b);
 	r->printed++;
 }
 
 static void consume_lines(struct log_reader *r, const struct node_lines *list)
 {
 	for (size_t i = 0; i < list->n; i++) {
-		json_t *entry =
+		json_auto_t *entry =
 		    json_loadb((const char *)list->lines[i].at, list->lines[i].len, 0, NULL);
 		const char *node = json_get_str(entry, "node");
 
@@ -140,7 +138,6 @@ static void consume_lines(struct log_reader *r, const struct node_lines *list)
 			(void)json_object_set(r->positions, node, json_object_get(entry, "seq"));
 		if (entry != NULL && i >= list->first)
 			print_entry(r, list->lines[i], entry);
-		json_decref(entry);
 	}
 	(void)fflush(stdout);
 }
@@ -235,7 +232,7 @@ int logs_show(struct cli *c, int argc, char **argv)
 {
 	struct log_reader r = {
 	    .cli = c, .filter = json_object(), .positions = json_object(), .silent = json_object()};
-	json_t *status = NULL;
+	json_auto_t *status = NULL;
 	int code = CLI_USAGE;
 
 	if (parse_options(&r, argc, argv)) {
@@ -247,7 +244,6 @@ int logs_show(struct cli *c, int argc, char **argv)
 		}
 		config_close(&c->config);
 	}
-	json_decref(status);
 	json_decref(r.nodes);
 	json_decref(r.filter);
 	json_decref(r.positions);

@@ -39,7 +39,7 @@ static int print_status(struct cli *c, bool json)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
 	                                        0, REQUEST_TIMEOUT_MS};
-	struct control_result response;
+	AUTO_CONTROL_RESULT response = {0};
 	int code;
 
 	if (cli_request(c, &request, &response) != CLI_OK)
@@ -58,8 +58,6 @@ static int print_status(struct cli *c, bool json)
 	}
 	if (code == ADMIN_SERVING && cli_status_any_stalled(&response.out))
 		code = ADMIN_PEER_STALLED;
-	buf_close(&response.out);
-	buf_close(&response.err);
 	return code;
 }
 

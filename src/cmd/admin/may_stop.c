@@ -219,7 +219,7 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 	const json_t *m = find_member(status, node);
 	enum may_stop_result result = MAY_STOP_NO;
 	struct remaining_voters remaining = {0};
-	struct buf problems;
+	AUTO_BUF problems = buf_with_limit(REASON_MAX);
 	long long connected;
 	long long quorum;
 
@@ -237,7 +237,6 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 		           node);
 		return MAY_STOP_YES;
 	}
-	buf_init(&problems, REASON_MAX);
 	collect_remaining(status, node, &remaining, &problems);
 	connected = count_connected(status, &remaining, &problems);
 	quorum = required_voters(status, remaining.voters);
@@ -260,7 +259,6 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 		           node, connected, remaining.voters, quorum, quorum == 1 ? "is" : "are",
 		           buf_text(&problems) == NULL ? "" : buf_text(&problems));
 	}
-	buf_close(&problems);
 	return result;
 }
 
@@ -272,7 +270,7 @@ static int check_once(struct cli *c, const char *node, enum may_stop_result *ret
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
 	                                        0, REQUEST_TIMEOUT_MS};
 	struct control_result response;
-	json_t *status;
+	json_auto_t *status = NULL;
 
 	if (cli_request(c, &request, &response) != CLI_OK)
 		return CLI_DOWN;
@@ -285,7 +283,6 @@ static int check_once(struct cli *c, const char *node, enum may_stop_result *ret
 		              c->program);
 	buf_close(&response.out);
 	buf_close(&response.err);
-	json_decref(status);
 	return buf_text(reason) == NULL || reason->len == 0 ? CLI_DOWN : CLI_OK;
 }
 
@@ -304,24 +301,22 @@ static int check_with_retry(struct cli *c, const char *node, enum may_stop_resul
 
 static void print_result(bool yes, const char *reason)
 {
-	struct buf b;
+	AUTO_BUF b = {0};
 	const struct formatter p = {NULL, &b, false};
 
 	buf_init(&b, TEXT_MAX);
 	buf_printf(&b, yes ? "yes:" : "no: ");
 	format_wrapped(&p, reason, 4, 1);
 	(void)fwrite(b.base, 1, b.len, stdout);
-	buf_close(&b);
 }
 
 static void write_first_config_error(void *config, int fd)
 {
-	json_t *problems = config_check(config, false);
+	json_auto_t *problems = config_check(config, false);
 	const json_t *problem;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 	size_t i;
 
-	buf_init(&b, SIZE_MAX);
 	json_array_foreach (problems, i, problem) {
 		if (!config_problem_is_error(problem) || json_get_bool(problem, "unresolved"))
 			continue;
@@ -329,8 +324,6 @@ static void write_first_config_error(void *config, int fd)
 		(void)dprintf(fd, "%s", buf_text(&b) == NULL ? "" : buf_text(&b));
 		break;
 	}
-	buf_close(&b);
-	json_decref(problems);
 }
 
 /* A child process reads the files, because they may be on a stalled disk. */
@@ -352,7 +345,7 @@ static void warn_about_local_files(struct cli *c)
  * rely on its alarms. */
 static void warn_about_alarms(struct cli *c, const char *node)
 {
-	json_t *status = remote_local_status(c);
+	json_auto_t *status = remote_local_status(c);
 	const json_t *report = json_object_get(find_member(status, node), "report");
 	const json_t *alarm;
 	size_t i;
@@ -366,18 +359,15 @@ static void warn_about_alarms(struct cli *c, const char *node)
 			             "restart: alarm %s is active\n",
 			             node, name);
 	}
-	json_decref(status);
 }
 
 static int check_and_report(struct cli *c, const char *node, long wait_s)
 {
 	const time_t deadline = time(NULL) + wait_s;
 	enum may_stop_result result = MAY_STOP_NO;
-	struct buf reason;
-	int code;
+	AUTO_BUF reason = buf_with_limit(REASON_MAX);
+	int code = check_with_retry(c, node, &result, &reason);
 
-	buf_init(&reason, REASON_MAX);
-	code = check_with_retry(c, node, &result, &reason);
 	while (code == CLI_OK && result != MAY_STOP_YES && result != MAY_STOP_NEVER &&
 	       time(NULL) < deadline) {
 		sleep_ms(WAIT_POLL_MS);
@@ -390,7 +380,6 @@ static int check_and_report(struct cli *c, const char *node, long wait_s)
 		warn_about_alarms(c, node);
 		code = result == MAY_STOP_YES ? CLI_OK : CLI_FAILED;
 	}
-	buf_close(&reason);
 	return code;
 }
 

@@ -26,18 +26,15 @@ static const char *fetch_current_change(struct cli *c, char *ret, size_t cap)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
 	                                        0, 5000};
-	struct control_result response;
+	AUTO_CONTROL_RESULT response = {0};
 	const char *change;
-	json_t *status;
+	json_auto_t *status = NULL;
 
 	if (control_call(&request, &response) != ST_OK)
 		return NULL;
 	status = json_parse(buf_view(&response.out));
 	change = json_opt_str(status, "change");
 	(void)snprintf(ret, cap, "%s", change == NULL ? "" : change);
-	json_decref(status);
-	buf_close(&response.out);
-	buf_close(&response.err);
 	return ret;
 }
 
@@ -119,7 +116,7 @@ static int submit_command(struct cli *c, const char *const *args, size_t n)
 {
 	const struct control_request request = {c->config.values.data_dir, "order", args, n,
 	                                        COMMAND_TIMEOUT_MS};
-	struct control_result response;
+	AUTO_CONTROL_RESULT response = {0};
 	int code = cli_request(c, &request, &response);
 
 	if (code != CLI_OK)
@@ -129,8 +126,6 @@ static int submit_command(struct cli *c, const char *const *args, size_t n)
 	(void)fflush(stdout);
 	if (response.err.len > 0 && buf_text(&response.err) != NULL)
 		print_rejection(buf_text(&response.err));
-	buf_close(&response.out);
-	buf_close(&response.err);
 	return code;
 }
 

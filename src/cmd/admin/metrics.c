@@ -13,16 +13,14 @@ enum {
 
 static int print_reference(void)
 {
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(TEXT_MAX);
 	int code = CLI_FAILED;
 
-	buf_init(&b, TEXT_MAX);
 	metrics_print_reference(&b);
 	if (buf_status(&b) == ST_OK && fwrite(b.base, 1, b.len, stdout) == b.len)
 		code = CLI_OK;
 	else
 		(void)fprintf(stderr, "erlmcp-admin: %s\n", status_text(b.st));
-	buf_close(&b);
 	return code;
 }
 

@@ -406,19 +406,15 @@ static bool fetch_backup(const struct cli *c, const char *node, int fd)
 {
 	struct dist_client *client = remote_open(c);
 	enum status st = ST_OK;
-	struct buf part;
-	bool responded;
+	AUTO_BUF part = buf_with_limit(SIZE_MAX);
+	bool responded = client != NULL && call_export(client, node, "export", NULL, &part);
 
-	buf_init(&part, SIZE_MAX);
-	responded = client != NULL && call_export(client, node, "export", NULL, &part);
 	for (int64_t offset = 0; responded && st == ST_OK && part.len > 0;
 	     offset += (int64_t)part.len) {
-		struct arena arena;
+		AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
 
-		arena_init(&arena, SIZE_MAX);
 		responded =
 		    call_export(client, node, "read_export", term_int(&arena, offset), &part);
-		arena_close(&arena);
 		st = file_write_all(fd, part.base, part.len);
 	}
 	if (st != ST_OK)
@@ -430,7 +426,6 @@ static bool fetch_backup(const struct cli *c, const char *node, int fd)
 		              "cookie and has a "
 		              "quorum, and read its log\n",
 		              c->program, node);
-	buf_close(&part);
 	dist_client_close(client);
 	return responded && st == ST_OK;
 }
@@ -444,10 +439,9 @@ static bool salvage_backup(const struct cli *c, int fd)
 	char error[OFFLINE_ERRMSG_MAX] = "out of memory";
 	struct recovery_info info;
 	struct store *s = NULL;
-	struct buf bytes;
+	AUTO_BUF bytes = buf_with_limit(SIZE_MAX);
 	enum status st = store_new(&s);
 
-	buf_init(&bytes, SIZE_MAX);
 	if (st == ST_OK)
 		st = recovery_inspect(c->config.values.data_dir, s, &info, error);
 	if (st == ST_OK) {
@@ -462,7 +456,6 @@ static bool salvage_backup(const struct cli *c, int fd)
 	}
 	if (st != ST_OK)
 		(void)report_failure(c, error);
-	buf_close(&bytes);
 	store_free(s);
 	return st == ST_OK;
 }

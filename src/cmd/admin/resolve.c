@@ -87,12 +87,10 @@ static bool copy_text(const struct term *t, char *ret, size_t cap)
 
 static bool fetch_summary(struct resolve *r, struct compared_cluster *s)
 {
-	struct arena arena;
-	const struct term *reply;
+	AUTO_ARENA arena = arena_with_limit(PAGE_MEMORY_MAX);
 	bool ok = false;
+	const struct term *reply = recovery_rpc(r, s->node, "summary", term_nil(&arena), &arena);
 
-	arena_init(&arena, PAGE_MEMORY_MAX);
-	reply = recovery_rpc(r, s->node, "summary", term_nil(&arena), &arena);
 	if (reply != NULL && term_type(reply) == TERM_TUPLE && term_tuple_size(reply) == 5) {
 		const struct term *rest = term_element(reply, 4);
 
@@ -104,7 +102,6 @@ static bool fetch_summary(struct resolve *r, struct compared_cluster *s)
 			ok = ok &&
 			     copy_text(term_head(rest), s->members[s->n_members++], NODE_NAME_MAX);
 	}
-	arena_close(&arena);
 	return ok;
 }
 

@@ -103,7 +103,7 @@ static json_t *parse_report(const struct buf *json)
 
 enum status sync_render_progress(const struct buf *json, struct buf *b)
 {
-	json_t *report = parse_report(json);
+	json_auto_t *report = parse_report(json);
 	const json_t *node;
 	size_t i;
 
@@ -119,7 +119,6 @@ enum status sync_render_progress(const struct buf *json, struct buf *b)
 	else if (b->len == 0)
 		buf_printf(b, "all %zu members are in sync at index %.0f", i,
 		           number_field(report, "committed"));
-	json_decref(report);
 	return buf_status(b);
 }
 
@@ -195,7 +194,7 @@ static void append_stale_warning(const json_t *report, struct buf *b)
 
 enum status sync_render_table(const struct buf *json, struct buf *b)
 {
-	json_t *report = parse_report(json);
+	json_auto_t *report = parse_report(json);
 	const json_t *node;
 	size_t i;
 	int width;
@@ -209,7 +208,6 @@ enum status sync_render_table(const struct buf *json, struct buf *b)
 		append_row(node, width, b);
 	append_digests(report, b);
 	append_stale_warning(report, b);
-	json_decref(report);
 	return buf_status(b);
 }
 
@@ -219,7 +217,7 @@ static int fetch_report(struct cli *c, struct buf *ret_json, bool *ret_in_sync)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-sync", NULL, 0,
 	                                        REQUEST_TIMEOUT_MS};
-	struct control_result response;
+	AUTO_CONTROL_RESULT response = {0};
 	json_t *report;
 
 	if (cli_request(c, &request, &response) != CLI_OK)
@@ -231,28 +229,21 @@ static int fetch_report(struct cli *c, struct buf *ret_json, bool *ret_in_sync)
 		              response.err.len == 0 ? "" : (const char *)response.err.base);
 	else
 		buf_bytes(ret_json, response.out.base, response.out.len);
-	buf_close(&response.out);
-	buf_close(&response.err);
 	json_decref(report);
 	return report == NULL ? CLI_DOWN : CLI_OK;
 }
 
 static int print_report(struct cli *c, bool json)
 {
-	struct buf response;
-	struct buf table;
+	AUTO_BUF response = buf_with_limit(1 << 20);
+	AUTO_BUF table = buf_with_limit(1 << 20);
 	bool in_sync = false;
-	int code;
+	int code = fetch_report(c, &response, &in_sync);
 
-	buf_init(&response, 1 << 20);
-	code = fetch_report(c, &response, &in_sync);
 	if (code == CLI_OK && json)
 		(void)fwrite(response.base, 1, response.len, stdout);
-	buf_init(&table, 1 << 20);
 	if (code == CLI_OK && !json && sync_render_table(&response, &table) == ST_OK)
 		(void)fwrite(table.base, 1, table.len, stdout);
-	buf_close(&table);
-	buf_close(&response);
 	return code == CLI_OK && !in_sync ? CLI_FAILED : code;
 }
 
@@ -275,16 +266,12 @@ static int watch_progress(struct cli *c)
 	int code = CLI_OK;
 
 	while (code == CLI_OK && !in_sync && !ferror(stdout)) {
-		struct buf response;
-		struct buf line;
+		AUTO_BUF response = buf_with_limit(1 << 20);
+		AUTO_BUF line = buf_with_limit(LINE_MAX_BYTES);
 
-		buf_init(&response, 1 << 20);
-		buf_init(&line, LINE_MAX_BYTES);
 		code = fetch_report(c, &response, &in_sync);
 		if (code == CLI_OK && sync_render_progress(&response, &line) == ST_OK)
 			print_line(&line, terminal);
-		buf_close(&response);
-		buf_close(&line);
 		if (code == CLI_OK && !in_sync)
 			(void)nanosleep(&pause, NULL);
 	}
@@ -300,7 +287,7 @@ static int full_sync(struct cli *c, bool *ret_completed)
 	static const char *const full[] = {"erlmcp_cluster_sync:trigger_full_sync()."};
 	const struct control_request request = {c->config.values.data_dir, "eval", full, 1,
 	                                        FULL_SYNC_TIMEOUT_MS};
-	struct control_result response;
+	AUTO_CONTROL_RESULT response = {0};
 	int code = cli_request(c, &request, &response);
 
 	if (code != CLI_OK)
@@ -309,10 +296,7 @@ static int full_sync(struct cli *c, bool *ret_completed)
 	(void)fflush(stdout);
 	(void)fwrite(response.err.base, 1, response.err.len, stderr);
 	*ret_completed = response.out.len > 3 && memcmp(response.out.base, "{ok", 3) == 0;
-	code = response.exit_code;
-	buf_close(&response.out);
-	buf_close(&response.err);
-	return code;
+	return response.exit_code;
 }
 
 int sync_command(struct cli *c, int argc, char **argv)

@@ -232,7 +232,7 @@ static void print_heading(struct formatter *p, const char *name, json_t *by_node
 static bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
 {
 	struct formatter p = {.out = b, .color = color};
-	json_t *names = json_object();
+	json_auto_t *names = json_object();
 	bool healthy = true;
 	bool any_responded = false;
 	const char *node;
@@ -262,7 +262,6 @@ static bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
 		print_node_totals(b, node, list);
 	if (any_responded && json_object_size(names) == 0)
 		buf_printf(b, "No upstreams are configured (see the mcp_servers_file setting).\n");
-	json_decref(names);
 	return healthy && any_responded;
 }
 
@@ -275,13 +274,11 @@ static void query_node(const struct cli *c, const char *node, json_t *by_node)
 	                                 .function = "list",
 	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
 	json_t *list = NULL;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(RESPONSE_MAX);
 
-	buf_init(&b, RESPONSE_MAX);
 	if (remote_call_once(c, &call, &b) == ST_OK)
 		list = json_parse(buf_view(&b));
 	(void)json_object_set_new(by_node, node, list == NULL ? json_null() : list);
-	buf_close(&b);
 }
 
 /* Collect the upstreams of every member known to the local node or, if it is down, of every member
@@ -290,11 +287,10 @@ static json_t *query_all_nodes(struct cli *c)
 {
 	const struct node_config *v = &c->config.values;
 	json_t *by_node = json_object();
-	json_t *status;
 	const json_t *m;
 	size_t i;
+	json_auto_t *status = remote_local_status(c);
 
-	status = remote_local_status(c);
 	if (json_get_bool(status, "http_port_busy"))
 		(void)fprintf(stderr,
 		              "%s: this node serves no MCP: its HTTP port was already in use when "
@@ -310,7 +306,6 @@ static json_t *query_all_nodes(struct cli *c)
 	}
 	for (i = 0; status == NULL && i < v->n_expected; i++)
 		query_node(c, v->expected[i], by_node);
-	json_decref(status);
 	return by_node;
 }
 
@@ -322,16 +317,13 @@ static json_t *query_config(struct cli *c, const char *node)
 	                                 .module = "erlmcp_upstreams",
 	                                 .function = "configuration",
 	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
-	json_t *status =
+	json_auto_t *status =
 	    strcmp(node, c->config.values.node_name) == 0 ? remote_local_status(c) : NULL;
 	json_t *config = json_incref(json_object_get(status, "upstream_config"));
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(RESPONSE_MAX);
 
-	buf_init(&b, RESPONSE_MAX);
 	if (config == NULL && remote_call_once(c, &call, &b) == ST_OK)
 		config = json_parse(buf_view(&b));
-	buf_close(&b);
-	json_decref(status);
 	return config;
 }
 
@@ -375,7 +367,7 @@ static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 	json_t *list;
 
 	json_object_foreach (by_node, node, list) {
-		json_t *config = json_is_null(list) ? NULL : query_config(c, node);
+		json_auto_t *config = json_is_null(list) ? NULL : query_config(c, node);
 		const char *digest = json_get_str(config, "digest");
 
 		if (config == NULL)
@@ -397,7 +389,6 @@ static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 		if (first[0] == '\0')
 			(void)snprintf(first, sizeof first, "%s", digest);
 		differ = differ || (digest[0] != '\0' && strcmp(first, digest) != 0);
-		json_decref(config);
 	}
 	if (!valid)
 		buf_printf(b, "Run `erlmcp validate` on that node for all errors.\n");
@@ -431,11 +422,9 @@ static long long request_update(const struct cli *c, const json_t *by_node, cons
 	const json_t *list = json_object_get(by_node, node);
 	const char *problem = "the node is not responding; repeat this command when it is back";
 	long long ticket = 0;
-	struct arena arena;
-	struct buf b;
+	AUTO_ARENA arena = arena_with_limit(RESPONSE_MAX);
+	AUTO_BUF b = buf_with_limit(RESPONSE_MAX);
 
-	arena_init(&arena, RESPONSE_MAX);
-	buf_init(&b, RESPONSE_MAX);
 	argument = term_binary(&arena, name, strlen(name));
 	if (json_is_array(list) && find_upstream(list, name) == NULL)
 		problem = "no such upstream; `erlmcp-admin upstreams` lists them";
@@ -446,8 +435,6 @@ static long long request_update(const struct cli *c, const json_t *by_node, cons
 		ticket = strtoll(buf_text(&b), NULL, 10);
 	if (ticket == 0)
 		printf("%s: not updated: %s\n", node, problem);
-	buf_close(&b);
-	arena_close(&arena);
 	return ticket;
 }
 
@@ -457,7 +444,7 @@ static bool await_update(const struct cli *c, json_t *by_node, const char *node,
 {
 	const json_t *package;
 	unsigned silent = 0;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(RESPONSE_MAX);
 	bool ok;
 
 	for (unsigned polls = 0;; polls++) {
@@ -474,19 +461,17 @@ static bool await_update(const struct cli *c, json_t *by_node, const char *node,
 		(void)poll(NULL, 0, UPDATE_POLL_MS);
 	}
 	ok = json_get_str(package, "error")[0] == '\0';
-	buf_init(&b, RESPONSE_MAX);
 	printable_text(&b, json_get_str(package, ok ? "version" : "error"));
 	printf("%s: %s %s\n", node, ok ? "installed" : "failed, and will retry:",
 	       buf_text(&b) == NULL ? "" : buf_text(&b));
-	buf_close(&b);
 	return ok;
 }
 
 static int update_all_nodes(struct cli *c, const char *name)
 {
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
-	json_t *by_node = code == CLI_OK ? query_all_nodes(c) : NULL;
-	json_t *tickets = json_object();
+	json_auto_t *by_node = code == CLI_OK ? query_all_nodes(c) : NULL;
+	json_auto_t *tickets = json_object();
 	const char *node;
 	json_t *value;
 
@@ -502,8 +487,6 @@ static int update_all_nodes(struct cli *c, const char *name)
 		    !await_update(c, by_node, node, name, json_integer_value(value)))
 			code = CLI_FAILED;
 	}
-	json_decref(tickets);
-	json_decref(by_node);
 	config_close(&c->config);
 	return code;
 }
@@ -513,10 +496,9 @@ static int update_all_nodes(struct cli *c, const char *name)
 static int show_all_nodes(struct cli *c, int argc, char **argv)
 {
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
-	json_t *by_node = code == CLI_OK ? query_all_nodes(c) : NULL;
-	struct buf b;
+	json_auto_t *by_node = code == CLI_OK ? query_all_nodes(c) : NULL;
+	AUTO_BUF b = buf_with_limit(RESPONSE_MAX);
 
-	buf_init(&b, RESPONSE_MAX);
 	if (code == CLI_OK && by_node == NULL)
 		code = CLI_DOWN;
 	if (by_node != NULL) {
@@ -529,8 +511,6 @@ static int show_all_nodes(struct cli *c, int argc, char **argv)
 		else
 			(void)fwrite(b.base, 1, b.len, stdout);
 	}
-	buf_close(&b);
-	json_decref(by_node);
 	config_close(&c->config);
 	return code;
 }

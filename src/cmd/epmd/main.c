@@ -132,7 +132,7 @@ static bool query_epmd(const struct options *o, struct buf *response)
 {
 	struct epmd_request request = {.type = o->request};
 	const int fd = connect_local(o->port);
-	struct buf out;
+	AUTO_BUF out = buf_with_limit(EPMD_REQUEST_MAX);
 	uint8_t chunk[4096];
 	ssize_t n = -1;
 
@@ -140,14 +140,12 @@ static bool query_epmd(const struct options *o, struct buf *response)
 		return false;
 	if (o->name != NULL)
 		snprintf(request.node.name, sizeof request.node.name, "%s", o->name);
-	buf_init(&out, EPMD_REQUEST_MAX);
 	epmd_request_encode(&out, &request);
 	if (buf_status(&out) == ST_OK &&
 	    send(fd, out.base, out.len, MSG_NOSIGNAL) == (ssize_t)out.len) {
 		while ((n = recv(fd, chunk, sizeof chunk, 0)) > 0)
 			buf_bytes(response, chunk, (size_t)n);
 	}
-	buf_close(&out);
 	close(fd);
 	return n == 0 && buf_status(response) == ST_OK;
 }
@@ -184,10 +182,9 @@ static int show_stop(const struct buf *response)
 
 static int run_client(const struct options *o)
 {
-	struct buf response;
+	AUTO_BUF response = buf_with_limit(EPMD_RESPONSE_MAX);
 	int code = 1;
 
-	buf_init(&response, EPMD_RESPONSE_MAX);
 	if (!query_epmd(o, &response))
 		fprintf(stderr, "epmd: Cannot connect to local epmd\n");
 	else if (o->request == EPMD_NAMES)
@@ -196,7 +193,6 @@ static int run_client(const struct options *o)
 		code = show_kill(&response);
 	else
 		code = show_stop(&response);
-	buf_close(&response);
 	return code;
 }
 

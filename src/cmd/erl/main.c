@@ -194,7 +194,7 @@ static int evaluate(struct erl_host *h, const char *text)
 	const struct eval_host host = {.arg = h, .call = erl_host_call};
 	struct eval_result r;
 	struct eval *e;
-	struct buf printed;
+	AUTO_BUF printed = buf_with_limit(PRINTED_MAX);
 	int code = ERL_OK;
 
 	if (eval_new(text, strlen(text), &host, &eval_limits_default, &e) != ST_OK) {
@@ -206,14 +206,12 @@ static int evaluate(struct erl_host *h, const char *text)
 		(void)fwrite(r.output, 1, r.output_len, stdout);
 	(void)fflush(stdout);
 	if (!h->halted && r.outcome != EVAL_VALUE) {
-		buf_init(&printed, PRINTED_MAX);
 		eval_print(&r, &printed);
 		if (r.unsupported)
 			buf_printf(&printed,
 			           "This erl evaluates only a subset of Erlang. Run the same "
 			           "command with the\nerl of an Erlang/OTP installation.\n");
 		(void)fwrite(printed.base, 1, printed.len, stderr);
-		buf_close(&printed);
 		code = ERL_FAILED;
 	}
 	eval_free(e);
@@ -224,17 +222,15 @@ static int evaluate(struct erl_host *h, const char *text)
  * Module:Function() if there are no arguments. Function defaults to start. */
 static int run_start_job(struct erl_host *h, const struct job *job)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(PRINTED_MAX);
 	int code = ERL_FAILED;
 
-	buf_init(&text, PRINTED_MAX);
 	buf_printf(&text, "'%s':'%s'(", job->args[0], job->n_args > 1 ? job->args[1] : "start");
 	for (size_t i = 2; i < job->n_args; i++)
 		buf_printf(&text, "%s'%s'", i == 2 ? "[" : ",", job->args[i]);
 	buf_printf(&text, "%s).", job->n_args > 2 ? "]" : "");
 	if (buf_text(&text) != NULL)
 		code = evaluate(h, (const char *)text.base);
-	buf_close(&text);
 	return code;
 }
 

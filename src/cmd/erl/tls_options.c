@@ -67,7 +67,7 @@ bool tls_options_read_file(struct tls_options *o, const char *path)
 	                      "{cacertfile, FILE}]}].";
 	FILE *file = fopen(path, "re");
 	const struct term *terms;
-	struct arena arena;
+	AUTO_ARENA arena = arena_with_limit(TERMS_MAX);
 	unsigned line;
 	unsigned column;
 	size_t len;
@@ -79,12 +79,10 @@ bool tls_options_read_file(struct tls_options *o, const char *path)
 	}
 	len = fread(text, 1, sizeof text, file);
 	(void)fclose(file);
-	arena_init(&arena, TERMS_MAX);
 	ok = eval_consult(&arena, text, len, &terms, &line, &column, &(const char *){NULL}) ==
 	         ST_OK &&
 	     apply_terms(o, terms);
 	if (!ok)
 		(void)fprintf(stderr, "erl: cannot use %s: %s\n", path, problem);
-	arena_close(&arena);
 	return ok;
 }

@@ -59,7 +59,7 @@ static int cmd_rpc(struct cli *c, int argc, char **argv)
 
 static int cmd_status(struct cli *c, int argc, char **argv)
 {
-	struct control_result reply;
+	AUTO_CONTROL_RESULT reply = {0};
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
 	                                        0, CONTROL_TIMEOUT_MS};
@@ -76,8 +76,6 @@ static int cmd_status(struct cli *c, int argc, char **argv)
 		code = cli_status_print_summary(&reply.out, cli_use_color(stdout)) ? CLI_OK
 		                                                                   : CLI_FAILED;
 	}
-	buf_close(&reply.out);
-	buf_close(&reply.err);
 	return code;
 }
 
@@ -97,9 +95,8 @@ enum { OUTPUT_MAX = 1024 * 1024 }; /* ample for the settings reference */
 
 static int print_config_help(int argc, char **argv)
 {
-	struct buf b;
+	struct buf b = buf_with_limit(OUTPUT_MAX);
 
-	buf_init(&b, OUTPUT_MAX);
 	if (cli_has_flag(argc, argv, "--json"))
 		config_help_json(&b);
 	else if (cli_has_flag(argc, argv, "--markdown"))
@@ -111,14 +108,13 @@ static int print_config_help(int argc, char **argv)
 
 static int cmd_config(struct cli *c, int argc, char **argv)
 {
-	struct buf b;
+	struct buf b = buf_with_limit(OUTPUT_MAX);
 	int code;
 
 	if (cli_has_flag(argc, argv, "--help"))
 		return print_config_help(argc, argv);
 	code = cli_load_config(c, CLI_LOAD_SHOW);
 	if (code == CLI_OK) {
-		buf_init(&b, OUTPUT_MAX);
 		if (cli_has_flag(argc, argv, "--json"))
 			config_print_json(&c->config, &b);
 		else
@@ -138,13 +134,12 @@ static int cmd_functions(struct cli *c, int argc, char **argv)
 {
 	const char *names[2] = {NULL, NULL};
 	size_t n = 0;
-	struct buf b;
+	struct buf b = buf_with_limit(OUTPUT_MAX);
 
 	for (int i = 0; i < argc; i++) {
 		if (strncmp(argv[i], "--", 2) != 0 && n < 2)
 			names[n++] = argv[i];
 	}
-	buf_init(&b, OUTPUT_MAX);
 	if (cli_has_flag(argc, argv, "--markdown")) {
 		api_help_markdown(&b);
 	} else if (!api_help_text(names[0], names[1], &b)) {

@@ -174,14 +174,13 @@ static bool needs_record(const struct cli *c)
 
 int run_foreground(struct cli *c, int argc, char **argv)
 {
-	json_t *servers;
+	json_auto_t *servers = NULL;
 	int code = parse_arguments(c, argc, argv, &servers);
 
 	if (code == CLI_OK)
 		code = cli_load_config(c, CLI_LOAD_RUN);
 	if (code == CLI_OK && needs_record(c) && !record_start(c, servers))
 		code = EXIT_START;
-	json_decref(servers);
 	if (code == CLI_OK)
 		code = run_node(c, false);
 	config_close(&c->config);
@@ -195,12 +194,10 @@ static enum ping_result ping_node(const struct cli *c, int timeout_ms)
 {
 	const struct control_request request = {c->config.values.data_dir, "ping", NULL, 0,
 	                                        timeout_ms};
-	struct control_result reply;
+	AUTO_CONTROL_RESULT reply = {0};
 
 	if (control_call(&request, &reply) != ST_OK)
 		return PING_NO_REPLY;
-	buf_close(&reply.out);
-	buf_close(&reply.err);
 	return reply.exit_code == 0 ? PING_UP : PING_LOADING;
 }
 
@@ -270,8 +267,7 @@ static void wait_until_serving(const struct cli *c)
 		if (control_call(&request, &reply) != ST_OK)
 			return;
 		serving = cli_status_is_serving(&reply.out);
-		buf_close(&reply.out);
-		buf_close(&reply.err);
+		control_result_close(&reply);
 		if (!serving)
 			sleep_ms(POLL_MS);
 	}
@@ -326,7 +322,7 @@ static bool prepare_log_dir(const char *dir)
 
 static void warn_if_without_http(struct cli *c)
 {
-	json_t *status = config_requires_http(&c->config) ? NULL : remote_local_status(c);
+	json_auto_t *status = config_requires_http(&c->config) ? NULL : remote_local_status(c);
 
 	if (json_get_bool(status, "http_port_busy"))
 		(void)fprintf(
@@ -335,7 +331,6 @@ static void warn_if_without_http(struct cli *c)
 		    "MCP, metrics or health checks; choose another port with `erlmcp "
 		    "restart --port PORT`\n",
 		    c->config.values.http_port);
-	json_decref(status);
 }
 
 static int start_daemon(struct cli *c, const json_t *servers)
@@ -373,7 +368,7 @@ static int start_daemon(struct cli *c, const json_t *servers)
 
 int run_start(struct cli *c, int argc, char **argv)
 {
-	json_t *servers;
+	json_auto_t *servers = NULL;
 	int code = parse_arguments(c, argc, argv, &servers);
 	pid_t pid;
 
@@ -392,7 +387,6 @@ int run_start(struct cli *c, int argc, char **argv)
 			code = start_daemon(c, servers);
 		}
 	}
-	json_decref(servers);
 	config_close(&c->config);
 	return code;
 }
@@ -492,7 +486,7 @@ static int restore_start(struct cli *c)
 
 int run_restart(struct cli *c, int argc, char **argv)
 {
-	json_t *servers;
+	json_auto_t *servers = NULL;
 	int code = parse_arguments(c, argc, argv, &servers);
 	pid_t pid;
 
@@ -504,7 +498,6 @@ int run_restart(struct cli *c, int argc, char **argv)
 		code = stop_and_wait(c);
 	if (code == CLI_OK)
 		code = start_daemon(c, servers);
-	json_decref(servers);
 	config_close(&c->config);
 	return code;
 }

@@ -85,12 +85,10 @@ static union address local_address(const char *interface, unsigned port)
 static bool is_responding(const struct node_config *v)
 {
 	const struct control_request request = {v->data_dir, "ping", NULL, 0, PING_TIMEOUT_MS};
-	struct control_result reply;
+	AUTO_CONTROL_RESULT reply = {0};
 
 	if (control_call(&request, &reply) != ST_OK)
 		return false;
-	buf_close(&reply.out);
-	buf_close(&reply.err);
 	return reply.exit_code == 0;
 }
 

@@ -66,9 +66,8 @@ static int64_t now_ms(void)
 static const char *load_token(const struct bridge_driver *d)
 {
 	const char *problem;
-	struct buf token;
+	AUTO_BUF token = buf_with_limit(TOKEN_FILE_MAX - 1);
 
-	buf_init(&token, TOKEN_FILE_MAX - 1);
 	if (regular_file_read(d->options.token_file, &token, &problem) == ST_OK) {
 		while (token.len > 0 && isspace(token.base[token.len - 1]))
 			token.len--;
@@ -76,7 +75,6 @@ static const char *load_token(const struct bridge_driver *d)
 		    !bridge_set_token(d->bridge, buf_text(&token)))
 			problem = "it must contain one line of printable ASCII";
 	}
-	buf_close(&token);
 	return problem;
 }
 

@@ -57,14 +57,13 @@ int run_validate(struct cli *c, int argc, char **argv)
 {
 	const bool loaded = cli_load_config(c, CLI_LOAD_OFFLINE) == CLI_OK || c->config.bad_options;
 	const bool online = cli_has_flag(argc, argv, "--online");
-	json_t *problems;
-	struct buf b;
+	json_auto_t *problems = NULL;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 	int code;
 
 	(void)signal(SIGPIPE, SIG_IGN);
 	problems = loaded ? config_check(&c->config, online) : NULL;
 	code = count_errors(problems) == 0 ? CLI_OK : CLI_CONFIG;
-	buf_init(&b, SIZE_MAX);
 	if (cli_has_flag(argc, argv, "--json")) {
 		json_write_line(&b, json_pack("{s:i, s:b, s:O?}", "version", 1, "valid",
 		                              code == CLI_OK, "problems", problems));
@@ -85,8 +84,6 @@ int run_validate(struct cli *c, int argc, char **argv)
 		(void)fprintf(stderr, "%s: cannot check the configuration\n", c->program);
 		code = CLI_FAILED;
 	}
-	buf_close(&b);
-	json_decref(problems);
 	config_close(&c->config);
 	return code;
 }

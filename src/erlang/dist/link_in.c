@@ -372,7 +372,7 @@ static enum status decode_next_term(const struct link_body *body, struct cursor 
 {
 	const struct etf_atom_refs refs = {body->atoms, body->n_atoms};
 	const uint8_t *skipped;
-	struct buf copy;
+	AUTO_BUF copy = buf_with_limit(SERVICE_ARENA_MAX);
 	enum status st;
 	size_t used;
 
@@ -380,11 +380,9 @@ static enum status decode_next_term(const struct link_body *body, struct cursor 
 		st = term_decode(a, c->at, c->left, &used, ret);
 		return st == ST_OK ? cursor_bytes(c, used, &skipped) : st;
 	}
-	buf_init(&copy, SERVICE_ARENA_MAX);
 	st = etf_copy_term(c, &refs, &copy);
 	if (st == ST_OK)
 		st = term_decode(a, copy.base, copy.len, &used, ret);
-	buf_close(&copy);
 	return st;
 }
 

@@ -216,7 +216,7 @@ static void on_connect(uv_connect_t *req, int status)
 	struct register_conn *c = req->data;
 	struct epmd_register *r = c->owner;
 	struct epmd_request request = {.type = EPMD_ALIVE2};
-	struct buf out;
+	AUTO_BUF out = buf_with_limit(EPMD_REQUEST_MAX);
 	uv_buf_t bytes;
 	bool sent;
 
@@ -233,13 +233,11 @@ static void on_connect(uv_connect_t *req, int status)
 		return;
 	}
 	request.node = r->node;
-	buf_init(&out, EPMD_REQUEST_MAX);
 	epmd_request_encode(&out, &request);
 	bytes = uv_buf_init((char *)out.base, (unsigned)out.len);
 	sent = buf_status(&out) == ST_OK &&
 	       uv_try_write((uv_stream_t *)&c->tcp, &bytes, 1) == (int)out.len &&
 	       uv_read_start((uv_stream_t *)&c->tcp, on_conn_alloc, on_conn_read) == 0;
-	buf_close(&out);
 	if (!sent)
 		schedule_retry(r, EPMD_RETRY_MS);
 }

@@ -100,11 +100,10 @@ static void handle_request(struct epmd_conn *c, const struct epmd_request *reque
 	struct epmd_caller caller = {.conn = c->slot.id, .local = conn_is_local(c)};
 	enum epmd_action action = EPMD_ACTION_CLOSE;
 	struct epmd_service *s = c->service;
-	struct buf out;
+	AUTO_BUF out = buf_with_limit(EPMD_RESPONSE_MAX);
 	uv_buf_t bytes;
 
 	net_socket_random(&caller.creation, sizeof caller.creation);
-	buf_init(&out, EPMD_RESPONSE_MAX);
 	if (epmd_server_handle_request(&s->table, &caller, request, &out, &action) != ST_OK ||
 	    buf_status(&out) != ST_OK)
 		action = EPMD_ACTION_CLOSE;
@@ -112,7 +111,6 @@ static void handle_request(struct epmd_conn *c, const struct epmd_request *reque
 	/* A response fits in an empty socket buffer, so close the connection on a short write. */
 	if (out.len > 0 && uv_try_write((uv_stream_t *)&c->tcp, &bytes, 1) != (int)out.len)
 		action = EPMD_ACTION_CLOSE;
-	buf_close(&out);
 	if (action == EPMD_ACTION_KEEP_OPEN)
 		conn_limiter_set_priority(s->limiter, &c->slot, CONN_PRIORITY_PROTECTED,
 		                          (int64_t)uv_now(s->loop));
@@ -260,12 +258,9 @@ enum status epmd_service_register(struct epmd_service *s, const struct epmd_node
 	struct epmd_caller caller = {.conn = IN_PROCESS_CONN_ID, .local = true, .creation = 4};
 	struct epmd_request request = {.type = EPMD_ALIVE2, .node = *node};
 	enum epmd_action action = EPMD_ACTION_CLOSE;
-	struct buf out;
-	enum status st;
+	AUTO_BUF out = buf_with_limit(EPMD_RESPONSE_MAX);
+	enum status st = epmd_server_handle_request(&s->table, &caller, &request, &out, &action);
 
-	buf_init(&out, EPMD_RESPONSE_MAX);
-	st = epmd_server_handle_request(&s->table, &caller, &request, &out, &action);
-	buf_close(&out);
 	if (st != ST_OK)
 		return st;
 	return action == EPMD_ACTION_KEEP_OPEN ? ST_OK : ST_EXISTS;

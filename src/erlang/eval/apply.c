@@ -16,17 +16,15 @@ bool is_fun_of_arity(const struct term *t, unsigned arity)
 static const struct term *raise_undef(struct machine *m, const char *module, const char *function,
                                       size_t n)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit((size_t)4 * ATOM_BYTES_MAX);
 	const char *copy = NULL;
 
 	(void)machine_error_atom(m, "undef");
-	buf_init(&text, (size_t)4 * ATOM_BYTES_MAX);
 	if (strcmp(module, "erlang") != 0)
 		buf_printf(&text, "%s:", module);
 	buf_printf(&text, "%s/%zu", function, n);
 	if (buf_text(&text) != NULL)
 		copy = arena_copy(m->arena, text.base, text.len);
-	buf_close(&text);
 	if (m->signal == SIGNAL_RAISE)
 		m->detail = copy;
 	return NULL;

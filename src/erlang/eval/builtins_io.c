@@ -122,13 +122,12 @@ static const struct term *write_formatted(struct machine *m, const struct term *
                                           const struct term *args)
 {
 	struct formatter f = {.m = m, .args = args};
-	struct buf format;
+	AUTO_BUF format = buf_with_limit(EVAL_OUTPUT_MAX);
 	bool valid;
 	bool fits;
 
 	if (!machine_charge(m, (uint64_t)term_weight(format_term) + term_weight(args)))
 		return NULL;
-	buf_init(&format, EVAL_OUTPUT_MAX);
 	buf_init(&f.text, EVAL_OUTPUT_MAX);
 	valid = append_string(&format, format_term, true);
 	if (valid && buf_text(&format) != NULL) {
@@ -140,7 +139,6 @@ static const struct term *write_formatted(struct machine *m, const struct term *
 		buf_bytes(m->output, f.text.base, f.text.len);
 	fits = buf_status(&format) == ST_OK && buf_status(&f.text) == ST_OK &&
 	       buf_status(m->output) == ST_OK;
-	buf_close(&format);
 	buf_close(&f.text);
 	if (!fits)
 		return machine_raise_limit(m, "too much output");

@@ -159,10 +159,9 @@ static enum status scan_float(struct lexer *lx, struct buf *text, struct token *
 
 static enum status scan_number(struct lexer *lx, struct token *ret)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(EVAL_TEXT_MAX);
 	enum status st;
 
-	buf_init(&text, EVAL_TEXT_MAX);
 	scan_digits(lx, 10, &text);
 	if (peek(lx, 0) == '#')
 		st = scan_radix_integer(lx, &text, ret);
@@ -170,7 +169,6 @@ static enum status scan_number(struct lexer *lx, struct token *ret)
 		st = scan_float(lx, &text, ret);
 	else
 		st = make_integer_token(lx, &text, 10, ret);
-	buf_close(&text);
 	return st;
 }
 
@@ -285,18 +283,15 @@ static enum status make_string_token(struct lexer *lx, const struct buf *text, s
 
 static enum status scan_string_or_atom(struct lexer *lx, int quote, struct token *ret)
 {
-	struct buf text;
-	enum status st;
+	AUTO_BUF text = buf_with_limit(EVAL_TEXT_MAX);
+	enum status st = scan_quoted(lx, quote, &text);
 
-	buf_init(&text, EVAL_TEXT_MAX);
-	st = scan_quoted(lx, quote, &text);
 	if (st == ST_OK && buf_text(&text) == NULL)
 		st = ST_LIMIT;
 	if (st == ST_OK && quote == '"')
 		st = make_string_token(lx, &text, ret);
 	else if (st == ST_OK)
 		st = make_atom_token(lx, (const char *)text.base, text.len, ret);
-	buf_close(&text);
 	return st;
 }
 

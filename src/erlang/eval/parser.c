@@ -142,14 +142,13 @@ static bool at_unsupported_operator(const struct parser *p)
 const struct ast *parser_unexpected(struct parser *p)
 {
 	char text[160];
-	struct buf found;
+	AUTO_BUF found = buf_with_limit(4096);
 	const char *copy;
 
 	if (p->st != ST_OK)
 		return NULL;
 	if (at_unsupported_operator(p))
 		return parser_unsupported(p, "this operator is not supported");
-	buf_init(&found, 4096);
 	if (p->token.kind == TOKEN_END || p->token.kind == TOKEN_DOT)
 		buf_printf(&found, "the end");
 	else if (p->token.kind == TOKEN_ATOM || p->token.value == NULL)
@@ -158,7 +157,6 @@ const struct ast *parser_unexpected(struct parser *p)
 		term_print_pretty(&found, p->token.value, 0);
 	(void)snprintf(text, sizeof text, "syntax error before: %s",
 	               buf_text(&found) == NULL ? "a long token" : buf_text(&found));
-	buf_close(&found);
 	copy = arena_copy(p->arena, text, strlen(text));
 	return parser_fail(p, copy == NULL ? "syntax error" : copy);
 }

@@ -56,16 +56,14 @@ static bool parse_segment(struct parser *p, struct buf *bytes)
 const struct ast *parse_binary(struct parser *p)
 {
 	struct ast *x = parser_new_node(p, AST_LITERAL);
-	struct buf bytes;
+	AUTO_BUF bytes = buf_with_limit(EVAL_BINARY_MAX);
 
 	if (x == NULL || !parser_advance(p))
 		return NULL;
-	buf_init(&bytes, EVAL_BINARY_MAX);
 	for (bool more = !parser_at(p, ">>"); more;)
 		more = parse_segment(p, &bytes) && parser_accept(p, ",");
 	if (buf_status(&bytes) == ST_OK)
 		x->value = term_binary(p->arena, bytes.base, bytes.len);
-	buf_close(&bytes);
 	if (x->value == NULL)
 		(void)parser_out_of_memory(p);
 	return parser_expect(p, ">>") ? x : NULL;

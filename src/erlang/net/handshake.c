@@ -29,18 +29,16 @@ static bool write_secure_packets(struct net_conn *c, const struct buf *out)
 {
 	struct cursor at = cursor_of(out->base, out->len);
 	const uint8_t *packet;
-	struct buf wide;
+	AUTO_BUF wide = buf_with_limit(TLS_RECORD_MAX);
 	uint16_t len;
 	bool ok;
 
-	buf_init(&wide, TLS_RECORD_MAX);
 	while (cursor_u16(&at, &len) == ST_OK && cursor_bytes(&at, len, &packet) == ST_OK) {
 		buf_u32(&wide, len);
 		buf_bytes(&wide, packet, len);
 	}
 	ok =
 	    buf_status(&wide) == ST_OK && tls_stream_encrypt(c->secure.stream, wide.base, wide.len);
-	buf_close(&wide);
 	return ok && secure_flush(c);
 }
 
@@ -83,10 +81,9 @@ void conn_handshake_start(struct net_conn *c)
 	                                 .cookie = cookie,
 	                                 .peer = c->peer->name,
 	                                 .creation = n->creation};
-	struct buf out;
+	struct buf out = buf_with_limit(HANDSHAKE_WRITE_MAX);
 
 	net_socket_random(&start.challenge, sizeof start.challenge);
-	buf_init(&out, HANDSHAKE_WRITE_MAX);
 	handshake_connect(&c->handshake, &start, &out);
 	conn_arm_handshake_timeout(c);
 	if (!write_packets(c, &out))
@@ -303,11 +300,9 @@ static void complete_handshake(struct net_conn *c)
 /* Send the challenge acknowledgment to an authenticated peer and complete the handshake. */
 static void send_challenge_ack(struct net_conn *c)
 {
-	struct buf out;
-	enum status st;
+	struct buf out = buf_with_limit(HANDSHAKE_WRITE_MAX);
+	enum status st = handshake_confirm(&c->handshake, &out);
 
-	buf_init(&out, HANDSHAKE_WRITE_MAX);
-	st = handshake_confirm(&c->handshake, &out);
 	if (!write_packets(c, &out) || st != ST_OK)
 		conn_close(c, "connection lost during the handshake");
 	else
@@ -333,9 +328,8 @@ static void on_peer_authenticated(struct net_conn *c)
 
 static void reject_duplicate_name(struct net_conn *c)
 {
-	struct buf out;
+	struct buf out = buf_with_limit(HANDSHAKE_WRITE_MAX);
 
-	buf_init(&out, HANDSHAKE_WRITE_MAX);
 	handshake_reject_duplicate_name(&c->handshake, &out);
 	(void)write_packets(c, &out); /* best effort: the connection is about to close */
 }
@@ -377,7 +371,7 @@ static bool process_packet(struct net_conn *c)
 {
 	struct cursor at = cursor_of(c->packets.base, c->packets.len);
 	const uint8_t *packet = NULL;
-	struct buf out;
+	struct buf out = buf_with_limit(HANDSHAKE_WRITE_MAX);
 	uint16_t len;
 	enum status st;
 
@@ -392,7 +386,6 @@ static bool process_packet(struct net_conn *c)
 		secure_reject_plaintext(c);
 		return false;
 	}
-	buf_init(&out, HANDSHAKE_WRITE_MAX);
 	st = handshake_process_packet(&c->handshake, len <= HANDSHAKE_PACKET_MAX ? packet : at.at,
 	                              len, &out);
 	if (st == ST_OK && c->handshake.state == HANDSHAKE_WAIT_DECISION)

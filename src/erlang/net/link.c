@@ -243,13 +243,11 @@ void link_flush(struct net_conn *c)
 enum status link_send_message(struct net_conn *c, const struct dist_message *m)
 {
 	struct link_parts parts;
-	struct buf control;
-	struct buf payload;
+	AUTO_BUF control = buf_with_limit(LINK_MESSAGE_MAX);
+	AUTO_BUF payload = buf_with_limit(LINK_MESSAGE_MAX);
 	enum status st;
 
 	memset(&parts, 0, sizeof parts);
-	buf_init(&control, LINK_MESSAGE_MAX);
-	buf_init(&payload, LINK_MESSAGE_MAX);
 	st = term_encode_bare(m->control, &control);
 	if (st == ST_OK && m->payload != NULL)
 		st = term_encode_bare(m->payload, &payload);
@@ -260,8 +258,6 @@ enum status link_send_message(struct net_conn *c, const struct dist_message *m)
 		parts.payload = (struct link_chunk){payload.base, payload.len};
 		st = link_out_enqueue(&c->out, LINK_NORMAL, &parts);
 	}
-	buf_close(&control);
-	buf_close(&payload);
 	if (st == ST_OK)
 		link_schedule_flush(c);
 	return st;
@@ -271,15 +267,12 @@ static void reject_big_integer(struct net *n, uint64_t call_id)
 {
 	static const char text[] =
 	    "integers must fit in 64 bits, with a sign; send a binary instead";
-	struct arena a;
-	const struct term *reason;
+	AUTO_ARENA a = arena_with_limit(4096);
+	const struct term *reason = term_tuple2(&a, term_atom(&a, "integer_too_large"),
+	                                        term_binary(&a, text, sizeof text - 1));
 
-	arena_init(&a, 4096);
-	reason = term_tuple2(&a, term_atom(&a, "integer_too_large"),
-	                     term_binary(&a, text, sizeof text - 1));
 	if (reason != NULL)
 		(void)!net_call_fail(n, call_id, "error", reason);
-	arena_close(&a);
 }
 
 static void dispatch_call(struct net_conn *c, const struct service_result *r)
@@ -332,7 +325,7 @@ static void dispatch_message(struct net_conn *c, const struct link_body *body)
 {
 	struct net *n = c->net;
 	const uint8_t *bytes;
-	struct arena arena;
+	AUTO_ARENA arena = arena_with_limit(SERVICE_ARENA_MAX);
 	size_t len;
 	enum status st;
 
@@ -346,9 +339,7 @@ static void dispatch_message(struct net_conn *c, const struct link_body *body)
 			n->ops.on_member_message(n->ops.arg, c->peer->name, c->epoch, bytes, len);
 		return;
 	}
-	arena_init(&arena, SERVICE_ARENA_MAX);
 	st = dispatch_to_services(c, &arena, body);
-	arena_close(&arena);
 	if (st == ST_OK)
 		return;
 	net_trace(n, "dropped a message from %s: %s", c->peer->name, status_text(st));

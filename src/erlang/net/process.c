@@ -62,7 +62,7 @@ void net_process_kill(const struct net_request *q)
 {
 	const struct term *pid;
 	struct dist_message message;
-	struct arena arena;
+	AUTO_ARENA arena = {0};
 	size_t used;
 
 	if (q->pid.len == 0 || q->conn->state != CONN_UP)
@@ -75,7 +75,6 @@ void net_process_kill(const struct net_request *q)
 		if (message.control != NULL)
 			(void)!link_send_message(q->conn, &message);
 	}
-	arena_close(&arena);
 }
 
 void net_kill(struct net *n, uint64_t id)

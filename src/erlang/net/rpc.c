@@ -75,14 +75,10 @@ static struct dist_message build_request_message(const struct net_request *q, st
 
 static enum status request_send(struct net_request *q, struct net_conn *c)
 {
-	struct dist_message message;
-	struct arena arena;
-	enum status st;
+	AUTO_ARENA arena = arena_with_limit(SERVICE_ARENA_MAX);
+	struct dist_message message = build_request_message(q, c, &arena);
+	enum status st = message.control == NULL ? ST_NOMEM : link_send_message(c, &message);
 
-	arena_init(&arena, SERVICE_ARENA_MAX);
-	message = build_request_message(q, c, &arena);
-	st = message.control == NULL ? ST_NOMEM : link_send_message(c, &message);
-	arena_close(&arena);
 	if (st != ST_OK)
 		return st;
 	q->sent = true;
@@ -311,15 +307,11 @@ void net_ping(struct net *n, const char *node, net_ping_cb cb, void *arg)
 static enum status encode_call(struct net_request *q, const char *module, const char *function,
                                const struct term *args)
 {
-	struct arena arena;
-	const struct term *call;
-	enum status st;
+	AUTO_ARENA arena = arena_with_limit(SERVICE_ARENA_MAX);
+	const struct term *call =
+	    term_tuple3(&arena, term_atom(&arena, module), term_atom(&arena, function), args);
 
-	arena_init(&arena, SERVICE_ARENA_MAX);
-	call = term_tuple3(&arena, term_atom(&arena, module), term_atom(&arena, function), args);
-	st = call == NULL ? ST_NOMEM : term_encode(call, &q->call);
-	arena_close(&arena);
-	return st;
+	return call == NULL ? ST_NOMEM : term_encode(call, &q->call);
 }
 
 /* NOLINTNEXTLINE(readability-function-size): one parameter per RPC field */
@@ -381,10 +373,9 @@ static enum status finish_inbound_call(struct net *n, uint64_t call_id,
                                        const struct service_outcome *outcome)
 {
 	struct service_result result;
-	struct arena arena;
+	AUTO_ARENA arena = arena_with_limit(SERVICE_ARENA_MAX);
 	enum status st = ST_NOT_FOUND;
 
-	arena_init(&arena, SERVICE_ARENA_MAX);
 	QUEUE_EACH (struct net_conn, c, &n->conns, queue) {
 		if (c->state != CONN_UP)
 			continue;
@@ -395,7 +386,6 @@ static enum status finish_inbound_call(struct net *n, uint64_t call_id,
 			st = link_send_message(c, &result.out[i]);
 		break;
 	}
-	arena_close(&arena);
 	return st;
 }
 

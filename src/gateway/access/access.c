@@ -84,14 +84,13 @@ enum status access_open(struct gateway *gw)
 {
 	char error[ACCESS_ERROR_MAX];
 	enum status st;
-	json_t *empty;
+	json_auto_t *empty = NULL;
 
 	gw->access = calloc(1, sizeof *gw->access);
 	if (gw->access == NULL)
 		return ST_NOMEM;
 	empty = json_pack("{s:[]}", "rules");
 	st = access_rules_parse(empty, &gw->access->deny_all, error);
-	json_decref(empty);
 	if (gw->config.rules_file != NULL && gw->config.rules_file[0] != '\0')
 		gw->access->rules = gw->access->deny_all;
 	return st;

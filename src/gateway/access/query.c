@@ -97,26 +97,24 @@ static bool explain(const struct gateway *gw, const json_t *query, struct buf *b
 /* Append the groups that the rules file gives a user, as a JSON array. */
 static bool list_groups(const struct gateway *gw, const char *user, struct buf *b)
 {
-	json_t *groups = access_list_groups(gw, &(struct user_identity){.user = user});
+	json_auto_t *groups = access_list_groups(gw, &(struct user_identity){.user = user});
 	char *text = json_dumps(groups, JSON_COMPACT);
 	const bool listed = text != NULL;
 
 	if (listed)
 		buf_bytes(b, text, strlen(text));
 	free(text);
-	json_decref(groups);
 	return listed;
 }
 
 static void answer_query(struct gateway *gw, const struct query *q, bool is_confirmed)
 {
-	json_t *query = json_loads(q->text, 0, NULL);
+	json_auto_t *query = json_loads(q->text, 0, NULL);
 	const char *user = json_opt_str(query, "groups_of");
 	struct access_answer answer;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
 	memset(&answer, 0, sizeof answer);
-	buf_init(&b, SIZE_MAX);
 	buf_bytes(&b, &answer, sizeof answer);
 	answer.id = q->id;
 	if (is_confirmed)
@@ -126,8 +124,6 @@ static void answer_query(struct gateway *gw, const struct query *q, bool is_conf
 		memcpy(b.base, &answer, sizeof answer);
 		frontend_notify_node(gw->frontend, FRONTEND_PAGE_ACCESS, b.base, b.len);
 	}
-	buf_close(&b);
-	json_decref(query);
 }
 
 static void on_confirmed(void *arg, enum status st, uint64_t revision)

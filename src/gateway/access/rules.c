@@ -333,12 +333,11 @@ json_t *access_rules_list_groups(const struct access_rules *rules,
 	json_t *members;
 
 	json_object_foreach (local, name, members) {
-		json_t *one =
+		json_auto_t *one =
 		    patterns_match_user(members, identity->user) ? json_pack("[s]", name) : NULL;
 
 		if (one != NULL && count_held(one, identity->groups) == 0)
 			(void)json_array_extend(groups, one);
-		json_decref(one);
 	}
 	return groups;
 }

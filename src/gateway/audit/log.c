@@ -166,11 +166,10 @@ static void put_arguments(struct audit_log *log, const json_t *request)
 	const json_t *params = json_object_get(request, "params");
 	const json_t *arguments = json_object_get(params, "arguments");
 	const json_t *uri = json_object_get(params, "uri");
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (arguments == NULL && uri == NULL)
 		return;
-	buf_init(&text, SIZE_MAX);
 	if (!payload_is_opaque(arguments)) {
 		buf_printf(&text, arguments == NULL ? "{\"uri\":" : " ");
 		payload_write(&text, arguments == NULL ? uri : arguments);
@@ -179,7 +178,6 @@ static void put_arguments(struct audit_log *log, const json_t *request)
 	buf_printf(&log->line, ",\"arguments\":");
 	redact_arguments(&log->line, text.len > 0 ? buf_view(&text) : payload_bytes(arguments),
 	                 redact_known_secrets, &log->gateway->config);
-	buf_close(&text);
 }
 
 /* Append the member `name` unless text is NULL. Configured secrets are recognized only if config is
@@ -188,17 +186,15 @@ static void put_redacted(struct buf *b, const char *name, const char *text,
                          const struct gateway_config *config)
 {
 	char excerpt[REDACTED_TEXT_MAX];
-	struct buf string;
+	AUTO_BUF string = buf_with_limit(SIZE_MAX);
 
 	if (text == NULL)
 		return;
 	redact_excerpt(config == NULL ? NULL : redact_known_secrets, config, text, strlen(text),
 	               excerpt, sizeof excerpt);
-	buf_init(&string, SIZE_MAX);
 	call_record_put_text(&string, excerpt);
 	buf_printf(b, ",\"%s\":", name);
 	redact_arguments(b, buf_view(&string), NULL, NULL);
-	buf_close(&string);
 }
 
 struct bytes_view audit_log_format(struct audit_log *log, const struct call_record *record)
@@ -323,9 +319,8 @@ bool audit_log_is_new_login(struct audit_log *log, const char *user, int64_t exp
 
 void gateway_record_change(struct gateway *gw, const struct admin_change *change)
 {
-	struct buf line;
+	AUTO_BUF line = buf_with_limit(SIZE_MAX);
 
-	buf_init(&line, SIZE_MAX);
 	call_record_begin_json(&line, &(struct call_record){.time_ms = change->time_ms,
 	                                                    .duration_us = -1,
 	                                                    .method = RECORD_METHOD_ADMIN,
@@ -342,7 +337,6 @@ void gateway_record_change(struct gateway *gw, const struct admin_change *change
 	(void)audit_log_add(
 	    gw->audit, AUDIT_MAIN, RECORD_MUTATING,
 	    (struct bytes_view){line.base, buf_status(&line) == ST_OK ? line.len : 0});
-	buf_close(&line);
 }
 
 bool audit_log_is_writable(const struct audit_log *log)

@@ -322,15 +322,11 @@ static bool add_stored_record(struct audit_log *log, struct bytes_view value)
 	const uint8_t *end = (const uint8_t *)memchr(value.at, '\n', value.len) + 1;
 	struct bytes_view line = {value.at, (size_t)(end - value.at)};
 	const struct bytes_view rest = {end, value.len - line.len};
-	struct buf plain;
-	bool added;
+	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 
-	buf_init(&plain, SIZE_MAX);
 	if (message_is_sealed(rest, 0) && message_unseal(log->gateway, &session, rest, &plain))
 		line = buf_view(&plain);
-	added = audit_log_add(log, AUDIT_MAIN, RECORD_MUTATING, line);
-	buf_close(&plain);
-	return added;
+	return audit_log_add(log, AUDIT_MAIN, RECORD_MUTATING, line);
 }
 
 static void recover_records(struct audit_log *log, struct ipc_session stored)

@@ -428,7 +428,7 @@ bool auth_was_issued(const struct gateway *gw, struct http_text key, const char 
 {
 	const json_t *record = json_object_get(gw->auth->issued, id);
 	char hash[API_KEY_HASH_SIZE];
-	json_t *identity;
+	json_auto_t *identity = NULL;
 
 	if (record == NULL)
 		return false;
@@ -438,7 +438,6 @@ bool auth_was_issued(const struct gateway *gw, struct http_text key, const char 
 	                         hash);
 	if (identity == NULL)
 		return false;
-	json_decref(identity);
 	return api_key_matches(key.at, key.len, hash);
 }
 
@@ -475,12 +474,10 @@ static bool index_name(json_t *index, const struct table_row *old, const struct 
 static bool index_key(struct auth_state *s, const struct table_row *row, bool add)
 {
 	char hash[API_KEY_HASH_SIZE];
-	json_t *identity = row == NULL ? NULL : api_key_record_parse(row->value, hash);
-	const bool ok = identity == NULL ||
-	                index_row(s->keys_by_user, user_identity_decode(identity).user, row, add);
+	json_auto_t *identity = row == NULL ? NULL : api_key_record_parse(row->value, hash);
 
-	json_decref(identity);
-	return ok;
+	return identity == NULL ||
+	       index_row(s->keys_by_user, user_identity_decode(identity).user, row, add);
 }
 
 /* Without memory, a key is not remembered, and then counts as wrong once it is revoked. A key is
@@ -598,13 +595,11 @@ static bool on_provider_user_row(struct table_mirror *users, const struct table_
                                  const struct table_row *row)
 {
 	struct auth_state *s = CONTAINER_OF(users, struct auth_state, provider_users);
-	json_t *before = old == NULL ? NULL : identity_row_decode(old);
-	json_t *after = row == NULL ? NULL : identity_row_decode(row);
+	json_auto_t *before = old == NULL ? NULL : identity_row_decode(old);
+	json_auto_t *after = row == NULL ? NULL : identity_row_decode(row);
 
 	if (!json_equal(json_object_get(before, "principal"), json_object_get(after, "principal")))
 		s->must_recheck = true;
-	json_decref(before);
-	json_decref(after);
 	return index_name(s->accounts_by_user, old, row);
 }
 

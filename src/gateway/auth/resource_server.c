@@ -60,13 +60,11 @@ struct resource_server {
 static void load_keys(struct resource_server *s)
 {
 	const char *cause;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SAVED_KEYS_BYTES_MAX);
 
-	buf_init(&text, SAVED_KEYS_BYTES_MAX);
 	if (regular_file_read(s->keys_path, &text, &cause) == ST_OK && text.len > 0)
 		(void)key_refresh_restore(&s->refresh, buf_view(&text));
 	s->saved_version = s->refresh.version;
-	buf_close(&text);
 }
 
 /* An outdated file would bring back withdrawn keys, so it is removed if it cannot be replaced. */
@@ -391,9 +389,8 @@ void oauth_serve_metadata(struct frontend *f, uint64_t connection, const struct 
 	const struct bytes_view path = {(const uint8_t *)req->head.path.at, req->head.path.len};
 	struct http_response response = {.code = 204, .headers = fields};
 	struct bytes_view resource;
-	struct buf body;
+	AUTO_BUF body = buf_with_limit(SIZE_MAX);
 
-	buf_init(&body, SIZE_MAX);
 	if (s == NULL || !oauth_resource_of_metadata_path(s, path, &resource)) {
 		response.code = 404;
 		response.content_type = "text/plain; charset=utf-8";
@@ -410,5 +407,4 @@ void oauth_serve_metadata(struct frontend *f, uint64_t connection, const struct 
 	response.body = body.base;
 	response.len = body.len;
 	frontend_respond(f, connection, &response);
-	buf_close(&body);
 }

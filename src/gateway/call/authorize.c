@@ -37,14 +37,13 @@ bool gateway_call_authorize(struct subscriber *s)
 {
 	const struct gateway_call *call = s->call;
 	struct access_target target = {.kind = CATALOG_METHOD};
-	json_t *record = NULL;
+	json_auto_t *record = NULL;
 	bool allowed;
 
 	s->unauthorized = call->request == NULL && !call->journal.started;
 	if (s->unauthorized)
 		return true;
 	allowed = s->ops->is_allowed(s, find_target(call, &target, &record) ? &target : NULL);
-	json_decref(record);
 	if (allowed)
 		return true;
 	gateway_call_unsubscribe(s);

@@ -78,21 +78,17 @@ bool backlog_send_for(struct gateway *gw, uint64_t process, const struct forward
                       uint8_t group)
 {
 	enum status st = ST_LIMIT;
-	struct buf header;
-	bool accepted;
+	AUTO_BUF header = buf_with_limit(SIZE_MAX);
 
 	if (gw->closing)
 		return true; /* the other nodes notice that this process has exited */
-	buf_init(&header, SIZE_MAX);
 	forwarded_header_encode(&header, f);
 	assert(buf_status(&header) == ST_OK); /* see gateway_call_append() */
 	backlog_flush(gw);
 	if (queue_empty(&gw->calls->backlog.messages))
 		st = frontend_peer_send(gw->frontend, process, buf_view(&header), f->payload);
-	accepted = st == ST_OK || (st == ST_LIMIT && enqueue(&gw->calls->backlog, process,
-	                                                     buf_view(&header), f, group));
-	buf_close(&header);
-	return accepted;
+	return st == ST_OK || (st == ST_LIMIT &&
+	                       enqueue(&gw->calls->backlog, process, buf_view(&header), f, group));
 }
 
 void backlog_clear(struct gateway *gw)

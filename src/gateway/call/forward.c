@@ -62,7 +62,7 @@ void forward_cancel(struct gateway *gw, uint64_t process, const struct session_i
                     uint32_t stream, const json_t *id)
 {
 	struct forwarded_message f = {.type = FORWARD_CANCEL, .stream = stream};
-	struct buf text;
+	AUTO_BUF text = {0};
 
 	memcpy(f.session, session->bytes, sizeof f.session);
 	buf_init(&text, 6 * RPC_ID_MAX + 2); /* no call has a longer ID */
@@ -70,13 +70,12 @@ void forward_cancel(struct gateway *gw, uint64_t process, const struct session_i
 	f.payload = buf_view(&text);
 	if (buf_status(&text) == ST_OK)
 		(void)backlog_send(gw, process, &f);
-	buf_close(&text);
 }
 
 bool forward_send_request(struct gateway_call *call)
 {
 	struct forwarded_message f;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	bool sent;
 
 	open_relay(call, call->owner.process);
@@ -97,12 +96,10 @@ bool forward_send_request(struct gateway_call *call)
 	f.version = (uint8_t)call->session.version;
 	f.capabilities = (uint8_t)call->session.capabilities;
 	f.log_level = (uint8_t)call->session.log_level;
-	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, call->request);
 	f.payload = buf_view(&text);
 	sent = buf_status(&text) == ST_OK &&
 	       backlog_send_for(call->gateway, call->forward.target, &f, call->group);
-	buf_close(&text);
 	if (!sent)
 		call->forward.relay = 0;
 	return sent;

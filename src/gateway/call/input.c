@@ -37,8 +37,8 @@ static bool client_supports(const struct gateway_call *call, const char *method)
 void gateway_call_deliver_input(struct gateway_call *call)
 {
 	const call_input_cb on_input = call->on_input;
-	json_t *responses = call->input_responses;
-	json_t *error = json_incref(call->input_error);
+	json_auto_t *responses = call->input_responses;
+	json_auto_t *error = json_incref(call->input_error);
 	const char *name;
 	json_t *request;
 
@@ -50,8 +50,6 @@ void gateway_call_deliver_input(struct gateway_call *call)
 	gateway_call_clear_input(call);
 	call->invocation.input_error = error;
 	on_input(&call->invocation, responses);
-	json_decref(error);
-	json_decref(responses);
 }
 
 /* Decode the keys of the JSON object in a journal entry. Returns a new reference. */
@@ -83,13 +81,12 @@ static json_t *find_input_response(const struct gateway_call *call, uint32_t num
 {
 	QUEUE_EACH (const struct journal_entry, entry, &call->entries, link) {
 		json_t *response;
-		json_t *all;
+		json_auto_t *all = NULL;
 
 		if (entry->type != JOURNAL_INPUT_RESPONSE || entry->input_number != number)
 			continue;
 		all = load_members(entry);
 		response = json_incref(json_object_get(all, name));
-		json_decref(all);
 		if (response != NULL)
 			return response;
 	}
@@ -101,15 +98,11 @@ static bool matches_journaled_request(const struct gateway_call *call, uint32_t 
 {
 	const struct journal_entry *recorded =
 	    gateway_call_find_event(call, JOURNAL_INPUT_REQUEST, number);
-	struct buf text;
-	bool same;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	put_input_request(&text, call, number, request);
-	same = recorded != NULL && recorded->len == text.len &&
+	return recorded != NULL && recorded->len == text.len &&
 	       memcmp(recorded->text, text.base, text.len) == 0;
-	buf_close(&text);
-	return same;
 }
 
 static void fail_input_mismatch(struct gateway_call *call)
@@ -161,15 +154,13 @@ static bool journal_input_request(struct gateway_call *call, uint32_t number, js
 	const struct journal_entry *existing =
 	    gateway_call_find_event(call, JOURNAL_INPUT_REQUEST, number);
 	struct journal_event e = {.type = JOURNAL_INPUT_REQUEST, .number = number};
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (existing != NULL)
 		return matches_journaled_request(call, number, request);
-	buf_init(&text, SIZE_MAX);
 	put_input_request(&text, call, number, request);
 	e.payload = buf_view(&text);
 	gateway_call_append(call, &e);
-	buf_close(&text);
 	return true;
 }
 
@@ -249,14 +240,13 @@ void gateway_call_request_input(struct call *c, json_t *requests, call_input_cb 
 /* Return whether responses, which may be NULL, has a member for each input request in entry. */
 static bool has_all_responses(const struct journal_entry *entry, const json_t *responses)
 {
-	json_t *requests = load_members(entry);
+	json_auto_t *requests = load_members(entry);
 	bool covers = responses != NULL;
 	const char *name;
 	json_t *request;
 
 	json_object_foreach (requests, name, request)
 		covers = covers && payload_is_object(json_object_get(responses, name));
-	json_decref(requests);
 	return covers;
 }
 
@@ -267,7 +257,7 @@ static bool resolve_input(struct subscriber *s, const struct journal_entry *entr
 	struct gateway_call *call = s->call;
 	const struct journal_position at = gateway_call_position(call, entry->event);
 	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE, .number = entry->input_number};
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (s->input_number != entry->input_number ||
 	    !has_all_responses(entry, s->input_responses)) {
@@ -276,11 +266,9 @@ static bool resolve_input(struct subscriber *s, const struct journal_entry *entr
 		                      (struct bytes_view){entry->text, entry->len});
 		return false;
 	}
-	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, s->input_responses);
 	e.payload = buf_view(&text);
 	gateway_call_append(call, &e);
-	buf_close(&text);
 	return true;
 }
 
@@ -335,21 +323,18 @@ void gateway_call_send_open_inputs(struct gateway_call *call)
 void gateway_call_push_input(const struct gateway_call *call)
 {
 	const struct journal_position journal = gateway_call_position(call, 0);
-	json_t *patch = json_pack("{s:o}", "params", task_relation(call->gateway, &journal));
+	json_auto_t *patch = json_pack("{s:o}", "params", task_relation(call->gateway, &journal));
 
 	for (struct queue *pos = call->entries.next; pos != &call->entries; pos = pos->next) {
 		const struct journal_entry *entry = CONTAINER_OF(pos, struct journal_entry, link);
-		struct buf text;
+		AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 		if (!is_open_request(call, entry))
 			continue;
-		buf_init(&text, SIZE_MAX);
 		payload_patch(&text, (struct bytes_view){entry->text, entry->len}, patch);
 		if (buf_status(&text) == ST_OK)
 			task_send(call, buf_view(&text));
-		buf_close(&text);
 	}
-	json_decref(patch);
 }
 
 /* --- Task status ----------------------------------------------------------------------------- */
@@ -360,19 +345,17 @@ static json_t *pending_inputs(const struct gateway_call *call)
 	const struct journal_entry *entry =
 	    gateway_call_find_event(call, JOURNAL_INPUT_REQUEST, call->journal.input_requests);
 	json_t *pending = json_object();
-	json_t *requests;
 	const char *name;
 	json_t *request;
+	json_auto_t *requests = entry == NULL ? NULL : load_members(entry);
 
-	requests = entry == NULL ? NULL : load_members(entry);
 	json_object_foreach (requests, name, request) {
-		json_t *response = find_input_response(call, call->journal.input_requests, name);
+		json_auto_t *response =
+		    find_input_response(call, call->journal.input_requests, name);
 
 		if (response == NULL)
 			(void)json_object_set(pending, name, request);
-		json_decref(response);
 	}
-	json_decref(requests);
 	return pending;
 }
 

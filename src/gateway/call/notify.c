@@ -52,7 +52,7 @@ static bool next_notification(struct cursor *c, double *ret_progress, struct byt
  * journal. Returns true if the notification waits for one. */
 static bool emit_notification(struct gateway_call *call, double progress, struct bytes_view text)
 {
-	struct buf batch;
+	AUTO_BUF batch = buf_with_limit(SIZE_MAX);
 
 	if (!gateway_call_has_listeners(call))
 		return false;
@@ -60,11 +60,9 @@ static bool emit_notification(struct gateway_call *call, double progress, struct
 		add_to_batch(&call->notifications, progress, text);
 		return true;
 	}
-	buf_init(&batch, SIZE_MAX);
 	add_to_batch(&batch, progress, text);
 	if (buf_status(&batch) == ST_OK)
 		gateway_call_send_notifications(call, buf_view(&batch));
-	buf_close(&batch);
 	return false;
 }
 
@@ -93,15 +91,10 @@ static json_t *progress_token(const struct gateway_call *call)
 static bool emit_message(struct gateway_call *call, double progress, const char *method,
                          json_t *params)
 {
-	bool needs_journal;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	rpc_put_request(&text, NULL, method, params);
-	needs_journal =
-	    buf_status(&text) == ST_OK && emit_notification(call, progress, buf_view(&text));
-	buf_close(&text);
-	return needs_journal;
+	return buf_status(&text) == ST_OK && emit_notification(call, progress, buf_view(&text));
 }
 
 /* The progress token of a task stays valid while its client polls. These notifications pass through

@@ -89,7 +89,7 @@ void gateway_call_complete(struct gateway_call *call)
 
 void gateway_call_fail(struct gateway_call *call, int code, const char *message)
 {
-	struct buf quoted;
+	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
 
 	if (!call->undispatched || code == RPC_INTERNAL_ERROR)
 		gateway_call_record(call, CALL_OUTCOME_ERROR, message);
@@ -97,23 +97,20 @@ void gateway_call_fail(struct gateway_call *call, int code, const char *message)
 		gateway_call_record(
 		    call, code == RPC_REJECTED ? CALL_OUTCOME_UNAVAILABLE : CALL_OUTCOME_INVALID,
 		    message);
-	buf_init(&quoted, SIZE_MAX);
 	buf_reset(&call->response);
 	rpc_put_error(&call->response, call->id, code,
 	              gateway_call_quote_id(call, &quoted, message), NULL);
-	buf_close(&quoted);
 	complete_with_error(call);
 }
 
 void gateway_call_fail_limited(struct gateway_call *call, enum principal_limit limit)
 {
-	json_t *error = limit_error_new((struct limit_rejection){limit, 0}, NULL,
-	                                call_context_get(call->request).request_id);
+	json_auto_t *error = limit_error_new((struct limit_rejection){limit, 0}, NULL,
+	                                     call_context_get(call->request).request_id);
 
 	gateway_call_record(call, CALL_OUTCOME_LIMITED, principal_limit_name(limit));
 	buf_reset(&call->response);
 	rpc_put_error_object(&call->response, call->id, error);
-	json_decref(error);
 	complete_with_error(call);
 }
 
@@ -131,25 +128,18 @@ void gateway_call_fail_exhausted(struct gateway_call *call)
 void gateway_call_put_tool_error(const struct gateway_call *call, const char *message,
                                  struct buf *out)
 {
-	struct buf quoted;
-	const char *text;
-	json_t *result;
-	struct buf b;
+	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
+	const char *text = gateway_call_quote_id(call, &quoted, message);
+	json_auto_t *result = json_pack("{s:[{s:s, s:s}], s:b}", "content", "type", "text", "text",
+	                                text, "isError", true);
 
-	buf_init(&quoted, SIZE_MAX);
-	text = gateway_call_quote_id(call, &quoted, message);
-	result = json_pack("{s:[{s:s, s:s}], s:b}", "content", "type", "text", "text", text,
-	                   "isError", true);
-	buf_init(&b, SIZE_MAX);
 	rpc_put_value(&b, result);
 	/* The client of a method that is only passed on would take any result for success. */
 	if (call->invocation.entry != NULL && call->invocation.entry->kind == CATALOG_METHOD)
 		rpc_put_error(out, call->id, RPC_INTERNAL_ERROR, text, NULL);
 	else
 		rpc_put_result(out, call->id, buf_view(&b));
-	buf_close(&b);
-	buf_close(&quoted);
-	json_decref(result);
 }
 
 static void set_tool_error(struct gateway_call *call, const char *message)

@@ -36,20 +36,15 @@ static struct session_id session_of(const struct forwarded_message *f)
  * select the same stream, in which case the later one fails when it reads the journal. */
 static bool is_other_request(const struct gateway_call *call, const struct forwarded_message *f)
 {
-	json_t *request;
-	struct buf id;
-	bool differs;
+	json_auto_t *request = NULL;
+	AUTO_BUF id = buf_with_limit(SIZE_MAX);
 
 	if (f->type != FORWARD_REQUEST || call->id == NULL)
 		return false;
 	request = rpc_parse_trusted(f->payload.at, f->payload.len, NULL);
-	buf_init(&id, SIZE_MAX);
 	if (json_object_get(request, "id") != NULL)
 		rpc_put_value(&id, json_object_get(request, "id"));
-	differs = gateway_call_has_other_id(call, buf_view(&id));
-	buf_close(&id);
-	json_decref(request);
-	return differs;
+	return gateway_call_has_other_id(call, buf_view(&id));
 }
 
 /* Return the object that executes the call on this node, or NULL if there is none. */
@@ -130,7 +125,7 @@ static void on_request(struct gateway *gw, uint64_t from, const struct forwarded
 	                              .capabilities = f->capabilities,
 	                              .log_level = f->log_level};
 	const bool handoff = (f->flags & FORWARD_HANDOFF) != 0;
-	json_t *root = rpc_parse_trusted(f->payload.at, f->payload.len, NULL);
+	json_auto_t *root = rpc_parse_trusted(f->payload.at, f->payload.len, NULL);
 	struct gateway_call *call = NULL;
 	struct rpc_message message;
 	const char *reason;
@@ -151,7 +146,6 @@ static void on_request(struct gateway *gw, uint64_t from, const struct forwarded
 			accept_new_call(call, from, f, root);
 		gateway_call_unref(call);
 	}
-	json_decref(root);
 }
 
 static void on_attach_without_call(struct gateway *gw, uint64_t from,
@@ -181,11 +175,10 @@ static void on_detach(struct gateway_call *call, uint64_t from, const struct for
 static void on_cancel(struct gateway *gw, const struct forwarded_message *f)
 {
 	const struct session_id session = session_of(f);
-	json_t *id = rpc_load(f->payload.at, f->payload.len);
+	json_auto_t *id = rpc_load(f->payload.at, f->payload.len);
 
 	if (id != NULL)
 		gateway_call_cancel_local(gw, &session, id);
-	json_decref(id);
 }
 
 static void on_entry_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f)

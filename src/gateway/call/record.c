@@ -33,7 +33,7 @@ static struct call_record describe(const struct gateway_call *call, json_t **ret
 void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, const char *reason)
 {
 	struct call_record record;
-	json_t *stored;
+	json_auto_t *stored = NULL;
 	bool logged;
 
 	if (call->audit.recorded)
@@ -50,7 +50,6 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, c
 		write_ahead_finish(call->audit.entry, logged);
 		call->audit.entry = NULL;
 	}
-	json_decref(stored);
 }
 
 /* Return the message of an error response, or the first text of a result, as a new string or NULL.
@@ -92,7 +91,7 @@ static enum call_outcome find_outcome(const struct gateway_call *call)
 void gateway_call_record_response(struct gateway_call *call)
 {
 	const enum call_outcome outcome = find_outcome(call);
-	json_t *message;
+	json_auto_t *message = NULL;
 
 	if (outcome == CALL_OUTCOME_OK) {
 		gateway_call_record(call, outcome, NULL);
@@ -106,7 +105,6 @@ void gateway_call_record_response(struct gateway_call *call)
 		gateway_call_record(call, outcome,
 		                    message != NULL ? json_string_value(message)
 		                                    : "the error has no text, or a very long one");
-		json_decref(message);
 	}
 }
 
@@ -148,9 +146,7 @@ bool gateway_call_needs_write_ahead(const struct gateway_call *call)
 const char *gateway_call_quote_id(const struct gateway_call *call, struct buf *b,
                                   const char *message)
 {
-	json_t *stored;
-	const char *text = call_record_quote_id(b, message, describe(call, &stored).request_id);
+	json_auto_t *stored = NULL;
 
-	json_decref(stored);
-	return text;
+	return call_record_quote_id(b, message, describe(call, &stored).request_id);
 }

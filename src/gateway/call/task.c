@@ -30,12 +30,11 @@ static json_t *task_id_new(const struct gateway *gw, const struct journal_positi
 {
 	char session[SESSION_ID_STR_SIZE];
 	uint64_t digest;
-	json_t *scope;
+	json_auto_t *scope = NULL;
 
 	session_id_format(&journal->session, session);
 	scope = json_pack("{s:s, s:I}", "task", session, "stream", (json_int_t)journal->stream);
 	digest = gateway_json_digest(gw, scope);
-	json_decref(scope);
 	return json_sprintf("%08" PRIx32 "-%016" PRIx64, journal->stream, digest);
 }
 
@@ -44,24 +43,21 @@ uint32_t task_id_parse(const struct gateway *gw, const struct session_id *sessio
 	const char *text = json_string_value(id);
 	const struct journal_position journal = {
 	    .session = *session, .stream = text == NULL ? 0 : (uint32_t)strtoul(text, NULL, 16)};
-	json_t *expected = task_id_new(gw, &journal);
+	json_auto_t *expected = task_id_new(gw, &journal);
 	const bool valid = json_equal(expected, id) != 0;
 
-	json_decref(expected);
 	return valid ? journal.stream : 0;
 }
 
 /* Return a new string that explains a failure, or NULL. Clients do not fetch a failed result. */
 static json_t *describe_failure(const json_t *response)
 {
-	json_t *opaque = payload_member(json_object_get(response, "result"), "content");
-	json_t *content = payload_expand(opaque, 1);
+	json_auto_t *opaque = payload_member(json_object_get(response, "result"), "content");
+	json_auto_t *content = payload_expand(opaque, 1);
 	json_t *text = content != NULL
 	                   ? payload_member(json_array_get(content, 0), "text")
 	                   : payload_member(json_object_get(response, "error"), "message");
 
-	json_decref(content);
-	json_decref(opaque);
 	if (payload_type(text) == JSON_STRING && json_string_length(text) <= FAILURE_TEXT_MAX)
 		return text;
 	json_decref(text);
@@ -105,13 +101,11 @@ void task_send(const struct gateway_call *call, struct bytes_view message)
 
 void task_notify(const struct gateway_call *call, const char *method, json_t *params)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(MESSAGE_MAX);
 
-	buf_init(&text, MESSAGE_MAX);
 	rpc_put_request(&text, NULL, method, params);
 	if (buf_status(&text) == ST_OK)
 		task_send(call, buf_view(&text));
-	buf_close(&text);
 }
 
 json_t *task_relation(const struct gateway *gw, const struct journal_position *journal)

@@ -68,13 +68,12 @@ static void on_report(struct replica_request *a, const struct ipc_reply *reply)
 	struct report_query *p = CONTAINER_OF(a, struct report_query, request);
 	struct report_waiter *waiter;
 	struct queue completed;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	queue_init(&completed);
 	queue_move_all(&p->current, &completed);
 	if (reply->st == ST_CLOSED)
 		queue_move_all(&p->next, &completed); /* shutting down: no further queries */
-	buf_init(&text, SIZE_MAX);
 	if (reply->outcome == IPC_DONE)
 		put_result(&text, reply);
 	while ((waiter = QUEUE_FIRST(struct report_waiter, &completed, link)) != NULL) {
@@ -87,7 +86,6 @@ static void on_report(struct replica_request *a, const struct ipc_reply *reply)
 		else
 			call_fail(c, RPC_INTERNAL_ERROR, "node status is temporarily unavailable");
 	}
-	buf_close(&text);
 	start_query(p);
 }
 

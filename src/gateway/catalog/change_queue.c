@@ -49,7 +49,7 @@ void change_queue_add(struct change_queue *queue, json_t *change)
 static void advance(struct change_queue *queue)
 {
 	void *turn = json_object_iter(queue->sources);
-	json_t *source = json_incref(json_object_iter_value(turn));
+	json_auto_t *source = json_incref(json_object_iter_value(turn));
 	char key[SOURCE_KEY_MAX];
 
 	(void)snprintf(key, sizeof key, "%s", json_object_iter_key(turn));
@@ -57,7 +57,6 @@ static void advance(struct change_queue *queue)
 	(void)json_object_del(queue->sources, key);
 	if (json_object_size(source) > 0)
 		(void)json_object_set_nocheck(queue->sources, key, source);
-	json_decref(source);
 }
 
 /* A source is empty only after memory ran out. */

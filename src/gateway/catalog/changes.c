@@ -81,9 +81,8 @@ static void on_published(struct append *append, enum status st, const struct sto
 static void take_pending(struct gateway *gw, struct buf *event)
 {
 	struct catalog_changes *changes = gw->changes;
-	struct buf plain;
+	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 
-	buf_init(&plain, SIZE_MAX);
 	if (changes->has_content && sealing_is_required(gw)) {
 		change_queue_take(&changes->pending, &plain);
 		/* Without a key, readers only learn that they have missed something. That makes all
@@ -96,7 +95,6 @@ static void take_pending(struct gateway *gw, struct buf *event)
 	} else {
 		change_queue_take(&changes->pending, event);
 	}
-	buf_close(&plain);
 	if (change_queue_is_empty(&changes->pending))
 		changes->has_content = false;
 }
@@ -184,13 +182,12 @@ void catalog_change_notify_all_lists(struct gateway *gw, const char *tool_set)
 	static const char *const lists[] = {"tools", "prompts", "resources"};
 
 	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-		json_t *change =
+		json_auto_t *change =
 		    tool_set == NULL
 		        ? json_pack("{s:s, s:b}", "list", lists[i], "all", true)
 		        : json_pack("{s:s, s:s}", "list", lists[i], "tool_set", tool_set);
 
 		catalog_change_notify_local(gw, change);
-		json_decref(change);
 	}
 }
 
@@ -199,18 +196,17 @@ void catalog_change_notify_all_lists(struct gateway *gw, const char *tool_set)
 /* This node has missed changes, so report everything as changed. */
 static void on_changes_lost(struct gateway *gw)
 {
-	json_t *change = json_pack("{s:b, s:s, s:b}", "resources", true, "list",
-	                           CHANGE_SUBSCRIPTIONS_LOST, "all", true);
+	json_auto_t *change = json_pack("{s:b, s:s, s:b}", "resources", true, "list",
+	                                CHANGE_SUBSCRIPTIONS_LOST, "all", true);
 
 	catalog_change_notify_local(gw, change);
-	json_decref(change);
 	catalog_change_notify_all_lists(gw, NULL);
 	erlang_registry_reload(gw);
 }
 
 static void apply_event(struct gateway *gw, struct bytes_view text)
 {
-	json_t *event = rpc_load(text.at, text.len);
+	json_auto_t *event = rpc_load(text.at, text.len);
 	const json_t *change;
 	size_t i;
 
@@ -220,21 +216,18 @@ static void apply_event(struct gateway *gw, struct bytes_view text)
 		gw->changes->observer->on_change(gw, event);
 	json_array_foreach (json_object_get(event, "changes"), i, change)
 		gw->changes->observer->on_change(gw, change);
-	json_decref(event);
 }
 
 static void apply_stored_event(struct gateway *gw, struct bytes_view stored)
 {
-	struct buf plain;
+	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 
-	buf_init(&plain, SIZE_MAX);
 	if (!message_is_sealed(stored, SEAL_COMPATIBLE))
 		apply_event(gw, stored);
 	else if (message_unseal(gw, &changes_session, stored, &plain))
 		apply_event(gw, buf_view(&plain));
 	else
 		on_changes_lost(gw);
-	buf_close(&plain);
 }
 
 static void on_change(struct replica_request *a, const struct ipc_reply *reply)

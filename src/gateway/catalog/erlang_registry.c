@@ -197,7 +197,7 @@ static void sync_catalog_entries(struct erlang_registry *reg, enum catalog_kind 
 	struct catalog_entry_spec o = {.kind = kind, .provider = erlang_provider_base(reg->erlang)};
 	char error[SCHEMA_REASON_MAX];
 	const char *name;
-	json_t *change;
+	json_auto_t *change = NULL;
 
 	if (json_object_size(before) + json_object_size(entries) == 0 ||
 	    json_equal(before, entries) == 1)
@@ -211,7 +211,6 @@ static void sync_catalog_entries(struct erlang_registry *reg, enum catalog_kind 
 	}
 	change = json_pack("{s:s}", "list", list);
 	catalog_change_notify_local(reg->gateway, change);
-	json_decref(change);
 }
 
 static void on_registrations(struct replica_request *a, const struct ipc_reply *reply)

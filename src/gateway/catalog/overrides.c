@@ -77,13 +77,12 @@ static unsigned compare_generation(const json_t *before, const json_t *after)
 
 static unsigned find_changes(const json_t *overrides, struct bytes_view stored_text)
 {
-	json_t *stored = stored_text.len == 0 ? NULL : rpc_load(stored_text.at, stored_text.len);
-	const unsigned changed = compare_generation(stored, overrides) |
-	                         compare_generation(json_object_get(stored, "modern"),
-	                                            json_object_get(overrides, "modern"));
+	json_auto_t *stored =
+	    stored_text.len == 0 ? NULL : rpc_load(stored_text.at, stored_text.len);
 
-	json_decref(stored);
-	return changed;
+	return compare_generation(stored, overrides) |
+	       compare_generation(json_object_get(stored, "modern"),
+	                          json_object_get(overrides, "modern"));
 }
 
 static void write_overrides(struct override_write *w, const struct ipc_key *stored)
@@ -95,20 +94,18 @@ static void write_overrides(struct override_write *w, const struct ipc_key *stor
 	    .conditional = true,
 	    .expected = stored->revision};
 	struct state *state = frontend_state(w->gateway->frontend);
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	w->write.done = on_written;
 	if (json_object_size(w->overrides) == 0) {
 		state_unset(state, &w->write, &key);
 		return;
 	}
-	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, w->overrides);
 	if (buf_status(&text) == ST_OK)
 		state_put(state, &w->write, &key, buf_view(&text));
 	else
 		finish(w, ST_NOMEM);
-	buf_close(&text);
 }
 
 static void on_session_created(struct state_write *write, enum status st,

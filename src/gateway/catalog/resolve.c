@@ -345,14 +345,11 @@ struct access_target catalog_access_target(const json_t *root)
 
 static bool displays_apps(const struct catalog_client *client, const json_t *meta)
 {
-	json_t *stored =
+	json_auto_t *stored =
 	    client->session == NULL ? NULL : mcp_session_capabilities(*client->session);
-	const bool declared =
-	    capabilities_has_apps(stored) ||
-	    capabilities_has_apps(json_object_get(meta, MCP_META("clientCapabilities")));
 
-	json_decref(stored);
-	return declared;
+	return capabilities_has_apps(stored) ||
+	       capabilities_has_apps(json_object_get(meta, MCP_META("clientCapabilities")));
 }
 
 /* Return whether a request for skills is resolved with the catalog. No notification announces that
@@ -499,13 +496,12 @@ json_t *gateway_catalog_names(const struct gateway *gw)
 		view.budget = CATALOG_MESSAGE_BUDGET;
 		(void)!catalog_view_items(&view, kind, &items, &n);
 		for (size_t i = 0; i < n; i++) {
-			json_t *name =
+			json_auto_t *name =
 			    items[i].prefix == NULL
 			        ? NULL
 			        : json_sprintf("%s%s", items[i].prefix, items[i].entry->name);
 
 			(void)json_object_set_new(names, json_string_value(name), json_true());
-			json_decref(name);
 		}
 		free(items);
 		(void)json_object_set_new(all, catalog_kind_name(kind), names);

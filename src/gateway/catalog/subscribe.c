@@ -29,7 +29,7 @@ static json_t *route_subscription(const struct gateway *gw, const struct catalog
 	const struct catalog_route found = catalog_view_find(&view, CATALOG_RESOURCE, uri);
 	const struct provider *upstream = found.source == NULL ? NULL : found.source->provider;
 	const char *name = upstream == NULL ? NULL : upstream_name(upstream);
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	json_t *target;
 
 	if (found.source != NULL &&
@@ -40,12 +40,10 @@ static json_t *route_subscription(const struct gateway *gw, const struct catalog
 		(void)json_object_set_new(denied, name == NULL ? "" : name, json_true());
 		name = NULL;
 	}
-	buf_init(&text, SIZE_MAX);
 	subscriptions_put_target(&text, name, name == NULL ? uri : found.name);
 	target = buf_status(&text) == ST_OK
 	             ? json_stringn_nocheck((const char *)text.base, text.len)
 	             : NULL;
-	buf_close(&text);
 	free(view.sources);
 	return target;
 }

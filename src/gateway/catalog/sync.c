@@ -82,10 +82,9 @@ static void apply_catalog_events(struct catalog_sync *cs, const struct ipc_reply
 	struct bytes_view event;
 
 	while (ipc_next_event(&events, &cs->cursor.after, &event)) {
-		json_t *lists = rpc_load(event.at, event.len);
+		json_auto_t *lists = rpc_load(event.at, event.len);
 
 		upstream_import_lists(cs->provider, lists);
-		json_decref(lists);
 	}
 }
 

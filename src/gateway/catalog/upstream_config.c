@@ -108,17 +108,15 @@ static void report_tool_sets(struct gateway *gw)
 	json_t *status = gw->config.upstreams == NULL
 	                     ? NULL
 	                     : upstream_set_tool_set_status(gw->config.upstreams);
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (status == NULL || status == gw->upstream_config->tool_sets)
 		return;
 	json_decref(gw->upstream_config->tool_sets);
 	gw->upstream_config->tool_sets = json_incref(status);
-	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, status);
 	if (buf_status(&text) == ST_OK)
 		frontend_notify_node(gw->frontend, FRONTEND_PAGE_TOOL_SETS, text.base, text.len);
-	buf_close(&text);
 }
 
 void upstream_config_tick(struct gateway *gw)

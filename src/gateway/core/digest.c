@@ -11,18 +11,15 @@
 static uint64_t keyed_digest(const uint8_t key[RESUME_TOKEN_KEY_BYTES], json_t *root)
 {
 	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
-	json_t *identity =
+	json_auto_t *identity =
 	    json_object_get(root, GATEWAY_CONTEXT_KEY) == NULL ? NULL : call_context_identity(root);
 	uint64_t digest;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, identity != NULL ? identity : root);
-	json_decref(identity);
 	if (buf_status(&text) == ST_OK)
 		(void)HMAC(EVP_sha256(), key, RESUME_TOKEN_KEY_BYTES, text.base, text.len, hash,
 		           NULL);
-	buf_close(&text);
 	memcpy(&digest, hash, sizeof digest);
 	return digest;
 }
@@ -39,11 +36,9 @@ uint64_t gateway_name_digest(const struct gateway *gw, json_t *name)
 
 uint64_t gateway_principal_digest(const struct gateway *gw, const char *principal)
 {
-	json_t *value = json_pack("{s:s}", "principal", principal);
-	const uint64_t digest = gateway_name_digest(gw, value);
+	json_auto_t *value = json_pack("{s:s}", "principal", principal);
 
-	json_decref(value);
-	return digest;
+	return gateway_name_digest(gw, value);
 }
 
 struct affinity_key gateway_affinity_key(const struct provider *p, const struct mcp_session *s,

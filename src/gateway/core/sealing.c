@@ -97,15 +97,13 @@ static bool unseal_text(const struct keyring *keyring, const char *session,
 static bool seal_binary(const struct keyring *keyring, const char *session, const json_t *id,
                         struct bytes_view message, struct buf *out)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(UINT16_MAX);
 
-	buf_init(&text, UINT16_MAX);
 	if (id != NULL)
 		rpc_put_value(&text, id);
 	buf_u8(out, BINARY_MARKER);
 	buf_u16(out, (uint16_t)text.len);
 	buf_bytes(out, text.base, text.len);
-	buf_close(&text);
 	return keyring_seal_binary(keyring, KEYRING_BINDING("message", session), message, out) ==
 	       ST_OK;
 }
@@ -132,14 +130,14 @@ bool message_seal(const struct gateway *gw, const struct session_id *session, un
                   struct bytes_view message, struct buf *out)
 {
 	const bool as_text = (flags & SEAL_COMPATIBLE) != 0 && !sealing_is_complete(gw);
-	json_t *id = as_text || (flags & SEAL_WITH_ID) != 0 ? message_response_id(message) : NULL;
+	json_auto_t *id =
+	    as_text || (flags & SEAL_WITH_ID) != 0 ? message_response_id(message) : NULL;
 	const size_t start = out->len;
 	char name[SESSION_ID_STR_SIZE];
 	bool sealed;
 
 	session_id_format(session, name);
 	sealed = (as_text ? seal_text : seal_binary)(keys_of(gw).keyring, name, id, message, out);
-	json_decref(id);
 	if (!sealed)
 		out->len = start;
 	return sealed;
@@ -179,7 +177,7 @@ json_t *message_response_id(struct bytes_view stored)
 	struct bytes_view sealed;
 	struct bytes_view text;
 	const char *reason;
-	json_t *envelope;
+	json_auto_t *envelope = NULL;
 	json_t *id = NULL;
 
 	if (split_binary(stored, &text, &sealed))
@@ -187,6 +185,5 @@ json_t *message_response_id(struct bytes_view stored)
 	envelope = rpc_parse_envelope(stored.at, stored.len);
 	if (rpc_decode(envelope, &decoded, &reason) == ST_OK && decoded.kind == RPC_RESPONSE)
 		id = json_incref(json_object_get(envelope, "id"));
-	json_decref(envelope);
 	return id;
 }

@@ -38,11 +38,9 @@ static unsigned client_capabilities_parse(const json_t *declared)
 
 static unsigned decode_capabilities(const struct bytes_view *text)
 {
-	json_t *declared = rpc_load(text->at, text->len);
-	const unsigned mask = client_capabilities_parse(declared);
+	json_auto_t *declared = rpc_load(text->at, text->len);
 
-	json_decref(declared);
-	return mask;
+	return client_capabilities_parse(declared);
 }
 
 static bool view_equals(const struct bytes_view *v, const char *text)

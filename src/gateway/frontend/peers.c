@@ -49,7 +49,7 @@ void frontend_peers_report_blocked(struct frontend *f)
 {
 	struct frontend_watchdog *watchdog = &f->watchdog;
 	const uint64_t ticks = frontend_ticks(f);
-	struct buf message;
+	AUTO_BUF message = buf_with_limit(SIZE_MAX);
 
 	if (frontend_now_us(f) - watchdog->checked_us < BLOCKED_CHECK_US)
 		return;
@@ -60,7 +60,6 @@ void frontend_peers_report_blocked(struct frontend *f)
 	watchdog->ticks = ticks;
 	if (watchdog->blocked_us < FRONTEND_BLOCKED_US || f->stopped)
 		return;
-	buf_init(&message, SIZE_MAX);
 	buf_u8(&message, BLOCKED_MESSAGE);
 	buf_u64(&message, (uint64_t)watchdog->blocked_us);
 	for (size_t i = 0; i < watchdog->peers.n && buf_status(&message) == ST_OK; i++) {
@@ -72,7 +71,6 @@ void frontend_peers_report_blocked(struct frontend *f)
 		atomic_fetch_add(&f->peers.queued_bytes, queued_size(r->len));
 		ipc_handle_request(f->ipc, r);
 	}
-	buf_close(&message);
 }
 
 /* --- HTTP thread ----------------------------------------------------------------------------- */

@@ -51,18 +51,15 @@ static void send_probe_response(struct frontend *f, uint64_t connection, enum pr
 static void send_fallback_response(struct frontend *f, uint64_t connection, enum probe_page page)
 {
 	struct bytes_view view;
-	struct buf text;
-	uint64_t code;
+	AUTO_BUF text = buf_with_limit(PAGE_BYTES_MAX);
+	uint64_t code = frontend_render_fallback_page(f, page, &text);
 
-	buf_init(&text, PAGE_BYTES_MAX);
-	code = frontend_render_fallback_page(f, page, &text);
 	if (buf_status(&text) != ST_OK) {
 		buf_reset(&text);
 		code = 503;
 	}
 	view = (struct bytes_view){text.base, text.len};
 	send_probe_response(f, connection, page, code, &view);
-	buf_close(&text);
 }
 
 static void on_disconnect(struct frontend_client *c)
@@ -134,10 +131,9 @@ void probe_livez(struct frontend *f, uint64_t connection, const struct http_requ
 	const int64_t stall_us = frontend_replica_stall_us(f);
 	const bool hung = stall_us >= frontend_liveness_timeout_us(f);
 	struct bytes_view view;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(256);
 
 	(void)q;
-	buf_init(&text, 256);
 	if (stall_us == 0)
 		buf_printf(&text, "alive\n");
 	else
@@ -148,5 +144,4 @@ void probe_livez(struct frontend *f, uint64_t connection, const struct http_requ
 		           (double)frontend_liveness_timeout_us(f) / 1e6);
 	view = (struct bytes_view){text.base, text.len};
 	send_probe_response(f, connection, PROBE_STATS, hung ? 503 : 200, &view);
-	buf_close(&text);
 }

@@ -46,9 +46,8 @@ static void send_text_error(struct frontend *f, uint64_t connection, unsigned co
 static void send_not_found(struct frontend *f, uint64_t connection)
 {
 	const struct route *r;
-	struct buf text;
+	struct buf text = buf_with_limit(4096);
 
-	buf_init(&text, 4096);
 	buf_printf(&text, "Not found. Available paths:\n");
 	for (r = f->config.routes; r->path != NULL; r++) {
 		if (r->help != NULL)
@@ -63,7 +62,7 @@ static void send_method_not_allowed(struct frontend *f, uint64_t connection,
 	static const char *const names[] = {"GET", "HEAD", "POST", "DELETE", "OPTIONS"};
 	struct http_field allow[] = {{"Allow", ""}, {NULL, NULL}};
 	char list[40] = "";
-	struct buf text;
+	struct buf text = buf_with_limit(128);
 	size_t len = 0;
 
 	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
@@ -76,7 +75,6 @@ static void send_method_not_allowed(struct frontend *f, uint64_t connection,
 		frontend_send_http_error(f, connection, 405, allow, no_page);
 		return;
 	}
-	buf_init(&text, 128);
 	buf_printf(&text, "Method not allowed. Allowed methods: %s.\n", list);
 	send_text_error(f, connection, 405, &text, allow);
 }

@@ -12,15 +12,13 @@
 void frontend_table_submit(struct frontend *f, struct replica_request *req,
                            const struct table_request *request)
 {
-	struct buf message;
+	AUTO_BUF message = buf_with_limit(SIZE_MAX);
 
-	buf_init(&message, SIZE_MAX);
 	buf_bytes(&message, request, sizeof *request);
 	buf_bytes(&message, request->key, strlen(request->key) + 1);
 	buf_bytes(&message, request->value.at, request->value.len);
 	assert(buf_status(&message) == ST_OK); /* like any request that cannot be allocated */
 	replica_client_send(f, req, IPC_TABLE, buf_view(&message));
-	buf_close(&message);
 }
 
 enum status frontend_table_result(const struct ipc_reply *reply, struct table_row *ret_row)
@@ -72,9 +70,8 @@ void frontend_set_agreed_clock(struct frontend *f, int64_t offset_us)
 static void send_update(struct frontend *f, size_t index, const struct store *store)
 {
 	const struct table *table = f->mirrors.list[index].table;
-	struct buf update;
+	AUTO_BUF update = buf_with_limit(SIZE_MAX);
 
-	buf_init(&update, SIZE_MAX);
 	table_encode_update(store, table, &f->mirrors.list[index].position, &update);
 	if (update.len > 0 || buf_status(&update) != ST_OK) {
 		struct ipc_reply *reply = ipc_reply_of(0, IPC_MIRROR, &update);
@@ -82,7 +79,6 @@ static void send_update(struct frontend *f, size_t index, const struct store *st
 		reply->first = index;
 		replica_client_deliver(f, reply);
 	}
-	buf_close(&update);
 	(void)tables_usage(f->config.tables, table); /* so that metrics have it */
 }
 
@@ -115,12 +111,10 @@ static void on_request_done(void *arg, enum status st, const struct table_row *r
 {
 	struct table_reply *pending = arg;
 	struct ipc_reply *reply;
-	struct buf encoded;
+	AUTO_BUF encoded = buf_with_limit(SIZE_MAX);
 
-	buf_init(&encoded, SIZE_MAX);
 	table_row_encode(&encoded, row);
 	reply = ipc_reply_of(pending->ticket, IPC_DONE, &encoded);
-	buf_close(&encoded);
 	if (reply->st == ST_OK)
 		reply->st = st;
 	else if (pending->is_write)

@@ -30,7 +30,7 @@ json_t *instance_record_find(struct ipc_session session, const struct provider *
 {
 	const struct ipc_key key =
 	    upstream_key_find(session, RECORD_KEY_PREFIX, provider->affinity->name);
-	json_t *stored;
+	json_auto_t *stored = NULL;
 	json_t *value;
 
 	if (key.revision == 0)
@@ -41,7 +41,6 @@ json_t *instance_record_find(struct ipc_session session, const struct provider *
 	    (epoch != 0 && (uint64_t)json_integer_value(json_array_get(stored, 0)) != epoch))
 		value = NULL;
 	json_incref(value);
-	json_decref(stored);
 	return value;
 }
 
@@ -65,10 +64,9 @@ static bool has_active_owner(const struct gateway *gw, struct ipc_session sessio
                              const struct provider *provider)
 {
 	const struct placement_owner owner = placement_stored_owner(session, provider);
-	json_t *own_record = instance_record_find(session, provider, owner.epoch);
+	json_auto_t *own_record = instance_record_find(session, provider, owner.epoch);
 	const bool has_written = own_record != NULL;
 
-	json_decref(own_record);
 	return has_written && frontend_process_is_available(gw->frontend, owner.process);
 }
 
@@ -154,18 +152,15 @@ static void write_record(struct record_write *w, const struct instance_record *r
 	                                .len = upstream_key_name(RECORD_KEY_PREFIX, upstream, name),
 	                                .conditional = true,
 	                                .expected = revision};
-	json_t *stored = json_pack("[I, O]", (json_int_t)record->epoch, record->value);
-	struct buf text;
+	json_auto_t *stored = json_pack("[I, O]", (json_int_t)record->epoch, record->value);
+	AUTO_BUF text = buf_with_limit(INLINE_VALUE_MAX);
 
-	buf_init(&text, INLINE_VALUE_MAX);
 	rpc_put_value(&text, stored);
 	w->write = (struct state_write){.id = w->session, .done = on_written};
 	if (stored != NULL && buf_status(&text) == ST_OK)
 		state_put(frontend_state(w->gateway->frontend), &w->write, &key, buf_view(&text));
 	else
 		finish(w, NULL, ST_NOMEM);
-	buf_close(&text);
-	json_decref(stored);
 }
 
 static void on_read(struct replica_request *read, const struct ipc_reply *reply)
@@ -173,7 +168,7 @@ static void on_read(struct replica_request *read, const struct ipc_reply *reply)
 	struct record_write *w = CONTAINER_OF(read, struct record_write, read);
 	const struct instance_record *record = NULL;
 	struct ipc_session session;
-	json_t *stored;
+	json_auto_t *stored = NULL;
 
 	if (reply->outcome == IPC_DONE && !w->gateway->closing &&
 	    ipc_decode_session(reply, &session) == ST_OK)
@@ -187,7 +182,6 @@ static void on_read(struct replica_request *read, const struct ipc_reply *reply)
 		finish(w, stored, ST_OK);
 	else
 		write_record(w, record, session);
-	json_decref(stored);
 }
 
 bool instance_record_store(void *gateway, struct provider *p, const struct affinity_key *owner,

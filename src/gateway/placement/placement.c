@@ -87,11 +87,10 @@ bool placement_has_several_clients(const struct placement_key *key)
 
 struct session_id upstream_session_id(const struct gateway *gw, const char *name)
 {
-	json_t *text = json_string(name);
+	json_auto_t *text = json_string(name);
 	const uint64_t id[2] = {gateway_name_digest(gw, text), 0};
 	struct session_id session_id;
 
-	json_decref(text);
 	memcpy(session_id.bytes, id, sizeof session_id.bytes);
 	return session_id;
 }
@@ -320,7 +319,7 @@ static void restore_subscriptions(struct placement *p, struct ipc_session sessio
 {
 	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
 	struct provider *provider = p->key.provider;
-	json_t *surplus;
+	json_auto_t *surplus = NULL;
 	const char *held;
 	json_t *value;
 	struct ipc_key key;
@@ -342,7 +341,6 @@ static void restore_subscriptions(struct placement *p, struct ipc_session sessio
 	}
 	json_object_foreach (surplus, held, value)
 		upstream_subscribe(provider, &p->key.affinity, p->principal, held, false);
-	json_decref(surplus);
 }
 
 /* Make up for missed notices, after session has shown that the instance is still here. */
@@ -551,9 +549,8 @@ static void announce_assignment(const struct placement *p, uint64_t owner)
 	uint64_t peers[MEMBERS_MAX] = {owner};
 	const size_t n =
 	    affinity_of(p)->cluster_wide ? frontend_peer_list(f, peers, MEMBERS_MAX) : 1;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
-	buf_init(&b, SIZE_MAX);
 	buf_u8(&b, PLACEMENT_ASSIGNMENT);
 	buf_bytes(&b, p->key.session.id.bytes, sizeof p->key.session.id.bytes);
 	buf_bytes(&b, p->key.affinity.id, sizeof p->key.affinity.id);
@@ -564,7 +561,6 @@ static void announce_assignment(const struct placement *p, uint64_t owner)
 		    ST_OK)
 			continue; /* a reset follows; see catalog_sync_recheck_owners() */
 	}
-	buf_close(&b);
 }
 
 bool placement_on_assignment(struct gateway *gw, struct bytes_view message)

@@ -95,14 +95,12 @@ static const char *node_name(const struct gateway *gw)
 static void send_message(struct gateway *gw, uint64_t process, json_t *message)
 {
 	static const uint8_t type = REVISION_CHANGE_MESSAGE;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
-	buf_init(&b, SIZE_MAX);
 	json_write(&b, message);
 	if (buf_status(&b) == ST_OK && !gw->closing)
 		(void)!frontend_peer_send(gw->frontend, process, (struct bytes_view){&type, 1},
 		                          (struct bytes_view){b.base, b.len});
-	buf_close(&b);
 }
 
 /* --- Checks on each member ------------------------------------------------------------------- */
@@ -214,9 +212,8 @@ static void audit_change(const struct change *change, const struct revision_chan
 {
 	const struct revision_change *request = &change->request;
 	const bool succeeded = result->error[0] == '\0';
-	struct buf detail;
+	AUTO_BUF detail = buf_with_limit(REPORT_MAX);
 
-	buf_init(&detail, REPORT_MAX);
 	buf_printf(&detail, "%srevision %" PRIu64,
 	           result->outcome == CHANGE_APPLIED ? "" : "based on ", result->number);
 	if (request->rollback)
@@ -242,7 +239,6 @@ static void audit_change(const struct change *change, const struct revision_chan
 	                                                  : result->outcome == CHANGE_UNKNOWN
 	                                                      ? CALL_OUTCOME_UNKNOWN
 	                                                      : CALL_OUTCOME_ERROR});
-	buf_close(&detail);
 }
 
 static void finish(struct change *change, enum revision_change_outcome outcome, const char *error)
@@ -692,7 +688,7 @@ void revision_changes_tick(struct gateway *gw)
 
 void revision_changes_on_message(struct gateway *gw, uint64_t from, struct bytes_view message)
 {
-	json_t *root = json_loadb((const char *)message.at + 1, message.len - 1, 0, NULL);
+	json_auto_t *root = json_loadb((const char *)message.at + 1, message.len - 1, 0, NULL);
 	const char *type = "";
 	json_int_t id = 0;
 
@@ -706,5 +702,4 @@ void revision_changes_on_message(struct gateway *gw, uint64_t from, struct bytes
 		    change->phase == PHASE_CHECK)
 			on_state(change, from, root);
 	}
-	json_decref(root);
 }

@@ -91,8 +91,7 @@ static uint64_t digest_document(const struct gateway *gw, json_t *document)
 	const size_t flags = JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY;
 	const size_t len = json_dumpb(document, NULL, 0, flags);
 	char *text = len == 0 ? NULL : malloc(len);
-	json_t *list = NULL;
-	uint64_t digest;
+	json_auto_t *list = NULL;
 	const char *name;
 	json_t *entry;
 
@@ -103,9 +102,7 @@ static uint64_t digest_document(const struct gateway *gw, json_t *document)
 		return 0;
 	json_object_foreach (upstream_config_entries(document), name, entry)
 		(void)json_array_append_new(list, json_string(name));
-	digest = gateway_json_digest(gw, list) | 1;
-	json_decref(list);
-	return digest;
+	return gateway_json_digest(gw, list) | 1;
 }
 
 static struct file_record describe_revision(const struct gateway *gw, uint64_t number,
@@ -126,21 +123,17 @@ static struct file_record describe_revision(const struct gateway *gw, uint64_t n
 static void load_records(struct revision_files *files)
 {
 	const char *cause;
-	struct cursor c;
 	uint8_t format;
-	struct buf b;
-	bool valid;
+	AUTO_BUF b = buf_with_limit(ERROR_MAX);
+	bool valid = regular_file_read(files->records_path, &b, &cause) == ST_OK;
+	struct cursor c = cursor_of(b.base, b.len);
 
-	buf_init(&b, ERROR_MAX);
-	valid = regular_file_read(files->records_path, &b, &cause) == ST_OK;
-	c = cursor_of(b.base, b.len);
 	valid = valid && cursor_u8(&c, &format) == ST_OK && format == RECORDS_FORMAT;
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++)
 		valid = valid && cursor_u64(&c, &files->parts[p].record.revision) == ST_OK &&
 		        cursor_u64(&c, &files->parts[p].record.digest) == ST_OK;
 	if (!valid || cursor_u64(&c, &files->records_cluster_id) != ST_OK)
 		files->records_cluster_id = 0;
-	buf_close(&b);
 }
 
 /* Runs on the writer's thread. */
@@ -154,11 +147,10 @@ static void write_records(void *arg, const void *bytes, size_t len)
 
 static void save_records(struct revision_files *files)
 {
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
 	if (!atomic_exchange(&files->unsaved, false))
 		return;
-	buf_init(&b, SIZE_MAX);
 	buf_u8(&b, RECORDS_FORMAT);
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		buf_u64(&b, files->parts[p].record.revision);
@@ -170,7 +162,6 @@ static void save_records(struct revision_files *files)
 	     async_writer_new(write_records, files, &files->writer) != ST_OK) ||
 	    async_writer_enqueue(files->writer, b.base, b.len) != ST_OK)
 		files->unsaved = true;
-	buf_close(&b);
 }
 
 static void set_record(struct revision_files *files, struct watched_file *file,
@@ -185,7 +176,7 @@ static void set_record(struct revision_files *files, struct watched_file *file,
  * adoption proves that the reported files agreed, even if they have been edited in the meantime. */
 static void reset_records(struct revision_files *files)
 {
-	json_t *history = revision_history(files->gw);
+	json_auto_t *history = revision_history(files->gw);
 	const char *via =
 	    json_opt_str(json_array_get(history, json_array_size(history) - 1), "via");
 	const bool adopted = files->reported && via != NULL && strcmp(via, "file") == 0;
@@ -195,7 +186,6 @@ static void reset_records(struct revision_files *files)
 		    adopted ? describe_revision(files->gw, 1, p) : (struct file_record){0};
 	files->records_cluster_id = files->members.cluster_id;
 	files->unsaved = true;
-	json_decref(history);
 }
 
 /* --- Reading the files ----------------------------------------------------------------------- */
@@ -203,16 +193,14 @@ static void reset_records(struct revision_files *files)
 static void read_file(struct watched_file *file)
 {
 	const char *cause;
-	struct buf probe;
+	AUTO_BUF probe = buf_with_limit(1);
 
 	json_decref(file->document);
 	file->error[0] = '\0';
 	file->digest = 0;
 	file->document = jsonc_load_file(file->path, file->error, sizeof file->error);
-	buf_init(&probe, 1);
 	file->missing =
 	    file->document == NULL && regular_file_read(file->path, &probe, &cause) == ST_NOT_FOUND;
-	buf_close(&probe);
 }
 
 static void serve_file(struct gateway *gw, enum revision_part part)
@@ -457,9 +445,8 @@ bool revision_files_rules_differ(const struct gateway *gw)
 
 static void send_report(struct revision_files *files, const struct files_report *report)
 {
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
-	buf_init(&b, SIZE_MAX);
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		buf_u64(&b, report->digests[p]);
 		buf_u8(&b, report->states[p]);
@@ -467,7 +454,6 @@ static void send_report(struct revision_files *files, const struct files_report 
 	buf_printf(&b, "%s", files->members.names[files->members.self]);
 	if (buf_status(&b) == ST_OK)
 		broadcast(files->gw->frontend, REPORT_MESSAGE, b.base, b.len);
-	buf_close(&b);
 }
 
 static void receive_report(struct agreement_peer *peer, struct cursor c)
@@ -606,8 +592,8 @@ void revision_files_tick(struct gateway *gw)
 {
 	struct revision_files *files = gw->revision_files;
 	struct frontend *f = gw->frontend;
-	struct buf status;
-	struct buf alarm;
+	struct buf status = buf_with_limit(SIZE_MAX);
+	struct buf alarm = buf_with_limit(SIZE_MAX);
 
 	if (frontend_now_us(f) - files->polled_us < POLL_INTERVAL_US)
 		return;
@@ -621,8 +607,6 @@ void revision_files_tick(struct gateway *gw)
 		report_unreadable_files(files);
 		return;
 	}
-	buf_init(&status, SIZE_MAX);
-	buf_init(&alarm, SIZE_MAX);
 	if (revision_current(gw).number == 0 && files->members.n > 1)
 		adopt_files(files, &status);
 	else if (revision_current(gw).number != 0 && !gw->config.files_seed_only)

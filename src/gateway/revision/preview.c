@@ -87,10 +87,9 @@ static void add_callers(json_t *callers, bool are_groups, const json_t *names, j
 {
 	for (size_t i = 0; i < json_array_size(names); i++) {
 		const char *name = json_string_value(json_array_get(names, i));
-		struct buf label;
+		AUTO_BUF label = buf_with_limit(SIZE_MAX);
 
 		name += name[0] == '!';
-		buf_init(&label, SIZE_MAX);
 		buf_printf(&label, "%s %s", are_groups ? "group" : "user", name);
 		for (size_t k = 0; k < json_array_size(scopes); k++)
 			buf_printf(&label, "%s %s", k == 0 ? " with scope" : "",
@@ -99,13 +98,12 @@ static void add_callers(json_t *callers, bool are_groups, const json_t *names, j
 		                          json_pack("{s:s, s:[s*], s:O*}", "user",
 		                                    are_groups ? "*" : name, "groups",
 		                                    are_groups ? name : NULL, "scopes", scopes));
-		buf_close(&label);
 	}
 }
 
 static void collect_callers(json_t *callers, const json_t *document)
 {
-	json_t *everyone = json_pack("[s]", "*");
+	json_auto_t *everyone = json_pack("[s]", "*");
 	const char *name;
 	json_t *value;
 	size_t i;
@@ -120,7 +118,6 @@ static void collect_callers(json_t *callers, const json_t *document)
 	}
 	json_object_foreach (json_object_get(document, "groups"), name, value)
 		add_callers(callers, false, value, NULL);
-	json_decref(everyone);
 }
 
 /* Return a new object whose keys are the caller's tools on /mcp. */
@@ -174,11 +171,10 @@ static void compare_caller(struct configuration *before, struct configuration *a
 	                                           .groups = json_object_get(identity, "groups"),
 	                                           .scopes = json_object_get(identity, "scopes")},
 	                              .encoded = json_object_get(identity, "user")};
-	json_t *old_tools = list_tools(before, &caller);
-	json_t *new_tools = list_tools(after, &caller);
-	struct buf text;
+	json_auto_t *old_tools = list_tools(before, &caller);
+	json_auto_t *new_tools = list_tools(after, &caller);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	append_difference("  gains", new_tools, old_tools, &text);
 	append_difference("  loses", old_tools, new_tools, &text);
 	if (text.len > 0) {
@@ -188,16 +184,13 @@ static void compare_caller(struct configuration *before, struct configuration *a
 		                          others == NULL ? json_string(label)
 		                                         : json_sprintf("%s, %s", others, label));
 	}
-	buf_close(&text);
-	json_decref(old_tools);
-	json_decref(new_tools);
 }
 
 static void describe_callers(struct configuration *before, struct configuration *after,
                              struct buf *ret)
 {
-	json_t *callers = json_pack("{s:n, s:n}", "anonymous", "token");
-	json_t *changes = json_object();
+	json_auto_t *callers = json_pack("{s:n, s:n}", "anonymous", "token");
+	json_auto_t *changes = json_object();
 	const size_t n_rules = json_array_size(json_object_get(before->document, "rules")) +
 	                       json_array_size(json_object_get(after->document, "rules"));
 	size_t omitted = 0;
@@ -220,8 +213,6 @@ static void describe_callers(struct configuration *before, struct configuration 
 		buf_printf(ret, "%zu more users and groups were not compared\n", omitted);
 	else if (json_object_size(changes) == 0)
 		buf_printf(ret, "nobody gains or loses a known tool\n");
-	json_decref(callers);
-	json_decref(changes);
 }
 
 /* --- Rules that match nothing ----------------------------------------------------------------- */
@@ -274,12 +265,11 @@ static struct configuration open_configuration(const struct gateway *gw,
 {
 	struct configuration config = {
 	    .upstreams = upstreams, .view = upstream_set_view(upstreams, gw->config.catalog, NULL)};
-	json_t *copy = json_deep_copy(rules);
+	json_auto_t *copy = json_deep_copy(rules);
 	char error[ACCESS_ERROR_MAX];
 
 	if (json_is_null(rules) || access_rules_parse(copy, &config.rules, error) == ST_OK)
 		config.document = rules;
-	json_decref(copy);
 	return config;
 }
 
@@ -339,8 +329,8 @@ const char *revision_preview_find_typo(struct gateway *gw, const struct upstream
 	const struct catalog_view view =
 	    upstream_set_view(trial != NULL ? upstream_trial_set(trial) : gw->config.upstreams,
 	                      gw->config.catalog, NULL);
-	json_t *current = collect_upstream_patterns(access_document(gw));
-	json_t *proposed = collect_upstream_patterns(rules);
+	json_auto_t *current = collect_upstream_patterns(access_document(gw));
+	json_auto_t *proposed = collect_upstream_patterns(rules);
 	const char *typo = NULL;
 	const char *pattern;
 	json_t *value;
@@ -352,8 +342,6 @@ const char *revision_preview_find_typo(struct gateway *gw, const struct upstream
 		if (*ret_meant != NULL)
 			typo = json_string_value(value);
 	}
-	json_decref(current);
-	json_decref(proposed);
 	free(view.sources);
 	return typo;
 }

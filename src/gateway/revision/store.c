@@ -115,12 +115,10 @@ static enum status read_part(const struct revision_store *store, const char *nam
 	const bool sealed = json_get_bool(stored, "sealed");
 	size_t first;
 	const size_t n = find_chunks(store, stored, &first);
-	struct buf ciphertext;
-	struct buf text;
+	AUTO_BUF ciphertext = buf_with_limit(SIZE_MAX);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	enum status st;
 
-	buf_init(&ciphertext, SIZE_MAX);
-	buf_init(&text, SIZE_MAX);
 	for (size_t i = first; i < first + n; i++)
 		buf_bytes(sealed ? &ciphertext : &text, store->mirror.rows[i].value.at,
 		          store->mirror.rows[i].value.len);
@@ -131,8 +129,6 @@ static enum status read_part(const struct revision_store *store, const char *nam
 		                           &text);
 	*ret = st == ST_OK ? json_loadb((const char *)text.base, text.len, JSON_DECODE_ANY, NULL)
 	                   : NULL;
-	buf_close(&ciphertext);
-	buf_close(&text);
 	return st == ST_OK && *ret == NULL ? ST_MALFORMED : st;
 }
 
@@ -150,13 +146,12 @@ enum status revision_read(const struct gateway *gw, uint64_t number, enum revisi
 static void read_number(void *arg, const struct table_row *row)
 {
 	uint64_t *number = arg;
-	json_t *head;
+	json_auto_t *head = NULL;
 
 	if (row->key.len != strlen("head") || memcmp(row->key.at, "head", row->key.len) != 0)
 		return;
 	head = json_parse(row->value);
 	*number = integer_of(newest_entry(head), "number");
-	json_decref(head);
 }
 
 uint64_t revision_of_backup(const struct store *backup)
@@ -249,7 +244,7 @@ static void load_part(struct revision_store *store, enum revision_part part)
 	const struct revision current = revision_current(gw);
 	char *error = store->errors[part];
 	char source[KEY_SIZE];
-	json_t *document;
+	json_auto_t *document = NULL;
 	const enum status st = revision_read(gw, current.number, part, &document);
 
 	(void)snprintf(source, sizeof source, "revision %" PRIu64, current.changed[part]);
@@ -265,7 +260,6 @@ static void load_part(struct revision_store *store, enum revision_part part)
 	        : gw->config.upstreams == NULL ||
 	              upstream_set_apply(gw->config.upstreams, document, true) == ST_OK)
 		error[0] = '\0';
-	json_decref(document);
 	/* Requests that await their confirmed read were admitted by the previous "signIn". */
 	if (part == REVISION_RULES) {
 		auth_schedule_recheck(gw);
@@ -387,7 +381,7 @@ static bool set_integer(json_t *object, const char *member, uint64_t value)
 static enum status plan_rows(struct operation *op)
 {
 	const json_t *old = op->store->head;
-	json_t *head =
+	json_auto_t *head =
 	    old == NULL ? json_pack("{s:[], s:{}}", "history", "parts") : json_deep_copy(old);
 	enum status st = ST_NOMEM;
 	char *text;
@@ -401,7 +395,6 @@ static enum status plan_rows(struct operation *op)
 	if (st == ST_AGAIN && (text == NULL || buf_status(&op->rows) != ST_OK))
 		st = ST_NOMEM;
 	free(text);
-	json_decref(head);
 	op->unwritten = cursor_of(op->rows.base, op->rows.len);
 	return st;
 }
@@ -478,9 +471,8 @@ static enum status add_part(struct operation *op, json_t *head, const char *name
 	char key[KEY_SIZE];
 	const int prefix = snprintf(key, sizeof key, "%" PRIu64 "/%016" PRIx64 "/",
 	                            integer_of(head, "generation"), frontend_random(gw->frontend));
-	struct buf sealed;
+	AUTO_BUF sealed = buf_with_limit(SIZE_MAX);
 
-	buf_init(&sealed, SIZE_MAX);
 	if (st == ST_OK && seals) {
 		st = keyring_seal_binary(sealing_is_available(gw) ? sealing_keyring(gw) : NULL,
 		                         KEYRING_BINDING("revision", name), bytes, &sealed);
@@ -498,7 +490,6 @@ static enum status add_part(struct operation *op, json_t *head, const char *name
 		               at / CHUNK_BYTES);
 		add_row(op, key, (struct bytes_view){bytes.at + at, len}, 0);
 	}
-	buf_close(&sealed);
 	free(text);
 	return st;
 }
@@ -506,7 +497,7 @@ static enum status add_part(struct operation *op, json_t *head, const char *name
 /* Unlike json_equal(), this respects the order of servers, which resolves conflicts of names. */
 static bool is_current(const struct gateway *gw, enum revision_part part, const json_t *document)
 {
-	json_t *current;
+	json_auto_t *current = NULL;
 	const enum status st = revision_read(gw, revision_current(gw).number, part, &current);
 	char *before = st == ST_OK ? json_dumps(current, JSON_ENCODE_ANY) : NULL;
 	char *after = json_dumps(document, JSON_ENCODE_ANY);
@@ -514,7 +505,6 @@ static bool is_current(const struct gateway *gw, enum revision_part part, const 
 
 	free(before);
 	free(after);
-	json_decref(current);
 	return equal;
 }
 
@@ -642,13 +632,12 @@ static enum status plan_reseal(struct operation *op, json_t *head)
 	json_t *stored;
 
 	json_object_foreach (json_object_get(op->store->head, "parts"), name, stored) {
-		json_t *document = NULL;
+		json_auto_t *document = NULL;
 
 		if (st == ST_OK && op->rows.len < CHUNK_BYTES &&
 		    is_outdated(op->store, name, stored) &&
 		    read_part(op->store, name, stored, &document) == ST_OK)
 			st = add_part(op, head, name, integer_of(stored, "id"), document);
-		json_decref(document);
 	}
 	return st == ST_OK && op->rows.len > 0 ? ST_AGAIN : st;
 }

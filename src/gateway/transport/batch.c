@@ -29,16 +29,14 @@ static void on_abandoned(struct cleanup *cleanup)
 
 static void batch_send_event(struct batch *b, struct bytes_view data)
 {
-	struct buf event;
+	AUTO_BUF event = buf_with_limit(SIZE_MAX);
 
-	buf_init(&event, SIZE_MAX);
 	if (data.len == 0)
 		sse_append_keepalive(&event);
 	else
 		sse_append_event(&event, NULL, -1, data);
 	if (buf_status(&event) == ST_OK && b->request != NULL)
 		request_write_event(b->request, buf_view(&event), data);
-	buf_close(&event);
 }
 
 static void batch_sink_begin(struct response_sink *sink);
@@ -96,9 +94,8 @@ static void batch_send_responses(struct batch *b)
 {
 	struct cursor c = cursor_of(b->responses.base, b->responses.len);
 	struct bytes_view response;
-	struct buf list;
+	struct buf list = buf_with_limit(SIZE_MAX);
 
-	buf_init(&list, SIZE_MAX);
 	while (next_response(&c, &response)) {
 		buf_printf(&list, list.len == 0 ? "[" : ",");
 		buf_bytes(&list, response.at, response.len);

@@ -33,14 +33,13 @@ static void send_bearer_challenge(struct mcp_request *request, unsigned http_sta
 	char message[512] = "Authentication required. Send the header Authorization: Bearer TOKEN";
 	char challenge[64] = "Bearer";
 	char body[sizeof message + 128];
-	struct buf quoted;
+	AUTO_BUF quoted = {0};
 
 	if (error != NULL) {
 		(void)snprintf(challenge, sizeof challenge, "Bearer error=\"%s\"", error);
 		(void)snprintf(message, sizeof message, "Authentication failed: %s", reason);
 	}
 	(void)snprintf(body, sizeof body, "%s\n", request_quote_id(request, &quoted, message));
-	buf_close(&quoted);
 	send_challenge(request, http_status, challenge, "text/plain; charset=utf-8", body);
 }
 
@@ -52,21 +51,18 @@ static void send_oauth_challenge(struct mcp_request *request, unsigned http_stat
 	                              ? reason
 	                              : "authentication required: log in with OAuth, and send the "
 	                                "header Authorization: Bearer TOKEN";
-	struct buf challenge;
-	struct buf quoted;
+	AUTO_BUF challenge = buf_with_limit(HTTP_HEAD_MAX);
+	AUTO_BUF quoted = {0};
 	char body[512];
 
-	buf_init(&challenge, HTTP_HEAD_MAX);
 	oauth_put_challenge(&request->auth, &challenge, error, description);
 	(void)snprintf(body, sizeof body,
 	               "{\"error\":\"%.32s\",\"error_description\":\"%.400s\"}\n",
 	               error == NULL ? "unauthorized" : error,
 	               request_quote_id(request, &quoted, description));
-	buf_close(&quoted);
 	send_challenge(request, http_status,
 	               buf_text(&challenge) == NULL ? "Bearer" : buf_text(&challenge),
 	               "application/json", body);
-	buf_close(&challenge);
 }
 
 /* error is a code of RFC 6750, 3.1, or NULL if the request has no credential. */
@@ -83,13 +79,12 @@ static void reject_token(struct mcp_request *request, unsigned http_status, cons
 static void send_unverifiable(struct mcp_request *request)
 {
 	char reason[512];
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 
 	(void)snprintf(reason, sizeof reason,
 	               "cannot verify the credential: %s; this attempt was not executed: try "
 	               "another node",
 	               request->auth.reason);
-	buf_init(&text, SIZE_MAX);
 	request_put_error(request, &text, NULL, RPC_REJECTED, reason, NULL);
 	request_send_buf(request, 503, &(struct http_field){"Retry-After", "1"}, &text);
 }

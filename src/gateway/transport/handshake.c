@@ -103,19 +103,17 @@ json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
 	const char *endpoint = request->endpoint;
 	const char *tool_set = request_tool_set(request);
 	const bool skills = has_skills(request, v);
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	json_t *result;
 
 	if (endpoint != NULL)
 		return describe_upstream(
 		    upstream_set_find(gw->config.upstreams, endpoint, strlen(endpoint)), v);
-	buf_init(&text, SIZE_MAX);
 	if (tool_set == NULL && gw->instructions != NULL && admit_instructions(request, NULL))
 		buf_printf(&text, "%s", gw->instructions);
 	if (gw->config.upstreams != NULL)
 		upstream_set_append_instructions(gw->config.upstreams, tool_set, admit_instructions,
 		                                 request, &text);
 	result = mcp_handshake_result(v, text.len == 0 ? NULL : buf_text(&text), skills);
-	buf_close(&text);
 	return with_tasks(result, v);
 }

@@ -116,7 +116,7 @@ static struct bytes_view message_of(struct bytes_view event)
  * wait forever. Returns false if message, which may be sealed, is not a response. */
 static bool replace_with_error(struct append *a, struct bytes_view message, const char *cause)
 {
-	json_t *id = message_response_id(message);
+	json_auto_t *id = message_response_id(message);
 	const bool ok = id != NULL;
 	char reason[256];
 
@@ -132,7 +132,6 @@ static bool replace_with_error(struct append *a, struct bytes_view message, cons
 		retained_charge_bytes(&a->retained, a->gateway, a->event.len);
 		a->request_id[0] = a->request_id[1] = 0;
 	}
-	json_decref(id);
 	return ok;
 }
 
@@ -247,12 +246,11 @@ static void withhold_message(struct response *response, const struct sse_event_i
                              const struct access_target *target, struct bytes_view message)
 {
 	const bool named = target->kind == CATALOG_TOOL || target->kind == CATALOG_PROMPT;
-	json_t *envelope = rpc_parse_envelope(message.at, message.len);
+	json_auto_t *envelope = rpc_parse_envelope(message.at, message.len);
 	struct rpc_message decoded;
 	const char *error;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	if (rpc_decode(envelope, &decoded, &error) == ST_OK && decoded.kind == RPC_RESPONSE) {
 		request_record_denial(response->request, target->upstream,
 		                      named ? target->name : NULL);
@@ -261,8 +259,6 @@ static void withhold_message(struct response *response, const struct sse_event_i
 		if (buf_status(&text) == ST_OK)
 			response_send_event(response, position, -1, buf_view(&text));
 	}
-	buf_close(&text);
-	json_decref(envelope);
 }
 
 /* Append the list response in event to ret, without the entries that the caller may not use.
@@ -302,12 +298,11 @@ static bool put_allowed_entries(struct buf *ret, const struct gateway *gw,
 /* The instructions of all upstreams are one text, so they are removed together. */
 static bool put_without_instructions(struct buf *ret, struct bytes_view message)
 {
-	json_t *patch = json_pack("{s:{s:n}}", "result", "instructions");
+	json_auto_t *patch = json_pack("{s:{s:n}}", "result", "instructions");
 
 	if (patch == NULL)
 		return false;
 	payload_patch(ret, message, patch);
-	json_decref(patch);
 	return true;
 }
 
@@ -331,7 +326,7 @@ static void deliver_plain(struct response *response, const struct sse_event_id *
 	const struct caller *caller = response->request->caller;
 	const struct bytes_view message = message_of(event);
 	struct access_target denied;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	bool filtered;
 
 	if (!find_denied_label(response->gateway, caller, event, &denied)) {
@@ -342,7 +337,6 @@ static void deliver_plain(struct response *response, const struct sse_event_id *
 		withhold_message(response, position, &denied, message);
 		return;
 	}
-	buf_init(&text, SIZE_MAX);
 	filtered = event.at[0] == ACCESS_LABEL_ENTRY
 	               ? put_allowed_entries(&text, response->gateway, caller, event)
 	               : put_without_instructions(&text, message);
@@ -353,7 +347,6 @@ static void deliver_plain(struct response *response, const struct sse_event_id *
 		    response, position,
 		    &(struct access_target){.kind = CATALOG_METHOD, .upstream = denied.upstream},
 		    message);
-	buf_close(&text);
 }
 
 bool legacy_sse_deliver(struct response *response, const struct sse_event_id *position,
@@ -362,14 +355,13 @@ bool legacy_sse_deliver(struct response *response, const struct sse_event_id *po
 	const struct bytes_view message = message_of(event);
 	const size_t labels_len = event.len - message.len;
 	bool handled = true;
-	json_t *id = NULL;
-	struct buf plain;
+	json_auto_t *id = NULL;
+	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 
 	if (!message_is_sealed(message, SEAL_FLAGS)) {
 		deliver_plain(response, position, event);
 		return true;
 	}
-	buf_init(&plain, SIZE_MAX);
 	buf_bytes(&plain, event.at, labels_len);
 	if (!message_unseal(response->gateway, &response->request->session.id, message, &plain)) {
 		handled = sealing_is_available(response->gateway);
@@ -379,8 +371,6 @@ bool legacy_sse_deliver(struct response *response, const struct sse_event_id *po
 		rpc_put_error(&plain, id, RPC_INTERNAL_ERROR, UNDECRYPTABLE_MESSAGE, NULL);
 	if (buf_status(&plain) == ST_OK && plain.len > labels_len)
 		deliver_plain(response, position, buf_view(&plain));
-	json_decref(id);
-	buf_close(&plain);
 	return handled;
 }
 
@@ -388,18 +378,16 @@ void legacy_sse_send_endpoint(struct response *response, const struct sse_event_
 {
 	char session[SESSION_ID_STR_SIZE];
 	char endpoint[sizeof endpoint_prefix + SESSION_ID_STR_SIZE];
-	struct buf event;
+	AUTO_BUF event = buf_with_limit(512);
 	char id[SSE_EVENT_ID_MAX];
 
 	session_id_format(&response->request->session.id, session);
 	sse_event_id_format(position, session, id);
 	(void)snprintf(endpoint, sizeof endpoint, "%s%s", response->request->legacy_endpoint,
 	               session);
-	buf_init(&event, 512);
 	buf_printf(&event, "event: endpoint\n");
 	sse_append_event(&event, id, RETRY_MS, text_view(endpoint));
 	request_write_event(response->request, buf_view(&event), (struct bytes_view){NULL, 0});
-	buf_close(&event);
 }
 
 /* A GET /sse request that is waiting for its session to be created. */
@@ -418,14 +406,12 @@ static void on_abandoned(struct cleanup *cleanup)
  * after an HTTP error ("Server-sent events", "fail the connection"). */
 static void send_reconnect(struct mcp_request *request)
 {
-	struct buf event;
+	AUTO_BUF event = buf_with_limit(64);
 
-	buf_init(&event, 64);
 	buf_printf(&event, "retry: %d\n\n", UNAVAILABLE_RETRY_MS);
 	request_begin_stream(request);
 	request_write_event(request, buf_view(&event), (struct bytes_view){NULL, 0});
 	request_end_stream(request);
-	buf_close(&event);
 }
 
 static void on_session_created(struct state_write *write, enum status st,

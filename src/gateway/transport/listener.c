@@ -34,7 +34,7 @@ struct listeners {
 
 static void send_notification(struct change_listener *listener, const char *method, json_t *params)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (listener->response->id != NULL) {
 		if (params == NULL)
@@ -43,12 +43,10 @@ static void send_notification(struct change_listener *listener, const char *meth
 		    params, "_meta",
 		    json_pack("{s:O}", MCP_META("subscriptionId"), listener->response->id));
 	}
-	buf_init(&text, SIZE_MAX);
 	rpc_put_request(&text, NULL, method, params);
 	if (buf_status(&text) == ST_OK)
 		response_send_event(listener->response, NULL, -1,
 		                    (struct bytes_view){text.base, text.len});
-	buf_close(&text);
 }
 
 /* Return whether the client may use an entry of an upstream, which is NULL for the node's own
@@ -68,18 +66,14 @@ static bool may_use(const struct change_listener *listener, const char *upstream
 static bool may_use_target(const struct change_listener *listener, struct bytes_view target)
 {
 	const char *upstream;
-	struct buf names;
-	bool allowed;
+	AUTO_BUF names = buf_with_limit(SIZE_MAX);
 
-	buf_init(&names, SIZE_MAX);
 	buf_bytes(&names, target.at, target.len);
 	buf_u16(&names, 0);
 	upstream = (const char *)names.base;
-	allowed = buf_status(&names) == ST_OK &&
-	          may_use(listener, upstream[0] == '\0' ? NULL : upstream, CATALOG_RESOURCE,
-	                  upstream + strlen(upstream) + 1);
-	buf_close(&names);
-	return allowed;
+	return buf_status(&names) == ST_OK &&
+	       may_use(listener, upstream[0] == '\0' ? NULL : upstream, CATALOG_RESOURCE,
+	               upstream + strlen(upstream) + 1);
 }
 
 static struct bytes_view view_of_target(const json_t *target)
@@ -259,9 +253,8 @@ static void flush_listeners(struct gateway *gw)
 static void collect_changed_uri(struct change_listener *listener, const char *upstream,
                                 const char *uri)
 {
-	struct buf target;
+	AUTO_BUF target = buf_with_limit(SIZE_MAX);
 
-	buf_init(&target, SIZE_MAX);
 	if (uri == NULL)
 		buf_printf(&target, ANY_TARGET);
 	else
@@ -271,7 +264,6 @@ static void collect_changed_uri(struct change_listener *listener, const char *up
 	if (buf_status(&target) == ST_OK)
 		(void)json_object_setn_new_nocheck(
 		    listener->changed_uris, (const char *)target.base, target.len, json_true());
-	buf_close(&target);
 }
 
 /* Return whether a change of an upstream, which may be NULL, can be visible in the tool set. */

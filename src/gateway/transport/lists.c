@@ -74,13 +74,12 @@ void lists_send(struct response *response, enum catalog_kind kind)
 	const bool is_private =
 	    client.user != NULL || access_has_rules(response->gateway) ||
 	    (response->gateway->config.admin_tools && caller_is_user(client.caller));
-	struct buf result;
+	AUTO_BUF result = buf_with_limit(SIZE_MAX);
 	enum status st;
 
 	view.is_listed = is_listed;
 	view.on_listed = label_entry;
 	view.is_listed_arg = response->request;
-	buf_init(&result, SIZE_MAX);
 	st = lacks_capability(&view, kind)
 	         ? ST_NOT_FOUND
 	         : catalog_view_list(&view, kind, cursor, has_session, &result);
@@ -100,7 +99,6 @@ void lists_send(struct response *response, enum catalog_kind kind)
 		                    "Invalid cursor");
 	else
 		response_send_error(response, 503, message->id, RPC_REJECTED, status_text(st));
-	buf_close(&result);
 }
 
 void lists_send_completion(struct response *response)
@@ -114,9 +112,9 @@ void lists_send_completion(struct response *response)
 	const struct catalog_entry *entry =
 	    catalog_find_own_completion(response->gateway, &client, message->params);
 	json_t *values = json_array();
-	struct buf result;
+	AUTO_BUF result = buf_with_limit(SIZE_MAX);
 	size_t total = 0;
-	json_t *value;
+	json_auto_t *value = NULL;
 	size_t i;
 
 	if (entry == NULL || prefix == NULL || name == NULL) {
@@ -137,9 +135,6 @@ void lists_send_completion(struct response *response)
 	}
 	value = json_pack("{s:{s:o, s:I, s:b}}", "completion", "values", values, "total",
 	                  (json_int_t)total, "hasMore", total > VALUES_MAX);
-	buf_init(&result, SIZE_MAX);
 	rpc_put_value(&result, value);
-	json_decref(value);
 	gateway_send_result(response, message->id, &result);
-	buf_close(&result);
 }

@@ -58,14 +58,12 @@ static void handle_discover(struct mcp_request *request)
 static void handle_ping(struct mcp_request *request)
 {
 	struct response *response = open_response(request);
-	struct buf result;
+	AUTO_BUF result = buf_with_limit(16);
 
 	if (response == NULL)
 		return;
-	buf_init(&result, 16);
 	buf_printf(&result, "{}");
 	gateway_send_result(response, request->message.id, &result);
-	buf_close(&result);
 }
 
 static void handle_list(struct mcp_request *request)
@@ -130,14 +128,13 @@ static void handle_cancellation(struct mcp_request *request)
 	struct gateway *gw = request->gateway;
 	struct ipc_session journals = *request->stored;
 	uint32_t stream;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	bool is_task;
 
 	if (id == NULL) {
 		acknowledge(request);
 		return;
 	}
-	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, id);
 	gateway_call_cancel(gw, &request->session.id, id);
 	if (journal_next_by_request_id(&journals, buf_view(&text), &stream, &is_task)) {
@@ -151,7 +148,6 @@ static void handle_cancellation(struct mcp_request *request)
 	} else {
 		acknowledge(request);
 	}
-	buf_close(&text);
 }
 
 /* Journal the client's response to an input request, which any node may have sent. Its ID has the
@@ -162,7 +158,7 @@ static void handle_input_response(struct mcp_request *request)
 	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE};
 	struct sse_event_id position;
 	struct journal_event begin;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (id == NULL || !sse_event_id_parse(id, strlen(id), &position) ||
 	    position.number > UINT32_MAX ||
@@ -170,13 +166,11 @@ static void handle_input_response(struct mcp_request *request)
 		acknowledge(request);
 		return;
 	}
-	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, request->root);
 	e.number = (uint32_t)position.number;
 	e.sealed = begin.sealed;
 	e.payload = buf_view(&text);
 	append_client_event(request, &request->session.id, position.stream, &e, NULL);
-	buf_close(&text);
 }
 
 /* --- HTTP requests that are not a single JSON-RPC message ------------------------------------ */

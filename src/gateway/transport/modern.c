@@ -57,15 +57,13 @@ static uint64_t request_binding(const struct mcp_request *request)
 {
 	const json_t *root = request->root;
 	const json_t *params = json_object_get(root, "params");
-	json_t *identity = json_pack(
+	json_auto_t *identity = json_pack(
 	    "{s:O*, s:O*, s:O*, s:O*, s:s, s:s*}", "method", json_object_get(root, "method"),
 	    "name", json_object_get(params, "name"), "uri", json_object_get(params, "uri"),
 	    "arguments", json_object_get(params, "arguments"), "principal",
 	    request->caller->principal, "endpoint", request_endpoint_name(request));
-	const uint64_t digest = gateway_json_digest(request->gateway, identity);
 
-	json_decref(identity);
-	return digest;
+	return gateway_json_digest(request->gateway, identity);
 }
 
 /* Derive the ID of the request's internal session from its Idempotency-Key header, if present
@@ -89,9 +87,8 @@ static bool derive_session_id(struct mcp_request *request, const struct http_hea
 static void send_bad_request(struct mcp_request *request, int rpc_code, const char *reason,
                              json_t *data)
 {
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	request_put_error(request, &text, request->message.id, rpc_code, reason, data);
 	request_send_buf(request, 400, NULL, &text);
 }
@@ -224,7 +221,7 @@ static const char *check_param_headers(const json_t *headers, const struct rpc_m
 	json_t *properties =
 	    json_object_get(json_object_get(entry->definition, "inputSchema"), "properties");
 	const json_t *opaque = json_object_get(message->params, "arguments");
-	json_t *arguments = NULL;
+	json_auto_t *arguments = NULL;
 	const char *error = NULL;
 	const char *name;
 	json_t *property;
@@ -254,7 +251,6 @@ static const char *check_param_headers(const json_t *headers, const struct rpc_m
 		        value))
 			error = "Mcp-Param header is missing or does not match its argument";
 	}
-	json_decref(arguments);
 	return error;
 }
 
@@ -399,7 +395,7 @@ static void start_listening(struct response *response, json_t *filter, const jso
 	const struct mcp_request *request = response->request;
 	const struct catalog_client client = request_catalog_client(request);
 	struct change_listener *listener = change_listener_open(response, filter);
-	json_t *denied = json_object();
+	json_auto_t *denied = json_object();
 	const char *upstream;
 	json_t *value;
 
@@ -408,7 +404,6 @@ static void start_listening(struct response *response, json_t *filter, const jso
 		                                        response->gateway, &client, uris, denied));
 	json_object_foreach (denied, upstream, value)
 		request_record_denial(request, upstream[0] == '\0' ? NULL : upstream, NULL);
-	json_decref(denied);
 }
 
 void modern_listen(struct response *response, const struct rpc_message *message)

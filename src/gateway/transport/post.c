@@ -40,7 +40,7 @@ static bool arguments_are_valid(const struct catalog_entry *entry, const json_t 
                                 char reason[SCHEMA_REASON_MAX])
 {
 	char decode_error[PAYLOAD_REASON_MAX];
-	json_t *arguments = payload_decode(opaque, decode_error);
+	json_auto_t *arguments = payload_decode(opaque, decode_error);
 	const char *missing = find_missing_argument(entry, arguments);
 	bool valid = false;
 
@@ -52,7 +52,6 @@ static bool arguments_are_valid(const struct catalog_entry *entry, const json_t 
 	else
 		valid = entry->input_schema == NULL ||
 		        schema_validate(entry->input_schema, arguments, reason);
-	json_decref(arguments);
 	return valid;
 }
 
@@ -62,9 +61,9 @@ bool gateway_validate_arguments(struct response *response, const json_t *root,
 {
 	const json_t *arguments = json_object_get(json_object_get(root, "params"), "arguments");
 	char reason[SCHEMA_REASON_MAX];
-	struct buf quoted;
-	struct buf result;
-	json_t *tool_error;
+	AUTO_BUF quoted = {0};
+	AUTO_BUF result = buf_with_limit(SIZE_MAX);
+	json_auto_t *tool_error = NULL;
 
 	if (entry->provider_validates || arguments_are_valid(entry, arguments, reason))
 		return true;
@@ -77,12 +76,8 @@ bool gateway_validate_arguments(struct response *response, const json_t *root,
 	                       json_sprintf("Invalid arguments: %s",
 	                                    request_quote_id(response->request, &quoted, reason)),
 	                       "isError", true);
-	buf_close(&quoted);
-	buf_init(&result, SIZE_MAX);
 	rpc_put_value(&result, tool_error);
-	json_decref(tool_error);
 	gateway_send_result(response, json_object_get(root, "id"), &result);
-	buf_close(&result);
 	return false;
 }
 
@@ -158,14 +153,12 @@ static bool attach_context(struct mcp_request *request, json_t *headers)
 static bool attach_context_with_headers(struct mcp_request *request)
 {
 	const struct upstream_set *upstreams = request->gateway->config.upstreams;
-	json_t *headers = NULL;
+	json_auto_t *headers = NULL;
 	const enum status st =
 	    upstreams == NULL ? ST_OK : forward_headers_collect(upstreams, request->head, &headers);
-	const bool ok = st == ST_OK ? attach_context(request, headers)
-	                            : request_reject(request, 503, RPC_REJECTED, status_text(st));
 
-	json_decref(headers);
-	return ok;
+	return st == ST_OK ? attach_context(request, headers)
+	                   : request_reject(request, 503, RPC_REJECTED, status_text(st));
 }
 
 /* Decode a single JSON-RPC message, or check the size of a batch. */
@@ -184,7 +177,7 @@ static enum status read_message(json_t *root, struct rpc_message *ret, const cha
  * so they need an error status. */
 static void reject_too_complex(struct mcp_request *request, struct bytes_view body)
 {
-	json_t *envelope = rpc_parse_envelope(body.at, body.len);
+	json_auto_t *envelope = rpc_parse_envelope(body.at, body.len);
 	struct rpc_message message;
 	const char *error;
 	const bool is_request =
@@ -192,7 +185,6 @@ static void reject_too_complex(struct mcp_request *request, struct bytes_view bo
 
 	request_send_error(request, is_request && !request->legacy_sse ? 200 : 413,
 	                   is_request ? message.id : NULL, RPC_INVALID_REQUEST, RPC_TOO_COMPLEX);
-	json_decref(envelope);
 }
 
 bool post_parse(struct mcp_request *request)

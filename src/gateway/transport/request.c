@@ -35,11 +35,9 @@ void request_close_sink(struct mcp_request *request, unsigned http_status)
 static bool respond_to_restart(struct mcp_request *request, const struct http_response *http)
 {
 	const uint32_t suffix = (uint32_t)frontend_random(request->gateway->frontend);
-	struct buf event;
-	bool converted;
+	AUTO_BUF event = buf_with_limit(SIZE_MAX);
+	bool converted = restart_put_response(&event, &request->restart, http, suffix);
 
-	buf_init(&event, SIZE_MAX);
-	converted = restart_put_response(&event, &request->restart, http, suffix);
 	if (converted) /* in one piece, because a request that is not admitted yet cannot stream */
 		frontend_respond(request->gateway->frontend, request->client.connection,
 		                 &(struct http_response){.code = 200,
@@ -47,7 +45,6 @@ static bool respond_to_restart(struct mcp_request *request, const struct http_re
 		                                         .headers = request_default_headers,
 		                                         .body = event.base,
 		                                         .len = event.len});
-	buf_close(&event);
 	return converted;
 }
 
@@ -148,10 +145,9 @@ const char *request_quote_id(struct mcp_request *request, struct buf *b, const c
 void request_put_error(struct mcp_request *request, struct buf *text, const json_t *id,
                        int rpc_code, const char *reason, json_t *data)
 {
-	struct buf quoted;
+	AUTO_BUF quoted = {0};
 
 	rpc_put_error(text, id, rpc_code, request_quote_id(request, &quoted, reason), data);
-	buf_close(&quoted);
 }
 
 void request_send_buf(struct mcp_request *request, unsigned http_status,
@@ -166,9 +162,8 @@ void request_send_buf(struct mcp_request *request, unsigned http_status,
 void request_send_error(struct mcp_request *request, unsigned http_status, const json_t *id,
                         int rpc_code, const char *reason)
 {
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	request_put_error(request, &text, id, rpc_code, reason, NULL);
 	request_send_buf(request, http_status, NULL, &text);
 }
@@ -209,7 +204,7 @@ void request_send_limited(struct mcp_request *request, const json_t *id,
 {
 	json_t *usual = error == NULL ? limit_error_new(rejection, NULL, request->id) : NULL;
 	char seconds[16];
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 
 	if (error == NULL && usual == NULL) {
 		request_send_unavailable(request, id, ST_NOMEM);
@@ -217,7 +212,6 @@ void request_send_limited(struct mcp_request *request, const json_t *id,
 	}
 	(void)snprintf(seconds, sizeof seconds, "%" PRIu32,
 	               (limit_rejection_delay_ms(rejection) + 999) / 1000);
-	buf_init(&text, SIZE_MAX);
 	rpc_put_error_object(&text, id, error != NULL ? error : usual);
 	json_decref(usual);
 	request_note_limited(request, rejection.limit);

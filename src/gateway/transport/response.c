@@ -85,7 +85,7 @@ void response_send_event(struct response *response, const struct sse_event_id *p
 	struct frontend *f = response->gateway->frontend;
 	char salt[SESSION_ID_STR_SIZE] = "";
 	char id[SSE_EVENT_ID_MAX];
-	struct buf event;
+	AUTO_BUF event = buf_with_limit(SIZE_MAX);
 
 	if (response->names_session)
 		session_id_format(&response->request->session.id, salt);
@@ -93,11 +93,9 @@ void response_send_event(struct response *response, const struct sse_event_id *p
 		(void)snprintf(salt, sizeof salt, "%" PRIx32, (uint32_t)frontend_random(f));
 	if (position != NULL)
 		sse_event_id_format(position, salt, id);
-	buf_init(&event, SIZE_MAX);
 	sse_append_event(&event, position == NULL ? NULL : id, retry_ms, data);
 	if (buf_status(&event) == ST_OK)
 		request_write_event(response->request, buf_view(&event), data);
-	buf_close(&event);
 	note_write(response);
 }
 
@@ -126,16 +124,14 @@ void response_send_final(struct response *response, const struct sse_event_id *p
 static void send_error(struct response *response, unsigned http_status, const json_t *id,
                        int rpc_code, const char *reason, json_t *data)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	request_put_error(response->request, &text, id, rpc_code, reason, data);
 	if (response->streaming)
 		response_send_final(response, response->has_restart_id ? &final_event_id : NULL,
 		                    buf_view(&text));
 	else
 		request_send_json(response_detach(response), http_status, NULL, buf_view(&text));
-	buf_close(&text);
 }
 
 void response_send_error_data(struct response *response, unsigned http_status, int rpc_code,
@@ -164,9 +160,8 @@ void response_send_keepalives(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
 	struct response *response;
-	struct buf comment;
+	AUTO_BUF comment = buf_with_limit(16);
 
-	buf_init(&comment, 16);
 	sse_append_keepalive(&comment);
 	while ((response = QUEUE_FIRST(struct response, &gw->transport->sse_responses,
 	                               idle_link)) != NULL) {
@@ -176,5 +171,4 @@ void response_send_keepalives(struct gateway *gw)
 		                    (struct bytes_view){NULL, 0});
 		note_write(response);
 	}
-	buf_close(&comment);
 }

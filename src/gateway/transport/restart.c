@@ -37,7 +37,7 @@ static void put_priming_event(struct buf *b, const struct restart *restart, int 
 bool restart_put_event(struct buf *b, json_t *request, uint64_t owner, uint32_t suffix)
 {
 	struct restart restart = {.owner = owner};
-	json_t *message = json_copy(request);
+	json_auto_t *message = json_copy(request);
 	bool ok;
 
 	if (message == NULL)
@@ -50,7 +50,6 @@ bool restart_put_event(struct buf *b, json_t *request, uint64_t owner, uint32_t 
 	put_priming_event(b, &restart, SSE_RETRY_MS, suffix);
 	ok = buf_status(&restart.body) == ST_OK && buf_status(b) == ST_OK;
 	buf_close(&restart.body);
-	json_decref(message);
 	return ok;
 }
 

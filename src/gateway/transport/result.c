@@ -17,17 +17,13 @@ json_t *modern_mark_cacheable(json_t *result, const char *scope)
 
 void modern_send_result(struct response *response, json_t *result)
 {
-	struct buf text;
-	struct buf envelope;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	AUTO_BUF envelope = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
-	buf_init(&envelope, SIZE_MAX);
 	rpc_put_value(&text, mcp_add_result_meta(result));
 	json_decref(result);
 	rpc_put_result(&envelope, response->id, (struct bytes_view){text.base, text.len});
 	response_send_final(response, NULL, (struct bytes_view){envelope.base, envelope.len});
-	buf_close(&text);
-	buf_close(&envelope);
 }
 
 /* Return the caching fields that a provider's result lacks. Unless the provider says otherwise, the
@@ -50,21 +46,18 @@ static void put_cacheable_result(struct buf *out, const struct gateway *gw,
                                  struct bytes_view result)
 {
 	struct bytes_view scope;
-	struct buf patched;
+	AUTO_BUF patched = buf_with_limit(SIZE_MAX);
 
-	buf_init(&patched, SIZE_MAX);
 	if (access_has_rules(gw) && payload_find(result, "cacheScope", &scope)) {
-		json_t *patch = json_pack("{s:s}", "cacheScope", "private");
+		json_auto_t *patch = json_pack("{s:s}", "cacheScope", "private");
 
 		payload_patch(&patched, result, patch);
-		json_decref(patch);
 		result = buf_view(&patched);
 	}
 	if (buf_status(&patched) == ST_OK)
 		mcp_splice_result_meta(out, result, default_cache_fields(result));
 	else
 		out->st = buf_status(&patched);
-	buf_close(&patched);
 }
 
 static bool has_error_code(struct bytes_view text, int number)
@@ -90,10 +83,9 @@ static unsigned status_of_error(const struct response *response, struct bytes_vi
 void modern_send_response(struct response *response, struct bytes_view text)
 {
 	struct bytes_view part;
-	struct buf out;
+	AUTO_BUF out = buf_with_limit(SIZE_MAX);
 	unsigned status = 200;
 
-	buf_init(&out, SIZE_MAX);
 	if (rpc_extract_result(text, &part)) {
 		rpc_begin_result(&out, response->id);
 		if (response->cacheable)
@@ -102,10 +94,9 @@ void modern_send_response(struct response *response, struct bytes_view text)
 			mcp_splice_result_meta(&out, part, NULL);
 		buf_u8(&out, '}');
 	} else {
-		json_t *patch = json_pack("{s:O}", "id", response->id);
+		json_auto_t *patch = json_pack("{s:O}", "id", response->id);
 
 		payload_patch(&out, text, patch);
-		json_decref(patch);
 		status = response->streaming ? 200 : status_of_error(response, text);
 	}
 	if (buf_status(&out) == ST_OK && status != 200)
@@ -115,7 +106,6 @@ void modern_send_response(struct response *response, struct bytes_view text)
 	else
 		response_send_error(response, 200, response->id, RPC_INTERNAL_ERROR,
 		                    status_text(buf_status(&out)));
-	buf_close(&out);
 }
 
 void modern_send_input_required(struct response *response, const struct session_id *session,
@@ -135,13 +125,11 @@ void modern_send_input_required(struct response *response, const struct session_
 
 void gateway_send_result(struct response *response, const json_t *id, const struct buf *result)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	rpc_put_result(&text, id, (struct bytes_view){result->base, result->len});
 	if (response->id != NULL)
 		modern_send_response(response, (struct bytes_view){text.base, text.len});
 	else
 		response_send_final(response, NULL, (struct bytes_view){text.base, text.len});
-	buf_close(&text);
 }

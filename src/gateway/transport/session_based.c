@@ -37,7 +37,7 @@ static bool check_version_header(struct mcp_request *request, const struct http_
 static bool attach_idempotency_key(const struct http_head *head, json_t *root)
 {
 	const struct http_text *header = http_header(head, MCP_IDEMPOTENCY_KEY);
-	json_t *key = header == NULL ? NULL : json_stringn(header->at, header->len);
+	json_auto_t *key = header == NULL ? NULL : json_stringn(header->at, header->len);
 	const size_t count = json_is_array(root) ? json_array_size(root) : 1;
 	bool ok = header == NULL || key != NULL;
 
@@ -48,7 +48,6 @@ static bool attach_idempotency_key(const struct http_head *head, json_t *root)
 		if (key != NULL && json_is_object(message))
 			ok = json_object_set(message, MCP_IDEMPOTENCY_KEY, key) == 0;
 	}
-	json_decref(key);
 	return ok;
 }
 
@@ -106,17 +105,15 @@ static bool start_read(struct mcp_request *request)
  * delivery is still on its way into the log. A read after a barrier tells the two apart. */
 static bool repeat_read(struct mcp_request *request)
 {
-	struct buf id;
+	AUTO_BUF id = buf_with_limit(SIZE_MAX);
 	bool matches;
 
 	if (request->lookup.barrier || request->entry == NULL || request->entry->read_only ||
 	    request->stored == NULL || json_object_get(request->root, MCP_IDEMPOTENCY_KEY) != NULL)
 		return false;
-	buf_init(&id, SIZE_MAX);
 	rpc_put_value(&id, request->message.id);
 	matches =
 	    buf_status(&id) == ST_OK && journal_awaits_delivery(*request->stored, buf_view(&id));
-	buf_close(&id);
 	request->lookup.barrier = matches;
 	return matches && start_read(request);
 }

@@ -28,15 +28,13 @@ bool session_tasks_requested(const struct mcp_request *request)
 /* Takes ownership of result, and frees the response. */
 static void send_result(struct response *response, const json_t *id, json_t *result)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	rpc_begin_result(&text, id);
 	rpc_put_value(&text, result);
 	buf_u8(&text, '}');
 	json_decref(result);
 	response_send_final(response, NULL, buf_view(&text));
-	buf_close(&text);
 }
 
 void session_tasks_send_created(struct response *response, const json_t *id,
@@ -57,7 +55,7 @@ void session_tasks_put_message(struct buf *out, const struct response *response,
 	                                         response->subscriber.stream, 0};
 	struct bytes_view part;
 	const bool has_params = payload_find(message, "params", &part);
-	json_t *patch = json_object();
+	json_auto_t *patch = json_object();
 
 	if (has_params || payload_find(message, "result", &part))
 		(void)json_object_set_new(patch, has_params ? "params" : "result",
@@ -65,7 +63,6 @@ void session_tasks_put_message(struct buf *out, const struct response *response,
 	if (!has_params && !payload_find(message, "method", &part))
 		(void)json_object_set(patch, "id", response->task_request_id);
 	payload_patch(out, message, patch);
-	json_decref(patch);
 }
 
 /* --- Status queries -------------------------------------------------------------------------- */

@@ -58,7 +58,7 @@ static void send_success(struct session_write *w)
 {
 	char session[SESSION_ID_STR_SIZE];
 	const struct http_field field = {"Mcp-Session-Id", session};
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 
 	if (w->id == NULL) {
 		request_send_status(w->request, w->is_delete ? 200 : 202);
@@ -70,7 +70,6 @@ static void send_success(struct session_write *w)
 
 		session_id_format(&visible, session);
 	}
-	buf_init(&text, SIZE_MAX);
 	rpc_put_result(&text, w->id, buf_view(&w->result));
 	request_send_buf(w->request, 200, w->is_create ? &field : NULL, &text);
 }
@@ -166,7 +165,7 @@ static struct session_write *session_write_new(struct mcp_request *request,
 /* Serialize clientInfo. If it exceeds SESSION_INFO_MAX, keep only its name and version. */
 static void put_client_info(struct buf *b, json_t *info)
 {
-	json_t *minimal;
+	json_auto_t *minimal = NULL;
 
 	rpc_put_value(b, info == NULL ? json_null() : info);
 	if (b->len <= SESSION_INFO_MAX)
@@ -175,7 +174,6 @@ static void put_client_info(struct buf *b, json_t *info)
 	minimal = json_pack("{s:o*, s:o*}", "name", json_incref(json_object_get(info, "name")),
 	                    "version", json_incref(json_object_get(info, "version")));
 	rpc_put_value(b, minimal);
-	json_decref(minimal);
 }
 
 static void create_session(struct session_write *w, const struct rpc_message *message,
@@ -184,14 +182,12 @@ static void create_session(struct session_write *w, const struct rpc_message *me
 	const struct gateway_config *config = &w->gateway->config;
 	const char *protocol = mcp_version_name(version);
 	json_t *result = handshake_result(w->request, version);
-	struct buf capabilities;
-	struct buf info;
+	AUTO_BUF capabilities = buf_with_limit(SIZE_MAX);
+	AUTO_BUF info = buf_with_limit(SIZE_MAX);
 
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
 	json_decref(result);
-	buf_init(&capabilities, SIZE_MAX);
-	buf_init(&info, SIZE_MAX);
 	rpc_put_value(&capabilities, json_object_get(message->params, "capabilities"));
 	put_client_info(&info, json_object_get(message->params, "clientInfo"));
 	state_create(frontend_state(w->gateway->frontend), &w->call,
@@ -206,8 +202,6 @@ static void create_session(struct session_write *w, const struct rpc_message *me
 	                 .principal_len = strlen(principal),
 	                 .ttl_ms = config->session_ttl_ms,
 	             });
-	buf_close(&capabilities);
-	buf_close(&info);
 }
 
 /* Capabilities are replicated for the life of the session, so both transports limit their size.
@@ -314,9 +308,9 @@ static void initialize_legacy_session(struct mcp_request *request)
 {
 	const struct command_key key = {.bytes = (const uint8_t *)MCP_KEY_CLIENT,
 	                                .len = sizeof MCP_KEY_CLIENT - 1};
-	struct buf capabilities;
+	AUTO_BUF capabilities = buf_with_limit(SIZE_MAX);
 	struct session_write *w;
-	json_t *result;
+	json_auto_t *result = NULL;
 
 	if (!check_capabilities(request))
 		return;
@@ -325,14 +319,11 @@ static void initialize_legacy_session(struct mcp_request *request)
 	if (w != NULL) {
 		buf_reset(&w->result);
 		rpc_put_value(&w->result, result);
-		buf_init(&capabilities, SIZE_MAX);
 		rpc_put_value(&capabilities,
 		              json_object_get(request->message.params, "capabilities"));
 		state_put(frontend_state(request->gateway->frontend), &w->call, &key,
 		          buf_view(&capabilities));
-		buf_close(&capabilities);
 	}
-	json_decref(result);
 }
 
 void handle_initialize(struct mcp_request *request)
@@ -355,7 +346,7 @@ void handle_subscribe(struct mcp_request *request)
 	struct command_key key = {.bytes = (const uint8_t *)name};
 	struct session_write *w;
 	const json_t *target;
-	json_t *uris;
+	json_auto_t *uris = NULL;
 
 	if (uri == NULL || strlen(uri) > sizeof name - sizeof MCP_KEY_RESOURCE) {
 		(void)request_reject(request, 200, RPC_INVALID_PARAMS,
@@ -368,7 +359,6 @@ void handle_subscribe(struct mcp_request *request)
 		return;
 	uris = json_pack("[s]", uri);
 	w->targets = catalog_route_subscriptions(request->gateway, &client, uris, NULL);
-	json_decref(uris);
 	target = json_object_get(w->targets, uri);
 	if (target == NULL)
 		on_notified(&w->notices, ST_NOMEM);
@@ -396,8 +386,8 @@ void append_client_event(struct mcp_request *request, const struct session_id *s
 {
 	struct journal_event stamped = *e;
 	struct session_write *w = NULL;
-	struct buf event;
-	json_t *result;
+	AUTO_BUF event = buf_with_limit(SIZE_MAX);
+	json_auto_t *result = NULL;
 
 	/* A write outlives its request, so a client that disconnects is not charged for it. */
 	if (append_backlog(request->gateway, session, stream) >= APPEND_BACKLOG_MAX) {
@@ -405,21 +395,16 @@ void append_client_event(struct mcp_request *request, const struct session_id *s
 		return;
 	}
 	stamped.wall_ms = frontend_wall_ms(request->gateway->frontend);
-	buf_init(&event, SIZE_MAX);
 	if (journal_event_store(request->gateway, session, &stamped, e->sealed, &event))
 		w = session_write_new(request, session, id);
 	else
 		request_send_keyless(request, id);
-	if (w == NULL) {
-		buf_close(&event);
+	if (w == NULL)
 		return;
-	}
 	result = mcp_add_result_meta(json_object());
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
-	json_decref(result);
 	w->call.head.lifetime = journal_lifetime(e, 0);
 	state_append(frontend_state(request->gateway->frontend), &w->call, stream, 0,
 	             (struct bytes_view){event.base, event.len});
-	buf_close(&event);
 }

@@ -78,9 +78,8 @@ static void prime(struct response *response)
 static void on_slow(struct subscriber *s, json_t *message, uint64_t owner)
 {
 	struct response *response = response_of(s);
-	struct buf event;
+	AUTO_BUF event = buf_with_limit(SIZE_MAX);
 
-	buf_init(&event, SIZE_MAX);
 	if (restart_put_event(&event, message, owner,
 	                      (uint32_t)frontend_random(response->gateway->frontend))) {
 		response->has_restart_id = true;
@@ -88,7 +87,6 @@ static void on_slow(struct subscriber *s, json_t *message, uint64_t owner)
 		request_write_event(response->request, buf_view(&event),
 		                    (struct bytes_view){NULL, 0});
 	}
-	buf_close(&event);
 }
 
 static void on_journaled(struct subscriber *s)
@@ -117,32 +115,27 @@ static void on_upgrade_timer(struct timer_queue_entry *timer)
  * original request. Sends nothing if the response has no token. */
 static void send_progress_with_token(struct response *response, struct bytes_view text)
 {
-	json_t *message = rpc_parse_trusted(text.at, text.len, NULL);
-	struct buf rewritten;
+	json_auto_t *message = rpc_parse_trusted(text.at, text.len, NULL);
+	AUTO_BUF rewritten = buf_with_limit(SIZE_MAX);
 
-	buf_init(&rewritten, SIZE_MAX);
 	if (response->progress_token != NULL &&
 	    json_object_set(json_object_get(message, "params"), "progressToken",
 	                    response->progress_token) == 0)
 		rpc_put_value(&rewritten, message);
 	if (rewritten.len > 0 && buf_status(&rewritten) == ST_OK)
 		send_event(response, buf_view(&rewritten));
-	buf_close(&rewritten);
-	json_decref(message);
 }
 
 static void send_task_message(struct response *response, struct bytes_view message, bool is_final)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	session_tasks_put_message(&text, response, message);
 	if (is_final)
 		response_send_final(response, response->has_restart_id ? &final_event_id : NULL,
 		                    buf_view(&text));
 	else
 		send_event(response, buf_view(&text));
-	buf_close(&text);
 }
 
 static void send_message(struct subscriber *s, struct bytes_view message, bool is_progress)
@@ -165,19 +158,17 @@ static bool respond_limited(struct response *response, const json_t *call_id,
                             struct bytes_view text)
 {
 	struct limit_rejection rejection;
-	json_t *error = limit_error_parse(text, &rejection);
+	json_auto_t *error = limit_error_parse(text, &rejection);
 	const bool has_status = error != NULL && !response->streaming;
 
 	if (has_status) {
-		json_t *own_id = json_incref(response->id);
+		json_auto_t *own_id = json_incref(response->id);
 
 		request_send_limited(response_detach(response), own_id != NULL ? own_id : call_id,
 		                     rejection, error);
-		json_decref(own_id);
 	} else if (error != NULL) {
 		request_note_limited(response->request, rejection.limit);
 	}
-	json_decref(error);
 	return has_status;
 }
 
@@ -307,26 +298,24 @@ static bool is_allowed(struct subscriber *s, const struct access_target *target)
 void gateway_put_withheld_result(struct buf *text, const struct response *response,
                                  const json_t *id, bool is_tool)
 {
-	struct buf quoted;
+	AUTO_BUF quoted = {0};
 	const char *message = request_quote_id(response->request, &quoted, RESUME_DENIED_MESSAGE);
-	json_t *result;
+	json_auto_t *result = NULL;
 
 	if (is_tool) {
 		result = json_pack("{s:s, s:O?, s:{s:[{s:s, s:s}], s:b}}", "jsonrpc", "2.0", "id",
 		                   id, "result", "content", "type", "text", "text", message,
 		                   "isError", true);
 		rpc_put_value(text, result);
-		json_decref(result);
 	} else {
 		rpc_put_error(text, id, RPC_REJECTED, message, NULL);
 	}
-	buf_close(&quoted);
 }
 
 static void deny(struct subscriber *s, const json_t *id, bool is_tool)
 {
 	struct response *response = response_of(s);
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (response->task != TASKS_LIST)
 		response->request->denial = DENIAL_FORBIDDEN;
@@ -340,12 +329,10 @@ static void deny(struct subscriber *s, const json_t *id, bool is_tool)
 		                                                 : RESUME_DENIED_MESSAGE);
 		return;
 	}
-	buf_init(&text, SIZE_MAX);
 	gateway_put_withheld_result(&text, response, id, is_tool);
 	response_send_final(response,
 	                    mcp_supports_resumption(response->version) ? &final_event_id : NULL,
 	                    buf_view(&text));
-	buf_close(&text);
 }
 
 /* --- Subscribing ----------------------------------------------------------------------------- */

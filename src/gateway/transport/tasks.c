@@ -88,14 +88,14 @@ static void handle_task_get(struct response *response, const struct task_status 
 /* Handle tasks/update: journal the responses to pending input requests and ignore any others. */
 static void handle_task_update(struct response *response, const struct task_status *status)
 {
-	json_t *responses = json_object();
+	json_auto_t *responses = json_object();
 	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE,
 	                          .number = status->input_number,
 	                          .sealed = status->sealed};
 	const char *name;
 	json_t *input;
-	struct buf text;
-	json_t *id;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	json_auto_t *id = NULL;
 
 	json_object_foreach (status->pending_inputs, name, input) {
 		json_t *answer = json_object_get(response->input_responses, name);
@@ -104,24 +104,19 @@ static void handle_task_update(struct response *response, const struct task_stat
 			(void)json_object_set(responses, name, answer);
 	}
 	if (status->ended || json_object_size(responses) == 0) {
-		json_decref(responses);
 		modern_send_result(response, json_object());
 		return;
 	}
-	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, responses);
-	json_decref(responses);
 	e.payload = (struct bytes_view){text.base, text.len};
 	id = json_incref(response->id);
 	append_client_event(response_detach(response), &status->journal.session,
 	                    status->journal.stream, &e, id);
-	json_decref(id);
-	buf_close(&text);
 }
 
 static void handle_task_cancel(struct response *response, const struct task_status *status)
 {
-	json_t *id;
+	json_auto_t *id = NULL;
 
 	if (status->ended) {
 		modern_send_result(response, json_object());
@@ -131,7 +126,6 @@ static void handle_task_cancel(struct response *response, const struct task_stat
 	append_client_event(response_detach(response), &status->journal.session,
 	                    status->journal.stream,
 	                    &(struct journal_event){.type = JOURNAL_CANCEL, .task = true}, id);
-	json_decref(id);
 }
 
 void tasks_send_status(struct response *response, const struct task_status *status)

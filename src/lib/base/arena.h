@@ -24,6 +24,16 @@ void arena_init(struct arena *a, size_t max);
 /* Free all memory of the arena. Safe to call on a zeroed or already closed arena. */
 void arena_close(struct arena *a);
 
+/* Return an empty arena as arena_init() leaves it, for use as an initializer. */
+static inline struct arena arena_with_limit(size_t max)
+{
+	return (struct arena){.max = max};
+}
+
+/* The type of a local arena that is closed when it goes out of scope, like Jansson's json_auto_t.
+ * It needs an initializer, which no goto may skip, and must not be copied. */
+#define AUTO_ARENA __attribute__((cleanup(arena_close))) struct arena
+
 /* Allocate size bytes, zeroed and aligned for any object. Returns NULL and sets a->failed if the
  * arena's limit is reached or memory is exhausted. */
 void *arena_alloc(struct arena *a, size_t size);

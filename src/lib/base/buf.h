@@ -29,6 +29,16 @@ void buf_init(struct buf *b, size_t max);
 /* Free the buffer's memory. Safe to call on a zeroed or already closed buffer. */
 void buf_close(struct buf *b);
 
+/* Return an empty buffer as buf_init() leaves it, for use as an initializer. */
+static inline struct buf buf_with_limit(size_t max)
+{
+	return (struct buf){.max = max};
+}
+
+/* The type of a local buffer that is closed when it goes out of scope, like Jansson's json_auto_t.
+ * It needs an initializer, which no goto may skip, and must not be copied. */
+#define AUTO_BUF __attribute__((cleanup(buf_close))) struct buf
+
 /* Return a view of the buffer's contents, valid until the next write. */
 static inline struct bytes_view buf_view(const struct buf *b)
 {

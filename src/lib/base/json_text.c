@@ -42,15 +42,13 @@ void utf8_append_sanitized(struct buf *b, struct bytes_view text)
 json_t *json_text(const char *text)
 {
 	json_t *j = json_string(text);
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
 	if (j != NULL)
 		return j;
-	buf_init(&b, SIZE_MAX);
 	utf8_append_sanitized(&b, text_view(text));
 	if (buf_text(&b) != NULL)
 		j = json_stringn((const char *)b.base, b.len);
-	buf_close(&b);
 	return j;
 }
 

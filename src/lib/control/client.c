@@ -147,8 +147,7 @@ static enum status copy_reply(const struct control_reply_frame *reply, struct co
 	buf_bytes(&result.out, reply->out, reply->out_len);
 	buf_bytes(&result.err, reply->err, reply->err_len);
 	if (buf_text(&result.out) == NULL || buf_text(&result.err) == NULL) {
-		buf_close(&result.out);
-		buf_close(&result.err);
+		control_result_close(&result);
 		return ST_NOMEM;
 	}
 	*ret = result;
@@ -159,19 +158,16 @@ static enum status round_trip(int fd, const struct buf *frame, int64_t deadline_
                               struct control_result *ret)
 {
 	struct control_reply_frame reply;
-	struct buf in;
-	enum status st;
+	AUTO_BUF in = buf_with_limit(CONTROL_REPLY_MAX);
 	size_t len;
+	enum status st = send_all(fd, frame, deadline_ms);
 
-	buf_init(&in, CONTROL_REPLY_MAX);
-	st = send_all(fd, frame, deadline_ms);
 	if (st == ST_OK)
 		st = receive_frame(fd, &in, deadline_ms, &len);
 	if (st == ST_OK)
 		st = control_reply_decode(in.base, len, &reply);
 	if (st == ST_OK)
 		st = copy_reply(&reply, ret);
-	buf_close(&in);
 	return st;
 }
 
@@ -209,4 +205,10 @@ err_dir:
 err_frame:
 	buf_close(&frame);
 	return st;
+}
+
+void control_result_close(struct control_result *result)
+{
+	buf_close(&result->out);
+	buf_close(&result->err);
 }

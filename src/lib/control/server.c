@@ -540,14 +540,10 @@ void control_reply(struct control_server *c, uint64_t id, int exit_code, const s
 void control_reply_text(struct control_server *c, uint64_t id, int exit_code, const char *out,
                         const char *err)
 {
-	struct buf o;
-	struct buf e;
+	AUTO_BUF o = buf_with_limit(CONTROL_REPLY_MAX);
+	AUTO_BUF e = buf_with_limit(CONTROL_REPLY_MAX);
 
-	buf_init(&o, CONTROL_REPLY_MAX);
-	buf_init(&e, CONTROL_REPLY_MAX);
 	buf_printf(&o, "%s", out == NULL ? "" : out);
 	buf_printf(&e, "%s", err == NULL ? "" : err);
 	control_reply(c, id, exit_code, &o, &e);
-	buf_close(&o);
-	buf_close(&e);
 }

@@ -112,8 +112,14 @@ struct control_result {
 	struct buf err;
 };
 
+/* Free the buffers of a result, which may be zeroed. */
+void control_result_close(struct control_result *result);
+
+/* The type of a local result that is closed when it goes out of scope. Initialize it with {0}. */
+#define AUTO_CONTROL_RESULT __attribute__((cleanup(control_result_close))) struct control_result
+
 /* Send a request to a node's control socket and block until it replies. On success, the caller must
- * release ret->out and ret->err with buf_close(). Errors:
+ * release *ret with control_result_close(). Errors:
  *
  *   ST_NOT_FOUND    the socket does not exist
  *   ST_REFUSED      no process is listening, or permission was denied

@@ -84,24 +84,20 @@ static void send_to_client(struct bridge *b, struct bytes_view text)
 
 static void send_rpc_error(struct bridge *b, const json_t *id, int code, const char *reason)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	rpc_put_error(&text, id, code, reason, NULL);
 	send_to_client(b, buf_view(&text));
-	buf_close(&text);
 }
 
 /* "Outcome unknown" is sent as a tool result so that the model reads it; a JSON-RPC error would
  * suggest that the call had no effect. */
 static void send_outcome_unknown(struct bridge *b, const struct request *r, const char *reason)
 {
-	struct buf value;
-	struct buf text;
-	json_t *result;
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	json_auto_t *result = NULL;
 
-	buf_init(&value, SIZE_MAX);
-	buf_init(&text, SIZE_MAX);
 	buf_printf(&text,
 	           "Outcome unknown: %s. The call may have been executed or may still be running. "
 	           "Check its effects before retrying.",
@@ -115,9 +111,6 @@ static void send_outcome_unknown(struct bridge *b, const struct request *r, cons
 	buf_reset(&text);
 	rpc_put_result(&text, r->id, buf_view(&value));
 	send_to_client(b, buf_view(&text));
-	json_decref(result);
-	buf_close(&value);
-	buf_close(&text);
 }
 
 /* `listen` is the subscription that the notification belongs to, or NULL in a session. */
@@ -125,17 +118,15 @@ static void send_change_notification(struct bridge *b, const struct request *lis
                                      const char *method, json_t *uri)
 {
 	json_t *params = json_object();
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (uri != NULL)
 		(void)json_object_set(params, "uri", uri);
 	if (listen != NULL)
 		(void)json_object_set_new(
 		    params, "_meta", json_pack("{s:O}", MCP_META("subscriptionId"), listen->id));
-	buf_init(&text, SIZE_MAX);
 	rpc_put_request(&text, NULL, method, params);
 	send_to_client(b, buf_view(&text));
-	buf_close(&text);
 }
 
 /* Notify the client that every list and resource it subscribes to may have changed. `listen` is the
@@ -166,11 +157,10 @@ static void notify_missed_changes(struct bridge *b, const struct request *listen
 	if (listen != NULL)
 		return;
 	json_object_foreach (b->session.settings, name, value) {
-		json_t *uri = json_string(name);
+		json_auto_t *uri = json_string(name);
 
 		if (name[0] != '\0')
 			send_change_notification(b, NULL, updated, uri);
-		json_decref(uri);
 	}
 }
 
@@ -260,7 +250,7 @@ static void send_stored(struct bridge *b, struct bytes_view text, struct request
 {
 	struct mcp_outgoing message = {.text = text};
 	char reason[RPC_REASON_MAX];
-	json_t *root = rpc_parse_trusted(text.at, text.len, reason);
+	json_auto_t *root = rpc_parse_trusted(text.at, text.len, reason);
 	const char *violation;
 
 	if (rpc_decode(root, &message.rpc, &violation) != ST_OK)
@@ -273,7 +263,6 @@ static void send_stored(struct bridge *b, struct bytes_view text, struct request
 	} else {
 		mcp_http_send(b->http, b->now_ms, &message);
 	}
-	json_decref(root);
 }
 
 /* --- Tool list ------------------------------------------------------------------------------- */
@@ -283,14 +272,12 @@ static void send_stored(struct bridge *b, struct bytes_view text, struct request
  * the list itself. `meta` is the client's _meta; `cursor` is NULL for the first page. */
 static void request_tool_page(struct bridge *b, json_t *meta, json_t *cursor)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	b->tool_pages++;
-	buf_init(&text, SIZE_MAX);
 	rpc_put_request(&text, "tools", "tools/list",
 	                json_pack("{s:O, s:O*}", "_meta", meta, "cursor", cursor));
 	send_stored(b, buf_view(&text), NULL);
-	buf_close(&text);
 }
 
 /* Send the calls that were waiting for the tool list, or fail them if `failure` is not NULL. */
@@ -507,7 +494,7 @@ static void handle_batch(struct bridge *b, const json_t *root)
 static void handle_line(struct bridge *b, struct bytes_view text)
 {
 	char reason[RPC_REASON_MAX];
-	json_t *root;
+	json_auto_t *root = NULL;
 
 	while (text.len > 0 && (text.at[text.len - 1] == '\r' || text.at[text.len - 1] == ' '))
 		text.len--;
@@ -520,7 +507,6 @@ static void handle_line(struct bridge *b, struct bytes_view text)
 		handle_batch(b, root);
 	else
 		handle_client_message(b, root, text);
-	json_decref(root);
 }
 
 /* Process the line that was accumulated over several reads, and reset the line buffer. */
@@ -673,13 +659,12 @@ static void complete_request(struct bridge *b, struct request *r, const json_t *
                              struct bytes_view text)
 {
 	enum { LEVELS = 4 }; /* down to result.tools[].annotations */
-	json_t *decoded = r->kind == REQUEST_OTHER ? NULL : payload_expand(result, LEVELS);
+	json_auto_t *decoded = r->kind == REQUEST_OTHER ? NULL : payload_expand(result, LEVELS);
 
 	if (r->kind == REQUEST_INITIALIZE && result != NULL)
 		handle_initialize_result(b, r, decoded);
 	else if (r->kind == REQUEST_TOOLS_LIST)
 		handle_tool_page(b, r, decoded);
-	json_decref(decoded);
 	if (!r->internal)
 		send_to_client(b, text);
 	request_free(r);

@@ -161,9 +161,8 @@ void client_write_request(struct mcp_client *c, struct request *r, json_t *param
 	                                     .read_only = r->read_only,
 	                                     .is_extension = r->is_extension,
 	                                     .headers = r->headers};
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	buf_printf(&text,
 	           "{\"jsonrpc\":\"2.0\",\"id\":%" PRIu64 ",\"method\":\"%s\",\"params\":", r->id,
 	           r->method);
@@ -265,9 +264,8 @@ void client_notify(struct mcp_client *c, const char *method, json_t *params)
 {
 	const struct mcp_outgoing message = {
 	    .rpc = {.kind = RPC_NOTIFICATION, .method = method, .params = params}};
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	rpc_put_request(&text, NULL, method, json_incref(params));
 	json_decref(c->last_notification_params);
 	c->last_notification_params = json_incref(params);
@@ -478,7 +476,7 @@ static json_t *adapt_modern_result(const struct request *r, const json_t *result
 /* The result stays opaque. */
 void client_finish_call(struct mcp_client *c, struct request *r, json_t *result, json_t *error)
 {
-	json_t *own =
+	json_auto_t *own =
 	    r->task.id == NULL ? json_incref(result) : client_task_unwrap(c, result, NULL);
 	struct mcp_client_event *event;
 
@@ -489,7 +487,6 @@ void client_finish_call(struct mcp_client *c, struct request *r, json_t *result,
 		    client_emit_event(c, CLIENT_EV_RESULT,
 		                      r->modern ? adapt_modern_result(r, own) : json_incref(own));
 	event->request = r->handle;
-	json_decref(own);
 	client_free_request(c, r);
 }
 
@@ -537,7 +534,7 @@ void client_reject_response(struct mcp_client *c, int64_t now_ms, uint64_t id, c
 static void handle_response(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)
 {
 	struct request *r = client_find_request_by_id(c, client_read_own_id(m->id));
-	json_t *result;
+	json_auto_t *result = NULL;
 
 	if (r == NULL && m->result != NULL)
 		c->late_result = client_read_own_id(m->id);
@@ -565,7 +562,6 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 		                                      : "result has a duplicate key");
 	else
 		complete_request(c, now_ms, r, result, m->error);
-	json_decref(result);
 }
 
 void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason,
@@ -579,10 +575,9 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 	if (r->kind == REQUEST_HANDSHAKE) {
 		client_fail(c, "", reason);
 	} else if (r->kind == REQUEST_LIST) {
-		json_t *error = json_pack("{s:o}", "message", json_string_nocheck(reason));
+		json_auto_t *error = json_pack("{s:o}", "message", json_string_nocheck(reason));
 
 		complete_request(c, now_ms, r, NULL, error);
-		json_decref(error);
 	} else if (r->kind != REQUEST_CALL) {
 		c->listen_unsupported =
 		    c->listen_unsupported || (not_executed && r->kind == REQUEST_LISTEN);
@@ -600,18 +595,16 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 
 void client_send_error(struct mcp_client *c, const json_t *id, int code, const char *message)
 {
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	rpc_put_error(&text, id, code, message, NULL);
 	client_send_response(c, &text);
 }
 
 static void send_result(struct mcp_client *c, const json_t *id, struct bytes_view result)
 {
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	rpc_put_result(&text, id, result);
 	client_send_response(c, &text);
 }
@@ -702,7 +695,7 @@ static void answer_input_request(struct mcp_client *c, uint64_t handle, json_t *
                                  const json_t *error)
 {
 	struct client_input_request *q = find_input_request(c, handle);
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 
 	if (q == NULL)
 		return;
@@ -710,7 +703,6 @@ static void answer_input_request(struct mcp_client *c, uint64_t handle, json_t *
 		client_modern_provide_input(c, q, result);
 		return;
 	}
-	buf_init(&text, SIZE_MAX);
 	if (result != NULL) {
 		rpc_begin_result(&text, q->id);
 		rpc_put_value(&text, result);
@@ -735,7 +727,7 @@ void mcp_client_refuse_input(struct mcp_client *c, uint64_t input_request, const
 {
 	const struct client_input_request *q = find_input_request(c, input_request);
 	char reason[MCP_CLIENT_REASON_MAX];
-	json_t *error;
+	json_auto_t *error = NULL;
 
 	(void)snprintf(reason, sizeof reason,
 	               "the client of this call did not declare the capability \"%s\"", capability);
@@ -743,7 +735,6 @@ void mcp_client_refuse_input(struct mcp_client *c, uint64_t input_request, const
 		client_modern_fail_request(c, q->request, reason);
 	error = rpc_error_new(RPC_METHOD_NOT_FOUND, reason, NULL);
 	answer_input_request(c, input_request, NULL, error);
-	json_decref(error);
 }
 
 void mcp_client_reject_input(struct mcp_client *c, uint64_t input_request, const json_t *error)
@@ -830,7 +821,7 @@ static void handle_line(struct mcp_client *c, int64_t now_ms, const char *line, 
 {
 	char parse_error[RPC_REASON_MAX];
 	const char *error = parse_error;
-	json_t *root;
+	json_auto_t *root = NULL;
 	bool valid;
 
 	if (c->state == CLIENT_FAILED)
@@ -846,7 +837,6 @@ static void handle_line(struct mcp_client *c, int64_t now_ms, const char *line, 
 	if (!valid)
 		client_malformed_reject_line(
 		    c, now_ms, (struct bytes_view){(const uint8_t *)line, len}, root, error);
-	json_decref(root);
 }
 
 void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,

@@ -515,7 +515,7 @@ void mcp_http_free(struct mcp_http *h)
 /* Send the request of a session check. Its response is not delivered to the MCP client. */
 static void start_check(struct mcp_http *h, enum session_check_step step)
 {
-	json_t *request =
+	json_auto_t *request =
 	    session_check_request(step, prng_next(&h->random), h->version, h->lists_tools);
 	struct http_message *m = queue_message(h, NULL, 0);
 
@@ -531,7 +531,6 @@ static void start_check(struct mcp_http *h, enum session_check_step step)
 		    (request == NULL && step != SESSION_CHECK_DELETE))
 			mcp_http_fail(h, NULL, status_text(ST_NOMEM));
 	}
-	json_decref(request);
 }
 
 /* Whether `m` was sent in an established session with an upstream. */
@@ -545,12 +544,11 @@ static bool can_check_session(const struct mcp_http *h, const struct http_messag
 /* Save the negotiated protocol version, which every later request must send as a header. */
 static void save_protocol_version(struct mcp_http *h, const json_t *result)
 {
-	json_t *member = payload_member(result, "protocolVersion");
+	json_auto_t *member = payload_member(result, "protocolVersion");
 	const char *version = json_string_value(member);
 
 	if (version != NULL && mcp_header_value_is_safe(version))
 		(void)snprintf(h->version, sizeof h->version, "%s", version);
-	json_decref(member);
 }
 
 /* If `value` is the response to `m`, mark `m` as done and return true. */
@@ -579,7 +577,7 @@ static bool match_response(struct mcp_http *h, struct http_message *m, json_t *v
 static void deliver_message(struct mcp_http *h, struct http_message *m, struct bytes_view text,
                             json_t *value)
 {
-	json_t *envelope =
+	json_auto_t *envelope =
 	    value != NULL ? json_incref(value) : rpc_parse_envelope(text.at, text.len);
 	const struct mcp_http_action a = {
 	    .type = MCP_HTTP_MESSAGE,
@@ -590,7 +588,6 @@ static void deliver_message(struct mcp_http *h, struct http_message *m, struct b
 		buf_bytes(&m->response_body, text.at, text.len);
 	else if (!http_message_is_foreign(m))
 		http_actions_push(&h->actions, &a);
-	json_decref(envelope);
 }
 
 static json_t *parse_body(const struct mcp_http *h, struct bytes_view text)
@@ -605,7 +602,7 @@ static json_t *parse_body(const struct mcp_http *h, struct bytes_view text)
  * "Batching"). */
 static void handle_payload(struct mcp_http *h, struct http_message *m, struct bytes_view text)
 {
-	json_t *root = parse_body(h, text);
+	json_auto_t *root = parse_body(h, text);
 	struct buf element;
 	json_t *value;
 	size_t i;
@@ -622,7 +619,6 @@ static void handle_payload(struct mcp_http *h, struct http_message *m, struct by
 		deliver_message(h, m, buf_view(&element), value);
 		buf_close(&element);
 	}
-	json_decref(root);
 }
 
 /* Handle the first event of a legacy SSE stream, which holds the URL to POST messages to (MCP
@@ -785,12 +781,10 @@ static void fail_expired(struct mcp_http *h, const struct http_message *rejected
 /* Deliver the JSON-RPC error in an HTTP error body as the response to `m`, and free `m`. */
 static void deliver_rpc_error(struct mcp_http *h, struct http_message *m, const json_t *error)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	rpc_put_error_object(&text, m->id, error);
 	handle_payload(h, m, buf_view(&text));
-	buf_close(&text);
 	drop_message(h, m);
 }
 
@@ -822,7 +816,7 @@ static void report_http_error(struct mcp_http *h, struct http_message *m, const 
 
 static void handle_error_response(struct mcp_http *h, struct http_message *m)
 {
-	json_t *root = parse_body(h, buf_view(&m->response_body));
+	json_auto_t *root = parse_body(h, buf_view(&m->response_body));
 	const json_t *error = json_object_get(root, "error");
 	const char *message = json_opt_str(error, "message");
 
@@ -845,7 +839,6 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 	} else {
 		report_http_error(h, m, root);
 	}
-	json_decref(root);
 }
 
 /* --- Request completion ---------------------------------------------------------------------- */
@@ -920,7 +913,7 @@ static void finish_attempt(struct mcp_http *h, struct http_message *m, const cha
 /* Whether the complete response to `m` leaves it open whether the session still exists. */
 static bool needs_check(const struct mcp_http *h, const struct http_message *m)
 {
-	json_t *root;
+	json_auto_t *root = NULL;
 	bool expired;
 
 	if (m->is_sse || !can_check_session(h, m) ||
@@ -929,7 +922,6 @@ static bool needs_check(const struct mcp_http *h, const struct http_message *m)
 		return false;
 	root = m->is_server_stream ? NULL : parse_body(h, buf_view(&m->response_body));
 	expired = is_session_expired(h, m, json_opt_str(json_object_get(root, "error"), "message"));
-	json_decref(root);
 	return !expired;
 }
 

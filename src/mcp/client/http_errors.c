@@ -37,21 +37,19 @@ static void describe(const struct http_error_redactor *redactor, const struct ht
 	char excerpt[200 + 1];
 	const char *start;
 	size_t len;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	redact_excerpt(redactor->redact, redactor->arg, (const char *)error->body.at,
 	               error->body.len, excerpt, sizeof excerpt);
 	for (len = strlen(excerpt); len > 0 && strchr(WHITESPACE, excerpt[len - 1]) != NULL; len--)
 		excerpt[len - 1] = '\0';
 	start = excerpt + strspn(excerpt, WHITESPACE);
-	buf_init(&text, SIZE_MAX);
 	if (*start != '\0' && *start != '<') {
 		buf_printf(&text, "%s", cause[0] == '\0' ? ": " : ". Response: ");
 		printable_text(&text, start);
 	}
 	(void)snprintf(ret, MCP_HTTP_REASON_MAX, "HTTP %u%s%s", error->code, cause,
 	               buf_text(&text) == NULL ? "" : buf_text(&text));
-	buf_close(&text);
 }
 
 void http_error_describe(const struct http_error_redactor *redactor, const struct http_error *error,
@@ -79,14 +77,13 @@ void http_error_quote(const struct http_error_redactor *redactor, unsigned code,
 
 bool http_error_has_id(struct bytes_view body, const json_t *id)
 {
-	json_t *envelope = rpc_parse_envelope(body.at, body.len);
+	json_auto_t *envelope = rpc_parse_envelope(body.at, body.len);
 	const json_t *found = json_object_get(envelope, "id");
 	const uint64_t number = client_read_own_id(found);
 	/* Without the memory to find out, assume that it does. */
 	const bool matches = envelope == NULL || json_equal(found, id) == 1 ||
 	                     (number != 0 && number == client_read_own_id(id));
 
-	json_decref(envelope);
 	return id != NULL && matches;
 }
 

@@ -99,10 +99,9 @@ bool mcp_list_begin(struct mcp_list *list, int64_t now_ms)
 /* Charge value to the list's limits. Returns false if they are exceeded. */
 static bool charge(struct mcp_list *list, const json_t *value)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(MCP_LIST_BYTES_MAX);
 	bool in_string = false;
 
-	buf_init(&text, MCP_LIST_BYTES_MAX);
 	rpc_put_value(&text, value);
 	list->bytes += buf_status(&text) == ST_OK ? text.len : MCP_LIST_BYTES_MAX + 1;
 	for (size_t i = 0; i < text.len; i++) {
@@ -112,7 +111,6 @@ static bool charge(struct mcp_list *list, const json_t *value)
 		list->values += !in_string && (c == ',' || c == '[' || c == '{');
 		i += c == '\\';
 	}
-	buf_close(&text);
 	if (list->bytes <= MCP_LIST_BYTES_MAX && list->values <= MCP_LIST_VALUES_MAX &&
 	    json_array_size(list->items) < CATALOG_ENTRIES_MAX &&
 	    json_object_size(list->cursors) < MCP_LIST_PAGES_MAX)

@@ -69,7 +69,7 @@ static void expire_rejections(struct mcp_client *c, int64_t now_ms)
 void client_malformed_reject_message(struct mcp_client *c, int64_t now_ms,
                                      struct rpc_outline *outline, const char *reason)
 {
-	json_t *id = rpc_outline_finish(outline);
+	json_auto_t *id = rpc_outline_finish(outline);
 	const bool is_message = outline->has_version && !outline->has_prefix;
 
 	if (outline->has_method) {
@@ -83,7 +83,6 @@ void client_malformed_reject_message(struct mcp_client *c, int64_t now_ms,
 		reject_response_later(client_find_request_by_id(c, client_read_own_id(id)), now_ms,
 		                      reason);
 	}
-	json_decref(id);
 }
 
 static void start_notification_test(struct mcp_client *c, int64_t now_ms, const char *reason)
@@ -143,7 +142,7 @@ static void track_multiline(struct mcp_client *c, int64_t now_ms, struct bytes_v
 {
 	struct rpc_outline *o = &c->multiline;
 	const bool begins = line.len > 0 && line.at[0] == '{';
-	json_t *id;
+	json_auto_t *id = NULL;
 
 	if (!begins && !c->in_multiline)
 		return;
@@ -162,7 +161,6 @@ static void track_multiline(struct mcp_client *c, int64_t now_ms, struct bytes_v
 			    client_find_request_by_id(c, client_read_own_id(id)), now_ms,
 			    "it spans several lines; write each message on one line");
 	}
-	json_decref(id);
 }
 
 /* Quote the text before the first brace. It ends at the first non-ASCII byte, so that it remains

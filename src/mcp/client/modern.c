@@ -158,7 +158,7 @@ void client_modern_fail_request(struct mcp_client *c, struct request *r, const c
 /* Resend the request under a new ID, with the collected input responses and requestState. */
 static void resend_with_inputs(struct mcp_client *c, struct request *r)
 {
-	json_t *params = json_copy(r->params);
+	json_auto_t *params = json_copy(r->params);
 
 	(void)json_object_del(params, "inputResponses");
 	if (json_object_size(r->input_responses) > 0)
@@ -167,7 +167,6 @@ static void resend_with_inputs(struct mcp_client *c, struct request *r)
 		(void)json_object_set(params, "requestState", r->state);
 	r->id = ++c->last_id;
 	client_write_request(c, r, params);
-	json_decref(params);
 }
 
 /* Register an input request and emit its event. Returns false if no slot is free or the
@@ -237,8 +236,8 @@ bool client_modern_handle_input_required(struct mcp_client *c, struct request *r
                                          const json_t *result)
 {
 	struct bytes_view type;
-	json_t *opaque;
-	json_t *inputs;
+	json_auto_t *opaque = NULL;
+	json_auto_t *inputs = NULL;
 
 	if (r->params == NULL || !payload_find(payload_bytes(result), "resultType", &type) ||
 	    type.at[0] != '"' || !json_string_equals(type, "input_required"))
@@ -250,8 +249,6 @@ bool client_modern_handle_input_required(struct mcp_client *c, struct request *r
 		    c, r, "the upstream's inputRequests is not an object with unique keys");
 	else
 		request_inputs(c, r, result, inputs);
-	json_decref(inputs);
-	json_decref(opaque);
 	return true;
 }
 

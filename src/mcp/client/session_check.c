@@ -21,7 +21,7 @@ static struct evidence examine(unsigned code, struct bytes_view body)
 	char text[ERROR_BODY_MAX] = "";
 	struct evidence found = {.failed = code >= 400 && !http_error_is_outage(code)};
 	const json_t *error;
-	json_t *root;
+	json_auto_t *root = NULL;
 
 	if (body.len > 0 && body.len < sizeof text)
 		memcpy(text, body.at, body.len);
@@ -33,7 +33,6 @@ static struct evidence examine(unsigned code, struct bytes_view body)
 	    http_error_names_session(found.failed ? text : json_opt_str(error, "message"));
 	found.failed = found.names_session ||
 	               (found.failed && json_get_int(error, "code") != RPC_METHOD_NOT_FOUND);
-	json_decref(root);
 	return found;
 }
 

@@ -24,11 +24,9 @@ static bool is_text(const json_t *value)
 
 static bool member_equals(const json_t *object, const char *key, const char *text)
 {
-	json_t *value = payload_member(object, key);
-	const bool equal = is_text(value) && strcmp(json_string_value(value), text) == 0;
+	json_auto_t *value = payload_member(object, key);
 
-	json_decref(value);
-	return equal;
+	return is_text(value) && strcmp(json_string_value(value), text) == 0;
 }
 
 /* Return the call whose task has this ID, or whose latest poll has this handle; or NULL. */
@@ -88,7 +86,7 @@ static uint64_t send_task_request(struct mcp_client *c, const struct request *r,
  * requests. It is requested no earlier than needed, because it blocks a serial server. */
 static void request_result(struct mcp_client *c, struct request *r)
 {
-	json_t *params = json_pack("{s:O}", "taskId", r->task.id);
+	json_auto_t *params = json_pack("{s:O}", "taskId", r->task.id);
 	char *method = strdup("tasks/result");
 
 	if (method != NULL) {
@@ -98,7 +96,6 @@ static void request_result(struct mcp_client *c, struct request *r)
 		r->read_only = true;
 		client_write_request(c, r, params);
 	}
-	json_decref(params);
 }
 
 void client_task_provide_input(struct request *r, const char *key, json_t *response)
@@ -162,38 +159,36 @@ void client_task_close(struct mcp_client *c, struct request *r)
 static void fail_call(struct mcp_client *c, struct request *r, const char *reason,
                       const json_t *task)
 {
-	json_t *detail = payload_member(task, "statusMessage");
+	json_auto_t *detail = payload_member(task, "statusMessage");
 	json_t *message = is_text(detail)
 	                      ? json_sprintf("%s: %s", reason, json_string_value(detail))
 	                      : json_string(reason);
-	json_t *error = json_pack("{s:i, s:o}", "code", RPC_INTERNAL_ERROR, "message", message);
+	json_auto_t *error =
+	    json_pack("{s:i, s:o}", "code", RPC_INTERNAL_ERROR, "message", message);
 
 	client_finish_call(c, r, NULL, error);
-	json_decref(error);
-	json_decref(detail);
 }
 
 /* In the extension, a final status includes the outcome. */
 static void finish_with_outcome(struct mcp_client *c, struct request *r, const json_t *task)
 {
 	const bool completed = member_equals(task, "status", "completed");
-	json_t *outcome = payload_member(task, completed ? "result" : "error");
-	json_t *error = completed ? NULL : payload_expand(outcome, 1);
+	json_auto_t *outcome = payload_member(task, completed ? "result" : "error");
+	json_auto_t *error = completed ? NULL : payload_expand(outcome, 1);
 
 	if (!payload_is_object(outcome))
 		fail_call(c, r, "the upstream's task ended without a result", task);
 	else
 		client_finish_call(c, r, completed ? outcome : NULL, error);
-	json_decref(error);
-	json_decref(outcome);
 }
 
 /* Every poll repeats the input requests that are still open. Emit those that are new. */
 static void request_inputs(struct mcp_client *c, struct request *r, const json_t *task)
 {
-	json_t *opaque = payload_member(task, "inputRequests");
-	json_t *inputs = payload_expand(opaque, 2); /* the params of each request stay opaque */
-	json_t *earlier = r->task.inputs;
+	json_auto_t *opaque = payload_member(task, "inputRequests");
+	json_auto_t *inputs =
+	    payload_expand(opaque, 2); /* the params of each request stay opaque */
+	json_auto_t *earlier = r->task.inputs;
 	const char *key;
 	json_t *input;
 
@@ -203,15 +198,13 @@ static void request_inputs(struct mcp_client *c, struct request *r, const json_t
 		    !client_modern_request_input(c, r, key, input))
 			break; /* r has been freed */
 	}
-	json_decref(earlier);
-	json_decref(inputs);
-	json_decref(opaque);
 }
 
 /* Poll at least twice per timeout, because only a poll extends the deadline. */
 static void set_interval(const struct mcp_client *c, struct request *r, const json_t *task)
 {
-	json_t *suggested = payload_member(task, r->modern ? "pollIntervalMs" : "pollInterval");
+	json_auto_t *suggested =
+	    payload_member(task, r->modern ? "pollIntervalMs" : "pollInterval");
 	const int64_t third_ms = c->config.timeout_ms / 3;
 	const double max_ms = third_ms < POLL_MAX_MS ? (double)third_ms : POLL_MAX_MS;
 	double ms = POLL_DEFAULT_MS;
@@ -219,7 +212,6 @@ static void set_interval(const struct mcp_client *c, struct request *r, const js
 	(void)payload_number(suggested, &ms);
 	ms = ms < max_ms ? ms : max_ms;
 	r->task.interval_ms = ms > POLL_MIN_MS ? (int64_t)ms : POLL_MIN_MS;
-	json_decref(suggested);
 }
 
 static void report_status(struct mcp_client *c, struct request *r, const json_t *task, bool created)
@@ -273,7 +265,7 @@ static void handle_status(struct mcp_client *c, int64_t now_ms, struct request *
 /* Returns false if the result of r does not announce a task. */
 static bool adopt_task(struct mcp_client *c, int64_t now_ms, struct request *r, json_t *result)
 {
-	json_t *task = NULL;
+	json_auto_t *task = NULL;
 	json_t *id;
 
 	if (r->modern && r->task.accepted && member_equals(result, "resultType", "task"))
@@ -285,7 +277,6 @@ static bool adopt_task(struct mcp_client *c, int64_t now_ms, struct request *r, 
 		const bool announced = r->modern ? task != NULL : id != NULL;
 
 		json_decref(id);
-		json_decref(task);
 		if (announced)
 			client_reject_response(c, now_ms, r->id,
 			                       "taskId must be a string of valid text");
@@ -301,7 +292,6 @@ static bool adopt_task(struct mcp_client *c, int64_t now_ms, struct request *r, 
 		client_free_request(c, r);
 	else
 		handle_status(c, now_ms, r, task, true);
-	json_decref(task);
 	return true;
 }
 
@@ -317,7 +307,7 @@ static void handle_poll(struct mcp_client *c, int64_t now_ms, struct request *po
                         const struct rpc_message *m)
 {
 	struct request *r = find_call(c, NULL, poll->handle);
-	json_t *sent = json_incref(json_object_get(poll->params, "inputResponses"));
+	json_auto_t *sent = json_incref(json_object_get(poll->params, "inputResponses"));
 	const char *key;
 	json_t *response;
 
@@ -336,14 +326,13 @@ static void handle_poll(struct mcp_client *c, int64_t now_ms, struct request *po
 	} else if (r != NULL) {
 		handle_status(c, now_ms, r, m->result, false);
 	}
-	json_decref(sent);
 }
 
 /* A client with a session cannot declare the extension. The server has not run the call if it
  * requires that, so the call is sent again as a task. */
 static bool resend_as_task(struct mcp_client *c, struct request *r, const json_t *error)
 {
-	json_t *required;
+	json_auto_t *required = NULL;
 
 	if (!r->modern || !r->session_based || r->task.accepted ||
 	    json_get_int(error, "code") != RPC_MISSING_CAPABILITY)
@@ -354,7 +343,6 @@ static bool resend_as_task(struct mcp_client *c, struct request *r, const json_t
 	        json_object_get(json_object_get(required, "requiredCapabilities"), "extensions"),
 	        MCP_META("tasks")) != NULL &&
 	    r->input_rounds == 0;
-	json_decref(required);
 	if (!r->task.accepted)
 		return false;
 	client_task_prepare(r);
@@ -421,11 +409,11 @@ bool client_task_handle_notification(struct mcp_client *c, const struct rpc_mess
 
 json_t *client_task_unwrap(struct mcp_client *c, json_t *object, uint64_t *ret_handle)
 {
-	json_t *opaque = payload_member(object, "_meta");
-	json_t *related = payload_member(opaque, MCP_META("related-task"));
-	json_t *id = payload_member(related, "taskId");
+	json_auto_t *opaque = payload_member(object, "_meta");
+	json_auto_t *related = payload_member(opaque, MCP_META("related-task"));
+	json_auto_t *id = payload_member(related, "taskId");
 	const struct request *r = find_call(c, id, 0);
-	json_t *meta = related == NULL ? NULL : payload_expand(opaque, 1);
+	json_auto_t *meta = related == NULL ? NULL : payload_expand(opaque, 1);
 	json_t *ret;
 
 	if (r != NULL && ret_handle != NULL)
@@ -439,9 +427,5 @@ json_t *client_task_unwrap(struct mcp_client *c, json_t *object, uint64_t *ret_h
 		                      json_pack("{s:{s:n}}", "_meta", MCP_META("related-task")));
 	if (related != NULL && !payload_is_opaque(object))
 		(void)json_object_del(opaque, MCP_META("related-task"));
-	json_decref(meta);
-	json_decref(id);
-	json_decref(related);
-	json_decref(opaque);
 	return ret;
 }

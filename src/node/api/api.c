@@ -11,13 +11,11 @@
 static const struct term *copy_term(struct arena *a, const struct term *t)
 {
 	const struct term *copy = NULL;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
 	size_t used;
 
-	buf_init(&b, API_MEMORY_MAX);
 	if (term_encode(t, &b) != ST_OK || term_decode(a, b.base, b.len, &used, &copy) != ST_OK)
 		copy = NULL;
-	buf_close(&b);
 	return copy;
 }
 
@@ -191,17 +189,14 @@ json_t *api_parse_filter(struct api_call *call)
 void api_reply_with_matches(struct api_call *call,
                             void (*find)(void *arg, const json_t *filter, struct buf *b))
 {
-	json_t *filter = api_parse_filter(call);
-	struct buf b;
+	json_auto_t *filter = api_parse_filter(call);
+	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
 
 	if (filter == NULL)
 		return;
-	buf_init(&b, API_MEMORY_MAX);
 	find(call->host->arg, filter, &b);
 	api_reply(call, term_tuple2(&call->arena, term_atom(&call->arena, "ok"),
 	                            term_binary(&call->arena, b.base, b.len)));
-	buf_close(&b);
-	json_decref(filter);
 }
 
 /* --- Results as text ------------------------------------------------------------------------- */

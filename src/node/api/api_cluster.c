@@ -102,11 +102,10 @@ static const struct term *get_side(struct api_call *call, const json_t *status)
 
 static const struct term *get_digest(struct api_call *call, const json_t *status)
 {
-	json_t *both = json_pack("{s:O, s:O}", "store", json_object_get(status, "store"), "audit",
-	                         json_object_get(status, "audit"));
+	json_auto_t *both = json_pack("{s:O, s:O}", "store", json_object_get(status, "store"),
+	                              "audit", json_object_get(status, "audit"));
 	const struct term *value = term_from_json(&call->arena, both, TERM_JSON_ATOM_KEYS);
 
-	json_decref(both);
 	return ok_tuple(call, value);
 }
 
@@ -225,21 +224,18 @@ static const struct {
 static void api_cluster_query(struct api_host *host, struct api_call *call)
 {
 	const struct term *value = NULL;
-	json_t *status;
-	struct buf b;
+	json_auto_t *status = NULL;
+	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
 	size_t i = 0;
 
 	while (strcmp(status_queries[i].function, call->entry->function) != 0) {
 		i++;
 		assert(i < sizeof status_queries / sizeof status_queries[0]);
 	}
-	buf_init(&b, API_MEMORY_MAX);
 	host->ops->status(host->arg, &b);
 	status = buf_status(&b) != ST_OK ? NULL : json_parse(buf_view(&b));
-	buf_close(&b);
 	if (status != NULL)
 		value = status_queries[i].build_reply(call, status);
-	json_decref(status);
 	if (value == NULL)
 		api_raise(call, NULL);
 	else

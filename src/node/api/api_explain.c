@@ -14,32 +14,27 @@
 static const struct term *explanation_term(struct api_call *call, const struct buf *json)
 {
 	struct arena *a = &call->arena;
-	const struct term *value;
-	json_t *j;
+	json_auto_t *j = NULL;
 
 	if (call->entry->arity == 1)
 		return term_binary(a, json->base, json->len);
 	j = json_parse(buf_view(json));
-	value = term_from_json(a, j, TERM_JSON_ATOM_KEYS);
-	json_decref(j);
-	return value;
+	return term_from_json(a, j, TERM_JSON_ATOM_KEYS);
 }
 
 static void api_explain(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	const struct term *value = NULL;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
 
 	if (call->entry->arity == 1 && !term_is_atom(call->args[0], "json")) {
 		api_badarg(call);
 		return;
 	}
-	buf_init(&b, API_MEMORY_MAX);
 	host->ops->explain(host->arg, &b);
 	if (buf_status(&b) == ST_OK)
 		value = explanation_term(call, &b);
-	buf_close(&b);
 	if (value == NULL)
 		api_raise(call, NULL);
 	else
@@ -50,16 +45,14 @@ static void api_flight_read(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	const struct term *text = NULL;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
 
 	if (term_type(call->args[0]) != TERM_INT) {
 		api_badarg(call);
 		return;
 	}
-	buf_init(&b, API_MEMORY_MAX);
 	if (host->ops->read_flight_log(host->arg, term_int_value(call->args[0]), &b))
 		text = term_binary(a, b.base, b.len);
-	buf_close(&b);
 	if (text == NULL)
 		api_error(call, term_atom(a, "unreadable"));
 	else
@@ -79,12 +72,10 @@ static void api_flight_clock(struct api_host *host, struct api_call *call)
 static void api_list_upstreams(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
 
-	buf_init(&b, API_MEMORY_MAX);
 	host->ops->upstreams(host->arg, &b);
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
-	buf_close(&b);
 }
 
 static void api_upstream_logs(struct api_host *host, struct api_call *call)

@@ -123,7 +123,7 @@ static void api_help(struct api_host *host, struct api_call *call)
 {
 	const char *names[2] = {NULL, NULL};
 	struct arena *a = &call->arena;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
 
 	(void)host;
 	for (unsigned i = 0; i < call->entry->arity; i++) {
@@ -133,11 +133,9 @@ static void api_help(struct api_host *host, struct api_call *call)
 		}
 		names[i] = term_atom_text(call->args[i]);
 	}
-	buf_init(&b, API_MEMORY_MAX);
 	if (!api_help_text(names[0], names[1], &b))
 		buf_printf(&b, "no such module or function; help() lists the modules\n");
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
-	buf_close(&b);
 }
 
 /* clang-format off */

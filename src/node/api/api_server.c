@@ -206,14 +206,12 @@ static bool validate_definition(struct api_call *call, const struct registration
 static bool encode_registration(struct api_call *call, struct registration *reg,
                                 const json_t *target)
 {
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(ERLANG_REGISTRY_ENTRY_MAX);
 
-	buf_init(&b, ERLANG_REGISTRY_ENTRY_MAX);
 	rpc_put_value(&b, target);
 	if (buf_status(&b) == ST_OK)
 		reg->value = (struct bytes_view){
 		    (const uint8_t *)arena_copy(&call->arena, b.base, b.len), b.len};
-	buf_close(&b);
 	return reg->value.at != NULL ||
 	       reject_invalid(call, "description, schema and options are longer than 60000 bytes");
 }
@@ -224,19 +222,16 @@ static bool parse_registration(struct api_call *call, struct registration *reg)
 	    reg->kind == CATALOG_TOOL || reg->kind == CATALOG_PROMPT ? 3 : 2;
 	const struct term *options =
 	    call->entry->arity > function_arg + 1 ? call->args[function_arg + 1] : NULL;
-	json_t *target = json_pack("{s:s, s:I}", "node", call->caller.node, "creation",
-	                           (json_int_t)call->caller.creation);
-	json_t *definition = NULL;
-	const bool ok = parse_function(call, call->args[function_arg], target) &&
-	                parse_entry_options(call, options, target, &definition) &&
-	                build_definition(call, reg, definition) &&
-	                validate_definition(call, reg, definition) &&
-	                set_member(call, target, "text", json_incref(definition)) &&
-	                encode_registration(call, reg, target);
+	json_auto_t *target = json_pack("{s:s, s:I}", "node", call->caller.node, "creation",
+	                                (json_int_t)call->caller.creation);
+	json_auto_t *definition = NULL;
 
-	json_decref(definition);
-	json_decref(target);
-	return ok;
+	return parse_function(call, call->args[function_arg], target) &&
+	       parse_entry_options(call, options, target, &definition) &&
+	       build_definition(call, reg, definition) &&
+	       validate_definition(call, reg, definition) &&
+	       set_member(call, target, "text", json_incref(definition)) &&
+	       encode_registration(call, reg, target);
 }
 
 /* --- Registration ---------------------------------------------------------------------------- */
@@ -374,16 +369,13 @@ static void api_server_delete(struct api_host *host, struct api_call *call)
 static const struct term *query_registry(struct api_call *call, const struct store *store)
 {
 	const struct term *all = NULL;
-	json_t *j = NULL;
-	struct buf b;
+	json_auto_t *j = NULL;
+	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
 
-	buf_init(&b, API_MEMORY_MAX);
 	erlang_registry_to_json(store, &b);
 	if (buf_status(&b) == ST_OK)
 		j = json_loadb((const char *)b.base, b.len, JSON_ALLOW_NUL, NULL);
 	all = term_from_json(&call->arena, j, TERM_JSON_BINARY_KEYS);
-	json_decref(j);
-	buf_close(&b);
 	return api_ok_term(&call->arena, all);
 }
 

@@ -140,7 +140,7 @@ bool api_encode_value(struct api_call *call, const struct term *t, enum store_re
                       struct bytes_view *ret)
 {
 	uint8_t *copy = NULL;
-	struct buf b;
+	AUTO_BUF b = {0};
 
 	/* One byte more than the largest limit is enough to trigger the specific limit error. */
 	buf_init(&b, VALUE_BYTES_MAX + 1);
@@ -150,7 +150,6 @@ bool api_encode_value(struct api_call *call, const struct term *t, enum store_re
 		memcpy(copy, b.base, b.len);
 		*ret = (struct bytes_view){copy, b.len};
 	}
-	buf_close(&b);
 	if (copy == NULL) {
 		metrics_record_too_large(call->host->metrics, limit);
 		api_reject(call, "limit", store_result_text(limit));

@@ -30,11 +30,10 @@ struct session_id erlang_registry_session_id(const char *node, uint32_t creation
 
 char *erlang_registry_session_info(const char *node, uint32_t creation)
 {
-	json_t *node_info = json_pack("{s:s, s:I}", "node", node, "creation", (json_int_t)creation);
-	char *text = json_dumps(node_info, JSON_COMPACT);
+	json_auto_t *node_info =
+	    json_pack("{s:s, s:I}", "node", node, "creation", (json_int_t)creation);
 
-	json_decref(node_info);
-	return text;
+	return json_dumps(node_info, JSON_COMPACT);
 }
 
 /* Return a new reference to the JSON object with the session's "node" and "creation", or NULL if it
@@ -112,7 +111,7 @@ struct conflict_search {
 static void search_session(void *arg, const struct session_view *v)
 {
 	struct conflict_search *q = arg;
-	json_t *node_info = parse_node_info(v);
+	json_auto_t *node_info = parse_node_info(v);
 	const char *node = json_opt_str(node_info, "node");
 	const uint8_t *value;
 	size_t len;
@@ -122,7 +121,6 @@ static void search_session(void *arg, const struct session_view *v)
 	    store_get_value(q->store, &v->id, (const uint8_t *)q->key, strlen(q->key), &value,
 	                    &len) == ST_OK)
 		(void)snprintf(q->owner, NODE_NAME_MAX, "%s", node);
-	json_decref(node_info);
 }
 
 enum status erlang_registry_check_entry(const struct store *s, const char *node, const char *key,

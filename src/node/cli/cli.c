@@ -254,19 +254,15 @@ int cli_relay(struct cli *c, const char *command, const char *const *args, size_
 {
 	const struct control_request request = {c->config.values.data_dir, command, args, n_args,
 	                                        timeout_ms};
-	struct control_result response;
+	AUTO_CONTROL_RESULT response = {0};
 	const int code = cli_request(c, &request, &response);
-	int exit_code;
 
 	if (code != CLI_OK)
 		return code;
 	(void)fwrite(response.out.base, 1, response.out.len, stdout);
 	(void)fflush(stdout);
 	(void)fwrite(response.err.base, 1, response.err.len, stderr);
-	exit_code = response.exit_code;
-	buf_close(&response.out);
-	buf_close(&response.err);
-	return exit_code;
+	return response.exit_code;
 }
 
 bool cli_has_flag(int argc, char **argv, const char *flag)

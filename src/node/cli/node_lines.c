@@ -57,16 +57,14 @@ void node_lines_query(struct node_lines *list, const struct cli *c, const char *
 	                                 .args = &argument,
 	                                 .n_args = 1,
 	                                 .timeout_ms = list->timeout_ms};
-	struct arena arena;
+	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
 
-	arena_init(&arena, SIZE_MAX);
 	if (text != NULL)
 		argument = term_binary(&arena, text, strlen(text));
 	if (text != NULL && remote_call_once(c, &call, &list->text) == ST_OK)
 		list->responded++;
 	else
 		(void)json_array_append_new(list->unreachable, json_text(node));
-	arena_close(&arena);
 	free(text);
 }
 

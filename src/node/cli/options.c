@@ -97,16 +97,14 @@ static void encode_options(const struct cli *c, struct buf *b)
 
 enum status cli_save_options(const struct cli *c, const char *path, const char *header)
 {
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SAVED_MAX);
 	enum status st;
 
-	buf_init(&b, SAVED_MAX);
 	buf_bytes(&b, header, strlen(header) + 1);
 	encode_options(c, &b);
 	st = buf_status(&b);
 	if (st == ST_OK)
 		st = atomic_file_replace(path, 0600, b.base, b.len);
-	buf_close(&b);
 	return st;
 }
 
@@ -156,12 +154,11 @@ enum status cli_restore_options(struct cli *c, const char *path, const char **re
 	char saved[SAVED_MAX];
 	size_t saved_len = 0;
 	enum status st = read_private_file(path, saved, &saved_len);
-	struct buf b;
+	AUTO_BUF b = buf_with_limit((size_t)2 * SAVED_MAX);
 	char *text;
 
 	if (st != ST_OK)
 		return st;
-	buf_init(&b, (size_t)2 * SAVED_MAX);
 	buf_bytes(&b, saved, saved_len);
 	encode_options(c, &b);
 	text = buf_status(&b) == ST_OK ? allocate_text(b.len) : NULL;
@@ -171,6 +168,5 @@ enum status cli_restore_options(struct cli *c, const char *path, const char **re
 		*ret_header = text;
 		st = merge_options(c, text, saved_len, b.len);
 	}
-	buf_close(&b);
 	return st;
 }

@@ -87,10 +87,9 @@ enum status remote_call_text(struct dist_client *client, const struct remote_cal
 	                               .function = call->function,
 	                               .timeout_ms = (unsigned)call->timeout_ms};
 	const struct term *result = NULL;
-	struct arena arena;
+	AUTO_ARENA arena = arena_with_limit(RESPONSE_MAX);
 	enum status st;
 
-	arena_init(&arena, RESPONSE_MAX);
 	rpc.args = term_list(&arena, call->args, call->n_args);
 	st = dist_client_rpc(client, &rpc, &arena, &result);
 	if (st == ST_OK && is_ok_tuple(result) &&
@@ -102,7 +101,6 @@ enum status remote_call_text(struct dist_client *client, const struct remote_cal
 	} else if (st == ST_OK) {
 		st = ST_UNSUPPORTED;
 	}
-	arena_close(&arena);
 	return st;
 }
 
@@ -110,15 +108,11 @@ json_t *remote_local_status(struct cli *c)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
 	                                        0, STATUS_TIMEOUT_MS};
-	struct control_result a;
-	json_t *status;
+	AUTO_CONTROL_RESULT a = {0};
 
 	if (cli_request(c, &request, &a) != CLI_OK)
 		return NULL;
-	status = json_parse(buf_view(&a.out));
-	buf_close(&a.out);
-	buf_close(&a.err);
-	return status;
+	return json_parse(buf_view(&a.out));
 }
 
 void remote_node_name(const struct cli *c, const char *name, char *ret, size_t cap)

@@ -384,7 +384,7 @@ static json_t *parse_status(const struct buf *json)
 
 enum status cli_status_render(const struct buf *json, bool color, bool detailed, struct buf *b)
 {
-	json_t *status = parse_status(json);
+	json_auto_t *status = parse_status(json);
 	const struct formatter p = {status, b, color};
 
 	if (status == NULL)
@@ -399,7 +399,6 @@ enum status cli_status_render(const struct buf *json, bool color, bool detailed,
 		render_inconsistencies(&p);
 		render_limits(&p);
 	}
-	json_decref(status);
 	return buf_status(b);
 }
 
@@ -417,27 +416,22 @@ bool cli_status_has_quorum(const json_t *status)
 
 bool cli_status_is_serving(const struct buf *json)
 {
-	json_t *status = parse_status(json);
-	const bool serving = json_get_bool(status, "serving");
+	json_auto_t *status = parse_status(json);
 
-	json_decref(status);
-	return serving;
+	return json_get_bool(status, "serving");
 }
 
 bool cli_status_any_stalled(const struct buf *json)
 {
-	json_t *status = parse_status(json);
-	const bool stalled = has_stalled_member(status);
+	json_auto_t *status = parse_status(json);
 
-	json_decref(status);
-	return stalled;
+	return has_stalled_member(status);
 }
 
 static bool print_status(const struct buf *json, bool color, bool detailed)
 {
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(TEXT_MAX);
 
-	buf_init(&b, TEXT_MAX);
 	if (cli_status_render(json, color, detailed, &b) == ST_OK)
 		(void)fwrite(b.base, 1, b.len, stdout);
 	else
@@ -445,7 +439,6 @@ static bool print_status(const struct buf *json, bool color, bool detailed)
 		              (int)(json->len < 200 ? json->len : 200),
 		              json->len == 0 ? "" : (const char *)json->base);
 	(void)fflush(stdout);
-	buf_close(&b);
 	return cli_status_is_serving(json);
 }
 
@@ -678,7 +671,7 @@ static void alarm_print(const struct formatter *p, const json_t *alarm)
 
 static void status_print_alarms(const struct formatter *p)
 {
-	json_t *all = json_array();
+	json_auto_t *all = json_array();
 	const json_t *m;
 	size_t i;
 
@@ -690,5 +683,4 @@ static void status_print_alarms(const struct formatter *p)
 	}
 	json_array_foreach (all, i, m)
 		alarm_print(p, m);
-	json_decref(all);
 }

@@ -179,16 +179,13 @@ static struct culprit find_culprit(json_t *entry, const char *message)
 static unsigned find_line(const struct config_problems *p, const struct config_entry *entry,
                           struct culprit culprit)
 {
-	json_t *path = json_deep_copy(entry->path);
-	unsigned line;
+	json_auto_t *path = json_deep_copy(entry->path);
 
 	if (culprit.key != NULL)
 		(void)json_array_append_new(path, json_string(culprit.key));
 	if (culprit.nested_key != NULL)
 		(void)json_array_append_new(path, json_string(culprit.nested_key));
-	line = jsonc_find_line(p->file, path);
-	json_decref(path);
-	return line;
+	return jsonc_find_line(p->file, path);
 }
 
 unsigned config_problems_locate(const struct config_problems *p, const struct config_entry *entry,
@@ -219,8 +216,8 @@ static void work_around(json_t *entry, struct culprit culprit, const char *messa
 
 void config_problems_check_entry(const struct config_problems *p, const struct config_entry *entry)
 {
-	json_t *copy = json_deep_copy(entry->value);
-	json_t *removed = json_object();
+	json_auto_t *copy = json_deep_copy(entry->value);
+	json_auto_t *removed = json_object();
 	char text[CONFIG_MESSAGE_MAX + KEY_MAX];
 	char message[CONFIG_MESSAGE_MAX];
 
@@ -241,8 +238,6 @@ void config_problems_check_entry(const struct config_problems *p, const struct c
 			break;
 		work_around(copy, culprit, message, removed);
 	}
-	json_decref(removed);
-	json_decref(copy);
 }
 
 /* --- Whole files ----------------------------------------------------------------------------- */
@@ -266,7 +261,7 @@ static const char *suggest_for_load_error(const char *error)
 void config_problems_add_for_file(const struct config_problems *p, const char *message)
 {
 	char error[CONFIG_MESSAGE_MAX] = "";
-	json_t *top = json_array();
+	json_auto_t *top = json_array();
 	const struct config_entry file = {.path = top,
 	                                  .value = jsonc_load_file(p->file, error, sizeof error)};
 	struct config_problems with_fix = *p;
@@ -277,7 +272,6 @@ void config_problems_add_for_file(const struct config_problems *p, const char *m
 	                    file.value == NULL ? 0 : config_problems_locate(p, &file, message),
 	                    message);
 	json_decref(file.value);
-	json_decref(top);
 }
 
 void config_problems_strip_prefix(char *message, const char *prefix)

@@ -85,10 +85,9 @@ static void send_report(struct core *c, struct consistency_request *request)
 	                                .n_corrupt_buckets = s->corrupt_buckets < STORE_BUCKETS
 	                                                         ? s->corrupt_buckets
 	                                                         : STORE_BUCKETS};
-	struct buf b;
+	struct buf b = buf_with_limit(CHECK_REPORT_MAX);
 
 	request->used = false;
-	buf_init(&b, CHECK_REPORT_MAX);
 	consistency_encode_report(&b, &m, s->found, s->n_found,
 	                          store_find_checkpoint(c->store, request->index));
 	if (request->peer[0] != '\0') {
@@ -138,13 +137,12 @@ static void send_objects(struct core *c, const char *peer,
 	                                .digest = store_bucket_digest(c->store, request->bucket)};
 	struct object_list list = {0};
 	enum status st = ST_NOT_FOUND;
-	struct buf b;
+	struct buf b = buf_with_limit(OBJECTS_REPLY_MAX);
 
 	list.items = malloc(CONSISTENCY_OBJECTS_MAX * sizeof *list.items);
 	if (list.items == NULL)
 		return;
 	store_bucket_visit(c->store, request->bucket, collect_object, &list);
-	buf_init(&b, OBJECTS_REPLY_MAX);
 	consistency_encode_objects(&b, &m, list.items, list.n);
 	free(list.items);
 	if (peer[0] != '\0') {
@@ -238,7 +236,7 @@ static void request_objects(struct core *c, unsigned bucket)
 	struct consistency_message m = {.round = check->number, .bucket = bucket};
 
 	for (size_t i = 0; i < check->n; i++) {
-		struct buf b;
+		struct buf b = buf_with_limit(CHECK_REPORT_MAX);
 
 		if (check->nodes[i].buckets == NULL)
 			continue;
@@ -246,7 +244,6 @@ static void request_objects(struct core *c, unsigned bucket)
 			send_objects(c, "", &m);
 			continue;
 		}
-		buf_init(&b, CHECK_REPORT_MAX);
 		consistency_encode_get_objects(&b, check->number, bucket);
 		core_consistency_send(c, check->nodes[i].name, &b);
 	}
@@ -317,7 +314,7 @@ static void request_report(struct core *c, const struct raft_member *member,
 	const bool self = member->id == c->view.self_id;
 	const struct consistency_message request = {.round = check->number, .index = check->index};
 	struct consistency_node *node;
-	struct buf b;
+	struct buf b = buf_with_limit(CHECK_REPORT_MAX);
 
 	if (member->spare || consistency_check_find_node(check, member->name) != NULL)
 		return;
@@ -330,7 +327,6 @@ static void request_report(struct core *c, const struct raft_member *member,
 	if (self) {
 		handle_report_request(c, "", &request);
 	} else if (node->outcome == CONSISTENCY_WAITING) {
-		buf_init(&b, CHECK_REPORT_MAX);
 		consistency_encode_get_report(&b, check->number, check->index);
 		core_consistency_send(c, node->name, &b);
 	}
@@ -371,17 +367,15 @@ static void start_check(struct core *c)
 {
 	const struct command_header header = {0};
 	enum status st;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(COMMAND_MAX);
 
 	c->consistency.stage = CONSISTENCY_CHECKPOINTING;
-	buf_init(&b, COMMAND_MAX);
 	command_checkpoint(&b, &header);
 	st = buf_status(&b);
 	if (st == ST_OK)
 		st = core_write(c, b.base, b.len, on_checkpoint_applied, c);
 	if (st != ST_OK)
 		finish_check(c, st);
-	buf_close(&b);
 }
 
 void core_check_consistency(struct core *c, core_consistency_cb cb, void *arg)

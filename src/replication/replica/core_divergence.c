@@ -112,9 +112,8 @@ static void send_result_to(struct core *c, const struct consistency_check *r,
 	                                .digest = r->nodes[r->reference].digest,
 	                                .meta_digest = r->nodes[r->reference].meta_digest};
 	uint64_t ids[MEMBERS_MAX];
-	struct buf b;
+	struct buf b = buf_with_limit(RESULT_MESSAGE_MAX);
 
-	buf_init(&b, RESULT_MESSAGE_MAX);
 	consistency_encode_result(&b, &m, ids, consistency_check_agreeing_voters(r, ids));
 	if (!to->self) {
 		core_consistency_send(c, to->name, &b);

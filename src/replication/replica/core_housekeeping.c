@@ -79,23 +79,21 @@ static void propose_job(struct core *c, enum background_job job)
 	core_done_cb done = batch != NULL ? on_touch_done : background_job_done;
 	const struct command_header head = {0};
 	enum status st;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(COMMAND_MAX);
 
-	buf_init(&b, COMMAND_MAX);
 	housekeeping_encode_job(&c->housekeeping, job, &head, &b);
 	st = buf_status(&b);
 	if (st == ST_OK)
 		st = core_write(c, b.base, b.len, done, arg);
 	if (st != ST_OK)
 		done(arg, st, NULL, 0);
-	buf_close(&b);
 }
 
 static void announce_presence(struct core *c)
 {
 	const char *leader = core_leader_name(c);
 	struct forward_message f = {.type = FORWARD_PRESENCE, .request_id = c->origin};
-	struct buf b;
+	AUTO_BUF b = {0};
 
 	if (leader == NULL)
 		return;
@@ -105,7 +103,6 @@ static void announce_presence(struct core *c)
 	f.len = b.len;
 	if (buf_status(&b) == ST_OK)
 		core_forward(c, leader, &f, TRAFFIC_NORMAL);
-	buf_close(&b);
 }
 
 /* Log that a member does not support the cluster's state version. That member shuts down when it

@@ -161,7 +161,7 @@ static void forward_to_leader(struct core *c, const struct membership_command *c
 {
 	struct forward_message f = {.type = FORWARD_MEMBERSHIP};
 	struct membership_waiter *w = NULL;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit((size_t)4 * NODE_NAME_MAX);
 
 	for (size_t i = 0; i < MEMBERSHIP_OPS_MAX && w == NULL; i++)
 		w = c->forwarded_ops[i].id == 0 ? &c->forwarded_ops[i] : NULL;
@@ -173,7 +173,6 @@ static void forward_to_leader(struct core *c, const struct membership_command *c
 	w->deadline_us = c->ops.now_us(c->ops.arg) + FORWARD_TIMEOUT_US;
 	w->cb = cb;
 	w->arg = arg;
-	buf_init(&b, (size_t)4 * NODE_NAME_MAX);
 	forward_encode_membership(&b, command);
 	assert(buf_status(&b) != ST_LIMIT);
 	f.request_id = w->id;
@@ -181,7 +180,6 @@ static void forward_to_leader(struct core *c, const struct membership_command *c
 	f.len = b.len;
 	if (buf_status(&b) == ST_OK)
 		core_forward(c, core_leader_name(c), &f, TRAFFIC_NORMAL);
-	buf_close(&b);
 }
 
 /* Execute a local command, or forward it to the leader. Defer it while no leader is known. */

@@ -81,9 +81,8 @@ void core_handle_report(struct core *c, const char *peer, uint64_t epoch, const 
 static void broadcast_report(struct core *c, const struct member_report *report)
 {
 	struct cluster_status *status = malloc(sizeof *status);
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(REPORT_BYTES_MAX);
 
-	buf_init(&b, REPORT_BYTES_MAX);
 	report_encode(report, &b);
 	if (status != NULL && buf_status(&b) == ST_OK) {
 		cluster_status(c->cluster, &c->view, c->ops.now_us(c->ops.arg), status);
@@ -95,7 +94,6 @@ static void broadcast_report(struct core *c, const struct member_report *report)
 				          TRAFFIC_URGENT, b.base, b.len);
 		}
 	}
-	buf_close(&b);
 	free(status);
 }
 

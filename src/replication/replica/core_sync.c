@@ -48,10 +48,9 @@ static void send_urgent(struct core *c, const char *peer, struct buf *b)
 void core_send_progress(struct core *c, const char *peer, uint64_t round)
 {
 	struct replica_progress progress;
-	struct buf b;
+	struct buf b = buf_with_limit(SYNC_MESSAGE_MAX);
 
 	core_local_progress(c, &progress);
-	buf_init(&b, SYNC_MESSAGE_MAX);
 	consistency_encode_progress(&b, round, &progress);
 	send_urgent(c, peer, &b);
 }
@@ -99,7 +98,7 @@ static void poll_member(struct core *c, const struct member_status *m, const str
 {
 	struct sync_report *report = c->consistency.poll;
 	struct sync_node *node = &report->nodes[report->n];
-	struct buf b;
+	struct buf b = buf_with_limit(SYNC_MESSAGE_MAX);
 
 	if (!m->member)
 		return;
@@ -113,7 +112,6 @@ static void poll_member(struct core *c, const struct member_status *m, const str
 		core_local_progress(c, &node->progress);
 		node->replied = true;
 	} else if (node->queried && !m->self) {
-		buf_init(&b, SYNC_MESSAGE_MAX);
 		consistency_encode_get_progress(&b, report->number);
 		send_urgent(c, m->name, &b);
 	}

@@ -375,17 +375,14 @@ static void handle_cancel(struct ipc_server *server, uint64_t ticket)
 static void handle_query(struct ipc_server *server, const struct ipc_request *r)
 {
 	struct ipc_reply *reply = NULL;
-	uint64_t first;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(REPLY_BYTES_MAX);
+	uint64_t first = server->ops.query(server->ops.arg, r->stream, r->bytes, r->len, &b);
 
-	buf_init(&b, REPLY_BYTES_MAX);
-	first = server->ops.query(server->ops.arg, r->stream, r->bytes, r->len, &b);
 	if (buf_status(&b) == ST_OK)
 		reply = ipc_reply_new(r->ticket, IPC_DONE, b.base, b.len);
 	if (reply != NULL)
 		reply->first = first;
 	ipc_send_reply(server, r->ticket, reply);
-	buf_close(&b);
 }
 
 /* --- Dispatch and lifecycle ------------------------------------------------------------------ */

@@ -74,9 +74,8 @@ void archive_end_chunk(struct buf *b, size_t offset, const struct manifest *m, u
 
 void archive_put_manifest(struct buf *b, const struct manifest *m)
 {
-	struct buf encoded;
+	AUTO_BUF encoded = buf_with_limit(MANIFEST_MAX);
 
-	buf_init(&encoded, MANIFEST_MAX);
 	manifest_encode(m, &encoded);
 	if (buf_status(&encoded) == ST_OK) {
 		buf_u32(b, RECORD_MANIFEST);
@@ -87,7 +86,6 @@ void archive_put_manifest(struct buf *b, const struct manifest *m)
 	} else {
 		b->st = buf_status(&encoded);
 	}
-	buf_close(&encoded);
 }
 
 enum status archive_write(struct store *s, const struct archive_header *source, struct buf *b)

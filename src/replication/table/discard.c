@@ -20,14 +20,12 @@ static enum status delete_row(struct store *store, const struct table *table, ui
 	const struct session_id id = tables_session();
 	char name[SESSION_KEY_MAX + 1];
 	struct store_reply reply;
-	struct buf command;
-	struct buf result;
+	AUTO_BUF command = buf_with_limit(COMMAND_MAX);
+	AUTO_BUF result = buf_with_limit(STORE_RESULT_MAX);
 	enum status st;
 
 	if (!layout_entry_name(table, key, name))
 		return ST_INVALID;
-	buf_init(&command, COMMAND_MAX);
-	buf_init(&result, STORE_RESULT_MAX);
 	command_unset(&command, &header, &id,
 	              &(struct command_key){.bytes = (const uint8_t *)name, .len = strlen(name)});
 	st = buf_status(&command);
@@ -35,19 +33,16 @@ static enum status delete_row(struct store *store, const struct table *table, ui
 		st = store_apply(store, index, command.base, command.len, &result);
 	if (st == ST_OK)
 		st = store_result_decode(result.base, result.len, &reply);
-	buf_close(&command);
-	buf_close(&result);
 	return st == ST_OK ? store_result_status(reply.result) : st;
 }
 
 enum status table_discard(struct store *store, const struct table *table, uint64_t index,
                           size_t *ret_rows)
 {
-	struct buf keys;
+	AUTO_BUF keys = buf_with_limit(SIZE_MAX);
 	size_t n_rows = 0;
 	enum status st;
 
-	buf_init(&keys, SIZE_MAX);
 	layout_foreach(store, table, append_key, &keys);
 	st = buf_status(&keys);
 	for (size_t at = 0; st == ST_OK && at < keys.len; n_rows++) {
@@ -56,7 +51,6 @@ enum status table_discard(struct store *store, const struct table *table, uint64
 		st = delete_row(store, table, index, key);
 		at += strlen(key) + 1;
 	}
-	buf_close(&keys);
 	if (st == ST_OK)
 		*ret_rows = n_rows;
 	return st;

@@ -50,18 +50,15 @@ static bool is_plain(uint8_t c)
  * and U+2028, and terminals interpret C1 controls and bidirectional overrides. */
 static void put_escaped(struct buf *b, struct bytes_view text)
 {
-	struct buf valid;
-	json_t *string;
+	AUTO_BUF valid = buf_with_limit(SIZE_MAX);
+	json_auto_t *string = NULL;
 	char *escaped;
 
-	buf_init(&valid, SIZE_MAX);
 	utf8_append_sanitized(&valid, text);
 	string = json_stringn((const char *)valid.base, valid.len);
 	escaped = json_dumps(string, JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
 	put_literal(b, escaped == NULL ? "null" : escaped);
 	free(escaped);
-	json_decref(string);
-	buf_close(&valid);
 }
 
 void call_record_put_text(struct buf *b, const char *text)

@@ -24,15 +24,11 @@ struct bytes_view audit_line_fields(struct bytes_view line)
 json_t *audit_line_parse(struct bytes_view line)
 {
 	const struct bytes_view fields = audit_line_fields(line);
-	struct buf text;
-	json_t *json;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	buf_bytes(&text, fields.at, fields.len);
 	buf_u8(&text, '}');
-	json = json_parse(buf_view(&text));
-	buf_close(&text);
-	return json;
+	return json_parse(buf_view(&text));
 }
 
 bool audit_line_time(struct bytes_view line, char ret[TIMESTAMP_SIZE])

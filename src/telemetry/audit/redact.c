@@ -179,10 +179,9 @@ static size_t next_piece(const char *text, size_t *ret_secret)
 
 static void put_text(struct redactor *r)
 {
-	struct buf kept;
+	AUTO_BUF kept = buf_with_limit(SIZE_MAX);
 	size_t secret;
 
-	buf_init(&kept, SIZE_MAX);
 	for (const char *at = r->text; *at != '\0' && kept.len < (size_t)2 * CALL_RECORD_TEXT_MAX;
 	     at += secret) {
 		const size_t n = next_piece(at, &secret);
@@ -192,7 +191,6 @@ static void put_text(struct redactor *r)
 		at += n;
 	}
 	call_record_put_string(r->out, buf_text(&kept) == NULL ? REPLACEMENT : buf_text(&kept));
-	buf_close(&kept);
 }
 
 /* --- JSON ------------------------------------------------------------------------------------ */
@@ -200,9 +198,8 @@ static void put_text(struct redactor *r)
 /* Decode the beginning of a scanned string into r->text, through redact_known unless it is NULL. */
 static void load_text(struct redactor *r, struct bytes_view string, redact_cb redact_known)
 {
-	struct buf decoded;
+	AUTO_BUF decoded = buf_with_limit(SIZE_MAX);
 
-	buf_init(&decoded, SIZE_MAX);
 	(void)json_string_unescape(&decoded, string);
 	for (size_t i = 0; i < decoded.len && i < EXCERPT_SEARCHED_MAX; i++) {
 		if (decoded.base[i] == 0)
@@ -210,7 +207,6 @@ static void load_text(struct redactor *r, struct bytes_view string, redact_cb re
 	}
 	redact_excerpt(redact_known, r->arg, (const char *)decoded.base, decoded.len, r->text,
 	               sizeof r->text);
-	buf_close(&decoded);
 }
 
 /* Write the next value without descending into it. */

@@ -103,11 +103,10 @@ void exposition_write_histogram(struct exposition *x, const struct exposition_la
 {
 	const int64_t *bounds = histogram_bounds_us(h->scale);
 	uint64_t sum = 0;
-	struct buf prefix;
+	AUTO_BUF prefix = buf_with_limit(SIZE_MAX);
 
 	assert(x->metric->type == METRIC_HISTOGRAM);
 	write_header(x);
-	buf_init(&prefix, SIZE_MAX);
 	buf_printf(&prefix, "%s_bucket{", x->metric->name);
 	write_labels(&prefix, labels, n_labels);
 	buf_printf(&prefix, "%sle=", n_labels == 0 ? "" : ",");
@@ -122,7 +121,6 @@ void exposition_write_histogram(struct exposition *x, const struct exposition_la
 	}
 	buf_bytes(x->out, prefix.base, prefix.len);
 	buf_printf(x->out, "\"+Inf\"} %" PRIu64 "\n", h->n);
-	buf_close(&prefix);
 	write_suffixed_sample(x, "sum", labels, n_labels, (double)h->sum_us / 1e6);
 	write_suffixed_sample(x, "count", labels, n_labels, (double)h->n);
 }

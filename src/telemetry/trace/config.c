@@ -129,19 +129,13 @@ static bool decode_item(const char *start, const char *end, struct buf *b)
 static bool add_pair(json_t *pairs, const char *start, const char *end)
 {
 	const char *equals = memchr(start, '=', (size_t)(end - start));
-	struct buf key;
-	struct buf value;
-	bool ok;
+	AUTO_BUF key = buf_with_limit(SPAN_TEXT_MAX);
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
 
-	buf_init(&key, SPAN_TEXT_MAX);
-	buf_init(&value, SIZE_MAX);
-	ok = equals != NULL && decode_item(start, equals, &key) && key.len > 0 &&
-	     decode_item(equals + 1, end, &value) &&
-	     json_object_set_new(pairs, buf_text(&key),
-	                         json_string(value.len == 0 ? "" : buf_text(&value))) == 0;
-	buf_close(&key);
-	buf_close(&value);
-	return ok;
+	return equals != NULL && decode_item(start, equals, &key) && key.len > 0 &&
+	       decode_item(equals + 1, end, &value) &&
+	       json_object_set_new(pairs, buf_text(&key),
+	                           json_string(value.len == 0 ? "" : buf_text(&value))) == 0;
 }
 
 /* Return a list in the format of W3C Baggage as a new object, or NULL if it is unset or invalid. */
@@ -169,13 +163,11 @@ static json_t *read_pairs(const struct trace_environment *env, const struct vari
 static char *read_headers(const struct trace_environment *env, enum otlp_encoding encoding)
 {
 	const struct variable v = exporter_variable(env, "HEADERS");
-	json_t *pairs = read_pairs(env, &v);
+	json_auto_t *pairs = read_pairs(env, &v);
 	const char *name;
 	json_t *value;
-	struct buf b;
-	char *headers;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
-	buf_init(&b, SIZE_MAX);
 	buf_printf(&b, "Content-Type: application/%s\n",
 	           encoding == OTLP_JSON ? "json" : "x-protobuf");
 	json_object_foreach (pairs, name, value) {
@@ -186,10 +178,7 @@ static char *read_headers(const struct trace_environment *env, enum otlp_encodin
 			warn(env, "%s: ignoring a header whose name is invalid or starts with %s",
 			     v.name, "\"Content-\". Write name=value,name=value");
 	}
-	headers = buf_status(&b) == ST_OK ? strdup(buf_text(&b)) : NULL;
-	buf_close(&b);
-	json_decref(pairs);
-	return headers;
+	return buf_status(&b) == ST_OK ? strdup(buf_text(&b)) : NULL;
 }
 
 static json_t *read_resource(const struct trace_environment *env)
@@ -198,12 +187,11 @@ static json_t *read_resource(const struct trace_environment *env)
 	const struct variable service = sdk_variable(env, "SERVICE_NAME");
 	json_t *resource = json_pack("{s:s, s:s, s:o}", "service.name", "erlmcp", "service.version",
 	                             ERLMCP_VERSION, "service.instance.id", json_text(env->node));
-	json_t *pairs = read_pairs(env, &attributes);
+	json_auto_t *pairs = read_pairs(env, &attributes);
 
 	(void)json_object_update(resource, pairs);
 	if (service.value != NULL)
 		(void)json_object_set_new(resource, "service.name", json_text(service.value));
-	json_decref(pairs);
 	return resource;
 }
 

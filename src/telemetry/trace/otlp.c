@@ -316,13 +316,12 @@ static void write_request(struct buf *b, json_t *resource, struct bytes_view spa
 
 static uint64_t read_rejected_spans(struct bytes_view body)
 {
-	json_t *root = json_parse(body);
+	json_auto_t *root = json_parse(body);
 	const json_t *count =
 	    json_object_get(json_object_get(root, "partialSuccess"), "rejectedSpans");
 	const long long n = json_is_string(count) ? strtoll(json_string_value(count), NULL, 10)
 	                                          : json_integer_value(count);
 
-	json_decref(root);
 	return n < 0 ? 0 : (uint64_t)n;
 }
 

@@ -112,17 +112,13 @@ static bool send_batch(struct tracer *t, const struct batch *batch, int64_t time
 	                                      .url = t->config->url,
 	                                      .headers = t->config->headers,
 	                                      .timeout_ms = timeout_ms};
-	struct buf body;
-	bool sent;
+	AUTO_BUF body = buf_with_limit(SIZE_MAX);
 
-	buf_init(&body, SIZE_MAX);
 	otlp_write_request(&body, t->config->encoding, t->config->resource,
 	                   buf_view(&batch->spans));
 	request.body = buf_view(&body);
-	sent = buf_status(&batch->spans) == ST_OK && buf_status(&body) == ST_OK &&
+	return buf_status(&batch->spans) == ST_OK && buf_status(&body) == ST_OK &&
 	       http_client_send(t->client, &request) == ST_OK;
-	buf_close(&body);
-	return sent;
 }
 
 static void export_if_due(void *arg)

@@ -64,9 +64,8 @@ bool client_certificate_load(const char *cert_file, const char *key_file, char *
 {
 	const char *cause = NULL;
 	bool key_failed = false;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(PEM_BYTES_MAX);
 
-	buf_init(&text, PEM_BYTES_MAX);
 	if (regular_file_read(cert_file, &text, &cause) == ST_OK &&
 	    strcmp(cert_file, key_file) != 0) {
 		buf_u8(&text, '\n');
@@ -79,6 +78,5 @@ bool client_certificate_load(const char *cert_file, const char *key_file, char *
 		(void)snprintf(error, cap, "\"%s\": %.300s: %s",
 		               key_failed ? "clientKeyFile" : "clientCertFile",
 		               key_failed ? key_file : cert_file, cause);
-	buf_close(&text);
 	return cause == NULL;
 }

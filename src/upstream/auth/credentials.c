@@ -68,13 +68,12 @@ static void poll_token_file(struct credentials *credentials, int64_t now_ms)
 {
 	const char *path = credentials->config.token_file;
 	const char *cause = NULL;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(CREDENTIALS_TOKEN_MAX);
 	struct stat st;
 
 	if (credentials->polled_ms != 0 && now_ms - credentials->polled_ms < CREDENTIALS_POLL_MS)
 		return;
 	credentials->polled_ms = now_ms;
-	buf_init(&text, CREDENTIALS_TOKEN_MAX);
 	if (stat(path, &st) != 0) {
 		cause = strerror(errno);
 	} else if (credentials->token.len == 0 || credentials->error[0] != '\0' ||
@@ -88,7 +87,6 @@ static void poll_token_file(struct credentials *credentials, int64_t now_ms)
 	if (cause != NULL)
 		(void)snprintf(credentials->error, sizeof credentials->error, "%s: %s", path,
 		               cause);
-	buf_close(&text);
 }
 
 const char *credentials_check_token_file(struct credentials *credentials, int64_t now_ms)

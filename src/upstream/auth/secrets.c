@@ -37,10 +37,8 @@ static bool add_form(json_t **secrets, const void *text, size_t len)
  * includes the space, it is written as a plus sign (application/x-www-form-urlencoded). */
 static bool add_encoded_form(json_t **secrets, const char *text, size_t len, const char *kept)
 {
-	struct buf encoded;
-	bool ok;
+	AUTO_BUF encoded = buf_with_limit(SIZE_MAX);
 
-	buf_init(&encoded, SIZE_MAX);
 	for (size_t i = 0; i < len; i++) {
 		const unsigned char c = (unsigned char)text[i];
 
@@ -49,9 +47,7 @@ static bool add_encoded_form(json_t **secrets, const char *text, size_t len, con
 		else
 			buf_printf(&encoded, "%%%02X", c);
 	}
-	ok = buf_status(&encoded) == ST_OK && add_form(secrets, encoded.base, encoded.len);
-	buf_close(&encoded);
-	return ok;
+	return buf_status(&encoded) == ST_OK && add_form(secrets, encoded.base, encoded.len);
 }
 
 /* Remember a secret as it is, as it appears in a JSON string, and percent-encoded. Encoders
@@ -64,12 +60,11 @@ static bool add_secret(json_t **secrets, const char *text, size_t len, size_t le
 	    "-._~ ", /* forms in Python and Go */
 	    "-._* ", /* forms in JavaScript and Java */
 	};
-	struct buf escaped;
+	AUTO_BUF escaped = buf_with_limit(SIZE_MAX);
 	bool ok;
 
 	if (len < len_min)
 		return true;
-	buf_init(&escaped, SIZE_MAX);
 	for (size_t i = 0; i < len; i++) {
 		const unsigned char c = (unsigned char)text[i];
 
@@ -81,7 +76,6 @@ static bool add_secret(json_t **secrets, const char *text, size_t len, size_t le
 	     add_form(secrets, escaped.base, escaped.len);
 	for (size_t i = 0; ok && i < sizeof kept / sizeof kept[0]; i++)
 		ok = add_encoded_form(secrets, text, len, kept[i]);
-	buf_close(&escaped);
 	return ok;
 }
 
@@ -331,19 +325,17 @@ void secrets_redact(struct secret_set secrets, char *text, size_t cap)
 {
 	const size_t len = strlen(text);
 	uint8_t *mask;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
 	if (is_empty(secrets))
 		return;
 	mask = calloc(len + 1, 1);
-	buf_init(&b, SIZE_MAX);
 	if (mask != NULL) {
 		(void)mark_secrets(secrets, (struct escape_level){text, len, mask});
 		append_masked(&b, text, len, mask);
 	}
 	(void)snprintf(text, cap, "%s",
 	               mask == NULL || buf_text(&b) == NULL ? replacement : buf_text(&b));
-	buf_close(&b);
 	free(mask);
 }
 
@@ -387,14 +379,12 @@ static json_t *redact_value(struct secret_set secrets, json_t *value, unsigned l
 	const struct payload_shape shape = {
 	    .mode = payload_is_opaque(value) ? PAYLOAD_OPAQUE : PAYLOAD_EXACT, .levels = levels};
 	json_t *ret = NULL;
-	struct buf redacted;
-	struct buf text;
+	AUTO_BUF redacted = buf_with_limit(SIZE_MAX);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	uint8_t *mask;
 
 	if (is_empty(secrets) || value == NULL)
 		return json_incref(value);
-	buf_init(&text, SIZE_MAX);
-	buf_init(&redacted, SIZE_MAX);
 	payload_write(&text, value);
 	mask = buf_text(&text) == NULL ? NULL : calloc(text.len + 1, 1);
 	if (mask != NULL &&
@@ -408,8 +398,6 @@ static json_t *redact_value(struct secret_set secrets, json_t *value, unsigned l
 			                    NULL);
 	}
 	free(mask);
-	buf_close(&redacted);
-	buf_close(&text);
 	return ret;
 }
 

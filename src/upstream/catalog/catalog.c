@@ -265,7 +265,7 @@ static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_c
 /* A list that both generations share is sent once, because a publication is limited in size. */
 static void publish_lists(struct upstream *up)
 {
-	json_t *lists = json_copy(up->catalog->lists);
+	json_auto_t *lists = json_copy(up->catalog->lists);
 	json_t *modern = json_copy(upstream_modern_lists(up));
 
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
@@ -276,17 +276,15 @@ static void publish_lists(struct upstream *up)
 		(void)json_object_set_new(lists, "modern", modern);
 	if (lists != NULL && up->set->served == NULL)
 		up->set->ops.publish_lists(up->set->ops.arg, &up->provider, lists);
-	json_decref(lists);
 }
 
 bool upstream_update_lists(struct upstream *up, json_t *update, bool modern)
 {
-	json_t *whole = modern ? json_pack("{s:O}", "modern", update) : json_incref(update);
+	json_auto_t *whole = modern ? json_pack("{s:O}", "modern", update) : json_incref(update);
 	bool entries_changed = false;
 
 	if (!up->removed && merge_lists(up, whole, &entries_changed))
 		publish_lists(up);
-	json_decref(whole);
 	return entries_changed;
 }
 
@@ -306,7 +304,7 @@ static json_t *summarize_handshake(const struct upstream *up, const json_t *resu
 /* A client's own instance may describe itself in terms of that client. */
 void upstream_record_discovery(struct upstream *up, const json_t *discovery, bool has_client)
 {
-	json_t *update;
+	json_auto_t *update = NULL;
 
 	if (json_is_object(discovery))
 		update = json_pack("{s:{s:o*}}", "modern", "handshake",
@@ -316,13 +314,12 @@ void upstream_record_discovery(struct upstream *up, const json_t *discovery, boo
 	else
 		return;
 	(void)upstream_update_lists(up, update, false);
-	json_decref(update);
 }
 
 void upstream_record_handshake(struct upstream *up, const json_t *result, bool has_client)
 {
-	json_t *update = json_pack("{s:b, s:o}", "sessionless", up->sessionless, "handshake",
-	                           summarize_handshake(up, result));
+	json_auto_t *update = json_pack("{s:b, s:o}", "sessionless", up->sessionless, "handshake",
+	                                summarize_handshake(up, result));
 
 	if (json_string_length(json_object_get(result, "instructions")) > INSTRUCTIONS_MAX &&
 	    !has_client)
@@ -341,7 +338,6 @@ void upstream_record_handshake(struct upstream *up, const json_t *result, bool h
 		(void)json_object_del(update, "handshake");
 	}
 	(void)upstream_update_lists(up, update, false);
-	json_decref(update);
 }
 
 static size_t count_members(const json_t *lists)

@@ -78,12 +78,11 @@ static void rewrite_uri(struct link_rewriter *rewriter, json_t *object)
 static json_t *rewrite_items(struct link_rewriter *rewriter, json_t *result, const char *key)
 {
 	const bool messages = strcmp(key, "messages") == 0;
-	json_t *opaque = payload_member(result, key);
+	json_auto_t *opaque = payload_member(result, key);
 	json_t *items = payload_expand(opaque, messages ? 4 : 3);
 	json_t *item;
 	size_t i;
 
-	json_decref(opaque);
 	json_array_foreach (items, i, item) {
 		json_t *block = messages ? json_object_get(item, "content") : item;
 
@@ -99,15 +98,13 @@ static json_t *rewrite_items(struct link_rewriter *rewriter, json_t *result, con
 /* Return a new reference to the result of skills/get, with the URIs of its skill qualified. */
 static json_t *qualify_skill(const struct upstream *up, json_t *result)
 {
-	json_t *opaque = payload_member(result, "skill");
-	json_t *skill = payload_expand(opaque, 3);
+	json_auto_t *opaque = payload_member(result, "skill");
+	json_auto_t *skill = payload_expand(opaque, 3);
 	json_t *patch =
 	    json_is_object(skill)
 	        ? json_pack("{s:o}", "skill", skill_prefixed_uris(skill, upstream_uri_prefix(up)))
 	        : NULL;
 
-	json_decref(skill);
-	json_decref(opaque);
 	return patch == NULL ? json_incref(result) : payload_patched(result, patch);
 }
 
@@ -133,7 +130,7 @@ static bool may_need_qualifiers(const struct upstream *up, const struct call *ca
 static bool open_view(struct link_rewriter *rewriter, const struct upstream *up,
                       const json_t *overrides, const struct call *call)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	rewriter->view = upstream_set_view(up->set, up->set->catalog, NULL);
 	if (call->session == 0)
@@ -143,10 +140,8 @@ static bool open_view(struct link_rewriter *rewriter, const struct upstream *up,
 			rewriter->source = &rewriter->view.sources[i];
 	}
 	if (rewriter->source != NULL && json_object_size(overrides) > 0) {
-		buf_init(&text, SIZE_MAX);
 		rpc_put_value(&text, overrides);
 		upstream_apply_overrides(rewriter->source, buf_view(&text));
-		buf_close(&text);
 	}
 	return rewriter->source != NULL;
 }

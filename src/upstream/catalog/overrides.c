@@ -38,12 +38,10 @@ static json_t *index_list(const struct upstream *up, enum catalog_kind kind, jso
 /* Add value to diff if it fits in *bytes, the total so far. */
 static void add_difference(json_t *diff, const char *name, json_t *value, size_t *bytes)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, value);
 	*bytes += strlen(name) + text.len + strlen("\"\":,");
-	buf_close(&text);
 	if (*bytes <= OVERRIDE_BYTES_MAX)
 		(void)json_object_set(diff, name, value);
 }
@@ -54,8 +52,8 @@ json_t *overrides_diff(const struct upstream *up, enum catalog_kind kind, json_t
 	json_t *diff = json_object();
 	size_t bytes = 0;
 	const char *name;
-	json_t *shared;
-	json_t *own;
+	json_auto_t *shared = NULL;
+	json_auto_t *own = NULL;
 	json_t *item;
 
 	if (json_equal(shared_list, list) == 1)
@@ -70,8 +68,6 @@ json_t *overrides_diff(const struct upstream *up, enum catalog_kind kind, json_t
 		if (json_object_get(own, name) == NULL)
 			add_difference(diff, name, json_null(), &bytes);
 	}
-	json_decref(shared);
-	json_decref(own);
 	if (bytes > OVERRIDE_BYTES_MAX)
 		upstream_log(up->config, UPSTREAM_LOG_WARNING,
 		             "a client's %s differ from the catalog by more than 512 KiB; the "
@@ -82,7 +78,7 @@ json_t *overrides_diff(const struct upstream *up, enum catalog_kind kind, json_t
 
 json_t *overrides_hints(const struct upstream *up, json_t *tools)
 {
-	json_t *own = index_list(up, CATALOG_TOOL, tools);
+	json_auto_t *own = index_list(up, CATALOG_TOOL, tools);
 	json_t *hints = json_object();
 	size_t bytes = 0;
 	const char *name;
@@ -90,7 +86,6 @@ json_t *overrides_hints(const struct upstream *up, json_t *tools)
 
 	json_object_foreach (own, name, tool)
 		add_difference(hints, name, json_boolean(catalog_has_read_only_hint(tool)), &bytes);
-	json_decref(own);
 	return hints;
 }
 
@@ -122,7 +117,7 @@ void override_cache_clear(struct cached_overrides **cache)
  * of its tools since, remove the hints, so that the client's list counts as not loaded. */
 static void expand_hints(const struct upstream *up, json_t *overrides, json_t *shared_tools)
 {
-	json_t *shared = index_list(up, CATALOG_TOOL, shared_tools);
+	json_auto_t *shared = index_list(up, CATALOG_TOOL, shared_tools);
 	json_t *own = json_object();
 	bool is_complete = true;
 	const char *name;
@@ -139,7 +134,6 @@ static void expand_hints(const struct upstream *up, json_t *overrides, json_t *s
 	(void)json_object_set_new(overrides, "tools", own);
 	if (!is_complete)
 		(void)json_object_del(overrides, OVERRIDES_HINTS);
-	json_decref(shared);
 }
 
 static struct cached_overrides *parse_overrides(struct upstream *up, json_t *shared_tools,

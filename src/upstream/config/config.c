@@ -73,14 +73,10 @@ static json_t *without_display_texts(json_t *entry)
 bool upstream_config_runs_alike(const struct upstream_config *one,
                                 const struct upstream_config *other)
 {
-	json_t *first = without_display_texts(one->entry);
-	json_t *second = without_display_texts(other->entry);
-	const bool alike =
-	    json_equal(first, second) == 1 && strcmp(one->prefix, other->prefix) == 0;
+	json_auto_t *first = without_display_texts(one->entry);
+	json_auto_t *second = without_display_texts(other->entry);
 
-	json_decref(first);
-	json_decref(second);
-	return alike;
+	return json_equal(first, second) == 1 && strcmp(one->prefix, other->prefix) == 0;
 }
 
 bool upstream_config_runs_once(const struct upstream_config *config)

@@ -133,9 +133,8 @@ static bool join_values(struct buf *b, const struct http_head *head, const char 
 static enum status collect_header(const struct http_head *head, const char *name, json_t **headers)
 {
 	enum status st = ST_OK;
-	struct buf value;
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
 
-	buf_init(&value, SIZE_MAX);
 	if (join_values(&value, head, name) && (value.len > 0 || buf_status(&value) != ST_OK)) {
 		*headers = *headers == NULL ? json_object() : *headers;
 		if (json_object_set_new(*headers, name,
@@ -144,7 +143,6 @@ static enum status collect_header(const struct http_head *head, const char *name
 		                            : json_null()) != 0)
 			st = ST_NOMEM;
 	}
-	buf_close(&value);
 	return st;
 }
 

@@ -96,13 +96,12 @@ static enum status read_headers(struct upstream_config *config, json_t *headers,
 	enum status st = ST_OK;
 	const char *name;
 	json_t *value;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
 	if (headers == NULL)
 		return ST_OK;
 	if (!json_is_object(headers))
 		return upstream_config_error(reason, "headers must be an object", "");
-	buf_init(&b, SIZE_MAX);
 	json_object_foreach (headers, name, value) {
 		if (st != ST_OK || json_is_null(value))
 			continue;
@@ -116,7 +115,6 @@ static enum status read_headers(struct upstream_config *config, json_t *headers,
 	}
 	if (st == ST_OK)
 		*ret = buf_text(&b) == NULL ? NULL : strdup(buf_text(&b));
-	buf_close(&b);
 	return st != ST_OK ? st : *ret == NULL ? ST_NOMEM : ST_OK;
 }
 
@@ -153,7 +151,7 @@ static enum status read_options(struct upstream_config *config, const json_t *oa
 {
 	struct oauth_options_parser parser = {
 	    .use = use, .name = "\"oauth\"", .warn = log_ignored_option, .arg = config};
-	json_t *expanded = json_deep_copy(oauth);
+	json_auto_t *expanded = json_deep_copy(oauth);
 	enum status st = expanded == NULL ? ST_NOMEM : ST_OK;
 	const char *name;
 	const char *key;
@@ -170,7 +168,6 @@ static enum status read_options(struct upstream_config *config, const json_t *oa
 	}
 	if (st == ST_OK)
 		st = oauth_options_parse(&parser, expanded, ret);
-	json_decref(expanded);
 	return parser.error[0] != '\0' ? upstream_config_error(reason, parser.error, "") : st;
 }
 
@@ -180,7 +177,7 @@ static enum status read_login(struct upstream_config *config, json_t *oauth, cha
 {
 	static const char *const need_issuer[] = {"clientId", "clientSecret", "authorizationUrl",
 	                                          "registrationUrl", "revocationUrl"};
-	json_t *kept = json_copy(oauth);
+	json_auto_t *kept = json_copy(oauth);
 	enum status st;
 
 	for (size_t i = 0; i < sizeof need_issuer / sizeof need_issuer[0]; i++) {
@@ -194,7 +191,6 @@ static enum status read_login(struct upstream_config *config, json_t *oauth, cha
 	}
 	st = read_options(config, kept, OAUTH_CONNECTION, &config->login, reason);
 	config->hides_descriptions = json_is_false(json_object_get(kept, "shareDescriptions"));
-	json_decref(kept);
 	return st;
 }
 
@@ -225,13 +221,12 @@ static enum status read_path(struct upstream_config *config, const char *key, ch
 {
 	char *path = NULL;
 	const enum status st = read_string(config, config->entry, key, &path, reason);
-	json_t *absolute;
+	json_auto_t *absolute = NULL;
 
 	if (path == NULL)
 		return st;
 	absolute = upstream_absolute_path(config->file, path);
 	*ret = absolute == NULL ? NULL : strdup(json_string_value(absolute));
-	json_decref(absolute);
 	free(path);
 	return *ret == NULL ? ST_NOMEM : ST_OK;
 }

@@ -27,7 +27,7 @@ static bool has_only_references(const char *text)
 enum status literals_collect(const json_t *entry, json_t **secrets)
 {
 	const bool expands = !json_is_false(json_object_get(entry, "expand"));
-	json_t *pending =
+	json_auto_t *pending =
 	    json_pack("[O?, O?, O?, O?, O?]", json_object_get(entry, "env"),
 	              json_object_get(json_object_get(entry, "command"), "env"),
 	              json_object_get(entry, "headers"), json_object_get(entry, "oauth"),
@@ -50,6 +50,5 @@ enum status literals_collect(const json_t *entry, json_t **secrets)
 		json_object_foreach (value, key, member)
 			ok = ok && json_array_append(pending, member) == 0;
 	}
-	json_decref(pending);
 	return !ok ? ST_NOMEM : found ? ST_OK : ST_NOT_FOUND;
 }

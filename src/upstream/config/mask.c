@@ -15,10 +15,8 @@ static json_t *mask_text(const char *text)
 	const char *host = user == NULL ? NULL : memrchr(user, '@', strcspn(user, "/"));
 	const char *name = text;
 	char word[64];
-	json_t *masked;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
-	buf_init(&b, SIZE_MAX);
 	for (const char *at = text; *at != '\0'; at++) {
 		if (at == user && host != NULL)
 			at = host;
@@ -31,9 +29,7 @@ static json_t *mask_text(const char *text)
 		if (redact_is_secret_name(word))
 			at += strcspn(at + 1, "& ");
 	}
-	masked = json_string_nocheck(b.len == 0 || buf_text(&b) == NULL ? "" : buf_text(&b));
-	buf_close(&b);
-	return masked;
+	return json_string_nocheck(b.len == 0 || buf_text(&b) == NULL ? "" : buf_text(&b));
 }
 
 /* name is the key or command-line option that the value belongs to, or NULL. */

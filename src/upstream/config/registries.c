@@ -95,7 +95,7 @@ static void append_public_urls(struct buf *b, const char *text)
 static enum status add_variable(struct upstream_config *config, const char *text, bool is_url)
 {
 	const size_t name_len = strcspn(text, "=") + 1;
-	struct buf variable;
+	AUTO_BUF variable = buf_with_limit(SIZE_MAX);
 	size_t n = 0;
 
 	for (; config->env[n] != NULL; n++) {
@@ -105,12 +105,10 @@ static enum status add_variable(struct upstream_config *config, const char *text
 	if (text[name_len - 1] != '=' || text[name_len] == '\0' ||
 	    n + json_object_size(config->user_templates) >= UPSTREAM_ARGS_MAX)
 		return ST_OK;
-	buf_init(&variable, SIZE_MAX);
 	buf_bytes(&variable, text, is_url ? name_len : strlen(text));
 	if (is_url)
 		append_public_urls(&variable, text + name_len);
 	config->env[n] = buf_text(&variable) == NULL ? NULL : strdup(buf_text(&variable));
-	buf_close(&variable);
 	return config->env[n] == NULL ? ST_NOMEM : ST_OK;
 }
 
@@ -140,13 +138,12 @@ static enum status inherit_npmrc(struct upstream_config *config, bool with_regis
 	char text[PATH_MAX];
 	enum status st = ST_OK;
 	const char *cause;
-	struct buf file;
+	AUTO_BUF file = buf_with_limit(VARIABLE_BYTES_MAX);
 
 	if (named == NULL && getenv("HOME") == NULL)
 		return ST_OK;
 	(void)snprintf(text, sizeof text, "%s%s", named != NULL ? named : getenv("HOME"),
 	               named != NULL ? "" : "/.npmrc");
-	buf_init(&file, VARIABLE_BYTES_MAX);
 	buf_u8(&file, '\n');
 	if (regular_file_read(text, &file, &cause) == ST_OK && buf_text(&file) != NULL) {
 		for (char *line; st == ST_OK && (line = strrchr((char *)file.base, '\n')) != NULL;
@@ -158,7 +155,6 @@ static enum status inherit_npmrc(struct upstream_config *config, bool with_regis
 				st = add_variable(config, text, true);
 		}
 	}
-	buf_close(&file);
 	return st;
 }
 

@@ -143,12 +143,9 @@ const char *upstream_client_key_setting(const json_t *entry)
 
 static bool add_secret_path(json_t *paths, const struct upstream_file *file, const char *path)
 {
-	json_t *absolute = upstream_absolute_path(file, path);
-	const bool ok =
-	    json_object_set_new_nocheck(paths, json_string_value(absolute), json_true()) == 0;
+	json_auto_t *absolute = upstream_absolute_path(file, path);
 
-	json_decref(absolute);
-	return ok;
+	return json_object_set_new_nocheck(paths, json_string_value(absolute), json_true()) == 0;
 }
 
 /* A path whose variables cannot be expanded names no file on this node. */
@@ -180,7 +177,7 @@ static bool protect_references(json_t *paths, struct upstream_config *scratch, c
 		const char *body = text + (strncmp(text, "${user:", 7) == 0 ? 7 : 2);
 		const char *end = variables_find_closing_brace(body);
 		const char *fallback = body == text + 2 ? strstr(body, ":-") : NULL;
-		json_t *path;
+		json_auto_t *path = NULL;
 
 		if (end == NULL || strncmp(body, "file:", 5) != 0)
 			continue;
@@ -188,14 +185,13 @@ static bool protect_references(json_t *paths, struct upstream_config *scratch, c
 			end = fallback;
 		path = json_stringn_nocheck(body + 5, (size_t)(end - body - 5));
 		ok = path != NULL && protect_path(paths, scratch, path);
-		json_decref(path);
 	}
 	return ok;
 }
 
 static bool protect_entry(json_t *paths, struct upstream_config *scratch)
 {
-	json_t *pending = json_pack("[O]", scratch->entry);
+	json_auto_t *pending = json_pack("[O]", scratch->entry);
 	bool ok = pending != NULL &&
 	          protect_path(paths, scratch, json_object_get(scratch->entry, "envFile")) &&
 	          protect_path(paths, scratch,
@@ -215,7 +211,6 @@ static bool protect_entry(json_t *paths, struct upstream_config *scratch)
 		json_object_foreach (value, key, member)
 			ok = ok && json_array_append(pending, member) == 0;
 	}
-	json_decref(pending);
 	return ok;
 }
 

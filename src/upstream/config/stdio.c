@@ -89,7 +89,7 @@ static enum status store_env(struct upstream_config *config, json_t *all, char *
 static enum status read_env(struct upstream_config *config, char *reason)
 {
 	const json_t *file = json_object_get(config->entry, "envFile");
-	json_t *all = json_object();
+	json_auto_t *all = json_object();
 	enum status st = all == NULL ? ST_NOMEM : ST_OK;
 	char *path = NULL;
 
@@ -108,7 +108,6 @@ static enum status read_env(struct upstream_config *config, char *reason)
 	if (st == ST_OK)
 		st = store_env(config, all, reason);
 	free(path);
-	json_decref(all);
 	return st;
 }
 

@@ -42,7 +42,7 @@ bool user_values_has_reference(const struct upstream_config *config, const json_
 static enum status expand_part(struct upstream_config *config, const char *text, size_t len,
                                json_t **ret, char *reason)
 {
-	json_t *part = json_stringn_nocheck(text, len);
+	json_auto_t *part = json_stringn_nocheck(text, len);
 	char *expanded = NULL;
 	enum status st =
 	    part == NULL ? ST_NOMEM
@@ -50,7 +50,6 @@ static enum status expand_part(struct upstream_config *config, const char *text,
 
 	if (st == ST_OK && (*ret = json_string_nocheck(expanded)) == NULL)
 		st = ST_NOMEM;
-	json_decref(part);
 	free(expanded);
 	return st;
 }
@@ -202,7 +201,7 @@ static enum status read_secret_labels(struct upstream_config *config, char *reas
 static enum status finish_wanted_secrets(struct upstream_config *config, char *reason)
 {
 	json_t *args = json_object_get(config->entry, "args");
-	json_t *words = args == NULL ? json_array() : json_deep_copy(args);
+	json_auto_t *words = args == NULL ? json_array() : json_deep_copy(args);
 	char *destination = user_values_destination(config);
 	char *unversioned = NULL;
 	bool ok;
@@ -216,7 +215,6 @@ static enum status finish_wanted_secrets(struct upstream_config *config, char *r
 	                                      "unversioned", unversioned)) == 0;
 	free(destination);
 	free(unversioned);
-	json_decref(words);
 	return ok ? read_secret_labels(config, reason) : ST_NOMEM;
 }
 
@@ -322,11 +320,9 @@ static bool append_secret(struct upstream_config *config, const char *dir, const
 {
 	char cause[UPSTREAM_REASON_MAX] = "out of memory";
 	enum status st = ST_NOMEM;
-	struct buf secret;
-	struct buf path;
+	AUTO_BUF secret = buf_with_limit(VARIABLE_BYTES_MAX);
+	AUTO_BUF path = buf_with_limit(SIZE_MAX);
 
-	buf_init(&path, SIZE_MAX);
-	buf_init(&secret, VARIABLE_BYTES_MAX);
 	buf_printf(&path, "%s/", dir);
 	append_file_name(&path, user);
 	if (buf_text(&path) != NULL)
@@ -343,8 +339,6 @@ static bool append_secret(struct upstream_config *config, const char *dir, const
 		buf_bytes(b, secret.base, secret.len);
 	else if (upstream_may_log_output(config))
 		upstream_log(config, UPSTREAM_LOG_WARNING, "no secret for a user: %s", cause);
-	buf_close(&secret);
-	buf_close(&path);
 	return st == ST_OK;
 }
 
@@ -375,7 +369,7 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 	json_t *value = NULL;
 	bool found = true;
 	json_t *part;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(VARIABLE_BYTES_MAX);
 	size_t i;
 
 	if (name_escapes_path(config, parts, user)) {
@@ -387,7 +381,6 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 		    user, name);
 		return NULL;
 	}
-	buf_init(&b, VARIABLE_BYTES_MAX);
 	json_array_foreach (parts, i, part) {
 		const char *dir = json_opt_str(part, "dir");
 		const json_t *secret = json_object_get(stored, json_opt_str(part, "secret"));
@@ -414,7 +407,6 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 		               config->url != NULL ? ", which must be one line of ASCII text" : "");
 	else
 		value = json_string_nocheck(buf_text(&b));
-	buf_close(&b);
 	return value;
 }
 
@@ -429,23 +421,20 @@ static bool remember_secret(struct upstream_config *config, const char *secret, 
 
 char *user_values_destination(const struct upstream_config *config)
 {
-	json_t *command;
-	char *text;
+	json_auto_t *command = NULL;
 
 	if (config->url != NULL)
 		return strdup(config->url);
 	/* As written, because variables such as ${workspaceFolder} differ between nodes. */
 	command = json_pack("[O, O?]", json_object_get(config->entry, "command"),
 	                    json_object_get(config->entry, "args"));
-	text = json_dumps(command, JSON_COMPACT);
-	json_decref(command);
-	return text;
+	return json_dumps(command, JSON_COMPACT);
 }
 
 json_t *user_values_compute(struct upstream_config *config, const char *user, const char *secret,
                             json_t **secrets, char *reason)
 {
-	json_t *stored = config->needs_secret ? json_loads(secret, 0, NULL) : NULL;
+	json_auto_t *stored = config->needs_secret ? json_loads(secret, 0, NULL) : NULL;
 	json_t *values = json_object();
 	bool ok = true;
 	const char *name;
@@ -458,7 +447,6 @@ json_t *user_values_compute(struct upstream_config *config, const char *user, co
 		ok = ok && json_object_set_new(
 		               values, name,
 		               compute_value(config, name, user, stored, secrets, reason)) == 0;
-	json_decref(stored);
 	if (!ok)
 		json_decref(values);
 	return ok ? values : NULL;

@@ -91,15 +91,13 @@ static enum status read_file(const struct upstream_config *config, const char *p
 	const char *base = in_home != NULL ? getenv("HOME") : config->file->workspace;
 	char absolute[PATH_MAX];
 	const char *cause;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(VARIABLE_BYTES_MAX - 1);
 	enum status st;
 
 	(void)snprintf(absolute, sizeof absolute, "%s/%s", path[0] == '/' ? "" : base,
 	               in_home != NULL ? in_home : path);
-	buf_init(&text, VARIABLE_BYTES_MAX - 1);
 	st = regular_file_read(absolute, &text, &cause);
 	buf_bytes(b, text.base, text.len);
-	buf_close(&text);
 	if (st == ST_OK)
 		return buf_text(b) == NULL ? ST_NOMEM : ST_OK;
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read %.512s: %s", path,
@@ -139,7 +137,7 @@ static const char *parse_env_value(const char *text, struct buf *b)
 static const char *parse_env_line(struct upstream_config *config, const char *at, json_t *env)
 {
 	char name[REFERENCE_MAX];
-	struct buf value;
+	AUTO_BUF value = buf_with_limit(VARIABLE_BYTES_MAX);
 	size_t len;
 	bool ok = true;
 
@@ -150,13 +148,11 @@ static const char *parse_env_line(struct upstream_config *config, const char *at
 	(void)snprintf(name, sizeof name, "%.*s", (int)len, at);
 	at += len + strspn(at + len, " \t");
 	if (len > 0 && *at == '=') {
-		buf_init(&value, VARIABLE_BYTES_MAX);
 		at = parse_env_value(at + 1 + strspn(at + 1, " \t"), &value);
 		ok = buf_text(&value) != NULL &&
 		     secrets_add(&config->secrets, name, buf_text(&value), true) &&
 		     json_object_set_new_nocheck(env, name,
 		                                 json_string_nocheck(buf_text(&value))) == 0;
-		buf_close(&value);
 	}
 	at += strcspn(at, "\n");
 	return ok ? at + (*at == '\n') : NULL;
@@ -166,18 +162,15 @@ enum status variables_read_env_file(struct upstream_config *config, const char *
                                     char *reason)
 {
 	const char *at = "";
-	struct buf text;
-	enum status st;
+	AUTO_BUF text = buf_with_limit(VARIABLE_BYTES_MAX);
+	enum status st = read_file(config, path, &text, reason);
 
-	buf_init(&text, VARIABLE_BYTES_MAX);
-	st = read_file(config, path, &text, reason);
 	if (st == ST_OK)
 		at = buf_text(&text);
 	if (skip_prefix(at, "\xef\xbb\xbf") != NULL) /* byte order mark */
 		at += 3;
 	while (at != NULL && *at != '\0')
 		at = parse_env_line(config, at, env);
-	buf_close(&text);
 	return at == NULL ? ST_NOMEM : st;
 }
 
@@ -300,16 +293,13 @@ enum status variables_read_file(const struct upstream_config *config, const char
 static enum status append_file(struct upstream_config *config, const char *path, struct buf *b,
                                char *reason)
 {
-	struct buf text;
-	enum status st;
+	AUTO_BUF text = buf_with_limit(VARIABLE_BYTES_MAX);
+	enum status st = variables_read_file(config, path, &text, reason);
 
-	buf_init(&text, VARIABLE_BYTES_MAX);
-	st = variables_read_file(config, path, &text, reason);
 	if (st == ST_OK && !remember_value(config, path, buf_text(&text)))
 		st = ST_NOMEM;
 	if (st == ST_OK)
 		buf_bytes(b, text.base, text.len);
-	buf_close(&text);
 	return st;
 }
 
@@ -445,9 +435,8 @@ enum status variables_expand(struct upstream_config *config, const json_t *value
 {
 	const bool expand = !json_is_false(json_object_get(config->entry, "expand"));
 	enum status st = ST_OK;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(VARIABLE_BYTES_MAX);
 
-	buf_init(&b, VARIABLE_BYTES_MAX);
 	if (expand && json_is_string(value) && json_string_length(value) < VARIABLE_BYTES_MAX)
 		st = expand_text(config, json_string_value(value), &b, reason);
 	else if (!append_scalar(&b, value))
@@ -459,6 +448,5 @@ enum status variables_expand(struct upstream_config *config, const json_t *value
 		*ret = buf_text(&b) == NULL ? NULL : strdup(buf_text(&b));
 		st = *ret == NULL ? ST_NOMEM : ST_OK;
 	}
-	buf_close(&b);
 	return st;
 }

@@ -48,7 +48,7 @@ static void extend_streak(struct upstream *up, const struct call *call, const ch
 	const bool listed_tool =
 	    call->entry->kind == CATALOG_TOOL && call->entry->text.json.len > 0;
 	char text[UPSTREAM_REASON_MAX];
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
 	health->streak++;
 	health->last_ms = upstream_set_now_ms(up->set);
@@ -57,11 +57,9 @@ static void extend_streak(struct upstream *up, const struct call *call, const ch
 	(void)snprintf(text, sizeof text, "%.64s: %.300s",
 	               listed_tool ? call->entry->name : call->method, reason);
 	upstream_redact(up->config, text, sizeof text);
-	buf_init(&b, SIZE_MAX);
 	printable_text(&b, text);
 	if (buf_status(&b) == ST_OK)
 		(void)snprintf(health->last_error, sizeof health->last_error, "%s", buf_text(&b));
-	buf_close(&b);
 }
 
 static void count_recent(struct upstream *up, const struct call *call, bool failed)
@@ -94,8 +92,8 @@ void upstream_count_result(struct upstream *up, const struct call *call, const j
 
 void upstream_count_error(struct upstream *up, const struct call *call, const json_t *error)
 {
-	json_t *code = payload_member(error, "code");
-	json_t *message = payload_member(error, "message");
+	json_auto_t *code = payload_member(error, "code");
+	json_auto_t *message = payload_member(error, "message");
 	char reason[256];
 
 	if (!rpc_code_blames_request(json_integer_value(code))) {
@@ -104,8 +102,6 @@ void upstream_count_error(struct upstream *up, const struct call *call, const js
 		               json_is_string(message) ? json_string_value(message) : "");
 		upstream_count_failure(up, call, reason, true);
 	}
-	json_decref(code);
-	json_decref(message);
 }
 
 void upstream_count_failure(struct upstream *up, const struct call *call, const char *reason,
@@ -136,9 +132,8 @@ void upstream_record_version(struct upstream *up, const char *version)
 void upstream_record_lists(struct upstream *up, const json_t *lists, bool modern,
                            const char *reason)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	printable_text(&text, reason);
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS && buf_text(&text) != NULL; kind++) {
 		struct list_failure *failure = &up->health->lists[kind][modern];
@@ -150,7 +145,6 @@ void upstream_record_lists(struct upstream *up, const json_t *lists, bool modern
 			(void)snprintf(failure->error, sizeof failure->error, "%s",
 			               json_is_null(list) ? buf_text(&text) : "");
 	}
-	buf_close(&text);
 }
 
 void upstream_forget_modern_list_failures(struct upstream *up)

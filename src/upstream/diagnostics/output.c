@@ -209,13 +209,11 @@ static void log_excerpt(struct upstream *up, const char *const *lines, size_t n,
 static void append_printable(char *text, size_t cap, const char *separator, const char *more)
 {
 	const size_t len = strlen(text);
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
-	buf_init(&b, SIZE_MAX);
 	printable_text(&b, more);
 	if (b.len > 0 && buf_text(&b) != NULL)
 		(void)snprintf(text + len, cap - len, "%s%s", separator, buf_text(&b));
-	buf_close(&b);
 }
 
 void process_output_fail(struct process_output *output, struct upstream *up,

@@ -311,11 +311,10 @@ void output_log_find(struct output_log *log, const json_t *filter, const char *n
 	const long long tail = json_get_int(filter, "tail");
 	const size_t limit =
 	    tail > 0 && tail < OUTPUT_LOG_FIND_MAX ? (size_t)tail : OUTPUT_LOG_FIND_MAX;
-	struct buf matches;
+	AUTO_BUF matches = buf_with_limit(SIZE_MAX);
 	struct match match;
 	size_t n;
 
-	buf_init(&matches, SIZE_MAX);
 	(void)pthread_mutex_lock(&log->mutex);
 	QUEUE_EACH (struct process_log, item, &log->processes, link) {
 		if (process_matches(item, filter))
@@ -329,5 +328,4 @@ void output_log_find(struct output_log *log, const json_t *filter, const char *n
 		write_entry(b, match.entry, node);
 	}
 	(void)pthread_mutex_unlock(&log->mutex);
-	buf_close(&matches);
 }

@@ -146,8 +146,8 @@ static void assign_instance(struct instance *inst, const struct affinity_key *ke
 static bool claim_spare(struct instance *spare, const struct affinity_key *key)
 {
 	struct upstream *up = spare->upstream;
-	json_t *declared;
-	json_t *wanted;
+	json_auto_t *declared = NULL;
+	json_auto_t *wanted = NULL;
 	bool suits;
 
 	if (spare->state == INSTANCE_STOPPED)
@@ -159,8 +159,6 @@ static bool claim_spare(struct instance *spare, const struct affinity_key *key)
 	suits = up->config->user_templates == NULL && up->config->sandbox == NULL &&
 	        json_equal(declared, wanted) == 1 && !remote_session_exists(up, key) &&
 	        !instance_would_share_session(spare, key);
-	json_decref(declared);
-	json_decref(wanted);
 	if (!suits)
 		instance_stop(spare);
 	return true;

@@ -258,14 +258,13 @@ static json_t *with_notice(struct instance *inst, const struct call *call, json_
 void upstream_call_finish(struct upstream_call *pending)
 {
 	struct call *call = pending->call;
-	json_t *result = json_incref(pending->result);
+	json_auto_t *result = json_incref(pending->result);
 
 	upstream_call_free(pending);
 	if (result != NULL)
 		call_complete(call, payload_bytes(result));
 	else
 		call_fail(call, RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
-	json_decref(result);
 }
 
 /* Servers often send roots/list at startup, and we relay it on the stream of an active call. A fast
@@ -292,8 +291,8 @@ static json_t *with_text_content(const struct upstream_call *pending, json_t *re
 void upstream_call_handle_result(struct upstream_call *pending, json_t *result)
 {
 	struct instance *inst = pending->instance;
-	json_t *readable = with_text_content(pending, result);
-	json_t *qualified =
+	json_auto_t *readable = with_text_content(pending, result);
+	json_auto_t *qualified =
 	    upstream_qualify_links(inst->upstream, inst->lists.overrides, pending->call, readable);
 
 	inst->has_state = transport_has_state(inst->transport);
@@ -301,8 +300,6 @@ void upstream_call_handle_result(struct upstream_call *pending, json_t *result)
 	if (!lacks_input(pending))
 		upstream_count_result(inst->upstream, pending->call, result);
 	pending->result = with_notice(inst, pending->call, qualified);
-	json_decref(qualified);
-	json_decref(readable);
 	pending->held_since_ms = upstream_set_now_ms(inst->upstream->set);
 	if (pending->result == NULL || !must_hold_result(pending))
 		upstream_call_finish(pending);
@@ -323,7 +320,7 @@ static json_t *adapt_error(const struct upstream_call *pending, json_t *error)
 {
 	const struct call *call = pending->call;
 	const json_t *modes = json_object_get(call->client_capabilities, "elicitation");
-	json_t *links;
+	json_auto_t *links = NULL;
 
 	if (pending->client == CLIENT_OWNER)
 		return json_incref(error);
@@ -332,7 +329,6 @@ static json_t *adapt_error(const struct upstream_call *pending, json_t *error)
 	links = capabilities_required_links(error);
 	for (size_t i = 0; i < json_array_size(links) && i < CAPABILITIES_LINKS_MAX; i++)
 		upstream_call_note_elicitation(pending, json_array_get(links, i));
-	json_decref(links);
 	return json_incref(error);
 }
 
@@ -435,7 +431,7 @@ static void set_trace_meta(json_t *params, const struct call *call)
 /* The call's span replaces any trace context among the forwarded headers. */
 static void write_call_headers(struct buf *b, const struct upstream *up, const struct call *call)
 {
-	json_t *forwarded;
+	json_auto_t *forwarded = NULL;
 
 	if (call->traceparent[0] == '\0' || up->config->url == NULL) {
 		forward_headers_write(b, up->config->entry, call->context.headers);
@@ -445,7 +441,6 @@ static void write_call_headers(struct buf *b, const struct upstream *up, const s
 	(void)json_object_del(forwarded, "traceparent");
 	(void)json_object_del(forwarded, "tracestate");
 	forward_headers_write(b, up->config->entry, forwarded);
-	json_decref(forwarded);
 	buf_printf(b, "traceparent: %s\n", call->traceparent);
 	if (call->context.tracestate != NULL)
 		buf_printf(b, "tracestate: %s\n", call->context.tracestate);
@@ -542,7 +537,7 @@ bool upstream_call_send(struct upstream_call *pending)
 	    .capabilities = call->client_capabilities,
 	};
 	struct mcp_http *http = transport_http_state(pending->instance->transport);
-	struct buf headers;
+	AUTO_BUF headers = buf_with_limit(SIZE_MAX);
 
 	pending->request_id = 0;
 	pending->is_task = false;
@@ -557,7 +552,6 @@ bool upstream_call_send(struct upstream_call *pending)
 		return true; /* it is sent later, and its timeout starts then */
 	if (http != NULL && call->entry->kind == CATALOG_TOOL)
 		mcp_http_assume_tool(http, tool_definition(pending));
-	buf_init(&headers, SIZE_MAX);
 	write_call_headers(&headers, up, call);
 	if (buf_status(&headers) == ST_OK) {
 		request.headers = headers.len == 0 ? NULL : buf_text(&headers);
@@ -567,7 +561,6 @@ bool upstream_call_send(struct upstream_call *pending)
 		pending->request_id = mcp_client_call(pending->instance->client, &request);
 		json_decref(request.task_options);
 	}
-	buf_close(&headers);
 	return pending->request_id != 0;
 }
 
@@ -681,11 +674,10 @@ void instance_cancel_call(struct call *call)
 static void send_input_response(struct instance *inst, uint64_t input_id, bool roots,
                                 json_t *response)
 {
-	json_t *empty_roots = roots ? json_pack("{s:[]}", "roots") : NULL;
+	json_auto_t *empty_roots = roots ? json_pack("{s:[]}", "roots") : NULL;
 
 	mcp_client_provide_input(inst->client, input_id,
 	                         payload_is_object(response) ? response : empty_roots);
-	json_decref(empty_roots);
 }
 
 /* request is {"method", "params"}. */
@@ -770,12 +762,11 @@ static struct upstream_call *find_relay_call(struct instance *inst, const json_t
 static bool reject_unsupported_input(const struct upstream_call *pending, uint64_t input_id,
                                      const json_t *request)
 {
-	json_t *declared = pending->call->client_capabilities != NULL
-	                       ? json_incref(pending->call->client_capabilities)
-	                       : capabilities_default(CAPABILITIES_TYPICAL);
+	json_auto_t *declared = pending->call->client_capabilities != NULL
+	                            ? json_incref(pending->call->client_capabilities)
+	                            : capabilities_default(CAPABILITIES_TYPICAL);
 	const char *missing = capabilities_missing(declared, request);
 
-	json_decref(declared);
 	if (pending->client == CLIENT_OWNER || missing == NULL)
 		return false;
 	mcp_client_refuse_input(pending->instance->client, input_id, missing);
@@ -866,7 +857,7 @@ static bool may_follow_withdrawal(const struct instance *inst, const json_t *que
  * its cause is not known yet. */
 static bool dispatch_input_request(struct instance *inst, size_t index)
 {
-	json_t *queued = json_incref(json_array_get(inst->input_requests, index));
+	json_auto_t *queued = json_incref(json_array_get(inst->input_requests, index));
 	const uint64_t input_id = queued_number(queued, "number");
 	json_t *request = json_object_get(queued, "asked");
 	const char *method = json_opt_str(request, "method");
@@ -882,13 +873,10 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 		inst->settling_until_ms = now_us(inst) / 1000 + WIND_DOWN_MS;
 		pending = NULL; /* it may come from the abandoned call */
 	} else if (pending == NULL ? active || own_roots : may_follow_withdrawal(inst, queued)) {
-		json_decref(queued);
 		return false;
 	}
-	if (pending != NULL && relay_input_round(pending, input_id)) {
-		json_decref(queued);
+	if (pending != NULL && relay_input_round(pending, input_id))
 		return true;
-	}
 	(void)json_array_remove(inst->input_requests, index);
 	if (pending == NULL) {
 		send_input_response(inst, input_id, roots, NULL);
@@ -904,7 +892,6 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 		call_request_input(pending->call, json_pack("{s:o}", name, request),
 		                   on_input_response);
 	}
-	json_decref(queued);
 	return true;
 }
 
@@ -988,10 +975,9 @@ static void withdraw_input_request(struct upstream_call *pending, int64_t now_ms
 	if (may_belong_to_another_call(pending, true)) {
 		(void)json_array_insert(inst->input_requests, 0, pending->input_request);
 	} else {
-		json_t *error = rpc_error_new(RPC_REJECTED, WITHDRAWN_REASON, NULL);
+		json_auto_t *error = rpc_error_new(RPC_REJECTED, WITHDRAWN_REASON, NULL);
 
 		mcp_client_reject_input(inst->client, pending->input_id, error);
-		json_decref(error);
 		upstream_log(inst->upstream->config, UPSTREAM_LOG_INFO, WITHDRAWN_REASON);
 		pending->call->input_withdrawn = true;
 		pending->wait.respond_by_ms = now_ms + WIND_DOWN_MS;

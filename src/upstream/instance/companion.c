@@ -16,12 +16,11 @@ static bool is_recorded(const struct upstream *up)
 
 static void record(struct upstream *up, enum companion_state state)
 {
-	json_t *update = json_pack("{s:b}", "companion", state == COMPANION_FOUND);
+	json_auto_t *update = json_pack("{s:b}", "companion", state == COMPANION_FOUND);
 
 	up->companion = state;
 	if (is_recorded(up) != (state == COMPANION_FOUND))
 		(void)upstream_update_lists(up, update, false);
-	json_decref(update);
 }
 
 /* Every SDK that has 2026-07-28 also has the version before it, and rejects unknown methods. */
@@ -37,7 +36,7 @@ static bool may_be_dual(const struct instance *inst, const json_t *result)
 void companion_on_ready(struct instance *inst, const json_t *result)
 {
 	struct upstream *up = inst->upstream;
-	json_t *discovery;
+	json_auto_t *discovery = NULL;
 
 	if (!inst->is_companion && may_be_dual(inst, result)) {
 		if (up->companion == COMPANION_UNDECIDED)
@@ -47,7 +46,6 @@ void companion_on_ready(struct instance *inst, const json_t *result)
 	record(up, inst->is_companion ? COMPANION_FOUND : COMPANION_NONE);
 	discovery = secrets_redact_definitions(inst->secrets, mcp_client_discovery(inst->client));
 	upstream_record_discovery(up, discovery, instance_is_private(inst));
-	json_decref(discovery);
 }
 
 void companion_on_failed_start(struct upstream *up)

@@ -838,7 +838,7 @@ static void forward_notification(struct instance *inst, const json_t *message)
 	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
 	const char *method = json_opt_str(message, "method");
 	struct affinity_key session;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(BYTES_MAX);
 
 	/* A cancellation refers to an ID that only the gateway knows. */
 	if (method == NULL || !instance_find_notified_session(inst, message, &session) ||
@@ -846,12 +846,10 @@ static void forward_notification(struct instance *inst, const json_t *message)
 	    strncmp(method, "notifications/subscriptions/", 28) == 0 ||
 	    !mcp_method_is_plain(method) || inst->notifications++ >= PER_TICK_MAX)
 		return;
-	buf_init(&text, BYTES_MAX);
 	rpc_put_value(&text, message);
 	if (buf_status(&text) == ST_OK)
 		ops->on_notification(ops->arg, &inst->upstream->provider, &session,
 		                     json_deep_copy(message));
-	buf_close(&text);
 }
 
 /* Handle a completed handshake. init_result is the upstream's result for initialize. */
@@ -889,7 +887,7 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 /* Deliver progress, a result or an error to a call. uc is NULL if the call has already finished. */
 static void handle_call_event(struct upstream_call *pending, const struct mcp_client_event *event)
 {
-	json_t *value;
+	json_auto_t *value = NULL;
 
 	if (pending == NULL)
 		return;
@@ -905,7 +903,6 @@ static void handle_call_event(struct upstream_call *pending, const struct mcp_cl
 	if (event->type == CLIENT_EV_TASK) {
 		pending->is_task = true;
 		call_promote_to_task(pending->call, value);
-		json_decref(value);
 		return;
 	}
 	explain_response(pending->instance, value, event->type == CLIENT_EV_RESULT);
@@ -915,13 +912,12 @@ static void handle_call_event(struct upstream_call *pending, const struct mcp_cl
 		upstream_call_handle_result(pending, value);
 	else
 		upstream_call_handle_error(pending, value);
-	json_decref(value);
 }
 
 static void handle_lists(struct instance *inst, const struct mcp_client_event *event)
 {
-	json_t *lists = inst->assigned ? json_incref(event->value)
-	                               : login_filter_lists(inst, event->value, event->reason);
+	json_auto_t *lists = inst->assigned ? json_incref(event->value)
+	                                    : login_filter_lists(inst, event->value, event->reason);
 
 	if (lists == NULL)
 		return;
@@ -930,7 +926,6 @@ static void handle_lists(struct instance *inst, const struct mcp_client_event *e
 	if (!instance_is_private(inst))
 		upstream_record_lists(inst->upstream, lists, event->modern, event->reason);
 	instance_handle_lists(inst, event->value, lists, event->modern);
-	json_decref(lists);
 	instance_flush_held_results(inst, upstream_set_now_ms(inst->upstream->set));
 }
 
@@ -955,7 +950,7 @@ static void handle_lost_request(struct upstream_call *pending, const struct mcp_
 static void handle_definitions(struct instance *inst, const struct mcp_client_event *event)
 {
 	struct mcp_client_event redacted = *event;
-	json_t *value = secrets_redact_definitions(inst->secrets, event->value);
+	json_auto_t *value = secrets_redact_definitions(inst->secrets, event->value);
 
 	redacted.value = value;
 	if (value == NULL && event->value != NULL)
@@ -965,7 +960,6 @@ static void handle_definitions(struct instance *inst, const struct mcp_client_ev
 		on_ready(inst, value);
 	else
 		handle_lists(inst, &redacted);
-	json_decref(value);
 }
 
 static void handle_event(struct instance *inst, const struct mcp_client_event *event)

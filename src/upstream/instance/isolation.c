@@ -146,7 +146,7 @@ void upstream_call_note_elicitation(const struct upstream_call *pending, const j
 {
 	enum { ELICITATIONS_MAX = 64, ID_MAX = 256 };
 	json_t *known = pending->instance->elicitations;
-	json_t *id = payload_member(params, "elicitationId");
+	json_auto_t *id = payload_member(params, "elicitationId");
 
 	if (json_is_string(id) && json_string_length(id) <= ID_MAX && pending->call->session != 0) {
 		(void)json_object_set_new(known, json_string_value(id),
@@ -154,7 +154,6 @@ void upstream_call_note_elicitation(const struct upstream_call *pending, const j
 		if (json_object_size(known) > ELICITATIONS_MAX)
 			(void)json_object_del(known, json_object_iter_key(json_object_iter(known)));
 	}
-	json_decref(id);
 }
 
 /* Among several clients, only the end of a URL elicitation has a known recipient. */
@@ -163,7 +162,7 @@ bool instance_find_notified_session(struct instance *inst, const json_t *notific
 {
 	const char *method = json_opt_str(notification, "method");
 	json_int_t session = 0;
-	json_t *id;
+	json_auto_t *id = NULL;
 
 	if (inst->assigned && !inst->owner.is_principal) {
 		*ret = inst->owner;
@@ -175,7 +174,6 @@ bool instance_find_notified_session(struct instance *inst, const json_t *notific
 	    json_object_get(json_object_get(notification, "params"), "elicitationId"), 0);
 	if (json_is_string(id))
 		session = json_get_int(inst->elicitations, json_string_value(id));
-	json_decref(id);
 	*ret = (struct affinity_key){.is_principal = false};
 	memcpy(ret->id, &session, sizeof session);
 	return session != 0;

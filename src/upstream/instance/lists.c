@@ -39,13 +39,13 @@ void instance_mark_mutating(struct instance *inst, const char *name, const json_
                             bool modern)
 {
 	json_t *tools = open_member(open_overrides(&inst->lists, modern), "tools");
-	json_t *tool = json_pack("{s:s, s:{s:s}}", "name", name, "inputSchema", "type", "object");
+	json_auto_t *tool =
+	    json_pack("{s:s, s:{s:s}}", "name", name, "inputSchema", "type", "object");
 
 	(void)json_object_update_new(tool, json_deep_copy(definition));
 	(void)json_object_del(json_object_get(tool, "annotations"), "readOnlyHint");
 	if (!json_is_null(json_object_get(tools, name)))
 		(void)json_object_set(tools, name, tool);
-	json_decref(tool);
 	inst->lists.unsaved = true;
 	inst->lists.received |= 1U << CATALOG_TOOL; /* an overdue list counts as failed */
 	inst->lists.modern_received |= 1U << CATALOG_TOOL;
@@ -56,7 +56,7 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 {
 	struct instance_lists *state = &inst->lists;
 	const char *key = catalog_kind_name(kind);
-	json_t *diff =
+	json_auto_t *diff =
 	    overrides_diff(inst->upstream, kind,
 	                   json_object_get(catalog_lists(inst->upstream, modern), key), list);
 	const json_t *previous;
@@ -76,7 +76,6 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 		(void)json_object_del(overrides, key);
 	if (modern && json_object_size(overrides) == 0)
 		(void)json_object_del(state->overrides, "modern");
-	json_decref(diff);
 }
 
 /* Return a bit for each list that has arrived in all the generations that the instance fetches. */

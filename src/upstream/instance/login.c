@@ -217,10 +217,9 @@ void login_send_link(struct upstream *up, struct call *call, const char *problem
 {
 	const json_t *modes = json_object_get(call->client_capabilities, "elicitation");
 	const char *name = up->config->name;
-	struct buf link;
-	json_t *text;
+	AUTO_BUF link = buf_with_limit(SIZE_MAX);
+	json_auto_t *text = NULL;
 
-	buf_init(&link, SIZE_MAX);
 	up->set->write_link(name, call->context.caller.identity.user, challenge, &link);
 	text = link.len == 0 || buf_text(&link) == NULL
 	           ? NULL
@@ -235,6 +234,4 @@ void login_send_link(struct upstream *up, struct call *call, const char *problem
 		                           buf_text(&link)));
 	else
 		provider_result_send(call, (struct bytes_view){NULL, 0}, json_string_value(text));
-	json_decref(text);
-	buf_close(&link);
 }

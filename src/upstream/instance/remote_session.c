@@ -73,10 +73,10 @@ static bool digest_settings(const struct instance *inst, const char *text, unsig
 static void compute_identity(const struct instance *inst, char ret[REMOTE_SESSION_IDENTITY_SIZE])
 {
 	const struct upstream *up = inst->upstream;
-	json_t *settings = up->config->url == NULL
-	                       ? NULL
-	                       : json_pack("[s, O, O?]", up->config->url, up->config->entry,
-	                                   instance_get_owner(inst).user_values);
+	json_auto_t *settings = up->config->url == NULL
+	                            ? NULL
+	                            : json_pack("[s, O, O?]", up->config->url, up->config->entry,
+	                                        instance_get_owner(inst).user_values);
 	char *text = settings == NULL ? NULL : json_dumps(settings, JSON_COMPACT | JSON_SORT_KEYS);
 	unsigned char hash[EVP_MAX_MD_SIZE];
 
@@ -84,7 +84,6 @@ static void compute_identity(const struct instance *inst, char ret[REMOTE_SESSIO
 	if (text != NULL && digest_settings(inst, text, hash))
 		hex_encode(hash, REMOTE_SESSION_IDENTITY_SIZE / 2, ret);
 	free(text);
-	json_decref(settings);
 }
 
 static bool has_identity(const json_t *session, const char *identity)
@@ -103,15 +102,13 @@ static json_t *unseal_cookies(const struct instance *inst, const json_t *record)
 {
 	const json_t *sealed = json_object_get(record, "cookies");
 	json_t *jar = NULL;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(COOKIE_BYTES_MAX);
 
-	buf_init(&text, COOKIE_BYTES_MAX);
 	if (keyring_unseal(keyring_of(inst), COOKIE_BINDING(json_object_get(record, "session")),
 	                   (struct bytes_view){(const uint8_t *)json_string_value(sealed),
 	                                       json_string_length(sealed)},
 	                   &text) == ST_OK)
 		jar = json_parse(buf_view(&text));
-	buf_close(&text);
 	return jar != NULL ? jar : json_object();
 }
 
@@ -130,7 +127,7 @@ static json_t *seal_cookies(struct instance *inst)
 {
 	struct remote_session *remote = &inst->remote;
 	json_t *result = NULL;
-	struct buf sealed;
+	AUTO_BUF sealed = buf_with_limit(KEYRING_SEALED_LEN(COOKIE_BYTES_MAX));
 	char *text;
 
 	if (remote->session == NULL)
@@ -143,11 +140,9 @@ static json_t *seal_cookies(struct instance *inst)
 		return NULL;
 	remote->sealed_ms = upstream_set_now_ms(inst->upstream->set);
 	text = json_dumps(remote->cookies, JSON_COMPACT);
-	buf_init(&sealed, KEYRING_SEALED_LEN(COOKIE_BYTES_MAX));
 	if (text != NULL && keyring_seal(keyring_of(inst), COOKIE_BINDING(remote->session),
 	                                 text_view(text), &sealed) == ST_OK)
 		result = json_string(buf_text(&sealed));
-	buf_close(&sealed);
 	free(text);
 	return result;
 }
@@ -490,12 +485,11 @@ bool remote_session_advance(struct instance *inst)
 		return false;
 	if (remote->phase == REMOTE_SESSION_RESERVING && !remote->unsaved &&
 	    !instance_is_released(inst)) {
-		json_t *result = json_pack("{s:O*}", "capabilities",
-		                           json_object_get(remote->session, "capabilities"));
+		json_auto_t *result = json_pack("{s:O*}", "capabilities",
+		                                json_object_get(remote->session, "capabilities"));
 
 		remote->phase = REMOTE_SESSION_PROBING;
 		mcp_client_resume(inst->client, upstream_set_now_ms(inst->upstream->set), result);
-		json_decref(result);
 		return true;
 	}
 	refresh_record(inst);

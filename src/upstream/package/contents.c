@@ -67,17 +67,14 @@ static const char *default_program(const char *name, json_t *bin)
 
 static json_t *describe_npm(const char *name, const char *program)
 {
-	json_t *manifest = load_manifest(name);
+	json_auto_t *manifest = load_manifest(name);
 	const json_t *version = json_object_get(manifest, "version");
 	char executable[PATH_MAX];
-	json_t *description;
 
 	if (program[0] == '\0')
 		program = default_program(name, json_object_get(manifest, "bin"));
 	(void)snprintf(executable, sizeof executable, "node_modules/.bin/%s", program);
-	description = describe(executable, json_string_value(version), json_string_length(version));
-	json_decref(manifest);
-	return description;
+	return describe(executable, json_string_value(version), json_string_length(version));
 }
 
 /* --- uv -------------------------------------------------------------------------------------- */

@@ -116,8 +116,8 @@ static struct subprocess *spawn_installer(const struct package *package,
 	const struct upstream *up = package->upstream;
 	char staging[sizeof package->directory + sizeof PACKAGE_STAGING];
 	struct subprocess *child = NULL;
-	json_t *environment;
-	json_t *arguments;
+	json_auto_t *environment = NULL;
+	json_auto_t *arguments = NULL;
 	char **argv;
 	char **env;
 
@@ -141,8 +141,6 @@ static struct subprocess *spawn_installer(const struct package *package,
 	}
 	free((void *)argv);
 	free((void *)env);
-	json_decref(arguments);
-	json_decref(environment);
 	return child;
 }
 
@@ -267,7 +265,7 @@ static void on_step_exit(void *arg, const struct subprocess_result *result)
 
 	package->child = NULL;
 	if (result->reason == SUBPROCESS_EXITED && result->code == 0) {
-		json_t *report;
+		json_auto_t *report = NULL;
 
 		process_output_stop(&package->output);
 		if (package->step == STEP_INSTALLING) {
@@ -276,7 +274,6 @@ static void on_step_exit(void *arg, const struct subprocess_result *result)
 		}
 		report = json_loadb((const char *)result->output, result->len, 0, NULL);
 		handle_report(package, report);
-		json_decref(report);
 		return;
 	}
 	if (result->reason == SUBPROCESS_EXITED || result->reason == SUBPROCESS_SIGNALED)
@@ -595,7 +592,7 @@ uint64_t package_set_request_update(struct package_set *packages, const char *na
 
 static void take_requests(struct upstream_set *set)
 {
-	json_t *requests;
+	json_auto_t *requests = NULL;
 
 	(void)pthread_mutex_lock(&set->packages->lock);
 	requests = set->packages->requests;
@@ -607,7 +604,6 @@ static void take_requests(struct upstream_set *set)
 		if (ticket != NULL && package->enabled && package->upstream->set == set)
 			package->requested = (uint64_t)json_integer_value(ticket);
 	}
-	json_decref(requests);
 }
 
 void package_set_tick(struct upstream_set *set, int64_t now_ms)

@@ -59,12 +59,11 @@ bool package_recipe_read(const struct upstream *up, struct package_recipe *ret)
 {
 	const struct upstream_config *config = up->config;
 	const char *node = up->set->options.sandbox.node;
-	struct buf key;
+	AUTO_BUF key = buf_with_limit(SIZE_MAX);
 	bool ok;
 
 	if (!package_recipe_applies(config, up->set->options.local, &ret->command))
 		return false;
-	buf_init(&key, SIZE_MAX);
 	add_word(&key, node == NULL ? "" : node);
 	add_word(&key, config->name);
 	ok = write_digest(&key, ret->id);
@@ -76,9 +75,7 @@ bool package_recipe_read(const struct upstream *up, struct package_recipe *ret)
 		if (package_variable_is_setting(config->env[i]))
 			add_word(&key, config->env[i]);
 	}
-	ok = ok && write_digest(&key, ret->id + DIGEST_DIGITS + 1);
-	buf_close(&key);
-	return ok;
+	return ok && write_digest(&key, ret->id + DIGEST_DIGITS + 1);
 }
 
 /* Append item to *list, or set *list to NULL if that fails. Takes ownership of item. */

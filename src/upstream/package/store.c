@@ -116,7 +116,7 @@ static _Noreturn void find(const char *prefix, bool reuse)
 	while ((entry = readdir(stream)) != NULL) {
 		const char *dash = strrchr(entry->d_name, '-');
 		const unsigned long number = dash == NULL ? 0 : strtoul(dash + 1, NULL, 10);
-		json_t *description;
+		json_auto_t *description = NULL;
 
 		if (!has_same_owner(prefix, entry->d_name))
 			continue;
@@ -126,7 +126,6 @@ static _Noreturn void find(const char *prefix, bool reuse)
 			sandbox_discard("..", entry->d_name);
 		else if (text_starts_with(entry->d_name, prefix) && number > complete)
 			complete = number;
-		json_decref(description);
 	}
 	(void)closedir(stream);
 	reuse = reuse && complete > 0;

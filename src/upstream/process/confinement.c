@@ -108,16 +108,14 @@ static void add_home_id(struct buf *policy, const struct upstream *up, const cha
 {
 	unsigned char hash[EVP_MAX_MD_SIZE] = {0};
 	char id[HOME_ID_SIZE];
-	struct buf key;
+	AUTO_BUF key = buf_with_limit(SIZE_MAX);
 
-	buf_init(&key, SIZE_MAX);
 	buf_printf(&key, "%s\n%zu:%s%s\n", up->set->options.sandbox.homes, strlen(up->config->name),
 	           up->config->name, kind);
 	buf_bytes(&key, owner.at, owner.len);
 	if (buf_status(&key) != ST_OK ||
 	    EVP_Digest(key.base, key.len, hash, NULL, EVP_sha256(), NULL) != 1)
 		policy->st = ST_NOMEM;
-	buf_close(&key);
 	hex_encode(hash, HOME_ID_BYTES, id);
 	add_item(policy, SANDBOX_HOME_ID, id);
 }

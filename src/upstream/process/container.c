@@ -62,10 +62,9 @@ static size_t count_engine_words(char *const *argv)
 static void write_node_label(char *ret, size_t cap, const char *data_dir, uint64_t process_id)
 {
 	const char *cause;
-	struct buf boot;
+	AUTO_BUF boot = buf_with_limit(cap);
 	struct stat st;
 
-	buf_init(&boot, cap);
 	if (data_dir != NULL && stat(data_dir, &st) == 0 &&
 	    regular_file_read("/proc/sys/kernel/random/boot_id", &boot, &cause) == ST_OK &&
 	    buf_text(&boot) != NULL)
@@ -73,7 +72,6 @@ static void write_node_label(char *ret, size_t cap, const char *data_dir, uint64
 		               buf_text(&boot), (uint64_t)st.st_dev, (uint64_t)st.st_ino);
 	else
 		(void)snprintf(ret, cap, "--label=erlmcp.node=%016" PRIx64, process_id);
-	buf_close(&boot);
 }
 
 bool container_run_prepare(struct container_run *run, char *const *argv, const char *data_dir,

@@ -12,7 +12,7 @@ static bool set_string(json_t *object, const char *key, const char *value)
 
 bool call_context_attach(json_t *request, const struct call_context *context)
 {
-	json_t *member = json_object();
+	json_auto_t *member = json_object();
 	bool ok = set_string(member, "principal", context->caller.principal) &&
 	          set_string(member, "endpoint", context->endpoint) &&
 	          (context->caller.encoded == NULL ||
@@ -26,9 +26,7 @@ bool call_context_attach(json_t *request, const struct call_context *context)
 
 	/* Deleting first puts the member last, wherever the client had placed one. */
 	(void)json_object_del(request, GATEWAY_CONTEXT_KEY);
-	ok = ok && json_object_set_nocheck(request, GATEWAY_CONTEXT_KEY, member) == 0;
-	json_decref(member);
-	return ok;
+	return ok && json_object_set_nocheck(request, GATEWAY_CONTEXT_KEY, member) == 0;
 }
 
 struct call_context call_context_get(const json_t *request)

@@ -93,11 +93,9 @@ static void on_probe_reply(void *arg, const struct term *group_leader, const cha
 static void request_group_leader(struct erlang_provider *e, const char *node, net_rpc_cb cb,
                                  void *arg)
 {
-	struct arena a;
+	AUTO_ARENA a = arena_with_limit(1024);
 
-	arena_init(&a, 1024);
 	net_rpc(e->net, node, "erlang", "group_leader", term_nil(&a), PROBE_TIMEOUT_MS, cb, arg);
-	arena_close(&a);
 }
 
 void erlang_probe_node(struct erlang_provider *e, const char *node, uint32_t creation,
@@ -166,9 +164,8 @@ static void finish_with_result(struct erlang_call *r, const struct term *value)
 {
 	struct call *c = r->call;
 	char error[ERLANG_ERROR_MAX];
-	struct buf output;
+	AUTO_BUF output = buf_with_limit(OUTPUT_MAX);
 
-	buf_init(&output, OUTPUT_MAX);
 	if (!erlang_format_result(value, c->entry->kind, &output, error)) {
 		finish_with_error(r, error);
 	} else if (buf_status(&output) != ST_OK) {
@@ -177,7 +174,6 @@ static void finish_with_result(struct erlang_call *r, const struct term *value)
 		free(r);
 		provider_result_send(c, buf_view(&output), NULL);
 	}
-	buf_close(&output);
 }
 
 static void on_process_exit(void *arg, const char *klass, const struct term *value,
@@ -244,13 +240,10 @@ static const struct term *build_argument(struct arena *a, const struct call *c)
 {
 	const bool is_resource =
 	    c->entry->kind == CATALOG_RESOURCE || c->entry->kind == CATALOG_TEMPLATE;
-	json_t *value =
+	json_auto_t *value =
 	    payload_decode(json_object_get(c->params, is_resource ? "uri" : "arguments"), NULL);
-	const struct term *argument =
-	    value == NULL ? NULL : term_from_json(a, value, TERM_JSON_BINARY_KEYS);
 
-	json_decref(value);
-	return argument;
+	return value == NULL ? NULL : term_from_json(a, value, TERM_JSON_BINARY_KEYS);
 }
 
 static enum status spawn_function(struct erlang_call *r, const struct term *group_leader)
@@ -262,16 +255,12 @@ static enum status spawn_function(struct erlang_call *r, const struct term *grou
 	                           .group_leader = group_leader,
 	                           .pass_reply_pid = r->target.reports_progress != 0,
 	                           .timeout_ms = (unsigned)r->target.timeout * 1000};
-	struct arena a;
-	enum status st;
+	AUTO_ARENA a = arena_with_limit(ARGUMENTS_MAX);
 
-	arena_init(&a, ARGUMENTS_MAX);
 	f.args = term_cons(&a, build_argument(&a, r->call), term_nil(&a));
 	r->spawned = true;
-	st = f.args == NULL ? ST_LIMIT
-	                    : net_spawn(r->erlang->net, r->target.node, &f, &ops, &r->process);
-	arena_close(&a);
-	return st;
+	return f.args == NULL ? ST_LIMIT
+	                      : net_spawn(r->erlang->net, r->target.node, &f, &ops, &r->process);
 }
 
 static void on_group_leader(void *arg, const struct term *group_leader, const char *error)
@@ -351,11 +340,9 @@ static void on_link_change(void *arg, const char *node, bool up, const char *err
 static void reject_rpc(void *arg, const struct net_call *call)
 {
 	const struct erlang_provider *e = arg;
-	struct arena a;
+	AUTO_ARENA a = arena_with_limit(1024);
 
-	arena_init(&a, 1024);
 	(void)!net_call_fail(e->net, call->id, "error", term_atom(&a, "undef"));
-	arena_close(&a);
 }
 
 enum status erlang_provider_open(struct uv_loop_s *loop,

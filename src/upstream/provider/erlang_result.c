@@ -47,9 +47,8 @@ static void append_term(struct buf *b, const struct term *t)
 
 void erlang_format_reason(const struct term *reason, char out[ERLANG_ERROR_MAX])
 {
-	struct buf b;
+	struct buf b = buf_with_limit(PRINTED_MAX);
 
-	buf_init(&b, PRINTED_MAX);
 	append_term(&b, reason);
 	(void)snprintf(out, ERLANG_ERROR_MAX, "%s",
 	               buf_text(&b) == NULL ? "error reason is too long to display" : buf_text(&b));
@@ -72,14 +71,13 @@ static bool contains_only_objects(const json_t *list)
 
 static bool append_json(const struct term *value, enum catalog_kind kind, struct buf *output)
 {
-	json_t *j = term_to_json(value);
+	json_auto_t *j = term_to_json(value);
 
 	if (json_is_array(j) && contains_only_objects(j))
 		j = json_pack("{s:o}", provider_result_keys[kind], j);
 	if (j == NULL)
 		return false;
 	rpc_put_value(output, j);
-	json_decref(j);
 	return true;
 }
 
@@ -117,14 +115,12 @@ bool erlang_format_result(const struct term *value, enum catalog_kind kind, stru
 json_t *erlang_log_to_json(const struct term *message)
 {
 	json_t *j = term_type(message) == TERM_CONS ? NULL : term_to_json(message);
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(PRINTED_MAX);
 
 	if (j != NULL)
 		return j;
-	buf_init(&b, PRINTED_MAX);
 	append_term(&b, message);
 	if (buf_text(&b) != NULL)
 		j = json_text(buf_text(&b));
-	buf_close(&b);
 	return j;
 }

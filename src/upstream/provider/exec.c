@@ -74,10 +74,9 @@ static void on_input_response(struct call *c, json_t *responses)
 	struct exec_call *r = c->provider_data;
 	const json_t *msg =
 	    r->single_input ? json_object_get(responses, single_input_key) : responses;
-	struct buf line;
+	AUTO_BUF line = buf_with_limit(SIZE_MAX);
 
 	r->input_pending = false;
-	buf_init(&line, SIZE_MAX);
 	if (msg == NULL)
 		buf_printf(&line, "null");
 	else
@@ -85,7 +84,6 @@ static void on_input_response(struct call *c, json_t *responses)
 	buf_u8(&line, '\n');
 	if (buf_status(&line) == ST_OK)
 		subprocess_write(r->child, line.base, line.len);
-	buf_close(&line);
 }
 
 static void request_input(struct exec_call *r, json_t *msg)
@@ -226,13 +224,10 @@ static enum status spawn_command(struct exec_call *r, const struct exec_provider
 	                                         .output_max = OUTPUT_MAX,
 	                                         .buffers = p->buffers,
 	                                         .interactive = entry->may_request_input};
-	struct buf input;
-	struct buf text;
-	enum status st;
+	AUTO_BUF input = buf_with_limit(SIZE_MAX);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	enum status st = build_argv(&text, entry, arguments, argv);
 
-	buf_init(&text, SIZE_MAX);
-	buf_init(&input, SIZE_MAX);
-	st = build_argv(&text, entry, arguments, argv);
 	if (arguments == NULL)
 		buf_printf(&input, "{}");
 	else
@@ -246,8 +241,6 @@ static enum status spawn_command(struct exec_call *r, const struct exec_provider
 	if (st == ST_OK)
 		subprocess_set_buffer_group(r->child,
 		                            principal_group(r->call->context.caller.principal));
-	buf_close(&text);
-	buf_close(&input);
 	return st;
 }
 
@@ -279,19 +272,16 @@ void exec_start_call(struct provider *provider, struct call *c)
 {
 	struct exec_provider *p = (struct exec_provider *)provider;
 	const struct exec_entry *entry = c->entry->provider_data;
-	struct buf text;
-	json_t *members;
+	AUTO_BUF text = buf_with_limit(OUTPUT_MAX);
+	json_auto_t *members = NULL;
 
 	if (entry->text == NULL) {
 		start_command(p, entry, c);
 		return;
 	}
-	buf_init(&text, OUTPUT_MAX);
 	members = payload_expand(json_object_get(c->params, "arguments"), 1);
 	(void)expand_template(&text, entry->text, members);
-	json_decref(members);
 	provider_result_send(c, (struct bytes_view){text.base, text.len}, NULL);
-	buf_close(&text);
 }
 
 void exec_cancel_call(struct provider *provider, struct call *c)

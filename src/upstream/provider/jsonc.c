@@ -83,17 +83,14 @@ json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
 	json_error_t error;
 	json_t *file = NULL;
 	const char *cause;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(JSONC_FILE_MAX);
 
-	buf_init(&b, JSONC_FILE_MAX);
 	if (regular_file_read(path, &b, &cause) != ST_OK) {
 		(void)snprintf(errbuf, cap, "%s: %s", path, cause);
-		buf_close(&b);
 		return NULL;
 	}
 	if (b.len == 0) {
 		(void)snprintf(errbuf, cap, "%s: the file is empty", path);
-		buf_close(&b);
 		return NULL;
 	}
 	strip_extensions((char *)b.base, (char *)b.base + b.len);
@@ -101,7 +98,6 @@ json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
 	if (file == NULL)
 		(void)snprintf(errbuf, cap, "%s, line %d: %s", path, error.line,
 		               describe_parse_error(&error));
-	buf_close(&b);
 	return file;
 }
 
@@ -129,12 +125,10 @@ static char *skip_item(char *pos, const char *end)
 
 static bool has_name(char *member, const char *end, const json_t *name)
 {
-	json_t *actual = json_loadb(member, (size_t)(skip_string(member + 1, end) - member),
-	                            JSON_DECODE_ANY, NULL);
-	const bool equal = json_equal(actual, name) == 1;
+	json_auto_t *actual = json_loadb(member, (size_t)(skip_string(member + 1, end) - member),
+	                                 JSON_DECODE_ANY, NULL);
 
-	json_decref(actual);
-	return equal;
+	return json_equal(actual, name) == 1;
 }
 
 /* Return the start of the member or element that key selects in the value at pos, or NULL. */
@@ -175,13 +169,11 @@ unsigned jsonc_find_line(const char *path, const json_t *keys)
 {
 	unsigned line = 0;
 	const char *cause;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(JSONC_FILE_MAX);
 
-	buf_init(&b, JSONC_FILE_MAX);
 	if (regular_file_read(path, &b, &cause) == ST_OK && b.len > 0) {
 		strip_extensions((char *)b.base, (char *)b.base + b.len);
 		line = find_line((char *)b.base, (char *)b.base + b.len, keys);
 	}
-	buf_close(&b);
 	return line;
 }

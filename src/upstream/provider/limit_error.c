@@ -56,18 +56,14 @@ json_t *limit_error_new(struct limit_rejection rejection, const char *cause, con
 {
 	const uint32_t delay_ms = limit_rejection_delay_ms(rejection);
 	char message[512];
-	struct buf quoted;
-	json_t *error;
+	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
 
 	(void)snprintf(message, sizeof message,
 	               "%.400s; this attempt was not executed: retry in %" PRIu32 " ms",
 	               cause != NULL ? cause : limits[rejection.limit].cause, delay_ms);
-	buf_init(&quoted, SIZE_MAX);
-	error = rpc_error_new(RPC_REJECTED, call_record_quote_id(&quoted, message, request_id),
-	                      json_pack("{s:s, s:I}", "limit", limits[rejection.limit].name,
-	                                "retryAfterMs", (json_int_t)delay_ms));
-	buf_close(&quoted);
-	return error;
+	return rpc_error_new(RPC_REJECTED, call_record_quote_id(&quoted, message, request_id),
+	                     json_pack("{s:s, s:I}", "limit", limits[rejection.limit].name,
+	                               "retryAfterMs", (json_int_t)delay_ms));
 }
 
 json_t *limit_error_parse(struct bytes_view response, struct limit_rejection *ret)
@@ -76,7 +72,7 @@ json_t *limit_error_parse(struct bytes_view response, struct limit_rejection *re
 	const char *name = "";
 	json_int_t delay_ms = 0;
 	json_t *error = NULL;
-	json_t *root;
+	json_auto_t *root = NULL;
 	int code = 0;
 
 	if (response.len < sizeof marker || response.len > RESPONSE_MAX ||
@@ -93,6 +89,5 @@ json_t *limit_error_parse(struct bytes_view response, struct limit_rejection *re
 		*ret = (struct limit_rejection){(enum principal_limit)i, (uint32_t)delay_ms};
 		error = json_incref(json_object_get(root, "error"));
 	}
-	json_decref(root);
 	return error;
 }

@@ -19,7 +19,7 @@ const char *const provider_result_keys[CATALOG_KINDS] = {
 static json_t *output_to_string(struct bytes_view output)
 {
 	json_t *text = json_stringn((const char *)output.at, output.len);
-	struct buf copy;
+	AUTO_BUF copy = {0};
 
 	if (text != NULL)
 		return text;
@@ -31,7 +31,6 @@ static json_t *output_to_string(struct bytes_view output)
 	}
 	if (buf_text(&copy) != NULL)
 		text = json_text((const char *)copy.base);
-	buf_close(&copy);
 	return text;
 }
 
@@ -78,9 +77,9 @@ static json_t *build_structured_result(const struct catalog_entry *entry, json_t
 static void provider_result_encode(struct buf *b, const struct catalog_entry *entry,
                                    const char *uri, struct bytes_view output, const char *failure)
 {
-	json_t *value = payload_new(output);
+	json_auto_t *value = payload_new(output);
 	struct bytes_view items;
-	json_t *result = NULL;
+	json_auto_t *result = NULL;
 
 	while (output.len > 0 && output.at[output.len - 1] == '\n')
 		output.len--;
@@ -102,25 +101,20 @@ static void provider_result_encode(struct buf *b, const struct catalog_entry *en
 		b->st = ST_NOMEM;
 	else
 		rpc_put_value(b, result);
-	json_decref(result);
-	json_decref(value);
 }
 
 /* If output is {"error": {"code": ..., "message": ...}}, return a new reference to the error. */
 static json_t *parse_error(struct bytes_view output)
 {
-	json_t *value = payload_new(output);
+	json_auto_t *value = payload_new(output);
 	json_t *error = payload_member(value, "error");
-	json_t *code = payload_member(error, "code");
-	json_t *message = payload_member(error, "message");
+	json_auto_t *code = payload_member(error, "code");
+	json_auto_t *message = payload_member(error, "message");
 
 	if (!json_is_integer(code) || payload_type(message) != JSON_STRING) {
 		json_decref(error);
 		error = NULL;
 	}
-	json_decref(message);
-	json_decref(code);
-	json_decref(value);
 	return error;
 }
 
@@ -128,7 +122,7 @@ static void send_result(struct call *c, struct bytes_view output, const char *fa
 {
 	const char *uri = json_opt_str(c->params, "uri");
 	json_t *error = parse_error(output);
-	struct buf result;
+	AUTO_BUF result = buf_with_limit(SIZE_MAX);
 
 	if (error != NULL) {
 		call_relay_error(c, error);
@@ -138,26 +132,22 @@ static void send_result(struct call *c, struct bytes_view output, const char *fa
 		call_fail(c, RPC_INTERNAL_ERROR, failure);
 		return;
 	}
-	buf_init(&result, SIZE_MAX);
 	provider_result_encode(&result, c->entry, uri == NULL ? c->entry->name : uri, output,
 	                       failure);
 	if (buf_status(&result) == ST_OK)
 		call_complete(c, buf_view(&result));
 	else
 		call_fail(c, RPC_INTERNAL_ERROR, status_text(buf_status(&result)));
-	buf_close(&result);
 }
 
 void provider_result_send(struct call *c, struct bytes_view output, const char *failure)
 {
-	struct buf quoted;
+	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
 
-	buf_init(&quoted, SIZE_MAX);
 	c->failed = failure != NULL && output.len == 0;
 	send_result(
 	    c, output,
 	    failure == NULL ? NULL : call_record_quote_id(&quoted, failure, c->context.request_id));
-	buf_close(&quoted);
 }
 
 json_t *provider_parse_control_line(const char *line, size_t len)

@@ -65,21 +65,18 @@ static json_t *build_read_result(const struct catalog_entry *o)
 
 static void start_call(struct provider *p, struct call *c)
 {
-	json_t *result = c->entry->kind == CATALOG_SKILL
-	                     ? json_pack("{s:O}", "skill", c->entry->definition)
-	                     : build_read_result(c->entry);
-	struct buf text;
+	json_auto_t *result = c->entry->kind == CATALOG_SKILL
+	                          ? json_pack("{s:O}", "skill", c->entry->definition)
+	                          : build_read_result(c->entry);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	(void)p;
-	buf_init(&text, SIZE_MAX);
 	if (result != NULL)
 		rpc_put_value(&text, result);
 	if (result != NULL && buf_status(&text) == ST_OK)
 		call_complete(c, buf_view(&text));
 	else
 		call_fail(c, RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
-	buf_close(&text);
-	json_decref(result);
 }
 
 /* There is nothing to cancel, because every call finishes before start_call() returns. */
@@ -182,7 +179,7 @@ static enum status register_skill(struct skills *s, struct skill_file *f, struct
 	const size_t dir_len = strlen(f->path) - strlen(manifest); /* includes the slash */
 	const char *name = json_opt_str(f->frontmatter, "name");
 	const size_t len = strlen(name);
-	json_t *files = json_array();
+	json_auto_t *files = json_array();
 	enum status st = ST_OK;
 	size_t bytes = 0;
 
@@ -205,7 +202,6 @@ static enum status register_skill(struct skills *s, struct skill_file *f, struct
 	if (st == ST_OK)
 		st = o.definition == NULL ? ST_NOMEM : catalog_add(catalog, &o, error);
 	json_decref(o.definition);
-	json_decref(files);
 	return st;
 }
 
@@ -229,18 +225,16 @@ static enum status build_file_metadata(struct skill_file *f, char *error)
 {
 	char reason[SKILL_REASON_MAX];
 	json_t *text = NULL;
-	struct buf uri;
+	AUTO_BUF uri = buf_with_limit(CATALOG_NAME_MAX);
 
 	if (strcmp(path_basename(f->path), manifest) == 0) {
 		f->frontmatter = skill_parse_frontmatter(buf_view(&f->content), reason);
 		if (f->frontmatter == NULL)
 			return validation_error(error, reason);
 	}
-	buf_init(&uri, CATALOG_NAME_MAX);
 	append_skill_uri(&uri, f->path);
 	if (buf_status(&uri) == ST_OK)
 		text = json_stringn((const char *)uri.base, uri.len);
-	buf_close(&uri);
 	f->entry =
 	    json_pack("{s:o, s:o, s:I}", "uri", text, "digest",
 	              format_sha256(buf_view(&f->content)), "size", (json_int_t)f->content.len);

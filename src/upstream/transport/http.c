@@ -345,10 +345,9 @@ void transport_http_send_delete(struct upstream_set *set, const json_t *request)
 static void http_transport_close(struct transport *transport)
 {
 	struct http_transport *http = (struct http_transport *)transport;
-	json_t *request = build_delete_request(http);
+	json_auto_t *request = build_delete_request(http);
 
 	transport_http_send_delete(http->upstream->set, request);
-	json_decref(request);
 	http->closed = true;
 	if (!http->processing)
 		http_transport_free(http);

@@ -127,7 +127,7 @@ static void print_finding(const json_t *f)
 	const int level = finding_level(f);
 	const char *label = level_names[level];
 	char remedy[FINDING_MAX];
-	struct buf b;
+	AUTO_BUF b = {0};
 	const struct formatter p = {NULL, &b, cli_use_color(stdout)};
 
 	buf_init(&b, TEXT_MAX);
@@ -141,7 +141,6 @@ static void print_finding(const json_t *f)
 	}
 	(void)fwrite(b.base, 1, b.len, stdout);
 	(void)fflush(stdout);
-	buf_close(&b);
 }
 
 /* Count the findings, print them unless --json was given, and move them to the overall list. */
@@ -165,13 +164,12 @@ static void emit_findings(struct doctor *d, json_t *findings)
 static int print_summary(const struct doctor *d)
 {
 	if (d->json) {
-		json_t *root = json_pack("{s:i, s:s, s:s, s:O}", "version", 1, "node",
-		                         d->cli->config.values.node_name, "verdict",
-		                         level_names[d->worst_level], "findings", d->all_findings);
+		json_auto_t *root = json_pack(
+		    "{s:i, s:s, s:s, s:O}", "version", 1, "node", d->cli->config.values.node_name,
+		    "verdict", level_names[d->worst_level], "findings", d->all_findings);
 
 		(void)json_dumpf(root, stdout, JSON_COMPACT);
 		(void)printf("\n");
-		json_decref(root);
 	} else {
 		(void)printf("\n%d ok, %d warning%s, %d failure%s\n", d->counts[0], d->counts[1],
 		             d->counts[1] == 1 ? "" : "s", d->counts[2],
@@ -380,9 +378,10 @@ static void run_tasks(struct doctor *d, struct task *tasks, size_t n, int64_t de
 /* Report the node's state again if it changed while the checks were running. */
 static void recheck_node_state(struct doctor *d, int64_t fetched_ms)
 {
-	json_t *status = d->node_up && clock_ms(CLOCK_MONOTONIC) - fetched_ms >= STATUS_MAX_AGE_MS
-	                     ? fetch_local_status(d->cli)
-	                     : NULL;
+	json_auto_t *status =
+	    d->node_up && clock_ms(CLOCK_MONOTONIC) - fetched_ms >= STATUS_MAX_AGE_MS
+	        ? fetch_local_status(d->cli)
+	        : NULL;
 
 	if (json_is_object(status) &&
 	    strcmp(json_get_str(status, "state"), json_get_str(d->status, "state")) != 0) {
@@ -392,7 +391,6 @@ static void recheck_node_state(struct doctor *d, int64_t fetched_ms)
 		d->check = "node";
 		doctor_check_node(d);
 	}
-	json_decref(status);
 }
 
 static void run_checks(struct doctor *d)

@@ -33,13 +33,12 @@ enum {
  * present in the node's, so that is only a warning. */
 static bool report_file_errors(struct doctor *d)
 {
-	json_t *problems = config_check_files(&d->cli->config.values, false);
+	json_auto_t *problems = config_check_files(&d->cli->config.values, false);
 	const json_t *problem;
 	bool valid = true;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 	size_t i;
 
-	buf_init(&b, SIZE_MAX);
 	json_array_foreach (problems, i, problem) {
 		if (!config_problem_is_error(problem))
 			continue;
@@ -51,8 +50,6 @@ static bool report_file_errors(struct doctor *d)
 		    json_get_str(problem, "suggestion"), "%s",
 		    buf_text(&b) == NULL ? "out of memory" : buf_text(&b));
 	}
-	buf_close(&b);
-	json_decref(problems);
 	return valid;
 }
 
@@ -458,7 +455,7 @@ static bool node_runs_as_root(const struct node_config *v)
 /* The running node is the authority, as its settings may differ from this shell's. */
 static void report_opt_outs(struct doctor *d, int level)
 {
-	json_t *status = remote_local_status(d->cli);
+	json_auto_t *status = remote_local_status(d->cli);
 	const json_t *upstream;
 	size_t i;
 
@@ -472,7 +469,6 @@ static void report_opt_outs(struct doctor *d, int level)
 			    "upstream %s runs without the sandbox, with full access to this node",
 			    json_get_str(upstream, "name"));
 	}
-	json_decref(status);
 }
 
 void doctor_check_sandbox(struct doctor *d)
@@ -506,7 +502,7 @@ void doctor_check_sandbox(struct doctor *d)
 
 void doctor_check_upstreams(struct doctor *d)
 {
-	json_t *status = d->node_up ? remote_local_status(d->cli) : NULL;
+	json_auto_t *status = d->node_up ? remote_local_status(d->cli) : NULL;
 	const json_t *upstream;
 	size_t i;
 
@@ -516,5 +512,4 @@ void doctor_check_upstreams(struct doctor *d)
 			              "upstream %s cannot obtain OAuth tokens",
 			              json_get_str(upstream, "name"));
 	}
-	json_decref(status);
 }

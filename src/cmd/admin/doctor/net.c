@@ -133,7 +133,7 @@ void doctor_check_dns(struct doctor *d)
 	const int st = getaddrinfo(host_of(node), NULL, &hints, &found);
 	const double elapsed_ms = now_ms(CLOCK_MONOTONIC) - begin;
 	union address numeric;
-	struct buf addresses;
+	AUTO_BUF addresses = buf_with_limit((size_t)ADDRESS_LIST_MAX * (ADDRESS_TEXT_MAX + 2));
 
 	if (st != 0) {
 		report_dns_failure(d, node, st);
@@ -145,7 +145,6 @@ void doctor_check_dns(struct doctor *d)
 		              host_of(node));
 		return;
 	}
-	buf_init(&addresses, (size_t)ADDRESS_LIST_MAX * (ADDRESS_TEXT_MAX + 2));
 	list_addresses(found, &addresses);
 	freeaddrinfo(found);
 	doctor_report(d, elapsed_ms >= SLOW_DNS_MS ? DOCTOR_WARNING : DOCTOR_OK,
@@ -154,7 +153,6 @@ void doctor_check_dns(struct doctor *d)
 	                                        : NULL,
 	              "%s resolved to %s in %.1f ms", host_of(node), buf_text(&addresses),
 	              elapsed_ms);
-	buf_close(&addresses);
 }
 
 /* --- Ports --------------------------------------------------------------------------- */
@@ -174,15 +172,11 @@ static json_t *fetch_cluster_status(const struct node_config *v)
 {
 	const struct control_request request = {v->data_dir, "cluster-status", NULL, 0,
 	                                        REQUEST_TIMEOUT_MS};
-	struct control_result reply;
-	json_t *status;
+	AUTO_CONTROL_RESULT reply = {0};
 
 	if (control_call(&request, &reply) != ST_OK)
 		return NULL;
-	status = json_parse(buf_view(&reply.out));
-	buf_close(&reply.out);
-	buf_close(&reply.err);
-	return status;
+	return json_parse(buf_view(&reply.out));
 }
 
 /* Return true if text is an address that this host does not have. */

@@ -76,11 +76,10 @@ static void print_event(const struct incident *s, const struct incident_event *e
 	const int64_t wall_ms = incident_wall_ms(s, e->at_us);
 	char at[TIMESTAMP_MAX];
 	char error[16];
-	struct buf desc;
+	AUTO_BUF desc = buf_with_limit(LINE_MAX_BYTES);
 
 	format_timestamp(wall_ms, at);
 	format_uncertainty(e->error_us, error);
-	buf_init(&desc, LINE_MAX_BYTES);
 	incident_describe_event(s, e, &desc);
 	buf_printf(p->out, "%s.%03d %-6s", at[0] == '\0' ? at : at + DATE_LEN,
 	           (int)(wall_ms % 1000), error);
@@ -89,7 +88,6 @@ static void print_event(const struct incident *s, const struct incident_event *e
 	if (p->color)
 		buf_printf(p->out, "\x1b[%sm", event_color(e));
 	format_wrapped(p, buf_text(&desc) == NULL ? "(too long)" : buf_text(&desc), INDENT, 1);
-	buf_close(&desc);
 	if (p->color)
 		buf_printf(p->out, "\x1b[0m");
 }
@@ -179,17 +177,14 @@ static json_t *nodes_json(const struct incident *s)
 
 static json_t *event_json(const struct incident *s, const struct incident_event *e)
 {
-	struct buf desc;
-	json_t *j;
+	AUTO_BUF desc = buf_with_limit(LINE_MAX_BYTES);
 
-	buf_init(&desc, LINE_MAX_BYTES);
 	incident_describe_event(s, e, &desc);
-	j = json_pack("{s:I, s:I, s:o, s:s, s:s, s:s*, s:O}", "at_us", (json_int_t)e->at_us,
-	              "wall_ms", (json_int_t)incident_wall_ms(s, e->at_us), "error_us",
-	              duration_json(e->error_us), "node", s->nodes[e->node].name, "event",
-	              incident_event_str(e, "event"), "text", buf_text(&desc), "record", e->record);
-	buf_close(&desc);
-	return j;
+	return json_pack("{s:I, s:I, s:o, s:s, s:s, s:s*, s:O}", "at_us", (json_int_t)e->at_us,
+	                 "wall_ms", (json_int_t)incident_wall_ms(s, e->at_us), "error_us",
+	                 duration_json(e->error_us), "node", s->nodes[e->node].name, "event",
+	                 incident_event_str(e, "event"), "text", buf_text(&desc), "record",
+	                 e->record);
 }
 
 void incident_format_json(const struct incident *s, struct buf *b)

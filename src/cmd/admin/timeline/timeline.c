@@ -109,10 +109,9 @@ static bool read_file(const char *path, struct buf *b)
 static bool load_path(struct incident *s, const struct timeline_options *opts, const char *path)
 {
 	struct stat st;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(RECORDER_MAX);
 	bool ok;
 
-	buf_init(&b, RECORDER_MAX);
 	if (stat(path, &st) == 0 && S_ISDIR(st.st_mode))
 		ok = recorder_read(path, read_from_ms(opts), &b) == ST_OK;
 	else
@@ -122,7 +121,6 @@ static bool load_path(struct incident *s, const struct timeline_options *opts, c
 	else
 		(void)fprintf(stderr, "erlmcp-admin: %s cannot be read: %s\n", path,
 		              errno == 0 ? "no flight recorder found" : strerror(errno));
-	buf_close(&b);
 	return ok;
 }
 
@@ -160,7 +158,7 @@ static bool fetch_local_events(struct cli *c, struct incident *s,
 	const char *args[] = {since};
 	const struct control_request request = {c->config.values.data_dir, "flight", args, 1,
 	                                        REQUEST_TIMEOUT_MS};
-	struct control_result a;
+	AUTO_CONTROL_RESULT a = {0};
 	int64_t sent_us;
 	int node = -1;
 
@@ -173,8 +171,6 @@ static bool fetch_local_events(struct cli *c, struct incident *s,
 	if (node >= 0)
 		update_clock_offset(&s->nodes[node], sent_us, clock_us(CLOCK_BOOTTIME),
 		                    s->nodes[node].boot_us);
-	buf_close(&a.out);
-	buf_close(&a.err);
 	return node >= 0;
 }
 
@@ -185,15 +181,12 @@ static bool sample_clock(struct dist_client *t, struct incident_node *n)
 	                                 .function = "clock",
 	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
 	const int64_t sent_us = clock_us(CLOCK_BOOTTIME);
-	struct buf b;
-	bool ok;
+	AUTO_BUF b = buf_with_limit(64);
+	bool ok = remote_call_text(t, &call, &b) == ST_OK && buf_text(&b) != NULL;
 
-	buf_init(&b, 64);
-	ok = remote_call_text(t, &call, &b) == ST_OK && buf_text(&b) != NULL;
 	if (ok)
 		update_clock_offset(n, sent_us, clock_us(CLOCK_BOOTTIME),
 		                    strtoll(buf_text(&b), NULL, 10));
-	buf_close(&b);
 	return ok;
 }
 
@@ -207,14 +200,12 @@ static void fetch_remote_events(struct dist_client *t, struct incident *s, const
 	                           .timeout_ms = REQUEST_TIMEOUT_MS};
 	const int node = incident_find_or_add_node(s, name);
 	const struct term *since;
-	struct arena arena;
+	struct arena arena = arena_with_limit(4096);
 	enum status st;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(RECORDER_MAX);
 
 	if (node < 0)
 		return;
-	arena_init(&arena, 4096);
-	buf_init(&b, RECORDER_MAX);
 	since = term_int(&arena, read_from_ms(opts));
 	call.args = &since;
 	st = remote_call_text(t, &call, &b);
@@ -224,7 +215,6 @@ static void fetch_remote_events(struct dist_client *t, struct incident *s, const
 		for (int i = 0; i < CLOCK_SAMPLES && sample_clock(t, &s->nodes[node]); i++)
 			;
 	}
-	buf_close(&b);
 }
 
 /* Fetch the events of the other members, as listed by the local node or, if it is down, by the
@@ -234,7 +224,7 @@ static void fetch_peer_events(struct cli *c, struct incident *s,
 {
 	const struct node_config *v = &c->config.values;
 	struct dist_client *t = remote_open(c);
-	json_t *status = NULL;
+	json_auto_t *status = NULL;
 	struct buf json;
 	const json_t *m;
 	size_t i;
@@ -253,7 +243,6 @@ static void fetch_peer_events(struct cli *c, struct incident *s,
 		if (strcmp(v->expected[i], v->node_name) != 0)
 			fetch_remote_events(t, s, v->expected[i], opts);
 	}
-	json_decref(status);
 	dist_client_close(t);
 }
 
@@ -264,14 +253,11 @@ static void read_local_recorder(struct cli *c, struct incident *s,
 {
 	const struct node_config *v = &c->config.values;
 	struct dist_client *t;
-	enum status st;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(RECORDER_MAX);
+	enum status st = recorder_read(v->data_dir, read_from_ms(opts), &b);
 
-	buf_init(&b, RECORDER_MAX);
-	st = recorder_read(v->data_dir, read_from_ms(opts), &b);
 	if (st == ST_OK)
 		(void)incident_add_events(s, &b, v->node_name, INCIDENT_FILE);
-	buf_close(&b);
 	t = st == ST_NOT_FOUND ? remote_open(c) : NULL;
 	if (t == NULL)
 		return;
@@ -303,10 +289,9 @@ static int load_from_cluster(struct cli *c, struct incident *s, const struct tim
 
 static int write_timeline(struct incident *s, const struct timeline_options *opts)
 {
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(OUTPUT_MAX);
 	int code = CLI_OK;
 
-	buf_init(&b, OUTPUT_MAX);
 	if (opts->json)
 		incident_format_json(s, &b);
 	else
@@ -318,7 +303,6 @@ static int write_timeline(struct incident *s, const struct timeline_options *opt
 	} else {
 		(void)fwrite(b.base, 1, b.len, stdout);
 	}
-	buf_close(&b);
 	return code;
 }
 

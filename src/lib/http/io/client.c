@@ -669,16 +669,14 @@ static bool set_guard_options(struct http_transfer *t, const struct http_client_
  * Returns false if out of memory. */
 static bool set_header_options(struct http_transfer *t, const struct http_client_request *q)
 {
-	struct buf cookies;
+	AUTO_BUF cookies = buf_with_limit(SIZE_MAX);
 	bool ok;
 
-	buf_init(&cookies, SIZE_MAX);
 	t->headers = build_header_list(q->headers, &cookies);
 	(void)curl_easy_setopt(t->easy, CURLOPT_HTTPHEADER, t->headers);
 	if (cookies.len > 0)
 		(void)curl_easy_setopt(t->easy, CURLOPT_COOKIE, buf_text(&cookies));
 	ok = t->headers != NULL && buf_status(&cookies) == ST_OK;
-	buf_close(&cookies);
 	if (q->cookies == NULL)
 		return ok;
 	t->cookies = json_incref(q->cookies);

@@ -42,23 +42,21 @@ static json_t *read_cookies(void *easy)
 {
 	struct curl_slist *lines = NULL;
 	json_t *cookies;
-	struct buf key;
+	AUTO_BUF key = buf_with_limit(SIZE_MAX);
 
 	if (curl_easy_getinfo(easy, CURLINFO_COOKIELIST, &lines) != CURLE_OK)
 		return NULL;
 	cookies = json_object();
-	buf_init(&key, SIZE_MAX);
 	for (const struct curl_slist *line = lines; line != NULL; line = line->next)
 		(void)json_object_set_new_nocheck(cookies, build_key(&key, line->data),
 		                                  json_string_nocheck(line->data));
-	buf_close(&key);
 	curl_slist_free_all(lines);
 	return cookies;
 }
 
 void cookie_jar_update(json_t *jar, json_t *loaded, void *easy, enum cookie_access access)
 {
-	json_t *current = access == COOKIES_READ ? NULL : read_cookies(easy);
+	json_auto_t *current = access == COOKIES_READ ? NULL : read_cookies(easy);
 	const char *key;
 	json_t *cookie;
 
@@ -77,5 +75,4 @@ void cookie_jar_update(json_t *jar, json_t *loaded, void *easy, enum cookie_acce
 		if (allowed && json_equal(json_object_get(loaded, key), cookie) != 1)
 			(void)json_object_set_nocheck(jar, key, cookie);
 	}
-	json_decref(current);
 }

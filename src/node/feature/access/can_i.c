@@ -103,14 +103,15 @@ static void print_answer(const struct question *q, const struct user_identity *i
 /* Ask the node about one credential and print its answer. Returns an exit code. */
 static int ask(struct cli *c, const struct question *q, const struct user_identity *identity)
 {
-	json_t *query = json_pack("{s:s, s:o*, s:i, s:s, s:s*}", "principal",
-	                          q->principal == NULL ? "user" : q->principal, "identity",
-	                          q->user == NULL ? NULL : user_identity_encode(identity), "kind",
-	                          (int)q->kind, "name", q->name, "tool_set", q->tool_set);
+	json_auto_t *query =
+	    json_pack("{s:s, s:o*, s:i, s:s, s:s*}", "principal",
+	              q->principal == NULL ? "user" : q->principal, "identity",
+	              q->user == NULL ? NULL : user_identity_encode(identity), "kind", (int)q->kind,
+	              "name", q->name, "tool_set", q->tool_set);
 	char *text = json_dumps(query, JSON_COMPACT);
 	const struct control_request request = {c->config.values.data_dir, "can-i",
 	                                        (const char *const[]){text}, 1, REQUEST_TIMEOUT_MS};
-	struct control_result response;
+	AUTO_CONTROL_RESULT response = {0};
 	int code = CLI_USAGE;
 
 	if (text == NULL || (q->user != NULL && json_object_get(query, "identity") == NULL))
@@ -118,7 +119,6 @@ static int ask(struct cli *c, const struct question *q, const struct user_identi
 	else
 		code = cli_request(c, &request, &response);
 	free(text);
-	json_decref(query);
 	if (code != CLI_OK)
 		return code;
 	code = response.out.len == 0 ? CLI_DOWN : response.exit_code;
@@ -126,8 +126,6 @@ static int ask(struct cli *c, const struct question *q, const struct user_identi
 		print_answer(q, identity, &response);
 	else
 		(void)fprintf(stderr, "%s: %s", c->program, buf_text(&response.err));
-	buf_close(&response.out);
-	buf_close(&response.err);
 	return code;
 }
 
@@ -136,7 +134,7 @@ static json_t *fetch_list(struct cli *c, const char *function)
 {
 	const struct control_request request = {c->config.values.data_dir, "auth", &function, 1,
 	                                        REQUEST_TIMEOUT_MS};
-	struct control_result response;
+	AUTO_CONTROL_RESULT response = {0};
 	json_t *list;
 
 	if (cli_request(c, &request, &response) != CLI_OK)
@@ -145,8 +143,6 @@ static json_t *fetch_list(struct cli *c, const char *function)
 	if (list == NULL)
 		(void)fprintf(stderr, "%s: cannot look up the user: %s", c->program,
 		              buf_text(&response.err));
-	buf_close(&response.out);
-	buf_close(&response.err);
 	return list;
 }
 
@@ -172,8 +168,8 @@ static int ask_with_given_groups(struct cli *c, const struct question *q)
 /* Return the audit record of the latest OAuth login of a user on any node, or NULL. */
 static json_t *fetch_latest_login(struct cli *c, const char *user)
 {
-	json_t *filter = json_pack("{s:s, s:s, s:i, s:b}", "user", user, "method",
-	                           RECORD_METHOD_LOGIN, "limit", 1, "files", true);
+	json_auto_t *filter = json_pack("{s:s, s:s, s:i, s:b}", "user", user, "method",
+	                                RECORD_METHOD_LOGIN, "limit", 1, "files", true);
 	struct node_lines list;
 	json_t *login = NULL;
 
@@ -186,13 +182,12 @@ static json_t *fetch_latest_login(struct cli *c, const char *user)
 			login = audit_line_parse(list.lines[i - 1]);
 	}
 	node_lines_close(&list);
-	json_decref(filter);
 	return login;
 }
 
 static int ask_for_latest_token(struct cli *c, const struct question *q)
 {
-	json_t *login = fetch_latest_login(c, q->user);
+	json_auto_t *login = fetch_latest_login(c, q->user);
 	const struct user_identity identity = {.user = q->user,
 	                                       .groups = json_object_get(login, "groups"),
 	                                       .scopes = json_object_get(login, "scopes")};
@@ -205,13 +200,12 @@ static int ask_for_latest_token(struct cli *c, const struct question *q)
 	else
 		(void)printf("  according to the OAuth token of %s, which has %zu group(s)\n",
 		             json_get_str(login, "time"), json_array_size(identity.groups));
-	json_decref(login);
 	return code;
 }
 
 static int ask_for_each_key(struct cli *c, const struct question *q)
 {
-	json_t *keys = fetch_list(c, "list_keys");
+	json_auto_t *keys = fetch_list(c, "list_keys");
 	int code = keys == NULL ? CLI_DOWN : CLI_FAILED;
 	bool found = false;
 
@@ -231,13 +225,12 @@ static int ask_for_each_key(struct cli *c, const struct question *q)
 	}
 	if (keys != NULL && !found)
 		code = ask_for_latest_token(c, q);
-	json_decref(keys);
 	return code;
 }
 
 static int ask_for_user(struct cli *c, const struct question *q)
 {
-	json_t *users = fetch_list(c, "list_users");
+	json_auto_t *users = fetch_list(c, "list_users");
 	bool blocked = false;
 
 	if (users == NULL)
@@ -246,7 +239,6 @@ static int ask_for_user(struct cli *c, const struct question *q)
 		blocked =
 		    user_names_equal(json_get_str(json_array_get(users, i), "user"), q->user) &&
 		    json_get_bool(json_array_get(users, i), "blocked");
-	json_decref(users);
 	if (blocked) {
 		(void)printf("no: %s is blocked, whatever the rules grant\n", q->user);
 		return CLI_FAILED;

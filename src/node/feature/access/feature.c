@@ -43,13 +43,12 @@ static enum status load_rules(json_t *file, char *message)
 
 static enum status load_rule(void *arg, json_t *value, char *message)
 {
-	json_t *file = json_pack("{s:[O]}", "rules", value);
+	json_auto_t *file = json_pack("{s:[O]}", "rules", value);
 	const enum status st = load_rules(file, message);
 
 	(void)arg;
 	if (st != ST_OK)
 		config_problems_strip_prefix(message, "rule 1: ");
-	json_decref(file);
 	return st;
 }
 
@@ -58,7 +57,7 @@ static void check_rules(json_t *list, const char *rules_file)
 	const struct config_problems p = {list, "mcp_rules_file", rules_file,
 	                                  "see doc/guides/access-control.md"};
 	char message[CONFIG_MESSAGE_MAX];
-	json_t *file = jsonc_load_file(p.file, message, sizeof message);
+	json_auto_t *file = jsonc_load_file(p.file, message, sizeof message);
 	char label[CONFIG_LABEL_MAX];
 	struct config_entry entry = {.label = label, .load = load_rule};
 	size_t i;
@@ -67,14 +66,12 @@ static void check_rules(json_t *list, const char *rules_file)
 	    (load_rules(file, message) != ST_OK && !text_starts_with(message, "rule ")))
 		config_problems_add_for_file(&p, message);
 	json_array_foreach (json_object_get(file, "rules"), i, entry.value) {
-		json_t *path = json_pack("[s, I]", "rules", (json_int_t)i);
+		json_auto_t *path = json_pack("[s, I]", "rules", (json_int_t)i);
 
 		(void)snprintf(label, sizeof label, "rule %zu", i + 1);
 		entry.path = path;
 		config_problems_check_entry(&p, &entry);
-		json_decref(path);
 	}
-	json_decref(file);
 }
 
 static void validate_access(json_t *list, const struct node_config *config, const void *settings)

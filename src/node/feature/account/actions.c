@@ -103,16 +103,14 @@ static void audit_change(const struct change *change, const struct failure *fail
 static void send_outcome(const struct change *change, const struct failure *failure)
 {
 	struct frontend *f = change->gateway->frontend;
-	struct buf url;
+	AUTO_BUF url = buf_with_limit(HTTP_TARGET_MAX);
 
 	if (failure != NULL) {
 		account_send_error(f, change->connection, failure->code, failure->message);
 		return;
 	}
-	buf_init(&url, HTTP_TARGET_MAX);
 	buf_printf(&url, "%s" ACCOUNT_PATH "?done=%s", sign_in_base_url(), change->action->name);
 	frontend_redirect(f, change->connection, buf_text(&url), NULL);
-	buf_close(&url);
 }
 
 /* Audit the outcome of a struct change, respond and free it. */

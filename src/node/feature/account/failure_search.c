@@ -38,25 +38,21 @@ static void keep_newest(json_t *records, json_t *record)
 /* Return a new array with this node's records. */
 static json_t *find_local(struct frontend *f, const char *user)
 {
-	json_t *filter =
+	json_auto_t *filter =
 	    json_pack("{s:s, s:b, s:i}", "user", user, "unsuccessful", 1, "limit", FAILURES_MAX);
 	json_t *records = json_array();
-	struct buf lines;
+	AUTO_BUF lines = buf_with_limit(SIZE_MAX);
 
-	buf_init(&lines, SIZE_MAX);
 	if (filter != NULL) /* NULL would match every user */
 		gateway_find_recent_calls(gateway_of(f), filter, &lines);
 	for (size_t at = 0; at < lines.len;) {
 		const uint8_t *end = memchr(lines.base + at, '\n', lines.len - at);
 		const size_t len = end == NULL ? lines.len - at : (size_t)(end - lines.base) - at;
-		json_t *record = audit_line_parse((struct bytes_view){lines.base + at, len});
+		json_auto_t *record = audit_line_parse((struct bytes_view){lines.base + at, len});
 
 		keep_newest(records, record);
-		json_decref(record);
 		at += len + 1;
 	}
-	buf_close(&lines);
-	json_decref(filter);
 	return records;
 }
 
@@ -64,15 +60,13 @@ static json_t *find_local(struct frontend *f, const char *user)
 static void send_message(struct frontend *f, uint64_t process, uint8_t type, uint64_t id,
                          json_t *body)
 {
-	struct buf message;
+	AUTO_BUF message = buf_with_limit(MESSAGE_BYTES_MAX);
 
-	buf_init(&message, MESSAGE_BYTES_MAX);
 	buf_u8(&message, type);
 	buf_u64(&message, id);
 	json_write(&message, body);
 	if (buf_status(&message) == ST_OK)
 		(void)!frontend_peer_send(f, process, buf_view(&message), (struct bytes_view){0});
-	buf_close(&message);
 }
 
 static void finish(struct failure_search *search)
@@ -122,7 +116,7 @@ static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 	struct failure_searches *searches = arg;
 	struct cursor c = cursor_of(message.at, message.len);
 	const char *user;
-	json_t *body;
+	json_auto_t *body = NULL;
 	uint64_t id;
 	uint8_t type;
 
@@ -140,7 +134,6 @@ static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 			break;
 		}
 	}
-	json_decref(body);
 }
 
 static void finish_overdue(void *arg)

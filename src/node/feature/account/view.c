@@ -115,12 +115,10 @@ static void put_description(struct buf *html, const struct account_view *view, c
 
 static void begin_form(struct buf *html, const struct account_view *view, const char *path)
 {
-	struct buf url;
+	AUTO_BUF url = buf_with_limit(HTTP_TARGET_MAX);
 
-	buf_init(&url, HTTP_TARGET_MAX);
 	buf_printf(&url, "%s%s", sign_in_base_url(), path);
 	html_begin_form(html, buf_text(&url), view->csrf_token);
-	buf_close(&url);
 }
 
 /* Append a form with one button, which applies an action (actions.h) to target. Screen readers
@@ -163,7 +161,7 @@ static void end_details(struct buf *html)
 
 static void render_identity(struct buf *html, const struct account_view *view)
 {
-	json_t *groups = access_list_groups(view->gateway, &view->caller->identity);
+	json_auto_t *groups = access_list_groups(view->gateway, &view->caller->identity);
 
 	html_printf(
 	    html, "<div class=\"row\"><div>Signed in as <b>%s</b><br><span class=\"muted\">%s",
@@ -171,7 +169,6 @@ static void render_identity(struct buf *html, const struct account_view *view)
 	for (size_t i = 0; i < json_array_size(groups); i++)
 		html_printf(html, "%s%s", i > 0 ? ", " : "",
 		            json_string_value(json_array_get(groups, i)));
-	json_decref(groups);
 	end_details(html);
 	begin_form(html, view, SIGN_OUT_PATH);
 	html_printf(html, "<button>Sign out</button></form></div>\n");
@@ -297,7 +294,7 @@ static void render_secret(struct buf *html, const struct account_view *view, con
 
 static size_t render_secrets(struct buf *html, const struct account_view *view)
 {
-	json_t *secrets =
+	json_auto_t *secrets =
 	    personal_secrets_list(view->gateway->frontend, view->caller->identity.user);
 	size_t shown = 0;
 	json_t *secret;
@@ -313,7 +310,6 @@ static size_t render_secrets(struct buf *html, const struct account_view *view)
 			shown++;
 		}
 	}
-	json_decref(secrets);
 	return shown;
 }
 
@@ -329,9 +325,8 @@ static bool is_unconnected(const struct account_view *view, const struct upstrea
 static void render_unconnected(struct buf *html, const struct account_view *view,
                                const char *upstream)
 {
-	struct buf url;
+	AUTO_BUF url = buf_with_limit(HTTP_TARGET_MAX);
 
-	buf_init(&url, HTTP_TARGET_MAX);
 	connect_link_write(&(struct connect_link){view->caller->identity.user, upstream, ""}, &url);
 	begin_account(html, view, upstream, "warn");
 	html_printf(html, "Not connected. %s",
@@ -344,14 +339,13 @@ static void render_unconnected(struct buf *html, const struct account_view *view
 		    "<a class=\"button primary\" aria-label=\"Connect %s\" href=\"%s\">Connect</a>",
 		    upstream, buf_text(&url));
 	html_printf(html, "</div>\n");
-	buf_close(&url);
 }
 
 /* A grant that is no longer used is listed too, so that the user can delete it. */
 static size_t render_connections(struct buf *html, const struct account_view *view)
 {
 	const struct upstream_set *upstreams = view->gateway->config.upstreams;
-	json_t *grants = grants_list(view->caller->identity.user);
+	json_auto_t *grants = grants_list(view->caller->identity.user);
 	struct upstream_login login;
 	size_t shown = 0;
 	json_t *grant;
@@ -378,7 +372,6 @@ static size_t render_connections(struct buf *html, const struct account_view *vi
 		html_printf(html, "</div>\n");
 		shown++;
 	}
-	json_decref(grants);
 	return shown;
 }
 
@@ -616,7 +609,7 @@ static void render_failures(struct buf *html, const struct account_view *view)
 
 static void render_clients(struct buf *html, const struct account_view *view)
 {
-	json_t *logins = logins_list(view->gateway, view->caller->identity.user);
+	json_auto_t *logins = logins_list(view->gateway, view->caller->identity.user);
 	json_t *login;
 	size_t i;
 
@@ -634,14 +627,13 @@ static void render_clients(struct buf *html, const struct account_view *view)
 		html_printf(html, "</div>\n");
 	}
 	end_section(html, json_array_size(logins), "No client has signed in as you.");
-	json_decref(logins);
 }
 
 static void render_keys(struct buf *html, const struct account_view *view)
 {
 	const struct user_identity *own = &view->caller->identity;
 	const int64_t now_ms = frontend_agreed_wall_ms(view->gateway->frontend);
-	json_t *keys = auth_list_keys(view->gateway, own->user);
+	json_auto_t *keys = auth_list_keys(view->gateway, own->user);
 	json_t *encoded;
 	size_t i;
 
@@ -663,7 +655,6 @@ static void render_keys(struct buf *html, const struct account_view *view)
 	}
 	end_section(html, json_array_size(keys),
 	            "You have none. Only an operator can create them.");
-	json_decref(keys);
 }
 
 void account_render(struct buf *html, const struct account_view *view)

@@ -33,9 +33,8 @@ static void add_detail(json_t *row, const json_t *json, const struct call_record
 {
 	const bool with_groups =
 	    record->outcome == CALL_OUTCOME_FORBIDDEN || json_object_get(json, "scopes") != NULL;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	if (json_object_get(json, "detail") != NULL)
 		buf_printf(&text, "; %s", json_get_str(json, "detail"));
 	if (json_object_get(json, "operator") != NULL)
@@ -54,7 +53,6 @@ static void add_detail(json_t *row, const json_t *json, const struct call_record
 		buf_printf(&text, "; %s", record->reason);
 	if (text.len > 2 && buf_text(&text) != NULL)
 		query_add_cell(row, buf_text(&text) + 2);
-	buf_close(&text);
 }
 
 static void add_row(json_t *table, const json_t *json, const struct call_record *r)
@@ -84,31 +82,28 @@ static void add_row(json_t *table, const json_t *json, const struct call_record 
 /* The tool and the detail come last, because a client can make them misleading or long. */
 static void format_table(const struct node_lines *list, struct buf *b)
 {
-	json_t *table = json_pack("[[ssssssssss]]", "TIME", "REQUEST ID", "USER", "ADDRESS", "NODE",
-	                          "DURATION", "OUTCOME", "UPSTREAM", "TOOL", "DETAIL");
+	json_auto_t *table = json_pack("[[ssssssssss]]", "TIME", "REQUEST ID", "USER", "ADDRESS",
+	                               "NODE", "DURATION", "OUTCOME", "UPSTREAM", "TOOL", "DETAIL");
 
 	for (size_t i = list->first; i < list->n; i++) {
-		json_t *json = audit_line_parse(list->lines[i]);
+		json_auto_t *json = audit_line_parse(list->lines[i]);
 		struct call_record record;
 
 		if (call_record_decode(json, &record))
 			add_row(table, json, &record);
-		json_decref(json);
 	}
 	query_format_table(table, b);
-	json_decref(table);
 }
 
 /* Print a line that reports an incomplete search. Returns false if line is not one. */
 static bool warn_if_incomplete(struct bytes_view line)
 {
-	json_t *json = json_parse(line);
+	json_auto_t *json = json_parse(line);
 	const bool incomplete = json_object_get(json, "incomplete") != NULL;
 
 	if (incomplete)
 		(void)fprintf(stderr, "erlmcp-admin: older calls of %s may be missing: %s\n",
 		              json_get_str(json, "node"), json_get_str(json, "incomplete"));
-	json_decref(json);
 	return incomplete;
 }
 
@@ -141,12 +136,11 @@ static int print_calls(struct cli *c, const json_t *filter, bool as_json)
 {
 	struct node_lines list;
 	const json_t *node;
-	struct buf out;
+	AUTO_BUF out = buf_with_limit(SIZE_MAX);
 	int code;
 	size_t i;
 
 	node_lines_init(&list, "erlmcp_calls", "recent");
-	buf_init(&out, SIZE_MAX);
 	query_members(&list, c, filter);
 	code = json_array_size(list.unreachable) > 0 ? CLI_FAILED : CLI_OK;
 	if (!node_lines_sort(&list, SIZE_MAX) || !select_lines(&list, filter))
@@ -165,13 +159,12 @@ static int print_calls(struct cli *c, const json_t *filter, bool as_json)
 		              "erlmcp-admin: %s did not respond, so its calls are missing\n",
 		              json_string_value(node));
 	node_lines_close(&list);
-	buf_close(&out);
 	return list.responded == 0 ? CLI_DOWN : code;
 }
 
 static int calls_show(struct cli *c, int argc, char **argv)
 {
-	json_t *filter = json_pack("{s:i, s:b}", "limit", LIMIT_DEFAULT, "files", true);
+	json_auto_t *filter = json_pack("{s:i, s:b}", "limit", LIMIT_DEFAULT, "files", true);
 	int code = CLI_USAGE;
 
 	if (query_parse_filter(argc, argv, filter)) {
@@ -180,7 +173,6 @@ static int calls_show(struct cli *c, int argc, char **argv)
 			code = print_calls(c, filter, cli_has_flag(argc, argv, "--json"));
 		config_close(&c->config);
 	}
-	json_decref(filter);
 	return code;
 }
 

@@ -60,24 +60,20 @@ bool query_parse_filter(int argc, char **argv, json_t *filter)
 
 void query_members(struct node_lines *list, struct cli *c, const json_t *filter)
 {
-	json_t *status = remote_local_status(c);
-	json_t *nodes = node_lines_members(c, status);
+	json_auto_t *status = remote_local_status(c);
+	json_auto_t *nodes = node_lines_members(c, status);
 
 	list->timeout_ms = SEARCH_REPLY_TIMEOUT_MS;
 	for (size_t i = 0; i < json_array_size(nodes); i++)
 		node_lines_query(list, c, json_string_value(json_array_get(nodes, i)), filter);
-	json_decref(nodes);
-	json_decref(status);
 }
 
 void query_add_cell(json_t *row, const char *text)
 {
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
-	buf_init(&b, SIZE_MAX);
 	printable_text(&b, text == NULL || text[0] == '\0' ? "-" : text);
 	(void)json_array_append_new(row, json_text(buf_text(&b) == NULL ? "?" : buf_text(&b)));
-	buf_close(&b);
 }
 
 void query_format_table(const json_t *table, struct buf *b)

@@ -139,10 +139,9 @@ void search_calls(const struct search_request *request, struct buf *b)
 
 static void search_memory(struct search *search, struct gateway *gateway)
 {
-	struct buf lines;
+	AUTO_BUF lines = buf_with_limit(SIZE_MAX);
 	size_t start = 0;
 
-	buf_init(&lines, SIZE_MAX);
 	search->deadline_us = INT64_MAX;
 	gateway_find_recent_calls(gateway, NULL, &lines);
 	for (size_t i = 0; i < lines.len; i++) {
@@ -151,7 +150,6 @@ static void search_memory(struct search *search, struct gateway *gateway)
 		(void)on_line(search, (struct bytes_view){lines.base + start, i - start});
 		start = i + 1;
 	}
-	buf_close(&lines);
 }
 
 void search_usage(const struct search_request *request, struct buf *b)

@@ -79,7 +79,7 @@ static int compare_sums(const void *a, const void *b)
 /* Return a new array with the sums of the rows of all nodes, the most calls first. */
 static json_t *sum_rows(const json_t *nodes, const struct grouping *grouping)
 {
-	json_t *sums = json_object();
+	json_auto_t *sums = json_object();
 	json_t *sorted = json_array();
 	struct ranked_sum *ranked;
 	struct ranked_sum next;
@@ -100,14 +100,13 @@ static json_t *sum_rows(const json_t *nodes, const struct grouping *grouping)
 	for (size_t i = 0; i < n; i++)
 		(void)json_array_append(sorted, ranked[i].sum);
 	free(ranked);
-	json_decref(sums);
 	return sorted;
 }
 
 /* Return the new object that --json prints. */
 static json_t *build_report(const struct node_lines *list, const json_t *filter)
 {
-	json_t *nodes = json_array();
+	json_auto_t *nodes = json_array();
 	json_t *report = json_pack(
 	    "{s:O?, s:O?, s:O, s:O}", "since", json_object_get(filter, "since"), "until",
 	    json_object_get(filter, "until"), "unreachable", list->unreachable, "nodes", nodes);
@@ -126,7 +125,6 @@ static json_t *build_report(const struct node_lines *list, const json_t *filter)
 		                          sum_rows(nodes, &groupings[i]));
 	for (size_t i = 0; i < json_array_size(nodes); i++)
 		(void)json_object_del(json_array_get(nodes, i), "rows");
-	json_decref(nodes);
 	return report;
 }
 
@@ -154,14 +152,13 @@ static void add_row(json_t *table, const struct grouping *grouping, const json_t
 
 static void format_sums(const json_t *sums, const struct grouping *grouping, struct buf *b)
 {
-	json_t *table = json_array();
+	json_auto_t *table = json_array();
 
 	add_row(table, grouping, NULL);
 	for (size_t i = 0; i < json_array_size(sums); i++)
 		add_row(table, grouping, json_array_get(sums, i));
 	buf_u8(b, '\n');
 	query_format_table(table, b);
-	json_decref(table);
 }
 
 static void format_coverage(const json_t *node, struct buf *b)
@@ -219,14 +216,13 @@ static int report_gaps(const json_t *report)
 static int print_usage(struct cli *c, const json_t *filter, bool as_json)
 {
 	struct node_lines list;
-	json_t *report;
-	struct buf out;
+	json_auto_t *report = NULL;
+	AUTO_BUF out = buf_with_limit(SIZE_MAX);
 	int code;
 
 	node_lines_init(&list, "erlmcp_calls", "usage");
 	query_members(&list, c, filter);
 	report = node_lines_sort(&list, SIZE_MAX) ? build_report(&list, filter) : NULL;
-	buf_init(&out, SIZE_MAX);
 	if (as_json)
 		json_write_line(&out, json_incref(report));
 	else if (list.responded > 0)
@@ -235,15 +231,13 @@ static int print_usage(struct cli *c, const json_t *filter, bool as_json)
 		(void)fputs(buf_text(&out), stdout);
 	(void)fflush(stdout);
 	code = report_gaps(report);
-	buf_close(&out);
-	json_decref(report);
 	node_lines_close(&list);
 	return code;
 }
 
 int usage_command(struct cli *c, int argc, char **argv)
 {
-	json_t *filter = json_pack("{s:o}", "since", node_lines_parse_time("--since", "7d"));
+	json_auto_t *filter = json_pack("{s:o}", "since", node_lines_parse_time("--since", "7d"));
 	int code = CLI_USAGE;
 
 	if (query_parse_filter(argc, argv, filter)) {
@@ -252,6 +246,5 @@ int usage_command(struct cli *c, int argc, char **argv)
 			code = print_usage(c, filter, cli_has_flag(argc, argv, "--json"));
 		config_close(&c->config);
 	}
-	json_decref(filter);
 	return code;
 }

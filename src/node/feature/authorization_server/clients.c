@@ -41,10 +41,9 @@ struct lookup {
 json_t *client_directory_load(const char *path, const char **ret_cause)
 {
 	json_t *clients = json_object();
-	json_t *documents = NULL;
-	struct buf text;
+	json_auto_t *documents = NULL;
+	AUTO_BUF text = buf_with_limit(CLIENTS_FILE_MAX);
 
-	buf_init(&text, CLIENTS_FILE_MAX);
 	if (regular_file_read(path, &text, ret_cause) == ST_OK) {
 		documents =
 		    json_loadb((const char *)text.base, text.len, JSON_REJECT_DUPLICATES, NULL);
@@ -60,8 +59,6 @@ json_t *client_directory_load(const char *path, const char **ret_cause)
 			(void)json_object_set_new(clients, id,
 			                          client_of_document(document, id, "*", ret_cause));
 	}
-	json_decref(documents);
-	buf_close(&text);
 	if (*ret_cause == NULL)
 		return clients;
 	json_decref(clients);
@@ -119,8 +116,8 @@ static void on_document(struct http_fetch *fetch)
 	struct frontend *f = lookup->frontend;
 	char cause[HTTP_FETCH_FAILURE_SIZE + 192];
 	struct client_result result = {NULL, 400, cause};
-	json_t *document = NULL;
-	json_t *client = NULL;
+	json_auto_t *document = NULL;
+	json_auto_t *client = NULL;
 
 	if (fetch->failure[0] != '\0') {
 		result.http_status = 503;
@@ -151,8 +148,6 @@ static void on_document(struct http_fetch *fetch)
 		frontend_detach(&lookup->browser);
 		lookup->on_result(f, lookup->browser.connection, lookup->request, &result);
 	}
-	json_decref(client);
-	json_decref(document);
 	free_lookup(lookup);
 }
 

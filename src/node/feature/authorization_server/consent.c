@@ -50,12 +50,10 @@ static void return_to_client(struct frontend *f, uint64_t connection,
                              const struct authorization *authorization, const char *code,
                              struct authorization_error error, const struct cookie *cookies)
 {
-	struct buf url;
+	AUTO_BUF url = buf_with_limit(HTTP_HEAD_MAX);
 
-	buf_init(&url, HTTP_HEAD_MAX);
 	authorization_append_response(&url, authorization, sign_in_base_url(), code, error);
 	frontend_redirect(f, connection, buf_text(&url), cookies);
-	buf_close(&url);
 }
 
 /* --- The consent page ------------------------------------------------------------------------ */
@@ -85,17 +83,15 @@ static void describe_request(struct buf *html, const struct authorization *autho
 static enum status seal_request(const struct authorization *authorization, const char *nonce,
                                 int64_t expires_ms, struct buf *out)
 {
-	struct buf plain;
+	AUTO_BUF plain = buf_with_limit(PLAIN_MAX);
 	enum status st;
 
-	buf_init(&plain, PLAIN_MAX);
 	buf_u64(&plain, (uint64_t)expires_ms);
 	authorization_encode(&plain, authorization);
 	st = buf_status(&plain);
 	if (st == ST_OK)
 		st = keyring_seal(secrets_keyring(), KEYRING_BINDING("consent", nonce),
 		                  buf_view(&plain), out);
-	buf_close(&plain);
 	return st;
 }
 
@@ -105,7 +101,7 @@ static void send_consent_page(struct frontend *f, uint64_t connection, const str
 	char nonce[NONCE_SIZE];
 	const struct cookie cookies[] = {{cookie_name, nonce, CONSENT_LIFETIME_S}, {0}};
 	char token[CSRF_TOKEN_SIZE];
-	struct buf sealed;
+	AUTO_BUF sealed = buf_with_limit(SEALED_SIZE);
 	struct buf html;
 	enum status st;
 
@@ -113,7 +109,6 @@ static void send_consent_page(struct frontend *f, uint64_t connection, const str
 	if (cookie_value(head, cookie_name, nonce, sizeof nonce) != ST_OK)
 		(void)snprintf(nonce, sizeof nonce, "%016" PRIx64 "%016" PRIx64, frontend_random(f),
 		               frontend_random(f));
-	buf_init(&sealed, SEALED_SIZE);
 	st = seal_request(authorization, nonce,
 	                  frontend_agreed_wall_ms(f) + (int64_t)CONSENT_LIFETIME_S * 1000, &sealed);
 	if (st == ST_OK) {
@@ -132,7 +127,6 @@ static void send_consent_page(struct frontend *f, uint64_t connection, const str
 	} else {
 		reject(f, connection, 503, st == ST_UNSUPPORTED ? no_key : status_text(st));
 	}
-	buf_close(&sealed);
 }
 
 void consent_show(struct frontend *f, uint64_t connection, const struct http_request *request,
@@ -185,11 +179,9 @@ void consent_submit(struct frontend *f, uint64_t connection, const struct http_r
 	struct bytes_view encoded = {0};
 	uint64_t expires_ms = 0;
 	char decision[8];
-	struct buf plain;
-	enum status st;
+	AUTO_BUF plain = buf_with_limit(PLAIN_MAX);
+	enum status st = unseal_request(request, &plain);
 
-	buf_init(&plain, PLAIN_MAX);
-	st = unseal_request(request, &plain);
 	if (st == ST_OK && plain.len > sizeof expires_ms) {
 		memcpy(&expires_ms, plain.base, sizeof expires_ms);
 		encoded = (struct bytes_view){plain.base + sizeof expires_ms,
@@ -210,7 +202,6 @@ void consent_submit(struct frontend *f, uint64_t connection, const struct http_r
 		audit_rejection(f, connection, CALL_OUTCOME_UNAUTHENTICATED, denied.description);
 		return_to_client(f, connection, &authorization, NULL, denied, NULL);
 	}
-	buf_close(&plain);
 }
 
 /* --- Issuing the code ------------------------------------------------------------------------ */

@@ -119,10 +119,9 @@ static void serve_metadata(struct frontend *f, uint64_t connection,
 	struct http_text rest = {request->head.path.at + strlen(METADATA_PATH),
 	                         request->head.path.len - strlen(METADATA_PATH)};
 	unsigned code = 200;
-	struct buf body;
+	struct buf body = buf_with_limit(SIZE_MAX);
 
 	rest.len -= rest.len > 0 && rest.at[rest.len - 1] == '/';
-	buf_init(&body, SIZE_MAX);
 	if (request->head.method == HTTP_METHOD_OPTIONS)
 		code = 204;
 	else if (rest.len == 0 || http_text_equals(&rest, prefix))
@@ -137,9 +136,8 @@ static void serve_registration(struct frontend *f, uint64_t connection,
 {
 	const char *cause = NULL;
 	unsigned code = 204;
-	struct buf body;
+	struct buf body = buf_with_limit(SIZE_MAX);
 
-	buf_init(&body, SIZE_MAX);
 	if (request->head.method == HTTP_METHOD_POST)
 		code = client_register((struct bytes_view){request->body, request->body_len},
 		                       get_server()->clients.hosts, &body, &cause);

@@ -84,14 +84,12 @@ void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logi
 	uint64_t random[LOGIN_CODE_RANDOM_WORDS];
 	enum status st = ST_OK;
 	struct login_token code;
-	struct buf sealed;
-	struct buf value;
+	AUTO_BUF sealed = buf_with_limit(LOGIN_RECORD_MAX);
+	AUTO_BUF value = buf_with_limit(LOGIN_RECORD_MAX);
 
 	for (size_t i = 0; i < LOGIN_CODE_RANDOM_WORDS; i++)
 		random[i] = frontend_random(gw->frontend);
 	code = login_code_new(random);
-	buf_init(&sealed, LOGIN_RECORD_MAX);
-	buf_init(&value, LOGIN_RECORD_MAX);
 	if (grant->provider_token != NULL)
 		st = login_seal(secrets_keyring(), code.id, grant->caller->identity.user,
 		                grant->provider_token, &sealed);
@@ -113,8 +111,6 @@ void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logi
 		    &code, done, arg);
 	else
 		done(arg, st, NULL);
-	buf_close(&sealed);
-	buf_close(&value);
 }
 
 json_t *logins_list(struct gateway *gw, const char *user)
@@ -126,11 +122,11 @@ json_t *logins_list(struct gateway *gw, const char *user)
 
 	for (size_t i = 0; i < n_rows; i++) {
 		const struct table_row *row = rows[i];
-		json_t *login = table_row_is_live(row, now_ms) ? login_describe(row, user) : NULL;
+		json_auto_t *login =
+		    table_row_is_live(row, now_ms) ? login_describe(row, user) : NULL;
 
 		if (json_is_false(json_object_get(login, "pending")))
 			(void)json_array_append(list, login);
-		json_decref(login);
 	}
 	return list;
 }

@@ -213,37 +213,34 @@ static void on_rechecked(void *arg, const struct recheck_result *result)
 	struct token_call *call = arg;
 	struct provider_verdict verdict = {
 	    .st = result->st, .reason = result->reason, .identity = result->identity};
-	struct buf sealed;
+	AUTO_BUF sealed = buf_with_limit(LOGIN_RECORD_MAX);
 
 	call->recheck = NULL;
 	if (result->may_be_replaced && recheck_newest_login(call))
 		return;
 	if (call->partner != NULL)
 		deliver_verdict(call->partner, &verdict);
-	buf_init(&sealed, LOGIN_RECORD_MAX);
 	if (result->refresh_token != NULL &&
 	    login_seal(secrets_keyring(), call->form.request.token.id, call->exchange.user,
 	               result->refresh_token, &sealed) == ST_OK)
 		verdict.provider_token = buf_view(&sealed);
 	deliver_verdict(call, &verdict);
-	buf_close(&sealed);
 }
 
 static void start_recheck(struct token_call *call)
 {
 	const struct login *login = &call->exchange.login;
 	const struct keyring *keyring = secrets_keyring();
-	json_t *identity = json_loads(login->identity, 0, NULL);
+	json_auto_t *identity = json_loads(login->identity, 0, NULL);
 	const bool is_current = auth_update_groups(call->gateway, login, identity);
 	const struct caller caller = caller_of(login->principal, identity);
 	const enum status issuer_st = sign_in_check_issuer(call->gateway->frontend, login->user);
 	struct provider_verdict failure = {
 	    .st = ST_AGAIN, .reason = "this node cannot ask the identity provider at present"};
-	struct buf token;
+	AUTO_BUF token = buf_with_limit(LOGIN_RECORD_MAX);
 
 	call->action = EXCHANGE_RECHECK;
 	call->overdue_us = frontend_now_us(call->gateway->frontend) + EXCHANGE_RECHECK_MS * 1000LL;
-	buf_init(&token, LOGIN_RECORD_MAX);
 	if (keyring != NULL && keyring_is_lost(keyring, login->provider_token))
 		failure = (struct provider_verdict){
 		    .st = ST_REFUSED,
@@ -258,8 +255,6 @@ static void start_recheck(struct token_call *call)
 		                                      buf_text(&token), on_rechecked, call);
 	if (call->recheck == NULL)
 		perform(call, exchange_on_recheck(&call->exchange, &failure));
-	buf_close(&token);
-	json_decref(identity);
 }
 
 /* Set *ret_reason if the user of a login is blocked or may no longer sign in, or its API key is
@@ -270,7 +265,7 @@ static bool find_denial(struct gateway *gw, const char *id, const struct table_r
 {
 	struct authentication auth;
 	struct login login;
-	json_t *identity;
+	json_auto_t *identity = NULL;
 	bool known;
 
 	if (!login_decode(row->value, &login))
@@ -284,7 +279,6 @@ static bool find_denial(struct gateway *gw, const char *id, const struct table_r
 	        auth_find_lapse(&auth) != LAPSE_UNVERIFIABLE;
 	*ret_reason = gw->config.oauth != NULL ? "clients now log in at oauth_issuer" : auth.reason;
 	auth_release(&auth);
-	json_decref(identity);
 	return known;
 }
 
@@ -382,12 +376,11 @@ static void reseal_next_login(struct logins *logins)
 	const int64_t now_ms = frontend_agreed_wall_ms(logins->frontend);
 	const struct keyring *keyring = secrets_keyring();
 	char id[LOGIN_ID_SIZE];
-	struct buf value;
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
 
 	logins->reseal_scan_us = frontend_now_us(logins->frontend) + RESEAL_SCAN_US;
 	if (keyring == NULL || keyring->sealing == 0)
 		return;
-	buf_init(&value, SIZE_MAX);
 	for (size_t i = 0; i < mirror->n_rows && i < RESEAL_SCAN_ROWS && logins->reseal.id == 0;
 	     i++) {
 		const struct table_row *row = &mirror->rows[logins->reseal_row++ % mirror->n_rows];
@@ -403,7 +396,6 @@ static void reseal_next_login(struct logins *logins)
 			                                              .conditional = true,
 			                                              .revision = row->revision});
 	}
-	buf_close(&value);
 }
 
 static void on_resealed(struct replica_request *reseal, const struct ipc_reply *reply)

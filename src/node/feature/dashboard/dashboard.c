@@ -291,9 +291,8 @@ static void send_buffer(struct frontend *f, uint64_t connection, const char *typ
  * receiving it on the event stream. */
 static void serve_catalog(struct frontend *f, uint64_t connection)
 {
-	struct buf text;
+	struct buf text = buf_with_limit(RESPONSE_MAX);
 
-	buf_init(&text, RESPONSE_MAX);
 	json_write(&text, gateway_catalog_names(gateway_of(f)));
 	send_buffer(f, connection, "application/json", &text);
 }
@@ -305,9 +304,8 @@ static void send_file(struct frontend *f, uint64_t connection, const struct web_
 	const char *start = (const char *)file->text;
 	const char *at = memmem(start, file->len, marker, sizeof marker - 1);
 	const size_t before = at == NULL ? 0 : (size_t)(at - start);
-	struct buf text;
+	struct buf text = buf_with_limit(RESPONSE_MAX);
 
-	buf_init(&text, RESPONSE_MAX);
 	buf_bytes(&text, start, before);
 	if (at != NULL)
 		page_put_brand(&text);
@@ -350,9 +348,8 @@ static void dashboard_serve_file(struct frontend *f, uint64_t connection,
  * and advance their cursors to next. */
 static void broadcast_event(struct dashboard *d, const char *lines, size_t len, uint64_t next)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(2 * (size_t)RESPONSE_MAX);
 
-	buf_init(&text, 2 * (size_t)RESPONSE_MAX);
 	while (len > 0) {
 		const char *end = memchr(lines, '\n', len);
 		const size_t line = end == NULL ? len : (size_t)(end - lines) + 1;
@@ -370,16 +367,14 @@ static void broadcast_event(struct dashboard *d, const char *lines, size_t len, 
 		v->write_blocked =
 		    !frontend_write(d->frontend, v->client.connection, text.base, text.len);
 	}
-	buf_close(&text);
 }
 
 /* Send viewers only the health status. Used when the node's main loop cannot reply to status
  * queries. */
 static void broadcast_health_only(struct dashboard *d)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(RESPONSE_MAX);
 
-	buf_init(&text, RESPONSE_MAX);
 	buf_printf(&text, "{\"health\":");
 	(void)frontend_render_fallback_page(d->frontend, PROBE_HEALTH, &text);
 	if (buf_status(&text) == ST_OK && text.len > 0)
@@ -387,7 +382,6 @@ static void broadcast_health_only(struct dashboard *d)
 	buf_u8(&text, '\n');
 	if (buf_status(&text) == ST_OK)
 		broadcast_event(d, (const char *)text.base, text.len, d->query_cursor);
-	buf_close(&text);
 }
 
 /* Return the writable viewer with the lowest cursor, or NULL. Serving it first makes the cursors

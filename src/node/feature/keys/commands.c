@@ -25,7 +25,7 @@ static int send_command(struct cli *c, const char *command, const char *const *a
 {
 	const struct control_request request = {c->config.values.data_dir, command, args, n_args,
 	                                        COMMAND_TIMEOUT_MS};
-	struct control_result response;
+	AUTO_CONTROL_RESULT response = {0};
 	const int code = cli_request(c, &request, &response);
 
 	if (code != CLI_OK)
@@ -36,8 +36,6 @@ static int send_command(struct cli *c, const char *command, const char *const *a
 		(void)fwrite(response.out.base, 1, response.out.len, stdout);
 	if (response.err.len > 0)
 		(void)fprintf(stderr, "%s: %s", c->program, buf_text(&response.err));
-	buf_close(&response.out);
-	buf_close(&response.err);
 	return response.exit_code;
 }
 
@@ -187,12 +185,11 @@ static int print_listing(struct cli *c, int argc, char **argv, const char *funct
                          const struct column *columns)
 {
 	const bool json = cli_has_flag(argc, argv, "--json");
-	json_t *rows = NULL;
+	json_auto_t *rows = NULL;
 	const int code = call_node(c, &function, 1, json ? NULL : &rows);
 
 	if (rows != NULL)
 		print_table(columns, rows);
-	json_decref(rows);
 	return code;
 }
 
@@ -243,9 +240,9 @@ static void print_revocations(const json_t *user)
 /* Add the groups that the node's rules file gives a user to the user's description. */
 static void add_local_groups(struct cli *c, json_t *user)
 {
-	json_t *query = json_pack("{s:s}", "groups_of", json_get_str(user, "user"));
+	json_auto_t *query = json_pack("{s:s}", "groups_of", json_get_str(user, "user"));
 	char *text = json_dumps(query, JSON_COMPACT);
-	json_t *local = NULL;
+	json_auto_t *local = NULL;
 
 	if (text != NULL &&
 	    send_command(c, "can-i", (const char *const[]){text}, 1, &local) == CLI_OK)
@@ -253,8 +250,6 @@ static void add_local_groups(struct cli *c, json_t *user)
 	else
 		(void)fprintf(stderr, "%s: warning: the groups of the rules file are not shown\n",
 		              c->program);
-	json_decref(local);
-	json_decref(query);
 	free(text);
 }
 
@@ -293,7 +288,7 @@ static int user_show_command(struct cli *c, int argc, char **argv)
 	const bool json = cli_has_flag(argc, argv, "--json");
 	json_t *user = NULL;
 	const int code = fetch_user(c, argv[strcmp(argv[1], "--json") == 0 ? argc - 1 : 1], &user);
-	json_t *rows = json_pack("[o]", user);
+	json_auto_t *rows = json_pack("[o]", user);
 
 	if (rows != NULL && json) {
 		(void)json_dumpf(user, stdout, JSON_COMPACT);
@@ -306,7 +301,6 @@ static int user_show_command(struct cli *c, int argc, char **argv)
 		print_section("Personal tokens", upstreams, json_object_get(user, "secrets"));
 		print_revocations(user);
 	}
-	json_decref(rows);
 	return code;
 }
 
@@ -314,7 +308,7 @@ static int user_show_command(struct cli *c, int argc, char **argv)
 static int user_remove_command(struct cli *c, int argc, char **argv)
 {
 	int code = access_change_command(c, argc, argv);
-	json_t *user = NULL;
+	json_auto_t *user = NULL;
 	bool pending = true;
 
 	for (int ms = 100; code == CLI_OK && pending && ms <= REVOCATION_POLL_MAX_MS; ms *= 2) {
@@ -325,7 +319,6 @@ static int user_remove_command(struct cli *c, int argc, char **argv)
 		pending = json_object_get(user, "revocations") != NULL;
 	}
 	print_revocations(user);
-	json_decref(user);
 	if (code != CLI_OK || !pending)
 		return code;
 	(void)printf(

@@ -55,7 +55,7 @@ static void visit_row(void *arg, const struct table_row *row)
 	const struct scan *scan = arg;
 	const char *key = (const char *)row->key.at;
 	struct login login;
-	json_t *name = NULL;
+	json_auto_t *name = NULL;
 
 	if (scan->id == USER_KEYS || scan->id == USER_SECRETS) {
 		name = read_member(row, "user");
@@ -71,7 +71,6 @@ static void visit_row(void *arg, const struct table_row *row)
 	    (scan->adds_names &&
 	     json_object_set_new(scan->known, json_string_value(name), json_null()) == 0))
 		scan->cb(scan->arg, scan->id, row, json_string_value(name));
-	json_decref(name);
 }
 
 /* Takes ownership of scan.known. */
@@ -142,7 +141,7 @@ static bool belongs_to(json_t *names, const char *candidate, const json_t *accou
 
 json_t *directory_find_names(const struct store *store, const char *user)
 {
-	json_t *everyone = json_object();
+	json_auto_t *everyone = json_object();
 	json_t *names = json_object();
 	const char *name;
 	json_t *account;
@@ -155,7 +154,6 @@ json_t *directory_find_names(const struct store *store, const char *user)
 				(void)json_object_set(names, name, account);
 		}
 	}
-	json_decref(everyone);
 	return names;
 }
 
@@ -232,7 +230,7 @@ static json_t *describe_row(enum user_table_id id, const struct table_row *row, 
 /* Set "blocked" and "last_used_ms" according to a row. */
 static void update_status(json_t *person, enum user_table_id id, const struct table_row *row)
 {
-	json_t *used_ms = NULL;
+	json_auto_t *used_ms = NULL;
 	struct login login;
 
 	if (id == USER_BLOCKS)
@@ -243,7 +241,6 @@ static void update_status(json_t *person, enum user_table_id id, const struct ta
 		used_ms = read_member(row, user_tables[id].time_member);
 	if (json_integer_value(used_ms) > json_get_int(person, "last_used_ms"))
 		(void)json_object_set(person, "last_used_ms", used_ms);
-	json_decref(used_ms);
 }
 
 /* Append item, which this takes ownership of, to an array that is created on first use. */
@@ -257,19 +254,18 @@ static void append_to(json_t *object, const char *member, json_t *item)
 static void add_to_description(void *arg, enum user_table_id id, const struct table_row *row,
                                const char *user)
 {
-	json_t *item = describe_row(id, row, user);
+	json_auto_t *item = describe_row(id, row, user);
 
 	update_status(arg, id, row);
 	directory_add_groups(json_object_get(arg, "groups"), json_object_get(item, "groups"));
 	if (user_tables[id].section != NULL)
 		append_to(arg, user_tables[id].section, json_incref(item));
-	json_decref(item);
 }
 
 json_t *directory_describe(const struct store *store, const char *user, int64_t now_ms)
 {
 	char folded[USER_NAME_MAX];
-	json_t *names = directory_find_names(store, user);
+	json_auto_t *names = directory_find_names(store, user);
 	json_t *person = NULL;
 	const char *name;
 	json_t *unused;
@@ -284,7 +280,6 @@ json_t *directory_describe(const struct store *store, const char *user, int64_t 
 		if (!user_names_equal(name, user))
 			append_to(person, "other_names", json_string(name));
 	}
-	json_decref(names);
 	return person;
 }
 

@@ -42,11 +42,9 @@ struct auth_request {
 static void on_auth_result(void *arg, bool ok, const struct term *value)
 {
 	struct auth_request *request = arg;
-	struct buf text;
-	struct buf other;
+	AUTO_BUF text = buf_with_limit(API_MEMORY_MAX);
+	AUTO_BUF other = buf_with_limit(API_MEMORY_MAX);
 
-	buf_init(&text, API_MEMORY_MAX);
-	buf_init(&other, API_MEMORY_MAX);
 	if (api_describe_result(ok, value, &text)) {
 		if (request->creates_ignored_key)
 			buf_printf(&other,
@@ -56,8 +54,6 @@ static void on_auth_result(void *arg, bool ok, const struct term *value)
 	} else {
 		control_reply(request->control, request->id, CLI_FAILED, &other, &text);
 	}
-	buf_close(&text);
-	buf_close(&other);
 	free(request);
 }
 
@@ -71,7 +67,7 @@ static void on_auth(struct feature_context *self, uint64_t id, const char *const
 	    n_args == 0 ? NULL : api_find("erlmcp_auth", args[0], arity);
 	struct auth_request *request = NULL;
 	struct api_caller caller = {.creation = 0};
-	struct arena arena;
+	AUTO_ARENA arena = {0};
 	struct api_map_builder options = {.arena = &arena};
 	const struct term *terms[2] = {NULL, NULL};
 
@@ -95,7 +91,6 @@ static void on_auth(struct feature_context *self, uint64_t id, const char *const
 		                     sizeof caller.operator_name);
 		api_call(self->host->api, entry, terms, &caller, on_auth_result, request);
 	}
-	arena_close(&arena);
 }
 
 static const struct feature_control controls[] = {{"auth", on_auth}, {0}};

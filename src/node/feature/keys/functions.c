@@ -310,13 +310,11 @@ static void api_auth_change_user(struct api_host *host, struct api_call *call)
 static const struct term *ok_json(struct api_call *call, json_t *value)
 {
 	const struct term *result = NULL;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(API_MEMORY_MAX);
 
-	buf_init(&text, API_MEMORY_MAX);
 	json_write(&text, value);
 	if (buf_status(&text) == ST_OK)
 		result = ok_text(&call->arena, text.base, text.len);
-	buf_close(&text);
 	return result;
 }
 

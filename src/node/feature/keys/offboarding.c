@@ -61,7 +61,7 @@ static void add_step(struct offboarding *job, enum user_table_id id, struct tabl
 static void plan_block(struct offboarding *job, const char *name, json_t *account)
 {
 	const bool removes = job->action == OFFBOARDING_REMOVE;
-	json_t *record =
+	json_auto_t *record =
 	    json_pack("{s:I, s:b}", "created_ms", (json_int_t)wall_ms(job), "removed", removes);
 	char *text =
 	    json_object_update(record, account) == 0 ? json_dumps(record, JSON_COMPACT) : NULL;
@@ -75,7 +75,6 @@ static void plan_block(struct offboarding *job, const char *name, json_t *accoun
 		                                .value = {(const uint8_t *)text, strlen(text)},
 		                                .conditional = !removes});
 	free(text);
-	json_decref(record);
 }
 
 /* Browser sessions are rejected during a block, and deleted before it so that they do not resume. A
@@ -106,7 +105,7 @@ static void plan_deletion(void *arg, enum user_table_id id, const struct table_r
 static void plan_steps(struct state_query *search, const struct store *store)
 {
 	struct offboarding *job = CONTAINER_OF(search, struct offboarding, search);
-	json_t *names = directory_find_names(store, job->user);
+	json_auto_t *names = directory_find_names(store, job->user);
 	char folded[USER_NAME_MAX];
 	const char *name;
 	json_t *account;
@@ -123,7 +122,6 @@ static void plan_steps(struct state_query *search, const struct store *store)
 		job->call->arena.failed = true;
 	else if (job->action == OFFBOARDING_UNBLOCK || job->action == OFFBOARDING_REMOVE)
 		directory_foreach(store, names, INT64_MIN, plan_deletion, job);
-	json_decref(names);
 }
 
 /* --- Executing ------------------------------------------------------------------------------- */
@@ -149,14 +147,13 @@ static void describe_success(const struct offboarding *job, struct buf *text)
 static void finish(struct offboarding *job, enum status st)
 {
 	struct api_call *call = job->call;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(API_MEMORY_MAX);
 
 	(void)snprintf(job->summary, sizeof job->summary,
 	               "keys %zu, clients %zu, connections %zu, secrets %zu",
 	               job->deleted[USER_KEYS], job->deleted[USER_LOGINS],
 	               job->deleted[USER_GRANTS], job->deleted[USER_SECRETS]);
 	call->subject = job->action == OFFBOARDING_REMOVE ? job->summary : NULL;
-	buf_init(&text, API_MEMORY_MAX);
 	if (st == ST_OK)
 		describe_success(job, &text);
 	else if (st != ST_NOT_FOUND)
@@ -183,7 +180,6 @@ static void finish(struct offboarding *job, enum status st)
 		           : st == ST_LIMIT   ? "limit"
 		                              : "unknown",
 		           buf_text(&text));
-	buf_close(&text);
 }
 
 static struct step *first_step(struct offboarding *job)

@@ -102,22 +102,20 @@ static enum status load_tool(void *arg, json_t *value, char *message)
 static void check_tool_entries(const struct config_problems *p)
 {
 	char unused[CONFIG_MESSAGE_MAX];
-	json_t *file = jsonc_load_file(p->file, unused, sizeof unused);
+	json_auto_t *file = jsonc_load_file(p->file, unused, sizeof unused);
 	struct config_entry entry = {.load = load_tool};
 	const char *section;
 	json_t *entries;
 
 	json_object_foreach (file, section, entries) {
 		json_object_foreach (entries, entry.label, entry.value) {
-			json_t *path = json_pack("[s, s]", section, entry.label);
+			json_auto_t *path = json_pack("[s, s]", section, entry.label);
 
 			entry.path = entry.arg = path;
 			if (path != NULL)
 				config_problems_check_entry(p, &entry);
-			json_decref(path);
 		}
 	}
-	json_decref(file);
 }
 
 /* The tools and the skills share a catalog, in which their names can conflict. */

@@ -101,14 +101,12 @@ static enum status send_remote(const struct command *command, const char *text, 
 	const struct remote_call call = {command->node,     "erlmcp_config", "request", args, 2,
 	                                 REQUEST_TIMEOUT_MS};
 	enum status st = ST_NOMEM;
-	struct arena arena;
+	AUTO_ARENA arena = arena_with_limit(CONTROL_REPLY_MAX);
 
-	arena_init(&arena, CONTROL_REPLY_MAX);
 	args[0] = term_int(&arena, command->id);
 	args[1] = term_binary(&arena, text, strlen(text));
 	if (!arena.failed && command->client != NULL)
 		st = remote_call_text(command->client, &call, ret);
-	arena_close(&arena);
 	return st;
 }
 
@@ -135,14 +133,12 @@ static enum status send_local(const struct command *command, const char *text, s
 /* Replace *response with the node's. Returns ST_UNSUPPORTED if the node has an older release. */
 static enum status send_request(const struct command *command, const char *text, json_t **response)
 {
-	enum status st;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(CONTROL_REPLY_MAX);
+	enum status st =
+	    command->is_remote ? send_remote(command, text, &b) : send_local(command, text, &b);
 
-	buf_init(&b, CONTROL_REPLY_MAX);
-	st = command->is_remote ? send_remote(command, text, &b) : send_local(command, text, &b);
 	json_decref(*response);
 	*response = st == ST_OK ? json_parse(buf_view(&b)) : NULL;
-	buf_close(&b);
 	return st;
 }
 
@@ -269,7 +265,7 @@ static int submit(struct command *command)
 	const bool is_change = strcmp(command->cli->command, "history") != 0 &&
 	                       !json_get_bool(command->request, "dry_run");
 	char *text = json_dumps(command->request, JSON_COMPACT);
-	json_t *result;
+	json_auto_t *result = NULL;
 	int code;
 
 	if (getrandom(&command->id, sizeof command->id, 0) < 0)
@@ -279,7 +275,6 @@ static int submit(struct command *command)
 	result = execute(command, text, is_change);
 	code = print_result(command, result, is_change);
 	dist_client_close(command->client);
-	json_decref(result);
 	free(text);
 	return code;
 }

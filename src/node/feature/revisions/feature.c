@@ -82,7 +82,7 @@ static void start_job(struct gateway *gw, struct job *job)
 {
 	const struct api_caller *caller = &job->caller;
 	const char *peer = caller->node[0] != '\0' ? caller->node : caller->origin;
-	json_t *request = json_parse(buf_view(&job->text));
+	json_auto_t *request = json_parse(buf_view(&job->text));
 	const char *action = json_get_str(request, "action");
 	char via[NODE_NAME_MAX + 16] = "control socket";
 	struct revision_change change = {
@@ -104,7 +104,6 @@ static void start_job(struct gateway *gw, struct job *job)
 		revision_confirm(gw, on_history_confirmed, job);
 	else if (revision_change_start(gw, &change, on_change_done, job) != ST_OK)
 		finish_job(job, unavailable("the node is out of memory"));
-	json_decref(request);
 }
 
 static void run_jobs(void *arg)
@@ -208,23 +207,21 @@ static void on_control(struct feature_context *self, uint64_t id, const char *co
                        size_t n_args)
 {
 	struct api_caller caller = {.creation = 0};
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
 
 	control_get_operator(self->host->control, caller.operator_name,
 	                     sizeof caller.operator_name);
-	buf_init(&b, API_MEMORY_MAX);
 	if (n_args == 2)
 		json_write(&b,
 		           handle_request(strtoll(args[0], NULL, 10), text_view(args[1]), &caller));
 	control_reply(self->host->control, id, n_args == 2 ? CLI_OK : CLI_USAGE, &b, NULL);
-	buf_close(&b);
 }
 
 static void api_request(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	struct term_bytes text;
-	struct buf b;
+	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
 
 	(void)host;
 	if (term_type(call->args[0]) != TERM_INT || term_type(call->args[1]) != TERM_BINARY) {
@@ -232,11 +229,9 @@ static void api_request(struct api_host *host, struct api_call *call)
 		return;
 	}
 	text = term_binary_bytes(call->args[1]);
-	buf_init(&b, API_MEMORY_MAX);
 	json_write(&b, handle_request(term_int_value(call->args[0]),
 	                              (struct bytes_view){text.base, text.len}, &call->caller));
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
-	buf_close(&b);
 }
 
 static enum status start_revisions(struct feature_context *self)

@@ -101,10 +101,9 @@ static int key_command(struct cli *c, int argc, char **argv)
 	struct keyring keyring = {0};
 	const char *cause = NULL;
 	struct stat old;
-	struct buf text;
+	struct buf text = buf_with_limit(SIZE_MAX);
 
 	(void)argc;
-	buf_init(&text, SIZE_MAX);
 	if (lstat(path, &old) == 0 && !rotate)
 		cause = "it exists; use `secrets-key rotate` to add a key";
 	else if (!rotate || key_file_read(path, &text, &keyring, &cause) == ST_OK)

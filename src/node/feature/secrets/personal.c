@@ -72,7 +72,7 @@ static bool on_row(struct table_mirror *mirror, const struct table_row *old,
                    const struct table_row *row)
 {
 	const struct keyring *keyring = secrets_keyring();
-	json_t *record = row == NULL ? NULL : personal_secret_parse(row->value);
+	json_auto_t *record = row == NULL ? NULL : personal_secret_parse(row->value);
 
 	(void)mirror;
 	(void)old;
@@ -87,7 +87,6 @@ static bool on_row(struct table_mirror *mirror, const struct table_row *old,
 	              name_in(secrets.wanted, NULL, json_opt_str(record, "upstream")).unversioned !=
 	                  NULL)
 		secrets.next_row = 0;
-	json_decref(record);
 	return true;
 }
 
@@ -120,7 +119,7 @@ static json_t *describe_row(const json_t *wanted, const char *user, const char *
 
 json_t *personal_secrets_list(struct frontend *f, const char *user)
 {
-	json_t *wanted = wanted_secrets(f);
+	json_auto_t *wanted = wanted_secrets(f);
 	json_t *list = json_array();
 	char prefix[PERSONAL_SECRET_KEY_SIZE];
 	bool ok = wanted != NULL && list != NULL && !secrets.mirror.lost;
@@ -141,7 +140,6 @@ json_t *personal_secrets_list(struct frontend *f, const char *user)
 	json_object_foreach (wanted, upstream, unused)
 		ok = ok &&
 		     json_array_append_new(list, describe_row(wanted, user, upstream, NULL)) == 0;
-	json_decref(wanted);
 	if (!ok)
 		json_decref(list);
 	return ok ? list : NULL;
@@ -197,17 +195,16 @@ static enum status keep_stored(const struct personal_secret_name *name, json_t *
 enum status personal_secret_put(struct frontend *f, struct replica_request *write, const char *user,
                                 const char *upstream, struct http_text form)
 {
-	json_t *wanted = wanted_secrets(f);
+	json_auto_t *wanted = wanted_secrets(f);
 	json_t *fields = fields_in(wanted, upstream);
-	json_t *values = json_object();
+	json_auto_t *values = json_object();
 	const struct personal_secret_name name = name_in(wanted, user, upstream);
 	enum status st = wanted == NULL ? ST_NOMEM : ST_NOT_FOUND;
 	char key[PERSONAL_SECRET_KEY_SIZE];
 	struct table_request put = {
 	    .table = &personal_secrets_table, .action = TABLE_PUT, .key = key};
-	struct buf value;
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
 
-	buf_init(&value, SIZE_MAX);
 	personal_secret_key(user, upstream, key);
 	if (fields != NULL)
 		st = read_form(form, fields, values);
@@ -219,9 +216,6 @@ enum status personal_secret_put(struct frontend *f, struct replica_request *writ
 	put.value = buf_view(&value);
 	if (st == ST_OK)
 		frontend_table_submit(f, write, table_request_unless_blocked(&put, user));
-	buf_close(&value);
-	json_decref(values);
-	json_decref(wanted);
 	return st;
 }
 
@@ -288,12 +282,12 @@ static void on_secret_read(struct replica_request *read, const struct ipc_reply 
 {
 	struct secret_read *pending = CONTAINER_OF(read, struct secret_read, read);
 	struct user_credential_request *request = pending->request;
-	json_t *wanted = wanted_secrets(secrets.frontend);
+	json_auto_t *wanted = wanted_secrets(secrets.frontend);
 	struct table_row row;
 	enum status st = frontend_table_result(reply, &row);
 	const bool has_row = st == ST_OK;
-	json_t *record = has_row ? personal_secret_parse(row.value) : NULL;
-	json_t *values = NULL;
+	json_auto_t *record = has_row ? personal_secret_parse(row.value) : NULL;
+	json_auto_t *values = NULL;
 	char *text;
 
 	free(pending);
@@ -310,9 +304,6 @@ static void on_secret_read(struct replica_request *read, const struct ipc_reply 
 		report_failure(request, st == ST_OK ? ST_NOMEM : st, has_row);
 	}
 	free(text);
-	json_decref(values);
-	json_decref(wanted);
-	json_decref(record);
 }
 
 static void get_secret(struct user_credential_request *request)
@@ -339,19 +330,16 @@ static void cancel_secret(struct user_credential_request *request)
 static bool suits(const json_t *wanted, const json_t *record)
 {
 	const char *upstream = json_opt_str(record, "upstream");
-	json_t *values = NULL;
-	const bool ok =
-	    json_object_get(wanted, upstream) != NULL &&
-	    open_row(wanted, json_opt_str(record, "user"), upstream, record, &values) == ST_OK;
+	json_auto_t *values = NULL;
 
-	json_decref(values);
-	return ok;
+	return json_object_get(wanted, upstream) != NULL &&
+	       open_row(wanted, json_opt_str(record, "user"), upstream, record, &values) == ST_OK;
 }
 
 static size_t count_lost_secrets(const char *upstream, const struct upstream_set *proposed)
 {
-	json_t *before = wanted_secrets(secrets.frontend);
-	json_t *after = upstream_set_wanted_secrets(proposed);
+	json_auto_t *before = wanted_secrets(secrets.frontend);
+	json_auto_t *after = upstream_set_wanted_secrets(proposed);
 	size_t n = 0;
 
 	for (size_t i = 0; i < secrets.mirror.n_rows; i++) {
@@ -361,8 +349,6 @@ static size_t count_lost_secrets(const char *upstream, const struct upstream_set
 		n += record != NULL && strcmp(json_opt_str(record, "upstream"), upstream) == 0 &&
 		     suits(before, record) && !suits(after, record);
 	}
-	json_decref(before);
-	json_decref(after);
 	return n;
 }
 
@@ -396,12 +382,10 @@ static void replace_row(struct replica_request *write, const struct table_row *r
 
 static void reseal_row(const struct keyring *keyring, const struct table_row *row, json_t *record)
 {
-	struct buf value;
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
 
-	buf_init(&value, SIZE_MAX);
 	if (personal_secret_reseal(keyring, record, &value) == ST_OK)
 		replace_row(&secrets.reseal, row, &value);
-	buf_close(&value);
 }
 
 /* Continue a pass that binds each row to this node's command. It gives the rows of release 0.4.0
@@ -416,13 +400,11 @@ static void rebind_rows(void)
 		const json_t *record = table_mirror_decoded(&secrets.mirror, row);
 		const struct personal_secret_name name = name_in(
 		    secrets.wanted, json_opt_str(record, "user"), json_opt_str(record, "upstream"));
-		struct buf value;
+		AUTO_BUF value = buf_with_limit(SIZE_MAX);
 
-		buf_init(&value, SIZE_MAX);
 		st = personal_secret_rebind(secrets_keyring(), &name, record, &value);
 		if (st == ST_OK)
 			replace_row(&secrets.rebind, row, &value);
-		buf_close(&value);
 	}
 	if (st != ST_OK)
 		secrets.next_row = SIZE_MAX;

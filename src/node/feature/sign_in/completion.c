@@ -106,18 +106,16 @@ void sign_in_reject(struct frontend *f, uint64_t connection, unsigned code,
 static void deliver(struct frontend *f, uint64_t connection, const struct pending_sign_in *pending,
                     struct sign_in_result result)
 {
-	struct buf url;
+	AUTO_BUF url = buf_with_limit(OAUTH_SETTING_MAX + SIGN_IN_DATA_MAX);
 
 	result.data = (struct bytes_view){pending->data, pending->len};
 	if (pending->for_client && client_callback != NULL) {
 		client_callback(f, connection, &result);
 		return;
 	}
-	buf_init(&url, OAUTH_SETTING_MAX + SIGN_IN_DATA_MAX);
 	buf_printf(&url, "%s", sign_in_base_url());
 	buf_bytes(&url, pending->data, pending->len);
 	frontend_redirect(f, connection, buf_text(&url), result.cookies);
-	buf_close(&url);
 }
 
 void sign_in_conclude(struct frontend *f, uint64_t connection,
@@ -195,13 +193,12 @@ static void put_row(struct completion *completion, const struct table_row *curre
 	const struct row_update *update = completion->update;
 	json_t *value = update->compute(completion, current);
 	int64_t expires_ms = frontend_agreed_wall_ms(f) + update->lifetime_ms;
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(RECORD_MAX);
 
 	if (value == NULL)
 		return;
 	if (expires_ms < current->expires_ms) /* a clock that is behind must not end sessions */
 		expires_ms = current->expires_ms;
-	buf_init(&text, RECORD_MAX);
 	json_write(&text, value);
 	if (buf_status(&text) != ST_OK)
 		(void)fail(completion, 503, "the user's groups are too long");
@@ -219,7 +216,6 @@ static void put_row(struct completion *completion, const struct table_row *curre
 		                                .conditional = true,
 		                                .revision = current->revision},
 		        completion->auth.caller.identity.user));
-	buf_close(&text);
 }
 
 /* The first reply is to the read. Every reply follows a confirmed read, so the mirrors of keys and
@@ -393,10 +389,9 @@ void sign_in_with_key(struct frontend *f, uint64_t connection,
 static const char *check_new_name(const struct completion *completion)
 {
 	const struct sign_in_user *user = &completion->call.exchange.user;
-	json_t *keys = auth_list_keys(completion->auth.gateway, user->name);
+	json_auto_t *keys = auth_list_keys(completion->auth.gateway, user->name);
 	const bool is_free = keys != NULL && json_array_size(keys) == 0;
 
-	json_decref(keys);
 	if (is_free || user_names_equal(user->name, user->email) ||
 	    allow_list_admits(idp_allow_list(completion->auth.gateway), user->name, NULL, NULL))
 		return NULL;
@@ -469,13 +464,10 @@ static json_t *claim_name(struct completion *completion, const json_t *stored)
 
 static json_t *compute_account(struct completion *completion, const struct table_row *row)
 {
-	json_t *stored = row->revision == 0 ? NULL : identity_row_decode(row);
-	json_t *account = row->revision != 0 && stored == NULL
-	                      ? fail(completion, 503, status_text(ST_NOMEM))
-	                      : claim_name(completion, stored);
+	json_auto_t *stored = row->revision == 0 ? NULL : identity_row_decode(row);
 
-	json_decref(stored);
-	return account;
+	return row->revision != 0 && stored == NULL ? fail(completion, 503, status_text(ST_NOMEM))
+	                                            : claim_name(completion, stored);
 }
 
 /* The provider may serve anyone, so only a user who may sign in becomes known. */
@@ -497,7 +489,7 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 {
 	struct completion *completion = CONTAINER_OF(call, struct completion, call);
 	const struct sign_in_user *user = &call->exchange.user;
-	json_t *identity = user_identity_encode(
+	json_auto_t *identity = user_identity_encode(
 	    &(struct user_identity){.user = user->name, .groups = user->groups});
 	const struct gateway *gw = completion->auth.gateway;
 	char reason[FRONTEND_LOG_MAX];
@@ -516,25 +508,19 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 		(void)fail(completion, idp_allow_list(gw) == NULL ? 503 : 403, refusal);
 	else
 		update_row(completion, &account_update);
-	json_decref(identity);
 }
 
 static bool charge_code(struct completion *completion, const struct http_head *head)
 {
 	char cookie[KEYRING_SEALED_LEN(USER_NAME_MAX) + 1];
-	struct buf user;
-	bool is_known;
-	bool charged;
+	AUTO_BUF user = buf_with_limit(USER_NAME_MAX);
+	bool is_known = cookie_value(head, KNOWN_COOKIE, cookie, sizeof cookie) == ST_OK &&
+	                keyring_unseal(secrets_keyring(), KEYRING_BINDING("known"),
+	                               text_view(cookie), &user) == ST_OK;
 
-	buf_init(&user, USER_NAME_MAX);
-	is_known = cookie_value(head, KNOWN_COOKIE, cookie, sizeof cookie) == ST_OK &&
-	           keyring_unseal(secrets_keyring(), KEYRING_BINDING("known"), text_view(cookie),
-	                          &user) == ST_OK;
-	charged = code_limit_charge(&completion->charge, completion->pending.secrets.state,
-	                            completion->network, is_known ? buf_text(&user) : NULL,
-	                            frontend_now_us(completion->client.frontend));
-	buf_close(&user);
-	return charged;
+	return code_limit_charge(&completion->charge, completion->pending.secrets.state,
+	                         completion->network, is_known ? buf_text(&user) : NULL,
+	                         frontend_now_us(completion->client.frontend));
 }
 
 void sign_in_with_code(struct frontend *f, uint64_t connection, const struct http_head *head,

@@ -109,14 +109,13 @@ static void validate_sign_in(json_t *list, const struct node_config *config, con
 	struct config_problems problems = {list, "account_url", NULL, "see doc/guides/sign-in.md"};
 	struct oauth_options_parser parser = {.warn = add_warning, .arg = &problems};
 	const char *problem = find_problem(config, settings);
-	json_t *options = NULL;
+	json_auto_t *options = NULL;
 
 	if (problem != NULL)
 		config_problems_add(&problems, PROBLEM_ERROR, 0, problem);
 	problems.setting = "oidc_options";
 	if (oidc_options_parse(settings, &parser, &options) == ST_INVALID)
 		config_problems_add(&problems, PROBLEM_ERROR, 0, parser.error);
-	json_decref(options);
 }
 
 static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s *loop)

@@ -26,7 +26,7 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 	const struct sign_in_user *user = &call->exchange.user;
 	const struct user_identity identity = {.user = user_identity_decode(recheck->identity).user,
 	                                       .groups = user->groups};
-	json_t *encoded = user_identity_encode(&identity);
+	json_auto_t *encoded = user_identity_encode(&identity);
 	char *text = json_dumps(encoded, JSON_COMPACT);
 	struct recheck_result result = {
 	    ST_REFUSED, call->exchange.reason, text, call->exchange.refresh_token,
@@ -46,7 +46,6 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 		                                     user->email, &result.reason);
 	}
 	recheck->on_done(recheck->arg, &result);
-	json_decref(encoded);
 	free(text);
 	sign_in_recheck_cancel(recheck);
 }

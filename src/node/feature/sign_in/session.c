@@ -68,14 +68,13 @@ static void set_provider_user(struct authentication *a, const char *user, const 
 	const char *email = json_opt_str(account, "email");
 	const struct user_identity identity = {.user = user,
 	                                       .groups = json_object_get(account, "groups")};
-	json_t *encoded;
+	json_auto_t *encoded = NULL;
 
 	if (owner == NULL || email == NULL || strcmp(owner, principal) != 0 ||
 	    idp_admit(a->gateway, &identity, email, &a->reason) != ST_OK)
 		return;
 	encoded = user_identity_encode(&identity);
 	auth_set_user(a, principal, encoded);
-	json_decref(encoded);
 }
 
 bool browser_session_is_live(struct authentication *a, const char *id)

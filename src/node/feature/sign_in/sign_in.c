@@ -68,11 +68,9 @@ static void begin(struct frontend *f, uint64_t connection, const struct http_hea
 	struct cookie cookies[] = {{pending_cookies[0], NULL, PENDING_LIFETIME_MS / 1000},
 	                           keep_earlier(head, earlier),
 	                           {0}};
-	struct buf sealed;
-	struct buf url;
+	AUTO_BUF sealed = buf_with_limit(COOKIE_VALUE_MAX);
+	AUTO_BUF url = buf_with_limit(4 * (size_t)SERVER_URL_MAX);
 
-	buf_init(&sealed, COOKIE_VALUE_MAX);
-	buf_init(&url, 4 * (size_t)SERVER_URL_MAX);
 	if (pending_sign_in_seal(pending, secrets_keyring(), frontend_agreed_wall_ms(f), &sealed) ==
 	    ST_OK)
 		cookies[0].value = buf_text(&sealed);
@@ -93,8 +91,6 @@ static void begin(struct frontend *f, uint64_t connection, const struct http_hea
 		    "the identity provider's metadata is unavailable or unusable, as the "
 		    "node's log explains");
 	}
-	buf_close(&sealed);
-	buf_close(&url);
 }
 
 static void append_data(struct pending_sign_in *pending, const void *bytes, size_t len)

@@ -310,30 +310,26 @@ static json_t *unseal_pending(const struct attempt *attempt, const struct connec
 {
 	char sealed[COOKIE_VALUE_MAX + 1];
 	json_t *pending = NULL;
-	struct buf plain;
+	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 
-	buf_init(&plain, SIZE_MAX);
 	if (cookie_value(request->head, COOKIE_NAME, sealed, sizeof sealed) == ST_OK &&
 	    keyring_unseal(secrets_keyring(), COOKIE_BINDING(request->session, attempt),
 	                   text_view(sealed), &plain) == ST_OK)
 		pending = json_parse(buf_view(&plain));
-	buf_close(&plain);
 	return pending;
 }
 
 static enum status seal_pending(const struct attempt *attempt,
                                 const struct browser_session *session, struct buf *sealed)
 {
-	struct buf plain;
+	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 	enum status st;
 
-	buf_init(&plain, SIZE_MAX);
 	rpc_put_value(&plain, attempt->pending);
 	st = buf_status(&plain);
 	if (st == ST_OK)
 		st = keyring_seal(secrets_keyring(), COOKIE_BINDING(session, attempt),
 		                  buf_view(&plain), sealed);
-	buf_close(&plain);
 	return st;
 }
 
@@ -350,12 +346,10 @@ static void redirect_to_server(struct attempt *attempt, const struct browser_ses
 	                                              .scope = buf_text(&attempt->scope),
 	                                              .random = random,
 	                                              .now_ms = frontend_agreed_wall_ms(f)};
-	struct buf sealed;
-	struct buf url;
+	AUTO_BUF sealed = buf_with_limit(COOKIE_VALUE_MAX);
+	AUTO_BUF url = buf_with_limit(SIZE_MAX);
 	enum status st;
 
-	buf_init(&sealed, COOKIE_VALUE_MAX);
-	buf_init(&url, SIZE_MAX);
 	if (RAND_bytes(random, sizeof random) == 1)
 		attempt->pending = authorization_begin(&request, &url);
 	st = attempt->pending == NULL ? ST_NOMEM : seal_pending(attempt, session, &sealed);
@@ -370,8 +364,6 @@ static void redirect_to_server(struct attempt *attempt, const struct browser_ses
 	} else {
 		attempt_fail(attempt, 503, "the request cannot be encrypted");
 	}
-	buf_close(&sealed);
-	buf_close(&url);
 	json_decref(client);
 }
 
@@ -383,13 +375,11 @@ static bool accepts_document(const struct attempt *attempt)
 
 static void redirect_with_document(struct attempt *attempt, const struct browser_session *session)
 {
-	struct buf id;
+	AUTO_BUF id = buf_with_limit(SIZE_MAX);
 
-	buf_init(&id, SIZE_MAX);
 	connect_write_url(CONNECT_CLIENT_PATH, attempt->upstream, &id);
 	redirect_to_server(attempt, session,
 	                   registration_known_client(&attempt->discovery, buf_text(&id), NULL));
-	buf_close(&id);
 }
 
 static void on_client(struct client_lookup *lookup, json_t *client)

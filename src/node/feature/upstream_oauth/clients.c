@@ -45,13 +45,11 @@ static json_t *load_registration(const char *upstream)
 {
 	const struct table_row *row = table_mirror_find(&state()->mirror, upstream, 0);
 	json_t *registration = NULL;
-	struct buf plain;
+	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 
-	buf_init(&plain, SIZE_MAX);
 	if (row != NULL &&
 	    keyring_unseal(secrets_keyring(), BINDING(upstream), row->value, &plain) == ST_OK)
 		registration = json_parse(buf_view(&plain));
-	buf_close(&plain);
 	return registration;
 }
 
@@ -108,11 +106,9 @@ static void on_stored(struct replica_request *write, const struct ipc_reply *rep
 
 static void store_registration(struct client_lookup *lookup)
 {
-	struct buf sealed;
-	struct buf plain;
+	AUTO_BUF sealed = buf_with_limit(ROW_MAX);
+	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 
-	buf_init(&sealed, ROW_MAX);
-	buf_init(&plain, SIZE_MAX);
 	json_write(&plain, json_incref(lookup->registration));
 	lookup->write.on_reply = on_stored;
 	if (buf_status(&plain) == ST_OK &&
@@ -125,8 +121,6 @@ static void store_registration(struct client_lookup *lookup)
 		                                              .value = buf_view(&sealed)});
 	else
 		finish_lookup(lookup);
-	buf_close(&sealed);
-	buf_close(&plain);
 }
 
 static void register_client(struct client_lookup *lookup, bool may_be_public);
@@ -154,9 +148,8 @@ static void on_registered(struct http_fetch *fetch)
 /* Earlier scopes are kept, or users who need different ones would replace each other's client. */
 static void register_client(struct client_lookup *lookup, bool may_be_public)
 {
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	buf_init(&text, SIZE_MAX);
 	oauth_scope_add(&text, lookup->scope);
 	if (discovery_scope_ceiling(lookup->discovery->options) == NULL)
 		oauth_scope_add(&text, json_opt_str(lookup->registration, "scope"));
@@ -169,7 +162,6 @@ static void register_client(struct client_lookup *lookup, bool may_be_public)
 	post(lookup, "registration_endpoint",
 	     "Content-Type: application/json\nAccept: application/json\n", buf_text(&text),
 	     on_registered);
-	buf_close(&text);
 }
 
 static void replace_client(struct client_lookup *lookup)
@@ -284,14 +276,13 @@ static void on_discarded(struct replica_request *request, const struct ipc_reply
 
 void registered_client_discard(const char *upstream, const char *client_id)
 {
-	json_t *stored = load_registration(upstream);
+	json_auto_t *stored = load_registration(upstream);
 
 	if (has_client_id(stored, client_id) && state()->discard.id == 0)
 		frontend_table_submit(state()->frontend, &state()->discard,
 		                      &(struct table_request){.table = &clients_table,
 		                                              .action = TABLE_DELETE,
 		                                              .key = upstream});
-	json_decref(stored);
 }
 
 /* --- Lifecycle -------------------------------------------------------------------------------- */

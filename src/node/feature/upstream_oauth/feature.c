@@ -102,14 +102,12 @@ static void serve_callback(struct frontend *f, uint64_t connection, const struct
 /* There is a document for every name, so that anonymous clients cannot probe for upstreams. */
 static void serve_document(struct frontend *f, uint64_t connection, const struct http_request *http)
 {
-	json_t *document = NULL;
+	json_auto_t *document = NULL;
 	char name[NAME_SIZE];
-	struct buf callback;
-	struct buf text;
+	AUTO_BUF callback = buf_with_limit(SIZE_MAX);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	read_name(&http->head, CONNECT_CLIENT_PATH, name);
-	buf_init(&callback, SIZE_MAX);
-	buf_init(&text, SIZE_MAX);
 	if (sign_in_base_url() != NULL && name[0] != '\0') {
 		connect_write_url(CONNECT_CLIENT_PATH, name, &text);
 		connect_write_url(CONNECT_CALLBACK_PATH, name, &callback);
@@ -124,9 +122,6 @@ static void serve_document(struct frontend *f, uint64_t connection, const struct
 	                                         .content_type = "application/json",
 	                                         .body = text.base,
 	                                         .len = text.len});
-	buf_close(&callback);
-	buf_close(&text);
-	json_decref(document);
 }
 
 static void write_link(const char *upstream, const char *user, const char *challenge,

@@ -254,9 +254,8 @@ static void on_response(struct http_fetch *fetch)
 	    fetch->failure[0] != '\0'
 	        ? oauth_response_missing(fetch->failure, fetch->sent)
 	        : oauth_response_read(&refresher->request, fetch->code, buf_view(&fetch->body));
-	struct buf sealed;
+	AUTO_BUF sealed = buf_with_limit(SIZE_MAX);
 
-	buf_init(&sealed, SIZE_MAX);
 	if (response.outcome == OAUTH_ISSUED &&
 	    (!grant_set_tokens(refresher->grant, &response, wall_ms, &row) ||
 	     grant_seal(&refresher->keyring, refresher->key, &row, refresher->grant, &sealed) !=
@@ -279,7 +278,6 @@ static void on_response(struct http_fetch *fetch)
 	perform(refresher, grant_refresh_on_response(&refresher->machine, response.outcome, &row,
 	                                             monotonic_ms()));
 	json_decref(response.tokens);
-	buf_close(&sealed);
 }
 
 static void on_extended(struct replica_request *request, const struct ipc_reply *reply)
@@ -470,7 +468,7 @@ static void on_grant_read(struct replica_request *read, const struct ipc_reply *
 	struct table_row stored;
 	enum status st = frontend_table_result(reply, &stored);
 	struct grant_row row;
-	json_t *grant;
+	json_auto_t *grant = NULL;
 
 	if (st == ST_OK && (!grant_row_decode(stored.value, &row) ||
 	                    !is_usable(&row, lookup->request->destination)))
@@ -484,7 +482,6 @@ static void on_grant_read(struct replica_request *read, const struct ipc_reply *
 		use_grant(lookup, &row, grant);
 	else
 		fail_lookup(lookup, ST_UNSUPPORTED);
-	json_decref(grant);
 }
 
 /* Each call has its own confirmed read, so a disconnect takes effect on the next call. */
@@ -516,7 +513,7 @@ static enum status send_revocation(const char *key, struct bytes_view value,
                                    void (*on_done)(struct http_fetch *fetch))
 {
 	struct grant_row row;
-	json_t *grant =
+	json_auto_t *grant =
 	    grant_row_decode(value, &row) ? grant_unseal(secrets_keyring(), key, &row) : NULL;
 	enum status st = ST_NOT_FOUND;
 
@@ -525,7 +522,6 @@ static enum status send_revocation(const char *key, struct bytes_view value,
 	(void)configure_grant(grant, key, &row);
 	if (json_opt_str(grant, "revocation_endpoint") != NULL)
 		st = post(grant, GRANT_REVOKE, request, fetch, on_done) ? ST_OK : ST_NOMEM;
-	json_decref(grant);
 	return st;
 }
 
@@ -576,11 +572,9 @@ void grants_store(struct gateway *gw, const struct grant_name *name, const char 
 	                        .url_digest = url_digest,
 	                        .issuer = issuer};
 	enum status st = grant_key(name->user, name->upstream, key) ? ST_OK : ST_INVALID;
-	struct buf sealed;
-	struct buf value;
+	AUTO_BUF sealed = buf_with_limit(SIZE_MAX);
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
 
-	buf_init(&sealed, SIZE_MAX);
-	buf_init(&value, SIZE_MAX);
 	grant_digest(name->url, url_digest);
 	if (st == ST_OK && !grant_set_tokens(grant, response, row.created_ms, &row))
 		st = ST_MALFORMED;
@@ -600,8 +594,6 @@ void grants_store(struct gateway *gw, const struct grant_name *name, const char 
 		                                                         .value = buf_view(&value)},
 		                                 name->user),
 		    done, arg);
-	buf_close(&sealed);
-	buf_close(&value);
 	if (st != ST_OK)
 		done(arg, st);
 }
@@ -686,14 +678,12 @@ static void reseal_row(const struct keyring *keyring, const struct table_row *st
                        struct grant_row row)
 {
 	char key[GRANT_KEY_SIZE];
-	struct buf sealed;
-	struct buf value;
-	json_t *grant;
+	AUTO_BUF sealed = buf_with_limit(SIZE_MAX);
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
+	json_auto_t *grant = NULL;
 
 	(void)snprintf(key, sizeof key, "%.*s", (int)stored->key.len, (const char *)stored->key.at);
 	grant = grant_unseal(keyring, key, &row);
-	buf_init(&sealed, SIZE_MAX);
-	buf_init(&value, SIZE_MAX);
 	if (grant != NULL && grant_seal(keyring, key, &row, grant, &sealed) == ST_OK) {
 		row.sealed = buf_text(&sealed);
 		grant_row_encode(&value, &row);
@@ -706,9 +696,6 @@ static void reseal_row(const struct keyring *keyring, const struct table_row *st
 		                                              .value = buf_view(&value),
 		                                              .conditional = true,
 		                                              .revision = stored->revision});
-	buf_close(&sealed);
-	buf_close(&value);
-	json_decref(grant);
 }
 
 /* Seal one of the grants that have an older key again. */

@@ -15,19 +15,17 @@ enum { TAG_BYTES = 15, TAG_SIZE = TAG_BYTES / 3 * 4 + 1 };
 static bool compute_tag(const struct connect_link *link, size_t key, char ret[TAG_SIZE])
 {
 	uint8_t hash[KEYRING_KEY_SIZE];
-	struct buf text;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	bool computed;
 
 	if (keyring_derive(secrets_keyring(), key,
 	                   KEYRING_BINDING("connect link", link->user, link->upstream, link->scope),
 	                   hash) != ST_OK)
 		return false;
-	buf_init(&text, SIZE_MAX);
 	base64url_encode(&text, hash, TAG_BYTES);
 	computed = buf_text(&text) != NULL;
 	if (computed)
 		memcpy(ret, buf_text(&text), TAG_SIZE);
-	buf_close(&text);
 	return computed;
 }
 
