@@ -5,7 +5,6 @@
 #include "config/config.h"
 #include "config/units.h"
 #include "replication/store/limits.h"
-#include "replication/store/store.h"
 
 #define FIELD(name) offsetof(struct node_config, name)
 

@@ -1,6 +1,5 @@
 /* Diagnoses unknown setting names: misspellings and former names. */
 #include <ctype.h>
-#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 

@@ -1,7 +1,5 @@
 /* Formats the settings reference and the effective values as text, JSON or Markdown. */
-#include <ctype.h>
 #include <openssl/evp.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "config/config_internal.h"

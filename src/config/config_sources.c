@@ -2,11 +2,8 @@
  * config_vm_args.c. */
 #include <assert.h>
 #include <fnmatch.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "config/config_internal.h"
 #include "config/options.h"

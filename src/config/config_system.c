@@ -1,7 +1,6 @@
 /* The config_host implementation that queries the operating system for host names and addresses. */
 #include <ifaddrs.h>
 #include <netdb.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 

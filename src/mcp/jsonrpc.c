@@ -1,7 +1,6 @@
 #include "mcp/jsonrpc.h"
 
 #include <math.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

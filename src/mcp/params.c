@@ -1,6 +1,5 @@
 #include "mcp/params.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "lib/base/utf8.h"

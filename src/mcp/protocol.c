@@ -4,8 +4,6 @@
 
 #include "mcp/payload.h"
 
-#include "mcp/jsonrpc.h"
-
 static const char *const version_names[MCP_VERSIONS] = {
     [MCP_VERSION_NONE] = "",         [MCP_2024_11_05] = "2024-11-05",
     [MCP_2025_03_26] = "2025-03-26", [MCP_2025_06_18] = "2025-06-18",

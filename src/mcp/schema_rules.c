@@ -1,11 +1,8 @@
 #include "mcp/schema_rules.h"
 
 #include <math.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "mcp/schema.h"
 
 /* --- Keywords for any type ------------------------------------------------------------------- */
 

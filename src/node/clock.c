@@ -1,5 +1,4 @@
 /* System clocks and random numbers for a running node. */
-#include <assert.h>
 #include <stdlib.h>
 #include <sys/random.h>
 #include <time.h>

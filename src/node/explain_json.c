@@ -1,9 +1,5 @@
 #include "node/explain_json.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
-
 #include "lib/base/json_text.h"
 
 static const char *const role_names[] = {"follower", "candidate", "leader"};

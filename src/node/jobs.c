@@ -1,6 +1,5 @@
 #include "node/jobs.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -3,7 +3,6 @@
  * The startup order is: data directory and lock, identity (whose boot counter is incremented before
  * anything else), storage, replica, network, control socket. Shutdown runs in reverse order and is
  * asynchronous where libuv requires it; see node_stop() in stop.c. */
-#include <assert.h>
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>

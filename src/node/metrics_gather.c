@@ -1,9 +1,7 @@
 /* Collects the statistics of a running node for metrics_render(). */
 #include <inttypes.h>
-#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "node/health_inputs.h"
 #include "node/node_internal.h"

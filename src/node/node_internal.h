@@ -7,13 +7,10 @@
 
 #include "config/config.h"
 #include "config/limits.h"
-#include "config/log.h"
 #include "erlang/net/net.h"
 #include "gateway/catalog/upstream_config.h"
 #include "gateway/frontend/frontend.h"
-#include "lib/base/buf.h"
 #include "lib/control/server.h"
-#include "lib/os/loop.h"
 #include "lib/os/sd_notify.h"
 #include "node/api/host.h"
 #include "node/commit_watch.h"
@@ -33,7 +30,6 @@
 #include "node/tls_watch.h"
 #include "replication/consensus/storage.h"
 #include "replication/replica/core.h"
-#include "replication/replica/state.h"
 #include "replication/table/request.h"
 #include "telemetry/metrics/metrics.h"
 

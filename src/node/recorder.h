@@ -25,7 +25,6 @@
 #ifndef NODE_RECORDER_H
 #define NODE_RECORDER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

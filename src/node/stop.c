@@ -3,7 +3,6 @@
  * A draining node transfers leadership, fails /readyz and lets the HTTP thread finish its work
  * (gateway/frontend/drain.h). A stopping node drains, and then closes all components in reverse
  * order of opening. It skips the wait if it is fenced or faulty, or after a second stop request. */
-#include <assert.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>

@@ -1,6 +1,5 @@
 #include "upstream/catalog.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/json_text.h"
@@ -15,7 +14,6 @@
 #include "upstream/instance/lists.h"
 #include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
-#include "upstream/provider.h"
 #include "upstream/reload.h"
 
 struct provider *upstream_set_find(const struct upstream_set *set, const char *name, size_t len)

@@ -12,7 +12,6 @@
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/mask.h"
-#include "upstream/config/tool_sets.h"
 #include "upstream/core/state.h"
 #include "upstream/document.h"
 #include "upstream/instance/assignment.h"

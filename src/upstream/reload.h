@@ -5,7 +5,6 @@
 #define UPSTREAM_RELOAD_H
 
 #include <stdbool.h>
-#include <stdint.h>
 
 #include "lib/base/status.h"
 #include "upstream/core/options.h"

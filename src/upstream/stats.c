@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "mcp/catalog.h"
-#include "telemetry/metrics/upstream_stats.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"

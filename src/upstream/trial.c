@@ -2,7 +2,6 @@
  * the process pool and the installed packages with the set in service. */
 #include "upstream/trial.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

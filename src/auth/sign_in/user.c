@@ -7,7 +7,6 @@
 
 #include "auth/identity/allow_list.h"
 #include "auth/identity/user.h"
-#include "auth/oauth_client/metadata.h"
 #include "lib/base/json_text.h"
 
 /* Some providers send booleans as strings. */

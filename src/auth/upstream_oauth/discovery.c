@@ -1,6 +1,5 @@
 #include "auth/upstream_oauth/discovery.h"
 
-#include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,7 +8,6 @@
 
 #include "auth/oauth_client/options.h"
 #include "auth/upstream_oauth/challenge.h"
-#include "lib/base/buf.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 

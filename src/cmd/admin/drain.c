@@ -6,7 +6,6 @@
 
 #include "lib/base/json_text.h"
 #include "node/cli/cli.h"
-#include "node/cli/format.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 5000,

@@ -9,7 +9,6 @@
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "node/cli/cli.h"
-#include "node/cli/format.h"
 #include "node/cli/node_lines.h"
 #include "node/cli/remote.h"
 

@@ -1,6 +1,5 @@
 #include "cmd/admin/may_stop.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,3 @@
-#include <jansson.h>
-#include <math.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +7,6 @@
 #include "erlang/term/term.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
-#include "lib/control/server.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"

@@ -1,10 +1,7 @@
 #include "cmd/erl/builtins.h"
 
-#include <stdio.h>
 #include <string.h>
 #include <time.h>
-
-#include "erlang/net/blocking_client.h"
 
 enum {
 	NODES_MAX = 64,

@@ -7,7 +7,6 @@
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "node/cli/cli.h"
-#include "node/cli/format.h"
 #include "node/config_check.h"
 
 static size_t count_errors(const json_t *problems)

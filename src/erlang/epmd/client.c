@@ -1,7 +1,6 @@
 /* Asynchronous EPMD client. See client.h. */
 #include "erlang/epmd/client.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <uv.h>
 

@@ -5,7 +5,6 @@
 #include <string.h>
 #include <uv.h>
 
-#include "erlang/epmd/server.h"
 #include "lib/net/listener.h"
 
 enum { N_SIGNALS = 2 };

@@ -1,6 +1,4 @@
 /* Function application for funs, built-in functions and functions provided by the host. */
-#include <assert.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "erlang/eval/builtins.h"

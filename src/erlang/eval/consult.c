@@ -1,6 +1,5 @@
 /* Parser for files of dot-terminated Erlang terms, such as sys.config. */
 #include "erlang/eval/eval.h"
-#include "erlang/eval/limits.h"
 #include "erlang/eval/machine.h"
 #include "erlang/eval/parser.h"
 

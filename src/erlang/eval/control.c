@@ -1,5 +1,4 @@
 /* Evaluation of guards, case, if, try, catch and comprehensions. */
-#include <assert.h>
 #include <string.h>
 
 #include "erlang/eval/builtins.h"

@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "erlang/eval/limits.h"
 #include "erlang/eval/machine.h"

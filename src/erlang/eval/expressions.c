@@ -1,6 +1,5 @@
 /* Evaluation of expressions; those with clauses are in control.c. */
 #include <assert.h>
-#include <string.h>
 
 #include "erlang/eval/machine.h"
 

@@ -1,6 +1,5 @@
 #include "erlang/eval/lexer.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <math.h>
 #include <stdlib.h>

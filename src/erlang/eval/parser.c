@@ -1,7 +1,6 @@
 /* Precedence-climbing expression parser. Operands are parsed in parser_*.c. */
 #include "erlang/eval/parser.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 

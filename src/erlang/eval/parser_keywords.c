@@ -1,5 +1,4 @@
 /* Parsing of expressions that start with a keyword: case, if, try, fun and begin. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "erlang/eval/parser_core.h"

@@ -7,7 +7,6 @@
  * The protocol itself is handled in handshake.c and link.c. */
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "erlang/net/internal.h"
 #include "lib/net/outgoing.h"

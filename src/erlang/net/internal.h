@@ -21,7 +21,6 @@
 #include "lib/base/queue.h"
 #include "lib/net/handshake_pacer.h"
 #include "lib/net/limits.h"
-#include "lib/net/listener.h"
 #include "lib/net/log_throttle.h"
 #include "lib/net/tls.h"
 

@@ -4,7 +4,6 @@
  * which runs before and after the loop polls. Data that the kernel does not accept stays in our
  * queues, so that urgent messages can still overtake it. Only one small batch is passed to libuv,
  * to learn when the socket is writable again. */
-#include <assert.h>
 #include <string.h>
 
 #include "erlang/net/internal.h"

@@ -11,7 +11,6 @@
  * single packet with a digest that only the two ends of that link can compute. */
 #include <assert.h>
 #include <openssl/crypto.h>
-#include <string.h>
 
 #include "erlang/net/internal.h"
 #include "lib/net/socket.h"

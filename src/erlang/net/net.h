@@ -20,7 +20,6 @@
 struct uv_loop_s;
 struct net;
 struct term;
-struct arena;
 struct tls_context;
 
 /* Maximum number of configured members, and buffer sizes for an Erlang node name and cookie. */

@@ -5,7 +5,6 @@
  * Each step has its own short timeout. After a failure, the attempt backs off
  * (erlang/dist/backoff.h) and restarts from name resolution, because the address may have changed.
  * Cluster members are retried indefinitely, other nodes only while requests to them are pending. */
-#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

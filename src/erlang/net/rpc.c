@@ -3,7 +3,6 @@
  *
  * A request to a disconnected node waits for one connection attempt. It fails if that attempt
  * fails, if the link it was sent on closes, or if its deadline expires. */
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 

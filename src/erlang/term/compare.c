@@ -1,6 +1,5 @@
 /* Erlang's term order: number < atom < reference < fun < port < pid < tuple < map < nil < list
  * < bitstring. Terms are never deeper than TERM_DEPTH_MAX, which bounds the recursion. */
-#include <assert.h>
 #include <string.h>
 
 #include "erlang/term/integer.h"

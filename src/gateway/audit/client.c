@@ -3,7 +3,6 @@
 
 #include "gateway/audit/audit.h"
 #include "gateway/auth/auth.h"
-#include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 
 void gateway_client_address(const struct gateway *gw, uint64_t connection,

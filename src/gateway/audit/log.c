@@ -10,7 +10,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "gateway/audit/audit.h"
 #include "gateway/core/state.h"
 #include "lib/base/principal.h"
 #include "lib/os/line_writer.h"

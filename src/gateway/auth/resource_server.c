@@ -12,7 +12,6 @@
 
 #include "auth/resource_server/key_refresh.h"
 #include "auth/resource_server/token_cache.h"
-#include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "gateway/frontend/tables.h"

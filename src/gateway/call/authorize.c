@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "gateway/access/rules.h"
-#include "gateway/call/call.h"
 #include "gateway/call/listeners.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/catalog/resolve.h"

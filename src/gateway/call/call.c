@@ -6,16 +6,12 @@
 
 #include "gateway/audit/write_ahead.h"
 #include "gateway/call/forward.h"
-#include "gateway/call/forwarded.h"
 #include "gateway/call/journal_cache.h"
 #include "gateway/call/record.h"
 #include "gateway/call/relay.h"
-#include "gateway/core/retained.h"
 #include "gateway/core/session.h"
-#include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "gateway/limits/quota.h"
-#include "gateway/placement/placement.h"
 #include "gateway/telemetry/telemetry.h"
 
 /* --- State machine --------------------------------------------------------------------------- */

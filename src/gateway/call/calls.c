@@ -19,7 +19,6 @@
 #include "gateway/call/relay.h"
 #include "gateway/call/result_cache.h"
 #include "gateway/call/route.h"
-#include "gateway/call/subscriber.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 

@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "gateway/call/call.h"
 #include "gateway/call/input.h"
 #include "gateway/call/journal_read.h"
 #include "gateway/call/journal_write.h"
@@ -11,7 +10,6 @@
 #include "gateway/call/route.h"
 #include "gateway/call/timeout.h"
 #include "gateway/core/state.h"
-#include "gateway/frontend/internal.h"
 
 enum {
 	/* A longer interval between ticks means that this process was paused, which says nothing

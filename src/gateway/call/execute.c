@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "gateway/audit/write_ahead.h"
-#include "gateway/call/call.h"
 #include "gateway/call/input.h"
 #include "gateway/call/journal_write.h"
 #include "gateway/call/listeners.h"

@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "gateway/call/call.h"
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_cache.h"
 #include "gateway/call/journal_write.h"

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/call/call.h"
 #include "gateway/call/journal.h"
 
 void gateway_call_cache_event(struct gateway_call *call, const struct journal_event *e,

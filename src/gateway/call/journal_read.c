@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "gateway/call/authorize.h"
-#include "gateway/call/call.h"
 #include "gateway/call/forward.h"
 #include "gateway/call/input.h"
 #include "gateway/call/journal.h"

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/call/call.h"
 #include "gateway/call/eviction.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/input.h"

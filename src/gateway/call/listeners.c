@@ -1,6 +1,5 @@
 #include "gateway/call/listeners.h"
 
-#include "gateway/call/call.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/record.h"
 #include "gateway/call/relay.h"

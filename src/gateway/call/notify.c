@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "gateway/call/call.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/relay.h"
 #include "gateway/call/subscriber.h"

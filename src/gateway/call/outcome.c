@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "gateway/call/call.h"
 #include "gateway/call/forward.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/journal.h"

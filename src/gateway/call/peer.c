@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "gateway/call/backlog.h"
-#include "gateway/call/call.h"
 #include "gateway/call/forward.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/journal_read.h"

@@ -2,7 +2,6 @@
 
 #include "gateway/audit/audit.h"
 #include "gateway/audit/write_ahead.h"
-#include "gateway/call/call.h"
 #include "gateway/core/state.h"
 #include "lib/base/json_scan.h"
 #include "lib/base/json_text.h"

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "gateway/call/backlog.h"
-#include "gateway/call/call.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/core/state.h"
 

@@ -5,7 +5,6 @@
 #include "gateway/access/access.h"
 #include "gateway/audit/audit.h"
 #include "gateway/audit/write_ahead.h"
-#include "gateway/call/call.h"
 #include "gateway/call/execute.h"
 #include "gateway/call/forward.h"
 #include "gateway/call/journal.h"

@@ -1,6 +1,5 @@
 #include "gateway/call/timeout.h"
 
-#include "gateway/call/call.h"
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_cache.h"
 #include "gateway/catalog/resolve.h"

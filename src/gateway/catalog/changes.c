@@ -9,7 +9,6 @@
 #include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/placement/placement.h"
 #include "replication/replica/changes.h"
 #include "upstream/catalog.h"
 

@@ -8,7 +8,6 @@
  * it has exited deletes the session immediately. */
 #include "gateway/catalog/erlang_registry.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -5,7 +5,6 @@
 #include <strings.h>
 
 #include "gateway/access/access.h"
-#include "gateway/access/rules.h"
 #include "gateway/catalog/endpoint.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"

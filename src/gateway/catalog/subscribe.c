@@ -7,7 +7,6 @@
 #include "gateway/access/rules.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/digest.h"
-#include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/outbox.h"
 #include "gateway/placement/placement.h"

@@ -5,8 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/core/retained.h"
-#include "gateway/core/session.h"
 #include "gateway/core/state.h"
 
 static void on_appended(struct state_write *call, enum status st, const struct store_reply *reply)

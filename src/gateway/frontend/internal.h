@@ -2,13 +2,10 @@
 #ifndef GATEWAY_FRONTEND_INTERNAL_H
 #define GATEWAY_FRONTEND_INTERNAL_H
 
-#include <stdatomic.h>
-
 #include "gateway/frontend/frontend.h"
 #include "replication/replica/peer_channel.h"
 #include "replication/table/mirror.h"
 
-struct dashboard;
 struct ipc_server;
 struct loop_thread;
 

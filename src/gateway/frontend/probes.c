@@ -1,6 +1,5 @@
 #include "gateway/frontend/probes.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 

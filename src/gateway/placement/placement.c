@@ -8,7 +8,6 @@
 #include "gateway/core/append.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/sealing.h"
-#include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "gateway/placement/instance_record.h"

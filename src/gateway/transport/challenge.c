@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "gateway/auth/auth.h"
 #include "gateway/auth/resource_server.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"

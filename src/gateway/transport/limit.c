@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "gateway/core/retained.h"
-#include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/limits/quota.h"
 #include "gateway/transport/post.h"

@@ -5,13 +5,10 @@
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
-#include "gateway/catalog/changes.h"
 #include "gateway/catalog/endpoint.h"
 #include "gateway/catalog/subscribe.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/frontend/frontend.h"
-#include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "lib/base/json_text.h"
 #include "lib/net/limits.h"

@@ -6,8 +6,6 @@
  * authenticated: it is rejected if it was modified or is sent with a different request. */
 #include "gateway/transport/modern.h"
 
-#include <ctype.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +17,6 @@
 #include "gateway/catalog/resolve.h"
 #include "gateway/catalog/subscribe.h"
 #include "gateway/core/digest.h"
-#include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/transport/handshake.h"

@@ -1,7 +1,6 @@
 #include "gateway/transport/post.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "gateway/core/retained.h"

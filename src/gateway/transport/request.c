@@ -2,14 +2,12 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "gateway/access/rules.h"
 #include "gateway/audit/audit.h"
 #include "gateway/audit/client.h"
 #include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
-#include "gateway/core/state.h"
 #include "gateway/revision/store.h"
 #include "gateway/telemetry/telemetry.h"
 

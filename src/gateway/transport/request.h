@@ -29,7 +29,6 @@
 #include "upstream/core/options.h"
 
 struct access_target;
-struct caller;
 struct catalog_entry;
 struct http_request;
 struct mcp_request;

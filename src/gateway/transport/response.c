@@ -3,14 +3,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "gateway/call/calls.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "gateway/telemetry/telemetry.h"
-#include "gateway/transport/request.h"
 
 struct mcp_request *response_detach(struct response *response)
 {

@@ -1,13 +1,11 @@
 #include "gateway/transport/restart.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <openssl/evp.h>
 
-#include "gateway/frontend/frontend.h"
 #include "gateway/transport/response.h"
 #include "mcp/jsonrpc.h"
 #include "upstream/provider/context.h"

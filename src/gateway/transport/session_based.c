@@ -6,7 +6,6 @@
 #include "gateway/catalog/endpoint.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
-#include "gateway/core/state.h"
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"

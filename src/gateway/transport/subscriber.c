@@ -2,7 +2,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"

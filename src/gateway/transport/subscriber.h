@@ -12,7 +12,6 @@ struct call_params;
 struct mcp_session;
 struct response;
 struct sse_event_id;
-struct subscriber;
 
 /* Start a call that responds on the response. */
 void response_start_call(struct response *response, const struct call_params *params);

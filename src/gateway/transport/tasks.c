@@ -3,7 +3,6 @@
  * of its node. The task ID is a tamper-proof token that identifies the journal. */
 #include "gateway/transport/tasks.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "gateway/call/journal.h"
@@ -12,7 +11,6 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/modern.h"
-#include "gateway/transport/response.h"
 #include "gateway/transport/result.h"
 #include "gateway/transport/session_write.h"
 #include "lib/base/json_text.h"

@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 enum { BUF_INITIAL_CAPACITY = 128 }; /* most messages fit without reallocation */
 

@@ -1,6 +1,5 @@
 /* Blocking client for the control socket. Sends one request and reads its reply, under a single
  * deadline. */
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

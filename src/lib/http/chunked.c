@@ -1,7 +1,6 @@
 #include "lib/http/chunked.h"
 
 #include <assert.h>
-#include <string.h>
 
 #include "lib/base/text.h"
 #include "lib/http/limits.h"

@@ -1,7 +1,6 @@
 #include "lib/net/outgoing.h"
 
 #include <linux/rtnetlink.h>
-#include <stdatomic.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>

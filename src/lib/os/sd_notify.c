@@ -1,7 +1,6 @@
 #include "lib/os/sd_notify.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>

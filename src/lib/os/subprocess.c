@@ -1,6 +1,5 @@
 #include "lib/os/subprocess.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

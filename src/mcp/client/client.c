@@ -1,6 +1,5 @@
 #include "mcp/client/client.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
@@ -15,7 +14,6 @@
 #include "mcp/client/lists.h"
 #include "mcp/client/malformed.h"
 #include "mcp/jsonrpc.h"
-#include "mcp/protocol.h"
 
 /* A message waiting to be sent. It owns everything that `message` points to. */
 struct queued_message {

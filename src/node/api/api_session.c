@@ -1,11 +1,9 @@
 /* erlmcp_session: the replicated sessions and their keys, for operators and Erlang nodes. Their
  * streams are in api_streams.c. */
-#include <string.h>
 
 #include "node/api/api_state.h"
 #include "node/api/functions.h"
 #include "node/api/host.h"
-#include "replication/store/limits.h"
 
 /* --- Creation -------------------------------------------------------------------------------- */
 

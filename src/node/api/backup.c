@@ -8,7 +8,6 @@
  *
  * An export is a backup for a caller on another host. It needs a quorum, has a fixed name in the
  * data directory, replaces the previous export and is deleted once it has been read to its end. */
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -13,7 +13,6 @@
 #include "lib/base/buf.h"
 #include "lib/os/loop.h"
 #include "replication/replica/core.h"
-#include "replication/replica/state.h"
 #include "replication/table/request.h"
 #include "telemetry/metrics/metrics.h"
 

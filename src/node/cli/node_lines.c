@@ -9,7 +9,6 @@
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
 #include "node/cli/cli.h"
-#include "node/cli/format.h"
 #include "node/cli/remote.h"
 #include "node/cli/since.h"
 

@@ -1,6 +1,5 @@
 #include "node/cli/status.h"
 
-#include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

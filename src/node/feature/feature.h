@@ -14,7 +14,6 @@
 #include "config/config.h"
 #include "gateway/core/config.h"
 #include "gateway/frontend/frontend.h"
-#include "lib/base/buf.h"
 
 struct api_entry;
 struct api_host;

@@ -1,8 +1,6 @@
 #include "replication/cluster/admission.h"
 
-#include <assert.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "replication/cluster/alarm.h"

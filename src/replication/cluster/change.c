@@ -1,6 +1,5 @@
 #include "replication/cluster/change.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -1,7 +1,6 @@
 #include "replication/cluster/change_quorum.h"
 
 #include "replication/cluster/internal.h"
-#include "replication/cluster/quorum.h"
 #include "replication/cluster/stalled_disk.h"
 #include "replication/cluster/view.h"
 

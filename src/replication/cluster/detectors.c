@@ -1,8 +1,5 @@
 #include "replication/cluster/detectors.h"
 
-#include <assert.h>
-#include <string.h>
-
 #include "replication/cluster/alarm.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/lease.h"

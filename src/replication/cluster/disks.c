@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "replication/cluster/alarm.h"
 #include "replication/cluster/internal.h"

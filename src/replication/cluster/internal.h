@@ -12,7 +12,6 @@
 #include <stdint.h>
 
 #include "lib/base/buf.h"
-#include "replication/cluster/alarm_kinds.h"
 #include "replication/cluster/cluster.h"
 #include "replication/cluster/outbox.h"
 #include "replication/cluster/wire.h"

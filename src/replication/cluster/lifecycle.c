@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "replication/cluster/internal.h"
 #include "replication/cluster/lease.h"

@@ -9,7 +9,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/base/status.h"
 #include "replication/cluster/cluster.h"
 #include "replication/cluster/limits.h"
 

@@ -7,7 +7,6 @@
 
 #include "replication/cluster/change_quorum.h"
 #include "replication/cluster/internal.h"
-#include "replication/cluster/quorum.h"
 #include "replication/cluster/view.h"
 
 /* Inputs and output for computing the next step of a membership plan. */

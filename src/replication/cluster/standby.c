@@ -1,8 +1,6 @@
 #include "replication/cluster/standby.h"
 
-#include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "replication/cluster/change_quorum.h"
 #include "replication/cluster/detectors.h"

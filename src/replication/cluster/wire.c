@@ -1,7 +1,6 @@
 #include "replication/cluster/wire.h"
 
 #include <assert.h>
-#include <stddef.h>
 #include <string.h>
 
 /* Upper limit for decoded times, so that adding two of them cannot overflow. */

@@ -17,7 +17,6 @@
 #include <stdatomic.h>
 #include <string.h>
 #include <sys/syscall.h>
-#include <unistd.h>
 
 #include "replication/consensus/aio_reaper.h"
 

@@ -1,7 +1,6 @@
 #include "replication/consensus/consensus.h"
 
 #include <assert.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

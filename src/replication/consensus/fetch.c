@@ -4,7 +4,6 @@
  * store is replaced only after libraft has accepted the manifest. */
 #include "replication/consensus/internal.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 

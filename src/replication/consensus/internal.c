@@ -1,7 +1,6 @@
 #include "replication/consensus/internal.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 void consensus_fatal(struct consensus *c, const char *reason)

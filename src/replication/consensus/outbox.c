@@ -10,7 +10,6 @@
  * - A reply to a leader with a stale term acknowledges no entries.
  * - AppendEntries, including heartbeats, goes through send_window.c. */
 #include <assert.h>
-#include <string.h>
 
 #include "replication/consensus/internal.h"
 

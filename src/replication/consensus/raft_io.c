@@ -6,7 +6,6 @@
  * the request pending, so a node that cannot trust its disk sends nothing further. Pending requests
  * are canceled on close to release their memory. */
 #include <assert.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,5 @@
 #include "replication/consensus/storage.h"
 
-#include <assert.h>
 #include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>

@@ -1,6 +1,5 @@
 #include "replication/consensus/storage_chunks.h"
 
-#include <assert.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

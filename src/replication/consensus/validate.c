@@ -35,7 +35,6 @@
  *  - Unsolicited vote results increase the term. See check_vote_result().
  *  - Replies to the leader of an older term acknowledge an uninitialized index. See
  *    sanitize_stale_term_reply() in outbox.c. */
-#include <assert.h>
 #include <string.h>
 
 #include "replication/consensus/internal.h"

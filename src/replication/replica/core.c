@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "replication/store/limits.h"
 #include "replication/store/watch.h"
 
 enum {

@@ -1,6 +1,5 @@
 /* Executes the actions returned by the cluster state machine. */
 #include <assert.h>
-#include <string.h>
 
 #include "replication/replica/core_internal.h"
 

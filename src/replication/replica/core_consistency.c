@@ -6,9 +6,7 @@
  *   inspecting -> idle           when the divergent buckets have been compared
  *
  * core_divergence.c acts on the differences found. */
-#include <assert.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -2,7 +2,6 @@
 #ifndef REPLICATION_REPLICA_CORE_INTERNAL_H
 #define REPLICATION_REPLICA_CORE_INTERNAL_H
 
-#include "lib/base/prng.h"
 #include "replication/replica/core.h"
 #include "replication/replica/core_consistency.h"
 #include "replication/replica/core_resync.h"

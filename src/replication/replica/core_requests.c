@@ -1,6 +1,5 @@
 /* Requests from local clients: queues them and sends them to the leader, or rejects them if this
  * node cannot serve. The leader's side is in core_serve.c. */
-#include <assert.h>
 
 #include "replication/replica/core_internal.h"
 #include "replication/store/command.h"

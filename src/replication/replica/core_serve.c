@@ -1,5 +1,4 @@
 /* The leader's handling of reads and writes, both local and forwarded by other members. */
-#include <assert.h>
 #include <string.h>
 
 #include "replication/replica/core_internal.h"

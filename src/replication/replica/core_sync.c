@@ -1,6 +1,5 @@
 /* Replication progress: polls the members on demand, and logs the progress of this node's snapshot
  * transfers. */
-#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

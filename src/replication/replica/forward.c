@@ -1,7 +1,5 @@
 #include "replication/replica/forward.h"
 
-#include <assert.h>
-
 #include "lib/base/cursor.h"
 #include "replication/cluster/cluster.h"
 

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "replication/store/command.h"
-#include "replication/store/objects.h"
 
 static_assert((size_t)HOUSEKEEPING_SLOTS >= 2 * (size_t)TOUCH_BATCH_MAX,
               "the hash table must stay at most half full");

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/buf.h"
 #include "replication/replica/peer_channel.h"
 #include "replication/store/objects.h"
 #include "replication/store/stream.h"

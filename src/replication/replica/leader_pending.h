@@ -12,7 +12,6 @@
 #include <stdint.h>
 
 #include "lib/base/queue.h"
-#include "lib/base/status.h"
 #include "replication/cluster/limits.h"
 
 /* limit on pending proposals plus replies; four nodes' worth of requests */

@@ -1,6 +1,5 @@
 #include "replication/replica/state.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,6 @@
 #include "replication/store/archive.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -6,8 +6,6 @@
 
 #include <xxhash.h>
 
-#include "lib/base/queue.h"
-
 struct blob_header {
 	uint64_t hash;       /* sum of the hashes of the parts written so far */
 	uint64_t unverified; /* expected hash minus the hashes of the loaded parts */

@@ -1,7 +1,6 @@
 #include "replication/store/commands.h"
 
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/cursor.h"

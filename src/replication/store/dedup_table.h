@@ -11,7 +11,6 @@
 #include <stdint.h>
 
 #include "lib/base/status.h"
-#include "replication/store/limits.h"
 #include "replication/store/result.h"
 
 /* Maximum sizes in bytes of a key and of a cached result in a deduplication table. */

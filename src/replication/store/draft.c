@@ -1,6 +1,5 @@
 #include "replication/store/draft.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,4 @@
 /* Dispatch tables that map each object kind and session part kind to its operations. */
-#include <assert.h>
 #include <string.h>
 
 #include <xxhash.h>

@@ -1,8 +1,6 @@
 /* Snapshot loading. Builds a separate store from the chunks of a snapshot and replaces the live
  * store only when the result has been verified. */
-#include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include <xxhash.h>
 

@@ -1,5 +1,4 @@
 /* Read-only queries on the applied state of the store. */
-#include <assert.h>
 #include <string.h>
 
 #include "replication/store/internal.h"

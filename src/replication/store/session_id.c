@@ -1,5 +1,3 @@
-#include <string.h>
-
 #include "lib/base/text.h"
 #include "replication/store/store.h"
 

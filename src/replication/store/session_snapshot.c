@@ -13,7 +13,6 @@
  *             number, request hash, result, revision, epoch, detail
  *
  * Fields in brackets are present if the length or count before them has ENCODED_HAS_LIFETIME. */
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 

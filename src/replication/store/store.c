@@ -6,7 +6,6 @@
 
 #include <xxhash.h>
 
-#include "replication/store/digest_checkpoint.h"
 #include "replication/store/internal.h"
 #include "replication/store/stream.h"
 #include "replication/store/watch.h"

@@ -1,7 +1,6 @@
 #include "telemetry/metrics/metrics.h"
 
 #include <assert.h>
-#include <math.h>
 #include <stdio.h>
 #include <string.h>
 

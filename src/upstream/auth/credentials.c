@@ -7,8 +7,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include <jansson.h>
-
 #include "auth/oauth_client/token_request.h"
 #include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"

@@ -5,7 +5,6 @@
 #include <string.h>
 #include <strings.h>
 
-#include "auth/oauth_client/metadata.h"
 #include "auth/oauth_client/options.h"
 #include "lib/base/json_text.h"
 #include "mcp/headers.h"

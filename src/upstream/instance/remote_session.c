@@ -1,6 +1,5 @@
 #include "upstream/instance/remote_session.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,5 @@
 #include "upstream/package/recipe.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include <openssl/evp.h>

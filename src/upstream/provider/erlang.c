@@ -1,6 +1,5 @@
 #include "upstream/provider/erlang.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,4 @@
 /* Parses and validates the tools file, and adds its entries to the catalog. */
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

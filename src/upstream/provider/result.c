@@ -1,8 +1,5 @@
 #include "upstream/provider/result.h"
 
-#include <stdio.h>
-#include <string.h>
-
 #include "lib/base/json_text.h"
 #include "mcp/jsonrpc.h"
 #include "telemetry/audit/call_record.h"

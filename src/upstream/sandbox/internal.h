@@ -5,7 +5,6 @@
 
 #include <stdbool.h>
 #include <stddef.h>
-#include <sys/types.h>
 
 #include "lib/base/buf.h"
 #include "upstream/sandbox/sandbox.h"

@@ -14,7 +14,6 @@
 
 #include "cmd/admin/doctor/internal.h"
 #include "cmd/admin/explain.h"
-#include "erlang/net/blocking_client.h"
 #include "lib/base/json_text.h"
 #include "lib/os/clock.h"
 #include "node/cli/fork_task.h"

@@ -5,8 +5,6 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#include "lib/base/buf.h"
-
 #include "cmd/admin/doctor/doctor.h"
 #include "node/cli/cli.h"
 

@@ -1,7 +1,6 @@
 /* Doctor checks of the network: DNS, ports, EPMD, peers (including clocks and versions) and
  * quorum. */
 #include <errno.h>
-#include <inttypes.h>
 #include <netdb.h>
 #include <poll.h>
 #include <stdio.h>

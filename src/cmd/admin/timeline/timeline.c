@@ -18,7 +18,6 @@
 #include "lib/base/json_text.h"
 #include "lib/os/clock.h"
 #include "node/cli/cli.h"
-#include "node/cli/format.h"
 #include "node/cli/remote.h"
 #include "node/cli/since.h"
 #include "node/cli/status.h"

@@ -1,7 +1,6 @@
 #include "lib/http/io/server.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <unistd.h>
 #include <uv.h>

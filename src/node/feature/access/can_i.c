@@ -9,8 +9,6 @@
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 #include "mcp/catalog.h"
-#include "node/cli/cli.h"
-#include "node/cli/format.h"
 #include "node/cli/node_lines.h"
 #include "node/feature/audit/query.h"
 #include "telemetry/audit/line_filter.h"

@@ -5,8 +5,6 @@
 
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
-#include "node/cli/cli.h"
-#include "node/cli/format.h"
 #include "node/cli/node_lines.h"
 #include "node/feature/audit/query.h"
 #include "node/feature/audit/usage_command.h"

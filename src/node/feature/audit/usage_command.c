@@ -8,7 +8,6 @@
 #include "lib/base/printable.h"
 #include "lib/base/user_name.h"
 #include "node/cli/cli.h"
-#include "node/cli/format.h"
 #include "node/cli/node_lines.h"
 #include "node/feature/audit/query.h"
 

@@ -16,7 +16,6 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/probes.h"
-#include "gateway/gateway.h"
 #include "gateway/revision/store.h"
 #include "lib/base/json_text.h"
 #include "lib/web/page.h"

@@ -7,8 +7,6 @@
 #include <time.h>
 
 #include "lib/base/json_text.h"
-#include "node/cli/cli.h"
-#include "node/cli/format.h"
 #include "node/feature/keys/directory.h"
 
 enum {

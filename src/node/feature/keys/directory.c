@@ -9,7 +9,6 @@
 #include "auth/vault/personal_secret.h"
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
-#include "node/cli/format.h"
 
 const struct user_table user_tables[USER_TABLES] = {
     [USER_ACCOUNTS] = {&provider_users_table, NULL, "signed_in_ms"},

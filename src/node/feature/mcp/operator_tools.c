@@ -5,8 +5,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <jansson.h>
-
 #include "config/config.h"
 
 #define SINCE_PROPERTY                                                                          \

@@ -13,7 +13,6 @@
 #include "lib/base/arena.h"
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
-#include "node/cli/format.h"
 #include "node/cli/help.h"
 #include "node/cli/remote.h"
 #include "upstream/provider/jsonc.h"

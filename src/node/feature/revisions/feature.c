@@ -10,7 +10,6 @@
 #include "lib/base/json_text.h"
 #include "node/api/api.h"
 #include "node/api/host.h"
-#include "node/cli/format.h"
 #include "node/feature/list.h"
 #include "node/feature/revisions/commands.h"
 #include "telemetry/metrics/exposition.h"

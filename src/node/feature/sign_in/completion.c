@@ -6,7 +6,6 @@
 
 #include "auth/identity/allow_list.h"
 #include "auth/identity/tables.h"
-#include "auth/oauth_client/metadata.h"
 #include "gateway/audit/client.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/browser.h"

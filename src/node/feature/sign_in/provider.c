@@ -1,7 +1,6 @@
 #include "node/feature/sign_in/provider.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "auth/identity/allow_list.h"
 #include "gateway/access/access.h"

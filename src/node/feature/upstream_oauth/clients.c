@@ -1,6 +1,5 @@
 #include "node/feature/upstream_oauth/clients.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "auth/oauth_client/code_flow.h"
