@@ -187,15 +187,10 @@ static int print_new_entries(struct log_reader *r, bool retry_silent)
 static bool check_upstream(const struct log_reader *r, const json_t *status)
 {
 	const char *name = json_get_str(r->filter, "upstream");
-	const json_t *upstream;
-	size_t i;
 
-	if (status == NULL || json_object_size(r->positions) > 0)
+	if (status == NULL || json_object_size(r->positions) > 0 ||
+	    json_find(json_object_get(status, "upstreams"), "name", name) != NULL)
 		return true;
-	json_array_foreach (json_object_get(status, "upstreams"), i, upstream) {
-		if (strcmp(json_get_str(upstream, "name"), name) == 0)
-			return true;
-	}
 	return usage_error(name, "no such upstream; `erlmcp-admin upstreams` lists them");
 }
 

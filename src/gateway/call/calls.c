@@ -223,14 +223,7 @@ void calls_tick(struct gateway *gw)
 
 size_t calls_in_flight(const struct gateway *gw)
 {
-	size_t n = 0;
-
-	for (struct queue *pos = gw->calls->all.next; pos != &gw->calls->all; pos = pos->next)
-		n++;
-	for (struct queue *pos = gw->calls->backlog.messages.next;
-	     pos != &gw->calls->backlog.messages; pos = pos->next)
-		n++;
-	return n;
+	return queue_length(&gw->calls->all) + queue_length(&gw->calls->backlog.messages);
 }
 
 static void close_call(struct gateway_call *call, void *arg)

@@ -14,6 +14,7 @@ void session_id_format(const struct session_id *id, char ret[SESSION_ID_STR_SIZE
 	ret[SESSION_ID_STR_SIZE - 1] = '\0';
 }
 
+/* Uppercase is accepted because users paste IDs from other tools. */
 enum status session_id_parse(const char *text, size_t len, struct session_id *ret)
 {
 	struct session_id id;
