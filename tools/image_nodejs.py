@@ -104,6 +104,7 @@ def add_nodejs(root):
 def add_python(root):
     """Add Python with the bytecode of its library, which it could not write in the image."""
     add_packages(root, ["python3"])
+    root.foreign("/usr/bin/realpath", find_program("realpath"))  # uv's launchers pass --, which BusyBox rejects
     root.directory("/usr/lib/ssl")
     root.link("/usr/lib/ssl/cert.pem", BUNDLE)
     for path in glob.glob("/usr/lib/python3.*/**/*.cpython-???.pyc", recursive=True):

@@ -197,6 +197,7 @@ def test_npx_and_uvx(laptop):
                 facts = call(agent, "wheel-hello")
         finally:
             registry.kill()
+    assert laptop.run("docker exec erlmcp-1 realpath -- /tmp") == "/tmp\n"
     assert "trusts CAs: True" in facts and "Initialized empty Git" in facts and facts.count("Permission denied") == 2, facts
     laptop.run("docker exec erlmcp-1 erlmcp-admin rollback")
 

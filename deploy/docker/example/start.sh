@@ -58,7 +58,7 @@ END
 
 problem=$(sandbox_problem)
 if [ "$1" = proxy ]; then
-	(wait_for_nodes && print_instructions) &
+	(wait_for_nodes && print_instructions &)
 	# The nodes start later, which HAProxy would report as an emergency without -q.
 	exec haproxy -q -db -f /opt/example/haproxy.cfg
 fi
