@@ -5,7 +5,6 @@ BASE_IMAGE can name an image in it, to use instead of the one from offline_debia
 """
 
 import contextlib
-import io
 import json
 import os
 import pathlib
@@ -83,6 +82,7 @@ def laptop(tmp_path_factory):
             home = stack.enter_context(open("/proc/thread-self/ns/net", "rb"))
             stack.callback(fabric.enter_namespace, f"/proc/self/fd/{home.fileno()}")
             fabric.enter_namespace(f"/proc/{engine.process.pid}/ns/net")
+        stack.callback(run, "docker rmi --no-prune localhost/erlmcp-default", check=False)
         stack.callback(run, "docker compose down -v")
         site = types.SimpleNamespace(run=run, checkout=checkout, engine=engine, output="")
         run("docker rmi --no-prune localhost/erlmcp-example", check=False)
@@ -212,11 +212,11 @@ def test_default_image(laptop):
     text = laptop.run("docker run --rm --cap-add NET_ADMIN --entrypoint sh localhost/erlmcp-default -ec "
                       "'tc qdisc add dev lo root pfifo; stat -c %u:%a data bin/erlmcp /tmp; test ! -e /setcap'")
     assert text.split() == ["10001:750", "0:755", "0:1777"]
-    laptop.run("docker save -o image.tar localhost/erlmcp-default && docker rmi --no-prune localhost/erlmcp-default")
+    laptop.run("docker save -o image.tar localhost/erlmcp-default")
     with tarfile.open(laptop.checkout / "image.tar") as saved:
-        top = saved.extractfile(json.load(saved.extractfile("manifest.json"))[0]["Layers"][1]).read()
-    with tarfile.open(fileobj=io.BytesIO(top)) as layer:
-        assert {f"/{info.name}" for info in layer if "SCHILY.xattr.security.capability" in info.pax_headers} == set(image.CAPABILITIES)
+        layers = json.load(saved.extractfile("manifest.json"))[0]["Layers"]
+        files = {f"/{info.name}": info for layer in layers for info in tarfile.open(fileobj=saved.extractfile(layer))}
+    assert {path for path, info in files.items() if "SCHILY.xattr.security.capability" in info.pax_headers} == set(image.CAPABILITIES)
 
 
 def test_restart(laptop):
@@ -237,15 +237,16 @@ def test_restart(laptop):
     ids=["landlock", "notification"])
 def test_without_sandbox(laptop, denied):
     """on a kernel without the sandbox, a new example works and warns, but erlmcp alone fails closed"""
-    if laptop.engine.is_podman():
-        pytest.skip("Podman's API does not accept a seccomp profile from Compose")
     before = cookie(laptop)
     laptop.run(printed(laptop, "Remove it all"))
     profile = laptop.checkout / "seccomp.json"
     profile.write_text(json.dumps({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [{"action": "SCMP_ACT_ERRNO", **denied}]}))
-    (laptop.checkout / "kernel.yaml").write_text(json.dumps(
-        {"services": {name: {"security_opt": [f"seccomp={profile}"]} for name in ("proxy", *NODES)}}))
-    start(laptop, "docker compose -f compose.yaml -f kernel.yaml up")
+    if laptop.engine.is_private():  # replace Podman's default profile, in its own mount namespace
+        laptop.run(f"nsenter --mount --target {laptop.engine.process.pid} mount --bind '{profile}' /usr/share/containers/seccomp.json")
+    else:
+        (laptop.checkout / "compose.override.yaml").write_text(json.dumps(
+            {"services": {name: {"security_opt": [f"seccomp={profile}"]} for name in ("proxy", *NODES)}}))
+    start(laptop, "docker compose up")
     assert WARNING in laptop.output and cookie(laptop) != before
     assert laptop.run("docker compose logs").count("upstream_sandbox is off") == len(NODES)
     with claude_code(laptop) as agent:
