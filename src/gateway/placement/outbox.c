@@ -1,5 +1,6 @@
 #include "gateway/placement/outbox.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -131,6 +132,7 @@ static void write_next(struct outbox *outbox)
 	const struct pending_notice *first = pending_at(queue_front(&outbox->waiting));
 	const struct session_id session = outbox->append.target.session;
 
+	assert(first != NULL);
 	QUEUE_EACH (struct pending_notice, pending, &outbox->waiting, outbox_link) {
 		if (pending != first && first->notice.type != NOTICE_ROOTS)
 			break;

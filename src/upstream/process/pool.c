@@ -385,6 +385,7 @@ static enum victim_class classify(const struct pool_process *process, const stru
 	/* Without a request, the alternative is to kill a process rather than to wait. */
 	if (request->upstream != NULL && now_ms - activity.last_used_ms < POOL_IDLE_MIN_MS)
 		return VICTIM_NONE;
+	assert(process->principal != NULL);
 	return classify_idle(process, request, recent, senior);
 }
 
