@@ -135,6 +135,7 @@ def test_hold_ends_when_no_member_has_the_upstream():
     """an upstream that can no longer start anywhere holds no node back"""
     # This needs its own cluster, because a member retests an upstream only once a minute.
     with Cluster(("session", "shared")) as lab:
+        lab.settings["ERLMCP_MCP_FILES_SEED_ONLY"] = "true"
         first, second, _ = lab.ready().nodes
         # No new process can start anywhere, but the other nodes' shared ones are still running.
         lab.revoked.touch()
@@ -142,7 +143,9 @@ def test_hold_ends_when_no_member_has_the_upstream():
         wait_unready(second, "upstream_missing", "upstream shared works on")
         assert first.status()["serving"]
         del lab.servers["shared"]
+        lab.wait_adopted()
         rewrite(lab, **lab.servers, added={"command": "false"})
+        team.admin(first, "apply", "--force", "--servers", lab.file)
         wait_ready(second)
         assert "upstream_missing" not in [alarm["word"] for alarm in second.status()["alarms"]]
         assert first.status()["serving"]
