@@ -28,6 +28,9 @@ ifneq ($(filter-out $(shell dpkg --print-architecture 2>/dev/null),$(ARCH)),)
 ifneq ($(ARCH),arm64)
 $(error cannot build for ARCH=$(ARCH) on this machine; cross-compiling supports only ARCH=arm64)
 endif
+ifneq ($(filter-out deps build install package image dist clean,$(MAKECMDGOALS)),)
+$(error only deps, build, install, package, image and dist can cross-compile; to test, run `make test-arm64`)
+endif
 override BUILD := $(BUILD)/$(ARCH)
 CROSS_ROOT = $(BUILD)/root
 endif
@@ -44,7 +47,7 @@ old_releases = for release in "" 0.3.0; do RELEASE=$$release tools/release-befor
 export BUILD CROSS_ROOT JOBS
 
 .PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-system \
-	test-kubernetes test-fresh test-release pictures drill drill-matrix sim model mutants soak soak-team soak-files bench bench-mcp fuzz \
+	test-kubernetes test-fresh test-arm64 test-release pictures drill drill-matrix sim model mutants soak soak-team soak-files bench bench-mcp fuzz \
 	install image engine package dist release release-assets publish format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
@@ -108,11 +111,15 @@ test-fresh: ## `make run` and `make test` in fresh Debian 12 and 13 systems (roo
 	@tools/deps.sh tools/packages-test.txt tools/packages-fresh.txt
 	@$(pytest) test/release/fresh_systems.py -k "$(subst $() , or ,$(CASES))"
 
+test-arm64: deps build ## cross-compile, then run the unit tests and the artifacts under QEMU; CASES selects
+	@tools/deps.sh tools/packages-test.txt tools/packages-qemu.txt
+	@$(pytest) test/release/arm64.py -k "$(subst $() , or ,$(CASES))"
+
 test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, all mutants
 	@tools/browser-deps.sh
 	@tools/node-deps.sh test/clients
 	@tools/glewlwyd-deps.sh
-	@tools/deps.sh tools/packages-fresh.txt
+	@tools/deps.sh tools/packages-fresh.txt tools/packages-qemu.txt
 	@tools/container-deps.sh
 	@$(old_releases)
 	@tools/test.sh release
@@ -204,4 +211,4 @@ clean: ## remove the build output
 	rm -rf "$(BUILD)/release" "$(BUILD)/asan" "$(BUILD)/clang" "$(BUILD)/fuzz" "$(BUILD)/bench" "$(BUILD)/model" \
 		"$(BUILD)/tsan" "$(BUILD)/lint" "$(BUILD)/results" "$(BUILD)/assets" \
 		"$(BUILD)/package" "$(BUILD)/dist" "$(BUILD)/before" "$(BUILD)/mutants" "$(BUILD)/drill.json" \
-		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix"
+		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix" "$(BUILD)/arm64"

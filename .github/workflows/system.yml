@@ -20,3 +20,7 @@ jobs:
     with:
       target: test-system AREA=${{ matrix.area }}
       micromamba: ${{ matrix.area == 'deploy' || matrix.area == 'containers' }}
+  arm64:
+    uses: ./.github/workflows/make.yml
+    with:
+      target: test-arm64
