@@ -2,7 +2,6 @@
 #include "lib/os/subprocess.h"
 
 #include <fcntl.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -184,7 +183,7 @@ static void await_exit(const char *pid)
 			return;
 		(void)!fscanf(f, "%*d %*s %c", &state);
 		(void)fclose(f);
-		(void)sched_yield();
+		(void)usleep(1000);
 	}
 }
 
@@ -294,8 +293,10 @@ static void spawn_guarded_and_raise(int pid_fd, int signo)
 	if (subprocess_watchdog_open(&config.watchdog) == ST_OK &&
 	    start_script(&r, "trap '' TERM HUP PIPE; sleep 100 & echo $!; wait; sleep 100", &config,
 	                 "") == ST_OK) {
-		while (r.lines[0] == '\0')
+		while (r.lines[0] == '\0' && !r.ended)
 			(void)uv_run(&r.loop, UV_RUN_ONCE);
+		if (r.lines[0] == '\0')
+			_exit(1);
 		(void)!write(pid_fd, r.lines + 1, strlen(r.lines) - 2);
 	}
 	(void)kill(getpid(), signo);
@@ -312,6 +313,7 @@ static void assert_guard_cleans_up(int signal)
 	child = fork();
 	if (child == 0)
 		spawn_guarded_and_raise(pipe_fds[1], signal);
+	(void)close(pipe_fds[1]);
 	assert_int_equal(waitpid(child, NULL, WUNTRACED), child);
 	assert_true(read(pipe_fds[0], pid, sizeof pid - 1) > 0);
 	await_exit(pid);
@@ -320,7 +322,6 @@ static void assert_guard_cleans_up(int signal)
 		assert_int_equal(waitpid(child, NULL, 0), child);
 	}
 	(void)close(pipe_fds[0]);
-	(void)close(pipe_fds[1]);
 }
 
 TEST(guard_kills_children_of_a_killed_parent)
