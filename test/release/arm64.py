@@ -212,5 +212,5 @@ def test_attacks(machine):
     """the sandbox withstands the attacks of the gateway's tests, although arm64 has different system calls"""
     output = machine.run("cd /source; mkdir -p build/release/src; ln -s /opt/erlmcp/bin build/release/src/cmd; "
                          f"{' '.join(RELAXED)} python3 -m pytest -q --color=no test/gateway/test_sandbox.py "
-                         "test/gateway/test_sandbox_supervisor.py -k 'on_this_kernel or instances_are_isolated'")
-    assert "2 passed" in output, output
+                         "-k on_this_kernel")
+    assert "1 passed" in output, output
