@@ -9,6 +9,7 @@
 #include "auth/identity/user.h"
 #include "auth/resource_server/key_refresh.h"
 #include "auth/resource_server/resource.h"
+#include "lines.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -19,18 +20,6 @@ static const struct resource_server_settings settings = {.issuer = "https://idp"
                                                          .user_claim = "email",
                                                          .groups_claim = "realm_access.roles",
                                                          .required_scopes = "mcp"};
-
-static struct bytes_view next_line(struct bytes_view *input)
-{
-	const uint8_t *end = input->len == 0 ? NULL : memchr(input->at, '\n', input->len);
-	const struct bytes_view line = {input->at,
-	                                end == NULL ? input->len : (size_t)(end - input->at)};
-
-	input->len -= line.len + (end != NULL);
-	if (end != NULL)
-		input->at = end + 1;
-	return line;
-}
 
 /* The same body answers every request, after valid metadata if discovered is set. */
 static void refresh_keys(struct key_refresh *r, struct bytes_view body, bool discovered)

@@ -9,20 +9,9 @@
 #include "auth/upstream_oauth/challenge.h"
 #include "auth/upstream_oauth/discovery.h"
 #include "auth/upstream_oauth/registration.h"
+#include "lines.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-
-static struct bytes_view next_line(struct bytes_view *input)
-{
-	const uint8_t *end = input->len == 0 ? NULL : memchr(input->at, '\n', input->len);
-	const struct bytes_view line = {input->at,
-	                                end == NULL ? input->len : (size_t)(end - input->at)};
-
-	input->len -= line.len + (end != NULL);
-	if (end != NULL)
-		input->at = end + 1;
-	return line;
-}
 
 static void authorize(const struct discovery *discovery, json_t *client, struct bytes_view query)
 {

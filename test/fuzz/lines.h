@@ -8,6 +8,19 @@
 
 #include "lib/base/cursor.h"
 
+/* Remove the first line from input, and return it without its newline. */
+static inline struct bytes_view next_line(struct bytes_view *input)
+{
+	const uint8_t *end = input->len == 0 ? NULL : memchr(input->at, '\n', input->len);
+	const struct bytes_view line = {input->at,
+	                                end == NULL ? input->len : (size_t)(end - input->at)};
+
+	input->len -= line.len + (end != NULL);
+	if (end != NULL)
+		input->at = end + 1;
+	return line;
+}
+
 /* Assert that text consists of newline-terminated lines that each hold one JSON object. */
 static inline void assert_json_lines(struct bytes_view text)
 {

@@ -4,6 +4,7 @@ fuzz_names = {
   'audit': audit_dep,
   'authorize': authorization_server_dep,
   'bridge': bridge_dep,
+  'claims': sign_in_dep,
   'client': channel_dep,
   'cluster': cluster_dep,
   'cluster_events': cluster_dep,
