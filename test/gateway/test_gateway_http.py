@@ -4,12 +4,13 @@ import contextlib
 import os
 import re
 import shutil
+import time
 
 import pytest
 
 from everything import compare, official
 from gateway import SERVER, Gateway, processes, python, rewrite
-from http_upstream import HttpUpstream, Proxy, free_port, make_certificate, running
+from http_upstream import Handler, HttpUpstream, Proxy, free_port, make_certificate, running
 from lab import wait_until
 from mcp import CLIENTS, NODE, Client
 
@@ -173,6 +174,31 @@ def test_upstream_failures_are_isolated():
         assert client.call("good_remember", word="a") == "a"
         wait_until(lambda: lab.log.grep("MCP server gone: .*connect"), 10, "the connection error is logged")
         client.close()
+
+
+class ExpiringHandler(Handler):
+    """Its keep-alive timeout ends just as a request arrives."""
+
+    KEEP_ALIVE_S = 5
+    idle_since = None
+
+    def do_POST(self):
+        if self.idle_since and time.monotonic() - self.idle_since >= self.KEEP_ALIVE_S:
+            self.close_connection = True
+            return
+        super().do_POST()
+        self.idle_since = time.monotonic()
+
+
+def test_keep_alive_timeout():
+    """a mutating call avoids a connection that common servers are about to close"""
+    with HttpUpstream() as web, Gateway(web={"url": web.url}) as lab:
+        web.RequestHandlerClass = ExpiringHandler
+        with contextlib.closing(lab.serve("web").stdio_client()) as client:
+            assert client.call("web_remember", word="a") == "a"
+            lab.pass_time(ExpiringHandler.KEEP_ALIVE_S)
+            text = client.call("web_remember", word="b")
+            assert web.times("tools/call") == 2, text
 
 
 def test_servers_file_is_reloaded():

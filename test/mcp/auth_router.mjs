@@ -51,7 +51,6 @@ const provider = {
 
 const app = createMcpExpressApp({ host });
 const listener = app.listen(0, host);
-if (lifetime) listener.keepAliveTimeout = 0; // closing an idle connection can cross a call, whose outcome is then unknown
 await once(listener, "listening");
 const url = new URL(`http://${host}:${listener.address().port}/mcp`);
 app.use(mcpAuthRouter({ provider, issuerUrl: new URL(url.origin), resourceServerUrl: url, tokenOptions: lifetime && { rateLimit: false } }));

@@ -17,6 +17,10 @@
 #include "lib/net/socket.h"
 #include "lib/net/tls.h"
 
+/* Node.js, Uvicorn and Apache close a connection after five idle seconds. If that crosses a request
+ * that cannot be resent, its outcome is unknown. libcurl may round the idle time down. */
+enum { AT_MOST_ONCE_IDLE_MAX_S = 3 };
+
 struct http_client {
 	struct http_client_ops ops;
 	struct http_client_config config;
@@ -636,6 +640,8 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, config->multiplex && uses_tls(q) ? 1L : 0L);
 	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT,
 	                       q->at_most_once && !config->multiplex ? 1L : 0L);
+	if (q->at_most_once)
+		(void)curl_easy_setopt(e, CURLOPT_MAXAGE_CONN, (long)AT_MOST_ONCE_IDLE_MAX_S);
 	(void)curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, (long)config->connect_timeout_ms);
 	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETFUNCTION, open_socket);
 	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETDATA, t);
