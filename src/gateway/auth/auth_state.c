@@ -1,4 +1,5 @@
 /* Requests that wait to be authenticated, and revocation of open requests. See auth.h. */
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -294,7 +295,8 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 		return LAPSE_UNVERIFIABLE;
 	}
 	if (caller.expires_ms != 0 && !frontend_clocks_agree(a->gateway->frontend)) {
-		a->reason = "the members have not agreed on the time: check their clocks";
+		a->reason = "the members have not agreed on the time yet; if this persists, check "
+		            "their clocks";
 		return LAPSE_UNVERIFIABLE;
 	}
 	if (caller.key_id != NULL && table_mirror_find(&s->keys, caller.key_id, now_ms) == NULL) {
@@ -467,6 +469,7 @@ static bool index_name(json_t *index, const struct table_row *old, const struct 
 	const struct table_row *either = row != NULL ? row : old;
 	char name[USER_NAME_MAX];
 
+	assert(either != NULL);
 	(void)snprintf(name, sizeof name, "%.*s", (int)either->key.len, either->key.at);
 	return index_row(index, name, either, row != NULL);
 }
