@@ -302,6 +302,17 @@ static void reuse_trial(struct upstream *up)
 	}
 }
 
+/* Take over the changes that need no restart. */
+static void update_in_place(struct upstream *old, struct upstream *up)
+{
+	if (json_equal(old->config->entry, up->config->entry) == 1)
+		return;
+	report_change(old, "change_upstream");
+	SWAP(old->config->entry, up->config->entry);
+	(void)json_object_set(old->config->wanted_secrets, "fields",
+	                      json_object_get(up->config->wanted_secrets, "fields"));
+}
+
 static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
                          struct queue *upstreams, bool was_serving)
 {
@@ -335,13 +346,7 @@ static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
 			reconfigure_upstream(old, up);
 			reuse_trial(old);
 		} else {
-			if (json_equal(old->config->entry, up->config->entry) != 1) {
-				report_change(old, "change_upstream");
-				SWAP(old->config->entry, up->config->entry);
-				(void)json_object_set(
-				    old->config->wanted_secrets, "fields",
-				    json_object_get(up->config->wanted_secrets, "fields"));
-			}
+			update_in_place(old, up);
 			upstream_free(up);
 		}
 	}

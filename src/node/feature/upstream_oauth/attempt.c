@@ -619,9 +619,8 @@ static void on_token(struct http_fetch *fetch)
 		 * longer. */
 		http_fetch_close(fetch);
 		queue_remove(&attempt->link);
-		grants_store(gateway_of(attempt->attempts->frontend), &name,
-		             authorization_issuer(attempt->pending), attempt->grant, &response,
-		             on_stored, attempt);
+		grants_store(&name, authorization_issuer(attempt->pending), attempt->grant,
+		             &response, on_stored, attempt);
 	}
 	json_decref(response.tokens);
 }

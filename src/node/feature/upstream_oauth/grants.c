@@ -448,14 +448,14 @@ static void use_grant(struct lookup *lookup, const struct grant_row *row, const 
 	const bool is_renewed = lookup->stale != 0 && lookup->stale != row->generation;
 	const bool has_failed = lookup->stale == row->generation && lookup->refreshed != ST_OK &&
 	                        lookup->refreshed != ST_NOT_FOUND;
+	const bool is_refused = has_failed && lookup->refreshed == ST_REFUSED;
+	const bool is_current =
+	    !is_rejected && wall_ms < (has_failed ? row->expires_ms : row->renew_ms);
 
-	if (has_failed && lookup->refreshed == ST_REFUSED)
-		fail_lookup(lookup, ST_NOT_FOUND);
-	else if (is_renewed ||
-	         (!is_rejected && wall_ms < (has_failed ? row->expires_ms : row->renew_ms)))
+	if (!is_refused && (is_renewed || is_current))
 		complete_lookup(lookup, ST_OK, token);
 	else if (has_failed)
-		fail_lookup(lookup, lookup->refreshed);
+		fail_lookup(lookup, is_refused ? ST_NOT_FOUND : lookup->refreshed);
 	else if (!grant_is_refreshable(grant))
 		fail_lookup(lookup, ST_NOT_FOUND); /* it is kept, as a 401 can have other causes */
 	else
@@ -561,14 +561,13 @@ static enum status submit_change(const struct grant_name *name, const struct tab
 	return ST_OK;
 }
 
-void grants_store(struct gateway *gw, const struct grant_name *name, const char *issuer,
-                  json_t *grant, const struct oauth_response *response, grants_done_cb done,
-                  void *arg)
+void grants_store(const struct grant_name *name, const char *issuer, json_t *grant,
+                  const struct oauth_response *response, grants_done_cb done, void *arg)
 {
 	char url_digest[GRANT_DIGEST_SIZE];
 	char key[GRANT_KEY_SIZE];
-	struct grant_row row = {.generation = frontend_random(gw->frontend) | 1U,
-	                        .created_ms = frontend_agreed_wall_ms(gw->frontend),
+	struct grant_row row = {.generation = frontend_random(state()->frontend) | 1U,
+	                        .created_ms = frontend_agreed_wall_ms(state()->frontend),
 	                        .url_digest = url_digest,
 	                        .issuer = issuer};
 	enum status st = grant_key(name->user, name->upstream, key) ? ST_OK : ST_INVALID;

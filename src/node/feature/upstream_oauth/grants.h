@@ -15,8 +15,6 @@
 
 #include "auth/upstream_oauth/grant.h"
 
-struct gateway;
-
 /* Whose grant, and for what. The strings are borrowed. */
 struct grant_name {
 	const char *user;
@@ -31,9 +29,8 @@ typedef void (*grants_done_cb)(void *arg, enum status st);
 /* Add the tokens of a successful response to grant, then seal and store it in place of any earlier
  * one, and audit that. The arguments are borrowed. done receives ST_MALFORMED if the token is too
  * long, ST_UNSUPPORTED if there is no key to seal it with, or a status of table_done_cb. */
-void grants_store(struct gateway *gw, const struct grant_name *name, const char *issuer,
-                  json_t *grant, const struct oauth_response *response, grants_done_cb done,
-                  void *arg);
+void grants_store(const struct grant_name *name, const char *issuer, json_t *grant,
+                  const struct oauth_response *response, grants_done_cb done, void *arg);
 
 /* Delete a user's grant for an upstream, audit that, and ask the provider to revoke it, without
  * waiting for its answer. done may be NULL, and receives a status of table_done_cb. */
