@@ -86,6 +86,7 @@ for package in "$scratch"/cache/*.deb; do
 done
 make_links_relative
 remove_search_paths
+rm -df "$root/proc" # QEMU would list it instead of the real one
 print_cross_file >"$root/meson.ini"
 echo "$packages" >"$root/packages"
 echo "deps: unpacked the $architecture packages in $root"

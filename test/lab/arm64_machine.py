@@ -14,6 +14,7 @@ PACKAGES = ["linux-image-cloud-arm64", "python3-pytest", "procps", "dpkg", "pass
 # Runs each line from the console as a command.
 INIT = """#!/bin/sh
 export PATH=/usr/sbin:/usr/bin HOME=/root PYTHONUNBUFFERED=1
+mkdir -p /proc
 busybox mount -t proc proc /proc
 busybox mount -t sysfs sysfs /sys
 busybox mount -t devtmpfs devtmpfs /dev
@@ -32,7 +33,7 @@ while echo "<exit $?>" && read -r command; do
     sh -ec "$command" </dev/null
 done
 """
-TIMEOUT_S = 1200
+TIMEOUT_S = 1800
 
 
 class Machine:

@@ -31,7 +31,6 @@ NEED_KERNEL = {
     "test/unit/lib/http/io/test_fetch": "user namespaces",
     "test/unit/lib/os/test_subprocess": "memory limits",
     "test/unit/node/test_host_stats": "a complete /proc/self/stat",
-    "test/unit/upstream/test_process_pool": "a clock that allows for the speed of emulation",
     **{f"test/unit/replication/consensus/test_{name}": "io_setup()"
        for name in ("aio_reaper", "damage", "log_writer", "offline", "segment", "storage")},
 }
