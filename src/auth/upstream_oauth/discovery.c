@@ -19,7 +19,7 @@ struct url_parts {
 	char *host;
 	char *path; /* without a trailing slash */
 	bool is_https;
-	bool is_plain; /* it has neither credentials nor a fragment */
+	bool is_plain; /* no credentials or fragment, and safe to paste into the servers file */
 };
 
 static bool has_part(CURLU *url, CURLUPart part)
@@ -52,7 +52,8 @@ static struct url_parts split_url(const char *text)
 		parts.origin = json_sprintf("%s://%s%s%s", scheme, parts.host,
 		                            port != NULL ? ":" : "", port != NULL ? port : "");
 		parts.is_https = strcmp(scheme, "https") == 0;
-		parts.is_plain = !has_part(url, CURLUPART_USER) && strpbrk(text, "#\\\"") == NULL;
+		parts.is_plain = !has_part(url, CURLUPART_USER) && strpbrk(text, "#\\\"") == NULL &&
+		                 strstr(text, "${") == NULL;
 	}
 	curl_free(scheme);
 	curl_free(port);
@@ -265,7 +266,7 @@ static void read_resource_metadata(struct discovery *discovery, const json_t *do
 		fail(discovery,
 		     "its metadata describes another resource than its URL, %.180s. " SET_IF_TRUSTED
 		     "\"resource\": \"%.*s\" in \"oauth\"",
-		     json_string_value(discovery->resource), (int)strcspn(resource, "\"\\"),
+		     json_string_value(discovery->resource), (int)strcspn(resource, "$\"\\"),
 		     resource);
 	}
 	for (size_t i = json_array_size(servers); i-- > 0;) {
