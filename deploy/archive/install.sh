@@ -19,6 +19,8 @@ fail() {
 check_host() {
 	[ "$(id -u)" = 0 ] || fail "installing the service needs root; without it, run bin/erlmcp from this directory"
 	[ ! -e /usr/lib/systemd/system/erlmcp.service ] || fail "the erlmcp package is installed; upgrade or remove that instead"
+	[ "$(dpkg-query -W -f '${db:Status-Status}' erlmcp 2>/dev/null)" != config-files ] ||
+		fail "purging the removed erlmcp package would later delete /etc/erlmcp and /var/log/erlmcp; copy them, run dpkg --purge erlmcp, and restore them"
 	for name in etc data log; do
 		[ -L "$prefix/$name" ] || [ ! -e "$prefix/$name" ] ||
 			fail "$prefix has its own $name directory; move $prefix elsewhere, and its settings and data to /etc/erlmcp and /var/lib/erlmcp"

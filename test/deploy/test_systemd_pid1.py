@@ -199,6 +199,21 @@ rm /opt/erlmcp/data
 mkdir /opt/erlmcp/data
 sh -e /scenario/install || echo refused
 """
+SWITCH_SCRIPT = r"""
+set -x
+echo '# edited' >>/etc/erlmcp/erlmcp.env
+systemctl enable erlmcp
+dpkg --no-triggers -i /scenario/package 2>/tmp/refusal && exit 1
+grep 'rm -r' /tmp/refusal | sh -e
+dpkg --no-triggers --force-confold -i /scenario/package
+grep edited /etc/erlmcp/erlmcp.env
+systemctl show -p FragmentPath erlmcp | grep -v /usr/local
+for action in --remove --purge; do
+    sh -e /scenario/install && exit 1
+    dpkg --no-triggers $action erlmcp
+done
+sh -e /scenario/install
+"""
 # How to build and install each artifact, the end of its script, and the output of that.
 ARTIFACTS = {"package": (package, "dpkg --no-triggers -i /scenario/artifact", PURGE_SCRIPT, ("purged: inactive", "not enabled")),
              "archive": (relocatable_archive, INSTALL_ARCHIVE, UPGRADE_SCRIPT,
@@ -235,14 +250,17 @@ def skip_reason():
     return reason
 
 
-def run_lifecycle(build, install, ending):
-    """Run the lifecycle script. Return the exit code of PID 1 and the script's output."""
+def run_scenario(builders, install, script):
+    """Run a script with the named artifacts. Return the exit code of PID 1 and the script's output."""
+    if reason := skip_reason():
+        pytest.skip(reason)
     with tempfile.TemporaryDirectory(prefix="erlmcp-pid1-") as directory:
         scenario = os.path.join(directory, "scenario")
         os.makedirs(scenario)
-        os.rename(build(os.path.join(directory, "out")), os.path.join(scenario, "artifact"))
+        for name, build in builders.items():
+            os.rename(build(os.path.join(directory, "out")), os.path.join(scenario, name))
         for name, text in (("scenario.target", TARGET), ("scenario.service", SCENARIO_UNIT),
-                           ("install", install), ("script", LIFECYCLE_SCRIPT + ending)):
+                           ("install", install), ("script", script)):
             write(os.path.join(scenario, name), text)
         write(os.path.join(scenario, "erlmcp-mcp-servers.conf"), read(SERVERS))
         copy = os.path.join(directory, "copy")
@@ -258,12 +276,15 @@ def run_lifecycle(build, install, ending):
 @pytest.mark.parametrize("artifact", ARTIFACTS)
 def test_lifecycle(artifact):
     """under systemd: readiness, sandboxing, watchdog, restart, stop, and purge or upgrade"""
-    reason = skip_reason()
-    if reason:
-        pytest.skip(reason)
-    *steps, last_lines = ARTIFACTS[artifact]
-    code, text = run_lifecycle(*steps)
+    build, install, ending, last_lines = ARTIFACTS[artifact]
+    code, text = run_scenario({"artifact": build}, install, LIFECYCLE_SCRIPT + ending)
     assert code == 0, text
     lines = iter(text.splitlines())
     for wanted in EXPECTED + last_lines:
         assert any(wanted in line for line in lines), f"no {wanted!r} (in this order) in:\n{text}"
+
+
+def test_switching_artifacts():
+    """neither the package nor the archive installs over the other, and their advice works"""
+    code, text = run_scenario({"artifact": relocatable_archive, "package": package}, INSTALL_ARCHIVE, SWITCH_SCRIPT)
+    assert code == 0, text
