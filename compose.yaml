@@ -34,7 +34,7 @@ services:
       ERLMCP_PORT: ${ERLMCP_PORT:-8080}
     ports: ["127.0.0.1:${ERLMCP_PORT:-8080}:8080"]
     healthcheck:
-      test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:8080/readyz"]
+      test: [CMD, wget, -Yoff, -q, -O, /dev/null, "http://127.0.0.1:8080/readyz"]
 
   erlmcp-1:
     <<: *node

@@ -104,6 +104,7 @@ def add_nodejs(root):
 def add_python(root):
     """Add Python with the bytecode of its library, which it could not write in the image."""
     add_packages(root, ["python3"])
+    root.link("/usr/bin/python", "python3")  # the name in most servers' instructions
     root.foreign("/usr/bin/realpath", find_program("realpath"))  # uv's launchers pass --, which BusyBox rejects
     root.directory("/usr/lib/ssl")
     root.link("/usr/lib/ssl/cert.pem", BUNDLE)

@@ -96,6 +96,10 @@ def start(laptop, command):
     laptop.output = laptop.run("docker compose logs --no-color proxy")
 
 
+def override(laptop, **settings):
+    (laptop.checkout / "compose.override.yaml").write_text(json.dumps({"services": dict.fromkeys(("proxy", *NODES), settings)}))
+
+
 def printed(laptop, label):
     return re.search(rf"{label}  +(.*)", laptop.output)[1]
 
@@ -157,6 +161,19 @@ def test_failover(laptop, fault, repair):
         assert greeter(call(agent))
 
 
+def test_lost_majority(laptop):
+    """with two nodes down, the third explains the outage instead of the proxy"""
+    request = r"printf 'GET /readyz HTTP/1.0\r\n\r\n' | nc proxy 8080"
+    laptop.run("docker kill erlmcp-1 erlmcp-2")
+    try:
+        responses = [laptop.run(f'docker exec erlmcp-3 sh -c "{request}"') for _ in range(12)]
+        # The first requests can precede the proxy's checks.
+        assert sum("No server is available" in text for text in responses) <= 2 and "1 reachable" in responses[-1], responses
+    finally:
+        laptop.run("docker start erlmcp-1 erlmcp-2")
+    wait_for_nodes(laptop)
+
+
 def test_browser(laptop):
     """the status page needs no password, but other sites and other hosts have no access"""
     page = printed(laptop, "Status page")
@@ -197,6 +214,7 @@ def test_npx_and_uvx(laptop):
                 facts = call(agent, "wheel-hello")
         finally:
             registry.kill()
+    laptop.run("docker exec erlmcp-1 python --version")
     assert laptop.run("docker exec erlmcp-1 realpath -- /tmp") == "/tmp\n"
     assert "trusts CAs: True" in facts and "Initialized empty Git" in facts and facts.count("Permission denied") == 2, facts
     laptop.run("docker exec erlmcp-1 erlmcp-admin rollback")
@@ -220,9 +238,10 @@ def test_default_image(laptop):
 
 
 def test_restart(laptop):
-    """down and up keep the cluster, also on another port"""
+    """down and up keep the cluster, also on another port and with a company's HTTP proxy"""
     before = cookie(laptop), laptop.run("docker exec erlmcp-1 erlmcp-admin history")
     laptop.run("docker compose down")
+    override(laptop, environment={"http_proxy": "http://127.0.0.1:9"})
     start(laptop, "ERLMCP_PORT=8099 docker compose up")
     assert (cookie(laptop), laptop.run("docker exec erlmcp-1 erlmcp-admin history")) == before
     assert ":8099/" in printed(laptop, "Connect a client")
@@ -244,8 +263,7 @@ def test_without_sandbox(laptop, denied):
     if laptop.engine.is_private():  # replace Podman's default profile, in its own mount namespace
         laptop.run(f"nsenter --mount --target {laptop.engine.process.pid} mount --bind '{profile}' /usr/share/containers/seccomp.json")
     else:
-        (laptop.checkout / "compose.override.yaml").write_text(json.dumps(
-            {"services": {name: {"security_opt": [f"seccomp={profile}"]} for name in ("proxy", *NODES)}}))
+        override(laptop, security_opt=[f"seccomp={profile}"])
     start(laptop, "docker compose up")
     assert WARNING in laptop.output and cookie(laptop) != before
     assert laptop.run("docker compose logs").count("upstream_sandbox is off") == len(NODES)

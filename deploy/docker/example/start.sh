@@ -19,10 +19,11 @@ share_cookie() {
 	cp "$CREDENTIALS_DIRECTORY/cookie" "$HOME/.erlang.cookie"
 }
 
+# Engines pass the user's http_proxy to containers, and BusyBox ignores no_proxy.
 wait_for_nodes() {
 	for node in erlmcp-1 erlmcp-2 erlmcp-3 127.0.0.1; do
 		attempts=0
-		until timeout 5 wget -q -O /dev/null "http://$node:8080/readyz" 2>/dev/null; do
+		until timeout 5 wget -Yoff -q -O /dev/null "http://$node:8080/readyz" 2>/dev/null; do
 			attempts=$((attempts + 1))
 			[ "$attempts" != 60 ] || echo "Still waiting for $node. See: docker compose logs"
 			sleep 1
@@ -34,6 +35,7 @@ print_instructions() {
 	cat <<END
 
 erlmcp is ready: three nodes behind one URL, for this machine only.
+Continue in another terminal.
 
   Status page       http://127.0.0.1:$ERLMCP_PORT/
   Connect a client  claude mcp add --scope user --transport http erlmcp http://127.0.0.1:$ERLMCP_PORT/mcp
