@@ -78,7 +78,7 @@ bool resume_token_parse(const char *text, uint64_t binding,
 	/* Whoever has a backup can sign any text. Its MAC alone is as long as a session ID. */
 	for (size_t i = 0; i < RESUME_TOKEN_SESSION_BYTES; i++)
 		token.session[i] =
-		    (uint8_t)(hex_digit_value(text[2 * i]) << 4 | hex_digit_value(text[2 * i + 1]));
+		    (uint8_t)(hex_digit_value(text[2 * i]) * 16 + hex_digit_value(text[2 * i + 1]));
 	at = text + (size_t)2 * RESUME_TOKEN_SESSION_BYTES;
 	token.stream = parse_next_number(&at);
 	token.event = parse_next_number(&at);
