@@ -12,7 +12,8 @@ import re
 import tempfile
 
 # With GCC, UBSan writes only its summary line to log_path. The details go to standard error.
-OPTIONS = {"ASAN_OPTIONS": "detect_leaks=1", "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1",
+# Some tests preload a library, which then precedes the ASan runtime.
+OPTIONS = {"ASAN_OPTIONS": "detect_leaks=1:verify_asan_link_order=0", "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1",
            "TSAN_OPTIONS": "print_summary=1"}
 REPORT_LINES_MAX = 120
 REPORT = re.compile(r"ERROR: \w+Sanitizer|SUMMARY: |runtime error: |fatal error|CHECK failed")
