@@ -152,6 +152,8 @@ def test_each_session_has_its_own_catalog():
     capabilities = {"elicitation": {"form": {}, "url": {}}, "extensions": {"com.example/x": {"a": [1]}}}
     with Gateway(3, app=upstream("app", ["t", "old"], resources=["app://state"]),
                  pool=upstream("pool", settings={"state": "shared"})).serve("app", "pool") as lab:
+        # A node that is still discovering an upstream would notify every session.
+        wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tool") for node in lab.nodes for name in ("app", "pool")), 60)
         alice = Session(lab.url, capabilities={**capabilities, "roots": {}}).listen()
         bob = Session(lab.url).listen()
         for client in (alice, bob):
