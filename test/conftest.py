@@ -45,6 +45,13 @@ def sanitizer_reports():
         yield
 
 
+@pytest.fixture(autouse=True, scope="module")
+def shared_sanitizer_reports():
+    """The same for a cluster that a file's tests share, which starts before any of them."""
+    with sanitizers.checked():
+        yield
+
+
 @pytest.fixture
 def relaxed_timeouts():
     """For a test that is not about failure detection: a stall of the machine does not fence its nodes."""
