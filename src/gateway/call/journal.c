@@ -73,6 +73,18 @@ static enum status decode_claim(struct cursor *c, struct journal_event *e)
 	return ST_OK;
 }
 
+/* The flag is written only if it is set, and never by 0.4.0. */
+static enum status decode_completed(struct cursor *c, struct journal_event *e)
+{
+	uint8_t no_room = 0;
+
+	if (cursor_u64(c, &e->owner) != ST_OK ||
+	    (c->left > 0 && (cursor_u8(c, &no_room) != ST_OK || no_room != 1)))
+		return ST_MALFORMED;
+	e->no_room = no_room != 0;
+	return ST_OK;
+}
+
 enum status journal_event_decode(struct bytes_view bytes, struct journal_event *ret)
 {
 	struct cursor c = cursor_of(bytes.at, bytes.len);
@@ -93,8 +105,7 @@ enum status journal_event_decode(struct bytes_view bytes, struct journal_event *
 		st = decode_claim(&c, &e);
 		break;
 	case JOURNAL_COMPLETED:
-		st = cursor_u64(&c, &e.owner);
-		e.no_room = c.left > 0;
+		st = decode_completed(&c, &e);
 		break;
 	case JOURNAL_INPUT_REQUEST:
 	case JOURNAL_INPUT_RESPONSE:
