@@ -1109,9 +1109,11 @@ bool mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, 
 	bool unavailable;
 
 	h->now_ms = now_ms;
-	if (m == NULL || h->closed)
+	if (m == NULL)
 		return false;
-	m->http_id = 0;
+	m->http_id = 0; /* also when closed, or dropping `m` would abort a finished request */
+	if (h->closed)
+		return false;
 	interrupted = failure != NULL || m->is_sse;
 	unavailable = !m->done && (interrupted || m->status_code == 429 || m->status_code == 503);
 	if (m->done) {
