@@ -211,6 +211,11 @@ static void send_first_attempt(struct mcp_client *c, struct request *r)
 	r->params = NULL;
 }
 
+bool client_request_is_unsent(const struct mcp_client *c, const struct request *r)
+{
+	return r->kind == REQUEST_CALL && c->state == CLIENT_INITIALIZING;
+}
+
 uint64_t client_start_call(struct mcp_client *c, enum request_kind kind,
                            const struct mcp_client_call *call)
 {
@@ -240,9 +245,8 @@ uint64_t client_start_call(struct mcp_client *c, enum request_kind kind,
 		client_free_request(c, r);
 		return 0;
 	}
-	if (c->state == CLIENT_INITIALIZING && kind == REQUEST_CALL)
-		return r->handle; /* sent once the handshake completes */
-	send_first_attempt(c, r);
+	if (!client_request_is_unsent(c, r))
+		send_first_attempt(c, r);
 	return r->handle;
 }
 
@@ -286,7 +290,7 @@ struct request *client_find_request(struct mcp_client *c, uint64_t handle)
 struct request *client_find_request_by_id(struct mcp_client *c, uint64_t id)
 {
 	QUEUE_EACH (struct request, r, &c->requests, link) {
-		if (r->id == id)
+		if (r->id == id && !client_request_is_unsent(c, r))
 			return r;
 	}
 	return NULL;
@@ -763,7 +767,7 @@ static void handle_progress(struct mcp_client *c, int64_t now_ms, const struct r
 	    client_find_request(c, client_read_own_id(json_object_get(m->params, "progressToken")));
 	double progress;
 
-	if (r == NULL || r->kind != REQUEST_CALL ||
+	if (r == NULL || r->kind != REQUEST_CALL || client_request_is_unsent(c, r) ||
 	    !payload_number(json_object_get(m->params, "progress"), &progress))
 		return;
 	extend_deadline(c, r, now_ms);

@@ -131,7 +131,9 @@ struct mcp_client_event *client_emit_event(struct mcp_client *c, enum mcp_client
 void client_fail(struct mcp_client *c, const char *prefix, const char *reason);
 /* Return the pending request with this handle, or NULL. */
 struct request *client_find_request(struct mcp_client *c, uint64_t handle);
-/* Return the pending request with this JSON-RPC ID, which may differ from its handle, or NULL. */
+/* Whether r waits for the end of the handshake, so no message of the server can refer to it. */
+bool client_request_is_unsent(const struct mcp_client *c, const struct request *r);
+/* Return the sent request with this JSON-RPC ID, which may differ from its handle, or NULL. */
 struct request *client_find_request_by_id(struct mcp_client *c, uint64_t id);
 /* Return true if a request from mcp_client_call() is pending. */
 bool client_has_pending_call(const struct mcp_client *c);

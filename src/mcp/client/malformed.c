@@ -43,7 +43,7 @@ static void reject_unattributed_response(struct mcp_client *c, int64_t now_ms, u
 	c->unattributed_responses++;
 	QUEUE_EACH (struct request, r, &c->requests, link) {
 		if (r->kind == REQUEST_LISTEN || r->rejection != NULL || r->id > last_id ||
-		    (r->kind == REQUEST_CALL && c->state == CLIENT_INITIALIZING))
+		    client_request_is_unsent(c, r))
 			continue;
 		reject_response_later(r, now_ms, reason);
 		r->is_candidate = true;

@@ -111,6 +111,25 @@ static uint64_t call_tool(struct fixture *s)
 	                          s->now_ms + TIMEOUT_MS);
 }
 
+TEST(server_cannot_answer_a_call_that_waits_for_the_handshake)
+{
+	struct fixture s;
+
+	fixture_open(&s, true);
+	assert_int_equal(call_tool(&s), 2);
+	(void)drain_trace(&s);
+	assert_string_equal(server_sends(&s, RESULT("2", "\"early\":1")), "");
+	assert_null(strstr(server_sends(&s, RESULT("2", "malformed")), "lost"));
+	assert_string_equal(server_sends(&s, "{\"jsonrpc\":\"2.0\",\"method\":"
+	                                     "\"notifications/progress\",\"params\":"
+	                                     "{\"progressToken\":2,\"progress\":1}}"),
+	                    "");
+	assert_non_null(strstr(server_sends(&s, INIT_RESULT("2025-11-25", "")),
+	                       "\"id\":2,\"method\":\"tools/call\""));
+	assert_string_equal(server_sends(&s, RESULT("2", "")), "< answers 2 {}\n");
+	fixture_close(&s);
+}
+
 TEST(resumed_client_sends_a_ping_instead_of_a_handshake)
 {
 	const struct mcp_client_config config = {.timeout_ms = TIMEOUT_MS, .resume_after_id = 100};
