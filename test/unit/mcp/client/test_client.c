@@ -724,6 +724,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(resumed_client_sends_a_ping_instead_of_a_handshake),
+	    cmocka_unit_test(server_cannot_answer_a_call_that_waits_for_the_handshake),
 	    cmocka_unit_test(handshake_precedes_calls_and_paginated_listing),
 	    cmocka_unit_test(list_refresh_is_rate_limited),
 	    cmocka_unit_test(unexpected_responses_are_ignored),
