@@ -22,7 +22,7 @@ from target import Missing, canonical, emulator, find_program, libraries, locate
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 # The node's UID, chosen to be unlikely to match a user on the host.
 USER_ID = 10001
-SIZE_MAX = 64 << 20  # leaves room for other Debian releases and architectures
+SIZE_MAX = 48 << 20  # leaves room for other Debian releases and architectures
 CAP_NET_ADMIN = 12
 CAP_NET_RAW = 13
 
