@@ -102,23 +102,31 @@ static enum status read_parameter(struct oauth_options_parser *parser, json_t *p
 	return read_text(parser, parameters, name, value);
 }
 
+static enum status read_parameters(struct oauth_options_parser *parser, json_t *parameters,
+                                   json_t *object)
+{
+	enum status st = ST_OK;
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (object, name, value) {
+		if (st == ST_OK)
+			st = read_parameter(parser, parameters, name, value);
+	}
+	return st;
+}
+
 static enum status read_option(struct oauth_options_parser *parser, json_t *options,
                                const struct option *option, json_t *value)
 {
 	const char *text = json_is_string(value) ? json_string_value(value) : "";
 	const char *key = option->key;
-	enum status st = ST_OK;
-	const char *name;
-	json_t *member;
 
 	switch (option->type) {
 	case PARAMETERS:
-		json_object_foreach (value, name, member) {
-			if (st == ST_OK)
-				st = read_parameter(parser, json_object_get(options, key), name,
-				                    member);
-		}
-		return json_is_object(value) ? st : reject(parser, key, "must be an object");
+		if (!json_is_object(value))
+			return reject(parser, key, "must be an object");
+		return read_parameters(parser, json_object_get(options, key), value);
 	case PARAMETER:
 		return read_parameter(parser, json_object_get(options, "params"), key, value);
 	case SCOPE:

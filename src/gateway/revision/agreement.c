@@ -1,5 +1,6 @@
 #include "gateway/revision/agreement.h"
 
+#include <assert.h>
 #include <string.h>
 
 enum { PEER_LIFETIME_US = 5000000 };
@@ -78,6 +79,7 @@ bool agreement_can_adopt(const struct agreement *a, const struct member_names *m
 {
 	const size_t len = ret->len;
 
+	assert(own != NULL);
 	for (size_t i = 0; i < members->n; i++) {
 		const char *node = members->names[i];
 		const struct files_report *report =

@@ -4,6 +4,7 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "lib/base/user_name.h"
 
@@ -15,8 +16,7 @@ static bool glob_matches(const char *pattern, const char *name, int flags)
 	for (; *pattern != '*' && *pattern != '?' && *pattern != '[' && *pattern != '\\';
 	     pattern++) {
 		if (*pattern != *name &&
-		    (flags != FNM_CASEFOLD ||
-		     tolower((unsigned char)*pattern) != tolower((unsigned char)*name)))
+		    (flags != FNM_CASEFOLD || strncasecmp(pattern, name, 1) != 0))
 			return false;
 		if (*name++ == '\0')
 			return true;

@@ -25,8 +25,8 @@ enum job_state { JOB_FREE, JOB_QUEUED, JOB_RUNNING, JOB_DONE };
 
 struct job {
 	_Atomic enum job_state state;
-	_Atomic int64_t polled_us;
 	atomic_bool is_canceled;
+	_Atomic int64_t polled_us;
 	int64_t id;
 	struct api_caller caller;
 	struct buf text; /* the request, and then the response */
