@@ -251,9 +251,8 @@ await 180 test -e "$W/api-ready"
 		"volumeBindingMode": "WaitForFirstConsumer",
 		"metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}}'
 	for n in $(seq "$NODES"); do
-		for v in $( # not recycled: every new claim uses one up
-			seq 16
-		); do
+		# Volumes are not recycled. All cases together claim about 75, unevenly among the nodes.
+		for v in $(seq 40); do
 			mkdir -p "$W/node$n/lib/volumes/$v"
 			cat <<-END
 				{"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "node$n-$v"},
