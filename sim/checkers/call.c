@@ -262,8 +262,10 @@ static void check_gateway_error(const struct tool_call *t, const char *text)
 {
 	struct world *w = t->caller->world;
 	const bool unknown = strstr(text, "Outcome unknown") != NULL;
+	const bool may_have_run =
+	    unknown || strstr(text, "continues may have taken effect") != NULL;
 
-	if (!unknown && !called_tool(t)->read_only && !t->resent && t->conn.attempts == 1)
+	if (!may_have_run && !called_tool(t)->read_only && !t->resent && t->conn.attempts == 1)
 		tools_report_not_run(w, t->number);
 	if (unknown)
 		tools_report_unknown(w, t->number);

@@ -254,3 +254,20 @@ def test_lost_prompt_of_an_http_upstream(tmp_path):
             while next_message(stream).get("method") == "notifications/message":
                 pass
         wait_until(lambda: lab.nodes[0].log.grep("the request was withdrawn"), 120, "the request is withdrawn")
+
+
+def test_answer_after_the_upstream_is_removed(tmp_path):
+    """the error for a continued call does not suggest that the call never ran, unlike that for a new call"""
+    entry = {"command": sys.executable, "args": [SERVER, "serial"], "prefix": "", "state": "user"}
+    (servers := tmp_path / "servers.json").write_text(json.dumps({"mcpServers": {"prompts": entry}}))
+    with serve("--config", servers) as url:
+        client, lister = Client(url, SESSIONLESS), Client(url, SESSION)
+        prompt = Prompt(client, "write", "a")
+
+        def error(**params):
+            return next_message(client.request("tools/call", **prompt.params, **params))["error"]["message"]
+
+        servers.write_text('{"mcpServers": {}}')
+        wait_until(lambda: '"write"' not in json.dumps(next_message(lister.request("tools/list"))), 30, "it is removed")
+        assert "may have taken effect" in error(requestState=prompt.message["result"]["requestState"])
+        assert error().startswith("Unknown tool (")

@@ -522,15 +522,24 @@ static void init_response(const struct mcp_request *request, struct response *re
 	response->binding = request->binding;
 }
 
+/* A tool can be removed or withdrawn while its call waits for input. The client must not conclude
+ * from the error that the call has not run. */
 static void send_unresolved(const struct mcp_request *request, struct response *response)
 {
+	const bool continues = strcmp(request->message.method, "tools/call") == 0 &&
+	                       json_opt_str(request->message.params, "requestState") != NULL;
+	AUTO_BUF reason = buf_with_limit(SIZE_MAX);
+
+	buf_printf(&reason, "%s%s", request->unresolved_reason,
+	           continues ? ". The call that this request continues may have taken effect" : "");
 	if (request->unresolved_code == RPC_RESOURCE_NOT_FOUND)
 		response_send_error_data(
 		    response, 200, RPC_INVALID_PARAMS, request->unresolved_reason,
 		    json_pack("{s:O}", "uri", json_object_get(request->message.params, "uri")));
 	else
 		response_send_error(response, 200, response->id, request->unresolved_code,
-		                    request->unresolved_reason);
+		                    buf_text(&reason) == NULL ? status_text(ST_NOMEM)
+		                                              : buf_text(&reason));
 }
 
 /* A request with a requestState resumes the call that issued it. */
