@@ -214,3 +214,33 @@ def test_list_recovers(lab):
     """the failure of a list is no longer shown once the list can be fetched"""
     lab.web["lists"].lists_fail = False
     wait_until(lambda: "the database is down" not in status(lab), WAIT_TIMEOUT_S, "it recovers")
+
+
+class LosingSubscriptions(Handler):
+    """Closes the connection of the first subscription, and answers four more like a proxy without a backend."""
+
+    def answer(self, message, result, **headers):
+        if message["method"] == "initialize":
+            result["capabilities"]["resources"] = {"subscribe": True}
+        super().answer(message, result, **headers)
+
+    def call(self, message):
+        if message["method"] != "resources/subscribe":
+            self.answer(message, {"resources": [{"uri": "note://a", "name": "a"}], "resourceTemplates": []})
+            return
+        self.server.runs += 1
+        if self.server.runs == 1:
+            self.close_connection = True
+        elif self.server.runs <= 5:
+            self.respond(502, b"Bad Gateway")
+        else:
+            self.answer(message, {})
+
+
+def test_lost_subscription():
+    """an acknowledged subscription is sent again until the upstream has accepted it"""
+    with Upstream(LosingSubscriptions) as web, Gateway(web={"url": web.url, "prefix": ""}).serve("web") as gateway, \
+            contextlib.closing(gateway.stdio_client()) as client:
+        resource, = wait_until(lambda: client.request("resources/list")["result"]["resources"], WAIT_TIMEOUT_S, "it is listed")
+        assert client.request("resources/subscribe", uri=resource["uri"])["result"] == {}
+        wait_until(lambda: web.runs > 5, WAIT_TIMEOUT_S, "an attempt is accepted")

@@ -185,6 +185,7 @@ void client_free_request(struct mcp_client *c, struct request *r)
 	client_task_close(c, r);
 	free(r->method);
 	free(r->rejection);
+	free(r->subscription_uri);
 	free(r->headers);
 	json_decref(r->params);
 	json_decref(r->input_responses);
@@ -358,15 +359,49 @@ void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool sub
 		(void)json_object_del(c->subscriptions, uri);
 	if (!client_modern_applies(c, MCP_GENERATION_ANY)) {
 		/* Ignore the response: a server without subscriptions simply sends no updates. */
-		(void)mcp_client_request(
+		const uint64_t handle = mcp_client_request(
 		    c, subscribe ? "resources/subscribe" : "resources/unsubscribe",
 		    json_pack("{s:s}", "uri", uri), deadline_ms);
+
+		if (handle != 0 && subscribe) /* the new request is the last one */
+			CONTAINER_OF(c->requests.prev, struct request, link)->subscription_uri =
+			    strdup(uri);
 		return;
 	}
 	/* One stream carries all subscriptions, so reopen it with the new set. */
 	mcp_client_cancel(c, c->listen_handle);
 	c->listen_handle = 0;
 	c->listen_due_ms = 0;
+}
+
+/* Returns false if the lost request r is not a subscription, or has no time for another attempt. */
+static bool schedule_resubscription(struct request *r, int64_t now_ms)
+{
+	enum { INITIAL_DELAY_MS = 250 };
+
+	if (r->subscription_uri == NULL || r->rejection != NULL)
+		return false;
+	r->resend_delay_ms = r->resend_delay_ms == 0 ? INITIAL_DELAY_MS : 2 * r->resend_delay_ms;
+	r->resend_ms = now_ms + r->resend_delay_ms;
+	return r->resend_ms < r->deadline_ms;
+}
+
+static void resend_subscriptions(struct mcp_client *c, int64_t now_ms)
+{
+	QUEUE_EACH (struct request, r, &c->requests, link) {
+		json_auto_t *params = NULL;
+
+		if (r->resend_ms == 0 || now_ms < r->resend_ms || c->state == CLIENT_FAILED)
+			continue;
+		if (json_object_get(c->subscriptions, r->subscription_uri) == NULL) {
+			client_free_request(c, r);
+			continue;
+		}
+		r->resend_ms = 0;
+		r->id = ++c->last_id;
+		params = json_pack("{s:s}", "uri", r->subscription_uri);
+		client_write_request(c, r, params);
+	}
 }
 
 void mcp_client_refresh_lists(struct mcp_client *c)
@@ -572,7 +607,8 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 	struct request *r = client_find_request_by_id(c, id);
 	struct mcp_client_event *e;
 
-	if (r == NULL || c->state == CLIENT_FAILED || client_task_handle_loss(c, r))
+	if (r == NULL || c->state == CLIENT_FAILED || client_task_handle_loss(c, r) ||
+	    schedule_resubscription(r, now_ms))
 		return;
 	if (r->kind == REQUEST_HANDSHAKE) {
 		client_fail(c, "", reason);
@@ -926,6 +962,7 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 		cancel_request(c, r);
 		send_ping(c, now_ms);
 	}
+	resend_subscriptions(c, now_ms);
 	client_task_tick(c, now_ms);
 	client_fetch_lists(c, now_ms);
 	if (client_modern_applies(c, MCP_GENERATION_MODERN))

@@ -196,7 +196,8 @@ uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *pa
  * sent. Does nothing if the request has completed. */
 void mcp_client_cancel(struct mcp_client *c, uint64_t request);
 /* Subscribe to or unsubscribe from changes to the resource at uri. Changes are reported as
- * CLIENT_EV_RESOURCE_UPDATED. deadline_ms applies to the subscription request itself. */
+ * CLIENT_EV_RESOURCE_UPDATED. deadline_ms applies to the subscription request itself, which is
+ * sent again until then if mcp_client_fail_request() reports it as lost. */
 void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool subscribe,
                                  int64_t deadline_ms);
 /* Respond to an input request (elicitation, sampling or roots) from CLIENT_EV_INPUT_REQUEST. The

@@ -52,6 +52,11 @@ struct request {
 	unsigned pending_inputs; /* input requests still awaiting a response */
 	unsigned input_rounds;
 
+	/* A lost resources/subscribe is sent again, because no client waits for it and retries. */
+	char *subscription_uri;  /* owned; NULL for other requests */
+	int64_t resend_ms;       /* when to send it again, or 0 */
+	int64_t resend_delay_ms; /* doubles with each loss */
+
 	struct client_task task;
 };
 

@@ -130,6 +130,29 @@ TEST(server_cannot_answer_a_call_that_waits_for_the_handshake)
 	fixture_close(&s);
 }
 
+TEST(lost_subscription_is_resent_until_it_is_withdrawn_or_too_old)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	mcp_client_set_subscription(s.c, "a:", true, s.now_ms + 700);
+	mcp_client_set_subscription(s.c, "b:", true, s.now_ms + 700);
+	mcp_client_fail_request(s.c, s.now_ms, 2, "reset", false);
+	mcp_client_fail_request(s.c, s.now_ms, 3, "reset", false);
+	mcp_client_set_subscription(s.c, "b:", false, s.now_ms + 700);
+	(void)server_sends(&s, RESULT("4", ""));
+	mcp_client_tick(s.c, s.now_ms + 249);
+	assert_string_equal(drain_trace(&s), "");
+	mcp_client_tick(s.c, s.now_ms + 250);
+	assert_string_equal(drain_trace(&s),
+	                    "{\"jsonrpc\":\"2.0\",\"id\":5,\"method\":\"resources/subscribe\","
+	                    "\"params\":{\"uri\":\"a:\"}}\n");
+	mcp_client_fail_request(s.c, s.now_ms + 250, 5, "reset", false);
+	mcp_client_tick(s.c, s.now_ms + 2000);
+	assert_string_equal(drain_trace(&s), "< lost 2 reset\n");
+	fixture_close(&s);
+}
+
 TEST(resumed_client_sends_a_ping_instead_of_a_handshake)
 {
 	const struct mcp_client_config config = {.timeout_ms = TIMEOUT_MS, .resume_after_id = 100};
@@ -726,6 +749,7 @@ int main(void)
 	    cmocka_unit_test(resumed_client_sends_a_ping_instead_of_a_handshake),
 	    cmocka_unit_test(server_cannot_answer_a_call_that_waits_for_the_handshake),
 	    cmocka_unit_test(handshake_precedes_calls_and_paginated_listing),
+	    cmocka_unit_test(lost_subscription_is_resent_until_it_is_withdrawn_or_too_old),
 	    cmocka_unit_test(list_refresh_is_rate_limited),
 	    cmocka_unit_test(unexpected_responses_are_ignored),
 	    cmocka_unit_test(progress_requires_a_pending_call),
