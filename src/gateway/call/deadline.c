@@ -141,10 +141,20 @@ static void check_call(struct gateway_call *call, void *arg)
 		wait_for_input(call, elapsed_us);
 }
 
+/* A fenced node has released its own clients. In a partial partition, a serving node can still
+ * reach it, and would wait until the heal for an event that this node cannot commit. Releasing that
+ * node starts its wait_for_executor(). */
+static void check_fenced_call(struct gateway_call *call, void *arg)
+{
+	(void)arg;
+	if (!queue_empty(&call->relays) && gateway_call_commit_is_overdue(call))
+		gateway_call_on_write_stalled(call);
+}
+
 void gateway_call_check_deadlines(struct gateway *gw, int64_t elapsed_us)
 {
 	int64_t counted_us = elapsed_us < TICK_MAX_US ? elapsed_us : TICK_MAX_US;
 
-	if (!frontend_is_rejecting(gw->frontend))
-		gateway_call_for_each(gw, check_call, &counted_us);
+	gateway_call_for_each(
+	    gw, frontend_is_rejecting(gw->frontend) ? check_fenced_call : check_call, &counted_us);
 }

@@ -4,7 +4,8 @@
  * A provider enforces the timeout of a running call, and the failure detector reports lost owners.
  * This file covers the remaining waits, in which every node may look healthy. It samples the state
  * of each call on every tick. Time without a quorum does not count, because the node rejects its
- * clients then. It also stops an attempt that waits for input from a client that has left it. */
+ * clients then, and releases the nodes that wait for its commits. It also stops an attempt that
+ * waits for input from a client that has left it. */
 #ifndef GATEWAY_CALL_DEADLINE_H
 #define GATEWAY_CALL_DEADLINE_H
 

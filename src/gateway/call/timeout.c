@@ -83,6 +83,10 @@ bool gateway_call_answer_is_overdue(const struct gateway_call *call)
 
 bool gateway_call_commit_is_overdue(const struct gateway_call *call)
 {
+	if (call->replication == CALL_JOURNALED &&
+	    (call->state == CALL_CLAIMING || call->state == CALL_COMPLETING) &&
+	    frontend_is_rejecting(call->gateway->frontend))
+		return true;
 	return call->waits.commit_us >= gateway_call_grace_us(call);
 }
 

@@ -15,7 +15,8 @@ bool gateway_call_start_is_overdue(const struct gateway_call *call);
  * would wait. A task waits at least for its retention period. */
 bool gateway_call_answer_is_overdue(const struct gateway_call *call);
 
-/* Return whether this node has failed to commit an event of the call for the partition grace. */
+/* Return whether this node has failed to commit an event of the call for the partition grace, or
+ * cannot commit its claim or outcome because it is fenced. */
 bool gateway_call_commit_is_overdue(const struct gateway_call *call);
 
 /* Return whether the last attempt of a read-only call must not be started yet, because its client
