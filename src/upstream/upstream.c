@@ -275,6 +275,9 @@ void upstream_subscribe(struct provider *provider, const struct affinity_key *ke
 	if (up->config->user_templates == NULL)
 		inst = upstream_start_instance(
 		    up, key, &(struct call_context){.caller.principal = NULL}, NULL, reason);
+	/* If it cannot start now, as during a backoff, it subscribes when it does. */
+	if (inst == NULL && !(key->is_principal && upstream_requires_session(up)))
+		inst = upstream_assign_instance(up, key);
 	/* Never unsubscribe a shared instance, since other clients may still be subscribed. */
 	if (inst == NULL || (!subscribe && (up->config->shared || key->is_principal)))
 		return;

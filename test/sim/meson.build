@@ -14,7 +14,7 @@ foreach name : [
   'partial-partitions', 'power-while-appends-wait', 'proxied-resets', 'refused-second-sending',
   'retries-across-splits', 'revocations', 'slow-relay', 'snapshot-configuration', 'snapshot-lost',
   'spare-left', 'standby-leads', 'stop-across-healing', 'successor-abstains', 'table-clocks',
-  'removed-during-input', 'subscriptions-reset', 'transfer-to-syncing',
+  'removed-during-input', 'subscriptions-backoff', 'subscriptions-reset', 'transfer-to-syncing',
   'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'upstreams-flap',
   'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 120)
