@@ -218,10 +218,13 @@ static bool needs_successor(const struct instance *inst)
 /* Leave a busy instance to its calls, and return a new one for its client, or NULL. */
 static struct instance *replace_instance(struct instance *old)
 {
+	const bool was_processing = old->processing;
 	struct instance *inst;
 
 	old->disposal = INSTANCE_DISCARD;
+	old->processing = true; /* if its calls have just ended, it could be evicted to make room */
 	inst = upstream_assign_instance(old->upstream, &old->owner);
+	old->processing = was_processing;
 	if (inst == NULL) {
 		old->disposal = INSTANCE_RESTART;
 		return NULL;

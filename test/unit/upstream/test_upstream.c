@@ -12,6 +12,7 @@
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog.h"
 #include "upstream/config/config.h"
+#include "upstream/instance/assignment.h"
 #include "upstream/instance/state.h"
 #include "upstream/login.h"
 #include "upstream/reload.h"
@@ -417,6 +418,31 @@ static void detach_client(const struct loaded_config *r, const struct affinity_k
 	s->affinity.detach(&s->provider, c);
 }
 
+TEST(outdated_instance_is_not_evicted_for_its_own_successor)
+{
+	const struct affinity_key key = {.id = {1}};
+	struct instance *outdated;
+	struct upstream *up;
+	struct fixture w;
+	bool restarted;
+	long pid;
+
+	setup(&w);
+	up = CONTAINER_OF(w.config.upstreams->upstreams.next, struct upstream, link);
+	pid = call_tool(&w, 1, 0, &restarted);
+	outdated = upstream_find_instance(up, &key);
+	/* Its last call ended after a new revision, and all other slots are busy. */
+	outdated->disposal = INSTANCE_RESTART;
+	up->set->committed = true;
+	up->n_instances += UPSTREAM_INSTANCES_MAX - 1;
+	start_call(&w, 1, 0);
+	assert_non_null(strstr(w.result, "are busy. The call did not run"));
+	up->n_instances -= UPSTREAM_INSTANCES_MAX - 1;
+	assert_int_not_equal(call_tool(&w, 1, 0, &restarted), pid);
+	assert_true(restarted);
+	teardown(&w);
+}
+
 TEST(each_client_keeps_its_process_until_idle_timeout)
 {
 	const struct affinity_key first_one = {.id = {1}};
@@ -661,6 +687,7 @@ int main(void)
 	    cmocka_unit_test(editor_config_may_contain_comments),
 	    cmocka_unit_test(upstream_with_unset_variable_is_skipped),
 	    cmocka_unit_test(invalid_config_reports_specific_error),
+	    cmocka_unit_test(outdated_instance_is_not_evicted_for_its_own_successor),
 	    cmocka_unit_test(each_client_keeps_its_process_until_idle_timeout),
 	    cmocka_unit_test(starting_instance_is_active_but_not_warm),
 	    cmocka_unit_test(requested_responses_are_not_throttled),
