@@ -26,6 +26,7 @@ from systems import Erlmcp, load
 CLIENTS = 256  # clients that create sessions
 CONNECTIONS = 16
 WATCHED = 64  # clients that create sessions during snapshots and the backup
+SNAPSHOT_PERIODS_MAX = 10  # periods of load; a snapshot can follow up to 1 GiB of log
 BEGIN_S = 3  # delay before the backup starts
 
 
@@ -89,6 +90,15 @@ def measure_under_load(system, program, seconds, *args):
             "command": command}
 
 
+def measure_snapshots(system, program, seconds):
+    """Return the result of the first period of load that includes a snapshot."""
+    for _ in range(SNAPSHOT_PERIODS_MAX):
+        seen = measure_under_load(system, program, seconds)
+        if seen["during"]["n"]:
+            return seen
+    sys.exit(f"no snapshot was taken in {SNAPSHOT_PERIODS_MAX * seconds:g} s of load: raise --watch")
+
+
 def snapshot_lines(seen):
     """Format the latency table and the snapshot table."""
     lines = watch.HEAD + [watch.row("while snapshots are taken", seen["during"]),
@@ -144,7 +154,7 @@ def sessions(options, program):
             rows.append(grow(system, program, wanted, have, options))
             have = rows[-1]["sessions"]
             log(rows[-1])
-        taken = measure_under_load(system, program, options.watch)
+        taken = measure_snapshots(system, program, options.watch)
         log(taken)
         backup = measure_under_load(system, program, options.watch, "erlmcp-admin", "backup",
                          os.path.join(system.lab.directory, "backup"))
