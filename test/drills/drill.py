@@ -38,6 +38,7 @@ from streams import Streams
 
 POLL_S = 0.005
 ROUND_MAX_S = 30.0  # events that take longer are reported as missing
+CUT_MAX_S = 0.1  # well below the detection time
 HEAL_MAX_S = 120.0
 CALM_MAX_S = 60.0
 REPEATS_MAX = 5
@@ -193,10 +194,13 @@ class Drill:
     async def round(self, leader, victim):
         """Run one partition. Return the measurements and the events that timed out."""
         rest = self.lab.others(victim)
+        requested = boottime()
         await asyncio.to_thread(self.lab.isolate, victim)
         cut = boottime()
-        times = await self.watch_partition(cut, leader, victim, rest)
-        # On a busy machine, the fence can precede `cut` and be missed. No stall excuses its absence.
+        # If this process was delayed, the fence can precede `cut`. Overstate the times instead.
+        start = requested if cut - requested > CUT_MAX_S else cut
+        times = await self.watch_partition(start, cut, leader, victim, rest)
+        # No stall excuses the absence of a fence.
         if times["fence"] is None and (await self.status(victim)).get("state") in ("serving", "degraded"):
             self.problems.append(f"{victim} still serves {ROUND_MAX_S} s after its isolation")
         await asyncio.to_thread(self.lab.heal)
@@ -207,19 +211,18 @@ class Drill:
         times["back"] = back.until if back else None
         missing = [f"no {name} within {ROUND_MAX_S} s of isolating {victim}"
                    for name in ("fence", "write") if times[name] is None]
-        return self.measure(cut, healed, times, leader is victim), missing
+        return self.measure(start, healed, times, leader is victim), missing
 
-    async def watch_partition(self, cut, leader, victim, rest):
-        """Wait for all expected events, up to ROUND_MAX_S, and return their times."""
+    async def watch_partition(self, start, cut, leader, victim, rest):
+        """Wait up to ROUND_MAX_S for the events of a partition that began between start and cut. Return their times."""
         times = dict.fromkeys(("fence", "leader", "write"))
         least = cut + self.rng.uniform(*PARTITION_MIN_S)
 
         def seen():
             if times["fence"] is None:
-                times["fence"] = self.flights[victim.host].first(cut, "state",
-                                                                        to="fenced")
+                times["fence"] = self.flights[victim.host].first(start, "state", to="fenced")
             if times["leader"] is None and leader is victim:
-                times["leader"] = self.elected(rest, cut)
+                times["leader"] = self.elected(rest, start)
             since = times["leader"] if leader is victim else cut
             if times["write"] is None and since is not None:
                 times["write"] = self.written(rest, cut, since)
@@ -229,7 +232,7 @@ class Drill:
 
         await until(seen, ROUND_MAX_S)
         times["lost"] = earliest(
-            flight.first(cut, "member", up=0) for flight in self.flights.values())
+            flight.first(start, "member", up=0) for flight in self.flights.values())
         times["refusals"] = self.refusals(victim, times["fence"])
         return times
 
