@@ -25,7 +25,7 @@ from systems import Erlmcp, load
 
 CLIENTS = 256  # clients that create sessions
 CONNECTIONS = 16
-WATCHED = 64  # clients that create sessions during snapshots and the backup
+WATCHED = 64  # clients that write during snapshots and the backup
 SNAPSHOT_PERIODS_MAX = 10  # periods of load; a snapshot can follow up to 1 GiB of log
 BEGIN_S = 3  # delay before the backup starts
 
@@ -54,9 +54,10 @@ def until_serving(node, timeout=300):
 
 
 def measure_under_load(system, program, seconds, *args):
-    """Create sessions, and return latency and memory use during snapshots.
+    """Overwrite values, and return latency and memory use during snapshots.
 
-    If args is given, run that command on the leader and measure during the command instead.
+    If args is given, create sessions and measure during that command on the leader instead.
+    Creating them until a snapshot is due would reach the limit on sessions.
     """
     nodes = system.lab.nodes
     trace = os.path.join(system.lab.directory, "trace")
@@ -71,7 +72,7 @@ def measure_under_load(system, program, seconds, *args):
     since = time.time()
     with watch.Memory(nodes) as memory:
         thread.start()
-        made = load(system, program, WATCHED, "--create", "--retry", "--trace", trace, "--seconds",
+        made = load(system, program, WATCHED, *(["--create"] if args else []), "--retry", "--trace", trace, "--seconds",
                     str(seconds), "--warm-up", "0", timeout=600)
         thread.join()
         time.sleep(watch.BEFORE_S)
