@@ -353,11 +353,7 @@ void check_call_not_stuck(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
 	const struct node *n = sim_http_serving_node(&t->conn);
-	/* A silent tool can use its whole timeout after the wait for an owner that dropped it. */
-	const int idle_max_us =
-	    CALL_IDLE_MAX_US +
-	    (called_tool(t)->behavior == TOOL_SILENT ? SIM_UPSTREAM_TIMEOUT_US : 0);
-	const int64_t since_us = w->now_us - idle_max_us;
+	const int64_t since_us = w->now_us - CALL_IDLE_MAX_US;
 
 	/* The tool is waiting for an input response that was lost or was sent to a dead node. */
 	if (t->side_post_failed ||
@@ -367,7 +363,7 @@ void check_call_not_stuck(const struct tool_call *t)
 	    t->conn.last_activity_us < since_us && all_served_since(w, since_us))
 		world_fail(w, CHECK_CALL_ANSWERED,
 		           "the client of call %" PRIu64 " has received no data from %s for %d ms",
-		           t->number, n->name, idle_max_us / 1000);
+		           t->number, n->name, CALL_IDLE_MAX_US / 1000);
 }
 
 /* Faults elsewhere in the cluster, even the loss of its quorum, do not stop this clock. It restarts
