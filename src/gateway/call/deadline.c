@@ -16,6 +16,7 @@ enum {
 	 * about what a call is waiting for. */
 	TICK_MAX_US = 500000,
 	INPUT_FETCH_US = 2000000, /* four polling intervals */
+	HANDOFF_US = 1000000,     /* allowed for a new owner to learn that its claim has won */
 };
 
 #define UNANSWERED_MESSAGE "the server asked the user for input and got no answer in time"
@@ -36,15 +37,21 @@ static void wait_for_commit(struct gateway_call *call, int64_t elapsed_us)
 		gateway_call_on_write_stalled(call);
 }
 
+/* A read-only call can simply run again, so it does not wait long: a fenced owner drops those whose
+ * BEGIN or CLAIM it has not seen. */
+static int64_t executor_grace_us(const struct gateway_call *call)
+{
+	if (!call->retryable)
+		return gateway_call_grace_us(call);
+	return gateway_call_is_cluster_wide(call) ? INSTANCE_GRACE_US : HANDOFF_US;
+}
+
 /* The owner is alive, but has dropped the call or cannot commit its outcome. It is asked again on
- * every tick, because it also declines while the call is changing hands. A read-only call can
- * simply run again, so it does not wait long: a fenced owner drops those whose BEGIN it has not
- * seen. */
+ * every tick, because it also declines while the call is changing hands. */
 static void wait_for_executor(struct gateway_call *call, int64_t elapsed_us)
 {
 	call->waits.executor_us += elapsed_us;
-	if (call->waits.executor_us >=
-	    (call->retryable ? INSTANCE_GRACE_US : gateway_call_grace_us(call)))
+	if (call->waits.executor_us >= executor_grace_us(call))
 		gateway_call_claim(call, call->journal.owner, call->journal.claims, true);
 	else if (call->forward.relay == 0)
 		call->forward.target = 0;
