@@ -16,7 +16,7 @@ enum {
 	 * about what a call is waiting for. */
 	TICK_MAX_US = 500000,
 	INPUT_FETCH_US = 2000000, /* four polling intervals */
-	HANDOFF_US = 1000000,     /* allowed for a new owner to learn that its claim has won */
+	HANDOFF_US = 1000000,     /* allowed for a handoff's claim to commit and reach this node */
 };
 
 #define UNANSWERED_MESSAGE "the server asked the user for input and got no answer in time"
