@@ -49,12 +49,32 @@ static enum status decode_alarm(struct cursor *c, struct report_alarm *ret)
 	return ST_OK;
 }
 
+/* A report may end before or after the flag, but not within the fields that follow it. */
+static enum status decode_optional_fields(struct cursor *c, struct member_report *r)
+{
+	uint32_t working;
+	uint8_t flag;
+
+	if (c->left == 0)
+		return ST_OK;
+	if (cursor_u8(c, &flag) != ST_OK || flag > 1)
+		return ST_MALFORMED;
+	r->awaits_upstreams = flag == 1;
+	if (c->left == 0)
+		return ST_OK;
+	if (cursor_u32(c, &working) != ST_OK || cursor_u8(c, &r->n_settings) != ST_OK)
+		return ST_MALFORMED;
+	for (size_t i = 0; i < r->n_settings; i++) {
+		if (cursor_u32(c, &r->settings[i]) != ST_OK)
+			return ST_MALFORMED;
+	}
+	r->working = r->n_settings > 0 ? working : 0;
+	return ST_OK;
+}
+
 static enum status decode_body(struct cursor *c, struct member_report *r)
 {
 	uint64_t *fields[REPORT_INT_FIELDS];
-	uint32_t working;
-	uint8_t n_settings;
-	uint8_t flag;
 
 	list_int_fields(r, fields);
 	if (cursor_text16(c, r->software, sizeof r->software) != ST_OK)
@@ -67,14 +87,7 @@ static enum status decode_body(struct cursor *c, struct member_report *r)
 		if (decode_alarm(c, &r->alarms[i]) != ST_OK)
 			return ST_MALFORMED;
 	}
-	r->awaits_upstreams = cursor_u8(c, &flag) == ST_OK && flag == 1;
-	if (cursor_u32(c, &working) != ST_OK || cursor_u8(c, &n_settings) != ST_OK)
-		return ST_OK;
-	while (r->n_settings < n_settings && r->n_settings < REPORT_SETTINGS_MAX &&
-	       cursor_u32(c, &r->settings[r->n_settings]) == ST_OK)
-		r->n_settings++;
-	r->working = r->n_settings > 0 ? working : 0;
-	return ST_OK;
+	return decode_optional_fields(c, r);
 }
 
 enum status report_decode(const uint8_t *bytes, size_t len, struct member_report *ret)

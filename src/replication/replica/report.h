@@ -24,11 +24,11 @@
 #include "replication/cluster/limits.h"
 
 enum {
-	REPORT_SOFTWARE_MAX = 32,   /* size of the software version string */
-	REPORT_ALARMS_MAX = 8,      /* alarms included in full; any others are only counted */
-	REPORT_ALARM_NAME_MAX = 40, /* size of an alarm's name, as used in metric labels */
-	REPORT_SETTINGS_MAX = 64,
-	REPORT_BYTES_MAX = 16384 /* upper bound on the size of an encoded report */
+	REPORT_SOFTWARE_MAX = 32,        /* size of the software version string */
+	REPORT_ALARMS_MAX = 8,           /* alarms included in full; any others are only counted */
+	REPORT_ALARM_NAME_MAX = 40,      /* size of an alarm's name, as used in metric labels */
+	REPORT_SETTINGS_MAX = UINT8_MAX, /* as many digests as the format can count */
+	REPORT_BYTES_MAX = 16384         /* upper bound on the size of an encoded report */
 };
 
 /* Value of a numeric field of struct member_report that the sender could not determine. */

@@ -63,11 +63,42 @@ TEST(decoder_accepts_extra_fields_and_rejects_truncation)
 	buf_close(&b);
 }
 
+TEST(decoder_keeps_every_setting_and_rejects_a_partial_list)
+{
+	struct member_report report = report_with_excess_alarms();
+	AUTO_BUF b = buf_with_limit(REPORT_BYTES_MAX);
+	size_t flag_at;
+
+	report_encode(&report, &b);
+	flag_at = b.len;
+	buf_u8(&b, 1);
+	buf_u32(&b, 5);
+	buf_u8(&b, UINT8_MAX);
+	for (uint32_t i = 1; i <= UINT8_MAX; i++)
+		buf_u32(&b, i);
+	assert_int_equal(buf_status(&b), ST_OK);
+	assert_int_equal(report_decode(b.base, b.len, &report), ST_OK);
+	assert_int_equal(report.working, 5);
+	assert_int_equal(report.n_settings, UINT8_MAX);
+	assert_int_equal(report.settings[report.n_settings - 1], UINT8_MAX);
+
+	/* A report from release 0.4.0 ends after the flag. */
+	assert_int_equal(report_decode(b.base, flag_at + 1, &report), ST_OK);
+	assert_true(report.awaits_upstreams);
+	assert_int_equal(report.n_settings, 0);
+
+	for (size_t len = flag_at + 2; len < b.len; len++)
+		assert_int_equal(report_decode(b.base, len, &report), ST_MALFORMED);
+	b.base[flag_at] = 2;
+	assert_int_equal(report_decode(b.base, b.len, &report), ST_MALFORMED);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(report_round_trips),
 	    cmocka_unit_test(decoder_accepts_extra_fields_and_rejects_truncation),
+	    cmocka_unit_test(decoder_keeps_every_setting_and_rejects_a_partial_list),
 	};
 
 	return RUN_TESTS(tests);
