@@ -58,7 +58,9 @@ static void fuzz_manifest(const uint8_t *data, size_t size)
 		buf_init(&b, MANIFEST_MAX);
 		manifest_encode(&m[0], &b);
 		st = manifest_decode(b.base, b.len, &m[1], &fault);
-		assert(st == ST_OK && memcmp(&m[0], &m[1], sizeof m[0]) == 0);
+		assert(st == ST_OK && m[0].state_version == m[1].state_version);
+		assert(m[0].index == m[1].index && m[0].digest == m[1].digest);
+		assert(memcmp(m[0].chunks, m[1].chunks, sizeof m[0].chunks) == 0);
 		assert(b.len == size && memcmp(b.base, bytes, size) == 0);
 		buf_close(&b);
 	}
