@@ -89,6 +89,8 @@ TEST(decoder_keeps_every_setting_and_rejects_a_partial_list)
 
 	for (size_t len = flag_at + 2; len < b.len; len++)
 		assert_int_equal(report_decode(b.base, len, &report), ST_MALFORMED);
+	buf_text16(&b, "a field from a later release");
+	assert_int_equal(report_decode(b.base, b.len, &report), ST_OK);
 	b.base[flag_at] = 2;
 	assert_int_equal(report_decode(b.base, b.len, &report), ST_MALFORMED);
 }
