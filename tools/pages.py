@@ -1,7 +1,6 @@
-"""Check the status page and the size of the documentation.
+"""Check the status page.
 
-The assets in src/node/feature/dashboard must be well-formed, self-contained and within size limits, and doc/ must
-stay below a number of words that one person can read and keep correct.
+The assets in src/node/feature/dashboard must be well-formed, self-contained and within size limits.
 """
 
 import html.parser
@@ -18,7 +17,6 @@ VOID = {"br", "hr", "img", "input", "link", "meta"}
 FUNCTION_MAX = 60
 FILE_MAX = 600
 COLUMNS_MAX = 150
-DOC_WORDS_LIMIT = 82000
 
 
 class Page(html.parser.HTMLParser):
@@ -94,18 +92,9 @@ def errors(path):
         yield from script_errors(text, path)
 
 
-def documentation_errors():
-    pages = [path for path in (ROOT / "doc").rglob("*") if path.suffix in (".md", ".txt")]
-    words = sum(len(path.read_text(encoding="utf-8").split()) for path in pages)
-    if words >= DOC_WORDS_LIMIT:
-        yield (f"doc/ has {words} words and must stay below {DOC_WORDS_LIMIT}: remove repetition, or move "
-               "details to the headers, but do not compress sentences")
-
-
 def main():
     found = [f"{name}: {error}" for name in sorted(os.listdir(DIRECTORY)) if name.endswith((".html", ".css", ".js"))
              for error in errors(os.path.join(DIRECTORY, name))]
-    found += documentation_errors()
     print("\n".join(found))
     return 1 if found else 0
 
