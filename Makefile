@@ -41,7 +41,7 @@ selected = $(if $(AREA),$(filter $(1),$(AREA)),$(1))
 pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 
 # Builds the releases that tests upgrade from. If their commits are missing, those tests are skipped.
-old_releases = for release in "" 0.3.0; do RELEASE=$$release tools/release-before.sh >/dev/null || [ $$? = 77 ] || exit; done
+old_releases = for release in "" 0.4.0 0.3.0; do RELEASE=$$release tools/release-before.sh >/dev/null || [ $$? = 77 ] || exit; done
 
 # Used by the scripts in tools/.
 export BUILD CROSS_ROOT JOBS

@@ -56,6 +56,7 @@ if [ ! -x "$program" ]; then
 		grep -v '^libraft' "$place/tools/packages.txt" >"$place/needed.txt"
 		tools/deps.sh "$place/needed.txt"
 		use_unpacked_libraft
+		ln -s ../../libraft "$place/libraft" # where 0.5.0 and later look for it
 		meson setup "$place/build" "$place" -Dwerror=false -Dpkg_config_path="$place"
 		ninja -C "$place/build" src/cmd/erlmcp
 	} >"$place.log" 2>&1 || fail

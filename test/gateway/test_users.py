@@ -177,11 +177,11 @@ def test_revocations_are_retried(lab):
 
 
 @pytest.mark.parametrize("provider", [True, False], ids=["account", "key"])
-def test_capitalized_secrets_of_the_previous_release(provider):
+def test_capitalized_secrets_of_0_4_0(provider):
     """what was sealed for a capitalized address is readable with any spelling, until the user is removed"""
     with Cluster(1, provider=provider) as lab:
         account = "Ann@Example.com"
-        lab.nodes[0].release = previous_release()
+        lab.nodes[0].release = previous_release(version="0.4.0")
         if provider:
             lab.settings["ERLMCP_OIDC_USER_CLAIM"] = "preferred_username"
             lab.provider.claims[account]["email"] = "ann@example.com"
@@ -204,7 +204,7 @@ def test_refresh_tokens_stay_with_their_issuer(upgraded):
     """another provider never receives the refresh token of a login, which works again if the change is reverted"""
     with Cluster(1) as lab, OpenIdProvider() as new:
         if upgraded:
-            lab.nodes[0].release = previous_release()
+            lab.nodes[0].release = previous_release(version="0.4.0")
         client = Client(lab.serve("tracker"), "alice").redeem()
         new.add_client(CLIENT_ID, CLIENT_SECRET)
         lab.restart(ERLMCP_OIDC_ISSUER=new.issuer, ERLMCP_OIDC_PREVIOUS_ISSUER=lab.provider.issuer if upgraded else "")
@@ -218,7 +218,7 @@ def test_change_of_issuer():
     """people keep their secrets after a change of the final slash or of the provider, and nobody else gets them"""
     with Cluster(1) as lab, OpenIdProvider() as new:
         old = lab.provider
-        lab.nodes[0].release = previous_release()
+        lab.nodes[0].release = previous_release(version="0.4.0")
         lab.serve("tracker", "notes").store_secrets("alice")
         client = Client(lab, "alice").redeem()
         for account in ("rita", "leaver"):

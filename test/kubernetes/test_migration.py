@@ -36,7 +36,7 @@ def apply_manifests(release, base, directory):
 @pytest.mark.retry_on_stall
 def test_migration(site, tmp_path):
     """the migration fails no call, keeps the cluster, sessions and blocks, and leaves no old setting behind"""
-    tree = previous_tree(installable=True)
+    tree = previous_tree(installable=True, version="0.4.0")
     base = previous_tree(version="0.3.0") / "deploy" / "kubernetes" / "base"
     site.cluster.load(images.write("previous", tree, site.cluster.directory))
     release = Release(site.cluster, f"test-migration-{os.urandom(2).hex()}", site.settings)

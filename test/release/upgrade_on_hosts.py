@@ -142,7 +142,7 @@ def test_under_load(pytestconfig, leader_first, tls):
         rules = pathlib.Path(lab.directory, "rules.json")
         rules.write_text(json.dumps({"rules": [{"groups": ["dev"], "upstreams": ["*"]},
                                                {"users": ["bob"], "upstreams": [*STATES, "web"]}]}))
-        lab.settings.update(team.SETTINGS, ERLMCP_MCP_RULES_FILE=str(rules), ERLMCP_STATE_VERSION_MAX="1")
+        lab.settings.update(team.SETTINGS, ERLMCP_MCP_RULES_FILE=str(rules), ERLMCP_STATE_VERSION_MAX="2")
         if relaxed := pytestconfig.getoption("relaxed"):
             lab.settings.update(RELAXED_TIMING)
         if tls:
