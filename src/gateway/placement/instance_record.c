@@ -63,7 +63,7 @@ json_t *instance_record_load(void *gateway, struct provider *p, const struct aff
 static bool has_active_owner(const struct gateway *gw, struct ipc_session session,
                              const struct provider *provider)
 {
-	const struct placement_owner owner = placement_stored_owner(session, provider);
+	const struct placement_owner owner = placement_stored_owner(&session, NULL, provider);
 	json_auto_t *own_record = instance_record_find(session, provider, owner.epoch);
 	const bool has_written = own_record != NULL;
 

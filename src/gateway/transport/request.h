@@ -233,14 +233,15 @@ struct mcp_request {
 
 	/* Set by PHASE_ROUTE. The results of the read are valid only until the request waits. */
 	struct replica_request lookup;
-	/* The overrides in the principal's internal session, which are read first if they matter.
-	 */
+	/* The principal's internal session, which has the overrides and placements of the user's
+	 * instances. It is read first if they matter. */
 	enum { USER_UNREAD, USER_READING, USER_READ } user_state;
 	int64_t tools_due_us; /* end of the wait for the user's tools; 0 before it, -1 after it */
 	struct buf user_keys;
 	struct ipc_session user; /* points into user_keys */
 	bool confirming;         /* the read only confirms the credential */
 	struct queue park_link;  /* in transport.parked, or unlinked */
+	bool was_parked;         /* it is or has been in that queue */
 	bool read;               /* a quorum has confirmed the read */
 	const struct ipc_session
 	    *stored; /* what it returned, or NULL if there is no such session */

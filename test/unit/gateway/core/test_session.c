@@ -48,7 +48,7 @@ TEST(session_read_includes_upstream_placement)
 	session.keys = cursor_of(keys.base, keys.len);
 	assert_true(mcp_session_decode(&id, session, "", &s));
 	assert_int_equal(s.log_level, 4);
-	assert_int_equal(placement_stored_owner(session, &files).process, process);
+	assert_int_equal(placement_stored_owner(&session, NULL, &files).process, process);
 	buf_close(&keys);
 }
 

@@ -154,6 +154,43 @@ TEST(watcher_is_notified_once_when_node_is_unavailable)
 	state_free(s);
 }
 
+/* A list of tools would otherwise miss a change that its first read has already seen. */
+TEST(reread_follows_pending_watches_and_fails_on_unavailable_node)
+{
+	struct slow_watcher slow[2] = {{.notifications = 0}};
+	struct reply_recorder replies = {.n = 0};
+	const struct ipc_ops ops = {.arg = &replies, .reply = on_reply};
+	struct ipc_request *r = ipc_request_new(IPC_SESSION, 1, NULL, 0);
+	struct state *s;
+	struct ipc_server *p;
+	struct core_fixture o;
+
+	(void)core_fixture_open(&o);
+	assert_int_equal(state_new(o.core, 1, &s), ST_OK);
+	assert_int_equal(ipc_server_new(s, &ops, &p), ST_OK);
+	for (unsigned i = 0; i < 2; i++) {
+		slow[i].watch = (struct watch){.id = make_id(2), .on_change = on_change_slow};
+		slow[i].node = &o;
+		state_watch_now(s, &slow[i].watch);
+	}
+	assert_non_null(r);
+	r->id = make_id(1);
+	r->confirmed_index = store_index(state_store(s));
+	ipc_handle_request(p, r);
+	for (unsigned i = 0; i < 10 && replies.n == 0; i++) {
+		o.n_sent = 0;
+		(void)core_run(o.core);
+	}
+	assert_int_equal(replies.n, 1);
+	assert_int_equal(total_notifications(slow, 2), 2);
+	assert_int_equal(replies.outcome, IPC_REJECTED);
+	for (unsigned i = 0; i < 2; i++)
+		state_unwatch(s, &slow[i].watch);
+	ipc_server_free(p);
+	core_fixture_close(&o);
+	state_free(s);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -161,6 +198,7 @@ int main(void)
 	    cmocka_unit_test(replies_to_concurrent_subscribers_are_time_sliced),
 	    cmocka_unit_test(slow_watch_callbacks_are_time_sliced),
 	    cmocka_unit_test(watcher_is_notified_once_when_node_is_unavailable),
+	    cmocka_unit_test(reread_follows_pending_watches_and_fails_on_unavailable_node),
 	};
 
 	return RUN_TESTS(tests);
