@@ -12,7 +12,7 @@ EXIT_OK = 0
 
 
 class History:
-    """A log of operations. Call begin() on invocation and end() on success."""
+    """A log of operations. Call begin() on invocation and end() once the outcome is known."""
 
     def __init__(self):
         self.operations = []
@@ -20,14 +20,14 @@ class History:
     def begin(self, process, f, key, value, since):
         """Record an invocation. Its outcome is unknown until end() is called."""
         operation = {"process": process, "f": f, "key": key, "value": value, "since": since,
-                     "until": None}
+                     "until": None, "outcome": "unknown"}
         self.operations.append(operation)
         return operation
 
     @staticmethod
-    def end(operation, until):
-        """Record that the operation succeeded."""
-        operation["until"] = until
+    def end(operation, until, outcome="ok"):
+        """Record that the operation succeeded or, with the outcome "fail", that it had no effect."""
+        operation.update(until=until, outcome=outcome)
 
     def read(self, process, data, keys, since, until):
         """Record a multi-key read as one read per key. Missing keys are null."""
@@ -41,7 +41,7 @@ class History:
             argument = None if operation["f"] == "read" else operation["value"]
             events.append((operation["since"], 0, "invoke", argument, operation))
             if operation["until"] is not None:
-                events.append((operation["until"], 1, "ok", operation["value"], operation))
+                events.append((operation["until"], 1, operation["outcome"], operation["value"], operation))
         events.sort(key=lambda event: event[:2])
         return events
 

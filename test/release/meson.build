@@ -29,6 +29,8 @@ long_runs = {
   'conformance of the authorization server': [pytest, '-s', files('../gateway/test_authorization.py'), '-k', 'conformance'],
   'grants during kills and a key rotation': [pytest, '-s', files('../gateway/test_grants.py')],
   'kills at system calls': [pytest, '-s', files('../storage/test_files.py')],
+  'power failures and write errors': [pytest, '-s', files('../storage/test_power.py')],
+  'histories under 220 faults': [pytest, '-s', files('../cluster/test_histories.py')],
   '200 large sessions in 1 GiB': [pytest, '-s', files('../load/test_process_limits.py')],
   'failing upstream raises an alarm': [pytest, '-s', files('../gateway/test_upstream_logs.py')],
   'containers of stopped and restarted nodes': [pytest, '-s', files('../containers/test_container_upstreams.py')],
