@@ -8,7 +8,7 @@
 #include "sim/environment/disk_image.h"
 #include "sim/environment/disk_shadow.h"
 
-enum operation_type { OP_APPEND, OP_TRUNCATE, OP_PUT, OP_GET };
+enum operation_type { OP_APPEND, OP_TRUNCATE, OP_PUT };
 
 /* A pending asynchronous disk operation. */
 struct operation {
@@ -27,8 +27,6 @@ struct operation {
 	const struct raft_snapshot *snapshot;
 	unsigned trailing;
 	struct log_prefix prefix; /* OP_PUT: fingerprint of the log up to the snapshot */
-	struct raft_io_snapshot_get *get;
-	raft_io_snapshot_get_cb get_cb;
 };
 
 static struct disk *disk_from_io(struct raft_io *io)
@@ -239,18 +237,6 @@ static int io_snapshot_put(struct raft_io *io, unsigned trailing,
 	return 0;
 }
 
-static int io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *request,
-                           raft_io_snapshot_get_cb cb)
-{
-	struct operation *op;
-
-	(void)disk_before_effect(disk_from_io(io));
-	op = submit_operation(disk_from_io(io), OP_GET);
-	op->get = request;
-	op->get_cb = cb;
-	return 0;
-}
-
 /* --- Completion ------------------------------------------------------------------------------ */
 
 /* Write the first n entries of an append. */
@@ -335,25 +321,6 @@ static int perform_snapshot_put(struct disk *d, const struct operation *op)
 	return 0;
 }
 
-static void finish_get(struct disk *d, struct operation *op)
-{
-	struct raft_snapshot *s;
-
-	if (d->image.snapshot_corrupt) {
-		strcpy(d->log.io.errmsg, "snapshot: checksum mismatch");
-		op->get_cb(op->get, NULL, RAFT_CORRUPT);
-		return;
-	}
-	if (consume_failure(d, DISK_FAIL_GET, "snapshot")) {
-		op->get_cb(op->get, NULL, RAFT_IOERR);
-		return;
-	}
-	s = raft_malloc(sizeof *s);
-	assert(s != NULL && d->image.has_snapshot);
-	disk_image_copy_snapshot(&d->image.snapshot, s);
-	op->get_cb(op->get, s, 0);
-}
-
 /* Complete and free an operation. A write is performed if store is true, and canceled otherwise. */
 static void finish_operation(struct disk *d, struct operation *op, bool store)
 {
@@ -368,10 +335,6 @@ static void finish_operation(struct disk *d, struct operation *op, bool store)
 		break;
 	case OP_PUT:
 		op->put_cb(op->put, store ? perform_snapshot_put(d, op) : RAFT_CANCELED);
-		break;
-	case OP_GET:
-		if (d->image.has_snapshot)
-			finish_get(d, op);
 		break;
 	}
 	free(op);
@@ -512,7 +475,6 @@ void disk_open(struct disk *d, const struct disk_ops *ops, const int64_t *now_us
 	d->log.io.append = io_append;
 	d->log.io.truncate = io_truncate;
 	d->log.io.snapshot_put = io_snapshot_put;
-	d->log.io.snapshot_get = io_snapshot_get;
 	log_writer_init(&d->log);
 	d->log.next_index = d->image.start + d->image.n;
 	shadow_load(d);

@@ -74,9 +74,8 @@ enum disk_failure {
 	DISK_FAIL_META = 1 << 2,     /* the next term or vote cannot be stored */
 	DISK_FAIL_TRUNCATE = 1 << 3, /* the next truncation and all later writes fail */
 	DISK_FAIL_PUT = 1 << 4,      /* the next snapshot cannot be stored */
-	DISK_FAIL_GET = 1 << 5,      /* the next snapshot cannot be read */
-	DISK_FAIL_LOAD = 1 << 6,     /* the next load fails */
-	DISK_FAIL_IDENTITY = 1 << 7, /* the next write of the identity file fails */
+	DISK_FAIL_LOAD = 1 << 5,     /* the next load fails */
+	DISK_FAIL_IDENTITY = 1 << 6, /* the next write of the identity file fails */
 };
 
 /* The parts of a simulated disk that disk_corrupt() can damage. */

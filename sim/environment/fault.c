@@ -220,7 +220,10 @@ static void begin_disk_fault(struct node *node, const struct plan_fault *f)
 		node->disk.failures |= DISK_FAIL_TRUNCATE;
 		break;
 	case FAULT_SNAPSHOT_ERROR:
-		node->disk.failures |= f->amount == 0 ? DISK_FAIL_PUT : DISK_FAIL_GET;
+		if (f->amount == 0)
+			node->disk.failures |= DISK_FAIL_PUT;
+		else
+			node->disk.chunks.failures |= CHUNK_FAIL_READ;
 		break;
 	case FAULT_LOAD_ERROR:
 		node->disk.failures |= DISK_FAIL_LOAD;

@@ -98,6 +98,7 @@ static void gather_snapshots(struct node *n, struct metrics_view *v)
 
 	core_snapshot_info(n->core, &p);
 	v->snapshots = (double)p.count;
+	v->snapshots_damaged = (double)core_damaged_snapshots(n->core);
 	if (p.count == 0)
 		return;
 	v->snapshot_seconds = (double)p.elapsed_ms / 1e3;

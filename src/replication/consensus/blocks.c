@@ -23,14 +23,14 @@ static void send_block(struct consensus *c, raft_id to, const char *name,
 }
 
 /* Report that a chunk is unavailable. The member then waits for a newer manifest, so allow one to
- * be sent immediately. */
+ * be sent immediately, unless it would list a damaged chunk again. */
 static void send_chunk_unavailable(struct consensus *c, raft_id to, const char *name,
                                    const struct chunk_request *request)
 {
 	const struct chunk_block empty = {.name = request->name};
 	struct peer *peer = consensus_get_peer(c, to);
 
-	if (peer != NULL)
+	if (peer != NULL && c->snapshotter.repair == REPAIR_NONE)
 		peer->snapshot_index = 0;
 	send_block(c, to, name, &empty);
 }
@@ -111,17 +111,17 @@ enum status blocks_on_corruption_report(struct consensus *c, const struct chunk_
 	return begin_read(c, r, SIZE_MAX);
 }
 
-static void verify_chunk(struct consensus *c, const struct chunk_name *name, enum status st,
-                         const uint8_t *bytes, size_t len)
+/* Return what a completed read shows to be wrong with its chunk file, or NULL. */
+static const char *diagnose_read(const struct block_read *r, enum status st, const uint8_t *bytes,
+                                 size_t len)
 {
-	char text[CHUNK_NAME_MAX];
-
-	if (st == ST_NOMEM || st == ST_NO_FILES ||
-	    (st == ST_OK && chunk_checksum(bytes, len) == name->checksum))
-		return;
-	chunk_name_format(name, text);
-	consensus_trace(c, 1, "snapshot chunk %s is corrupt on disk: taking a new snapshot", text);
-	snapshotter_force_full(c);
+	if (st == ST_NOT_FOUND)
+		return "is missing or truncated";
+	if (st != ST_OK)
+		return "cannot be read";
+	if (r->verify_only && chunk_checksum(bytes, len) != r->request.name.checksum)
+		return "is corrupt";
+	return NULL;
 }
 
 void blocks_on_read(struct consensus *c, uint64_t tag, enum status st, const uint8_t *bytes,
@@ -130,22 +130,21 @@ void blocks_on_read(struct consensus *c, uint64_t tag, enum status st, const uin
 	struct block_read *r = &c->block_reads[tag];
 	struct chunk_block block = {.name = r->request.name, .offset = r->request.offset};
 	const struct manifest *m = find_manifest_with_chunk(c, &r->request.name);
+	const char *problem;
 
 	r->used = false;
-	if (r->verify_only) {
-		verify_chunk(c, &r->request.name, st, bytes, len);
+	if (st == ST_NOMEM || st == ST_NO_FILES)
+		return; /* the member will retry */
+	problem = diagnose_read(r, st, bytes, len);
+	/* A chunk that only an older snapshot lists has already been replaced. */
+	if (problem != NULL && m != NULL && m == c->snapshotter.latest)
+		snapshotter_repair(c, &r->request.name, problem);
+	if (r->verify_only || c->failed)
 		return;
-	}
-	if (st == ST_NOT_FOUND || m == NULL) {
+	if (problem != NULL || m == NULL) {
 		send_chunk_unavailable(c, r->to, r->name, &r->request);
 		return;
 	}
-	if (st == ST_IO) {
-		consensus_fatal(c, "cannot read a snapshot chunk");
-		return;
-	}
-	if (st != ST_OK)
-		return; /* out of memory; the member will retry */
 	block.total = m->chunks[block.name.chunk].len;
 	block.bytes = bytes;
 	block.len = len;

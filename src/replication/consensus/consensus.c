@@ -7,6 +7,7 @@
 
 #include "replication/cluster/plan_name.h"
 #include "replication/consensus/internal.h"
+#include "replication/consensus/snapshot_record.h"
 
 static void trace_cb(struct raft_tracer *tracer, int type, const void *data)
 {
@@ -183,6 +184,7 @@ void consensus_free(struct consensus *c)
 	if (c == NULL)
 		return;
 	assert(!c->initialized);
+	snapshot_record_free(c->snapshotter.record);
 	fsm_close(c);
 	buf_close(&c->out);
 	free(c);

@@ -297,4 +297,12 @@ struct consensus_snapshot_stats {
  * as consensus_generation() advances. */
 const struct consensus_snapshot_stats *consensus_get_snapshot_stats(const struct consensus *c);
 
+/* Damage that this node found in its own snapshot while it sent the snapshot to a member. */
+struct consensus_snapshot_damage {
+	uint64_t count; /* damaged snapshots since the process started */
+	char text[96];  /* the file and the problem, for the latest of them */
+};
+/* Return the damage found in local snapshots. The struct is owned by c and is updated in place. */
+const struct consensus_snapshot_damage *consensus_get_snapshot_damage(const struct consensus *c);
+
 #endif

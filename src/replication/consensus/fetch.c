@@ -461,9 +461,7 @@ void fetch_on_read(struct consensus *c, uint64_t tag, enum status st, uint8_t *b
 
 	if (part == NULL || st != ST_OK || len != f->manifest->chunks[part->chunk].len) {
 		free(bytes);
-		if (part != NULL && st == ST_IO)
-			consensus_fatal(c, "cannot read a snapshot chunk");
-		else if (part != NULL)
+		if (part != NULL)
 			start_download(c, part);
 		return;
 	}
@@ -503,7 +501,7 @@ enum status fetch_on_block(struct consensus *c, raft_id from, const struct chunk
 		return ST_NOT_FOUND;
 	}
 	if (block->total == 0) {
-		abort_fetch(c, "the sender has a newer snapshot");
+		abort_fetch(c, "the sender no longer has a chunk");
 		return ST_OK;
 	}
 	total = f->manifest->chunks[part->chunk].len;

@@ -68,6 +68,10 @@ enum {
 	 * SNAPSHOT_STEP_BYTES at a time. */
 	SNAPSHOTTER_STEP_BYTES = 128 * 1024,
 	SNAPSHOTTER_RETRY_MS = 500, /* retry interval when the disk is full */
+	/* A repair has failed if the snapshot is found damaged again within this time. */
+	SNAPSHOTTER_RELAPSE_MS = 60 * 1000,
+	/* After this many failed repairs in a row, the disk counts as broken. */
+	SNAPSHOTTER_REPAIRS_MAX = 3,
 	/* A peer that requested a chunk this recently is assumed to be still fetching. */
 	SNAPSHOTTER_FETCH_GRACE_MS = 5000,
 	/* A snapshot is deferred for at most this multiple of snapshot_threshold entries. */

@@ -20,13 +20,12 @@ static const enum traffic_class traffic_classes[] = {
 };
 
 /* Look up the recipient's node name in the Raft configuration, falling back to the address that its
- * request came from. There is no fallback for snapshots: they are read from disk first, so
- * libraft's address pointer may be stale. */
+ * request came from. */
 static bool resolve_recipient(const struct consensus *c, const struct raft_message *m,
                               char name[NODE_NAME_MAX])
 {
 	const struct raft_server *server = configuration_find(&c->raft.configuration, m->server_id);
-	const char *address = m->type == RAFT_INSTALL_SNAPSHOT ? NULL : m->server_address;
+	const char *address = m->server_address;
 
 	if (server != NULL)
 		address = server->address;
@@ -99,9 +98,7 @@ static void send_heartbeat_for_snapshot(struct consensus *c, const struct raft_m
 	                                                    .prev_log_term = s->last_term,
 	                                                    .leader_commit = c->raft.commit_index}};
 
-	/* Leadership may have been lost while the snapshot was read from disk. */
-	if (c->raft.state == RAFT_LEADER && c->raft.current_term == s->term)
-		(void)send_entries(c, NULL, &heartbeat, NULL);
+	(void)send_entries(c, NULL, &heartbeat, NULL);
 }
 
 static void send_snapshot(struct consensus *c, struct raft_message *m, const char *name)
@@ -109,10 +106,6 @@ static void send_snapshot(struct consensus *c, struct raft_message *m, const cha
 	struct raft_install_snapshot *s = &m->install_snapshot;
 	struct peer *peer = consensus_get_peer(c, m->server_id);
 
-	/* The snapshot read from disk may be newer than the one that libraft asked for. */
-	s->last_term = trail_term(&c->raft.trail, s->last_index);
-	if (s->last_term == 0)
-		return;
 	if (s->last_index == peer_recent_snapshot(c, peer)) {
 		send_heartbeat_for_snapshot(c, m);
 		return;

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "replication/consensus/internal.h"
+#include "replication/consensus/snapshot_record.h"
 
 /* A log append forwarded to the disk backend. */
 struct shim_append {
@@ -26,14 +27,6 @@ struct shim_put {
 	struct raft_io_snapshot_put request;
 	struct raft_io_snapshot_put *raft_request;
 	raft_io_snapshot_put_cb cb;
-	struct consensus *c;
-};
-
-/* A snapshot read forwarded to the disk backend. */
-struct shim_get {
-	struct raft_io_snapshot_get request;
-	struct raft_io_snapshot_get *raft_request;
-	raft_io_snapshot_get_cb cb;
 	struct consensus *c;
 };
 
@@ -103,13 +96,7 @@ static void loaded_free(struct raft_snapshot *snapshot, struct raft_entry *entri
 		}
 	}
 	raft_free(entries);
-	if (snapshot == NULL)
-		return;
-	raft_configuration_close(&snapshot->configuration);
-	for (i = 0; i < snapshot->n_bufs; i++)
-		raft_free(snapshot->bufs[i].base);
-	raft_free(snapshot->bufs);
-	raft_free(snapshot);
+	snapshot_record_free(snapshot);
 }
 
 static bool is_sole_voter(const struct raft_configuration *conf, raft_id id)
@@ -186,6 +173,9 @@ static int shim_load(struct raft_io *io, raft_term *term, raft_id *vote,
 	if (*snapshot != NULL) {
 		c->loaded_term = (*snapshot)->term;
 		c->loaded_index = (*snapshot)->index;
+		rv = RAFT_NOMEM;
+		if (snapshot_record_copy(*snapshot, &c->snapshotter.record) != ST_OK)
+			goto err_loaded;
 	}
 	rv = bump_term_if_sole_voter(c, &loaded, term, vote);
 	if (rv != 0)
@@ -358,6 +348,7 @@ static int shim_snapshot_put(struct raft_io *io, unsigned trailing,
 
 	if (snapshotter_awaits_put(c))
 		return snapshotter_put(c, trailing, request, snapshot, cb);
+	snapshotter_set_record(c, snapshot);
 	p = calloc(1, sizeof *p);
 	if (p == NULL)
 		return RAFT_NOMEM;
@@ -372,42 +363,20 @@ static int shim_snapshot_put(struct raft_io *io, unsigned trailing,
 	return rv;
 }
 
-static void snapshot_get_done(struct raft_io_snapshot_get *request, struct raft_snapshot *snapshot,
-                              int status)
-{
-	struct shim_get *g = CONTAINER_OF(request, struct shim_get, request);
-	struct consensus *c = g->c;
-
-	if (status != 0) {
-		/* Skip the callback: libraft would free an uninitialized configuration. */
-		if (!c->closing)
-			report_disk_failure(c, "cannot read a snapshot");
-		return;
-	}
-	libraft_enter(c);
-	g->cb(g->raft_request, snapshot, status);
-	free(g);
-	libraft_leave(c);
-}
-
+/* Complete the request at once, from memory; see snapshot_record.h. libraft mishandles both ways
+ * of reporting an error, so the request is leaked if the process must exit. */
 static int shim_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *request,
                              raft_io_snapshot_get_cb cb)
 {
 	struct consensus *c = consensus_from_io(io);
-	struct shim_get *g = calloc(1, sizeof *g);
-	int rv;
+	struct raft_snapshot *copy = NULL;
 
-	if (g == NULL)
-		return RAFT_NOMEM;
-	g->raft_request = request;
-	g->cb = cb;
-	g->c = c;
-	rv = c->disk->snapshot_get(c->disk, &g->request, snapshot_get_done);
-	if (rv != 0) {
-		free(g);
-		report_disk_failure(c, "cannot read a snapshot");
-	}
-	return rv;
+	if (c->snapshotter.record != NULL &&
+	    snapshot_record_copy(c->snapshotter.record, &copy) == ST_OK)
+		cb(request, copy, 0);
+	else
+		consensus_fatal(c, "out of memory while sending a snapshot");
+	return 0;
 }
 
 static raft_time shim_time(struct raft_io *io)

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "replication/consensus/internal.h"
+#include "replication/consensus/snapshot_record.h"
 
 struct chunk_name manifest_chunk_name(const struct manifest *m, unsigned chunk)
 {
@@ -44,7 +45,8 @@ static bool should_snapshot(struct consensus *c)
 	raft_index new_entries = c->raft.commit_index - c->raft.trail.snapshot.index;
 	int64_t now_ms = consensus_now_ms(c);
 
-	if (p->force_full || new_entries / SNAPSHOTTER_DEFER_FACTOR >= c->config.snapshot_threshold)
+	if (p->repair != REPAIR_NONE ||
+	    new_entries / SNAPSHOTTER_DEFER_FACTOR >= c->config.snapshot_threshold)
 		return true;
 	if (p->last_request_ms != 0 && now_ms - p->last_request_ms < SNAPSHOTTER_FETCH_GRACE_MS)
 		return false;
@@ -84,7 +86,9 @@ int snapshotter_begin(struct consensus *c)
 		return RAFT_BUSY;
 	if (snapshot_begin(c->store, &p->view) != ST_OK)
 		return RAFT_NOMEM;
-	if (p->latest != NULL && !p->force_full)
+	if (p->repair == REPAIR_PENDING)
+		p->repair = REPAIR_RUNNING;
+	else if (p->latest != NULL)
 		snapshot_set_base(p->view, p->latest);
 	raft_set_snapshot_threshold(&c->raft, c->config.snapshot_threshold);
 	raft_set_snapshot_trailing(&c->raft, trailing_entries(c));
@@ -98,22 +102,58 @@ int snapshotter_begin(struct consensus *c)
 	return 0;
 }
 
-/* libraft takes snapshots only after a commit, so a leader appends a barrier to trigger one. */
-void snapshotter_force_full(struct consensus *c)
+void snapshotter_repair(struct consensus *c, const struct chunk_name *name, const char *problem)
+{
+	struct snapshotter *p = &c->snapshotter;
+	char reason[sizeof c->start_error];
+	char file[CHUNK_NAME_MAX];
+
+	if (p->repair != REPAIR_NONE)
+		return;
+	chunk_name_format(name, file);
+	if (consensus_now_ms(c) - p->repaired_ms >= SNAPSHOTTER_RELAPSE_MS)
+		p->repairs_in_a_row = 0;
+	if (p->repairs_in_a_row == SNAPSHOTTER_REPAIRS_MAX) {
+		/* Make way for a leader whose disk works. */
+		snprintf(reason, sizeof reason,
+		         "cannot send the snapshot: %s %s after %u rewrites; replace the disk",
+		         file, problem, p->repairs_in_a_row);
+		consensus_fatal(c, reason);
+		return;
+	}
+	p->repair = REPAIR_PENDING;
+	p->damage.count++;
+	snprintf(p->damage.text, sizeof p->damage.text, "%s %s", file, problem);
+	/* Do not wait for a new entry: its commit may need the member that awaits the snapshot. */
+	raft_set_snapshot_threshold(&c->raft, 0);
+}
+
+/* The new snapshot may have the index of the damaged one, so forget that it was sent. */
+static void finish_repair(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
 
-	if (p->force_full)
-		return;
-	p->force_full = true;
-	raft_set_snapshot_threshold(&c->raft, 1);
-	if (c->raft.state != RAFT_LEADER || raft_transferee(&c->raft) != 0)
-		return;
-	libraft_enter(c);
-	if (raft_barrier(&c->raft, &p->barrier, NULL) != 0)
-		consensus_trace(c, 2, "cannot append a barrier to trigger a snapshot: %s",
-		                raft_errmsg(&c->raft));
-	libraft_leave(c);
+	p->repair = REPAIR_NONE;
+	p->repairs_in_a_row++;
+	p->repaired_ms = consensus_now_ms(c);
+	for (unsigned i = 0; i < MEMBERS_MAX; i++)
+		c->peers[i].snapshot_index = 0;
+}
+
+const struct consensus_snapshot_damage *consensus_get_snapshot_damage(const struct consensus *c)
+{
+	return &c->snapshotter.damage;
+}
+
+void snapshotter_set_record(struct consensus *c, const struct raft_snapshot *record)
+{
+	struct snapshotter *p = &c->snapshotter;
+
+	/* libraft would abort if it were given the outdated record. */
+	snapshot_record_free(p->record);
+	p->record = NULL;
+	if (snapshot_record_copy(record, &p->record) != ST_OK)
+		consensus_fatal(c, "out of memory while storing a snapshot");
 }
 
 bool snapshotter_awaits_put(const struct consensus *c)
@@ -154,7 +194,7 @@ static void store_chunk(struct consensus *c, unsigned chunk, uint8_t *bytes, siz
 	uint64_t tag = (uint64_t)chunk << REQUESTER_BITS | REQUESTER_SNAPSHOTTER;
 
 	/* Reuse an existing file, unless corruption has been detected. */
-	if (!p->force_full && c->chunks->has(c->chunks, &name)) {
+	if (p->repair != REPAIR_RUNNING && c->chunks->has(c->chunks, &name)) {
 		free(bytes);
 		return;
 	}
@@ -173,7 +213,7 @@ static bool is_urgent(const struct consensus *c)
 	const struct snapshotter *p = &c->snapshotter;
 	const uint64_t log_bytes = p->applied_bytes;
 
-	if (p->force_full || c->fetch.active ||
+	if (p->repair != REPAIR_NONE || c->fetch.active ||
 	    snapshot_cow_bytes(p->view) > store_bytes(c->store) / SNAPSHOTTER_COW_DIVISOR)
 		return true;
 	return c->config.snapshot_bytes > 0 &&
@@ -343,16 +383,21 @@ static void on_manifest_written(struct raft_io_snapshot_put *request, int status
 		consensus_fatal(c, reason);
 		return;
 	}
+	/* This precedes libraft's callback, which may begin the next snapshot. */
+	if (!c->closing) {
+		snapshotter_set_record(c, &p->put);
+		record_stats(c);
+	}
+	if (p->repair == REPAIR_RUNNING)
+		finish_repair(c);
 	free(p->buf.base);
 	p->buf.base = NULL;
 	p->state = SNAPSHOTTER_IDLE;
 	libraft_enter(c);
 	p->cb(p->request, c->closing ? RAFT_CANCELED : status);
 	free(request);
-	if (!c->closing) {
-		record_stats(c);
+	if (!c->closing)
 		snapshotter_prune_chunks(c);
-	}
 	libraft_leave(c);
 }
 
@@ -381,7 +426,6 @@ static enum status write_manifest(struct consensus *c)
 	snapshot_end(p->view);
 	p->view = NULL;
 	snapshotter_set_latest(c, m);
-	p->force_full = false;
 	p->state = SNAPSHOTTER_FINALIZING;
 	rv = c->disk->snapshot_put(c->disk, p->trailing, request, &p->put, on_manifest_written);
 	if (rv != 0) {

@@ -35,6 +35,13 @@ enum snapshotter_state {
 	SNAPSHOTTER_FAILED,     /* manifest write failed; the request is canceled on close */
 };
 
+/* Progress in replacing a local snapshot that has a damaged chunk. */
+enum snapshot_repair {
+	REPAIR_NONE,
+	REPAIR_PENDING, /* the next snapshot rewrites every chunk; one in progress does not */
+	REPAIR_RUNNING, /* the snapshot in progress rewrites every chunk */
+};
+
 /* An encoded snapshot chunk whose write must be retried, for example because the disk was full. */
 struct retry_chunk {
 	unsigned chunk; /* chunk index */
@@ -65,11 +72,14 @@ struct snapshotter {
 	uint64_t applied_bytes;  /* command bytes applied since the last snapshot began */
 	uint64_t total_bytes;    /* command bytes applied since process start */
 	int64_t last_request_ms; /* time of the last chunk request from a peer, or 0 */
-	bool force_full;         /* a stored chunk is corrupt; rewrite all chunks soon */
-	int64_t start_us;        /* start time of the current snapshot */
+	enum snapshot_repair repair;
+	unsigned repairs_in_a_row;                  /* each needed soon after the one before */
+	int64_t repaired_ms;                        /* time when the last repair was completed */
+	int64_t start_us;                           /* start time of the current snapshot */
 	struct consensus_snapshot_stats stats;      /* for the snapshot in progress */
 	struct consensus_snapshot_stats last_stats; /* for the last completed snapshot */
-	struct raft_barrier barrier; /* no-op entry whose commit triggers a snapshot */
+	struct consensus_snapshot_damage damage;
+	struct raft_snapshot *record; /* of the newest snapshot, or NULL; owned */
 };
 
 /* Progress of one chunk of a snapshot fetch. The chunk is requested block by block or read from the
@@ -144,9 +154,13 @@ bool snapshotter_awaits_put(const struct consensus *c);
 /* Account for the size of applied commands. When the total reaches the configured snapshot_bytes,
  * make libraft request a snapshot early. */
 void snapshotter_on_applied(struct consensus *c, size_t bytes);
-/* Schedule a snapshot that rewrites every chunk, as soon as possible. Call when a stored chunk is
- * found to be corrupt. */
-void snapshotter_force_full(struct consensus *c);
+/* Report that a chunk of the latest snapshot cannot be served, and schedule a snapshot that
+ * rewrites every chunk. problem completes a sentence about the file, such as "is corrupt". Does
+ * nothing if a repair is under way. Stops the node if repeated repairs have not helped. */
+void snapshotter_repair(struct consensus *c, const struct chunk_name *name, const char *problem);
+/* Copy libraft's record of what becomes the newest snapshot, to send it to lagging members later.
+ * Running out of memory is fatal. */
+void snapshotter_set_record(struct consensus *c, const struct raft_snapshot *record);
 
 /* Accept libraft's request to store the snapshot started by snapshotter_begin(). cb runs once the
  * chunks and manifest are durable, or on close. trailing is the number of log entries to retain.

@@ -60,6 +60,9 @@ void core_local_progress(const struct core *c, struct replica_progress *ret);
  * if there is none. */
 void core_snapshot_info(const struct core *c, struct consensus_snapshot_stats *ret);
 
+/* Return how often this node has found its own snapshot damaged since the process started. */
+uint64_t core_damaged_snapshots(const struct core *c);
+
 /* One member's entry in a replication progress report. */
 struct sync_node {
 	char name[NODE_NAME_MAX];
@@ -179,6 +182,7 @@ struct core_consistency {
 	uint64_t snapshots_fetched; /* successful snapshot transfers */
 	int64_t progress_us;        /* time of the next transfer progress event */
 	uint64_t snapshots;         /* local snapshots already reported as events */
+	uint64_t damaged_snapshots; /* the same for damaged ones */
 };
 
 /* Advance memory scrubs, reply to pending digest requests, and start or advance a consistency

@@ -293,6 +293,30 @@ static void log_snapshot_stats(struct core *c, const struct consensus_snapshot_s
 		core_emit(c, &ev);
 }
 
+uint64_t core_damaged_snapshots(const struct core *c)
+{
+	return c->consistency.damaged_snapshots;
+}
+
+static void report_snapshot_damage(struct core *c)
+{
+	const struct consensus_snapshot_damage *damage =
+	    consensus_get_snapshot_damage(c->consensus);
+	struct core_event ev = {.type = CORE_EV_TRACE, .level = 2 /* a warning */, .peer = ""};
+
+	if (damage->count == c->consistency.damaged_snapshots)
+		return;
+	c->consistency.damaged_snapshots = damage->count;
+	buf_reset(&c->event_text);
+	buf_printf(&c->event_text,
+	           "Snapshot damaged: raft/state/%s; writing a new snapshot from memory. Check "
+	           "this node's disk",
+	           damage->text);
+	ev.text = buf_text(&c->event_text);
+	if (ev.text != NULL)
+		core_emit(c, &ev);
+}
+
 static void sample_member_progress(struct core *c, int64_t now_us)
 {
 	struct cluster_status *status = malloc(sizeof *status);
@@ -320,6 +344,7 @@ void core_sync_step(struct core *c, int64_t now_us)
 
 	if (a->poll != NULL && (all_replied(a->poll) || now_us >= a->poll_deadline_us))
 		finish_poll(c);
+	report_snapshot_damage(c);
 	if (consensus_get_snapshot_stats(c->consensus)->count != a->snapshots)
 		log_snapshot_stats(c, consensus_get_snapshot_stats(c->consensus));
 	consensus_get_sync_progress(c->consensus, &s);

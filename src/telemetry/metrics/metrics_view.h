@@ -108,6 +108,7 @@ struct metrics_view {
 	double log_bytes;
 	double state_disk_bytes;
 	double snapshots;
+	double snapshots_damaged;
 	double snapshot_seconds;
 	double snapshot_written_bytes;
 	double snapshot_kept_bytes;

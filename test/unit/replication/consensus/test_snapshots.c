@@ -260,6 +260,97 @@ TEST(corrupt_chunk_on_leader_is_rewritten)
 	rc_close(&rc);
 }
 
+/* Start a cluster with an isolated follower that needs a snapshot, and return that follower. The
+ * leader's snapshot covers its whole log. */
+static unsigned start_with_lagging_follower(struct raft_cluster *rc, uint64_t seed)
+{
+	const struct disk_image *image;
+	unsigned lagging;
+
+	start_cluster(rc, 3, seed);
+	lagging = rc_follower(rc);
+	rc_isolate(rc, lagging, true);
+	image = &rc->nodes[rc_leader(rc)].disk.image;
+	for (unsigned n = 1; n < 100 || image->snapshot.index != image->start + image->n - 1; n++) {
+		assert_true(n < 1000);
+		create_sessions(rc, n, 1);
+		rc_run_ms(rc, 300);
+	}
+	return lagging;
+}
+
+static void truncate_chunks(struct rc_node *node)
+{
+	QUEUE_EACH (struct chunk_file, file, &node->disk.chunks.files, link)
+		file->len = 1;
+}
+
+TEST(truncated_chunks_are_rewritten_without_a_commit)
+{
+	struct raft_cluster rc;
+	const unsigned lagging = start_with_lagging_follower(&rc, 11);
+	struct rc_node *leader = &rc.nodes[rc_leader(&rc)];
+
+	truncate_chunks(leader);
+	rc_isolate(&rc, lagging, false);
+	rc_stop(&rc, 3 - lagging - leader->index);
+	assert_true(rc_run_until(&rc, rc_in_sync, lagging, SNAPSHOT_RESEND_MS / 4));
+	assert_int_equal(consensus_get_snapshot_damage(leader->consensus)->count, 1);
+	rc_close(&rc);
+}
+
+TEST(damaged_snapshot_is_not_resent_while_repair_waits)
+{
+	struct raft_cluster rc;
+	const unsigned lagging = start_with_lagging_follower(&rc, 12);
+	struct rc_node *leader = &rc.nodes[rc_leader(&rc)];
+
+	truncate_chunks(leader);
+	leader->disk.chunks.no_space = true;
+	rc_isolate(&rc, lagging, false);
+	rc_run_ms(&rc, SNAPSHOT_RESEND_MS / 2);
+	assert_in_range(chunk_requests, 1, FETCH_PARTS);
+	leader->disk.chunks.no_space = false;
+	assert_true(rc_run_until(&rc, rc_in_sync, lagging, SNAPSHOT_RESEND_MS / 4));
+	rc_close(&rc);
+}
+
+TEST(snapshot_in_progress_does_not_count_as_repair)
+{
+	struct raft_cluster rc;
+	const unsigned lagging = start_with_lagging_follower(&rc, 13);
+	struct rc_node *leader = &rc.nodes[rc_leader(&rc)];
+
+	leader->disk.chunks.no_space = true;
+	create_sessions(&rc, 1000, 100);
+	truncate_chunks(leader);
+	rc_isolate(&rc, lagging, false);
+	rc_run_ms(&rc, 1000);
+	leader->disk.chunks.no_space = false;
+	assert_true(rc_run_until(&rc, rc_in_sync, lagging, 2 * SNAPSHOT_RESEND_MS));
+	assert_int_equal(consensus_get_snapshot_damage(leader->consensus)->count, 1);
+	rc_close(&rc);
+}
+
+TEST(leader_stops_if_repairs_do_not_help)
+{
+	struct raft_cluster rc;
+	const unsigned lagging = start_with_lagging_follower(&rc, 14);
+	struct rc_node *leader = &rc.nodes[rc_leader(&rc)];
+
+	rc_isolate(&rc, lagging, false);
+	for (unsigned ms = 0; ms < SNAPSHOT_RESEND_MS && !leader->fatal; ms++) {
+		leader->disk.chunks.failures |= CHUNK_FAIL_READ;
+		rc_run_ms(&rc, 1);
+	}
+	assert_true(leader->fatal);
+	assert_int_equal(consensus_get_snapshot_damage(leader->consensus)->count,
+	                 SNAPSHOTTER_REPAIRS_MAX);
+	rc_stop(&rc, leader->index);
+	assert_true(rc_run_until(&rc, rc_in_sync, lagging, SNAPSHOT_RESEND_MS));
+	rc_close(&rc);
+}
+
 TEST(full_disk_delays_snapshot_but_not_commands)
 {
 	struct raft_cluster rc;
@@ -492,6 +583,10 @@ int main(void)
 	    cmocka_unit_test(entries_are_withheld_until_snapshot_is_installed),
 	    cmocka_unit_test(fetch_is_suspended_during_disk_stall),
 	    cmocka_unit_test(corrupt_chunk_on_leader_is_rewritten),
+	    cmocka_unit_test(truncated_chunks_are_rewritten_without_a_commit),
+	    cmocka_unit_test(damaged_snapshot_is_not_resent_while_repair_waits),
+	    cmocka_unit_test(snapshot_in_progress_does_not_count_as_repair),
+	    cmocka_unit_test(leader_stops_if_repairs_do_not_help),
 	    cmocka_unit_test(full_disk_delays_snapshot_but_not_commands),
 	    cmocka_unit_test(snapshot_transfer_completes_after_leader_change),
 	    cmocka_unit_test(chunk_name_round_trips),
