@@ -67,9 +67,12 @@ static const char *unhealthy_reason(const json_t *m)
 	return is_caught_up(m) ? NULL : "has not caught up yet";
 }
 
+/* The last contact is a round trip old even when a heartbeat has just arrived. */
 static bool is_late(const json_t *m)
 {
-	return json_number_value(json_object_get(m, "last_contact_ms")) > LATE_MS;
+	const double rtt_ms = json_number_value(json_object_get(m, "rtt_us")) / 1000;
+
+	return json_number_value(json_object_get(m, "last_contact_ms")) > rtt_ms + LATE_MS;
 }
 
 /* The voters that would remain after the node is stopped. */

@@ -46,7 +46,7 @@ static void report_rollback(struct cluster *c, struct member *m,
 		cluster_message_begin(c, WIRE_OUTDATED);
 		wire_put_outdated(&c->scratch, evidence);
 		cluster_message_send(c, m);
-		m->next_resend_us = c->now_us + RESEND_INTERVAL_US;
+		m->next_resend_us = c->now_us + RESEND_INTERVAL_US + m->path_rtt.us;
 	}
 	m->untrusted = true;
 	alarm_raise(c, m, ALARM_ROLLED_BACK,
@@ -247,7 +247,7 @@ static void send_invitation(struct cluster *c, struct member *m)
 	cluster_message_begin(c, WIRE_JOIN);
 	wire_put_join(&c->scratch, &join);
 	cluster_message_send(c, m);
-	m->next_resend_us = c->now_us + RESEND_INTERVAL_US;
+	m->next_resend_us = c->now_us + RESEND_INTERVAL_US + m->path_rtt.us;
 }
 
 /* Return the other configuration entry with the same node name, which is the incarnation whose disk

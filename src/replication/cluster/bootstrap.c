@@ -240,7 +240,7 @@ static void send_record(struct cluster *c, struct member *m)
 	cluster_message_begin(c, WIRE_BOOTSTRAP);
 	wire_put_bootstrap(&c->scratch, &record);
 	cluster_message_send(c, m);
-	m->next_resend_us = c->now_us + RESEND_INTERVAL_US;
+	m->next_resend_us = c->now_us + RESEND_INTERVAL_US + m->path_rtt.us;
 }
 
 /* Return the minimum number of members for a bootstrap. It is more than half of the expected

@@ -36,7 +36,7 @@ static void transfer_leadership(struct cluster *c)
 	    !detectors_is_caught_up(c, target) ||
 	    detectors_count_reachable(c, c->raft, target) < view_current_quorum(c, c->raft))
 		target = detectors_best_connected(c, view_current_quorum(c, c->raft), true);
-	c->next_change_us = c->now_us + TRANSFER_INTERVAL_US;
+	c->next_change_us = c->now_us + view_transfer_interval_us(c);
 	if (target != NULL)
 		detectors_transfer_to(c, target);
 }

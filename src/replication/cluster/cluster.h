@@ -274,6 +274,10 @@ int64_t cluster_deadline_us(const struct cluster *c);
 CHECKED enum status cluster_start_round(struct cluster *c, const struct cluster_event *ev,
                                         uint64_t *round, struct cluster_actions *ret);
 
+/* Return the longest round-trip time to a connected member in microseconds, without queuing delay
+ * (see path_rtt.h), or 0 if none has been measured. */
+int64_t cluster_longest_rtt_us(const struct cluster *c);
+
 /* Return true if this node is the leader, holds a valid lease and forms a quorum together with the
  * voter named peer. That voter's acknowledgment then suffices to confirm leadership for a
  * linearizable read. */

@@ -11,6 +11,7 @@ enum {
 	/* After a restart or a healed partition, a member's links come up one at a time. A link
 	 * that is younger than this does not show that its ends are better connected. */
 	LINK_SETTLED_US = 1000000,
+	LINK_SETUP_ROUND_TRIPS = 8, /* if longer: EPMD, TCP, TLS, handshake and heartbeat */
 	/* Each recent leader change during a partial partition multiplies the transfer delay. */
 	DAMPING_FACTOR = 4,
 	/* Those leader changes are forgotten once no link has gone up or down for this long. */
@@ -239,7 +240,9 @@ static const struct member *find_better_leader(struct cluster *c)
 	const unsigned needed = stable ? view_current_quorum(c, c->raft) : 0;
 	const unsigned better = stable ? view_reachable_voters(c, c->raft) + 1 : 0;
 	const unsigned min_reach = better > needed ? better : needed;
-	const int64_t settled_us = c->now_us - LINK_SETTLED_US;
+	const int64_t setup_us = LINK_SETUP_ROUND_TRIPS * cluster_longest_rtt_us(c);
+	const int64_t settled_us =
+	    c->now_us - (setup_us > LINK_SETTLED_US ? setup_us : LINK_SETTLED_US);
 
 	/* Under load a follower's reported lag varies, which must not restart the delay. */
 	if (!stable || better > c->raft->n_voters ||
@@ -260,7 +263,7 @@ void detectors_transfer_to(struct cluster *c, const struct member *target)
 
 	action->raft_id = target->header.raft_id;
 	action->peer = target->name;
-	c->next_transfer_us = c->now_us + TRANSFER_INTERVAL_US;
+	c->next_transfer_us = c->now_us + view_transfer_interval_us(c);
 }
 
 void detectors_maybe_transfer(struct cluster *c)

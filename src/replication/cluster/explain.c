@@ -109,5 +109,6 @@ void cluster_explain(const struct cluster *c, const struct raft_view *raft, int6
 	ret->reachable = view_reachable_voters(c, raft);
 	ret->needed = view_current_quorum(c, raft);
 	ret->countdown_left_us = countdown < 0 ? -1 : countdown > now_us ? countdown - now_us : 0;
+	ret->longest_rtt_us = cluster_longest_rtt_us(c);
 	describe_voters(c, raft, now_us, ret);
 }

@@ -166,6 +166,7 @@ struct cluster_explanation {
 	unsigned majority;     /* voters required to elect a leader */
 	unsigned counted;      /* voters that currently count toward the quorum */
 	int64_t countdown_left_us; /* time left in the minority shutdown countdown, or -1 */
+	int64_t longest_rtt_us;    /* result of cluster_longest_rtt_us() */
 	size_t n_voters;
 	struct explain_voter voters[MEMBERS_MAX];
 };

@@ -14,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "replication/cluster/cluster.h"
 #include "replication/cluster/outbox.h"
+#include "replication/cluster/path_rtt.h"
 #include "replication/cluster/wire.h"
 
 /* Tracks how far the leader's disk lags behind the disks of a majority. See slow_disk.h. */
@@ -77,6 +78,7 @@ struct member {
 	/* that heartbeat's send timestamp, to be echoed; 0 if none on this link */
 	int64_t sent_us;
 	int64_t rtt_us;            /* smoothed round-trip time, or -1 if unknown */
+	struct path_rtt path_rtt;  /* the same without queuing, for timeouts */
 	struct clock_offset clock; /* best estimate of its clock offset, from heartbeats */
 	int64_t clock_us;          /* when the offset was measured */
 	struct peer_report reported;

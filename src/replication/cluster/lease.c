@@ -109,5 +109,5 @@ void cluster_release_lease(struct cluster *c)
 {
 	c->released_term = c->term;
 	/* Let the pending leadership transfer finish before attempting another. */
-	c->next_transfer_us = c->now_us + TRANSFER_INTERVAL_US;
+	c->next_transfer_us = c->now_us + view_transfer_interval_us(c);
 }

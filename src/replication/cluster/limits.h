@@ -25,12 +25,14 @@ enum {
 	IDLE_TICK_US = 100000, /* maximum interval between steps on an idle node */
 	/* a process unreachable for this long is treated as failed */
 	PROCESS_TIMEOUT_US = 2000000,
-	RESEND_INTERVAL_US = 200000, /* for bootstrap, admission and rejection messages */
+	/* bootstrap, admission and rejection messages are resent after this plus a round trip */
+	RESEND_INTERVAL_US = 200000,
 	/* seed lists are exchanged this often while a node is empty */
 	HELLO_INTERVAL_US = 500000,
 	CHANGE_INTERVAL_US = 100000, /* retry interval for a membership change */
-	/* a leadership transfer completes or aborts within this time */
+	/* a leadership transfer completes or aborts within this time plus these round trips */
 	TRANSFER_INTERVAL_US = 300000,
+	TRANSFER_ROUND_TRIPS = 3,
 	/* a partial partition this long justifies a leadership transfer */
 	TRANSFER_DELAY_US = 5000000,
 	/* lag behind the majority's disks that a healthy disk never reaches */

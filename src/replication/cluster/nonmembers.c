@@ -185,7 +185,7 @@ void nonmembers_send_removed(struct cluster *c, struct member *m)
 	cluster_message_begin(c, WIRE_REMOVED);
 	wire_put_removed(&c->scratch, &removed);
 	cluster_message_send(c, m);
-	m->next_resend_us = c->now_us + RESEND_INTERVAL_US;
+	m->next_resend_us = c->now_us + RESEND_INTERVAL_US + m->path_rtt.us;
 }
 
 void nonmembers_handle_removed(struct cluster *c, struct member *m,

@@ -44,8 +44,7 @@ static const struct member *find_late_voter(const struct plan_context *p, uint64
 
 		if (!is_self(p->c, m) && m->header.raft_id != removed_id &&
 		    view_is_voter(p->c, p->raft, m) && m->alive &&
-		    p->c->now_us - m->last_contact_us >
-		        LATE_HEARTBEATS * p->c->config.heartbeat_interval_us)
+		    view_is_late(p->c, m, p->c->now_us))
 			return m;
 	}
 	return NULL;

@@ -229,7 +229,7 @@ static void append_member_problems(struct reason_writer *w)
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
 		int64_t idle_us = w->now_us - m->last_contact_us;
-		bool late = idle_us > LATE_HEARTBEATS * c->config.heartbeat_interval_us;
+		bool late = view_is_late(c, m, w->now_us);
 
 		if (i == c->self || !view_is_configured(w->raft, m) ||
 		    (view_mutually_reachable(c, m) && !late && view_is_member(w->raft, m)))

@@ -179,6 +179,32 @@ static void update_rtt(struct cluster *c, struct member *m, int64_t sent_us)
 	int64_t rtt = c->now_us - sent_us;
 
 	m->rtt_us = m->rtt_us < 0 ? rtt : (m->rtt_us * 7 + rtt) / 8;
+	path_rtt_add(&m->path_rtt, rtt, c->now_us);
+}
+
+int64_t cluster_longest_rtt_us(const struct cluster *c)
+{
+	int64_t longest_us = 0;
+
+	for (size_t i = 0; i < c->n_members; i++) {
+		const struct member *m = &c->members[i];
+
+		if (m->linked && m->path_rtt.us > longest_us)
+			longest_us = m->path_rtt.us;
+	}
+	return longest_us;
+}
+
+int64_t view_transfer_interval_us(const struct cluster *c)
+{
+	return TRANSFER_INTERVAL_US + TRANSFER_ROUND_TRIPS * cluster_longest_rtt_us(c);
+}
+
+/* The contact time is a round trip old when a heartbeat arrives; see earliest_send_us(). */
+bool view_is_late(const struct cluster *c, const struct member *m, int64_t now_us)
+{
+	return now_us - m->last_contact_us >
+	       m->path_rtt.us + LATE_HEARTBEATS * c->config.heartbeat_interval_us;
 }
 
 /* Return the error bound of m's clock offset, including drift since it was measured. */

@@ -75,6 +75,12 @@ void view_update_reachability(struct cluster *c);
  * most IDLE_TICK_US from now. */
 int64_t view_deadline_us(const struct cluster *c);
 
+/* Return the time within which a leadership transfer completes or aborts, in microseconds. */
+int64_t view_transfer_interval_us(const struct cluster *c);
+
+/* Return true if several heartbeats from peer m are overdue at now_us, so it may be failing. */
+bool view_is_late(const struct cluster *c, const struct member *m, int64_t now_us);
+
 /* Return true if the missing heartbeats from peer m are explained by a pause of this process, and
  * so are no evidence that m has failed. */
 bool view_missed_while_paused(const struct cluster *c, const struct member *m, int64_t now_us);
