@@ -277,6 +277,10 @@ enum cluster_state core_state(const struct core *c);
 /* Return true if this node may serve requests: it is the leader and holds a lease, or it is a
  * follower with an unexpired confirmation from the leader. */
 bool core_may_serve(const struct core *c);
+/* Return true if a confirmed read timed out several seconds ago and none has succeeded since. The
+ * replica then repeats a read of its own until one does. Failed writes and reads that were rejected
+ * at a limit do not count. */
+bool core_reads_are_failing(const struct core *c);
 /* Return true once the members have agreed on a format version for the replicated state. It is
  * false only in a new cluster, where writes wait until then. */
 bool core_has_state_version(const struct core *c);

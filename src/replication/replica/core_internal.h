@@ -93,6 +93,7 @@ struct core {
 	uint64_t polled_leader; /* leader and term at the last request poll */
 	uint64_t polled_term;
 	int64_t next_poll_us; /* when the next periodic request poll is due */
+	bool probing_reads;   /* a read is pending that tests whether reads still time out */
 	/* adapts the election timeout to heartbeat jitter */
 	struct failure_detector failure_detector;
 	bool sending; /* inside ops.send, possibly deep inside libraft */

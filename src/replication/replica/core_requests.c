@@ -9,6 +9,9 @@ enum {
 	PENDING_POLL_US = 20000, /* interval between checks of pending requests */
 	/* election timeouts to wait for a leader before rejecting requests */
 	LEADER_WAIT_TIMEOUTS = 4,
+	/* time after a read has timed out within which another must succeed; outlasts an election
+	 */
+	READS_FAILING_US = 3000000,
 };
 
 /* Queue a request, failing it if this node cannot serve. Returns NULL if it cannot be queued. */
@@ -90,6 +93,8 @@ void core_send_reads(struct core *c, int64_t now_us)
 		return;
 	b = requests_open_batch(&c->requests, &c->view, now_us);
 	if (b == NULL)
+		b = requests_repeat_batch(&c->requests, &c->view, now_us);
+	if (b == NULL)
 		return;
 	f.request_id = b->id;
 	if (c->view.role == ROLE_LEADER) {
@@ -142,6 +147,30 @@ bool core_rejects_requests(const struct core *c, enum status *ret_reason)
 	}
 }
 
+bool core_reads_are_failing(const struct core *c)
+{
+	const int64_t since_us = c->requests.reads_failing_since_us;
+
+	return since_us != 0 && c->ops.now_us(c->ops.arg) - since_us >= READS_FAILING_US;
+}
+
+static void on_probe_read_done(void *arg, enum status st, const uint8_t *result, size_t len)
+{
+	struct core *c = arg;
+
+	(void)st;
+	(void)result;
+	(void)len;
+	c->probing_reads = false;
+}
+
+/* A node that is not ready receives no requests, so it must find out itself that reads work. */
+static void probe_failing_reads(struct core *c)
+{
+	if (c->requests.reads_failing_since_us != 0 && !c->probing_reads)
+		c->probing_reads = core_read(c, on_probe_read_done, c) == ST_OK;
+}
+
 void core_poll_requests(struct core *c, int64_t now_us)
 {
 	enum status reason;
@@ -162,5 +191,7 @@ void core_poll_requests(struct core *c, int64_t now_us)
 	c->polled_leader = c->view.leader_id;
 	c->polled_term = c->view.term;
 	c->next_poll_us = now_us + PENDING_POLL_US;
+	c->requests.rtt_us = cluster_longest_rtt_us(c->cluster);
 	requests_retry_or_expire(&c->requests, &c->view, now_us);
+	probe_failing_reads(c);
 }

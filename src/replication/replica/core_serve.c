@@ -47,14 +47,13 @@ static void reply_to_read(struct core *c, const struct requester *to, enum statu
 		return;
 	}
 	batch = requests_find_batch(&c->requests, to->request_id);
-	if (batch == NULL)
+	if (batch == NULL || batch->confirmed)
 		return;
 	if (st != ST_OK) {
 		requests_requeue_batch(&c->requests, batch);
 		return;
 	}
-	batch->confirmed = true;
-	batch->index = index;
+	requests_confirm_batch(&c->requests, batch, index);
 }
 
 /* Propose a command and stamp it with the leader's log clock, regardless of which node received it
@@ -231,6 +230,7 @@ static void handle_write_reply(struct core *c, const struct forward_message *f)
 
 	if (f->st == ST_NOT_LEADER || f->st == ST_UNKNOWN || f->st == ST_BUSY)
 		return; /* core_poll_requests() resends it after the retry interval */
+	requests_mark_answered(&c->requests, f->request_id, c->ops.now_us(c->ops.arg));
 	reply_to_write(c, &self, f->st, f->index, f->bytes, f->len);
 }
 

@@ -196,11 +196,58 @@ void requests_requeue_batch(struct requests *r, struct read_batch *b)
 	free(b);
 }
 
-static bool needs_retry(uint64_t leader_id, uint64_t term, int64_t sent_us,
-                        const struct raft_view *raft, int64_t now_us)
+static bool leader_changed(uint64_t leader_id, uint64_t term, const struct raft_view *raft)
 {
-	return leader_id != raft->leader_id || term != raft->term ||
-	       now_us - sent_us >= REQUEST_RETRY_US;
+	return leader_id != raft->leader_id || term != raft->term;
+}
+
+static bool is_overdue(const struct requests *r, int64_t since_us, int64_t now_us)
+{
+	return now_us - since_us >= REQUEST_RETRY_US + REQUEST_RETRY_ROUND_TRIPS * r->rtt_us;
+}
+
+struct read_batch *requests_repeat_batch(struct requests *r, const struct raft_view *raft,
+                                         int64_t now_us)
+{
+	struct read_batch *newest;
+
+	if (queue_empty(&r->batches))
+		return NULL;
+	newest = CONTAINER_OF(r->batches.prev, struct read_batch, link);
+	if (newest->confirmed || leader_changed(newest->leader_id, newest->term, raft) ||
+	    !is_overdue(r, newest->sent_us, now_us))
+		return NULL;
+	newest->sent_us = now_us;
+	return newest;
+}
+
+void requests_confirm_batch(struct requests *r, const struct read_batch *batch, uint64_t index)
+{
+	QUEUE_EACH (struct read_batch, b, &r->batches, link) {
+		if (!b->confirmed)
+			b->index = index;
+		b->confirmed = true;
+		if (b == batch)
+			return;
+	}
+}
+
+void requests_mark_answered(struct requests *r, uint64_t id, int64_t now_us)
+{
+	const struct request *q = requests_find(r, id);
+
+	if (q == NULL)
+		return;
+	r->answered_us = now_us;
+	r->answered_sent_us = q->sent_us;
+}
+
+static bool write_is_overdue(const struct requests *r, const struct request *q, int64_t now_us)
+{
+	const bool overtaken = q->sent_us < r->answered_sent_us;
+
+	return is_overdue(r, q->sent_us, now_us) &&
+	       (overtaken || is_overdue(r, r->answered_us, now_us));
 }
 
 static void retry_writes(struct requests *r, const struct raft_view *raft, int64_t now_us)
@@ -210,7 +257,7 @@ static void retry_writes(struct requests *r, const struct raft_view *raft, int64
 		 * are never resent. */
 		if (q->leader_id == raft->self_id)
 			continue;
-		if (needs_retry(q->leader_id, q->term, q->sent_us, raft, now_us))
+		if (leader_changed(q->leader_id, q->term, raft) || write_is_overdue(r, q, now_us))
 			requests_requeue(r, q);
 	}
 }
@@ -221,6 +268,7 @@ static void finish_batch(struct requests *r, struct read_batch *b)
 		struct request *q = CONTAINER_OF(queue_front(&b->reads), struct request, link);
 
 		requests_finish(r, q, ST_OK, NULL, 0);
+		r->reads_failing_since_us = 0;
 	}
 	requests_requeue_batch(r, b);
 }
@@ -235,14 +283,14 @@ void requests_finish_reads(struct requests *r, uint64_t applied_index)
 
 /* When a batch is retried, retry all later unconfirmed batches too, so that they cannot complete
  * before it. */
-static void retry_batches(struct requests *r, const struct raft_view *raft, int64_t now_us)
+static void retry_batches(struct requests *r, const struct raft_view *raft)
 {
 	bool retry = false;
 
 	QUEUE_EACH (struct read_batch, b, &r->batches, link) {
 		if (b->confirmed)
 			continue;
-		retry = retry || needs_retry(b->leader_id, b->term, b->sent_us, raft, now_us);
+		retry = retry || leader_changed(b->leader_id, b->term, raft);
 		if (retry)
 			requests_requeue_batch(r, b);
 	}
@@ -253,6 +301,8 @@ static void expire_requests(struct requests *r, struct queue *list, int64_t now_
 	QUEUE_EACH (struct request, q, list, link) {
 		if (q->deadline_us > now_us)
 			continue;
+		if (q->is_read && r->reads_failing_since_us == 0)
+			r->reads_failing_since_us = now_us;
 		requests_finish(r, q, q->ever_sent ? ST_UNKNOWN : ST_NO_LEADER, NULL, 0);
 	}
 }
@@ -260,13 +310,16 @@ static void expire_requests(struct requests *r, struct queue *list, int64_t now_
 void requests_retry_or_expire(struct requests *r, const struct raft_view *raft, int64_t now_us)
 {
 	retry_writes(r, raft, now_us);
-	retry_batches(r, raft, now_us);
+	retry_batches(r, raft);
 	expire_requests(r, &r->queued, now_us);
 	expire_requests(r, &r->sent, now_us);
 	expire_requests(r, &r->waiting, now_us);
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): see queue.h */
-	QUEUE_EACH (struct read_batch, batch, &r->batches, link)
+	QUEUE_EACH (struct read_batch, batch, &r->batches, link) {
 		expire_requests(r, &batch->reads, now_us);
+		if (queue_empty(&batch->reads))
+			requests_requeue_batch(r, batch);
+	}
 }
 
 static void fail_requests(struct requests *r, struct queue *list, enum status st)
@@ -286,6 +339,7 @@ void requests_fail_all(struct requests *r, enum status st)
 	fail_requests(r, &r->queued, st);
 	fail_requests(r, &r->sent, st);
 	fail_requests(r, &r->waiting, st);
+	r->reads_failing_since_us = 0;
 }
 
 void requests_run_callbacks(struct requests *r)

@@ -7,7 +7,9 @@
  *   write: queued --sent to the leader--> sent --reply--> done
  *             ^--- new leader, timeout, rejected ---'
  *   read: waiting --batch opened--> requested --index--> applied --> done
- *             ^--- new leader, timeout ---'
+ *             ^--- new leader, rejected ---'
+ *
+ * A timeout repeats a request under the same ID, so a late reply to any attempt completes it.
  *
  * Performs no I/O: the caller supplies the time and sends the messages. */
 #ifndef REPLICATION_REPLICA_REQUESTS_H
@@ -24,9 +26,10 @@
 enum {
 	REQUESTS_MAX = 65536,   /* pending requests per node; at 1 KiB each, less than 100 MiB */
 	REQUEST_BUCKETS = 1024, /* size of the hash table of pending requests */
-	/* delay before an unanswered request is resent: several round trips, but less than the
-	 * minimum election timeout */
+	/* An unanswered request is resent after this time, which allows for the leader's disk, plus
+	 * REQUEST_RETRY_ROUND_TRIPS. A reply takes up to three of those. */
 	REQUEST_RETRY_US = 150000,
+	REQUEST_RETRY_ROUND_TRIPS = 4,
 };
 
 /* Progress of a local request to the replicated store: waiting to be sent, awaiting the leader's
@@ -78,6 +81,11 @@ struct requests {
 	struct queue batches; /* list of struct read_batch */
 	struct queue done;    /* finished requests whose callback has not run yet */
 	struct queue by_id[REQUEST_BUCKETS];
+	int64_t rtt_us;      /* longest round-trip time to a member; the caller keeps it current */
+	int64_t answered_us; /* when the leader last answered a forwarded write */
+	int64_t answered_sent_us; /* when that write was sent */
+	/* when the first read timed out since the last one succeeded, or 0 if none has */
+	int64_t reads_failing_since_us;
 };
 
 /* Initialize an empty table of pending requests. */
@@ -103,6 +111,10 @@ void requests_finish(struct requests *r, struct request *q, enum status st, cons
 void requests_mark_sent(struct requests *r, struct request *q, const struct raft_view *raft,
                         int64_t now_us);
 
+/* Record that the leader answered the write with this ID at now_us. Writes that were sent after it
+ * are queued behind it on the link, so their retry interval starts again (as in RFC 6298, 5.3). */
+void requests_mark_answered(struct requests *r, uint64_t id, int64_t now_us);
+
 /* Move the sent write q back to the send queue so that it is retried. */
 void requests_requeue(struct requests *r, struct request *q);
 
@@ -110,6 +122,16 @@ void requests_requeue(struct requests *r, struct request *q);
  * current leader. Returns NULL if no reads are waiting or if out of memory. */
 struct read_batch *requests_open_batch(struct requests *r, const struct raft_view *raft,
                                        int64_t now_us);
+
+/* Return the newest read batch if its reply from the current leader is overdue, and otherwise NULL.
+ * The caller requests its read index again. Older batches need no request of their own; see
+ * requests_confirm_batch(). */
+struct read_batch *requests_repeat_batch(struct requests *r, const struct raft_view *raft,
+                                         int64_t now_us);
+
+/* Give the leader's read index to batch and to all older unconfirmed batches. Their reads also
+ * arrived before it was requested, so the index is valid for them (Raft thesis, 6.4). */
+void requests_confirm_batch(struct requests *r, const struct read_batch *batch, uint64_t index);
 
 /* Return the read batch with the given ID, or NULL if there is none. */
 struct read_batch *requests_find_batch(struct requests *r, uint64_t id);
@@ -120,8 +142,8 @@ void requests_requeue_batch(struct requests *r, struct read_batch *b);
  * applied_index. */
 void requests_finish_reads(struct requests *r, uint64_t applied_index);
 
-/* Requeue requests whose leader has changed or has not replied within REQUEST_RETRY_US, and fail
- * those past their deadline: with ST_UNKNOWN for a write that was sent, otherwise ST_NO_LEADER.
+/* Requeue requests whose leader has changed and writes whose reply is overdue, and fail
+ * requests past their deadline: with ST_UNKNOWN for a write that was sent, otherwise ST_NO_LEADER.
  * Scans all pending requests, so call it only after a leader change or periodically. */
 void requests_retry_or_expire(struct requests *r, const struct raft_view *raft, int64_t now_us);
 

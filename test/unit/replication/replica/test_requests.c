@@ -189,7 +189,7 @@ TEST(retried_read_batch_gets_new_id)
 
 TEST(retried_reads_keep_their_order)
 {
-	const struct raft_view raft = {.leader_id = 2, .term = 1};
+	struct raft_view raft = {.leader_id = 2, .term = 1};
 	struct request *reads[5];
 	struct requests r;
 	struct queue *pos;
@@ -200,11 +200,86 @@ TEST(retried_reads_keep_their_order)
 		if (i % 2 == 1)
 			assert_non_null(requests_open_batch(&r, &raft, i));
 	}
-	requests_retry_or_expire(&r, &raft,
-	                         1 + REQUEST_RETRY_US); /* only the first batch is overdue */
+	raft.term++;
+	requests_retry_or_expire(&r, &raft, 5);
 	pos = r.waiting.next;
 	for (size_t i = 0; i < 5; i++, pos = pos->next)
 		assert_ptr_equal(pos, &reads[i]->link);
+	requests_close(&r);
+}
+
+static struct read_batch *send_read(struct requests *r, struct outcome *o, int64_t deadline_us)
+{
+	const struct raft_view view = view_with_leader(2, 1);
+
+	assert_non_null(requests_add(r, true, NULL, 0, deadline_us, on_done, o));
+	return requests_open_batch(r, &view, 0);
+}
+
+TEST(late_reply_confirms_its_batch_and_older_ones_only)
+{
+	const struct raft_view view = view_with_leader(2, 1);
+	struct outcome outcomes[3] = {0};
+	uint64_t ids[3];
+	struct requests r;
+
+	requests_init(&r);
+	for (size_t i = 0; i < 3; i++)
+		ids[i] = send_read(&r, &outcomes[i], INT64_MAX)->id;
+	assert_null(requests_repeat_batch(&r, &view, REQUEST_RETRY_US - 1));
+	requests_retry_or_expire(&r, &view, REQUEST_RETRY_US);
+	assert_int_equal(requests_repeat_batch(&r, &view, REQUEST_RETRY_US)->id, ids[2]);
+	assert_null(requests_repeat_batch(&r, &view, REQUEST_RETRY_US));
+	requests_confirm_batch(&r, requests_find_batch(&r, ids[1]), 7);
+	requests_finish_reads(&r, 7);
+	requests_run_callbacks(&r);
+	for (size_t i = 0; i < 3; i++)
+		assert_int_equal(outcomes[i].calls, i < 2);
+	requests_close(&r);
+}
+
+TEST(write_in_flight_is_not_resent)
+{
+	const struct raft_view view = view_with_leader(2, 1);
+	struct request *writes[3];
+	struct requests r;
+
+	requests_init(&r);
+	r.rtt_us = 250000;
+	for (int64_t i = 0; i < 3; i++) {
+		writes[i] = add_write(&r, NULL, INT64_MAX);
+		requests_mark_sent(&r, writes[i], &view, i);
+	}
+	requests_retry_or_expire(&r, &view, 1000000);
+	assert_true(queue_empty(&r.queued));
+	requests_mark_answered(&r, writes[1]->id, 1000000);
+	requests_retry_or_expire(&r, &view, 2000000);
+	assert_int_equal(writes[0]->state, REQUEST_QUEUED); /* overtaken, and so lost */
+	assert_int_equal(writes[2]->state, REQUEST_SENT);
+	requests_retry_or_expire(&r, &view, 3000000);
+	assert_int_equal(writes[2]->state, REQUEST_QUEUED);
+	requests_close(&r);
+}
+
+TEST(reads_are_failing_from_a_timeout_until_a_success)
+{
+	const struct raft_view view = view_with_leader(2, 1);
+	struct outcome o = {0};
+	struct requests r;
+
+	requests_init(&r);
+	(void)add_write(&r, &o, 100);
+	(void)send_read(&r, &o, 200);
+	(void)send_read(&r, &o, 300);
+	requests_retry_or_expire(&r, &view, 100);
+	assert_int_equal(r.reads_failing_since_us, 0);
+	requests_retry_or_expire(&r, &view, 200);
+	requests_retry_or_expire(&r, &view, 300);
+	assert_int_equal(r.reads_failing_since_us, 200);
+	assert_true(queue_empty(&r.batches));
+	requests_confirm_batch(&r, send_read(&r, &o, 400), 7);
+	requests_finish_reads(&r, 7);
+	assert_int_equal(r.reads_failing_since_us, 0);
 	requests_close(&r);
 }
 
@@ -219,6 +294,9 @@ int main(void)
 	    cmocka_unit_test(reads_wait_for_their_index_to_be_confirmed_and_applied),
 	    cmocka_unit_test(retried_read_batch_gets_new_id),
 	    cmocka_unit_test(retried_reads_keep_their_order),
+	    cmocka_unit_test(late_reply_confirms_its_batch_and_older_ones_only),
+	    cmocka_unit_test(write_in_flight_is_not_resent),
+	    cmocka_unit_test(reads_are_failing_from_a_timeout_until_a_success),
 	};
 
 	return RUN_TESTS(tests);
