@@ -35,10 +35,13 @@ void dial_backoff_reset(struct dial_backoff *d, int64_t now_ms)
 	d->next_attempt_ms = now_ms;
 }
 
-int64_t dial_timeout_ms(int64_t connect_ms)
+int64_t dial_timeout_ms(int64_t connect_ms, unsigned failures)
 {
 	int64_t timeout_ms = DIAL_TIMEOUT_MIN_MS / 2 + 8 * connect_ms;
 
+	if (2 * connect_ms > DIAL_TIMEOUT_MAX_MS ||
+	    failures % DIAL_DISTANT_PERIOD == DIAL_DISTANT_PERIOD - 1)
+		return DIAL_TIMEOUT_DISTANT_MS;
 	if (connect_ms < 0 || timeout_ms > DIAL_TIMEOUT_MAX_MS)
 		return DIAL_TIMEOUT_MAX_MS;
 	return timeout_ms < DIAL_TIMEOUT_MIN_MS ? DIAL_TIMEOUT_MIN_MS : timeout_ms;

@@ -15,6 +15,8 @@ enum {
 	DIAL_TIMEOUT_MIN_MS = 100,
 	DIAL_TIMEOUT_MAX_MS = 300,        /* retry a lost SYN sooner than the kernel's 1 s */
 	DIAL_HANDSHAKE_TIMEOUT_MS = 2000, /* time allowed from connection to authentication */
+	DIAL_TIMEOUT_DISTANT_MS = 400,    /* enough for the longest supported round-trip time */
+	DIAL_DISTANT_PERIOD = 8,          /* one in this many failing attempts waits that long */
 };
 
 /* Backoff state for connection attempts to one peer. */
@@ -34,7 +36,8 @@ void dial_backoff_reset(struct dial_backoff *d, int64_t now_ms);
 
 /* Return the connect timeout for a peer whose previous connection took connect_ms to establish
  * (negative if it has never connected). A partition drops the SYN, so a shorter timeout detects
- * sooner that the partition has healed. */
-int64_t dial_timeout_ms(int64_t connect_ms);
+ * sooner that the partition has healed. The path may also have become slower, so the timeout is
+ * occasionally longer, depending on the number of consecutive failures. */
+int64_t dial_timeout_ms(int64_t connect_ms, unsigned failures);
 
 #endif

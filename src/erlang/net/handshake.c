@@ -68,7 +68,7 @@ void conn_arm_handshake_timeout(struct net_conn *c)
 	c->deadline_ms = net_now(n) + NET_FOREIGN_HANDSHAKE_MS;
 	if (c->peer->member)
 		c->deadline_ms = net_now(n) + name_conflict_wait_ms(n) +
-		                 4 * dial_timeout_ms(c->peer->connect_ms);
+		                 4 * dial_timeout_ms(c->peer->connect_ms, 0);
 	net_wake_at(n, c->deadline_ms);
 }
 
@@ -136,7 +136,8 @@ static enum handshake_decision resolve_simultaneous(struct net_conn *c, struct n
 		return HANDSHAKE_OK; /* our attempt has not reached the peer yet */
 	if (strcmp(self, p->name) < 0)
 		return HANDSHAKE_OK_SIMULTANEOUS;
-	if (net_now(c->net) - outgoing->since_ms > NET_OUTBOUND_PRIORITY_MS)
+	/* With TLS, our handshake takes three round trips. */
+	if (net_now(c->net) - outgoing->since_ms > NET_OUTBOUND_PRIORITY_MS + 3 * p->connect_ms)
 		return HANDSHAKE_OK;
 	return HANDSHAKE_NOK;
 }

@@ -158,7 +158,10 @@ void peer_attempt_connected(struct net_peer *p, int64_t elapsed_ms)
  * timeout. */
 int64_t peer_connect_timeout_ms(const struct net_peer *p)
 {
-	return dial_timeout_ms(p->address_index == 0 ? p->connect_ms : -1);
+	/* Only a member without a link is tried again and again until a partition heals. */
+	if (!p->member || p->link != NULL)
+		return DIAL_TIMEOUT_DISTANT_MS;
+	return dial_timeout_ms(p->address_index == 0 ? p->connect_ms : -1, p->backoff.failures);
 }
 
 static void set_stage(struct net_peer *p, enum attempt_stage stage, int64_t timeout_ms)
@@ -310,7 +313,7 @@ static void handle_attempt_timeout(struct net_peer *p)
 		attempt_query_epmd(p);
 	} else if (epmd_connected && !p->deadline_extended) {
 		p->deadline_extended = true;
-		p->stage_deadline_ms += DIAL_TIMEOUT_MAX_MS;
+		p->stage_deadline_ms += DIAL_TIMEOUT_DISTANT_MS;
 	} else {
 		peer_try_next_address(p, p->stage == ATTEMPT_RESOLVE ? NET_REASON_DNS_TIMEOUT
 		                                                     : NET_REASON_EPMD_TIMEOUT);

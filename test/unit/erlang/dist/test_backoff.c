@@ -36,10 +36,14 @@ TEST(peer_activity_resets_backoff)
 
 TEST(connect_timeout_scales_with_rtt_within_bounds)
 {
-	assert_int_equal(dial_timeout_ms(-1), DIAL_TIMEOUT_MAX_MS);
-	assert_int_equal(dial_timeout_ms(0), DIAL_TIMEOUT_MIN_MS);
-	assert_int_equal(dial_timeout_ms(20), 210);
-	assert_int_equal(dial_timeout_ms(5000), DIAL_TIMEOUT_MAX_MS);
+	assert_int_equal(dial_timeout_ms(-1, 0), DIAL_TIMEOUT_MAX_MS);
+	assert_int_equal(dial_timeout_ms(0, 0), DIAL_TIMEOUT_MIN_MS);
+	assert_int_equal(dial_timeout_ms(20, 0), 210);
+	assert_int_equal(dial_timeout_ms(100, 0), DIAL_TIMEOUT_MAX_MS);
+	assert_int_equal(dial_timeout_ms(250, 0), DIAL_TIMEOUT_DISTANT_MS);
+	/* a path that was fast may have become slow */
+	assert_int_equal(dial_timeout_ms(0, DIAL_DISTANT_PERIOD - 1), DIAL_TIMEOUT_DISTANT_MS);
+	assert_int_equal(dial_timeout_ms(0, DIAL_DISTANT_PERIOD), DIAL_TIMEOUT_MIN_MS);
 }
 
 int main(void)
