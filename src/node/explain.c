@@ -83,6 +83,8 @@ void node_explain_json(struct node *n, struct buf *b)
 	ctx.stored_index = s->raft.last_stored;
 	ctx.commit_index = s->raft.commit;
 	inputs = node_health_inputs(n, &s->status, &s->raft);
+	ctx.reads_failing = inputs.reads_failing;
+	ctx.timing = timing_advise(n->config, s->explanation.longest_rtt_us);
 	ctx.pod.health = health_evaluate(&inputs);
 	explain_json(&ctx, &s->explanation, &s->status, &s->raft, b);
 	free(s);

@@ -54,6 +54,17 @@ static bool is_serving_cause(enum cause cause)
 	       cause == CAUSE_PARTIAL_PARTITION || cause == CAUSE_DISK_STALLED;
 }
 
+static const char *choose_remedy(const struct explain_context *ctx, enum cause cause)
+{
+	if (cause != CAUSE_ALL_REACHABLE)
+		return cause_text(cause)->remedy;
+	if (ctx->timing.remedy[0] != '\0')
+		return "Change the timing settings.";
+	if (ctx->reads_failing)
+		return "Reads are timing out: check the links with `erlmcp-admin doctor`.";
+	return ctx->n_alarms > 0 ? "See the alarm." : cause_text(cause)->remedy;
+}
+
 static json_t *encode_rule(const struct explain_context *ctx, enum cause cause)
 {
 	const struct cause_text *t = cause_text(cause);
@@ -81,9 +92,7 @@ static json_t *encode_rule(const struct explain_context *ctx, enum cause cause)
 		                 "Free space in this node's data directory, or it may fail to "
 		                 "persist new entries.");
 	return json_pack("{s:s, s:s, s:s, s:s}", "word", t->name, "text", t->rule, "runbook",
-	                 t->section, "remedy",
-	                 cause == CAUSE_ALL_REACHABLE && ctx->n_alarms > 0 ? "See the alarm."
-	                                                                   : t->remedy);
+	                 t->section, "remedy", choose_remedy(ctx, cause));
 }
 
 static json_t *encode_alarms(const struct explain_context *ctx)
@@ -200,6 +209,11 @@ void explain_json(const struct explain_context *ctx, const struct cluster_explan
 		json_decref(root);
 		root = NULL;
 	}
+	if (ctx->timing.finding[0] != '\0')
+		(void)json_object_set_new(root, "timing",
+		                          json_pack("{s:s, s:s, s:b}", "text", ctx->timing.finding,
+		                                    "remedy", ctx->timing.remedy, "reads_failing",
+		                                    ctx->reads_failing));
 	if (ctx->pod.checksum != NULL)
 		(void)json_object_set_new(root, "pod",
 		                          json_pack("{s:o, s:b, s:b, s:o}", "checksum",

@@ -9,6 +9,7 @@
 
 #include "lib/base/buf.h"
 #include "node/status_json.h"
+#include "node/timing_advice.h"
 #include "replication/cluster/explain.h"
 #include "replication/replica/core.h"
 
@@ -39,6 +40,8 @@ struct explain_context {
 	const struct explain_transition *last_transition;
 	const struct status_alarm *alarms; /* alarms active on this node */
 	size_t n_alarms;
+	bool reads_failing; /* result of core_reads_are_failing() */
+	struct timing_advice timing;
 	struct {
 		unsigned max_fds;          /* open file limit of the process */
 		unsigned max_conns;        /* effective connection limit; 0 if HTTP is off */

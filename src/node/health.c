@@ -88,6 +88,11 @@ static bool is_negotiating_version(const struct health_inputs *v)
 	return !v->version_agreed;
 }
 
+static bool has_failing_reads(const struct health_inputs *v)
+{
+	return v->reads_failing;
+}
+
 static bool lacks_upstreams(const struct health_inputs *v)
 {
 	return v->upstreams_unloaded;
@@ -214,6 +219,9 @@ static const struct {
     {cannot_catch_up, false, "left_behind",
      "this node cannot write to its disk and is missing log entries, so it cannot serve reads",
      "free space in the data directory or check for a stalled disk; use other nodes meanwhile"},
+    {has_failing_reads, false, "reads_failing",
+     "this node has a leader, but its confirmed reads have all timed out for several seconds",
+     "run `erlmcp-admin doctor` to check the links and the timing settings; recovery is automatic"},
     {lacks_upstreams, false, "upstreams_invalid",
      "this node votes, but serves no MCP requests because its upstream file is invalid",
      "fix the errors that `erlmcp validate` reports; the node loads the file without a restart"},

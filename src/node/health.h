@@ -19,6 +19,7 @@ struct health_inputs {
 	bool draining;                 /* draining, and not fenced */
 	bool may_serve;                /* result of core_may_serve() */
 	bool version_agreed;           /* result of core_has_state_version() */
+	bool reads_failing;            /* result of core_reads_are_failing() */
 	bool corrupted;                /* memory corruption was detected */
 	bool data_dir_missing;         /* the data directory was deleted or moved */
 	bool disk_stalled;             /* the disk is not responding */

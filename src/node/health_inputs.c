@@ -26,6 +26,7 @@ struct health_inputs node_health_inputs(const struct node *n, const struct clust
 	    .draining = n->drain.phase != DRAIN_OFF && !core_rejects_requests(n->core, &reason),
 	    .may_serve = core_may_serve(n->core),
 	    .version_agreed = core_has_state_version(n->core),
+	    .reads_failing = core_reads_are_failing(n->core),
 	    .corrupted = totals.corrupt,
 	    .data_dir_missing = n->data_watch.dir_missing,
 	    .disk_stalled = n->data_watch.disk_stalled,

@@ -6,7 +6,7 @@ node_src = files('clock.c', 'changes.c', 'commit_watch.c', 'data_watch.c', 'endp
   'node_metrics.c', 'offline_recovery.c', 'path_watch.c', 'peer_states.c',
   'recent_lines.c', 'recorder.c', 'report.c',
   'sandbox_cluster.c', 'sandbox_options.c', 'service_view.c', 'settings_watch.c', 'status.c', 'status_json.c', 'stop.c',
-  'sync_json.c', 'tls_watch.c', 'rollout.c', 'rollout_watch.c', 'upstream_watch.c', 'upstreams_json.c')
+  'sync_json.c', 'timing_advice.c', 'tls_watch.c', 'rollout.c', 'rollout_watch.c', 'upstream_watch.c', 'upstreams_json.c')
 node_src += files('config_check.c')
 node_deps = [base_dep, os_dep, net_dep, http_io_dep, control_dep, eval_dep,
   erlang_net_dep, store_dep, cluster_dep, consensus_dep, replica_dep, metrics_dep, config_dep,

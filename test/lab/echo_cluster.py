@@ -14,10 +14,10 @@ VERSION = "2025-11-25"
 
 
 class EchoCluster(Lab):
-    """Nodes on loopback addresses, with one upstream process per session."""
+    """Nodes, by default on loopback addresses, with one upstream process per session."""
 
-    def __init__(self, n_nodes=3, **settings):
-        super().__init__(n_nodes, mode="loopback", **settings)
+    def __init__(self, n_nodes=3, mode="loopback", **settings):
+        super().__init__(n_nodes, mode=mode, **settings)
         path = self.settings["ERLMCP_MCP_SERVERS_FILE"] = os.path.join(self.directory, "servers.json")
         with open(path, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": {"echo": {"command": SERVER[0], "args": SERVER[1:], "prefix": ""}}}, file)

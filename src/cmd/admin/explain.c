@@ -41,6 +41,7 @@ static void print_field(const struct formatter *p, const char *label, const char
 static void print_summary(const struct formatter *p)
 {
 	const json_t *rule = field(p->status, "rule");
+	const json_t *timing = field(p->status, "timing");
 	const char *state = json_get_str(p->status, "state");
 	const json_t *alarm;
 	char age[32];
@@ -55,6 +56,10 @@ static void print_summary(const struct formatter *p)
 	print_field(p, "Rule", json_get_str(rule, "text"));
 	print_field(p, "Runbook", json_get_str(rule, "runbook"));
 	print_field(p, "Remedy", json_get_str(rule, "remedy"));
+	if (json_get_str(timing, "remedy")[0] != '\0') {
+		print_field(p, "Timing", json_get_str(timing, "text"));
+		print_field(p, "Fix", json_get_str(timing, "remedy"));
+	}
 	json_array_foreach (field(p->status, "alarms"), i, alarm)
 		print_field(p, "Alarm", json_get_str(alarm, "text"));
 }

@@ -44,6 +44,8 @@ TEST(serving_node_stays_ready_despite_warnings)
 	assert_health(&v, true, "member_not_storing");
 	v.disk_full = true;
 	assert_health(&v, true, "disk_full");
+	v.reads_failing = true;
+	assert_health(&v, false, "reads_failing");
 	/* reads would wait for entries that the node cannot store */
 	cluster.log_stalled = true;
 	assert_health(&v, false, "left_behind");

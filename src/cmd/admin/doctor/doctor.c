@@ -73,6 +73,7 @@ static const struct check {
      {"the local EPMD is not responding", "check whether the node has stalled (it acts as EPMD if "
                                           "none is running) or port 4369 is blocked"},
      ONCE},
+    {"timing", doctor_check_timing, {"timed out checking the timing", "try again"}, ONCE},
     {"peers",
      doctor_check_peer,
      {"not responding", "start the host, or restore connectivity to it (RB-010)"},

@@ -95,6 +95,10 @@ void doctor_check_ports(struct doctor *d);
  * if it is running. Adds the results to d->findings. */
 void doctor_check_epmd(struct doctor *d);
 
+/* Report whether the running node's timing settings suit the round-trip times that it measures, and
+ * whether its confirmed reads time out. Adds the results to d->findings. */
+void doctor_check_timing(struct doctor *d);
+
 /* Check the connectivity, version and clock offset of the peer d->target_node. Sets
  * d->reachable_voters to 1 if it is a voter and responds. Adds the results to d->findings. */
 void doctor_check_peer(struct doctor *d);

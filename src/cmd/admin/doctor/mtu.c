@@ -21,8 +21,8 @@ static const unsigned probe_sizes[] = {9000, 1500, 1492, 1480, 1450, 1440, 1420,
 enum {
 	N_PROBES = sizeof probe_sizes / sizeof probe_sizes[0],
 	PACKET_MAX = 9000,
-	CONNECT_TIMEOUT_MS = 300,
-	ACK_TIMEOUT_MS = 300, /* allows for a few retransmissions */
+	CONNECT_TIMEOUT_MS = 400, /* enough for the longest supported round-trip time */
+	ACK_TIMEOUT_MS = 300,     /* allows for a few retransmissions */
 	POLL_INTERVAL_MS = 20,
 	TCP_HEADER_LEN = 20,
 	TCP_TIMESTAMPS_LEN = 12,

@@ -352,6 +352,24 @@ void doctor_check_epmd(struct doctor *d)
 
 /* --- Peers --------------------------------------------------------------------------- */
 
+void doctor_check_timing(struct doctor *d)
+{
+	const json_t *timing = json_object_get(d->status, "timing");
+	const char *remedy = json_get_str(timing, "remedy");
+
+	if (timing == NULL)
+		return;
+	if (remedy[0] == '\0')
+		doctor_report(d, DOCTOR_OK, NULL, "%s", json_get_str(timing, "text"));
+	else
+		doctor_report(d, DOCTOR_WARNING, remedy, "%s", json_get_str(timing, "text"));
+	if (json_get_bool(timing, "reads_failing"))
+		doctor_report(d, DOCTOR_FAILURE,
+		              "check the link to the leader, and this node's lag in `erlmcp-admin "
+		              "cluster status`",
+		              "this node is not ready, because its confirmed reads time out");
+}
+
 static enum status probe_address(const union address *to, int timeout_ms)
 {
 	struct pollfd wait = {.events = POLLOUT};

@@ -15,6 +15,7 @@ const HEADLINES = {
 	bootstrapping: "Bootstrapping a new cluster",
 	syncing: "Syncing: this node is catching up",
 	left_behind: "Not serving: disk writes are failing",
+	reads_failing: "Not serving: reads are timing out",
 	too_few_store: "Not serving: too few nodes can write to disk",
 	disk_hangs: "Not serving: the disk is stalled",
 	data_directory_gone: "Not serving: the data directory is missing",
