@@ -31,6 +31,7 @@ enum {
 	SIM_LIN_STEPS = 4000000,         /* step budget of the linearizability search (1-2 s) */
 	SIM_MARGIN_BUCKETS = 128,        /* buckets in the fence margin histogram */
 	SIM_MARGIN_BUCKET_US = 10000,    /* bucket width; finer than the guaranteed fence margin */
+	SIM_RTT_MAX_MS = 250,            /* longest supported round-trip time */
 	SIM_DRIFT_MAX_PPM = 4900,        /* keeps any two clock rates within 1% of each other */
 };
 

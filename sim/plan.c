@@ -479,6 +479,18 @@ static void add_revisions(uint64_t seed, struct plan *plan)
 	}
 }
 
+/* In one run out of sixteen, put all nodes, or only one, far from the others. */
+static void add_distance(uint64_t seed, struct plan *plan)
+{
+	struct prng p = world_derive_prng(seed, 163);
+
+	if (prng_next(&p) % 16 != 0)
+		return;
+	plan->rtt_ms =
+	    prng_next(&p) & 1 ? SIM_RTT_MAX_MS : (unsigned)prng_range(&p, 20, SIM_RTT_MAX_MS);
+	plan->remote = prng_next(&p) & 1 ? 0 : (unsigned)prng_range(&p, 1, plan->nodes);
+}
+
 bool plan_is_rolling_restart(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
@@ -529,6 +541,7 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_upstreams(seed, ret);
 	add_revisions(seed, ret);
 	add_resources(seed, ret);
+	add_distance(seed, ret);
 	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }
 
@@ -539,6 +552,10 @@ void plan_print(const struct plan *p, FILE *out)
 		fprintf(out, "standbys %u\n", p->standbys);
 	if (p->framed)
 		fprintf(out, "framed 1\n");
+	if (p->rtt_ms > 0)
+		fprintf(out, "rtt %u\n", p->rtt_ms);
+	if (p->remote > 0)
+		fprintf(out, "remote %u\n", p->remote);
 	if (p->old_release_node > 0)
 		fprintf(out, "held %u\n", p->old_release_node);
 	if (p->mcp)
@@ -632,6 +649,8 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		if (sscanf(text, "seed %" SCNu64, &p.seed) == 1 ||
 		    sscanf(text, "nodes %u", &p.nodes) == 1 ||
 		    sscanf(text, "standbys %u", &p.standbys) == 1 ||
+		    sscanf(text, "rtt %u", &p.rtt_ms) == 1 ||
+		    sscanf(text, "remote %u", &p.remote) == 1 ||
 		    sscanf(text, "held %u", &p.old_release_node) == 1)
 			continue;
 		if (sscanf(text, "length %lf", &length) == 1)
@@ -651,7 +670,8 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 			return ST_MALFORMED;
 	}
 	if (p.nodes < 1 || p.nodes > SIM_VOTERS_MAX || p.standbys > SIM_STANDBYS_MAX ||
-	    p.budget >= PLAN_BUDGETS || p.length_us <= 0 || (p.mcp >= 2) != (p.n_upstreams > 0))
+	    p.rtt_ms > SIM_RTT_MAX_MS || p.remote > p.nodes || p.budget >= PLAN_BUDGETS ||
+	    p.length_us <= 0 || (p.mcp >= 2) != (p.n_upstreams > 0))
 		return ST_MALFORMED;
 	*ret = p;
 	return ST_OK;

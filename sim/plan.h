@@ -173,6 +173,10 @@ struct plan {
 	/* Nonzero if MCP clients start tasks in sessions, resend calls that were answered, and
 	 * abandon their sessions instead of deleting them. */
 	unsigned retention;
+	/* Round-trip time between distant nodes for the whole run, or 0 on a LAN. This is not a
+	 * fault: the nodes have the documented settings for it, and must serve. */
+	unsigned rtt_ms;
+	unsigned remote;   /* the only distant node, or 0 if all are distant from each other */
 	unsigned budget;   /* enum plan_budget */
 	int64_t length_us; /* length of the fault phase, after which all faults heal */
 	size_t n;

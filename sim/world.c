@@ -399,9 +399,12 @@ static void dispatch_event(struct world *w, const struct event *ev)
 /* A run does not end while a call from its fault phase could still miss its deadline. */
 static bool is_finished(const struct world *w)
 {
+	/* Clients must have time to visit every node. */
+	const int64_t quiet_us = SIM_QUIET_US + (int64_t)w->plan.rtt_ms * 1000 * 20;
+
 	if (w->settled_us == 0)
 		return w->now_us > w->plan.length_us + SIM_HEAL_US + SIM_SERVING_US + SIM_QUIET_US;
-	return w->now_us >= w->settled_us + SIM_QUIET_US && !callers_are_waiting(w) &&
+	return w->now_us >= w->settled_us + quiet_us && !callers_are_waiting(w) &&
 	       !sim_subscribers_are_waiting(w);
 }
 

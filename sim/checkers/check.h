@@ -65,6 +65,8 @@
 	  "a majority that has been fault-free for 8 s serves no client for 5 s (even "            \
 	  "under partial or one-way partitions) or loses its leader; or a leader whose "           \
 	  "disk has hung that long does not step down")                                            \
+	X(SLOW_LINKS, "slow-links",                                                                \
+	  "in a fault-free cluster with distant nodes, a read takes far too many round trips")     \
 	X(HEALS, "heals",                                                                          \
 	  "15 s after the last fault, a member is not serving, a membership change, "              \
 	  "snapshot or fetch is unfinished, or a removed node is running; or a later "             \

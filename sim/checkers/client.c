@@ -139,12 +139,32 @@ void check_on_attempt(struct world *w, const struct op *op)
 		watch->unserved_us = w->now_us;
 }
 
+/* Distance is not a fault, so every member must serve reads, and not just some majority. */
+static void check_distant_read(struct world *w, const struct op *op)
+{
+	enum { ROUND_TRIPS_MAX = 4, MARGIN_MS = 500 };
+	const int64_t elapsed_ms = (w->now_us - op->invoked_us) / 1000;
+	const int64_t calm_us = w->plan.n == 0 ? SIM_SETTLED_US : w->settled_us;
+
+	if (w->plan.rtt_ms == 0 || op->kind != OP_READ || calm_us == 0 ||
+	    op->invoked_us < calm_us || op->attempts != 1 || !member_is_current(w, op->node))
+		return;
+	/* Clients lose some replies on purpose, so only the duration is checked. */
+	if (elapsed_ms > ROUND_TRIPS_MAX * w->plan.rtt_ms + MARGIN_MS)
+		world_fail(w, CHECK_SLOW_LINKS,
+		           "a read at %s %s after %" PRId64 " ms, at a round-trip time of %u ms",
+		           w->nodes[op->node].name,
+		           op->outcome == OUTCOME_OK ? "completed" : "failed", elapsed_ms,
+		           w->plan.rtt_ms);
+}
+
 void check_op_outcome(struct world *w, const struct op *op)
 {
 	struct node_watch *watch = &w->checks->watches[op->node];
 
 	history_record_outcome(w, op);
 	object_check_on_outcome(w, op);
+	check_distant_read(w, op);
 	/* Retried operations are exempt: their first attempt went to a node that has since been
 	 * removed. */
 	if (w->settled_us > 0 && op->invoked_us >= w->settled_us && op->outcome != OUTCOME_OK &&

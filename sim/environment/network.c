@@ -117,6 +117,15 @@ static bool conn_breaks_with_fin(struct network *net, unsigned a, unsigned b);
 /* Break the connection between nodes a and b: discard packets in flight and notify both ends
  * immediately. */
 static void conn_break(struct world *w, unsigned a, unsigned b);
+/* Return the one-way delay that the distance between two nodes adds. */
+static int64_t distance_us(const struct world *w, unsigned a, unsigned b)
+{
+	const unsigned remote = w->plan.remote;
+
+	return remote == 0 || remote == a + 1 || remote == b + 1 ? (int64_t)w->plan.rtt_ms * 500
+	                                                         : 0;
+}
+
 /* Return true if no partition prevents nodes a and b from connecting. */
 static bool network_can_connect(const struct world *w, unsigned a, unsigned b);
 
@@ -142,6 +151,8 @@ struct network *network_new(struct world *w)
 	net->backlog_scale = prng_range(&net->random, 0, 2) > 0 ? 1 : BACKLOG_SCALE;
 	if (plan_is_rolling_restart(&w->plan))
 		net->backlog_scale = 1; /* a node that catches up slowly would time out requests */
+	if (w->plan.rtt_ms > 0)
+		net->backlog_scale = 1; /* a link would carry only one entry per round trip */
 	for (unsigned i = 0; i < w->n; i++) {
 		for (unsigned j = 0; j < w->n; j++)
 			net->paths[i][j].delay_us = prng_range(&net->random, 100, 3000);
@@ -202,7 +213,7 @@ static void stream_push(struct world *w, struct conn *c, unsigned from, unsigned
 	struct network *net = w->net;
 	struct net_stream *s = &c->streams[end_index(from, to)];
 	struct net_path *path = &net->paths[from][to];
-	int64_t due = p->due_us + path->delay_us + path->slow_us +
+	int64_t due = p->due_us + distance_us(w, from, to) + path->delay_us + path->slow_us +
 	              prng_range(&net->random, 0, path->delay_us / 2);
 
 	if (path->loss > 0 && prng_range(&net->random, 0, 99) < path->loss) {
@@ -561,7 +572,8 @@ static void dial(struct world *w, unsigned a, unsigned b)
 	struct network *net = w->net;
 	struct node_pair *pair = pair_of(net, a, b);
 	int64_t handshake_us = 2 * (net->paths[a][b].delay_us + net->paths[b][a].delay_us) +
-	                       net->paths[a][b].slow_us + net->paths[b][a].slow_us;
+	                       net->paths[a][b].slow_us + net->paths[b][a].slow_us +
+	                       4 * distance_us(w, a, b);
 
 	pair->dialing = true;
 	pair->dial_failed = !network_can_connect(w, a, b);

@@ -21,9 +21,11 @@ static void configure_node(struct world *w, struct node *node, struct prng *p)
 	struct cluster_config *c = &node->config.cluster;
 	unsigned election = elections[prng_next(p) % 5];
 
+	if (w->plan.rtt_ms > 0) /* the rule of doc/operations/slow-links.md */
+		election = (50 + 3 * w->plan.rtt_ms + 200 + 99) / 100 * 100;
 	node->config.election_ms = election;
 	node->config.election_max_ms = 2000;
-	node->config.heartbeat_ms = election / 10;
+	node->config.heartbeat_ms = election < 500 ? election / 10 : 50;
 	node->config.snapshot_threshold = (unsigned)prng_range(p, 12, 200);
 	node->config.snapshot_trailing = (unsigned)prng_range(p, 1, 32);
 	(void)prng_next(p); /* so that the seeds in test/sim/kept select the same settings */
