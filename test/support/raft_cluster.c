@@ -247,7 +247,7 @@ void rc_start(struct raft_cluster *rc, unsigned idx)
 	node->up = true;
 	node->closed = false;
 	node->start_status = consensus_start(node->consensus, &reason);
-	assert(node->start_status == ST_OK || node->max_version != 0);
+	assert(node->start_status == ST_OK || node->max_version != 0 || node->damaged);
 }
 
 void rc_start_all(struct raft_cluster *rc)

@@ -25,7 +25,8 @@ struct rc_node {
 	bool fatal;             /* the consensus module reported a fatal error */
 	bool closed;
 	uint32_t max_version;     /* simulates an older release; 0 for the newest version */
-	enum status start_status; /* may be an error only if max_version is set */
+	bool damaged;             /* the test has damaged its disk */
+	enum status start_status; /* may be an error only if max_version or damaged is set */
 	uint64_t commands;        /* sequence number of this node's last command */
 	int64_t vote_write_us;    /* time to store a new term and vote, which delays its messages */
 	raft_term announced_term; /* stored term when it last sent a message */

@@ -57,6 +57,60 @@ static void report_rollback(struct cluster *c, struct member *m,
 	            evidence->run_id != 0 ? " of another process" : "", evidence->stored);
 }
 
+/* Return the index that the log of a peer in the given term must reach. Only a leader of a later
+ * term can remove acknowledged entries, and only uncommitted ones. */
+static uint64_t required_index(const struct peer_disk *disk, uint64_t term)
+{
+	return term <= disk->acked_term && disk->acked > disk->committed ? disk->acked
+	                                                                 : disk->committed;
+}
+
+/* After a restart, a peer must still have every entry that it is known to have stored.
+ *
+ * A peer that already serves is exempt, because its log is that of a leader with a quorum. A reset
+ * would not bring the entries back, and would discard those that it has acknowledged since. */
+static void check_stored_entries(struct member *m, const struct wire_heartbeat *heartbeat)
+{
+	const uint64_t stored = heartbeat->last_stored;
+	const uint64_t committed = stored < heartbeat->commit ? stored : heartbeat->commit;
+	const bool serves =
+	    heartbeat->state == CLUSTER_SERVING || heartbeat->state == CLUSTER_DEGRADED;
+	struct peer_disk *disk = &m->disk;
+
+	/* libraft reports no stored entries while it installs a snapshot. */
+	if (!heartbeat->started || (stored == 0 && heartbeat->commit > 0))
+		return;
+	if (disk->checked_run != m->header.run_id) {
+		disk->entries_lost = !serves && stored < required_index(disk, heartbeat->term);
+		if (disk->entries_lost)
+			return;
+		disk->checked_run = m->header.run_id;
+		if (stored < disk->committed)
+			disk->committed = 0;
+	}
+	if (committed > disk->committed)
+		disk->committed = committed;
+}
+
+/* On the leader, record what m has acknowledged, which is more recent than its last heartbeat. */
+static void record_acknowledged(const struct cluster *c, struct member *m)
+{
+	const struct raft_view *raft = c->raft;
+	const struct raft_member *member = raft_view_find_id(raft, m->header.raft_id);
+	uint64_t committed;
+
+	/* Before the first heartbeat on a link, the sender may be a process that is not checked
+	 * yet. */
+	if (raft->role != ROLE_LEADER || member == NULL || is_self(c, m) ||
+	    m->disk.checked_run != m->header.run_id || (m->linked && m->sent_us == 0))
+		return;
+	m->disk.acked = member->match;
+	m->disk.acked_term = raft->term;
+	committed = member->match < raft->commit ? member->match : raft->commit;
+	if (committed > m->disk.committed)
+		m->disk.committed = committed;
+}
+
 void admission_check_rollback(struct cluster *c, struct member *m,
                               const struct wire_heartbeat *heartbeat)
 {
@@ -77,17 +131,16 @@ void admission_check_rollback(struct cluster *c, struct member *m,
 		evidence.run_id = m->boot_run;
 		rolled_back = true;
 	}
-	/* After a restart, the peer must still have every entry it is known to have stored. */
-	if (heartbeat != NULL && heartbeat->started && m->durable_id == m->header.raft_id &&
-	    m->checked_run != m->header.run_id) {
-		evidence.stored = m->durable_index;
-		if (heartbeat->last_stored < m->durable_index)
-			rolled_back = true;
-		else
-			m->checked_run = m->header.run_id;
-	}
-	if (rolled_back)
+	m->disk.boot_regressed |= rolled_back;
+	check_stored_entries(m, heartbeat);
+	evidence.stored = required_index(&m->disk, heartbeat->term);
+	if (rolled_back || m->disk.entries_lost) {
 		report_rollback(c, m, &evidence);
+	} else if (m->untrusted && !m->disk.boot_regressed) {
+		m->untrusted =
+		    false; /* it has the entries again, so it would ignore the evidence */
+		alarm_clear(c, m, ALARM_ROLLED_BACK);
+	}
 }
 
 void admission_handle_outdated(struct cluster *c, struct member *m,
@@ -98,7 +151,8 @@ void admission_handle_outdated(struct cluster *c, struct member *m,
 	                      (outdated->boot_count > 0 && id->state == IDENTITY_EMPTY);
 	bool boot_reused =
 	    outdated->boot_count == id->boot && outdated->run_id != 0 && outdated->run_id != c->run;
-	bool entries_lost = c->has_initial_stored && outdated->stored > c->initial_stored;
+	bool entries_lost =
+	    c->has_initial_stored && !c->served && outdated->stored > c->initial_stored;
 
 	if (outdated->raft_id != id->raft_id || m->header.identity == IDENTITY_EMPTY)
 		return;
@@ -180,6 +234,7 @@ static void record_peer_state(struct cluster *c)
 		struct member *m = &c->members[i];
 		const struct raft_member *voter;
 
+		record_acknowledged(c, m);
 		if (is_self(c, m) || !m->alive || m->untrusted ||
 		    m->header.identity == IDENTITY_EMPTY)
 			continue;
@@ -190,15 +245,6 @@ static void record_peer_state(struct cluster *c)
 		m->boot_id = m->header.raft_id;
 		m->boot = m->header.boot_count;
 		m->boot_run = m->header.run_id;
-		if (raft->role == ROLE_LEADER && m->checked_run == 0)
-			m->checked_run = m->header.run_id;
-		if (raft->role == ROLE_LEADER && m->checked_run == m->header.run_id) {
-			uint64_t proven = voter->match < raft->commit ? voter->match : raft->commit;
-
-			if (m->durable_id != voter->id || proven > m->durable_index)
-				m->durable_index = proven;
-			m->durable_id = voter->id;
-		}
 	}
 	if (changed)
 		(void)outbox_add(&c->out, CLUSTER_PERSIST);

@@ -17,7 +17,7 @@ struct wire_outdated;
 
 /* Detect a rolled-back disk by comparing the boot counter and stored log index of peer m with its
  * earlier reports. On rollback, mark m as untrusted, send it the evidence and raise an alarm.
- * heartbeat is NULL if the message being processed is not a heartbeat. */
+ * Every member checks each heartbeat, so a leader's disk is watched too. */
 void admission_check_rollback(struct cluster *c, struct member *m,
                               const struct wire_heartbeat *heartbeat);
 

@@ -26,6 +26,7 @@
 #include "replication/cluster/slow_disk.h"
 #include "replication/cluster/stalled_disk.h"
 #include "replication/cluster/view.h"
+#include "replication/cluster/vote_delay.h"
 #include "replication/cluster/wire.h"
 
 /* --- Creation and destruction ---------------------------------------------------------------- */
@@ -182,6 +183,7 @@ static bool handle_header(struct cluster *c, struct member *m, const struct wire
 
 	if (header->raft_id != m->header.raft_id) {
 		m->untrusted = false;
+		m->disk = (struct peer_disk){0};
 		alarm_clear(c, m, ALARM_ROLLED_BACK);
 	}
 	m->identified = true;
@@ -407,6 +409,7 @@ void cluster_step(struct cluster *c, const struct cluster_event *ev, struct clus
 	}
 	if (c->state != CLUSTER_STOPPED) {
 		admission_advance(c);
+		vote_delay_advance(c);
 		change_advance(c);
 		detectors_compare(c);
 		links_update_alarms(c);

@@ -55,6 +55,16 @@ struct peer_report {
 	uint64_t view_hash;
 };
 
+/* Evidence about the disk of a peer's current incarnation. See admission.h. */
+struct peer_disk {
+	uint64_t committed;   /* highest committed index that it is known to have stored */
+	uint64_t acked;       /* highest index that it acknowledged while this node was leader */
+	uint64_t acked_term;  /* term of that acknowledgment */
+	uint64_t checked_run; /* run ID of the last process that was found to have those entries */
+	bool entries_lost;    /* its current process lacks some of them */
+	bool boot_regressed;  /* its boot counter went back */
+};
+
 /* What this node knows about one node: itself, another member or a connected non-member. */
 struct member {
 	char name[NODE_NAME_MAX];
@@ -134,10 +144,7 @@ struct member {
 	uint64_t boot;
 	uint64_t boot_run; /* run ID of the process that announced it */
 
-	uint64_t durable_id; /* Raft ID to which durable_index applies */
-	uint64_t
-	    durable_index;    /* committed index it is known to have stored; tracked while leader */
-	uint64_t checked_run; /* run ID of the last process checked for disk rollback */
+	struct peer_disk disk;
 };
 
 /* One cell of the reachability matrix: whether the row's member receives heartbeats from the
@@ -179,6 +186,7 @@ struct cluster {
 	uint64_t term;                 /* Raft term in the latest sample */
 	bool has_initial_stored;       /* Raft has started, so initial_stored is valid */
 	uint64_t initial_stored;       /* last stored index when Raft started */
+	int64_t vote_delay_end_us;     /* see vote_delay.h; 0 until the delay starts */
 
 	size_t n_members;
 	size_t self; /* index of this node in members */

@@ -9,8 +9,36 @@
  * An old checkpoint remains valid: a committed entry stays committed, as do all preceding entries
  * in any log with the same term at that index (Raft thesis, 3.4 and 3.6). This holds only within
  * one cluster, so a checkpoint is used only by the member that wrote it. Each incarnation has a new
- * Raft ID. */
+ * Raft ID.
+ *
+ * The checkpoint also proves data loss. Its entry was synced before the checkpoint was written, and
+ * no leader truncates a committed entry, so neither a torn write nor a crash can remove it. */
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "replication/consensus/internal.h"
+
+/* Bounds the age of the entries whose loss only a peer can detect. */
+enum { CHECKPOINT_INTERVAL_MS = 1000 };
+
+enum status commit_checkpoint_verify(struct consensus *c, const struct loaded_state *l)
+{
+	const raft_index snapshot_index = l->snapshot == NULL ? 0 : l->snapshot->index;
+	const raft_index last = l->start + l->n - 1;
+	struct commit_checkpoint checkpoint;
+
+	if (c->chunks->load_checkpoint(c->chunks, &checkpoint) != ST_OK ||
+	    checkpoint.member_id != c->config.raft_id || checkpoint.index <= snapshot_index)
+		return ST_OK;
+	if (checkpoint.index <= last &&
+	    l->entries[checkpoint.index - l->start].term == checkpoint.term)
+		return ST_OK;
+	(void)snprintf(c->disk->errmsg, sizeof c->disk->errmsg,
+	               "the log ends at index %llu and lacks entry %" PRIu64 " of term %" PRIu64
+	               ", which this node had stored; a segment is missing or was rolled back",
+	               last, checkpoint.index, checkpoint.term);
+	return ST_CORRUPT;
+}
 
 /* Advance the commit index with a synthetic AppendEntries message. libraft does nothing if the log
  * lacks the matching entry. */
@@ -39,6 +67,7 @@ void commit_checkpoint_restore(struct consensus *c)
 	const struct raft *r = &c->raft;
 	struct commit_checkpoint checkpoint;
 
+	c->checkpointed_ms = consensus_now_ms(c);
 	if (c->chunks->load_checkpoint(c->chunks, &checkpoint) != ST_OK ||
 	    r->state != RAFT_FOLLOWER)
 		return;
@@ -53,12 +82,17 @@ void commit_checkpoint_save_if_due(struct consensus *c)
 	const struct raft *r = &c->raft;
 	struct commit_checkpoint checkpoint;
 
-	if (c->snapshotter.total_bytes == c->checkpointed_bytes ||
-	    c->snapshotter.total_bytes - c->checkpointed_bytes < c->config.checkpoint_bytes)
-		return;
 	checkpoint.member_id = r->id;
 	checkpoint.index = r->last_applied < r->last_stored ? r->last_applied : r->last_stored;
+	if (checkpoint.index <= c->checkpointed_index || c->failed || c->disk_stalled)
+		return;
+	if (c->snapshotter.total_bytes - c->checkpointed_bytes < c->config.checkpoint_bytes &&
+	    c->last_ms - c->checkpointed_ms < CHECKPOINT_INTERVAL_MS)
+		return;
 	checkpoint.term = trail_term(&r->trail, checkpoint.index);
-	if (checkpoint.term != 0 && c->chunks->save_checkpoint(c->chunks, &checkpoint))
-		c->checkpointed_bytes = c->snapshotter.total_bytes;
+	if (checkpoint.term == 0 || !c->chunks->save_checkpoint(c->chunks, &checkpoint))
+		return;
+	c->checkpointed_bytes = c->snapshotter.total_bytes;
+	c->checkpointed_index = checkpoint.index;
+	c->checkpointed_ms = c->last_ms;
 }

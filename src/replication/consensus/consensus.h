@@ -36,6 +36,9 @@ struct consensus_ops {
 	/* Return true while this node must not request or grant votes. See
 	 * cluster_must_abstain(). */
 	bool (*voting_suppressed)(void *arg);
+	/* Return true while this node must not request or grant votes for a candidate whose log
+	 * ends with the given entry. See replication/cluster/vote_delay.h. May be NULL. */
+	bool (*vote_delayed)(void *arg, uint64_t last_term, uint64_t last_index);
 	/* Send a message to a member. Must copy bytes, and may drop the message, but must preserve
 	 * order per member and traffic class. Called from within libraft, so it must only queue the
 	 * message and not reenter this module. */
@@ -87,7 +90,7 @@ struct consensus_config {
 	 * limit */
 	uint64_t snapshot_bytes;
 	struct log_budget log_budget;
-	/* command bytes applied between commit checkpoints; 0 for no minimum */
+	/* applied command bytes that trigger a commit checkpoint before its interval ends */
 	uint64_t checkpoint_bytes;
 	uint32_t block_bytes; /* chunk bytes fetched per message; 0 means BLOCK_MAX */
 	uint64_t seed;        /* seed for libraft's random number generator */

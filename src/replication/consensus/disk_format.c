@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "replication/consensus/entry_index.h"
 #include "replication/consensus/limits.h"
 
 enum {
@@ -146,6 +147,25 @@ static void find_later_batch(const struct crc *c, const uint8_t *bytes, size_t l
 	}
 }
 
+/* Count the entries of an intact batch, and derive the segment's first index from them. */
+static void scan_entries(const uint8_t *batch, struct segment_scan *scan)
+{
+	const uint64_t n = disk_get_u64(batch + CHECKSUMS_BYTES);
+	const uint8_t *header = batch + CHECKSUMS_BYTES + COUNT_BYTES;
+	const uint8_t *data = header + n * ENTRY_HEADER_BYTES;
+
+	for (uint64_t i = 0; i < n; i++) {
+		const uint32_t len = disk_get_u32(header + 12);
+		const uint64_t index = entry_index_get(header[8], data, len);
+
+		if (scan->first_index == 0 && index > scan->entries)
+			scan->first_index = index - scan->entries;
+		scan->entries++;
+		header += ENTRY_HEADER_BYTES;
+		data += len;
+	}
+}
+
 void segment_scan(const struct crc *c, const uint8_t *bytes, size_t len, struct segment_scan *ret)
 {
 	struct segment_scan scan = {0};
@@ -158,6 +178,7 @@ void segment_scan(const struct crc *c, const uint8_t *bytes, size_t len, struct 
 		while ((found = classify_batch(c, bytes + offset, len - offset, &size)) ==
 		       BATCH_INTACT) {
 			scan.batches++;
+			scan_entries(bytes + offset, &scan);
 			offset += size;
 		}
 		scan.valid_len = offset;

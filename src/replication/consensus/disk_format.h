@@ -55,6 +55,8 @@ CHECKED enum status metadata_decode(const uint8_t *bytes, size_t len, struct met
 /* Result of scanning an open Raft log segment for corruption. */
 struct segment_scan {
 	size_t batches;            /* consecutive intact batches from the start */
+	uint64_t entries;          /* entries in those batches */
+	uint64_t first_index;      /* index of the first of them, or 0 if none records its index */
 	size_t valid_len;          /* offset where they end; 0 if the format field is invalid */
 	bool dirty;                /* nonzero bytes follow the intact batches */
 	bool truncated;            /* dirty, and the end of the file is missing */

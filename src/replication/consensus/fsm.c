@@ -4,7 +4,8 @@
  * Commands proposed between two flushes share one log entry, and thus one disk write, message and
  * commit. The entry format is:
  *
- *   u8 version (1), u8 0, u16 n, n times (u32 length, command), zeros up to a multiple of 8
+ *   u8 version (1), u8 flags, u16 n, n times (u32 length, command), zeros up to a multiple of 8,
+ *   the entry's own index (entry_index.h)
  *
  * The commands are applied in order, all at the entry's index. Their outcomes are delivered after
  * libraft returns. */
@@ -14,6 +15,7 @@
 #include <string.h>
 
 #include "lib/base/cursor.h"
+#include "replication/consensus/entry_index.h"
 #include "replication/consensus/internal.h"
 #include "replication/consensus/segment.h"
 
@@ -226,7 +228,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 	raft_index index = raft_last_applied(&c->raft) + 1;
 	struct inflight_entry *f;
 	uint8_t version;
-	uint8_t zero;
+	uint8_t flags;
 	uint16_t n;
 	uint16_t i;
 
@@ -234,7 +236,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 	if (c->failed)
 		return 0;
 	if (cursor_u8(&cur, &version) != ST_OK || version != BATCH_VERSION ||
-	    cursor_u8(&cur, &zero) != ST_OK || cursor_u16(&cur, &n) != ST_OK) {
+	    cursor_u8(&cur, &flags) != ST_OK || cursor_u16(&cur, &n) != ST_OK) {
 		consensus_trace(c, 1, "skipping log entry %llu: not a command batch", index);
 		return 0;
 	}
@@ -418,7 +420,8 @@ enum status consensus_propose(struct consensus *c, uint64_t tag, const uint8_t *
 	if (st != ST_OK)
 		return st;
 	if (b->n == BATCH_COMMANDS_MAX ||
-	    (b->n > 0 && b->bytes.len + BATCH_FRAME + len + BATCH_ALIGN > BATCH_MAX)) {
+	    (b->n > 0 &&
+	     b->bytes.len + BATCH_FRAME + len + BATCH_ALIGN + ENTRY_INDEX_BYTES > BATCH_MAX)) {
 		consensus_flush(c);
 		st = check_proposal_allowed(c, len);
 		if (st != ST_OK)
@@ -455,19 +458,20 @@ void consensus_defer_proposal(struct consensus *c)
 	c->batch.n_deferred++;
 }
 
-/* Encode the batch as one log entry, allocated with raft_malloc(). */
-static enum status batch_encode(struct command_batch *b, struct raft_buffer *ret)
+/* Encode the batch as the log entry at index, allocated with raft_malloc(). */
+static enum status batch_encode(struct command_batch *b, raft_index index, struct raft_buffer *ret)
 {
 	struct raft_buffer entry;
 
 	buf_bytes(&b->bytes, padding, (BATCH_ALIGN - b->bytes.len % BATCH_ALIGN) % BATCH_ALIGN);
 	if (buf_status(&b->bytes) != ST_OK)
 		return buf_status(&b->bytes);
-	entry.len = b->bytes.len;
+	entry.len = b->bytes.len + ENTRY_INDEX_BYTES;
 	entry.base = raft_malloc(entry.len);
 	if (entry.base == NULL)
 		return ST_NOMEM;
-	memcpy(entry.base, b->bytes.base, entry.len);
+	memcpy(entry.base, b->bytes.base, b->bytes.len);
+	entry_index_put(entry.base, entry.len, index);
 	((uint8_t *)entry.base)[2] = (uint8_t)(b->n >> 8);
 	((uint8_t *)entry.base)[3] = (uint8_t)b->n;
 	*ret = entry;
@@ -476,6 +480,7 @@ static enum status batch_encode(struct command_batch *b, struct raft_buffer *ret
 
 static enum status batch_submit(struct consensus *c)
 {
+	const raft_index index = trail_last_index(&c->raft.trail) + 1;
 	struct command_batch *b = &c->batch;
 	struct raft_buffer entry;
 	struct inflight_entry *f;
@@ -485,7 +490,7 @@ static enum status batch_submit(struct consensus *c)
 	f = calloc(1, sizeof *f + b->n * sizeof f->tags[0]);
 	if (f == NULL)
 		return ST_NOMEM;
-	st = batch_encode(b, &entry);
+	st = batch_encode(b, index, &entry);
 	if (st != ST_OK)
 		goto err_inflight;
 	f->size = entry.len;
@@ -494,7 +499,8 @@ static enum status batch_submit(struct consensus *c)
 		st = status_from_libraft(rv);
 		goto err_entry;
 	}
-	f->index = f->apply.index;
+	assert(f->apply.index == index);
+	f->index = index;
 	f->term = c->raft.current_term;
 	f->submitted_us = c->ops.now_us(c->ops.arg);
 	f->grouped = c->group_commit.expected > 0;

@@ -226,6 +226,8 @@ struct consensus {
 	struct pending_change change;
 	struct pending_transfer transfer;
 	uint64_t checkpointed_bytes;    /* total applied bytes at the last commit checkpoint */
+	raft_index checkpointed_index;  /* index in that checkpoint */
+	int64_t checkpointed_ms;        /* when it was saved, or when the node started */
 	struct snapshotter snapshotter; /* takes local snapshots */
 	struct fetch fetch;             /* fetches the leader's snapshot */
 	struct block_read *block_reads; /* SERVE_READS_MAX slots, or NULL; owned */
@@ -368,9 +370,13 @@ void outcome_queue_add(struct consensus *c, const struct proposal_outcome *o,
 /* During startup, apply the log up to the commit index saved by the previous run, if any. */
 void commit_checkpoint_restore(struct consensus *c);
 
-/* Save the commit index to disk if at least config.checkpoint_bytes of commands were applied since
- * it was last saved. */
+/* Save the commit index to disk if it has advanced, and either a second has passed or
+ * config.checkpoint_bytes of commands were applied since it was last saved. */
 void commit_checkpoint_save_if_due(struct consensus *c);
+
+/* Return true if a vote request, sent or received, must be dropped because another voter has a
+ * newer log than the candidate. */
+bool election_is_delayed(const struct consensus *c, const struct raft_request_vote *request);
 
 /* Replace libraft's random election timeout with one that is staggered, so that voters time out one
  * after another, to avoid split votes. Call after libraft returns. */
@@ -413,5 +419,9 @@ struct loaded_state {
 /* Check that the term, vote, snapshot and log loaded from disk are consistent. Returns ST_OK, or
  * ST_CORRUPT with a static description in *reason. */
 CHECKED enum status validate_loaded_state(const struct loaded_state *l, const char **reason);
+
+/* Check that a loaded log, which passed validate_loaded_state(), contains the entry in the commit
+ * checkpoint, if there is one. Returns ST_OK, or ST_CORRUPT with the cause in c->disk->errmsg. */
+CHECKED enum status commit_checkpoint_verify(struct consensus *c, const struct loaded_state *l);
 
 #endif

@@ -25,10 +25,12 @@ enum file_kind { KIND_OTHER, KIND_OPEN, KIND_CLOSED, KIND_SNAPSHOT, KIND_META };
 
 struct log_file {
 	enum file_kind kind;
-	unsigned long long major; /* open segment: counter; closed: first index; snapshot: term */
-	unsigned long long minor; /* last index of a closed segment or snapshot */
-	size_t truncate_at;       /* offset of an open segment's torn tail, or SIZE_MAX */
-	bool remove;              /* closed segment left by an interrupted truncation */
+	unsigned long long major;   /* open segment: counter; closed: first index; snapshot: term */
+	unsigned long long minor;   /* last index of a closed segment or snapshot */
+	size_t truncate_at;         /* offset of an open segment's torn tail, or SIZE_MAX */
+	unsigned long long entries; /* intact entries in an open segment */
+	unsigned long long first_index; /* index of the first of them, or 0 if unknown */
+	bool remove;                    /* closed segment left by an interrupted truncation */
 	char name[NAME_BYTES];
 };
 
@@ -203,6 +205,8 @@ static enum status check_open_segment(const struct log_verifier *a, struct log_f
 	if (st != ST_OK)
 		return st;
 	segment_scan(a->crc, bytes, len, &scan);
+	f->entries = scan.entries;
+	f->first_index = scan.first_index;
 	free(bytes);
 	if (*damaged != NULL && (scan.batches > 0 || scan.has_later_batch))
 		return set_error(a, ST_CORRUPT,
@@ -296,6 +300,31 @@ static void find_interrupted_truncation(const struct log_verifier *a)
 	}
 }
 
+/* libraft would rename an open segment that follows a gap to the wrong indexes. Reject it first, so
+ * that putting the missing file back repairs the log. */
+static enum status check_gap_before_open_segments(const struct log_verifier *a)
+{
+	unsigned long long last = 0;
+
+	for (size_t i = 0; i < a->n; i++) {
+		const struct log_file *f = &a->files[i];
+
+		if ((f->kind == KIND_CLOSED || f->kind == KIND_SNAPSHOT) && f->minor > last)
+			last = f->minor;
+	}
+	for (size_t i = 0; i < a->n; i++) {
+		const struct log_file *f = &a->files[i];
+
+		if (f->first_index > last + 1)
+			return set_error(
+			    a, ST_CORRUPT,
+			    "%s: the preceding segment, with entries %llu to %llu, is missing",
+			    f->name, last + 1, f->first_index - 1);
+		last += f->entries;
+	}
+	return ST_OK;
+}
+
 static enum status check_files(const struct log_verifier *a)
 {
 	const struct log_file *damaged = NULL;
@@ -354,6 +383,8 @@ enum status log_verify_and_repair(const struct crc *c, const char *dir, char *er
 	st = list_files(&a);
 	if (st == ST_OK)
 		st = check_files(&a);
+	if (st == ST_OK)
+		st = check_gap_before_open_segments(&a);
 	if (st == ST_OK)
 		st = repair_files(&a);
 	free(a.files);

@@ -174,7 +174,8 @@ static void filter_and_send(struct consensus *c, struct raft_message *m)
 		send_snapshot(c, m, name);
 		return;
 	case RAFT_REQUEST_VOTE:
-		if (c->ops.voting_suppressed(c->ops.arg))
+		if (c->ops.voting_suppressed(c->ops.arg) ||
+		    election_is_delayed(c, &m->request_vote))
 			return;
 		break;
 	case RAFT_REQUEST_VOTE_RESULT:

@@ -170,6 +170,10 @@ static int shim_load(struct raft_io *io, raft_term *term, raft_id *vote,
 		rv = RAFT_CORRUPT;
 		goto err_loaded;
 	}
+	if (commit_checkpoint_verify(c, &loaded) != ST_OK) {
+		rv = RAFT_CORRUPT;
+		goto err_loaded;
+	}
 	if (*snapshot != NULL) {
 		c->loaded_term = (*snapshot)->term;
 		c->loaded_index = (*snapshot)->index;

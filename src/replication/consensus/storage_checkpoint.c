@@ -24,7 +24,7 @@ struct checkpoint_write {
 	char path[]; /* the final path, followed by the temporary path */
 };
 
-/* Errors are ignored: the checkpoint is a hint, and without it the next startup only takes longer.
+/* Errors are ignored: the previous checkpoint remains valid, and the next one replaces it.
  * The file is never modified in place, because copies of a log directory share its files. */
 static void write_work(uv_work_t *work)
 {

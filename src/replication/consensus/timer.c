@@ -212,3 +212,9 @@ bool election_should_yield(struct consensus *c)
 		campaign->yield_end_ms = consensus_now_ms(c) + c->raft.election_timeout / 4;
 	return consensus_now_ms(c) < campaign->yield_end_ms;
 }
+
+bool election_is_delayed(const struct consensus *c, const struct raft_request_vote *request)
+{
+	return c->ops.vote_delayed != NULL &&
+	       c->ops.vote_delayed(c->ops.arg, request->last_log_term, request->last_log_index);
+}

@@ -37,6 +37,7 @@
  *    sanitize_stale_term_reply() in outbox.c. */
 #include <string.h>
 
+#include "replication/consensus/entry_index.h"
 #include "replication/consensus/internal.h"
 
 static enum status reject_message(struct consensus *c, raft_id from, const char *reason)
@@ -339,13 +340,19 @@ enum status validate_message(struct consensus *c, raft_id from, struct wire_raft
 	/* Drop the message as if the network had lost it; Raft retries all of these. */
 	if (c->disk_stalled && needs_disk_write(c, w))
 		return ST_INVALID;
+	if (w->kind == RAFT_REQUEST_VOTE && election_is_delayed(c, &w->message.request_vote))
+		return ST_INVALID;
 	return validators[w->kind](c, from, w);
 }
 
-static const char *check_loaded_entry(const struct raft_entry *entry, raft_term last)
+static const char *check_loaded_entry(const struct raft_entry *entry, raft_index index,
+                                      raft_term last)
 {
 	const struct wire_entry e = {entry->term, entry->type, entry->buf.base, entry->buf.len};
+	const raft_index recorded = entry_index_get(e.type, e.bytes, e.len);
 
+	if (recorded != 0 && recorded != index)
+		return "entries are not at the indexes that they record; a segment is missing";
 	if (entry->term < last)
 		return "log entry terms decrease";
 	return check_entry(&e);
@@ -371,7 +378,7 @@ enum status validate_loaded_state(const struct loaded_state *l, const char **rea
 	                  s->configuration.n == 0 || s->configuration.n > MEMBERS_MAX))
 		return ST_CORRUPT;
 	for (i = 0; i < l->n; i++) {
-		*reason = check_loaded_entry(&l->entries[i], last);
+		*reason = check_loaded_entry(&l->entries[i], l->start + i, last);
 		if (*reason != NULL)
 			return ST_CORRUPT;
 		last = l->entries[i].term;

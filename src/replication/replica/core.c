@@ -1,3 +1,4 @@
+#include "replication/cluster/vote_delay.h"
 #include "replication/replica/core_internal.h"
 
 #include <assert.h>
@@ -97,6 +98,14 @@ static bool is_voting_suspended(void *arg)
 	return cluster_must_abstain(c->cluster, c->ops.now_us(c->ops.arg));
 }
 
+static bool is_vote_delayed(void *arg, uint64_t last_term, uint64_t last_index)
+{
+	struct core *c = arg;
+
+	return vote_delay_applies(c->cluster, &c->view, last_term, last_index,
+	                          c->ops.now_us(c->ops.arg));
+}
+
 static void send_raft(void *arg, uint64_t raft_id, const char *name, const uint8_t *bytes,
                       size_t len, enum traffic_class traffic)
 {
@@ -190,6 +199,7 @@ enum status core_start_consensus(struct core *c, bool bootstrap, const char **re
 	    .arg = c,
 	    .now_us = get_now_us,
 	    .voting_suppressed = is_voting_suspended,
+	    .vote_delayed = is_vote_delayed,
 	    .send = send_raft,
 	    .backlog_bytes = c->ops.backlog != NULL ? get_backlog : NULL,
 	    .on_state_change = on_consensus_changed,

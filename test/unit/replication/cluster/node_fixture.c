@@ -143,7 +143,7 @@ void fixture_recv_message(struct node_fixture *f, char peer, uint64_t epoch, enu
 	    .type = type,
 	    .cluster_id = CLUSTER,
 	    .raft_id = peer_raft_id(peer),
-	    .boot_count = 1,
+	    .boot_count = 1 + f->peer_restarts,
 	    .run_id = f->run_id,
 	    .identity = IDENTITY_BOOTSTRAPPED,
 	};

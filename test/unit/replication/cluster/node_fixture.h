@@ -20,6 +20,7 @@ struct node_fixture {
 	struct raft_view view; /* Raft state; the test may modify it */
 	int64_t now_us;
 	uint64_t run_id;                /* process run ID sent in all peer messages */
+	uint64_t peer_restarts;         /* added to the boot counter in all peer messages */
 	struct cluster_actions actions; /* output of the last step */
 };
 

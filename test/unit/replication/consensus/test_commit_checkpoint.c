@@ -63,10 +63,9 @@ TEST(node_without_checkpoint_waits_for_leader)
 	rc_close(&rc);
 }
 
-/* Add delta to the fields of a follower's commit checkpoint, and assert that the follower ignores
- * it on restart and still catches up. Such a mismatch occurs if the log was truncated or restored
- * from an old copy. */
-static void assert_checkpoint_ignored(uint64_t seed, struct commit_checkpoint delta)
+/* Add delta to the fields of a follower's commit checkpoint, and assert the status of its restart.
+ * If it starts, it must ignore the checkpoint and still catch up. */
+static void assert_restart(uint64_t seed, struct commit_checkpoint delta, enum status expected)
 {
 	struct raft_cluster rc;
 	unsigned at;
@@ -77,25 +76,30 @@ static void assert_checkpoint_ignored(uint64_t seed, struct commit_checkpoint de
 	rc.nodes[at].disk.chunks.checkpoint.member_id += delta.member_id;
 	rc.nodes[at].disk.chunks.checkpoint.index += delta.index;
 	rc.nodes[at].disk.chunks.checkpoint.term += delta.term;
+	rc.nodes[at].damaged = true;
 	rc_isolate(&rc, at, true);
 	rc_start(&rc, at);
-	assert_true(rc_view(&rc, at).last_applied <= 1);
-	rc_isolate(&rc, at, false);
-	assert_true(rc_run_until(&rc, rc_in_sync, at, WAIT_MS));
+	assert_int_equal(rc.nodes[at].start_status, expected);
+	if (expected == ST_OK) {
+		assert_true(rc_view(&rc, at).last_applied <= 1);
+		rc_isolate(&rc, at, false);
+		assert_true(rc_run_until(&rc, rc_in_sync, at, WAIT_MS));
+	}
 	assert_false(rc.nodes[at].fatal);
 	rc_close(&rc);
 }
 
-TEST(checkpoint_not_matching_log_is_ignored)
+TEST(log_without_checkpointed_entry_is_corrupt)
 {
-	assert_checkpoint_ignored(3, (struct commit_checkpoint){.index = 1000});
-	assert_checkpoint_ignored(4, (struct commit_checkpoint){.term = 1});
+	assert_restart(3, (struct commit_checkpoint){.index = 1}, ST_CORRUPT);
+	assert_restart(4, (struct commit_checkpoint){.term = 1}, ST_CORRUPT);
 }
 
 /* A member of a previous cluster may have left its checkpoint in the directory. */
 TEST(checkpoint_of_another_member_is_ignored)
 {
-	assert_checkpoint_ignored(8, (struct commit_checkpoint){.member_id = 1});
+	assert_restart(8, (struct commit_checkpoint){.member_id = 1}, ST_OK);
+	assert_restart(8, (struct commit_checkpoint){.member_id = 1, .index = 1000}, ST_OK);
 }
 
 TEST(full_restart_elects_leader_promptly)
@@ -229,7 +233,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(restarted_node_applies_entries_up_to_checkpoint),
 	    cmocka_unit_test(node_without_checkpoint_waits_for_leader),
-	    cmocka_unit_test(checkpoint_not_matching_log_is_ignored),
+	    cmocka_unit_test(log_without_checkpointed_entry_is_corrupt),
 	    cmocka_unit_test(checkpoint_of_another_member_is_ignored),
 	    cmocka_unit_test(full_restart_elects_leader_promptly),
 	    cmocka_unit_test(apply_failure_at_startup_is_returned_to_caller),

@@ -144,7 +144,7 @@ static void append_one(struct writer *w)
 	a->w = w;
 	a->index = ++w->last;
 	a->entry.term = w->term;
-	a->entry.type = RAFT_COMMAND;
+	a->entry.type = RAFT_BARRIER; /* arbitrary bytes, whereas a command records its index */
 	a->entry.buf.base = a->bytes;
 	a->entry.buf.len = w->len;
 	assert_int_equal(w->io->truncate(w->io, a->index), 0);
