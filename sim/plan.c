@@ -32,6 +32,8 @@ static unsigned enable_percent(enum fault_kind kind)
 	case FAULT_DISK_HANG:         /* scheduled by add_disk_hang() */
 	case FAULT_CLIENTS_PARTITION: /* scheduled by add_mcp() */
 	case FAULT_DRAIN:             /* scheduled by add_drains() */
+	case FAULT_LOG_LOST:          /* scheduled by add_log_loss() */
+	case FAULT_ROLLBACK:          /* scheduled by add_rollback_in_outage() */
 	case FAULT_UPSTREAM_CRASH:    /* these four are scheduled by add_upstreams() */
 	case FAULT_UPSTREAM_CUT:
 	case FAULT_UPSTREAM_CHANGE:
@@ -374,6 +376,46 @@ static void add_disk_hang(uint64_t seed, struct plan *plan)
 	plan->faults[plan->n++] = f;
 }
 
+/* In one run out of four, make a node lose a log segment or the end of one. */
+static void add_log_loss(uint64_t seed, struct plan *plan)
+{
+	struct prng p = world_derive_prng(seed, 420);
+	struct plan_fault f;
+
+	if (prng_next(&p) % 4 != 0 || plan->length_us < 8 * SECOND)
+		return;
+	f = random_fault(&p, FAULT_LOG_LOST, plan);
+	f.amount = prng_range(&p, 2, prng_next(&p) & 1 ? 7 : 200);
+	plan->faults[plan->n++] = f;
+}
+
+/* In one run without MCP clients out of sixteen, replace the faults with an outage of all nodes.
+ * The largest possible minority fails early, and returns together with a node whose disk is rolled
+ * back. The nodes that have every entry return last, but before an election is possible. */
+static void add_rollback_in_outage(uint64_t seed, struct plan *plan)
+{
+	struct prng p = world_derive_prng(seed, 421);
+	const unsigned victim = (unsigned)prng_range(&p, 1, plan->nodes);
+	const int64_t outage_us = prng_range(&p, 5 * SECOND, 6 * SECOND);
+
+	if (prng_next(&p) % 16 != 0 || plan->mcp != 0 || plan->nodes < 3 ||
+	    plan->length_us < 8 * SECOND)
+		return;
+	plan->n = plan->standbys = plan->old_release_node = 0;
+	plan->faults[plan->n++] =
+	    (struct plan_fault){.kind = FAULT_COPY, .a = victim, .at_us = 4 * SECOND};
+	for (unsigned i = 0; i < plan->nodes; i++) {
+		struct plan_fault f = {.kind = i == 0 ? FAULT_ROLLBACK : FAULT_POWER};
+
+		f.a = (victim - 1 + i) % plan->nodes + 1;
+		f.at_us = i > 0 && i <= (plan->nodes - 1) / 2 ? 3 * SECOND : outage_us;
+		f.duration_us = outage_us + SECOND - f.at_us;
+		if (i > (plan->nodes - 1) / 2)
+			f.duration_us += prng_range(&p, 0, SECOND);
+		plan->faults[plan->n++] = f;
+	}
+}
+
 /* In half of the runs with slow tools, replace the faults with flapping: short isolations of one
  * node after another, which move instances away and back while their calls are running. */
 static void add_flapping(uint64_t seed, struct plan *plan)
@@ -534,7 +576,9 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_foreign_nodes(seed, ret);
 	add_flood(seed, ret);
 	add_disk_hang(seed, ret);
+	add_log_loss(seed, ret);
 	add_mcp(seed, ret);
+	add_rollback_in_outage(seed, ret);
 	add_retention(seed, ret);
 	add_flapping(seed, ret);
 	add_drains(seed, ret);

@@ -99,6 +99,10 @@
 	X(CLIENTS_PARTITION, "clients-cut",                                                        \
 	  "HTTP traffic between clients and a is silently dropped")                                \
 	X(DRAIN, "drain", "node a finishes its calls, exits, and restarts `amount` ms later")      \
+	X(LOG_LOST, "log-lost",                                                                    \
+	  "node a crashes and loses `amount` / 2 entries: the end of its log (odd) or of its "     \
+	  "closed segments (even)")                                                                \
+	X(ROLLBACK, "rollback", "like restore, but even if the other nodes do not serve")          \
 	X(UPSTREAM_CRASH, "server-crash",                                                          \
 	  "half of upstream a's processes die, or its HTTP server restarts without its sessions")  \
 	X(UPSTREAM_CUT, "server-cut", "connections to HTTP upstream a are reset; new ones fail")   \

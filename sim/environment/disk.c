@@ -498,6 +498,46 @@ bool disk_is_corrupt(const struct disk *d)
 	return disk_image_is_corrupt(&d->image) || sim_chunks_damaged(&d->chunks);
 }
 
+/* Return how many of the n entries before index end can be lost without libraft noticing. */
+static raft_index count_losable(const struct disk_image *m, raft_index end, raft_index n)
+{
+	const raft_index first = m->has_snapshot ? m->snapshot.index + 1 : 2;
+
+	if (end <= first)
+		return 0;
+	return n < end - first ? n : end - first;
+}
+
+void disk_lose_log_end(struct disk *d, raft_index n)
+{
+	struct disk_image *m = &d->image;
+	const raft_index lost = count_losable(m, m->start + m->n, n);
+
+	disk_image_truncate(m, m->start + m->n - lost);
+	m->provable_loss = lost > 0 && d->chunks.checkpoint.index >= m->start + m->n;
+	shadow_load(d);
+}
+
+void disk_lose_closed_segment(struct disk *d, raft_index n)
+{
+	struct disk_image *m = &d->image;
+	size_t open = m->n == 0 ? 0 : m->n - 1;
+
+	while (open > 0 && m->entries[open].type != RAFT_COMMAND)
+		open--;
+	n = count_losable(m, m->start + open, n);
+	if (n == 0)
+		return;
+	for (size_t i = open - n; i < open; i++)
+		free(m->entries[i].bytes);
+	memmove(m->entries + open - n, m->entries + open, (m->n - open) * sizeof *m->entries);
+	m->n -= n;
+	m->open_from = m->start + open - n;
+	m->provable_loss = true;
+	d->chunks.checkpoint = d->chunks.prev_checkpoint = (struct commit_checkpoint){0};
+	shadow_load(d);
+}
+
 void disk_wipe(struct disk *d)
 {
 	sim_chunks_wipe(&d->chunks);

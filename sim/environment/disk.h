@@ -61,7 +61,8 @@ struct disk_image {
 	struct log_prefix snapshot_prefix; /* log up to the snapshot; zeroed if unknown */
 	raft_index open_from;              /* first index in the open segment */
 	unsigned batches;                  /* number of batches written */
-	bool has_gap; /* a torn write left a gap between batches, which loads as corruption */
+	bool has_gap;       /* a torn write left a gap between batches, which loads as corruption */
+	bool provable_loss; /* entries were lost, and what remains on the disk shows it */
 	bool identity_corrupt; /* set until the file is replaced */
 	bool snapshot_corrupt; /* set until a newer snapshot is stored */
 	unsigned meta_corrupt; /* writes left until both metadata files are replaced */
@@ -168,6 +169,15 @@ void disk_close_segment(struct disk *d);
 const char *disk_corrupt(struct disk *d, enum disk_part part, uint64_t selector);
 /* Return true if the disk has corrupted data or has lost snapshot chunks. */
 bool disk_is_corrupt(const struct disk *d);
+
+/* Remove up to n entries from the end of a stopped node's log, as if its open segment had been lost
+ * or rolled back. The first entry and those that the snapshot covers are kept. */
+void disk_lose_log_end(struct disk *d, raft_index n);
+
+/* Remove a stopped node's commit checkpoint, and a closed segment of up to n entries that precedes
+ * its last command. As in libraft, the later entries move to lower indexes. Does nothing unless the
+ * log has such entries after the snapshot. */
+void disk_lose_closed_segment(struct disk *d, raft_index n);
 
 /* Erase all contents of the simulated disk. */
 void disk_wipe(struct disk *d);

@@ -117,7 +117,7 @@ static size_t first_corrupt_entry(const struct disk_image *m)
 bool disk_image_is_corrupt(const struct disk_image *m)
 {
 	return m->identity_corrupt || m->meta_corrupt > 0 || m->snapshot_corrupt ||
-	       first_corrupt_entry(m) < m->n;
+	       m->provable_loss || first_corrupt_entry(m) < m->n;
 }
 
 struct log_prefix disk_image_last_prefix(const struct disk_image *m)

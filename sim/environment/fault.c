@@ -130,8 +130,11 @@ static void inject_bit_rot(struct node *node, const struct plan_fault *f)
 
 static void damage_disk(struct world *w, struct node *node, const struct plan_fault *f)
 {
-	if (((f->kind == FAULT_RESTORE || f->kind == FAULT_CHUNKS_OLD) && !node->has_backup[0]) ||
-	    !may_damage(w, node)) {
+	const bool needs_backup =
+	    f->kind == FAULT_RESTORE || f->kind == FAULT_ROLLBACK || f->kind == FAULT_CHUNKS_OLD;
+
+	if ((needs_backup && !node->has_backup[0]) ||
+	    (f->kind != FAULT_ROLLBACK && !may_damage(w, node))) {
 		world_trace(w, node, "fault", "skipped: more than one disk would be damaged");
 		return;
 	}
@@ -143,6 +146,12 @@ static void damage_disk(struct world *w, struct node *node, const struct plan_fa
 	if (f->kind == FAULT_CHUNKS_LOST || f->kind == FAULT_CHUNKS_OLD) {
 		sim_chunks_lose(&node->disk.chunks,
 		                f->kind == FAULT_CHUNKS_LOST ? NULL : &node->backups[0].chunks);
+		check_on_disk_corrupted(node);
+	} else if (f->kind == FAULT_LOG_LOST) {
+		if (f->amount % 2 == 0)
+			disk_lose_closed_segment(&node->disk, (raft_index)f->amount / 2);
+		else
+			disk_lose_log_end(&node->disk, (raft_index)f->amount / 2);
 		check_on_disk_corrupted(node);
 	} else {
 		if (f->kind == FAULT_WIPE)

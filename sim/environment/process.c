@@ -214,6 +214,9 @@ void process_start(struct node *node)
 		st = ST_UNSUPPORTED; /* as in node/main.c: not corrupt, so keep the data */
 	if (st == ST_CORRUPT && !disk_is_corrupt(&node->disk))
 		world_fail(w, CHECK_START, "%s cannot load its log: %s", node->name, reason);
+	if (st == ST_OK && node->disk.image.provable_loss)
+		world_fail(w, CHECK_LOST_LOG, "%s started although its log lost entries",
+		           node->name);
 	if (st == ST_OK)
 		node->disk.chunks.lost = false; /* no required chunk was lost */
 	if (st == ST_OK)
