@@ -27,11 +27,6 @@ const char *cluster_state_name(enum cluster_state state)
 	return state_names[state];
 }
 
-bool cluster_in_minority(const struct cluster *c, const struct raft_view *raft)
-{
-	return view_reachable_voters(c, raft) < view_current_quorum(c, raft);
-}
-
 /* Return the side of a partition that this node is on. A fenced node that can reach a quorum is
  * waiting for an election, so it is not reported as being in the minority. */
 static enum cluster_side partition_side(const struct cluster *c, const struct cluster_status *s)

@@ -497,6 +497,11 @@ unsigned view_current_quorum(const struct cluster *c, const struct raft_view *ra
 	return view_quorum_for(c, raft->n_voters);
 }
 
+bool cluster_in_minority(const struct cluster *c, const struct raft_view *raft)
+{
+	return view_reachable_voters(c, raft) < view_current_quorum(c, raft);
+}
+
 bool view_meets_local_quorum(const struct cluster *c, const struct raft_view *raft)
 {
 	unsigned needed = view_current_quorum(c, raft);
