@@ -84,7 +84,10 @@ def test_every_member_serves(n_nodes, one_remote):
 
 
 def test_administration():
-    with distant_cluster(5, **DOCUMENTED) as lab:
+    """With TLS, which adds round trips to every connection."""
+    with EchoCluster(5, mode="wire", tls=True, **DOCUMENTED) as lab, lab.on_bridge():
+        lab.shape(delay_ms=RTT_MS / 2)
+        lab.start()
         lab.wait_fully_connected()
         node, leaving = lab.others(lab.leader())[:2]
         assert not problems(node, "timing") and not problems(node, "peers")

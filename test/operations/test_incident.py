@@ -209,7 +209,7 @@ def test_doctor():
         lab.wait_fully_connected(timeout=60)
         levels, _ = doctor(first, 0)
         assert all(level == {"ok"} for level in levels.values()), levels
-        assert len(levels) == 13, levels
+        assert len(levels) == 14, levels
         wait_until(lambda: first.run("erlmcp-admin", "doctor").returncode == 0, 60, "without --json")
         # With a wrong cookie, only the local node responds, over the control socket.
         _, report = doctor(first, 2, {"ERLANG_COOKIE": "TSRQPONMLKJIHGFEDCBA"}, peers="failure")

@@ -29,6 +29,7 @@ enum {
 	PING_TIMEOUT_MS = 1000,   /* for pinging the local node */
 	STATUS_TIMEOUT_MS = 1500, /* for the ping and the status query together */
 	TOTAL_TIMEOUT_MS = 4300,  /* for all checks, so that the command finishes within 5 s */
+	PEER_ROUND_TRIPS = 14,    /* added to that, because checking a peer takes this many */
 	REORDER_WAIT_MS = 300, /* longest time a finding is held back to keep the output in order */
 	STATUS_MAX_AGE_MS = 1000, /* the node's status is fetched again once it is this old */
 };
@@ -398,6 +399,7 @@ static void run_checks(struct doctor *d)
 	const int64_t deadline_ms = clock_ms(CLOCK_MONOTONIC) + TOTAL_TIMEOUT_MS;
 	struct task tasks[TASKS_MAX];
 	int64_t fetched_ms;
+	int64_t rtt_us;
 	size_t n;
 
 	d->status = fetch_local_status(d->cli);
@@ -405,7 +407,8 @@ static void run_checks(struct doctor *d)
 	d->node_up = json_is_object(d->status);
 	d->reachable_voters = 0;
 	n = make_tasks(tasks, d);
-	run_tasks(d, tasks, n, deadline_ms);
+	rtt_us = json_get_int(json_object_get(d->status, "timing"), "rtt_us");
+	run_tasks(d, tasks, n, deadline_ms + PEER_ROUND_TRIPS * rtt_us / 1000);
 	d->reachable_voters += d->node_up;
 	d->findings = json_array();
 	recheck_node_state(d, fetched_ms);
