@@ -83,6 +83,14 @@ static bool is_unconfirmed(const struct health_inputs *v)
 	return !v->may_serve;
 }
 
+/* Load balancers keep a node in rotation while it reports "syncing" or "no_leader". A node that
+ * will not be ready after that must report neither, or it gets requests and is then marked down. */
+static bool is_joining(const struct health_inputs *v)
+{
+	return (is_syncing(v) || (is_unconfirmed(v) && !is_minority(v))) &&
+	       (v->upstream_obstacle != NULL || v->upstreams_unloaded || v->catalog_loading);
+}
+
 static bool is_negotiating_version(const struct health_inputs *v)
 {
 	return !v->version_agreed;
@@ -207,6 +215,9 @@ static const struct {
     {lacks_storage_quorum, false, "too_few_store", NULL,
      "free space on the listed members' disks, or start a member that is down (RB-009); service "
      "resumes automatically"},
+    {is_joining, false, "starting", NULL,
+     "wait; `erlmcp-admin cluster status` shows the links to the other members, and `erlmcp-admin "
+     "cluster sync --watch` the progress"},
     {is_syncing, false, "syncing", NULL, "wait; progress: `erlmcp-admin cluster sync --watch`"},
     {is_minority, false, "no_majority", NULL,
      "restore the network to the other members (RB-008, RB-010); recovery is automatic"},

@@ -64,6 +64,8 @@ TEST(unready_node_reports_the_reason)
 	v.version_agreed = false;
 	assert_health(&v, false, "bootstrapping");
 	v.may_serve = false;
+	assert_health(&v, false, "starting");
+	v.catalog_loading = v.upstreams_unloaded = false;
 	assert_health(&v, false, "no_leader"); /* lease expired, state not yet updated */
 	cluster.state = CLUSTER_FENCED;
 	assert_health(&v, false, "no_leader");
@@ -98,6 +100,21 @@ TEST(unready_node_reports_the_reason)
 	assert_health(&v, false, "draining");
 }
 
+TEST(starting_node_stays_out_of_rotation)
+{
+	struct health_inputs v = serving_view();
+
+	v.upstream_obstacle = "not compared yet";
+	assert_health(&v, false, "checking_upstreams");
+	v.may_serve = false;
+	cluster.state = CLUSTER_SYNCING;
+	assert_health(&v, false, "starting");
+	cluster.state = CLUSTER_FENCED;
+	assert_health(&v, false, "starting");
+	cluster.reachable = 1;
+	assert_health(&v, false, "no_majority");
+}
+
 TEST(health_is_one_line_of_json)
 {
 	const struct health_inputs v = serving_view();
@@ -123,6 +140,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(serving_node_stays_ready_despite_warnings),
 	    cmocka_unit_test(unready_node_reports_the_reason),
+	    cmocka_unit_test(starting_node_stays_out_of_rotation),
 	    cmocka_unit_test(health_is_one_line_of_json),
 	};
 
