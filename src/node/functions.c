@@ -10,9 +10,13 @@
 #include "replication/replica/core_clock.h"
 #include "upstream/upstream.h"
 
+/* RB-010 follows init:stop() with `docker start`, which does nothing while the node still runs. */
 static void on_stop(void *arg, const char *reason)
 {
-	node_stop(arg, EXIT_STOPPED, reason);
+	struct node *n = arg;
+
+	n->drain.skip_notice = true;
+	node_stop(n, EXIT_STOPPED, reason);
 }
 
 static void on_abandon_cluster(void *arg, const char *reason)

@@ -202,6 +202,8 @@ static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, 
 	if (len == sizeof n->http_stats)
 		memcpy(&n->http_stats, bytes, len);
 	memcpy(n->metrics.http, n->http_stats.status_codes, sizeof n->metrics.http);
+	if (page == PROBE_READYZ)
+		n->drain.polled_until_us = node_now_us(NULL) + DRAIN_NOTICE_US;
 	switch (page) {
 	case PROBE_READYZ:
 	case PROBE_HEALTH:

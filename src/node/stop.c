@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "node/node_internal.h"
@@ -119,6 +120,32 @@ static const char *find_abort_reason(const struct node *n, int64_t now_us)
 	return now_us >= d->deadline_us ? "drain_timeout has expired" : NULL;
 }
 
+/* Return whether another member is reachable and is not draining. */
+static bool has_available_peer(const struct node *n)
+{
+	char names[MEMBERS_MAX][NODE_NAME_MAX];
+	const size_t count = core_reachable_members(n->core, names, MEMBERS_MAX);
+
+	for (size_t i = 0; i < count; i++) {
+		const struct core_report *latest = core_member_report(n->core, names[i]);
+
+		if (strcmp(names[i], n->config->node_name) != 0 &&
+		    (latest == NULL || latest->report.draining == 0))
+			return true;
+	}
+	return false;
+}
+
+/* A node that exits between two health checks looks like a crashed one, and the load balancer may
+ * fail the requests that it is just sending there. Waiting helps only if they can go elsewhere. */
+static bool awaits_load_balancers(const struct node *n, int64_t now_us)
+{
+	const struct node_drain *d = &n->drain;
+
+	return !d->skip_notice && now_us < d->noticed_us && now_us < d->polled_until_us &&
+	       has_available_peer(n);
+}
+
 /* Advance a graceful shutdown. Returns true when the components can be closed. */
 static bool advance_stop(struct node *n, int64_t now_us)
 {
@@ -146,7 +173,13 @@ static bool advance_stop(struct node *n, int64_t now_us)
 		         d->status.calls, d->status.requests, reason);
 	if (reason != NULL)
 		return true;
-	d->phase = DRAIN_STOPPING;
+	if (d->phase == DRAIN_STOPPING || !awaits_load_balancers(n, now_us)) {
+		d->phase = DRAIN_STOPPING;
+	} else if (!d->logged_notice) {
+		d->logged_notice = true;
+		log_line(n->log, LOG_INFO, "Draining: giving load balancers %.1f s to notice",
+		         (double)(d->noticed_us - now_us) / 1e6);
+	}
 	frontend_drain(n->frontend, d->phase, d->deadline_us);
 	if (!d->logged_wait && has_work(&d->status)) {
 		d->logged_wait = true;
@@ -181,8 +214,10 @@ static void set_draining(struct node *n, bool draining)
 {
 	struct node_drain *d = &n->drain;
 
-	d->phase = draining ? DRAIN_ACTIVE : DRAIN_OFF;
 	d->since_us = node_now_us(NULL);
+	if (d->phase == DRAIN_OFF)
+		d->noticed_us = d->since_us + DRAIN_NOTICE_US;
+	d->phase = draining ? DRAIN_ACTIVE : DRAIN_OFF;
 	d->deadline_us = d->since_us + n->config->drain_timeout_ms * 1000;
 	d->status = (struct drain_status){.phase = n->frontend == NULL ? d->phase : DRAIN_OFF};
 	if (!d->transferring)

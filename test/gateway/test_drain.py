@@ -12,7 +12,7 @@ from mcp import PORT
 from roaming_client import RoamingClient
 from rolling import Cluster
 from scrape import readiness_agrees
-from stalls import RELAXED_TIMEOUTS
+from stalls import RELAXED_TIMEOUTS, premise
 
 # A busy machine must not fence a node, which would end its drain.
 LONG = {**RELAXED_TIMEOUTS, "ERLMCP_DRAIN_TIMEOUT": "1h"}  # a node that waits for its deadline fails the test
@@ -74,6 +74,28 @@ def test_sigterm_finishes_calls():
         assert call.result()[0].strip() == "done"
         assert node.wait_exit() == 0
         stream.read()  # raises an exception if the stream was cut
+
+
+@pytest.mark.retry_on_stall
+def test_stop_is_announced_to_load_balancers():
+    """an idle node that is polled returns 404 before it exits, but not after init:stop(), when fenced or when unpolled"""
+    notice = "giving load balancers"
+    with Cluster(5, **LONG).up() as lab:
+        polled, unpolled, evaluated, fenced, _ = lab.nodes
+        assert lab.readyz(polled) == 200
+        polled.signal(signal.SIGTERM)
+        codes = []
+        wait_until(lambda: codes.append(lab.readyz(polled)) or codes[-1] == 0, WAIT_TIMEOUT_S, "the listener closes")
+        assert polled.wait_exit() == 0
+        premise(codes.count(404) > 3 and polled.log.grep(notice), codes)
+
+        assert unpolled.stop() == 0
+        lab.readyz(evaluated)
+        evaluated.eval("init:stop().")
+        assert evaluated.wait_exit() == 0
+        wait_until(lambda: "no_majority" in get(lab, fenced, "/readyz")[1], WAIT_TIMEOUT_S, "the node is fenced")
+        assert fenced.stop() == 0
+        assert not [node for node in (unpolled, evaluated, fenced) if node.log.grep(notice)]
 
 
 def test_instance_moves_when_its_calls_finish():

@@ -291,8 +291,8 @@ class Node:
         return self.wait_exit(timeout)
 
     def cut_drain_short(self, mark, timeout=WAIT_TIMEOUT_S):
-        """Send a second signal if the stopping node logs, after mark, that it waits for calls."""
-        wait_until(lambda: not self.running() or self.log.grep("Draining: waiting", mark), timeout,
+        """Send a second signal if the stopping node logs, after mark, that it waits for calls or load balancers."""
+        wait_until(lambda: not self.running() or self.log.grep("Draining: (waiting|giving)", mark), timeout,
                    f"{self} exits or waits for calls")
         if not self.log.grep("Drained in|Not waiting for", mark):
             self.signal(signal.SIGTERM)

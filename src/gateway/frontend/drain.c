@@ -8,12 +8,10 @@
 enum {
 	/* A connection that was opened or used this recently may have a request in flight. */
 	SETTLE_US = 50000,
-	/* A load balancer that checks /readyz stops sending requests within this time. */
-	NOTICE_US = 2000000,
 	SLOW_REQUEST_US = 1000000, /* a request this old is at risk of missing the deadline */
 };
 
-/* The client requests in progress. A request is late if it arrived after NOTICE_US. */
+/* The client requests in progress. A request is late if it arrived after DRAIN_NOTICE_US. */
 struct request_count {
 	struct frontend *frontend;
 	int64_t now_us;
@@ -60,7 +58,7 @@ static void count_request(void *arg, uint64_t connection, int64_t arrived_us)
 	if ((client != NULL && client->listening) || (observer != NULL && observer->listening))
 		return;
 	count->total++;
-	if (arrived_us - count->frontend->drain.since_us < NOTICE_US)
+	if (arrived_us - count->frontend->drain.since_us < DRAIN_NOTICE_US)
 		return;
 	count->late++;
 	if (count->now_us - arrived_us >= SLOW_REQUEST_US)

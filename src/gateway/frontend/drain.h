@@ -13,6 +13,9 @@
 
 struct frontend;
 
+/* A load balancer that checks /readyz stops sending requests within this time. */
+enum { DRAIN_NOTICE_US = 2000000 };
+
 /* How far a node has progressed in draining. */
 enum drain_phase {
 	DRAIN_OFF,      /* normal operation */

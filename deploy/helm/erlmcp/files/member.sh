@@ -162,8 +162,8 @@ restore) restore ;;
 stop)
 	if is_permanent "$POD_NAME"; then
 		erlmcp-admin may-stop --wait 30
-		# An idle node exits at once on SIGTERM. The Services and HAProxy must have dropped it by then,
-		# because HAProxy aborts requests that are connecting to a member when it marks it down.
+		# The Services must have dropped the pod before it exits. They do not poll /readyz, so the
+		# node would not wait for them.
 		erlmcp-admin drain --no-wait
 		sleep 3
 	else
