@@ -21,6 +21,7 @@ STEPS = (
 def check_output(text, partitions):
     assert ("packets are dropped" in text) == partitions, text
     assert ("partitions need network namespaces: run as root" in text) != partitions, text
+    assert not re.search("checking_upstreams|reading_tools|not ready: (starting|bootstrapping)", text), text
     position = 0
     for step in STEPS:
         found = re.compile(step).search(text, position)
