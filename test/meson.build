@@ -80,7 +80,7 @@ python_tests = [
     'forwarding', 'gateway_nodes', 'hold_points', 'mcp', 'prompts', 'restart', 'retention', 'retries', 'stdio', 'tasks', 'telemetry']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'mcp_timing', 'quick_start', 'sandbox_node', 'tls']],
   ['load', 'area-load', parallel, ['limits', 'process_limits']],
-  ['load', 'area-load', serial, ['balancers', 'events', 'latency', 'memory', 'connection_floods', 'kills']],
+  ['load', 'area-load', serial, ['balancers', 'balancer_faults', 'events', 'latency', 'memory', 'connection_floods', 'kills']],
   ['cluster', 'area-cluster', parallel, ['addresses', 'distance', 'members', 'state']],
   ['cluster', 'area-cluster', serial, ['consistency', 'clients', 'cluster', 'errors', 'links', 'network',
     'drills', 'histories']],

@@ -14,6 +14,7 @@ import yaml
 
 import literate
 import manifests
+from balancers import find_helm
 
 TOOLS = os.path.join(manifests.TOP, "tools")
 CHART = os.path.join(manifests.TOP, "deploy", "helm", "erlmcp")
@@ -36,12 +37,7 @@ EVERYTHING = {
 
 def helm_template(values, namespace="staging", directory=CHART):
     """Render release "gw", and return the completed process."""
-    helm = shutil.which("helm", path=os.pathsep.join([
-        os.path.join(os.environ.get("KUBERNETES_TOOLS") or os.path.join(os.environ["LAB_BUILD"], "..", "kubernetes"), "bin"),
-        os.environ["PATH"]]))
-    if not helm:
-        pytest.skip("helm is not installed: tools/kubernetes-deps.sh")
-    return subprocess.run([helm, "template", "gw", directory, "--namespace", namespace, "--kube-version", "1.34.0",
+    return subprocess.run([find_helm(), "template", "gw", directory, "--namespace", namespace, "--kube-version", "1.34.0",
                            "--values", "-"], input=json.dumps(values), capture_output=True, text=True, check=False)
 
 

@@ -9,7 +9,7 @@
 Clients connect through HAProxy or nginx (deploy/balancers), or through balancer.py with --again.
 By default, the run fails if a read-only call returned an error or a mutating call ran twice. A call
 that reached the limit of three attempts is counted separately, provided that three nodes were
-indeed killed while it ran. So is a closed connection, provided that HAProxy logged aborting one.
+indeed killed while it ran.
 --requirements runs the official conformance suite during the kills. --again kills the owner of a
 slow read-only call N times and reports the takeover time. --servers uses upstreams from npm, kills
 a node every ten seconds, and compares each response with that of a direct call. --audit checks
@@ -22,7 +22,6 @@ import glob
 import json
 import os
 import random
-import re
 import subprocess
 import sys
 import tempfile
@@ -32,7 +31,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 
 import real_servers
 from audit import run_kills
-from balancers import aborted_requests, balanced
+from balancers import balanced
 from gateway import Gateway
 from lab import build_directory
 from mcp import CLIENTS, CONFORMANCE_SETTINGS, FIXTURES, NODE, SUITE, Client, Tools
@@ -61,15 +60,6 @@ def kill_some(lab, kills):
     return times
 
 
-def count_aborted(lab, counts):
-    """Move the errors that HAProxy's log accounts for to counts["aborted"]."""
-    closed = [(errors, error) for errors in (counts["errors"], counts["failed"]) for error in errors
-              if re.search("fetch failed.*(other side closed|ECONNRESET)", error)][:aborted_requests(lab)]
-    for errors, error in closed:
-        errors.remove(error)
-    counts["aborted"] = len(closed)
-
-
 def run(build, balancer, kills, clients):
     with Tools(build=build) as lab:
         with balanced(lab, balancer) as url, subprocess.Popen(
@@ -78,7 +68,6 @@ def run(build, balancer, kills, clients):
             times = kill_some(lab, kills)
             load.stdin.close()
             counts = json.loads(load.stdout.read())
-        count_aborted(lab, counts)
         twice = [line for line, n in collections.Counter(lab.written()).items() if n > 1]
     for start, end in counts["exhausted"]:
         overlapping = sum(start <= killed <= end for killed in times)
@@ -104,9 +93,7 @@ def run_with_upstreams(balancer, kills, clients):
                 print(f"\r{number + 1} kills", end="", file=sys.stderr, flush=True)
             print(file=sys.stderr)
             load.stdin.close()
-            counts = json.loads(load.stdout.read())
-            count_aborted(lab, counts)
-            return counts
+            return json.loads(load.stdout.read())
 
 
 def run_conformance(build, balancer, requirements):
@@ -181,7 +168,7 @@ def main():
         counts = run_with_upstreams(options.balancer, options.kills, options.clients)
         print(*counts["errors"], sep="\n")
         print(f"{options.kills} kills, {options.clients} clients: {counts['known']} responses matched a direct call, "
-              f"{counts['restarted']} of them after an upstream restart, {counts['aborted']} aborted by HAProxy, "
+              f"{counts['restarted']} of them after an upstream restart, "
               f"{len(counts['errors'])} errors; longest {counts['longest']} ms")
         sys.exit(bool(counts["errors"]))
     counts, twice = run(options.build, options.balancer, options.kills, options.clients)
@@ -190,7 +177,7 @@ def main():
     print(f"{options.kills} kills, {options.clients} clients: {counts['slow']} read-only calls, {counts['greet']} with elicitation, "
           f"{len(counts['exhausted'])} killed three times, {len(counts['errors'])} other errors; "
           f"{counts['write']} mutating, {counts['unknown']} with an unknown "
-          f"outcome, {len(counts['failed'])} errors; {counts['aborted']} aborted by HAProxy; "
+          f"outcome, {len(counts['failed'])} errors; "
           f"longest {counts['longest']} ms; run twice: {len(twice)}")
     sys.exit(1 if counts["errors"] or twice else 0)
 

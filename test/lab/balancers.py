@@ -1,16 +1,21 @@
-"""Run HAProxy or nginx, configured from deploy/balancers, in front of a loopback lab."""
+"""Run HAProxy or nginx, with one of the supplied configurations, in front of a lab."""
 
 import contextlib
 import os
+import pathlib
 import re
 import shutil
 import subprocess
+import textwrap
 from unittest import SkipTest
 
-from lab import wait_until
-from mcp import CLIENTS, PORT
+import certificates
+import fabric
+from lab import TOP, Log, build_directory, wait_until
+from mcp import PORT
 
-FOLDER = os.path.join(os.path.dirname(os.path.dirname(CLIENTS)), "deploy", "balancers")
+FOLDER = os.path.join(TOP, "deploy", "balancers")
+CONFIGURATIONS = ("haproxy", "haproxy-tls", "compose", "chart", "nginx")
 BALANCER_PORT = 18080 + os.getpid() % 1000
 START = {
     "haproxy": lambda path: ["haproxy", "-db", "-f", path],
@@ -20,14 +25,58 @@ START = {
 }
 
 
-def configure(lab, name, port, folder=FOLDER, log_format="%ts %Tc"):
-    """Write the example configuration with the lab's addresses and return its path.
+def authority(lab):
+    """Return the issuer of the load balancer's certificate."""
+    return certificates.Authority(os.path.join(lab.directory, "balancer-tls"))
 
-    HAProxy logs each request to its standard output. aborted_requests() needs the default format.
+
+def log(lab):
+    """Return the output of the load balancer that balanced() runs."""
+    return Log(os.path.join(lab.directory, "balancer.out"))
+
+
+def find_helm():
+    """Return the path of Helm, or skip the test."""
+    tools = os.environ.get("KUBERNETES_TOOLS") or os.path.join(build_directory(), "..", "kubernetes")
+    helm = shutil.which("helm", path=os.pathsep.join([os.path.join(tools, "bin"), os.environ["PATH"]]))
+    if not helm:
+        raise SkipTest("helm is not installed: tools/kubernetes-deps.sh")
+    return helm
+
+
+def chart_configuration():
+    """Return the chart's default haproxy.cfg, with three members."""
+    manifest = fabric.run(find_helm(), "template", "erlmcp", f"{TOP}/deploy/helm/erlmcp", "--kube-version", "1.34.0",
+                          "--set", "auth.apiKeys=true")
+    text = textwrap.dedent(re.search(r"haproxy.cfg: \|-?\n((?:    .*\n|\n)+)", manifest)[1])
+    text = re.sub(r'"erlmcp-([0-2])\.\S+"', lambda match: f"172.28.0.1{int(match[1]) + 1}:8080", text)
+    text = re.sub(r".*(MEMBERS_DOMAIN|DIRECT_SERVICE).*\n", "", text)
+    return re.sub(r'"\$\{ANY_ADDRESS\}(:\d+)"', r"\1", text)
+
+
+def read_configuration(lab, name, folder):
+    """Return one of CONFIGURATIONS, with the nodes' addresses as in deploy/balancers."""
+    if name == "chart":
+        return chart_configuration()
+    if name == "compose":
+        text = fabric.run("sed", "-E", "-f", f"{TOP}/deploy/docker/example/haproxy.sed", f"{folder}/haproxy.cfg")
+        return re.sub(r"erlmcp-(\d):", r"172.28.0.1\1:", text)
+    text = pathlib.Path(folder, f"{name}.{'conf' if name == 'nginx' else 'cfg'}").read_text()
+    if name == "haproxy-tls":
+        bundle = pathlib.Path(lab.directory, "mcp.pem")
+        bundle.write_text("".join(pathlib.Path(path).read_text() for path in authority(lab).issue("127.0.0.1")))
+        text = text.replace("/etc/haproxy/mcp.pem", str(bundle))
+    return text
+
+
+def configure(lab, name, port, folder=FOLDER, log_format="%ts %ST %rc"):
+    """Write a configuration with the lab's addresses and return its path.
+
+    HAProxy logs each request to its standard output.
     """
-    with open(os.path.join(folder, f"{name}.{'cfg' if name == 'haproxy' else 'conf'}"), encoding="utf-8") as file:
-        text = file.read()
-    text = re.sub(r"(bind|listen) :?8080", rf"\1 127.0.0.1:{port}", text)
+    text = read_configuration(lab, name, folder).replace("parse-resolv-conf", "nameserver unused 127.0.0.1:53")
+    text = re.sub(r"(bind|listen) :?(8080|8443)", rf"\1 127.0.0.1:{port}", text)
+    text = text.replace("abns@erlmcp-route", f"abns@erlmcp-route-{os.getpid()}")
     for number, node in enumerate(lab.nodes, 1):
         text = text.replace(f"172.28.0.1{number}:{PORT}", f"{lab.fabric.address(node.host)}:{PORT}")
     if name == "nginx":  # keep temporary files in the lab directory
@@ -45,24 +94,16 @@ def configure(lab, name, port, folder=FOLDER, log_format="%ts %Tc"):
 @contextlib.contextmanager
 def balanced(lab, name="haproxy", folder=FOLDER):
     """Run the load balancer and yield its MCP URL."""
-    if not shutil.which(name):
-        raise SkipTest(f"{name} is not installed: make deps-system")
-    port = BALANCER_PORT
-    with open(os.path.join(lab.directory, "balancer.out"), "wb") as output, subprocess.Popen(
-            START[name](configure(lab, name, port, folder)), stdin=subprocess.DEVNULL, stdout=output,
-            stderr=subprocess.DEVNULL) as process:
+    program = "nginx" if name == "nginx" else "haproxy"
+    if not shutil.which(program):
+        raise SkipTest(f"{program} is not installed: make deps-system")
+    origin = f"{'https' if name == 'haproxy-tls' else 'http'}://127.0.0.1:{BALANCER_PORT}"
+    with open(log(lab).path, "wb") as output, subprocess.Popen(
+            START[program](configure(lab, name, BALANCER_PORT, folder)), stdin=subprocess.DEVNULL, stdout=output,
+            stderr=output) as process:
         try:
-            wait_until(lambda: subprocess.run(["curl", "-sf", f"http://127.0.0.1:{port}/readyz"], check=False,
+            wait_until(lambda: subprocess.run(["curl", "-skf", f"{origin}/readyz"], check=False,
                                               stdout=subprocess.DEVNULL).returncode == 0, 30, f"{name} serves")
-            yield f"http://127.0.0.1:{port}/mcp"
+            yield f"{origin}/mcp"
         finally:
             process.terminate()
-
-
-def aborted_requests(lab):
-    """Count the requests that HAProxy closed, unsent, because it marked their node down.
-
-    Their termination state begins with D, and they have no connect time (HAProxy manual, 8.4 and 8.5).
-    """
-    with open(os.path.join(lab.directory, "balancer.out"), encoding="utf-8") as file:
-        return len(re.findall(r"^D. -1$", file.read(), re.MULTILINE))

@@ -17,8 +17,8 @@ from stalls import premise
 KILLS = 4
 CLIENTS = 8  # half of them with sessions, half without
 UNAVAILABLE = ("502", "503")  # no node had a quorum
-# Client errors for those statuses, and for a request that HAProxy aborts as it marks the node down.
-NOT_SERVED = re.compile(r"\b50[23]\b|fenced|fetch failed|Not connected")
+# Client errors for those statuses.
+NOT_SERVED = re.compile(r"\b50[23]\b|fenced|Not connected")
 
 
 def check_failover(balancer):

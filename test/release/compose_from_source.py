@@ -161,6 +161,24 @@ def test_failover(laptop, fault, repair):
         assert greeter(call(agent))
 
 
+def test_calls_just_after_a_cut(laptop):
+    """Claude Code completes read-only calls that it sends before the proxy has noticed a partition"""
+    with claude_code(laptop) as agent:
+        for attempt in range(20):
+            node = NODES[attempt % len(NODES)]
+            wait_for_nodes(laptop)
+            wait_until(lambda node=node: f"erlmcp@{node}" in laptop.run("curl -s http://127.0.0.1:8080/health").partition('"state"')[0],
+                       WAIT_S, f"the proxy uses {node}")
+            for _ in range(attempt // len(NODES) % len(NODES)):  # varies which node is next in the rotation
+                assert greeter(call(agent))
+            laptop.run(printed(laptop, "Cut a node off").replace(NODES[0], node))
+            try:
+                assert greeter(call(agent)) != node
+            finally:
+                laptop.run(printed(laptop, "Reconnect it").replace(NODES[0], node))
+    wait_for_nodes(laptop)
+
+
 def test_lost_majority(laptop):
     """with two nodes down, the third explains the outage instead of the proxy"""
     request = r"printf 'GET /readyz HTTP/1.0\r\n\r\n' | nc proxy 8080"

@@ -12,6 +12,7 @@ long_runs = {
   'partition matrix': [files('../../bench/matrix.py'), '--systems', 'erlmcp,zones,zones_tuned',
     '--out', meson.current_build_dir() / 'matrix'],
   '5,000 clients reconnect over TLS': [pytest, '-s', files('../gateway/test_tls.py')],
+  'each fault behind each load balancer': [pytest, '-s', files('../load/test_balancer_faults.py')],
   '100 kills behind HAProxy': [kills, '--kills', '100', '--balancer', 'haproxy'],
   '100 kills behind nginx': [kills, '--kills', '100', '--balancer', 'nginx'],
   # Each client starts a few Node.js processes every five calls, so more clients only saturate two cores.

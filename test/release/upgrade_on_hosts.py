@@ -118,11 +118,11 @@ def previous_haproxy(lab, relaxed):
     """Return a directory with the previous release's haproxy.cfg, which uses TLS to the nodes if they do."""
     text = (previous_tree() / "deploy/balancers/haproxy.cfg").read_text()
     if relaxed:
-        text = re.sub(r"(timeout (check|connect)) \w+", r"\1 10s", text).replace("inter 100ms fastinter 20ms", "inter 1s")
-        text = text.replace("fall 2", "fall 5")
+        text = re.sub(r"(timeout (check|connect)) \w+", r"\1 10s", text)
+        text = re.sub(r"inter \w+ fastinter \w+", "inter 1s", text).replace("fall 2", "fall 5")
     if lab.authority:
         text = text.replace("\ndefaults\n", f"\ndefaults\n\tdefault-server ssl ca-file {lab.authority.ca_file}\n")
-        text = text.replace("inter 100ms", "inter 1s")  # as doc/guides/tls.md says
+        text = re.sub(r"check inter \w+", "check inter 1s", text)  # as doc/guides/tls.md says
     pathlib.Path(lab.directory, "haproxy.cfg").write_text(text)
     return lab.directory
 

@@ -1,7 +1,7 @@
 """A mutating tool for the draining tests, as an MCP server or, with an argument, as one program call.
 
 `write` appends its `line` to $LAB/written.txt, takes `steps` quarters of a second, and then waits
-until the file $LAB/GATE exists if it has a `gate`. It returns "done".
+until the file $LAB/GATE exists if it has a `gate`. It returns "done". `read` only takes its `steps`.
 
 If $LAB/linger exists when its input ends, the server waits to be killed. A server that starts while
 another one lingers creates $LAB/overlap.
@@ -16,6 +16,7 @@ import threading
 import time
 
 TOOL = {"name": "write", "description": "Writes a line, then takes its time.", "inputSchema": {"type": "object"}}
+READ_TOOL = {**TOOL, "name": "read", "description": "Takes its time.", "annotations": {"readOnlyHint": True}}
 output_lock = threading.Lock()
 
 
@@ -28,13 +29,19 @@ def write(arguments):
     return "done"
 
 
+def read(arguments):
+    time.sleep(arguments.get("steps", 0) / 4)
+    return "done"
+
+
 def reply(request, **result):
     with output_lock:
         print(json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": result}), flush=True)
 
 
 def call(request):
-    reply(request, content=[{"type": "text", "text": write(request["params"]["arguments"])}])
+    tool = read if request["params"]["name"] == "read" else write
+    reply(request, content=[{"type": "text", "text": tool(request["params"]["arguments"])}])
 
 
 def linger():
@@ -63,7 +70,7 @@ def serve():
             reply(message, protocolVersion=message["params"]["protocolVersion"], capabilities={"tools": {}},
                   serverInfo={"name": "drain", "version": "1"})
         elif method == "tools/list":
-            reply(message, tools=[TOOL])
+            reply(message, tools=[TOOL, READ_TOOL])
         elif method == "tools/call":
             threading.Thread(target=call, args=(message,), daemon=True).start()
         elif method and "id" in message:

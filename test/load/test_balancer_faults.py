@@ -1,0 +1,181 @@
+"""Each supplied load balancer configuration under steady traffic, while each node fails in turn.
+
+Calls start every 50 ms and take up to a second, so each fault meets calls before, during and after
+their dispatch. With -s, the cases print the figures of doc/guides/load-balancers.md.
+"""
+
+import collections
+import contextlib
+import json
+import os
+import signal
+import subprocess
+
+import pytest
+
+import balancers
+import fabric
+from lab import WAIT_TIMEOUT_S, Log, wait_until
+from mcp import CLIENTS, NODE, PORT
+from rolling import Cluster
+from stalls import RELAXED_TIMEOUTS, premise
+
+CALLS_PER_SECOND = 20
+CALL_MAX_S = 90  # longer than the clients' timeout
+FAULT_CASES = [pytest.param(name, marks=[] if name == "haproxy" else [pytest.mark.thorough])
+               for name in balancers.CONFIGURATIONS]
+
+
+class Traffic:
+    """The calls of steady.mjs."""
+
+    def __init__(self, lab):
+        self.lab = lab
+        self.log = Log(os.path.join(lab.directory, "calls.json"))
+
+    @contextlib.contextmanager
+    def running(self, url):
+        trust = {"NODE_EXTRA_CA_CERTS": balancers.authority(self.lab).ca_file} if url.startswith("https") else {}
+        with open(self.log.path, "wb") as output, subprocess.Popen(
+                [NODE, "steady.mjs", url], cwd=CLIENTS, stdin=subprocess.PIPE, stdout=output,
+                env={**os.environ, **trust}, preexec_fn=fabric.die_with_parent):
+            self.advance(1)
+            yield self
+
+    def calls(self):
+        return [json.loads(line) for line in self.log.text().split("\n")[:-1]]
+
+    def advance(self, seconds):
+        """Wait until every call so far has ended, and also those that start in the given time."""
+        def ended():
+            return {int(call["line"].partition("-")[2]) for call in self.calls()}
+
+        expected = set(range(max(ended(), default=0) + seconds * CALLS_PER_SECOND))
+        wait_until(lambda: expected <= ended(), CALL_MAX_S, "the calls end")
+
+    def check(self, label, graceful):
+        calls = self.calls()
+        unknown = [call for call in calls if call["tool"] == "write" and call["text"].startswith("Outcome unknown")]
+        failed = [call for call in calls if call["text"] != "done" and call not in unknown]
+        print(f"\n{label}: {len(calls)} calls, {len(failed)} failed, {len(unknown)} with an unknown outcome; longest read "
+              f"{max(call['ms'] for call in calls if call['tool'] == 'read')} ms, longest {max(call['ms'] for call in calls)} ms")
+        executions = collections.Counter(line for line, _ in self.lab.written())
+        assert max(executions.values()) == 1, executions.most_common(3)
+        assert all(call["line"] in executions for call in calls if call["tool"] == "write" and call["text"] == "done")
+        premise(not failed, failed)
+        premise(not (graceful and unknown), unknown)
+
+
+# A fault lasts until the calls that met it have ended, so that none is saved by the node's return.
+
+def kill(node, traffic):
+    node.kill9()
+    traffic.advance(1)
+    node.start()
+
+
+def partition(node, traffic):
+    node.lab.fabric.interface(node.host, up=False)  # the load balancer loses the node too
+    traffic.advance(2)
+    node.lab.fabric.interface(node.host, up=True)
+
+
+def freeze(node, traffic):
+    node.pause()
+    traffic.advance(2)
+    node.cont()
+
+
+def restart(node, _traffic):
+    assert node.stop() == 0
+    node.start()
+
+
+def init_stop(node, _traffic):
+    node.eval("init:stop().")
+    assert node.wait_exit() == 0
+    node.start()
+
+
+@contextlib.contextmanager
+def cluster(mode="bridge", **settings):
+    if not os.path.exists(NODE):
+        pytest.skip("the official clients are not installed: tools/node-deps.sh")
+    with Cluster(state="shared", mode=mode, ERLMCP_MCP_ALLOW_ANONYMOUS="true", **settings) as lab, lab.on_bridge():
+        yield lab.up()
+
+
+@pytest.mark.retry_on_stall
+@pytest.mark.parametrize("fault", [kill, partition, freeze, restart, init_stop])
+@pytest.mark.parametrize("name", FAULT_CASES)
+def test_fault(name, fault):
+    """no call fails, hangs or runs twice, and only an unplanned fault leaves an outcome unknown"""
+    with cluster() as lab, balancers.balanced(lab, name) as url:
+        with Traffic(lab).running(url) as traffic:
+            for node in lab.nodes:
+                fault(node, traffic)
+                lab.wait_ready()
+                traffic.advance(2)  # the node returns to rotation and may vote again
+        traffic.check(f"{name}, {fault.__name__}", graceful=fault in (restart, init_stop))
+
+
+@pytest.mark.retry_on_stall
+@pytest.mark.parametrize("name", [name for name in balancers.CONFIGURATIONS if name != "nginx"])
+def test_remote_nodes_stay_up(name):
+    """HAProxy keeps healthy nodes in rotation at a round-trip time of 250 ms"""
+    with cluster("wire", **RELAXED_TIMEOUTS) as lab:
+        lab.fabric.shape([pair for node in lab.nodes for pair in ((0, node.host), (node.host, 0))], delay_ms=125)
+        with balancers.balanced(lab, name) as url:
+            with Traffic(lab).running(url) as traffic:
+                traffic.advance(3)
+            traffic.check(f"{name}, remote", graceful=True)
+            premise(not balancers.log(lab).grep("is DOWN"), balancers.log(lab).grep("is DOWN"))
+            lab.nodes[0].kill9()
+            wait_until(lambda: balancers.log(lab).grep("is DOWN"), WAIT_TIMEOUT_S, "a dead node is reported")
+
+
+@pytest.mark.parametrize("name", FAULT_CASES)
+def test_dead_idle_connection(name):
+    """a request on a pooled connection that has died silently is retried, although the node is healthy"""
+    with cluster(**RELAXED_TIMEOUTS) as lab, balancers.balanced(lab, name) as url:
+        def statuses():
+            urls = ["-o", os.devnull, url.replace("/mcp", "/livez")] * 6  # on one connection
+            return set(fabric.run("curl", "-sk", "-w", "%{http_code} ", *urls).split())
+
+        assert statuses() == {"200"}
+        sockets = lab.fabric.on(1, "ss", "-Htn", "state", "established", f"sport = {PORT}")
+        ports = ", ".join(line.rpartition(":")[2] for line in sockets.splitlines())
+        lab.fabric.on(1, "nft", "-f", "-", stdin=f"""
+            add table inet lab
+            add chain inet lab in {{ type filter hook input priority 0; }}
+            add rule inet lab in tcp dport {PORT} tcp sport {{ {ports} }} drop
+            add chain inet lab out {{ type filter hook output priority 0; }}
+            add rule inet lab out tcp sport {PORT} tcp dport {{ {ports} }} drop
+            """)
+        assert statuses() == {"200"}
+
+
+def test_stopping_proxy_serves_open_connections():
+    """the chart's HAProxy serves a kept-alive connection after it has closed its listeners"""
+    def status(connection):
+        with contextlib.suppress(ConnectionError):
+            connection.request("GET", "/livez")
+            response = connection.getresponse()
+            response.read()
+            return response.status
+        return connection.close()
+
+    def listening():
+        return "erlmcp-route" in fabric.run("ss", "-xl")
+
+    with cluster(**RELAXED_TIMEOUTS) as lab, subprocess.Popen(
+            balancers.START["haproxy"](balancers.configure(lab, "chart", PORT))) as proxy:
+        try:
+            client = lab.connect("127.0.0.1", PORT)
+            wait_until(lambda: status(client) == 200 and listening(), WAIT_TIMEOUT_S, "HAProxy serves")
+            proxy.send_signal(signal.SIGUSR1)
+            wait_until(lambda: not listening(), WAIT_TIMEOUT_S, "the second stage closes")
+            assert status(client) == 200
+            assert proxy.wait(WAIT_TIMEOUT_S) == 0
+        finally:
+            proxy.kill()
