@@ -4,7 +4,7 @@ sanitized = get_option('b_sanitize') != 'none'
 kept_suite = sanitized ? 'area-simulator' : 'sim'
 foreach name : [
   'answer-while-promoted', 'catalog-loads', 'claimed-and-left', 'claims-while-fenced',
-  'competing-placements', 'distant-five', 'distant-leave', 'distant-one',
+  'canceled-join', 'competing-placements', 'distant-five', 'distant-leave', 'distant-one',
   'corrupt-entry', 'corrupt-term', 'deletes-without-quorum', 'dies-after-commit', 'disk-hangs',
   'fetch-outlived', 'flood', 'flood-in-turn', 'flood-two-nodes', 'follower-cut-from-leader',
   'forwarded-twice', 'forwarding-flaps', 'lagging-successor', 'late-results',

@@ -355,6 +355,8 @@ static void reconcile_member(struct cluster *c, struct member *m)
 		emit_config_change(c, m, CLUSTER_ADMIT, m->header.raft_id);
 	else if (lost != NULL)
 		replace_incarnation(c, m, by_id, lost);
+	else if (by_id->spare && raft->plan.kind == PLAN_NONE) /* its join was canceled halfway */
+		emit_config_change(c, m, CLUSTER_ADMIT, by_id->id);
 }
 
 /* Remove the leader's own lost incarnation. One exists if this node restarted with an empty disk
