@@ -75,7 +75,9 @@
 	  "a node holds, stores or continues past a state version that its release does "          \
 	  "not support, or stops without reporting both versions")                                 \
 	X(START, "start", "a node cannot start from its own disk")                                 \
-	X(LOST_LOG, "lost-log", "a node starts although its own disk shows that it lost entries")  \
+	X(LOST_LOG, "lost-log",                                                                    \
+	  "a node starts although its own disk shows that it lost entries, or an intact disk is "  \
+	  "reported as rolled back")                                                               \
 	X(CALL_ONCE, "call-once",                                                                  \
 	  "a mutating MCP call is executed twice, or reports success without being executed")      \
 	X(CALL_NOT_RUN, "call-not-run",                                                            \

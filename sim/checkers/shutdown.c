@@ -96,6 +96,10 @@ void check_event(struct node *node, const struct core_event *ev)
 	release_check_rejection(node, ev);
 	if (ev->type == CORE_EV_COUNTDOWN)
 		on_countdown_changed(node, ev->up);
+	if (ev->type == CORE_EV_ALARM && ev->alarm == ALARM_ROLLED_BACK &&
+	    check_last_data_loss_us(node->world) < 0)
+		world_fail(node->world, CHECK_LOST_LOG, "no disk lost data, but %s reports: %s",
+		           node->name, ev->text);
 	else if (ev->type == CORE_EV_SHUTDOWN)
 		on_countdown_expired(node, ev);
 	if (ev->type != CORE_EV_STATE)
