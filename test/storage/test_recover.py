@@ -140,6 +140,9 @@ def test_fetch_and_salvage(cluster):
 
     for node in cluster.nodes:
         node.kill9()
+    checkpoint = os.path.join(survivor.data, "raft", "state", "committed")
+    if os.path.exists(checkpoint):
+        os.remove(checkpoint)  # as if all writes had been made in the last second
     survivor.start()
     survivor.wait_status()
     expect_rejection(others[0], "did not send a backup", "backup", "fetch", file + "2", survivor.name)
