@@ -18,6 +18,8 @@ sim_src += files('checkers/upstream.c', 'environment/delivery.c', 'environment/h
   'workloads/subscriber.c')
 # Retention of call journals, tasks in sessions, and a full store.
 sim_src += files('checkers/retention.c', 'environment/budget.c', 'workloads/session_task.c')
+# Conflicting logs after the loss of committed entries.
+sim_src += files('checkers/conflict.c')
 sim_inc = include_directories('..')
 # In-memory storage for libraft, shared with the consensus unit tests.
 disk_lib = static_library('erlmcp_sim_disk', 'environment/chunks.c', 'environment/disk.c', 'environment/disk_image.c', 'environment/disk_shadow.c',

@@ -613,6 +613,8 @@ void plan_print(const struct plan *p, FILE *out)
 		fprintf(out, "retention 1\n");
 	if (p->budget != PLAN_BUDGET_AMPLE)
 		fprintf(out, "budget %u\n", p->budget);
+	if (p->witnesses != 0)
+		fprintf(out, "witnesses %u\n", p->witnesses);
 	if (p->grants)
 		fprintf(out, "grants 1\n");
 	if (p->keys)
@@ -695,6 +697,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		    sscanf(text, "standbys %u", &p.standbys) == 1 ||
 		    sscanf(text, "rtt %u", &p.rtt_ms) == 1 ||
 		    sscanf(text, "remote %u", &p.remote) == 1 ||
+		    sscanf(text, "witnesses %u", &p.witnesses) == 1 ||
 		    sscanf(text, "held %u", &p.old_release_node) == 1)
 			continue;
 		if (sscanf(text, "length %lf", &length) == 1)

@@ -180,7 +180,10 @@ struct plan {
 	/* Round-trip time between distant nodes for the whole run, or 0 on a LAN. This is not a
 	 * fault: the nodes have the documented settings for it, and must serve. */
 	unsigned rtt_ms;
-	unsigned remote;   /* the only distant node, or 0 if all are distant from each other */
+	unsigned remote; /* the only distant node, or 0 if all are distant from each other */
+	/* Mask of the nodes that are left as the only holders of committed entries. Such a schedule
+	 * is outside the fault model and never generated; only CHECK_CONFLICT applies to it. */
+	unsigned witnesses;
 	unsigned budget;   /* enum plan_budget */
 	int64_t length_us; /* length of the fault phase, after which all faults heal */
 	size_t n;

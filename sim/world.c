@@ -228,7 +228,7 @@ void world_fail(struct world *w, enum check check, const char *fmt, ...)
 	int used;
 	va_list args;
 
-	if (w->failed)
+	if (w->failed || (w->plan.witnesses != 0 && check != CHECK_CONFLICT))
 		return;
 	w->failed = true;
 	used = snprintf(w->failure, sizeof w->failure, "%s: ", check_name(check));
@@ -430,7 +430,8 @@ bool world_run(struct world *w)
 		readers_check(w);
 	if (!w->failed)
 		callers_check(w);
-	if (!w->failed)
+	check_conflict_outcome(w);
+	if (!w->failed && w->plan.witnesses == 0)
 		check_end_of_run(w);
 	if (w->options.history != NULL)
 		check_save_history(w, w->options.history);

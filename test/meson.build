@@ -84,7 +84,7 @@ python_tests = [
   ['cluster', 'area-cluster', parallel, ['addresses', 'distance', 'members', 'state']],
   ['cluster', 'area-cluster', serial, ['consistency', 'clients', 'cluster', 'errors', 'links', 'network',
     'drills', 'histories']],
-  ['storage', 'area-storage', parallel, ['files', 'lost_entries', 'recover', 'recovery_crashes', 'snapshots']],
+  ['storage', 'area-storage', parallel, ['conflicts', 'files', 'lost_entries', 'recover', 'recovery_crashes', 'snapshots']],
   ['storage', 'area-storage', serial, ['disks', 'power']],
   ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'held_back', 'rejections', 'rollout', 'runbooks', 'skills',
     'status', 'team_guide', 'upgrade']],

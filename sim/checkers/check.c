@@ -116,6 +116,7 @@ void check_on_start(struct node *node)
 	struct node_watch *watch = &node->world->checks->watches[node->index];
 
 	watch->led_term = 0;
+	watch->conflict_alarms = 0;
 	watch->commit = 0;
 	watch->serve_term = 0;
 	watch->seen_index = 0;
@@ -192,6 +193,7 @@ void check_after_iteration(struct node *node)
 	check_config(node);
 	release_check_node(node);
 	log_check_node(node);
+	conflict_check_node(node);
 	retention_follow_log(node->world->checks->retention);
 	member_track_config(node);
 	snapshot_check_node(node);

@@ -21,6 +21,9 @@
 	  "a new leader lacks an entry known to be committed in an earlier term")                  \
 	X(STATE_MACHINE, "state-machine",                                                          \
 	  "different entries are committed at one index, or states differ at one index")           \
+	X(CONFLICT, "conflict",                                                                    \
+	  "a log conflict is reported without cause; or a real one is not reported by all, stops " \
+	  "the majority, or does not fence the witness with its log intact")                       \
 	X(SNAPSHOT, "snapshot",                                                                    \
 	  "a restored snapshot differs from the original state, or a stored snapshot "             \
 	  "lacks a chunk")                                                                         \
@@ -227,6 +230,10 @@ void check_response_part(struct world *w, const struct sim_http_part *part);
 /* Run the end-of-run checks: all members have served clients, replicas agree, and the client
  * history is linearizable. */
 void check_end_of_run(struct world *w);
+
+/* At the end of a run with plan.witnesses, verify that those nodes are fenced, that the others
+ * serve, and that all have raised the alarm. */
+void check_conflict_outcome(struct world *w);
 
 /* Write the history of client operations to out as JSON lines. Errors are printed to stderr. */
 void check_save_history(struct world *w, FILE *out);

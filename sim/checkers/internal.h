@@ -82,6 +82,8 @@ struct node_watch {
 	uint64_t serve_term;           /* its term at serve_us */
 	int64_t serve_end_us;          /* when it was first seen to stop serving, or 0 */
 	struct promise promise;        /* the latest promise it sent */
+	int conflict_alarms;           /* active log conflict alarms of its process */
+	uint64_t fenced_chain;         /* hash of its log when a conflict fenced it, or 0 */
 	bool served;                   /* it has served since its process started */
 	bool shutdown_reported;        /* shutdown was reported for the current countdown */
 	bool stopped;                  /* it shut itself down, with no valid cause found yet */
@@ -263,5 +265,11 @@ void liveness_check_tick(struct world *w);
 /* Verify that an election did not depose the leader of a fault-free majority, except by leadership
  * transfer. Call before recording winner as the latest leader. */
 void liveness_check_election(struct node *winner);
+
+/* Track a node's log conflict alarms, which only a schedule with witnesses may cause. */
+void conflict_check_alarm(struct node *node, const struct core_event *ev);
+
+/* Verify that a node that a log conflict has fenced stays fenced and keeps its log. */
+void conflict_check_node(struct node *node);
 
 #endif

@@ -93,6 +93,7 @@ void check_event(struct node *node, const struct core_event *ev)
 		vote_check_reported_once(node, ev->term);
 	if (ev->type == CORE_EV_LEADER_DEAD)
 		vote_check_leader_dead(node, ev->term);
+	conflict_check_alarm(node, ev);
 	release_check_rejection(node, ev);
 	if (ev->type == CORE_EV_COUNTDOWN)
 		on_countdown_changed(node, ev->up);

@@ -11,6 +11,7 @@
 
 #include "config/limits.h"
 #include "node/node_internal.h"
+#include "replication/cluster/remedies.h"
 
 enum {
 	TEST_WRITE_INTERVAL_US = 5000000, /* interval between test writes on an idle disk */
@@ -63,11 +64,10 @@ static void on_probe_done(void *arg)
 	ev.text = text;
 	(void)snprintf(text, sizeof text,
 	               ev.up ? "%s: %.140s was deleted or moved; %.100s will lose its data when it "
-	                       "stops. Restart it as soon as that is safe (run `erlmcp-admin "
-	                       "may-stop %.100s` on another member); it will rejoin and resync"
+	                       "stops. " REMEDY_DATA_DIR_MISSING("%.100s")
 	                     : "%s",
 	               alarm_title(ALARM_DATA_DIR_MISSING), n->config->data_dir,
-	               n->config->node_name, n->config->node_name);
+	               n->config->node_name, n->config->node_name, n->config->node_name);
 	node_on_core_event(n, &ev);
 }
 
@@ -100,8 +100,7 @@ static void set_disk_stall_alarm(struct node *n, bool stalled)
 	n->data_watch.disk_stalled = stalled;
 	(void)snprintf(text, sizeof text,
 	               stalled ? "%s: writes by %.100s to %.200s are not completing; the node "
-	                         "cannot lead or vote until they do. Check the mount, its server "
-	                         "or device, and the kernel log (`dmesg`)"
+	                         "cannot lead or vote until they do. " REMEDY_DISK_HUNG
 	                       : "%s",
 	               alarm_title(ALARM_DISK_HANGS), n->config->node_name, n->config->data_dir);
 	node_on_core_event(n, &ev);

@@ -85,7 +85,7 @@ void node_explain_json(struct node *n, struct buf *b)
 	inputs = node_health_inputs(n, &s->status, &s->raft);
 	ctx.reads_failing = inputs.reads_failing;
 	ctx.timing = timing_advise(n->config, s->explanation.longest_rtt_us);
-	ctx.pod.health = health_evaluate(&inputs);
+	ctx.health = health_evaluate(&inputs);
 	explain_json(&ctx, &s->explanation, &s->status, &s->raft, b);
 	free(s);
 }

@@ -1,5 +1,7 @@
 #include "node/explain_json.h"
 
+#include <string.h>
+
 #include "lib/base/json_text.h"
 
 static const char *const role_names[] = {"follower", "candidate", "leader"};
@@ -54,45 +56,34 @@ static bool is_serving_cause(enum cause cause)
 	       cause == CAUSE_PARTIAL_PARTITION || cause == CAUSE_DISK_STALLED;
 }
 
-static const char *choose_remedy(const struct explain_context *ctx, enum cause cause)
+/* Timing advice is not part of the node's health, so it only replaces "No action is needed". */
+static const char *choose_remedy(const struct explain_context *ctx)
 {
-	if (cause != CAUSE_ALL_REACHABLE)
-		return cause_text(cause)->remedy;
-	if (ctx->timing.remedy[0] != '\0')
+	if (strcmp(ctx->health.reason, "ok") == 0 && ctx->timing.remedy[0] != '\0')
 		return "Change the timing settings.";
-	if (ctx->reads_failing)
-		return "Reads are timing out: check the links with `erlmcp-admin doctor`.";
-	return ctx->n_alarms > 0 ? "See the alarm." : cause_text(cause)->remedy;
+	return ctx->health.remedy;
 }
 
 static json_t *encode_rule(const struct explain_context *ctx, enum cause cause)
 {
-	const struct cause_text *t = cause_text(cause);
+	struct cause_text t = *cause_text(cause);
 
-	if (ctx->corrupted)
-		return json_pack("{s:s, s:s, s:s, s:s}", "word", "memory_damaged", "text",
-		                 "A node rejects all requests if its state has diverged or its "
-		                 "memory is corrupted.",
-		                 "runbook", "RB-010, State Synchronization", "remedy",
-		                 "The node resyncs once a majority of its peers agree on the "
-		                 "state; or restart it.");
-	/* A new leader with a full disk cannot start its term, so it stays unconfirmed like the
-	 * other members. */
-	if (ctx->disk == CORE_DISK_FULL &&
-	    (is_serving_cause(cause) || cause == CAUSE_NOT_CONFIRMED))
-		return json_pack(
-		    "{s:s, s:s, s:s, s:s}", "word", "disk_full", "text",
-		    "Writes are rejected while a majority of the members are out of reserved disk "
-		    "space.",
-		    "runbook", t->section, "remedy",
-		    "Free space in the data directories; service resumes automatically.");
-	if (ctx->disk == CORE_DISK_LOW && is_serving_cause(cause))
-		return json_pack("{s:s, s:s, s:s, s:s}", "word", t->name, "text", t->rule,
-		                 "runbook", t->section, "remedy",
-		                 "Free space in this node's data directory, or it may fail to "
-		                 "persist new entries.");
-	return json_pack("{s:s, s:s, s:s, s:s}", "word", t->name, "text", t->rule, "runbook",
-	                 t->section, "remedy", choose_remedy(ctx, cause));
+	if (ctx->corrupted) {
+		t.name = "memory_damaged";
+		t.rule = "A node rejects all requests if its state has diverged or its memory is "
+		         "corrupted.";
+		t.section = alarm_runbook(alarm_label(ALARM_MEMORY));
+	} else if (ctx->disk == CORE_DISK_FULL &&
+	           (is_serving_cause(cause) || cause == CAUSE_NOT_CONFIRMED)) {
+		/* A new leader with a full disk cannot start its term, so it stays unconfirmed like
+		 * the other members. */
+		t.name = "disk_full";
+		t.rule = "Writes are rejected while a majority of the members are out of reserved "
+		         "disk space.";
+		t.section = alarm_runbook(alarm_label(ALARM_DISK_FULL));
+	}
+	return json_pack("{s:s, s:s, s:s, s:s}", "word", t.name, "text", t.rule, "runbook",
+	                 t.section, "remedy", choose_remedy(ctx));
 }
 
 static json_t *encode_alarms(const struct explain_context *ctx)
@@ -219,7 +210,7 @@ void explain_json(const struct explain_context *ctx, const struct cluster_explan
 		(void)json_object_set_new(root, "pod",
 		                          json_pack("{s:o, s:b, s:b, s:o}", "checksum",
 		                                    json_text(ctx->pod.checksum), "ready",
-		                                    ctx->pod.health.ready, "empty", ctx->pod.empty,
-		                                    "message", json_text(ctx->pod.health.message)));
+		                                    ctx->health.ready, "empty", ctx->pod.empty,
+		                                    "message", json_text(ctx->health.message)));
 	json_write_line(b, root);
 }

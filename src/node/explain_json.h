@@ -36,6 +36,7 @@ struct explain_context {
 	enum core_disk disk;   /* whether there is space for new writes */
 	uint64_t stored_index; /* last log index persisted to disk */
 	uint64_t commit_index; /* last committed log index */
+	struct health health;  /* supplies the remedy */
 	const struct cluster_config *settings;
 	const struct explain_transition *last_transition;
 	const struct status_alarm *alarms; /* alarms active on this node */
@@ -51,7 +52,6 @@ struct explain_context {
 	struct {
 		const char *checksum; /* of the pod's template; NULL outside the chart */
 		bool empty;           /* the node belongs to no cluster */
-		struct health health;
 	} pod;
 };
 

@@ -25,7 +25,7 @@ static void on_abandon_cluster(void *arg, const char *reason)
 
 	n->reset = true;
 	(void)snprintf(n->reset_reason, sizeof n->reset_reason, "%s", reason);
-	node_stop(n, EXIT_STOPPED, "an operator made this node abandon its cluster");
+	node_stop(n, EXIT_STOPPED, n->reset_reason);
 }
 
 static void on_status(void *arg, struct buf *b)

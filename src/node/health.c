@@ -1,6 +1,7 @@
 #include "node/health.h"
 
 #include "lib/base/json_text.h"
+#include "replication/cluster/remedies.h"
 
 static bool is_draining(const struct health_inputs *v)
 {
@@ -40,6 +41,21 @@ static bool is_disk_stalled(const struct health_inputs *v)
 static bool is_removed(const struct health_inputs *v)
 {
 	return v->cluster->state == CLUSTER_STOPPED;
+}
+
+static bool has_log_conflict(const struct health_inputs *v)
+{
+	return v->cluster->log_conflict;
+}
+
+static bool is_stopped_by_conflict(const struct health_inputs *v)
+{
+	return !v->may_serve && has_log_conflict(v);
+}
+
+static bool has_lost_most_disks(const struct health_inputs *v)
+{
+	return v->cluster->disks_lost;
 }
 
 static bool has_wrong_cookie(const struct health_inputs *v)
@@ -136,6 +152,11 @@ static bool is_disk_full(const struct health_inputs *v)
 	return v->disk_full;
 }
 
+static bool is_syncing_with_full_disks(const struct health_inputs *v)
+{
+	return is_syncing(v) && is_disk_full(v);
+}
+
 static bool is_http_at_limit(const struct health_inputs *v)
 {
 	return v->http_at_limit;
@@ -178,98 +199,89 @@ static bool is_ok(const struct health_inputs *v)
 /* A rule's message that stands for health_inputs.upstream_obstacle. */
 static const char upstream_obstacle[] = "";
 
-/* Health rules in priority order. The first match determines the result. */
+static const char free_space[] =
+    "Free space in the data directories; service resumes automatically.";
+
+/* Health rules in priority order. The first match determines the result. Every output that explains
+ * the state of a node takes its remedy from here. */
 static const struct {
 	bool (*matches)(const struct health_inputs *v);
 	bool ready;
 	const char *reason;
 	const char *message; /* if NULL, the reason text of the cluster status is used */
-	const char *remedy;
+	const char *remedy;  /* if NULL, the remedy of the cluster status is used */
 } health_rules[] = {
     {is_draining, false, "draining",
      "this node is finishing its calls; send new requests to another node",
-     "none needed; unless the node is stopping, `erlmcp-admin drain --cancel` returns it to "
-     "service"},
+     "None needed; unless the node is stopping, `erlmcp-admin drain --cancel` returns it to "
+     "service."},
     {is_stopping, false, "stopping", "this node is shutting down without draining",
-     "none needed; use another node"},
+     "None needed; use another node."},
     {is_loading, false, "loading", NULL,
-     "wait; loading takes longer with a large state or a slow disk"},
-    {is_starting, false, "starting", "this node is starting", "wait"},
-    {is_corrupted, false, "state_damaged", NULL,
-     "none needed: the node resyncs from its peers; check the host for memory errors"},
+     "Wait; loading takes longer with a large state or a slow disk."},
+    {is_starting, false, "starting", "this node is starting", "Wait."},
+    {is_corrupted, false, "state_damaged", NULL, REMEDY_STATE_DAMAGED},
     {is_data_dir_missing, false, "data_directory_gone",
      "this node's data directory was deleted or moved: its data will be lost when it stops",
-     "restart the node when `erlmcp-admin may-stop` reports that it is safe; it will rejoin"},
+     REMEDY_DATA_DIR_MISSING("NODE")},
     {is_disk_stalled, false, "disk_hangs",
      "writes to this node's data directory are not completing: it cannot lead or vote",
-     "check the mount, its server or device, and the kernel log; the node recovers automatically"},
-    {is_removed, false, "removed", NULL,
-     "this node is no longer a member: run `erlmcp-admin cluster join` on a member to add it back"},
-    {has_wrong_cookie, false, "wrong_cookie", NULL,
-     "configure this node with the same cookie as the other members (ERLANG_COOKIE or "
-     "~/.erlang.cookie) and restart it; it will not recover automatically (RB-001)"},
-    {has_duplicate_name, false, "duplicate_name", NULL,
-     "give this node a unique name (ERLMCP_NODE_NAME), or stop the other node with the same name"},
-    {is_forming, false, "forming", NULL,
-     "start the other expected members, or admit this node: `erlmcp-admin cluster join`"},
-    {lacks_storage_quorum, false, "too_few_store", NULL,
-     "free space on the listed members' disks, or start a member that is down (RB-009); service "
-     "resumes automatically"},
-    {is_joining, false, "starting", NULL,
-     "wait; `erlmcp-admin cluster status` shows the links to the other members, and `erlmcp-admin "
-     "cluster sync --watch` the progress"},
-    {is_syncing, false, "syncing", NULL, "wait; progress: `erlmcp-admin cluster sync --watch`"},
-    {is_minority, false, "no_majority", NULL,
-     "restore the network to the other members (RB-008, RB-010); recovery is automatic"},
-    {is_unconfirmed, false, "no_leader", NULL,
-     "wait for the election; if it takes several seconds, check the links with `erlmcp-admin "
-     "cluster status`"},
+     REMEDY_DISK_HUNG},
+    {is_removed, false, "removed", NULL, NULL},
+    {is_stopped_by_conflict, false, "log_conflict", NULL, NULL},
+    {has_lost_most_disks, false, "majority_of_disks_lost", NULL, NULL},
+    {has_wrong_cookie, false, "wrong_cookie", NULL, NULL},
+    {has_duplicate_name, false, "duplicate_name", NULL, NULL},
+    {is_forming, false, "forming", NULL, NULL},
+    {lacks_storage_quorum, false, "too_few_store", NULL, NULL},
+    {is_syncing_with_full_disks, false, "syncing", NULL, free_space},
+    {is_joining, false, "starting", NULL, NULL},
+    {is_syncing, false, "syncing", NULL, NULL},
+    {is_minority, false, "no_majority", NULL, NULL},
+    {is_unconfirmed, false, "no_leader", NULL, NULL},
     {is_negotiating_version, false, "bootstrapping",
      "the members of this new cluster are negotiating the state version",
-     "wait; this is normally brief, but takes two seconds if a member is unreachable"},
+     "Wait; this is normally brief, but takes two seconds if a member is unreachable."},
     {cannot_catch_up, false, "left_behind",
      "this node cannot write to its disk and is missing log entries, so it cannot serve reads",
-     "free space in the data directory or check for a stalled disk; use other nodes meanwhile"},
+     "Free space in the data directory or check for a stalled disk; use other nodes meanwhile."},
     {has_failing_reads, false, "reads_failing",
      "this node has a leader, but its confirmed reads have all timed out for several seconds",
-     "run `erlmcp-admin doctor` to check the links and the timing settings; recovery is automatic"},
+     "Run `erlmcp-admin doctor` to check the links and the timing settings; recovery is "
+     "automatic."},
     {lacks_upstreams, false, "upstreams_invalid",
      "this node votes, but serves no MCP requests because its upstream file is invalid",
-     "fix the errors that `erlmcp validate` reports; the node loads the file without a restart"},
+     "Fix the errors that `erlmcp validate` reports; the node loads the file without a restart."},
     {is_http_stalled, false, "http_stalled",
      "this node is not answering MCP requests or health checks",
-     "restart the node if its supervisor does not"},
+     "Restart the node if its supervisor does not."},
     {is_held_back, false, "held_back", upstream_obstacle,
-     "restart no other member. Correct this node's files or settings, or roll back; if the "
-     "difference is intended, add @node to ERLMCP_UPSTREAMS_OPTIONAL"},
+     "Restart no other member. Correct this node's files or settings, or roll back; if the "
+     "difference is intended, add @node to ERLMCP_UPSTREAMS_OPTIONAL."},
     {is_loading_catalog, false, "reading_tools", "loading the catalogs of upstream MCP servers",
-     "wait; `erlmcp-admin upstreams` shows which upstream is starting"},
+     "Wait; `erlmcp-admin upstreams` shows which upstream is starting."},
     {is_missing_upstream, false, "upstream_missing", upstream_obstacle,
-     "restart no other member. `erlmcp-admin logs UPSTREAM` shows the cause; to serve without the "
-     "upstream, add it to ERLMCP_UPSTREAMS_OPTIONAL"},
+     "Restart no other member. `erlmcp-admin logs UPSTREAM` shows the cause; to serve without the "
+     "upstream, add it to ERLMCP_UPSTREAMS_OPTIONAL."},
     {is_checking_upstreams, false, "checking_upstreams", upstream_obstacle,
-     "wait; `erlmcp-admin upstreams` shows which upstream is starting"},
+     "Wait; `erlmcp-admin upstreams` shows which upstream is starting."},
+    {has_log_conflict, true, "member_in_conflict", NULL, NULL},
     {is_disk_full, true, "disk_full",
      "serving, but writes are rejected: a majority of the members are out of reserved disk space",
-     "free space in the data directories; service resumes automatically"},
-    {has_non_persisting_member, true, "member_not_storing", NULL,
-     "check whether the affected member's disk is full or stalled; do not stop any other member"},
+     free_space},
+    {has_non_persisting_member, true, "member_not_storing", NULL, NULL},
     {is_http_at_limit, true, "http_connection_limit",
      "serving, but closing client connections: connection limit reached",
      "`erlmcp-admin cluster status` shows the busiest client and what sets the connection limit "
-     "(RB-001)"},
+     "(RB-001)."},
     {has_rejected_member, true, "member_lost", NULL,
-     "the member is running but is being rejected; `erlmcp-admin cluster status` shows the fix "
-     "(RB-001)"},
-    {has_partial_partition, true, "link_cut", NULL,
-     "repair the network between the members that cannot reach each other; do not restart any node "
-     "(RB-010)"},
-    {is_degraded, true, "member_lost", NULL,
-     "restore the unreachable member (RB-010); run `erlmcp-admin may-stop NODE` before stopping "
-     "another"},
+     "The member is running but is being rejected; `erlmcp-admin cluster status` shows the fix "
+     "(RB-001)."},
+    {has_partial_partition, true, "link_cut", NULL, NULL},
+    {is_degraded, true, "member_lost", NULL, NULL},
     {has_alarm, true, "alarm", "serving, but an alarm is active",
-     "run `erlmcp-admin cluster status` to see the alarm"},
-    {is_ok, true, "ok", NULL, "none needed"},
+     "See the alarm in `erlmcp-admin cluster status`."},
+    {is_ok, true, "ok", NULL, NULL},
 };
 
 struct health health_evaluate(const struct health_inputs *v)
@@ -285,7 +297,8 @@ struct health health_evaluate(const struct health_inputs *v)
 		    health_rules[i].message != NULL ? health_rules[i].message : v->cluster->reason;
 		if (h.message == upstream_obstacle)
 			h.message = v->upstream_obstacle;
-		h.remedy = health_rules[i].remedy;
+		h.remedy =
+		    health_rules[i].remedy != NULL ? health_rules[i].remedy : v->cluster->remedy;
 		break;
 	}
 	h.fenced = !h.ready && v->cluster->state == CLUSTER_FENCED;

@@ -111,7 +111,8 @@ static json_t *member_alarms_json(const struct member_report *r, int64_t receive
 
 	for (size_t i = 0; i < report_alarm_count(r); i++)
 		(void)json_array_append_new(
-		    list, json_pack("{s:o, s:o, s:I}", "word", json_text(r->alarms[i].name), "text",
+		    list, json_pack("{s:o, s:s, s:o, s:I}", "word", json_text(r->alarms[i].name),
+		                    "runbook", alarm_runbook(r->alarms[i].name), "text",
 		                    json_text(r->alarms[i].text), "since_ms",
 		                    (json_int_t)(received_wall_ms - (int64_t)r->alarms[i].age_ms)));
 	return list;
@@ -270,7 +271,8 @@ static json_t *alarms_json(const struct status_extra *x)
 
 	for (size_t i = 0; i < x->n_alarms; i++)
 		(void)json_array_append_new(
-		    list, json_pack("{s:s?, s:o, s:I}", "word", x->alarms[i].name, "text",
+		    list, json_pack("{s:s?, s:s, s:o, s:I}", "word", x->alarms[i].name, "runbook",
+		                    alarm_runbook(x->alarms[i].name), "text",
 		                    json_text(x->alarms[i].text), "since_ms",
 		                    (json_int_t)x->alarms[i].since_ms));
 	return list;

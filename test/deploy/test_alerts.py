@@ -133,6 +133,8 @@ CASES = {
     "ErlmcpDiskHangs": (alarm("disk_hangs", A), "30s", "1m", {"instance": "a:8080", "alarm": "disk_hangs"}),
     "ErlmcpDataDirectoryGone": (alarm("data_directory_gone", A), "30s", "1m",
                                 {"instance": "a:8080", "alarm": "data_directory_gone"}),
+    "ErlmcpDisksLost": ({f'erlmcp_alarm_active{{{A}, alarm="majority_of_disks_lost"}}': "0 0 1x20"}, "15s", "30s", {}),
+    "ErlmcpLogConflict": ({f'erlmcp_alarm_active{{{A}, alarm="log_conflict"}}': "0 0 1x20"}, "15s", "30s", {}),
     "ErlmcpDiskFull": (alarm("disk_full", A, B), "30s", "1m", {}),
     "ErlmcpMemberNotStoring": (alarm("member_not_storing", A, B), "1m", "2m", {}),
     "ErlmcpMemberCannotJoin": (alarm("state_version", A, B), "5m", "6m", {"alarm": "state_version"}),
@@ -310,6 +312,22 @@ def test_alarm_runbooks():
         link = rule["annotations"]["runbook"]
         assert re.fullmatch(r"doc/runbooks/.*#.+", link), (label, link)
         assert f"`{titles[label]}`" in runbook_section(link) or not link.endswith("#the-first-five-minutes"), label
+
+
+def test_alarm_and_alert_agree():
+    """doctor and the status page refer to the same runbook section as the alarm's alert"""
+    def read(*path):
+        with open(os.path.join(TOP, *path), encoding="utf-8") as file:
+            return file.read()
+    labels = dict(re.findall(r'X\((\w+),[\s\\]+"(\w+)"', read("src/replication/cluster/alarm_kinds.h")))
+    named = {labels[name]: section for name, section in re.findall(r'\[ALARM_(\w+)\] = "(.+)"', read("src/replication/cluster/alarm.c"))}
+    differing = []
+    for label, rule in alerts_by_alarm().items():
+        path, _, anchor = rule["annotations"]["runbook"].partition("#")
+        runbook, _, heading = named.get(label, "RB-001, The first five minutes").partition(", ")
+        if not read(path).startswith(f"# {runbook}") or re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") != anchor:
+            differing.append(f"{label}: {runbook}, {heading} is not {path}#{anchor}")
+    assert not differing, "\n".join(differing)
 
 
 def test_metrics():

@@ -238,7 +238,7 @@ def test_authentication():
 def sections():
     """Return the runbook sections that the source refers to, as {runbook: section titles}."""
     found = set()
-    for path in ("replication/cluster/explain.h", "node/feature/dashboard/summary.js"):
+    for path in ("replication/cluster/explain.h", "replication/cluster/alarm.c", "node/feature/dashboard/summary.js"):
         with open(os.path.join(SCRIPTS, path), encoding="utf-8") as file:
             found |= set(re.findall(r'"(RB-\d{3}), ([^"]+)"', file.read()))
     return {runbook: [title for other, title in found if other == runbook] for runbook, _ in sorted(found)}

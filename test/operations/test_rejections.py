@@ -60,7 +60,7 @@ def test_wrong_cookie():
         # The rejected node must blame the cookie rather than the network.
         health = wait_until(lambda: (lambda report: report["reason"] == "wrong_cookie" and report)(
             json.loads(http_get(victim, "/health"))), WAIT_TIMEOUT_S, "/health reports the wrong cookie")
-        assert not health["ready"] and "will not recover automatically" in health["remedy"], health
+        assert not health["ready"] and "does not resolve automatically" in health["remedy"], health
         explained = one_line(text(victim, "explain", code=0))
         assert "Remedy This does not resolve automatically. Give this node the cookie" in explained, explained
         # An operator's shell may have the correct cookie, so the peers accept it while rejecting the node.

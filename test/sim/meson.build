@@ -30,6 +30,9 @@ foreach seed : ['29', '68'] # a mutating and a read-only call
   test('kept fenced-but-reachable ' + seed, sim_exe, args: ['--plan', files('kept/fenced-but-reachable.plan'), '--seed', seed],
     suite: kept_suite, timeout: 120)
 endforeach
+foreach name : ['conflict-compacted', 'conflict-short']
+  test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 240)
+endforeach
 test('kept revisions', sim_exe, args: ['--plan', files('kept/revisions.plan')], suite: kept_suite, timeout: 240)
 test('kept grants', sim_exe, args: ['--plan', files('kept/grants.plan'), '--seeds', '2'], suite: kept_suite, timeout: 120)
 test('kept rolling-restart', sim_exe, args: ['--plan', files('kept/rolling-restart.plan'), '--seeds', '2'],

@@ -145,6 +145,14 @@ static void on_proposal_done(void *arg, uint64_t tag, enum status st, uint64_t i
 		assert(store_result_decode(result, len, &reply) == ST_OK);
 }
 
+static void on_anomaly(void *arg, const char *text)
+{
+	struct rc_node *node = arg;
+
+	(void)text;
+	node->anomalies++;
+}
+
 static void on_fatal(void *arg, const char *reason)
 {
 	struct rc_node *node = arg;
@@ -225,6 +233,7 @@ void rc_start(struct raft_cluster *rc, unsigned idx)
 	                                  .send = send_cb,
 	                                  .backlog_bytes = backlog,
 	                                  .on_proposal_done = on_proposal_done,
+	                                  .on_anomaly = on_anomaly,
 	                                  .on_fatal = on_fatal};
 	const struct disk_ops no_ops = {.arg = node};
 	const struct consensus_disks disks = {&node->disk.log.io, &node->disk.chunks.disk};

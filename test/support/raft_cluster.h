@@ -23,6 +23,7 @@ struct rc_node {
 	bool up;
 	bool voting_suppressed; /* neither requests nor grants votes */
 	bool fatal;             /* the consensus module reported a fatal error */
+	unsigned anomalies;     /* calls of consensus_ops.on_anomaly */
 	bool closed;
 	uint32_t max_version;     /* simulates an older release; 0 for the newest version */
 	bool damaged;             /* the test has damaged its disk */

@@ -109,6 +109,10 @@ static const struct cli_subcommand core_subcommands[] = {
     {"cluster", "cancel", "",
      "Cancel the membership change in progress. Completed steps are not undone.", 0, 0,
      members_command},
+    {"cluster", "readmit", "",
+     "Readmit the local node after a log conflict has fenced it. It moves its log aside, without "
+     "deleting it, and copies the state of the majority.",
+     0, 0, members_command},
     {"cluster", "recover", "[--yes]",
      "Recover from permanent quorum loss. Run on a stopped node to show its data, the lost members "
      "and what would be kept. With --yes, create a new cluster from this node.",

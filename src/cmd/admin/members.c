@@ -91,7 +91,7 @@ static const char *to_api_name(char *name)
 static bool completes_immediately(const char *function)
 {
 	return strcmp(function, "transfer_leader") == 0 || strcmp(function, "cancel") == 0 ||
-	       strcmp(function, "bootstrap") == 0;
+	       strcmp(function, "bootstrap") == 0 || strcmp(function, "readmit") == 0;
 }
 
 /* Print the reason for a rejection to stderr, wrapped if that is a terminal. */

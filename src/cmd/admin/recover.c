@@ -158,8 +158,9 @@ static void show_consequences(const struct recovery_info *r)
 	(void)printf("kept:     all entries on this node, up to index %" PRIu64
 	             ", committed or not\n"
 	             "lost:     any later entries that only the lost members stored. Their number\n"
-	             "          is unknown. If another survivor has a higher index, recover\n"
-	             "          there instead (`cluster recover` on it shows its index)\n"
+	             "          is unknown. If another survivor has a higher term, or the same\n"
+	             "          term and a higher index, recover there instead\n"
+	             "          (`cluster recover` on it shows both)\n"
 	             "result:   this node becomes a new single-node cluster. Old members that\n"
 	             "          return are rejected (split-brain alarm) until they are reset: see\n"
 	             "          `cluster resolve`\n\n",
@@ -174,7 +175,8 @@ static const char *rejection_reason(const struct recovery_info *r, const struct 
 		return "recovery is not needed: this node is the only voter. Start it";
 	if (s->alive > s->voters / 2)
 		return "recovery is not needed: a majority of the voters is available. Start this "
-		       "node, then replace any lost member with `cluster replace`";
+		       "node, then replace any lost member with `cluster replace`. If the members "
+		       "that respond have lost their data, stop them and repeat this command";
 	if (r->name[0] == '\0')
 		return "this node is not a member according to its Raft log: run `cluster recover` "
 		       "on a member";

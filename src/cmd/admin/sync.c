@@ -9,6 +9,7 @@
 #include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
+#include "replication/cluster/remedies.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 5000,
@@ -46,6 +47,11 @@ static bool all_in_sync(const json_t *report)
 			return false;
 	}
 	return json_array_size(nodes) > 0;
+}
+
+static bool has_conflict(const json_t *report)
+{
+	return json_find(json_object_get(report, "nodes"), "state", "conflict") != NULL;
 }
 
 static const double mib = 1024.0 * 1024.0;
@@ -172,7 +178,8 @@ static void append_row(const json_t *node, int width, struct buf *b)
 	if (is_state(node, "unknown"))
 		buf_printf(b, " %9.0f %7s %7s %7s %9s", number_field(node, "index"), "-", "-", "-",
 		           format_verified_index(node, index_text, sizeof index_text));
-	else if (!is_state(node, "unreachable") && !is_state(node, "silent"))
+	else if (!is_state(node, "unreachable") && !is_state(node, "silent") &&
+	         !is_state(node, "conflict"))
 		buf_printf(b, " %9.0f %7.0f %7.1f %7.1f %9s", number_field(node, "index"),
 		           number_field(node, "lag_entries"), number_field(node, "lag_bytes") / mib,
 		           number_field(node, "lag_s"),
@@ -208,6 +215,8 @@ enum status sync_render_table(const struct buf *json, struct buf *b)
 		append_row(node, width, b);
 	append_digests(report, b);
 	append_stale_warning(report, b);
+	if (has_conflict(report))
+		format_wrapped(&(struct formatter){NULL, b, false}, REMEDY_LOG_CONFLICT, 0, 0);
 	return buf_status(b);
 }
 
@@ -268,10 +277,14 @@ static int watch_progress(struct cli *c)
 	while (code == CLI_OK && !in_sync && !ferror(stdout)) {
 		AUTO_BUF response = buf_with_limit(1 << 20);
 		AUTO_BUF line = buf_with_limit(LINE_MAX_BYTES);
+		json_auto_t *report = NULL;
 
 		code = fetch_report(c, &response, &in_sync);
 		if (code == CLI_OK && sync_render_progress(&response, &line) == ST_OK)
 			print_line(&line, terminal);
+		report = code == CLI_OK ? parse_report(&response) : NULL;
+		if (has_conflict(report))
+			code = CLI_FAILED; /* waiting does not resolve it */
 		if (code == CLI_OK && !in_sync)
 			(void)nanosleep(&pause, NULL);
 	}

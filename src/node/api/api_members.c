@@ -137,6 +137,40 @@ static void api_bootstrap(struct api_host *host, struct api_call *call)
 	    text);
 }
 
+static bool any_member_serves(const struct cluster_status *status)
+{
+	for (size_t i = 0; i < status->n_members; i++) {
+		const struct member_status *m = &status->members[i];
+
+		if (m->reachable && (m->state == CLUSTER_SERVING || m->state == CLUSTER_DEGRADED))
+			return true;
+	}
+	return false;
+}
+
+static void api_readmit(struct api_host *host, struct api_call *call)
+{
+	struct cluster_status status;
+	struct raft_view raft;
+
+	core_status(host->core, &status, &raft);
+	if (core_identity(host->core)->conflict_index == 0) {
+		on_command_done(call, ST_INVALID,
+		                "this node is not fenced by a log conflict: run the command on the "
+		                "member that the alarm names as fenced");
+	} else if (!any_member_serves(&status)) {
+		on_command_done(call, ST_NO_LEADER,
+		                "no reachable member is serving, so none could readmit this node: "
+		                "start the other members first (RB-009, Conflicting logs)");
+	} else {
+		on_command_done(call, ST_OK,
+		                "this node keeps its log as raft.aside-STAMP in the data "
+		                "directory, and rejoins");
+		host->ops->abandon_cluster(host->arg,
+		                           "an operator readmitted this node after a log conflict");
+	}
+}
+
 static void reset_membership_view(struct api_host *host)
 {
 	log_line(host->log, LOG_INFO,
@@ -208,6 +242,11 @@ const struct api_entry api_membership_functions[] = {
      .details = "Use this at first startup if some of the expected members will never start.",
      .example = "erlmcp_cluster_membership:bootstrap(['erlmcp@a','erlmcp@b']).",
      .runbook = "RB-010, Prerequisites"},
+    {"erlmcp_cluster_membership", "readmit", 0, "", .handler = api_readmit, .is_intervention = true,
+     .doc = "Moves this node's log aside after a log conflict has fenced it, and rejoins with the majority's state. Returns {ok, Text}.",
+     .details = "The old log is not deleted. The call is rejected unless another member is serving.",
+     .example = "erlmcp_cluster_membership:readmit().",
+     .runbook = "RB-009, Conflicting logs"},
     {"erlmcp_cluster_coordinator", "reset_cluster_state", 0, "", .handler = api_reset_cluster_state, .is_intervention = true,
      .doc = "Clears this node's membership view and rebuilds it from the committed configuration. Returns ok.",
      .details = "Safe to call at any time: sessions, lease promises and the committed configuration are not affected.",

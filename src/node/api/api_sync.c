@@ -9,6 +9,7 @@
 #include "node/api/api_state.h"
 #include "node/api/functions.h"
 #include "node/api/host.h"
+#include "replication/cluster/remedies.h"
 #include "replication/replica/core_consistency.h"
 #include "replication/replica/core_resync.h"
 
@@ -169,10 +170,35 @@ static void reply_status_error(struct api_call *call, enum status st)
 	                                       : status_text(st))));
 }
 
+/* If a member has a conflicting log, complete the call with {error, {log_conflict, Text}} and
+ * return true. Such a member takes no part in a comparison, so the others would seem consistent. */
+static bool reply_log_conflict(struct api_call *call)
+{
+	struct arena *a = &call->arena;
+	struct cluster_status status;
+	struct raft_view raft;
+	char text[ALARM_TEXT_MAX];
+
+	core_status(call->host->core, &status, &raft);
+	for (size_t i = 0; i < status.n_members; i++) {
+		if (!status.members[i].log_conflict)
+			continue;
+		(void)snprintf(
+		    text, sizeof text,
+		    "%.255s has committed entries that the leader lacks. " REMEDY_LOG_CONFLICT,
+		    status.members[i].name);
+		api_error(call, term_tuple2(a, term_atom(a, "log_conflict"), text_term(a, text)));
+		return true;
+	}
+	return false;
+}
+
 static void on_check_done(void *arg, enum status st, const struct consistency_check *r)
 {
 	struct api_call *call = arg;
 
+	if (reply_log_conflict(call))
+		return;
 	if (st == ST_OK)
 		api_reply(call, check_result_term(call->host->core, &call->arena, r));
 	else
@@ -181,7 +207,8 @@ static void on_check_done(void *arg, enum status st, const struct consistency_ch
 
 static void api_validate_consistency(struct api_host *host, struct api_call *call)
 {
-	core_check_consistency(host->core, on_check_done, call);
+	if (!reply_log_conflict(call))
+		core_check_consistency(host->core, on_check_done, call);
 }
 
 /* --- trigger_full_sync/0,1 ----------------------------------------------------------- */
@@ -217,6 +244,8 @@ static void on_full_sync_done(void *arg, enum status st, const struct resync_rep
 	const struct term *items[NODES_MAX];
 	size_t n = 0;
 
+	if (reply_log_conflict(call))
+		return;
 	if (st != ST_OK) {
 		reply_status_error(call, st);
 		return;
@@ -245,7 +274,8 @@ static void on_full_sync_done(void *arg, enum status st, const struct resync_rep
 
 static void api_full_sync(struct api_host *host, struct api_call *call)
 {
-	core_resync(host->core, on_full_sync_done, call);
+	if (!reply_log_conflict(call))
+		core_resync(host->core, on_full_sync_done, call);
 }
 
 /* --- get_sync_status/0 --------------------------------------------------------------- */

@@ -151,6 +151,7 @@ static void render_details(const struct formatter *p)
 	const json_t *store = json_object_get(p->status, "store");
 	const char *leader = json_get_str(p->status, "leader");
 	const long long sessions = json_get_int(store, "sessions");
+	const long long unapplied = json_get_int(raft, "stored") - json_get_int(raft, "applied");
 	char lease[32] = "none";
 
 	buf_printf(
@@ -172,6 +173,10 @@ static void render_details(const struct formatter *p)
 	buf_printf(p->out, "State    %lld MCP session%s, index %lld, digest %s\n", sessions,
 	           sessions == 1 ? "" : "s", json_get_int(store, "index"),
 	           json_get_str(store, "digest"));
+	if (!cli_status_has_quorum(p->status) && unapplied > 0)
+		buf_printf(p->out,
+		           "         incomplete: %lld more log entr%s on disk, not yet applied\n",
+		           unapplied, unapplied == 1 ? "y is" : "ies are");
 	if (json_get_int(p->status, "revision") > 0)
 		buf_printf(p->out, "Config   revision %lld\n", json_get_int(p->status, "revision"));
 	render_consistency(p);

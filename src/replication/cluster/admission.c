@@ -272,7 +272,7 @@ static void remove_lost_incarnation(struct cluster *c, struct member *m,
 		alarm_raise(c, m, ALARM_LOST_INCARNATION,
 		            "the member restarted with an empty disk, and removing its old "
 		            "incarnation would leave %u voters, %u reachable, with a quorum of %u; "
-		            "restore its disk or bring another member back online",
+		            "bring another member back online",
 		            remaining.voters, remaining.available, remaining.quorum);
 		return;
 	}

@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 static const struct {
 	const char *word;
@@ -24,6 +25,44 @@ const char *alarm_title(enum alarm alarm)
 {
 	assert(alarm < ALARM_COUNT);
 	return alarm_kinds[alarm].subject;
+}
+
+/* A test compares these sections with the links of the alerts in deploy/prometheus. */
+static const char *const runbooks[ALARM_COUNT] = {
+    [ALARM_PARTITION] = "RB-010, Step 2: Identify Partition Type",
+    [ALARM_DISK_HANGS] = "RB-009, A disk hangs",
+    [ALARM_NOT_STORING] = "RB-009, A member cannot write its log",
+    [ALARM_SLOW_DISK] = "RB-009, Transferring leadership",
+    [ALARM_DIVERGENCE] = "RB-009, Resyncing a member",
+    [ALARM_MEMORY] = "RB-009, Resyncing a member",
+    [ALARM_DISKS] = "RB-007, Recovering from quorum loss",
+    [ALARM_RECOVERING] = "RB-007, Recovering from quorum loss",
+    [ALARM_DETECTORS] = "RB-010, Step 1: Check Network Connectivity",
+    [ALARM_HTTP_FULL] = "RB-001, Connection limit",
+    [ALARM_STATE_FULL] = "RB-001, Rejected writes",
+    [ALARM_COOKIE] = "RB-001, Rejected nodes",
+    [ALARM_NAME] = "RB-001, Rejected nodes",
+    [ALARM_UPSTREAM] = "RB-011, Crash at startup",
+    [ALARM_UPSTREAM_FAILING] = "RB-011, Running but failing",
+    [ALARM_UPSTREAMS_INVALID] = "RB-011, Invalid configuration",
+    [ALARM_EDIT_NOT_APPLIED] = "RB-011, Invalid configuration",
+    [ALARM_UPSTREAMS_DIFFER] = "RB-011, Invalid configuration",
+    [ALARM_TWO_VOTERS] = "RB-009, Replacing a failed member",
+    [ALARM_DISK_FULL] = "RB-001, Rejected writes",
+    [ALARM_UPSTREAM_MISSING] = "RB-011, Crash at startup",
+    [ALARM_ACCESS_DENIED] = "RB-007, All access is denied",
+    [ALARM_SIGN_IN] = "RB-001, Sign-in failures",
+    [ALARM_KERNEL_LIMIT] = "RB-001, Kernel limits",
+    [ALARM_LOG_CONFLICT] = "RB-009, Conflicting logs",
+};
+
+const char *alarm_runbook(const char *label)
+{
+	for (size_t i = 0; label != NULL && i < ALARM_COUNT; i++) {
+		if (runbooks[i] != NULL && strcmp(alarm_kinds[i].word, label) == 0)
+			return runbooks[i];
+	}
+	return "RB-001, The first five minutes";
 }
 
 static void emit_alarm(struct cluster *c, const struct member *m, enum alarm alarm, bool raised,

@@ -20,6 +20,8 @@
 	X(LOST_INCARNATION, "lost_incarnation", "lost incarnation cannot be removed") \
 	/* A peer's disk is older than it previously reported. */                     \
 	X(ROLLED_BACK, "rolled_back_disk", "rolled-back disk")                        \
+	/* The leader lacks entries that a member committed; see conflict.h. */       \
+	X(LOG_CONFLICT, "log_conflict", "conflicting logs")                           \
 	/* Link heartbeats and Raft disagree about a peer. */                         \
 	X(DETECTORS, "detectors_disagree", "detectors disagree")                      \
 	/* Two running members cannot reach each other. */                            \
@@ -115,5 +117,9 @@ const char *alarm_label(enum alarm alarm);
 /* Return the human-readable title that starts the alarm's message, such as "disk full". The string
  * is static. */
 const char *alarm_title(enum alarm alarm);
+
+/* Return the runbook section for the alarm with this label, such as "RB-009, A disk hangs". For a
+ * label that is NULL or unknown, that is the list of all alarms. The string is static. */
+const char *alarm_runbook(const char *label);
 
 #endif

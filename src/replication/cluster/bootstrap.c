@@ -42,7 +42,8 @@ static void send_hello(struct cluster *c, struct member *m)
 	                           .n = c->config.n_expected,
 	                           .max_state_version = c->config.max_state_version,
 	                           .state_version = c->raft->state_version,
-	                           .recovering = c->identity.recovering};
+	                           .recovering = c->identity.recovering,
+	                           .conflict = cluster_self(c)->conflict};
 
 	memcpy(hello.names, c->config.expected, sizeof hello.names);
 	cluster_message_begin(c, WIRE_HELLO);
@@ -391,9 +392,10 @@ static void send_hellos(struct cluster *c)
 	for (size_t i = 0; i < c->n_members; i++) {
 		struct member *m = &c->members[i];
 
-		/* Hello messages are unnecessary once both nodes have a cluster identity. */
+		/* Hello messages are unnecessary once both nodes have a cluster identity, except to
+		 * report a log conflict or its end. */
 		if (m->linked && m->next_hello_us <= c->now_us &&
-		    (c->identity.state == IDENTITY_EMPTY || !m->identified ||
+		    (c->identity.state == IDENTITY_EMPTY || !m->identified || c->had_conflict ||
 		     m->header.identity == IDENTITY_EMPTY))
 			send_hello(c, m);
 	}

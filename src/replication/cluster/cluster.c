@@ -12,6 +12,7 @@
 #include "replication/cluster/bootstrap.h"
 #include "replication/cluster/change.h"
 #include "replication/cluster/clocks.h"
+#include "replication/cluster/conflict.h"
 #include "replication/cluster/crash_detector.h"
 #include "replication/cluster/detectors.h"
 #include "replication/cluster/disks.h"
@@ -184,6 +185,7 @@ static bool handle_header(struct cluster *c, struct member *m, const struct wire
 	if (header->raft_id != m->header.raft_id) {
 		m->untrusted = false;
 		m->disk = (struct peer_disk){0};
+		conflict_record(c, m, (struct wire_conflict){0});
 		alarm_clear(c, m, ALARM_ROLLED_BACK);
 	}
 	m->identified = true;
@@ -211,16 +213,30 @@ static enum status handle_heartbeat(struct cluster *c, struct member *m, struct 
 		return ST_MALFORMED;
 	crash_detector_on_heartbeat(c, m, &heartbeat);
 	view_on_heartbeat(c, m, &heartbeat);
+	conflict_on_heartbeat(c, m, &heartbeat);
+	if (conflict_is_fenced(c) || m->conflict.fenced)
+		return ST_OK; /* their terms and indexes belong to different histories */
 	admission_check_rollback(c, m, &heartbeat);
 	lease_handle_heartbeat(c, m, &heartbeat);
 	rounds_handle_heartbeat(c, m, &heartbeat);
 	return ST_OK;
 }
 
+static enum status handle_hello(struct cluster *c, struct member *m, struct cursor *body)
+{
+	struct wire_hello hello;
+	const enum status st = wire_get_hello(body, &hello);
+
+	if (st != ST_OK)
+		return st;
+	bootstrap_handle_hello(c, m, &hello);
+	conflict_record(c, m, hello.conflict);
+	return ST_OK;
+}
+
 static enum status dispatch_message(struct cluster *c, struct member *m, struct cursor *body)
 {
 	union {
-		struct wire_hello hello;
 		struct wire_bootstrap bootstrap;
 		struct wire_join join;
 		struct wire_outdated outdated;
@@ -234,10 +250,7 @@ static enum status dispatch_message(struct cluster *c, struct member *m, struct 
 	case WIRE_HEARTBEAT:
 		return handle_heartbeat(c, m, body);
 	case WIRE_HELLO:
-		st = wire_get_hello(body, &in.hello);
-		if (st == ST_OK)
-			bootstrap_handle_hello(c, m, &in.hello);
-		break;
+		return handle_hello(c, m, body);
 	case WIRE_BOOTSTRAP:
 		st = wire_get_bootstrap(body, &in.bootstrap);
 		if (st == ST_OK)
@@ -250,7 +263,7 @@ static enum status dispatch_message(struct cluster *c, struct member *m, struct 
 		break;
 	case WIRE_OUTDATED:
 		st = wire_get_outdated(body, &in.outdated);
-		if (st == ST_OK)
+		if (st == ST_OK && !conflict_is_fenced(c))
 			admission_handle_outdated(c, m, &in.outdated);
 		break;
 	case WIRE_ROSTER:
@@ -260,7 +273,7 @@ static enum status dispatch_message(struct cluster *c, struct member *m, struct 
 		break;
 	case WIRE_REMOVED:
 		st = wire_get_removed(body, &in.removed);
-		if (st == ST_OK)
+		if (st == ST_OK && !conflict_is_fenced(c))
 			nonmembers_handle_removed(c, m, &in.removed);
 		break;
 	case WIRE_MEMBERSHIP_REQUEST:
@@ -401,6 +414,7 @@ void cluster_step(struct cluster *c, const struct cluster_event *ev, struct clus
 	if (c->state != CLUSTER_STOPPED) {
 		view_update_reachability(c);
 		crash_detector_advance(c);
+		conflict_advance(c);
 		nonmembers_advance(c);
 		bootstrap_advance(c);
 		rounds_confirm(c);
@@ -490,16 +504,6 @@ bool cluster_must_abstain(const struct cluster *c, int64_t now_us)
 	return c->restarted && !c->sole_voter && now_us < c->started_us + promise_us;
 }
 
-uint64_t cluster_peer_id(const struct cluster *c, const char *peer)
-{
-	const struct member *m = view_find(c, peer);
-
-	if (m == NULL || !m->identified || !m->linked || m->untrusted ||
-	    c->identity.state == IDENTITY_EMPTY || m->header.cluster_id != c->identity.cluster_id)
-		return 0;
-	return m->header.raft_id;
-}
-
 uint64_t cluster_run_id(const struct cluster *c)
 {
 	return c->run;
@@ -515,6 +519,8 @@ enum run_liveness cluster_run_liveness(const struct cluster *c, uint64_t run_id,
 
 		if (!m->identified || m->header.run_id != run_id)
 			continue;
+		if (m->alive && m->conflict.fenced)
+			return now_us - m->conflict_us >= grace_us ? RUN_DEAD : RUN_SUSPECT;
 		if (m->alive && stalled_disk_blocks_apply(m, now_us - PROCESS_TIMEOUT_US))
 			return RUN_DEAD;
 		if (m->alive)

@@ -201,6 +201,7 @@ struct member_status {
 	uint64_t applied;          /* last reported applied index */
 	uint64_t stored;           /* last reported persisted log index */
 	bool writable;             /* it is believed to be able to write its log */
+	bool log_conflict;         /* it has committed entries that the leader lacks */
 	bool may_abstain;          /* it may have just restarted; see cluster_must_abstain() */
 	enum cluster_state state;  /* last reported state */
 	enum node_refusal refusal; /* why either side rejected the handshake, if it did */
@@ -218,6 +219,9 @@ struct edge_status {
 struct cluster_status {
 	enum cluster_state state;
 	char reason[STATUS_REASON_MAX]; /* one sentence that explains the state */
+	const char *remedy;             /* for the cause of the state (explain.h); static */
+	bool log_conflict;              /* that cause is a log conflict, on this node or another */
+	bool disks_lost;                /* that cause is that a majority has lost its disks */
 	enum cluster_side side;
 	unsigned reachable;     /* reachable members, including this node */
 	unsigned needed;        /* quorum required to serve */
@@ -374,6 +378,9 @@ int64_t cluster_state_since_us(const struct cluster *c);
 /* Return the Raft ID last reported by the named peer. Returns 0 if the peer is unknown,
  * disconnected, not in this cluster, or untrusted because its disk was rolled back. */
 uint64_t cluster_peer_id(const struct cluster *c, const char *peer);
+
+/* Return true if the named peer has left Raft because of a log conflict (conflict.h). */
+bool cluster_peer_is_fenced_off(const struct cluster *c, const char *peer);
 
 /* Return the run ID, a random number sent in heartbeats that distinguishes this process from all
  * others, including earlier runs of this node. Returns 0 before the first event. */

@@ -33,7 +33,7 @@ static const char *describe_disagreement(const struct cluster *c, const struct m
 	const struct raft_view *raft = c->raft;
 	bool is_our_leader = raft->role == ROLE_FOLLOWER && raft->leader_id == m->header.raft_id;
 
-	if (m->foreign)
+	if (m->foreign || m->conflict.index != 0 || c->members[c->self].conflict.index != 0)
 		return NULL;
 	if (!m->alive)
 		return is_our_leader && raft->promise_us > 0

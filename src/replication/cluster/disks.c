@@ -5,6 +5,7 @@
 
 #include "replication/cluster/alarm.h"
 #include "replication/cluster/internal.h"
+#include "replication/cluster/remedies.h"
 #include "replication/cluster/view.h"
 
 /* Return the bit for m in a bitmask indexed by position in the member table. */
@@ -124,12 +125,11 @@ static void raise_disks_lost_alarm(struct cluster *c)
 			                        len == 0 ? "" : ", ", c->members[i].name);
 	}
 	/* Put the names last so that truncation does not cut off the recovery instructions. */
-	alarm_raise(c, cluster_self(c), ALARM_DISKS,
-	            "at most %u of %u voters still have their data, quorum is %u; restore the data "
-	            "directories of %u of the listed nodes or, if data loss is acceptable, stop "
-	            "all members, move every data directory aside and restart to bootstrap a new "
-	            "cluster; empty nodes: %s",
-	            left, n, needed, needed - left, names);
+	alarm_raise(
+	    c, cluster_self(c), ALARM_DISKS,
+	    "at most %u of %u voters still have their data, quorum is %u. " REMEDY_DISKS_LOST
+	    " Empty nodes: %s",
+	    left, n, needed, names);
 }
 
 void disks_advance(struct cluster *c)

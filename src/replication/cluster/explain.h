@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "replication/cluster/cluster.h"
+#include "replication/cluster/remedies.h"
 
 /* Causes of a node's cluster state: X(enum suffix, identifier, rule, runbook section, remedy). */
 #define CAUSE_MAP(X)                                                                           \
@@ -50,7 +51,8 @@
 	  "A majority confirms the leader, so this node is serving, although a member is "     \
 	  "unreachable.",                                                                      \
 	  "RB-008, Step 3: Majority Partition Operations",                                     \
-	  "Service continues. Start the unreachable member or restore connectivity to it.")    \
+	  "Service continues. Start the unreachable member or restore connectivity to it. "    \
+	  "Run `erlmcp-admin may-stop NODE` before stopping another.")                         \
 	X(PARTIAL_PARTITION, "link_cut",                                                       \
 	  "A majority confirms the leader, so this node is serving. All members are up, "      \
 	  "but some cannot reach each other.",                                                 \
@@ -74,7 +76,7 @@
 	  "serve.",                                                                            \
 	  "RB-008, Step 1: Verify Partition Status",                                           \
 	  "Start the unreachable members or restore connectivity to them. If they form a "     \
-	  "connected majority, they continue to serve.")                                       \
+	  "connected majority, they continue to serve (RB-008, RB-010).")                      \
 	X(NO_LEADER, "no_leader",                                                              \
 	  "The lease has expired, but a majority is reachable and is electing a leader.",      \
 	  "RB-010, Step 2: Identify Partition Type",                                           \
@@ -82,9 +84,7 @@
 	  "one-way or partial partitions.")                                                    \
 	X(DISK_HUNG, "disk_hangs",                                                             \
 	  "This node's disk is unresponsive, so it can neither vote nor follow a new leader.", \
-	  "RB-009, A disk hangs",                                                              \
-	  "Check the mount, its server or device, and the kernel log (`dmesg`). The node "     \
-	  "catches up automatically once the disk responds.")                                  \
+	  "RB-009, A disk hangs", REMEDY_DISK_HUNG)                                            \
 	X(TOO_STRICT, "too_strict",                                                            \
 	  "ERLMCP_QUORUM_SIZE requires more members than a majority, and too few are "         \
 	  "reachable.",                                                                        \
@@ -111,9 +111,22 @@
 	  "node with the same name.",                                                          \
 	  "RB-001, Rejected nodes",                                                            \
 	  "Give this node a unique name (ERLMCP_NODE_NAME), or stop the other one.")           \
+	X(LOG_CONFLICT, "log_conflict",                                                        \
+	  "A member that has committed entries which the leader lacks must not serve.",        \
+	  "RB-009, Conflicting logs", REMEDY_LOG_CONFLICT)                                     \
+	X(DISKS_LOST, "majority_of_disks_lost",                                                \
+	  "A member that lost its disk cannot vote, and too few others remain for a quorum.",  \
+	  "RB-007, Recovering from quorum loss", REMEDY_DISKS_LOST)                            \
+	X(DATA_SET_ASIDE, "data_set_aside",                                                    \
+	  "A node that has moved its data aside never bootstraps a new cluster.",              \
+	  "RB-007, Recovering from quorum loss",                                               \
+	  "Start the members that still have their data. If there are none, keep every data "  \
+	  "directory and restore a backup (RB-007, Recovering from quorum loss).")             \
 	X(STOPPED, "stopped", "This process is shutting down and no longer serves requests.",  \
 	  "RB-008, Stuck in Shutdown State",                                                   \
-	  "Restart it once the partition has healed; it rejoins automatically.")
+	  "After a minority shutdown, restart it once the partition has healed. If it was "    \
+	  "removed, rename its data directory, start it and run `erlmcp-admin cluster join "   \
+	  "NODE`.")
 
 /* Why a node is or is not serving, as reported by `erlmcp-admin explain`. CAUSE_MAP lists the
  * values with their explanations and remedies. */

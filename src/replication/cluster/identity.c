@@ -4,12 +4,15 @@
  *   body    u8 identity, u8 1 if the log has held entries, u64 cluster ID, u64 Raft ID,
  *           u64 boot counter, u32 maximum promise in ms, u8 n, n * member,
  *           u64 parent cluster ID, u64 last inherited index,
- *           u8 1 until a recovered cluster has ERLMCP_QUORUM_SIZE voters
+ *           u8 1 until a recovered cluster has ERLMCP_QUORUM_SIZE voters,
+ *           u64 index of a log conflict, only if there is one
  *   member  u16 length, name, u64 Raft ID, u64 highest boot counter seen,
  *           u64 Raft ID in the bootstrap record or 0
  *
  * The version also covers the rest of the data directory: a node refuses to start with any other
  * version.
+ *
+ * Release 0.5.0 rejects a file with a log conflict, so a downgrade cannot lift that fence.
  *
  * The checksum detects corruption and truncation, but not tampering. */
 #include "replication/cluster/identity.h"
@@ -59,7 +62,7 @@ static size_t body_len(const struct identity *id)
 
 	for (size_t i = 0; i < id->n_members; i++)
 		len += 2 + strlen(id->members[i].name) + 8 + 8 + 8;
-	return len + 8 + 8 + 1;
+	return len + 8 + 8 + 1 + (id->conflict_index != 0 ? 8 : 0);
 }
 
 void identity_encode(const struct identity *id, struct buf *b)
@@ -86,6 +89,8 @@ void identity_encode(const struct identity *id, struct buf *b)
 	buf_u64(b, id->parent_id);
 	buf_u64(b, id->parent_index);
 	buf_u8(b, id->recovering ? 1 : 0);
+	if (id->conflict_index != 0)
+		buf_u64(b, id->conflict_index);
 	if (buf_status(b) == ST_OK)
 		buf_u64(b, checksum(b->base + start, b->len - start));
 }
@@ -167,6 +172,9 @@ static enum status read_body(struct cursor *c, struct identity *ret)
 	if (cursor_u8(c, &recovering) != ST_OK || recovering > 1)
 		return ST_CORRUPT;
 	ret->recovering = recovering == 1;
+	if (c->left > 0 &&
+	    (cursor_u64(c, &ret->conflict_index) != ST_OK || ret->conflict_index == 0))
+		return ST_CORRUPT;
 	return c->left == 0 ? ST_OK : ST_CORRUPT;
 }
 

@@ -46,6 +46,9 @@ struct identity {
 	/* The cluster was recovered and has not yet grown back to ERLMCP_QUORUM_SIZE voters. Until
 	 * it has, that setting does not raise the quorum. */
 	bool recovering;
+	/* If not 0, this node is fenced until an operator readmits it, because the majority lacks
+	 * the entry that it committed at this index. See conflict.h. */
+	uint64_t conflict_index;
 };
 
 /* Return a new nonzero ID for a cluster recovered or restored from cluster parent_id. It keeps the

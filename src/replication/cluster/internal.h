@@ -81,7 +81,8 @@ struct member {
 	bool identified;           /* a header has been received since this process started */
 	struct wire_header header; /* header of its latest message, which identifies it */
 	bool foreign;              /* belongs to another cluster; never considered reachable */
-	bool untrusted; /* its disk was rolled back, so its promises and acks are ignored */
+	bool untrusted; /* its log is rolled back or in conflict; its promises and acks are ignored
+	                 */
 	bool alive;     /* heard from within the failure detection timeout */
 	int64_t last_contact_us; /* latest local time at which it was certainly alive, or -1 */
 	int64_t arrived_us;      /* when its latest heartbeat arrived */
@@ -98,6 +99,15 @@ struct member {
 	enum node_refusal rejection;
 	int64_t rejected_us;       /* time of the latest rejection */
 	int64_t rejected_since_us; /* when rejections for this reason began */
+
+	struct wire_conflict conflict; /* what it last reported; see conflict.h */
+	int64_t conflict_us;           /* when that report changed */
+	/* This node's commit index and term at a moment that the member has yet to echo. */
+	struct {
+		uint64_t commit;
+		uint64_t term;
+		int64_t at_us;
+	} local_sample;
 
 	uint64_t dead_run; /* run ID of a process known to have exited, or 0 */
 	int64_t dead_us;   /* when that exit was detected */
@@ -232,6 +242,10 @@ struct cluster {
 	bool leader_dead; /* the leader is known to be dead and has no successor yet */
 	/* crash detection gave a false positive and is no longer trusted */
 	bool crash_detection_off;
+
+	bool had_conflict;      /* this process has reported a log conflict */
+	uint64_t followed_term; /* latest term in which this node knew a leader */
+	uint64_t followed_id;   /* Raft ID of that leader */
 
 	unsigned disks_lost;         /* bitmask of members whose lost disks leave no majority */
 	int64_t disks_lost_since_us; /* when disks_lost last changed */

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "replication/cluster/conflict.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/lease.h"
 #include "replication/cluster/state_reason.h"
@@ -58,7 +59,7 @@ static void transition_to(struct cluster *c, enum cluster_state next, const char
 static bool is_confirmed(const struct cluster *c)
 {
 	return lease_confirmed_until_us(c, c->raft) > c->now_us &&
-	       view_meets_local_quorum(c, c->raft);
+	       view_meets_local_quorum(c, c->raft) && c->members[c->self].conflict.index == 0;
 }
 
 /* A follower has caught up once it has applied a commit index that the leader reported after
@@ -107,6 +108,8 @@ static enum cluster_state from_forming(struct cluster *c)
  * grace period. */
 static enum cluster_state from_syncing(struct cluster *c)
 {
+	if (conflict_is_fenced(c))
+		return CLUSTER_FENCED;
 	if (is_confirmed(c))
 		return has_caught_up(c) ? serving_or_degraded(c) : CLUSTER_SYNCING;
 	return c->starting && c->now_us < startup_grace_end_us(c) ? CLUSTER_SYNCING
@@ -168,7 +171,7 @@ static struct cluster_action *emit_countdown(struct cluster *c, enum cluster_act
 
 static void update_countdown(struct cluster *c)
 {
-	bool minority = c->state == CLUSTER_FENCED &&
+	bool minority = c->state == CLUSTER_FENCED && !conflict_is_fenced(c) &&
 	                view_reachable_voters(c, c->raft) < view_current_quorum(c, c->raft);
 
 	if (minority != (c->countdown_since_us >= 0)) {

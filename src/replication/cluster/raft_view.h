@@ -43,6 +43,13 @@ struct raft_plan {
 	uint64_t other;      /* Raft ID of the member being replaced, or 0 */
 };
 
+/* A leader whose log contradicts this node's committed entries. All zero if there is none. */
+struct raft_dispute {
+	uint64_t leader_id;
+	uint64_t term;  /* in which it leads */
+	uint64_t index; /* of a committed entry that it lacks */
+};
+
 /* A point-in-time copy of this node's Raft state, filled by consensus_get_view(). */
 struct raft_view {
 	bool started; /* libraft is running; otherwise all other fields are zero */
@@ -54,6 +61,8 @@ struct raft_view {
 	uint64_t commit;      /* highest index known to be committed */
 	uint64_t last_stored; /* highest index stored on this node's disk */
 	uint64_t last_applied;
+	uint64_t commit_term; /* term of the entry at commit */
+	struct raft_dispute dispute;
 	bool disk_low;       /* this node's disk space reserve is exhausted */
 	bool disk_hung;      /* this node's disk is unresponsive */
 	bool term_committed; /* on the leader: an entry of the current term is committed */

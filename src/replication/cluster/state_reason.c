@@ -71,7 +71,9 @@ static enum cause forming_cause(const struct cluster *c)
 {
 	if (c->identity.state != IDENTITY_EMPTY)
 		return CAUSE_STARTING;
-	return find_admitting_peer(c) != NULL ? CAUSE_NOT_ADMITTED : CAUSE_NOT_BOOTSTRAPPED;
+	if (find_admitting_peer(c) != NULL)
+		return CAUSE_NOT_ADMITTED;
+	return c->config.lost_disk ? CAUSE_DATA_SET_ASIDE : CAUSE_NOT_BOOTSTRAPPED;
 }
 
 static enum cause fenced_cause(const struct cluster *c, const struct raft_view *raft,
@@ -156,6 +158,23 @@ static bool is_blocked_on_disk(const struct cluster *c, const struct raft_view *
 	       !cluster_in_minority(c, raft);
 }
 
+/* A peer's log conflict does not explain the state of a node that is cut off from the majority. */
+static bool is_affected_by_conflict(const struct cluster *c, const struct raft_view *raft)
+{
+	for (size_t i = 0; i < c->n_members; i++) {
+		if (c->members[i].conflict.index != 0 &&
+		    (i == c->self || !cluster_in_minority(c, raft)))
+			return true;
+	}
+	return false;
+}
+
+static bool has_lost_most_disks(const struct cluster *c, enum cluster_state state)
+{
+	return (c->members[c->self].alarms & 1U << ALARM_DISKS) != 0 &&
+	       (state == CLUSTER_FORMING || state == CLUSTER_FENCED);
+}
+
 enum cause state_reason_cause(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
                               enum cluster_state state)
 {
@@ -164,6 +183,10 @@ enum cause state_reason_cause(const struct cluster *c, const struct raft_view *r
 	                                      ? REFUSAL_NONE
 	                                      : refused_quorum_loss_reason(c, raft, now_us);
 
+	if (state != CLUSTER_STOPPED && is_affected_by_conflict(c, raft))
+		return CAUSE_LOG_CONFLICT;
+	if (has_lost_most_disks(c, state))
+		return CAUSE_DISKS_LOST;
 	if (is_blocked_on_disk(c, raft, state))
 		return CAUSE_DISK_HUNG;
 	if (refusal == REFUSAL_WRONG_COOKIE)
@@ -232,7 +255,8 @@ static void append_member_problems(struct reason_writer *w)
 		bool late = view_is_late(c, m, w->now_us);
 
 		if (i == c->self || !view_is_configured(w->raft, m) ||
-		    (view_mutually_reachable(c, m) && !late && view_is_member(w->raft, m)))
+		    (view_mutually_reachable(c, m) && !late && view_is_member(w->raft, m) &&
+		     m->conflict.index == 0))
 			continue;
 		if (late && view_missed_while_paused(c, m, w->now_us)) {
 			paused = true;
@@ -242,6 +266,8 @@ static void append_member_problems(struct reason_writer *w)
 		separator = ", ";
 		if (m->foreign)
 			append(w, "is in another cluster");
+		else if (m->conflict.index != 0)
+			append(w, "has a conflicting log");
 		else if (append_rejection(w, m))
 			continue;
 		else if (m->last_contact_us < 0)
@@ -277,6 +303,12 @@ static void format_forming(struct reason_writer *w)
 
 	if (w->cause == CAUSE_STARTING) {
 		append(w, "cluster %016" PRIx64 ": consensus is starting", c->identity.cluster_id);
+	} else if (has_lost_most_disks(c, CLUSTER_FORMING)) {
+		append(w, "this node has no data, and too few members have theirs to admit it");
+	} else if (w->cause == CAUSE_DATA_SET_ASIDE) {
+		append(w,
+		       "this node has moved its data aside; waiting for its cluster to admit it");
+		append_member_problems(w);
 	} else if (w->cause == CAUSE_NOT_ADMITTED) {
 		append(w,
 		       "%.100s belongs to a cluster; waiting for admission (if this node is new, "
@@ -342,7 +374,11 @@ static void format_fenced(struct reason_writer *w)
 	const char *leader = member_name_by_id(w, c->confirmed_leader);
 	char span[REASON_DURATION_MAX];
 
-	if (w->cause == CAUSE_NEVER_CONFIRMED)
+	if (c->members[c->self].conflict.index != 0)
+		append(w,
+		       "the leader lacks the entry that this node committed at index %" PRIu64 "; ",
+		       c->members[c->self].conflict.index);
+	else if (w->cause == CAUSE_NEVER_CONFIRMED)
 		append(w, "no majority confirmed a leader since startup %s ago; ",
 		       state_reason_duration(w->now_us - c->started_us, span));
 	else if (w->cause == CAUSE_MINORITY || w->cause == CAUSE_NO_LEADER ||

@@ -65,6 +65,7 @@ static void fill_member(const struct cluster *c, const struct raft_view *raft, i
 	ret->applied = self ? raft->last_applied : m->reported.applied;
 	ret->stored = self ? raft->last_stored : m->reported.stored;
 	ret->writable = member_is_writable(m, now_us);
+	ret->log_conflict = m->conflict.index != 0;
 	ret->may_abstain = self
 	                       ? cluster_must_abstain(c, now_us)
 	                       : now_us - m->linked_us < (int64_t)c->identity.promise_max_ms * 1000;
@@ -150,10 +151,14 @@ void cluster_status(const struct cluster *c, const struct raft_view *raft, int64
 {
 	int64_t countdown_end = lifecycle_countdown_end_us(c);
 	int64_t lease_left = lease_confirmed_until_us(c, raft) - now_us;
+	const enum cause cause = state_reason_cause(c, raft, now_us, c->state);
 	size_t order[MEMBERS_MAX] = {0};
 
 	memset(ret, 0, sizeof *ret);
 	ret->state = c->state;
+	ret->remedy = cause_text(cause)->remedy;
+	ret->log_conflict = cause == CAUSE_LOG_CONFLICT;
+	ret->disks_lost = cause == CAUSE_DISKS_LOST;
 	ret->reachable = view_reachable_voters(c, raft);
 	ret->needed = view_current_quorum(c, raft);
 	ret->n_writable = count_writable_voters(c, raft, now_us);

@@ -518,11 +518,21 @@ bool view_all_reachable(const struct cluster *c, const struct raft_view *raft)
 		if (entry->id == raft->self_id)
 			continue;
 		m = view_find_incarnation(c, entry);
-		if (m == NULL || !view_mutually_reachable(c, m) ||
+		if (m == NULL || !view_mutually_reachable(c, m) || m->conflict.fenced ||
 		    m->header.identity == IDENTITY_EMPTY)
 			return false;
 	}
 	return true;
+}
+
+uint64_t cluster_peer_id(const struct cluster *c, const char *peer)
+{
+	const struct member *m = view_find(c, peer);
+
+	if (m == NULL || !m->identified || !m->linked || m->untrusted ||
+	    c->identity.state == IDENTITY_EMPTY || m->header.cluster_id != c->identity.cluster_id)
+		return 0;
+	return m->header.raft_id;
 }
 
 uint64_t view_hash(const struct cluster *c)

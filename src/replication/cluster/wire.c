@@ -86,6 +86,10 @@ void wire_put_hello(struct buf *b, const struct wire_hello *hello)
 	buf_u32(b, hello->max_state_version);
 	buf_u32(b, hello->state_version);
 	buf_u8(b, hello->recovering ? 1 : 0);
+	if (hello->conflict.index == 0)
+		return;
+	buf_u64(b, hello->conflict.index);
+	buf_u8(b, hello->conflict.fenced);
 }
 
 void wire_put_bootstrap(struct buf *b, const struct wire_bootstrap *bootstrap)
@@ -267,6 +271,7 @@ enum status wire_get_hello(struct cursor *c, struct wire_hello *ret)
 {
 	struct wire_hello hello;
 	uint8_t recovering = 0;
+	uint8_t fenced = 0;
 
 	memset(&hello, 0, sizeof hello);
 	if (cursor_u32(c, &hello.promise_max_ms) != ST_OK || get_count(c, &hello.n) != ST_OK)
@@ -281,6 +286,10 @@ enum status wire_get_hello(struct cursor *c, struct wire_hello *ret)
 	     cursor_u32(c, &hello.state_version) != ST_OK || cursor_u8(c, &recovering) != ST_OK))
 		return ST_MALFORMED;
 	hello.recovering = recovering != 0;
+	if (c->left > sizeof(uint64_t) &&
+	    (cursor_u64(c, &hello.conflict.index) != ST_OK || cursor_u8(c, &fenced) != ST_OK))
+		return ST_MALFORMED;
+	hello.conflict.fenced = fenced != 0 && hello.conflict.index != 0;
 	*ret = hello;
 	return ST_OK;
 }

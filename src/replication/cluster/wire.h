@@ -102,6 +102,12 @@ struct wire_heartbeat {
 	struct wire_row rows[MEMBERS_MAX];
 };
 
+/* A member's report that a leader lacks an entry that it has committed. See conflict.h. */
+struct wire_conflict {
+	uint64_t index; /* of that entry, or 0 if there is no conflict */
+	bool fenced;    /* a majority follows that leader, so the member has fenced itself */
+};
+
 /* Body of the hello message sent on a new link: the sender's bootstrap settings and state format
  * versions. */
 struct wire_hello {
@@ -111,6 +117,7 @@ struct wire_hello {
 	uint32_t max_state_version; /* highest supported state version; 0 from early releases */
 	uint32_t state_version; /* its cluster's current state version, or 0 if it has no state */
 	bool recovering;        /* its cluster was recovered and is not yet back to full size */
+	struct wire_conflict conflict; /* omitted if there is none */
 };
 
 /* Body of a bootstrap message: the ID and initial members of a new cluster. */

@@ -22,12 +22,26 @@ struct chunk_name {
 	uint64_t checksum;       /* checksum of the contents */
 };
 
+enum { TERM_HISTORY_MAX = 32 };
+
+/* The earliest committed entry of a term that this node has seen. */
+struct term_start {
+	uint64_t index;
+	uint64_t term;
+};
+
+/* Where the latest terms of the committed log begin, which a snapshot does not record. */
+struct term_history {
+	struct term_start starts[TERM_HISTORY_MAX]; /* newest first; unused ones are zero */
+};
+
 /* Identifies a log entry that is known to be committed and is stored locally. After a restart, the
  * node applies the log up to this entry without waiting for a leader. */
 struct commit_checkpoint {
 	uint64_t member_id; /* Raft ID of the writer; valid only for that member's log */
 	uint64_t index;     /* all entries up to this index are committed */
 	uint64_t term;      /* term of the entry at index */
+	struct term_history terms;
 };
 
 /* Completion callbacks for asynchronous chunk_disk operations. tag is the value passed to the

@@ -5,6 +5,8 @@
  * stalls the event loop for a second if 100 MB of entries follow the snapshot. Peers would consider
  * the node unreachable, and a leader would lose its lease. The node therefore saves the commit
  * index periodically and applies the log up to it during startup, before peers expect heartbeats.
+ * The saved index also lets a restarted node recognize a leader that lacks committed entries
+ * (dispute.h), instead of truncating them.
  *
  * An old checkpoint remains valid: a committed entry stays committed, as do all preceding entries
  * in any log with the same term at that index (Raft thesis, 3.4 and 3.6). This holds only within
@@ -61,6 +63,18 @@ static void inject_commit_index(struct consensus *c, const struct commit_checkpo
 		c->raft.follower_state.current_leader.id = 0;
 }
 
+/* The history applies only if the log has not been replaced since it was saved. */
+static void restore_term_history(struct consensus *c, const struct commit_checkpoint *checkpoint)
+{
+	const struct raft *r = &c->raft;
+
+	if (trail_term(&r->trail, r->commit_index) != checkpoint->term ||
+	    checkpoint->terms.starts[0].index > r->commit_index)
+		return;
+	c->terms = checkpoint->terms;
+	c->terms_commit = r->commit_index;
+}
+
 /* io_shim_send() suppresses outgoing messages during startup. */
 void commit_checkpoint_restore(struct consensus *c)
 {
@@ -73,6 +87,8 @@ void commit_checkpoint_restore(struct consensus *c)
 		return;
 	if (checkpoint.member_id == r->id && checkpoint.index > r->commit_index)
 		inject_commit_index(c, &checkpoint);
+	if (checkpoint.member_id == r->id)
+		restore_term_history(c, &checkpoint);
 }
 
 /* Limit the checkpoint to locally stored entries: a leader's entries can be committed by followers
@@ -90,6 +106,7 @@ void commit_checkpoint_save_if_due(struct consensus *c)
 	    c->last_ms - c->checkpointed_ms < CHECKPOINT_INTERVAL_MS)
 		return;
 	checkpoint.term = trail_term(&r->trail, checkpoint.index);
+	checkpoint.terms = c->terms;
 	if (checkpoint.term == 0 || !c->chunks->save_checkpoint(c->chunks, &checkpoint))
 		return;
 	c->checkpointed_bytes = c->snapshotter.total_bytes;

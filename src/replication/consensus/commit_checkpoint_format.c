@@ -27,3 +27,28 @@ enum status commit_checkpoint_decode(const struct crc *c, const uint8_t *bytes, 
 		return ST_NOT_FOUND;
 	return ST_OK;
 }
+
+enum { TERM_STARTS_BYTES = TERM_HISTORY_BYTES - 8 };
+
+void term_history_encode(const struct crc *c, const struct term_history *history,
+                         uint8_t ret[TERM_HISTORY_BYTES])
+{
+	for (size_t i = 0; i < TERM_HISTORY_MAX; i++) {
+		disk_put_u64(ret + 16 * i, history->starts[i].index);
+		disk_put_u64(ret + 16 * i + 8, history->starts[i].term);
+	}
+	disk_put_u64(ret + TERM_STARTS_BYTES, crc_compute(c, ret, TERM_STARTS_BYTES));
+}
+
+void term_history_decode(const struct crc *c, const uint8_t *bytes, size_t len,
+                         struct term_history *ret)
+{
+	*ret = (struct term_history){0};
+	if (len != TERM_HISTORY_BYTES ||
+	    disk_get_u64(bytes + TERM_STARTS_BYTES) != crc_compute(c, bytes, TERM_STARTS_BYTES))
+		return;
+	for (size_t i = 0; i < TERM_HISTORY_MAX; i++) {
+		ret->starts[i].index = disk_get_u64(bytes + 16 * i);
+		ret->starts[i].term = disk_get_u64(bytes + 16 * i + 8);
+	}
+}

@@ -291,6 +291,16 @@ void consensus_set_disk_stalled(struct consensus *c, bool stalled)
 	c->disk_stalled = stalled;
 }
 
+void consensus_freeze(struct consensus *c)
+{
+	assert(c->depth == 0);
+	c->frozen = true;
+	c->failed = true;
+	c->generation++;
+	if (!c->fetch.installing)
+		fetch_end(c);
+}
+
 void consensus_get_view(const struct consensus *c, struct raft_view *ret)
 {
 	const struct raft *r = &c->raft;
@@ -316,4 +326,10 @@ void consensus_get_view(const struct consensus *c, struct raft_view *ret)
 	ret->promise_us = consensus_promise_us(c);
 	ret->election_us = (int64_t)r->election_timeout * 1000;
 	fill_view_members(c, ret);
+	ret->dispute = c->dispute;
+	ret->commit_term = trail_term(&r->trail, r->commit_index);
+	if (c->frozen) {
+		ret->role = ROLE_FOLLOWER;
+		ret->leader_id = 0;
+	}
 }

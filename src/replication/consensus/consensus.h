@@ -64,6 +64,9 @@ struct consensus_ops {
 	/* Report how many snapshot bytes consensus_start() has loaded, and the total. May be
 	 * NULL. */
 	void (*on_load_progress)(void *arg, uint64_t done, uint64_t total);
+	/* Report something that a correct cluster never does, such as a second leader in one term.
+	 * Unlike trace, this is for every log level, and is rate-limited. May be NULL. */
+	void (*on_anomaly)(void *arg, const char *text);
 	/* Log a diagnostic line at a libraft trace level, from 1 (error) to 5 (trace). Leave NULL
 	 * if unused, because libraft formats several lines per message. */
 	void (*trace)(void *arg, int level, const char *text);
@@ -254,6 +257,10 @@ bool consensus_disk_low(const struct consensus *c);
  * writes, so during a stall the node avoids anything that changes them. This keeps it responsive
  * enough to report the problem. It also suspends any snapshot fetch. */
 void consensus_set_disk_stalled(struct consensus *c, bool stalled);
+
+/* Stop taking part in Raft for the life of the process, without closing. The node sends and accepts
+ * no messages and leaves its log as it is. Its view shows a follower without a leader. */
+void consensus_freeze(struct consensus *c);
 
 /* Copy the current Raft status to *ret. This is cheap, but reads the clock. *ret must be zeroed or
  * hold an earlier result, because unchanged member names are not copied again. Must not be called

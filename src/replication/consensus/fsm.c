@@ -237,7 +237,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 		return 0;
 	if (cursor_u8(&cur, &version) != ST_OK || version != BATCH_VERSION ||
 	    cursor_u8(&cur, &flags) != ST_OK || cursor_u16(&cur, &n) != ST_OK) {
-		consensus_trace(c, 1, "skipping log entry %llu: not a command batch", index);
+		consensus_anomaly(c, "skipping log entry %llu: not a command batch", index);
 		return 0;
 	}
 	f = find_inflight(c, index, n);
@@ -246,7 +246,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 		uint32_t len;
 
 		if (cursor_u32(&cur, &len) != ST_OK || cursor_bytes(&cur, len, &bytes) != ST_OK) {
-			consensus_trace(c, 1, "log entry %llu is truncated", index);
+			consensus_anomaly(c, "log entry %llu is truncated", index);
 			break;
 		}
 		apply_command(c, index, bytes, len, f == NULL ? NULL : &f->tags[i]);

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { ANOMALY_INTERVAL_MS = 10000 }; /* a faulty peer repeats its message at every heartbeat */
+
 void consensus_fatal(struct consensus *c, const char *reason)
 {
 	if (c->failed)
@@ -28,6 +30,22 @@ void consensus_trace(struct consensus *c, int level, const char *fmt, ...)
 	vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
 	c->ops.trace(c->ops.arg, level, text);
+}
+
+void consensus_anomaly(struct consensus *c, const char *fmt, ...)
+{
+	char text[512];
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(text, sizeof text, fmt, args);
+	va_end(args);
+	if (c->ops.on_anomaly == NULL || c->last_ms < c->next_anomaly_ms) {
+		consensus_trace(c, 2, "%s", text);
+		return;
+	}
+	c->next_anomaly_ms = c->last_ms + ANOMALY_INTERVAL_MS;
+	c->ops.on_anomaly(c->ops.arg, text);
 }
 
 int64_t consensus_now_ms(struct consensus *c)

@@ -177,7 +177,8 @@ struct consensus {
 	bool initialized;           /* raft_init() succeeded; raft_close() is required */
 	bool started;               /* consensus_start() succeeded */
 	bool closing;               /* consensus_close() was called */
-	bool failed;                /* a fatal error occurred */
+	bool failed;                /* a fatal error occurred, or frozen is set */
+	bool frozen;                /* see consensus_freeze() */
 	enum status init_status;    /* result of raft_init(), for consensus_start() */
 	unsigned depth;             /* nesting depth of calls into libraft */
 	uint64_t generation;        /* incremented on entering and leaving libraft */
@@ -197,6 +198,7 @@ struct consensus {
 	struct queue failed_appends; /* appends left pending after a disk failure */
 	struct prng prng;            /* randomizes election timeouts */
 	int64_t last_ms;             /* latest time read; keeps the clock monotonic */
+	int64_t next_anomaly_ms;     /* earliest time for the next ops.on_anomaly */
 	int64_t last_tick_us;        /* limits ticks to one per millisecond */
 	unsigned chosen_timeout_ms;  /* election timeout last set by timer.c */
 	int64_t promise_end_ms;      /* end of the promise not to vote, or 0 */
@@ -228,6 +230,10 @@ struct consensus {
 	uint64_t checkpointed_bytes;    /* total applied bytes at the last commit checkpoint */
 	raft_index checkpointed_index;  /* index in that checkpoint */
 	int64_t checkpointed_ms;        /* when it was saved, or when the node started */
+	struct term_history terms;      /* sent ahead of a snapshot; see outbox.c */
+	raft_index terms_commit;        /* commit index up to which terms is current */
+	struct raft_dispute dispute;    /* see dispute.h */
+	int64_t dispute_ms;             /* when the dispute began */
 	struct snapshotter snapshotter; /* takes local snapshots */
 	struct fetch fetch;             /* fetches the leader's snapshot */
 	struct block_read *block_reads; /* SERVE_READS_MAX slots, or NULL; owned */
@@ -249,6 +255,10 @@ void consensus_fatal(struct consensus *c, const char *reason);
 /* Format a diagnostic and pass it to ops.trace, if set. Levels range from 1 (error) to 5
  * (trace). */
 void consensus_trace(struct consensus *c, int level, const char *fmt, ...) PRINTF(3, 4);
+
+/* Format a broken invariant and pass it to ops.on_anomaly. If the previous one was recent, it is
+ * only traced. */
+void consensus_anomaly(struct consensus *c, const char *fmt, ...) PRINTF(2, 3);
 
 /* Return the ops.now_us clock in milliseconds. The result never decreases. */
 int64_t consensus_now_ms(struct consensus *c);

@@ -1,6 +1,6 @@
 # The libraft adapter: log storage, snapshots and transport.
 consensus_src = files('aio_interpose.c', 'aio_reaper.c', 'blocks.c', 'change.c', 'chunk_disk.c',
-  'chunks.c', 'commit_checkpoint.c', 'commit_checkpoint_format.c', 'consensus.c', 'copy.c',
+  'chunks.c', 'commit_checkpoint.c', 'commit_checkpoint_format.c', 'consensus.c', 'copy.c', 'dispute.c',
   'disk_format.c', 'entry_index.c', 'fetch.c', 'fsm.c', 'heap.c', 'internal.c', 'log_verify.c', 'log_writer.c',
   'metadata_checksum.c', 'outbox.c', 'raft_io.c', 'receive.c', 'section.c', 'segment.c', 'send_window.c',
   'snapshotter.c', 'storage.c', 'storage_chunks.c', 'storage_checkpoint.c', 'storage_offline.c',

@@ -7,6 +7,7 @@
  * - The target of a leadership transfer is announced to all members before TimeoutNow.
  * - While a member fetches a snapshot, it is sent heartbeats instead of the same snapshot again or
  *   the entries that follow it.
+ * - A snapshot is preceded by the first entry of each term in it.
  * - A reply to a leader with a stale term acknowledges no entries.
  * - AppendEntries, including heartbeats, goes through send_window.c. */
 #include <assert.h>
@@ -40,8 +41,8 @@ void send_to_member(struct consensus *c, raft_id id, const char *name, enum traf
 	if (buf_status(&c->out) == ST_OK)
 		c->ops.send(c->ops.arg, id, name, c->out.base, c->out.len, traffic);
 	else
-		consensus_trace(c, 1, "a message to %s was dropped: %s", name,
-		                status_text(buf_status(&c->out)));
+		consensus_anomaly(c, "a message to %s was dropped: %s", name,
+		                  status_text(buf_status(&c->out)));
 	if (c->out.cap > WIRE_BUFFER_RETAIN_MAX) {
 		buf_close(&c->out);
 		buf_init(&c->out, WIRE_MESSAGE_MAX);
@@ -101,6 +102,32 @@ static void send_heartbeat_for_snapshot(struct consensus *c, const struct raft_m
 	(void)send_entries(c, NULL, &heartbeat, NULL);
 }
 
+/* A snapshot has only the term of its last entry, so a member cannot tell whether it contains the
+ * entries that the member has committed. Send the start of each term first, as an ordinary empty
+ * AppendEntries in the snapshot's traffic class, which the member checks like any other. */
+static void send_term_history(struct consensus *c, const struct raft_message *m, const char *name)
+{
+	raft_index match;
+
+	if (c->raft.current_term != m->install_snapshot.term ||
+	    raft_match_index(&c->raft, m->server_id, &match) != 0)
+		return;
+	for (size_t i = 0; i < TERM_HISTORY_MAX && c->terms.starts[i].index > match; i++) {
+		const struct term_start *start = &c->terms.starts[i];
+		const struct raft_message probe = {
+		    .type = RAFT_APPEND_ENTRIES,
+		    .append_entries = {.term = c->raft.current_term,
+		                       .prev_log_index = start->index,
+		                       .prev_log_term = start->term}};
+
+		if (start->index >= m->install_snapshot.last_index)
+			continue;
+		buf_reset(&c->out);
+		wire_encode(&c->out, &probe, 0, 0);
+		send_to_member(c, m->server_id, name, TRAFFIC_BULK);
+	}
+}
+
 static void send_snapshot(struct consensus *c, struct raft_message *m, const char *name)
 {
 	struct raft_install_snapshot *s = &m->install_snapshot;
@@ -114,6 +141,7 @@ static void send_snapshot(struct consensus *c, struct raft_message *m, const cha
 		peer->snapshot_index = s->last_index;
 		peer->snapshot_ms = consensus_now_ms(c);
 	}
+	send_term_history(c, m, name);
 	send_message(c, m, name);
 }
 

@@ -2,6 +2,7 @@
  */
 #include <assert.h>
 
+#include "replication/consensus/dispute.h"
 #include "replication/consensus/internal.h"
 
 void libraft_enter(struct consensus *c)
@@ -27,8 +28,8 @@ static void ensure_term_entry(struct consensus *c)
 		return;
 	libraft_enter(c);
 	if (raft_barrier(&c->raft, &c->barrier, NULL) != 0)
-		consensus_trace(c, 1, "cannot append the barrier entry for the new term: %s",
-		                raft_errmsg(&c->raft));
+		consensus_anomaly(c, "cannot append the barrier entry for the new term: %s",
+		                  raft_errmsg(&c->raft));
 	libraft_leave(c);
 }
 
@@ -42,6 +43,7 @@ static uint64_t state_hash(const struct consensus *c)
 	                          r->commit_index,
 	                          r->last_applied,
 	                          r->last_stored,
+	                          c->dispute.term,
 	                          r->configuration_committed_index,
 	                          r->configuration_uncommitted_index,
 	                          raft_transferee(r)};
@@ -80,6 +82,7 @@ static void process_state_changes(struct consensus *c)
 		inflight_poll(c);
 		ensure_term_entry(c);
 		change_poll(c);
+		dispute_track_commit(c);
 		commit_checkpoint_save_if_due(c);
 		outcome_queue_deliver(c);
 		notify_if_changed(c);

@@ -19,7 +19,7 @@ struct checkpoint_write {
 	uv_work_t work;
 	void (*done_cb)(void *arg);
 	void *arg;
-	uint8_t bytes[COMMIT_CHECKPOINT_BYTES];
+	uint8_t bytes[COMMIT_CHECKPOINT_BYTES + TERM_HISTORY_BYTES];
 	size_t len;  /* size of each of the two buffers in path, including the NUL */
 	char path[]; /* the final path, followed by the temporary path */
 };
@@ -30,8 +30,8 @@ static void write_work(uv_work_t *work)
 {
 	const struct checkpoint_write *w = CONTAINER_OF(work, struct checkpoint_write, work);
 
-	if (atomic_file_write_rename(w->path + w->len, w->path, 0600, w->bytes,
-	                             COMMIT_CHECKPOINT_BYTES) != ST_OK)
+	if (atomic_file_write_rename(w->path + w->len, w->path, 0600, w->bytes, sizeof w->bytes) !=
+	    ST_OK)
 		return;
 }
 
@@ -56,6 +56,7 @@ enum status storage_checkpoint_write(struct uv_loop_s *loop, const char *path,
 		return ST_NOMEM;
 	crc_init(&crc);
 	commit_checkpoint_encode(&crc, checkpoint, w->bytes);
+	term_history_encode(&crc, &checkpoint->terms, w->bytes + COMMIT_CHECKPOINT_BYTES);
 	w->len = len;
 	(void)snprintf(w->path, len, "%s", path);
 	(void)snprintf(w->path + len, len, "%s%s", path, TEMP_SUFFIX);
@@ -70,7 +71,7 @@ enum status storage_checkpoint_write(struct uv_loop_s *loop, const char *path,
 enum status storage_checkpoint_read(const char *path, struct commit_checkpoint *ret)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	uint8_t bytes[COMMIT_CHECKPOINT_BYTES];
+	uint8_t bytes[COMMIT_CHECKPOINT_BYTES + TERM_HISTORY_BYTES];
 	struct crc crc;
 	ssize_t n;
 
@@ -79,5 +80,9 @@ enum status storage_checkpoint_read(const char *path, struct commit_checkpoint *
 	n = read(fd, bytes, sizeof bytes);
 	close(fd);
 	crc_init(&crc);
-	return n < 0 ? ST_NOT_FOUND : commit_checkpoint_decode(&crc, bytes, (size_t)n, ret);
+	if (n < COMMIT_CHECKPOINT_BYTES)
+		return ST_NOT_FOUND;
+	term_history_decode(&crc, bytes + COMMIT_CHECKPOINT_BYTES,
+	                    (size_t)n - COMMIT_CHECKPOINT_BYTES, &ret->terms);
+	return commit_checkpoint_decode(&crc, bytes, COMMIT_CHECKPOINT_BYTES, ret);
 }

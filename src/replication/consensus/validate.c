@@ -8,17 +8,17 @@
  *  recv_append_entries.c       entries share one non-NULL batch      wire_copy_entries()
  *  recv_append_entries.c       last index >= message's last index    trim_compacted_entries()
  *  recv_install_snapshot.c     not leader in the sender's term       is_second_leader()
- *  recv_install_snapshot.c     log covers an unneeded snapshot       snapshot_matches_log()
+ *  recv_install_snapshot.c     log covers an unneeded snapshot       dispute_rejects_leader()
  *  recv_request_vote_result.c  granted pre-vote term <= next term    check_vote_result()
  *  recv_request_vote_result.c  result is in our term, or ignored     check_vote_result()
- *  legacy.c, recvCb()          no conflict with a committed entry    conflicts_with_committed()
+ *  legacy.c, recvCb()          no conflict with a committed entry    dispute_rejects_leader()
  *  replication.c               previous term is 0 only at index 0    check_append()
  *  replication.c               entry terms are nonzero               check_entry()
  *  replication.c               new entries follow the last one       trim_compacted_entries()
  *  replication.c               snapshot index and term are nonzero   check_snapshot()
  *  replication.c               state is follower while persisting    no campaign meanwhile
  *  trail.c                     terms never decrease                  check_entries()
- *  trail.c                     truncation is within the log          conflicts_with_committed()
+ *  trail.c                     truncation is within the log          dispute_rejects_leader()
  *  membership.c                configuration entries decode          check_entry()
  *  configuration.c             buffers long enough, IDs nonzero      wire_config_is_valid()
  *  progress.c                  rejected index > match index          check_append_result()
@@ -37,12 +37,20 @@
  *    sanitize_stale_term_reply() in outbox.c. */
 #include <string.h>
 
+#include "replication/consensus/dispute.h"
 #include "replication/consensus/entry_index.h"
 #include "replication/consensus/internal.h"
 
 static enum status reject_message(struct consensus *c, raft_id from, const char *reason)
 {
-	consensus_trace(c, 2, "rejected Raft message from member %llu: %s", from, reason);
+	consensus_anomaly(c, "rejected Raft message from member %llu: %s", from, reason);
+	return ST_INVALID;
+}
+
+/* Drop a message that a change of leader or of membership has overtaken, which is routine. */
+static enum status drop_late_message(struct consensus *c, raft_id from, const char *reason)
+{
+	consensus_trace(c, 2, "dropped Raft message from member %llu: %s", from, reason);
 	return ST_INVALID;
 }
 
@@ -87,27 +95,6 @@ static const char *check_entries(const struct wire_raft_message *w)
 	return NULL;
 }
 
-/* Return true if an AppendEntries message conflicts with a locally committed entry. A correct
- * leader never sends such a message. */
-static bool conflicts_with_committed(const struct consensus *c, const struct wire_raft_message *w)
-{
-	const struct raft_append_entries *m = &w->message.append_entries;
-	struct wire_entry_iter iter = wire_iter_begin(w);
-	raft_index index = m->prev_log_index;
-	raft_term local;
-	struct wire_entry e;
-
-	local = index == 0 ? 0 : trail_term(&c->raft.trail, index);
-	if (index <= c->raft.commit_index && local != 0 && local != m->prev_log_term)
-		return true;
-	while (wire_iter_next(&iter, &e) && ++index <= c->raft.commit_index) {
-		local = trail_term(&c->raft.trail, index);
-		if (local != 0 && local != e.term)
-			return true;
-	}
-	return false;
-}
-
 /* Drop the entries of an AppendEntries message that the local snapshot already covers. They are
  * committed and compacted, and libraft would mistake them for new entries. */
 static void trim_compacted_entries(struct consensus *c, struct wire_raft_message *w)
@@ -150,8 +137,8 @@ static enum status check_append(struct consensus *c, raft_id from, struct wire_r
 		return reject_message(c, from, reason);
 	if (m->term < c->raft.current_term)
 		return ST_OK; /* libraft tells the sender that its term is stale */
-	if (conflicts_with_committed(c, w))
-		return reject_message(c, from, "conflict with a committed entry");
+	if (dispute_rejects_leader(c, from, w))
+		return ST_INVALID;
 	trim_compacted_entries(c, w);
 	return ST_OK;
 }
@@ -166,7 +153,7 @@ static enum status check_append_result(struct consensus *c, raft_id from,
 	if (m->term == 0)
 		return reject_message(c, from, "term 0");
 	if (configuration_find(&c->raft.configuration, from) == NULL)
-		return reject_message(c, from, "AppendEntries result from a non-member");
+		return drop_late_message(c, from, "AppendEntries result from a non-member");
 	if (peer != NULL) {
 		peer->features = m->features;
 		peer->capacity = m->capacity;
@@ -202,6 +189,8 @@ static enum status check_vote(struct consensus *c, raft_id from, struct wire_raf
 		return reject_message(c, from, "term 0");
 	if (m->candidate_id != from)
 		return reject_message(c, from, "candidate ID does not match the sender");
+	if (dispute_rejects_candidate(c, from))
+		return ST_INVALID;
 	if (m->last_log_term > m->term || (m->last_log_index == 0) != (m->last_log_term == 0))
 		return reject_message(c, from, "invalid last log index or term");
 	if (c->ops.voting_suppressed(c->ops.arg))
@@ -222,24 +211,13 @@ static enum status check_vote_result(struct consensus *c, raft_id from, struct w
 	if (m->term == 0)
 		return reject_message(c, from, "term 0");
 	if (configuration_find(&c->raft.configuration, from) == NULL)
-		return reject_message(c, from, "vote from a non-member");
+		return drop_late_message(c, from, "vote from a non-member");
 	if (c->raft.state != RAFT_CANDIDATE)
 		return ST_INVALID; /* late result: the election has ended */
 	pre_vote = c->raft.candidate_state.in_pre_vote;
 	if (m->vote_granted && m->term > c->raft.current_term + (pre_vote ? 1 : 0))
 		return reject_message(c, from, "vote granted for a term that was not requested");
 	return ST_OK;
-}
-
-/* Return false if a received snapshot ends at a locally committed log entry but has a different
- * term than that entry. */
-static bool snapshot_matches_log(const struct consensus *c, const struct raft_install_snapshot *m)
-{
-	const struct raft_trail *t = &c->raft.trail;
-
-	if (m->last_index > c->raft.commit_index || m->last_index <= t->snapshot.index)
-		return true;
-	return trail_term(t, m->last_index) == m->last_term;
 }
 
 static enum status check_snapshot(struct consensus *c, raft_id from, struct wire_raft_message *w)
@@ -256,8 +234,8 @@ static enum status check_snapshot(struct consensus *c, raft_id from, struct wire
 		return reject_message(c, from, "snapshot has an invalid configuration");
 	if (is_second_leader(c, from, m->term))
 		return reject_message(c, from, "the current term already has another leader");
-	if (m->term >= c->raft.current_term && !snapshot_matches_log(c, m))
-		return reject_message(c, from, "conflict with a committed entry");
+	if (m->term >= c->raft.current_term && dispute_rejects_leader(c, from, w))
+		return ST_INVALID;
 	/* Dropping the snapshot is safe because the leader resends it. A manifest is held back
 	 * before it is installed. */
 	if (c->raft.legacy.snapshot_install || c->raft.snapshot.installing)
@@ -276,7 +254,7 @@ static enum status check_timeout_now(struct consensus *c, raft_id from, struct w
 	const struct raft_timeout_now *m = &w->message.timeout_now;
 
 	if (m->term != c->raft.current_term || consensus_leader_id(c) != from)
-		return reject_message(c, from, "TimeoutNow was not sent by the current leader");
+		return drop_late_message(c, from, "TimeoutNow was not sent by the current leader");
 	/* A node that has forgotten its promises not to vote must not vote, even for itself. */
 	if (c->ops.voting_suppressed(c->ops.arg))
 		return ST_INVALID;
@@ -287,8 +265,8 @@ static enum status check_leader_transfer(struct consensus *c, raft_id from,
                                          struct wire_raft_message *w)
 {
 	if (w->transfer.term != c->raft.current_term || consensus_leader_id(c) != from)
-		return reject_message(c, from,
-		                      "leadership transfer was not sent by the current leader");
+		return drop_late_message(c, from,
+		                         "leadership transfer was not sent by the current leader");
 	if (w->transfer.candidate == 0)
 		return reject_message(c, from, "leadership transfer has no target");
 	return ST_OK;

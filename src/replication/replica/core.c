@@ -11,6 +11,7 @@ enum {
 	MEMBER_MESSAGE_MAX = 4 << 20, /* bytes; well above the largest log entry message */
 	EVENT_TEXT_MAX = 4096,        /* bytes of text per event */
 	RUN_ITERATIONS_MAX = 64,      /* before core_run() yields to the event loop */
+	CONFLICT_RETRY_US = 1000000,  /* between attempts to persist a log conflict */
 	WATCH_BUDGET_US = 2000,       /* per core_run(); a tenth of the heartbeat interval */
 };
 
@@ -115,6 +116,8 @@ static void send_raft(void *arg, uint64_t raft_id, const char *name, const uint8
 	/* Drop the message if the recipient lost its disk and a new incarnation has its name. */
 	if (current_id != 0 && current_id != raft_id)
 		return;
+	if (current_id == 0 && cluster_peer_is_fenced_off(c->cluster, name))
+		return;
 	core_send(c, name, CHANNEL_RAFT, traffic, bytes, len);
 }
 
@@ -154,6 +157,11 @@ static void on_consensus_trace(void *arg, int level, const char *text)
 	const struct core_event ev = {.type = CORE_EV_TRACE, .level = level, .text = text};
 
 	core_emit(arg, &ev);
+}
+
+static void on_consensus_anomaly(void *arg, const char *text)
+{
+	on_consensus_trace(arg, 2, text);
 }
 
 /* Verify that the data directory belongs to this node's name. Otherwise the node would impersonate
@@ -205,6 +213,7 @@ enum status core_start_consensus(struct core *c, bool bootstrap, const char **re
 	    .on_state_change = on_consensus_changed,
 	    .on_proposal_done = core_on_proposal_done,
 	    .on_fatal = on_consensus_fatal,
+	    .on_anomaly = on_consensus_anomaly,
 	    .on_load_progress = c->ops.on_load_progress != NULL ? on_load_progress : NULL,
 	    .trace = c->config.trace ? on_consensus_trace : NULL,
 	};
@@ -229,6 +238,8 @@ enum status core_start_consensus(struct core *c, bool bootstrap, const char **re
 		return st;
 	c->started = true;
 	c->dirty = true;
+	if (id->conflict_index != 0)
+		consensus_freeze(c->consensus);
 	c->reported_vote = consensus_loaded_vote(c->consensus, &c->reported_vote_term);
 	return check_node_name(c, reason);
 }
@@ -338,11 +349,27 @@ void core_free(struct core *c)
 	free(c);
 }
 
+/* Leave Raft after a log conflict, and record that for the next start. Unlike other changes to the
+ * identity, this one is retried if the disk fails, because the node must keep reporting it. */
+static void enforce_conflict_fence(struct core *c, int64_t now_us)
+{
+	const struct identity *id = cluster_identity(c->cluster);
+
+	if (id->conflict_index == 0 || !c->started || c->closing || now_us < c->conflict_write_us)
+		return;
+	consensus_freeze(c->consensus);
+	c->dirty = true;
+	c->conflict_write_us = now_us + CONFLICT_RETRY_US;
+	if (!c->disk_stalled && c->ops.persist(c->ops.arg, id) == ST_OK)
+		c->conflict_write_us = INT64_MAX;
+}
+
 void core_step(struct core *c, const struct cluster_event *ev)
 {
 	struct cluster_actions actions;
 
 	cluster_step(c->cluster, ev, &actions);
+	enforce_conflict_fence(c, ev->now_us);
 	core_run_actions(c, &actions);
 }
 
@@ -405,7 +432,10 @@ static void run_iteration(struct core *c)
 		    consensus_disk_low(c->consensus));
 		core_start_round(c);
 		core_refresh_view(c);
-		requests_finish_reads(&c->requests, c->view.last_applied);
+		/* A read index refers to the leader's log. This node's log is known to match it
+		 * only once an entry of that leader's term is committed here. */
+		if (c->view.commit_term == c->view.term)
+			requests_finish_reads(&c->requests, c->view.last_applied);
 	}
 	core_reports_step(c, now_us);
 	core_peers_step(c, now_us);

@@ -68,9 +68,10 @@ struct sync_node {
 	char name[NODE_NAME_MAX];
 	bool self;
 	bool leader;
-	bool queried;     /* the member was reachable */
-	bool replied;     /* progress holds the member's reply */
-	bool not_storing; /* its disk is not accepting log entries */
+	bool queried;      /* the member was reachable */
+	bool replied;      /* progress holds the member's reply */
+	bool not_storing;  /* its disk is not accepting log entries */
+	bool log_conflict; /* it has committed entries that the leader lacks */
 	struct replica_progress progress;
 	uint64_t lag_bytes; /* log bytes not yet applied */
 	int64_t lag_us;     /* age of the oldest entry not yet applied */
@@ -93,7 +94,8 @@ typedef void (*core_sync_cb)(void *arg, const struct sync_report *r);
 
 /* One member's replication status, summarized for operators. */
 struct sync_summary {
-	/* leader, in_sync, catching_up, fetching, not_storing, unknown, silent or unreachable */
+	/* leader, in_sync, catching_up, fetching, not_storing, conflict, unknown, silent or
+	 * unreachable */
 	const char *state;
 	const char *result; /* last snapshot transfer: none, complete or running */
 	bool known;   /* progress is known: the reply came from a node that is not partitioned */

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "replication/cluster/remedies.h"
 #include "replication/replica/core_internal.h"
 
 enum {
@@ -39,8 +40,7 @@ void core_handle_corruption(struct core *c, const struct scrub *s)
 	           alarm_title(ALARM_MEMORY), s->corrupt_buckets, STORE_BUCKETS,
 	           store_index(c->store));
 	append_corrupt_objects(c, s);
-	buf_printf(&c->event_text,
-	           "; this node is fenced until it resyncs from the other members or is restarted");
+	buf_printf(&c->event_text, "; this node is fenced. " REMEDY_STATE_DAMAGED);
 	core_set_alarm(c, ALARM_MEMORY, true, buf_text(&c->event_text));
 	c->dirty = true;
 }
@@ -90,7 +90,8 @@ void core_handle_check_result(struct core *c, const struct consistency_message *
 		others += other;
 		all += other || id == c->view.self_id;
 	}
-	if (c->consistency.resetting || c->view.n_voters == 0)
+	if (c->consistency.resetting || c->view.n_voters == 0 || c->view.dispute.index != 0 ||
+	    cluster_identity(c->cluster)->conflict_index != 0)
 		return;
 	if (c->consistency.stats.corrupt ||
 	    (checkpoint != NULL &&

@@ -63,11 +63,12 @@ struct core {
 	struct raft_view view;       /* Raft state cached by core_refresh_view() */
 	uint64_t view_generation;    /* consensus_generation() when view was cached */
 	struct identity persisted;   /* identity as stored on disk */
-	enum core_disk disk_space;   /* level last reported by the disk-full alarm */
-	bool disk_lost;              /* the data files were deleted while the node was running */
-	bool disk_stalled;           /* disk I/O is not completing */
-	int64_t disk_low_since_us;   /* when the local disk reserve ran out; 0 if it has not */
-	int64_t disk_full_since_us;  /* leader only: when a majority's reserve ran out, or 0 */
+	int64_t conflict_write_us;  /* when to try to persist a log conflict; INT64_MAX once done */
+	enum core_disk disk_space;  /* level last reported by the disk-full alarm */
+	bool disk_lost;             /* the data files were deleted while the node was running */
+	bool disk_stalled;          /* disk I/O is not completing */
+	int64_t disk_low_since_us;  /* when the local disk reserve ran out; 0 if it has not */
+	int64_t disk_full_since_us; /* leader only: when a majority's reserve ran out, or 0 */
 	/* duration of the last step's actions, including durable writes */
 	int64_t actions_duration_us;
 	bool started; /* Raft is running or starting */

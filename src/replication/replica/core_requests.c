@@ -117,7 +117,7 @@ bool core_rejects_requests(const struct core *c, enum status *ret_reason)
 		*ret_reason = ST_CLOSED;
 		return true;
 	}
-	if (c->consistency.stats.corrupt) {
+	if (c->consistency.stats.corrupt || cluster_identity(c->cluster)->conflict_index != 0) {
 		*ret_reason = ST_FENCED;
 		return true;
 	}

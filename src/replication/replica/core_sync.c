@@ -106,6 +106,9 @@ static void poll_member(struct core *c, const struct member_status *m, const str
 	node->self = m->self;
 	node->leader = m->raft_id != 0 && m->raft_id == raft->leader_id;
 	node->not_storing = !m->writable;
+	node->log_conflict = m->log_conflict;
+	if (m->log_conflict)
+		return; /* its indexes refer to another history */
 	node->queried = m->self || (m->reachable && m->sees_local_node);
 	if (m->self && c->started) {
 		core_local_progress(c, &node->progress);
@@ -190,6 +193,8 @@ void sync_summarize(const struct sync_report *r, const struct sync_node *node,
 	*ret = (struct sync_summary){.state = node->queried ? "silent" : "unreachable",
 	                             .result = s->snapshots_fetched > 0 ? "complete" : "none",
 	                             .eta_s = -1};
+	if (node->log_conflict)
+		ret->state = "conflict";
 	if (!node->replied)
 		return;
 	ret->lag = r->commit > s->applied ? r->commit - s->applied : 0;

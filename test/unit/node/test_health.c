@@ -14,6 +14,7 @@ static struct health_inputs serving_view(void)
 	cluster.side = SIDE_MAJORITY;
 	cluster.reachable = 3;
 	cluster.needed = 2;
+	cluster.remedy = "The remedy for its cause.";
 	memcpy(cluster.reason, "because", 8);
 	return (struct health_inputs){
 	    .node = "erlmcp@a", .may_serve = true, .version_agreed = true, .cluster = &cluster};
@@ -27,6 +28,22 @@ static void assert_health(const struct health_inputs *v, bool ready, const char 
 	assert_int_equal(h.ready, ready);
 	assert_int_equal(h.fenced, cluster.state == CLUSTER_FENCED);
 	assert_true(strlen(h.remedy) > 3 && strlen(h.message) > 3);
+}
+
+TEST(damaged_cluster_is_reported_with_the_remedy_of_its_cause)
+{
+	struct health_inputs v = serving_view();
+
+	cluster.log_conflict = true;
+	assert_health(&v, true, "member_in_conflict");
+	cluster.state = CLUSTER_FENCED;
+	cluster.reachable = 1;
+	v.may_serve = false;
+	assert_health(&v, false, "log_conflict");
+	cluster.log_conflict = false;
+	cluster.disks_lost = true;
+	assert_health(&v, false, "majority_of_disks_lost");
+	assert_string_equal(health_evaluate(&v).remedy, cluster.remedy);
 }
 
 TEST(serving_node_stays_ready_despite_warnings)
@@ -138,6 +155,7 @@ TEST(health_is_one_line_of_json)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(damaged_cluster_is_reported_with_the_remedy_of_its_cause),
 	    cmocka_unit_test(serving_node_stays_ready_despite_warnings),
 	    cmocka_unit_test(unready_node_reports_the_reason),
 	    cmocka_unit_test(starting_node_stays_out_of_rotation),

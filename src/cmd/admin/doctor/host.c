@@ -16,6 +16,7 @@
 #include "node/cli/remote.h"
 #include "node/config_check.h"
 #include "node/sandbox_options.h"
+#include "replication/cluster/alarm_kinds.h"
 #include "upstream/sandbox/probe.h"
 #include "upstream/sandbox/sandbox.h"
 
@@ -364,9 +365,13 @@ void doctor_check_alarms(struct doctor *d)
 	const json_t *alarm;
 	size_t i;
 
-	json_array_foreach (alarms, i, alarm)
-		doctor_report(d, DOCTOR_FAILURE, "look up this alarm in runbook RB-001", "%s",
-		              json_get_str(alarm, "text"));
+	json_array_foreach (alarms, i, alarm) {
+		char remedy[128];
+
+		(void)snprintf(remedy, sizeof remedy, "see runbook %s",
+		               alarm_runbook(json_get_str(alarm, "word")));
+		doctor_report(d, DOCTOR_FAILURE, remedy, "%s", json_get_str(alarm, "text"));
+	}
 	if (json_array_size(alarms) == 0)
 		doctor_report(d, DOCTOR_OK, NULL, "%s",
 		              d->node_up ? "no active alarms on this node"

@@ -29,6 +29,9 @@ const HEADLINES = {
 	no_majority: "Fenced: this node has lost quorum",
 	no_leader: "Fenced: this node has no confirmed leader",
 	state_damaged: "Resyncing after memory corruption",
+	log_conflict: "Not serving: the logs of the members conflict",
+	member_in_conflict: "Serving, but a node has a conflicting log",
+	majority_of_disks_lost: "Not serving: most members have lost their disks",
 	removed: "This node was removed from the cluster",
 	draining: "This node is draining",
 	stopping: "This node is stopping",
@@ -153,12 +156,12 @@ function summarize() {
 		return staleSummary();
 	if (["ok", "alarm"].includes(health.reason))
 		return status ? servingSummary(status) : { tone: "warn", headline: "This node is not reporting its status", lines: [] };
-	const runbook = health.reason === "upstreams_invalid" ? ALARM_SECTIONS.upstreams_invalid : view.runbook;
+	const runbook = health.reason === "upstreams_invalid" ? "RB-011, Invalid configuration" : view.runbook;
 	return {
 		tone: health.ready || TRANSIENT_REASONS.includes(health.reason) ? "warn" : "bad",
 		headline: troubleHeadline(health, status),
 		lines: [[element("b", {}, "Why: "), ...prose(`${describeCause(health, status)}.`)],
-			[element("b", {}, "What to do: "), ...prose(`${health.remedy}. `), status && runbookLink(runbook)],
+			[element("b", {}, "What to do: "), ...prose(`${health.remedy} `), status && runbookLink(runbook)],
 			...(status ? findProblems(status).map((p) => p.line) : []),
 			status ? element("small", {}, describeQuorum(status)) : view.status && `The data below is from ${clock(view.status.wall_ms)}\u00a0UTC.`],
 	};
@@ -175,35 +178,6 @@ function drawSummary() {
 /* --- Alarms ------------------------------------------------------------------------------- */
 
 const UPSTREAM_RUNBOOK = "RB-011, Diagnosis";
-
-/* Runbook section for each alarm, keyed by the alarm's metric label. */
-const ALARM_SECTIONS = {
-	link_cut: "RB-010, Step 2: Identify Partition Type",
-	disk_full: "RB-009, A member cannot write its log",
-	disk_hangs: "RB-009, A disk hangs",
-	large_packets_lost: "RB-010, Step 1: Check Network Connectivity",
-	member_not_storing: "RB-009, A member cannot write its log",
-	slow_disk: "RB-009, Transferring leadership",
-	lost_incarnation: "RB-009, Replacing a failed member",
-	rolled_back_disk: "RB-009, Resyncing a member",
-	state_divergence: "RB-009, Resyncing a member",
-	memory_corruption: "RB-009, Resyncing a member",
-	majority_of_disks_lost: "RB-007, Recovering from quorum loss",
-	degraded_after_recovery: "RB-007, Recovering from quorum loss",
-	detectors_disagree: "RB-010, Step 1: Check Network Connectivity",
-	two_voters: "RB-002, Scaling",
-	http_connection_limit: "RB-001, Connection limit",
-	state_full: "RB-001, Rejected writes",
-	wrong_cookie: "RB-001, Rejected nodes",
-	duplicate_name: "RB-001, Rejected nodes",
-	state_version: "RB-002, Rolling upgrade",
-	upstream_down: "RB-011, Crash at startup",
-	upstream_failing: "RB-011, Running but failing",
-	upstreams_invalid: "RB-011, Invalid configuration",
-	edit_not_applied: "RB-011, Invalid configuration",
-	upstreams_differ: "RB-011, Invalid configuration",
-};
-const ANY_ALARM = "RB-001, The first five minutes";
 
 /* Collect the active alarms of all members, merging identical ones. */
 function activeAlarms(status) {
@@ -222,7 +196,7 @@ function alarmItem(alarm) {
 	return element("li", {}, element("span", { class: "warn", "aria-hidden": "true" }, "▲ "),
 		prose(printable(shortenNamesIn(alarm.text, view.names))), element("br"),
 		element("small", {}, `On ${list(alarm.at)}, since ${day(alarm.since_ms)} ${clock(alarm.since_ms)}\u00a0UTC. `),
-		runbookLink(ALARM_SECTIONS[alarm.word] || ANY_ALARM));
+		runbookLink(alarm.runbook));
 }
 
 function drawAlarms() {

@@ -2,16 +2,16 @@
  * reason. */
 #include <string.h>
 
+#include "replication/cluster/remedies.h"
 #include "sim_cluster.h"
 #include "testing.h"
 
 /* Expected trace line for the alarm on node when `left` voters still have their disks and the
  * quorum is 2. */
-#define RAISED(node, left, names)                                                                  \
-	node ": alarm raised: majority of disks lost: at most " left                               \
-	     " voters still have their data, quorum is 2; restore the data directories of 1 of "   \
-	     "the listed nodes or, if data loss is acceptable, stop all members, move every data " \
-	     "directory aside and restart to bootstrap a new cluster; empty nodes: " names "\n"
+#define RAISED(node, left, names)                                             \
+	node ": alarm raised: majority of disks lost: at most " left          \
+	     " voters still have their data, quorum is 2. " REMEDY_DISKS_LOST \
+	     " Empty nodes: " names "\n"
 
 static void lose_disk(struct sim *s, char node)
 {

@@ -197,7 +197,8 @@ TEST(checkpoint_round_trips_and_rejects_corruption)
 	};
 	const struct commit_checkpoint checkpoint = {
 	    .member_id = 0x1234, .index = 0xabcdef, .term = 7};
-	const struct commit_checkpoint invalid[] = {{1, 0, 1}, {1, 1, 0}};
+	const struct commit_checkpoint invalid[] = {{.member_id = 1, .index = 0, .term = 1},
+	                                            {.member_id = 1, .index = 1, .term = 0}};
 	struct commit_checkpoint decoded;
 	uint8_t bytes[COMMIT_CHECKPOINT_BYTES];
 	struct crc crc;
@@ -228,9 +229,28 @@ TEST(checkpoint_round_trips_and_rejects_corruption)
 	}
 }
 
+TEST(term_history_is_empty_if_missing_or_corrupt)
+{
+	const struct term_history history = {{{.index = 90, .term = 4}, {.index = 2, .term = 2}}};
+	uint8_t bytes[TERM_HISTORY_BYTES];
+	struct term_history decoded;
+	struct crc crc;
+
+	crc_init(&crc);
+	term_history_encode(&crc, &history, bytes);
+	term_history_decode(&crc, bytes, sizeof bytes, &decoded);
+	assert_memory_equal(&decoded, &history, sizeof history);
+	term_history_decode(&crc, bytes, 0, &decoded);
+	assert_int_equal(decoded.starts[0].index, 0);
+	bytes[0] ^= 1;
+	term_history_decode(&crc, bytes, sizeof bytes, &decoded);
+	assert_int_equal(decoded.starts[0].index, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(term_history_is_empty_if_missing_or_corrupt),
 	    cmocka_unit_test(restarted_node_applies_entries_up_to_checkpoint),
 	    cmocka_unit_test(node_without_checkpoint_waits_for_leader),
 	    cmocka_unit_test(log_without_checkpointed_entry_is_corrupt),

@@ -139,7 +139,8 @@ TEST(loading_missing_chunk_leaves_buffer_unchanged)
 
 TEST(latest_commit_checkpoint_is_loaded_unless_corrupt)
 {
-	const struct commit_checkpoint checkpoints[] = {{9, 100, 3}, {9, 200, 4}};
+	const struct commit_checkpoint checkpoints[] = {{.member_id = 9, .index = 100, .term = 3},
+	                                                {.member_id = 9, .index = 200, .term = 4}};
 	char dir[DISK_DIR_MAX];
 	char path[DISK_DIR_MAX + 16];
 	struct chunk_files *files;

@@ -270,7 +270,10 @@ TEST(second_leader_in_same_term_is_rejected)
 	a.term = rc_view(&rc, leader).term;
 	a.prev_log_index = 1;
 	a.prev_log_term = 1;
+	assert_int_equal(rc.nodes[leader].anomalies, 0);
 	assert_int_equal(send_append((leader + 1) % 3, leader, &a), ST_INVALID);
+	assert_int_equal(send_append((leader + 1) % 3, leader, &a), ST_INVALID);
+	assert_int_equal(rc.nodes[leader].anomalies, 1);
 	assert_int_equal(rc_view(&rc, leader).role, ROLE_LEADER);
 	rc_close(&rc);
 }

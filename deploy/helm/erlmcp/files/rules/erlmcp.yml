@@ -5,7 +5,7 @@ groups:
       - alert: ErlmcpNoNodeServing
         expr: >-
           sum by (job) (erlmcp_serving) == 0
-          or max by (job) (erlmcp_alarm_active{alarm="majority_of_disks_lost"} == 1)
+          unless on (job) erlmcp_alarm_active{alarm="majority_of_disks_lost"} == 1
         for: 10s
         labels:
           severity: critical
@@ -13,6 +13,15 @@ groups:
           summary: "No node is serving requests"
           description: "No member of {{ $labels.job }} is ready. `erlmcp-admin status` shows the reason."
           runbook: doc/runbooks/RB-007-full-cluster-outage.md#diagnosis
+          escalation: engineering lead, 2 minutes
+      - alert: ErlmcpDisksLost
+        expr: max by (job) (erlmcp_alarm_active{alarm="majority_of_disks_lost"} == 1)
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node is serving, because most members have lost their disks"
+          description: "Keep every data directory of {{ $labels.job }}. `erlmcp-admin cluster recover` on a survivor keeps all of its data."
+          runbook: doc/runbooks/RB-007-full-cluster-outage.md#recovering-from-quorum-loss
           escalation: engineering lead, 2 minutes
       - alert: ErlmcpAllAccessDenied
         expr: >-
@@ -64,7 +73,7 @@ groups:
       - alert: ErlmcpNodeFenced
         expr: >-
           erlmcp_fenced == 1
-          unless on (job, instance) erlmcp_alarm_active{alarm=~"wrong_cookie|duplicate_name|disk_hangs|data_directory_gone|memory_corruption"} == 1
+          unless on (job, instance) erlmcp_alarm_active{alarm=~"wrong_cookie|duplicate_name|disk_hangs|data_directory_gone|memory_corruption|log_conflict"} == 1
           unless on (job) sum by (job) (erlmcp_serving) == 0
         for: 30s
         labels:
@@ -256,6 +265,15 @@ groups:
           description: "{{ $labels.instance }} and a peer disagree about their link. `erlmcp-admin cluster status` names the peer and the direction."
           runbook: doc/runbooks/RB-010-network-partition-recovery.md#step-1-check-network-connectivity
           escalation: network engineer
+      - alert: ErlmcpLogConflict
+        expr: max by (job) (erlmcp_alarm_active{alarm="log_conflict"} == 1)
+        labels:
+          severity: critical
+        annotations:
+          summary: "The leader lacks writes that a member has committed"
+          description: "A member of {{ $labels.job }} may have the only copy of acknowledged writes. Decide which log to keep before you run `erlmcp-admin cluster readmit`."
+          runbook: doc/runbooks/RB-009-store-failover.md#conflicting-logs
+          escalation: CTO, immediately
       - alert: ErlmcpStatesDiffer
         expr: >-
           erlmcp_consistency_check_last_equal == 0 or increase(erlmcp_consistency_check_mismatches_total[10m]) > 0
@@ -265,7 +283,7 @@ groups:
         annotations:
           summary: "Replicas have diverged"
           description: "A consistency check on {{ $labels.instance }} found a mismatch."
-          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          runbook: doc/runbooks/RB-009-store-failover.md#resyncing-a-member
           escalation: CTO, immediately
       - alert: ErlmcpMemoryDamaged
         expr: >-
@@ -276,7 +294,7 @@ groups:
         annotations:
           summary: "Memory corruption detected"
           description: "{{ $labels.instance }} is fenced until it has resynced from the leader."
-          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          runbook: doc/runbooks/RB-009-store-failover.md#resyncing-a-member
           escalation: CTO, immediately
       - alert: ErlmcpTwoClusters
         expr: >-
