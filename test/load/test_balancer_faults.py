@@ -144,7 +144,7 @@ def test_dead_idle_connection(name):
 
         assert statuses() == {"200"}
         sockets = lab.fabric.on(1, "ss", "-Htn", "state", "established", f"sport = {PORT}")
-        ports = ", ".join(line.rpartition(":")[2] for line in sockets.splitlines())
+        ports = ", ".join(line.rpartition(":")[2] for line in sockets.splitlines()) or "0"  # there may be no pool
         lab.fabric.on(1, "nft", "-f", "-", stdin=f"""
             add table inet lab
             add chain inet lab in {{ type filter hook input priority 0; }}
