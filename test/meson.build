@@ -81,7 +81,7 @@ python_tests = [
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'mcp_timing', 'quick_start', 'sandbox_node', 'tls']],
   ['load', 'area-load', parallel, ['limits', 'process_limits']],
   ['load', 'area-load', serial, ['balancers', 'balancer_faults', 'events', 'latency', 'memory', 'connection_floods', 'kills']],
-  ['cluster', 'area-cluster', parallel, ['addresses', 'distance', 'members', 'state']],
+  ['cluster', 'area-cluster', parallel, ['round_trips', 'addresses', 'distance', 'members', 'state']],
   ['cluster', 'area-cluster', serial, ['consistency', 'clients', 'cluster', 'errors', 'links', 'network',
     'drills', 'histories']],
   ['storage', 'area-storage', parallel, ['conflicts', 'files', 'lost_entries', 'recover', 'recovery_crashes', 'snapshots']],
