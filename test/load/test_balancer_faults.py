@@ -6,8 +6,10 @@ their dispatch. With -s, the cases print the figures of doc/guides/load-balancer
 
 import collections
 import contextlib
+import http.client
 import json
 import os
+import re
 import signal
 import subprocess
 
@@ -179,3 +181,22 @@ def test_stopping_proxy_serves_open_connections():
             assert proxy.wait(WAIT_TIMEOUT_S) == 0
         finally:
             proxy.kill()
+
+
+def test_haproxy_stops_gracefully():
+    """a request that is still arriving when HAProxy closes its listeners reaches a node"""
+    def listeners():
+        return fabric.run("ss", "-Hltnp", f"sport = {balancers.BALANCER_PORT}")
+
+    with cluster(**RELAXED_TIMEOUTS) as lab, balancers.balanced(lab), contextlib.closing(
+            http.client.HTTPConnection("127.0.0.1", balancers.BALANCER_PORT, timeout=WAIT_TIMEOUT_S)) as connection:
+        body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": {
+            "protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": {"name": "test", "version": "1"}}}).encode()
+        connection.request("POST", "/mcp", headers={
+            "Content-Length": len(body), "Content-Type": "application/json", "Expect": "100-continue",
+            "Accept": "application/json, text/event-stream"})
+        assert b" 100 " in connection.sock.recv(100)
+        os.kill(int(re.search(r"pid=(\d+)", listeners())[1]), signal.SIGUSR1)
+        wait_until(lambda: not listeners().strip(), WAIT_TIMEOUT_S, "HAProxy closes its listeners")
+        connection.send(body)
+        assert connection.getresponse().status == 200
