@@ -157,7 +157,8 @@ static void api_readmit(struct api_host *host, struct api_call *call)
 	if (core_identity(host->core)->conflict_index == 0) {
 		on_command_done(call, ST_INVALID,
 		                "this node is not fenced by a log conflict: run the command on the "
-		                "member that the alarm names as fenced");
+		                "member that the alarm names as fenced. If there is none, neither "
+		                "log has a majority (RB-009, Conflicting logs)");
 	} else if (!any_member_serves(&status)) {
 		on_command_done(call, ST_NO_LEADER,
 		                "no reachable member is serving, so none could readmit this node: "
