@@ -341,6 +341,17 @@ static bool may_rejoin(const struct node *n, enum status st, bool had_log)
 	       n->config->n_expected > 1;
 }
 
+/* Without its data directory, a single node would start a new, empty cluster. */
+static const char *load_failure_remedy(const struct node *n, enum status st)
+{
+	if (st != ST_CORRUPT)
+		return "Fix the reported problem and restart the node";
+	if (n->config->n_expected > 1)
+		return "Move the data directory aside to rejoin as a new member";
+	return "Keep the data directory, which may be the only copy. Put any missing file back, or "
+	       "try `erlmcp-admin backup salvage FILE` before you restore an older backup";
+}
+
 static bool start_replica(struct node *n)
 {
 	char raft_dir[CONFIG_PATH_MAX + 8];
@@ -377,9 +388,7 @@ static bool start_replica(struct node *n)
 	}
 	log_line(n->log, LOG_ERROR,
 	         "The log in %s/raft cannot be loaded: %s (%s). Nothing was changed. %s",
-	         n->config->data_dir, reason, status_text(st),
-	         st == ST_CORRUPT ? "Move the data directory aside to rejoin as a new member"
-	                          : "Fix the reported problem and restart the node");
+	         n->config->data_dir, reason, status_text(st), load_failure_remedy(n, st));
 	n->exit_code = EXIT_DISK;
 	return false;
 }

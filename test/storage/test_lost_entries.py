@@ -104,12 +104,37 @@ def test_salvage_without_end_of_log(tmp_path):
         empty_open_segments(node)
         node.start()
         assert node.wait_exit() == 74
+        assert node.log.grep("Keep the data directory.*backup salvage")
         backup = str(tmp_path / "backup")
         assert node.run("erlmcp-admin", "backup", "salvage", backup).returncode == 0
         node.wipe()
         assert node.run("erlmcp-admin", "restore", backup).returncode == 0
         node.start()
         c.assert_value_on_all_nodes(NEW)
+
+
+def test_every_log_moved_aside():
+    """if all members lose the end of their logs, the documented remedy keeps the rest"""
+    with Cluster(mode="loopback") as c:
+        write_closed_and_open_segment(c)
+        for node in c.nodes:
+            wait_checkpoint(node)
+        kill(*c.nodes)
+        for node in c.nodes:
+            empty_open_segments(node)
+        c.start()
+        wait_until(lambda: all("recover a log that was moved aside" in node.run("erlmcp-admin", "explain", "--json").stdout
+                               for node in c.nodes), WAIT_TIMEOUT_S, "the nodes give the remedy")
+        kill(*c.nodes)
+        node = c.node(1)
+        data = pathlib.Path(node.data)
+        for name in "raft", "identity":
+            (data / name).rename(data / f"{name}.empty")
+            max(data.glob(f"{name}.aside-*")).rename(data / name)
+        assert node.run("erlmcp-admin", "cluster", "recover", "--yes").returncode == 0
+        node.start()
+        c.wait_serving(node)
+        assert c.read(node) == NEW
 
 
 def copy_disk_and_write(c, node):

@@ -121,7 +121,8 @@
 	  "A node that has moved its data aside never bootstraps a new cluster.",              \
 	  "RB-007, Recovering from quorum loss",                                               \
 	  "Start the members that still have their data. If there are none, keep every data "  \
-	  "directory and restore a backup (RB-007, Recovering from quorum loss).")             \
+	  "directory and recover a log that was moved aside (RB-007, Recovering from quorum "  \
+	  "loss).")                                                                            \
 	X(STOPPED, "stopped", "This process is shutting down and no longer serves requests.",  \
 	  "RB-008, Stuck in Shutdown State",                                                   \
 	  "After a minority shutdown, restart it once the partition has healed. If it was "    \
