@@ -103,7 +103,7 @@ haproxy:
       cpu: 100m
       memory: 128Mi
     limits:
-      memory: 1Gi
+      memory: 1536Mi
 
 networkPolicy:
   enabled: true
