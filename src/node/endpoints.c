@@ -7,11 +7,11 @@
 
 #include "node/api/registry.h"
 #include "node/changes.h"
-#include "node/explain.h"
+#include "node/metrics/node_metrics.h"
 #include "node/node_internal.h"
-#include "node/node_metrics.h"
-#include "node/status_json.h"
-#include "node/sync_json.h"
+#include "node/status/explain.h"
+#include "node/status/status_json.h"
+#include "node/status/sync_json.h"
 #include "replication/replica/core_consistency.h"
 #include "telemetry/metrics/metrics_runbook.h"
 

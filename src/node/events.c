@@ -6,10 +6,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/explain.h"
-#include "node/explain_json.h"
+#include "node/metrics/node_metrics.h"
 #include "node/node_internal.h"
-#include "node/node_metrics.h"
+#include "node/status/explain.h"
+#include "node/status/explain_json.h"
 
 /* Add the peer's clock offset, estimated from heartbeats, to the current event. It is used to align
  * the two nodes' flight recorders. */

@@ -3,10 +3,10 @@
 
 #include "lib/base/json_text.h"
 #include "node/changes.h"
-#include "node/explain.h"
 #include "node/node_internal.h"
-#include "node/status_json.h"
-#include "node/upstreams_json.h"
+#include "node/status/explain.h"
+#include "node/status/status_json.h"
+#include "node/status/upstreams_json.h"
 #include "replication/replica/core_clock.h"
 #include "upstream/upstream.h"
 

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "lib/os/loop_thread.h"
-#include "node/host_stats.h"
+#include "node/metrics/host_stats.h"
 #include "node/node_internal.h"
 #include "telemetry/metrics/metrics_render.h"
 

@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "lib/base/status.h"
-#include "node/health.h"
+#include "node/health/health.h"
 #include "telemetry/metrics/exposition.h"
 
 struct node;

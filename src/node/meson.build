@@ -1,13 +1,18 @@
 # Assembles the modules into a running node.
-node_src = files('clock.c', 'changes.c', 'commit_watch.c', 'data_watch.c', 'endpoints.c',
-  'events.c', 'explain.c', 'explain_json.c', 'features.c', 'functions.c', 'health.c', 'health_inputs.c', 'host_stats.c',
-  'http_endpoint.c', 'http_watch.c', 'identity_file.c', 'jobs.c', 'kernel_watch.c', 'live_json.c', 'loading.c',
-  'main.c', 'memory_budgets.c', 'metrics_gather.c', 'node_limits.c', 'node_links.c',
-  'node_metrics.c', 'offline_recovery.c', 'path_watch.c', 'peer_states.c',
-  'recent_lines.c', 'recorder.c', 'report.c',
-  'sandbox_cluster.c', 'sandbox_options.c', 'service_view.c', 'settings_watch.c', 'status.c', 'status_json.c', 'stop.c',
-  'sync_json.c', 'timing_advice.c', 'tls_watch.c', 'rollout.c', 'rollout_watch.c', 'upstream_watch.c', 'upstreams_json.c')
-node_src += files('config_check.c')
+node_src = files(
+  'changes.c', 'clock.c', 'config_check.c', 'endpoints.c', 'events.c', 'features.c', 'functions.c',
+  'http_endpoint.c', 'identity_file.c', 'jobs.c', 'loading.c', 'main.c', 'memory_budgets.c',
+  'node_links.c', 'offline_recovery.c', 'sandbox_cluster.c', 'sandbox_options.c', 'stop.c',
+  'health/health.c', 'health/health_inputs.c', 'health/rollout.c',
+  'metrics/host_stats.c', 'metrics/metrics_gather.c', 'metrics/node_metrics.c',
+  'recorder/peer_states.c', 'recorder/recent_lines.c', 'recorder/recorder.c',
+  'status/explain.c', 'status/explain_json.c', 'status/live_json.c', 'status/node_limits.c',
+  'status/report.c', 'status/service_view.c', 'status/status.c', 'status/status_json.c',
+  'status/sync_json.c', 'status/timing_advice.c', 'status/upstreams_json.c',
+  'watch/commit_watch.c', 'watch/data_watch.c', 'watch/http_watch.c', 'watch/kernel_watch.c',
+  'watch/path_watch.c', 'watch/rollout_watch.c', 'watch/settings_watch.c', 'watch/tls_watch.c',
+  'watch/upstream_watch.c',
+)
 node_deps = [base_dep, os_dep, net_dep, http_io_dep, control_dep, eval_dep,
   erlang_net_dep, store_dep, cluster_dep, consensus_dep, replica_dep, metrics_dep, config_dep,
   provider_dep, upstream_dep, frontend_dep, gateway_dep, feature_dep, dashboard_dep, api_dep]

@@ -224,8 +224,8 @@ static void print_heading(struct formatter *p, const char *name, json_t *by_node
 }
 
 /* Append a human-readable report of all upstreams to b. by_node maps each node name to its array of
- * upstreams (format: node/upstreams_json.h), or to null if the node did not respond. Returns false
- * if an upstream has failed on any node, or if no node responded. */
+ * upstreams (format: node/status/upstreams_json.h), or to null if the node did not respond. Returns
+ * false if an upstream has failed on any node, or if no node responded. */
 static bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
 {
 	struct formatter p = {.out = b, .color = color};

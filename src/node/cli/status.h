@@ -1,5 +1,5 @@
-/* Renders a node's JSON status (node/status_json.h) for an 80-column terminal, starting with its
- * overall state. */
+/* Renders a node's JSON status (node/status/status_json.h) for an 80-column terminal, starting with
+ * its overall state. */
 #ifndef NODE_CLI_STATUS_H
 #define NODE_CLI_STATUS_H
 

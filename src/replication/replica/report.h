@@ -57,10 +57,11 @@ struct member_report {
 	uint64_t paused_ago_ms; /* time since the last stall ended */
 	uint64_t n_alarms;      /* number of active alarms; may exceed REPORT_ALARMS_MAX */
 	struct report_alarm alarms[REPORT_ALARMS_MAX];
-	bool awaits_upstreams; /* it is held back, by an upstream or otherwise (node/rollout.h) */
+	bool awaits_upstreams; /* it is held back, by an upstream or otherwise
+	                          (node/health/rollout.h) */
 	uint32_t working;      /* a bit for each enum capability that works on it */
 	uint8_t n_settings;    /* 0 from release 0.4.0, which does not report `working` either */
-	uint32_t settings[REPORT_SETTINGS_MAX]; /* digests; see node/settings_watch.h */
+	uint32_t settings[REPORT_SETTINGS_MAX]; /* digests; see node/watch/settings_watch.h */
 };
 
 /* Return the number of valid entries in r->alarms. */

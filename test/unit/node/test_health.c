@@ -3,7 +3,7 @@
 #include <jansson.h>
 #include <string.h>
 
-#include "node/health.h"
+#include "node/health/health.h"
 
 static struct cluster_status cluster;
 

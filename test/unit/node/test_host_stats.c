@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "node/host_stats.h"
+#include "node/metrics/host_stats.h"
 
 TEST(device_line_yields_name_and_receive_errors)
 {

@@ -1,5 +1,5 @@
 /* Tests for the buffer of recent flight recorder lines that the dashboard displays. */
-#include "node/recent_lines.h"
+#include "node/recorder/recent_lines.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Tests for deciding whether a node that has started must stay unready. */
-#include "node/rollout.h"
+#include "node/health/rollout.h"
 
 #include "testing.h"
 

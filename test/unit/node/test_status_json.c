@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/status_json.h"
+#include "node/status/status_json.h"
 #include "replication/replica/core.h"
 #include "telemetry/metrics/metrics_view.h"
 #include "testing.h"

@@ -21,7 +21,7 @@
 #include "node/cli/remote.h"
 #include "node/cli/since.h"
 #include "node/cli/status.h"
-#include "node/recorder.h"
+#include "node/recorder/recorder.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 5000,

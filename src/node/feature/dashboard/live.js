@@ -21,7 +21,7 @@ const view = {
 	nextDrawAt: 0,
 	healthOnly: false, /* the last event had no status */
 	health: null,
-	service: null, /* upstreams and failed calls of all nodes; see node/service_view.h */
+	service: null, /* upstreams and failed calls of all nodes; see node/status/service_view.h */
 	status: null, /* most recent status */
 	names: new Map(), /* full member name -> short name */
 	runbook: "",

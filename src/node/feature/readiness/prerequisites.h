@@ -1,5 +1,6 @@
 /* What a node needs, besides a quorum and its upstreams, to serve its clients. The HTTP thread
- * checks these and reports them to the node, which compares them with its peers' (node/rollout.h).
+ * checks these and reports them to the node, which compares them with its peers'
+ * (node/health/rollout.h).
  */
 #ifndef NODE_FEATURE_READINESS_PREREQUISITES_H
 #define NODE_FEATURE_READINESS_PREREQUISITES_H

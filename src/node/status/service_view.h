@@ -1,0 +1,31 @@
+/* The upstreams and recently failed calls of every member, collected for the status page and
+ * for rollout_watch.h.
+ *
+ * Members are queried only while one of those polls, and at a fixed interval regardless of the
+ * number of viewers. All functions run on the main loop. */
+#ifndef NODE_STATUS_SERVICE_VIEW_H
+#define NODE_STATUS_SERVICE_VIEW_H
+
+#include <jansson.h>
+
+struct cluster_status;
+struct node;
+struct service_view;
+
+/* Query the reachable members of cluster whose data is due for a refresh, without waiting for them.
+ * Returns a new reference to an array with the latest data of each member, or NULL if out of
+ * memory:
+ *
+ *   name       node name
+ *   age_ms     age of the data, or null if the member has never responded
+ *   error      why the latest query failed, or null
+ *   upstreams  as in upstreams_json()
+ *   failures   audit records of its latest failed calls, without arguments or client addresses
+ *
+ * Allocates n->service_view on first use. */
+json_t *service_view_poll(struct node *n, const struct cluster_status *cluster);
+
+/* Free the collected data, after net_close() has ended the pending queries. Accepts NULL. */
+void service_view_free(struct service_view *view);
+
+#endif

@@ -1,0 +1,207 @@
+#include "node/watch/rollout_watch.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/base/json_text.h"
+#include "lib/base/printable.h"
+#include "node/feature/sign_in/monitor.h"
+#include "node/node_internal.h"
+#include "node/status/service_view.h"
+
+enum {
+	CHECK_INTERVAL_US = 100000,
+	RESPONSE_WAIT_US = 30000000, /* after this, a member that does not respond is ignored */
+	SLOW_START_US = 60000000,    /* after this, an upstream that is starting raises the alarm */
+	PROBE_INTERVAL_US = 10000000,
+};
+
+static const struct {
+	const char *subject;
+	const char *alarm; /* words of the alarm by which release 0.4.0 shows that it is unmet */
+} descriptions[PREREQUISITES] = {
+    [PREREQUISITE_KEY_FILE] = {"the secrets key works", "wrong secrets key"},
+    [PREREQUISITE_ALL_KEYS] = {"the secrets key works", "wrong secrets key"},
+    [PREREQUISITE_REVISION] = {"the current revision loads", NULL},
+    [PREREQUISITE_RULES] = {"the access rules work", "all access is denied"},
+    [PREREQUISITE_ALLOW_LIST] = {"sign-in works", "all access is denied"},
+    [PREREQUISITE_SIGN_IN] = {"sign-in works", "sign-in is failing"},
+    [PREREQUISITE_SIGNING_KEYS] = {"access tokens work", "no access token can be verified"},
+    [PREREQUISITE_AUDIT_LOG] = {"the audit log works", "This node rejects mutating calls"},
+};
+
+static uint32_t find_met_prerequisites(const struct member_report *report)
+{
+	uint32_t met = UINT32_MAX;
+
+	if (report->n_settings > 0)
+		return report->working;
+	for (size_t k = 0; k < report_alarm_count(report); k++) {
+		for (size_t i = 0; i < PREREQUISITES; i++) {
+			if (descriptions[i].alarm != NULL &&
+			    strstr(report->alarms[k].text, descriptions[i].alarm) != NULL)
+				met &= ~(1U << i);
+		}
+	}
+	return met;
+}
+
+/* views is from service_view_poll(). Returns the number of entries written to ret. */
+static size_t collect_peers(const struct node *node, const json_t *views, bool may_wait,
+                            struct rollout_peer ret[MEMBERS_MAX])
+{
+	const struct cluster_status *cluster = &node->sample.cluster;
+	size_t n = 0;
+
+	for (const struct member_status *member = cluster->members;
+	     member < cluster->members + cluster->n_members; member++) {
+		const struct core_report *latest = core_member_report(node->core, member->name);
+		const json_t *upstreams = NULL;
+		const json_t *view;
+		size_t i;
+
+		if (member->self)
+			continue;
+		json_array_foreach (views, i, view) {
+			const char *name = json_opt_str(view, "name");
+
+			if (name != NULL && strcmp(name, member->name) == 0)
+				upstreams = json_object_get(view, "upstreams");
+		}
+		ret[n++] = (struct rollout_peer){
+		    .name = member->name,
+		    .reachable = member->reachable,
+		    .awaited = may_wait && member->reachable && !json_is_array(upstreams),
+		    .upstreams = upstreams,
+		    .met = latest == NULL ? 0 : find_met_prerequisites(&latest->report),
+		    .held = latest != NULL && latest->report.awaits_upstreams};
+	}
+	return n;
+}
+
+static void describe(struct rollout_watch *watch, const struct rollout_verdict *verdict)
+{
+	const struct upstream_stats *upstream = verdict->upstream;
+	AUTO_BUF error = buf_with_limit(SIZE_MAX);
+
+	watch->message[0] = '\0';
+	if (verdict->state < ROLLOUT_STARTING)
+		return;
+	printable_text(&error, verdict->state == ROLLOUT_HELD ? upstream->check_error
+	                                                      : "it is still starting");
+	(void)snprintf(watch->message, sizeof watch->message,
+	               "upstream %.64s works on %.80s, but not on this node: %.180s. %s",
+	               upstream->name, verdict->peer,
+	               buf_text(&error) == NULL ? "" : buf_text(&error),
+	               verdict->state == ROLLOUT_HELD
+	                   ? "Correct this node's image or environment, or roll back (RB-011)"
+	                   : "See `erlmcp-admin logs`");
+}
+
+static bool has_passed(const struct rollout_watch *watch)
+{
+	return watch->unverified != NULL && watch->state == ROLLOUT_PASSED;
+}
+
+/* Without a quorum, the node may not have met the members that matter. */
+static bool can_check(const struct node *n)
+{
+	return n->rollout.prerequisites.met != 0 && n->running && !n->stopping &&
+	       !n->upstream_config.unloaded && core_may_serve(n->core);
+}
+
+static void check_prerequisites(struct node *n, int64_t now_us)
+{
+	struct rollout_watch *watch = &n->rollout;
+	struct rollout_peer peers[MEMBERS_MAX];
+	const size_t n_peers = collect_peers(n, NULL, false, peers);
+	const struct rollout_verdict verdict =
+	    rollout_check_prerequisites(&watch->prerequisites, n->config->upstreams_optional, peers,
+	                                n_peers, now_us - watch->began_us < RESPONSE_WAIT_US);
+
+	watch->cleared = verdict.state == ROLLOUT_PASSED;
+	watch->held = verdict.state == ROLLOUT_HELD;
+	watch->message[0] = '\0';
+	if (watch->held)
+		(void)snprintf(watch->message, sizeof watch->message,
+		               "%.40s on %.80s, but not on this node: %.239s",
+		               descriptions[verdict.prerequisite].subject, verdict.peer,
+		               watch->prerequisites.problems[verdict.prerequisite]);
+	node_set_alarm(n, ALARM_HELD_BACK, watch->held ? watch->message : NULL);
+}
+
+/* Probes are minutes apart, so the provider may have failed for all since this node's last one. */
+static void probe_for_held_peers(struct node *n, int64_t now_us)
+{
+	const uint32_t sign_in = 1U << PREREQUISITE_SIGN_IN;
+	struct rollout_peer peers[MEMBERS_MAX];
+
+	if ((n->rollout.prerequisites.met & sign_in) == 0 ||
+	    now_us - n->rollout.probed_us < PROBE_INTERVAL_US)
+		return;
+	n->rollout.probed_us = now_us;
+	core_status(n->core, &n->sample.cluster, &n->sample.raft);
+	for (size_t i = collect_peers(n, NULL, false, peers); i-- > 0;) {
+		if (peers[i].reachable && peers[i].held && (peers[i].met & sign_in) == 0 &&
+		    (peers[i].met & 1U << PREREQUISITE_CHECKED) != 0)
+			idp_monitor_demand_probe();
+	}
+}
+
+static void check_upstreams(struct node *n, int64_t now_us)
+{
+	struct rollout_watch *watch = &n->rollout;
+	struct rollout_peer peers[MEMBERS_MAX];
+	struct rollout_verdict verdict;
+	json_auto_t *views = NULL;
+	size_t n_peers;
+
+	if (watch->unverified == NULL) {
+		watch->unverified = rollout_select(n->upstream_stats, n->n_upstreams,
+		                                   n->config->upstreams_optional);
+		watch->began_us = now_us;
+	}
+	if (watch->state != ROLLOUT_PASSED) /* usually, the first check needs no query */
+		views = service_view_poll(n, &n->sample.cluster);
+	n_peers = collect_peers(n, views, now_us - watch->began_us < RESPONSE_WAIT_US, peers);
+	verdict =
+	    rollout_check(watch->unverified, n->upstream_stats, n->n_upstreams, peers, n_peers);
+	watch->state = verdict.state;
+	describe(watch, &verdict);
+	watch->alarm = verdict.state == ROLLOUT_HELD ||
+	               (verdict.state == ROLLOUT_STARTING &&
+	                (watch->alarm || now_us - watch->began_us >= SLOW_START_US));
+	node_set_alarm(n, ALARM_UPSTREAM_MISSING, watch->alarm ? watch->message : NULL);
+}
+
+void rollout_watch_tick(struct node *n, int64_t now_us)
+{
+	struct rollout_watch *watch = &n->rollout;
+
+	if (!can_check(n))
+		return;
+	probe_for_held_peers(n, now_us);
+	if (has_passed(watch) || now_us - watch->checked_us < CHECK_INTERVAL_US)
+		return;
+	watch->checked_us = now_us;
+	if (watch->began_us == 0)
+		watch->began_us = now_us;
+	core_status(n->core, &n->sample.cluster, &n->sample.raft);
+	if (!watch->cleared)
+		check_prerequisites(n, now_us);
+	if (watch->cleared && (watch->has_stats || n->upstream_set == NULL))
+		check_upstreams(n, now_us);
+	if (has_passed(watch))
+		core_schedule_report(n->core);
+}
+
+const char *rollout_watch_obstacle(const struct node *n)
+{
+	const struct rollout_watch *watch = &n->rollout;
+
+	if (n->frontend == NULL || (watch->unverified != NULL && watch->state <= ROLLOUT_RELEASED))
+		return NULL;
+	return watch->message[0] != '\0'
+	           ? watch->message
+	           : "comparing what this node and the other members can serve";
+}

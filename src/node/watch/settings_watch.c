@@ -1,0 +1,107 @@
+#include "node/watch/settings_watch.h"
+
+#include "config/settings.h"
+#include "node/node_internal.h"
+
+enum {
+	CHECK_INTERVAL_US = 1000000,
+	/* A rolling restart counts as in progress while a member is this young. */
+	RESTART_GRACE_MS = 60000,
+	GRACE_MAX_US = 600000000, /* a member that keeps restarting must not hide a difference */
+};
+
+/* Reports identify these by position, so only append. "?" marks a path, of which only the presence
+ * must match. */
+/* clang-format off */
+static const char *const names[] = {
+	"?audit_log", "audit_log_arguments", "audit_log_on_failure", "?secrets_key_file",
+	"account_url", "account_client_hosts", "?account_clients_file", "oidc_issuer",
+	"oidc_previous_issuer", "oidc_client_id", "oidc_client_secret", "oidc_allow",
+	"oidc_scopes", "oidc_user_claim", "oidc_groups_claim", "oidc_options",
+	"oidc_login_max_age", "oauth_issuer", "oauth_resource", "oauth_audience",
+	"oauth_allow_missing_audience", "oauth_user_claim", "oauth_subject_claim",
+	"oauth_groups_claim", "oauth_groups_separator", "oauth_required_scopes", "oauth_scopes",
+	"oauth_algorithms", "mcp_api_keys", "mcp_token", "mcp_allow_anonymous",
+	"mcp_prefer_sessions", "mcp_admin_tools", "mcp_admin_tools_write", "?mcp_tools_file",
+	"?mcp_skills", "mcp_files_seed_only", "mcp_session_idle_timeout", "principal_rate_max",
+	"principal_burst_max", "principal_calls_max", "principal_connections_max",
+	"principal_sessions_max", "principal_state_bytes_max", "state_bytes_max",
+	"session_bytes_max", "value_bytes_max", "election_max_ms", "fetch_allowed_networks",
+	"http_trusted_proxies", "upstream_sandbox",
+};
+/* clang-format on */
+
+enum { SETTINGS = sizeof names / sizeof names[0] };
+_Static_assert((int)SETTINGS <= (int)REPORT_SETTINGS_MAX, "the digests fit in a report");
+
+void settings_watch_init(struct node *n)
+{
+	for (size_t k = 0; k < SETTINGS; k++)
+		n->settings.digests[k] = names[k][0] == '?'
+		                             ? config_digest(n->config, names[k] + 1) != 0
+		                             : config_digest(n->config, names[k]);
+	n->settings.n_digests = SETTINGS;
+}
+
+/* Return whether a member's value of setting k is not that of most members that report one. */
+static bool is_odd(const struct member_report *member, size_t k,
+                   const struct core_report *const *all, size_t n_all)
+{
+	int lead = 0;
+
+	for (size_t i = 0; i < n_all; i++) {
+		if (k < all[i]->report.n_settings)
+			lead += all[i]->report.settings[k] == member->settings[k] ? 1 : -1;
+	}
+	return k < member->n_settings && lead <= 0;
+}
+
+static void list_differences(const struct core_report *const *all, size_t n_all, struct buf *ret)
+{
+	for (size_t i = 0; i < n_all; i++) {
+		const size_t start = ret->len;
+
+		for (size_t k = 0; k < SETTINGS; k++) {
+			if (!is_odd(&all[i]->report, k, all, n_all))
+				continue;
+			if (ret->len == start)
+				buf_printf(ret, "%s%s differs in ", start > 0 ? "; " : "",
+				           all[i]->name);
+			else
+				buf_printf(ret, ", ");
+			buf_printf(ret, "%s", names[k] + (names[k][0] == '?'));
+		}
+	}
+}
+
+void settings_watch_tick(struct node *n, int64_t now_us)
+{
+	const struct cluster_status *cluster = &n->sample.cluster;
+	struct settings_watch *watch = &n->settings;
+	const struct core_report *all[MEMBERS_MAX];
+	bool restarting = false;
+	size_t n_all = 0;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	if (!n->running || n->stopping || now_us - watch->checked_us < CHECK_INTERVAL_US)
+		return;
+	watch->checked_us = now_us;
+	core_status(n->core, &n->sample.cluster, &n->sample.raft);
+	for (size_t i = 0; i < cluster->n_members; i++) {
+		const struct member_status *member = &cluster->members[i];
+
+		all[n_all] = core_member_report(n->core, member->name);
+		/* A member without HTTP meets no other prerequisite, and needs no settings. */
+		if (all[n_all] != NULL &&
+		    all[n_all]->report.working != 1U << PREREQUISITE_CHECKED &&
+		    (member->self || member->reachable))
+			restarting |= all[n_all++]->report.uptime_ms < RESTART_GRACE_MS;
+	}
+	list_differences(all, n_all, &text);
+	watch->differs_us = text.len == 0 ? 0 : watch->differs_us == 0 ? now_us : watch->differs_us;
+	buf_printf(&text,
+	           ". Compare `erlmcp config` on the members, and restart the one you correct");
+	if (watch->differs_us == 0 || !restarting || now_us - watch->differs_us >= GRACE_MAX_US)
+		node_set_alarm(n, ALARM_SETTINGS_DIFFER,
+		               watch->differs_us == 0 ? NULL : buf_text(&text));
+}

@@ -1,0 +1,24 @@
+/* Compares the settings that must match on all members, by the digests in their reports, and raises
+ * ALARM_SETTINGS_DIFFER. Main loop only. */
+#ifndef NODE_WATCH_SETTINGS_WATCH_H
+#define NODE_WATCH_SETTINGS_WATCH_H
+
+#include "replication/replica/report.h"
+
+struct node;
+
+/* The state of the comparison. Zero it before use. */
+struct settings_watch {
+	uint32_t digests[REPORT_SETTINGS_MAX]; /* this node's */
+	uint8_t n_digests;
+	int64_t checked_us;
+	int64_t differs_us; /* since when a setting has differed, or 0 */
+};
+
+/* Compute the digests. Call it before the node joins the cluster, as that can take 100 ms. */
+void settings_watch_init(struct node *n);
+
+/* Update the alarm if that is due. Call on every loop iteration. now_us is monotonic time. */
+void settings_watch_tick(struct node *n, int64_t now_us);
+
+#endif

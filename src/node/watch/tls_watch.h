@@ -1,0 +1,42 @@
+/* The node's TLS certificates: loads them, reloads them on a worker thread when their files change,
+ * and raises alarms if that fails or they are about to expire. */
+#ifndef NODE_WATCH_TLS_WATCH_H
+#define NODE_WATCH_TLS_WATCH_H
+
+#include <stdbool.h>
+
+#include "lib/net/tls.h"
+
+struct node;
+
+/* The ports that can use TLS, each with its own certificate. */
+enum tls_port { TLS_PORT_HTTP, TLS_PORT_DIST, TLS_PORT_COUNT };
+
+/* The certificate of one port. */
+struct tls_watch_port {
+	struct tls_context *context; /* NULL if the port does not use TLS */
+	enum status result;          /* of the latest tls_context_reload() */
+	char error[TLS_ERROR_MAX];
+	unsigned failures; /* consecutive failed reloads */
+	bool reload_alarm;
+	bool expiry_alarm;
+};
+
+/* The certificates of all ports. */
+struct tls_watch {
+	struct tls_watch_port ports[TLS_PORT_COUNT];
+	bool reloading; /* a worker thread owns each port's result and error */
+};
+
+/* Load the configured certificates. Logs the error and returns false if one is unusable. */
+bool tls_watch_open(struct node *n);
+/* Start a check of the files and expiry dates. Call it about once per second, on the node's loop.
+ */
+void tls_watch_check(struct node *n);
+/* Return the Unix time in seconds at which the port's certificate or one of its issuers expires, or
+ * NAN if the port does not use TLS. */
+double tls_watch_expiry(const struct node *n, enum tls_port port);
+/* Free the certificates after the node's loop has ended. */
+void tls_watch_close(struct node *n);
+
+#endif
