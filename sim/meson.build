@@ -11,7 +11,7 @@ sim_src = files('checkers/call.c', 'checkers/check.c', 'checkers/client.c', 'che
   'workloads/login_client.c', 'workloads/mcp_client.c', 'workloads/object.c', 'workloads/op.c',
   'workloads/operator.c', 'workloads/reader.c', 'workloads/session_stream.c',
   'workloads/table_user.c', 'workloads/tool.c',
-  'workloads/tool_call.c', 'workloads/tool_call_modern.c', 'world.c')
+  'workloads/tool_call.c', 'workloads/tool_call_sessionless.c', 'world.c')
 # Upstream servers, and the I/O below upstream/.
 sim_src += files('checkers/upstream.c', 'environment/delivery.c', 'environment/http_client.c',
   'environment/subprocess.c', 'environment/upstreams.c', 'workloads/mcp_server.c',

@@ -222,20 +222,21 @@ void tool_call_fail(struct tool_call *t, const char *reason);
  * user enters. */
 uint64_t tool_call_on_elicitation(struct tool_call *t, const json_t *request);
 
-/* --- Sessionless tool calls, MCP 2026-07-28 (tool_call_modern.c) ----------------------------- */
+/* --- Sessionless tool calls, MCP 2026-07-28 (tool_call_sessionless.c)
+ * ----------------------------- */
 
 /* Send a sessionless tools/call request. If the server has requested input, include the
  * requestState and the input response. */
-void modern_call_send(struct tool_call *t);
+void sessionless_call_send(struct tool_call *t);
 /* Handle the JSON-RPC response to a sessionless tools/call or task request: an input request, a
  * task status or the final result. */
-void modern_call_on_response(struct tool_call *t, const json_t *message);
+void sessionless_call_on_response(struct tool_call *t, const json_t *message);
 /* Handle a sessionless request that ended without a result, by scheduling a retry or failing the
  * call. `code` is the HTTP status, or 0 if the connection closed. */
-void modern_call_on_error(struct tool_call *t, unsigned code);
+void sessionless_call_on_error(struct tool_call *t, unsigned code);
 /* Continue a sessionless call: resend it with the requested input, or poll, update or occasionally
  * cancel its task. */
-void modern_call_continue(struct tool_call *t);
+void sessionless_call_continue(struct tool_call *t);
 
 /* --- Tasks in a session, MCP 2025-11-25 (session_task.c) ------------------------------------- */
 

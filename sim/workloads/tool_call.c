@@ -269,7 +269,7 @@ static void handle_message(struct tool_call *t, const char *text)
 		world_fail(t->caller->world, CHECK_CALL_STREAM,
 		           "call %" PRIu64 " received the response to another request", t->number);
 	else if (t->caller->version == MCP_2026_07_28)
-		modern_call_on_response(t, message);
+		sessionless_call_on_response(t, message);
 	else if (t->wants_task)
 		session_task_on_response(t, message);
 	else
@@ -347,7 +347,7 @@ static void handle_disconnect(struct tool_call *t, bool broken)
 	if (t->ended || t->cancelled) {
 		become_idle(t);
 	} else if (t->caller->version == MCP_2026_07_28) {
-		modern_call_on_error(t, 0);
+		sessionless_call_on_error(t, 0);
 	} else if (t->is_task) {
 		session_task_on_error(t);
 	} else if (t->key[0] != '\0' && !t->resent) {
@@ -376,7 +376,7 @@ static void handle_http_response(struct tool_call *t, const struct sim_http_part
 		world_trace(t->caller->world, NULL, "call-", "c%u: %" PRIu64 ": HTTP %u %s",
 		            t->caller->index + 1, t->number, p->code, p->bytes);
 	if (t->caller->version == MCP_2026_07_28 && p->code != 200) {
-		modern_call_on_error(t, p->code);
+		sessionless_call_on_error(t, p->code);
 	} else if (p->code == 404) {
 		tool_call_fail(t, "unknown session (HTTP 404)");
 	} else if (t->is_task && p->code != 200) {
@@ -516,7 +516,7 @@ static void start_call(struct tool_call *t)
 	            tools_ledger_entry(w, t->number)->name, t->number);
 	c->calls_left--;
 	if (c->version == MCP_2026_07_28)
-		modern_call_send(t);
+		sessionless_call_send(t);
 	else
 		send_call(t);
 	if (!sim_http_is_idle(&t->conn) &&
@@ -552,7 +552,7 @@ void tool_call_on_timer(struct tool_call *t)
 	if (t->state == TOOL_CALL_ACTIVE)
 		interrupt_call(t);
 	else if (t->state == TOOL_CALL_WAITING && c->version == MCP_2026_07_28)
-		modern_call_continue(t);
+		sessionless_call_continue(t);
 	else if (t->state == TOOL_CALL_WAITING && t->is_task)
 		session_task_continue(t);
 	else if (t->state == TOOL_CALL_WAITING && t->last_event_id[0] == '\0')

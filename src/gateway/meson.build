@@ -77,7 +77,7 @@ gateway_src = files(
   'transport/listener.c',
   'transport/lists.c',
   'transport/methods.c',
-  'transport/modern.c',
+  'transport/sessionless.c',
   'transport/pipeline.c',
   'transport/post.c',
   'transport/request.c',

@@ -46,7 +46,7 @@ struct catalog_source {
 	const json_t *overridden;
 	const struct catalog *overrides;
 	unsigned unknown_kinds;    /* bit (1 << kind) is set until that list has arrived */
-	bool modern;               /* catalog has a dual upstream's lists for 2026-07-28 */
+	bool sessionless;          /* catalog has a dual upstream's lists for 2026-07-28 */
 	bool starting;             /* the unknown lists are expected soon */
 	bool added_later;          /* lists do not wait for it; clients get list_changed instead */
 	bool serves_unlisted;      /* it may serve resources that are not in its lists */

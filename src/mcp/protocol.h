@@ -27,7 +27,7 @@ enum mcp_generation {
 	/* 2026-07-28 if the server keeps no session, because only that can then request input */
 	MCP_GENERATION_ANY,
 	MCP_GENERATION_SESSION,
-	MCP_GENERATION_MODERN,
+	MCP_GENERATION_SESSIONLESS,
 };
 
 /* Return the protocolVersion string of v, such as "2025-11-25". The string is static. */

@@ -81,7 +81,7 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 	}
 	/* Without capacity, the call itself reports the error. A record knows what was lost. */
 	if (inst != NULL && inst->remote.record == NULL)
-		inst->state_lost = state_lost && (up->config->url == NULL || !up->sessionless);
+		inst->state_lost = state_lost && (up->config->url == NULL || !up->stateless_http);
 }
 
 static void confirm_connection(struct upstream *up, struct call *call)

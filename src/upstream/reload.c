@@ -233,7 +233,7 @@ static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 	upstream_backoff_reset(&old->backoff);
 	old->needs_probe = old->discover_is_fatal = old->has_listed = old->program_found = false;
 	old->companion = COMPANION_UNDECIDED;
-	old->modern_wanted_ms = old->lister_ms = 0;
+	old->sessionless_wanted_ms = old->lister_ms = 0;
 	upstream_retire_instances(old);
 	upstream_rebuild_catalog(old);
 	upstream_free(up);
@@ -294,7 +294,7 @@ static void reuse_trial(struct upstream *up)
 		if (tested == NULL || !tested->has_listed ||
 		    !upstream_config_runs_alike(tested->config, up->config))
 			continue;
-		up->sessionless = tested->sessionless;
+		up->stateless_http = tested->stateless_http;
 		up->has_started = true;
 		lists = json_deep_copy(upstream_lists(tested));
 		(void)upstream_update_lists(up, lists, false);

@@ -68,7 +68,7 @@ def test_shared_state_and_tool_filter():
 def test_official_clients():
     """official clients with and without sessions get progress, elicitation and a single upstream process"""
     with Gateway(good=python("good", prefix="")).serve("good") as lab, Serve("--state", "user") as local:
-        for version, url in (("v1", lab.url), ("modern", lab.url), ("sessionless", local.url)):
+        for version, url in (("v1", lab.url), ("negotiating", lab.url), ("sessionless", local.url)):
             client = Client(version, url)
             assert "slow" in client.tools()
             call = client.call("slow")

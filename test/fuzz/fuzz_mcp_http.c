@@ -104,7 +104,7 @@ static void deliver_headers(struct fuzz_state *fs, uint64_t request_id, const ch
  * newline. */
 static void apply_line(struct fuzz_state *fs, char *line)
 {
-	static const char modern[] =
+	static const char sessionless[] =
 	    "{\"name\":\"t\",\"arguments\":{\"a\":\"\u00e4\"},"
 	    "\"_meta\":{\"io.modelcontextprotocol/protocolVersion\":\"2026-07-28\"}}";
 	const uint64_t newest = fs->n == 0 ? 0 : fs->open[fs->n - 1];
@@ -120,7 +120,7 @@ static void apply_line(struct fuzz_state *fs, char *line)
 	case 'm':
 		if (fs->calls < CALLS_MAX)
 			send_message(fs, fs->calls % 2 == 0 ? "tools/list" : "tools/call",
-			             2 + fs->calls, modern);
+			             2 + fs->calls, sessionless);
 		fs->calls += fs->calls < CALLS_MAX;
 		break;
 	case 'i':

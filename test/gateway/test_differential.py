@@ -108,7 +108,7 @@ def without(messages, method_prefix):
 
 def compare(urls, version, name, *mode):
     may_request_input = name != "shared"
-    may_reject = name != "modern" and version != SESSIONLESS  # 2026-07-28 has no error response to an input request
+    may_reject = name != "sessionless" and version != SESSIONLESS  # 2026-07-28 has no error response to an input request
     seed = f"{SEED} {version} {name}"
     with Direct([*SERVER, *mode]) as direct, RoundRobin(urls, version) as proxied:
         if not mode:  # see check_generation()
@@ -135,13 +135,13 @@ def compare_batch(urls):
 
 def test_generated_conversations_with_sessions():
     """generated calls, errors, notifications and input requests are identical through three nodes"""
-    with cluster(3, stdio=stdio(), http={"url": "/mcp"}, modern=stdio("sessionless")) as urls:
-        for version, name in [("2025-11-25", "stdio"), ("2025-11-25", "http"), ("2025-11-25", "modern"),
-                              ("2025-06-18", "http"), ("2025-03-26", "stdio"), ("2024-11-05", "modern")]:
+    with cluster(3, stdio=stdio(), http={"url": "/mcp"}, sessionless=stdio("sessionless")) as urls:
+        for version, name in [("2025-11-25", "stdio"), ("2025-11-25", "http"), ("2025-11-25", "sessionless"),
+                              ("2025-06-18", "http"), ("2025-03-26", "stdio"), ("2024-11-05", "sessionless")]:
             compare(urls, version, name)
         compare_batch(urls)
         with RoundRobin(urls) as client:
-            response = raw(client, "modern_read", '{"jsonrpc":"2.0","id":ID,"result":{"content":[],"structuredContent":[]}}')
+            response = raw(client, "sessionless_read", '{"jsonrpc":"2.0","id":ID,"result":{"content":[],"structuredContent":[]}}')
             assert json.loads(response)["result"] == {"content": []}, response
 
 
@@ -162,10 +162,10 @@ def test_generated_conversations_without_sessions():
     """the same holds for 2026-07-28 clients, whose results are adapted"""
     task = {"inputSchema": {"type": "object"}, "execution": {"taskSupport": "required"},
             "command": ["sed", 's/.*/{"content":[],"structuredContent":&}/']}
-    with cluster(3, {"task": task}, shared=stdio(state="shared"), modern={"url": "/sessionless"}) as urls:
+    with cluster(3, {"task": task}, shared=stdio(state="shared"), sessionless={"url": "/sessionless"}) as urls:
         compare(urls, SESSIONLESS, "shared")
-        compare(urls, SESSIONLESS, "modern")
-        compare(urls, "2025-11-25", "modern")
+        compare(urls, SESSIONLESS, "sessionless")
+        compare(urls, "2025-11-25", "sessionless")
         check_task(urls)
 
 

@@ -14,7 +14,7 @@ from http_upstream import Handler, HttpUpstream, Proxy, free_port, make_certific
 from lab import wait_until
 from mcp import CLIENTS, NODE, Client
 
-MODERN = os.path.join(CLIENTS, "modern.mjs")
+SESSIONLESS_SERVER = os.path.join(CLIENTS, "sessionless_server.mjs")
 NGINX = """daemon off; master_process off; pid nginx.pid; error_log stderr; events {{}}
 http {{
   log_format version $server_protocol; access_log access.log version; client_body_temp_path .; proxy_temp_path .;
@@ -45,22 +45,23 @@ def test_older_servers():
         compare_with_direct(f"http://127.0.0.1:{port}/sse")
 
 
-def test_modern_servers():
+def test_sessionless_servers():
     """2026-07-28 and stateless upstreams serve old and new clients, including elicitation"""
     if not os.path.exists(NODE):
         pytest.skip("the official packages are not installed: tools/node-deps.sh")
     web, both = free_port(), free_port()
     servers = {"web": {"url": f"http://127.0.0.1:{web}/mcp"}, "both": {"url": f"http://127.0.0.1:{both}/mcp"},
-               "program": {"command": NODE, "args": [MODERN]}}
-    with running([NODE, MODERN, str(web)], web), running([NODE, MODERN, str(both), "stateless"], both), Gateway(**servers) as lab:
-        check_modern_servers(lab.serve(*servers), "modern", servers)
+               "program": {"command": NODE, "args": [SESSIONLESS_SERVER]}}
+    with running([NODE, SESSIONLESS_SERVER, str(web)], web), \
+            running([NODE, SESSIONLESS_SERVER, str(both), "stateless"], both), Gateway(**servers) as lab:
+        check_sessionless_servers(lab.serve(*servers), "negotiating", servers)
         del servers["program"]  # it has a process per session
         rewrite(lab, **servers)
         wait_until(lambda: lab.log.grep("program: removed from the configuration file"), 30, "the file is reloaded")
-        check_modern_servers(lab, "sessionless", servers)
+        check_sessionless_servers(lab, "sessionless", servers)
 
 
-def check_modern_servers(lab, version, servers):
+def check_sessionless_servers(lab, version, servers):
     with contextlib.closing(lab.stdio_client()) as old, contextlib.closing(Client(version, lab.url)) as new:
         for name in servers:
             assert old.call(f"{name}_greet") == "Hello, Ada"

@@ -14,7 +14,7 @@ from mcp import CLIENTS, NODE
 from stalls import relaxed_timeouts
 
 CONFORMING = os.path.join(CLIENTS, "conforming.mjs")
-MODERN_TOOL = "test_input_required_result_multiple_inputs"
+SESSIONLESS_TOOL = "test_input_required_result_multiple_inputs"
 FLAWS = ("exits", "hangs", "ignores", "babbles", "pretends")
 
 
@@ -48,9 +48,9 @@ def test_official_sdk_lists(lab):
     assert len(processes("as-shared", lab)) == 1
     with RoundRobin([lab.url]) as old, RoundRobin([lab.url], SESSIONLESS) as new:
         for name in ("web", "shared"):
-            wait_until(lambda name=name: MODERN_TOOL in tool_names(new, name), 60, f"{name} is listed in 2026-07-28")
+            wait_until(lambda name=name: SESSIONLESS_TOOL in tool_names(new, name), 60, f"{name} is listed in 2026-07-28")
             assert "test_sampling" not in tool_names(new, name)
-            assert "test_sampling" in tool_names(old, name) and MODERN_TOOL not in tool_names(old, name)
+            assert "test_sampling" in tool_names(old, name) and SESSIONLESS_TOOL not in tool_names(old, name)
         assert tool_names(new, "single") == tool_names(old, "single")
         for client in (new, old):  # the first must not be given the spare instance's session
             for name in ("web", "shared", "single"):
@@ -64,9 +64,9 @@ def test_input_requests_keep_their_form(lab):
     """the input requests of a 2026-07-28 result reach such a client together, under the upstream's keys"""
     responses = {"user_name": {"action": "accept", "content": {"name": "Ada"}}, "client_roots": {"roots": []},
                  "greeting": {"role": "assistant", "model": "m", "content": {"type": "text", "text": "Hi"}}}
-    call = {"name": f"web_{MODERN_TOOL}", "arguments": {}}
+    call = {"name": f"web_{SESSIONLESS_TOOL}", "arguments": {}}
     with RoundRobin([lab.url], SESSIONLESS) as client:
-        wait_until(lambda: MODERN_TOOL in tool_names(client, "web"), 60, "web is listed in 2026-07-28")
+        wait_until(lambda: SESSIONLESS_TOOL in tool_names(client, "web"), 60, "web is listed in 2026-07-28")
         asked = send(client, "tools/call", **call)["result"]
         assert asked["inputRequests"].keys() == responses.keys(), asked
         for state in ({"requestState": asked["requestState"]}, {}):

@@ -140,10 +140,10 @@ def test_official_client_negotiates_a_session():
     """the v2 client gets a session with any state, also through the bridge; if it is pinned, it needs one setting"""
     with Gateway(good=python("good", prefix=""), public=python("good", state="shared")).serve("good", "public") as lab:
         for word, target in (("a", [lab.url]), ("b", [lab.url]), ("c", [ERLMCP, "stdio", "--connect", lab.url])):
-            with contextlib.closing(Client("modern", *target)) as client:
+            with contextlib.closing(Client("negotiating", *target)) as client:
                 remembered = client.text(client.call("remember", word=word))
                 assert remembered == word, remembered
-        with contextlib.closing(Client("modern", f"{lab.url}/public")) as client:
+        with contextlib.closing(Client("negotiating", f"{lab.url}/public")) as client:
             assert client.session
         pinned = subprocess.run([NODE, "client.mjs", "pinned", lab.url], cwd=CLIENTS, input="", text=True,
                                 capture_output=True, timeout=60, check=False)

@@ -35,7 +35,7 @@ def test_login_flow():
         lab = stack.enter_context(Gateway(3, web={"url": web.url, "prefix": "", "state": "user"}))
         balancer = Balancer("127.0.0.1:0", [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes]).start()
         url = f"http://127.0.0.1:{balancer.port}/mcp"
-        urls = {"v1": url, "v2": f"{url}/web", "modern": url}
+        urls = {"v1": url, "v2": f"{url}/web", "negotiating": url}
         clients = {name: stack.enter_context(Script("oauth_client.mjs", name, urls[name], name)) for name in urls}
         provider = stack.enter_context(Provider(lab, url))
         lab.settings["ERLMCP_MCP_RULES_FILE"] = os.path.join(lab.directory, "rules.json")

@@ -157,7 +157,7 @@ def test_open_prompts_are_kept():
         assert (connected.answer(), detached.answer(), queued.result()) == ("a: yes", "a: yes", "a")
 
 
-@pytest.mark.parametrize("mode, state", [("concurrent", "user"), ("modern", "shared")])
+@pytest.mark.parametrize("mode, state", [("concurrent", "user"), ("sessionless", "shared")])
 def test_open_prompts_do_not_exclude_later_ones(mode, state):
     """any number of open prompts, and a canceled one, leave later calls their own"""
     with serve_prompts(mode, state) as url:
@@ -196,7 +196,7 @@ class AuditedGateway(Audited, Gateway):
 
 def test_unanswered_prompt_is_not_a_failure():
     """the error names who was waiting, and only a server that is silent by itself has a failure"""
-    servers = {mode: {"command": "python3", "args": [SERVER, mode], "timeout": 3} for mode in ("serial", "concurrent", "modern")}
+    servers = {mode: {"command": "python3", "args": [SERVER, mode], "timeout": 3} for mode in ("serial", "concurrent", "sessionless")}
     with AuditedGateway(**servers).enable_audit().serve(*servers) as lab:
         node, client = lab.nodes[0], Client(lab.url, SESSION)
         prompts = [Prompt(client, f"{server}_write", "a") for server in servers]
@@ -212,7 +212,7 @@ def test_unanswered_prompt_is_not_a_failure():
         wait_until(lambda: Metrics(node).value("erlmcp_upstream_call_failures_total", server="concurrent"), 30, "it is counted")
         metrics = Metrics(node)
         assert [metrics.value("erlmcp_upstream_call_failures_total", server=server) for server in servers] == [0, 1, 0]
-        assert metrics.value("erlmcp_calls_total", server="modern", method="tools/call", tool="write", outcome="unanswered") == 1
+        assert metrics.value("erlmcp_calls_total", server="sessionless", method="tools/call", tool="write", outcome="unanswered") == 1
 
 
 def test_unanswered_prompt_of_an_http_upstream(tmp_path):

@@ -2,7 +2,7 @@
 // Reads JSON lines from stdin: {"name": TOOL, "arguments": {...}} calls a tool, {"answer": {...}} responds to an
 // elicitation, {"cancel": ID} cancels a call, and {"list": true} lists the tools. Prints one JSON line per event.
 // VERSION: v1, v2 or old select an SDK from package.json; sse is old with the 2024-11-05 transport;
-// modern is v2 with negotiation; pinned is v2 restricted to 2026-07-28; sessionless also skips discovery.
+// negotiating is v2 with negotiation; pinned is v2 restricted to 2026-07-28; sessionless also skips discovery.
 // With COMMAND, the client starts it and uses the stdio transport.
 import { createInterface } from "node:readline";
 import { sessionless } from "./sessionless.mjs";
@@ -34,7 +34,7 @@ async function transport() {
 
 async function connect() {
   const { Client } = await import(old ? `${packages[version]}/index.js` : "@modelcontextprotocol/client");
-  const mode = { modern: "auto", pinned: { pin: "2026-07-28" } }[version];
+  const mode = { negotiating: "auto", pinned: { pin: "2026-07-28" } }[version];
   const options = mode ? { versionNegotiation: { mode } } : {};
   const client = new Client({ name: `test-${version}`, version: "1" }, { capabilities: { elicitation: {} }, ...options });
   if (old) client.setRequestHandler((await import(packages[version].replace("/client", "/types.js"))).ElicitRequestSchema, onElicitation);

@@ -124,15 +124,15 @@ function make() {
 // Each of these tools requests the inputs that it names, in one round.
 const elicitName = inputRequired.elicit({ message: "Who are you?", requestedSchema: object({ name: { type: "string" } }, ["name"]) });
 const sample = inputRequired.createMessage({ messages: [{ role: "user", content: text("Greet me.") }], maxTokens: 50 });
-const modernTools = {
+const sessionlessTools = {
   test_input_required_result_elicitation: { user_name: elicitName },
   test_input_required_result_multiple_inputs: { user_name: elicitName, greeting: sample, client_roots: inputRequired.listRoots() },
 };
 
-function makeModern() {
+function makeSessionless() {
   const server = new McpServer({ name: "conforming", version: "1" });
   server.registerTool("test_simple_text", { description: "Returns text." }, () => ({ content: tools.test_simple_text() }));
-  for (const [name, inputRequests] of Object.entries(modernTools)) {
+  for (const [name, inputRequests] of Object.entries(sessionlessTools)) {
     server.registerTool(name, { description: "Requests input." }, ({ mcpReq: { inputResponses } }) =>
       Object.keys(inputRequests).every((key) => inputResponses?.[key])
         ? { content: [text(`Hello, ${acceptedContent(inputResponses, "user_name")?.name}`)] }
@@ -141,7 +141,7 @@ function makeModern() {
   return server;
 }
 
-async function serveModern(handler, request, response) {
+async function serveSessionless(handler, request, response) {
   const { method, headers, url } = request;
   const body = Buffer.concat(await Array.fromAsync(request));
   const result = await handler.fetch(new Request(`http://localhost${url}`, { method, headers, body }));
@@ -151,12 +151,12 @@ async function serveModern(handler, request, response) {
 }
 
 if (process.argv[2] === "stdio") {
-  serveStdio(({ era }) => era === "modern" ? makeModern() : make());
+  serveStdio(({ era }) => era === "modern" ? makeSessionless() : make());
 } else {
   const sessions = new Map();
-  const modern = createMcpHandler(makeModern, { legacy: "reject" });
+  const sessionless = createMcpHandler(makeSessionless, { legacy: "reject" });
   createServer(async (request, response) => {
-    if (request.headers["mcp-protocol-version"] === "2026-07-28") return serveModern(modern, request, response);
+    if (request.headers["mcp-protocol-version"] === "2026-07-28") return serveSessionless(sessionless, request, response);
     let transport = sessions.get(request.headers["mcp-session-id"]);
     if (!transport) {
       transport = new StreamableHTTPServerTransport({ sessionIdGenerator: randomUUID,

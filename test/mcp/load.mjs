@@ -24,16 +24,16 @@ process.stdin.on("end", () => { stopping = true; }).resume();
 
 async function connect(number) {
   const info = { name: `load-${number}`, version: "1" };
-  const modern = number % 2 === 1;
+  const usesV2 = number % 2 === 1;
   const capabilities = { elicitation: {} };
-  const client = modern ? new Client2(info, { capabilities, versionNegotiation: { mode: "auto" } })
+  const client = usesV2 ? new Client2(info, { capabilities, versionNegotiation: { mode: "auto" } })
     : new Client(info, { capabilities });
-  client.setRequestHandler(modern ? "elicitation/create" : ElicitRequestSchema,
+  client.setRequestHandler(usesV2 ? "elicitation/create" : ElicitRequestSchema,
     () => ({ action: "accept", content: { name: "load" } }));
-  await client.connect(modern ? new Transport2(new URL(url)) : new StreamableHTTPClientTransport(new URL(url)),
-    modern && !flags.negotiate ? sessionless : undefined);
+  await client.connect(usesV2 ? new Transport2(new URL(url)) : new StreamableHTTPClientTransport(new URL(url)),
+    usesV2 && !flags.negotiate ? sessionless : undefined);
   const options = { timeout: writeSteps ? 60000 : 20000 };
-  return { client, callTool: (call) => (modern ? client.callTool(call, options) : client.callTool(call, undefined, options)) };
+  return { client, callTool: (call) => (usesV2 ? client.callTool(call, options) : client.callTool(call, undefined, options)) };
 }
 
 // The first result after an upstream restart ends with a note, which is not compared.

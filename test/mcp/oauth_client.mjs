@@ -1,5 +1,5 @@
 // An official SDK client that knows only the gateway's URL and logs in with OAuth.
-// Usage: oauth_client.mjs {v1 | v2 | modern} URL USER. Answers each JSON line on stdin with one line:
+// Usage: oauth_client.mjs {v1 | v2 | negotiating} URL USER. Answers each JSON line on stdin with one line:
 //   {"browse": true}       connect without a token, up to the redirect that carries the authorization code
 //   {"connect": true}      exchange the code for tokens and connect
 //   {"name": TOOL, ...}    call a tool
@@ -29,7 +29,7 @@ const authProvider = {
 let client, transport, callback;
 
 function connect() {
-  client = new sdk.Client({ name: `test-${version}`, version: "1" }, version === "modern" ? { versionNegotiation: { mode: "auto" } } : {});
+  client = new sdk.Client({ name: `test-${version}`, version: "1" }, version === "negotiating" ? { versionNegotiation: { mode: "auto" } } : {});
   transport = new sdk.StreamableHTTPClientTransport(new URL(url), { authProvider });
   return client.connect(transport);
 }

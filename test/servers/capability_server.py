@@ -9,7 +9,7 @@ import os
 import sys
 
 VERSION, LABEL = sys.argv[1:]
-MODERN = VERSION == "2026-07-28"
+SESSIONLESS = VERSION == "2026-07-28"
 PREFIX = "io.modelcontextprotocol/"
 CAPABILITIES = {"tools": {}, "resources": {}, "extensions": {PREFIX + "skills": {}}}
 FILES = {f"skill://{name}/{file}": f"---\nname: {name}\ndescription: d\nlicense:\n---\n{file} of {LABEL}"
@@ -43,19 +43,19 @@ def call(params, has_apps):
                      "call": params["_meta"].get(PREFIX + "clientCapabilities")})
     if "inputResponses" in params:
         return text({"result": params["inputResponses"]["a"]})
-    if MODERN:
+    if SESSIONLESS:
         return {"resultType": "input_required", "inputRequests": {"a": arguments}}
     send(id="a", **arguments)
     return text(next(message for message in map(json.loads, sys.stdin) if message.get("id") == "a"))
 
 
 def handle(method, params):
-    declared = params["_meta"][PREFIX + "clientCapabilities"] if MODERN else initialized_with
+    declared = params["_meta"][PREFIX + "clientCapabilities"] if SESSIONLESS else initialized_with
     has_apps = PREFIX + "ui" in declared.get("extensions", {})
     if method == "initialize":
         initialized_with.update(params["capabilities"])
         return {"protocolVersion": VERSION, "capabilities": CAPABILITIES, "serverInfo": {"name": LABEL, "version": "1"}}
-    if method == "server/discover" and MODERN:
+    if method == "server/discover" and SESSIONLESS:
         return {"supportedVersions": [VERSION], "capabilities": CAPABILITIES}
     if method == "tools/list":
         tools = {"whoami": {}, "ask": {}, "login": {}, "complete": {}, "show": {}}
@@ -81,7 +81,7 @@ for line in sys.stdin:
     if request["params"].get("name") == "login":
         send(id=request["id"], error={"code": -32042, "message": "Sign in", "data": {"elicitations": [
             {"mode": "url", "elicitationId": "login", "message": "Connect", "url": "https://example.com/login"}]}})
-    elif (MODERN and request["method"] == "initialize") or (result := handle(request["method"], request["params"])) is None:
+    elif (SESSIONLESS and request["method"] == "initialize") or (result := handle(request["method"], request["params"])) is None:
         send(id=request["id"], error={"code": -32601, "message": "Method not found"})
     else:
         send(id=request["id"], result=result)

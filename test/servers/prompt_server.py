@@ -3,7 +3,7 @@
 serial      handles one message at a time, and so answers no ping while it waits for input
 locked      runs one call at a time, but answers pings
 concurrent  runs all calls at once
-modern      speaks only MCP 2026-07-28
+sessionless      speaks only MCP 2026-07-28
 
 It ignores cancellation. The tools "read" and "write" return "NAME: ANSWER". Their arguments are
   name    the text of the input request
@@ -41,7 +41,7 @@ def text(value, **more):
 
 def ask(responses, name, method="elicitation/create", tries=1, pause=0, wait=None):
     request = {"method": method, "params": {"message": name, "requestedSchema": {"type": "object", "properties": {}}}}
-    if MODE == "modern" and not responses:
+    if MODE == "sessionless" and not responses:
         return {"resultType": "input_required", "inputRequests": {"question": request}}
     runs.append(name)
     answer = {"result": responses["question"]} if responses else {}
@@ -71,7 +71,7 @@ def call(params):
 
 def handle(message):
     method = message["method"]
-    if method == ("initialize" if MODE == "modern" else "server/discover") or method == "subscriptions/listen":
+    if method == ("initialize" if MODE == "sessionless" else "server/discover") or method == "subscriptions/listen":
         send(id=message["id"], error={"code": -32601, "message": "Method not found"})
     elif method == "tools/call":
         send(id=message["id"], result=call(message["params"]))

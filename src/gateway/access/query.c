@@ -69,7 +69,7 @@ static bool explain(const struct gateway *gw, const json_t *query, struct buf *b
 	if (name != NULL && strlen(name) <= CATALOG_URI_MAX && kind >= 0 && kind < CATALOG_KINDS) {
 		route = catalog_view_find(&view, (enum catalog_kind)kind, name);
 		if (route.source == NULL) {
-			upstream_view_select_modern(&view, false);
+			upstream_view_select_sessionless(&view, false);
 			route = catalog_view_find(&view, (enum catalog_kind)kind, name);
 		}
 	}

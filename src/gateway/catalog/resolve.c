@@ -56,8 +56,8 @@ struct catalog_view catalog_open_view(const struct gateway *gw, const struct cat
 	struct catalog_view view =
 	    upstream_set_view(gw->config.upstreams, gw->config.catalog, endpoint_name(client));
 
-	if (client->modern)
-		upstream_view_select_modern(&view, true);
+	if (client->sessionless)
+		upstream_view_select_sessionless(&view, true);
 	apply_overrides(&view, client->session);
 	apply_overrides(&view, client->user);
 	if (client->caller != NULL)
@@ -424,7 +424,7 @@ struct resolution catalog_resolve_for(const struct gateway *gw, const struct cat
 	return result;
 }
 
-static bool is_modern(const json_t *root)
+static bool is_sessionless(const json_t *root)
 {
 	const json_t *meta = json_object_get(json_object_get(root, "params"), "_meta");
 
@@ -442,8 +442,8 @@ static const struct catalog_entry *follow_route(const struct gateway *gw, const 
 	struct catalog_view view = upstream_set_view(gw->config.upstreams, NULL, route->upstream);
 	const struct catalog_entry *entry = NULL;
 
-	if (is_modern(root))
-		upstream_view_select_modern(&view, false);
+	if (is_sessionless(root))
+		upstream_view_select_sessionless(&view, false);
 	if (view.n == 1 && kind != CATALOG_METHOD)
 		entry = catalog_find(view.sources[0].catalog, kind, route->target);
 	if (entry != NULL && kind == CATALOG_TOOL && entry->read_only != route->read_only)

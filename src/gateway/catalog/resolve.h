@@ -26,7 +26,7 @@ struct catalog_client {
 	const struct ipc_session *session; /* the client's session */
 	const struct ipc_session *user;    /* its principal's internal session */
 	const struct caller *caller;       /* NULL only if no access rule is applied */
-	bool modern;                       /* it uses 2026-07-28 */
+	bool sessionless;                  /* it uses 2026-07-28 */
 	const char *tool_set;              /* the tool set of /mcp/NAME, or NULL */
 };
 

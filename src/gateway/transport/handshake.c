@@ -86,7 +86,7 @@ static bool has_skills(const struct mcp_request *request, enum mcp_version v)
 	const struct gateway *gw = request->gateway;
 	const char *tool_set = request_tool_set(request);
 	const struct catalog_view view = catalog_open_view(
-	    gw, &(struct catalog_client){.tool_set = tool_set, .modern = v > MCP_2025_11_25});
+	    gw, &(struct catalog_client){.tool_set = tool_set, .sessionless = v > MCP_2025_11_25});
 	bool found = tool_set == NULL && catalog_count(gw->config.catalog, CATALOG_SKILL) > 0;
 
 	for (size_t i = 0; i < view.n && !found; i++)

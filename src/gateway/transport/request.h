@@ -265,15 +265,15 @@ static inline const char *request_endpoint_name(const struct mcp_request *reques
 static inline struct catalog_client request_catalog_client(const struct mcp_request *request)
 {
 	/* Most clients that send server/discover go on to open a session. */
-	const bool modern = request->protocol->versions == METHOD_SESSIONLESS &&
-	                    (request->message.method == NULL ||
-	                     strcmp(request->message.method, "server/discover") != 0);
+	const bool sessionless = request->protocol->versions == METHOD_SESSIONLESS &&
+	                         (request->message.method == NULL ||
+	                          strcmp(request->message.method, "server/discover") != 0);
 
 	return (struct catalog_client){request->endpoint,
 	                               request->stored,
 	                               request->user_state == USER_READ ? &request->user : NULL,
 	                               request->caller,
-	                               modern,
+	                               sessionless,
 	                               request_tool_set(request)};
 }
 

@@ -8,14 +8,14 @@
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 
-json_t *modern_mark_cacheable(json_t *result, const char *scope)
+json_t *sessionless_mark_cacheable(json_t *result, const char *scope)
 {
 	(void)json_object_set_new(result, "ttlMs", json_integer(CACHE_TTL_MS));
 	(void)json_object_set_new(result, "cacheScope", json_string(scope));
 	return result;
 }
 
-void modern_send_result(struct response *response, json_t *result)
+void sessionless_send_result(struct response *response, json_t *result)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	AUTO_BUF envelope = buf_with_limit(SIZE_MAX);
@@ -30,7 +30,7 @@ void modern_send_result(struct response *response, json_t *result)
  * result may depend on the user. */
 static json_t *default_cache_fields(struct bytes_view result)
 {
-	json_t *fields = modern_mark_cacheable(json_object(), "private");
+	json_t *fields = sessionless_mark_cacheable(json_object(), "private");
 	struct bytes_view value;
 
 	if (payload_find(result, "ttlMs", &value))
@@ -80,7 +80,7 @@ static unsigned status_of_error(const struct response *response, struct bytes_vi
 	return has_error_code(text, RPC_MISSING_CAPABILITY) ? 400 : 200;
 }
 
-void modern_send_response(struct response *response, struct bytes_view text)
+void sessionless_send_response(struct response *response, struct bytes_view text)
 {
 	struct bytes_view part;
 	AUTO_BUF out = buf_with_limit(SIZE_MAX);
@@ -108,9 +108,9 @@ void modern_send_response(struct response *response, struct bytes_view text)
 		                    status_text(buf_status(&out)));
 }
 
-void modern_send_input_required(struct response *response, const struct session_id *session,
-                                uint32_t stream, uint64_t event, uint32_t input_number,
-                                struct bytes_view requests)
+void sessionless_send_input_required(struct response *response, const struct session_id *session,
+                                     uint32_t stream, uint64_t event, uint32_t input_number,
+                                     struct bytes_view requests)
 {
 	struct resume_token token = {
 	    .stream = stream, .event = event, .input_request = input_number};
@@ -119,8 +119,9 @@ void modern_send_input_required(struct response *response, const struct session_
 
 	memcpy(token.session, session->bytes, sizeof token.session);
 	resume_token_format(&token, response->binding, response->gateway->digest_key, state);
-	modern_send_result(response, json_pack("{s:s, s:o, s:s}", "resultType", "input_required",
-	                                       "inputRequests", parsed, "requestState", state));
+	sessionless_send_result(response,
+	                        json_pack("{s:s, s:o, s:s}", "resultType", "input_required",
+	                                  "inputRequests", parsed, "requestState", state));
 }
 
 void gateway_send_result(struct response *response, const json_t *id, const struct buf *result)
@@ -129,7 +130,7 @@ void gateway_send_result(struct response *response, const json_t *id, const stru
 
 	rpc_put_result(&text, id, (struct bytes_view){result->base, result->len});
 	if (response->id != NULL)
-		modern_send_response(response, (struct bytes_view){text.base, text.len});
+		sessionless_send_response(response, (struct bytes_view){text.base, text.len});
 	else
 		response_send_final(response, NULL, (struct bytes_view){text.base, text.len});
 }

@@ -180,7 +180,7 @@ static void respond(struct subscriber *s, const json_t *id, const struct journal
 	if (response->task != TASKS_RESULT && respond_limited(response, id, text))
 		return;
 	if (response->id != NULL)
-		modern_send_response(response, text);
+		sessionless_send_response(response, text);
 	else if (response->task == TASKS_RESULT)
 		send_task_message(response, text, true);
 	else if (outcome->event != 0 && mcp_supports_resumption(response->version))
@@ -193,8 +193,8 @@ static void respond(struct subscriber *s, const json_t *id, const struct journal
 static void require_input(struct subscriber *s, const struct journal_position *at,
                           uint32_t input_number, struct bytes_view requests)
 {
-	modern_send_input_required(response_of(s), &at->session, at->stream, at->event,
-	                           input_number, requests);
+	sessionless_send_input_required(response_of(s), &at->session, at->stream, at->event,
+	                                input_number, requests);
 }
 
 static void send_task(struct subscriber *s, const json_t *id,

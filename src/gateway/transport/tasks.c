@@ -10,9 +10,9 @@
 #include "gateway/call/task.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/transport/modern.h"
 #include "gateway/transport/result.h"
 #include "gateway/transport/session_write.h"
+#include "gateway/transport/sessionless.h"
 #include "lib/base/json_text.h"
 #include "upstream/catalog.h"
 
@@ -51,7 +51,7 @@ void tasks_send_created(struct response *response, const struct journal_position
 	json_t *task = task_to_json(response, journal, "working", wall_ms, wall_ms);
 
 	(void)json_object_set_new(task, "resultType", json_string("task"));
-	modern_send_result(response, task);
+	sessionless_send_result(response, task);
 }
 
 /* --- tasks/get, tasks/update and tasks/cancel ------------------------------------------------ */
@@ -80,7 +80,7 @@ static void handle_task_get(struct response *response, const struct task_status 
 		(void)json_object_set(task, "error", json_object_get(status->response, "error"));
 	else if (!status->ended && json_object_size(status->pending_inputs) > 0)
 		(void)json_object_set(task, "inputRequests", status->pending_inputs);
-	modern_send_result(response, task);
+	sessionless_send_result(response, task);
 }
 
 /* Handle tasks/update: journal the responses to pending input requests and ignore any others. */
@@ -102,7 +102,7 @@ static void handle_task_update(struct response *response, const struct task_stat
 			(void)json_object_set(responses, name, answer);
 	}
 	if (status->ended || json_object_size(responses) == 0) {
-		modern_send_result(response, json_object());
+		sessionless_send_result(response, json_object());
 		return;
 	}
 	rpc_put_value(&text, responses);
@@ -117,7 +117,7 @@ static void handle_task_cancel(struct response *response, const struct task_stat
 	json_auto_t *id = NULL;
 
 	if (status->ended) {
-		modern_send_result(response, json_object());
+		sessionless_send_result(response, json_object());
 		return;
 	}
 	id = json_incref(response->id);
@@ -145,7 +145,7 @@ void tasks_handle_request(struct response *response, const struct rpc_message *m
 
 	response->task = task;
 	if (!client_supports_tasks(message)) {
-		modern_send_capability_error(
+		sessionless_send_capability_error(
 		    response, json_pack("{s:{s:{}}}", "extensions", MCP_META("tasks")));
 	} else if (id == NULL || !resume_token_parse(id, response->principal,
 	                                             response->gateway->digest_key, &token)) {
@@ -154,6 +154,6 @@ void tasks_handle_request(struct response *response, const struct rpc_message *m
 	} else {
 		response->input_responses =
 		    json_incref(json_object_get(message->params, "inputResponses"));
-		modern_resume(response, &client, &token);
+		sessionless_resume(response, &client, &token);
 	}
 }

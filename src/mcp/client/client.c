@@ -196,17 +196,17 @@ void client_free_request(struct mcp_client *c, struct request *r)
 
 static void send_first_attempt(struct mcp_client *c, struct request *r)
 {
-	r->modern = r->kind == REQUEST_PROBE || client_modern_applies(c, r->generation);
-	if (r->capabilities != NULL && (r->modern || c->config.has_several_clients))
+	r->sessionless = r->kind == REQUEST_PROBE || client_sessionless_applies(c, r->generation);
+	if (r->capabilities != NULL && (r->sessionless || c->config.has_several_clients))
 		(void)json_object_set(json_object_get(r->params, "_meta"),
 		                      MCP_META("clientCapabilities"), r->capabilities);
-	if (r->modern)
-		client_modern_add_meta(c, r->params);
-	if (r->modern && r->input_responses != NULL)
+	if (r->sessionless)
+		client_sessionless_add_meta(c, r->params);
+	if (r->sessionless && r->input_responses != NULL)
 		(void)json_object_set(r->params, "inputResponses", r->input_responses);
 	client_task_prepare(r);
 	client_write_request(c, r, r->params);
-	if (r->modern)
+	if (r->sessionless)
 		return; /* keep params, as the request may be resent with input responses */
 	json_decref(r->params);
 	r->params = NULL;
@@ -254,11 +254,12 @@ uint64_t client_start_call(struct mcp_client *c, enum request_kind kind,
 uint64_t client_start_request(struct mcp_client *c, enum request_kind kind, const char *method,
                               json_t *params, int64_t deadline_ms)
 {
-	const struct mcp_client_call call = {
-	    .method = method,
-	    .params = params,
-	    .deadline_ms = deadline_ms,
-	    .generation = kind == REQUEST_LISTEN ? MCP_GENERATION_MODERN : MCP_GENERATION_SESSION};
+	const struct mcp_client_call call = {.method = method,
+	                                     .params = params,
+	                                     .deadline_ms = deadline_ms,
+	                                     .generation = kind == REQUEST_LISTEN
+	                                                       ? MCP_GENERATION_SESSIONLESS
+	                                                       : MCP_GENERATION_SESSION};
 
 	return client_start_call(c, kind, &call);
 }
@@ -357,7 +358,7 @@ void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool sub
 		(void)json_object_set_new(c->subscriptions, uri, json_true());
 	else
 		(void)json_object_del(c->subscriptions, uri);
-	if (!client_modern_applies(c, MCP_GENERATION_ANY)) {
+	if (!client_sessionless_applies(c, MCP_GENERATION_ANY)) {
 		/* Ignore the response: a server without subscriptions simply sends no updates. */
 		const uint64_t handle = mcp_client_request(
 		    c, subscribe ? "resources/subscribe" : "resources/unsubscribe",
@@ -407,14 +408,14 @@ static void resend_subscriptions(struct mcp_client *c, int64_t now_ms)
 void mcp_client_refresh_lists(struct mcp_client *c)
 {
 	for (size_t i = 0; i < MCP_LISTS; i++)
-		c->lists[i].stale = c->modern_lists[i].stale = true;
+		c->lists[i].stale = c->sessionless_lists[i].stale = true;
 }
 
 void mcp_client_roots_changed(struct mcp_client *c)
 {
 	/* An uninitialized server has not listed roots yet, and a 2026-07-28 server requests them
 	 * each time. */
-	if (c->state == CLIENT_READY && !c->modern && c->config.accepts_input_requests &&
+	if (c->state == CLIENT_READY && !c->sessionless && c->config.accepts_input_requests &&
 	    c->config.roots)
 		client_notify(c, "notifications/roots/list_changed", NULL);
 }
@@ -422,27 +423,27 @@ void mcp_client_roots_changed(struct mcp_client *c)
 /* --- Responses ------------------------------------------------------------------------------- */
 
 /* `handshake` is the result of initialize or server/discover. */
-static void start_lists(struct mcp_client *c, const json_t *handshake, bool modern)
+static void start_lists(struct mcp_client *c, const json_t *handshake, bool sessionless)
 {
-	struct mcp_list *lists = modern ? c->modern_lists : c->lists;
+	struct mcp_list *lists = sessionless ? c->sessionless_lists : c->lists;
 	json_t *undeclared = mcp_lists_init(lists, json_object_get(handshake, "capabilities"));
 
 	for (size_t i = 0; i < MCP_LISTS; i++)
-		lists[i].modern = modern;
-	client_emit_event(c, CLIENT_EV_LISTS, undeclared)->modern = modern;
+		lists[i].sessionless = sessionless;
+	client_emit_event(c, CLIENT_EV_LISTS, undeclared)->sessionless = sessionless;
 }
 
 void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *result)
 {
 	const json_t *meta = json_object_get(result, "_meta");
 
-	if (c->modern) /* 2026-07-28 puts serverInfo in _meta */
+	if (c->sessionless) /* 2026-07-28 puts serverInfo in _meta */
 		(void)json_object_set(result, "serverInfo",
 		                      json_object_get(meta, MCP_META("serverInfo")));
 	if (c->config.skips_initialize)
 		c->discovery = json_incref(result);
 	c->state = CLIENT_READY;
-	if (!c->modern && c->initialize_result == NULL)
+	if (!c->sessionless && c->initialize_result == NULL)
 		client_notify(c, "notifications/initialized", NULL);
 	QUEUE_EACH (struct request, r, &c->requests, link) {
 		if (r->kind == REQUEST_CALL)
@@ -464,19 +465,19 @@ static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json
 	const enum mcp_version v =
 	    version == NULL ? MCP_VERSION_NONE : mcp_version_parse(version, strlen(version));
 
-	if (c->config.resume_after_id != 0 && !client_modern_probe(c, now_ms, NULL))
+	if (c->config.resume_after_id != 0 && !client_sessionless_probe(c, now_ms, NULL))
 		client_finish_handshake(c, now_ms, c->initialize_result);
 	if (c->config.resume_after_id != 0 ||
-	    (result == NULL && client_modern_try_discover(c, now_ms, error)))
+	    (result == NULL && client_sessionless_try_discover(c, now_ms, error)))
 		return;
 	if (result == NULL)
 		client_fail(c, "server rejected the MCP handshake: ",
 		            message == NULL ? "no error message provided" : message);
-	else if (c->modern ? !client_modern_is_supported(result)
-	                   : v == MCP_VERSION_NONE || v > MCP_2025_11_25)
+	else if (c->sessionless ? !client_sessionless_is_supported(result)
+	                        : v == MCP_VERSION_NONE || v > MCP_2025_11_25)
 		client_fail(c, "server requires an unsupported MCP version: ",
 		            version == NULL ? "none" : version);
-	else if (!client_modern_probe(c, now_ms, result))
+	else if (!client_sessionless_probe(c, now_ms, result))
 		client_finish_handshake(c, now_ms, result);
 }
 
@@ -498,7 +499,7 @@ static json_t *normalize_error(json_t *error)
 
 /* Return a new copy of a 2026-07-28 result without resultType, which is set per downstream client.
  */
-static json_t *adapt_modern_result(const struct request *r, const json_t *result)
+static json_t *adapt_sessionless_result(const struct request *r, const json_t *result)
 {
 	json_t *patch = json_pack("{s:n}", "resultType");
 	struct bytes_view structured;
@@ -520,9 +521,9 @@ void client_finish_call(struct mcp_client *c, struct request *r, json_t *result,
 	if (result == NULL)
 		event = client_emit_event(c, CLIENT_EV_ERROR, normalize_error(error));
 	else
-		event =
-		    client_emit_event(c, CLIENT_EV_RESULT,
-		                      r->modern ? adapt_modern_result(r, own) : json_incref(own));
+		event = client_emit_event(c, CLIENT_EV_RESULT,
+		                          r->sessionless ? adapt_sessionless_result(r, own)
+		                                         : json_incref(own));
 	event->request = r->handle;
 	client_free_request(c, r);
 }
@@ -541,9 +542,9 @@ static void complete_request(struct mcp_client *c, int64_t now_ms, struct reques
 	else if (kind == REQUEST_LIST)
 		client_handle_list_page(c, now_ms, list, result, error);
 	else if (kind == REQUEST_PROBE)
-		client_modern_finish_probe(c, now_ms, result, error);
+		client_sessionless_finish_probe(c, now_ms, result, error);
 	else if (kind == REQUEST_LISTEN)
-		client_modern_handle_listen_end(c, now_ms, error);
+		client_sessionless_handle_listen_end(c, now_ms, error);
 	else if (kind == REQUEST_PING)
 		c->ping_pending = false;
 }
@@ -577,7 +578,7 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 		c->late_result = client_read_own_id(m->id);
 	if (r == NULL)
 		return;
-	client_modern_note_response(c, now_ms, r->id);
+	client_sessionless_note_response(c, now_ms, r->id);
 	if (r->id > c->last_id_before_notification)
 		c->recent_notifications = 0;
 	if (r->id == c->test.ping_id)
@@ -588,7 +589,7 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 	}
 	if (r->kind == REQUEST_CALL || r->kind == REQUEST_TASK) {
 		if (!client_task_handle_response(c, now_ms, r, m) &&
-		    !(r->modern && client_modern_handle_input_required(c, r, m->result)))
+		    !(r->sessionless && client_sessionless_handle_input_required(c, r, m->result)))
 			client_finish_call(c, r, m->result, m->error);
 		return;
 	}
@@ -738,7 +739,7 @@ static void answer_input_request(struct mcp_client *c, uint64_t handle, json_t *
 	if (q == NULL)
 		return;
 	if (q->request != NULL) {
-		client_modern_provide_input(c, q, result);
+		client_sessionless_provide_input(c, q, result);
 		return;
 	}
 	if (result != NULL) {
@@ -770,7 +771,7 @@ void mcp_client_refuse_input(struct mcp_client *c, uint64_t input_request, const
 	(void)snprintf(reason, sizeof reason,
 	               "the client of this call did not declare the capability \"%s\"", capability);
 	if (q != NULL && q->request != NULL)
-		client_modern_fail_request(c, q->request, reason);
+		client_sessionless_fail_request(c, q->request, reason);
 	error = rpc_error_new(RPC_METHOD_NOT_FOUND, reason, NULL);
 	answer_input_request(c, input_request, NULL, error);
 }
@@ -814,7 +815,8 @@ static void handle_notification(struct mcp_client *c, int64_t now_ms, const stru
 {
 	const char *uri = json_opt_str(m->params, "uri");
 	/* A dual server need not announce a change in both generations. */
-	const bool modern_list = mcp_lists_on_notification(c->modern_lists, m->method, now_ms);
+	const bool sessionless_list =
+	    mcp_lists_on_notification(c->sessionless_lists, m->method, now_ms);
 
 	if (strcmp(m->method, "notifications/progress") == 0)
 		handle_progress(c, now_ms, m);
@@ -823,7 +825,7 @@ static void handle_notification(struct mcp_client *c, int64_t now_ms, const stru
 	else if (strcmp(m->method, "notifications/resources/updated") == 0 && uri != NULL)
 		(void)client_emit_event(c, CLIENT_EV_RESOURCE_UPDATED, json_string(uri));
 	else if (!client_task_handle_notification(c, m) &&
-	         !mcp_lists_on_notification(c->lists, m->method, now_ms) && !modern_list)
+	         !mcp_lists_on_notification(c->lists, m->method, now_ms) && !sessionless_list)
 		(void)client_emit_event(
 		    c, CLIENT_EV_NOTIFICATION,
 		    json_pack("{s:s, s:O*}", "method", m->method, "params", m->params));
@@ -897,10 +899,10 @@ void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,
 /* Check whether the server is hung, in which case every call would wait for its full timeout. */
 static void send_ping(struct mcp_client *c, int64_t now_ms)
 {
-	if (c->ping_pending || c->sessionless)
+	if (c->ping_pending || c->stateless_http)
 		return;
 	c->ping_pending =
-	    client_start_request(c, REQUEST_PING, c->modern ? "server/discover" : "ping",
+	    client_start_request(c, REQUEST_PING, c->sessionless ? "server/discover" : "ping",
 	                         json_object(), now_ms + MCP_CLIENT_PING_TIMEOUT_MS) != 0;
 }
 
@@ -965,8 +967,8 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 	resend_subscriptions(c, now_ms);
 	client_task_tick(c, now_ms);
 	client_fetch_lists(c, now_ms);
-	if (client_modern_applies(c, MCP_GENERATION_MODERN))
-		client_modern_tick(c, now_ms);
+	if (client_sessionless_applies(c, MCP_GENERATION_SESSIONLESS))
+		client_sessionless_tick(c, now_ms);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
@@ -992,7 +994,7 @@ json_t *mcp_client_capabilities(const struct mcp_client_config *config, const js
 
 static uint64_t start_handshake(struct mcp_client *c, int64_t deadline_ms)
 {
-	if (c->modern)
+	if (c->sessionless)
 		return client_start_request(c, REQUEST_HANDSHAKE, "server/discover", json_object(),
 		                            deadline_ms);
 	return client_start_request(c, REQUEST_HANDSHAKE, "initialize",
@@ -1018,7 +1020,7 @@ enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_m
 	c->subscriptions = json_object();
 	json_incref(config->capabilities);
 	c->last_id = config->resume_after_id;
-	c->modern = config->skips_initialize;
+	c->sessionless = config->skips_initialize;
 	if (config->resume_after_id == 0 && start_handshake(c, now_ms + config->timeout_ms) == 0) {
 		mcp_client_free(c);
 		return ST_NOMEM;
@@ -1064,7 +1066,7 @@ void mcp_client_free(struct mcp_client *c)
 	json_decref(c->subscriptions);
 	json_decref(c->discovery);
 	mcp_lists_close(c->lists);
-	mcp_lists_close(c->modern_lists);
+	mcp_lists_close(c->sessionless_lists);
 	while ((front = queue_front(&c->outgoing)) != NULL) {
 		queue_remove(front);
 		queued_message_free(CONTAINER_OF(front, struct queued_message, link));
@@ -1078,11 +1080,11 @@ void mcp_client_free(struct mcp_client *c)
 static void request_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *list,
                          json_t *cursor)
 {
-	const struct mcp_client_call call = {.method = list->method,
-	                                     .params = json_pack("{s:O*}", "cursor", cursor),
-	                                     .deadline_ms = now_ms + c->config.timeout_ms,
-	                                     .generation = list->modern ? MCP_GENERATION_MODERN
-	                                                                : MCP_GENERATION_SESSION};
+	const struct mcp_client_call call = {
+	    .method = list->method,
+	    .params = json_pack("{s:O*}", "cursor", cursor),
+	    .deadline_ms = now_ms + c->config.timeout_ms,
+	    .generation = list->sessionless ? MCP_GENERATION_SESSIONLESS : MCP_GENERATION_SESSION};
 	const uint64_t handle = client_start_call(c, REQUEST_LIST, &call);
 
 	if (handle == 0)
@@ -1096,16 +1098,16 @@ static void client_fetch_lists(struct mcp_client *c, int64_t now_ms)
 	for (size_t i = 0; i < MCP_LISTS && c->state == CLIENT_READY; i++) {
 		if (mcp_list_begin(&c->lists[i], now_ms))
 			request_page(c, now_ms, &c->lists[i], NULL);
-		if (mcp_list_begin(&c->modern_lists[i], now_ms))
-			request_page(c, now_ms, &c->modern_lists[i], NULL);
+		if (mcp_list_begin(&c->sessionless_lists[i], now_ms))
+			request_page(c, now_ms, &c->sessionless_lists[i], NULL);
 	}
 }
 
 bool mcp_client_expedite_lists(struct mcp_client *c, int64_t now_ms)
 {
-	const bool modern = mcp_lists_expedite(c->modern_lists, now_ms);
+	const bool sessionless = mcp_lists_expedite(c->sessionless_lists, now_ms);
 
-	if (!mcp_lists_expedite(c->lists, now_ms) && !modern)
+	if (!mcp_lists_expedite(c->lists, now_ms) && !sessionless)
 		return false;
 	client_fetch_lists(c, now_ms);
 	return true;
@@ -1126,7 +1128,7 @@ static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct
 		return;
 	}
 	e = client_emit_event(c, CLIENT_EV_LISTS, mcp_list_finish(list, failed, now_ms));
-	e->modern = list->modern;
+	e->sessionless = list->sessionless;
 	if (failed && message != NULL) {
 		char excerpt[220];
 

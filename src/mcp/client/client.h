@@ -9,8 +9,8 @@
  *
  * Requests made during the handshake are queued until the client is ready.
  *
- * MCP has two generations: the versions with an initialize handshake, and 2026-07-28 ("modern"). A
- * dual server accepts both on one transport. The client then fetches its lists in both, and each
+ * MCP has two generations: the versions with an initialize handshake, and 2026-07-28 (sessionless).
+ * A dual server accepts both on one transport. The client then fetches its lists in both, and each
  * call chooses one. With any other server, every call uses the generation that it has. */
 #ifndef MCP_CLIENT_CLIENT_H
 #define MCP_CLIENT_CLIENT_H
@@ -77,7 +77,7 @@ struct mcp_client_event {
 	bool not_executed; /* the server is known not to have started the request */
 	/* The lists are those for 2026-07-28 clients of a dual server, or the input request was
 	 * part of a result, so the server is not waiting for it. */
-	bool modern;
+	bool sessionless;
 };
 
 /* How a client learns whether a server that has accepted initialize is dual. It sends
@@ -230,7 +230,7 @@ bool mcp_client_expedite_lists(struct mcp_client *c, int64_t now_ms);
 /* Record that the server keeps no session and therefore cannot send requests to the client. The
  * client may then probe for MCP 2026-07-28, which supports input requests without a session. Call
  * before feeding the first line. */
-void mcp_client_set_sessionless(struct mcp_client *c);
+void mcp_client_set_stateless_http(struct mcp_client *c);
 /* Choose how to probe the server. Call before feeding the response to initialize. */
 void mcp_client_set_probe(struct mcp_client *c, enum mcp_probe probe);
 /* Return whether the client has sent a probe, and the server has responded to nothing later. */

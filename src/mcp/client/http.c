@@ -89,7 +89,7 @@ static bool cluster_deduplicates(const struct mcp_http *h, const struct http_mes
 
 	if (m->journal_lost || (maybe_expired && !http_message_is_resumable(m)))
 		return false;
-	return m->modern || (m->session != 0 && m->session == current_session(h));
+	return m->sessionless || (m->session != 0 && m->session == current_session(h));
 }
 
 /* Whether another attempt could execute a mutating call twice. Checked before every attempt. */
@@ -207,7 +207,7 @@ static bool cancel_request(struct mcp_http *h, const json_t *id, struct bytes_vi
 
 	if (m == NULL)
 		return true; /* with legacy SSE, a request outlives its POST */
-	if (m->modern || (m->http_id == 0 && !http_message_may_have_run(m))) {
+	if (m->sessionless || (m->http_id == 0 && !http_message_may_have_run(m))) {
 		drop_message(h, m);
 		return false;
 	}
@@ -231,7 +231,7 @@ static void classify_message(struct mcp_http *h, struct http_message *m,
 	m->seq = m->id == NULL ? 0 : ++h->last_seq;
 	/* A cluster accepts requests as soon as it has responded to initialize. */
 	m->ends_handshake = !h->cluster && strcmp(rpc->method, "notifications/initialized") == 0;
-	if (m->modern)
+	if (m->sessionless)
 		mcp_header_append_metadata(&m->headers, rpc, h->header_tools);
 	if (message->headers != NULL)
 		buf_printf(&m->headers, "%s", message->headers);
@@ -280,7 +280,7 @@ static void build_headers(struct mcp_http *h, const struct http_message *m, bool
 	           is_post ? "Content-Type: application/json\n" : "");
 	if (m != NULL)
 		buf_bytes(&h->headers, m->headers.base, m->headers.len);
-	if (m != NULL && (m->modern || m->is_initialize || http_message_is_foreign(m)))
+	if (m != NULL && (m->sessionless || m->is_initialize || http_message_is_foreign(m)))
 		return;
 	if (h->session_id[0] != '\0')
 		mcp_header_append(&h->headers, "Mcp-Session-Id", h->session_id);
@@ -296,7 +296,7 @@ static void start_request(struct mcp_http *h, struct http_message *m, struct mcp
 
 	if (m->session != 0 && m->session != current_session(h))
 		m->sse.last_id[0] = '\0'; /* the event ID belongs to an earlier session */
-	m->session = m->modern || m->is_initialize ? 0 : current_session(h);
+	m->session = m->sessionless || m->is_initialize ? 0 : current_session(h);
 	is_post = !m->is_server_stream && m->check != SESSION_CHECK_DELETE &&
 	          !http_message_is_resumable(m);
 	m->http_id = ++h->last_http_id;
@@ -536,7 +536,7 @@ static void start_check(struct mcp_http *h, enum session_check_step step)
 /* Whether `m` was sent in an established session with an upstream. */
 static bool can_check_session(const struct mcp_http *h, const struct http_message *m)
 {
-	return !h->cluster && !m->modern && h->initialized && mcp_http_has_session(h);
+	return !h->cluster && !m->sessionless && h->initialized && mcp_http_has_session(h);
 }
 
 /* --- Server messages ------------------------------------------------------------------------- */
@@ -566,8 +566,9 @@ static bool match_response(struct mcp_http *h, struct http_message *m, json_t *v
 		save_protocol_version(h, rpc.result);
 	if (m->is_initialize && h->cluster && rpc.result != NULL && current_session(h) != 0)
 		mcp_http_open_server_stream(h);
-	h->lists_tools = h->lists_tools || (m->is_tools_list && !m->modern && rpc.result != NULL);
-	if (m->is_tools_list && (m->modern || h->cluster))
+	h->lists_tools =
+	    h->lists_tools || (m->is_tools_list && !m->sessionless && rpc.result != NULL);
+	if (m->is_tools_list && (m->sessionless || h->cluster))
 		mcp_header_index_tools(h->header_tools, rpc.result);
 	return true;
 }
@@ -758,7 +759,7 @@ static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 static bool is_session_expired(const struct mcp_http *h, const struct http_message *m,
                                const char *message)
 {
-	return !h->cluster && !m->modern && h->session_id[0] != '\0' &&
+	return !h->cluster && !m->sessionless && h->session_id[0] != '\0' &&
 	       (http_error_suggests_expiry(m->status_code, message) ||
 	        (h->unconfirmed && !m->is_mutating && !http_error_is_outage(m->status_code)));
 }

@@ -122,10 +122,10 @@ bool http_error_suggests_legacy_sse(unsigned code, json_int_t error)
 {
 	/* An MCP 2026-07-28 server has no handshake and rejects initialize with one of these
 	 * errors. */
-	const bool modern = error == RPC_METHOD_NOT_FOUND || error == RPC_INVALID_PARAMS ||
-	                    error == RPC_HEADER_MISMATCH || error == RPC_UNSUPPORTED_VERSION;
+	const bool sessionless = error == RPC_METHOD_NOT_FOUND || error == RPC_INVALID_PARAMS ||
+	                         error == RPC_HEADER_MISMATCH || error == RPC_UNSUPPORTED_VERSION;
 
-	return !modern && (code == 400 || code == 404 || code == 405);
+	return !sessionless && (code == 400 || code == 404 || code == 405);
 }
 
 bool http_error_redirects_request(unsigned code)

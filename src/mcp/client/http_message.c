@@ -47,11 +47,12 @@ void http_message_classify(struct http_message *m, const struct mcp_outgoing *me
 
 	m->request_id = message->request_id;
 	m->id = json_incref(rpc->id);
-	m->modern = json_object_get(meta, MCP_META("protocolVersion")) != NULL;
-	m->is_initialize = m->id != NULL && !m->modern && strcmp(rpc->method, "initialize") == 0;
+	m->sessionless = json_object_get(meta, MCP_META("protocolVersion")) != NULL;
+	m->is_initialize =
+	    m->id != NULL && !m->sessionless && strcmp(rpc->method, "initialize") == 0;
 	m->is_tools_list = strcmp(rpc->method, "tools/list") == 0;
 	m->is_discover = strcmp(rpc->method, "server/discover") == 0;
-	m->is_listen = m->modern && strcmp(rpc->method, "subscriptions/listen") == 0;
+	m->is_listen = m->sessionless && strcmp(rpc->method, "subscriptions/listen") == 0;
 	m->is_mutating = (strcmp(rpc->method, "tools/call") == 0 || message->is_extension) &&
 	                 !message->read_only;
 }
@@ -78,7 +79,7 @@ bool http_message_may_have_run(const struct http_message *m)
 
 bool http_message_is_resumable(const struct http_message *m)
 {
-	return http_message_has_event_id(m) && !m->modern && !m->is_initialize &&
+	return http_message_has_event_id(m) && !m->sessionless && !m->is_initialize &&
 	       mcp_header_value_is_safe(m->sse.last_id);
 }
 

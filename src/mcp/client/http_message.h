@@ -38,7 +38,7 @@ struct http_message {
 	bool is_discover;              /* server/discover */
 	enum session_check_step check; /* the step that this request is, or 0 */
 	bool is_listen;                /* subscriptions/listen, which never completes */
-	bool modern; /* MCP 2026-07-28: sessionless, and ends with its HTTP request */
+	bool sessionless;              /* MCP 2026-07-28: ends with its HTTP request */
 
 	/* State of the current attempt. */
 	uint64_t http_id; /* ID of the HTTP request in flight, or 0 */

@@ -1,5 +1,5 @@
 /* State of the MCP client, shared by its core (client.c), its support for MCP 2026-07-28
- * (modern.c) and its handling of invalid output (malformed.c). */
+ * (sessionless.c) and its handling of invalid output (malformed.c). */
 #ifndef MCP_CLIENT_INTERNAL_H
 #define MCP_CLIENT_INTERNAL_H
 
@@ -42,7 +42,7 @@ struct request {
 	bool read_only;
 	bool is_extension;
 	enum mcp_generation generation; /* as requested */
-	bool modern;                    /* sent in MCP 2026-07-28 */
+	bool sessionless;               /* sent in MCP 2026-07-28 */
 	bool session_based;             /* see struct mcp_client_call */
 
 	/* An MCP 2026-07-28 server can respond with input requests. The request is then resent with
@@ -79,8 +79,8 @@ struct notification_test {
 /* Protocol state of a client of one MCP server, independent of the transport. */
 struct mcp_client {
 	enum client_state state;
-	bool modern;               /* using only MCP 2026-07-28 */
-	bool sessionless;          /* the transport has no session with the server */
+	bool sessionless;          /* using only MCP 2026-07-28 */
+	bool stateless_http;       /* the transport has no session with the server */
 	json_t *initialize_result; /* saved while probing or resuming; owned */
 	enum mcp_probe probe;
 	uint64_t probe_handle; /* the probe, or 0 */
@@ -119,7 +119,7 @@ struct mcp_client {
 	struct rpc_outline multiline; /* that object */
 
 	struct mcp_list lists[MCP_LISTS];
-	struct mcp_list modern_lists[MCP_LISTS]; /* of a dual server; otherwise zero */
+	struct mcp_list sessionless_lists[MCP_LISTS]; /* of a dual server; otherwise zero */
 
 	uint64_t listen_handle;  /* the active subscriptions/listen request, or 0 */
 	int64_t listen_due_ms;   /* earliest time to send subscriptions/listen */
@@ -179,44 +179,45 @@ void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *resul
 
 /* If the error response to initialize indicates an MCP 2026-07-28 server, switch to that version
  * and send server/discover. Returns true if the request was sent. */
-bool client_modern_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error);
+bool client_sessionless_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error);
 /* Send server/discover to check whether a server that accepted initialize is dual.
  * Keeps a reference to initialize_result as the fallback.
  * Returns false if no probe was sent. */
-bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result);
+bool client_sessionless_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result);
 
 /* Record that the server has responded to the request with this JSON-RPC ID. */
-void client_modern_note_response(struct mcp_client *c, int64_t now_ms, uint64_t id);
+void client_sessionless_note_response(struct mcp_client *c, int64_t now_ms, uint64_t id);
 /* Complete the handshake with the outcome of the probe. `result` and `error` may be NULL. */
-void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result,
-                                const json_t *error);
+void client_sessionless_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result,
+                                     const json_t *error);
 /* Return true if a request that asks for this generation is sent in MCP 2026-07-28. */
-bool client_modern_applies(const struct mcp_client *c, enum mcp_generation generation);
+bool client_sessionless_applies(const struct mcp_client *c, enum mcp_generation generation);
 /* Return true if a server/discover result lists MCP 2026-07-28 as a supported version. */
-bool client_modern_is_supported(const json_t *result);
+bool client_sessionless_is_supported(const json_t *result);
 /* Add the per-request fields of MCP 2026-07-28 to params._meta: protocol version, client info,
  * log level and, unless it has them, capabilities. */
-void client_modern_add_meta(const struct mcp_client *c, json_t *params);
+void client_sessionless_add_meta(const struct mcp_client *c, json_t *params);
 /* If `result` has type input_required, emit its input requests and return true. If they cannot be
  * forwarded, this also fails and frees `r`. Returns false for a final result. */
-bool client_modern_handle_input_required(struct mcp_client *c, struct request *r,
-                                         const json_t *result);
+bool client_sessionless_handle_input_required(struct mcp_client *c, struct request *r,
+                                              const json_t *result);
 /* Fail the call `r` with an internal error that has this reason, and free it. */
-void client_modern_fail_request(struct mcp_client *c, struct request *r, const char *reason);
+void client_sessionless_fail_request(struct mcp_client *c, struct request *r, const char *reason);
 /* Emit one input request of `r`. If it cannot be forwarded, fail and free `r` and return false. */
-bool client_modern_request_input(struct mcp_client *c, struct request *r, const char *name,
-                                 json_t *input);
+bool client_sessionless_request_input(struct mcp_client *c, struct request *r, const char *name,
+                                      json_t *input);
 /* Record the response to input request `q` and release its slot. The original request is resent
  * once all its inputs have arrived. A NULL `result` means that no client can respond, and fails
  * that request. */
-void client_modern_provide_input(struct mcp_client *c, struct client_input_request *q,
-                                 json_t *result);
+void client_sessionless_provide_input(struct mcp_client *c, struct client_input_request *q,
+                                      json_t *result);
 
 /* Open the subscriptions/listen stream for change notifications, if none is active and an attempt
  * is due. */
-void client_modern_tick(struct mcp_client *c, int64_t now_ms);
+void client_sessionless_tick(struct mcp_client *c, int64_t now_ms);
 /* Handle the end of the subscriptions/listen stream and mark the lists as stale. The stream is
  * reopened after a delay, unless the server returned an `error`. */
-void client_modern_handle_listen_end(struct mcp_client *c, int64_t now_ms, const json_t *error);
+void client_sessionless_handle_listen_end(struct mcp_client *c, int64_t now_ms,
+                                          const json_t *error);
 
 #endif

@@ -25,7 +25,7 @@ struct mcp_list {
 	const char *method;
 	const char *key;           /* of the array in a result */
 	const char *group;         /* name of the capability and of the list_changed notification */
-	bool modern;               /* one of the second set of lists of a dual server */
+	bool sessionless;          /* one of the second set of lists of a dual server */
 	bool declared;             /* the server has the capability */
 	bool stale;                /* must be fetched (again) */
 	int64_t due_ms;            /* earliest start of the next fetch */

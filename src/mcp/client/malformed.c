@@ -89,8 +89,9 @@ static void start_notification_test(struct mcp_client *c, int64_t now_ms, const 
 {
 	client_notify(c, c->last_notification, json_incref(c->last_notification_params));
 	c->test = (struct notification_test){
-	    .ping_id = client_start_request(c, REQUEST_PING, c->modern ? "server/discover" : "ping",
-	                                    json_object(), now_ms + c->config.timeout_ms)};
+	    .ping_id =
+	        client_start_request(c, REQUEST_PING, c->sessionless ? "server/discover" : "ping",
+	                             json_object(), now_ms + c->config.timeout_ms)};
 	(void)snprintf(c->test.reason, sizeof c->test.reason, "%s", reason);
 }
 

@@ -52,9 +52,9 @@ void client_task_prepare(struct request *r)
 	json_t *meta = json_object_get(r->params, "_meta");
 	json_t *capabilities;
 
-	if (!r->modern && r->task.options != NULL)
+	if (!r->sessionless && r->task.options != NULL)
 		(void)json_object_set(r->params, "task", r->task.options);
-	if (!r->modern || !r->task.accepted)
+	if (!r->sessionless || !r->task.accepted)
 		return;
 	capabilities = json_deep_copy(json_object_get(meta, MCP_META("clientCapabilities")));
 	if (!json_is_object(json_object_get(capabilities, "extensions")))
@@ -75,7 +75,7 @@ static uint64_t send_task_request(struct mcp_client *c, const struct request *r,
 	    .deadline_ms = deadline_ms,
 	    .read_only = true,
 	    .accepts_task = true,
-	    .generation = r->modern ? MCP_GENERATION_MODERN : MCP_GENERATION_SESSION,
+	    .generation = r->sessionless ? MCP_GENERATION_SESSIONLESS : MCP_GENERATION_SESSION,
 	    .capabilities = r->capabilities,
 	    .headers = r->headers};
 
@@ -135,7 +135,7 @@ void client_task_tick(struct mcp_client *c, int64_t now_ms)
 bool client_task_defer_cancellation(const struct mcp_client *c, struct request *r)
 {
 	if (c->state != CLIENT_READY || r->task.id != NULL || r->pending_inputs > 0 ||
-	    !(r->modern ? r->task.accepted && r->session_based : r->task.options != NULL))
+	    !(r->sessionless ? r->task.accepted && r->session_based : r->task.options != NULL))
 		return false;
 	r->kind = REQUEST_TASK;
 	r->task.abandoned = true;
@@ -195,7 +195,7 @@ static void request_inputs(struct mcp_client *c, struct request *r, const json_t
 	r->task.inputs = json_deep_copy(inputs);
 	json_object_foreach (inputs, key, input) {
 		if (!json_equal(input, json_object_get(earlier, key)) &&
-		    !client_modern_request_input(c, r, key, input))
+		    !client_sessionless_request_input(c, r, key, input))
 			break; /* r has been freed */
 	}
 }
@@ -204,7 +204,7 @@ static void request_inputs(struct mcp_client *c, struct request *r, const json_t
 static void set_interval(const struct mcp_client *c, struct request *r, const json_t *task)
 {
 	json_auto_t *suggested =
-	    payload_member(task, r->modern ? "pollIntervalMs" : "pollInterval");
+	    payload_member(task, r->sessionless ? "pollIntervalMs" : "pollInterval");
 	const int64_t third_ms = c->config.timeout_ms / 3;
 	const double max_ms = third_ms < POLL_MAX_MS ? (double)third_ms : POLL_MAX_MS;
 	double ms = POLL_DEFAULT_MS;
@@ -252,11 +252,11 @@ static void handle_status(struct mcp_client *c, int64_t now_ms, struct request *
 		report_status(c, r, task, created);
 	if (canceled)
 		fail_call(c, r, "the upstream canceled the task", task);
-	else if (!r->modern && (ended || needs_input) && !client_task_is_in_flight(r))
+	else if (!r->sessionless && (ended || needs_input) && !client_task_is_in_flight(r))
 		request_result(c, r);
-	else if (r->modern && !created && ended)
+	else if (r->sessionless && !created && ended)
 		finish_with_outcome(c, r, task);
-	else if (r->modern && !created)
+	else if (r->sessionless && !created)
 		request_inputs(c, r, task);
 }
 
@@ -268,13 +268,13 @@ static bool adopt_task(struct mcp_client *c, int64_t now_ms, struct request *r, 
 	json_auto_t *task = NULL;
 	json_t *id;
 
-	if (r->modern && r->task.accepted && member_equals(result, "resultType", "task"))
+	if (r->sessionless && r->task.accepted && member_equals(result, "resultType", "task"))
 		task = json_incref(result);
-	else if (!r->modern && r->task.options != NULL)
+	else if (!r->sessionless && r->task.options != NULL)
 		task = payload_member(result, "task");
 	id = payload_member(task, "taskId");
 	if (!is_text(id)) {
-		const bool announced = r->modern ? task != NULL : id != NULL;
+		const bool announced = r->sessionless ? task != NULL : id != NULL;
 
 		json_decref(id);
 		if (announced)
@@ -334,7 +334,7 @@ static bool resend_as_task(struct mcp_client *c, struct request *r, const json_t
 {
 	json_auto_t *required = NULL;
 
-	if (!r->modern || !r->session_based || r->task.accepted ||
+	if (!r->sessionless || !r->session_based || r->task.accepted ||
 	    json_get_int(error, "code") != RPC_MISSING_CAPABILITY)
 		return false;
 	required = payload_decode(json_object_get(error, "data"), NULL);

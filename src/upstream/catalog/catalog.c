@@ -22,13 +22,13 @@ enum {
 };
 
 struct upstream_catalog {
-	json_t *lists;                           /* see upstream_lists(); owned */
-	struct catalog *entries;                 /* filtered and repaired, without prefix; owned */
-	struct catalog *modern_entries;          /* the same for upstream_modern_lists(); owned */
-	bool generations_differ;                 /* a list is known to depend on the generation */
-	struct buf uri_prefix;                   /* of its qualified URIs; NUL-terminated */
-	struct buf page_prefix;                  /* the same for the pages of its apps */
-	const struct catalog_entry *unlisted;    /* from upstream_unlisted_entry(); owned */
+	json_t *lists;                        /* see upstream_lists(); owned */
+	struct catalog *entries;              /* filtered and repaired, without prefix; owned */
+	struct catalog *sessionless_entries;  /* the same for upstream_sessionless_lists(); owned */
+	bool generations_differ;              /* a list is known to depend on the generation */
+	struct buf uri_prefix;                /* of its qualified URIs; NUL-terminated */
+	struct buf page_prefix;               /* the same for the pages of its apps */
+	const struct catalog_entry *unlisted; /* from upstream_unlisted_entry(); owned */
 	struct cached_overrides *override_cache; /* owned */
 	bool synced;                             /* see upstream_lists_are_synced() */
 	int64_t synced_ms;                       /* when synced was set */
@@ -58,7 +58,7 @@ struct upstream_catalog *upstream_catalog_new(const char *name)
 	if (init_qualifier(&catalog->uri_prefix, CATALOG_URI_SCHEME, name, "/") &&
 	    init_qualifier(&catalog->page_prefix, APPS_PAGE_SCHEME, name, APPS_QUALIFIER_END) &&
 	    catalog_new(&catalog->entries) == ST_OK &&
-	    catalog_new(&catalog->modern_entries) == ST_OK)
+	    catalog_new(&catalog->sessionless_entries) == ST_OK)
 		return catalog;
 	upstream_catalog_free(catalog);
 	return NULL;
@@ -72,7 +72,7 @@ void upstream_catalog_free(struct upstream_catalog *catalog)
 	override_cache_clear(&catalog->override_cache);
 	catalog_entry_unref(catalog->unlisted);
 	catalog_free(catalog->entries);
-	catalog_free(catalog->modern_entries);
+	catalog_free(catalog->sessionless_entries);
 	buf_close(&catalog->uri_prefix);
 	buf_close(&catalog->page_prefix);
 	free(catalog);
@@ -113,10 +113,12 @@ static json_t *list_of(const json_t *lists, enum catalog_kind kind)
 }
 
 /* Warnings about a list that both generations share are logged only once. */
-static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t *list, bool modern)
+static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t *list,
+                            bool sessionless)
 {
-	struct catalog *entries = modern ? up->catalog->modern_entries : up->catalog->entries;
-	const bool quiet = modern && json_equal(list, list_of(up->catalog->lists, kind)) == 1;
+	struct catalog *entries =
+	    sessionless ? up->catalog->sessionless_entries : up->catalog->entries;
+	const bool quiet = sessionless && json_equal(list, list_of(up->catalog->lists, kind)) == 1;
 	const size_t before = catalog_count(entries, kind);
 	unsigned warnings = 0;
 	json_t *item;
@@ -130,7 +132,7 @@ static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 		upstream_log(up->config, UPSTREAM_LOG_WARNING,
 		             "%u more %s entries repaired or omitted",
 		             warnings - UPSTREAM_WARNINGS_MAX, catalog_kind_name(kind));
-	if (kind == CATALOG_TOOL && !modern) {
+	if (kind == CATALOG_TOOL && !sessionless) {
 		warn_long_tool_name(up);
 		upstream_warn_unmatched_filters(up->config, list);
 	}
@@ -186,10 +188,10 @@ static void schedule_report(struct upstream *up)
 /* Merge the members of update into the lists of one generation. A null list keeps its previous
  * contents, and true stands for the list of the other generation. Returns true if anything changed,
  * and sets *ret_entries_changed if a list did. */
-static bool merge_generation(struct upstream *up, json_t *update, bool modern,
+static bool merge_generation(struct upstream *up, json_t *update, bool sessionless,
                              bool *ret_entries_changed)
 {
-	json_t *lists = modern ? upstream_modern_lists(up) : up->catalog->lists;
+	json_t *lists = sessionless ? upstream_sessionless_lists(up) : up->catalog->lists;
 	bool changed = false;
 	const char *key;
 	json_t *value;
@@ -197,7 +199,7 @@ static bool merge_generation(struct upstream *up, json_t *update, bool modern,
 	json_object_foreach (update, key, value) {
 		const json_t *previous = json_object_get(lists, key);
 
-		if (modern && json_is_true(value))
+		if (sessionless && json_is_true(value))
 			value = json_object_get(up->catalog->lists, key);
 		if (value == NULL || strcmp(key, "modern") == 0 ||
 		    (previous != NULL && (json_is_null(value) || json_equal(previous, value) == 1)))
@@ -207,8 +209,8 @@ static bool merge_generation(struct upstream *up, json_t *update, bool modern,
 		for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 			if (strcmp(key, catalog_kind_name(kind)) != 0)
 				continue;
-			replace_entries(up, kind, value, modern);
-			if (!modern)
+			replace_entries(up, kind, value, sessionless);
+			if (!sessionless)
 				schedule_report(up);
 			*ret_entries_changed = true;
 		}
@@ -217,9 +219,9 @@ static bool merge_generation(struct upstream *up, json_t *update, bool modern,
 }
 
 /* Merge the member "modern" of an update, which is false if the upstream is not dual. */
-static bool merge_modern(struct upstream *up, json_t *update, bool *ret_entries_changed)
+static bool merge_sessionless(struct upstream *up, json_t *update, bool *ret_entries_changed)
 {
-	const bool was_dual = upstream_modern_lists(up) != NULL;
+	const bool was_dual = upstream_sessionless_lists(up) != NULL;
 
 	if (json_is_object(update)) {
 		if (!was_dual)
@@ -240,8 +242,8 @@ static void compare_generations(struct upstream *up)
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		const json_t *list = list_of(up->catalog->lists, kind);
 
-		if (upstream_modern_lists(up) != NULL && json_is_array(list) &&
-		    json_equal(list, list_of(upstream_modern_lists(up), kind)) != 1)
+		if (upstream_sessionless_lists(up) != NULL && json_is_array(list) &&
+		    json_equal(list, list_of(upstream_sessionless_lists(up), kind)) != 1)
 			up->catalog->generations_differ = true;
 	}
 }
@@ -255,8 +257,8 @@ static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_c
 	if (up->catalog->lists == NULL)
 		up->catalog->lists = json_object();
 	changed = merge_generation(up, update, false, ret_entries_changed);
-	changed =
-	    merge_modern(up, json_object_get(update, "modern"), ret_entries_changed) || changed;
+	changed = merge_sessionless(up, json_object_get(update, "modern"), ret_entries_changed) ||
+	          changed;
 	if (changed)
 		compare_generations(up);
 	return changed;
@@ -266,21 +268,23 @@ static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_c
 static void publish_lists(struct upstream *up)
 {
 	json_auto_t *lists = json_copy(up->catalog->lists);
-	json_t *modern = json_copy(upstream_modern_lists(up));
+	json_t *sessionless = json_copy(upstream_sessionless_lists(up));
 
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		if (json_equal(list_of(lists, kind), list_of(modern, kind)) == 1)
-			(void)json_object_set_new(modern, catalog_kind_name(kind), json_true());
+		if (json_equal(list_of(lists, kind), list_of(sessionless, kind)) == 1)
+			(void)json_object_set_new(sessionless, catalog_kind_name(kind),
+			                          json_true());
 	}
-	if (modern != NULL)
-		(void)json_object_set_new(lists, "modern", modern);
+	if (sessionless != NULL)
+		(void)json_object_set_new(lists, "modern", sessionless);
 	if (lists != NULL && up->set->served == NULL)
 		up->set->ops.publish_lists(up->set->ops.arg, &up->provider, lists);
 }
 
-bool upstream_update_lists(struct upstream *up, json_t *update, bool modern)
+bool upstream_update_lists(struct upstream *up, json_t *update, bool sessionless)
 {
-	json_auto_t *whole = modern ? json_pack("{s:O}", "modern", update) : json_incref(update);
+	json_auto_t *whole =
+	    sessionless ? json_pack("{s:O}", "modern", update) : json_incref(update);
 	bool entries_changed = false;
 
 	if (!up->removed && merge_lists(up, whole, &entries_changed))
@@ -309,7 +313,7 @@ void upstream_record_discovery(struct upstream *up, const json_t *discovery, boo
 	if (json_is_object(discovery))
 		update = json_pack("{s:{s:o*}}", "modern", "handshake",
 		                   has_client ? NULL : summarize_handshake(up, discovery));
-	else if (discovery != NULL && !has_client && upstream_modern_lists(up) != NULL)
+	else if (discovery != NULL && !has_client && upstream_sessionless_lists(up) != NULL)
 		update = json_pack("{s:b}", "modern", false);
 	else
 		return;
@@ -318,8 +322,8 @@ void upstream_record_discovery(struct upstream *up, const json_t *discovery, boo
 
 void upstream_record_handshake(struct upstream *up, const json_t *result, bool has_client)
 {
-	json_auto_t *update = json_pack("{s:b, s:o}", "sessionless", up->sessionless, "handshake",
-	                                summarize_handshake(up, result));
+	json_auto_t *update = json_pack("{s:b, s:o}", "sessionless", up->stateless_http,
+	                                "handshake", summarize_handshake(up, result));
 
 	if (json_string_length(json_object_get(result, "instructions")) > INSTRUCTIONS_MAX &&
 	    !has_client)
@@ -360,7 +364,7 @@ bool upstream_sync_lists(struct upstream *up, json_t *lists)
 		return false;
 	}
 	if (!up->lists_fetched)
-		up->sessionless = json_get_bool(lists, "sessionless");
+		up->stateless_http = json_get_bool(lists, "sessionless");
 	(void)merge_lists(up, lists, &entries_changed);
 	/* Only the latest publication is kept, and its sender is still waiting for some lists. */
 	if (up->lists_fetched && count_members(lists) < count_members(up->catalog->lists))
@@ -383,12 +387,13 @@ void upstream_rebuild_catalog(struct upstream *up)
 		json_t *list = list_of(up->catalog->lists, kind);
 
 		/* A removed upstream keeps a publication as it was received. */
-		if (json_is_true(list_of(upstream_modern_lists(up), kind)))
-			(void)json_object_set(upstream_modern_lists(up), catalog_kind_name(kind),
-			                      list);
+		if (json_is_true(list_of(upstream_sessionless_lists(up), kind)))
+			(void)json_object_set(upstream_sessionless_lists(up),
+			                      catalog_kind_name(kind), list);
 		replace_entries(up, kind, up->removed ? NULL : list, false);
-		replace_entries(
-		    up, kind, up->removed ? NULL : list_of(upstream_modern_lists(up), kind), true);
+		replace_entries(up, kind,
+		                up->removed ? NULL : list_of(upstream_sessionless_lists(up), kind),
+		                true);
 	}
 	compare_generations(up);
 	if (!up->removed && (unknown_kinds(up->catalog->lists) | 1U << CATALOG_SKILL) != ALL_LISTS)
@@ -452,7 +457,7 @@ static bool hides_tool(const struct provider *provider, const char *name)
 
 	return !upstream_allows(up->config, CATALOG_TOOL, name) &&
 	       (lists_tool(up->catalog->lists, name) ||
-	        lists_tool(upstream_modern_lists(up), name));
+	        lists_tool(upstream_sessionless_lists(up), name));
 }
 
 /* A node's only upstream receives every URI that is not qualified. */
@@ -524,13 +529,13 @@ struct catalog_view upstream_set_view(const struct upstream_set *set, const stru
 
 /* Return whether a list that the upstream has sent after initialize has failed in 2026-07-28 or,
  * unless `awaited`, has yet to arrive in it. Its clients then get the lists that work. */
-static bool lacks_modern_list(const struct upstream *up, bool awaited)
+static bool lacks_sessionless_list(const struct upstream *up, bool awaited)
 {
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		const json_t *modern = list_of(upstream_modern_lists(up), kind);
+		const json_t *sessionless = list_of(upstream_sessionless_lists(up), kind);
 
 		if (json_is_array(list_of(up->catalog->lists, kind)) &&
-		    (modern == NULL ? !awaited : !json_is_array(modern)))
+		    (sessionless == NULL ? !awaited : !json_is_array(sessionless)))
 			return true;
 	}
 	return false;
@@ -546,15 +551,15 @@ static bool awaits_companion(const struct upstream *up)
 {
 	const json_t *seconds = json_object_get(up->config->entry, "startupWait");
 
-	if (!upstream_allows_companion(up) || up->modern_wanted_ms == 0 ||
+	if (!upstream_allows_companion(up) || up->sessionless_wanted_ms == 0 ||
 	    up->companion == COMPANION_NONE || (seconds != NULL && json_number_value(seconds) == 0))
 		return false;
 	if (up->companion == COMPANION_UNDECIDED)
 		return upstream_is_starting(up);
-	return upstream_set_now_ms(up->set) - up->modern_wanted_ms < COMPANION_WAIT_MS;
+	return upstream_set_now_ms(up->set) - up->sessionless_wanted_ms < COMPANION_WAIT_MS;
 }
 
-void upstream_view_select_modern(struct catalog_view *view, bool for_client)
+void upstream_view_select_sessionless(struct catalog_view *view, bool for_client)
 {
 	for (struct catalog_source *source = view->sources; source < view->sources + view->n;
 	     source++) {
@@ -564,15 +569,15 @@ void upstream_view_select_modern(struct catalog_view *view, bool for_client)
 
 		if (up == NULL)
 			continue;
-		if (for_client && up->modern_wanted_ms == 0)
-			up->modern_wanted_ms = upstream_set_now_ms(up->set);
-		lists = upstream_modern_lists(up);
+		if (for_client && up->sessionless_wanted_ms == 0)
+			up->sessionless_wanted_ms = upstream_set_now_ms(up->set);
+		lists = upstream_sessionless_lists(up);
 		awaited = !source->added_later &&
 		          (awaits_companion(up) || (lists != NULL && upstream_is_starting(up)));
-		if ((lists == NULL && !awaited) || lacks_modern_list(up, awaited))
+		if ((lists == NULL && !awaited) || lacks_sessionless_list(up, awaited))
 			continue;
-		source->modern = true;
-		source->catalog = up->catalog->modern_entries;
+		source->sessionless = true;
+		source->catalog = up->catalog->sessionless_entries;
 		source->unknown_kinds = unknown_kinds(lists);
 		source->starting =
 		    source->unknown_kinds != 0 && (awaited || upstream_is_starting(up));
@@ -587,13 +592,15 @@ enum mcp_generation upstream_call_generation(const struct upstream *up, bool has
 	if (has_session)
 		return up->catalog->generations_differ ? MCP_GENERATION_SESSION
 		                                       : MCP_GENERATION_ANY;
-	return lacks_modern_list(up, true) ? MCP_GENERATION_SESSION : MCP_GENERATION_MODERN;
+	return lacks_sessionless_list(up, true) ? MCP_GENERATION_SESSION
+	                                        : MCP_GENERATION_SESSIONLESS;
 }
 
 void upstream_apply_overrides(struct catalog_source *source, struct bytes_view text)
 {
 	struct upstream *up = (struct upstream *)source->provider;
-	const json_t *lists = source->modern ? upstream_modern_lists(up) : upstream_lists(up);
+	const json_t *lists =
+	    source->sessionless ? upstream_sessionless_lists(up) : upstream_lists(up);
 
 	override_cache_apply(&up->catalog->override_cache, source, list_of(lists, CATALOG_TOOL),
 	                     text);
@@ -609,7 +616,7 @@ json_t *upstream_lists(const struct upstream *up)
 	return up->catalog->lists;
 }
 
-json_t *upstream_modern_lists(const struct upstream *up)
+json_t *upstream_sessionless_lists(const struct upstream *up)
 {
 	json_t *lists = json_object_get(up->catalog->lists, "modern");
 
@@ -631,12 +638,12 @@ const json_t *upstream_handshake(const struct provider *provider)
 	return json_object_get(((const struct upstream *)provider)->catalog->lists, "handshake");
 }
 
-const json_t *upstream_handshake_for(const struct provider *provider, bool modern)
+const json_t *upstream_handshake_for(const struct provider *provider, bool sessionless)
 {
-	const json_t *discovery =
-	    json_object_get(upstream_modern_lists((const struct upstream *)provider), "handshake");
+	const json_t *discovery = json_object_get(
+	    upstream_sessionless_lists((const struct upstream *)provider), "handshake");
 
-	return modern && discovery != NULL ? discovery : upstream_handshake(provider);
+	return sessionless && discovery != NULL ? discovery : upstream_handshake(provider);
 }
 
 const struct catalog_entry *upstream_unlisted_entry(struct provider *provider,

@@ -29,10 +29,10 @@ void upstream_catalog_free(struct upstream_catalog *catalog);
 /* --- Updates ---------------------------------------------------------------------------------- */
 
 /* Merge the members of the borrowed object update into the upstream's lists, and publish any change
- * to the other nodes. A null list keeps its previous contents. modern selects the lists of
- * upstream_modern_lists(). Returns true if a list has changed.
+ * to the other nodes. A null list keeps its previous contents. sessionless selects the lists of
+ * upstream_sessionless_lists(). Returns true if a list has changed.
  */
-bool upstream_update_lists(struct upstream *up, json_t *update, bool modern);
+bool upstream_update_lists(struct upstream *up, json_t *update, bool sessionless);
 /* Merge the borrowed lists that another node has published, which are NULL if none has. Returns
  * true if a list has changed. */
 bool upstream_sync_lists(struct upstream *up, json_t *lists);
@@ -52,11 +52,12 @@ bool upstream_report_catalog(struct upstream *up, int64_t now_ms);
 /* --- Queries ---------------------------------------------------------------------------------- */
 
 /* Return the unfiltered lists by their result key, each absent until it has arrived, with
- * "handshake" and "sessionless". The object is borrowed, and NULL until any is known. */
+ * "handshake" and "sessionless" (the stored name of upstream.stateless_http). The object is
+ * borrowed, and NULL until any is known. */
 json_t *upstream_lists(const struct upstream *up);
 /* Return what a dual upstream (mcp/client/client.h) lists in 2026-07-28, in the same form, or NULL
  * for any other upstream. The object is borrowed. It is the member "modern" of upstream_lists(). */
-json_t *upstream_modern_lists(const struct upstream *up);
+json_t *upstream_sessionless_lists(const struct upstream *up);
 /* Return whether the upstream's settings allow a companion (upstream/instance/companion.h). */
 bool upstream_allows_companion(const struct upstream *up);
 /* Return the generation for a call of a client with or without a session. */
@@ -77,7 +78,7 @@ struct page_qualifier upstream_page_qualifier(const struct upstream *up);
 const json_t *upstream_handshake(const struct provider *provider);
 
 /* Like upstream_handshake(), as a client of the given generation would receive it. */
-const json_t *upstream_handshake_for(const struct provider *provider, bool modern);
+const json_t *upstream_handshake_for(const struct provider *provider, bool sessionless);
 
 /* Return whether the endpoint is /mcp (NULL), the upstream's own, or a tool set that names it. */
 bool upstream_serves_endpoint(const struct upstream *up, const char *endpoint);
@@ -94,7 +95,7 @@ struct catalog_view upstream_set_view(const struct upstream_set *set, const stru
 
 /* Turn a view from upstream_set_view() into that of a 2026-07-28 client. Apply overrides next. This
  * asks for the upstreams' companions if for_client is set. */
-void upstream_view_select_modern(struct catalog_view *view, bool for_client);
+void upstream_view_select_sessionless(struct catalog_view *view, bool for_client);
 
 /* Apply a client's serialized overrides to an upstream's source in a view. Recently used overrides
  * are cached in parsed form. Invalid text is ignored. */

@@ -134,7 +134,7 @@ static bool open_view(struct link_rewriter *rewriter, const struct upstream *up,
 
 	rewriter->view = upstream_set_view(up->set, up->set->catalog, NULL);
 	if (call->session == 0)
-		upstream_view_select_modern(&rewriter->view, false);
+		upstream_view_select_sessionless(&rewriter->view, false);
 	for (size_t i = 0; i < rewriter->view.n; i++) {
 		if (rewriter->view.sources[i].provider == &up->provider)
 			rewriter->source = &rewriter->view.sources[i];

@@ -96,7 +96,7 @@ struct cached_overrides {
 	struct cached_overrides *next; /* less recently used */
 	json_t *parsed;                /* owned */
 	struct catalog *entries;       /* owned */
-	bool modern;                   /* of the source that they were parsed for */
+	bool sessionless;              /* of the source that they were parsed for */
 	size_t len;
 	uint8_t text[];
 };
@@ -137,7 +137,7 @@ static void expand_hints(const struct upstream *up, json_t *overrides, json_t *s
 }
 
 static struct cached_overrides *parse_overrides(struct upstream *up, json_t *shared_tools,
-                                                struct bytes_view text, bool modern)
+                                                struct bytes_view text, bool sessionless)
 {
 	struct cached_overrides *cached = calloc(1, sizeof *cached + text.len);
 	json_t *all;
@@ -146,9 +146,9 @@ static struct cached_overrides *parse_overrides(struct upstream *up, json_t *sha
 		return NULL;
 	cached->len = text.len;
 	memcpy(cached->text, text.at, text.len);
-	cached->modern = modern;
+	cached->sessionless = sessionless;
 	all = rpc_load(text.at, text.len);
-	cached->parsed = json_incref(modern ? json_object_get(all, "modern") : all);
+	cached->parsed = json_incref(sessionless ? json_object_get(all, "modern") : all);
 	json_decref(all);
 	if (cached->parsed == NULL || catalog_new(&cached->entries) != ST_OK) {
 		override_cache_clear(&cached);
@@ -179,7 +179,7 @@ void override_cache_apply(struct cached_overrides **cache, struct catalog_source
 	if (text.len == 0)
 		return;
 	while ((cached = *link) != NULL &&
-	       (cached->modern != source->modern || cached->len != text.len ||
+	       (cached->sessionless != source->sessionless || cached->len != text.len ||
 	        memcmp(cached->text, text.at, text.len) != 0)) {
 		bytes += cached->len + OVERHEAD;
 		if (bytes > CACHE_BYTES_MAX)
@@ -190,7 +190,7 @@ void override_cache_apply(struct cached_overrides **cache, struct catalog_source
 	if (cached != NULL)
 		*link = cached->next;
 	else
-		cached = parse_overrides(up, shared_tools, text, source->modern);
+		cached = parse_overrides(up, shared_tools, text, source->sessionless);
 	if (cached == NULL)
 		return;
 	cached->next = *cache;

@@ -63,8 +63,8 @@ static bool may_match(const struct catalog_source *source, enum catalog_kind kin
 }
 
 /* The two sources are one upstream, as clients of each protocol generation see it. */
-static void find_unmatched(const struct catalog_source *source, const struct catalog_source *modern,
-                           json_t *warnings)
+static void find_unmatched(const struct catalog_source *source,
+                           const struct catalog_source *sessionless, json_t *warnings)
 {
 	static const enum catalog_kind kinds[] = {CATALOG_TOOL, CATALOG_PROMPT, CATALOG_RESOURCE};
 	json_t *overrides = json_object_get(source->selection, "overrides");
@@ -76,7 +76,7 @@ static void find_unmatched(const struct catalog_source *source, const struct cat
 		json_array_foreach (selection_patterns(source->selection, kinds[k]), i, value) {
 			name = json_string_value(value);
 			if (!may_match(source, kinds[k], name) &&
-			    !may_match(modern, kinds[k], name))
+			    !may_match(sessionless, kinds[k], name))
 				add_warning(warnings, UNMATCHED_FORMAT, name,
 				            catalog_kind_name(kinds[k]), source->name);
 		}
@@ -84,7 +84,7 @@ static void find_unmatched(const struct catalog_source *source, const struct cat
 	json_object_foreach (overrides, name, value) {
 		if ((source->unknown_kinds & 1U << CATALOG_TOOL) == 0 &&
 		    catalog_find(source->catalog, CATALOG_TOOL, name) == NULL &&
-		    catalog_find(modern->catalog, CATALOG_TOOL, name) == NULL)
+		    catalog_find(sessionless->catalog, CATALOG_TOOL, name) == NULL)
 			add_warning(warnings, UNMATCHED_FORMAT, name, "overrides", source->name);
 	}
 }
@@ -120,17 +120,17 @@ static int count_entries(struct catalog_view *view, enum catalog_kind kind, json
 static json_t *inspect_tool_set(const struct upstream_set *set, const char *name)
 {
 	struct catalog_view view = upstream_set_view(set, set->catalog, name);
-	struct catalog_view modern = upstream_set_view(set, set->catalog, name);
+	struct catalog_view sessionless = upstream_set_view(set, set->catalog, name);
 	json_t *warnings = json_array();
 	int counts[CATALOG_KINDS] = {0};
 	int conflicts = 0;
 
 	for (enum catalog_kind kind = 0; kind <= CATALOG_PROMPT; kind++)
 		counts[kind] = count_entries(&view, kind, warnings, &conflicts);
-	upstream_view_select_modern(&modern, false);
-	for (size_t i = 1; i < view.n && i < modern.n; i++) /* the first is the node's own */
-		find_unmatched(&view.sources[i], &modern.sources[i], warnings);
-	free(modern.sources);
+	upstream_view_select_sessionless(&sessionless, false);
+	for (size_t i = 1; i < view.n && i < sessionless.n; i++) /* the first is the node's own */
+		find_unmatched(&view.sources[i], &sessionless.sources[i], warnings);
+	free(sessionless.sources);
 	free(view.sources);
 	return json_pack("{s:i, s:i, s:i, s:i, s:o}", "tools", counts[CATALOG_TOOL], "resources",
 	                 counts[CATALOG_RESOURCE] + counts[CATALOG_TEMPLATE], "prompts",

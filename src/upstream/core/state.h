@@ -88,7 +88,7 @@ struct upstream {
 	bool added_later;       /* added by a reload, while clients may be using the others */
 	bool under_test;        /* its trial is waiting for it */
 	bool installing;        /* its processes have to wait for its package */
-	bool sessionless;       /* its last handshake over HTTP created no session */
+	bool stateless_http;    /* its last handshake over HTTP created no session */
 	bool discover_is_fatal; /* its process exited or hung when sent server/discover */
 	bool lists_fetched;     /* this node fetched the lists from the upstream itself */
 	int64_t refreshed_ms;   /* when the lists were last requested */
@@ -112,8 +112,8 @@ struct upstream {
 	int64_t lister_ms; /* when a lister (instance/login.h) last shared its lists, or 0 */
 
 	enum companion_state companion;
-	int64_t
-	    modern_wanted_ms; /* when a 2026-07-28 client first used the catalog; 0 if none has */
+	int64_t sessionless_wanted_ms; /* when a 2026-07-28 client first used the catalog; 0 if none
+	                                  has */
 
 	bool placed_here;     /* this node owns the cluster-wide instance */
 	int64_t placed_at_ms; /* if placed_here: when it became the owner */

@@ -30,7 +30,7 @@ struct health_tracker {
 	int64_t mostly_failing_since_ms; /* see call_window_mostly_fails(); 0 if it is false */
 	enum upstream_state state;       /* at the last report */
 	int64_t state_since_ms;
-	struct list_failure lists[CATALOG_KINDS][2]; /* by kind, then by `modern` */
+	struct list_failure lists[CATALOG_KINDS][2]; /* by kind, then by `sessionless` */
 };
 
 struct health_tracker *health_tracker_new(void)
@@ -129,14 +129,14 @@ void upstream_record_version(struct upstream *up, const char *version)
 	               version == NULL ? "" : version);
 }
 
-void upstream_record_lists(struct upstream *up, const json_t *lists, bool modern,
+void upstream_record_lists(struct upstream *up, const json_t *lists, bool sessionless,
                            const char *reason)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	printable_text(&text, reason);
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS && buf_text(&text) != NULL; kind++) {
-		struct list_failure *failure = &up->health->lists[kind][modern];
+		struct list_failure *failure = &up->health->lists[kind][sessionless];
 		const json_t *list = json_object_get(lists, catalog_kind_name(kind));
 
 		if (failure->error[0] == '\0')
@@ -147,7 +147,7 @@ void upstream_record_lists(struct upstream *up, const json_t *lists, bool modern
 	}
 }
 
-void upstream_forget_modern_list_failures(struct upstream *up)
+void upstream_forget_sessionless_list_failures(struct upstream *up)
 {
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
 		up->health->lists[kind][true].error[0] = '\0';
@@ -157,9 +157,9 @@ void upstream_forget_modern_list_failures(struct upstream *up)
 static const struct list_failure *find_failed_list(const struct health_tracker *tracker)
 {
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
-		for (size_t modern = 0; modern < 2; modern++) {
-			if (tracker->lists[kind][modern].error[0] != '\0')
-				return &tracker->lists[kind][modern];
+		for (size_t sessionless = 0; sessionless < 2; sessionless++) {
+			if (tracker->lists[kind][sessionless].error[0] != '\0')
+				return &tracker->lists[kind][sessionless];
 		}
 	}
 	return NULL;

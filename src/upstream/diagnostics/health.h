@@ -27,13 +27,13 @@ void upstream_count_failure(struct upstream *up, const struct call *call, const 
 void upstream_count_latency(struct upstream *up, int64_t duration_us);
 /* Count an instance that exited or became unusable. */
 void upstream_count_restart(struct upstream *up);
-/* Record the outcome of fetching lists for the catalog. `lists`, `modern` and the redacted `reason`
- * are from CLIENT_EV_LISTS. */
-void upstream_record_lists(struct upstream *up, const json_t *lists, bool modern,
+/* Record the outcome of fetching lists for the catalog. `lists`, `sessionless` and the redacted
+ * `reason` are from CLIENT_EV_LISTS. */
+void upstream_record_lists(struct upstream *up, const json_t *lists, bool sessionless,
                            const char *reason);
 /* Forget failures of the 2026-07-28 lists after a handshake, since the upstream may no longer have
  * any. */
-void upstream_forget_modern_list_failures(struct upstream *up);
+void upstream_forget_sessionless_list_failures(struct upstream *up);
 /* Return whether the latest attempt to fetch some list failed. */
 bool upstream_has_failed_list(const struct upstream *up);
 /* Record the version from the upstream's serverInfo, which is copied and may be NULL. */

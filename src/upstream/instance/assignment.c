@@ -319,7 +319,7 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 	if (needs_successor(inst))
 		inst = replace_instance(inst);
 	if (inst != NULL && instance_would_share_session(inst, &inst->owner))
-		up->sessionless = false;
+		up->stateless_http = false;
 	/* The entry node checked this, but its view of the upstream may be out of date. */
 	if (key->is_principal && upstream_requires_session(up)) {
 		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", UPSTREAM_SESSION_REQUIRED);

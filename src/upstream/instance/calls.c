@@ -446,21 +446,22 @@ static void write_call_headers(struct buf *b, const struct upstream *up, const s
 		buf_printf(b, "tracestate: %s\n", call->context.tracestate);
 }
 
-static bool uses_modern_lists(const struct upstream_call *pending)
+static bool uses_sessionless_lists(const struct upstream_call *pending)
 {
 	const struct instance *inst = pending->instance;
 
 	return json_is_object(mcp_client_discovery(inst->client)) &&
-	       (inst->modern_only ||
+	       (inst->sessionless_only ||
 	        upstream_call_generation(inst->upstream, pending->call->session != 0) ==
-	            MCP_GENERATION_MODERN);
+	            MCP_GENERATION_SESSIONLESS);
 }
 
 /* A forwarded call's entry has the catalog's definition, or none. */
 static json_t *tool_definition(const struct upstream_call *pending)
 {
 	const json_t *all = pending->instance->lists.overrides;
-	const json_t *lists = uses_modern_lists(pending) ? json_object_get(all, "modern") : all;
+	const json_t *lists =
+	    uses_sessionless_lists(pending) ? json_object_get(all, "modern") : all;
 	json_t *own = json_object_get(json_object_get(lists, "tools"), pending->call->entry->name);
 
 	return json_is_object(own) ? own : pending->call->entry->definition;
@@ -471,7 +472,7 @@ static json_t *tool_definition(const struct upstream_call *pending)
 static bool is_misclassified(const struct upstream_call *pending)
 {
 	const struct upstream_config *config = pending->instance->upstream->config;
-	const json_t *hints = pending->instance->lists.hints[uses_modern_lists(pending)];
+	const json_t *hints = pending->instance->lists.hints[uses_sessionless_lists(pending)];
 	const struct catalog_entry *entry = pending->call->entry;
 
 	return config->user_templates != NULL && entry->kind == CATALOG_TOOL && entry->read_only &&
@@ -583,7 +584,7 @@ static bool reject_misclassified(struct upstream_call *pending)
 	if (pending->held_since_ms == 0) {
 		pending->held_since_ms = now_ms;
 		instance_mark_mutating(inst, pending->call->entry->name, tool_definition(pending),
-		                       uses_modern_lists(pending));
+		                       uses_sessionless_lists(pending));
 	}
 	if (instance_lists_are_changing(inst) && now_ms - pending->held_since_ms < HOLD_MS)
 		return false;

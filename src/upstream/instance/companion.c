@@ -56,11 +56,11 @@ void companion_on_failed_start(struct upstream *up)
 
 bool companion_is_due(const struct upstream *up)
 {
-	return up->companion == COMPANION_POSSIBLE && up->modern_wanted_ms != 0;
+	return up->companion == COMPANION_POSSIBLE && up->sessionless_wanted_ms != 0;
 }
 
 bool companion_serves_calls(const struct upstream *up)
 {
 	return upstream_allows_companion(up) && is_recorded(up) &&
-	       upstream_call_generation(up, false) == MCP_GENERATION_MODERN;
+	       upstream_call_generation(up, false) == MCP_GENERATION_SESSIONLESS;
 }

@@ -109,7 +109,7 @@ void instance_stop(struct instance *inst)
 	inst->client = NULL;
 	inst->abandoned_until_ms = inst->settling_until_ms = 0;
 	inst->superseded = false;
-	inst->lists.received = inst->lists.modern_received = 0;
+	inst->lists.received = inst->lists.sessionless_received = 0;
 	instance_expect_tools(inst);
 	if (inst->has_state && !keeps_state) {
 		inst->state_lost = inst->state_lost || !inst->upstream->config->shared;
@@ -395,17 +395,17 @@ static void on_message(void *arg, const struct mcp_incoming *message)
 {
 	struct instance *inst = arg;
 
-	/* A sessionless upstream was replaced by one with sessions. Stop before the handshake
+	/* A stateless HTTP upstream was replaced by one with sessions. Stop before the handshake
 	 * completes and releases the queued calls. */
 	if (instance_would_share_session(inst, &inst->owner)) {
-		inst->upstream->sessionless = false;
+		inst->upstream->stateless_http = false;
 		mcp_client_fail(inst->client, UPSTREAM_SESSION_REQUIRED);
 	}
 	inst->message_cost =
 	    (message->oversized != NULL ? MCP_CLIENT_LINE_MAX : message->text.len) + LINE_COST;
 	inst->output_bytes += inst->message_cost;
 	if (!instance_is_ready(inst) && !transport_has_state(inst->transport))
-		mcp_client_set_sessionless(inst->client);
+		mcp_client_set_stateless_http(inst->client);
 	if (!instance_is_ready(inst))
 		mcp_client_set_probe(inst->client, instance_choose_probe(inst));
 	mcp_client_feed_message(inst->client, upstream_set_now_ms(inst->upstream->set), message);
@@ -609,7 +609,7 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	struct mcp_client_config client = client_config(up, owner.key);
 	enum status st;
 
-	client.skips_initialize = inst->modern_only =
+	client.skips_initialize = inst->sessionless_only =
 	    inst->is_companion || instance_must_skip_initialize(inst);
 	client.redact = redact;
 	client.redact_arg = inst;
@@ -827,7 +827,7 @@ static void queue_input_request(struct instance *inst, const struct mcp_client_e
 	    inst->input_requests,
 	    json_pack("{s:I, s:I, s:I, s:O, s:b}", "number", (json_int_t)event->request, "origin",
 	              (json_int_t)event->origin, "client", (json_int_t)client, "asked",
-	              event->value, "blocks", !event->modern));
+	              event->value, "blocks", !event->sessionless));
 }
 
 /* Notifications reach a session's stream through the Raft log, so their size and rate are limited.
@@ -863,14 +863,14 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 	inst->last_used_ms = inst->lists.expected_ms = upstream_set_now_ms(inst->upstream->set);
 	if (inst->process != NULL)
 		process_pool_notify(inst->process);
-	if (inst->modern_only) /* an earlier instance had no session to lose */
+	if (inst->sessionless_only) /* an earlier instance had no session to lose */
 		inst->state_lost = false;
 	else
-		inst->upstream->sessionless = !transport_has_state(inst->transport);
+		inst->upstream->stateless_http = !transport_has_state(inst->transport);
 	/* First, so that no node learns of the handshake and concludes that sessions are required.
 	 */
 	companion_on_ready(inst, init_result);
-	if (remote_session_on_ready(inst, init_result) && !inst->modern_only) {
+	if (remote_session_on_ready(inst, init_result) && !inst->sessionless_only) {
 		upstream_record_version(inst->upstream, version);
 		upstream_record_handshake(inst->upstream, init_result, instance_is_private(inst));
 	}
@@ -878,7 +878,7 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 		inst->upstream->backoff.failures = 0;
 	if (!instance_is_private(inst)) {
 		end_probe(inst->upstream);
-		upstream_forget_modern_list_failures(inst->upstream);
+		upstream_forget_sessionless_list_failures(inst->upstream);
 	}
 	upstream_log(inst->upstream->config, UPSTREAM_LOG_INFO, "ready after %" PRId64 " ms",
 	             upstream_set_now_ms(inst->upstream->set) - inst->started_ms);
@@ -924,8 +924,8 @@ static void handle_lists(struct instance *inst, const struct mcp_client_event *e
 	if (event->reason[0] != '\0' && !inst->assigned && lists == event->value)
 		upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING, "%s", event->reason);
 	if (!instance_is_private(inst))
-		upstream_record_lists(inst->upstream, lists, event->modern, event->reason);
-	instance_handle_lists(inst, event->value, lists, event->modern);
+		upstream_record_lists(inst->upstream, lists, event->sessionless, event->reason);
+	instance_handle_lists(inst, event->value, lists, event->sessionless);
 	instance_flush_held_results(inst, upstream_set_now_ms(inst->upstream->set));
 }
 

@@ -18,7 +18,8 @@ static bool has_session_state(const struct upstream *up)
 bool upstream_requires_session(const struct upstream *up)
 {
 	return has_session_state(up) &&
-	       (up->config->url == NULL || (!up->sessionless && upstream_modern_lists(up) == NULL));
+	       (up->config->url == NULL ||
+	        (!up->stateless_http && upstream_sessionless_lists(up) == NULL));
 }
 
 bool instance_must_skip_initialize(const struct instance *inst)
@@ -26,7 +27,8 @@ bool instance_must_skip_initialize(const struct instance *inst)
 	const struct upstream *up = inst->upstream;
 
 	return has_session_state(up) && inst->assigned && inst->owner.is_principal &&
-	       up->config->url != NULL && !up->sessionless && upstream_modern_lists(up) != NULL;
+	       up->config->url != NULL && !up->stateless_http &&
+	       upstream_sessionless_lists(up) != NULL;
 }
 
 /* An instance without a client finds out for the others, which ask only if it can succeed. */
@@ -37,7 +39,7 @@ enum mcp_probe instance_choose_probe(const struct instance *inst)
 
 	if (has_session_state(up) && (inst->assigned || http == NULL))
 		return MCP_PROBE_NEVER;
-	if (inst->assigned && upstream_modern_lists(up) == NULL &&
+	if (inst->assigned && upstream_sessionless_lists(up) == NULL &&
 	    upstream_handshake(&up->provider) != NULL)
 		return MCP_PROBE_NEVER;
 	if (http == NULL)

@@ -16,9 +16,9 @@ enum {
 	STORE_RETRY_BUSY_MS = 50, /* with calls in flight; less than a tick */
 };
 
-static const json_t *catalog_lists(const struct upstream *up, bool modern)
+static const json_t *catalog_lists(const struct upstream *up, bool sessionless)
 {
-	return modern ? upstream_modern_lists(up) : upstream_lists(up);
+	return sessionless ? upstream_sessionless_lists(up) : upstream_lists(up);
 }
 
 static json_t *open_member(json_t *object, const char *key)
@@ -28,17 +28,17 @@ static json_t *open_member(json_t *object, const char *key)
 	return json_object_get(object, key);
 }
 
-static json_t *open_overrides(struct instance_lists *state, bool modern)
+static json_t *open_overrides(struct instance_lists *state, bool sessionless)
 {
 	if (state->overrides == NULL)
 		state->overrides = json_object();
-	return modern ? open_member(state->overrides, "modern") : state->overrides;
+	return sessionless ? open_member(state->overrides, "modern") : state->overrides;
 }
 
 void instance_mark_mutating(struct instance *inst, const char *name, const json_t *definition,
-                            bool modern)
+                            bool sessionless)
 {
-	json_t *tools = open_member(open_overrides(&inst->lists, modern), "tools");
+	json_t *tools = open_member(open_overrides(&inst->lists, sessionless), "tools");
 	json_auto_t *tool =
 	    json_pack("{s:s, s:{s:s}}", "name", name, "inputSchema", "type", "object");
 
@@ -48,22 +48,22 @@ void instance_mark_mutating(struct instance *inst, const char *name, const json_
 		(void)json_object_set(tools, name, tool);
 	inst->lists.unsaved = true;
 	inst->lists.received |= 1U << CATALOG_TOOL; /* an overdue list counts as failed */
-	inst->lists.modern_received |= 1U << CATALOG_TOOL;
+	inst->lists.sessionless_received |= 1U << CATALOG_TOOL;
 }
 
 static void update_overrides(struct instance *inst, enum catalog_kind kind, json_t *list,
-                             bool modern)
+                             bool sessionless)
 {
 	struct instance_lists *state = &inst->lists;
 	const char *key = catalog_kind_name(kind);
 	json_auto_t *diff =
 	    overrides_diff(inst->upstream, kind,
-	                   json_object_get(catalog_lists(inst->upstream, modern), key), list);
+	                   json_object_get(catalog_lists(inst->upstream, sessionless), key), list);
 	const json_t *previous;
-	json_t *overrides = open_overrides(state, modern);
+	json_t *overrides = open_overrides(state, sessionless);
 
 	if (kind == CATALOG_TOOL && inst->upstream->config->needs_login) {
-		(void)json_object_set(overrides, OVERRIDES_HINTS, state->hints[modern]);
+		(void)json_object_set(overrides, OVERRIDES_HINTS, state->hints[sessionless]);
 		state->unsaved = true; /* a lister may have stored other hints */
 	}
 	previous = json_object_get(overrides, key);
@@ -74,7 +74,7 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 		(void)json_object_set(overrides, key, diff);
 	else
 		(void)json_object_del(overrides, key);
-	if (modern && json_object_size(overrides) == 0)
+	if (sessionless && json_object_size(overrides) == 0)
 		(void)json_object_del(state->overrides, "modern");
 }
 
@@ -85,8 +85,8 @@ static unsigned received_lists(const struct instance *inst)
 
 	if (inst->client == NULL || !json_is_object(mcp_client_discovery(inst->client)))
 		return state->received;
-	return inst->modern_only ? state->modern_received
-	                         : state->received & state->modern_received;
+	return inst->sessionless_only ? state->sessionless_received
+	                              : state->received & state->sessionless_received;
 }
 
 /* Until the tools have arrived, storing would briefly remove the overrides of an earlier process.
@@ -128,10 +128,11 @@ void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms
 
 /* A sessionless upstream has the same lists for all clients, so a difference means that the catalog
  * is out of date. */
-static void check_catalog(struct upstream *up, enum catalog_kind kind, json_t *list, bool modern)
+static void check_catalog(struct upstream *up, enum catalog_kind kind, json_t *list,
+                          bool sessionless)
 {
-	if (json_equal(json_object_get(catalog_lists(up, modern), catalog_kind_name(kind)), list) !=
-	    1)
+	if (json_equal(json_object_get(catalog_lists(up, sessionless), catalog_kind_name(kind)),
+	               list) != 1)
 		up->refreshed_ms = upstream_set_now_ms(up->set) - UPSTREAM_REFRESH_MS;
 }
 
@@ -157,13 +158,14 @@ bool instance_awaits_tools(const struct instance *inst)
 	json_t *const *hints = inst->lists.hints;
 
 	return !instance_is_ready(inst) ||
-	       ((hints[is_dual] == NULL || (hints[0] == NULL && !inst->modern_only)) &&
+	       ((hints[is_dual] == NULL || (hints[0] == NULL && !inst->sessionless_only)) &&
 	        upstream_set_now_ms(inst->upstream->set) - inst->lists.expected_ms < TOOLS_WAIT_MS);
 }
 
-void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared, bool modern)
+void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared, bool sessionless)
 {
-	unsigned *received = modern ? &inst->lists.modern_received : &inst->lists.received;
+	unsigned *received =
+	    sessionless ? &inst->lists.sessionless_received : &inst->lists.received;
 	struct upstream *up = inst->upstream;
 	/* With per-user credentials, even a sessionless upstream has different lists for each user.
 	 */
@@ -172,20 +174,20 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	const int64_t now_ms = upstream_set_now_ms(up->set);
 	json_t *tools = json_object_get(lists, "tools");
 
-	if (!instance_is_private(inst) && upstream_update_lists(up, shared, modern))
+	if (!instance_is_private(inst) && upstream_update_lists(up, shared, sessionless))
 		upstream_recompute_overrides(up);
-	if (json_is_array(tools) || (tools != NULL && inst->lists.hints[modern] == NULL)) {
-		json_decref(inst->lists.hints[modern]);
-		inst->lists.hints[modern] =
+	if (json_is_array(tools) || (tools != NULL && inst->lists.hints[sessionless] == NULL)) {
+		json_decref(inst->lists.hints[sessionless]);
+		inst->lists.hints[sessionless] =
 		    overrides_hints(up, up->config->user_templates != NULL ? tools : NULL);
 	}
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_t *list = json_object_get(lists, catalog_kind_name(kind));
 
 		if ((inst->assigned || inst->is_lister) && json_is_array(list) && !stateless)
-			update_overrides(inst, kind, list, modern);
+			update_overrides(inst, kind, list, sessionless);
 		else if (inst->assigned && json_is_array(list) && (*received & 1U << kind) != 0)
-			check_catalog(up, kind, list, modern);
+			check_catalog(up, kind, list, sessionless);
 		*received |= list == NULL ? 0 : 1U << kind;
 	}
 	if (!instance_is_private(inst)) {

@@ -14,7 +14,7 @@ struct upstream;
 /* Handle the borrowed value and the flag of CLIENT_EV_LISTS. The lists of a client's instance or a
  * lister become the client's overrides. Unless the instance is private, `shared`, which is the
  * borrowed part that everyone may see, updates the catalog. */
-void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared, bool modern);
+void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared, bool sessionless);
 /* Return whether a running instance has yet to list its tools with its current credentials. This
  * becomes false after ten seconds, or if the list fails. */
 bool instance_awaits_tools(const struct instance *inst);
@@ -24,7 +24,7 @@ void instance_expect_tools(struct instance *inst);
 /* Override a tool with its borrowed definition, which may be NULL, less any readOnlyHint. That
  * lasts until the instance next lists its tools. */
 void instance_mark_mutating(struct instance *inst, const char *name, const json_t *definition,
-                            bool modern);
+                            bool sessionless);
 /* Start storing the instance's overrides, if they have changed and an attempt is due. */
 void instance_store_overrides(struct instance *inst, int64_t now_ms);
 /* Record the outcome of that attempt. If retry is true, they are stored again later. */

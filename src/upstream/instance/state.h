@@ -54,8 +54,9 @@ enum instance_disposal {
 /* The lists of one instance. */
 struct instance_lists {
 	unsigned received; /* bit (1 << kind) for each list that this process has sent or failed */
-	unsigned modern_received; /* the same for the 2026-07-28 lists of a dual upstream */
-	/* By `modern`: overrides_hints() with the current credentials, or NULL while due; owned. */
+	unsigned sessionless_received; /* the same for the 2026-07-28 lists of a dual upstream */
+	/* By `sessionless`: overrides_hints() with the current credentials, or NULL while due;
+	 * owned. */
 	json_t *hints[2];
 	int64_t expected_ms; /* when the handshake or a new token made the tools due */
 	json_t *overrides;   /* see upstream/catalog.h; owned; NULL if there are none */
@@ -84,17 +85,17 @@ struct instance {
 	struct mcp_client *client;
 	struct remote_session remote;
 	struct token_renewal renewal;
-	bool is_companion; /* see companion.h */
-	bool is_lister;    /* see login.h; owner is set */
-	bool shares_lists; /* a lister that also updates the catalog */
-	json_t *challenge; /* from login_on_challenge(); owned; may be NULL */
-	bool modern_only;  /* it was opened with server/discover, and has no session */
-	bool processing;   /* reentrancy guard for instance_process_events() */
-	bool superseded;   /* its process or session is of an earlier revision */
-	bool has_state;    /* may hold state from calls since it started */
-	bool state_lost;   /* state was lost, and the client has not been notified */
-	bool home_lost;    /* with it, the private directories of an earlier node may be gone */
-	bool throttled;    /* reading is paused because output_bytes exceeds output_budget */
+	bool is_companion;     /* see companion.h */
+	bool is_lister;        /* see login.h; owner is set */
+	bool shares_lists;     /* a lister that also updates the catalog */
+	json_t *challenge;     /* from login_on_challenge(); owned; may be NULL */
+	bool sessionless_only; /* it was opened with server/discover, and has no session */
+	bool processing;       /* reentrancy guard for instance_process_events() */
+	bool superseded;       /* its process or session is of an earlier revision */
+	bool has_state;        /* may hold state from calls since it started */
+	bool state_lost;       /* state was lost, and the client has not been notified */
+	bool home_lost;        /* with it, the private directories of an earlier node may be gone */
+	bool throttled;        /* reading is paused because output_bytes exceeds output_budget */
 	struct queue calls;
 	size_t message_cost; /* share of output_bytes charged for the current message */
 

@@ -20,7 +20,7 @@
 #define CALL(id, tool)                                                             \
 	"{\"jsonrpc\":\"2.0\",\"id\":" id ",\"method\":\"tools/call\",\"params\":" \
 	"{\"name\":\"" tool "\"}}\n"
-#define MODERN(id, method, params)                                              \
+#define SESSIONLESS(id, method, params)                                         \
 	"{\"jsonrpc\":\"2.0\",\"id\":" id ",\"method\":\"" method               \
 	"\",\"params\":{\"_meta\":{\"io.modelcontextprotocol/protocolVersion\"" \
 	":\"2026-07-28\"}" params "}}\n"
@@ -150,7 +150,7 @@ static inline void setup(struct fixture *f)
 	/* The bridge picks its first node at random, so find a seed that picks node a. */
 	for (config.seed = 1;; config.seed++) {
 		assert_int_equal(bridge_new(&config, f->now_ms, &f->b), ST_OK);
-		client_send(f, MODERN("\"first\"", "ping", ""));
+		client_send(f, SESSIONLESS("\"first\"", "ping", ""));
 		if (strcmp(drain_trace(f), "POST a\n") == 0)
 			break;
 		bridge_free(f->b);
@@ -178,7 +178,7 @@ static inline void list_tools(struct fixture *f)
 	    "\"look\",\"annotations\":{\"readOnlyHint\":true},\"inputSchema\":{\"properties\":"
 	    "{\"at\":{\"x-mcp-header\":\"At\"}}}}]}}";
 
-	client_send(f, MODERN("\"l\"", "tools/list", ""));
+	client_send(f, SESSIONLESS("\"l\"", "tools/list", ""));
 	(void)drain_trace(f);
 	respond(f, f->last_request, 200, list);
 	(void)drain_trace(f);

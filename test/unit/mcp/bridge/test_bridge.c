@@ -163,9 +163,9 @@ TEST(mcp_headers_mirror_request_body)
 	struct fixture f;
 
 	setup(&f);
-	client_send(&f, MODERN("1", "prompts/get",
-	                       ",\"name\":\"gr\xc3\xbc\xc3\x9f"
-	                       "e\""));
+	client_send(&f, SESSIONLESS("1", "prompts/get",
+	                            ",\"name\":\"gr\xc3\xbc\xc3\x9f"
+	                            "e\""));
 	assert_string_equal(drain_trace(&f), "POST a\n");
 	assert_true(has_header(&f, "MCP-Protocol-Version: 2026-07-28\nMcp-Method: prompts/get\n"
 	                           "Mcp-Name: =?base64?Z3LDvMOfZQ==?=\n"));
@@ -180,7 +180,7 @@ TEST(sessionless_call_has_idempotency_key)
 
 	setup(&f);
 	list_tools(&f);
-	client_send(&f, MODERN("1", "tools/call", ",\"name\":\"write\""));
+	client_send(&f, SESSIONLESS("1", "tools/call", ",\"name\":\"write\""));
 	(void)drain_trace(&f);
 	assert_non_null(strstr(buf_text(&f.headers), "Idempotency-Key: "));
 	(void)snprintf(key_header, sizeof key_header, "%s",
@@ -205,7 +205,8 @@ TEST(read_only_call_is_retried)
 
 	setup(&f);
 	list_tools(&f);
-	client_send(&f, MODERN("2", "tools/call", ",\"name\":\"look\",\"arguments\":{\"at\":3}"));
+	client_send(&f,
+	            SESSIONLESS("2", "tools/call", ",\"name\":\"look\",\"arguments\":{\"at\":3}"));
 	assert_string_equal(drain_trace(&f), "POST a\n");
 	assert_true(has_header(&f, "Mcp-Param-At: 3\n"));
 	reset_connection(&f, f.last_request, true);
@@ -224,8 +225,8 @@ TEST(tool_list_is_fetched_before_first_call)
 	struct fixture f;
 
 	setup(&f);
-	client_send(&f, MODERN("1", "tools/call", ",\"name\":\"t\"")
-	                    MODERN("2", "tools/call", ",\"name\":\"t\""));
+	client_send(&f, SESSIONLESS("1", "tools/call", ",\"name\":\"t\"")
+	                    SESSIONLESS("2", "tools/call", ",\"name\":\"t\""));
 	assert_string_equal(drain_trace(&f), "POST a\n");
 	assert_true(has_header(&f, "Mcp-Method: tools/list\n"));
 	respond(&f, f.last_request, 200, first);
@@ -244,8 +245,8 @@ TEST(subscription_resumes_on_another_node)
 	struct fixture f;
 
 	setup(&f);
-	client_send(&f, MODERN("4", "subscriptions/listen",
-	                       ",\"notifications\":{\"toolsListChanged\":true}"));
+	client_send(&f, SESSIONLESS("4", "subscriptions/listen",
+	                            ",\"notifications\":{\"toolsListChanged\":true}"));
 	(void)drain_trace(&f);
 	respond_headers(&f, f.last_request, 200, true);
 	respond_body(&f, f.last_request, acknowledged);

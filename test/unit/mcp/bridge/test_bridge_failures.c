@@ -59,7 +59,7 @@ TEST(request_times_out_when_all_nodes_fail)
 	struct fixture f;
 
 	setup(&f);
-	client_send(&f, MODERN("1", "ping", ""));
+	client_send(&f, SESSIONLESS("1", "ping", ""));
 	drain_actions(&f);
 	for (int i = 0; i < 1000 && f.trace.len < 1 << 20; i++) {
 		reset_connection(&f, f.last_request, false);
@@ -77,14 +77,14 @@ TEST(rejection_is_reported_with_request_id)
 	struct fixture f;
 
 	setup(&f);
-	client_send(&f, MODERN("1", "nothing", ""));
+	client_send(&f, SESSIONLESS("1", "nothing", ""));
 	(void)drain_trace(&f);
 	respond(&f, f.last_request, 404,
 	        "{\"jsonrpc\":\"2.0\",\"id\":null,\"error\":{\"code\":-32601,\"message\":\"no\"}}");
 	assert_string_equal(
 	    drain_trace(&f),
 	    "> {\"jsonrpc\":\"2.0\",\"id\":1,\"error\":{\"code\":-32601,\"message\":\"no\"}}\n");
-	client_send(&f, MODERN("2", "ping", ""));
+	client_send(&f, SESSIONLESS("2", "ping", ""));
 	(void)drain_trace(&f);
 	respond(&f, f.last_request, 401, "");
 	assert_non_null(strstr(drain_trace(&f), "ERLMCP_MCP_TOKEN"));
@@ -201,7 +201,7 @@ TEST(canceled_call_gets_no_response)
 	assert_string_equal(drain_trace(&f), "");
 	/* A sessionless call is canceled by closing its connection. */
 	list_tools(&f);
-	client_send(&f, MODERN("7", "tools/call", ",\"name\":\"write\""));
+	client_send(&f, SESSIONLESS("7", "tools/call", ",\"name\":\"write\""));
 	(void)drain_trace(&f);
 	call = f.last_request;
 	client_send(&f, cancel);
@@ -251,7 +251,7 @@ TEST(call_waiting_for_the_tool_list_fails_at_shutdown)
 	struct fixture f;
 
 	setup(&f);
-	client_send(&f, MODERN("1", "tools/call", ",\"name\":\"t\""));
+	client_send(&f, SESSIONLESS("1", "tools/call", ",\"name\":\"t\""));
 	assert_string_equal(drain_trace(&f), "POST a\n");
 	bridge_on_input_eof(f.b, f.now_ms, false);
 	assert_non_null(strstr(drain_trace(&f), "the request was not executed"));

@@ -609,7 +609,7 @@ TEST(unsupported_version_or_non_mcp_output_fails)
 
 /* Open the fixture and complete discovery with an MCP 2026-07-28 server that has no capabilities.
  * Call 2 is pending, and the next request ID is 4. */
-static void fixture_open_modern(struct fixture *s)
+static void fixture_open_sessionless(struct fixture *s)
 {
 	fixture_open(s, true);
 	(void)drain_trace(s);
@@ -625,12 +625,12 @@ static void fixture_open_modern(struct fixture *s)
 	                    "\"resourceTemplates\":[],\"prompts\":[],\"skills\":[]}\n");
 }
 
-TEST(modern_server_requests_input_through_results)
+TEST(sessionless_server_requests_input_through_results)
 {
 	json_t *name = json_pack("{s:s}", "action", "accept");
 	struct fixture s;
 
-	fixture_open_modern(&s);
+	fixture_open_sessionless(&s);
 	assert_string_equal(
 	    server_sends(
 	        &s, RESULT("2", "\"resultType\":\"input_required\",\"requestState\":\"x\","
@@ -667,7 +667,7 @@ TEST(modern_server_requests_input_through_results)
 	fixture_close(&s);
 }
 
-TEST(server_without_session_is_probed_for_modern_protocol)
+TEST(server_without_session_is_probed_for_sessionless_protocol)
 {
 	static const char probe[] =
 	    INITIALIZED "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"server/discover\","
@@ -682,7 +682,7 @@ TEST(server_without_session_is_probed_for_modern_protocol)
 		fixture_open(&s, true);
 		(void)drain_trace(&s);
 		(void)call_tool(&s); /* queued until the handshake completes */
-		mcp_client_set_sessionless(s.c);
+		mcp_client_set_stateless_http(s.c);
 		assert_string_equal(server_sends(&s, INIT_RESULT("2025-11-25", "")), probe);
 		mcp_client_tick(s.c, s.now_ms + TIMEOUT_MS - 1);
 		assert_string_equal(drain_trace(&s), "");
@@ -718,11 +718,11 @@ TEST(probe_on_stdio_fails_only_a_server_that_hangs)
 	}
 }
 
-TEST(modern_server_reports_changes_on_a_subscription)
+TEST(sessionless_server_reports_changes_on_a_subscription)
 {
 	struct fixture s;
 
-	fixture_open_modern(&s);
+	fixture_open_sessionless(&s);
 	mcp_client_tick(s.c, s.now_ms);
 	assert_non_null(strstr(drain_trace(&s), "\"id\":4,\"method\":\"subscriptions/listen\""));
 	mcp_client_set_subscription(s.c, "a:b", true, s.now_ms + TIMEOUT_MS);
@@ -767,10 +767,10 @@ int main(void)
 	    cmocka_unit_test(unresponsive_server_fails_after_ping_timeout),
 	    cmocka_unit_test(list_timeout_is_retried_and_does_not_fail_the_client),
 	    cmocka_unit_test(unsupported_version_or_non_mcp_output_fails),
-	    cmocka_unit_test(modern_server_requests_input_through_results),
-	    cmocka_unit_test(server_without_session_is_probed_for_modern_protocol),
+	    cmocka_unit_test(sessionless_server_requests_input_through_results),
+	    cmocka_unit_test(server_without_session_is_probed_for_sessionless_protocol),
 	    cmocka_unit_test(probe_on_stdio_fails_only_a_server_that_hangs),
-	    cmocka_unit_test(modern_server_reports_changes_on_a_subscription),
+	    cmocka_unit_test(sessionless_server_reports_changes_on_a_subscription),
 	};
 
 	return RUN_TESTS(tests);

@@ -669,14 +669,14 @@ TEST(batches_are_split_and_response_size_is_limited)
 	fixture_close(&s);
 }
 
-#define MODERN(id, method, rest)                                  \
+#define SESSIONLESS(id, method, rest)                             \
 	"{\"jsonrpc\":\"2.0\",\"id\":" id ",\"method\":\"" method \
 	"\",\"params\":{\"_meta\":{\"io.modelcontextprotocol/"    \
 	"protocolVersion\":\"2026-07-28\"}" rest "}}"
 
-#define CALL_T MODERN("3", "tools/call", ",\"name\":\"t\",\"arguments\":{\"a\":\"1\"}")
+#define CALL_T SESSIONLESS("3", "tools/call", ",\"name\":\"t\",\"arguments\":{\"a\":\"1\"}")
 
-TEST(modern_requests_carry_method_and_parameter_headers)
+TEST(sessionless_requests_carry_method_and_parameter_headers)
 {
 	static const char version_error[] =
 	    "{\"jsonrpc\":\"2.0\",\"id\":1,\"error\":{\"code\":-32022,\"message\":\"no\"}}";
@@ -691,8 +691,8 @@ TEST(modern_requests_carry_method_and_parameter_headers)
 	assert_string_equal(respond(&s, 1, 400, version_error),
 	                    "< says {\"jsonrpc\":\"2.0\",\"id\":1,\"error\":{\"code\":-32022,"
 	                    "\"message\":\"no\"}}\n");
-	assert_non_null(
-	    strstr(client_sends(&s, MODERN("2", "tools/list", "") "\n"), "Mcp-Method: tools/list"));
+	assert_non_null(strstr(client_sends(&s, SESSIONLESS("2", "tools/list", "") "\n"),
+	                       "Mcp-Method: tools/list"));
 	(void)respond(&s, 2, 200, tools);
 	assert_string_equal(client_sends(&s, CALL_T "\n"),
 	                    "3: POST http://a/mcp once\nMcp-Method: tools/call\nMcp-Name: t\n"
@@ -730,7 +730,7 @@ int main(void)
 	    cmocka_unit_test(standalone_stream_resumes_from_last_event_id),
 	    cmocka_unit_test(canceled_request_is_closed_after_a_delay),
 	    cmocka_unit_test(batches_are_split_and_response_size_is_limited),
-	    cmocka_unit_test(modern_requests_carry_method_and_parameter_headers),
+	    cmocka_unit_test(sessionless_requests_carry_method_and_parameter_headers),
 	};
 
 	return RUN_TESTS(tests);

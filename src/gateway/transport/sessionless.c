@@ -4,7 +4,7 @@
  * A call that needs client input is kept in the replicated store. The `requestState` token
  * identifies it, so the client can send its input responses to any node. The token is
  * authenticated: it is rejected if it was modified or is sent with a different request. */
-#include "gateway/transport/modern.h"
+#include "gateway/transport/sessionless.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,7 +38,7 @@ static json_t *get_meta(const struct rpc_message *m, const char *key)
 	return json_object_get(json_object_get(m->params, "_meta"), key);
 }
 
-bool is_modern_request(const struct http_head *head, const struct rpc_message *message)
+bool is_sessionless_request(const struct http_head *head, const struct rpc_message *message)
 {
 	const struct http_text *version = http_header(head, "mcp-protocol-version");
 
@@ -329,8 +329,8 @@ static void cancel_resume(struct cleanup *cleanup)
 	free(pending);
 }
 
-void modern_resume(struct response *response, const struct mcp_session *client,
-                   const struct resume_token *token)
+void sessionless_resume(struct response *response, const struct mcp_session *client,
+                        const struct resume_token *token)
 {
 	struct pending_session_read *pending = calloc(1, sizeof *pending);
 
@@ -340,7 +340,7 @@ void modern_resume(struct response *response, const struct mcp_session *client,
 		return;
 	}
 	pending->session = *client;
-	pending->session.id = modern_token_session(token);
+	pending->session.id = sessionless_token_session(token);
 	pending->token = *token;
 	pending->response = response;
 	pending->lookup.on_reply = on_resume_lookup;
@@ -350,7 +350,7 @@ void modern_resume(struct response *response, const struct mcp_session *client,
 	                      MCP_KEY_PREFIX, 1);
 }
 
-void modern_send_capability_error(struct response *response, json_t *required)
+void sessionless_send_capability_error(struct response *response, json_t *required)
 {
 	response_send_error_data(response, 400, RPC_MISSING_CAPABILITY, missing_capability_message,
 	                         json_pack("{s:o}", "requiredCapabilities", required));
@@ -358,12 +358,12 @@ void modern_send_capability_error(struct response *response, json_t *required)
 
 /* --- Methods --------------------------------------------------------------------------------- */
 
-void modern_discover(struct response *response)
+void sessionless_discover(struct response *response)
 {
-	modern_send_result(
+	sessionless_send_result(
 	    response,
-	    modern_mark_cacheable(handshake_result(response->request, MCP_2026_07_28),
-	                          access_has_rules(response->gateway) ? "private" : "public"));
+	    sessionless_mark_cacheable(handshake_result(response->request, MCP_2026_07_28),
+	                               access_has_rules(response->gateway) ? "private" : "public"));
 }
 
 /* Reject a request whose subscriptions would displace those of the same user's other streams.
@@ -403,7 +403,7 @@ static void start_listening(struct response *response, json_t *filter, const jso
 		request_record_denial(request, upstream[0] == '\0' ? NULL : upstream, NULL);
 }
 
-void modern_listen(struct response *response, const struct rpc_message *message)
+void sessionless_listen(struct response *response, const struct rpc_message *message)
 {
 	json_t *filter = json_object_get(message->params, "notifications");
 	const json_t *uris = json_object_get(filter, "resourceSubscriptions");
@@ -564,7 +564,7 @@ static bool prepare_call(struct mcp_request *request, struct response *response,
 	}
 	if (resume_token_parse(state, response->binding, response->gateway->digest_key, &token)) {
 		response->input_number = (uint32_t)token.input_request;
-		modern_resume(response, &request->session, &token);
+		sessionless_resume(response, &request->session, &token);
 	} else {
 		response_send_error(response, 400, response->id, RPC_INVALID_PARAMS,
 		                    "requestState was changed, or belongs to another request");

@@ -56,7 +56,7 @@ static void append_input_response(const struct tool_call *t, struct buf *b)
 	           tools_expected_input(t->elicited_by, t->elicitations, t->variant));
 }
 
-void modern_call_send(struct tool_call *t)
+void sessionless_call_send(struct tool_call *t)
 {
 	const char *name = tools_ledger_entry(t->caller->world, t->number)->name;
 	struct buf params;
@@ -71,14 +71,14 @@ void modern_call_send(struct tool_call *t)
 	send_request(t, "tools/call", name, &params);
 }
 
-void modern_call_continue(struct tool_call *t)
+void sessionless_call_continue(struct tool_call *t)
 {
 	struct prng *random = &t->caller->world->mcp_clients->random;
 	const char *method = t->input_ready ? "tasks/update" : "tasks/get";
 	struct buf params;
 
 	if (!t->is_task) {
-		modern_call_send(t);
+		sessionless_call_send(t);
 		return;
 	}
 	buf_init(&params, BODY_MAX);
@@ -140,7 +140,7 @@ static void handle_task_status(struct tool_call *t, const json_t *task)
 		handle_task_working(t);
 }
 
-void modern_call_on_response(struct tool_call *t, const json_t *message)
+void sessionless_call_on_response(struct tool_call *t, const json_t *message)
 {
 	const json_t *result = json_object_get(message, "result");
 	const char *type = json_string_value(json_object_get(result, "resultType"));
@@ -160,7 +160,7 @@ void modern_call_on_response(struct tool_call *t, const json_t *message)
 	}
 }
 
-void modern_call_on_error(struct tool_call *t, unsigned code)
+void sessionless_call_on_error(struct tool_call *t, unsigned code)
 {
 	if (t->state == TOOL_CALL_WAITING)
 		return; /* the next request is already scheduled */

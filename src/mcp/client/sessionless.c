@@ -14,20 +14,20 @@ enum {
 	LISTEN_RETRY_MS = 5000 /* delay before reopening subscriptions/listen */
 };
 
-bool client_modern_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error)
+bool client_sessionless_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error)
 {
 	const json_int_t code = json_get_int(error, "code");
 
-	if (c->modern || (code != RPC_METHOD_NOT_FOUND && code != RPC_INVALID_PARAMS &&
-	                  code != RPC_HEADER_MISMATCH && code != RPC_MISSING_CAPABILITY &&
-	                  code != RPC_UNSUPPORTED_VERSION))
+	if (c->sessionless || (code != RPC_METHOD_NOT_FOUND && code != RPC_INVALID_PARAMS &&
+	                       code != RPC_HEADER_MISMATCH && code != RPC_MISSING_CAPABILITY &&
+	                       code != RPC_UNSUPPORTED_VERSION))
 		return false;
-	c->modern = true;
+	c->sessionless = true;
 	return client_start_request(c, REQUEST_HANDSHAKE, "server/discover", json_object(),
 	                            now_ms + c->config.timeout_ms) != 0;
 }
 
-bool client_modern_is_supported(const json_t *result)
+bool client_sessionless_is_supported(const json_t *result)
 {
 	const json_t *version;
 	size_t i;
@@ -41,9 +41,9 @@ bool client_modern_is_supported(const json_t *result)
 	return false;
 }
 
-void mcp_client_set_sessionless(struct mcp_client *c)
+void mcp_client_set_stateless_http(struct mcp_client *c)
 {
-	c->sessionless = true;
+	c->stateless_http = true;
 }
 
 void mcp_client_set_probe(struct mcp_client *c, enum mcp_probe probe)
@@ -61,19 +61,19 @@ json_t *mcp_client_discovery(const struct mcp_client *c)
 	return c->discovery;
 }
 
-bool client_modern_applies(const struct mcp_client *c, enum mcp_generation generation)
+bool client_sessionless_applies(const struct mcp_client *c, enum mcp_generation generation)
 {
-	return c->modern || (json_is_object(c->discovery) &&
-	                     (generation == MCP_GENERATION_MODERN ||
-	                      (generation == MCP_GENERATION_ANY && c->sessionless)));
+	return c->sessionless || (json_is_object(c->discovery) &&
+	                          (generation == MCP_GENERATION_SESSIONLESS ||
+	                           (generation == MCP_GENERATION_ANY && c->stateless_http)));
 }
 
-bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result)
+bool client_sessionless_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result)
 {
 	const int64_t timeout_ms =
-	    c->sessionless ? c->config.timeout_ms : MCP_CLIENT_PROBE_TIMEOUT_MS;
+	    c->stateless_http ? c->config.timeout_ms : MCP_CLIENT_PROBE_TIMEOUT_MS;
 
-	if (c->modern || (!c->sessionless && c->probe == MCP_PROBE_NEVER)) {
+	if (c->sessionless || (!c->stateless_http && c->probe == MCP_PROBE_NEVER)) {
 		c->discovery = json_false();
 		return false;
 	}
@@ -89,7 +89,7 @@ bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initializ
 	return c->probe_handle != 0;
 }
 
-void client_modern_note_response(struct mcp_client *c, int64_t now_ms, uint64_t id)
+void client_sessionless_note_response(struct mcp_client *c, int64_t now_ms, uint64_t id)
 {
 	struct request *probe;
 
@@ -101,8 +101,8 @@ void client_modern_note_response(struct mcp_client *c, int64_t now_ms, uint64_t 
 		probe->deadline_ms = now_ms + MCP_CLIENT_PROBE_GRACE_MS;
 }
 
-void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result,
-                                const json_t *error)
+void client_sessionless_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result,
+                                     const json_t *error)
 {
 	const bool answered = result != NULL || error != NULL;
 
@@ -110,14 +110,14 @@ void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *re
 		client_fail(c, "server stopped responding after server/discover", "");
 		return;
 	}
-	if (client_modern_is_supported(result))
+	if (client_sessionless_is_supported(result))
 		c->discovery = json_incref(result);
 	else if (answered || c->probe == MCP_PROBE_STDIO)
 		c->discovery = answered ? json_false() : json_null();
 	client_finish_handshake(c, now_ms, c->initialize_result);
 }
 
-void client_modern_add_meta(const struct mcp_client *c, json_t *params)
+void client_sessionless_add_meta(const struct mcp_client *c, json_t *params)
 {
 	json_t *meta = json_object_get(params, "_meta");
 	json_t *capabilities = json_incref(json_object_get(meta, MCP_META("clientCapabilities")));
@@ -147,7 +147,7 @@ void client_modern_add_meta(const struct mcp_client *c, json_t *params)
 
 /* --- Input requests -------------------------------------------------------------------------- */
 
-void client_modern_fail_request(struct mcp_client *c, struct request *r, const char *reason)
+void client_sessionless_fail_request(struct mcp_client *c, struct request *r, const char *reason)
 {
 	client_emit_event(c, CLIENT_EV_ERROR,
 	                  json_pack("{s:i, s:s}", "code", RPC_INTERNAL_ERROR, "message", reason))
@@ -187,20 +187,20 @@ static bool add_input_request(struct mcp_client *c, struct request *r, const cha
 	event = client_emit_event(c, CLIENT_EV_INPUT_REQUEST, json_incref(input));
 	event->request = q->handle;
 	event->origin = r->handle;
-	event->modern = true;
+	event->sessionless = true;
 	return true;
 }
 
-bool client_modern_request_input(struct mcp_client *c, struct request *r, const char *name,
-                                 json_t *input)
+bool client_sessionless_request_input(struct mcp_client *c, struct request *r, const char *name,
+                                      json_t *input)
 {
 	const char *method = json_opt_str(input, "method");
 
 	if (!c->config.roots && method != NULL && strcmp(method, "roots/list") == 0)
-		client_modern_fail_request(
+		client_sessionless_fail_request(
 		    c, r, "the upstream requested the client's roots, but \"forwardRoots\" is off");
 	else if (!add_input_request(c, r, name, input))
-		client_modern_fail_request(
+		client_sessionless_fail_request(
 		    c, r,
 		    "the upstream sent an input request that cannot be forwarded to a client");
 	else
@@ -220,20 +220,20 @@ static void request_inputs(struct mcp_client *c, struct request *r, const json_t
 	r->input_responses = json_object();
 	r->state = payload_member(result, "requestState");
 	if (++r->input_rounds > INPUT_ROUNDS_MAX) {
-		client_modern_fail_request(
+		client_sessionless_fail_request(
 		    c, r, "the upstream requested input too many times in one call");
 		return;
 	}
 	json_object_foreach (inputs, name, input) {
-		if (!client_modern_request_input(c, r, name, input))
+		if (!client_sessionless_request_input(c, r, name, input))
 			return;
 	}
 	if (r->pending_inputs == 0)
 		resend_with_inputs(c, r);
 }
 
-bool client_modern_handle_input_required(struct mcp_client *c, struct request *r,
-                                         const json_t *result)
+bool client_sessionless_handle_input_required(struct mcp_client *c, struct request *r,
+                                              const json_t *result)
 {
 	struct bytes_view type;
 	json_auto_t *opaque = NULL;
@@ -245,7 +245,7 @@ bool client_modern_handle_input_required(struct mcp_client *c, struct request *r
 	opaque = payload_member(result, "inputRequests");
 	inputs = payload_expand(opaque, 2); /* the params of each request stay opaque */
 	if (payload_type(opaque) != JSON_NULL && !json_is_object(inputs))
-		client_modern_fail_request(
+		client_sessionless_fail_request(
 		    c, r, "the upstream's inputRequests is not an object with unique keys");
 	else
 		request_inputs(c, r, result, inputs);
@@ -269,15 +269,15 @@ json_t *mcp_client_input_round(const struct mcp_client *c, uint64_t input_reques
 	return round;
 }
 
-void client_modern_provide_input(struct mcp_client *c, struct client_input_request *q,
-                                 json_t *result)
+void client_sessionless_provide_input(struct mcp_client *c, struct client_input_request *q,
+                                      json_t *result)
 {
 	struct request *r = q->request;
 	char *name = q->name;
 
 	*q = (struct client_input_request){0};
 	if (result == NULL || name == NULL) {
-		client_modern_fail_request(
+		client_sessionless_fail_request(
 		    c, r, "the upstream requested input, but no client is available to respond");
 	} else if (r->task.id != NULL) {
 		client_task_provide_input(r, name, result);
@@ -291,7 +291,7 @@ void client_modern_provide_input(struct mcp_client *c, struct client_input_reque
 
 /* --- Change notifications -------------------------------------------------------------------- */
 
-void client_modern_tick(struct mcp_client *c, int64_t now_ms)
+void client_sessionless_tick(struct mcp_client *c, int64_t now_ms)
 {
 	json_t *uris;
 	const char *uri;
@@ -302,7 +302,8 @@ void client_modern_tick(struct mcp_client *c, int64_t now_ms)
 		return;
 	uris = json_array();
 	json_object_foreach (c->subscriptions, uri, value) {
-		if (client_modern_applies(c, MCP_GENERATION_ANY)) /* or else the session has it */
+		if (client_sessionless_applies(c,
+		                               MCP_GENERATION_ANY)) /* or else the session has it */
 			(void)json_array_append_new(uris, json_string(uri));
 	}
 	c->listen_handle = client_start_request(
@@ -313,7 +314,7 @@ void client_modern_tick(struct mcp_client *c, int64_t now_ms)
 	    INT64_MAX);
 }
 
-void client_modern_handle_listen_end(struct mcp_client *c, int64_t now_ms, const json_t *error)
+void client_sessionless_handle_listen_end(struct mcp_client *c, int64_t now_ms, const json_t *error)
 {
 	c->listen_unsupported = c->listen_unsupported || error != NULL;
 	c->listen_handle = 0;

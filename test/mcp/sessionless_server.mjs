@@ -1,4 +1,4 @@
-// Official SDK server for MCP 2026-07-28. Usage: modern.mjs [PORT [stateless]]. Uses stdio without PORT.
+// Official SDK server for MCP 2026-07-28. Usage: sessionless_server.mjs [PORT [stateless]]. Uses stdio without PORT.
 // It rejects older clients, or with `stateless` serves them without sessions.
 import { createServer } from "node:http";
 import { McpServer, acceptedContent, createMcpHandler, inputRequired } from "@modelcontextprotocol/server";
@@ -10,7 +10,7 @@ const text = (value) => ({ content: [{ type: "text", text: value }] });
 const annotations = { readOnlyHint: true };
 
 function make() {
-  const server = new McpServer({ name: "modern", version: "1" }, { instructions: "Be kind." });
+  const server = new McpServer({ name: "sessionless", version: "1" }, { instructions: "Be kind." });
   server.registerTool("echo", { inputSchema: z.object({ message: z.string() }), annotations }, async ({ message }) => text(message));
   server.registerTool("slow", { inputSchema: z.object({}), annotations }, async (_, { mcpReq }) => {
     await mcpReq.notify({ method: "notifications/progress", params: { progress: 1, progressToken: mcpReq._meta.progressToken } });
