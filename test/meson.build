@@ -50,7 +50,7 @@ subdir('unit/upstream/provider')
 subdir('sim')
 subdir('fuzz')
 subdir('interop')
-subdir('mcp')
+subdir('sdk')
 subdir('lab')
 subdir('harness')
 
@@ -62,23 +62,28 @@ lab_env = {'LAB_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '
 
 # Directory, suite, scheduling, and each NAME of test_NAME.py.
 #
-# 'core' and 'gateway' use the sanitizer build, so tests that measure memory or latency belong in
+# `make test` runs 'area-core'.
+# It and 'area-gateway' use the sanitizer build, so tests that measure memory or latency belong in
 # 'load'. The Makefile says which areas install Chromium. A file may run in parallel with others if
 # it mostly waits and depends on no interval shorter than a few seconds.
 parallel = true
 serial = false
 python_tests = [
-  ['core', 'area-core', serial, ['gateway', 'mcp_failures']],
-  ['gateway', 'area-gateway', parallel, ['apps', 'notices', 'audit', 'audit_queries', 'calls', 'deadlines', 'drain', 'differential', 'examples',
-    'gateway_config', 'gateway_http', 'generations', 'http_recovery', 'http_sessions', 'isolation', 'keys', 'withdrawal', 'access_rules', 'apply', 'catalog',
-    'tool_sets', 'grants', 'offboarding', 'users', 'logins', 'identity_providers', 'tables', 'sandbox_trust',
-    'capabilities', 'account',
-    'admin_tools', 'authorization', 'oauth', 'sign_in', 'pipeline', 'validate', 'validate_upgrade', 'file_edits', 'upstream_logs', 'user_values', 'moves', 'placement',
-    'user_faults', 'secrets', 'company_credentials', 'connections', 'sandbox_host', 'sandbox_limits', 'sandbox_recipes',
-    'connection_providers', 'hosted_servers',
-    'http_requests', 'user_tools', 'packages', 'trials', 'personal_tokens', 'principal_limits', 'sandbox', 'sandbox_supervisor', 'random_faults',
-    'forwarding', 'gateway_nodes', 'hold_points', 'mcp', 'prompts', 'restart', 'retention', 'retries', 'stdio', 'tasks', 'telemetry']],
-  ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'mcp_timing', 'quick_start', 'sandbox_node', 'tls']],
+  ['gateway', 'area-core', serial, ['gateway', 'mcp_failures']],
+  ['gateway', 'area-gateway', parallel, ['admin_tools', 'apply', 'apps', 'audit', 'audit_queries', 'calls',
+    'capabilities', 'catalog', 'deadlines', 'differential', 'drain', 'examples', 'file_edits', 'forwarding',
+    'gateway_config', 'gateway_http', 'gateway_nodes', 'generations', 'hold_points', 'http_recovery',
+    'http_requests', 'http_sessions', 'isolation', 'mcp', 'moves', 'notices', 'pipeline', 'placement',
+    'principal_limits', 'prompts', 'random_faults', 'restart', 'retention', 'retries', 'stdio', 'tables', 'tasks',
+    'telemetry', 'tool_sets', 'trials', 'upstream_logs', 'user_faults', 'user_tools', 'validate',
+    'validate_upgrade', 'withdrawal']],
+  ['auth', 'area-gateway', parallel, ['access_rules', 'account', 'authorization', 'company_credentials',
+    'connection_providers', 'connections', 'grants', 'hosted_servers', 'identity_providers', 'keys', 'logins',
+    'oauth', 'offboarding', 'personal_tokens', 'secrets', 'sign_in', 'user_values', 'users']],
+  ['sandbox', 'area-gateway', parallel, ['packages', 'sandbox', 'sandbox_host', 'sandbox_limits', 'sandbox_recipes',
+    'sandbox_supervisor', 'sandbox_trust']],
+  ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'mcp_timing', 'quick_start', 'tls']],
+  ['sandbox', 'area-gateway', serial, ['sandbox_node']],
   ['load', 'area-load', parallel, ['limits', 'process_limits']],
   ['load', 'area-load', serial, ['balancers', 'balancer_faults', 'events', 'latency', 'memory', 'connection_floods', 'kills']],
   ['cluster', 'area-cluster', parallel, ['round_trips', 'addresses', 'distance', 'members', 'state']],
@@ -109,11 +114,11 @@ longest = ['gateway/random_faults', 'runbook/executable', 'storage/files', 'oper
 # eight minutes on two cores, so remove a file when you add one.
 ci = {
   'ci': ['runbook/executable', 'cluster/cluster', 'cluster/members', 'storage/recover', 'operations/status',
-    'deploy/alerts', 'gateway/access_rules', 'gateway/audit', 'gateway/authorization', 'gateway/connections',
-    'gateway/forwarding', 'gateway/gateway_config', 'gateway/gateway_nodes', 'gateway/grants', 'gateway/isolation',
-    'gateway/keys', 'gateway/logins', 'gateway/mcp', 'gateway/oauth', 'gateway/offboarding', 'gateway/pipeline',
-    'gateway/placement', 'gateway/random_faults', 'gateway/retries', 'gateway/sandbox', 'gateway/sandbox_limits',
-    'gateway/secrets', 'gateway/sign_in', 'gateway/user_tools', 'gateway/withdrawal'],
+    'deploy/alerts', 'auth/access_rules', 'gateway/audit', 'auth/authorization', 'auth/connections',
+    'gateway/forwarding', 'gateway/gateway_config', 'gateway/gateway_nodes', 'auth/grants', 'gateway/isolation',
+    'auth/keys', 'auth/logins', 'gateway/mcp', 'auth/oauth', 'auth/offboarding', 'gateway/pipeline',
+    'gateway/placement', 'gateway/random_faults', 'gateway/retries', 'sandbox/sandbox', 'sandbox/sandbox_limits',
+    'auth/secrets', 'auth/sign_in', 'gateway/user_tools', 'gateway/withdrawal'],
   'ci-sanitized': ['gateway/hold_points', 'gateway/restart'],
 }
 foreach group : python_tests

@@ -1,9 +1,9 @@
 #!/bin/sh
 # Installs the packages in a package-lock.json, and Node.js if needed: node-deps.sh [DIRECTORY]
-# The default is test/mcp (official MCP clients and the conformance suite). If the installation
+# The default is test/sdk (official MCP clients and the conformance suite). If the installation
 # fails, the dependent tests are skipped.
 cd "$(dirname "$0")/.." || exit 1
-folder=${1:-test/mcp}
+folder=${1:-test/sdk}
 skip="deps: tests that need the packages of $folder will be skipped"
 
 command -v npm >/dev/null || tools/deps.sh tools/packages-node.txt || {

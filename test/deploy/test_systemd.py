@@ -18,7 +18,7 @@ from lab import TOP
 
 UNIT = os.path.join(TOP, "deploy", "systemd", "erlmcp.service")
 DROP_IN = os.path.join(TOP, "deploy", "systemd", "erlmcp-minority-stays-down.conf")
-HELLO = os.path.join(TOP, "test", "mcp", "hello", "index.js")
+HELLO = os.path.join(TOP, "test", "sdk", "hello", "index.js")
 SANDBOX = os.path.join(TOP, "test", "deploy", "sandbox.py")
 CODES = os.path.join(TOP, "doc", "reference", "commands.md")
 TIMEOUT_S = 90

@@ -42,7 +42,7 @@ def previous_values(site):
 
 @pytest.fixture
 def start_script(site):
-    """A function that starts a script of test/mcp in the clients' pod, until the test ends."""
+    """A function that starts a script of test/sdk in the clients' pod, until the test ends."""
     processes = []
 
     def start(name, *arguments):
@@ -52,7 +52,7 @@ def start_script(site):
         return processes[-1]
 
     for name in "auth_router", "colleague_client", "sign_in_provider", "signed_in_load":
-        site.cluster.run(*IN_CLIENT_POD, "tee", f"/tmp/{name}.mjs", stdin=(TOP / "test" / "mcp" / f"{name}.mjs").read_text())
+        site.cluster.run(*IN_CLIENT_POD, "tee", f"/tmp/{name}.mjs", stdin=(TOP / "test" / "sdk" / f"{name}.mjs").read_text())
     yield start
     for process in processes:
         process.stdin.close()

@@ -15,7 +15,7 @@ from balancer import Balancer
 from lab import POLL_MAX_S, TOP, Lab, check_exits, unexpected_exits, wait_until
 from stalls import premise
 
-CLIENTS = os.path.join(TOP, "test", "mcp")
+CLIENTS = os.path.join(TOP, "test", "sdk")
 NODE = next(iter(glob.glob(os.path.join(CLIENTS, "node_modules", "node-linux-*", "bin", "node"))), "")
 SUITE = os.path.join(CLIENTS, "node_modules", ".bin", "conformance")
 FIXTURES = os.path.join(CLIENTS, "fixtures.json")  # the catalog that the conformance suite expects

@@ -87,7 +87,7 @@ def machine(unpacked, tmp_path_factory):
              "/srv/server/run": server_path("shell_server.sh")}
     files |= {BUILD / name: BUILD / name for name in NEED_KERNEL}
     files |= {f"/source/{name}": os.path.join(TOP, name)
-              for name in ("pytest.ini", "test/conftest.py", "test/lab", "test/servers", "test/gateway")}
+              for name in ("pytest.ini", "test/conftest.py", "test/lab", "test/servers", "test/sandbox")}
     with arm64_machine.boot(CROSS / "guest", files, directory) as booted:
         booted.run("cd /srv; mkdir granted other; echo public >granted/file; echo private >other/file")
         yield booted
@@ -208,8 +208,8 @@ def test_package(machine):
 
 @pytest.mark.usefixtures("package")
 def test_attacks(machine):
-    """the sandbox withstands the attacks of the gateway's tests, although arm64 has different system calls"""
+    """the sandbox withstands the attacks of test/sandbox, although arm64 has different system calls"""
     output = machine.run("cd /source; mkdir -p build/release/src; ln -s /opt/erlmcp/bin build/release/src/cmd; "
-                         f"{' '.join(RELAXED)} python3 -m pytest -q --color=no test/gateway/test_sandbox.py "
+                         f"{' '.join(RELAXED)} python3 -m pytest -q --color=no test/sandbox/test_sandbox.py "
                          "-k on_this_kernel")
     assert "1 passed" in output, output

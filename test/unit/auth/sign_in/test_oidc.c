@@ -1,5 +1,5 @@
 /* The settings, providers' claims, refreshes, and the lifetimes of sign-ins and sessions.
- * test/gateway/test_sign_in.py covers ID tokens. */
+ * test/auth/test_sign_in.py covers ID tokens. */
 #include <stdio.h>
 #include <string.h>
 
