@@ -5,32 +5,34 @@
 #   haproxy  also HAProxy, for the proxy tier of the Helm chart
 #   example  all of these, for compose.yaml
 #
-# tools/image*.py define the files of an image, and this file its configuration. `make dist` uses
-# both without an engine (tools/image_archive.py). Avoid syntax that only BuildKit supports.
+# tools/release/image*.py define the files of an image, and this file its configuration. `make dist` uses
+# both without an engine (tools/release/image_archive.py). Avoid syntax that only BuildKit supports.
 ARG BASE_IMAGE=debian:trixie-slim
 
 FROM $BASE_IMAGE AS toolchain
 WORKDIR /source
-COPY tools/deps.sh tools/install-packages.sh tools/packages.txt tools/packages-image.txt tools/
+COPY tools/deps/ensure.sh tools/deps/install-packages.sh tools/deps/packages.txt tools/deps/packages-image.txt tools/deps/
 # A ZIP archive of the source may have lost the modes of its files.
-RUN chmod -R +x tools && tools/deps.sh tools/packages.txt tools/packages-image.txt
+RUN chmod -R +x tools && tools/deps/ensure.sh tools/deps/packages.txt tools/deps/packages-image.txt
 
 FROM toolchain AS build
-COPY tools/embed.py tools/libraft.sh tools/private-apt.sh tools/target.py tools/
+COPY tools/embed.py tools/
+COPY tools/deps/libraft.sh tools/deps/private-apt.sh tools/deps/
+COPY tools/release/target.py tools/release/
 COPY subprojects subprojects
-RUN chmod -R +x tools && tools/libraft.sh
+RUN chmod -R +x tools && tools/deps/libraft.sh
 COPY meson.build meson_options.txt ./
 COPY doc/runbooks doc/runbooks
 COPY src src
 RUN meson setup -Ddebug=false build/release && \
 	ninja -C build/release src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl
 COPY . .
-RUN chmod -R +x tools && python3 tools/image.py build/release /layer.tar && \
+RUN chmod -R +x tools && python3 tools/release/image.py build/release /layer.tar && \
 	mkdir /layer && tar -xf /layer.tar -C /layer && rm /layer.tar && cp /usr/sbin/setcap /layer/
 
 FROM scratch AS base
 COPY --from=build /layer /
-# Some builders drop file capabilities in COPY. These are CAPABILITIES of tools/image.py.
+# Some builders drop file capabilities in COPY. These are CAPABILITIES of tools/release/image.py.
 RUN /setcap cap_net_raw=p /usr/bin/ping cap_net_admin=ep /usr/sbin/tc && rm /setcap
 ENV PATH=/opt/erlmcp/bin:/usr/local/sbin:/usr/sbin:/usr/bin
 USER 10001:10001
@@ -46,10 +48,10 @@ ENTRYPOINT ["/usr/bin/tini", "-e", "76", "-e", "77", "--", "/opt/erlmcp/bin/erlm
 CMD ["foreground"]
 
 FROM toolchain AS haproxy-layer
-COPY tools/packages-haproxy.txt tools/
-RUN tools/deps.sh tools/packages-haproxy.txt
-COPY tools/*.py tools/
-RUN python3 tools/image_haproxy.py /layer.tar && mkdir /layer && tar -xf /layer.tar -C /layer && rm /layer.tar
+COPY tools/deps/packages-haproxy.txt tools/deps/
+RUN tools/deps/ensure.sh tools/deps/packages-haproxy.txt
+COPY tools/release/*.py tools/release/
+RUN python3 tools/release/image_haproxy.py /layer.tar && mkdir /layer && tar -xf /layer.tar -C /layer && rm /layer.tar
 
 FROM base AS haproxy
 COPY --from=haproxy-layer /layer /
@@ -59,15 +61,15 @@ ENTRYPOINT ["/usr/sbin/haproxy", "-W", "-db"]
 CMD ["-f", "/etc/haproxy/haproxy.cfg"]
 
 FROM toolchain AS nodejs-layer
-COPY tools/packages-node.txt tools/uv-version.txt tools/
+COPY tools/deps/packages-node.txt tools/deps/uv-version.txt tools/deps/
 # Debian has no uv. Its makers also publish an image, but Podman does not resolve that short name.
-RUN echo python3-pip | tools/deps.sh tools/packages-node.txt - && \
-	pip install --break-system-packages --root-user-action=ignore --only-binary=:all: -r tools/uv-version.txt
+RUN echo python3-pip | tools/deps/ensure.sh tools/deps/packages-node.txt - && \
+	pip install --break-system-packages --root-user-action=ignore --only-binary=:all: -r tools/deps/uv-version.txt
 # More Debian packages for upstreams, separated by spaces.
 ARG PACKAGES=
-RUN printf '%s\n' $PACKAGES | tools/deps.sh -
-COPY tools/*.py tools/
-RUN REQUIRE_UV=1 python3 tools/image_nodejs.py /layer.tar $PACKAGES && \
+RUN printf '%s\n' $PACKAGES | tools/deps/ensure.sh -
+COPY tools/release/*.py tools/release/
+RUN REQUIRE_UV=1 python3 tools/release/image_nodejs.py /layer.tar $PACKAGES && \
 	mkdir /layer && tar -xf /layer.tar -C /layer && rm /layer.tar
 
 FROM base AS nodejs

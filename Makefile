@@ -41,7 +41,7 @@ selected = $(if $(AREA),$(filter $(1),$(AREA)),$(1))
 pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 
 # Builds the releases that tests upgrade from. If their commits are missing, those tests are skipped.
-old_releases = for release in "" 0.4.0 0.3.0; do RELEASE=$$release tools/release-before.sh >/dev/null || [ $$? = 77 ] || exit; done
+old_releases = for release in "" 0.4.0 0.3.0; do RELEASE=$$release tools/release/release-before.sh >/dev/null || [ $$? = 77 ] || exit; done
 
 # Used by the scripts in tools/.
 export BUILD CROSS_ROOT JOBS
@@ -56,22 +56,22 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 deps: ## install missing packages for the build and the demo (Debian 12 and 13, root or sudo)
-	@tools/deps.sh tools/packages.txt
+	@tools/deps/ensure.sh tools/deps/packages.txt
 ifdef CROSS_ROOT
-	@tools/deps.sh tools/packages-$(ARCH).txt
-	@tools/cross-root.sh $(ARCH) "$(CROSS_ROOT)"
+	@tools/deps/ensure.sh tools/deps/packages-$(ARCH).txt
+	@tools/deps/cross-root.sh $(ARCH) "$(CROSS_ROOT)"
 endif
-	@tools/libraft.sh
+	@tools/deps/libraft.sh
 
 deps-test: deps ## also install those for `make test` and `make check`
-	@tools/deps.sh tools/packages-test.txt
-	@tools/node-deps.sh
+	@tools/deps/ensure.sh tools/deps/packages-test.txt
+	@tools/deps/node.sh
 
 deps-lint: deps ## also install those for `make lint` and `make format`
-	@tools/deps.sh tools/packages-lint.txt
+	@tools/deps/ensure.sh tools/deps/packages-lint.txt
 
 deps-system: deps-test ## also install those for the system tests, fuzzing and model checking
-	@tools/deps.sh tools/packages-system.txt
+	@tools/deps/ensure.sh tools/deps/packages-system.txt
 
 build: $(if $(CROSS_ROOT),deps) ## build build/release
 	@tools/build.sh release
@@ -92,40 +92,40 @@ test-ci: deps-system ## the system tests that most often catch defects; .ci/run 
 	@tools/test.sh ci
 
 test-system: deps-system ## all system tests, or only AREA="gateway cluster ..." (doc/internals/testing.md)
-	@$(if $(call selected,containers deploy operations),tools/container-deps.sh)
-	@$(if $(call selected,containers deploy),tools/kubernetes-deps.sh)
-	@$(if $(call selected,gateway operations clients),tools/browser-deps.sh)
-	@$(if $(call selected,deploy),tools/glibc-deps.sh)
-	@$(if $(call selected,clients),tools/node-deps.sh test/clients)
-	@$(if $(call selected,popular),tools/deps.sh tools/packages-popular.txt && tools/node-deps.sh test/popular)
+	@$(if $(call selected,containers deploy operations),tools/deps/container.sh)
+	@$(if $(call selected,containers deploy),tools/deps/kubernetes.sh)
+	@$(if $(call selected,gateway operations clients),tools/deps/browser.sh)
+	@$(if $(call selected,deploy),tools/deps/glibc.sh)
+	@$(if $(call selected,clients),tools/deps/node.sh test/clients)
+	@$(if $(call selected,popular),tools/deps/ensure.sh tools/deps/packages-popular.txt && tools/deps/node.sh test/popular)
 	@$(if $(call selected,gateway cluster operations deploy containers),$(old_releases))
 	@tools/test.sh system $(AREA)
 
 test-kubernetes: deps-test deps-dist build ## the chart on a private Kubernetes cluster (root), or on KUBE_CONTEXT; CASES selects
-	@tools/kubernetes-deps.sh
-	@tools/deps.sh tools/packages-registry.txt
+	@tools/deps/kubernetes.sh
+	@tools/deps/ensure.sh tools/deps/packages-registry.txt
 	@$(old_releases)
 	@$(pytest) test/kubernetes $(filter --%,$(CASES)) -k "$(subst $() , or ,$(filter-out --%,$(CASES)))"
 
 test-fresh: ## `make run` and `make test` in fresh Debian 12 and 13 systems (root, 1 hour); CASES selects
-	@tools/deps.sh tools/packages-test.txt tools/packages-fresh.txt
+	@tools/deps/ensure.sh tools/deps/packages-test.txt tools/deps/packages-fresh.txt
 	@$(pytest) test/release/fresh_systems.py -k "$(subst $() , or ,$(CASES))"
 
 test-arm64: deps build ## cross-compile, then run the unit tests and the artifacts under QEMU; CASES selects
-	@tools/deps.sh tools/packages-test.txt tools/packages-qemu.txt
+	@tools/deps/ensure.sh tools/deps/packages-test.txt tools/deps/packages-qemu.txt
 	@$(pytest) test/release/arm64.py -k "$(subst $() , or ,$(CASES))"
 
 test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, all mutants
-	@tools/browser-deps.sh
-	@tools/node-deps.sh test/clients
-	@tools/glewlwyd-deps.sh
-	@tools/deps.sh tools/packages-fresh.txt tools/packages-qemu.txt
-	@tools/container-deps.sh
+	@tools/deps/browser.sh
+	@tools/deps/node.sh test/clients
+	@tools/deps/glewlwyd.sh
+	@tools/deps/ensure.sh tools/deps/packages-fresh.txt tools/deps/packages-qemu.txt
+	@tools/deps/container.sh
 	@$(old_releases)
 	@tools/test.sh release
 
 pictures: deps-test build ## regenerate the documentation images in a browser (1 minute, root)
-	@tools/browser-deps.sh
+	@tools/deps/browser.sh
 	@PICTURES="$(CURDIR)/doc/pictures" $(pytest) test/operations/test_dashboard.py -k "test_live or test_service"
 
 drill: build ## CUTS=20 partitions and KILLS=0 leader kills under load, TLS=1 with TLS; writes build/drill.json
@@ -133,7 +133,7 @@ drill: build ## CUTS=20 partitions and KILLS=0 leader kills under load, TLS=1 wi
 		--history "$(BUILD)/drill.jsonl" $(if $(filter-out 0,$(TLS)),--tls)
 
 drill-matrix: build ## every partition shape, and etcd: build/matrix (root; OPTIONS=--help)
-	@tools/deps.sh tools/packages-matrix.txt
+	@tools/deps/ensure.sh tools/deps/packages-matrix.txt
 	@python3 -B bench/matrix.py --build "$(BUILD)/release" --out "$(BUILD)/matrix" $(OPTIONS)
 
 soak: build ## MINUTES=10 of 5 % loss and 20 ms jitter under load; fails if a node is fenced
@@ -171,33 +171,33 @@ install: build ## install below DESTDIR and PREFIX=/opt/erlmcp
 	@tools/install.sh "$(BUILD)/release" "$(DESTDIR)" "$(PREFIX)"
 
 image: build ## load this build into the container engine as erlmcp:latest; needs no base image
-	@tools/deps.sh tools/packages-image.txt
-	@tools/image.sh "$(BUILD)/release" latest
+	@tools/deps/ensure.sh tools/deps/packages-image.txt
+	@tools/release/image.sh "$(BUILD)/release" latest
 
 engine: build ## open a shell with docker and docker compose, using a private podman if needed
-	@tools/container-deps.sh
-	@tools/node-deps.sh
-	@python3 test/containers/engine.py sh -c 'tools/image.sh "$(BUILD)/release" latest && tools/engine.sh && exec "$${SHELL:-sh}"'
+	@tools/deps/container.sh
+	@tools/deps/node.sh
+	@python3 test/containers/engine.py sh -c 'tools/release/image.sh "$(BUILD)/release" latest && tools/engine.sh && exec "$${SHELL:-sh}"'
 
 package: build ## build a Debian package in build/package
-	@tools/deps.sh tools/packages-deb.txt
-	@tools/package.sh "$(BUILD)/release" "$(BUILD)/package"
+	@tools/deps/ensure.sh tools/deps/packages-deb.txt
+	@tools/release/package.sh "$(BUILD)/release" "$(BUILD)/package"
 
 deps-dist:
-	@tools/deps.sh tools/packages-archive.txt
-	@tools/deps.sh tools/packages-image.txt
-	@tools/deps.sh tools/packages-deb.txt
-	@tools/deps.sh tools/packages-haproxy.txt
-	@command -v npm >/dev/null || tools/deps.sh tools/packages-node.txt
+	@tools/deps/ensure.sh tools/deps/packages-archive.txt
+	@tools/deps/ensure.sh tools/deps/packages-image.txt
+	@tools/deps/ensure.sh tools/deps/packages-deb.txt
+	@tools/deps/ensure.sh tools/deps/packages-haproxy.txt
+	@command -v npm >/dev/null || tools/deps/ensure.sh tools/deps/packages-node.txt
 
 dist: deps deps-dist build ## write the package, the archive, all images and the chart to build/dist; needs no container engine
-	@tools/dist.sh "$(BUILD)/release" "$(BUILD)/dist" $(DIST_VERSION)
+	@tools/release/dist.sh "$(BUILD)/release" "$(BUILD)/dist" $(DIST_VERSION)
 
 release: deps deps-dist build ## the same with the release's version, and tag it (doc/internals/releasing.md)
-	@tools/release.sh "$(BUILD)/release" "$(BUILD)/dist"
+	@tools/release/release.sh "$(BUILD)/release" "$(BUILD)/dist"
 
 release-assets: ## build what the release TAG=vVERSION publishes, for amd64 and arm64: build/assets
-	@tools/release-assets.sh "$(TAG)"
+	@tools/release/release-assets.sh "$(TAG)"
 
 publish: ## create the GitHub release TAG from build/assets, with the gh command
 	@cd "$(BUILD)/assets" && sha256sum --check --quiet SHA256SUMS
@@ -205,7 +205,7 @@ publish: ## create the GitHub release TAG from build/assets, with the gh command
 		"$(BUILD)/assets/SHA256SUMS" "$(BUILD)"/assets/erlmcp[-_]"$(TAG:v%=%)"[-_.]*
 
 format: deps-lint ## format all C files and scripts
-	@tools/format.sh --write
+	@tools/lint/format.sh --write
 
 clean: ## remove the build output
 	rm -rf "$(BUILD)/release" "$(BUILD)/asan" "$(BUILD)/clang" "$(BUILD)/fuzz" "$(BUILD)/bench" "$(BUILD)/model" \

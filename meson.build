@@ -33,7 +33,7 @@ http_parser_dep = cc.find_library('http_parser', has_headers: 'http_parser.h')
 m_dep = cc.find_library('m')
 
 # src/replication/consensus depends on internals of libraft 0.22.1 (doc/internals/decisions/0003). It is linked
-# statically, from Debian's package (tools/libraft.sh) or from source. An installed libraft is never used.
+# statically, from Debian's package (tools/deps/libraft.sh) or from source. An installed libraft is never used.
 raft_dir = meson.project_build_root() / get_option('libraft_dir')
 if import('fs').exists(raft_dir / 'libraft.a')
   raft_dep = declare_dependency(compile_args: '-isystem' + (raft_dir / 'include'),
@@ -49,7 +49,7 @@ configure_file(input: raft_license, output: 'libraft-license.txt', copy: true)
 # A module's own directory is not searched, because its limits.h would hide the system header.
 module_args = {'include_directories': src_inc, 'implicit_include_directories': false}
 
-# In dependency order; see tools/layers.txt.
+# In dependency order; see tools/lint/layers.txt.
 subdir('src/lib/base')
 subdir('src/lib/os')
 subdir('src/lib/net')

@@ -96,7 +96,7 @@ class Proxy(Servers):
     def start_node(self, script, *arguments):
         node = glob.glob(os.path.join(NODE_MODULES, "node-linux-*", "bin", "node"))
         if not node:
-            sys.exit(f"bench: {self.name} is not installed: run tools/node-deps.sh bench/mcp")
+            sys.exit(f"bench: {self.name} is not installed: run tools/deps/node.sh bench/mcp")
         self.gateway = self.spawn(1, node[0], os.path.join(NODE_MODULES, self.name, script), *arguments)
 
     def version(self):

@@ -10,7 +10,7 @@ set -eu
 cd "$(dirname "$0")/.."
 build=${BUILD:-build}
 
-tools/deps.sh tools/packages.txt
+tools/deps/ensure.sh tools/deps/packages.txt
 if [ "${1:-}" = streams ]; then
 	shift
 	tools/build.sh release
@@ -25,10 +25,10 @@ fi
 if [ "${1:-}" = users ]; then
 	shift
 	tools/build.sh release
-	tools/node-deps.sh
+	tools/deps/node.sh
 	LAB_BUILD=$build/release exec python3 bench/users.py "$@"
 fi
-tools/deps.sh tools/packages-bench.txt
+tools/deps/ensure.sh tools/deps/packages-bench.txt
 tools/build.sh release
 if [ ! -e "$build/release/bench/erlmcp-bench" ]; then
 	meson setup --reconfigure "$build/release" -Dbench=enabled >"$build/release/setup.log" 2>&1 || {
@@ -39,7 +39,7 @@ fi
 ninja -C "$build/release" --quiet bench/erlmcp-bench test/lab/erlmcp-channel
 case ${1:-} in
 mcp)
-	tools/node-deps.sh bench/mcp
+	tools/deps/node.sh bench/mcp
 	shift
 	exec python3 bench/compare_gateways.py --build "$build/release" --out "$build/bench" "$@"
 	;;

@@ -49,7 +49,7 @@ setup_failed() {
 }
 
 mkdir -p "$dir"
-tools/libraft.sh
+tools/deps/libraft.sh
 if [ ! -e "$dir/build.ninja" ]; then
 	meson setup "$dir" "$@" ${hold_points:+"$hold_points"} ${WERROR:+--werror} >"$dir/setup.log" 2>&1 || setup_failed
 elif [ -n "$hold_points" ] && ! grep -q -e -DHOLD_POINTS "$dir/build.ninja"; then

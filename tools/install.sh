@@ -20,9 +20,9 @@ done
 man="$root/share/man/man1"
 install -d "$man" "$root/share/bash-completion/completions" "$root/share/zsh/site-functions"
 for program in erlmcp erlmcp-admin; do
-	tools/target.py run "$build/src/cmd/$program" man >"$man/$program.1"
-	tools/target.py run "$build/src/cmd/$program" completion bash >"$root/share/bash-completion/completions/$program"
-	tools/target.py run "$build/src/cmd/$program" completion zsh >"$root/share/zsh/site-functions/_$program"
+	tools/release/target.py run "$build/src/cmd/$program" man >"$man/$program.1"
+	tools/release/target.py run "$build/src/cmd/$program" completion bash >"$root/share/bash-completion/completions/$program"
+	tools/release/target.py run "$build/src/cmd/$program" completion zsh >"$root/share/zsh/site-functions/_$program"
 done
 install -D -m 644 "$build/libraft-license.txt" "$root/share/doc/erlmcp/libraft-license.txt"
 install -m 755 scripts/check-partition.sh scripts/make-certificates.sh scripts/test-network-partition.sh "$root/scripts/"

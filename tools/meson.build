@@ -1,24 +1,24 @@
 # Style checks run as tests.
 foreach name : ['layers', 'words']
-  test(name, find_program(name + '.sh'), suite: 'structure')
+  test(name, find_program('lint' / name + '.sh'), suite: 'structure')
 endforeach
 # `make lint` has those whose verdict depends on the version of a tool.
 foreach name : ['format', 'scripts', 'sizes', 'spelling']
-  test(name, find_program(name + '.sh'), suite: 'lint', timeout: 120)
+  test(name, find_program('lint' / name + '.sh'), suite: 'lint', timeout: 120)
 endforeach
-test('cycles', find_program('python3'), args: [files('cycles.py'), meson.project_build_root()],
+test('cycles', find_program('python3'), args: [files('lint/cycles.py'), meson.project_build_root()],
   suite: 'structure')
-test('pages', find_program('python3'), args: files('pages.py'), suite: 'structure')
-test('safety', find_program('python3'), args: files('safety.py'), suite: 'structure',
+test('pages', find_program('python3'), args: files('lint/pages.py'), suite: 'structure')
+test('safety', find_program('python3'), args: files('lint/safety.py'), suite: 'structure',
   env: {'PYTHONDONTWRITEBYTECODE': '1'})
 test('mutants apply', find_program('python3'), args: [files('mutants.py'), 'check'], suite: 'structure')
 # This mutant is caught within a few seeds, so compiling takes longer than simulating.
 test('one mutant', python, args: [files('mutants.py'), 'run', '--build', meson.current_build_dir() / 'mutants', '82-'],
   suite: 'area-analysis', env: {'CFLAGS': '-Og'}, timeout: 600)
 if cc.get_id() == 'clang'
-  test('tidy', find_program('tidy.sh'), args: [meson.project_build_root(), '0'], suite: 'area-analysis',
+  test('tidy', find_program('lint/tidy.sh'), args: [meson.project_build_root(), '0'], suite: 'area-analysis',
     timeout: 1500)
 endif
 # make test-release runs this in the Clang build.
-test('tidy in depth', find_program('tidy.sh'), args: meson.project_build_root(),
+test('tidy in depth', find_program('lint/tidy.sh'), args: meson.project_build_root(),
   suite: ['release', 'deep-analysis'], timeout: 1500)

@@ -29,7 +29,7 @@ jobs:
         with:
           persist-credentials: false
       - name: Install uv for the Node.js image
-        run: PIPX_BIN_DIR=/usr/local/bin pipx install "$(cat tools/uv-version.txt)"
+        run: PIPX_BIN_DIR=/usr/local/bin pipx install "$(cat tools/deps/uv-version.txt)"
       - name: make release-assets
         run: |
           chown -R root: .

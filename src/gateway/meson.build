@@ -1,4 +1,4 @@
-# The MCP endpoint. tools/layers.txt has the order of its parts.
+# The MCP endpoint. tools/lint/layers.txt has the order of its parts.
 gateway_src = files(
   'access/access.c',
   'access/query.c',

@@ -285,7 +285,7 @@ def test_external_issuer_remains_the_only_authorization_server():
 
 
 @pytest.mark.thorough
-@pytest.mark.skipif(not os.path.exists(NODE), reason="the official conformance suite is not installed: tools/node-deps.sh")
+@pytest.mark.skipif(not os.path.exists(NODE), reason="the official conformance suite is not installed: tools/deps/node.sh")
 def test_conformance_suite():
     with SignInCluster(3) as lab:
         servers = [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes]

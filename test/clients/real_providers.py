@@ -62,7 +62,7 @@ class Glewlwyd(contextlib.AbstractContextManager):
         self.directory = pathlib.Path(directory)
         self.root = pathlib.Path(TOP, "build", "glewlwyd")
         if not (self.root / "usr/bin/glewlwyd").exists():
-            raise SkipTest("Glewlwyd is not installed: tools/glewlwyd-deps.sh")
+            raise SkipTest("Glewlwyd is not installed: tools/deps/glewlwyd.sh")
         self.url = f"http://127.0.0.1:{free_port()}"
         self.issuer = self.url + "/api/oidc"
         self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}),

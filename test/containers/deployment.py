@@ -21,7 +21,7 @@ MUTATING_COMMAND = re.compile(r"docker (compose|network (dis)?connect|run|start|
 
 def make_image(engine, variant=""):
     """Build the image as `make image` does, with a test tag. Return the root file system archive."""
-    done = engine.run(f"tools/image.sh '{build_directory()}' {VERSION} {variant}")
+    done = engine.run(f"tools/release/image.sh '{build_directory()}' {VERSION} {variant}")
     if done.returncode != 0 and "is not installed" in done.stderr:
         raise NoEngine(done.stderr.strip())
     assert done.returncode == 0, f"no image: {done.stdout}{done.stderr}"

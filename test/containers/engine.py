@@ -34,7 +34,7 @@ sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
 from fabric import die_with_parent  # noqa: E402 (needs sys.path)
 
-PACKAGES = "tools/deps.sh tools/packages-containers.txt installs what is missing"
+PACKAGES = "tools/deps/ensure.sh tools/deps/packages-containers.txt installs what is missing"
 START_MAX_S = 90
 # runc cannot raise a limit where CAP_SYS_RESOURCE is missing; these are enough for the tests.
 FILES_MAX = min(20000, resource.getrlimit(resource.RLIMIT_NOFILE)[1])

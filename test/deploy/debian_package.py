@@ -25,11 +25,12 @@ def overlay_skip_reason():
 
 
 def package(directory):
-    subprocess.run([os.path.join(TOP, "tools", "package.sh"), os.environ["LAB_BUILD"], directory],
+    subprocess.run([os.path.join(TOP, "tools", "release", "package.sh"), os.environ["LAB_BUILD"], directory],
                    check=True, capture_output=True, timeout=STEP_MAX_S)
     return glob.glob(os.path.join(directory, "erlmcp_*.deb"))[0]
 
 
 def relocatable_archive(directory, **options):
-    command = [sys.executable, "-B", os.path.join(TOP, "tools", "archive.py"), os.environ["LAB_BUILD"], directory, "1.2.3"]
+    command = [sys.executable, "-B", os.path.join(TOP, "tools", "release", "archive.py"), os.environ["LAB_BUILD"],
+               directory, "1.2.3"]
     return pathlib.Path(subprocess.check_output(command, text=True, timeout=STEP_MAX_S, **options).strip())

@@ -45,7 +45,7 @@ class MinimalHost(Lab):
 
     def __init__(self, tarball, n_nodes=1):
         if os.geteuid() != 0 or not GLIBC.exists() or not tarball.name.endswith("-amd64.tar.gz"):
-            pytest.skip("needs root, tools/glibc-deps.sh, and a build for amd64 on Debian 12")
+            pytest.skip("needs root, tools/deps/glibc.sh, and a build for amd64 on Debian 12")
         super().__init__(n_nodes, mode="loopback", HOME=HOME, TMPDIR="/tmp",
                          ERLMCP_UPSTREAM_SANDBOX="", ERLMCP_MCP_SERVERS_FILE=f"{HOME}/mcp.json")
         self.root = os.path.join(self.directory, "root")

@@ -20,7 +20,7 @@ def render(chart, *values_files):
     tools = os.environ.get("KUBERNETES_TOOLS") or os.path.join(os.environ["LAB_BUILD"], "..", "kubernetes")
     helm = shutil.which("helm", path=os.pathsep.join([os.path.join(tools, "bin"), os.environ["PATH"]]))
     if not helm:
-        pytest.skip("helm is not installed: tools/kubernetes-deps.sh")
+        pytest.skip("helm is not installed: tools/deps/kubernetes.sh")
     done = subprocess.run([helm, "template", "erlmcp", chart, "--kube-version", "1.34.0", "--values", "-",
                            *(f"--values={file}" for file in values_files)],
                           input=json.dumps(CREDENTIAL), capture_output=True, text=True, check=False)

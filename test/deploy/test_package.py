@@ -105,10 +105,11 @@ erlmcp stop
 def check_upgrade():
     """The unpacked package validates the installed release's settings, and replaces it without a prompt."""
     tree = previous_tree(installable=True)
+    script, = (tree / "tools").rglob("package.sh")  # directly in tools/ up to 0.5.0
     with open(os.path.join(TOP, "doc", "operations", "upgrading.md"), encoding="utf-8") as file:
         check = re.search(r"```sh\n(.*?)```", file.read(), re.S)[1]
     with tempfile.TemporaryDirectory(prefix="erlmcp-deb-") as directory:
-        previous = subprocess.run([tree / "tools" / "package.sh", tree / "build", f"{directory}/previous"], check=True,
+        previous = subprocess.run([script, tree / "build", f"{directory}/previous"], check=True,
                                   capture_output=True, text=True, timeout=STEP_MAX_S).stdout.strip()
         code, text = in_copy(package(os.path.join(directory, "out")), UPGRADE.format(check=check), previous)
     assert code == 0, text

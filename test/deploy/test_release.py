@@ -79,8 +79,8 @@ def test_version():
 
 
 def test_recorded_releases():
-    """each line of tools/releases.txt names a release of CHANGELOG.md and a full commit ID"""
-    for line in re.findall(r"^[^#\n].*", read("tools", "releases.txt"), re.MULTILINE):
+    """each line of tools/release/releases.txt names a release of CHANGELOG.md and a full commit ID"""
+    for line in re.findall(r"^[^#\n].*", read("tools", "release", "releases.txt"), re.MULTILINE):
         assert re.fullmatch(r"\S+ [0-9a-f]{40}", line) and f"\n## {line.split()[0]} " in read("CHANGELOG.md"), line
 
 
@@ -89,35 +89,35 @@ COMMIT = "git add . && git -c user.name=a -c user.email=a@example.com commit -m 
 
 @pytest.fixture
 def shell(tmp_path):
-    """Runs commands in a new repository, in which tools/dist.sh only prints the package's version."""
+    """Runs commands in a new repository, in which tools/release/dist.sh only prints the package's version."""
     def run(command):
         return subprocess.run(command, shell=True, cwd=tmp_path, capture_output=True, text=True, check=False)
 
-    (tmp_path / "tools").mkdir()
-    for name in ("meson.build", "tools/dist.sh", "tools/releases.txt"):
+    (tmp_path / "tools" / "release").mkdir(parents=True)
+    for name in ("meson.build", "tools/release/dist.sh", "tools/release/releases.txt"):
         shutil.copy(os.path.join(TOP, name), tmp_path / name)
-    (tmp_path / "tools" / "package.sh").write_text('#!/bin/sh\necho "$3" >&2\nexit 1\n')
-    run(f"chmod +x tools/*.sh && git init && {COMMIT}").check_returncode()
+    (tmp_path / "tools" / "release" / "package.sh").write_text('#!/bin/sh\necho "$3" >&2\nexit 1\n')
+    run(f"chmod +x tools/release/*.sh && git init && {COMMIT}").check_returncode()
     return run
 
 
 def test_release_without_tag(shell):
-    """the commit that tools/releases.txt records gets the plain version, even without its tag"""
-    assert "dev" in shell("tools/dist.sh build dist").stderr
+    """the commit that tools/release/releases.txt records gets the plain version, even without its tag"""
+    assert "dev" in shell("tools/release/dist.sh build dist").stderr
     version = re.search(r"^  version: '(.*)',$", read("meson.build"), re.MULTILINE).group(1)
-    shell(f"echo {version} $(git rev-parse HEAD) >>tools/releases.txt && {COMMIT}").check_returncode()
-    assert "dev" in shell("tools/dist.sh build dist").stderr
-    assert shell("git checkout -q HEAD~ && tools/dist.sh build dist").stderr == f"{version}\n"
+    shell(f"echo {version} $(git rev-parse HEAD) >>tools/release/releases.txt && {COMMIT}").check_returncode()
+    assert "dev" in shell("tools/release/dist.sh build dist").stderr
+    assert shell("git checkout -q HEAD~ && tools/release/dist.sh build dist").stderr == f"{version}\n"
 
 
 def test_release_assets_are_refused(shell, tmp_path):
     """a wrong tag, uncommitted changes, missing notes and an archive for a newer glibc each stop a release"""
     def refusal(tag):
-        done = shell(f"BUILD=build tools/release-assets.sh {tag}")
+        done = shell(f"BUILD=build tools/release/release-assets.sh {tag}")
         assert done.returncode != 0 and not (tmp_path / "build" / "assets").exists()
         return done.stderr
 
-    shutil.copy(os.path.join(TOP, "tools", "release-assets.sh"), tmp_path / "tools")
+    shutil.copy(os.path.join(TOP, "tools", "release", "release-assets.sh"), tmp_path / "tools" / "release")
     (tmp_path / "meson.build").write_text("  version: '1.2.3',\n")
     (tmp_path / "Makefile").write_text("dist:\n\tmkdir build/dist; touch build/dist/erlmcp-1.2.3-linux-amd64-glibc2.38.tar.gz\n")
     assert "needs TAG=v1.2.3" in refusal("v1.2.4")
@@ -131,7 +131,7 @@ def test_release_assets_are_refused(shell, tmp_path):
 def test_uncommitted_changes_have_distinct_versions(shell):
     """images are cached by tag, so the version depends on the contents of untracked and binary files"""
     changes = ("echo 1 >new", "echo 2 >new", "mv new other", r"printf '\0a' >other; git add other", r"printf '\0b' >other")
-    versions = {shell(f"{change}; tools/dist.sh build dist").stderr for change in changes}
+    versions = {shell(f"{change}; tools/release/dist.sh build dist").stderr for change in changes}
     assert len(versions) == len(changes) and all(".dirty." in version for version in versions), versions
 
 

@@ -68,7 +68,7 @@ class Cluster(Gateway):
 def run(restarts, seconds, clients, state="session", balancer="haproxy", isolate=0):
     """Return the number of calls and a list of everything that went wrong."""
     if not os.path.exists(NODE):
-        raise SkipTest("the official clients are not installed: tools/node-deps.sh")
+        raise SkipTest("the official clients are not installed: tools/deps/node.sh")
     network = {"mode": "bridge", "ERLMCP_MCP_ALLOW_ANONYMOUS": "true"} if isolate else {}
     with Cluster(state=state, **network) as lab, lab.on_bridge() if isolate else contextlib.nullcontext(), \
             balanced(lab.up(), balancer) as url, subprocess.Popen(

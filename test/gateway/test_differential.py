@@ -350,7 +350,7 @@ def filesystem(client, directory):
 def test_reference_servers():
     """server-everything and server-filesystem respond identically through three nodes"""
     if not real_servers.installed():
-        pytest.skip("the servers are not installed: tools/node-deps.sh")
+        pytest.skip("the servers are not installed: tools/deps/node.sh")
     with tempfile.TemporaryDirectory() as directory:
         files = real_servers.program("@modelcontextprotocol/server-filesystem", directory)
         entry = {"command": NODE, "args": [EVERYTHING], "prefix": "", "forwardRoots": True}

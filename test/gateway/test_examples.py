@@ -36,7 +36,7 @@ def test_python():
 def test_typescript():
     """the TypeScript client, which uses the official SDK, survives a failover"""
     if not os.path.exists(NODE):
-        pytest.skip("the official SDK is not installed: tools/node-deps.sh")
+        pytest.skip("the official SDK is not installed: tools/deps/node.sh")
     with tempfile.TemporaryDirectory(prefix="erlmcp-example-") as directory:
         shutil.copy(os.path.join(EXAMPLES, "typescript", "package.json"), directory)
         shutil.copy(os.path.join(EXAMPLES, "typescript", "client.ts"), directory)

@@ -86,7 +86,7 @@ def test_official_clients():
 def test_responses_match_direct_connection():
     """server-everything responds identically through the gateway and directly"""
     if not os.path.exists(EVERYTHING):
-        pytest.skip("server-everything is not installed: tools/node-deps.sh")
+        pytest.skip("server-everything is not installed: tools/deps/node.sh")
     with Gateway(all={"command": NODE, "args": [EVERYTHING], "prefix": "", "forwardRoots": True}).serve("all") as lab:
         compare(lab)
 
@@ -94,7 +94,7 @@ def test_responses_match_direct_connection():
 def test_well_known_servers():
     """the filesystem, memory, time and thinking servers return the same results through the gateway"""
     if not real_servers.installed():
-        pytest.skip("the servers are not installed: tools/node-deps.sh")
+        pytest.skip("the servers are not installed: tools/deps/node.sh")
     with tempfile.TemporaryDirectory() as directory:
         os.mkdir(os.path.join(directory, "empty"))
         entries = real_servers.servers(directory)
@@ -271,7 +271,7 @@ def test_sessionless_clients_survive_node_failures():
 
 def kill_nodes_under_load(state, load_option):
     if not os.path.exists(NODE):
-        pytest.skip("the official clients are not installed: tools/node-deps.sh")
+        pytest.skip("the official clients are not installed: tools/deps/node.sh")
     clients = 6
     with Serve("--nodes", "3", "--state", state) as serve, subprocess.Popen(
             [NODE, "load.mjs", serve.url, str(clients), load_option], cwd=CLIENTS, text=True,

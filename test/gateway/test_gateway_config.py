@@ -210,7 +210,7 @@ def test_roots_are_opt_out_locally():
 def test_roots_do_not_widen_server_filesystem():
     """a client whose root is / stays confined to the directory that the operator configured"""
     if not real_servers.installed():
-        pytest.skip("server-filesystem is not installed: tools/node-deps.sh")
+        pytest.skip("server-filesystem is not installed: tools/deps/node.sh")
     with tempfile.TemporaryDirectory() as allowed:
         entry = real_servers.program("@modelcontextprotocol/server-filesystem", allowed)
         servers = {"default": entry, "control": {**entry, "prefix": "control_", "forwardRoots": True}}
@@ -228,7 +228,7 @@ def test_roots_do_not_widen_server_filesystem():
 def test_roots_changes_reach_the_upstream():
     """server-filesystem adopts new roots after notifications/roots/list_changed"""
     if not real_servers.installed():
-        pytest.skip("server-filesystem is not installed: tools/node-deps.sh")
+        pytest.skip("server-filesystem is not installed: tools/deps/node.sh")
     with tempfile.TemporaryDirectory() as first, tempfile.TemporaryDirectory() as second:
         entry = {**real_servers.program("@modelcontextprotocol/server-filesystem"), "forwardRoots": True}
         with Gateway(files=entry).serve("files") as lab, closing(lab.stdio_client()) as client:

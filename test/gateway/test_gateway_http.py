@@ -48,7 +48,7 @@ def test_older_servers():
 def test_sessionless_servers():
     """2026-07-28 and stateless upstreams serve old and new clients, including elicitation"""
     if not os.path.exists(NODE):
-        pytest.skip("the official packages are not installed: tools/node-deps.sh")
+        pytest.skip("the official packages are not installed: tools/deps/node.sh")
     web, both = free_port(), free_port()
     servers = {"web": {"url": f"http://127.0.0.1:{web}/mcp"}, "both": {"url": f"http://127.0.0.1:{both}/mcp"},
                "program": {"command": NODE, "args": [SESSIONLESS_SERVER]}}

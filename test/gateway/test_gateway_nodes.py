@@ -258,7 +258,7 @@ def test_gateway_preserves_conformance():
     """a conforming upstream passes the conformance suite with requests spread across the nodes"""
     server = {"command": NODE, "args": [os.path.join(CLIENTS, "conforming.mjs"), "stdio"], "prefix": ""}
     if not os.path.exists(NODE):
-        pytest.skip("the official SDK is not installed: tools/node-deps.sh")
+        pytest.skip("the official SDK is not installed: tools/deps/node.sh")
     with Gateway(3, conforming=server).serve("conforming") as lab:
         run_conformance(lab, "2025-11-25")
 

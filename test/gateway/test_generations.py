@@ -32,7 +32,7 @@ def tool_names(client, upstream):
 @pytest.fixture(name="lab", scope="module")
 def serve_upstreams():
     if not os.path.exists(NODE):
-        pytest.skip("the official SDK is not installed: tools/node-deps.sh")
+        pytest.skip("the official SDK is not installed: tools/deps/node.sh")
     port = free_port()
     servers = {"web": {"url": f"http://127.0.0.1:{port}/mcp", "forwardRoots": True},
                "shared": {"command": NODE, "args": [CONFORMING, "stdio", "as-shared"], "state": "shared"},

@@ -42,7 +42,7 @@ def test_quick_start():
     assert build.startswith("make ") and connect.startswith("claude "), (build, connect)
     subprocess.run([*shlex.split(build), "--dry-run"], cwd=TOP, stdout=subprocess.DEVNULL, check=True)
     if not NODE or not shutil.which("npx"):
-        pytest.skip("npx or the official clients are not installed: tools/node-deps.sh")
+        pytest.skip("npx or the official clients are not installed: tools/deps/node.sh")
     if subprocess.run(["unshare", "--net", "true"], capture_output=True, check=False).returncode:
         pytest.skip("network namespaces are not available")
     with tempfile.TemporaryDirectory() as directory:

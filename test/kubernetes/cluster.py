@@ -48,7 +48,7 @@ def check_prerequisites(private):
     if (TOOLS / "unavailable").exists():
         raise SkipTest((TOOLS / "unavailable").read_text())
     if not (TOOLS / "installed").exists():
-        raise SkipTest("Kubernetes is not installed: tools/kubernetes-deps.sh")
+        raise SkipTest("Kubernetes is not installed: tools/deps/kubernetes.sh")
     if not private:
         return
     if os.geteuid() != 0:

@@ -17,7 +17,7 @@ import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 TOP = os.path.dirname(os.path.dirname(HERE))
-sys.path.append(os.path.join(TOP, "tools"))
+sys.path.append(os.path.join(TOP, "tools", "release"))
 
 import image  # noqa: E402 (needs sys.path)
 import image_archive  # noqa: E402
@@ -51,7 +51,8 @@ def nodejs(root, build):
 
 def previous(root, tree):
     """The previous release's image, from its source directory."""
-    old_image = runpy.run_path(os.path.join(tree, "tools", "image.py"))
+    script, = pathlib.Path(tree, "tools").rglob("image.py")  # directly in tools/ up to 0.5.0
+    old_image = runpy.run_path(str(script))
     for step in "add_base", "add_programs", "add_ca_bundle":
         old_image[step](root)
     old_image["add_release"](root, os.path.join(tree, "build"))
@@ -91,7 +92,7 @@ def clients(root, _build):
     """Node.js with the official MCP clients, clients.mjs and oidc-provider, and a shell."""
     programs = glob.glob(os.path.join(MODULES, "node-linux-*", "bin", "node"))
     if not programs:
-        raise image.Missing("the official MCP clients are not installed: tools/node-deps.sh")
+        raise image.Missing("the official MCP clients are not installed: tools/deps/node.sh")
     image.add_base(root)
     image.add_programs(root)
     root.add("/usr/bin/node", tarfile.REGTYPE, 0o755, pathlib.Path(programs[0]).read_bytes())

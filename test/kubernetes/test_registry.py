@@ -44,13 +44,13 @@ def test_push_and_install(site):
     """the guide's commands push all images and the chart of a snapshot, and the cluster pulls and runs them"""
     cluster = site.cluster
     if not (cluster.private and shutil.which("skopeo") and shutil.which("docker-registry")):
-        pytest.skip("needs the private cluster, and tools/deps.sh tools/packages-registry.txt")
+        pytest.skip("needs the private cluster, and tools/deps/ensure.sh tools/deps/packages-registry.txt")
     release = Release(cluster, "test-registry", site.settings)
     directory = cluster.directory / "checkout"
     directory.mkdir()
     (directory / "deploy").symlink_to(TOP / "deploy")
     build = os.path.abspath(os.environ["LAB_BUILD"])
-    (directory / "Makefile").write_text(f"dist:\n\t{TOP}/tools/dist.sh {build} $(CURDIR)/build/dist\n")
+    (directory / "Makefile").write_text(f"dist:\n\t{TOP}/tools/release/dist.sh {build} $(CURDIR)/build/dist\n")
 
     def follow(heading):
         script = GUIDE.read_text().split(f"\n## {heading}\n")[1].split("```sh\n")[1].split("```")[0]

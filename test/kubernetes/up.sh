@@ -3,7 +3,7 @@
 #
 #   up.sh WORKDIR [NODES]    NODES: 1 to 9, default 3. Needs root and cgroup v1.
 #
-# The programs come from KUBERNETES_TOOLS (default: build/kubernetes; tools/kubernetes-deps.sh).
+# The programs come from KUBERNETES_TOOLS (default: build/kubernetes; tools/deps/kubernetes.sh).
 # DNS_TTL is the time in seconds for which cluster names are cached.
 #
 # Afterwards:
@@ -178,7 +178,7 @@ NODES=${2:-3}
 tools=$(realpath -m "${KUBERNETES_TOOLS:-${SELF%/*}/../../build/kubernetes}")
 PATH=$tools/bin:$PATH:/usr/sbin
 [ -e "$tools/installed" ] || {
-	echo "up.sh: run tools/kubernetes-deps.sh first" >&2
+	echo "up.sh: run tools/deps/kubernetes.sh first" >&2
 	exit 1
 }
 [ ! -e "$W" ] || {

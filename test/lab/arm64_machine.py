@@ -65,7 +65,7 @@ class Machine:
 def boot(cache, files, directory):
     """Yield a Machine. `cache` keeps Debian's files, and `files` maps further paths in it to files of the host."""
     root, disk, console = directory / "root", directory / "disk", directory / "console.log"
-    subprocess.run([os.path.join(TOP, "tools", "cross-root.sh"), "arm64", cache, *PACKAGES], check=True)
+    subprocess.run([os.path.join(TOP, "tools", "deps", "cross-root.sh"), "arm64", cache, *PACKAGES], check=True)
     subprocess.run(["cp", "-a", cache, root], check=True)
     for path, file in files.items():
         copy = root / os.path.relpath(path, "/")

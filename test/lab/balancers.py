@@ -40,7 +40,7 @@ def find_helm():
     tools = os.environ.get("KUBERNETES_TOOLS") or os.path.join(build_directory(), "..", "kubernetes")
     helm = shutil.which("helm", path=os.pathsep.join([os.path.join(tools, "bin"), os.environ["PATH"]]))
     if not helm:
-        raise SkipTest("helm is not installed: tools/kubernetes-deps.sh")
+        raise SkipTest("helm is not installed: tools/deps/kubernetes.sh")
     return helm
 
 

@@ -24,7 +24,7 @@ class Browser:
     def __init__(self, node, **capabilities):
         for program in ("chromium", "chromedriver"):
             if shutil.which(program) is None:
-                raise SkipTest(f"no {program}: tools/deps.sh tools/packages-browser.txt installs it")
+                raise SkipTest(f"no {program}: tools/deps/ensure.sh tools/deps/packages-browser.txt installs it")
         self.network = node.lab.fabric.can_partition and os.path.join("/run/netns", node.lab.fabric.namespace(node.host))
         self.profile = os.path.join(node.lab.directory, "chromium")
         self.driver = subprocess.Popen(
@@ -109,7 +109,7 @@ class Browser:
     def accessibility_violations(self):
         """Return the accessibility violations that axe-core finds."""
         if not os.path.exists(AXE):
-            raise SkipTest("no axe-core: tools/node-deps.sh test/browser installs it")
+            raise SkipTest("no axe-core: tools/deps/node.sh test/browser installs it")
         with open(AXE, encoding="utf-8") as file:
             self.run(file.read())
         found = self.request("POST", self.session + "/execute/async", args=[], script="axe.run().then(arguments[0])")

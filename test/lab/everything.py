@@ -58,7 +58,7 @@ def compare(lab):
 def official(kind):
     """Run server-everything with the given transport and yield its port."""
     if not os.path.exists(EVERYTHING):
-        raise SkipTest("server-everything is not installed: tools/node-deps.sh")
+        raise SkipTest("server-everything is not installed: tools/deps/node.sh")
     port = free_port()
     with running([NODE, EVERYTHING, kind], port, PORT=str(port)):
         yield port

@@ -47,8 +47,8 @@ def needs_strace():
 
 def previous_release(*programs, version=""):
     """Return the path of the previous release's erlmcp, or that of `version`. The other named programs are built beside it."""
-    found = subprocess.run([os.path.join(TOP, "tools", "release-before.sh"), *programs], capture_output=True, text=True,
-                           check=False, env={**os.environ, "RELEASE": version})
+    found = subprocess.run([os.path.join(TOP, "tools", "release", "release-before.sh"), *programs],
+                           capture_output=True, text=True, check=False, env={**os.environ, "RELEASE": version})
     if found.returncode == 77:
         raise SkipTest(f"{found.stderr.strip()}: only the simulated next release is tested")
     assert found.returncode == 0, found.stderr

@@ -15,7 +15,7 @@ class Script(contextlib.AbstractContextManager):
 
     def __init__(self, *arguments):
         if not os.path.exists(NODE) or not os.path.exists(os.path.join(CLIENTS, "node_modules", "oidc-provider")):
-            raise unittest.SkipTest("oidc-provider is not installed: tools/node-deps.sh")
+            raise unittest.SkipTest("oidc-provider is not installed: tools/deps/node.sh")
         self.process = subprocess.Popen([NODE, *arguments], cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def read(self):

@@ -61,7 +61,7 @@ class Client:
 
     def __init__(self, version, *target, under=()):
         if not os.path.exists(NODE):
-            raise SkipTest("the official clients are not installed: tools/node-deps.sh")
+            raise SkipTest("the official clients are not installed: tools/deps/node.sh")
         self.events = queue.Queue()
         self.seen = []
         self.calls = 0
@@ -188,7 +188,7 @@ class Tools(Lab):
 def run_conformance(lab, requirements):
     """Run the official conformance suite, rotating its requests over the nodes."""
     if not os.path.exists(NODE):
-        raise SkipTest("the official conformance suite is not installed: tools/node-deps.sh")
+        raise SkipTest("the official conformance suite is not installed: tools/deps/node.sh")
     servers = [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes]
     with subprocess.Popen([sys.executable, os.path.join(CLIENTS, "round_robin_proxy.py"), "127.0.0.1:0", *servers],
                           stdout=subprocess.PIPE, text=True) as rotator:

@@ -102,7 +102,7 @@ def init_stop(node, _traffic):
 @contextlib.contextmanager
 def cluster(mode="bridge", **settings):
     if not os.path.exists(NODE):
-        pytest.skip("the official clients are not installed: tools/node-deps.sh")
+        pytest.skip("the official clients are not installed: tools/deps/node.sh")
     with Cluster(state="shared", mode=mode, ERLMCP_MCP_ALLOW_ANONYMOUS="true", **settings) as lab, lab.on_bridge():
         yield lab.up()
 

@@ -25,7 +25,7 @@ TOOL_SETS = {"desk": {"upstreams": {"impostor": {}, "clock": {"tools": ["get-tim
 
 def bundle_host():
     if not (shutil.which("chromium") and os.path.exists(EXAMPLE) and os.path.exists(NODE)):
-        pytest.skip("packages are missing: run tools/node-deps.sh and tools/browser-deps.sh")
+        pytest.skip("packages are missing: run tools/deps/node.sh and tools/deps/browser.sh")
     return subprocess.run([os.path.join(BROWSER, "node_modules", ".bin", "esbuild"), "--bundle", "--minify", "app_host.mjs"],
                           cwd=BROWSER, check=True, stdout=subprocess.PIPE, text=True).stdout
 

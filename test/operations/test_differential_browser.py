@@ -35,7 +35,7 @@ def converse(client, calls):
 def compare(script, options, calls, env=None):
     chromium = shutil.which("chromium")
     if not (chromium and os.path.exists(script) and os.path.exists(NODE)):
-        pytest.skip("packages are missing: run tools/node-deps.sh and tools/browser-deps.sh")
+        pytest.skip("packages are missing: run tools/deps/node.sh and tools/deps/browser.sh")
     args = [script, "--headless", "--isolated", "--executable-path", chromium, "--proxy-server", PROXY, *options]
     with tempfile.TemporaryDirectory() as directory:
         with Direct([NODE, *args], capabilities={}, cwd=directory, env={**os.environ, **(env or {})}) as direct:

@@ -27,7 +27,7 @@ def test_agents_get_separate_browsers():
     """two LangChain programs with default settings do not see each other's Playwright page"""
     chromium = shutil.which("chromium")
     if not (chromium and os.path.exists(PLAYWRIGHT) and os.path.exists(NODE)):
-        pytest.skip("packages are missing: run tools/node-deps.sh and tools/browser-deps.sh")
+        pytest.skip("packages are missing: run tools/deps/node.sh and tools/deps/browser.sh")
     # The unreachable proxy keeps Chromium's background requests on this host.
     upstream = [NODE, PLAYWRIGHT, "--headless", "--isolated", "--no-sandbox", "--executable-path", chromium,
                 "--proxy-server", "http://127.0.0.1:1"]

@@ -33,7 +33,7 @@ def conformance(url):
 def test_runbooks():
     """the admin tools include the runbooks as a skill, with valid links, with and without a session"""
     if not os.path.exists(NODE):
-        pytest.skip("the official clients are not installed: tools/node-deps.sh")
+        pytest.skip("the official clients are not installed: tools/deps/node.sh")
     with tempfile.TemporaryDirectory(prefix="erlmcp-skills-") as root:
         subprocess.run([os.path.join(TOP, "tools", "install.sh"), build_directory(), root, "/opt"], check=True,
                        stdout=subprocess.DEVNULL)

@@ -92,7 +92,7 @@ def guide_script():
 def test_deploy_for_a_team():
     """the team guide leads to three nodes with TLS, two users with different rights and an audit trail, and hides its secrets"""
     if not NODE or not os.path.isdir(os.path.join(CLIENTS, "node_modules")):
-        pytest.skip("server-everything is not installed: tools/node-deps.sh")
+        pytest.skip("server-everything is not installed: tools/deps/node.sh")
     # The nodes are daemons. They end with the process namespace, even if the script fails.
     unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
     if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:

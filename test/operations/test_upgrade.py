@@ -1,6 +1,6 @@
 """Rolling upgrades and rollbacks.
 
-tools/release-before.sh builds the previous release from its commit. erlmcp-next simulates a future
+tools/release/release-before.sh builds the previous release from its commit. erlmcp-next simulates a future
 release that supports one more state version (next_release.c).
 """
 

@@ -45,7 +45,7 @@ DOCUMENTS = {
 def require(*programs):
     for program in programs:
         if not shutil.which(program):
-            raise SkipTest(f"no {program}: tools/deps.sh tools/packages-popular.txt installs it")
+            raise SkipTest(f"no {program}: tools/deps/ensure.sh tools/deps/packages-popular.txt installs it")
 
 
 def locked_packages():
@@ -218,7 +218,7 @@ def running():
     if os.geteuid() != 0 or KERNEL_ABI < 2:
         raise SkipTest("needs root and Landlock ABI 2")
     if not glob.glob(f"{HERE}/node_modules/node-linux-*"):
-        raise SkipTest("the servers are not installed: tools/node-deps.sh test/popular")
+        raise SkipTest("the servers are not installed: tools/deps/node.sh test/popular")
     require("npx")
     with fabric.private_loopback(), contextlib.ExitStack() as stack:
         yield Site(stack)

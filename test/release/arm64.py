@@ -117,7 +117,7 @@ def test_dependencies(tmp_path):
     def depends(file):
         return {one.split()[0] for one in target.output_of("dpkg-deb", "-f", file, "Depends").split(",")}
 
-    native = target.output_of(os.path.join(TOP, "tools", "package.sh"), NATIVE, tmp_path / "package").strip()
+    native = target.output_of(os.path.join(TOP, "tools", "release", "package.sh"), NATIVE, tmp_path / "package").strip()
     assert depends(artifact("*.deb")) == depends(native) > {"libc6", "libseccomp2"}
 
 

@@ -23,7 +23,7 @@ SCENARIOS = """
 """.split()
 
 
-@pytest.mark.skipif(not os.path.exists(NODE), reason="the conformance suite is not installed: tools/node-deps.sh")
+@pytest.mark.skipif(not os.path.exists(NODE), reason="the conformance suite is not installed: tools/deps/node.sh")
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_scenario(scenario, tmp_path):
     """the gateway passes a client authorization scenario"""

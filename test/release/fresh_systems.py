@@ -157,7 +157,7 @@ def test_services(create_system, release):
     system.as_root("apt-get -qq update && apt-get -qq install --no-install-recommends cron systemd")
     before = system.host_state()
     assert "cron.service" in before and "cron.service" not in fresh
-    text = system.run("printf 'erlang-base\\nredis-server\\n' >/tmp/list && tools/deps.sh /tmp/list")
+    text = system.run("printf 'erlang-base\\nredis-server\\n' >/tmp/list && tools/deps/ensure.sh /tmp/list")
     assert text.startswith("deps: installing these packages and their dependencies: erlang-base redis-server\n"), text
     assert "disabling epmd.socket" in text and "disabling redis-server.service" in text, text
     assert system.host_state() == before
@@ -169,7 +169,7 @@ def test_interrupted_installation(create_system):
     """a service is not left enabled when the reader of the output exits during the installation"""
     system = create_system("debian12", "user")
     before = system.host_state()
-    system.run("echo redis-server >/tmp/list && tools/deps.sh /tmp/list 2>&1 | grep -m 1 'Setting up redis-server'")
+    system.run("echo redis-server >/tmp/list && tools/deps/ensure.sh /tmp/list 2>&1 | grep -m 1 'Setting up redis-server'")
     assert system.run("ls /etc/init.d").count("redis-server") == 1
     assert system.host_state() == before
 
@@ -179,8 +179,8 @@ def test_leftover_files(create_system):
     system = create_system("debian12", "user")
     before = system.host_state()
     system.as_root("touch /etc/apt/sources.list.d/erlmcp-backports.sources /etc/apt/preferences.d/erlmcp-backports")
-    system.run(re.search(r"Remove it with: (.*)", system.run("tools/deps.sh /dev/null"))[1])
-    assert system.host_state() == before and system.run("tools/deps.sh /dev/null") == ""
+    system.run(re.search(r"Remove it with: (.*)", system.run("tools/deps/ensure.sh /dev/null"))[1])
+    assert system.host_state() == before and system.run("tools/deps/ensure.sh /dev/null") == ""
 
 
 def test_other_distributions(create_system):
@@ -190,7 +190,7 @@ def test_other_distributions(create_system):
         apt-get -qq source --tar-only raft && rm /etc/apt/sources.list.d/raft.list && mkdir subprojects/packagecache &&
         mv raft_0.22.1.orig.tar.gz subprojects/packagecache/raft-0.22.1.tar.gz && rm -f raft_* &&
         sed -i s/bookworm/unknown/ /usr/lib/os-release""")
-    assert "will download and compile" in system.run("tools/libraft.sh")
+    assert "will download and compile" in system.run("tools/deps/libraft.sh")
 
     system.as_root("mv /usr/bin/apt-get /usr/bin/other-package-manager")
     missing = re.findall(r"^  (\S+) +\w+:", system.run("make run", code=2), re.MULTILINE)

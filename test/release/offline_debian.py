@@ -28,13 +28,13 @@ LOCAL_SOURCES = r"""
 
 
 def packages():
-    lists = (pathlib.Path(TOP, "tools", f"packages{name}.txt") for name in ("", "-image", "-node", "-haproxy"))
+    lists = (pathlib.Path(TOP, "tools", "deps", f"packages{name}.txt") for name in ("", "-image", "-node", "-haproxy"))
     names = [name for path in lists for name in re.findall(r"(?m)^[a-z][^\s|]*", path.read_text())]
     return [*names, "libraft-dev", "python3-pip", EXTRA_PACKAGE]
 
 
 def write_uv_wheel(directory):
-    name = pathlib.Path(TOP, "tools", "uv-version.txt").read_text().strip().replace("==", "-")
+    name = pathlib.Path(TOP, "tools", "deps", "uv-version.txt").read_text().strip().replace("==", "-")
     with zipfile.ZipFile(f"{directory}/{name}-py3-none-any.whl", "w") as wheel:
         for program in "uv", "uvx":
             wheel.write(shutil.which(program), f"{name}.data/scripts/{program}")

@@ -26,7 +26,7 @@ SNOOP = 'env > seen; cat "$NOTES/note" "$NOTES/../servers.json" >> seen; true'
 @pytest.fixture(name="registry")
 def npm_registry():
     if not shutil.which("npx"):
-        pytest.skip("npx is not installed: tools/node-deps.sh")
+        pytest.skip("npx is not installed: tools/deps/node.sh")
     with NpmRegistry() as registry:
         publish(registry, "1.0.0")
         yield registry

@@ -202,7 +202,7 @@ def test_npx_and_playwright():
     """npx installs and runs a server, and Playwright drives Chromium, under the systemd unit's filter"""
     chromium = shutil.which("chromium")
     if not (chromium and os.path.exists(PLAYWRIGHT) and shutil.which("npx")):
-        pytest.skip("packages are missing: run tools/node-deps.sh and tools/browser-deps.sh")
+        pytest.skip("packages are missing: run tools/deps/node.sh and tools/deps/browser.sh")
 
     def servers(top):
         (top / "package").mkdir()

@@ -8,4 +8,4 @@ for node in node_modules/node-linux-*/bin/node; do
 		exit
 	fi
 done
-echo "1..0 # SKIP ajv is not installed: tools/node-deps.sh"
+echo "1..0 # SKIP ajv is not installed: tools/deps/node.sh"

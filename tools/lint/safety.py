@@ -1,0 +1,153 @@
+"""Validate test/safety.txt, which maps each guarantee to the code and tests that uphold it.
+
+Every referenced function, test, checker, model invariant, mutant and quotation must exist.
+Conversely, every checker, mutant and bold guarantee in the README must be listed.
+"""
+
+import pathlib
+import re
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+SOURCE = ROOT / "test" / "safety.txt"
+FIELDS = ("promise", "source", "kept-by", "checker", "test", "mutant")
+REQUIRED = ("source", "kept-by", "checker", "test")
+QUOTE = re.compile(r'^(\S+) "(.+)"$')
+RUNNER_CHECKERS = {"crash"}  # reported by the runner, not listed in check.h
+
+
+def read(path):
+    return (ROOT / path).read_text() if (ROOT / path).is_file() else None
+
+
+def flat(text):
+    """Collapse whitespace and remove Markdown bold markers."""
+    return re.sub(r"\s+", " ", text.replace("**", ""))
+
+
+class Guarantee:
+    def __init__(self, name, line):
+        self.line = line
+        self.fields = {field: [] for field in FIELDS}
+        self.fields["promise"].append(name)
+
+    @property
+    def name(self):
+        return self.fields["promise"][0]
+
+    def __getitem__(self, field):
+        return self.fields[field]
+
+
+def parse(text):
+    promises, section, field = [], None, None
+    for at, line in enumerate(text.splitlines(), 1):
+        if not line.strip() or line.startswith("#"):
+            continue
+        if line.startswith("- ") and field and promises:
+            promises[-1][field].append(line[2:].strip())
+            continue
+        field, colon, value = (part.strip() for part in line.partition(":"))
+        if field == "section":
+            section = value
+        elif field == "promise" and section:
+            promises.append(Guarantee(value, at))
+        elif colon and field in FIELDS and promises:
+            promises[-1][field].append(value)
+        else:
+            sys.exit(f"{SOURCE.name}:{at}: invalid line: {line}")
+    return promises
+
+
+# Each validator returns an error message, or None if the reference is valid.
+
+def validate_quote(source):
+    quote = QUOTE.match(source)
+    if quote is None:
+        return None if re.match(r"^RB-\d+ ", source) else "neither a quotation nor a runbook's step"
+    name = "README.md" if quote[1] == "README" else quote[1]
+    text = read(name)
+    if text is None:
+        return "no such document"
+    return None if flat(quote[2]) in flat(text) else f"quotation not found in {name}"
+
+
+def validate_function(kept):
+    path, _, function = kept.partition(" ")
+    text = read(path)
+    if text is None:
+        return "no such file"
+    defined = re.search(rf"^\w[^;\n]*\b{re.escape(function)}\([^;]*?\)\n{{", text, re.MULTILINE)
+    return None if function and defined else "no such function"
+
+
+def known_checkers():
+    return set(re.findall(r'^\s*X\(\w+, "([a-z-]+)"', read("sim/checkers/check.h"), re.MULTILINE))
+
+
+def validate_checker(name, checkers=frozenset(known_checkers()) | RUNNER_CHECKERS):
+    kind, _, invariant = name.partition(" ")
+    if kind != "model":
+        return None if name in checkers else "no such checker"
+    models = "".join(path.read_text() for path in sorted((ROOT / "doc/internals/model").glob("*.pml")))
+    return None if f"/* {invariant} */" in models else "no such invariant"
+
+
+def validate_test(test):
+    path, _, case = test.partition(" ")
+    text = read(path)
+    if text is None:
+        return "no such file"
+    if path.endswith(".plan"):
+        kept = read("test/sim/meson.build")
+        return None if f"'{pathlib.Path(path).stem}'" in kept else "not among the kept schedules"
+    if path.endswith(".py"):
+        return None if f"\ndef {case}(" in text else "no such case"
+    listed = re.search(rf"cmocka_unit_test\w*\(\s*{case}[,)]", text)
+    return None if f"TEST({case})" in text and listed else "no such case, or it is not run"
+
+
+def validate_mutant(name):
+    return None if (ROOT / "test" / "mutants" / f"{name}.patch").is_file() else "no such patch"
+
+
+VALIDATORS = {"source": validate_quote, "kept-by": validate_function, "checker": validate_checker,
+           "test": validate_test, "mutant": validate_mutant}
+
+
+def unreferenced(promises):
+    """Yield an error for each checker, mutant and README guarantee that is not listed."""
+    used = {field: {name for p in promises for name in p[field]} for field in FIELDS}
+    for checker in sorted(known_checkers() - used["checker"]):
+        yield f"the checker {checker} is not listed under any guarantee"
+    for patch in sorted((ROOT / "test" / "mutants").glob("*.patch")):
+        if patch.stem not in used["mutant"]:
+            yield f"the mutant {patch.stem} is not listed under any guarantee"
+    quoted = [flat(m[2]) for m in map(QUOTE.match, used["source"]) if m and m[1] == "README"]
+    for bold in re.findall(r"^\* \*\*(.+?)\*\*", read("README.md"), re.MULTILINE):
+        if not any(flat(bold) in words for words in quoted):
+            yield f'README promises "{bold}", but no guarantee quotes it'
+
+
+def find_errors(promises):
+    for p in promises:
+        for field in REQUIRED:
+            if not p[field]:
+                yield f"{SOURCE.name}:{p.line}: {p.name}: no {field}"
+        for field, validate in VALIDATORS.items():
+            for name in p[field]:
+                error = validate(name)
+                if error is not None:
+                    yield f"{SOURCE.name}:{p.line}: {p.name}: {field} {name}: {error}"
+    yield from unreferenced(promises)
+
+
+def main():
+    errors = list(find_errors(parse(SOURCE.read_text())))
+    for error in errors:
+        print(error)
+    return 1 if errors else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,5 +1,0 @@
-#!/bin/sh
-# Checks the spelling of all files. The exceptions are in .codespellrc.
-set -eu
-cd "$(dirname "$0")/.."
-tools/files.sh | grep -vxE 'LICENSE|test/fuzz/corpus/.*|test/golden/.*|.*/package-lock.json' | xargs codespell
