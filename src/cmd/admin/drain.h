@@ -4,8 +4,6 @@
 
 struct cli;
 
-#define DRAIN_FLAGS "--cancel", "--no-wait"
-
 /* Run `erlmcp-admin drain [--no-wait | --cancel]`. Returns CLI_OK once no work remains on the node,
  * CLI_FAILED if some remains after drain_timeout or the node cannot drain, or CLI_DOWN if it is
  * unreachable. With either flag, it returns as soon as the node has accepted the request. */

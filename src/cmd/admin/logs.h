@@ -4,8 +4,6 @@
 
 struct cli;
 
-#define LOGS_FLAGS "--json", "--follow", "-f", "--tail", "--node", "--user", "--pid", "--since"
-
 /* Run `erlmcp-admin logs`. Returns a CLI_* exit code: CLI_FAILED if the upstream is unknown or a
  * node did not respond, and CLI_DOWN if none did. With --follow, it runs until it is interrupted or
  * its output is closed. */

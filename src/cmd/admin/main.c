@@ -91,117 +91,336 @@ static int show_cluster_status(struct cli *c, int argc, char **argv)
 	return code;
 }
 
-static const struct cli_subcommand core_subcommands[] = {
-    {"cluster", "status", "[--json] [--watch]",
-     "Show cluster health, members, quorum, reachability and disagreements between nodes.", 0, 0,
-     show_cluster_status},
-    {"cluster", "join", "NODE [--standby]",
-     "Add NODE to the cluster. It becomes a voter once it has caught up. With --standby, it is "
-     "promoted only if a voter is unreachable for longer than standby_after.",
-     1, 1, members_command},
-    {"cluster", "leave", "[NODE]",
-     "Remove NODE (default: the local node) from the cluster and stop it.", 0, 1, members_command},
-    {"cluster", "replace", "OLD NEW", "Add NEW, then remove OLD, as a single membership change.", 2,
-     2, members_command},
-    {"cluster", "promote", "NODE", "Promote a standby to voter.", 1, 1, members_command},
-    {"cluster", "demote", "NODE", "Demote a voter to standby.", 1, 1, members_command},
-    {"cluster", "transfer-leader", "NODE", "Transfer leadership to NODE.", 1, 1, members_command},
-    {"cluster", "cancel", "",
-     "Cancel the membership change in progress. Completed steps are not undone.", 0, 0,
-     members_command},
-    {"cluster", "readmit", "",
-     "Readmit the local node after a log conflict has fenced it. It moves its log aside, without "
-     "deleting it, and copies the state of the majority.",
-     0, 0, members_command},
-    {"cluster", "recover", "[--yes]",
-     "Recover from permanent quorum loss. Run on a stopped node to show its data, the lost members "
-     "and what would be kept. With --yes, create a new cluster from this node.",
-     0, 0, recover_command},
-    {"cluster", "resolve", "NODE --keep THIS|THAT [--yes]",
-     "Resolve a split brain: show how this cluster (THIS) and NODE's cluster (THAT) differ. With "
-     "--yes, members of the discarded cluster move their data aside.",
-     2, 2, resolve_command},
-    {"cluster", "bootstrap", "--members NODE,NODE...",
-     "Bootstrap the cluster now with the listed nodes. They must be a majority of the expected "
-     "members and include the local node.",
-     1, 16, members_command},
-    {"cluster", "sync", "[--full] [--watch] [--json]",
-     "Show each member's replication and snapshot transfer progress. --full first compares all "
-     "replicas and resyncs a divergent one. --watch runs until all are in sync.",
-     0, 0, sync_command},
+static const struct cli_flag status_flags[] = {
+    CLI_FLAG_JSON,
+    {"--watch", NULL, "Refresh every second until interrupted."},
     {0},
 };
 
-static const char *const flags[] = {"--json", "--watch", MEMBERS_FLAGS, SYNC_FLAGS,
-                                    "--yes",  "--keep",  "--help",      NULL};
-static const char *const status_flags[] = {"--json", "--watch", NULL};
-static const char *const may_stop_flags[] = {MAY_STOP_FLAGS, NULL};
-static const char *const drain_flags[] = {DRAIN_FLAGS, NULL};
-static const char *const metrics_flags[] = {METRICS_FLAGS, NULL};
-static const char *const logs_flags[] = {LOGS_FLAGS, NULL};
-static const char *const json_flags[] = {"--json", NULL};
-static const char *const timeline_flags[] = {TIMELINE_FLAGS, NULL};
-static const char *const restore_flags[] = {"--dry-run", NULL};
+static const struct cli_flag change_flags[] = {
+    {"--no-wait", NULL, "Return as soon as the change has started."},
+    {0},
+};
+
+static const struct cli_flag timeline_flags[] = {
+    {"--since", "TIME", "Start at this time (default: 1h)."},
+    {"--node", "NODE", "Show only this node."},
+    CLI_FLAG_JSON,
+    {0},
+};
+
+static const struct cli_flag metrics_flags[] = {
+    {"--reference", NULL, "Describe each metric."},
+    {0},
+};
+
+static const struct cli_flag sync_flags[] = {
+    {"--full", NULL, "First compare all replicas, and resync a divergent one."},
+    {"--watch", NULL, "Run until all members are in sync."},
+    CLI_FLAG_JSON,
+    {0},
+};
+
+static const struct cli_flag logs_flags[] = {
+    {"--node", "NODE", "Show only the processes on this node."},
+    {"--user", "NAME", "Show only this user's processes."},
+    {"--pid", "PID", "Show only this process."},
+    {"--since", "TIME", "Start at this time."},
+    {"--tail", "N", "Show only the last N lines."},
+    {"--follow", NULL, "Print new lines until interrupted."},
+    {"-f", NULL, "Same as --follow."},
+    CLI_FLAG_JSON,
+    {0},
+};
+
+static const struct cli_flag may_stop_flags[] = {
+    {"--wait", "SECONDS", "Wait up to this long for a yes."},
+    {0},
+};
+
+static const struct cli_flag drain_flags[] = {
+    {"--no-wait", NULL, "Return without waiting for the calls."},
+    {"--cancel", NULL, "Return the node to service."},
+    {0},
+};
+
+static const struct cli_flag join_flags[] = {
+    {"--standby", NULL,
+     "Promote NODE only if a voter is unreachable for longer than standby_after."},
+    {"--no-wait", NULL, "Return as soon as the change has started."},
+    {0},
+};
+
+static const struct cli_flag bootstrap_flags[] = {
+    {"--members", "NODES",
+     "The first members. They must be a majority of the expected members and include the local "
+     "node."},
+    {0},
+};
+
+static const struct cli_flag restore_flags[] = {
+    {"--dry-run", NULL, "Only show what would be done."},
+    {0},
+};
+
+static const struct cli_flag recover_flags[] = {
+    {"--yes", NULL, "Create a new cluster from this node."},
+    {0},
+};
+
+static const struct cli_flag resolve_flags[] = {
+    {"--keep", "THIS|THAT", "The cluster whose data is kept."},
+    {"--yes", NULL, "Have the members of the other cluster move their data aside."},
+    {0},
+};
 
 static const struct cli_command core_commands[] = {
-    {"cluster", "COMMAND", "Inspect or change the cluster through the local node.", 0, 17, flags,
-     true, cli_run_subcommand},
-    {"status", "[--json] [--watch]", "Alias for `cluster status`.", 0, 0, status_flags, true,
-     show_cluster_status},
-    {"may-stop", "[NODE] [--wait SECONDS]",
-     "Check whether the cluster would keep serving if NODE (default: the local node) stopped now. "
-     "Prints yes or no, with the reason. --wait waits up to SECONDS for a yes.",
-     0, 3, may_stop_flags, true, may_stop_command},
-    {"drain", "[--no-wait | --cancel]",
-     "Take the local node out of service without stopping it: fail /readyz, transfer leadership, "
-     "move its upstream instances and wait up to drain_timeout for its calls. It keeps voting. "
-     "--cancel returns it to service.",
-     0, 0, drain_flags, true, drain_command},
-    {"doctor", "[--json]",
-     "Check configuration, disk, names, ports, peers, clocks and quorum, and suggest a fix for "
-     "each problem. Exits with 0 if healthy, 1 on warnings and 2 on failures.",
-     0, 0, json_flags, true, doctor_show},
-    {"explain", "[NODE] [--json]",
-     "Explain why NODE (default: the local node) is in its current state, with the rule that "
-     "applies, the votes and the remedy.",
-     0, 1, json_flags, true, explain_command},
-    {"timeline", "[--since TIME] [--node NODE] [--json] [RECORDER...]",
-     "List the recent events of all nodes in order, and each node's downtime. TIME is "
-     "a duration or a time of day: 5m, 2h, 03:10 (default: 1h). If RECORDER files or directories "
-     "are given, only those flight recorders are read.",
-     0, 40, timeline_flags, true, timeline_show},
-    {"upstreams", "[--json] | update UPSTREAM",
-     "Show the upstream MCP servers of every node: state, clients, timings and errors. Exits with "
-     "1 if any upstream is failing. With update, reinstall an npx or uvx package on every node.",
-     0, 2, json_flags, true, upstreams_show},
-    {"logs", "UPSTREAM [FILTER...] [--tail N] [--follow] [--json]",
-     "Show the recent stderr, starts and exits of an upstream's processes on all nodes. FILTER is "
-     "--node, --user, --pid or --since, followed by a value. Exits with 1 if a node did not "
-     "respond.",
-     1, 13, logs_flags, true, logs_show},
-    {"backup", "[verify | salvage] FILE | fetch FILE NODE",
-     "Have the running node write a consistent backup to a new FILE. With verify, check FILE and "
-     "show a summary, or where it is corrupt. With fetch, save a backup of another NODE on this "
-     "host. "
-     "With salvage, save all of the local Raft log after a permanent loss of quorum.",
-     1, 3, NULL, true, backup_command},
-    {"restore", "FILE [--dry-run]",
-     "Create a new single-node cluster from a backup. The local node must be stopped and its data "
-     "directory empty. --dry-run only shows what would be done.",
-     1, 1, restore_flags, true, restore_command},
-    {"metrics", "[runbook | PATTERN]",
-     "Show the running node's metrics: those of runbook RB-010 with their targets, or all whose "
-     "name contains PATTERN. --reference describes each metric.",
-     0, 1, metrics_flags, true, metrics_command},
-    {0},
-};
-
-static const struct cli_command general_commands[] = {
-    {"version", "", "Print the version.", 0, 0, NULL, false, cli_cmd_version},
-    {"completion", "bash|zsh", "Print the shell completion script.", 1, 1, NULL, false,
-     cli_cmd_completion},
-    {"man", "", "Print the manual page in roff format.", 0, 0, NULL, false, cli_cmd_man},
-    {"help", "", "Print this help.", 0, 0, NULL, false, cli_cmd_help},
+    {.name = "status",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "[--json] [--watch]",
+     .summary = "Show the cluster's health, members and quorum",
+     .details = "The output includes reachability, alarms and disagreements between nodes. Exits "
+                "with 2 if the local node is not serving.",
+     .example = "--watch",
+     .flags = status_flags,
+     .run = show_cluster_status},
+    {.name = "cluster status",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "[--json] [--watch]",
+     .summary = "Same as `status`",
+     .example = "--json",
+     .flags = status_flags,
+     .run = show_cluster_status},
+    {.name = "explain",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "[NODE] [--json]",
+     .summary = "Explain why a node is in its current state",
+     .details =
+         "Prints the rule that applies, the votes and the remedy. NODE defaults to the local node.",
+     .example = "erlmcp@node2",
+     .max_args = 1,
+     .flags = cli_json_flags,
+     .run = explain_command},
+    {.name = "doctor",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "[--json]",
+     .summary = "Check the node's setup and suggest fixes",
+     .details = "Checks configuration, disk, names, ports, peers, clocks and quorum. Exits with 0 "
+                "if healthy, 1 on warnings and 2 on failures.",
+     .flags = cli_json_flags,
+     .run = doctor_show},
+    {.name = "timeline",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "[OPTION...] [RECORDER...]",
+     .summary = "List the recent events and downtime of all nodes",
+     .details = "If RECORDER files or directories are given, only those flight recorders are read. "
+                "TIME is a duration before now or a time of day, such as 5m, 2h or 03:10.",
+     .example = "--since 15m",
+     .max_args = 40,
+     .flags = timeline_flags,
+     .run = timeline_show},
+    {.name = "metrics",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "[runbook | PATTERN] [--reference]",
+     .summary = "Show the local node's metrics",
+     .details =
+         "Shows those of runbook RB-010 with their targets, or all whose name contains PATTERN.",
+     .example = "raft",
+     .max_args = 1,
+     .flags = metrics_flags,
+     .run = metrics_command},
+    {.name = "cluster sync",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "[--full] [--watch] [--json]",
+     .summary = "Show each member's replication progress",
+     .details = "This includes snapshot transfers. Exits with 1 if a member is behind.",
+     .example = "--watch",
+     .flags = sync_flags,
+     .run = sync_command},
+    {.name = "upstreams",
+     .group = CLI_GROUP_SERVERS,
+     .args = "[--json] | update UPSTREAM",
+     .summary = "Show the upstream MCP servers, or update one",
+     .details =
+         "Shows the state, clients, timings and errors on every node, and exits with 1 if any "
+         "upstream is failing. With update, reinstalls an npx or uvx package on every node.",
+     .example = "update github",
+     .max_args = 2,
+     .flags = cli_json_flags,
+     .run = upstreams_show},
+    {.name = "logs",
+     .group = CLI_GROUP_SERVERS,
+     .args = "UPSTREAM [OPTION...]",
+     .summary = "Show an upstream's stderr, starts and exits",
+     .details = "Covers its processes on all nodes, and exits with 1 if a node did not respond. "
+                "TIME is a duration before now or a time of day, such as 5m, 2h or 03:10.",
+     .example = "github --user alice --since 10m",
+     .min_args = 1,
+     .max_args = 13,
+     .flags = logs_flags,
+     .run = logs_show},
+    {.name = "may-stop",
+     .group = CLI_GROUP_MAINTAIN,
+     .args = "[NODE] [--wait SECONDS]",
+     .summary = "Check whether the cluster can spare a node now",
+     .details = "Prints yes if the cluster would keep serving without NODE (default: the local "
+                "node). Otherwise prints no with the reason, and exits with 1.",
+     .example = "--wait 60",
+     .max_args = 3,
+     .flags = may_stop_flags,
+     .run = may_stop_command},
+    {.name = "drain",
+     .group = CLI_GROUP_MAINTAIN,
+     .args = "[--no-wait | --cancel]",
+     .summary = "Take the local node out of service",
+     .details = "The node fails /readyz, transfers leadership, moves its upstream instances and "
+                "waits up to drain_timeout for its calls. It keeps running and voting.",
+     .flags = drain_flags,
+     .run = drain_command},
+    {.name = "cluster transfer-leader",
+     .group = CLI_GROUP_MAINTAIN,
+     .args = "NODE [--no-wait]",
+     .summary = "Transfer leadership to a node",
+     .example = "erlmcp@node2",
+     .min_args = 1,
+     .max_args = 1,
+     .flags = change_flags,
+     .run = members_command},
+    {.name = "cluster join",
+     .group = CLI_GROUP_MEMBERS,
+     .args = "NODE [--standby] [--no-wait]",
+     .summary = "Add a node",
+     .details = "Run this on a serving node. NODE becomes a voter once it has caught up.",
+     .example = "erlmcp@node4",
+     .min_args = 1,
+     .max_args = 1,
+     .flags = join_flags,
+     .run = members_command},
+    {.name = "cluster leave",
+     .group = CLI_GROUP_MEMBERS,
+     .args = "[NODE] [--no-wait]",
+     .summary = "Remove a node and stop it",
+     .details = "NODE defaults to the local node. A change that would lose the quorum is rejected.",
+     .example = "erlmcp@node4",
+     .max_args = 1,
+     .flags = change_flags,
+     .run = members_command},
+    {.name = "cluster replace",
+     .group = CLI_GROUP_MEMBERS,
+     .args = "OLD NEW [--no-wait]",
+     .summary = "Replace one node with another",
+     .details = "Adds NEW, then removes OLD, as a single membership change.",
+     .example = "erlmcp@node3 erlmcp@node4",
+     .min_args = 2,
+     .max_args = 2,
+     .flags = change_flags,
+     .run = members_command},
+    {.name = "cluster promote",
+     .group = CLI_GROUP_MEMBERS,
+     .args = "NODE [--no-wait]",
+     .summary = "Promote a standby to voter",
+     .example = "erlmcp@node4",
+     .min_args = 1,
+     .max_args = 1,
+     .flags = change_flags,
+     .run = members_command},
+    {.name = "cluster demote",
+     .group = CLI_GROUP_MEMBERS,
+     .args = "NODE [--no-wait]",
+     .summary = "Demote a voter to standby",
+     .example = "erlmcp@node4",
+     .min_args = 1,
+     .max_args = 1,
+     .flags = change_flags,
+     .run = members_command},
+    {.name = "cluster cancel",
+     .group = CLI_GROUP_MEMBERS,
+     .summary = "Cancel the membership change in progress",
+     .details = "Completed steps are not undone.",
+     .run = members_command},
+    {.name = "cluster bootstrap",
+     .group = CLI_GROUP_MEMBERS,
+     .args = "--members NODE,NODE...",
+     .summary = "Form a new cluster without waiting for all nodes",
+     .example = "--members erlmcp@node1,erlmcp@node2",
+     .min_args = 1,
+     .max_args = 16,
+     .flags = bootstrap_flags,
+     .run = members_command},
+    {.name = "backup",
+     .group = CLI_GROUP_RECOVER,
+     .args = "[verify | salvage] FILE | fetch FILE NODE",
+     .summary = "Write or verify a backup",
+     .details = "The running node writes a consistent backup to a new FILE. With verify, checks "
+                "FILE and shows a summary, or where it is corrupt. With fetch, saves a backup of "
+                "another NODE on this host. With salvage, saves all of the local Raft log after a "
+                "permanent loss of quorum.",
+     .example = "/var/lib/erlmcp/monday.backup",
+     .min_args = 1,
+     .max_args = 3,
+     .run = backup_command},
+    {.name = "restore",
+     .group = CLI_GROUP_RECOVER,
+     .args = "FILE [--dry-run]",
+     .summary = "Create a new single-node cluster from a backup",
+     .details = "The local node must be stopped and its data directory empty.",
+     .example = "monday.backup --dry-run",
+     .min_args = 1,
+     .max_args = 1,
+     .flags = restore_flags,
+     .run = restore_command},
+    {.name = "cluster recover",
+     .group = CLI_GROUP_RECOVER,
+     .args = "[--yes]",
+     .summary = "Recover from a permanent loss of quorum",
+     .details =
+         "Run this on a stopped node. It shows the data, the lost members and what would be kept.",
+     .flags = recover_flags,
+     .run = recover_command},
+    {.name = "cluster readmit",
+     .group = CLI_GROUP_RECOVER,
+     .summary = "Readmit the local node after a log conflict",
+     .details =
+         "The node moves its log aside, without deleting it, and copies the state of the majority.",
+     .run = members_command},
+    {.name = "cluster resolve",
+     .group = CLI_GROUP_RECOVER,
+     .args = "NODE --keep THIS|THAT [--yes]",
+     .summary = "Resolve a split brain",
+     .details = "Shows how this cluster (THIS) and NODE's cluster (THAT) differ.",
+     .example = "erlmcp@node3 --keep THIS",
+     .min_args = 2,
+     .max_args = 2,
+     .flags = resolve_flags,
+     .run = resolve_command},
+    {.name = "version",
+     .group = CLI_GROUP_GENERAL,
+     .summary = "Print the version",
+     .no_settings = true,
+     .run = cli_cmd_version},
+    {.name = "completion",
+     .group = CLI_GROUP_GENERAL,
+     .args = "bash|zsh",
+     .summary = "Print a shell completion script",
+     .example = "bash > /etc/bash_completion.d/erlmcp-admin",
+     .min_args = 1,
+     .max_args = 1,
+     .no_settings = true,
+     .run = cli_cmd_completion},
+    {.name = "man",
+     .group = CLI_GROUP_GENERAL,
+     .summary = "Print the manual page in roff format",
+     .example = "| man -l -",
+     .no_settings = true,
+     .run = cli_cmd_man},
+    {.name = "help",
+     .group = CLI_GROUP_GENERAL,
+     .args = "[COMMAND | exit-codes]",
+     .summary = "Describe a command, or list the exit codes",
+     .example = "status",
+     .max_args = 2,
+     .no_settings = true,
+     .run = cli_cmd_help},
     {0},
 };
 
@@ -215,7 +434,6 @@ static const struct cli_exit_text exit_codes[] = {
 };
 
 static struct cli_command commands[COMMANDS_MAX];
-static struct cli_subcommand subcommands[COMMANDS_MAX + 1];
 
 static struct cli_help pages = {
     .program = "erlmcp-admin",
@@ -226,23 +444,16 @@ static struct cli_help pages = {
         "is rejected, with the vote counts. Changes continue in the background, even if the leader "
         "changes; --no-wait returns as soon as one has started.",
     .commands = commands,
-    .subcommands = subcommands,
     .exit_codes = exit_codes,
     .n_exit_codes = sizeof exit_codes / sizeof exit_codes[0],
 };
 
-/* Either table may be NULL. */
-static void add_commands(const struct cli_command *table, const struct cli_subcommand *subtable)
+/* table may be NULL. */
+static void add_commands(const struct cli_command *table)
 {
-	static size_t n_subcommands;
-
 	for (; table != NULL && table->name != NULL; table++) {
 		assert(pages.n_commands < COMMANDS_MAX);
 		commands[pages.n_commands++] = *table;
-	}
-	for (; subtable != NULL && subtable->name != NULL; subtable++) {
-		assert(n_subcommands < COMMANDS_MAX);
-		subcommands[n_subcommands++] = *subtable;
 	}
 }
 
@@ -256,9 +467,8 @@ int main(int argc, char **argv)
 	if (argc == 2 && strcmp(argv[1], SANDBOX_PROBE_OPTION) == 0)
 		sandbox_probe_main();
 	node_register_features();
-	add_commands(core_commands, core_subcommands);
+	add_commands(core_commands);
 	for (size_t i = 0; (feature = feature_at(i)) != NULL; i++)
-		add_commands(feature->commands, feature->subcommands);
-	add_commands(general_commands, NULL);
-	return cli_main(&c, commands, pages.n_commands, argc, argv);
+		add_commands(feature->commands);
+	return cli_main(&c, argc, argv);
 }

@@ -9,8 +9,6 @@
 
 struct cli;
 
-#define MAY_STOP_FLAGS "--wait"
-
 /* Run `erlmcp-admin may-stop [NODE] [--wait SECONDS]`. Returns the exit code: 0 if the cluster
  * would keep serving without NODE, 1 if not, and 2 if the local node cannot be queried. */
 int may_stop_command(struct cli *c, int argc, char **argv);

@@ -10,7 +10,4 @@ struct cli;
  * node is unreachable. */
 int members_command(struct cli *c, int argc, char **argv);
 
-/* Flags that the membership commands accept, for the command table. */
-#define MEMBERS_FLAGS "--standby", "--no-wait", "--members"
-
 #endif

@@ -9,6 +9,4 @@ struct cli;
  * code. */
 int metrics_command(struct cli *c, int argc, char **argv);
 
-#define METRICS_FLAGS "--reference"
-
 #endif

@@ -12,8 +12,6 @@ struct cli;
  * cannot be queried. */
 int sync_command(struct cli *c, int argc, char **argv);
 
-#define SYNC_FLAGS "--full"
-
 /* Render a `cluster sync` JSON report into the empty buffer b as one line that lists the lagging
  * members, with a progress bar for each snapshot transfer. Returns ST_MALFORMED for an invalid
  * report, otherwise the status of b. */

@@ -153,83 +153,200 @@ static int cmd_functions(struct cli *c, int argc, char **argv)
 	return print_and_close(&b);
 }
 
-static int cmd_help(struct cli *c, int argc, char **argv);
-
-static const char *const json_flag[] = {"--json", NULL};
-static const char *const stdio_flags[] = {"--connect", "--ca-file", "--token-file", NULL};
-static const char *const serve_flags[] = {"--nodes", NULL};
-static const char *const functions_flags[] = {"--markdown", NULL};
-static const char *const validate_flags[] = {"--json", "--online", NULL};
-static const char *const config_flags[] = {"--json", "--help", "--markdown", NULL};
-
 #define NODE_ARGS "[OPTION...] [--config FILE | -- COMMAND [ARGUMENT...]]"
 
+/* The settings that most command lines have. */
+static const struct cli_flag node_settings[] = {
+    {"--config", "FILE",
+     "Serve the MCP servers that FILE lists in the format of desktop clients. COMMAND starts a "
+     "single one instead."},
+    {"--port", "PORT", "Serve MCP on this port (default: 8080)."},
+    {"--http-interface", "ADDRESS", "Serve MCP on this address."},
+    {"--state", "STATE",
+     "Select which clients share a server: session (default), user, shared or cluster."},
+    {"--KEY", "VALUE", "Any other setting in `erlmcp config --help`."},
+    {0},
+};
+
+static const struct cli_flag serve_flags[] = {
+    {"--nodes", "N", "Run a cluster, and print commands for testing failover."},
+    {0},
+};
+
+static const struct cli_flag stdio_flags[] = {
+    {"--connect", "URLS", "Use the nodes at these comma-separated URLs."},
+    {"--ca-file", "FILE", "Trust the CA certificates in FILE."},
+    {"--token-file", "FILE", "Send the API key or token in FILE."},
+    {0},
+};
+
+static const struct cli_flag config_flags[] = {
+    CLI_FLAG_JSON,
+    {"--help", NULL, "Describe all settings."},
+    {"--markdown", NULL, "With --help, print Markdown."},
+    {0},
+};
+
+static const struct cli_flag validate_flags[] = {
+    CLI_FLAG_JSON,
+    {"--online", NULL, "Also run the checks that need the network."},
+    {0},
+};
+
+static const struct cli_flag functions_flags[] = {
+    {"--markdown", NULL, "Print the whole reference as Markdown."},
+    {0},
+};
+
 static const struct cli_command commands[] = {
-    {"foreground", NODE_ARGS,
-     "Run the node in the foreground, logging to standard output. --config FILE lists MCP "
-     "servers in the format of desktop clients; COMMAND starts a single one. --port PORT (default: "
-     "8080) and --http-interface ADDRESS set where MCP is served. --state STATE selects which "
-     "clients share a server: session (default), user, shared or cluster. Any setting in `erlmcp "
-     "config --help` is also an option.",
-     0, 0, NULL, true, run_foreground},
-    {"start", NODE_ARGS,
-     "Start the node in the background and wait until it is up. For the options, see `erlmcp help "
-     "foreground`.",
-     0, 0, NULL, true, run_start},
-    {"stop", "",
-     "Stop the node once its calls have finished, and wait for it to exit. Run it again to stop "
-     "the "
-     "node immediately.",
-     0, 0, NULL, true, run_stop},
-    {"restart", NODE_ARGS,
-     "Stop the node if it is running, then start it with the options that it had. Options given "
-     "here replace those of the same name.",
-     0, 0, NULL, true, run_restart},
-    {"stdio", "[--connect URLS [--ca-file FILE] [--token-file FILE] | --state STATE]",
-     "Serve one MCP client on standard input and output, using the nodes at the comma-separated "
-     "URLS or a temporary local node.",
-     0, 3, stdio_flags, true, run_stdio},
-    {"serve", "[--nodes N] " NODE_ARGS,
-     "Run a temporary node, by default on loopback, and print its URL. With --nodes, run a cluster "
-     "and print commands for testing failover. For the other options, see `erlmcp help "
-     "foreground`.",
-     0, 64, serve_flags, true, run_serve},
-    {"ping", "", "Print pong and exit with code 0 if the node responds.", 0, 0, NULL, true,
-     cmd_ping},
-    {"pid", "", "Print the node's process ID.", 0, 0, NULL, true, cmd_pid},
-    {"status", "[--json]", "Show whether the node is serving, and a cluster summary.", 0, 0,
-     json_flag, true, cmd_status},
-    {"eval", "EXPRESSION", "Evaluate Erlang expressions in the node.", 1, 1, NULL, false, cmd_eval},
-    {"rpc", "MODULE FUNCTION [ARGS]", "Call a function; ARGS is an Erlang list.", 2, 3, NULL, false,
-     cmd_rpc},
-    {"config", "[--json]", "Show effective settings and their sources; --help describes all keys.",
-     0, 0, config_flags, true, cmd_config},
-    {"validate", "[--json] [--online]",
-     "Check the settings and the files that they name, without starting anything.", 0, 0,
-     validate_flags, true, run_validate},
-    {"functions", "[MODULE [FUNCTION]] [--markdown]",
-     "List the functions available to eval and rpc, with examples.", 0, 2, functions_flags, false,
-     cmd_functions},
-    {"version", "", "Print the version.", 0, 0, NULL, false, cli_cmd_version},
-    {"completion", "bash|zsh", "Print a shell completion script.", 1, 1, NULL, false,
-     cli_cmd_completion},
-    {"man", "", "Print the manual page in roff format.", 0, 0, NULL, false, cli_cmd_man},
-    {"help", "[exit-codes]", "Show this help, or list the exit codes.", 0, 1, NULL, false,
-     cmd_help},
+    {.name = "serve",
+     .group = CLI_GROUP_TRY,
+     .args = "[--nodes N] " NODE_ARGS,
+     .summary = "Run a temporary node or cluster and print its URL",
+     .details = "It listens on loopback by default.",
+     .example = "--nodes 3 --config servers.json",
+     .max_args = 64,
+     .flags = serve_flags,
+     .settings = node_settings,
+     .run = run_serve},
+    {.name = "stdio",
+     .group = CLI_GROUP_TRY,
+     .args = "[--connect URLS [OPTION...] | --state STATE]",
+     .summary = "Serve one MCP client on standard input and output",
+     .details = "Without --connect, it uses a temporary local node.",
+     .example = "--connect https://mcp.example.com/mcp --token-file key.txt",
+     .max_args = 3,
+     .flags = stdio_flags,
+     .run = run_stdio},
+    {.name = "foreground",
+     .group = CLI_GROUP_RUN,
+     .args = NODE_ARGS,
+     .summary = "Run the node, logging to standard output",
+     .example = "--config servers.json",
+     .settings = node_settings,
+     .run = run_foreground},
+    {.name = "start",
+     .group = CLI_GROUP_RUN,
+     .args = NODE_ARGS,
+     .summary = "Start the node in the background",
+     .details = "Waits until the node is up.",
+     .example = "--port 9000 --config servers.json",
+     .settings = node_settings,
+     .run = run_start},
+    {.name = "stop",
+     .group = CLI_GROUP_RUN,
+     .summary = "Stop the node once its calls have finished",
+     .details = "Waits for the node to exit. Run it again to stop the node immediately.",
+     .run = run_stop},
+    {.name = "restart",
+     .group = CLI_GROUP_RUN,
+     .args = NODE_ARGS,
+     .summary = "Restart the node with the options that it had",
+     .details = "Options given here replace those of the same name. A stopped node is started.",
+     .example = "--port 9000",
+     .settings = node_settings,
+     .run = run_restart},
+    {.name = "status",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "[--json]",
+     .summary = "Show whether the node is serving",
+     .details = "Also prints a summary of the cluster.",
+     .flags = cli_json_flags,
+     .run = cmd_status},
+    {.name = "ping",
+     .group = CLI_GROUP_DIAGNOSE,
+     .summary = "Print pong if the node responds",
+     .details = "Exits with 1 otherwise.",
+     .run = cmd_ping},
+    {.name = "pid",
+     .group = CLI_GROUP_DIAGNOSE,
+     .summary = "Print the node's process ID",
+     .run = cmd_pid},
+    {.name = "config",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "[--json | --help [--markdown]]",
+     .summary = "Show the effective settings and their sources",
+     .example = "--json",
+     .flags = config_flags,
+     .run = cmd_config},
+    {.name = "validate",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "[--json] [--online]",
+     .summary = "Check the settings and the files that they name",
+     .details = "Nothing is started.",
+     .example = "--config servers.json",
+     .flags = validate_flags,
+     .run = run_validate},
+    {.name = "eval",
+     .group = CLI_GROUP_ERLANG,
+     .args = "EXPRESSION",
+     .summary = "Evaluate Erlang expressions in the node",
+     .example = "'nodes().'",
+     .min_args = 1,
+     .max_args = 1,
+     .no_settings = true,
+     .run = cmd_eval},
+    {.name = "rpc",
+     .group = CLI_GROUP_ERLANG,
+     .args = "MODULE FUNCTION [ARGS]",
+     .summary = "Call a function in the node",
+     .details = "ARGS is an Erlang list.",
+     .example = "erlmcp_cluster_sync get_sync_status",
+     .min_args = 2,
+     .max_args = 3,
+     .no_settings = true,
+     .run = cmd_rpc},
+    {.name = "functions",
+     .group = CLI_GROUP_ERLANG,
+     .args = "[MODULE [FUNCTION]] [--markdown]",
+     .summary = "List the functions for eval and rpc, with examples",
+     .example = "erlmcp_cluster_sync",
+     .max_args = 2,
+     .flags = functions_flags,
+     .no_settings = true,
+     .run = cmd_functions},
+    {.name = "version",
+     .group = CLI_GROUP_GENERAL,
+     .summary = "Print the version",
+     .no_settings = true,
+     .run = cli_cmd_version},
+    {.name = "completion",
+     .group = CLI_GROUP_GENERAL,
+     .args = "bash|zsh",
+     .summary = "Print a shell completion script",
+     .example = "bash > /etc/bash_completion.d/erlmcp",
+     .min_args = 1,
+     .max_args = 1,
+     .no_settings = true,
+     .run = cli_cmd_completion},
+    {.name = "man",
+     .group = CLI_GROUP_GENERAL,
+     .summary = "Print the manual page in roff format",
+     .example = "| man -l -",
+     .no_settings = true,
+     .run = cli_cmd_man},
+    {.name = "help",
+     .group = CLI_GROUP_GENERAL,
+     .args = "[COMMAND | exit-codes]",
+     .summary = "Describe a command, or list the exit codes",
+     .example = "status",
+     .max_args = 2,
+     .no_settings = true,
+     .run = cli_cmd_help},
 };
 
 enum { N_COMMANDS = sizeof commands / sizeof commands[0] };
 
 static const struct cli_exit_text exit_codes[] = {
     {CLI_OK, "success, including a requested shutdown of the node"},
-    {CLI_FAILED, "eval, rpc: exception or syntax error; ping: no response;\n"
-                 "     status: the node is running but not serving; start: startup failed"},
+    {CLI_FAILED, "eval, rpc: exception or syntax error; ping: no response; "
+                 "status: the node is running but not serving; start: startup failed"},
     {CLI_DOWN, "the node is not running or not responding"},
     {CLI_USAGE, "invalid command-line usage"},
     {EXIT_START, "foreground: the node could not start; see its log for the cause"},
     {EXIT_DISK, "foreground: a write or sync failed, or data on disk is corrupt"},
-    {EXIT_MINORITY, "foreground: stopped itself in a minority partition\n"
-                    "     (FORCE_SHUTDOWN=true, RB-008); restart it after the partition heals"},
+    {EXIT_MINORITY, "foreground: stopped itself in a minority partition "
+                    "(FORCE_SHUTDOWN=true, RB-008); restart it after the partition heals"},
     {EXIT_REMOVED, "foreground: the node was removed from or rejected by the cluster"},
     {CLI_CONFIG, "invalid configuration; each error gives the value, its source and a fix"},
 };
@@ -247,26 +364,6 @@ static const struct cli_help pages = {
     .n_exit_codes = sizeof exit_codes / sizeof exit_codes[0],
 };
 
-static int cmd_help(struct cli *c, int argc, char **argv)
-{
-	if (argc == 0)
-		return cli_cmd_help(c, argc, argv);
-	if (strcmp(argv[0], "exit-codes") == 0) {
-		for (size_t i = 0; i < sizeof exit_codes / sizeof exit_codes[0]; i++)
-			(void)printf("%3d  %s\n", exit_codes[i].code, exit_codes[i].text);
-		return CLI_OK;
-	}
-	for (size_t i = 0; i < N_COMMANDS; i++) {
-		if (strcmp(commands[i].name, argv[0]) == 0) {
-			cli_print_command_help(commands[i].name, commands[i].args,
-			                       commands[i].help);
-			return CLI_OK;
-		}
-	}
-	(void)fprintf(stderr, "erlmcp: there is no help for \"%s\"\n", argv[0]);
-	return CLI_USAGE;
-}
-
 int main(int argc, char **argv)
 {
 	struct cli c = {.program = "erlmcp", .help = &pages};
@@ -280,5 +377,5 @@ int main(int argc, char **argv)
 	if (argc > 5 && strcmp(argv[0], CONTAINER_REAPER) == 0)
 		container_reaper_main(argv);
 	node_register_features();
-	return cli_main(&c, commands, N_COMMANDS, argc, argv);
+	return cli_main(&c, argc, argv);
 }

@@ -287,11 +287,17 @@ static int parse_option(struct cli *c, int argc, char **argv, int i)
 	return n;
 }
 
-static bool is_command_flag(const struct cli_command *cmd, const char *arg)
+static bool is_command_flag(const struct cli *c, const char *arg)
 {
-	for (size_t i = 0; cmd->flags != NULL && cmd->flags[i] != NULL; i++) {
-		if (strcmp(cmd->flags[i], arg) == 0)
-			return true;
+	for (size_t i = 0; i < c->help->n_commands; i++) {
+		const struct cli_command *cmd = &c->help->commands[i];
+
+		if (cmd->flags == NULL || !cli_command_starts_with(cmd, c->command))
+			continue;
+		for (const struct cli_flag *flag = cmd->flags; flag->name != NULL; flag++) {
+			if (strcmp(flag->name, arg) == 0)
+				return true;
+		}
 	}
 	return false;
 }
@@ -317,9 +323,9 @@ static int extract_options(struct cli *c, const struct cli_command *cmd, int arg
 	int n = 0;
 
 	for (int i = 0; i < n_own;) {
-		const bool flag = is_command_flag(cmd, argv[i]);
+		const bool flag = is_command_flag(c, argv[i]);
 		const int consumed =
-		    cmd->accepts_options && !flag ? parse_option(c, n_own, argv, i) : 0;
+		    !cmd->no_settings && !flag ? parse_option(c, n_own, argv, i) : 0;
 
 		if (consumed > 0) {
 			i += consumed;
@@ -336,7 +342,7 @@ static int extract_options(struct cli *c, const struct cli_command *cmd, int arg
 
 /* Copy argv to ret, which has room for 2 * argc entries, and split the command's own flags that are
  * written as --flag=value in two. Returns the number of entries. */
-static int split_flag_values(const struct cli_command *cmd, int argc, char **argv, char **ret)
+static int split_flag_values(const struct cli *c, int argc, char **argv, char **ret)
 {
 	const int n_own = count_own_args(argc, argv);
 	int n = 0;
@@ -348,7 +354,7 @@ static int split_flag_values(const struct cli_command *cmd, int argc, char **arg
 		if (equals == NULL)
 			continue;
 		*equals = '\0';
-		if (is_command_flag(cmd, argv[i]))
+		if (is_command_flag(c, argv[i]))
 			ret[n++] = equals + 1;
 		else
 			*equals = '=';
@@ -356,6 +362,34 @@ static int split_flag_values(const struct cli_command *cmd, int argc, char **arg
 	return n;
 }
 
+/* Find a command of two words and move its second word to argv[0], since flags may precede it.
+ * Returns NULL after printing the choices if there is no such command. */
+static const struct cli_command *select_subcommand(const struct cli *c, int argc, char **argv)
+{
+	const struct cli_command *cmd;
+	char *word;
+	int i = 0;
+
+	while (i < argc && strncmp(argv[i], "--", 2) == 0)
+		i++;
+	if (i == argc) {
+		(void)fprintf(stderr, "%s: \"%s\" needs a command:\n", c->program, c->command);
+		cli_print_subcommands(stderr, c->help, c->command);
+		return NULL;
+	}
+	word = argv[i];
+	argv[i] = argv[0];
+	argv[0] = word;
+	cmd = cli_find_command(c->help, c->command, word);
+	if (cmd == NULL) {
+		(void)fprintf(stderr, "%s: unknown command \"%s %s\"; available commands:\n",
+		              c->program, c->command, word);
+		cli_print_subcommands(stderr, c->help, c->command);
+	}
+	return cmd;
+}
+
+/* cmd is any command whose first word is c->command. */
 static int run_command(struct cli *c, const struct cli_command *cmd, int argc, char **argv)
 {
 	const int n_own = count_own_args(argc, argv);
@@ -364,29 +398,32 @@ static int run_command(struct cli *c, const struct cli_command *cmd, int argc, c
 	int kept;
 	int n;
 
-	if (!is_command_flag(cmd, "--help") &&
+	if (!is_command_flag(c, "--help") &&
 	    (cli_has_flag(n_own, argv, "--help") || cli_has_flag(n_own, argv, "-h"))) {
-		(void)printf("usage: %s [--KEY VALUE...] COMMAND [ARGUMENT...]\n\n", c->program);
-		cli_print_command_help(cmd->name, cmd->args, cmd->help);
+		cli_print_command_help(c->help, c->command, n_own, argv);
 		return CLI_OK;
 	}
 	args = calloc((size_t)argc * 2 + 1, sizeof *args);
 	if (args == NULL)
 		return CLI_FAILED;
-	kept = extract_options(c, cmd, split_flag_values(cmd, argc, argv, args), args, &n);
+	kept = extract_options(c, cmd, split_flag_values(c, argc, argv, args), args, &n);
 	args[kept] = NULL;
-	c->command = cmd->name;
-	if (n < cmd->min_args || n > cmd->max_args)
+	if (cli_command_second_word(cmd) != NULL) {
+		cmd = select_subcommand(c, kept, args);
+		/* These commands run no other program, so what follows "--" counts too. */
+		n += argc - n_own - 1;
+	}
+	if (cmd != NULL && (n < cmd->min_args || n > cmd->max_args))
 		cli_print_usage_error(c, cmd);
-	else
+	else if (cmd != NULL)
 		code = cmd->run(c, kept, args);
 	free(args);
 	return code;
 }
 
-int cli_main(struct cli *c, const struct cli_command *commands, size_t n_commands, int argc,
-             char **argv)
+int cli_main(struct cli *c, int argc, char **argv)
 {
+	const struct cli_command *cmd;
 	char help[] = "help";
 	char version[] = "version";
 	int i = 1;
@@ -403,9 +440,10 @@ int cli_main(struct cli *c, const struct cli_command *commands, size_t n_command
 			break;
 		i += consumed;
 	}
-	for (size_t k = 0; i < argc && k < n_commands; k++) {
-		if (strcmp(argv[i], commands[k].name) == 0)
-			return run_command(c, &commands[k], argc - i - 1, argv + i + 1);
+	cmd = i < argc ? cli_find_command(c->help, argv[i], NULL) : NULL;
+	if (cmd != NULL) {
+		c->command = argv[i];
+		return run_command(c, cmd, argc - i - 1, argv + i + 1);
 	}
 	if (i < argc)
 		(void)fprintf(stderr,

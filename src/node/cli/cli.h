@@ -8,6 +8,7 @@
 
 #include "config/config.h"
 #include "lib/control/server.h"
+#include "node/cli/command.h"
 
 /* Exit codes of the command-line programs. */
 enum cli_exit {
@@ -26,30 +27,17 @@ struct cli_help;
 /* Options and configuration for one invocation of a command-line program. */
 struct cli {
 	const char *program;            /* program name, such as "erlmcp" */
-	const char *command;            /* name of the command that is running */
-	const struct cli_help *help;    /* source for help, man page and completion */
+	const char *command;            /* first word of the command that is running */
+	const struct cli_help *help;    /* the program's commands and exit codes */
 	char root[CLI_PATH_MAX];        /* release directory, or "" if there is none */
 	char *options[CLI_OPTIONS_MAX]; /* --key VALUE pairs, borrowed from argv */
 	size_t n_options;
 	struct config config;
 };
 
-/* An entry in a program's command table, which drives both dispatch and help output. */
-struct cli_command {
-	const char *name;
-	const char *args; /* argument synopsis for help, or "" */
-	const char *help; /* one-sentence description */
-	int min_args;     /* excluding options and flags */
-	int max_args;
-	const char *const *flags; /* NULL-terminated list of its own flags; may be NULL */
-	bool accepts_options;     /* configuration options may also follow the command */
-	int (*run)(struct cli *c, int argc, char **argv);
-};
-
 /* Look up the command named in argv, collect configuration options, check the argument count and
  * run the command. Returns the process exit code. */
-int cli_main(struct cli *c, const struct cli_command *commands, size_t n_commands, int argc,
-             char **argv);
+int cli_main(struct cli *c, int argc, char **argv);
 
 /* Return true if flag appears in argv. */
 bool cli_has_flag(int argc, char **argv, const char *flag);

@@ -3,7 +3,40 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { WIDTH = 80, INDENT = 6, COMMAND_NAME_SIZE = 96 };
+enum { WIDTH = 80, TEXT_COLUMN = 27, WORD_SIZE = 48 };
+
+static const char *const headings[CLI_GROUPS] = {
+    [CLI_GROUP_TRY] = "Try a server or connect a client",
+    [CLI_GROUP_RUN] = "Run a node",
+    [CLI_GROUP_DIAGNOSE] = "Check health and diagnose problems",
+    [CLI_GROUP_SERVERS] = "Manage servers and rules",
+    [CLI_GROUP_USERS] = "Manage users and access",
+    [CLI_GROUP_CALLS] = "Inspect calls",
+    [CLI_GROUP_MAINTAIN] = "Maintain nodes",
+    [CLI_GROUP_MEMBERS] = "Change the membership",
+    [CLI_GROUP_RECOVER] = "Back up and recover",
+    [CLI_GROUP_ERLANG] = "Call Erlang functions",
+    [CLI_GROUP_GENERAL] = "Get help",
+};
+
+const struct cli_command *cli_find_command(const struct cli_help *p, const char *first,
+                                           const char *second)
+{
+	for (size_t i = 0; i < p->n_commands; i++) {
+		const struct cli_command *cmd = &p->commands[i];
+		const char *word = cli_command_second_word(cmd);
+
+		if (cli_command_starts_with(cmd, first) &&
+		    (second == NULL || (word != NULL && strcmp(word, second) == 0)))
+			return cmd;
+	}
+	return NULL;
+}
+
+static const char *or_empty(const char *s)
+{
+	return s == NULL ? "" : s;
+}
 
 /* Advance *s past whitespace and return the length of the next word, or 0 at the end of the
  * string. */
@@ -13,67 +46,130 @@ static size_t next_word(const char **s)
 	return strcspn(*s, " \n");
 }
 
-/* Print s to out, word-wrapped to WIDTH columns, with each line indented by indent spaces. */
-static void print_wrapped(FILE *out, const char *s, size_t indent)
+/* Finish a line that has `column` characters with s, word-wrapped between the columns indent and
+ * WIDTH. */
+static void print_wrapped(FILE *out, int column, int indent, const char *s)
 {
-	size_t column = 0;
-	size_t len;
+	int len;
 
-	while ((len = next_word(&s)) > 0) {
-		if (column > 0 && column + 1 + len > WIDTH) {
+	while ((len = (int)next_word(&s)) > 0) {
+		int gap;
+
+		if (column > indent && column + 1 + len > WIDTH) {
 			(void)fprintf(out, "\n");
 			column = 0;
 		}
-		if (column == 0)
-			(void)fprintf(out, "%*s%.*s", (int)indent, "", (int)len, s);
-		else
-			(void)fprintf(out, " %.*s", (int)len, s);
-		column += len + (column == 0 ? indent : 1);
+		gap = column == 0 || column < indent ? indent - column : 1;
+		(void)fprintf(out, "%*s%.*s", gap, "", len, s);
+		column += gap + len;
 		s += len;
 	}
 	(void)fprintf(out, "\n");
 }
 
+static void print_options(FILE *out, const struct cli_flag *flag)
+{
+	for (; flag != NULL && flag->name != NULL; flag++) {
+		const int column = fprintf(out, "  %s %s", flag->name, or_empty(flag->value));
+
+		print_wrapped(out, column, TEXT_COLUMN, flag->help);
+	}
+}
+
+static void print_command(FILE *out, const struct cli_help *p, const struct cli_command *cmd)
+{
+	const int column = fprintf(out, "usage: %s %s", p->program, cmd->name);
+
+	print_wrapped(out, column, column + 1, or_empty(cmd->args));
+	(void)fprintf(out, "\n%s.\n", cmd->summary);
+	if (cmd->details != NULL) {
+		(void)fprintf(out, "\n");
+		print_wrapped(out, 0, 0, cmd->details);
+	}
+	if (cmd->flags != NULL || cmd->settings != NULL)
+		(void)fprintf(out, "\nOptions:\n");
+	print_options(out, cmd->flags);
+	print_options(out, cmd->settings);
+	(void)fprintf(out, "\nExample:\n  %s %s%s%s\n", p->program, cmd->name,
+	              cmd->example == NULL ? "" : " ", or_empty(cmd->example));
+}
+
+static void print_summary(FILE *out, const struct cli_command *cmd)
+{
+	(void)fprintf(out, "  %-*s%s\n", TEXT_COLUMN - 2, cmd->name, cmd->summary);
+}
+
 void cli_print_usage_error(const struct cli *c, const struct cli_command *cmd)
 {
-	(void)fprintf(stderr, "usage: %s %s %s\n", c->program, cmd->name, cmd->args);
-	print_wrapped(stderr, cmd->help, 2);
+	print_command(stderr, c->help, cmd);
 }
 
-void cli_print_command_help(const char *name, const char *args, const char *help)
+void cli_print_subcommands(FILE *out, const struct cli_help *p, const char *first)
 {
-	(void)printf("  %s%s%s\n", name, args[0] == '\0' ? "" : " ", args);
-	print_wrapped(stdout, help, INDENT);
+	for (size_t i = 0; i < p->n_commands; i++) {
+		if (cli_command_starts_with(&p->commands[i], first))
+			print_summary(out, &p->commands[i]);
+	}
 }
 
-static void subcommand_full_name(const struct cli_subcommand *sub, char ret[COMMAND_NAME_SIZE])
+void cli_print_command_help(const struct cli_help *p, const char *first, int argc, char **argv)
 {
-	(void)snprintf(ret, COMMAND_NAME_SIZE, "%s %s", sub->parent, sub->name);
+	const struct cli_command *cmd = cli_find_command(p, first, NULL);
+
+	if (cmd != NULL && cli_command_second_word(cmd) != NULL)
+		cmd = NULL;
+	for (int i = 0; cmd == NULL && i < argc; i++)
+		cmd = cli_find_command(p, first, argv[i]);
+	if (cmd != NULL) {
+		print_command(stdout, p, cmd);
+		return;
+	}
+	(void)printf("usage: %s %s COMMAND [ARGUMENT...]\n\n", p->program, first);
+	cli_print_subcommands(stdout, p, first);
+}
+
+static void print_overview(const struct cli_help *p)
+{
+	(void)printf("usage: %s [--KEY VALUE...] COMMAND [ARGUMENT...]\n", p->program);
+	for (enum cli_group group = 0; group < CLI_GROUPS; group++) {
+		size_t printed = 0;
+
+		for (size_t i = 0; i < p->n_commands; i++) {
+			if (p->commands[i].group != group)
+				continue;
+			if (printed++ == 0)
+				(void)printf("\n%s:\n", headings[group]);
+			print_summary(stdout, &p->commands[i]);
+		}
+	}
+	(void)printf("\n`%s help COMMAND` shows a command's options and an example.\n"
+	             "KEY is any setting listed by `erlmcp config --help`, with - in place of _.\n",
+	             p->program);
+}
+
+static void print_exit_codes(const struct cli_help *p)
+{
+	for (size_t i = 0; i < p->n_exit_codes; i++) {
+		const int column = printf("%3d", p->exit_codes[i].code);
+
+		print_wrapped(stdout, column, column + 2, p->exit_codes[i].text);
+	}
 }
 
 int cli_cmd_help(struct cli *c, int argc, char **argv)
 {
-	const struct cli_help *p = c->help;
-	char name[COMMAND_NAME_SIZE];
-
-	(void)argc;
-	(void)argv;
-	(void)printf("usage: %s [--KEY VALUE...] COMMAND [ARGUMENT...]\n\n", p->program);
-	for (size_t i = 0; i < p->n_commands; i++)
-		cli_print_command_help(p->commands[i].name, p->commands[i].args,
-		                       p->commands[i].help);
-	for (const struct cli_subcommand *sub = p->subcommands; sub != NULL && sub->name != NULL;
-	     sub++) {
-		subcommand_full_name(sub, name);
-		(void)printf(sub == p->subcommands ? "\n" : "");
-		cli_print_command_help(name, sub->args, sub->help);
-	}
-	(void)printf("\n");
-	print_wrapped(stdout, p->description, 0);
-	(void)printf("\nexit codes:\n");
-	for (size_t i = 0; i < p->n_exit_codes; i++) {
-		(void)printf("  %d\n", p->exit_codes[i].code);
-		print_wrapped(stdout, p->exit_codes[i].text, INDENT);
+	if (argc == 0) {
+		print_overview(c->help);
+	} else if (strcmp(argv[0], "exit-codes") == 0) {
+		print_exit_codes(c->help);
+	} else if (cli_find_command(c->help, argv[0], NULL) != NULL) {
+		cli_print_command_help(c->help, argv[0], argc - 1, argv + 1);
+	} else {
+		(void)fprintf(
+		    stderr,
+		    "%s: there is no help for \"%s\"; run `%s help` for a list of commands\n",
+		    c->program, argv[0], c->program);
+		return CLI_USAGE;
 	}
 	return CLI_OK;
 }
@@ -103,15 +199,48 @@ static void print_roff_text(const char *s)
 	(void)printf("\n");
 }
 
-static void print_roff_entry(const char *name, const char *args, const char *help)
+static void print_roff_options(const struct cli_flag *flag)
 {
-	(void)printf(".TP\n.B \"%s\"\n", name);
-	if (args[0] != '\0') {
-		(void)printf(".br\n");
-		print_roff_text(args);
-		(void)printf(".br\n");
+	for (; flag != NULL && flag->name != NULL; flag++) {
+		char tag[2 * WORD_SIZE];
+
+		(void)snprintf(tag, sizeof tag, "%s %s", flag->name, or_empty(flag->value));
+		(void)printf(".TP\n");
+		print_roff_text(tag);
+		print_roff_text(flag->help);
 	}
-	print_roff_text(help);
+}
+
+static void print_roff_command(const struct cli_help *p, const struct cli_command *cmd)
+{
+	(void)printf(".TP\n\\fB%s\\fR ", cmd->name);
+	print_roff_text(or_empty(cmd->args));
+	(void)printf("%s.\n", cmd->summary);
+	if (cmd->details != NULL)
+		print_roff_text(cmd->details);
+	(void)printf(".RS\n");
+	print_roff_options(cmd->flags);
+	print_roff_options(cmd->settings);
+	if (cmd->example != NULL) {
+		(void)printf(".PP\nExample:\n");
+		print_roff_text(p->program);
+		print_roff_text(cmd->name);
+		print_roff_text(cmd->example);
+	}
+	(void)printf(".RE\n");
+}
+
+static void print_roff_group(const struct cli_help *p, enum cli_group group)
+{
+	size_t printed = 0;
+
+	for (size_t i = 0; i < p->n_commands; i++) {
+		if (p->commands[i].group != group)
+			continue;
+		if (printed++ == 0)
+			(void)printf(".SS \"%s\"\n", headings[group]);
+		print_roff_command(p, &p->commands[i]);
+	}
 }
 
 int cli_cmd_version(struct cli *c, int argc, char **argv)
@@ -125,7 +254,6 @@ int cli_cmd_version(struct cli *c, int argc, char **argv)
 int cli_cmd_man(struct cli *c, int argc, char **argv)
 {
 	const struct cli_help *p = c->help;
-	char name[COMMAND_NAME_SIZE];
 
 	(void)argc;
 	(void)argv;
@@ -137,13 +265,8 @@ int cli_cmd_man(struct cli *c, int argc, char **argv)
 	             p->program);
 	print_roff_text(p->description);
 	(void)printf(".SH COMMANDS\n");
-	for (size_t i = 0; i < p->n_commands; i++)
-		print_roff_entry(p->commands[i].name, p->commands[i].args, p->commands[i].help);
-	for (const struct cli_subcommand *sub = p->subcommands; sub != NULL && sub->name != NULL;
-	     sub++) {
-		subcommand_full_name(sub, name);
-		print_roff_entry(name, sub->args, sub->help);
-	}
+	for (enum cli_group group = 0; group < CLI_GROUPS; group++)
+		print_roff_group(p, group);
 	(void)printf(".SH OPTIONS\n");
 	print_roff_text("Any setting listed by `erlmcp config --help` can be given as --key value, "
 	                "with underscores replaced by dashes.");
@@ -171,37 +294,60 @@ static void print_function_name(const struct cli_help *p)
 		(void)printf("%c", *c == '-' ? '_' : *c);
 }
 
-static void print_flags(const struct cli_command *cmd)
+static void print_flags(const struct cli_help *p, const char *first)
 {
-	for (size_t i = 0; cmd->flags != NULL && cmd->flags[i] != NULL; i++)
-		(void)printf("%s ", cmd->flags[i]);
+	for (size_t i = 0; i < p->n_commands; i++) {
+		const struct cli_command *cmd = &p->commands[i];
+
+		if (cmd->flags == NULL || !cli_command_starts_with(cmd, first))
+			continue;
+		for (const struct cli_flag *flag = cmd->flags; flag->name != NULL; flag++)
+			(void)printf("%s ", flag->name);
+	}
 	(void)printf("--help");
 }
 
-static void print_subcommands(const struct cli_help *p, const char *parent)
+static void print_second_words(const struct cli_help *p, const char *first)
 {
-	for (const struct cli_subcommand *sub = p->subcommands; sub != NULL && sub->name != NULL;
-	     sub++) {
-		if (strcmp(sub->parent, parent) == 0)
-			(void)printf("%s ", sub->name);
+	for (size_t i = 0; i < p->n_commands; i++) {
+		const char *second = cli_command_second_word(&p->commands[i]);
+
+		if (second != NULL && cli_command_starts_with(&p->commands[i], first))
+			(void)printf("%s ", second);
 	}
+}
+
+/* Store the first word of cmd in ret. Returns false if an earlier command has the same one. */
+static bool get_new_first_word(const struct cli_help *p, const struct cli_command *cmd,
+                               char ret[WORD_SIZE])
+{
+	(void)snprintf(ret, WORD_SIZE, "%.*s", (int)strcspn(cmd->name, " "), cmd->name);
+	return cli_find_command(p, ret, NULL) == cmd;
 }
 
 static void print_cases(const struct cli_help *p)
 {
+	char word[WORD_SIZE];
+
 	for (size_t i = 0; i < p->n_commands; i++) {
-		(void)printf("\t%s)\n\t\tflags='", p->commands[i].name);
-		print_flags(&p->commands[i]);
+		if (!get_new_first_word(p, &p->commands[i], word))
+			continue;
+		(void)printf("\t%s)\n\t\tflags='", word);
+		print_flags(p, word);
 		(void)printf("'\n\t\tsubs='");
-		print_subcommands(p, p->commands[i].name);
+		print_second_words(p, word);
 		(void)printf("'\n\t\t;;\n");
 	}
 }
 
 static void print_commands(const struct cli_help *p)
 {
-	for (size_t i = 0; i < p->n_commands; i++)
-		(void)printf("%s%s", i == 0 ? "" : " ", p->commands[i].name);
+	char word[WORD_SIZE];
+
+	for (size_t i = 0; i < p->n_commands; i++) {
+		if (get_new_first_word(p, &p->commands[i], word))
+			(void)printf("%s%s", i == 0 ? "" : " ", word);
+	}
 }
 
 /* Print the bash completion script. It treats the first two non-flag arguments before the cursor as

@@ -4,9 +4,9 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdio.h>
 
 #include "node/cli/cli.h"
-#include "node/cli/subcommand.h"
 
 /* An exit code and its description, for help output and the man page. */
 struct cli_exit_text {
@@ -18,16 +18,20 @@ struct cli_exit_text {
 struct cli_help {
 	const char *program;
 	const char *summary;     /* short phrase for the NAME section of the man page */
-	const char *description; /* paragraph for help output and the man page */
+	const char *description; /* paragraph for the man page */
 	const struct cli_command *commands;
 	size_t n_commands;
-	const struct cli_subcommand *subcommands; /* NULL if there are none */
 	const struct cli_exit_text *exit_codes;
 	size_t n_exit_codes;
 };
 
-/* Implement the `help` command: print all commands and exit codes, wrapped to 80 columns. Returns
- * CLI_OK. */
+/* Return the command whose name has these words, or NULL. If second is NULL, it is the earliest
+ * command that starts with first. */
+const struct cli_command *cli_find_command(const struct cli_help *p, const char *first,
+                                           const char *second);
+
+/* Implement the `help` command: list the commands by task, describe the one that argv names, or
+ * list the exit codes. Returns CLI_OK, or CLI_USAGE for an unknown topic. */
 int cli_cmd_help(struct cli *c, int argc, char **argv);
 
 /* Implement the `version` command: print the program name and version. Returns CLI_OK. */
@@ -40,11 +44,14 @@ int cli_cmd_man(struct cli *c, int argc, char **argv);
  * shell is neither bash nor zsh. */
 int cli_cmd_completion(struct cli *c, int argc, char **argv);
 
-/* Print the synopsis and description of one command to stdout. The description is word-wrapped,
- * with whitespace collapsed. */
-void cli_print_command_help(const char *name, const char *args, const char *help);
+/* Print the synopsis, description, options and example of a command to stdout. first is the first
+ * word of an existing command. If that needs a second word and argv has none, list the choices. */
+void cli_print_command_help(const struct cli_help *p, const char *first, int argc, char **argv);
 
-/* Print the synopsis and word-wrapped description of cmd to stderr. */
+/* Print one line for each command whose first word is first. */
+void cli_print_subcommands(FILE *out, const struct cli_help *p, const char *first);
+
+/* Print the help of cmd to stderr. */
 void cli_print_usage_error(const struct cli *c, const struct cli_command *cmd);
 
 #endif

@@ -18,7 +18,6 @@
 struct api_entry;
 struct api_host;
 struct cli_command;
-struct cli_subcommand;
 struct control_server;
 struct gateway;
 struct log;
@@ -61,7 +60,6 @@ struct feature {
 	const struct metric *metrics;       /* see FEATURE_METRIC() */
 	const struct api_entry *functions;  /* for `erlmcp eval` and Erlang nodes */
 	const struct cli_command *commands; /* of erlmcp-admin, in whose process they run */
-	const struct cli_subcommand *subcommands;
 	const struct feature_control *controls;
 	size_t state_size;
 

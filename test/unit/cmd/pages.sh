@@ -46,6 +46,22 @@ complete_zsh() { # program, words...
 		_${2//-/_}' zsh "$work/_$1" "$@" >out 2>&1
 }
 
+# Check a command's own help, which is left in the file out.
+has_complete_help() { # program, words...
+	local option
+	"$bin/$1" help "${@:2}" >out || return 1
+	grep -q "^usage: $*" out && ! grep -q '.\{81\}' out || return 1
+	grep -A1 -x Example: out | grep -q "^  $*" || return 1
+	# A command with a required argument needs one in its example.
+	if grep -q "^usage: $* [^[]" out; then
+		tail -1 out | grep -q "^  $* ." || return 1
+	fi
+	while read -r option; do
+		[ "$option" = --state ] || grep -q -- "^  $option " out || return 1
+	done < <(head -1 out | grep -o -- '--[a-z][a-z-]*')
+	[ "$2" = config ] || "$bin/$1" "${@:2}" --help | cmp -s - out
+}
+
 for program in erlmcp erlmcp-admin; do
 	"$bin/$program" help >out
 	ok "$program: help fits 80 columns" "$(awk 'length > 80 { bad = 1 } END { print bad + 0 }' out)"
@@ -57,6 +73,13 @@ for program in erlmcp erlmcp-admin; do
 		"$bin/$program" "$verb" --help >out 2>&1 && grep -q "$verb\|KEY\|_" out || bad=1
 	done
 	ok "$program: every command supports --help" $bad
+	bad=1
+	while read -ra words; do
+		has_complete_help "$program" "${words[@]}"
+		bad=$?
+		[ $bad -eq 0 ] || break
+	done < <(grep '^  ' out2 | cut -c1-27)
+	ok "$program: each line of help is a command with its options and an example" $bad
 	"$bin/$program" man >"$program.1"
 	groff -man -Tutf8 -ww -z "$program.1" >out 2>&1 && [ ! -s out ]
 	ok "$program: the manual page formats without a warning" $?

@@ -5,8 +5,6 @@
 
 struct cli;
 
-#define TIMELINE_FLAGS "--json", "--since", "--node"
-
 /* Run `erlmcp-admin timeline`: merge and print the events in the given flight recorder files or, if
  * there are none, those of all members. Returns a CLI_* exit code.
  *

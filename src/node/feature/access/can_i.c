@@ -265,15 +265,29 @@ static int can_i_command(struct cli *c, int argc, char **argv)
 	return code;
 }
 
-static const char *const can_i_flags[] = {"--groups",    "--scopes", "--prompt",   "--resource",
-                                          "--anonymous", "--token",  "--tool-set", NULL};
+static const struct cli_flag can_i_flags[] = {
+    {"--prompt", NULL, "NAME is a prompt."},
+    {"--resource", NULL, "NAME is the URI of a resource."},
+    {"--groups", "A,B", "Assume that the user is in these groups."},
+    {"--scopes", "A,B", "Assume that the user has these scopes."},
+    {"--anonymous", NULL, "Check a client without credentials instead of USER."},
+    {"--token", NULL, "Check the shared token instead of USER."},
+    {"--tool-set", "SET", "Look NAME up on /mcp/SET."},
+    {0},
+};
 
 const struct cli_command can_i_commands[] = {
-    {"can-i", "USER [--prompt|--resource] NAME [--groups A,B] [--scopes A,B]",
-     "Check whether the local node lets USER use the tool, prompt or resource NAME, and show which "
-     "access rule grants it or why none does. Groups and scopes default to those of the user's API "
-     "keys or latest OAuth login. --anonymous or --token replaces USER. With --tool-set SET, NAME "
-     "is looked up on /mcp/SET. Exits with 0 for yes and 1 for no.",
-     1, 5, can_i_flags, true, can_i_command},
+    {.name = "can-i",
+     .group = CLI_GROUP_USERS,
+     .args = "USER NAME [OPTION...]",
+     .summary = "Check whether a user may use a tool, and why",
+     .details = "Shows which of the local node's access rules grants NAME to USER, or why none "
+                "does. Groups and scopes default to those of the user's API keys or latest OAuth "
+                "login. Exits with 0 for yes and 1 for no.",
+     .example = "bob github_delete_branch --groups dev",
+     .min_args = 1,
+     .max_args = 5,
+     .flags = can_i_flags,
+     .run = can_i_command},
     {0},
 };

@@ -174,23 +174,50 @@ static int calls_show(struct cli *c, int argc, char **argv)
 	return code;
 }
 
-static const char *const calls_flags[] = {"--json",    "--user",       "--upstream", "--tool",
-                                          "--outcome", "--request-id", "--since",    "--until",
-                                          "--admin",   "--limit",      NULL};
-static const char *const usage_flags[] = {"--json",  "--user",  "--upstream", "--tool",
-                                          "--since", "--until", NULL};
+static const struct cli_flag calls_flags[] = {
+    {"--user", "NAME", "Select this user's calls."},
+    {"--upstream", "NAME", "Select the calls to this upstream."},
+    {"--tool", "NAME", "Select the calls to this tool."},
+    {"--outcome", "OUTCOME", "Select the calls with this outcome, such as error."},
+    {"--request-id", "ID", "Select the records of one request."},
+    {"--since", "TIME", "Start at this time."},
+    {"--until", "TIME", "End at this time."},
+    {"--admin", NULL, "List administrative changes instead of calls."},
+    {"--limit", "N", "List at most N records (default: 50)."},
+    CLI_FLAG_JSON,
+    {0},
+};
+
+static const struct cli_flag usage_flags[] = {
+    {"--user", "NAME", "Select this user's calls."},
+    {"--upstream", "NAME", "Select the calls to this upstream."},
+    {"--tool", "NAME", "Select the calls to this tool."},
+    {"--since", "TIME", "Start at this time (default: 7d)."},
+    {"--until", "TIME", "End at this time."},
+    CLI_FLAG_JSON,
+    {0},
+};
 
 const struct cli_command calls_commands[] = {
-    {"calls", "[FILTER...] [--admin] [--limit N] [--json]",
-     "List the latest audit records of all nodes (default: 50). FILTER is --user, --upstream, "
-     "--tool, --outcome, --request-id, --since or --until, followed by a value. --admin selects "
-     "administrative changes. Exits with 1 if a node did not respond.",
-     0, 16, calls_flags, true, calls_show},
-    {"usage", "[FILTER...] [--json]",
-     "Count the calls, errors and denials of all nodes by user, upstream and tool. FILTER is "
-     "--since (default: 7d), --until, --user, --upstream or --tool, followed by a value. Exits "
-     "with "
-     "1 if a node did not respond.",
-     0, 10, usage_flags, true, usage_command},
+    {.name = "calls",
+     .group = CLI_GROUP_CALLS,
+     .args = "[OPTION...]",
+     .summary = "List the latest audit records of all nodes",
+     .details = "Exits with 1 if a node did not respond. TIME is a duration before now or a time "
+                "of day, such as 5m, 2h or 03:10.",
+     .example = "--upstream github --outcome error --since 10m",
+     .max_args = 16,
+     .flags = calls_flags,
+     .run = calls_show},
+    {.name = "usage",
+     .group = CLI_GROUP_CALLS,
+     .args = "[OPTION...]",
+     .summary = "Count calls by user, upstream and tool",
+     .details = "Counts the calls, errors and denials of all nodes. Exits with 1 if a node did not "
+                "respond. TIME is a duration before now or a time of day, such as 5m, 2h or 03:10.",
+     .example = "--since 30d",
+     .max_args = 10,
+     .flags = usage_flags,
+     .run = usage_command},
     {0},
 };

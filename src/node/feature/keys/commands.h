@@ -3,11 +3,8 @@
 #define NODE_FEATURE_KEYS_COMMANDS_H
 
 #include "node/cli/cli.h"
-#include "node/cli/subcommand.h"
 
-/* The commands `key` and `user`. */
+/* The commands `key` and `user`. `key create` prints only the new key on stdout. */
 extern const struct cli_command key_commands[];
-/* Their subcommands. `key create` prints only the new key on stdout. */
-extern const struct cli_subcommand key_subcommands[];
 
 #endif

@@ -99,7 +99,6 @@ const struct feature keys_feature = {
     .settings = {.keys = keys, .size = sizeof(struct key_settings)},
     .functions = key_functions,
     .commands = key_commands,
-    .subcommands = key_subcommands,
     .controls = controls,
     .start = start_keys,
 };

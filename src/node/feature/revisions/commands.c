@@ -305,23 +305,58 @@ static int run_command(struct cli *c, int argc, char **argv)
 	return code;
 }
 
-static const char *const apply_flags[] = {"--servers", "--rules",   "--no-servers", "--no-rules",
-                                          "--force",   "--dry-run", "--node",       NULL};
-static const char *const history_flags[] = {"--json", "--node", NULL};
-static const char *const rollback_flags[] = {"--force", "--dry-run", "--node", NULL};
+static const struct cli_flag apply_flags[] = {
+    {"--servers", "FILE", "The new list of upstream MCP servers."},
+    {"--rules", "FILE", "The new access rules."},
+    {"--no-servers", NULL, "Remove the list of servers."},
+    {"--no-rules", NULL, "Remove the access rules."},
+    {"--force", NULL, "Check only the syntax."},
+    {"--dry-run", NULL, "Check and show the change without committing it."},
+    {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
+    {0},
+};
+
+static const struct cli_flag history_flags[] = {
+    CLI_FLAG_JSON,
+    {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
+    {0},
+};
+
+static const struct cli_flag rollback_flags[] = {
+    {"--force", NULL, "Check only the syntax."},
+    {"--dry-run", NULL, "Check and show the change without committing it."},
+    {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
+    {0},
+};
 
 const struct cli_command revision_commands[] = {
-    {"apply", "[--servers FILE] [--rules FILE] [--force] [--dry-run] [--node NODE]",
-     "Check either or both files on every reachable member, and commit them as the cluster's next "
-     "revision. --no-servers or --no-rules removes that part. --force checks only the syntax. "
-     "--node needs the cookie instead of a local node. Exits with 1 if rejected, 2 without a node "
-     "or quorum, 3 before the upgrade is complete, 4 if the outcome is unknown, and 5 if another "
-     "change came first.",
-     0, 3, apply_flags, true, run_command},
-    {"history", "[--json] [--node NODE]", "List the recent revisions of the servers and rules.", 0,
-     1, history_flags, true, run_command},
-    {"rollback", "[REVISION] [--force] [--dry-run] [--node NODE]",
-     "Apply an earlier revision, by default the previous one.", 0, 2, rollback_flags, true,
-     run_command},
+    {.name = "apply",
+     .group = CLI_GROUP_SERVERS,
+     .args = "[--servers FILE] [--rules FILE] [OPTION...]",
+     .summary = "Change the cluster's servers or access rules",
+     .details =
+         "Checks either or both files on every reachable member, and commits them as the next "
+         "revision. Exits with 1 if rejected, 2 without a node or quorum, 3 before the upgrade is "
+         "complete, 4 if the outcome is unknown, and 5 if another change came first.",
+     .example = "--servers servers.json --rules rules.json --dry-run",
+     .max_args = 3,
+     .flags = apply_flags,
+     .run = run_command},
+    {.name = "history",
+     .group = CLI_GROUP_SERVERS,
+     .args = "[--json] [--node NODE]",
+     .summary = "List the recent revisions of the servers and rules",
+     .max_args = 1,
+     .flags = history_flags,
+     .run = run_command},
+    {.name = "rollback",
+     .group = CLI_GROUP_SERVERS,
+     .args = "[REVISION] [OPTION...]",
+     .summary = "Apply an earlier revision",
+     .details = "The default is the previous one. The exit codes are those of `apply`.",
+     .example = "7 --dry-run",
+     .max_args = 2,
+     .flags = rollback_flags,
+     .run = run_command},
     {0},
 };

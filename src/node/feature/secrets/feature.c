@@ -10,7 +10,6 @@
 #include "lib/base/text.h"
 #include "lib/os/atomic_file.h"
 #include "node/cli/cli.h"
-#include "node/cli/subcommand.h"
 #include "node/feature/list.h"
 #include "node/feature/problems.h"
 #include "node/feature/secrets/key_file.h"
@@ -119,18 +118,25 @@ static int key_command(struct cli *c, int argc, char **argv)
 	return cause == NULL ? CLI_OK : CLI_FAILED;
 }
 
-static const char *const flags[] = {"--help", NULL};
-
 static const struct cli_command commands[] = {
-    {"secrets-key", "COMMAND", "Create or rotate the key that encrypts secrets.", 0, 2, flags, true,
-     cli_run_subcommand},
-    {0},
-};
-
-static const struct cli_subcommand subcommands[] = {
-    {"secrets-key", "create", "FILE", "Create a file for secrets_key_file.", 1, 1, key_command},
-    {"secrets-key", "rotate", "FILE",
-     "Add a key to the file. It is used once every node has the new file.", 1, 1, key_command},
+    {.name = "secrets-key create",
+     .group = CLI_GROUP_MAINTAIN,
+     .args = "FILE",
+     .summary = "Create the key file that encrypts secrets",
+     .details = "Install the same file on every node, and name it in secrets_key_file.",
+     .example = "/etc/erlmcp/secrets.key",
+     .min_args = 1,
+     .max_args = 1,
+     .run = key_command},
+    {.name = "secrets-key rotate",
+     .group = CLI_GROUP_MAINTAIN,
+     .args = "FILE",
+     .summary = "Add a new key to the key file",
+     .details = "It is used once every node has the new file.",
+     .example = "/etc/erlmcp/secrets.key",
+     .min_args = 1,
+     .max_args = 1,
+     .run = key_command},
     {0},
 };
 
@@ -189,7 +195,6 @@ static void stop_secrets(struct feature_context *self)
 const struct feature secrets_feature = {
     .settings = {.keys = keys, .size = sizeof(struct secrets_settings)},
     .commands = commands,
-    .subcommands = subcommands,
     .validate = validate_secrets,
     .start = start_secrets,
     .stop = stop_secrets,
