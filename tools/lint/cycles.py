@@ -15,7 +15,7 @@ import sys
 
 FILES_MAX = 8
 # Larger cycles that may shrink but not grow.
-EXCEPTIONS = {"erlang/net": 9, "replication/cluster": 25, "replication/replica": 19}
+EXCEPTIONS = {"erlang/net": 9, "replication/replica": 19}
 
 
 def read_symbols(build):

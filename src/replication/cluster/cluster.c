@@ -525,9 +525,8 @@ enum run_liveness cluster_run_liveness(const struct cluster *c, uint64_t run_id,
 			return RUN_DEAD;
 		if (m->alive)
 			return stalled_disk_blocks_apply(m, now_us) ? RUN_SUSPECT : RUN_ALIVE;
-		return crash_detector_is_dead(c, m) || now_us - m->last_contact_us >= grace_us
-		           ? RUN_DEAD
-		           : RUN_SUSPECT;
+		return view_is_dead(c, m) || now_us - m->last_contact_us >= grace_us ? RUN_DEAD
+		                                                                     : RUN_SUSPECT;
 	}
 	return RUN_DEAD;
 }

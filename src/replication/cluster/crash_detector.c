@@ -3,11 +3,7 @@
 #include "replication/cluster/alarm.h"
 #include "replication/cluster/heartbeats.h"
 #include "replication/cluster/internal.h"
-
-bool crash_detector_is_dead(const struct cluster *c, const struct member *m)
-{
-	return !c->crash_detection_off && m->dead_run != 0 && m->dead_run == m->header.run_id;
-}
+#include "replication/cluster/view.h"
 
 void crash_detector_on_connect(struct cluster *c, struct member *m, uint64_t epoch,
                                const struct link_endpoints *ends)
@@ -41,7 +37,7 @@ void crash_detector_on_close(struct cluster *c, struct member *m, uint64_t epoch
 
 	/* Only a heartbeat received on this link identifies the process at its other end. */
 	if (epoch != m->epoch || !is_direct(m) || m->sent_us == 0 || c->crash_detection_off ||
-	    crash_detector_is_dead(c, m))
+	    view_is_dead(c, m))
 		return;
 	declare_dead(c, m);
 	for (size_t i = 0; i < c->n_members; i++) {
@@ -61,7 +57,7 @@ static void handle_exit_report(struct cluster *c, const struct member *from,
 
 		if (m != from && !is_self(c, m) && m->identified &&
 		    m->header.raft_id == ended->raft_id && m->header.run_id == ended->run_id &&
-		    !crash_detector_is_dead(c, m))
+		    !view_is_dead(c, m))
 			declare_dead(c, m);
 	}
 }
@@ -87,7 +83,7 @@ enum status crash_detector_on_message(struct cluster *c, struct member *m, struc
 void crash_detector_on_heartbeat(struct cluster *c, struct member *m,
                                  const struct wire_heartbeat *heartbeat)
 {
-	if (!crash_detector_is_dead(c, m) || heartbeat->echo_us <= m->dead_us)
+	if (!view_is_dead(c, m) || heartbeat->echo_us <= m->dead_us)
 		return;
 	/* The peer echoed a heartbeat that was sent after it was declared dead. */
 	c->crash_detection_off = true;
@@ -127,7 +123,7 @@ void crash_detector_advance(struct cluster *c)
 		const struct member *m = &c->members[i];
 		struct cluster_action *action;
 
-		if (is_self(c, m) || !crash_detector_is_dead(c, m) || !is_current_leader(c, m))
+		if (is_self(c, m) || !view_is_dead(c, m) || !is_current_leader(c, m))
 			continue;
 		action = outbox_add(&c->out, CLUSTER_LEADER_DEAD);
 		action->raft_id = m->header.raft_id;

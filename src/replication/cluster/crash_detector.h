@@ -48,10 +48,6 @@ void crash_detector_on_close(struct cluster *c, struct member *m, uint64_t epoch
 void crash_detector_on_heartbeat(struct cluster *c, struct member *m,
                                  const struct wire_heartbeat *heartbeat);
 
-/* Return true if the most recently seen process of peer m is known to have exited, as opposed to
- * being merely unreachable. */
-bool crash_detector_is_dead(const struct cluster *c, const struct member *m);
-
 /* Emit CLUSTER_LEADER_DEAD if this node's leader is known to have exited, so that an election need
  * not wait for its lease to expire. Called once per cluster_step(). */
 void crash_detector_advance(struct cluster *c);

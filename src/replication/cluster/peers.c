@@ -1,6 +1,5 @@
 #include "replication/cluster/peers.h"
 
-#include "replication/cluster/crash_detector.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/view.h"
 
@@ -24,7 +23,7 @@ size_t cluster_peers(const struct cluster *c, const struct raft_view *raft, int6
 		    .serving = m->reported_run == m->header.run_id &&
 		               (m->reported.state == CLUSTER_SERVING ||
 		                m->reported.state == CLUSTER_DEGRADED),
-		    .exited = crash_detector_is_dead(c, m),
+		    .exited = view_is_dead(c, m),
 		};
 	}
 	return n;

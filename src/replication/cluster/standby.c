@@ -4,8 +4,8 @@
 
 #include "replication/cluster/change_quorum.h"
 #include "replication/cluster/detectors.h"
+#include "replication/cluster/duration.h"
 #include "replication/cluster/internal.h"
-#include "replication/cluster/state_reason.h"
 #include "replication/cluster/view.h"
 
 /* Return true if observer, which must be a reachable voter or this node, recently reported
@@ -96,7 +96,7 @@ bool standby_plan_takeover(const struct cluster *c, struct raft_plan *ret,
 	const struct member *down;
 	const struct raft_member *down_entry;
 	const struct raft_member *standby;
-	char span[REASON_DURATION_MAX];
+	char span[CLUSTER_DURATION_MAX];
 	struct change_quorum s;
 
 	if (c->config.standby_after_us == 0 || !detectors_leader_is_stable(c))
@@ -117,7 +117,7 @@ bool standby_plan_takeover(const struct cluster *c, struct raft_plan *ret,
 	}
 	(void)snprintf(reason, STATUS_REASON_MAX,
 	               "voter %.100s has been unreachable for %s, standby %.100s is ready",
-	               down->name, state_reason_duration(c->now_us - down->down_since_us, span),
+	               down->name, cluster_format_duration(c->now_us - down->down_since_us, span),
 	               standby->name);
 	return true;
 }

@@ -4,7 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "replication/cluster/crash_detector.h"
+#include "replication/cluster/duration.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/links.h"
 #include "replication/cluster/refused.h"
@@ -35,21 +35,6 @@ static void append(struct reason_writer *w, const char *fmt, ...)
 		w->len += (size_t)len;
 	if (w->len >= STATUS_REASON_MAX)
 		w->len = STATUS_REASON_MAX - 1;
-}
-
-const char *state_reason_duration(int64_t us, char ret[REASON_DURATION_MAX])
-{
-	const double s = (double)us / 1e6;
-
-	if (us < 1000000)
-		(void)snprintf(ret, REASON_DURATION_MAX, "%" PRId64 " ms", us / 1000);
-	else if (s < 60)
-		(void)snprintf(ret, REASON_DURATION_MAX, "%.1f s", s);
-	else if (s < 3600)
-		(void)snprintf(ret, REASON_DURATION_MAX, "%.0f min", s / 60);
-	else
-		(void)snprintf(ret, REASON_DURATION_MAX, "%.1f h", s / 3600);
-	return ret;
 }
 
 /* --- Causes -------------------------------------------------------------------------- */
@@ -246,7 +231,7 @@ static void append_member_problems(struct reason_writer *w)
 {
 	const struct cluster *c = w->c;
 	const char *separator = "; ";
-	char span[REASON_DURATION_MAX];
+	char span[CLUSTER_DURATION_MAX];
 	bool paused = false;
 
 	for (size_t i = 0; i < c->n_members; i++) {
@@ -272,13 +257,13 @@ static void append_member_problems(struct reason_writer *w)
 			continue;
 		else if (m->last_contact_us < 0)
 			append(w, "was never reached");
-		else if (crash_detector_is_dead(c, m))
+		else if (view_is_dead(c, m))
 			append(w, "is dead");
 		else if (late && m->alive)
-			append(w, "was last seen %s ago", state_reason_duration(idle_us, span));
+			append(w, "was last seen %s ago", cluster_format_duration(idle_us, span));
 		else if (late)
 			append(w, "has been unreachable for %s%s",
-			       state_reason_duration(idle_us, span),
+			       cluster_format_duration(idle_us, span),
 			       peers_still_reach(c, m, idle_us) ? ", but peers reach it" : "");
 		else if (!view_mutually_reachable(c, m))
 			append(w, "gets no heartbeats from this node");
@@ -287,7 +272,7 @@ static void append_member_problems(struct reason_writer *w)
 	}
 	if (paused)
 		append(w, "%sthis node was paused for %s", separator,
-		       state_reason_duration(c->paused_us, span));
+		       cluster_format_duration(c->paused_us, span));
 }
 
 static void append_reachability(struct reason_writer *w)
@@ -372,7 +357,7 @@ static void format_fenced(struct reason_writer *w)
 {
 	const struct cluster *c = w->c;
 	const char *leader = member_name_by_id(w, c->confirmed_leader);
-	char span[REASON_DURATION_MAX];
+	char span[CLUSTER_DURATION_MAX];
 
 	if (c->members[c->self].conflict.index != 0)
 		append(w,
@@ -380,12 +365,12 @@ static void format_fenced(struct reason_writer *w)
 		       c->members[c->self].conflict.index);
 	else if (w->cause == CAUSE_NEVER_CONFIRMED)
 		append(w, "no majority confirmed a leader since startup %s ago; ",
-		       state_reason_duration(w->now_us - c->started_us, span));
+		       cluster_format_duration(w->now_us - c->started_us, span));
 	else if (w->cause == CAUSE_MINORITY || w->cause == CAUSE_NO_LEADER ||
 	         w->cause == CAUSE_NO_WRITE_QUORUM)
 		append(w, "lease of leader %.100s in term %" PRIu64 " expired %s ago; ", leader,
 		       c->confirmed_term,
-		       state_reason_duration(w->now_us - c->confirmed_end_us, span));
+		       cluster_format_duration(w->now_us - c->confirmed_end_us, span));
 	else if (w->cause == CAUSE_TOO_STRICT)
 		append(w, "ERLMCP_QUORUM_SIZE=%u requires more members than are reachable; ",
 		       c->config.quorum_size);

@@ -18,10 +18,4 @@ enum cause state_reason_cause(const struct cluster *c, const struct raft_view *r
 void state_reason_format(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
                          enum cluster_state state, char ret[STATUS_REASON_MAX]);
 
-enum { REASON_DURATION_MAX = 24 };
-
-/* Format a duration in microseconds for display, such as "250 ms", "4.2 s", "12 min" or "30.5 h".
- * Returns ret. */
-const char *state_reason_duration(int64_t us, char ret[REASON_DURATION_MAX]);
-
 #endif

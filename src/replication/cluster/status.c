@@ -5,7 +5,6 @@
 
 #include "replication/cluster/clocks.h"
 #include "replication/cluster/cluster.h"
-#include "replication/cluster/crash_detector.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/lease.h"
 #include "replication/cluster/lifecycle.h"
@@ -54,7 +53,7 @@ static void fill_member(const struct cluster *c, const struct raft_view *raft, i
 	ret->voter = configured != NULL && configured->voter;
 	ret->linked = self || m->linked;
 	ret->reachable = self || m->alive;
-	ret->dead = !self && crash_detector_is_dead(c, m);
+	ret->dead = !self && view_is_dead(c, m);
 	ret->sees_local_node = self || view_mutually_reachable(c, m);
 	ret->since_contact_us = self                     ? 0
 	                        : m->last_contact_us < 0 ? -1

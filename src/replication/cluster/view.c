@@ -6,10 +6,9 @@
 #include <string.h>
 
 #include "replication/cluster/alarm.h"
-#include "replication/cluster/crash_detector.h"
+#include "replication/cluster/duration.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/quorum.h"
-#include "replication/cluster/state_reason.h"
 
 const struct raft_member *raft_view_find_name(const struct raft_view *raft, const char *name)
 {
@@ -351,9 +350,14 @@ void view_on_heartbeat(struct cluster *c, struct member *m, const struct wire_he
 	merge_matrix(c, m, heartbeat, sent_us);
 }
 
+bool view_is_dead(const struct cluster *c, const struct member *m)
+{
+	return !c->crash_detection_off && m->dead_run != 0 && m->dead_run == m->header.run_id;
+}
+
 static bool is_reachable(const struct cluster *c, const struct member *m)
 {
-	return m->last_contact_us >= 0 && !m->foreign && !crash_detector_is_dead(c, m) &&
+	return m->last_contact_us >= 0 && !m->foreign && !view_is_dead(c, m) &&
 	       c->now_us - m->last_contact_us < c->config.detection_us;
 }
 
@@ -361,27 +365,27 @@ static void emit_reachability_change(struct cluster *c, const struct member *m)
 {
 	struct cluster_action *action = outbox_add(&c->out, CLUSTER_MEMBER);
 	char text[STATUS_REASON_MAX];
-	char span[REASON_DURATION_MAX];
+	char span[CLUSTER_DURATION_MAX];
 
 	if (m->alive)
 		(void)snprintf(text, sizeof text, "heartbeat received on link %" PRIu64, m->epoch);
 	else if (m->foreign)
 		(void)snprintf(text, sizeof text, "it belongs to another cluster");
-	else if (crash_detector_is_dead(c, m))
+	else if (view_is_dead(c, m))
 		(void)snprintf(text, sizeof text, "its host reports that the process exited");
 	else if (view_missed_while_paused(c, m, c->now_us))
 		(void)snprintf(text, sizeof text,
 		               "this node was paused for %s and received no heartbeats",
-		               state_reason_duration(c->paused_us, span));
+		               cluster_format_duration(c->paused_us, span));
 	else
 		(void)snprintf(text, sizeof text, "no heartbeat for %s, %s",
-		               state_reason_duration(c->now_us - m->last_contact_us, span),
+		               cluster_format_duration(c->now_us - m->last_contact_us, span),
 		               m->linked ? "though its link is open" : "and its link is closed");
 	action->up = m->alive;
 	action->peer = m->name;
 	action->raft_id = m->header.raft_id;
 	action->span_us = m->alive || m->last_contact_us < 0 ? 0 : c->now_us - m->last_contact_us;
-	action->force = !m->alive && crash_detector_is_dead(c, m);
+	action->force = !m->alive && view_is_dead(c, m);
 	action->text = outbox_strdup(&c->out, text);
 }
 

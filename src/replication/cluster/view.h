@@ -78,6 +78,10 @@ int64_t view_deadline_us(const struct cluster *c);
 /* Return the time within which a leadership transfer completes or aborts, in microseconds. */
 int64_t view_transfer_interval_us(const struct cluster *c);
 
+/* Return true if the most recently seen process of peer m is known to have exited, as opposed to
+ * being merely unreachable. */
+bool view_is_dead(const struct cluster *c, const struct member *m);
+
 /* Return true if several heartbeats from peer m are overdue at now_us, so it may be failing. */
 bool view_is_late(const struct cluster *c, const struct member *m, int64_t now_us);
 
